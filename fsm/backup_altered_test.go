@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tinylib/msgp/msgp"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -17,9 +19,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/tinylib/msgp/msgp"
 )
 
 // populatedHarness returns a harness whose database has rows in most tables.
@@ -222,7 +224,7 @@ func TestAlteredBackups(t *testing.T) {
 		{name: "missing tick history", want: reported, query: "DELETE FROM ticks WHERE schedule = 'every'"},
 		{name: "tick history without a schedule", want: reported, query: "UPDATE ticks SET schedule = 'none' WHERE schedule = 'every'"},
 		{name: "missing schedule", want: reported, query: "DELETE FROM schedules WHERE name = 'every'"},
-		{name: "agent with a mismatched ID", want: rejected, query: "UPDATE agents SET id = 'other' WHERE id = 'agent-1'"},
+		{name: "agent with a mismatched ID", want: rejected, query: "UPDATE agents SET name = 'other' WHERE name = 'agent-1'"},
 		{name: "settings row with the wrong name", want: rejected, query: "UPDATE settings SET name = 'other'"},
 		{name: "batch with a mismatched ID", want: rejected, query: "UPDATE batches SET id = 1 << 40 WHERE id = (SELECT max(id) FROM batches)"},
 		{name: "batch with a mismatched state", want: rejected, query: "UPDATE batches SET state = 4 WHERE id = (SELECT max(id) FROM batches)"},
@@ -329,7 +331,7 @@ func TestNonTextKeysAreInconsistent(t *testing.T) {
 	}
 	defer db.Close()
 	db.SetMaxOpenConns(1)
-	for _, table := range tables.Specs {
+	for _, table := range tables.Specs(schema.NewestSupportedVersion) {
 		for column := range strings.SplitSeq(table.KeyColumns, ", ") {
 			mustExecSQL(t, db, "BEGIN")
 			result, err := db.ExecContext(t.Context(), fmt.Sprintf("UPDATE %s SET %s = CAST(%[2]s AS BLOB) WHERE typeof(%[2]s) = 'text'", table.Name, column))

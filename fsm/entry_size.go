@@ -176,7 +176,11 @@ func copiedBytes(t *tables.Set, it *command.Item) int {
 	case *command.ReportTicks:
 		return len(c.Ticks) * schedule(c.Schedule)
 	case *command.TriggerSchedule:
-		return max(1, len(c.BackfillTimes)) * max(schedule(c.Schedule), c.Msgsize())
+		size := schedule(c.Schedule)
+		if c.RunSpec != nil {
+			size = c.RunSpec.Msgsize()
+		}
+		return max(1, len(c.BackfillTimes)) * size
 	case *command.Redrive:
 		return len(c.Jobs) * len(c.NewPayload)
 	}

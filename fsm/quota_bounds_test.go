@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -56,8 +57,8 @@ func TestEveryCommandAndTableHasAQuotaBound(t *testing.T) {
 	for _, k := range command.Kinds() {
 		check(commandsByBound, k.String())
 	}
-	for i := range tables.Specs {
-		check(tablesByBound, tables.Specs[i].Name)
+	for _, table := range tables.Specs(schema.NewestSupportedVersion) {
+		check(tablesByBound, table.Name)
 	}
 }
 

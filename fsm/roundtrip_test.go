@@ -7,12 +7,14 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/tinylib/msgp/msgp"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/tinylib/msgp/msgp"
 )
 
 // encodable is a pointer to a row or a command.
@@ -41,8 +43,8 @@ func rowTypes(t *testing.T) []reflect.Type {
 			types = append(types, put.Type.In(1).Elem())
 		}
 	}
-	if len(types) != len(tables.Specs) {
-		t.Fatalf("found %d row types for %d kinds of rows; add the new type to rowTypes", len(types), len(tables.Specs))
+	if len(types) != len(tables.Specs(schema.NewestSupportedVersion)) {
+		t.Fatalf("found %d row types for %d kinds of rows; add the new type to rowTypes", len(types), len(tables.Specs(schema.NewestSupportedVersion)))
 	}
 	return types
 }

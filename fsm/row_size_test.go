@@ -29,7 +29,7 @@ func TestSizesCountVariableFields(t *testing.T) {
 		"inbox error":     message(model.RunMessage{Error: &job.RunError{Message: text}}),
 		"inbox reason":    message(model.RunMessage{Text: text}),
 		"inbox steps":     message(model.RunMessage{JobSteps: &job.Steps{Done: []job.Step{{Name: text}}}}),
-		"trigger error":   tables.WorkflowSize(&model.Workflow{TriggerError: text}),
+		"trigger error":   tables.RowBytes(&model.Workflow{TriggerError: text}),
 	} {
 		if weight < size {
 			t.Errorf("%s: a field of %d bytes has an estimated size of only %d", field, size, weight)

@@ -33,10 +33,8 @@ func TestTableSpecs(t *testing.T) {
 	}
 	for version := 1; version <= schema.NewestSupportedVersion; version++ {
 		var want []string
-		for i := range tables.Specs {
-			if tables.Specs[i].SinceSchemaVersion <= version {
-				want = append(want, tables.Specs[i].Name)
-			}
+		for _, table := range tables.Specs(version) {
+			want = append(want, table.Name)
 		}
 		slices.Sort(want)
 		if got := tablesOf(version); !slices.Equal(got, want) {

@@ -24,7 +24,7 @@ func keepAgentOwners(ctx context.Context, tx *sql.Tx, running *database.DB) erro
 	if err != nil {
 		return err
 	}
-	return editDocs(ctx, tx, "agents", "id", func(a *model.Agent) {
+	return editDocs(ctx, tx, "agents", "name", func(a *model.Agent) {
 		e, current := enrollments[a.Key()], agents[a.Key()]
 		hasNewKey := e != nil && e.KeyID != oldKeyIDs[a.Key()]
 		switch {

@@ -30,7 +30,7 @@ func bumpRowVersions(ctx context.Context, tx *sql.Tx, base uint64, foreign bool)
 	if foreign {
 		errs = append(errs,
 			editDocs(ctx, tx, "types", "name", func(t *model.Type) { t.Rev = base }),
-			editDocs(ctx, tx, "limits", "key", func(l *model.Limit) { l.Rev = base }),
+			editDocs(ctx, tx, "limits", "name", func(l *model.Limit) { l.Rev = base }),
 			editDocs(ctx, tx, "workflows", "name", func(w *model.Workflow) { w.Rev = base }))
 	}
 	return errors.Join(errs...)

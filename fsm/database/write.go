@@ -105,13 +105,13 @@ func (d *DB) runStampedTransaction(o WriteOptions, f func(*Tx) error) (err error
 // Exec runs a statement, which is prepared on first use. Values must be int64, string, []byte or
 // nil. Never pass a time.Time. The driver would store it as text, and that text differs between
 // nodes.
-func (tx *Tx) Exec(query string, values ...driver.Value) error {
+func (tx *Tx) Exec(query string, values ...any) error {
 	_, err := tx.execPrepared(query, values)
 	return err
 }
 
 // ExecCount is like Exec, but also returns the number of changed rows.
-func (tx *Tx) ExecCount(query string, values ...driver.Value) (int64, error) {
+func (tx *Tx) ExecCount(query string, values ...any) (int64, error) {
 	result, err := tx.execPrepared(query, values)
 	if err != nil {
 		return 0, err
@@ -119,7 +119,7 @@ func (tx *Tx) ExecCount(query string, values ...driver.Value) (int64, error) {
 	return result.RowsAffected()
 }
 
-func (tx *Tx) execPrepared(query string, values []driver.Value) (driver.Result, error) {
+func (tx *Tx) execPrepared(query string, values []any) (driver.Result, error) {
 	s, err := tx.Prepare(query)
 	if err != nil {
 		return nil, err

@@ -5,19 +5,20 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 func (c *checker) checkAlerts(ctx context.Context, v *dbView) error {
 	channels := map[model.Key]bool{}
-	err := eachNamedDoc(ctx, v, "SELECT name, doc FROM channels", func(key model.Key, _ *model.Channel) error {
+	err := database.EachNamedDoc(ctx, v, "channels", func(key model.Key, _ *model.Channel) error {
 		channels[key] = true
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	return eachNamedDoc(ctx, v, "SELECT name, doc FROM alerts", func(key model.Key, a *model.Alert) error {
+	return database.EachNamedDoc(ctx, v, "alerts", func(key model.Key, a *model.Alert) error {
 		if a.Key() != key || a.State.Cursor > c.lastLogIndex {
 			return fmt.Errorf("alert %.40q does not match its key or has a cursor beyond the last log entry", key)
 		}

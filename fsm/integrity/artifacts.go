@@ -44,7 +44,7 @@ func (c *checker) checkArtifacts(ctx context.Context, v *dbView) error {
 	if err := v.QueryRowContext(ctx, "SELECT count(*) FROM artifact_chunks").Scan(&storedChunks); err != nil {
 		return err
 	}
-	err := eachNamedDoc(ctx, v, "SELECT name, doc FROM artifact_usage", func(key model.Key, u *model.ArtifactUsage) error {
+	err := database.EachNamedDoc(ctx, v, "artifact_usage", func(key model.Key, u *model.ArtifactUsage) error {
 		storedUsage[key] = *u
 		return nil
 	})

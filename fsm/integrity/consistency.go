@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/keyindex"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -104,11 +103,7 @@ func (c *checker) runAllChecks(ctx context.Context, v *dbView) error {
 // would read such a key as an ordinary string. However, SQLite would not find the row by that
 // string, so the row could never be replaced or deleted.
 func (v *dbView) checkKeyColumnsAreText(ctx context.Context) error {
-	for i := range tables.Specs {
-		s := &tables.Specs[i]
-		if s.SinceSchemaVersion > v.schemaVersion {
-			continue
-		}
+	for _, s := range tables.Specs(v.schemaVersion) {
 		for column := range strings.SplitSeq(s.KeyColumns, ", ") {
 			query := fmt.Sprintf(`SELECT count(*) FROM pragma_table_info('%s') AS c WHERE c.name = '%s' AND c.type = 'TEXT'
 				AND EXISTS (SELECT 1 FROM %[1]s WHERE typeof(%[2]s) <> 'text')`, s.Name, column)
@@ -151,16 +146,4 @@ func (c *checker) reconcileAll() error {
 	c.reconcileBatches()
 	c.reconcileStoredBytes()
 	return nil
-}
-
-// eachNamedDoc calls f with each row of a query that returns a string key and a document.
-func eachNamedDoc[T any, P record.DocumentPtr[T]](ctx context.Context, v *dbView, query string, f func(model.Key, *T) error) error {
-	return v.forEachRow(ctx, query, func(r database.RowScanner) error {
-		var key model.Key
-		x, err := database.DecodeRow[T, P](r, &key)
-		if err != nil {
-			return err
-		}
-		return f(key, x)
-	})
 }

@@ -35,7 +35,7 @@ func (c *checker) loadCounters(ctx context.Context, v *dbView) error {
 	if err != nil {
 		return err
 	}
-	return eachNamedDoc(ctx, v, "SELECT name, doc FROM error_groups", func(key model.Key, g *record.DeadLetterGroup) error {
+	return database.EachNamedDoc(ctx, v, "error_groups", func(key model.Key, g *record.DeadLetterGroup) error {
 		c.counterCheck.unmatchedGroupCounts[key] = g.Count
 		if record.ErrorGroupKey(model.KeyOf(g.Namespace, g.Queue), g.ID) != key {
 			return fmt.Errorf("dead-letter group %.40q does not match its key", key)

@@ -28,10 +28,8 @@ func ReplicatedRowQueries(version int) []string {
 		"SELECT idx, doc FROM feed ORDER BY idx",
 		"SELECT idx, doc FROM requests ORDER BY idx",
 	}
-	for i := range tables.Specs {
-		if tables.Specs[i].SinceSchemaVersion <= version {
-			all = append(all, record.WithJobPayloads(tables.Specs[i].SelectAllSQL()))
-		}
+	for _, s := range tables.Specs(version) {
+		all = append(all, record.WithJobPayloads(s.SelectAllSQL()))
 	}
 	return all
 }
@@ -47,7 +45,7 @@ func (h *rowHasher) hashAll(ctx context.Context, tx database.Queryer) error {
 		h.scanTargets = h.scanTargets[:0]
 		h.mayBeCompressed = strings.Contains(query, " FROM jobs ") || strings.Contains(query, " FROM log_chunks ")
 		var err error
-		if query == record.WithJobPayloads(tables.Specs[0].SelectAllSQL()) {
+		if strings.Contains(query, " FROM jobs ") {
 			err = h.hashJobs(ctx, tx, query)
 		} else {
 			err = h.hashTable(ctx, tx, query)

@@ -8,13 +8,14 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 func (c *checker) checkNamespaces(ctx context.Context, v *dbView) error {
-	return eachNamedDoc(ctx, v, "SELECT name, doc FROM namespaces", func(key model.Key, n *model.Namespace) error {
+	return database.EachNamedDoc(ctx, v, "namespaces", func(key model.Key, n *model.Namespace) error {
 		if model.Key(n.Name) != key || n.Name == "" || n.Name == job.DefaultNamespace {
 			return fmt.Errorf("namespace %.40q has a reserved name or does not match its key", key)
 		}
@@ -26,7 +27,7 @@ func (c *checker) checkNamespaces(ctx context.Context, v *dbView) error {
 }
 
 func (c *checker) checkOperations(ctx context.Context, v *dbView) error {
-	return eachNamedDoc(ctx, v, "SELECT name, doc FROM operations", func(key model.Key, o *model.Operation) error {
+	return database.EachNamedDoc(ctx, v, "operations", func(key model.Key, o *model.Operation) error {
 		_, err := model.ParseJobFilter(o.Filter)
 		switch {
 		case o.Key() != key || o.ID < 1 || o.ID > c.lastID || o.MaxJobID >= o.ID || o.Position > o.MaxJobID:
@@ -44,7 +45,7 @@ func (c *checker) checkOperations(ctx context.Context, v *dbView) error {
 
 // checkLimits validates the declared limits and the state of the rate limiters.
 func (c *checker) checkLimits(ctx context.Context, v *dbView) error {
-	err := eachNamedDoc(ctx, v, "SELECT key, doc FROM limits", func(id model.Key, l *model.Limit) error {
+	err := database.EachNamedDoc(ctx, v, "limits", func(id model.Key, l *model.Limit) error {
 		if l.ID() != id || l.Rev > c.lastLogIndex {
 			return fmt.Errorf("limit %.40q does not match its key or has a revision beyond the last log entry", id)
 		}
@@ -55,17 +56,17 @@ func (c *checker) checkLimits(ctx context.Context, v *dbView) error {
 	if err != nil {
 		return err
 	}
-	return eachNamedDoc(ctx, v, "SELECT key, doc FROM rates", func(key model.Key, r *record.RateLimiterRow) error {
+	return database.EachNamedDoc(ctx, v, "rates", func(key model.Key, r *record.RateLimiterRow) error {
 		if r.NextStartMicros < 0 || r.NextStartMicros/1000 > int64(record.MaxTimestamp) {
 			c.reportByKey("rate limiter", key, problemBadTimestamp, restoreRepairAdvice)
-			addCorrection(&c.Findings, "rates", "key", []any{key}, func(*record.RateLimiterRow) bool { return false })
+			addCorrection(&c.Findings, "rates", "name", []any{key}, func(*record.RateLimiterRow) bool { return false })
 		}
 		return nil
 	})
 }
 
 func (c *checker) checkStickyKeys(ctx context.Context, v *dbView) error {
-	return eachNamedDoc(ctx, v, "SELECT name, doc FROM sticky", func(key model.Key, r *record.StickyRow) error {
+	return database.EachNamedDoc(ctx, v, "sticky", func(key model.Key, r *record.StickyRow) error {
 		if job.ValidateName(r.Agent) != "" || !allTimesInRange(r.UsedAt) {
 			c.reportByKey("sticky key", key, "has an invalid agent or timestamp", restoreRepairAdvice)
 			addCorrection(&c.Findings, "sticky", "name", []any{key}, func(*record.StickyRow) bool { return false })
@@ -75,7 +76,7 @@ func (c *checker) checkStickyKeys(ctx context.Context, v *dbView) error {
 }
 
 func (c *checker) checkTwins(ctx context.Context, v *dbView) error {
-	return eachNamedDoc(ctx, v, "SELECT name, doc FROM twins", func(key model.Key, t *model.Twin) error {
+	return database.EachNamedDoc(ctx, v, "twins", func(key model.Key, t *model.Twin) error {
 		invalid := job.ValidateName(t.Agent) != "" || t.ObservedVersion > c.lastLogIndex || len(t.Error) > job.MaxTwinErrorBytes
 		for _, side := range []*job.TwinState{&t.Desired, &t.Reported} {
 			if t.Key() != key || side.Version > c.lastLogIndex || len(side.State) > 0 && !side.State.Valid() {
@@ -90,7 +91,7 @@ func (c *checker) checkTwins(ctx context.Context, v *dbView) error {
 }
 
 func (c *checker) checkTypes(ctx context.Context, v *dbView) error {
-	return eachNamedDoc(ctx, v, "SELECT name, doc FROM types", func(key model.Key, t *model.Type) error {
+	return database.EachNamedDoc(ctx, v, "types", func(key model.Key, t *model.Type) error {
 		switch d := t.Defaults; {
 		case t.Key() != key:
 			return fmt.Errorf("type %.40q does not match its key", key)
@@ -117,7 +118,7 @@ func (c *checker) checkQueues(ctx context.Context, v *dbView) error {
 			return true
 		})
 	}
-	err := eachNamedDoc(ctx, v, "SELECT name, doc FROM queues", func(key model.Key, q *record.QueueInfo) error {
+	err := database.EachNamedDoc(ctx, v, "queues", func(key model.Key, q *record.QueueInfo) error {
 		if q.Key() != key {
 			return fmt.Errorf("queue %.40q does not match its key", key)
 		}
@@ -136,7 +137,7 @@ func (c *checker) checkQueues(ctx context.Context, v *dbView) error {
 }
 
 func (c *checker) checkAgents(ctx context.Context, v *dbView) error {
-	return eachNamedDoc(ctx, v, "SELECT id, doc FROM agents", func(id model.Key, a *model.Agent) error {
+	return database.EachNamedDoc(ctx, v, "agents", func(id model.Key, a *model.Agent) error {
 		switch {
 		case a.Key() != id:
 			return fmt.Errorf("agent %.40q does not match its key", id)
@@ -154,7 +155,7 @@ func (c *checker) checkAgents(ctx context.Context, v *dbView) error {
 }
 
 func (c *checker) checkSettings(ctx context.Context, v *dbView) error {
-	return eachNamedDoc(ctx, v, "SELECT name, doc FROM settings", func(name model.Key, r *model.SettingsRow) error {
+	return database.EachNamedDoc(ctx, v, "settings", func(name model.Key, r *model.SettingsRow) error {
 		switch corruption := r.Validate(); {
 		case corruption != "":
 			return fmt.Errorf("the settings have %s", corruption)

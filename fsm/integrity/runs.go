@@ -18,7 +18,7 @@ func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
 	c.workflowsToReconcile = make(map[model.Key]*model.Workflow)
 	const repair = "delete it with `orrery workflow rm` and apply it again"
 	versions := make(map[model.Key]int)
-	err := eachNamedDoc(ctx, view, "SELECT name, doc FROM workflow_versions", func(key model.Key, v *model.WorkflowVersion) error {
+	err := database.EachNamedDoc(ctx, view, "workflow_versions", func(key model.Key, v *model.WorkflowVersion) error {
 		if v.Key() != key || v.Version < 1 {
 			return fmt.Errorf("workflow version %.40q does not match its key or has an invalid number", key)
 		}
@@ -30,7 +30,7 @@ func (c *checker) checkWorkflows(ctx context.Context, view *dbView) error {
 	if err != nil {
 		return err
 	}
-	return eachNamedDoc(ctx, view, "SELECT name, doc FROM workflows", func(key model.Key, w *model.Workflow) error {
+	return database.EachNamedDoc(ctx, view, "workflows", func(key model.Key, w *model.Workflow) error {
 		c.subtractBytes(w.Namespace, w.VersionBytes, true)
 		if w.Key() != key || w.Rev > c.lastLogIndex {
 			return fmt.Errorf("workflow %.40q does not match its key or has a revision beyond the last log entry", key)

@@ -24,7 +24,7 @@ type scheduleOpenJobs struct {
 }
 
 func (c *checker) checkSchedules(ctx context.Context, v *dbView) error {
-	return eachNamedDoc(ctx, v, "SELECT name, doc FROM schedules", func(key model.Key, schedule *model.Schedule) error {
+	return database.EachNamedDoc(ctx, v, "schedules", func(key model.Key, schedule *model.Schedule) error {
 		if problem := c.scheduleCorruption(key, schedule); problem != "" {
 			return fmt.Errorf("schedule %.40q %s", key, problem)
 		}
@@ -105,7 +105,7 @@ func (c *checker) checkTicks(ctx context.Context, v *dbView) error {
 	if err != nil {
 		return err
 	}
-	return eachNamedDoc(ctx, v, "SELECT name, doc FROM schedules", func(key model.Key, schedule *model.Schedule) error {
+	return database.EachNamedDoc(ctx, v, "schedules", func(key model.Key, schedule *model.Schedule) error {
 		c.reportByKey("schedule", key, problemIf(newest[key] != schedule.LastHistorySeq, "has an incomplete history"), scheduleRepairAdvice)
 		return nil
 	})

@@ -8,13 +8,14 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 func (c *checker) loadStoredBytes(ctx context.Context, v *dbView) error {
 	c.unmatchedBytes = make(map[string]record.StoredBytesRow)
-	return eachNamedDoc(ctx, v, "SELECT name, doc FROM stored_bytes", func(key model.Key, row *record.StoredBytesRow) error {
+	return database.EachNamedDoc(ctx, v, "stored_bytes", func(key model.Key, row *record.StoredBytesRow) error {
 		c.unmatchedBytes[string(key)] = *row
 		return nil
 	})

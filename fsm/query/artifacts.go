@@ -40,7 +40,7 @@ func (rd *Reader) Artifact(ctx context.Context, namespace, digest string) (*mode
 func (rd *Reader) ArtifactChunk(ctx context.Context, a *model.Artifact, seq int64) ([]byte, error) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
-	c, err := rd.live.Tables.ReadArtifactChunk(ctx, record.ChunkKey{Upload: a.Upload, Seq: seq})
+	c, err := rd.live.Tables.ArtifactChunks.Get(ctx, record.ChunkKey{Upload: a.Upload, Seq: seq})
 	if err != nil {
 		return nil, rd.live.HandleReadError(err)
 	}

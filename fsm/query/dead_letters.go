@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -116,14 +115,14 @@ func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper)
 	defer rd.live.SwapMu.RUnlock()
 	rd.live.ApplyMu.Lock() // read both sets of counters at the same log entry
 	defer rd.live.ApplyMu.Unlock()
-	ungrouped := int64(0)
-	rd.live.Tables.Queues.EachQueueJobCounts(func(_ model.Key, counts *[10]atomic.Int64) {
-		ungrouped += counts[job.Failed].Load() + counts[job.TimedOut].Load()
-	})
+	ungrouped := rd.countDeadLetters(f.Namespace)
 	rd.live.Tables.ErrorGroups.Each(func(_ model.Key, group *record.DeadLetterGroup) {
+		if group.Count == 0 || group.Namespace != f.Namespace {
+			return
+		}
 		ungrouped -= group.Count
-		if group.Count > 0 && group.Namespace == f.Namespace && emptyOrContains(f.Queues, group.Queue) && emptyOrContains(f.Types, group.Type) &&
-			emptyOrContains(f.ErrorKinds, group.ErrorKind) && (f.ErrorGroup == "" || f.ErrorGroup == group.ID) {
+		listed := emptyOrContains(f.Queues, group.Queue) && emptyOrContains(f.Types, group.Type) && emptyOrContains(f.ErrorKinds, group.ErrorKind)
+		if listed && (f.ErrorGroup == "" || f.ErrorGroup == group.ID) {
 			g.add(DeadLetterGroup{
 				ID: group.ID, Type: group.Type, ErrorKind: group.ErrorKind, NewestMessage: group.NewestMessage, Count: group.Count, FirstFailedAt: group.FirstFailedAt, LastFailedAt: group.LastFailedAt, NewestJob: group.NewestJob,
 				Trend: record.ShiftTrend(group.Trend, group.LastFailedAt, group.LastFailedAt),

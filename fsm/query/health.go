@@ -5,7 +5,6 @@ import (
 	"context"
 	"iter"
 	"slices"
-	"sync/atomic"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
@@ -139,15 +138,7 @@ func (rd *Reader) RecentDeadLetters(ctx context.Context, namespace string, since
 func (rd *Reader) sumDeadLetters(namespace string, since job.Time) (totals map[[2]string]*deadLetterTotals, complete bool) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
-	inQueues := func() (n int64) {
-		rd.live.Tables.Queues.EachQueueJobCounts(func(key model.Key, counts *[10]atomic.Int64) {
-			if ns, _ := key.Split(); ns == namespace {
-				n += counts[job.Failed].Load() + counts[job.TimedOut].Load()
-			}
-		})
-		return n
-	}
-	before, counted := inQueues(), int64(0)
+	before, counted := rd.countDeadLetters(namespace), int64(0)
 	totals = map[[2]string]*deadLetterTotals{}
 	for _, row := range rd.live.Tables.TypeCounts.InNamespace(namespace) {
 		if n := row.CountsByState[job.Failed] + row.CountsByState[job.TimedOut]; n > 0 {
@@ -170,7 +161,7 @@ func (rd *Reader) sumDeadLetters(namespace string, since job.Time) (totals map[[
 			t.newest = g
 		}
 	})
-	return totals, counted >= min(before, inQueues()) // the counters can change while they are read
+	return totals, counted >= min(before, rd.countDeadLetters(namespace)) // the counters can change while they are read
 }
 
 // countRecentDeadLetters combines the counters with a sample of the jobs. The counters alone are not

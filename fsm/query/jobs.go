@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -115,13 +114,6 @@ func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.JobFilter, aft
 	return jobs, reached, err
 }
 
-// answerableByCounters reports whether the jobs that match f can be counted from the queue counters
-// alone.
-func answerableByCounters(f model.JobFilter) bool {
-	f.States, f.Queues = nil, nil
-	return f.String() == ""
-}
-
 // CountJobs counts the matching jobs. If f filters only by state, queue or type, the count usually
 // comes from counters, without a scan.
 func (rd *Reader) CountJobs(ctx context.Context, f model.JobFilter) (int64, error) {
@@ -132,10 +124,7 @@ func (rd *Reader) CountJobs(ctx context.Context, f model.JobFilter) (int64, erro
 // CountJobsWithin is like CountJobs, but stops when the timeout expires. A timeout of zero means no
 // limit. The boolean result reports whether the count is complete.
 func (rd *Reader) CountJobsWithin(ctx context.Context, f model.JobFilter, timeout time.Duration) (n int64, all bool, err error) {
-	if answerableByCounters(f) {
-		return rd.countFromQueueCounters(&f), true, nil
-	}
-	if n, ok := rd.countFromTypeCounters(f); ok {
+	if n, ok := rd.countFromCounters(f); ok {
 		return n, true, nil
 	}
 	search := &jobSearch{filter: &f, maxJobs: math.MaxInt, maxBytes: 4 * maxJobPageBytes}
@@ -187,49 +176,12 @@ func (js *jobSearch) countNextChunk(ctx context.Context, s *sourceCursor) (n int
 }
 
 func (rd *Reader) countFromQueueCounters(f *model.JobFilter) (n int64) {
-	rd.live.SwapMu.RLock()
-	defer rd.live.SwapMu.RUnlock()
-	for _, q := range rd.live.Tables.Queues.All() {
-		if q.Namespace == f.Namespace && (len(f.Queues) == 0 || slices.Contains(f.Queues, q.Name)) {
+	for _, q := range rd.live.Tables.Queues.InNamespace(f.Namespace) {
+		if emptyOrContains(f.Queues, q.Name) {
 			n += sumStateCounts(&q.CountsByState, f.States)
 		}
 	}
 	return n
-}
-
-// countFromTypeCounters counts the matching jobs from the per-type counters. ok is false if the
-// filter uses fields that the counters do not track, or if some jobs are not included in the
-// counters.
-func (rd *Reader) countFromTypeCounters(f model.JobFilter) (n int64, ok bool) {
-	types := f.Types
-	f.Types = nil
-	if !answerableByCounters(f) {
-		return 0, false
-	}
-	rd.live.SwapMu.RLock()
-	defer rd.live.SwapMu.RUnlock()
-	rd.live.ApplyMu.Lock() // keep entries from being applied while the queue counters and type counters are read
-	defer rd.live.ApplyMu.Unlock()
-	missing := int64(0)
-	each := func(queue model.Key, counts *[10]atomic.Int64, sign int64) (count int64) {
-		if namespace, name := queue.Split(); namespace != f.Namespace || len(f.Queues) > 0 && !slices.Contains(f.Queues, name) {
-			return 0
-		}
-		for _, s := range job.States {
-			if len(f.States) == 0 || slices.Contains(f.States, s) {
-				count += counts[s].Load()
-			}
-		}
-		missing += sign * count
-		return count
-	}
-	rd.live.Tables.Queues.EachQueueJobCounts(func(key model.Key, counts *[10]atomic.Int64) { each(key, counts, 1) })
-	rd.live.Tables.TypeCounts.EachTypeJobCounts(func(key record.QueueTypeKey, counts *[10]atomic.Int64) {
-		if count := each(key.Queue, counts, -1); slices.Contains(types, key.Type) {
-			n += count
-		}
-	})
-	return n, missing == 0
 }
 
 // sumStateCounts returns the sum of the counts for the given states, or for all states if the list is
@@ -241,4 +193,35 @@ func sumStateCounts(counts *[10]int64, states []job.State) (n int64) {
 		}
 	}
 	return n
+}
+
+// countFromCounters counts the matching jobs without a scan. ok is false if the filter uses fields
+// that the counters do not track, or if some jobs are not counted by type.
+func (rd *Reader) countFromCounters(f model.JobFilter) (n int64, ok bool) {
+	rest := f
+	if rest.States, rest.Queues, rest.Types = nil, nil, nil; rest.String() != "" {
+		return 0, false
+	}
+	rd.live.SwapMu.RLock()
+	defer rd.live.SwapMu.RUnlock()
+	if len(f.Types) == 0 {
+		return rd.countFromQueueCounters(&f), true
+	}
+	rd.live.ApplyMu.Lock() // read both sets of counters at the same log entry
+	defer rd.live.ApplyMu.Unlock()
+	uncounted := rd.countFromQueueCounters(&f)
+	for _, c := range rd.live.Tables.TypeCounts.InNamespace(f.Namespace) {
+		if emptyOrContains(f.Queues, c.Queue) {
+			count := sumStateCounts(&c.CountsByState, f.States)
+			if uncounted -= count; slices.Contains(f.Types, c.Type) {
+				n += count
+			}
+		}
+	}
+	return n, uncounted == 0
+}
+
+// countDeadLetters returns the number of dead letters in a namespace. Like countFromQueueCounters, it requires SwapMu.
+func (rd *Reader) countDeadLetters(namespace string) int64 {
+	return rd.countFromQueueCounters(&model.JobFilter{Namespace: namespace, States: []job.State{job.Failed, job.TimedOut}})
 }

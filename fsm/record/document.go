@@ -13,6 +13,7 @@ type DocumentPtr[T any] interface {
 	*T
 	msgp.Marshaler
 	msgp.Unmarshaler
+	msgp.Sizer
 }
 
 // ErrNoSpec is returned for a stored job that has no spec.

@@ -67,3 +67,8 @@ func KeysToStrings(keys []model.Key) []string {
 	}
 	return list
 }
+
+// Key returns the group's row key.
+func (g *DeadLetterGroup) Key() model.Key {
+	return ErrorGroupKey(model.KeyOf(g.Namespace, g.Queue), g.ID)
+}

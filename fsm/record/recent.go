@@ -23,3 +23,13 @@ func (c SlidingWindowCounts) LastMinute(now job.Time) (n int64) {
 	}
 	return n
 }
+
+// CountRecent adds an event to counts that have the layout of SlidingWindowCounts.
+func CountRecent(c *[RecentSlotCount]uint64, now job.Time) {
+	slot := uint64(now / job.Time(RecentSlotWidth)) //nolint:gosec // timestamps are not negative
+	at := &c[slot%RecentSlotCount]
+	if *at>>32 != slot {
+		*at = slot << 32
+	}
+	*at++
+}

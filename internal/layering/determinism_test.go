@@ -37,8 +37,8 @@ var filesOutsideApply = []string{
 
 // applyImportExceptions lists the exceptions to the import rules, by file or by package.
 var applyImportExceptions = map[string][]string{
-	"internal/model/filter.go":   {"net/url"},      // only escapes and parses strings
-	"fsm/internal/tables/set.go": {"hash/maphash"}, // the seed affects only the layout in memory
+	"internal/model/filter.go":     {"net/url"},      // only escapes and parses strings
+	"fsm/internal/tables/table.go": {"hash/maphash"}, // the seed affects only the layout in memory
 
 	// These files and packages need the database to load rows that are not in memory.
 	"fsm/state.go":            {modulePath + "/fsm/database"},

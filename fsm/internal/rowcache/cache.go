@@ -55,6 +55,9 @@ func (s *Stats) HitsAndMisses() (hits, misses int64) { return s.sumShardHits(), 
 // Call it from the writer or while the writer is stopped.
 func (s *Stats) DirtyRowsAndBytes() (rows, bytes int) { return s.dirtyRowCount, s.dirtyBytes }
 
+// DirtyBytes returns the second result of DirtyRowsAndBytes.
+func (s *Stats) DirtyBytes() int { return s.dirtyBytes }
+
 // recordRowResize records a change in a row's size. The arguments are the old and the new size in
 // bytes.
 func (s *Stats) recordRowResize(old, size int) {
@@ -149,7 +152,7 @@ func (c *cache[K]) addCleanIfAbsent(key K, row any, size int) any {
 }
 
 // putDirty makes row the latest version and marks it dirty.
-func (c *cache[K]) putDirty(key K, row any, size int, stored bool) {
+func (c *cache[K]) putDirty(key K, row any, size int, stored bool) (replaced any, growth int) {
 	s := c.lockShard(key)
 	e := s.entries[key]
 	if e == nil {
@@ -157,6 +160,7 @@ func (c *cache[K]) putDirty(key K, row any, size int, stored bool) {
 		s.add(e)
 	}
 	old, wasClean := e.rowBytes, e.flushGen != c.nextFlushGen
+	replaced, growth = e.row, size-old
 	e.row, e.flushGen, e.rowBytes = row, c.nextFlushGen, size
 	s.mu.Unlock()
 	c.recordRowResize(old, size)
@@ -166,6 +170,7 @@ func (c *cache[K]) putDirty(key K, row any, size int, stored bool) {
 		old = 0
 	}
 	c.dirtyBytes += size - old
+	return replaced, growth
 }
 
 // takeDirty passes every dirty entry to the callback, and then starts the next generation.
@@ -192,6 +197,10 @@ func (c *cache[K]) maxEvictableGen() uint64 {
 
 func (c *cache[K]) overBudget() bool { return c.maxBytes > 0 && c.Bytes() > c.maxBytes }
 
+func (c *cache[K]) overLimits(s *shard[K]) bool {
+	return len(s.evictionRing) > c.maxRowsPerShard || c.overBudget()
+}
+
 // evictKey evicts the row with the given key. The second argument is the latest flush generation
 // that may be evicted. If the row was changed in a later generation, it stays in memory.
 func (c *cache[K]) evictKey(key K, evictable uint64) {
@@ -211,7 +220,7 @@ func (c *cache[K]) evictToLimits() {
 	for i := range uint64(shardCount) {
 		s := &c.shards[(first+i)%shardCount]
 		s.mu.Lock()
-		if len(s.evictionRing) > c.maxRowsPerShard || c.overBudget() {
+		if c.overLimits(s) {
 			c.evictFromShard(s)
 		}
 		s.mu.Unlock()
@@ -222,7 +231,7 @@ func (c *cache[K]) evictToLimits() {
 // limits are met, or when no more rows can be evicted. The caller must hold the shard's lock.
 func (c *cache[K]) evictFromShard(s *shard[K]) {
 	evictable := c.maxEvictableGen()
-	for tries := 2 * len(s.evictionRing); tries > 0 && len(s.evictionRing) > 0 && (len(s.evictionRing) > c.maxRowsPerShard || c.overBudget()); tries-- {
+	for tries := 2 * len(s.evictionRing); tries > 0 && len(s.evictionRing) > 0 && c.overLimits(s); tries-- {
 		if s.clockHand >= len(s.evictionRing) {
 			s.clockHand = 0
 		}

@@ -72,6 +72,9 @@ type Table[K comparable, V any] struct {
 	// Insert is like Put, but the key must never have existed. The flush can then skip looking for
 	// an existing row.
 	Insert func(K, *V)
+	// Observe registers a function that is called after a row is loaded, replaced or removed. Either
+	// version may be nil, and growth is in bytes. The table must be empty and must never evict rows.
+	Observe func(func(key K, old, next *V, growth int))
 	// Remove deletes a row.
 	Remove func(K)
 	// EachDirty calls a function for every change since the last TakeDirty.
@@ -88,12 +91,23 @@ type Table[K comparable, V any] struct {
 // New returns an empty table.
 func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
 	c := newCache(cfg.Hash, cfg.MaxRows, cfg.MaxBytes)
+	var observers []func(K, *V, *V, int)
+	notify := func(key K, old, row *V, growth int) {
+		for _, f := range observers {
+			f(key, old, row, growth)
+		}
+	}
+	store := func(key K, row *V, size int, stored bool) {
+		replaced, growth := c.putDirty(key, row, size, stored)
+		old, _ := replaced.(*V)
+		notify(key, old, row, growth)
+	}
 	set := func(key K, row *V, stored bool) {
 		size := 0
 		if row != nil {
 			size = cfg.RowBytes(row)
 		}
-		c.putDirty(key, row, size, stored)
+		store(key, row, size, stored)
 	}
 	t := &Table[K, V]{
 		Stats:          &c.Stats,
@@ -102,11 +116,19 @@ func New[K comparable, V any](cfg Config[K, V]) *Table[K, V] {
 		Put:            func(key K, row *V) { set(key, row, true) },
 		Insert:         func(key K, row *V) { set(key, row, false) },
 		Remove:         func(key K) { set(key, nil, true) },
-		CacheIfAbsent:  func(key K, row *V) *V { return c.addCleanIfAbsent(key, row, cfg.RowBytes(row)).(*V) },
+		Observe:        func(f func(K, *V, *V, int)) { observers = append(observers, f) },
+	}
+	t.CacheIfAbsent = func(key K, row *V) *V {
+		size := cfg.RowBytes(row)
+		cached := c.addCleanIfAbsent(key, row, size).(*V)
+		if cached == row {
+			notify(key, nil, row, size)
+		}
+		return cached
 	}
 	t.PutGrown = func(key K, row *V, extraBytes int) {
 		if size, ok := c.cachedRowBytes(key); ok {
-			c.putDirty(key, row, size+extraBytes, true)
+			store(key, row, size+extraBytes, true)
 		} else {
 			t.Put(key, row)
 		}

@@ -1,7 +1,6 @@
 package segment
 
 import (
-	"database/sql/driver"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -172,8 +171,8 @@ const segmentColumnCount = 10
 
 // summaryColumnValues returns the column values of the segment's row, with nil in place of the
 // document.
-func (b *segmentBuilder) summaryColumnValues() [segmentColumnCount]driver.Value {
-	return [segmentColumnCount]driver.Value{
+func (b *segmentBuilder) summaryColumnValues() [segmentColumnCount]any {
+	return [segmentColumnCount]any{
 		int64(b.firstID), int64(b.lastID), int64(b.createdFrom), int64(b.createdTo), int64(b.finishedFrom), int64(b.finishedTo),
 		record.NullIfZero(int64(b.earliestExpiry)), b.queues.columnValue(), b.types.columnValue(), nil,
 	}

@@ -1,52 +1,20 @@
 package tables
 
 import (
-	"context"
-	"database/sql/driver"
-
-	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-const maxCachedArtifacts = 1024
-
-func newArtifactTable(s *Set, spec *Spec, e *tableEnv) stateTable {
-	s.Artifacts = rowcache.New(rowcache.Config[model.Key, model.Artifact]{
-		Hash: e.hashKey, MaxRows: maxCachedArtifacts,
-		RowBytes: func(a *model.Artifact) int { return 400 + len(a.Name) },
-		Load: func(ctx context.Context, key model.Key) (*model.Artifact, error) {
-			return loadDoc[model.Artifact](ctx, e.db, "artifact", sqlGetArtifact, string(key))
-		},
+func (s *Set) addArtifactTables() {
+	s.Artifacts = uncached(s, storage[model.Key, model.Artifact]{
+		Spec: Spec{"artifacts", "name", "due"}, key: nameKey,
+		index: func(a *model.Artifact) []any { return []any{int64(a.ExpiresAt)} },
 	})
-	return newCachedTable(spec, s.Artifacts, rowEncoder[model.Key, model.Artifact]{
-		keyColumns: textKeyColumn,
-		appendValueColumns: func(tx *database.Tx, columns []driver.Value, a *model.Artifact) ([]driver.Value, error) {
-			doc, err := tx.EncodeWithChecksum(a)
-			return append(columns, int64(a.ExpiresAt), doc), err
-		},
+	s.ArtifactChunks = uncached(s, storage[record.ChunkKey, model.ArtifactChunk]{
+		Spec: Spec{"artifact_chunks", "upload, seq", ""},
+		key:  func(k record.ChunkKey) []any { return []any{k.Upload, k.Seq} },
 	})
-}
-
-// newArtifactChunkTable creates the table of artifact content. Only unflushed chunks are in memory.
-func newArtifactChunkTable(s *Set, spec *Spec, e *tableEnv) stateTable {
-	chunks := rowcache.New(rowcache.Config[record.ChunkKey, model.ArtifactChunk]{
-		Hash:     func(k record.ChunkKey) uint32 { return e.hashKey(model.Key(k.Upload)) + hashID(k.Seq) },
-		RowBytes: func(c *model.ArtifactChunk) int { return 100 + len(c.Data) },
-		IsCold:   func(*model.ArtifactChunk) bool { return true },
-		MaxRows:  1,
-	})
-	s.ArtifactChunks = chunks
-	s.ReadArtifactChunk = func(ctx context.Context, k record.ChunkKey) (*model.ArtifactChunk, error) {
-		if c, ok := chunks.Peek(k); ok {
-			return c, nil
-		}
-		return loadDoc[model.ArtifactChunk](ctx, e.db, "artifact chunk", sqlGetArtifactChunk, k.Upload, k.Seq)
-	}
-	return newCachedTable(spec, chunks, documentEncoder[record.ChunkKey, model.ArtifactChunk](func(k record.ChunkKey) []driver.Value {
-		return []driver.Value{k.Upload, k.Seq, nil}[:2]
-	}))
+	s.ArtifactUsage = resident[model.ArtifactUsage](s, "artifact_usage")
 }
 
 // ArtifactUsageOf returns the totals of a namespace. "" is the default namespace.

@@ -2,7 +2,6 @@ package tables
 
 import (
 	"context"
-	"database/sql/driver"
 	"sync/atomic"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -19,7 +18,6 @@ const MaxCachedBatches = 4096
 // BatchTable is the table of batches. It caches recently used rows and counts all batches by state.
 type BatchTable struct {
 	*rowcache.Table[job.ID, model.Batch]
-	stateTable
 	CountsByState [job.BatchCancelled + 1]atomic.Int64
 }
 
@@ -28,30 +26,24 @@ func (t *BatchTable) AddToTotals(b *model.Batch, sign int64) {
 	t.CountsByState[b.State].Add(sign)
 }
 
-func newBatchTable(s *Set, spec *Spec, e *tableEnv) stateTable {
-	t := rowcache.New(rowcache.Config[job.ID, model.Batch]{
-		Hash: hashID[job.ID], RowBytes: record.BatchSize, Load: e.loadBatch,
-		MaxRows: MaxCachedBatches, MaxBytes: int64(e.cfg.MaxJobCacheBytes) / 16,
-	})
-	s.Batches = &BatchTable{Table: t, stateTable: newCachedTable(spec, t, rowEncoder[job.ID, model.Batch]{
-		updateIndexes: indexBatches,
-		keyColumns:    func(id job.ID) []driver.Value { return []driver.Value{int64(id), nil, nil, nil, nil}[:1] },
-		appendValueColumns: func(tx *database.Tx, columns []driver.Value, row *model.Batch) ([]driver.Value, error) {
-			doc, err := tx.EncodeWithChecksum(row)
-			return append(columns, row.Namespace, int64(row.State), record.NullIfZero(int64(row.Parent)), doc), err
+func (s *Set) addBatchTable(cfg Config) {
+	s.Batches = &BatchTable{Table: addCache(s, storage[job.ID, model.Batch]{
+		Spec: Spec{"batches", "id", "namespace, state, parent"}, key: idKey[job.ID], afterWrite: indexBatches, load: s.countBatches,
+		index: func(b *model.Batch) []any {
+			return []any{b.Namespace, int64(b.State), record.NullIfZero(int64(b.Parent))}
 		},
+	}, rowcache.Config[job.ID, model.Batch]{
+		Hash: hashID[job.ID], RowBytes: record.BatchSize, MaxRows: MaxCachedBatches, MaxBytes: int64(cfg.MaxJobCacheBytes) / 16,
 	})}
-	return s.Batches
 }
 
-// load computes CountsByState from the stored batches.
-func (t *BatchTable) load(ctx context.Context, st *database.DB) error {
-	return st.ForEachRow(ctx, "SELECT state, count(*) FROM batches GROUP BY state", func(r database.RowScanner) error {
+func (s *Set) countBatches(ctx context.Context) error {
+	return s.db.ForEachRow(ctx, "SELECT state, count(*) FROM batches GROUP BY state", func(r database.RowScanner) error {
 		var state job.BatchState
 		var n int64
 		err := r.Scan(&state, &n)
-		if err == nil && int(state) < len(t.CountsByState) {
-			t.CountsByState[state].Add(n)
+		if err == nil && state <= job.BatchCancelled {
+			s.Batches.CountsByState[state].Add(n)
 		}
 		return err
 	})

@@ -4,13 +4,13 @@
 // jobs table, keeps only its dirty rows and a bounded number of clean rows in memory. It loads
 // other rows by key when they are needed.
 //
-// A new table needs a migration, a field in [Set] and an entry in [Specs]. The table is then
+// A new table needs a migration, a field in [Set] and a definition in definitions.go. The table is then
 // automatically loaded, flushed, hashed and counted against the memory limits.
 //
-//   - set.go: all tables and the steps of a flush; spec.go: the list of tables
+//   - set.go: all tables and the steps of a flush; definitions.go: the list of tables
 //   - live.go: the locks that protect readers
-//   - table.go, cached.go, lookups.go: the generic table, its instances and its reads by key
+//   - table.go, counters.go: the generic tables; spec.go: their SQL
 //   - jobs.go, job_rows.go, job_payloads.go: writing jobs; keys.go: idempotency and deduplication keys
-//   - queues.go, type_counts.go, error_groups.go, minute_stats.go: counters
+//   - queues.go, type_counts.go, error_groups.go, history.go: counters
 //   - batches.go, runs.go: tables with index columns
 package tables

@@ -2,11 +2,9 @@ package tables
 
 import (
 	"cmp"
-	"context"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
@@ -21,43 +19,40 @@ const (
 	maxEmptyGroupsPerNamespace = 200
 )
 
-func errorGroupSize(g *record.DeadLetterGroup) int {
-	return 400 + len(g.NewestMessage) + 8*len(g.Trend)
-}
-
 // ErrorGroupTable keeps a running count of the dead letters in each group, so that the groups can
 // be listed without scanning jobs. A group whose last job is redriven remains as an empty group, so
 // that its first failure time and trend continue if the jobs fail again.
 type ErrorGroupTable struct {
 	*rowcache.Table[model.Key, record.DeadLetterGroup]
-	stateTable
 	GroupCount RowCount // excludes empty groups
 	emptyCount RowCount
-	empty      map[string][]emptyGroup // by namespace, in no particular order
+	empty      map[string][]*record.DeadLetterGroup // by namespace, in no particular order
 	set        *Set
 }
 
-type emptyGroup struct {
-	key          model.Key
-	lastFailedAt job.Time
-}
-
-func newErrorGroupTable(s *Set, spec *Spec, e *tableEnv) stateTable {
-	s.ErrorGroups = &ErrorGroupTable{set: s, empty: map[string][]emptyGroup{}}
-	s.ErrorGroups.stateTable = newResidentTable(&s.ErrorGroups.Table, spec, e, errorGroupSize)
-	return s.ErrorGroups
-}
-
-func (t *ErrorGroupTable) load(ctx context.Context, st *database.DB) error {
-	err := t.stateTable.load(ctx, st)
-	t.Each(func(key model.Key, g *record.DeadLetterGroup) {
-		if g.Count == 0 {
-			t.trackEmpty(key, g)
-		} else {
-			t.GroupCount.Add(g.Namespace, 1)
-		}
+func (s *Set) addErrorGroupTable() {
+	t := &ErrorGroupTable{Table: resident[record.DeadLetterGroup](s, "error_groups"), set: s, empty: map[string][]*record.DeadLetterGroup{}}
+	t.Observe(func(_ model.Key, old, next *record.DeadLetterGroup, _ int) {
+		t.count(old, -1)
+		t.count(next, 1)
 	})
-	return err
+	s.ErrorGroups = t
+}
+
+// count adds a version of a group to the totals if sign is 1, and subtracts it if sign is -1.
+func (t *ErrorGroupTable) count(g *record.DeadLetterGroup, sign int) {
+	switch {
+	case g == nil:
+	case g.Count != 0:
+		t.GroupCount.Add(g.Namespace, sign)
+	default:
+		t.emptyCount.Add(g.Namespace, sign)
+		list := slices.DeleteFunc(t.empty[g.Namespace], func(other *record.DeadLetterGroup) bool { return other == g })
+		if sign > 0 {
+			list = append(list, g)
+		}
+		t.empty[g.Namespace] = list
+	}
 }
 
 // AssignGroupToJob sets the ErrorGroup of a dead letter. Call it before storing the job.
@@ -96,7 +91,6 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 			g.Count--
 			t.Put(key, g)
 		} else if row != nil && row.Count == 1 {
-			t.GroupCount.Add(old.Namespace, -1)
 			if next != nil {
 				t.keepEmpty(key, *row)
 			} else {
@@ -111,10 +105,6 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 	g := &record.DeadLetterGroup{Namespace: next.Namespace, Queue: next.Queue, ID: next.ErrorGroup, Type: next.Type, FirstFailedAt: now}
 	if row, _ := t.Peek(key); row != nil {
 		g = new(*row)
-	}
-	if g.Count == 0 {
-		t.untrackEmpty(next.Namespace, key)
-		t.GroupCount.Add(next.Namespace, 1)
 	}
 	g.Count++
 	trend := record.ShiftTrend(g.Trend, g.LastFailedAt, now)
@@ -132,33 +122,16 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 func (t *ErrorGroupTable) keepEmpty(key model.Key, g record.DeadLetterGroup) {
 	g.Count, g.NewestMessage = 0, ""
 	t.Put(key, &g)
-	t.trackEmpty(key, &g)
 	if used, allowed := t.set.RowShare(&t.emptyCount, g.Namespace, maxEmptyGroups); used > min(allowed, maxEmptyGroupsPerNamespace) {
-		oldest := slices.MinFunc(t.empty[g.Namespace], func(a, b emptyGroup) int {
-			return cmp.Or(cmp.Compare(a.lastFailedAt, b.lastFailedAt), cmp.Compare(a.key, b.key))
+		oldest := slices.MinFunc(t.empty[g.Namespace], func(a, b *record.DeadLetterGroup) int {
+			return cmp.Or(cmp.Compare(a.LastFailedAt, b.LastFailedAt), cmp.Compare(a.Key(), b.Key()))
 		})
-		t.Remove(oldest.key)
-		t.untrackEmpty(g.Namespace, oldest.key)
-	}
-}
-
-func (t *ErrorGroupTable) trackEmpty(key model.Key, g *record.DeadLetterGroup) {
-	t.empty[g.Namespace] = append(t.empty[g.Namespace], emptyGroup{key, g.LastFailedAt})
-	t.emptyCount.Add(g.Namespace, 1)
-}
-
-func (t *ErrorGroupTable) untrackEmpty(namespace string, key model.Key) {
-	if i := slices.IndexFunc(t.empty[namespace], func(e emptyGroup) bool { return e.key == key }); i >= 0 {
-		t.empty[namespace] = slices.Delete(t.empty[namespace], i, i+1)
-		t.emptyCount.Add(namespace, -1)
+		t.Remove(oldest.Key())
 	}
 }
 
 // RemoveNamespace removes the groups of a namespace that has no jobs.
 func (t *ErrorGroupTable) RemoveNamespace(namespace string) {
-	for _, e := range t.empty[namespace] {
-		t.Remove(e.key)
-		t.emptyCount.Add(namespace, -1)
-	}
+	RemoveInNamespace(t.Table, namespace)
 	delete(t.empty, namespace)
 }

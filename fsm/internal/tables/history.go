@@ -28,7 +28,7 @@ const (
 // A job changes only the open minute, so a flush writes one row for each changed series. A minute
 // is added to the coarser periods when it closes; until then, readers must add it themselves.
 type HistoryTable struct {
-	*Spec
+	Spec
 	set         *Set
 	byKey       map[record.SeriesKey]*series
 	seriesCount RowCount
@@ -56,9 +56,19 @@ type historyRow struct {
 	stats     record.HistoryStats
 }
 
-func newHistoryTable(s *Set, spec *Spec, _ *tableEnv) stateTable {
-	s.History = &HistoryTable{Spec: spec, set: s, byKey: make(map[record.SeriesKey]*series)}
-	return s.History
+// The series do not count as resident rows, because they have their own limit, and users cannot delete them.
+func (s *Set) addHistoryTable() {
+	t := &HistoryTable{Spec: Spec{"history", "step, seq, namespace, type, queue, schedule", "activity"}, set: s, byKey: make(map[record.SeriesKey]*series)}
+	s.History = t
+	s.add(table{
+		Spec: t.Spec, load: t.load, write: t.write,
+		dirtyBytes: func() int { return historyRowSize * (len(t.dirtySeries) + len(t.unflushed.rows)) },
+		takeDirty: func() int {
+			t.queueDirtySeries()
+			t.flushing, t.unflushed = t.unflushed, historyChanges{}
+			return len(t.flushing.rows)
+		},
+	})
 }
 
 // Advance opens the periods that contain now. If the clock was set back, a new period may have the
@@ -179,10 +189,10 @@ func (t *HistoryTable) RemoveNamespace(namespace string) {
 	t.unflushed.deletedNamespaces = append(t.unflushed.deletedNamespaces, namespace)
 }
 
-func (t *HistoryTable) load(ctx context.Context, db *database.DB) error {
+func (t *HistoryTable) load(ctx context.Context) error {
 	for i, resolution := range record.HistoryResolutions {
 		step := int64(resolution.Step)
-		err := db.QueryRows(ctx, sqlOpenHistory, []any{step, step}, func(r database.RowScanner) (bool, error) {
+		err := t.set.db.QueryRows(ctx, sqlOpenHistory, []any{step, step}, func(r database.RowScanner) (bool, error) {
 			var key record.SeriesKey
 			stats, err := database.DecodeRow[record.HistoryStats](r, &key.Namespace, &key.Type, &key.Queue, &key.Schedule)
 			if err == nil {
@@ -195,11 +205,6 @@ func (t *HistoryTable) load(ctx context.Context, db *database.DB) error {
 		}
 	}
 	return nil
-}
-
-func (t *HistoryTable) takeDirty() {
-	t.queueDirtySeries()
-	t.flushing, t.unflushed = t.unflushed, historyChanges{}
 }
 
 func (t *HistoryTable) write(tx *database.Tx) error {
@@ -222,14 +227,3 @@ func (t *HistoryTable) write(tx *database.Tx) error {
 	}
 	return nil
 }
-
-func (t *HistoryTable) dirtyBytes() int {
-	return historyRowSize * (len(t.dirtySeries) + len(t.unflushed.rows))
-}
-
-// residentBytes is zero because the series have their own limit, and users cannot delete them to
-// free memory.
-func (t *HistoryTable) residentBytes() int64 { return 0 }
-func (t *HistoryTable) flushingCount() int   { return len(t.flushing.rows) }
-func (t *HistoryTable) markFlushed()         {}
-func (t *HistoryTable) releaseFlushed()      { t.flushing = historyChanges{} }

@@ -27,20 +27,28 @@ type period struct {
 // HistoryPeriodTable holds the open period of each resolution, and the current period of uptime.
 // Its users must hold LiveState.ApplyMu.
 type HistoryPeriodTable struct {
-	*Spec
+	Spec
+	db              *database.DB
 	open            [len(record.HistoryResolutions)]period
 	uptime          period
 	dirty, flushing []period
 }
 
-func newHistoryPeriodTable(s *Set, spec *Spec, _ *tableEnv) stateTable {
-	t := &HistoryPeriodTable{Spec: spec}
+func (s *Set) addHistoryPeriodTable() {
+	t := &HistoryPeriodTable{Spec: Spec{"history_periods", "step, seq", ""}, db: s.db}
 	t.uptime.HistoryResolution = record.HistoryResolution{Step: record.UptimeStep, Kept: uptimePeriodsKept}
 	for i, r := range record.HistoryResolutions {
 		t.open[i].HistoryResolution = r
 	}
 	s.HistoryPeriods = t
-	return t
+	s.add(table{
+		Spec: t.Spec, load: t.load, write: t.write,
+		dirtyBytes: func() int { return 64 * len(t.dirty) },
+		takeDirty: func() int {
+			t.flushing, t.dirty = t.dirty, nil
+			return len(t.flushing)
+		},
+	})
 }
 
 // Uptime returns the latest period in which the cluster was up.
@@ -64,12 +72,12 @@ func (t *HistoryPeriodTable) openNext(p *period, next record.HistoryPeriod) {
 	t.dirty = append(t.dirty, *p)
 }
 
-func (t *HistoryPeriodTable) load(ctx context.Context, db *database.DB) error {
+func (t *HistoryPeriodTable) load(ctx context.Context) error {
 	byStep := map[job.Duration]*period{record.UptimeStep: &t.uptime}
 	for i := range t.open {
 		byStep[t.open[i].Step] = &t.open[i]
 	}
-	return db.ForEachRow(ctx, t.SelectAllSQL(), func(r database.RowScanner) error {
+	return t.db.ForEachRow(ctx, t.SelectAllSQL(), func(r database.RowScanner) error {
 		var step, seq int64
 		row, err := database.DecodeRow[record.HistoryPeriod](r, &step, &seq)
 		if p := byStep[job.Duration(step)]; err == nil && p != nil {
@@ -102,10 +110,3 @@ func (t *HistoryPeriodTable) write(tx *database.Tx) error {
 	}
 	return nil
 }
-
-func (t *HistoryPeriodTable) takeDirty()           { t.flushing, t.dirty = t.dirty, nil }
-func (t *HistoryPeriodTable) dirtyBytes() int      { return 64 * len(t.dirty) }
-func (t *HistoryPeriodTable) residentBytes() int64 { return 0 }
-func (t *HistoryPeriodTable) flushingCount() int   { return len(t.flushing) }
-func (t *HistoryPeriodTable) markFlushed()         {}
-func (t *HistoryPeriodTable) releaseFlushed()      { t.flushing = nil }

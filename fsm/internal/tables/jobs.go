@@ -18,7 +18,6 @@ import (
 type JobTable struct {
 	*rowcache.Table[job.ID, model.Job]
 
-	tableSpec  *Spec
 	db         *database.DB
 	segments   segment.Store
 	noSegments bool // see Config.NoSegments
@@ -32,15 +31,29 @@ type JobTable struct {
 
 type jobChange = rowcache.Change[job.ID, model.Job]
 
-func newJobTable(s *Set, spec *Spec, e *tableEnv) stateTable {
-	t := &JobTable{tableSpec: spec, db: e.db, noSegments: e.cfg.NoSegments}
+const sqlGetJob = "SELECT doc FROM jobs WHERE id = ?"
+
+func (s *Set) addJobTable(cfg Config) {
+	t := &JobTable{db: s.db, noSegments: cfg.NoSegments}
 	t.Table = rowcache.New(rowcache.Config[job.ID, model.Job]{
 		Hash: hashID[job.ID], RowBytes: record.JobSize, Load: t.ReadStored,
 		IsCold:  func(j *model.Job) bool { return j.State.Terminal() },
-		MaxRows: e.cfg.MaxCachedJobs, MaxBytes: int64(e.cfg.MaxJobCacheBytes),
+		MaxRows: cfg.MaxCachedJobs, MaxBytes: int64(cfg.MaxJobCacheBytes),
 	})
 	s.Jobs = t
-	return t
+	s.add(table{
+		Spec:       Spec{"jobs", "id", ""}, // jobWriter adds the index columns
+		dirtyBytes: t.Stats.DirtyBytes, write: t.write,
+		takeDirty: func() int {
+			t.flushingChanges = t.TakeDirty(t.flushingChanges[:0])
+			return len(t.flushingChanges)
+		},
+		markFlushed: func() {
+			t.segments.AfterCommit()
+			t.MarkFlushed(t.flushingChanges)
+			clear(t.flushingChanges)
+		},
+	})
 }
 
 // ReadStored reads a job from its row or segment, bypassing the row cache. It returns nil if SQLite
@@ -81,19 +94,6 @@ func (t *JobTable) JobBytesWithoutLoading(id job.ID) int {
 	return max(n, record.FrameContentSize(header))
 }
 
-func (t *JobTable) spec() *Spec                              { return t.tableSpec }
-func (t *JobTable) load(context.Context, *database.DB) error { return nil }
-func (t *JobTable) residentBytes() int64                     { return 0 }
-func (t *JobTable) flushingCount() int                       { return len(t.flushingChanges) }
-func (t *JobTable) releaseFlushed()                          { clear(t.flushingChanges) }
-
-func (t *JobTable) dirtyBytes() int {
-	_, bytes := t.Stats.DirtyRowsAndBytes()
-	return bytes
-}
-
-func (t *JobTable) takeDirty() { t.flushingChanges = t.TakeDirty(t.flushingChanges[:0]) }
-
 // FlushingWithInlineLogs returns the number of jobs in the current flush that have inline logs. Only
 // the flusher may call it.
 func (t *JobTable) FlushingWithInlineLogs() (n int) {
@@ -103,11 +103,6 @@ func (t *JobTable) FlushingWithInlineLogs() (n int) {
 		}
 	}
 	return n
-}
-
-func (t *JobTable) markFlushed() {
-	t.segments.AfterCommit()
-	t.MarkFlushed(t.flushingChanges)
 }
 
 // write stores the changed jobs. If an ID range has enough newly completed jobs, those jobs go into

@@ -4,19 +4,21 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/keyindex"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// keyTableSpec is not in Specs, because the way that keys are divided into rows differs between nodes.
-var keyTableSpec = Spec{Name: "key_buckets", SinceSchemaVersion: 1}
-
 // KeyTable holds the idempotency and deduplication keys. Its exported methods are safe for
 // concurrent use.
 type KeyTable struct {
-	index           *keyindex.Index
-	flushingChanges int
+	index *keyindex.Index
+}
+
+// The table is not in Specs, because the way that keys are divided into rows differs between nodes.
+func (s *Set) addKeyTable(cfg Config) {
+	x := keyindex.New(s.db, cfg.MaxKeyIndexBytes)
+	s.IdempotencyAndDedupKeys = &KeyTable{x}
+	s.add(table{Spec: Spec{Name: "key_buckets"}, load: x.Load, dirtyBytes: x.DirtyBytes, takeDirty: x.TakeDirty, write: x.Write, markFlushed: x.MarkFlushed})
 }
 
 // Get returns the owner of a key, or the zero Owner if there is none.
@@ -35,13 +37,3 @@ func (t *KeyTable) Remove(key model.Key) { t.index.Set(keyindex.DigestOf(key), k
 
 // DatabaseReads returns the number of queries that Get has run.
 func (t *KeyTable) DatabaseReads() int64 { return t.index.BucketReads() }
-
-func (t *KeyTable) spec() *Spec                                    { return &keyTableSpec }
-func (t *KeyTable) load(ctx context.Context, _ *database.DB) error { return t.index.Load(ctx) }
-func (t *KeyTable) dirtyBytes() int                                { return t.index.DirtyBytes() }
-func (t *KeyTable) residentBytes() int64                           { return 0 }
-func (t *KeyTable) takeDirty()                                     { t.flushingChanges = t.index.TakeDirty() }
-func (t *KeyTable) flushingCount() int                             { return t.flushingChanges }
-func (t *KeyTable) write(tx *database.Tx) error                    { return t.index.Write(tx) }
-func (t *KeyTable) markFlushed()                                   { t.index.MarkFlushed() }
-func (t *KeyTable) releaseFlushed()                                {}

@@ -16,6 +16,7 @@ import (
 
 const (
 	sqlDeleteDependencies = "DELETE FROM open_dependencies WHERE job BETWEEN ? AND ?"
+	sqlDeleteRunItems     = "DELETE FROM run_items WHERE run = ?"
 	sqlHoldChildRun       = "UPDATE expiry SET held = 2 WHERE kind = 2 AND id = ? AND +held = 0 AND (SELECT parent FROM runs WHERE runs.id = expiry.id) = ?"
 	sqlReleaseChildRuns   = "UPDATE expiry SET held = 0 WHERE kind = 2 AND +held = 2 AND id IN (SELECT id FROM runs WHERE parent = ?)"
 	sqlAddDeletedParent   = "INSERT OR IGNORE INTO deleted_parents SELECT parent FROM runs WHERE parent = ? LIMIT 1"
@@ -93,9 +94,8 @@ func indexRuns(tx *database.Tx, changes []rowcache.Change[job.ID, model.Run]) er
 		switch {
 		case err != nil:
 		case c.Row == nil:
-			if err = tx.Exec(sqlAddDeletedParent, int64(c.Key)); err == nil {
-				err = expiry.DeleteReferences(tx, expiry.Run, c.Key, c.Key)
-			}
+			err = errors.Join(tx.Exec(sqlAddDeletedParent, int64(c.Key)), tx.Exec(sqlDeleteRunItems, int64(c.Key)),
+				expiry.DeleteReferences(tx, expiry.Run, c.Key, c.Key))
 		case wasFinished: // a retry can supersede the run's children
 			err = tx.Exec(sqlReleaseChildRuns, int64(c.Key))
 		}

@@ -1,10 +1,7 @@
 package tables
 
 import (
-	"database/sql/driver"
-
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
@@ -18,65 +15,43 @@ const (
 	maxCachedRunItems         = 16_384
 )
 
-func newRunTable(s *Set, spec *Spec, e *tableEnv) stateTable {
-	s.Runs = rowcache.New(rowcache.Config[job.ID, model.Run]{
-		Hash: hashID[job.ID], RowBytes: record.RunSize, Load: e.loadRun,
-		IsCold:  func(r *model.Run) bool { return r.State.Ended() },
-		MaxRows: maxCachedRuns, MaxBytes: int64(e.cfg.MaxJobCacheBytes) / 8,
+func (s *Set) addRunTables(cfg Config) {
+	maxBytes := int64(cfg.MaxJobCacheBytes) / 16
+	s.WorkflowVersions = addCache(s, storage[model.Key, model.WorkflowVersion]{
+		Spec: Spec{"workflow_versions", "name", ""}, key: nameKey,
+	}, rowcache.Config[model.Key, model.WorkflowVersion]{
+		Hash: hashKey, RowBytes: RowBytes[model.WorkflowVersion], MaxRows: maxCachedWorkflowVersions, MaxBytes: maxBytes,
 	})
-	return newCachedTable(spec, s.Runs, rowEncoder[job.ID, model.Run]{
-		updateIndexes: indexRuns,
-		keyColumns: func(id job.ID) []driver.Value {
-			return []driver.Value{int64(id), nil, nil, nil, nil, nil, nil, nil, nil}[:1]
+	s.Runs = addCache(s, storage[job.ID, model.Run]{
+		Spec: Spec{"runs", "id", "namespace, workflow, state, parent, wake, key, acts"}, key: idKey[job.ID], afterWrite: indexRuns,
+		index: func(r *model.Run) []any {
+			return []any{
+				r.Namespace, r.Workflow, int64(r.State), record.NullIfZero(int64(record.ParentRunID(r))), record.NullIfZero(int64(record.RunWakeTime(r))),
+				record.RunConcurrencyKeyColumn(r), record.NullIfZero(record.NeedsLeaderColumn(r)),
+			}
 		},
-		appendValueColumns: func(tx *database.Tx, columns []driver.Value, r *model.Run) ([]driver.Value, error) {
-			doc, err := tx.EncodeWithChecksum(r)
-			return append(columns, r.Namespace, r.Workflow, int64(r.State), record.NullIfZero(int64(record.ParentRunID(r))), record.NullIfZero(int64(record.RunWakeTime(r))), record.RunConcurrencyKeyColumn(r), record.NullIfZero(record.NeedsLeaderColumn(r)), doc), err
-		},
+	}, rowcache.Config[job.ID, model.Run]{
+		Hash: hashID[job.ID], RowBytes: record.RunSize, MaxRows: maxCachedRuns, MaxBytes: 2 * maxBytes,
+		IsCold: func(r *model.Run) bool { return r.State.Ended() },
 	})
-}
-
-func newWorkflowVersionTable(s *Set, spec *Spec, e *tableEnv) stateTable {
-	s.WorkflowVersions = rowcache.New(rowcache.Config[model.Key, model.WorkflowVersion]{
-		Hash: e.hashKey, Load: e.loadWorkflowVersion,
-		RowBytes: func(v *model.WorkflowVersion) int { return 300 + len(v.Source) },
-		MaxRows:  maxCachedWorkflowVersions, MaxBytes: int64(e.cfg.MaxJobCacheBytes) / 16,
-	})
-	return newCachedTable(spec, s.WorkflowVersions, documentEncoder[model.Key, model.WorkflowVersion](textKeyColumn))
+	s.RunItems = &RunItemTable{addCache(s, storage[job.StepRef, model.RunItem]{
+		Spec: Spec{"run_items", "run, step, item", "state"}, afterWrite: indexRunItems,
+		key:   func(ref job.StepRef) []any { return []any{int64(ref.Run), ref.Step, ref.Item} },
+		index: func(i *model.RunItem) []any { return []any{int64(i.State)} },
+	}, rowcache.Config[job.StepRef, model.RunItem]{
+		Hash:     func(ref job.StepRef) uint32 { return hashID(ref.Run) + hashID(ref.Item) },
+		RowBytes: RowBytes[model.RunItem], MaxRows: maxCachedRunItems, MaxBytes: maxBytes,
+		IsCold: func(i *model.RunItem) bool { return i.State.Ended() },
+	})}
 }
 
 // RunItemTable is the table of loop items. When a workflow run is deleted, one SQL statement
 // deletes all of the run's items.
 type RunItemTable struct {
 	*rowcache.Table[job.StepRef, model.RunItem]
-	stateTable
-	deletedRuns, flushingDeletedRuns []job.ID // runs whose items must be deleted: by the next flush (deletedRuns) or by the flush in progress (flushingDeletedRuns)
 }
 
-func newRunItemTable(s *Set, spec *Spec, e *tableEnv) stateTable {
-	t := rowcache.New(rowcache.Config[job.StepRef, model.RunItem]{
-		Hash: func(ref job.StepRef) uint32 {
-			return e.hashKey(model.Key(ref.Step)) + hashID(ref.Run)*0x9e3779b1 + uint32(ref.Item) //nolint:gosec // only a hash
-		},
-		RowBytes: func(i *model.RunItem) int { return 300 + len(i.Output) + model.RunErrorSize(i.Error) },
-		IsCold:   func(i *model.RunItem) bool { return i.State.Ended() },
-		Load:     e.loadRunItem,
-		MaxRows:  maxCachedRunItems, MaxBytes: int64(e.cfg.MaxJobCacheBytes) / 16,
-	})
-	s.RunItems = &RunItemTable{Table: t, stateTable: newCachedTable(spec, t, rowEncoder[job.StepRef, model.RunItem]{
-		updateIndexes: indexRunItems,
-		keyColumns: func(ref job.StepRef) []driver.Value {
-			return []driver.Value{int64(ref.Run), ref.Step, ref.Item, nil, nil}[:3]
-		},
-		appendValueColumns: func(tx *database.Tx, columns []driver.Value, i *model.RunItem) ([]driver.Value, error) {
-			doc, err := tx.EncodeWithChecksum(i)
-			return append(columns, int64(i.State), doc), err
-		},
-	})}
-	return s.RunItems
-}
-
-// RemoveRun deletes all items of a run.
+// RemoveRun deletes the unflushed items of a deleted run. indexRuns deletes the stored items.
 func (r *RunItemTable) RemoveRun(id job.ID) {
 	var keys []job.StepRef
 	r.EachDirty(func(c rowcache.Change[job.StepRef, model.RunItem]) {
@@ -87,23 +62,4 @@ func (r *RunItemTable) RemoveRun(id job.ID) {
 	for _, key := range keys {
 		r.Remove(key)
 	}
-	r.deletedRuns = append(r.deletedRuns, id)
-}
-
-func (r *RunItemTable) takeDirty() {
-	r.stateTable.takeDirty()
-	r.deletedRuns, r.flushingDeletedRuns = r.flushingDeletedRuns[:0], r.deletedRuns
-}
-
-func (r *RunItemTable) flushingCount() int {
-	return r.stateTable.flushingCount() + len(r.flushingDeletedRuns)
-}
-
-func (r *RunItemTable) write(tx *database.Tx) error {
-	for _, id := range r.flushingDeletedRuns {
-		if err := tx.Exec("DELETE FROM run_items WHERE run = ?", int64(id)); err != nil {
-			return err
-		}
-	}
-	return r.stateTable.write(tx)
 }

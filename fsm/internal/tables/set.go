@@ -3,11 +3,11 @@ package tables
 import (
 	"context"
 	"fmt"
-	"hash/maphash"
+	"sync"
+	"sync/atomic"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/fsm/internal/keyindex"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
@@ -59,11 +59,10 @@ type Set struct {
 	JoinTokens              *rowcache.Table[model.Key, model.JoinToken]  // by ID
 	Enrollments             *rowcache.Table[model.Key, model.Enrollment] // by agent
 
-	allTables []stateTable // in the order of Specs, followed by the keys
-	usage     usageByNamespace
-
-	// ReadArtifactChunk returns a chunk without caching it, or nil if it does not exist.
-	ReadArtifactChunk func(context.Context, record.ChunkKey) (*model.ArtifactChunk, error)
+	db            *database.DB
+	tables        []*table
+	usage         sync.Map // *Usage by namespace
+	residentBytes atomic.Int64
 }
 
 // Config sets the cache limits, which determine how many rows stay in memory after they have been
@@ -82,30 +81,17 @@ type Config struct {
 	NoSegments bool
 }
 
-// newSet returns empty tables.
-func newSet(db *database.DB, cfg Config) *Set {
-	s := new(Set)
-	seed := maphash.MakeSeed() // a random seed is safe, because it affects only the layout in memory
-	env := &tableEnv{cfg: cfg, db: db, hashKey: func(k model.Key) uint32 { return uint32(maphash.String(seed, string(k))) }}
-	for i := range Specs {
-		s.allTables = append(s.allTables, Specs[i].newTable(s, &Specs[i], env))
-	}
-	s.IdempotencyAndDedupKeys = &KeyTable{index: keyindex.New(db, cfg.MaxKeyIndexBytes)}
-	s.allTables = append(s.allTables, s.IdempotencyAndDedupKeys)
-	s.trackUsage()
-	return s
-}
+func (s *Set) add(t table) { s.tables = append(s.tables, &t) }
 
 // Load creates the tables for db and reads all resident rows into memory.
 func Load(ctx context.Context, db *database.DB, cfg Config) (*Set, error) {
 	s := newSet(db, cfg)
-	for _, t := range s.allTables {
-		spec := t.spec()
-		if spec.SinceSchemaVersion > db.SchemaVersion() {
+	for _, t := range s.tables {
+		if t.load == nil || addedInSchemaVersion[t.Name] > db.SchemaVersion() {
 			continue
 		}
-		if err := t.load(ctx, db); err != nil {
-			return nil, fmt.Errorf("load %s: %w", spec.Name, err)
+		if err := t.load(ctx); err != nil {
+			return nil, fmt.Errorf("load %s: %w", t.Name, database.ExplainError(db.Path, err))
 		}
 	}
 	return s, nil
@@ -114,19 +100,14 @@ func Load(ctx context.Context, db *database.DB, cfg Config) (*Set, error) {
 // DirtyBytes returns the size of the rows that no flush has collected yet. Call it from the
 // goroutine that applies log entries, or while that goroutine is paused.
 func (s *Set) DirtyBytes() (n int) {
-	for _, t := range s.allTables {
+	for _, t := range s.tables {
 		n += t.dirtyBytes()
 	}
 	return n
 }
 
 // ResidentBytes returns the size of the rows that stay in memory until they are deleted.
-func (s *Set) ResidentBytes() (n int64) {
-	for _, t := range s.allTables {
-		n += t.residentBytes()
-	}
-	return n
-}
+func (s *Set) ResidentBytes() int64 { return s.residentBytes.Load() }
 
 // FlushInfo holds the details of a flush that TakeDirty needs.
 type FlushInfo struct {
@@ -140,16 +121,15 @@ type FlushInfo struct {
 // entry is being applied.
 func (s *Set) TakeDirty(f FlushInfo) (rows int) {
 	s.Jobs.currentFlush = f
-	for _, t := range s.allTables {
-		t.takeDirty()
-		rows += t.flushingCount()
+	for _, t := range s.tables {
+		rows += t.takeDirty()
 	}
 	return rows
 }
 
 // Write stores the rows that TakeDirty collected.
 func (s *Set) Write(tx *database.Tx) error {
-	for _, t := range s.allTables {
+	for _, t := range s.tables {
 		if err := t.write(tx); err != nil {
 			return err
 		}
@@ -160,9 +140,10 @@ func (s *Set) Write(tx *database.Tx) error {
 // MarkFlushed makes the collected rows evictable. It must be called after the transaction passed to
 // Write has committed.
 func (s *Set) MarkFlushed() {
-	for _, t := range s.allTables {
-		t.markFlushed()
-		t.releaseFlushed()
+	for _, t := range s.tables {
+		if t.markFlushed != nil {
+			t.markFlushed()
+		}
 	}
 }
 
@@ -250,3 +231,16 @@ func (s *Set) Enrollment(agent model.Key) *model.Enrollment {
 	}
 	return row
 }
+
+const accessStateKey = "cluster"
+
+// AccessState returns a copy of the only row of the table access_state, or the zero value.
+func (s *Set) AccessState() model.AccessState {
+	if row, _ := s.accessState.Peek(accessStateKey); row != nil {
+		return *row
+	}
+	return model.AccessState{}
+}
+
+// SetAccessState replaces the row that AccessState returns.
+func (s *Set) SetAccessState(row model.AccessState) { s.accessState.Put(accessStateKey, &row) }

@@ -7,17 +7,18 @@ import (
 
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/plantest"
+	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-func tableSpecNamed(t *testing.T, name string) *Spec {
+func tableSpecNamed(t *testing.T, name string) Spec {
 	t.Helper()
-	for i := range Specs {
-		if Specs[i].Name == name {
-			return &Specs[i]
+	for _, s := range Specs(schema.NewestSupportedVersion) {
+		if s.Name == name {
+			return s
 		}
 	}
 	t.Fatalf("Specs has no table named %s", name)
-	return nil
+	return Spec{}
 }
 
 // TestSpecsMatchSchemaAndSet checks that each Spec lists its table's primary key and initializes
@@ -29,8 +30,7 @@ func TestSpecsMatchSchemaAndSet(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range Specs {
-		s := &Specs[i]
+	for _, s := range Specs(schema.NewestSupportedVersion) {
 		var key []string
 		err := db.ForEachRow(t.Context(), "SELECT name FROM pragma_table_info('"+s.Name+"') WHERE pk > 0 ORDER BY pk", func(r database.RowScanner) error {
 			key = append(key, "")
@@ -39,15 +39,12 @@ func TestSpecsMatchSchemaAndSet(t *testing.T) {
 		if err != nil || strings.Join(key, ", ") != s.KeyColumns {
 			t.Errorf("table %s has the primary key %q, but its Spec lists %q (error: %v)", s.Name, key, s.KeyColumns, err)
 		}
-		if set.allTables[i].spec() != s {
-			t.Errorf("table %s has different positions in allTables and Specs", s.Name)
-		}
 	}
 	// Every table in Set must have a Spec. Otherwise it would be nil or never flushed.
 	state := reflect.ValueOf(set).Elem()
 	found := 0
 	for field, value := range state.Fields() {
-		if !field.Type.Implements(reflect.TypeFor[stateTable]()) && !strings.Contains(field.Type.String(), "rowcache.") {
+		if !strings.Contains(field.Type.String(), "Table") {
 			continue
 		}
 		found++
@@ -55,7 +52,7 @@ func TestSpecsMatchSchemaAndSet(t *testing.T) {
 			t.Errorf("no Spec initializes Set.%s", field.Name)
 		}
 	}
-	if found != len(set.allTables) {
-		t.Errorf("%d tables are flushed, but Set has %d", len(set.allTables), found)
+	if found != len(set.tables) {
+		t.Errorf("%d tables are flushed, but Set has %d", len(set.tables), found)
 	}
 }

@@ -9,19 +9,11 @@ import (
 // StoredBytesTable holds each namespace's usage of the stored_bytes quota. Total and HistoryBytes are safe
 // for concurrent use. The other methods may be called only while applying a log entry.
 type StoredBytesTable struct {
-	stateTable
 	rows *rowcache.Table[model.Key, record.StoredBytesRow]
 
 	// Consecutive changes are usually in the same namespace, so they are added up before they are stored.
 	pendingNamespace string
 	pending          record.StoredBytesRow
-}
-
-func newStoredBytesTable(s *Set, spec *Spec, e *tableEnv) stateTable {
-	t := new(StoredBytesTable)
-	t.stateTable = newResidentTable(&t.rows, spec, e, func(*record.StoredBytesRow) int { return 100 })
-	s.StoredBytes = t
-	return t
 }
 
 // Add records that a namespace's data grew by the given number of bytes, which may be negative. See

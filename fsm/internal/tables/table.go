@@ -2,8 +2,8 @@ package tables
 
 import (
 	"context"
-	"database/sql/driver"
 	"fmt"
+	"hash/maphash"
 
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
@@ -11,159 +11,129 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// stateTable is the interface that Set uses to load and flush a table.
-type stateTable interface {
-	spec() *Spec
-	// load reads the table's resident data at startup. It does nothing if all rows are loaded on
-	// demand.
-	load(ctx context.Context, st *database.DB) error
-	// dirtyBytes estimates the size of the dirty rows. residentBytes estimates the size of the rows
-	// that are permanently kept in memory, as opposed to cached.
-	dirtyBytes() int
-	residentBytes() int64
+// table holds the functions with which a Set loads and flushes one table. It has no type parameters,
+// which keeps builds fast (see package rowcache).
+type table struct {
+	Spec
+	// load, if not nil, reads the table's resident data at startup.
+	load func(context.Context) error
+	// dirtyBytes estimates the size of the rows that no flush has collected yet.
+	dirtyBytes func() int
 
-	// A flush calls the following methods in order:
-	//   - takeDirty collects the dirty rows, while no log entry is being applied.
-	//   - flushingCount counts the collected rows.
-	//   - write stores the rows in SQLite.
-	//   - markFlushed marks the rows as clean, after the commit.
-	//   - releaseFlushed drops the references to the rows.
-	takeDirty()
-	flushingCount() int
-	write(tx *database.Tx) error
-	markFlushed()
-	releaseFlushed()
+	// A flush calls these in order. takeDirty collects the dirty rows between two log entries and
+	// returns their number. markFlushed, if not nil, is called after the commit.
+	takeDirty   func() int
+	write       func(*database.Tx) error
+	markFlushed func()
 }
 
-// cachedTable implements stateTable for a table that has a row cache and is written one row at a
-// time.
-//
-// To keep builds fast, refer to this generic type only through the stateTable interface. If the
-// type were reachable through the fields of fsm.Machine, every package that imports fsm would
-// compile its methods again. See package rowcache.
-type cachedTable[K comparable, V any] struct {
-	tableSpec       *Spec
-	rowCache        *rowcache.Table[K, V]
-	writer          rowEncoder[K, V]
-	flushingChanges []rowcache.Change[K, V] // collected by the current flush
-	// loadAllRowsFunc reads the whole table at startup. It is nil if rows are loaded on demand.
-	loadAllRowsFunc func(context.Context, *database.DB) error
+// storage describes how the rows of a table are stored. Spec and key are required.
+type storage[K comparable, V any] struct {
+	Spec
+	// key and index return the values of the Spec's columns.
+	key      func(K) []any
+	index    func(*V) []any
+	compress bool
+	// afterWrite updates other tables in the same transaction.
+	afterWrite func(*database.Tx, []rowcache.Change[K, V]) error
+	load       func(context.Context) error
 }
 
-func (t *cachedTable[K, V]) spec() *Spec { return t.tableSpec }
-func (t *cachedTable[K, V]) takeDirty() {
-	t.flushingChanges = t.rowCache.TakeDirty(t.flushingChanges[:0])
-}
-func (t *cachedTable[K, V]) flushingCount() int { return len(t.flushingChanges) }
-func (t *cachedTable[K, V]) markFlushed()       { t.rowCache.MarkFlushed(t.flushingChanges) }
-func (t *cachedTable[K, V]) releaseFlushed()    { clear(t.flushingChanges) }
+func nameKey(k model.Key) []any  { return []any{string(k)} }
+func idKey[T ~int64](id T) []any { return []any{int64(id)} }
 
-func (t *cachedTable[K, V]) write(tx *database.Tx) error {
-	return writeChanges(tx, t.tableSpec, &t.writer, t.flushingChanges)
-}
-
-func (t *cachedTable[K, V]) load(ctx context.Context, st *database.DB) error {
-	if t.loadAllRowsFunc == nil {
-		return nil
-	}
-	return t.loadAllRowsFunc(ctx, st)
-}
-
-func (t *cachedTable[K, V]) dirtyBytes() int {
-	_, bytes := t.rowCache.Stats.DirtyRowsAndBytes()
-	return bytes
-}
-
-func (t *cachedTable[K, V]) residentBytes() int64 {
-	if t.loadAllRowsFunc == nil {
-		return 0
-	}
-	return t.rowCache.Stats.Bytes()
-}
-
-// newCachedTable returns the stateTable of a table whose rows are loaded on demand.
-func newCachedTable[K comparable, V any](s *Spec, t *rowcache.Table[K, V], w rowEncoder[K, V]) stateTable {
-	return &cachedTable[K, V]{tableSpec: s, rowCache: t, writer: w}
-}
-
-// newResidentTable creates a table that is kept entirely in memory. Each row consists of a string
-// key and a document.
-//
-// The first argument points to a field of Set, in which newResidentTable stores the new row cache.
-// The returned stateTable loads and flushes that cache.
-func newResidentTable[V any, P record.DocumentPtr[V]](table **rowcache.Table[model.Key, V], s *Spec, e *tableEnv, size func(*V) int) stateTable {
-	t := rowcache.New(rowcache.Config[model.Key, V]{Hash: e.hashKey, RowBytes: size})
-	*table = t
-	return &cachedTable[model.Key, V]{
-		tableSpec: s, rowCache: t, writer: documentEncoder[model.Key, V, P](textKeyColumn),
-		loadAllRowsFunc: func(ctx context.Context, st *database.DB) error {
-			return loadDocs[V, P](ctx, st, s, func(key model.Key, row *V) { t.CacheIfAbsent(key, row) })
-		},
-	}
-}
-
-// loadDocs calls f for every row of a table that consists of a key and a document.
-func loadDocs[V any, P record.DocumentPtr[V]](ctx context.Context, st *database.DB, s *Spec, f func(model.Key, *V)) error {
-	return st.ForEachRow(ctx, s.SelectAllSQL(), func(r database.RowScanner) error {
-		var key model.Key
-		row, err := database.DecodeRow[V, P](r, &key)
-		if err == nil {
-			f(key, row)
+// addCache adds a table whose rows are in a row cache.
+func addCache[K comparable, V any, P record.DocumentPtr[V]](s *Set, st storage[K, V], cfg rowcache.Config[K, V]) *rowcache.Table[K, V] {
+	if cfg.MaxRows > 0 {
+		query := st.byKeySQL("SELECT doc")
+		cfg.Load = func(ctx context.Context, key K) (*V, error) {
+			row, err := database.LookupDoc[V, P](ctx, s.db, query, st.key(key)...)
+			if err != nil {
+				err = fmt.Errorf("read row %v of %s: %w", key, st.Name, err)
+			}
+			return row, err
 		}
-		return err
+	}
+	rows := rowcache.New(cfg)
+	var flushing []rowcache.Change[K, V]
+	s.add(table{
+		Spec: st.Spec, load: st.load, dirtyBytes: rows.Stats.DirtyBytes,
+		takeDirty: func() int {
+			flushing = rows.TakeDirty(flushing[:0])
+			return len(flushing)
+		},
+		write: func(tx *database.Tx) error { return writeChanges[K, V, P](tx, st, flushing) },
+		markFlushed: func() {
+			rows.MarkFlushed(flushing)
+			clear(flushing)
+		},
 	})
+	return rows
 }
 
-// rowEncoder converts rows to SQL values for writeChanges.
-type rowEncoder[K comparable, V any] struct {
-	// keyColumns returns the primary key columns.
-	keyColumns func(K) []driver.Value
-	// appendValueColumns appends the remaining columns.
-	appendValueColumns func(tx *database.Tx, columns []driver.Value, row *V) ([]driver.Value, error)
-	// updateIndexes, if not nil, updates the retention indexes after the changes are written.
-	updateIndexes func(*database.Tx, []rowcache.Change[K, V]) error
-}
-
-// documentEncoder returns the writer for rows that consist of a key and a document.
-func documentEncoder[K comparable, V any, P record.DocumentPtr[V]](key func(K) []driver.Value) rowEncoder[K, V] {
-	return rowEncoder[K, V]{keyColumns: key, appendValueColumns: func(tx *database.Tx, columns []driver.Value, row *V) ([]driver.Value, error) {
-		doc, err := tx.EncodeWithChecksum(P(row))
-		return append(columns, doc), err
+// resident adds a table that is kept entirely in memory, and whose key is a name.
+func resident[V any, P record.DocumentPtr[V]](s *Set, name string) (rows *rowcache.Table[model.Key, V]) {
+	st := storage[model.Key, V]{Spec: Spec{name, "name", ""}, key: nameKey, load: func(ctx context.Context) error {
+		return database.EachNamedDoc[V, P](ctx, s.db.ScanPool, name, func(key model.Key, row *V) error {
+			rows.CacheIfAbsent(key, row)
+			return nil
+		})
 	}}
+	rows = addCache[model.Key, V, P](s, st, rowcache.Config[model.Key, V]{Hash: hashKey, RowBytes: RowBytes[V, P]})
+	rows.Observe(func(_ model.Key, _, _ *V, growth int) { s.residentBytes.Add(int64(growth)) })
+	return rows
+}
+
+// RowBytes estimates the memory that a row uses.
+func RowBytes[V any, P record.DocumentPtr[V]](row *V) int {
+	size := 200 + P(row).Msgsize()
+	if _, ok := any(row).(*model.Alert); ok {
+		return max(size, 64<<10) // no quota may block an alert's state, so a large state is charged from the start
+	}
+	return size
+}
+
+// OperationSize estimates the memory of an operation. The result decides which operations are evicted,
+// so it must be the same on all nodes.
+func OperationSize(o *model.Operation) int {
+	return 500 + len(o.Filter) + len(o.Reason) + len(o.Error) + len(o.Set.Payload) + len(o.Set.PayloadBytes) + 8*len(o.JobsToRevisit) + 300*len(o.Errors)
 }
 
 // writeChanges inserts, replaces or deletes one row for each change.
-func writeChanges[K comparable, V any](tx *database.Tx, s *Spec, w *rowEncoder[K, V], changes []rowcache.Change[K, V]) error {
+func writeChanges[K comparable, V any, P record.DocumentPtr[V]](tx *database.Tx, st storage[K, V], changes []rowcache.Change[K, V]) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	putSQL, deleteSQL := s.putSQL(), s.deleteSQL()
+	putSQL, deleteSQL := st.putSQL(), st.byKeySQL("DELETE")
 	for _, c := range changes {
-		columns := w.keyColumns(c.Key)
-		if c.Row == nil {
-			if err := tx.Exec(deleteSQL, columns...); err != nil {
-				return err
+		query, columns := deleteSQL, st.key(c.Key)
+		if c.Row != nil {
+			doc, err := tx.Encode(P(c.Row))
+			if err != nil {
+				return fmt.Errorf("encode a row of %s: %w", st.Name, err)
 			}
-			continue
+			if st.compress {
+				doc = record.CompressDoc(doc)
+			}
+			if st.index != nil {
+				columns = append(columns, st.index(c.Row)...)
+			}
+			query, columns = putSQL, append(columns, record.AppendChecksum(doc))
 		}
-		columns, err := w.appendValueColumns(tx, columns, c.Row)
-		if err != nil {
-			return fmt.Errorf("encode a row of %s: %w", s.Name, err)
-		}
-		if err := tx.Exec(putSQL, columns...); err != nil {
+		if err := tx.Exec(query, columns...); err != nil {
 			return err
 		}
 	}
-	if w.updateIndexes == nil {
+	if st.afterWrite == nil {
 		return nil
 	}
-	return w.updateIndexes(tx, changes)
+	return st.afterWrite(tx, changes)
 }
 
-// textKeyColumn and integerKeyColumn return a single-column key as a slice of SQL values. The slice
-// has spare capacity, so that the document can be appended without another allocation.
-func textKeyColumn(k model.Key) []driver.Value { return []driver.Value{string(k), nil}[:1] }
-func integerKeyColumn(k int64) []driver.Value  { return []driver.Value{k, nil}[:1] }
+// hashSeed may be random, because it affects only the layout in memory.
+var hashSeed = maphash.MakeSeed()
+
+func hashKey(k model.Key) uint32 { return uint32(maphash.String(hashSeed, string(k))) }
 
 // hashID hashes a sequential ID for a row cache.
 func hashID[T ~int64 | ~uint64](id T) uint32 { return uint32(id) }
@@ -192,4 +162,12 @@ func RemoveInNamespace[V any](r *rowcache.Table[model.Key, V], namespace string)
 	for _, k := range keys {
 		r.Remove(k)
 	}
+}
+
+// uncached adds a table that keeps only its unflushed rows in memory.
+func uncached[K comparable, V any, P record.DocumentPtr[V]](s *Set, st storage[K, V]) *rowcache.Table[K, V] {
+	return addCache[K, V, P](s, st, rowcache.Config[K, V]{
+		Hash:     func(k K) uint32 { return uint32(maphash.Comparable(hashSeed, k)) },
+		RowBytes: RowBytes[V, P], MaxRows: 1, MaxBytes: 1,
+	})
 }

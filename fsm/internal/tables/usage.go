@@ -2,11 +2,11 @@ package tables
 
 import (
 	"cmp"
-	"sync"
 	"sync/atomic"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -19,19 +19,14 @@ type Usage struct {
 	ResidentBytes atomic.Int64
 }
 
-// usageByNamespace is safe for concurrent use.
-type usageByNamespace struct{ byName sync.Map }
-
-func (m *usageByNamespace) of(namespace string) *Usage {
-	u, ok := m.byName.Load(namespace)
+// Usage returns the counts of a namespace. "" is the default namespace.
+func (s *Set) Usage(namespace string) *Usage {
+	u, ok := s.usage.Load(namespace)
 	if !ok {
-		u, _ = m.byName.LoadOrStore(namespace, new(Usage))
+		u, _ = s.usage.LoadOrStore(namespace, new(Usage))
 	}
 	return u.(*Usage) //nolint:errcheck // the map holds nothing else
 }
-
-// Usage returns the counts of a namespace. "" is the default namespace.
-func (s *Set) Usage(namespace string) *Usage { return s.usage.of(namespace) }
 
 // Quota returns the quota row of a namespace, or nil if the namespace has no quotas.
 func (s *Set) Quota(namespace string) *model.Quota {
@@ -51,60 +46,28 @@ func CountsTowardAgentQuota(a *model.Agent) bool {
 	return a != nil && a.Status != job.AgentLost && a.Status != job.AgentLeft
 }
 
-// trackUsage makes the tables that a namespace can fill update its Usage. They must still be empty.
-func (s *Set) trackUsage() {
-	trackRows(s, s.Schedules.Table, nil)
-	trackRows(s, s.Types, nil)
-	trackRows(s, s.Limits, nil)
-	trackRows(s, s.RateLimitStates, nil)
-	trackRows(s, s.StickyKeys, nil)
-	trackRows(s, s.RolloutLocks, nil)
-	trackRows(s, s.Twins, nil)
-	trackRows(s, s.Secrets, nil)
-	trackRows(s, s.Channels, nil)
-	trackRows(s, s.Alerts, nil)
-	trackRows(s, s.ResourceOwners, nil)
-	trackRows(s, s.JoinTokens, nil)
-	trackRows(s, s.Enrollments, nil)
-	trackRows(s, s.Operations, nil)
-	trackRows(s, s.Workflows, func(u *Usage, w *model.Workflow, sign int64) { u.UnfinishedRuns.Add(sign * w.Runs.Open()) })
-	trackRows(s, s.Agents.Table, func(u *Usage, a *model.Agent, sign int64) {
-		if CountsTowardAgentQuota(a) {
-			u.Agents.Add(sign)
-		}
-	})
-}
-
-// trackRows charges the rows of a resident table to the namespace in their keys. If count is not nil,
-// it is called with a sign of 1 for each version of a row that is added, and -1 for each that is
-// replaced or removed.
-func trackRows[V any](s *Set, t *rowcache.Table[model.Key, V], count func(u *Usage, row *V, sign int64)) {
-	change := func(key model.Key, apply func()) {
-		old, _ := t.Peek(key)
-		oldSize, _ := t.CachedRowBytes(key)
-		apply()
-		next, _ := t.Peek(key)
-		size, _ := t.CachedRowBytes(key)
+// namespaced adds a resident table whose rows count toward the Usage of their namespaces.
+func namespaced[V any, P record.DocumentPtr[V]](s *Set, name string) *rowcache.Table[model.Key, V] {
+	rows := resident[V, P](s, name)
+	rows.Observe(func(key model.Key, old, next *V, growth int) {
 		namespace, _ := key.Split()
 		if join, _ := any(cmp.Or(next, old)).(*model.JoinToken); join != nil {
 			namespace = join.Namespace // the key is only the token's ID
 		}
 		u := s.Usage(namespace)
-		u.ResidentBytes.Add(int64(size - oldSize))
-		if count != nil && old != nil {
-			count(u, old, -1)
-		}
-		if count != nil && next != nil {
-			count(u, next, 1)
-		}
+		u.ResidentBytes.Add(int64(growth))
+		u.count(old, -1)
+		u.count(next, 1)
+	})
+	return rows
+}
+
+// count adds a version of a row to u if sign is 1, and subtracts it if sign is -1.
+func (u *Usage) count(row any, sign int64) {
+	if w, _ := row.(*model.Workflow); w != nil {
+		u.UnfinishedRuns.Add(sign * w.Runs.Open())
 	}
-	base := *t
-	t.Put = func(key model.Key, row *V) { change(key, func() { base.Put(key, row) }) }
-	t.PutGrown = func(key model.Key, row *V, _ int) { t.Put(key, row) }
-	t.Insert = func(key model.Key, row *V) { change(key, func() { base.Insert(key, row) }) }
-	t.Remove = func(key model.Key) { t.Put(key, nil) }
-	t.CacheIfAbsent = func(key model.Key, row *V) *V {
-		change(key, func() { row = base.CacheIfAbsent(key, row) })
-		return row
+	if a, _ := row.(*model.Agent); CountsTowardAgentQuota(a) {
+		u.Agents.Add(sign)
 	}
 }

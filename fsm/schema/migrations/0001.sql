@@ -208,14 +208,14 @@ CREATE TABLE type_counts (
 CREATE TABLE error_groups (name TEXT PRIMARY KEY, doc BLOB NOT NULL) WITHOUT ROWID;
 
 -- The declared limits.
-CREATE TABLE limits (key TEXT PRIMARY KEY, doc BLOB NOT NULL) WITHOUT ROWID;
+CREATE TABLE limits (name TEXT PRIMARY KEY, doc BLOB NOT NULL) WITHOUT ROWID;
 
 -- For each rate key, the earliest time at which the next job with that key may start.
-CREATE TABLE rates (key TEXT PRIMARY KEY, doc BLOB NOT NULL) WITHOUT ROWID;
+CREATE TABLE rates (name TEXT PRIMARY KEY, doc BLOB NOT NULL) WITHOUT ROWID;
 
 ---- Agents ----
 
-CREATE TABLE agents (id TEXT PRIMARY KEY, doc BLOB NOT NULL) WITHOUT ROWID;
+CREATE TABLE agents (name TEXT PRIMARY KEY, doc BLOB NOT NULL) WITHOUT ROWID;
 
 -- The desired and reported state of each agent.
 CREATE TABLE twins (name TEXT PRIMARY KEY, doc BLOB NOT NULL) WITHOUT ROWID;

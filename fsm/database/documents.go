@@ -1,0 +1,63 @@
+package database
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/tinylib/msgp/msgp"
+)
+
+// Collect returns the result of scan for every row of a query.
+func Collect[T any](ctx context.Context, q Queryer, scan func(RowScanner, *T) error, query string, args ...any) (list []T, err error) {
+	err = QueryRows(ctx, q, query, args, func(r RowScanner) (bool, error) {
+		var row T
+		err := scan(r, &row)
+		list = append(list, row)
+		return true, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return list, nil
+}
+
+// Column scans a row's only column, for Collect.
+func Column[T any](r RowScanner, to *T) error { return r.Scan(to) }
+
+// Document decodes a row's only column, for Collect.
+func Document[T any, P record.DocumentPtr[T]](r RowScanner, to **T) (err error) {
+	*to, err = DecodeRow[T, P](r)
+	return err
+}
+
+// EachNamedDoc calls f for every row of a table whose key is the column "name".
+func EachNamedDoc[T any, P record.DocumentPtr[T]](ctx context.Context, q Queryer, table string, f func(model.Key, *T) error) error {
+	return ForEachRow(ctx, q, "SELECT name, doc FROM "+table+" ORDER BY name", func(r RowScanner) error {
+		var key model.Key
+		row, err := DecodeRow[T, P](r, &key)
+		if err != nil {
+			return err
+		}
+		return f(key, row)
+	})
+}
+
+// ReadDoc returns the document that a query selects, or a zero value if there is none.
+func ReadDoc[T any, P record.DocumentPtr[T]](ctx context.Context, q Queryer, query string, args ...any) (row *T, found bool, err error) {
+	rows, err := Collect(ctx, q, Document[T, P], query, args...)
+	if len(rows) == 0 {
+		return new(T), false, err
+	}
+	return rows[0], true, nil
+}
+
+// WriteDoc runs a statement whose first parameter is a document.
+func WriteDoc(ctx context.Context, tx *sql.Tx, query string, row msgp.Marshaler, args ...any) error {
+	doc, err := row.MarshalMsg(nil)
+	if err == nil {
+		_, err = tx.ExecContext(ctx, query, append([]any{record.AppendChecksum(doc)}, args...)...)
+	}
+	return err
+}
