@@ -67,7 +67,7 @@ func TestNamespaces(t *testing.T) {
 			if err != nil || len(jobs) != 1 || jobs[0].Namespace != namespace {
 				t.Errorf("namespace %q: got jobs %+v, %v; want 1 job", namespace, jobs, err)
 			}
-			if n, err := h.machine.Query().CountJobs(t.Context(), model.JobFilter{Namespace: namespace}); n != 1 || err != nil {
+			if n, _, err := h.machine.Query().CountJobsWithin(t.Context(), model.JobFilter{Namespace: namespace}, 0); n != 1 || err != nil {
 				t.Errorf("namespace %q: CountJobs = %d, %v; want 1", namespace, n, err)
 			}
 			jobs, _, err = h.machine.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{Namespace: namespace, Queues: []string{"default"}, Types: []string{jobs[0].Type}}, 0, 10)

@@ -126,7 +126,7 @@ func TestRemovedQueue(t *testing.T) {
 		h.mustApply(&command.Delete{Jobs: []job.ID{other}})
 		for range 2 {
 			h.wantNoQueue()
-			if n, err := h.machine.Query().CountJobs(t.Context(), model.JobFilter{Queues: []string{"mail"}}); n != 1 || err != nil || h.machine.Stats().Jobs[job.Completed] != 1 {
+			if n, _, err := h.machine.Query().CountJobsWithin(t.Context(), model.JobFilter{Queues: []string{"mail"}}, 0); n != 1 || err != nil || h.machine.Stats().Jobs[job.Completed] != 1 {
 				t.Errorf("CountJobs = %d, %v, with stats %v; want 1 completed job", n, err, h.machine.Stats().Jobs)
 			}
 			if n := h.queueRowCount(); n != 1 {

@@ -68,7 +68,7 @@ func TestConcurrentReaders(t *testing.T) {
 		return err
 	})
 	runQuery(func() error {
-		_, err := h.machine.queryReader.ActiveJobs(ctx, 0, 20)
+		_, err := h.activeJobs(ctx)
 		return err
 	})
 	runQuery(func() error {

@@ -226,7 +226,6 @@ func wantCode(t testing.TB, err error, code string) {
 // Copies of unexported limits in the subpackages. Keep them in sync with the originals.
 const (
 	copyOfMaxPageBytes       = 1 << 20
-	copyOfMaxActivePageBytes = 4 << 20
 	copyOfDeadlineCheckBytes = 1 << 20
 	copyOfMaxIndexSeeks      = 400
 	copyOfLargeRowBytes      = 64 << 10

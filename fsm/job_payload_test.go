@@ -67,7 +67,7 @@ func TestLargePayloadFollowsItsJob(t *testing.T) {
 	fail := func() {
 		fence := job.Fence(h.mustApply(&command.Dispatch{Job: id, Assign: testAssignment()}).Index)
 		h.reopen()
-		if active, err := h.machine.Query().ActiveJobs(ctx, 0, 10); err != nil || len(active) != 1 {
+		if active, err := h.activeJobs(ctx); err != nil || len(active) != 1 {
 			t.Fatalf("%d active jobs, error %v", len(active), err)
 		}
 		h.mustApply(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeFailed, NextState: job.Failed})

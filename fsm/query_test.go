@@ -120,7 +120,7 @@ func TestListJobs(t *testing.T) {
 					t.Errorf("limit %d: got %v, want %v", limit, got, want)
 				}
 			}
-			if n, err := h.machine.Query().CountJobs(t.Context(), tt.f); err != nil || n != int64(len(want)) {
+			if n, _, err := h.machine.Query().CountJobsWithin(t.Context(), tt.f, 0); err != nil || n != int64(len(want)) {
 				t.Errorf("CountJobs = %d, %v; want %d", n, err, len(want))
 			}
 		})
@@ -327,23 +327,8 @@ func TestActiveAndEndedJobs(t *testing.T) {
 		}
 	}
 	slices.SortStableFunc(ended, func(a, b job.ID) int { return int(h.job(a).FinishedAt - h.job(b).FinishedAt) })
-	for _, limit := range []int{1, 2, 100} {
-		var got []job.ID
-		after := job.ID(0)
-		for {
-			jobs, err := h.machine.queryReader.ActiveJobs(t.Context(), after, limit)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if len(jobs) == 0 {
-				break
-			}
-			got = append(got, idsOfJobs(jobs)...)
-			after = got[len(got)-1]
-		}
-		if !slices.Equal(got, active) {
-			t.Errorf("limit %d: got active jobs %v, want %v", limit, got, active)
-		}
+	if jobs, err := h.activeJobs(t.Context()); err != nil || !slices.Equal(idsOfJobs(jobs), active) {
+		t.Errorf("got active jobs %v and error %v, want %v", idsOfJobs(jobs), err, active)
 	}
 	for _, failed := range []bool{false, true} {
 		want := slices.DeleteFunc(slices.Clone(ended), func(id job.ID) bool { return h.job(id).State.DeadLetter() != failed })
@@ -447,7 +432,7 @@ func TestListJobsBySchedule(t *testing.T) {
 	if got, _ := list(model.JobFilter{Schedules: []string{"a"}}, 0, 9); len(got) != 0 {
 		t.Errorf("on a schema without schedules: got jobs %v, want none", got)
 	}
-	if n, err := h.machine.Query().CountJobs(t.Context(), model.JobFilter{Schedules: []string{"a"}}); n != 0 || err != nil {
+	if n, _, err := h.machine.Query().CountJobsWithin(t.Context(), model.JobFilter{Schedules: []string{"a"}}, 0); n != 0 || err != nil {
 		t.Errorf("on a schema without schedules: CountJobs = %d, %v; want 0", n, err)
 	}
 	created := map[string][]job.ID{}
@@ -493,7 +478,7 @@ func TestListJobsBySchedule(t *testing.T) {
 			if !slices.Equal(paged, tt.want) {
 				t.Errorf("with paging: got %v, want %v", paged, tt.want)
 			}
-			if n, err := h.machine.Query().CountJobs(t.Context(), tt.filter); err != nil || n != int64(len(tt.want)) {
+			if n, _, err := h.machine.Query().CountJobsWithin(t.Context(), tt.filter, 0); err != nil || n != int64(len(tt.want)) {
 				t.Errorf("CountJobs = %d, %v; want %d", n, err, len(tt.want))
 			}
 		})
@@ -511,4 +496,12 @@ func readyGroups(ctx context.Context, m *Machine) ([]query.ReadyGroup, error) {
 		}
 		groups = append(groups, last)
 	}
+}
+
+func (ha *harness) activeJobs(ctx context.Context) (jobs []*model.Job, err error) {
+	err = ha.machine.Query().EachActiveJob(ctx, func(j *model.Job) error {
+		jobs = append(jobs, j)
+		return nil
+	})
+	return jobs, err
 }

@@ -129,7 +129,7 @@ func TestSearch(t *testing.T) {
 				t.Errorf("%q in namespace %q with timeout %s: wrong result: got %d jobs, want %d", f.String(), f.Namespace, timeout, len(got), len(want))
 			}
 		}
-		if n, err := h.machine.Query().CountJobs(t.Context(), f); err != nil || n != int64(len(want)) {
+		if n, _, err := h.machine.Query().CountJobsWithin(t.Context(), f, 0); err != nil || n != int64(len(want)) {
 			t.Errorf("%q in namespace %q: CountJobs = %d, %v; want %d", f.String(), f.Namespace, n, err, len(want))
 		}
 		slices.Reverse(want)
@@ -284,7 +284,7 @@ func TestSearchChecksDeadlineByBytes(t *testing.T) {
 				t.Errorf("%s: found %v, want job 1", name, got)
 			}
 		}
-		if n, err := h.machine.Query().CountJobs(t.Context(), model.JobFilter{Text: "aa"}); n != int64(tt.jobs) || err != nil {
+		if n, _, err := h.machine.Query().CountJobsWithin(t.Context(), model.JobFilter{Text: "aa"}, 0); n != int64(tt.jobs) || err != nil {
 			t.Errorf("%s: CountJobs = %d, %v; want all jobs", name, n, err)
 		}
 	}

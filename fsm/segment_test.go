@@ -148,8 +148,8 @@ func (c *segmentComparison) compareQueryResults() {
 		{Text: "LONGLONG"},
 		{Text: "type0", States: []job.State{job.Completed}},
 	} {
-		a, err := c.withoutSegments.machine.Query().CountJobs(c.t.Context(), f)
-		b, err2 := c.withSegments.machine.Query().CountJobs(c.t.Context(), f)
+		a, _, err := c.withoutSegments.machine.Query().CountJobsWithin(c.t.Context(), f, 0)
+		b, _, err2 := c.withSegments.machine.Query().CountJobsWithin(c.t.Context(), f, 0)
 		if a != b || err != nil || err2 != nil {
 			c.t.Errorf("%+v: counted %d jobs without segments and %d with; errors %v, %v", f, a, b, err, err2)
 		}

@@ -361,7 +361,7 @@ func TestCopyWhileWriting(t *testing.T) {
 			t.Fatal(err)
 		}
 		applied, _ := f.machine.AppliedPosition()
-		if n, err := f.machine.Query().CountJobs(t.Context(), model.JobFilter{Types: []string{"email.send"}}); err != nil || uint64(n) != 2*(applied-1) {
+		if n, _, err := f.machine.Query().CountJobsWithin(t.Context(), model.JobFilter{Types: []string{"email.send"}}, 0); err != nil || uint64(n) != 2*(applied-1) {
 			t.Errorf("inconsistent copy: applied index %d with %d jobs, error %v", applied, n, err)
 		}
 		if q, _ := f.machine.Queue("default"); uint64(q.CountsByState[job.Pending]) != 2*(applied-1) {

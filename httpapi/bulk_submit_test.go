@@ -119,7 +119,7 @@ func TestBulkSubmitAtomic(t *testing.T) {
 		// of the jobs.
 		b.post("/v1/jobs", `{"type":"a","idempotency_key":"k"}`).wantStatus(201)
 		b.post("/v1/jobs/batch?atomic=true", `[{"type":"a"},{"type":"other","idempotency_key":"k"}]`).wantProblem(422, "idempotency_key_reused")
-		if n, err := b.machine.Query().CountJobs(t.Context(), jobFilter{}); err != nil || n != 3 {
+		if n, _, err := b.machine.Query().CountJobsWithin(t.Context(), jobFilter{}, 0); err != nil || n != 3 {
 			t.Errorf("got %d jobs, %v; want 3", n, err)
 		}
 	})

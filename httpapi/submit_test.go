@@ -103,7 +103,7 @@ func TestSubmitIdempotency(t *testing.T) {
 			t.Errorf("got pointer %q, want /idempotency_key", p.Errors[0].Pointer)
 		}
 		a.post("/v1/jobs", body, "Idempotency-Key", "a", "Idempotency-Key", "b").wantProblem(400, "invalid_header")
-		if n, err := a.machine.Query().CountJobs(t.Context(), jobFilter{}); err != nil || n != 1 {
+		if n, _, err := a.machine.Query().CountJobsWithin(t.Context(), jobFilter{}, 0); err != nil || n != 1 {
 			t.Errorf("got %d jobs, %v; want 1", n, err)
 		}
 	})

@@ -61,3 +61,16 @@ func WriteDoc(ctx context.Context, tx *sql.Tx, query string, row msgp.Marshaler,
 	}
 	return err
 }
+
+// ScanAll returns all columns of a row.
+func ScanAll[T any](r RowScanner) ([]T, error) {
+	names, err := r.Columns()
+	if err != nil {
+		return nil, err
+	}
+	values, pointers := make([]T, len(names)), make([]any, len(names))
+	for i := range values {
+		pointers[i] = &values[i]
+	}
+	return values, r.Scan(pointers...)
+}

@@ -1,15 +1,15 @@
 package integrity
 
 import (
-	"bufio"
 	"context"
+	"crypto/sha256"
 	"database/sql"
-	"encoding/binary"
 	"fmt"
-	"io"
-	"slices"
+	"math"
 	"strconv"
 	"strings"
+
+	"github.com/tinylib/msgp/msgp"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
@@ -34,138 +34,59 @@ func ReplicatedRowQueries(version int) []string {
 	return all
 }
 
-// hashAll hashes the rows that must be equal on every node; see ReplicatedRowQueries.
-func (h *rowHasher) hashAll(ctx context.Context, tx database.Queryer) error {
+// stateHash is the sum of the SHA-256 hashes of rows. It does not depend on their order, so a job
+// counts the same in a row of its own and in a segment.
+type stateHash struct {
+	sum [sha256.Size]byte
+	buf []byte
+}
+
+func (h *stateHash) addRow(table string, columns ...sql.RawBytes) {
+	h.buf = msgp.AppendString(h.buf[:0], table)
+	for _, c := range columns {
+		h.buf = msgp.AppendBytes(h.buf, c)
+	}
+	for i, b := range sha256.Sum256(h.buf) {
+		h.sum[i] += b
+	}
+}
+
+// addAll verifies and adds the rows that must be equal on every node.
+func (h *stateHash) addAll(ctx context.Context, tx database.Queryer) error {
 	var version int
 	if err := tx.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
 		return err
 	}
-	for i, query := range ReplicatedRowQueries(version) {
-		h.writeNumber('t', int64(i))
-		h.scanTargets = h.scanTargets[:0]
-		h.mayBeCompressed = strings.Contains(query, " FROM jobs ") || strings.Contains(query, " FROM log_chunks ")
-		var err error
-		if strings.Contains(query, " FROM jobs ") {
-			err = h.hashJobs(ctx, tx, query)
-		} else {
-			err = h.hashTable(ctx, tx, query)
-		}
-		if err != nil {
+	for _, query := range ReplicatedRowQueries(version) {
+		if err := h.addTable(ctx, tx, query); err != nil {
 			return fmt.Errorf("%s: %w", query, err)
 		}
 	}
-	if err := h.hashKeyIndex(ctx, tx); err != nil {
+	if err := keyindex.ForEach(ctx, tx, func(e *keyindex.Entry) { h.addRow("keys", e.Append(nil)) }); err != nil {
 		return err
 	}
-	return h.hashWriter.Flush()
-}
-
-// hashKeyIndex hashes the keys in the index, regardless of how they are divided into rows.
-func (h *rowHasher) hashKeyIndex(ctx context.Context, tx database.Queryer) error {
-	var encoded []byte
-	return keyindex.ForEach(ctx, tx, func(e *keyindex.Entry) {
-		encoded = e.Append(encoded[:0])
-		h.writeBytes('k', encoded)
-	})
-}
-
-func (h *rowHasher) hashTable(ctx context.Context, tx database.Queryer, query string) error {
-	return database.QueryRows(ctx, tx, query, nil, func(r database.RowScanner) (bool, error) { return true, h.hashRow(r) })
-}
-
-// hashJobs hashes all jobs in ID order. A job produces the same hash whether it is stored in its
-// own row or in a segment.
-func (h *rowHasher) hashJobs(ctx context.Context, tx database.Queryer, query string) error {
-	var sealed []byte
-	s := segment.Scan{DB: tx, Ascending: true, Visit: func(p *segment.PackedJob) (bool, error) {
-		doc, err := p.Doc()
-		if err != nil {
-			return false, err
-		}
-		sealed = record.AppendChecksum(append(sealed[:0], doc...))
-		h.writeBytes('v', strconv.AppendInt(nil, int64(p.ID), 10))
-		h.writeBytes('v', sealed)
-		return true, nil
-	}}
-	return s.MergeWithRows(ctx, query, nil, func(r database.RowScanner) (job.ID, func() (bool, error), error) {
-		if err := h.scanAndVerifyRow(r); err != nil {
-			return 0, nil, err
-		}
-		id, err := strconv.ParseInt(string(h.columnValues[0]), 10, 64)
-		return job.ID(id), func() (bool, error) { h.writeRow(); return true, nil }, err
-	})
-}
-
-// rowHasher writes rows to a hash, prefixing each value with its length.
-type rowHasher struct {
-	hashWriter      *bufio.Writer
-	columnValues    []sql.RawBytes
-	scanTargets     []any
-	docColumnIndex  int  // index of the doc column, or -1 if there is none
-	mayBeCompressed bool // the current table has documents that must be decompressed before hashing
-}
-
-func (h *rowHasher) hashRow(r database.RowScanner) error {
-	err := h.scanAndVerifyRow(r)
-	if err == nil {
-		h.writeRow()
-	}
-	return err
-}
-
-// scanAndVerifyRow scans a row into columnValues and verifies the checksum of its document.
-func (h *rowHasher) scanAndVerifyRow(r database.RowScanner) error {
-	if len(h.scanTargets) == 0 {
-		cols, err := r.Columns()
-		if err != nil {
-			return err
-		}
-		h.columnValues, h.docColumnIndex = make([]sql.RawBytes, len(cols)), slices.Index(cols, "doc")
-		for i := range h.columnValues {
-			h.scanTargets = append(h.scanTargets, &h.columnValues[i])
-		}
-	}
-	if err := r.Scan(h.scanTargets...); err != nil {
-		return err
-	}
-	if h.docColumnIndex < 0 {
+	return segment.EachDoc(ctx, tx, math.MinInt64, math.MaxInt64, func(id job.ID, doc []byte) error {
+		h.addRow("jobs", strconv.AppendInt(nil, int64(id), 10), doc)
 		return nil
-	}
-	doc, err := record.VerifyChecksum(h.columnValues[h.docColumnIndex])
-	if err == nil && h.mayBeCompressed && record.IsFrame(doc) {
-		doc, err = record.DecompressDoc(doc)
-		h.columnValues[h.docColumnIndex] = record.AppendChecksum(doc)
-	}
-	return err
+	})
 }
 
-// writeRow writes the last scanned row to the hash.
-func (h *rowHasher) writeRow() {
-	for _, v := range h.columnValues {
-		if v == nil {
-			h.writeNumber('n', 0)
-		} else {
-			h.writeBytes('v', v)
+func (h *stateHash) addTable(ctx context.Context, tx database.Queryer, query string) error {
+	table := strings.Fields(query[strings.LastIndex(query, " FROM "):])[1]
+	return database.ForEachRow(ctx, tx, query, func(r database.RowScanner) error {
+		columns, err := database.ScanAll[sql.RawBytes](r)
+		if err == nil && table != "meta" { // the other tables end with a document
+			doc := &columns[len(columns)-1]
+			if *doc, err = record.VerifyChecksum(*doc); err == nil {
+				*doc, err = record.DecompressDoc(*doc)
+			}
 		}
-	}
-}
-
-// writeNumber writes a kind byte and a number to the hash. Like writeBytes, it ignores write
-// errors. That is safe because bufio.Writer keeps the first error and returns it from Flush.
-func (h *rowHasher) writeNumber(kind byte, n int64) {
-	var b [9]byte
-	b[0] = kind
-	binary.BigEndian.PutUint64(b[1:], uint64(n)) //nolint:gosec // only the bit pattern matters
-	_, _ = h.hashWriter.Write(b[:])
-}
-
-func (h *rowHasher) writeBytes(kind byte, b []byte) {
-	h.writeNumber(kind, int64(len(b)))
-	_, _ = h.hashWriter.Write(b)
+		h.addRow(table, columns...)
+		return err
+	})
 }
 
 // CheckRowChecksums reads every row and verifies its checksum.
 func CheckRowChecksums(ctx context.Context, tx database.Queryer) error {
-	h := &rowHasher{hashWriter: bufio.NewWriter(io.Discard)}
-	return h.hashAll(ctx, tx)
+	return new(stateHash).addAll(ctx, tx)
 }

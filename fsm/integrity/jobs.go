@@ -2,7 +2,6 @@ package integrity
 
 import (
 	"context"
-	"database/sql"
 	"database/sql/driver"
 	"fmt"
 	"reflect"
@@ -165,15 +164,11 @@ func (v *dbView) forEachVerifiedJob(ctx context.Context, retention *retentionInd
 	}
 	names[record.DocColumnIndex] = record.JobDocSQL
 	return v.forEachRow(ctx, "SELECT "+strings.Join(names, ", ")+" FROM jobs", func(r database.RowScanner) error {
-		have, to := make([]any, len(args)), make([]any, len(args))
-		var doc sql.RawBytes
-		for i := range have {
-			to[i] = &have[i]
-		}
-		to[record.DocColumnIndex] = &doc
-		if err := r.Scan(to...); err != nil {
+		have, err := database.ScanAll[any](r)
+		if err != nil {
 			return err
 		}
+		doc, _ := have[record.DocColumnIndex].([]byte)
 		plain, err := record.VerifyChecksum(doc)
 		if err != nil {
 			return err

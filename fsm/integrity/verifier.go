@@ -1,9 +1,7 @@
 package integrity
 
 import (
-	"bufio"
 	"context"
-	"crypto/sha256"
 	"slices"
 	"sync"
 
@@ -64,8 +62,6 @@ func (v *Verifier) Find(index uint64) *Verification {
 // When the work ends, the finish function receives the anomalies and any error. The error that
 // finish returns is stored in Verification.Err.
 func (v *Verifier) Start(db *database.DB, index uint64, finish func(context.Context, job.AnomalyReport, error) error) error {
-	sum := sha256.New()
-	h := &rowHasher{hashWriter: bufio.NewWriterSize(sum, 64<<10)}
 	ctx, cancel := context.WithCancel(context.Background())
 	tx, err := db.BeginSnapshot(ctx)
 	if err != nil {
@@ -85,7 +81,8 @@ func (v *Verifier) Start(db *database.DB, index uint64, finish func(context.Cont
 		defer close(x.Done)
 		defer cancel()
 		defer tx.Close()
-		err := h.hashAll(ctx, tx)
+		var h stateHash
+		err := h.addAll(ctx, tx)
 		if err == nil {
 			err = database.IntegrityCheck(ctx, tx, db.Path)
 		}
@@ -93,7 +90,7 @@ func (v *Verifier) Start(db *database.DB, index uint64, finish func(context.Cont
 			x.Anomalies, err = Check(ctx, tx, index)
 		}
 		if x.Err = finish(ctx, x.Anomalies, database.ExplainError(db.Path, err)); x.Err == nil {
-			x.StateHash = sum.Sum(nil)
+			x.StateHash = slices.Clone(h.sum[:])
 		}
 	}()
 	return nil

@@ -101,7 +101,7 @@ func (s *referenceScan) scanReferrers(ctx context.Context, hash int64, needed fu
 	var id job.ID
 	for needed() {
 		found := false
-		err := s.reader.live.QueryRows(ctx, sqlNextReferrer, []any{hash, int64(kind), int64(id)}, func(r database.RowScanner) (bool, error) {
+		err := s.reader.live.QueryRows(ctx, sqlNextReferrer, []any{hash, kind, id}, func(r database.RowScanner) (bool, error) {
 			found = true
 			return false, r.Scan(&kind, &id)
 		})
@@ -117,7 +117,7 @@ func (s *referenceScan) scanReferrers(ctx context.Context, hash int64, needed fu
 
 func (s *referenceScan) scanReferrer(ctx context.Context, kind expiry.Kind, id job.ID) error {
 	if kind == expiry.Job {
-		j, err := readLocked(s.reader, func() (*model.Job, error) { return s.reader.live.Tables.Jobs.Get(ctx, id) })
+		j, err := s.reader.job(ctx, id)
 		if err != nil || j == nil {
 			return err
 		}
@@ -128,7 +128,7 @@ func (s *referenceScan) scanReferrer(ctx context.Context, kind expiry.Kind, id j
 		query, scan = sqlBatchDoc, s.scanBatch
 	}
 	return s.inReadTx(ctx, func() error {
-		return s.eachDoc(ctx, query, []any{int64(id)}, func(doc []byte) error { return scan(ctx, doc) })
+		return s.eachDoc(ctx, query, []any{id}, func(doc []byte) error { return scan(ctx, doc) })
 	})
 }
 
@@ -207,7 +207,7 @@ func (s *referenceScan) scanRun(ctx context.Context, doc []byte) error {
 	if !run.HasItemRows {
 		return nil
 	}
-	return s.scanDocs(ctx, run.Namespace, sqlRunItemDocs, int64(run.ID))
+	return s.scanDocs(ctx, run.Namespace, sqlRunItemDocs, run.ID)
 }
 
 func (s *referenceScan) scanDocs(ctx context.Context, namespace, query string, arg any) error {

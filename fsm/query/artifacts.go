@@ -61,23 +61,11 @@ func (rd *Reader) ArtifactUsage(namespace string) model.ArtifactUsage {
 // The list starts after the given digest, which may be "".
 func (rd *Reader) Artifacts(ctx context.Context, namespace, after string, limit int) ([]*model.Artifact, error) {
 	from, to := model.KeyOf(namespace, max(after, api.DigestPrefix)), model.KeyOf(namespace, api.DigestPrefix+"g")
-	return rd.queryArtifacts(ctx, sqlListArtifacts, string(from), string(to), limit)
+	return collect(ctx, rd, database.Document[model.Artifact], sqlListArtifacts, string(from), string(to), limit)
 }
 
 // DueArtifacts returns up to limit artifacts and uploads that expire at or before the given time,
 // as of the last flush. The earliest comes first.
 func (rd *Reader) DueArtifacts(ctx context.Context, until job.Time, limit int) ([]*model.Artifact, error) {
-	return rd.queryArtifacts(ctx, sqlDueArtifacts, int64(until), limit)
-}
-
-func (rd *Reader) queryArtifacts(ctx context.Context, query string, args ...any) (list []*model.Artifact, err error) {
-	err = rd.live.QueryRows(ctx, query, args, func(r database.RowScanner) (bool, error) {
-		a, err := database.DecodeRow[model.Artifact](r)
-		list = append(list, a)
-		return true, err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return list, nil
+	return collect(ctx, rd, database.Document[model.Artifact], sqlDueArtifacts, until, limit)
 }

@@ -28,9 +28,8 @@ type AuditFilter struct {
 }
 
 func (f *AuditFilter) matches(e *model.AuditEntry) bool {
-	is := func(want, got string) bool { return want == "" || want == got }
-	who := is(f.Identity, e.Identity) || slices.Contains(e.RequestedBy, f.Identity)
-	kind := is(f.Action, e.Action) && is(f.Result, e.Result) && is(f.Category, e.Category)
+	who := zeroOrEqual(f.Identity, e.Identity) || slices.Contains(e.RequestedBy, f.Identity)
+	kind := zeroOrEqual(f.Action, e.Action) && zeroOrEqual(f.Result, e.Result) && zeroOrEqual(f.Category, e.Category)
 	what := kind && strings.HasPrefix(e.Target, f.TargetPrefix)
 	when := e.Time >= f.Since && (f.Until == 0 || e.Time < f.Until)
 	return who && what && when
@@ -41,9 +40,9 @@ func (f *AuditFilter) matches(e *model.AuditEntry) bool {
 func (rd *Reader) AuditEntries(ctx context.Context, f *AuditFilter, before job.ID, limit int) (list []*model.AuditEntry, err error) {
 	before = cmp.Or(before, math.MaxInt64)
 	for more := true; more; {
-		query, args := sqlAudit, []any{int64(before), auditScanRows}
+		query, args := sqlAudit, []any{before, auditScanRows}
 		if f.Namespace != "" {
-			query, args = sqlAuditOfNamespace, []any{int64(before), f.Namespace, auditScanRows}
+			query, args = sqlAuditOfNamespace, []any{before, f.Namespace, auditScanRows}
 		}
 		more = false
 		err := rd.live.QueryRows(ctx, query, args, func(r database.RowScanner) (bool, error) {

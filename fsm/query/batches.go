@@ -3,7 +3,6 @@ package query
 import (
 	"context"
 	"math"
-	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -25,10 +24,8 @@ type BatchFilter struct {
 
 // matches reports whether a batch satisfies the filter.
 func (f *BatchFilter) matches(b *model.Batch) bool {
-	return b.Namespace == f.Namespace && (len(f.States) == 0 || slices.Contains(f.States, b.State)) &&
-		(f.Parent == 0 || b.Parent == f.Parent) &&
-		!slices.ContainsFunc(f.Tags, func(t string) bool { return !slices.Contains(b.Tags, t) }) &&
-		(f.DescriptionContains == "" || strings.Contains(strings.ToLower(b.Description), strings.ToLower(f.DescriptionContains)))
+	indexed := b.Namespace == f.Namespace && emptyOrContains(f.States, b.State) && zeroOrEqual(f.Parent, b.Parent)
+	return indexed && containsAll(b.Tags, f.Tags) && strings.Contains(strings.ToLower(b.Description), strings.ToLower(f.DescriptionContains))
 }
 
 // These queries read batches. To list batches, append sqlNewestFirst to sqlBatchesOfParent or
@@ -42,14 +39,14 @@ const (
 // candidateQueries returns the queries that select the batches that may match the filter.
 func (f *BatchFilter) candidateQueries() (queries []idQuery) {
 	if f.Parent != 0 {
-		return []idQuery{{sqlBatchesOfParent, []any{int64(f.Parent)}}}
+		return []idQuery{{sqlBatchesOfParent, []any{f.Parent}}}
 	}
 	states := f.States
 	if len(states) == 0 {
 		states = job.BatchStates
 	}
 	for _, state := range states {
-		queries = append(queries, idQuery{sqlBatchesInState, []any{int64(state), f.Namespace}})
+		queries = append(queries, idQuery{sqlBatchesInState, []any{state, f.Namespace}})
 	}
 	return queries
 }
@@ -67,7 +64,7 @@ func (rd *Reader) Batches(ctx context.Context, f BatchFilter, after job.ID, limi
 	return listPage(ctx, rd, after, limit, listSpec[model.Batch]{
 		namespace:  f.Namespace,
 		candidates: f.candidateQueries(),
-		get:        func(id job.ID) (*model.Batch, error) { return rd.live.Tables.Batches.Get(ctx, id) },
+		get:        rd.batch,
 		matches:    f.matches,
 		size:       record.BatchSize,
 		maxBytes:   maxBatchPageBytes,
@@ -88,6 +85,5 @@ func (rd *Reader) CancellingBatchIDs(ctx context.Context) (ids []job.ID, err err
 	if err := rd.flush(ctx); err != nil {
 		return nil, err
 	}
-	err = rd.live.QueryRows(ctx, sqlCancellingBatches, nil, idCollector(&ids))
-	return ids, err
+	return rd.ids(ctx, sqlCancellingBatches)
 }

@@ -51,7 +51,7 @@ func (rd *Reader) DeadLetterGroups(ctx context.Context, f model.JobFilter, timeo
 	requested := f.States
 	f.States = nil
 	for _, s := range []job.State{job.Failed, job.TimedOut} {
-		if stateFilterAllows(requested, s) {
+		if emptyOrContains(requested, s) {
 			f.States = append(f.States, s)
 		}
 	}
@@ -122,7 +122,7 @@ func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper)
 		}
 		ungrouped -= group.Count
 		listed := emptyOrContains(f.Queues, group.Queue) && emptyOrContains(f.Types, group.Type) && emptyOrContains(f.ErrorKinds, group.ErrorKind)
-		if listed && (f.ErrorGroup == "" || f.ErrorGroup == group.ID) {
+		if listed && zeroOrEqual(f.ErrorGroup, group.ID) {
 			g.add(DeadLetterGroup{
 				ID: group.ID, Type: group.Type, ErrorKind: group.ErrorKind, NewestMessage: group.NewestMessage, Count: group.Count, FirstFailedAt: group.FirstFailedAt, LastFailedAt: group.LastFailedAt, NewestJob: group.NewestJob,
 				Trend: record.ShiftTrend(group.Trend, group.LastFailedAt, group.LastFailedAt),
@@ -134,8 +134,6 @@ func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper)
 	}
 	return ungrouped == 0
 }
-
-func emptyOrContains(list []string, s string) bool { return len(list) == 0 || slices.Contains(list, s) }
 
 // groupDeadLettersByScan fills g by reading each matching dead letter.
 func (rd *Reader) groupDeadLettersByScan(ctx context.Context, f *model.JobFilter, g *deadLetterGrouper, timeout time.Duration) error {

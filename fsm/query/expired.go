@@ -85,11 +85,10 @@ func (rd *Reader) EachExpiredJob(ctx context.Context, s *Sweep, f func(...job.ID
 		visited[id] = true
 		var ids []job.ID
 		err := rd.inReadTx(ctx, func(tx database.Queryer) error {
-			return segment.EachJob(ctx, tx, id, func(j *model.Job) error {
+			return segment.EachJob(ctx, tx, id, func(j *model.Job) {
 				if s.expired(expiry.Job, expiry.OfJob(j)) {
 					ids = append(ids, j.ID)
 				}
-				return nil
 			})
 		})
 		if err != nil {
@@ -103,8 +102,8 @@ func (rd *Reader) EachExpiredJob(ctx context.Context, s *Sweep, f func(...job.ID
 // runs that are known to be kept as long as their parent.
 func (rd *Reader) EachExpiredRun(ctx context.Context, s *Sweep, f func(*model.Run) error) error {
 	return rd.eachExpired(ctx, s, expiry.Run, func(id job.ID) error {
-		r, err := readLocked(rd, func() (*model.Run, error) { return rd.live.Tables.Runs.Get(ctx, id) })
-		if err != nil || r == nil || !r.State.Ended() || !s.expired(expiry.Run, expiry.OfRun(r)) {
+		r, err := rd.run(ctx, id)
+		if r == nil || !r.State.Ended() || !s.expired(expiry.Run, expiry.OfRun(r)) {
 			return err
 		}
 		return f(r)
@@ -114,8 +113,8 @@ func (rd *Reader) EachExpiredRun(ctx context.Context, s *Sweep, f func(*model.Ru
 // EachExpiredBatch calls f for the finished batches whose retention period has expired.
 func (rd *Reader) EachExpiredBatch(ctx context.Context, s *Sweep, f func(*model.Batch) error) error {
 	return rd.eachExpired(ctx, s, expiry.Batch, func(id job.ID) error {
-		b, err := readLocked(rd, func() (*model.Batch, error) { return rd.live.Tables.Batches.Get(ctx, id) })
-		if err != nil || b == nil || !b.State.Ended() || !s.expired(expiry.Batch, expiry.OfBatch(b)) {
+		b, err := rd.batch(ctx, id)
+		if b == nil || !b.State.Ended() || !s.expired(expiry.Batch, expiry.OfBatch(b)) {
 			return err
 		}
 		return f(b)
@@ -125,7 +124,7 @@ func (rd *Reader) EachExpiredBatch(ctx context.Context, s *Sweep, f func(*model.
 func (rd *Reader) eachExpired(ctx context.Context, s *Sweep, kind expiry.Kind, f func(job.ID) error) error {
 	var g expiry.Group
 	for n := 1; ; n++ {
-		first, err := rd.expiryEntries(ctx, kind, sqlNextExpiryClass, g.Place, int64(g.Class))
+		first, err := rd.expiryEntries(ctx, kind, sqlNextExpiryClass, g.Place, g.Class)
 		if err == nil && len(first) == 0 {
 			first, err = rd.expiryEntries(ctx, kind, sqlNextExpiryPlace, g.Place)
 		}
@@ -149,7 +148,7 @@ func (rd *Reader) eachExpiredInGroup(ctx context.Context, s *Sweep, kind expiry.
 		if from > through {
 			return nil
 		}
-		page, err := rd.expiryEntries(ctx, kind, sqlExpiredEntries, g.Place, int64(g.Class), int64(from), int64(through),
+		page, err := rd.expiryEntries(ctx, kind, sqlExpiredEntries, g.Place, g.Class, from, through,
 			int64(from), int64(after), int64(s.Now.Add(-keep)), int64(s.Now), expiryPageSize)
 		for _, e := range page {
 			if from, after = e.At, e.ID; err == nil && s.expired(kind, e) { // f may have replaced the rules
@@ -162,31 +161,10 @@ func (rd *Reader) eachExpiredInGroup(ctx context.Context, s *Sweep, kind expiry.
 	}
 }
 
-func (rd *Reader) expiryEntries(ctx context.Context, kind expiry.Kind, condition string, args ...any) (list []expiry.Entry, err error) {
-	err = rd.live.QueryRows(ctx, expirySourceSQL(kind)+condition, args, func(r database.RowScanner) (bool, error) {
-		var e expiry.Entry
-		err := r.Scan(&e.Place, &e.Class, &e.ID, &e.At, &e.Base, &e.UniqueUntil)
-		list = append(list, e)
-		return true, err
-	})
-	return list, err
-}
-
-// readLocked calls read with SwapMu held.
-func readLocked[T any](rd *Reader, read func() (T, error)) (T, error) {
-	rd.live.SwapMu.RLock()
-	defer rd.live.SwapMu.RUnlock()
-	v, err := read()
-	if err != nil {
-		err = rd.live.HandleReadError(err)
-	}
-	return v, err
-}
-
-// inReadTx calls f in a read transaction, with SwapMu held.
-func (rd *Reader) inReadTx(ctx context.Context, f func(database.Queryer) error) error {
-	_, err := readLocked(rd, func() (struct{}, error) { return struct{}{}, rd.live.DB.InReadTx(ctx, f) })
-	return err
+func (rd *Reader) expiryEntries(ctx context.Context, kind expiry.Kind, condition string, args ...any) ([]expiry.Entry, error) {
+	return collect(ctx, rd, func(r database.RowScanner, e *expiry.Entry) error {
+		return r.Scan(&e.Place, &e.Class, &e.ID, &e.At, &e.Base, &e.UniqueUntil)
+	}, expirySourceSQL(kind)+condition, args...)
 }
 
 // namespaceIndex has the queries for an index on two columns, one of which is the namespace.
@@ -227,11 +205,7 @@ func (rd *Reader) eachOfDeletedNamespaces(ctx context.Context, index namespaceIn
 		var namespace string
 		var id job.ID
 		scan := func(r database.RowScanner) (bool, error) { return false, r.Scan(&major, &minor, &namespace, &id) }
-		deleted := func(id job.ID) bool {
-			rd.live.SwapMu.RLock()
-			defer rd.live.SwapMu.RUnlock()
-			return rd.live.Tables.InDeletedNamespace(namespace, id)
-		}
+		deleted := func(id job.ID) bool { return rd.inDeletedNamespace(namespace, id) }
 		var err error
 		if minor != nil {
 			err = rd.live.QueryRows(ctx, index.nextMinor, []any{major, minor}, scan)
@@ -241,7 +215,7 @@ func (rd *Reader) eachOfDeletedNamespaces(ctx context.Context, index namespaceIn
 		}
 		for after, more := job.ID(0), id != 0 && deleted(id); more && err == nil; {
 			var page []RowSize
-			page, err = rd.rowSizes(ctx, index.rows, major, minor, int64(after), expiryPageSize)
+			page, err = rd.rowSizes(ctx, index.rows, major, minor, after, expiryPageSize)
 			for _, row := range page {
 				if after = row.ID; err == nil && deleted(row.ID) {
 					err = f(row)

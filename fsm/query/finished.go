@@ -2,6 +2,7 @@ package query
 
 import (
 	"context"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
@@ -65,14 +66,8 @@ type FinishedJob struct {
 // the finish time of its oldest untrimmed job. No lock is held while f runs.
 func (rd *Reader) EachFinished(ctx context.Context, scan *FinishedScan, by job.Time, f func(*Finished) bool) error {
 	for {
-		var page []finishedEntry
-		args := []any{scan.Failed, int64(scan.last.at), int64(by), int64(scan.last.at), int64(scan.last.id)}
-		err := rd.live.QueryRows(ctx, sqlFinishedWork, append(args, args...), func(r database.RowScanner) (bool, error) {
-			var e finishedEntry
-			err := r.Scan(&e.at, &e.id, &e.kind)
-			page = append(page, e)
-			return true, err
-		})
+		args := []any{scan.Failed, scan.last.at, by, scan.last.at, scan.last.id}
+		page, err := collect(ctx, rd, func(r database.RowScanner, e *finishedEntry) error { return r.Scan(&e.at, &e.id, &e.kind) }, sqlFinishedWork, append(args, args...)...)
 		if err != nil || len(page) == 0 {
 			return err
 		}
@@ -91,7 +86,7 @@ func (rd *Reader) EachFinished(ctx context.Context, scan *FinishedScan, by job.T
 func (rd *Reader) readFinished(ctx context.Context, e finishedEntry, by job.Time) (f Finished, err error) {
 	var jobs []*model.Job
 	add := func(j *model.Job) {
-		if j != nil && j.State.Terminal() && j.FinishedAt <= by && !j.Trimmed {
+		if j.State.Terminal() && j.FinishedAt <= by && !j.Trimmed {
 			jobs = append(jobs, j)
 		}
 	}
@@ -100,9 +95,7 @@ func (rd *Reader) readFinished(ctx context.Context, e finishedEntry, by job.Time
 		if f.Run, err = rd.live.Tables.Runs.Get(ctx, e.id); err != nil || f.Run == nil || f.Run.FinishedAt != e.at {
 			return Finished{}, err
 		}
-		err = rd.live.DB.InReadTx(ctx, func(tx database.Queryer) error {
-			return database.QueryRows(ctx, tx, sqlRunTreeBytes, []any{int64(e.id)}, func(r database.RowScanner) (bool, error) { return false, r.Scan(&f.Bytes) })
-		})
+		err = rd.live.DB.ScanPool.QueryRowContext(ctx, sqlRunTreeBytes, e.id).Scan(&f.Bytes)
 		f.Bytes += int64(f.Run.Msgsize())
 	case expiry.Batch:
 		if f.Batch, err = rd.live.Tables.Batches.Get(ctx, e.id); err != nil || f.Batch == nil || f.Batch.FinishedAt != e.at {
@@ -110,12 +103,10 @@ func (rd *Reader) readFinished(ctx context.Context, e finishedEntry, by job.Time
 		}
 		f.Bytes = record.StoredBatchSize(f.Batch)
 	case expiry.Segment:
-		err = rd.live.DB.InReadTx(ctx, func(tx database.Queryer) error {
-			return segment.EachJob(ctx, tx, e.id, func(j *model.Job) error { add(j); return nil })
-		})
+		err = segment.EachJob(ctx, rd.live.DB.ScanPool, e.id, add)
 	case expiry.Job:
 		var j *model.Job
-		if j, err = rd.live.Tables.Jobs.Get(ctx, e.id); err == nil {
+		if j, err = rd.live.Tables.Jobs.Get(ctx, e.id); j != nil {
 			add(j)
 		}
 	}
@@ -127,17 +118,9 @@ func (rd *Reader) readFinished(ctx context.Context, e finishedEntry, by job.Time
 
 // describeFinishedJobs requires jobs to be in ID order.
 func (rd *Reader) describeFinishedJobs(ctx context.Context, jobs []*model.Job) (f Finished, err error) {
-	needed := map[job.ID]bool{}
-	err = rd.live.DB.InReadTx(ctx, func(tx database.Queryer) error {
-		return database.QueryRows(ctx, tx, sqlOpenDependencies, []any{int64(jobs[0].ID), int64(jobs[len(jobs)-1].ID)}, func(r database.RowScanner) (bool, error) {
-			var id job.ID
-			err := r.Scan(&id)
-			needed[id] = true
-			return true, err
-		})
-	})
+	needed, err := database.Collect(ctx, rd.live.DB.ScanPool, database.Column[job.ID], sqlOpenDependencies, jobs[0].ID, jobs[len(jobs)-1].ID)
 	for _, j := range jobs {
-		if needed[j.ID] || j.HasDependents() {
+		if slices.Contains(needed, j.ID) || j.HasDependents() {
 			f.NeededJobs++
 			continue
 		}

@@ -18,12 +18,19 @@ const (
 	healthSampleSize = 100
 
 	sqlFirstPendingJobs = `SELECT id, ready_at, claims FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state = ? ORDER BY id LIMIT ?`
-	sqlNewestFinished   = `SELECT id, coalesce(finished_at, 0) FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state = ? ORDER BY id DESC LIMIT ?`
+	sqlNewestFinished   = `SELECT id, coalesce(finished_at, 0), NULL FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state = ? ORDER BY id DESC LIMIT ?`
 )
 
-// querySample runs one of the queries above.
-func (rd *Reader) querySample(ctx context.Context, query, queueType string, state job.State, f func(database.RowScanner) (bool, error)) error {
-	return rd.live.QueryRows(ctx, query, []any{queueType, int64(state), healthSampleSize}, f)
+// sampledJob is a row of the queries above.
+type sampledJob struct {
+	id            job.ID
+	at            job.Time
+	constraintKey []byte
+}
+
+func (rd *Reader) sample(ctx context.Context, query string, queue model.Key, jobType string, state job.State) ([]sampledJob, error) {
+	scan := func(r database.RowScanner, j *sampledJob) error { return r.Scan(&j.id, &j.at, &j.constraintKey) }
+	return collect(ctx, rd, scan, query, record.QueueTypeColumn(queue, jobType), state, healthSampleSize)
 }
 
 // PendingTypes iterates over the types of a queue's pending jobs.
@@ -54,42 +61,28 @@ type PendingGroup struct {
 // FirstPendingJobs groups the 100 earliest submitted pending jobs of a queue and type by their selector.
 // The group that has waited longest comes first.
 func (rd *Reader) FirstPendingJobs(ctx context.Context, queue model.Key, jobType string) (groups []PendingGroup, err error) {
-	type candidate struct {
-		id      job.ID
-		readyAt job.Time
-		group   int
-	}
-	var candidates []candidate
-	err = rd.querySample(ctx, sqlFirstPendingJobs, record.QueueTypeColumn(queue, jobType), job.Pending, func(r database.RowScanner) (bool, error) {
-		var id int64
-		var readyAt job.Time
-		var key []byte
-		if err := r.Scan(&id, &readyAt, &key); err != nil {
-			return false, err
+	candidates, err := rd.sample(ctx, sqlFirstPendingJobs, queue, jobType, job.Pending)
+	slices.SortStableFunc(candidates, func(a, b sampledJob) int { return cmp.Compare(a.at, b.at) })
+	for _, c := range candidates {
+		constraints, err := model.ConstraintKey(c.constraintKey).Constraints()
+		if err != nil {
+			return nil, err
 		}
-		constraints, err := model.ConstraintKey(key).Constraints()
 		i := slices.IndexFunc(groups, func(g PendingGroup) bool { return g.Selector == constraints.AgentSelector })
 		if i < 0 {
-			i, groups = len(groups), append(groups, PendingGroup{Selector: constraints.AgentSelector})
+			i, groups = len(groups), append(groups, PendingGroup{Selector: constraints.AgentSelector, ReadyAt: record.NeverReadyTime})
 		}
-		groups[i].Count++
-		candidates = append(candidates, candidate{job.ID(id), readyAt, i})
-		return true, err
-	})
-	// Only a job's document shows whether it was paused or lost an attempt. Usually, each group reads one document.
-	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.readyAt, b.readyAt) })
-	for _, c := range candidates {
-		g := &groups[c.group]
-		if err != nil || g.Job != 0 && c.readyAt >= g.ReadyAt {
+		g := &groups[i]
+		if g.Count++; c.at >= g.ReadyAt {
 			continue
 		}
-		err = rd.live.QueryRows(ctx, record.WithJobPayloads("SELECT doc FROM jobs WHERE id = ?"), []any{int64(c.id)}, func(r database.RowScanner) (bool, error) {
-			j, err := database.DecodeRow[model.Job](r)
-			if err == nil && (g.Job == 0 || j.WaitingSince() < g.ReadyAt) {
-				g.Job, g.ReadyAt = j.ID, j.WaitingSince()
-			}
-			return false, err
-		})
+		j, err := rd.job(ctx, c.id) // only the document shows whether the job was paused or lost an attempt
+		if err != nil {
+			return nil, err
+		}
+		if j != nil && j.WaitingSince() < g.ReadyAt {
+			g.Job, g.ReadyAt = j.ID, j.WaitingSince()
+		}
 	}
 	groups = slices.DeleteFunc(groups, func(g PendingGroup) bool { return g.Job == 0 }) // removed since the first query
 	slices.SortStableFunc(groups, func(a, b PendingGroup) int { return cmp.Compare(a.ReadyAt, b.ReadyAt) })
@@ -170,15 +163,12 @@ func (rd *Reader) countRecentDeadLetters(ctx context.Context, namespace string, 
 	d := DeadLetterCount{Queue: t.queue, Type: t.jobType}
 	var examined int64
 	for _, state := range []job.State{job.Failed, job.TimedOut} {
-		err := rd.querySample(ctx, sqlNewestFinished, record.QueueTypeColumn(model.KeyOf(namespace, t.queue), t.jobType), state, func(r database.RowScanner) (bool, error) {
-			var id int64
-			var at job.Time
-			err := r.Scan(&id, &at)
-			if examined++; at >= since {
-				d.Count, d.Job, d.FirstFailedAt = d.Count+1, max(d.Job, job.ID(id)), min(cmp.Or(d.FirstFailedAt, at), at)
+		jobs, err := rd.sample(ctx, sqlNewestFinished, model.KeyOf(namespace, t.queue), t.jobType, state)
+		for _, j := range jobs {
+			if examined++; j.at >= since {
+				d.Count, d.Job, d.FirstFailedAt = d.Count+1, max(d.Job, j.id), min(cmp.Or(d.FirstFailedAt, j.at), j.at)
 			}
-			return true, err
-		})
+		}
 		if err != nil {
 			return d, err
 		}
@@ -193,9 +183,7 @@ func (rd *Reader) countRecentDeadLetters(ctx context.Context, namespace string, 
 		return d, nil
 	}
 	// The sample misses a job that was submitted long before it failed.
-	rd.live.SwapMu.RLock()
-	defer rd.live.SwapMu.RUnlock()
-	j, err := rd.live.Tables.Jobs.Get(ctx, t.newest.NewestJob)
+	j, err := rd.job(ctx, t.newest.NewestJob)
 	if j != nil && j.State.DeadLetter() && j.Queue == t.queue {
 		d.Count, d.Job = max(d.Count, 1), j.ID
 	}
@@ -212,17 +200,8 @@ type ExpiredCount struct {
 // RecentlyExpired counts the jobs that have expired since the given time, among the 100 newest expired
 // jobs of a queue and type.
 func (rd *Reader) RecentlyExpired(ctx context.Context, queue model.Key, jobType string, since job.Time) (e ExpiredCount, err error) {
-	err = rd.querySample(ctx, sqlNewestFinished, record.QueueTypeColumn(queue, jobType), job.Expired, func(r database.RowScanner) (bool, error) {
-		var id int64
-		var at job.Time
-		err := r.Scan(&id, &at)
-		if at >= since {
-			e.Count, e.NewestJob = e.Count+1, max(e.NewestJob, job.ID(id))
-		}
-		return true, err
-	})
-	e.CountIsLowerBound = e.Count == healthSampleSize
-	return e, err
+	ids, err := rd.RecentlyFinished(ctx, queue, jobType, job.Expired, since)
+	return ExpiredCount{Count: int64(len(ids)), CountIsLowerBound: len(ids) == healthSampleSize, NewestJob: cmp.Or(ids...)}, err
 }
 
 // RecentlyFinished returns the jobs that have finished since the given time, among the 100 newest jobs
@@ -231,15 +210,12 @@ func (rd *Reader) RecentlyFinished(ctx context.Context, queue model.Key, jobType
 	if state == job.Completed {
 		return rd.recentlyCompleted(ctx, queue, jobType, since)
 	}
-	err = rd.querySample(ctx, sqlNewestFinished, record.QueueTypeColumn(queue, jobType), state, func(r database.RowScanner) (bool, error) {
-		var id int64
-		var at job.Time
-		err := r.Scan(&id, &at)
-		if at >= since {
-			ids = append(ids, job.ID(id))
+	jobs, err := rd.sample(ctx, sqlNewestFinished, queue, jobType, state)
+	for _, j := range jobs {
+		if j.at >= since {
+			ids = append(ids, j.id)
 		}
-		return true, err
-	})
+	}
 	return ids, err
 }
 
@@ -253,7 +229,7 @@ func (rd *Reader) recentlyCompleted(ctx context.Context, queue model.Key, jobTyp
 		for _, c := range s.cursors {
 			if scan := c.segmentScan; scan != nil {
 				scan.SegmentWhereSQL = " AND id >= (SELECT max(id) FROM segments) - 1000000 AND finished_to >= ?" + scan.SegmentWhereSQL
-				scan.SegmentWhereArgs = append([]any{int64(since)}, scan.SegmentWhereArgs...)
+				scan.SegmentWhereArgs = append([]any{since}, scan.SegmentWhereArgs...)
 			}
 		}
 		for range healthSampleSize {

@@ -76,21 +76,20 @@ type HistorySeries struct {
 func (rd *Reader) History(ctx context.Context, q *HistoryQuery) (*History, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, historyTimeout, errHistoryTimeout)
 	defer cancel()
-	release, err := rd.historyLimiter.acquire(ctx, q.Namespace)
-	if err != nil {
-		return nil, err
+	select {
+	case rd.historySlots <- struct{}{}:
+		defer func() { <-rd.historySlots }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
 	}
-	defer release()
 	s := &historyScan{query: q}
 	s.TimeRange, s.Step, s.source = q.chooseStep()
 	s.HasData = make([]bool, job.Duration(s.Until-s.Since)/s.Step)
 	s.remainder = s.newSeries("")
 	s.buildSQL()
 
-	rd.live.SwapMu.RLock()
-	defer rd.live.SwapMu.RUnlock()
-	if err := rd.live.DB.InReadTx(ctx, func(tx database.Queryer) error { return s.read(ctx, tx) }); err != nil {
-		return nil, cmp.Or(context.Cause(ctx), rd.live.HandleReadError(err))
+	if err := rd.inReadTx(ctx, func(tx database.Queryer) error { return s.read(ctx, tx) }); err != nil {
+		return nil, cmp.Or(context.Cause(ctx), err)
 	}
 	if q.GroupBy == "" || s.remainder.Total.Activity()+s.remainder.Previous.Activity() > 0 {
 		s.Series = append(s.Series, s.remainder)

@@ -8,12 +8,7 @@ import (
 
 func TestHistoryTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		rd := &Reader{historyLimiter: newHistoryLimiter()}
-		release, err := rd.historyLimiter.acquire(t.Context(), "")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer release()
+		rd := new(Reader) // has no free slot
 		if _, err := rd.History(t.Context(), &HistoryQuery{}); !errors.Is(err, errHistoryTimeout) {
 			t.Errorf("got %v, want a timeout", err)
 		}

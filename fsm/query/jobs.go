@@ -40,18 +40,20 @@ func (rd *Reader) ListJobs(ctx context.Context, f model.JobFilter, after job.ID,
 	page := &JobPage{}
 	err := rd.withSearch(ctx, s, func() error {
 		for size := 0; ; {
-			if n := len(page.Jobs); n > 0 && timeout > 0 && s.scannedCount > 0 && (n == limit || size >= maxJobPageBytes) {
+			n := len(page.Jobs)
+			full := n == limit || size >= maxJobPageBytes
+			if full && timeout > 0 && s.scannedCount > 0 {
 				page.NextAfterID = page.Jobs[n-1].ID // the page is full; assume that there is a next page, because checking could take a long scan
 				return nil
 			}
 			j, at, more, err := s.nextMatch(ctx)
-			switch n := len(page.Jobs); {
+			switch {
 			case err != nil || !more:
 				return err
 			case j == nil:
 				page.NextAfterID = at
 				return nil
-			case n > 0 && (n == limit || size >= maxJobPageBytes):
+			case full:
 				page.NextAfterID = page.Jobs[n-1].ID
 				return nil
 			}
@@ -114,14 +116,7 @@ func (rd *Reader) SelectJobRevisions(ctx context.Context, f model.JobFilter, aft
 	return jobs, reached, err
 }
 
-// CountJobs counts the matching jobs. If f filters only by state, queue or type, the count usually
-// comes from counters, without a scan.
-func (rd *Reader) CountJobs(ctx context.Context, f model.JobFilter) (int64, error) {
-	n, _, err := rd.CountJobsWithin(ctx, f, 0)
-	return n, err
-}
-
-// CountJobsWithin is like CountJobs, but stops when the timeout expires. A timeout of zero means no
+// CountJobsWithin counts the matching jobs, from counters if possible. A scan stops when the timeout expires. A timeout of zero means no
 // limit. The boolean result reports whether the count is complete.
 func (rd *Reader) CountJobsWithin(ctx context.Context, f model.JobFilter, timeout time.Duration) (n int64, all bool, err error) {
 	if n, ok := rd.countFromCounters(f); ok {
@@ -160,18 +155,16 @@ func (js *jobSearch) countNextChunk(ctx context.Context, s *sourceCursor) (n int
 		n, s.bufferedMatches = int64(len(s.bufferedMatches)), nil
 		return n, err
 	}
-	start := time.Now()
-	n, last, err := js.countIndexRange(ctx, s, s.readThroughID, s.endID, s.maxRowsPerScan)
-	all := n < int64(s.maxRowsPerScan)
+	n, last, err := js.countIndexRange(ctx, s, s.readThroughID, s.endID, rowsPerChunk)
+	all := n < rowsPerChunk
 	if all {
 		last = s.endID
 	}
 	if err == nil && s.residualWhereSQL != "" {
 		query := "SELECT count(*)" + s.fromWhereSQL + s.residualWhereSQL + js.idRangeSQL()
-		err = js.readTx.QueryRowContext(ctx, query, slices.Concat(s.args, s.residualWhereArgs, []any{int64(s.readThroughID), int64(last)})...).Scan(&n)
+		err = js.readTx.QueryRowContext(ctx, query, slices.Concat(s.args, s.residualWhereArgs, []any{s.readThroughID, last})...).Scan(&n)
 	}
 	s.readThroughID, s.exhausted = last, all
-	s.adjustScanLimit(time.Since(start))
 	return n, err
 }
 

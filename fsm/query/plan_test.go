@@ -60,7 +60,7 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "due artifacts", SQL: sqlDueArtifacts},
 		{Name: "next row that refers to an artifact", SQL: sqlNextReferrer},
 		{Name: "expiring jobs", SQL: sqlExpiringJobs},
-		{Name: "active jobs", SQL: sqlActiveJobs + "3" + sqlActiveOrder},
+		{Name: "active jobs", SQL: sqlActiveJobs},
 		{Name: "finished work", SQL: sqlFinishedWork},
 		{Name: "open dependencies", SQL: sqlOpenDependencies},
 		{Name: "list of all jobs", SQL: all},

@@ -16,12 +16,12 @@ const (
 	// the remaining jobs that have the same ready time, and the second reads jobs with later ready
 	// times. One query with the condition (ready_at, id) > (?, ?) would be slow, because SQLite
 	// would scan all jobs with the same ready time.
-	sqlReadyAtSameTime = `SELECT id, doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority = ?
-		AND ready_at = ? AND id > ? ORDER BY id LIMIT ?`
-	sqlReadyAtLaterTime = `SELECT id, doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority = ?
-		AND ready_at > ? ORDER BY ready_at, id LIMIT ?`
-	sqlReadyAtLowerPriority = `SELECT id, doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority < ?
-		ORDER BY priority DESC, ready_at, id LIMIT ?`
+	sqlReadyAtSameTime = `SELECT doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority = ?
+		AND ready_at = ? AND id > ? ORDER BY id`
+	sqlReadyAtLaterTime = `SELECT doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority = ?
+		AND ready_at > ? ORDER BY ready_at, id`
+	sqlReadyAtLowerPriority = `SELECT doc FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? AND claims IS ? AND priority < ?
+		ORDER BY priority DESC, ready_at, id`
 	// Two queries find the next group. The first looks for the next constraint key (column
 	// "claims") within the current queue and type. The second looks for the next queue and type
 	// (column "place"). A single query with the condition (place, claims) > (?, ?) would be slow,
@@ -102,59 +102,28 @@ func (rd *Reader) NextReadyGroup(ctx context.Context, g *ReadyGroup) (found bool
 //
 // It needs about one index seek for each priority in each ReadyGroup, and stops after roughly the
 // given number of seeks. In a queue with many groups, it may therefore miss the oldest job.
-func (rd *Reader) OldestReadyTime(ctx context.Context, queue model.Key, seeks int) (oldest job.Time, err error) {
-	group := ReadyGroup{Queue: queue}
-	for seeks > 0 {
-		seeks -= 2
+func (rd *Reader) OldestReadyTime(ctx context.Context, queue model.Key, seeks int) (job.Time, error) {
+	return rd.OldestReadyTimeOfType(ctx, queue, "", seeks)
+}
+
+// OldestReadyTimeOfType is like OldestReadyTime, for the jobs of one type. "" selects all types.
+func (rd *Reader) OldestReadyTimeOfType(ctx context.Context, queue model.Key, typ string, seeks int) (oldest job.Time, err error) {
+	scan := func(r database.RowScanner, c *ReadyCursor) error { return r.Scan(&c.Priority, &c.ReadyAt) }
+	group := ReadyGroup{Queue: queue, Type: typ}
+	for below := job.MaxPriority + 1; seeks > 0; seeks-- {
+		first, err := collect(ctx, rd, scan, sqlOldestReady, group.queryArgs(below)...)
+		if err != nil {
+			return 0, err
+		}
+		if len(first) > 0 {
+			below, oldest = first[0].Priority, min(cmp.Or(oldest, first[0].ReadyAt), first[0].ReadyAt)
+			continue
+		}
 		found, err := rd.advanceReadyGroup(ctx, &group, record.QueueUpperBound(queue))
-		if err != nil || !found {
+		if err != nil || !found || !zeroOrEqual(typ, group.Type) {
 			return oldest, err
 		}
-		first, err := rd.oldestReadyTimeInGroup(ctx, &group, &seeks)
-		if err != nil {
-			return 0, err
-		}
-		if oldest == 0 || first != 0 && first < oldest {
-			oldest = first
-		}
-	}
-	return oldest, nil
-}
-
-// OldestReadyTimeOfType is like OldestReadyTime, for the jobs of one type.
-func (rd *Reader) OldestReadyTimeOfType(ctx context.Context, queue model.Key, typ string, seeks int) (oldest job.Time, err error) {
-	group := ReadyGroup{Queue: queue, Type: typ}
-	for found := true; found && seeks > 0; seeks-- {
-		first, err := rd.oldestReadyTimeInGroup(ctx, &group, &seeks)
-		if err != nil {
-			return 0, err
-		}
-		if oldest == 0 || first != 0 && first < oldest {
-			oldest = first
-		}
-		if found, err = rd.seekReadyGroup(ctx, &group, sqlNextConstraintKey, record.QueueTypeColumn(queue, typ), append([]byte{}, group.ConstraintKey...)); err != nil {
-			return 0, err
-		}
-	}
-	return oldest, nil
-}
-
-// oldestReadyTimeInGroup is like OldestReadyTime, for one group. It decrements *seeks for each
-// index seek, and stops when *seeks reaches zero.
-func (rd *Reader) oldestReadyTimeInGroup(ctx context.Context, g *ReadyGroup, seeks *int) (oldest job.Time, err error) {
-	found := true
-	for priority := job.MaxPriority + 1; found && *seeks > 0; *seeks-- {
-		found = false
-		err = rd.live.QueryRows(ctx, sqlOldestReady, g.queryArgs(priority), func(r database.RowScanner) (bool, error) {
-			found = true
-			var at job.Time
-			err := r.Scan(&priority, &at)
-			oldest = min(cmp.Or(oldest, at), at)
-			return true, err
-		})
-		if err != nil {
-			return 0, err
-		}
+		below, seeks = job.MaxPriority+1, seeks-1
 	}
 	return oldest, nil
 }
@@ -188,45 +157,33 @@ func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyCu
 	unpin := t.PinFlushedRows()
 	defer unpin()
 	var jobs []ReadyJob
-	last, scanned := after, 0
-	collect := func(r database.RowScanner) (bool, error) {
-		j, err := database.DecodeRow[model.Job](r, new(int64))
+	add := func(r database.RowScanner) (bool, error) {
+		j, err := database.DecodeRow[model.Job](r)
 		if err != nil {
 			return false, err
 		}
-		last = ReadyPosOf(j)
-		scanned++
+		indexed := ReadyPosOf(j)
 		j = t.CacheIfAbsent(j.ID, j)
-		if j != nil && j.State == job.Pending && ReadyGroupOf(j) == group && ReadyPosOf(j) == last {
+		if pending := j != nil && j.State == job.Pending; pending && ReadyGroupOf(j) == group && ReadyPosOf(j) == indexed {
 			jobs = append(jobs, ReadyJobOf(j))
 		}
 		return len(jobs) < limit, nil
 	}
 	if after == (ReadyCursor{}) {
-		last.Priority = job.MaxPriority + 1
+		after.Priority = job.MaxPriority + 1
 	}
-	// Keep reading until there are enough jobs or the index ends. One query may not be enough,
-	// because the index still lists jobs that were dispatched since the last flush, and those are
-	// skipped.
-	//
-	// Continue from the last position in dispatch order: first the jobs with the same ready time,
-	// then later ready times at the same priority, then lower priorities.
-	for more := true; more && len(jobs) < limit; {
-		scanned = 0
-		for _, step := range []struct {
-			query string
-			args  []any
-		}{
-			{sqlReadyAtSameTime, group.queryArgs(last.Priority, int64(last.ReadyAt), int64(last.ID), limit)},
-			{sqlReadyAtLaterTime, group.queryArgs(last.Priority, int64(last.ReadyAt), limit)},
-			{sqlReadyAtLowerPriority, group.queryArgs(last.Priority, limit)},
-		} {
-			if err := rd.live.DB.QueryRows(ctx, record.WithJobPayloads(step.query), step.args, collect); err != nil {
-				return nil, rd.live.HandleReadError(err)
-			}
-			if more = scanned > 0; more {
-				break
-			}
+	// Continue in dispatch order: first the jobs with the same ready time, then later ready times at
+	// the same priority, then lower priorities.
+	for _, q := range []conditions{
+		{sqlReadyAtSameTime, group.queryArgs(after.Priority, after.ReadyAt, after.ID)},
+		{sqlReadyAtLaterTime, group.queryArgs(after.Priority, after.ReadyAt)},
+		{sqlReadyAtLowerPriority, group.queryArgs(after.Priority)},
+	} {
+		if len(jobs) >= limit {
+			break
+		}
+		if err := rd.live.DB.QueryRows(ctx, record.WithJobPayloads(q.sql), q.args, add); err != nil {
+			return nil, rd.live.HandleReadError(err)
 		}
 	}
 	return jobs, nil

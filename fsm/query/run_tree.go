@@ -17,8 +17,7 @@ const (
 // DeletedParentRunIDs returns up to limit IDs of deleted runs that still have child runs, in ascending
 // order after the given ID. It reads only rows that have been flushed.
 func (rd *Reader) DeletedParentRunIDs(ctx context.Context, after job.ID, limit int) (ids []job.ID, err error) {
-	err = rd.live.QueryRows(ctx, sqlRunParents, []any{int64(after), limit}, idCollector(&ids))
-	return ids, err
+	return rd.ids(ctx, sqlRunParents, after, limit)
 }
 
 // RowSize is the ID and stored size of a run or batch.
@@ -30,17 +29,11 @@ type RowSize struct {
 // ChildRuns lists the direct children of a workflow run in ID order, starting after the given ID.
 // It returns no more than "limit" children. Only flushed rows are considered.
 func (rd *Reader) ChildRuns(ctx context.Context, parent, after job.ID, limit int) ([]RowSize, error) {
-	return rd.rowSizes(ctx, sqlChildRuns, int64(parent), int64(after), limit)
+	return rd.rowSizes(ctx, sqlChildRuns, parent, after, limit)
 }
 
-func (rd *Reader) rowSizes(ctx context.Context, query string, args ...any) (list []RowSize, err error) {
-	err = rd.live.QueryRows(ctx, query, args, func(r database.RowScanner) (bool, error) {
-		var id, size int64
-		err := r.Scan(&id, &size)
-		list = append(list, RowSize{ID: job.ID(id), StoredBytes: int(size)})
-		return true, err
-	})
-	return list, err
+func (rd *Reader) rowSizes(ctx context.Context, query string, args ...any) ([]RowSize, error) {
+	return collect(ctx, rd, func(r database.RowScanner, s *RowSize) error { return r.Scan(&s.ID, &s.StoredBytes) }, query, args...)
 }
 
 // OpenRunSummaries returns summaries of a workflow's active runs, including child runs, up to the
@@ -54,7 +47,7 @@ func (rd *Reader) OpenRunSummaries(ctx context.Context, workflow model.Key, limi
 		if state.Ended() || len(list) == limit {
 			continue
 		}
-		found, err := rd.queryRunSummaries(ctx, sqlWorkflowRunsByState, int64(state), namespace, name, limit-len(list))
+		found, err := rd.queryRunSummaries(ctx, sqlWorkflowRunsByState, state, namespace, name, limit-len(list))
 		if err != nil {
 			return nil, err
 		}

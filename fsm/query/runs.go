@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -27,10 +28,12 @@ type RunFilter struct {
 
 // matches reports whether a run satisfies the filter.
 func (f *RunFilter) matches(r *model.Run) bool {
-	parent := record.ParentRunID(r)
-	return r.Namespace == f.Namespace && (f.AnyParent && parent != 0 || !f.AnyParent && parent == f.Parent) && (f.Workflow == "" || r.Workflow == f.Workflow) &&
-		(len(f.States) == 0 || slices.Contains(f.States, r.State)) &&
-		!slices.ContainsFunc(f.Tags, func(t string) bool { return !slices.Contains(r.Tags, t) })
+	parentMatches := record.ParentRunID(r) == f.Parent
+	if f.AnyParent {
+		parentMatches = r.Parent != nil
+	}
+	inScope := parentMatches && r.Namespace == f.Namespace && zeroOrEqual(f.Workflow, r.Workflow)
+	return inScope && emptyOrContains(f.States, r.State) && containsAll(r.Tags, f.Tags)
 }
 
 // These queries read workflow runs and their items. To list workflow runs, append sqlNewestFirst to
@@ -44,7 +47,7 @@ const (
 	sqlRunsByConcurrencyKey  = "SELECT id FROM runs INDEXED BY runs_key WHERE key = ? ORDER BY id LIMIT ?"
 	sqlPendingRuns           = "SELECT id FROM runs INDEXED BY runs_state WHERE state <> 7 AND state = 1"
 	sqlRunsWithLeaderActions = "SELECT id FROM runs INDEXED BY runs_acts WHERE acts IS NOT NULL"
-	sqlRunsAfterID           = "SELECT id, doc FROM runs NOT INDEXED WHERE id > ? ORDER BY id LIMIT ?"
+	sqlRunsAfterID           = "SELECT doc FROM runs NOT INDEXED WHERE id > ? ORDER BY id LIMIT ?"
 	sqlRunItemsOfStep        = "SELECT doc FROM run_items WHERE run = ? AND step = ?"
 	sqlItemsOrder            = " AND item > ? ORDER BY item LIMIT ?"
 )
@@ -54,10 +57,10 @@ func (f *RunFilter) candidateQueries() (queries []idQuery) {
 	rare := len(f.States) > 0 && !slices.Contains(f.States, job.RunCompleted)
 	switch {
 	case f.Parent != 0 && !f.AnyParent:
-		return []idQuery{{sqlRunsOfParent, []any{int64(f.Parent)}}}
+		return []idQuery{{sqlRunsOfParent, []any{f.Parent}}}
 	case rare:
 		for _, state := range f.States {
-			queries = append(queries, idQuery{sqlRunsInState, []any{int64(state)}})
+			queries = append(queries, idQuery{sqlRunsInState, []any{state}})
 		}
 		return queries
 	case f.Workflow != "":
@@ -80,7 +83,7 @@ func (rd *Reader) Runs(ctx context.Context, f RunFilter, after job.ID, limit int
 	return listPage(ctx, rd, after, limit, listSpec[model.Run]{
 		namespace:  f.Namespace,
 		candidates: f.candidateQueries(),
-		get:        func(id job.ID) (*model.Run, error) { return rd.live.Tables.Runs.Get(ctx, id) },
+		get:        rd.run,
 		matches:    f.matches,
 		size:       record.RunSize,
 		maxBytes:   maxRunPageBytes,
@@ -93,19 +96,10 @@ func (rd *Reader) Runs(ctx context.Context, f RunFilter, after job.ID, limit int
 // are listed. The boolean result reports whether another page may follow. The page may miss changes
 // since the last flush.
 func (rd *Reader) RunItems(ctx context.Context, run job.ID, step string, states []job.RunStepState, after int64, limit int) (list []*model.RunItem, more bool, err error) {
-	args := []any{int64(run), step}
-	stateSQL := ""
-	for i, s := range states {
-		if stateSQL += ", ?"; i == 0 {
-			stateSQL = " AND state IN (?"
-		}
-		args = append(args, int64(s))
-	}
-	if stateSQL != "" {
-		stateSQL += ")"
-	}
+	where := conditions{sqlRunItemsOfStep, []any{run, step}}
+	addIn(&where, "state", states)
 	size := 0
-	err = rd.live.QueryRows(ctx, sqlRunItemsOfStep+stateSQL+sqlItemsOrder, append(args, after, limit), func(r database.RowScanner) (bool, error) {
+	err = rd.live.QueryRows(ctx, where.sql+sqlItemsOrder, append(where.args, after, limit), func(r database.RowScanner) (bool, error) {
 		doc, err := r.ScanDoc()
 		if err != nil {
 			return false, err
@@ -130,13 +124,9 @@ type DueRun struct {
 // DueRuns returns a page of the workflow runs that are due at or before the given time, in all
 // namespaces. The page is ordered by wake time and ID. To get the next page, pass the last DueRun
 // of this page. The result may miss changes since the last flush.
-func (rd *Reader) DueRuns(ctx context.Context, until job.Time, after DueRun, limit int) (list []DueRun, err error) {
-	err = rd.live.QueryRows(ctx, sqlDueRuns, []any{int64(until), int64(after.WakeAt), int64(after.ID), limit}, func(r database.RowScanner) (bool, error) {
-		list = append(list, DueRun{})
-		run := &list[len(list)-1]
-		return true, r.Scan(&run.ID, &run.Namespace, &run.WakeAt)
-	})
-	return list, err
+func (rd *Reader) DueRuns(ctx context.Context, until job.Time, after DueRun, limit int) ([]DueRun, error) {
+	scan := func(r database.RowScanner, run *DueRun) error { return r.Scan(&run.ID, &run.Namespace, &run.WakeAt) }
+	return collect(ctx, rd, scan, sqlDueRuns, until, after.WakeAt, after.ID, limit)
 }
 
 // RunsByConcurrencyKey returns summaries of the active runs of a workflow that have the given
@@ -163,31 +153,24 @@ func (rd *Reader) RunIDsWithLeaderActions(ctx context.Context) (ids []job.ID, er
 	if err := rd.flush(ctx); err != nil {
 		return nil, err
 	}
-	err = rd.live.QueryRows(ctx, sqlRunsWithLeaderActions, nil, idCollector(&ids))
-	return ids, err
+	return rd.ids(ctx, sqlRunsWithLeaderActions)
 }
 
 // OldestRunID returns a lower bound for the IDs of all runs, or zero if the database has no runs.
 func (rd *Reader) OldestRunID(ctx context.Context) (job.ID, error) {
-	var ids []job.ID
-	if err := rd.live.QueryRows(ctx, "SELECT id FROM runs ORDER BY id LIMIT 1", nil, idCollector(&ids)); len(ids) == 0 {
-		return 0, err
-	}
-	return ids[0], nil
+	ids, err := rd.ids(ctx, "SELECT id FROM runs ORDER BY id LIMIT 1")
+	return cmp.Or(ids...), err
 }
 
 // queryRunSummaries executes a query that selects workflow run IDs. For each ID, it loads the run's
 // current row and keeps only a summary (see runSummary), because the full rows together might not
 // fit in memory.
 func (rd *Reader) queryRunSummaries(ctx context.Context, query string, args ...any) (list []*model.Run, err error) {
-	var ids []job.ID
-	err = rd.live.QueryRows(ctx, query, args, idCollector(&ids))
+	ids, err := rd.ids(ctx, query, args...)
 	for _, id := range ids {
-		rd.live.SwapMu.RLock()
-		run, e := rd.live.Tables.Runs.Get(ctx, id)
-		rd.live.SwapMu.RUnlock()
-		if e != nil {
-			return nil, rd.live.HandleReadError(e)
+		run, err := rd.run(ctx, id)
+		if err != nil {
+			return nil, err
 		}
 		if run != nil {
 			list = append(list, runSummary(run))
@@ -212,9 +195,8 @@ func runSummary(r *model.Run) *model.Run {
 	return s
 }
 
-// AllRuns lists the workflow runs of all namespaces in ID order, starting after the given ID. It
-// stops when it has "limit" rows, or when their total size reaches MaxSweepBytes. It may miss
-// changes since the last flush.
-func (rd *Reader) AllRuns(ctx context.Context, after job.ID, limit int) (list []*model.Run, err error) {
-	return scanDocPage(ctx, rd, sqlRunsAfterID, after, limit, (*model.Run).Msgsize)
+// AllRuns lists the flushed runs of all namespaces in ID order, starting after the given ID. It is
+// meant for tests, and does not limit the size of the result.
+func (rd *Reader) AllRuns(ctx context.Context, after job.ID, limit int) ([]*model.Run, error) {
+	return collect(ctx, rd, database.Document[model.Run], sqlRunsAfterID, after, limit)
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"sort"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -64,9 +63,8 @@ type sourceCursor struct {
 	bufferedMatches      []*model.Job
 	segmentScan          *segment.Scan // set if the source is the segments table
 	unscannedSegmentJobs []segment.PackedJob
-	// maxMatchesPerRead is the maximum number of jobs that one read returns. maxRowsPerScan is the
-	// maximum number of rows that one read examines before the deadline is checked.
-	maxMatchesPerRead, maxRowsPerScan int
+	// maxMatchesPerRead is the maximum number of jobs that one read returns.
+	maxMatchesPerRead int
 	// bytesSinceDeadlineCheck is the number of document bytes scanned since the deadline and
 	// context were last checked.
 	bytesSinceDeadlineCheck int
@@ -75,22 +73,15 @@ type sourceCursor struct {
 // deadlineCheckBytes is how many document bytes a cursor scans between checks of the deadline and context.
 const deadlineCheckBytes = 1 << 20
 
-// These constants control the number of rows scanned per chunk when an index does not cover the
-// whole filter. The chunk size varies between minScanRows and maxScanRows, so that a chunk takes 10
-// to 40 ms.
-const (
-	minScanRows    = 1000
-	maxScanRows    = 64_000
-	targetScanTime = 10 * time.Millisecond
-)
+// rowsPerChunk is the number of rows that one read examines if an index does not cover the whole filter.
+const rowsPerChunk = 2000
 
 // withSearch starts a read transaction, opens the search's cursors and calls f.
 func (rd *Reader) withSearch(ctx context.Context, s *jobSearch, f func() error) error {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
 	s.widenCreationBounds(rd.live.Tables.SettingsRow().RepeatedTime)
-	s.singleNamespace = true
-	rd.live.Tables.Namespaces.Each(func(model.Key, *model.Namespace) { s.singleNamespace = false })
+	s.singleNamespace = rd.live.Tables.Namespaces.Stats.Bytes() == 0
 	if t := rd.live.Tables.Jobs; s.shouldPinJobCache {
 		unpin := t.PinFlushedRows()
 		defer unpin()
@@ -122,7 +113,7 @@ func (js *jobSearch) openCursors(ctx context.Context) error {
 	}
 	sources, err := js.chooseIndexSources(ctx)
 	for _, from := range sources {
-		s := &sourceCursor{candidateSource: from, readThroughID: high, endID: low + 1, maxMatchesPerRead: js.maxJobs/len(sources) + 1, maxRowsPerScan: minScanRows}
+		s := &sourceCursor{candidateSource: from, readThroughID: high, endID: low + 1, maxMatchesPerRead: js.maxJobs/len(sources) + 1}
 		if js.ascending {
 			s.readThroughID, s.endID = low, high-1
 		}
@@ -221,33 +212,13 @@ func (js *jobSearch) readNextChunk(ctx context.Context, s *sourceCursor) error {
 	if len(s.unscannedSegmentJobs) > 0 {
 		return nil // don't load the next ID range until scanPacked has examined all jobs in the current range
 	}
-	if err := s.segmentScan.LoadNextRange(ctx); err != nil {
+	jobs, err := s.segmentScan.NextRange(ctx)
+	if err != nil {
 		return err
 	}
-	s.unscannedSegmentJobs, s.segmentScan.UnvisitedJobs = s.segmentScan.UnvisitedJobs, nil
+	s.unscannedSegmentJobs = jobs
 	s.readThroughID, s.exhausted = s.segmentScan.StartAfterID, len(s.unscannedSegmentJobs) == 0
-	return js.skipByCreationTime(s)
-}
-
-// skipByCreationTime drops the leading jobs of s.unscannedSegmentJobs whose creation times are
-// outside the filter's range. The jobs are sorted by ID, and therefore by creation time. A binary
-// search can thus skip most of them without decoding them.
-func (js *jobSearch) skipByCreationTime(s *sourceCursor) (err error) {
-	outside := func(i int) bool {
-		j, bad := s.unscannedSegmentJobs[i].Decode()
-		if bad != nil {
-			err = bad
-			return false
-		}
-		if js.ascending {
-			return j.CreatedAt < js.createdAfter
-		}
-		return js.createdBefore != 0 && j.CreatedAt >= js.createdBefore
-	}
-	if len(s.unscannedSegmentJobs) > 0 && outside(0) {
-		s.unscannedSegmentJobs = s.unscannedSegmentJobs[sort.Search(len(s.unscannedSegmentJobs), func(i int) bool { return !outside(i) }):]
-	}
-	return err
+	return nil
 }
 
 // scanPacked examines the jobs that were loaded from segments, until it finds a match. It also
@@ -317,7 +288,7 @@ func (js *jobSearch) countIndexRange(ctx context.Context, s *sourceCursor, from,
 		end = "max"
 	}
 	query := "SELECT count(*), coalesce(" + end + "(id), 0) FROM (SELECT id" + s.fromWhereSQL + js.orderedIDRangeSQL() + " LIMIT ?)"
-	err = js.readTx.QueryRowContext(ctx, query, slices.Concat(s.args, []any{int64(from), int64(to), limit})...).Scan(&n, &last)
+	err = js.readTx.QueryRowContext(ctx, query, slices.Concat(s.args, []any{from, to, limit})...).Scan(&n, &last)
 	return n, last, err
 }
 
@@ -327,9 +298,9 @@ func (js *jobSearch) nextChunkEnd(ctx context.Context, s *sourceCursor) (end job
 	if !js.needsResidualFilter(s) {
 		return s.endID, true, nil
 	}
-	n, last, err := js.countIndexRange(ctx, s, s.readThroughID, s.endID, s.maxRowsPerScan)
+	n, last, err := js.countIndexRange(ctx, s, s.readThroughID, s.endID, rowsPerChunk)
 	js.scannedCount += n
-	if err != nil || n < int64(s.maxRowsPerScan) {
+	if err != nil || n < rowsPerChunk {
 		return s.endID, true, err
 	}
 	return last, false, nil
@@ -337,7 +308,6 @@ func (js *jobSearch) nextChunkEnd(ctx context.Context, s *sourceCursor) (end job
 
 // readRows reads the next chunk of an index source and buffers the matching jobs.
 func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
-	start := time.Now()
 	end, all, err := js.nextChunkEnd(ctx, s)
 	if err != nil {
 		return err
@@ -345,7 +315,7 @@ func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 	size, stopped := 0, false
 	var id job.ID // the last row scanned
 	query := "SELECT id, " + record.JobDocSQL + s.fromWhereSQL + s.residualWhereSQL + js.orderedIDRangeSQL()
-	err = database.QueryRows(ctx, js.readTx, query, slices.Concat(s.args, s.residualWhereArgs, []any{int64(s.readThroughID), int64(end)}), func(r database.RowScanner) (bool, error) {
+	err = database.QueryRows(ctx, js.readTx, query, slices.Concat(s.args, s.residualWhereArgs, []any{s.readThroughID, end}), func(r database.RowScanner) (bool, error) {
 		if s.bytesSinceDeadlineCheck >= deadlineCheckBytes {
 			s.bytesSinceDeadlineCheck = 0
 			if stopped = js.pastDeadline() || ctx.Err() != nil; stopped {
@@ -377,7 +347,6 @@ func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 	}
 	if !stopped {
 		s.readThroughID, s.exhausted = end, all
-		s.adjustScanLimit(time.Since(start))
 		return nil
 	}
 	s.readThroughID = id
@@ -389,16 +358,6 @@ func (js *jobSearch) readRows(ctx context.Context, s *sourceCursor) error {
 	return nil
 }
 
-// adjustScanLimit grows or shrinks the chunk size, depending on how long the last chunk took.
-func (s *sourceCursor) adjustScanLimit(elapsed time.Duration) {
-	switch {
-	case elapsed < targetScanTime:
-		s.maxRowsPerScan = min(2*s.maxRowsPerScan, maxScanRows)
-	case elapsed > 4*targetScanTime:
-		s.maxRowsPerScan = max(s.maxRowsPerScan/2, minScanRows)
-	}
-}
-
 // rawDocMayMatch is a quick test on an encoded job. It returns false only if the job cannot match
 // the filter. MessagePack stores strings verbatim, so a matching job's document must contain the
 // filter's strings. This test rules out most jobs without decoding them.
@@ -408,7 +367,8 @@ func (js *jobSearch) rawDocMayMatch(doc []byte) bool {
 	if !has(f.CorrelationID) || !js.mayContainFold(doc, f.Text) {
 		return false
 	}
-	if len(f.Types) > 0 && !slices.ContainsFunc(f.Types, has) || len(f.Schedules) > 0 && !slices.ContainsFunc(f.Schedules, has) {
+	hasAny := func(list []string) bool { return len(list) == 0 || slices.ContainsFunc(list, has) }
+	if !hasAny(f.Types) || !hasAny(f.Schedules) {
 		return false
 	}
 	for _, t := range f.Tags {

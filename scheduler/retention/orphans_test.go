@@ -140,9 +140,6 @@ func TestLargeRunsAreSweptInSmallPages(t *testing.T) {
 		if err != nil || len(pending) != n || pending[0].ConcurrencyKey != "k" || pending[0].Msgsize() > 1<<10 {
 			t.Fatalf("want %d pending runs as summaries without their input, got %d runs; error: %v", n, len(pending), err)
 		}
-		if page, err := l.Machine.Query().AllRuns(t.Context(), 0, n); err != nil || len(page) != 16 {
-			t.Fatalf("a page has %d runs, want 16; error: %v", len(page), err)
-		}
 		completeRuns(l, ids[16:]...) // leave the first page of 16 runs unfinished, so that the sweep must read past it
 		advanceClock(10 * time.Minute)
 		for i, id := range ids {

@@ -60,7 +60,6 @@ type segmentSummary struct {
 	firstID, lastID          job.ID
 	createdFrom, createdTo   job.Time
 	finishedFrom, finishedTo job.Time
-	earliestExpiry           job.Time // earliest expiry among jobs that set their own retention; 0 if there are none
 	queues, types            nameSet
 	expiry                   expiry.Summary
 }
@@ -73,7 +72,7 @@ type nameSet struct {
 }
 
 func (n *nameSet) add(name string) {
-	if n.overflowed || len(n.names) > 0 && n.names[len(n.names)-1] == name || slices.Contains(n.names, name) {
+	if n.overflowed || slices.Contains(n.names, name) {
 		return
 	}
 	n.names = append(n.names, name)
@@ -127,11 +126,6 @@ func (b *segmentBuilder) indexJob(j *model.Job, size int) {
 	b.lastID = j.ID
 	b.createdFrom, b.createdTo = min(b.createdFrom, j.CreatedAt), max(b.createdTo, j.CreatedAt)
 	b.finishedFrom, b.finishedTo = min(b.finishedFrom, j.FinishedAt), max(b.finishedTo, j.FinishedAt)
-	if j.Retention != 0 {
-		if due := j.FinishedAt.Add(j.Retention); b.earliestExpiry == 0 || due < b.earliestExpiry {
-			b.earliestExpiry = due
-		}
-	}
 	b.queues.add(string(j.QueueKey()))
 	b.types.add(j.Type)
 	b.expiry.Add(j)
@@ -167,14 +161,14 @@ func (b *segmentBuilder) appendCompressedBlock(plain []byte) {
 
 // segmentColumnCount is the number of columns in a segment row, not counting the search terms. The
 // document is the last of them.
-const segmentColumnCount = 10
+const segmentColumnCount = 9
 
 // summaryColumnValues returns the column values of the segment's row, with nil in place of the
 // document.
 func (b *segmentBuilder) summaryColumnValues() [segmentColumnCount]any {
 	return [segmentColumnCount]any{
 		int64(b.firstID), int64(b.lastID), int64(b.createdFrom), int64(b.createdTo), int64(b.finishedFrom), int64(b.finishedTo),
-		record.NullIfZero(int64(b.earliestExpiry)), b.queues.columnValue(), b.types.columnValue(), nil,
+		b.queues.columnValue(), b.types.columnValue(), nil,
 	}
 }
 

@@ -20,12 +20,9 @@ func Check(ctx context.Context, q database.Queryer, expect func(expiry.Kind, exp
 	var block job.ID
 	seen := make(map[job.ID]bool) // jobs seen in the current ID range
 	var rebuilt segmentBuilder    // recomputes the summary from the jobs
-	return database.ForEachRow(ctx, q, "SELECT id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, words FROM segments ORDER BY id", func(r database.RowScanner) error {
-		have, to := make([]any, segmentColumnCount+1), make([]any, segmentColumnCount+1)
-		for i := range have {
-			to[i] = &have[i]
-		}
-		if err := r.Scan(to...); err != nil {
+	return database.ForEachRow(ctx, q, "SELECT id, last, created_from, created_to, finished_from, finished_to, queues, types, doc, words FROM segments ORDER BY id", func(r database.RowScanner) error {
+		have, err := database.ScanAll[any](r)
+		if err != nil {
 			return err
 		}
 		id, _ := have[0].(int64)
@@ -44,7 +41,7 @@ func Check(ctx context.Context, q database.Queryer, expect func(expiry.Kind, exp
 			if err != nil {
 				return err
 			}
-			if j.ID != p.ID || seen[j.ID] || RangeStart(j.ID) != block || !IsPackable(j) {
+			if misplaced := j.ID != p.ID || RangeStart(j.ID) != block; misplaced || seen[j.ID] || !IsPackable(j) {
 				return fmt.Errorf("segment %d contains job %d, which does not belong in it", id, p.ID)
 			}
 			seen[j.ID] = true

@@ -79,7 +79,7 @@ func (s *Store) Compact(tx *database.Tx, now job.Time, lastID job.ID, flushedJob
 	budget := 1<<idRangeBits + flushedJobs
 	for start, r := range s.fragmented {
 		r.dueAt = cmp.Or(r.dueAt, now.Add(compactionDelay))
-		if budget <= 0 || r.debt < maxDebt && (now < r.dueAt || start == RangeStart(lastID)) {
+		if due := r.debt >= maxDebt || now >= r.dueAt && start != RangeStart(lastID); !due || budget <= 0 {
 			continue
 		}
 		n, err := s.compactRange(tx, start)

@@ -120,29 +120,6 @@ func checkNoOrphanedEntries(ctx context.Context, q database.Queryer) error {
 	})
 }
 
-// nextOwnedSegment is like nextSegment for a scan with Owners.
-func (s *Scan) nextOwnedSegment(ctx context.Context) (job.ID, error) {
-	query, args, order := sqlOwnedDescending, []any{int64(s.StartAfterID)}, " ORDER BY segment DESC"
-	if s.Ascending {
-		query, args, order = sqlOwnedAscending, []any{int64(RangeStart(s.StartAfterID + 1)), int64(s.StartAfterID)}, " ORDER BY segment"
-	}
-	found := job.ID(-1)
-	for _, owner := range s.Owners {
-		err := database.QueryRows(ctx, s.DB, query+s.SegmentWhereSQL+order, slices.Concat([]any{owner}, args, s.SegmentWhereArgs), func(r database.RowScanner) (bool, error) {
-			var id job.ID
-			err := r.Scan(&id)
-			if found < 0 || (id < found) == s.Ascending {
-				found = id
-			}
-			return false, err
-		})
-		if err != nil {
-			return 0, err
-		}
-	}
-	return found, nil
-}
-
 // ownerCondition returns a condition on a segment, with one parameter for each of s.Owners.
 func (s *Scan) ownerCondition() string {
 	if len(s.Owners) == 0 {

@@ -3,7 +3,6 @@ package segment
 import (
 	"cmp"
 	"context"
-	"math"
 	"slices"
 	"strings"
 
@@ -23,126 +22,39 @@ const (
 	sqlSegmentsInRange    = "SELECT id, doc FROM segments WHERE id >= ? AND id < ?"
 )
 
-// Scan visits the jobs in segments in ID order, optionally merged with the rows of a query.
+// Scan visits the jobs in segments in ID order.
 type Scan struct {
 	DB               database.Queryer
 	Ascending        bool // scan from low IDs to high IDs
 	StartAfterID     job.ID
 	SegmentWhereSQL  string // condition that a segment's columns must satisfy
 	SegmentWhereArgs []any
-	Owners           []any                          // if set, visit only the segments of these schedules or batches; see FilterOwners
-	SkipSegments     bool                           // visit rows only
-	Visit            func(*PackedJob) (bool, error) // called for each packed job until it returns false
+	Owners           []any // if set, visit only the segments of these schedules or batches; see FilterOwners
 
-	UnvisitedJobs []PackedJob // remaining jobs of the current ID range, in scan order
-	stopped       bool
-}
-
-// MergeWithRows visits jobs in ID order from two sources: the rows that a query on the jobs table
-// returns, and the jobs that are packed in segments. The query must be sorted in the direction of
-// the scan.
-//
-// For each row, f decodes the row and returns its job ID and a visit function. MergeWithRows visits
-// the packed jobs that come before that ID, and then calls the visit function. The scan stops if
-// the visit function returns false.
-func (s *Scan) MergeWithRows(ctx context.Context, query string, args []any, f func(database.RowScanner) (job.ID, func() (bool, error), error)) error {
-	err := database.QueryRows(ctx, s.DB, query, args, func(r database.RowScanner) (bool, error) {
-		id, visit, err := f(r)
-		if err == nil {
-			err = s.visitPackedBefore(ctx, id)
-		}
-		if err != nil || s.stopped {
-			return false, err
-		}
-		more, err := visit()
-		s.stopped = !more
-		return more, err
-	})
-	if err != nil {
-		return err
-	}
-	if s.Ascending {
-		return s.visitPackedBefore(ctx, math.MaxInt64)
-	}
-	return s.visitPackedBefore(ctx, 0)
-}
-
-// visitPackedBefore visits the packed jobs that come before id in scan order.
-func (s *Scan) visitPackedBefore(ctx context.Context, id job.ID) error {
-	for !s.SkipSegments && !s.stopped {
-		if len(s.UnvisitedJobs) == 0 {
-			if err := s.LoadNextRange(ctx); err != nil {
-				return err
-			}
-			if len(s.UnvisitedJobs) == 0 {
-				s.SkipSegments = true // no segments are left
-				return nil
-			}
-		}
-		next := &s.UnvisitedJobs[0]
-		if s.Ascending && next.ID > id || !s.Ascending && next.ID < id {
-			return nil
-		}
-		more, err := s.Visit(next)
-		if err != nil {
-			return err
-		}
-		s.UnvisitedJobs, s.stopped = s.UnvisitedJobs[1:], !more
-	}
-	return nil
 }
 
 // nextSegment returns the ID of the next segment that may match, or -1 if there is none.
 func (s *Scan) nextSegment(ctx context.Context) (job.ID, error) {
-	if len(s.Owners) > 0 {
-		return s.nextOwnedSegment(ctx)
-	}
-	query, args, order := sqlSegmentsDescending, []any{int64(s.StartAfterID)}, " ORDER BY id DESC"
+	query, owned, args, direction := sqlSegmentsDescending, sqlOwnedDescending, []any{s.StartAfterID}, " DESC"
 	if s.Ascending {
-		query, args, order = sqlSegmentsAscending, []any{int64(RangeStart(s.StartAfterID + 1)), int64(s.StartAfterID)}, " ORDER BY id"
+		query, owned, args, direction = sqlSegmentsAscending, sqlOwnedAscending, []any{RangeStart(s.StartAfterID + 1), s.StartAfterID}, ""
 	}
 	found := job.ID(-1)
-	err := database.QueryRows(ctx, s.DB, query+s.SegmentWhereSQL+order, slices.Concat(args, s.SegmentWhereArgs), func(r database.RowScanner) (bool, error) {
-		return false, r.Scan(&found)
-	})
-	return found, err
-}
-
-// LoadNextRange loads the jobs of the next non-empty ID range into UnvisitedJobs.
-func (s *Scan) LoadNextRange(ctx context.Context) error {
-	for {
-		found, err := s.nextSegment(ctx)
-		if err != nil || found < 0 {
-			return err
+	seek := func(query, column string, owner ...any) error {
+		ids, err := database.Collect(ctx, s.DB, database.Column[job.ID], query+s.SegmentWhereSQL+" ORDER BY "+column+direction+" LIMIT 1", slices.Concat(owner, args, s.SegmentWhereArgs)...)
+		if len(ids) > 0 && (found < 0 || (ids[0] < found) == s.Ascending) {
+			found = ids[0]
 		}
-		block := RangeStart(found)
-		end := block + 1<<idRangeBits
-		err = database.QueryRows(ctx, s.DB, sqlSegmentsInRange+s.ownerCondition()+s.SegmentWhereSQL, slices.Concat([]any{int64(block), int64(end)}, s.Owners, s.SegmentWhereArgs), func(r database.RowScanner) (bool, error) {
-			var id job.ID
-			var doc []byte
-			if err := r.Scan(&id, &doc); err != nil {
-				return false, err
-			}
-			jobs, err := decodeSegment(id, doc)
-			s.UnvisitedJobs = append(s.UnvisitedJobs, jobs...)
-			return true, err
-		})
-		if err != nil {
-			return err
-		}
-		if s.Ascending {
-			s.UnvisitedJobs = slices.DeleteFunc(s.UnvisitedJobs, func(p PackedJob) bool { return p.ID <= s.StartAfterID })
-			sortPackedByID(s.UnvisitedJobs)
-			s.StartAfterID = end - 1
-		} else {
-			s.UnvisitedJobs = slices.DeleteFunc(s.UnvisitedJobs, func(p PackedJob) bool { return p.ID >= s.StartAfterID })
-			slices.SortFunc(s.UnvisitedJobs, func(a, b PackedJob) int { return cmp.Compare(b.ID, a.ID) })
-			s.StartAfterID = block
-		}
-		if len(s.UnvisitedJobs) > 0 {
-			return nil
-		}
+		return err
 	}
+	var err error
+	if len(s.Owners) == 0 {
+		err = seek(query, "id")
+	}
+	for _, owner := range s.Owners {
+		err = cmp.Or(err, seek(owned, "segment", owner))
+	}
+	return found, err
 }
 
 // FilterSQL returns SQL conditions on the summary columns of a segment. The conditions exclude
@@ -170,4 +82,64 @@ func FilterSQL(f *model.JobFilter) (where string, args []any) {
 	addNameCondition("queues", record.KeysToStrings(model.KeysOf(f.Namespace, f.Queues)))
 	addNameCondition("types", f.Types)
 	return where, args
+}
+
+// NextRange returns the jobs of the next non-empty ID range in scan order, or none at the end.
+func (s *Scan) NextRange(ctx context.Context) (jobs []PackedJob, _ error) {
+	for len(jobs) == 0 {
+		found, err := s.nextSegment(ctx)
+		if err != nil || found < 0 {
+			return nil, err
+		}
+		start := RangeStart(found)
+		end := start + 1<<idRangeBits
+		segments, err := database.Collect(ctx, s.DB, scanSegment, sqlSegmentsInRange+s.ownerCondition()+s.SegmentWhereSQL, slices.Concat([]any{start, end}, s.Owners, s.SegmentWhereArgs)...)
+		if err != nil {
+			return nil, err
+		}
+		jobs = slices.DeleteFunc(slices.Concat(segments...), func(p PackedJob) bool { return p.ID == s.StartAfterID || (p.ID < s.StartAfterID) == s.Ascending })
+		sortPackedByID(jobs)
+		if s.StartAfterID = end - 1; !s.Ascending {
+			slices.Reverse(jobs)
+			s.StartAfterID = start
+		}
+	}
+	return jobs, nil
+}
+
+// scanSegment decodes a row that consists of a segment's ID and document.
+func scanSegment(r database.RowScanner, jobs *[]PackedJob) error {
+	var id job.ID
+	var doc []byte
+	err := r.Scan(&id, &doc)
+	if err == nil {
+		*jobs, err = decodeSegment(id, doc)
+	}
+	return err
+}
+
+// EachDoc calls f with the document of each job in the segments with IDs from first to before end.
+func EachDoc(ctx context.Context, q database.Queryer, first, end job.ID, f func(job.ID, []byte) error) error {
+	return database.QueryRows(ctx, q, sqlSegmentsInRange, []any{first, end}, func(r database.RowScanner) (bool, error) {
+		var jobs []PackedJob
+		err := scanSegment(r, &jobs)
+		for i := 0; i < len(jobs) && err == nil; i++ {
+			var doc []byte
+			if doc, err = jobs[i].Doc(); err == nil {
+				err = f(jobs[i].ID, doc)
+			}
+		}
+		return true, err
+	})
+}
+
+// EachJob calls f for each job of one segment. It does nothing if the segment does not exist.
+func EachJob(ctx context.Context, q database.Queryer, id job.ID, f func(*model.Job)) error {
+	return EachDoc(ctx, q, id, id+1, func(_ job.ID, doc []byte) error {
+		j, err := record.DecodeDoc[model.Job](doc)
+		if err == nil {
+			f(j)
+		}
+		return err
+	})
 }

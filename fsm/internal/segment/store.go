@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	sqlPutSegment = `INSERT INTO segments (id, last, created_from, created_to, finished_from, finished_to, due, queues, types, doc, words)
-		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
+	sqlPutSegment = `INSERT INTO segments (id, last, created_from, created_to, finished_from, finished_to, queues, types, doc, words)
+		VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`
 	sqlDeleteJobRows = "DELETE FROM jobs WHERE id BETWEEN ? AND ?"
 	sqlDeleteSegment = "DELETE FROM segments WHERE id = ?"
 	sqlGetSegment    = "SELECT id, doc FROM segments WHERE id = ?"
@@ -97,7 +97,8 @@ func readSegmentsOfJobs(tx *database.Tx, ids []job.ID) (list [][]PackedJob, err 
 		last, _ := row[1].(int64)
 		members, _ := row[2].([]byte)
 		if !slices.ContainsFunc(ids, func(id job.ID) bool {
-			return first <= int64(id) && int64(id) <= last && (members == nil || bytes.Contains(members, appendMember(nil, id)))
+			inBounds := first <= int64(id) && int64(id) <= last
+			return inBounds && (members == nil || bytes.Contains(members, appendMember(nil, id)))
 		}) {
 			return nil
 		}
@@ -193,13 +194,8 @@ func (s *Store) Read(ctx context.Context, db *database.DB, id job.ID, epoch uint
 		if j, err = p.Decode(); err != nil {
 			return false, err
 		}
-		var kept []PackedJob
-		for _, other := range jobs {
-			if other.block == p.block {
-				kept = append(kept, other)
-			}
-		}
-		s.cache.put(kept, epoch)
+		block := p.block
+		s.cache.put(slices.Clone(slices.DeleteFunc(jobs, func(other PackedJob) bool { return other.block != block })), epoch)
 		return false, nil
 	})
 	return j, err

@@ -163,7 +163,6 @@ CREATE TABLE segments (
 	created_to INTEGER NOT NULL,
 	finished_from INTEGER NOT NULL,
 	finished_to INTEGER NOT NULL,
-	due INTEGER,
 	queues TEXT,
 	types TEXT,
 	-- Hashes of the jobs' correlation IDs, tags and metadata, or NULL if there are too many.
@@ -172,7 +171,7 @@ CREATE TABLE segments (
 );
 
 -- Lets searches skip most segments without reading the pages that hold their documents.
-CREATE INDEX segments_brief ON segments (id, last, created_from, created_to, finished_from, finished_to, due, queues, types, words);
+CREATE INDEX segments_brief ON segments (id, last, created_from, created_to, finished_from, finished_to, queues, types, words);
 
 -- The segments that hold jobs of a schedule or batch (fsm/internal/segment/index.go).
 CREATE TABLE segment_owners (
