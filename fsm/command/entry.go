@@ -78,7 +78,7 @@ var errMalformedEntry = errors.New("entry: truncated or malformed")
 
 // Append appends the encoding of e to b. The encoding starts with the format byte. The time, the
 // writer version and the number of items follow, in MessagePack. Each item then has these parts:
-//   - The namespace, actor and audit entry (see Item.appendNamespaceAndActor).
+//   - The namespace, actor and audit entry (see Item.appendScope).
 //   - The kind of command.
 //   - The request (see Item.appendRequest).
 //   - The command, encoded as a map.
@@ -99,7 +99,7 @@ func (e *Entry) Append(b []byte) ([]byte, error) {
 }
 
 func (it *Item) append(b []byte, before *Item) ([]byte, error) {
-	b, err := it.appendNamespaceAndActor(b, before)
+	b, err := it.appendScope(b, before)
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func (it *Item) append(b []byte, before *Item) ([]byte, error) {
 
 // MaxEncodedSize returns an upper bound on the encoded size of the item, in bytes.
 func (it *Item) MaxEncodedSize() int {
-	return it.namespaceAndActorSize() + 2 + it.Request.maxEncodedSize() + it.Command.Msgsize()
+	return new(it.scope()).Msgsize() + 2 + it.Request.maxEncodedSize() + it.Command.Msgsize()
 }
 
 // Decode decodes a compressed or uncompressed entry. The result does not share memory with b.
@@ -154,7 +154,7 @@ func Decode(b []byte) (*Entry, error) {
 }
 
 func (it *Item) decode(b []byte, before *Item, version string) ([]byte, error) {
-	b, err := it.decodeNamespaceAndActor(b, before)
+	b, err := it.decodeScope(b, before)
 	if err != nil {
 		return nil, err
 	}

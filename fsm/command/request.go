@@ -2,9 +2,11 @@ package command
 
 import (
 	"crypto/sha256"
+	"math"
+
+	"github.com/tinylib/msgp/msgp"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/tinylib/msgp/msgp"
 )
 
 // RequestTTL is how long the result of an applied request is kept, as measured by the timestamps of
@@ -57,7 +59,7 @@ func (it *Item) appendRequest(b []byte, before *Item) []byte {
 	if r == nil {
 		return msgp.AppendNil(b)
 	}
-	if before != nil && before.Request != nil && it.RequestPart == before.RequestPart+1 && (r == before.Request || *r == *before.Request) {
+	if before.hasNextPart() && it.RequestPart == before.RequestPart+1 && *r == *before.Request {
 		return msgp.AppendBool(b, true)
 	}
 	b = msgp.AppendArrayHeader(b, 4)
@@ -74,7 +76,7 @@ func (it *Item) decodeRequest(b []byte, before *Item) ([]byte, error) {
 	}
 	if next == msgp.BoolType {
 		same, b, err := msgp.ReadBoolBytes(b)
-		if err != nil || !same || before == nil || before.Request == nil || before.RequestPart+1 == 0 {
+		if err != nil || !same || !before.hasNextPart() {
 			return nil, errMalformedEntry
 		}
 		it.Request, it.RequestPart = before.Request, before.RequestPart+1
@@ -103,4 +105,9 @@ func (it *Item) decodeRequest(b []byte, before *Item) ([]byte, error) {
 	r.TTL = job.Duration(ttl)
 	it.Request = r
 	return b, err
+}
+
+// hasNextPart reports whether the next item can continue this one's request. The receiver may be nil.
+func (it *Item) hasNextPart() bool {
+	return it != nil && it.Request != nil && it.RequestPart < math.MaxUint32
 }

@@ -121,8 +121,8 @@ type TemplateKeys struct {
 // TemplateKeysIfChanged compares the concurrency, rate and fairness keys of two templates. If they
 // differ, it returns the keys of the second template. Otherwise, it returns nil.
 func TemplateKeysIfChanged(stored, admitted *model.Template) *TemplateKeys {
-	if slices.Equal(stored.Concurrency, admitted.Concurrency) && slices.Equal(stored.Rate, admitted.Rate) &&
-		stored.FairnessKey == admitted.FairnessKey && stored.FairnessKeyFrom == admitted.FairnessKeyFrom {
+	sameLimits := slices.Equal(stored.Concurrency, admitted.Concurrency) && slices.Equal(stored.Rate, admitted.Rate)
+	if sameLimits && stored.FairnessKey == admitted.FairnessKey && stored.FairnessKeyFrom == admitted.FairnessKeyFrom {
 		return nil
 	}
 	return &TemplateKeys{admitted.Concurrency, admitted.Rate, admitted.FairnessKey, admitted.FairnessKeyFrom}

@@ -1,13 +1,14 @@
 package feed
 
 import (
-	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 
+	"github.com/tinylib/msgp/msgp"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/tinylib/msgp/msgp"
 )
 
 // entryFormatByte is the first byte of an encoded Entry.
@@ -16,24 +17,25 @@ const entryFormatByte = 2
 // These flags mark the optional field groups that are present in an encoded event. Most events
 // concern a job in the default namespace and need only fieldJob and fieldAttempt.
 const (
-	fieldJob     = 1 << iota // job ID (as a delta from the previous event), state, type and queue
-	fieldAttempt             // fencing token, attempt number and agent
-	fieldDetail
-	fieldSubjectName
-	fieldSubjectID // subject ID; present if it differs from the job ID
-	fieldNamespace // namespace; present if it differs from the previous event's namespace
-	fieldFromQueue
-	fieldInitiator
-	fieldSchedule
+	fieldJob         = 1 << iota // job ID (as a delta from the previous event), state, type and queue
+	fieldAttempt                 // fencing token, attempt number and agent
+	fieldSubjectID               // subject ID; present if it differs from the job ID
+	fieldNamespace               // namespace; present if it differs from the previous event's namespace
+	fieldFirstString             // this and the following bits are for optionalStrings
 )
+
+// optionalStrings returns the fields that are encoded if they are not empty. Add new fields at the end.
+func optionalStrings(e *model.Event) [5]*string {
+	return [...]*string{&e.Detail, &e.Subject.Name, &e.FromQueue, &e.Initiator, &e.Schedule}
+}
 
 // appendEntry appends the encoding of an entry to b. The format byte is followed by the time and
 // the number of events in MessagePack. Each event then consists of its type, its field flags and
 // the flagged fields. The subject's kind is not stored, because the event type determines it.
 // A custom event has the type code zero, and its type name, run and data precede the flagged fields.
 //
-// Events in the same entry usually repeat the same strings. To save space, the first occurrence of
-// a string is encoded as a one-element array. A repetition of a recent string is encoded as that
+// Events in the same entry usually repeat the same strings. To save space, a
+// repetition of a recent string is encoded as that
 // string's index in the entry's stringTable.
 func appendEntry(b []byte, entry *Entry) []byte {
 	b = append(b, entryFormatByte)
@@ -64,18 +66,6 @@ func appendEntry(b []byte, entry *Entry) []byte {
 			b = msgp.AppendInt(b, e.Attempt)
 			b = t.appendString(b, e.Agent)
 		}
-		if fields&fieldDetail != 0 {
-			b = t.appendString(b, e.Detail)
-		}
-		if fields&fieldInitiator != 0 {
-			b = t.appendString(b, e.Initiator)
-		}
-		if fields&fieldSchedule != 0 {
-			b = t.appendString(b, e.Schedule)
-		}
-		if fields&fieldSubjectName != 0 {
-			b = t.appendString(b, e.Subject.Name)
-		}
 		if fields&fieldSubjectID != 0 {
 			b = msgp.AppendInt64(b, int64(e.Subject.ID))
 		}
@@ -83,8 +73,10 @@ func appendEntry(b []byte, entry *Entry) []byte {
 			namespace = e.Subject.Namespace
 			b = t.appendString(b, namespace)
 		}
-		if fields&fieldFromQueue != 0 {
-			b = t.appendString(b, e.FromQueue)
+		for _, s := range optionalStrings(e) {
+			if *s != "" {
+				b = t.appendString(b, *s)
+			}
 		}
 	}
 	return b
@@ -93,17 +85,11 @@ func appendEntry(b []byte, entry *Entry) []byte {
 // presentFields returns the flags of the fields to encode for e, given the namespace of the
 // previous event.
 func presentFields(e *model.Event, namespace string) (fields uint16) {
-	if e.Job != 0 || e.State != 0 || e.JobType != "" || e.Queue != "" {
+	if e.Job != 0 || e.State != 0 || cmp.Or(e.JobType, e.Queue) != "" {
 		fields |= fieldJob
 	}
 	if e.Fence != 0 || e.Attempt != 0 || e.Agent != "" {
 		fields |= fieldAttempt
-	}
-	if e.Detail != "" {
-		fields |= fieldDetail
-	}
-	if e.Subject.Name != "" {
-		fields |= fieldSubjectName
 	}
 	if e.Subject.ID != e.Job {
 		fields |= fieldSubjectID
@@ -111,14 +97,10 @@ func presentFields(e *model.Event, namespace string) (fields uint16) {
 	if e.Subject.Namespace != namespace {
 		fields |= fieldNamespace
 	}
-	if e.FromQueue != "" {
-		fields |= fieldFromQueue
-	}
-	if e.Initiator != "" {
-		fields |= fieldInitiator
-	}
-	if e.Schedule != "" {
-		fields |= fieldSchedule
+	for i, s := range optionalStrings(e) {
+		if *s != "" {
+			fields |= fieldFirstString << i
+		}
 	}
 	return fields
 }
@@ -136,24 +118,7 @@ func (t *stringTable) appendString(b []byte, s string) []byte {
 		}
 	}
 	t.seenStrings = append(t.seenStrings, s)
-	return msgp.AppendString(msgp.AppendArrayHeader(b, 1), s)
-}
-
-func (t *stringTable) readString(b []byte) (string, []byte, error) {
-	if msgp.NextType(b) == msgp.ArrayType {
-		n, b, err := msgp.ReadArrayHeaderBytes(b)
-		if err != nil || n != 1 {
-			return "", nil, errors.Join(errMalformedFeedRow, err)
-		}
-		s, b, err := msgp.ReadStringBytes(b)
-		t.seenStrings = append(t.seenStrings, s)
-		return s, b, err
-	}
-	i, b, err := msgp.ReadIntBytes(b)
-	if err != nil || i < 0 || i >= len(t.seenStrings) {
-		return "", nil, errors.Join(errMalformedFeedRow, err)
-	}
-	return t.seenStrings[i], b, nil
+	return msgp.AppendString(b, s)
 }
 
 var errMalformedFeedRow = errors.New("feed: malformed row")
@@ -163,26 +128,20 @@ func decodeEntry(index uint64, b []byte) (*Entry, error) {
 	if len(b) == 0 || b[0] != entryFormatByte {
 		return nil, fmt.Errorf("feed: row %d has a format that this version does not support", index)
 	}
-	t, b, err := msgp.ReadInt64Bytes(b[1:])
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errMalformedFeedRow, err)
+	r := &eventReader{rest: b[1:], previousNamespace: job.DefaultNamespace}
+	entry := &Entry{logIndex: index, time: job.Time(next(r, msgp.ReadInt64Bytes))}
+	n := next(r, msgp.ReadIntBytes)
+	if n < 0 || n > len(b) {
+		return nil, errMalformedFeedRow
 	}
-	n, b, err := msgp.ReadIntBytes(b)
-	if err != nil || n < 0 || n > len(b) {
-		return nil, errors.Join(errMalformedFeedRow, err)
-	}
-	entry := &Entry{logIndex: index, time: job.Time(t), events: make([]model.Event, n)}
-	r := eventReader{previousNamespace: job.DefaultNamespace}
+	entry.events = make([]model.Event, n)
 	for i := range entry.events {
 		e := &entry.events[i]
-		e.ID = job.EventID{Index: index, N: uint32(i)} //nolint:gosec // below len(b)
-		e.Time = entry.time
-		if b, err = r.read(e, b); err != nil {
-			return nil, fmt.Errorf("%w: event %d.%d: %w", errMalformedFeedRow, index, i, err)
-		}
+		e.ID, e.Time = job.EventID{Index: index, N: uint32(i)}, entry.time //nolint:gosec // below len(b)
+		r.read(e)
 	}
-	if len(b) != 0 {
-		return nil, errMalformedFeedRow
+	if r.malformed || len(r.rest) != 0 {
+		return nil, fmt.Errorf("%w %d", errMalformedFeedRow, index)
 	}
 	return entry, nil
 }
@@ -191,131 +150,60 @@ func decodeEntry(index uint64, b []byte) (*Entry, error) {
 // earlier events.
 type eventReader struct {
 	stringTable
+	rest              []byte
+	malformed         bool
 	previousJobID     job.ID
 	previousNamespace string
 }
 
-func (r *eventReader) read(e *model.Event, b []byte) (_ []byte, err error) {
-	var typ uint8
-	var fields uint16
-	if typ, b, err = msgp.ReadUint8Bytes(b); err != nil {
-		return nil, err
+func (r *eventReader) read(e *model.Event) {
+	code, fields := next(r, msgp.ReadUint8Bytes), next(r, msgp.ReadUint16Bytes)
+	var known bool
+	if code == 0 {
+		e.Type, e.Run = job.EventType(r.readString()), job.ID(next(r, msgp.ReadInt64Bytes))
+		e.Data, known = append(e.Data, next(r, msgp.ReadBytesZC)...), e.Type.IsCustom()
+	} else {
+		e.Type, known = model.EventTypeOfCode(code)
 	}
-	if fields, b, err = msgp.ReadUint16Bytes(b); err != nil {
-		return nil, err
-	}
-	var builtin bool
-	if typ == 0 {
-		if b, err = r.readCustom(e, b); err != nil {
-			return nil, err
-		}
-	} else if e.Type, builtin = model.EventTypeOfCode(typ); !builtin {
-		return nil, fmt.Errorf("unknown event type code %d", typ)
-	}
-	e.Subject.Kind = e.Type.Kind()
+	r.malformed = r.malformed || !known
 	if fields&fieldJob != 0 {
-		if b, err = r.readJob(e, b); err != nil {
-			return nil, err
-		}
+		r.previousJobID += job.ID(next(r, msgp.ReadInt64Bytes))
+		e.Job, e.State = r.previousJobID, job.State(next(r, msgp.ReadUint8Bytes))
+		e.JobType, e.Queue = r.readString(), r.readString()
 	}
 	if fields&fieldAttempt != 0 {
-		if b, err = r.readAttempt(e, b); err != nil {
-			return nil, err
-		}
+		e.Fence, e.Attempt, e.Agent = job.Fence(next(r, msgp.ReadUint64Bytes)), next(r, msgp.ReadIntBytes), r.readString()
 	}
-	if fields&fieldDetail != 0 {
-		if e.Detail, b, err = r.readString(b); err != nil {
-			return nil, err
-		}
-	}
-	if fields&fieldInitiator != 0 {
-		if e.Initiator, b, err = r.readString(b); err != nil {
-			return nil, err
-		}
-	}
-	if fields&fieldSchedule != 0 {
-		if e.Schedule, b, err = r.readString(b); err != nil {
-			return nil, err
-		}
-	}
-	return r.readSubject(e, b, fields)
-}
-
-func (r *eventReader) readCustom(e *model.Event, b []byte) (_ []byte, err error) {
-	var name string
-	var run int64
-	var data []byte
-	if name, b, err = r.readString(b); err != nil {
-		return nil, err
-	}
-	if run, b, err = msgp.ReadInt64Bytes(b); err != nil {
-		return nil, err
-	}
-	if data, b, err = msgp.ReadBytesZC(b); err != nil {
-		return nil, err
-	}
-	if e.Type, e.Run = job.EventType(name), job.ID(run); !e.Type.IsCustom() {
-		return nil, fmt.Errorf("a custom event has the built-in type %s", name)
-	}
-	if len(data) > 0 {
-		e.Data = bytes.Clone(data)
-	}
-	return b, nil
-}
-
-func (r *eventReader) readJob(e *model.Event, b []byte) (_ []byte, err error) {
-	var delta int64
-	var state uint8
-	if delta, b, err = msgp.ReadInt64Bytes(b); err != nil {
-		return nil, err
-	}
-	if state, b, err = msgp.ReadUint8Bytes(b); err != nil {
-		return nil, err
-	}
-	r.previousJobID += job.ID(delta)
-	e.Job, e.State = r.previousJobID, job.State(state)
-	if e.JobType, b, err = r.readString(b); err != nil {
-		return nil, err
-	}
-	e.Queue, b, err = r.readString(b)
-	return b, err
-}
-
-func (r *eventReader) readAttempt(e *model.Event, b []byte) (_ []byte, err error) {
-	var fence uint64
-	if fence, b, err = msgp.ReadUint64Bytes(b); err != nil {
-		return nil, err
-	}
-	e.Fence = job.Fence(fence)
-	if e.Attempt, b, err = msgp.ReadIntBytes(b); err != nil {
-		return nil, err
-	}
-	e.Agent, b, err = r.readString(b)
-	return b, err
-}
-
-func (r *eventReader) readSubject(e *model.Event, b []byte, fields uint16) (_ []byte, err error) {
-	if fields&fieldSubjectName != 0 {
-		if e.Subject.Name, b, err = r.readString(b); err != nil {
-			return nil, err
-		}
-	}
-	e.Subject.ID = e.Job
-	if fields&fieldSubjectID != 0 {
-		var id int64
-		if id, b, err = msgp.ReadInt64Bytes(b); err != nil {
-			return nil, err
-		}
-		e.Subject.ID = job.ID(id)
+	if e.Subject.ID = e.Job; fields&fieldSubjectID != 0 {
+		e.Subject.ID = job.ID(next(r, msgp.ReadInt64Bytes))
 	}
 	if fields&fieldNamespace != 0 {
-		if r.previousNamespace, b, err = r.readString(b); err != nil {
-			return nil, err
+		r.previousNamespace = r.readString()
+	}
+	e.Subject.Kind, e.Subject.Namespace = e.Type.Kind(), r.previousNamespace
+	for i, s := range optionalStrings(e) {
+		if fields&(fieldFirstString<<i) != 0 {
+			*s = r.readString()
 		}
 	}
-	e.Subject.Namespace = r.previousNamespace
-	if fields&fieldFromQueue != 0 {
-		e.FromQueue, b, err = r.readString(b)
+}
+
+func (r *eventReader) readString() string {
+	if msgp.NextType(r.rest) == msgp.StrType {
+		s := next(r, msgp.ReadStringBytes)
+		r.seenStrings = append(r.seenStrings, s)
+		return s
 	}
-	return b, err
+	if i := next(r, msgp.ReadIntBytes); i >= 0 && i < len(r.seenStrings) {
+		return r.seenStrings[i]
+	}
+	r.malformed = true
+	return ""
+}
+
+// next reads one value. After an error, it marks the row as malformed.
+func next[T any](r *eventReader, read func([]byte) (T, []byte, error)) T {
+	v, rest, err := read(r.rest)
+	r.rest, r.malformed = rest, r.malformed || err != nil
+	return v
 }

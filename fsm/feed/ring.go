@@ -1,7 +1,6 @@
 package feed
 
 import (
-	"math"
 	"slices"
 	"sort"
 	"sync"
@@ -40,8 +39,7 @@ const (
 type eventRing struct {
 	maxBytes            int
 	mu                  sync.RWMutex
-	entries             []*Entry // oldest first, starting at oldestEntryPos
-	oldestEntryPos      int
+	entries             []*Entry // oldest first
 	evictedThroughIndex uint64
 	lastEventID         job.EventID
 	eventCount          int
@@ -58,18 +56,16 @@ func (r *eventRing) add(e *Entry, flushed uint64) {
 	r.eventCount += len(e.events)
 	r.retainedBytes += e.retainedBytes
 	r.lastEventID = e.events[len(e.events)-1].ID
-	for r.oldestEntryPos < len(r.entries)-1 && (r.eventCount > maxRingEvents || r.retainedBytes > r.maxBytes) && r.entries[r.oldestEntryPos].logIndex <= flushed {
-		old := r.entries[r.oldestEntryPos]
-		r.entries[r.oldestEntryPos] = nil
-		r.oldestEntryPos++
+	for r.eventCount > maxRingEvents || r.retainedBytes > r.maxBytes {
+		old := r.entries[0]
+		if old == e || old.logIndex > flushed {
+			break
+		}
+		r.entries[0] = nil
+		r.entries = r.entries[1:]
 		r.eventCount -= len(old.events)
 		r.retainedBytes -= old.retainedBytes
 		r.evictedThroughIndex = old.logIndex
-	}
-	if r.oldestEntryPos > 1024 && r.oldestEntryPos > len(r.entries)/2 {
-		n := copy(r.entries, r.entries[r.oldestEntryPos:])
-		clear(r.entries[n:])
-		r.entries, r.oldestEntryPos = r.entries[:n], 0
 	}
 	r.mu.Unlock()
 	r.appendSignal.Broadcast()
@@ -78,38 +74,28 @@ func (r *eventRing) add(e *Entry, flushed uint64) {
 // reset empties the ring. All events up to the given log index must already be in SQLite.
 func (r *eventRing) reset(base uint64) {
 	r.mu.Lock()
-	r.entries, r.oldestEntryPos, r.eventCount, r.retainedBytes = nil, 0, 0, 0
+	r.entries, r.eventCount, r.retainedBytes = nil, 0, 0
 	r.evictedThroughIndex, r.lastEventID = base, lastEventIDOfEntry(base)
 	r.mu.Unlock()
 	r.appendSignal.Broadcast()
 }
 
-// eventsAfter returns the events after the cursor. It never splits a log entry, so it may return
-// more events than the limit.
+// eventsAfter returns the events of the given types after the cursor, and advances the cursor past all
+// events that it examines. It never splits a log entry, so it may return more events than the limit.
 //
 // If the ring has already evicted some of the requested events, ok is false. The caller must then
 // read from SQLite up to base, which is the log index of the last evicted entry.
-func (r *eventRing) eventsAfter(cursor job.EventID, limit int) (events []model.Event, base uint64, ok bool) {
+func (r *eventRing) eventsAfter(cursor *job.EventID, types eventTypeSet, limit int) (events []model.Event, base uint64, ok bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	if !r.hasAllEventsAfter(cursor) {
+	if r.evictedThroughIndex > 0 && cursor.Less(lastEventIDOfEntry(r.evictedThroughIndex)) {
 		return nil, r.evictedThroughIndex, false
 	}
-	live := r.entries[r.oldestEntryPos:]
-	i := sort.Search(len(live), func(i int) bool { return live[i].logIndex >= cursor.Index })
-	if i < len(live) && len(eventsAfterCursor(live[i], cursor)) == 0 {
-		i++ // the cursor is at the end of this entry
-	}
-	if i == len(live) {
-		return nil, r.evictedThroughIndex, true
-	}
-	events = eventsAfterCursor(live[i], cursor)
-	if i == len(live)-1 || len(events) >= limit {
-		return events, r.evictedThroughIndex, true // shared with other subscriptions; must not be modified
-	}
-	events = slices.Clone(events)
-	for i++; i < len(live) && len(events) < limit; i++ {
-		events = append(events, live[i].events...)
+	for i := r.search(cursor.Index); i < len(r.entries) && len(events) < limit; i++ {
+		if rest := eventsAfterCursor(r.entries[i], *cursor); len(rest) > 0 {
+			events = types.appendMatching(events, rest)
+			*cursor = rest[len(rest)-1].ID
+		}
 	}
 	return events, r.evictedThroughIndex, true
 }
@@ -118,36 +104,10 @@ func (r *eventRing) eventsAfter(cursor job.EventID, limit int) (events []model.E
 func (r *eventRing) entryAt(index uint64) *Entry {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	live := r.entries[r.oldestEntryPos:]
-	i := sort.Search(len(live), func(i int) bool { return live[i].logIndex >= index })
-	if i == len(live) || live[i].logIndex != index {
-		return nil
+	if i := r.search(index); i < len(r.entries) && r.entries[i].logIndex == index {
+		return r.entries[i]
 	}
-	return live[i]
-}
-
-// eventsOfTypes is like eventsAfter, but returns only events of the given types. It also advances
-// the cursor past every event that it examines, including events of other types.
-func (r *eventRing) eventsOfTypes(cursor *job.EventID, types eventTypeSet, limit int) (events []model.Event, base uint64, ok bool) {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	if !r.hasAllEventsAfter(*cursor) {
-		return nil, r.evictedThroughIndex, false
-	}
-	live := r.entries[r.oldestEntryPos:]
-	i := sort.Search(len(live), func(i int) bool { return live[i].logIndex >= cursor.Index })
-	for ; i < len(live) && len(events) < limit; i++ {
-		if rest := eventsAfterCursor(live[i], *cursor); len(rest) > 0 {
-			events = types.appendMatching(events, rest)
-			*cursor = rest[len(rest)-1].ID
-		}
-	}
-	return events, r.evictedThroughIndex, true
-}
-
-// hasAllEventsAfter reports whether the ring contains every event after the cursor.
-func (r *eventRing) hasAllEventsAfter(cursor job.EventID) bool {
-	return cursor.Index > r.evictedThroughIndex || cursor.Index == r.evictedThroughIndex && (cursor.N == math.MaxUint32 || r.evictedThroughIndex == 0)
+	return nil
 }
 
 // eventTypeSet is a set of event types. A subscription treats the empty set as matching all types.
@@ -164,6 +124,12 @@ func newEventTypeSet(types []job.EventType) eventTypeSet {
 // appendMatching appends the events in "from" whose type is in the set to the first slice, and
 // returns the extended slice.
 func (s eventTypeSet) appendMatching(events, from []model.Event) []model.Event {
+	if len(s) == 0 && events == nil {
+		return slices.Clip(from) // shared with other subscriptions
+	}
+	if len(s) == 0 {
+		return append(events, from...)
+	}
 	for i := range from {
 		if s[from[i].Type] {
 			events = append(events, from[i])
@@ -182,4 +148,9 @@ func eventsAfterCursor(e *Entry, cursor job.EventID) []model.Event {
 	default:
 		return e.events[cursor.N+1:]
 	}
+}
+
+// search returns the position of the first entry at or after a log index.
+func (r *eventRing) search(index uint64) int {
+	return sort.Search(len(r.entries), func(i int) bool { return r.entries[i].logIndex >= index })
 }

@@ -99,7 +99,7 @@ func (s *Subscription) Poll(ctx context.Context) ([]model.Event, error) {
 	if s.omitJobRows {
 		limit, maxData = maxRowlessEventsPerRead, maxRowlessDataBytesPerRead
 	}
-	events, base, ok := s.readFromRing(limit)
+	events, base, ok := s.feed.ring.eventsAfter(&s.cursor, s.typeFilter, limit)
 	if !ok {
 		var err error
 		if events, err = s.readFromDatabase(ctx, base, limit, maxData); err != nil {
@@ -162,11 +162,4 @@ func (s *Subscription) readFromDatabase(ctx context.Context, last uint64, limit,
 		}
 	}
 	return events, err
-}
-
-func (s *Subscription) readFromRing(limit int) (events []model.Event, base uint64, ok bool) {
-	if len(s.typeFilter) > 0 {
-		return s.feed.ring.eventsOfTypes(&s.cursor, s.typeFilter, limit)
-	}
-	return s.feed.ring.eventsAfter(s.cursor, limit)
 }
