@@ -1,7 +1,6 @@
 package backupfile
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -23,7 +22,7 @@ var accessTables = []string{"identities", "tokens", "join_tokens", "enrollments"
 // cluster. It makes an exception if the running cluster has never had an identity: the backup's rows
 // are then kept if they come from another cluster, or if the running cluster has never recorded an
 // audit entry.
-func keepClusterAccess(ctx context.Context, tx *sql.Tx, to *RestoreTarget, foreign bool) error {
+func keepClusterAccess(ctx context.Context, tx *sql.Tx, to *RestoreTarget, exists map[string]bool, foreign bool) error {
 	if !to.AccessState.HadIdentities && (foreign || to.AccessState.LastAuditID == 0) {
 		return nil
 	}
@@ -35,7 +34,7 @@ func keepClusterAccess(ctx context.Context, tx *sql.Tx, to *RestoreTarget, forei
 			return fmt.Errorf("copy table %s: %w", table, err)
 		}
 	}
-	return removeRolesInMissingNamespaces(ctx, tx, to.Index)
+	return removeAccessToMissingNamespaces(ctx, tx, exists, to.Index)
 }
 
 // replaceTable replaces all rows of a table with those of the same table in another database.
@@ -49,15 +48,8 @@ func replaceTable(ctx context.Context, tx *sql.Tx, from *database.DB, table stri
 // copyRows copies a table's rows from another database. They replace the rows with the same keys.
 func copyRows(ctx context.Context, tx *sql.Tx, from *database.DB, table string) error {
 	return from.ForEachRow(ctx, "SELECT * FROM "+table, func(r database.RowScanner) error {
-		columns, err := r.Columns()
+		values, err := database.ScanAll[any](r)
 		if err != nil {
-			return err
-		}
-		values, pointers := make([]any, len(columns)), make([]any, len(columns))
-		for i := range values {
-			pointers[i] = &values[i]
-		}
-		if err := r.Scan(pointers...); err != nil {
 			return err
 		}
 		_, err = tx.ExecContext(ctx, "INSERT OR REPLACE INTO "+table+" VALUES (?"+strings.Repeat(", ?", len(values)-1)+")", values...) //nolint:gosec // a constant table name
@@ -65,66 +57,34 @@ func copyRows(ctx context.Context, tx *sql.Tx, from *database.DB, table string) 
 	})
 }
 
-// readNamespaces returns the names of a backup's namespaces, and access.AllNamespaces.
+// readNamespaces returns the names of a backup's namespaces, including both names of the default
+// namespace, and access.AllNamespaces.
 func readNamespaces(ctx context.Context, tx *sql.Tx) (map[string]bool, error) {
-	exists := map[string]bool{access.AllNamespaces: true, job.DefaultNamespace: true}
-	err := database.ForEachRow(ctx, tx, "SELECT name FROM namespaces", func(r database.RowScanner) error {
-		var name string
-		err := r.Scan(&name)
+	exists := map[string]bool{access.AllNamespaces: true, job.DefaultNamespace: true, "": true}
+	names, err := database.Collect(ctx, tx, database.Column[string], "SELECT name FROM namespaces")
+	for _, name := range names {
 		exists[name] = true
-		return err
-	})
+	}
 	return exists, err
 }
 
-// removeRolesInMissingNamespaces removes the role bindings for namespaces that the backup lacks, so
-// that they do not apply to later namespaces with the same names. Changed identities get revision rev.
-func removeRolesInMissingNamespaces(ctx context.Context, tx *sql.Tx, rev uint64) error {
-	exists, err := readNamespaces(ctx, tx)
-	if err != nil {
-		return err
-	}
-	if err := removeEnrollmentsInMissingNamespaces(ctx, tx, exists); err != nil {
-		return err
-	}
-	return editDocs(ctx, tx, "identities", "name", func(x *model.Identity) {
-		before := len(x.Roles)
-		if x.Roles = slices.DeleteFunc(x.Roles, func(b model.RoleBinding) bool { return !exists[b.Namespace] }); len(x.Roles) == before {
-			return
-		}
-		if x.Rev = rev; len(x.Roles) == 0 {
-			x.Roles = nil
-		}
-	})
-}
-
-// removeEnrollmentsInMissingNamespaces deletes the join tokens, enrollments, agent identities and agent
-// keys of the namespaces that are not in exists.
-func removeEnrollmentsInMissingNamespaces(ctx context.Context, tx *sql.Tx, exists map[string]bool) error {
-	var rows [][2]string // table and name
-	missing := func(namespace string) bool { return !exists[cmp.Or(namespace, job.DefaultNamespace)] }
-	identities := map[string]bool{}
-	err := errors.Join(
-		editDocs(ctx, tx, "join_tokens", "name", func(t *model.JoinToken) {
-			if missing(t.Namespace) {
-				rows = append(rows, [2]string{"join_tokens", t.ID})
-			}
+// removeAccessToMissingNamespaces deletes the role bindings, join tokens and enrolled agents of the
+// namespaces that the backup lacks, so that they do not apply to later namespaces with the same names.
+// Changed identities get revision rev.
+func removeAccessToMissingNamespaces(ctx context.Context, tx *sql.Tx, exists map[string]bool, rev uint64) error {
+	removed := map[string]bool{} // by identity
+	return errors.Join(
+		filterDocs(ctx, tx, "join_tokens", func(t *model.JoinToken) bool { return exists[t.Namespace] }),
+		filterDocs(ctx, tx, "enrollments", func(e *model.Enrollment) bool {
+			removed[access.AgentIdentity(e.Namespace, e.Agent)] = !exists[e.Namespace]
+			return exists[e.Namespace]
 		}),
-		editDocs(ctx, tx, "enrollments", "name", func(e *model.Enrollment) {
-			if name := access.AgentIdentity(e.Namespace, e.Agent); missing(e.Namespace) {
-				rows, identities[name] = append(rows, [2]string{"enrollments", string(e.Key())}, [2]string{"identities", name}), true
+		filterDocs(ctx, tx, "tokens", func(t *model.Token) bool { return !removed[t.Identity] }),
+		filterDocs(ctx, tx, "identities", func(x *model.Identity) bool {
+			if kept := slices.DeleteFunc(x.Roles, func(b model.RoleBinding) bool { return !exists[b.Namespace] }); len(kept) < len(x.Roles) {
+				x.Roles, x.Rev = append([]model.RoleBinding(nil), kept...), rev // an empty list is stored as nil
 			}
-		}),
-		editDocs(ctx, tx, "tokens", "name", func(t *model.Token) {
-			if identities[t.Identity] {
-				rows = append(rows, [2]string{"tokens", t.ID})
-			}
+			return !removed[x.Name]
 		}),
 	)
-	for _, row := range rows {
-		if err == nil {
-			_, err = tx.ExecContext(ctx, "DELETE FROM "+row[0]+" WHERE name = ?", row[1]) //nolint:gosec // a constant table name
-		}
-	}
-	return err
 }

@@ -1,6 +1,7 @@
 package backupfile
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -15,18 +16,15 @@ import (
 // agent gets its current owner and server-side labels, because the labels in the backup were granted
 // to the previous owner. Call it before replacing the backup's enrollments.
 func keepAgentOwners(ctx context.Context, tx *sql.Tx, running *database.DB) error {
-	oldKeyIDs, enrollments, agents := map[model.Key]string{}, map[model.Key]*model.Enrollment{}, map[model.Key]*model.Agent{}
-	err := errors.Join(
-		editDocs(ctx, tx, "enrollments", "name", func(e *model.Enrollment) { oldKeyIDs[e.Key()] = e.KeyID }),
-		readDocs(ctx, running, "enrollments", func(e *model.Enrollment) { enrollments[e.Key()] = e }),
-		readDocs(ctx, running, "agents", func(a *model.Agent) { agents[a.Key()] = a }),
-	)
-	if err != nil {
+	old, errOld := readDocs[model.Enrollment](ctx, tx, "enrollments")
+	enrollments, errNew := readDocs[model.Enrollment](ctx, running.ScanPool, "enrollments")
+	agents, errAgents := readDocs[model.Agent](ctx, running.ScanPool, "agents")
+	if err := errors.Join(errOld, errNew, errAgents); err != nil {
 		return err
 	}
-	return editDocs(ctx, tx, "agents", "name", func(a *model.Agent) {
+	return editDocs(ctx, tx, "agents", func(a *model.Agent) {
 		e, current := enrollments[a.Key()], agents[a.Key()]
-		hasNewKey := e != nil && e.KeyID != oldKeyIDs[a.Key()]
+		hasNewKey := e != nil && e.KeyID != cmp.Or(old[a.Key()], new(model.Enrollment)).KeyID
 		switch {
 		case current != nil && (hasNewKey || current.Identity != a.Identity):
 			a.Identity, a.ServerLabels = current.Identity, current.ServerLabels
@@ -36,14 +34,10 @@ func keepAgentOwners(ctx context.Context, tx *sql.Tx, running *database.DB) erro
 	})
 }
 
-// readDocs passes each document in a table to visit.
-func readDocs[T any, P record.DocumentPtr[T]](ctx context.Context, db *database.DB, table string, visit func(*T)) error {
-	return db.ForEachRow(ctx, "SELECT doc FROM "+table, func(r database.RowScanner) error {
-		var doc []byte
-		if err := r.Scan(&doc); err != nil {
-			return err
-		}
-		_, err := editEncodedDoc[T, P](doc, visit)
-		return err
+func readDocs[T any, P record.DocumentPtr[T]](ctx context.Context, q database.Queryer, table string) (map[model.Key]*T, error) {
+	rows := map[model.Key]*T{}
+	return rows, database.EachNamedDoc[T, P](ctx, q, table, func(key model.Key, row *T) error {
+		rows[key] = row
+		return nil
 	})
 }

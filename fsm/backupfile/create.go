@@ -26,10 +26,6 @@ UPDATE meta SET stamp = NULL, applied_index = 0, applied_term = 0, conf_index = 
 	sqlReadBackup = "SELECT made_at, cluster_id, applied_index, applied_term, version, (SELECT last_id FROM meta) FROM backup"
 )
 
-func convertToBackup(ctx context.Context, path string, createdAt time.Time, version string) error {
-	return database.ExecOnFile(ctx, path, sqlConvertToBackup, int64(job.TimeOf(createdAt)), version)
-}
-
 // backupHeadroomBytes is the disk space that must remain free after a backup when no disk reserve
 // is configured.
 const backupHeadroomBytes = 32 << 20
@@ -88,7 +84,7 @@ func Create(ctx context.Context, path string, opts Options, copyTo func(path str
 	if err := copyTo(part); err != nil {
 		return info, err
 	}
-	if err := convertToBackup(ctx, part, opts.CreatedAt, opts.ProgramVersion); err != nil {
+	if err := database.ExecOnFile(ctx, part, sqlConvertToBackup, job.TimeOf(opts.CreatedAt), opts.ProgramVersion); err != nil {
 		return info, fmt.Errorf("convert the database copy to a backup: %w", database.ExplainError(part, err))
 	}
 	if info, err = readBackupInfo(ctx, part); err != nil {

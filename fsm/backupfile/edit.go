@@ -15,9 +15,24 @@ import (
 // pause, and returns how many it changed. The file must not be in use. When a schedule is resumed
 // later, it skips the ticks that it has missed since the backup was created.
 func PauseSchedules(ctx context.Context, path, reason string) (n int, err error) {
-	err = EditInTx(ctx, path, func(tx *sql.Tx) (err error) {
-		n, err = pauseAllSchedules(ctx, tx, reason)
-		return err
+	err = EditInTx(ctx, path, func(tx *sql.Tx) error {
+		var now job.Time
+		if err := tx.QueryRowContext(ctx, "SELECT last_time FROM meta").Scan(&now); err != nil {
+			return err
+		}
+		return editDocs(ctx, tx, "schedules", func(s *model.Schedule) {
+			if !s.Paused {
+				s.Paused, s.PauseReason, s.PausedAt = true, reason, now
+			} else if s.PausedUntil == 0 {
+				return
+			}
+			n++
+			s.PausedUntil = 0
+			if s.Queued != 0 { // pausing a schedule always drops its queued tick
+				s.Queued, s.QueuedRun = 0, nil
+				s.Ticks.Paused++
+			}
+		})
 	})
 	if err != nil {
 		return 0, fmt.Errorf("pause the schedules in the backup: %w", err)
@@ -37,38 +52,22 @@ func EditInTx(ctx context.Context, path string, change func(*sql.Tx) error) erro
 	return AddTrailer(ctx, path)
 }
 
-func pauseAllSchedules(ctx context.Context, tx *sql.Tx, reason string) (int, error) {
-	var now int64
-	if err := tx.QueryRowContext(ctx, "SELECT last_time FROM meta").Scan(&now); err != nil {
-		return 0, err
-	}
-	var list []*model.Schedule
-	err := database.ForEachRow(ctx, tx, "SELECT doc FROM schedules ORDER BY name", func(r database.RowScanner) error {
-		s, err := database.DecodeRow[model.Schedule](r)
-		if err == nil && (!s.Paused || s.PausedUntil != 0) {
-			list = append(list, s)
-		}
-		return err
+// editDocs passes each document of a table to change and stores the result.
+func editDocs[T any, P record.DocumentPtr[T]](ctx context.Context, tx *sql.Tx, table string, change func(*T)) error {
+	return filterDocs[T, P](ctx, tx, table, func(row *T) bool {
+		change(row)
+		return true
 	})
-	if err != nil {
-		return 0, err
-	}
-	for _, s := range list {
-		if !s.Paused {
-			s.Paused, s.PauseReason, s.PausedAt = true, reason, job.Time(now)
-		}
-		s.PausedUntil = 0
-		if s.Queued != 0 { // pausing a schedule always drops its queued tick
-			s.Queued, s.QueuedRun = 0, nil
-			s.Ticks.Paused++
-		}
-		doc, err := s.MarshalMsg(nil)
-		if err != nil {
-			return 0, err
-		}
-		if _, err := tx.ExecContext(ctx, "UPDATE schedules SET doc = ? WHERE name = ?", record.AppendChecksum(doc), s.Key()); err != nil {
-			return 0, err
+}
+
+// filterDocs is like editDocs, but deletes a row if keep returns false. It holds only one document in
+// memory at a time.
+func filterDocs[T any, P record.DocumentPtr[T]](ctx context.Context, tx *sql.Tx, table string, keep func(*T) bool) error {
+	names, err := database.Collect(ctx, tx, database.Column[any], "SELECT name FROM "+table)
+	for _, name := range names {
+		if err := database.EditDoc[T, P](ctx, tx, table, "name", []any{name}, keep); err != nil {
+			return fmt.Errorf("row %.40q of table %s: %w", name, table, err)
 		}
 	}
-	return len(list), nil
+	return err
 }

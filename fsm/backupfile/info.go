@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // Info describes a backup.
@@ -85,12 +86,9 @@ func FormerClusterIDs(ctx context.Context, path string) ([]string, error) {
 	if err := checkBackupHeader(path); err != nil {
 		return nil, err
 	}
-	db, err := database.OpenImmutable(path)
-	if err != nil {
-		return nil, err
-	}
+	db := database.OpenImmutable(path)
 	defer db.Close()
-	row, err := decodeSettings(db.QueryRowContext(ctx, sqlReadSettings, record.SettingsKey))
+	row, _, err := database.ReadDoc[model.SettingsRow](ctx, db, "SELECT doc FROM settings WHERE name = ?", record.SettingsKey)
 	if err != nil {
 		return nil, errDamagedBackup(ctx, err)
 	}
@@ -107,7 +105,7 @@ const (
 func checkBackupHeader(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
-		return job.Errorf(job.Invalid, "backup_unreadable", "cannot read the file %s (%s)", path, database.PathErrorReason(err))
+		return errUnreadable(path, err)
 	}
 	defer f.Close()
 	header := make([]byte, sqliteHeaderBytes)
@@ -148,24 +146,21 @@ func errDamagedBackup(ctx context.Context, err error) error {
 func readBackupInfo(ctx context.Context, path string) (info Info, err error) {
 	stat, err := os.Stat(path)
 	if err != nil {
-		return info, job.Errorf(job.Invalid, "backup_unreadable", "cannot read the file %s (%s)", path, database.PathErrorReason(err))
+		return info, errUnreadable(path, err)
 	}
 	info.SizeBytes = stat.Size()
-	db, err := database.OpenImmutable(path)
-	if err != nil {
-		return info, err
-	}
+	db := database.OpenImmutable(path)
 	defer db.Close()
 	bad := func(err error) error { return errDamagedBackup(ctx, err) }
-	var app, version, at, index, term int64
+	var app, version int
 	if err := db.QueryRowContext(ctx, "SELECT (SELECT * FROM pragma_application_id), (SELECT * FROM pragma_user_version)").Scan(&app, &version); err != nil {
 		return info, bad(err)
 	}
 	if app != schema.ApplicationID || version < 1 {
 		return info, errNotABackup()
 	}
-	if int(version) > schema.NewestSupportedVersion {
-		return info, errNewerBackup(int(version))
+	if version > schema.NewestSupportedVersion {
+		return info, errNewerBackup(version)
 	}
 	var result string
 	if err := db.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&result); err != nil {
@@ -184,10 +179,9 @@ func readBackupInfo(ctx context.Context, path string) (info Info, err error) {
 			return info, bad(cmp.Or(err, errors.New(detail)))
 		}
 	}
-	if err := db.QueryRowContext(ctx, sqlReadBackup).Scan(&at, &info.ClusterID, &index, &term, &info.ProgramVersion, &info.LastID); err != nil {
+	if err := db.QueryRowContext(ctx, sqlReadBackup).Scan(&info.CreatedAt, &info.ClusterID, &info.AppliedIndex, &info.AppliedTerm, &info.ProgramVersion, &info.LastID); err != nil {
 		return info, bad(err)
 	}
-	info.CreatedAt, info.AppliedIndex, info.AppliedTerm = job.Time(at), uint64(index), uint64(term) //nolint:gosec // log indexes
 	return info, nil
 }
 
@@ -198,3 +192,7 @@ var backupInvariants = append(slices.Clone(database.Invariants), []database.Inva
 	{ViolationMessage: "the backup table does not have exactly one row", ViolationCountSQL: "SELECT count(*) <> 1 FROM backup"},
 	{ViolationMessage: "the log index or term is out of range", ViolationCountSQL: "SELECT count(*) FROM backup WHERE applied_index NOT BETWEEN 0 AND 1 << 53 OR applied_term NOT BETWEEN 0 AND 1 << 31"},
 }...)
+
+func errUnreadable(path string, err error) error {
+	return job.Errorf(job.Invalid, "backup_unreadable", "cannot read the file %s (%s)", path, database.PathErrorReason(err))
+}

@@ -20,6 +20,7 @@ import (
 // and term of the cluster's Raft log.
 //
 //   - The ID counters never decrease, so IDs that were issued after the backup are not reused.
+//   - The digest is cleared, because the backup may come from a cluster with a different Raft log.
 //   - The backup's events are marked as trimmed but are not deleted, because triggers may still
 //     need to process them. See feed.Feed.SubscribeIncludingTrimmed.
 const sqlRestoreBackup = `DROP TABLE backup;
@@ -27,7 +28,7 @@ DELETE FROM feed WHERE idx >= ?1;
 UPDATE meta SET applied_index = ?1, applied_term = ?2, marker_index = ?1, marker_term = ?2, conf_index = ?3, conf = ?4, marker_conf_index = ?3, marker_conf = ?4,
 	cluster_id = CASE ?5 WHEN '' THEN cluster_id ELSE ?5 END,
 	last_id = max(last_id, ?6, ?1), last_chunk = max(last_chunk, ?7), last_time = max(last_time, ?8),
-	feed_trimmed = ?1, feed_bytes = (SELECT coalesce(sum(length(doc)), 0) FROM feed)`
+	digest = NULL, feed_trimmed = ?1, feed_bytes = (SELECT coalesce(sum(length(doc)), 0) FROM feed)`
 
 // RestoreTarget describes the cluster that a backup is restored into.
 type RestoreTarget struct {
@@ -74,13 +75,17 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 		if err := tx.QueryRowContext(ctx, "SELECT cluster_id FROM meta").Scan(&sourceClusterID); err != nil {
 			return err
 		}
-		_, err := tx.ExecContext(ctx, sqlRestoreBackup, int64(to.Index), int64(to.Term), int64(to.ConfigurationIndex), record.CopyWithChecksum(to.Configuration), //nolint:gosec // log indexes
-			to.ClusterID, int64(to.LastID), to.LastLogChunkID, int64(to.LastEntryTime))
+		_, err := tx.ExecContext(ctx, sqlRestoreBackup, to.Index, to.Term, to.ConfigurationIndex, record.CopyWithChecksum(to.Configuration),
+			to.ClusterID, to.LastID, to.LastLogChunkID, to.LastEntryTime)
+		if err != nil {
+			return err
+		}
+		exists, err := readNamespaces(ctx, tx)
 		if err != nil {
 			return err
 		}
 		foreign := sourceClusterID != to.ClusterID
-		err = errors.Join(clearDigest(ctx, tx), bumpRowVersions(ctx, tx, to.Index, foreign), editSettings(ctx, tx, func(row *model.SettingsRow) {
+		err = errors.Join(bumpRowVersions(ctx, tx, to.Index, foreign), editSettings(ctx, tx, func(row *model.SettingsRow) {
 			own := row.EffectiveSettings().LongestLease
 			if foreign { // the backup is from another cluster, whose agents may still be running its jobs
 				to.RestoreHoldDuration = max(to.RestoreHoldDuration, own)
@@ -101,12 +106,12 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 			row.RestoreIndex, row.RestoredAt, row.RestoreHoldDuration = to.Index, to.Now, to.RestoreHoldDuration
 		}))
 		if err == nil && (!foreign || slices.Contains(to.FormerClusterIDs, sourceClusterID)) { // the run IDs are comparable
-			err = keepRolloutLocks(ctx, tx, to.RolloutLocks)
+			err = keepRolloutLocks(ctx, tx, exists, to.RolloutLocks)
 		}
 		if err != nil {
 			return err
 		}
-		return errors.Join(keepClusterAccess(ctx, tx, &to, foreign), keepClusterSecrets(ctx, tx, &to, sourceClusterID))
+		return errors.Join(keepClusterAccess(ctx, tx, &to, exists, foreign), keepClusterSecrets(ctx, tx, &to, exists, sourceClusterID))
 	})
 	if err != nil {
 		return fmt.Errorf("convert the backup to a snapshot: %w", database.ExplainError(path, err))
@@ -117,7 +122,7 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 // ConvertToStandalone turns a file written by CopyWithoutTrailer into the database of a standalone
 // node, positioned at the given log index and term.
 func ConvertToStandalone(ctx context.Context, path string, index, term uint64) error {
-	return database.ExecOnFile(ctx, path, sqlRestoreBackup, int64(index), int64(term), int64(0), nil, "", int64(0), int64(0), int64(0)) //nolint:gosec // log indexes
+	return database.ExecOnFile(ctx, path, sqlRestoreBackup, index, term, 0, nil, "", 0, 0, 0)
 }
 
 // CopyWithoutTrailer verifies a backup's trailer and copies the backup to a new file, omitting the
@@ -140,43 +145,10 @@ func CopyWithoutTrailer(ctx context.Context, from, to string) (err error) {
 	return errors.Join(err, dst.Close())
 }
 
-// clearDigest removes the digest from a backup that is being restored. The backup may come from
-// another cluster, which has a different Raft log. Comparing the backup's digest with this
-// cluster's digest at the same log index could then report a false mismatch.
-func clearDigest(ctx context.Context, tx *sql.Tx) error {
-	_, err := tx.ExecContext(ctx, "UPDATE meta SET digest = NULL")
-	return err
-}
-
 // editSettings passes a backup's settings row to the change callback and stores the modified row.
 func editSettings(ctx context.Context, tx *sql.Tx, change func(*model.SettingsRow)) error {
-	row, err := decodeSettings(tx.QueryRowContext(ctx, sqlReadSettings, record.SettingsKey))
-	if err != nil {
-		return err
-	}
-	change(row)
-	doc, err := row.MarshalMsg(nil)
-	if err != nil {
-		return err
-	}
-	_, err = tx.ExecContext(ctx, "INSERT OR REPLACE INTO settings (name, doc) VALUES (?, ?)", record.SettingsKey, record.AppendChecksum(doc))
-	return err
-}
-
-const sqlReadSettings = "SELECT doc FROM settings WHERE name = ?"
-
-// decodeSettings decodes the result of sqlReadSettings. A missing row yields the zero value.
-func decodeSettings(result *sql.Row) (*model.SettingsRow, error) {
-	var doc []byte
-	err := result.Scan(&doc)
-	if errors.Is(err, sql.ErrNoRows) {
-		return new(model.SettingsRow), nil
-	}
-	if err == nil {
-		doc, err = record.VerifyChecksum(doc)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return record.DecodeDoc[model.SettingsRow](doc)
+	return database.EditDoc(ctx, tx, "settings", "name", []any{record.SettingsKey}, func(row *model.SettingsRow) bool {
+		change(row)
+		return true
+	})
 }

@@ -10,7 +10,6 @@ import (
 	"os"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
@@ -58,12 +57,12 @@ func encodeTrailer(n int64, sum []byte, diverged bool) []byte {
 func checkTrailer(ctx context.Context, path string) (size int64, diverged bool, err error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return 0, false, job.Errorf(job.Invalid, "backup_unreadable", "cannot read the file %s (%s)", path, database.PathErrorReason(err))
+		return 0, false, errUnreadable(path, err)
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil {
-		return 0, false, job.Errorf(job.Invalid, "backup_unreadable", "cannot read the file %s (%s)", path, database.PathErrorReason(err))
+		return 0, false, errUnreadable(path, err)
 	}
 	size = info.Size() - TrailerSize
 	have := make([]byte, TrailerSize)

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 
 	"github.com/orrery-io/orrery/internal/disk"
-	"modernc.org/sqlite"
 )
 
 // ReadTx is a read transaction on a dedicated connection. It sees the database as it was when
@@ -23,14 +22,8 @@ type ReadTx struct {
 // BeginSnapshot starts a ReadTx. It opens a new connection, so it never waits for a pooled
 // connection to become free.
 func (d *DB) BeginSnapshot(ctx context.Context) (*ReadTx, error) {
-	dsn, err := readerDSN(d.Path)
-	if err != nil {
-		return nil, err
-	}
-	r := &ReadTx{databasePath: d.Path}
-	if r.pool, err = sql.Open("sqlite", dsn); err != nil {
-		return nil, err
-	}
+	r := &ReadTx{databasePath: d.Path, pool: openPool(readerDSN(d.Path), 1)}
+	var err error
 	if r.Conn, err = r.pool.Conn(ctx); err == nil {
 		_, err = r.ExecContext(ctx, "BEGIN")
 	}
@@ -100,17 +93,7 @@ const pagesPerCopyStep = 2048
 
 // copyDatabase copies the database of a driver connection to a file.
 func copyDatabase(ctx context.Context, raw any, path string) error {
-	src, ok := raw.(interface {
-		NewBackup(string) (*sqlite.Backup, error)
-	})
-	if !ok {
-		return fmt.Errorf("SQLite driver type %T does not support backups", raw)
-	}
-	to, err := fileDSN(path, "rwc", "journal_mode(OFF)", "synchronous(OFF)")
-	if err != nil {
-		return err
-	}
-	b, err := src.NewBackup(to)
+	b, err := raw.(driverConn).NewBackup(fileDSN(path, "rwc", "journal_mode(OFF)", "synchronous(OFF)"))
 	if err != nil {
 		return err
 	}

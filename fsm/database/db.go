@@ -1,19 +1,21 @@
 package database
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"modernc.org/sqlite"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/schema"
@@ -28,14 +30,13 @@ type DB struct {
 	Path          string
 	migrations    []schema.Migration
 	schemaVersion atomic.Int64
-	readOnly      bool // see OpenReadOnly
 
 	commitCount   atomic.Uint64 // transactions committed since the database was opened
 	lastPageUsage atomic.Pointer[pageUsage]
 
 	writerPool         *sql.DB
 	writerConn         *sql.Conn // the writer's only connection
-	writerDriverConn   driver.Conn
+	writerDriverConn   driverConn
 	writerStatements   map[string]*Statement // prepared on writerConn, keyed by SQL text
 	lastCommitStamp    fileStamp             // the stamp that the last committed transaction wrote; see stamp.go
 	walCheckpointPages int                   // see setCheckpointThreshold
@@ -66,19 +67,14 @@ const (
 // fileDSN returns the driver's data source name (DSN) for a database file. Pass pragmas here, so
 // that they take effect on every connection in a pool. A PRAGMA statement would affect only the
 // connection that runs it.
-func fileDSN(path, mode string, pragmas ...string) (string, error) {
-	abs, err := filepath.Abs(path)
-	if err != nil {
-		return "", err
-	}
+func fileDSN(path, mode string, pragmas ...string) string {
 	q := url.Values{"mode": {mode}, "_pragma": pragmas}
-	u := url.URL{Scheme: "file", Path: abs, RawQuery: q.Encode()}
-	return u.String(), nil
+	return "file:" + (&url.URL{Path: filepath.Clean(path)}).EscapedPath() + "?" + q.Encode()
 }
 
 const busyTimeoutPragma = "busy_timeout(10000)"
 
-func writerDSN(path string) (string, error) {
+func writerDSN(path string) string {
 	pragmas := []string{
 		busyTimeoutPragma,
 		"cache_size(-8000)",
@@ -97,7 +93,7 @@ func writerDSN(path string) (string, error) {
 	return fileDSN(path, "rwc", pragmas...)
 }
 
-func readerDSN(path string) (string, error) {
+func readerDSN(path string) string {
 	return fileDSN(path, "rw", busyTimeoutPragma, "cache_size(-2000)", "foreign_keys(0)", "query_only(1)", "temp_store(MEMORY)")
 }
 
@@ -107,78 +103,73 @@ func readerDSN(path string) (string, error) {
 //   - The file belongs to another program.
 //   - The file's schema is newer than the last migration in list.
 func Open(ctx context.Context, path string, list []schema.Migration) (*DB, error) {
-	if err := checkOpenable(path, os.O_RDWR); err != nil {
-		return nil, err
-	}
-	if err := CheckWALMatches(path); err != nil {
-		return nil, err
-	}
-	if isCompressed(path) {
-		return nil, errBackupAsDatabase(path)
-	}
-	wdsn, err := writerDSN(path)
-	if err != nil {
-		return nil, err
-	}
-	rdsn, err := readerDSN(path)
-	if err != nil {
+	if err := checkFiles(path, os.O_RDWR); err != nil {
 		return nil, err
 	}
 	d := &DB{Path: path, migrations: list}
-	return d.connect(ctx, wdsn, rdsn)
+	return d.connect(ctx, writerDSN(path), readerDSN(path))
 }
 
 // connect opens the write connection and the read pools with the given DSNs, checks the database
 // and returns d.
-func (d *DB) connect(ctx context.Context, wdsn, rdsn string) (_ *DB, err error) {
-	path := d.Path
+func (d *DB) connect(ctx context.Context, wdsn, rdsn string) (*DB, error) {
 	d.writerStatements, d.lookupStatements = map[string]*Statement{}, map[string]*sql.Stmt{}
-	defer func() {
-		if err != nil {
-			d.Close()
-		}
-	}()
-	if d.writerPool, err = sql.Open("sqlite", wdsn); err != nil {
-		return nil, err
-	}
-	d.writerPool.SetMaxOpenConns(1)
-	if d.writerConn, err = d.writerPool.Conn(ctx); err != nil {
-		return nil, ExplainError(path, err)
-	}
-	version, err := d.initOrCheckSchema(ctx, d.migrations)
-	if err != nil {
-		return nil, ExplainError(path, err)
-	}
-	d.schemaVersion.Store(int64(version))
-	if err = d.checkIntegrityIfSmall(ctx); err != nil {
-		return nil, ExplainError(path, err)
-	}
-	if err = d.readStamp(ctx); err != nil {
-		return nil, ExplainError(path, err)
-	}
-	if err = d.writerConn.Raw(func(c any) error {
-		d.writerDriverConn = c.(driver.Conn)
-		return nil
-	}); err != nil {
-		return nil, ExplainError(path, err)
-	}
-	if d.lookupPool, err = openReaderPool(rdsn, lookupPoolSize); err != nil {
-		return nil, err
-	}
-	if d.ScanPool, err = openReaderPool(rdsn, scanPoolSize); err != nil {
+	d.writerPool, d.lookupPool, d.ScanPool = openPool(wdsn, 1), openPool(rdsn, lookupPoolSize), openPool(rdsn, scanPoolSize)
+	if err := d.connectWriter(ctx); err != nil {
+		err = ExplainError(d.Path, err)
+		d.Close()
 		return nil, err
 	}
 	return d, nil
 }
 
-func openReaderPool(rdsn string, n int) (*sql.DB, error) {
-	db, err := sql.Open("sqlite", rdsn)
-	if err != nil {
-		return nil, err
+func (d *DB) connectWriter(ctx context.Context) (err error) {
+	if d.writerConn, err = d.writerPool.Conn(ctx); err != nil {
+		return err
 	}
+	err = d.writerConn.Raw(func(c any) error {
+		d.writerDriverConn = c.(driverConn)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	version, err := d.initOrCheckSchema(ctx, d.migrations)
+	if err != nil {
+		return err
+	}
+	d.schemaVersion.Store(int64(version))
+	if err := d.checkIntegrityIfSmall(ctx); err != nil {
+		return err
+	}
+	return d.readStamp(ctx)
+}
+
+// driverConn is a connection of the SQLite driver.
+type driverConn interface {
+	driver.ConnPrepareContext
+	driver.ExecerContext
+	driver.QueryerContext
+	NewBackup(dsn string) (*sqlite.Backup, error)
+}
+
+// openPool returns a pool of n connections, which are opened on first use.
+func openPool(dsn string, n int) *sql.DB {
+	db, _ := sql.Open("sqlite", dsn) // fails only for an unknown driver
 	db.SetMaxOpenConns(n)
 	db.SetMaxIdleConns(n)
-	return db, nil
+	return db
+}
+
+// checkFiles rejects the files that SQLite would misread or misreport.
+func checkFiles(path string, flag int) error {
+	if err := cmp.Or(checkOpenable(path, flag), CheckWALMatches(path)); err != nil {
+		return err
+	}
+	if isCompressed(path) {
+		return errBackupAsDatabase(path)
+	}
+	return nil
 }
 
 // checkOpenable returns an error if the file exists but cannot be opened with the given flag.
@@ -200,22 +191,11 @@ func checkOpenable(path string, flag int) error {
 // database. It returns the schema version.
 func (d *DB) initOrCheckSchema(ctx context.Context, list []schema.Migration) (int, error) {
 	var app, version, objects int
-	for _, q := range []struct {
-		sql string
-		to  *int
-	}{
-		{"PRAGMA application_id", &app},
-		{"PRAGMA user_version", &version},
-		{"SELECT count(*) FROM sqlite_schema", &objects},
-	} {
-		if err := d.writerConn.QueryRowContext(ctx, q.sql).Scan(q.to); err != nil {
-			return 0, err
-		}
+	const query = "SELECT (SELECT * FROM pragma_application_id), (SELECT * FROM pragma_user_version), count(*) FROM sqlite_schema"
+	if err := d.writerConn.QueryRowContext(ctx, query).Scan(&app, &version, &objects); err != nil {
+		return 0, err
 	}
 	if objects == 0 && version == 0 {
-		if d.readOnly {
-			return 0, errNoSchema
-		}
 		return 1, d.createInitialSchema(ctx, list)
 	}
 	if app != schema.ApplicationID {
@@ -297,15 +277,7 @@ func (d *DB) Close() {
 		})
 		_ = d.writerConn.Close()
 	}
-	d.lookupStatementsMu.RLock()
-	statements := slices.Collect(maps.Values(d.lookupStatements))
-	d.lookupStatementsMu.RUnlock()
-	for _, stmt := range statements {
-		_ = stmt.Close()
-	}
 	for _, db := range []*sql.DB{d.lookupPool, d.ScanPool, d.writerPool} {
-		if db != nil {
-			_ = db.Close()
-		}
+		_ = db.Close()
 	}
 }

@@ -3,10 +3,13 @@ package database
 import (
 	"context"
 	"database/sql"
+	"fmt"
+	"strings"
+
+	"github.com/tinylib/msgp/msgp"
 
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/tinylib/msgp/msgp"
 )
 
 // Collect returns the result of scan for every row of a query.
@@ -73,4 +76,22 @@ func ScanAll[T any](r RowScanner) ([]T, error) {
 		pointers[i] = &values[i]
 	}
 	return values, r.Scan(pointers...)
+}
+
+// EditDoc passes one row's document to change, or a zero value if the row does not exist. It stores
+// the result if change returns true, and deletes the row otherwise.
+func EditDoc[T any, P record.DocumentPtr[T]](ctx context.Context, tx *sql.Tx, table, keyColumns string, key []any, change func(*T) (keep bool)) error {
+	placeholders := "?" + strings.Repeat(", ?", len(key)-1)
+	where := fmt.Sprintf(" WHERE (%s) = (%s)", keyColumns, placeholders)
+	row, found, err := ReadDoc[T, P](ctx, tx, "SELECT doc FROM "+table+where, key...)
+	switch {
+	case err != nil:
+		return err
+	case !change(row):
+		_, err := tx.ExecContext(ctx, "DELETE FROM "+table+where, key...) //nolint:gosec // constant names
+		return err
+	case found:
+		return WriteDoc(ctx, tx, "UPDATE "+table+" SET doc = ?"+where, P(row), key...)
+	}
+	return WriteDoc(ctx, tx, fmt.Sprintf("INSERT INTO %s (doc, %s) VALUES (?, %s)", table, keyColumns, placeholders), P(row), key...)
 }

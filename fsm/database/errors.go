@@ -29,7 +29,7 @@ func IsMissingOrDamaged(err error) bool {
 // ExplainError converts a SQLite or checksum error to an error that includes the file name and a
 // suggested fix. It returns other errors unchanged.
 func ExplainError(path string, err error) error {
-	if errors.Is(err, record.ErrBadChecksum) || errors.Is(err, record.ErrDamagedSegment) || errors.Is(err, record.ErrDamagedFrame) || errors.Is(err, record.ErrDamagedKeyIndex) {
+	if _, ok := errors.AsType[record.DamageError](err); ok {
 		return DamagedError(path, err.Error())
 	}
 	e, ok := errors.AsType[*sqlite.Error](err)

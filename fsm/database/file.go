@@ -26,16 +26,8 @@ func ExecOnFile(ctx context.Context, path, query string, args ...any) error {
 // EditFile calls the change function in one transaction on a database file. The file must not be
 // open elsewhere.
 func EditFile(ctx context.Context, path string, change func(*sql.Tx) error) (err error) {
-	dsn, err := fileDSN(path, "rw", "journal_mode(DELETE)", "synchronous(FULL)")
-	if err != nil {
-		return err
-	}
-	db, err := sql.Open("sqlite", dsn)
-	if err != nil {
-		return err
-	}
+	db := openPool(fileDSN(path, "rw", "journal_mode(DELETE)", "synchronous(FULL)"), 1)
 	defer func() { err = errors.Join(err, db.Close()) }()
-	db.SetMaxOpenConns(1)
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
@@ -49,10 +41,7 @@ func EditFile(ctx context.Context, path string, change func(*sql.Tx) error) (err
 // RunFileChecks runs checks on a database file and returns the first error. The file must not
 // change while they run.
 func RunFileChecks(ctx context.Context, path string, checks ...func(context.Context, Queryer) error) error {
-	db, err := OpenImmutable(path)
-	if err != nil {
-		return err
-	}
+	db := OpenImmutable(path)
 	defer db.Close()
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
@@ -70,10 +59,7 @@ func RunFileChecks(ctx context.Context, path string, checks ...func(context.Cont
 // IsBackup reports whether a file is a backup rather than a node's database or a snapshot. It
 // returns an error if it cannot read the file's schema.
 func IsBackup(ctx context.Context, path string) (marked bool, err error) {
-	db, err := OpenImmutable(path)
-	if err != nil {
-		return false, err
-	}
+	db := OpenImmutable(path)
 	defer db.Close()
 	err = db.QueryRowContext(ctx, "SELECT count(*) = 1 FROM sqlite_schema WHERE type = 'table' AND name = 'backup'").Scan(&marked)
 	return marked, err
@@ -103,12 +89,8 @@ func SyncPath(path string) error {
 
 // OpenImmutable opens a database file read-only. The file must not change while it is open. The
 // caller must close the result.
-func OpenImmutable(path string) (*sql.DB, error) {
-	dsn, err := fileDSN(path, "ro", "cache_size(-8000)")
-	if err != nil {
-		return nil, err
-	}
-	return sql.Open("sqlite", dsn+"&immutable=1")
+func OpenImmutable(path string) *sql.DB {
+	return openPool(fileDSN(path, "ro", "cache_size(-8000)")+"&immutable=1", 1)
 }
 
 // CheckReceivedFile verifies the pages, schema and invariants of a database file received from
@@ -118,16 +100,8 @@ func CheckReceivedFile(ctx context.Context, path string, migrations []schema.Mig
 	if err := checkOpenable(path, os.O_RDWR); err != nil {
 		return err
 	}
-	dsn, err := fileDSN(path, "rw", "journal_mode(DELETE)", "cache_size(-8000)")
-	if err != nil {
-		return err
-	}
-	db, err := sql.Open("sqlite", dsn)
-	if err != nil {
-		return err
-	}
+	db := openPool(fileDSN(path, "rw", "journal_mode(DELETE)", "cache_size(-8000)"), 1)
 	defer db.Close()
-	db.SetMaxOpenConns(1)
 	c, err := db.Conn(ctx)
 	if err != nil {
 		return ExplainError(path, err)

@@ -113,14 +113,7 @@ func (g Generation) listGenerationNumbers() ([]int, error) {
 }
 
 // parseGeneration returns N for "gen-N", and 0 for any other name.
-func parseGeneration(name string) int {
-	text, ok := strings.CutPrefix(name, GenerationPrefix)
-	n, err := strconv.Atoi(text)
-	if !ok || err != nil || n < 1 || strconv.Itoa(n) != text {
-		return 0
-	}
-	return n
-}
+func parseGeneration(name string) int { return numberAfter(GenerationPrefix, name) }
 
 // removeOtherGenerations deletes the generations that an interrupted snapshot installation left
 // behind. Call it after g has been opened.
@@ -159,20 +152,8 @@ func (g Generation) MoveIntoNextGeneration(file string) (Generation, error) {
 
 // MakeCurrent atomically and durably makes g the generation in use.
 func (g *Generation) MakeCurrent() error {
-	current := filepath.Join(g.DataDir, CurrentFileName)
-	f, err := os.OpenFile(current+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(g.DirName() + "\n")
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(current+".new", current); err != nil {
-		return err
-	}
 	g.currentFileUnwritten = false
-	return SyncPath(g.DataDir)
+	return durable.WriteFile(filepath.Join(g.DataDir, CurrentFileName), []byte(g.DirName()+"\n"))
 }
 
 // corruptMarkerFile is the name of a marker file in a generation's directory. The marker means that
@@ -230,12 +211,7 @@ func CreateFirstGeneration(dir string) (Generation, error) {
 }
 
 // MarkCorrupt durably records that the database was already corrupt when it arrived as a snapshot.
-func (g Generation) MarkCorrupt() error {
-	if err := os.WriteFile(g.corruptMarkerPath(), nil, 0o600); err != nil {
-		return err
-	}
-	return SyncPath(filepath.Dir(g.corruptMarkerPath()))
-}
+func (g Generation) MarkCorrupt() error { return durable.WriteFile(g.corruptMarkerPath(), nil) }
 
 // IsMarkedCorrupt reports whether MarkCorrupt has been called and the mark has not been cleared.
 func (g Generation) IsMarkedCorrupt() bool {
@@ -248,4 +224,12 @@ func (g Generation) IsMarkedCorrupt() bool {
 func (g Generation) ClearCorruptMark() bool {
 	err := os.Remove(g.corruptMarkerPath())
 	return err == nil || errors.Is(err, fs.ErrNotExist)
+}
+
+// numberAfter returns the positive number that follows prefix in name, or 0.
+func numberAfter(prefix, name string) int {
+	if n, _ := strconv.Atoi(strings.TrimPrefix(name, prefix)); n > 0 && name == prefix+strconv.Itoa(n) {
+		return n
+	}
+	return 0
 }

@@ -37,7 +37,7 @@ func Quarantine(dir string) (path string, err error) {
 	for _, e := range entries {
 		name := e.Name()
 		last = max(last, quarantineNumber(name))
-		if name == CurrentFileName || name == CurrentFileName+".new" || parseGeneration(name) > 0 {
+		if strings.HasPrefix(name, CurrentFileName) || parseGeneration(name) > 0 {
 			move = append(move, name)
 		}
 	}
@@ -63,13 +63,7 @@ func Quarantine(dir string) (path string, err error) {
 }
 
 // quarantineNumber returns N for "quarantine-N", and 0 for any other name.
-func quarantineNumber(name string) int {
-	text, ok := strings.CutPrefix(name, quarantinePrefix)
-	if n, err := strconv.Atoi(text); ok && err == nil && n > 0 {
-		return n
-	}
-	return 0
-}
+func quarantineNumber(name string) int { return numberAfter(quarantinePrefix, name) }
 
 // LatestQuarantine returns the path of the most recently quarantined database directory in dir, or
 // "" if there is none. The path can be used as fsm.Config.Dir.

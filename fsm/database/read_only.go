@@ -10,9 +10,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
-// errNoSchema means that a database that was opened read-only has no tables yet.
-var errNoSchema = errors.New("the database has no schema")
-
 // OpenReadOnly is like [Open], but changes and creates no files. It includes the transactions that
 // a crash left in the write-ahead log. If the database is missing or has no schema, OpenReadOnly
 // returns an empty database in memory.
@@ -20,31 +17,21 @@ var errNoSchema = errors.New("the database has no schema")
 // It takes no locks, so the caller must ensure that no other process uses the database. The caller
 // must not write to the result.
 func OpenReadOnly(ctx context.Context, path string, list []schema.Migration) (*DB, error) {
-	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
-		if d, err := openFileReadOnly(ctx, path, list); !errors.Is(err, errNoSchema) {
-			return d, err
-		}
-	}
-	dsn := "file:/" + rand.Text() + "?vfs=memdb" // connections that use the same name share the database
 	d := &DB{Path: path, migrations: list}
-	return d.connect(ctx, dsn, dsn)
-}
-
-func openFileReadOnly(ctx context.Context, path string, list []schema.Migration) (*DB, error) {
-	if err := checkOpenable(path, os.O_RDONLY); err != nil {
-		return nil, err
+	inMemory := "file:/" + rand.Text() + "?vfs=memdb" // connections that use the same name share the database
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return d.connect(ctx, inMemory, inMemory)
 	}
-	if err := CheckWALMatches(path); err != nil {
+	if err := checkFiles(path, os.O_RDONLY); err != nil {
 		return nil, err
-	}
-	if isCompressed(path) {
-		return nil, errBackupAsDatabase(path)
 	}
 	dsn, err := readOnlyDSN(path)
 	if err != nil {
 		return nil, err
 	}
-	d := &DB{Path: path, migrations: list, readOnly: true}
+	if hasNoSchema(ctx, dsn) {
+		dsn = inMemory
+	}
 	return d.connect(ctx, dsn, dsn)
 }
 
@@ -57,13 +44,19 @@ func readOnlyDSN(path string) (string, error) {
 		return "", errUnreadableWAL(path, err)
 	}
 	if !hasTransactions {
-		dsn, err := fileDSN(path, "ro")
-		return dsn + "&immutable=1", err // ignores the WAL
+		return fileDSN(path, "ro") + "&immutable=1", nil // ignores the WAL
 	}
 	// Use exclusive locking mode, in which SQLite keeps the WAL's index in memory instead of in the
 	// -shm file. A read-only descriptor cannot take the exclusive lock, so also use the unix-none
 	// VFS, which skips locking. Do not add other pragmas, because the locking mode must be set
 	// before anything reads the database.
-	dsn, err := fileDSN(path, "ro", "locking_mode(EXCLUSIVE)")
-	return dsn + "&vfs=unix-none", err
+	return fileDSN(path, "ro", "locking_mode(EXCLUSIVE)") + "&vfs=unix-none", nil
+}
+
+// hasNoSchema returns false after an error, which opening the database then reports.
+func hasNoSchema(ctx context.Context, dsn string) (empty bool) {
+	db := openPool(dsn, 1)
+	defer db.Close()
+	_ = db.QueryRowContext(ctx, "SELECT count(*) = 0 AND (SELECT * FROM pragma_user_version) = 0 FROM sqlite_schema").Scan(&empty)
+	return empty
 }

@@ -2,7 +2,6 @@ package database
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"regexp"
@@ -19,8 +18,8 @@ type schemaObject struct{ Kind, Name, table, sql string }
 // matches reports whether two objects are the same, apart from comments and whitespace. It
 // normalizes the SQL text only if it differs, because normalization is slow.
 func (o schemaObject) matches(other schemaObject) bool {
-	return o.Kind == other.Kind && o.Name == other.Name && o.table == other.table &&
-		(o.sql == other.sql || normalizeSQL(o.sql) == normalizeSQL(other.sql))
+	sameName := o.Kind == other.Kind && o.Name == other.Name && o.table == other.table
+	return sameName && (o.sql == other.sql || normalizeSQL(o.sql) == normalizeSQL(other.sql))
 }
 
 // sqlListSchemaObjects reports the kind "malformed object" if a row holds a blob instead of text.
@@ -28,20 +27,8 @@ func (o schemaObject) matches(other schemaObject) bool {
 const sqlListSchemaObjects = `SELECT iif('blob' IN (typeof(type), typeof(name), typeof(tbl_name), typeof(sql)), 'malformed object', type),
 	name, tbl_name, coalesce(sql, '') FROM sqlite_schema ORDER BY type, name`
 
-func readSchemaObjects(ctx context.Context, q Queryer) (list []schemaObject, err error) {
-	rows, err := q.QueryContext(ctx, sqlListSchemaObjects)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, rows.Close()) }()
-	for rows.Next() {
-		var o schemaObject
-		if err := rows.Scan(&o.Kind, &o.Name, &o.table, &o.sql); err != nil {
-			return nil, err
-		}
-		list = append(list, o)
-	}
-	return list, rows.Err()
+func readSchemaObjects(ctx context.Context, q Queryer) ([]schemaObject, error) {
+	return Collect(ctx, q, func(r RowScanner, o *schemaObject) error { return r.Scan(&o.Kind, &o.Name, &o.table, &o.sql) }, sqlListSchemaObjects)
 }
 
 // quotedOrBlankSQL matches a string literal, a quoted identifier, or a sequence of comments and
@@ -86,12 +73,8 @@ func ExpectedSchemaObjects(ctx context.Context, list []schema.Migration, version
 
 // computeSchemaObjects creates a schema in a temporary database and returns its objects.
 func computeSchemaObjects(ctx context.Context, list []schema.Migration, version int, more []string) (objects []schemaObject, err error) {
-	db, err := sql.Open("sqlite", ":memory:")
-	if err != nil {
-		return nil, err
-	}
+	db := openPool(":memory:", 1)
 	defer func() { err = errors.Join(err, db.Close()) }()
-	db.SetMaxOpenConns(1)
 	exec := func(query string) error {
 		_, err := db.ExecContext(ctx, query)
 		return err

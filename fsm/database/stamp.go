@@ -100,7 +100,8 @@ func CheckWALMatches(path string) error {
 	if err != nil {
 		return errUnreadableWAL(path, err)
 	}
-	if first == (fileStamp{}) || !have.sameFile(first) || !have.sameFile(last) || have.transactionCount()+1 < first.transactionCount() || have.transactionCount() > last.transactionCount() {
+	sameFile := first != fileStamp{} && have.sameFile(first) && have.sameFile(last)
+	if n := have.transactionCount(); !sameFile || n+1 < first.transactionCount() || n > last.transactionCount() {
 		return job.Errorf(job.Unavailable, "database_damaged",
 			"the write-ahead log %s-wal does not belong to the database %s, so one of the two files was replaced; "+
 				"put the original back if you have it; otherwise, %s", path, path, remedy.LostDatabaseAdvice)
@@ -180,7 +181,8 @@ func readWALStamps(path string) (first, last fileStamp, ok bool, err error) {
 	if word&1 == 1 {
 		sum.byteOrder = binary.BigEndian
 	}
-	if sum.add(header[:24]); word&^1 != magic || size < 512 || size > 1<<16 || !sum.matches(header[24:]) {
+	validSize := size >= 512 && size <= 1<<16
+	if sum.add(header[:24]); word&^1 != magic || !validSize || !sum.matches(header[24:]) {
 		return first, last, false, nil
 	}
 	frame := make([]byte, 24+size)
@@ -241,7 +243,8 @@ func stampFromMetaPage(page []byte) (s fileStamp) {
 	// column. The column values come after the header. The first column, id, is an alias of the row
 	// ID, so its type is NULL and it has no stored value. The first value after the header is
 	// therefore the second column, which is the stamp.
-	if len(cell) < 3 || cell[0] >= 0x80 || cell[1] != 0 || cell[2] != blob || len(cell) < int(cell[0])+stampSize {
+	startsWithStamp := len(cell) >= 3 && cell[1] == 0 && cell[2] == blob
+	if !startsWithStamp || cell[0] >= 0x80 || len(cell) < int(cell[0])+stampSize {
 		return s
 	}
 	return fileStamp(cell[cell[0]:][:stampSize])

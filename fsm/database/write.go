@@ -144,12 +144,8 @@ func (tx *Tx) Encode(v msgp.Marshaler) (doc []byte, err error) {
 // EncodeWithChecksum encodes v and appends a checksum. The result is valid only until the next
 // call.
 func (tx *Tx) EncodeWithChecksum(v msgp.Marshaler) ([]byte, error) {
-	doc, err := v.MarshalMsg(tx.db.encodeBuf[:0])
-	if err != nil {
-		return nil, err
-	}
-	tx.db.encodeBuf = record.AppendChecksum(doc)
-	return tx.db.encodeBuf, nil
+	doc, err := tx.Encode(v)
+	return record.AppendChecksum(doc), err
 }
 
 // Statement is a prepared statement on the write connection. Use it only inside a transaction.
@@ -171,18 +167,11 @@ func (tx *Tx) Prepare(query string) (*Statement, error) {
 	if s := tx.db.writerStatements[query]; s != nil {
 		return s, nil
 	}
-	c, ok := tx.db.writerDriverConn.(driver.ConnPrepareContext)
-	if !ok {
-		return nil, fmt.Errorf("SQLite driver type %T does not implement driver.ConnPrepareContext", tx.db.writerDriverConn)
-	}
-	stmt, err := c.PrepareContext(context.Background(), query)
+	stmt, err := tx.db.writerDriverConn.PrepareContext(context.Background(), query)
 	if err != nil {
 		return nil, fmt.Errorf("prepare %.40s: %w", query, err)
 	}
-	s := &Statement{Args: make([]driver.NamedValue, strings.Count(query, "?"))}
-	if s.stmt, ok = stmt.(driverStatement); !ok {
-		return nil, errors.Join(fmt.Errorf("SQLite driver type %T does not implement driver.StmtExecContext", stmt), stmt.Close())
-	}
+	s := &Statement{stmt: stmt.(driverStatement), Args: make([]driver.NamedValue, strings.Count(query, "?"))}
 	for i := range s.Args {
 		s.Args[i].Ordinal = i + 1
 	}
@@ -204,26 +193,18 @@ func (d *DB) setSynchronous(level string) error { return d.execRaw("PRAGMA synch
 
 // execRaw runs one or more statements. Call it inside withWriter.
 func (d *DB) execRaw(query string) error {
-	x, ok := d.writerDriverConn.(driver.ExecerContext)
-	if !ok {
-		return fmt.Errorf("SQLite driver type %T does not implement driver.ExecerContext", d.writerDriverConn)
-	}
-	_, err := x.ExecContext(context.Background(), query, nil)
+	_, err := d.writerDriverConn.ExecContext(context.Background(), query, nil)
 	return err
 }
 
 // queryRaw calls f for each row of a query. The values passed to f remain valid after f returns.
 // Call queryRaw inside withWriter.
 func (d *DB) queryRaw(query string, args []int64, f func([]driver.Value) error) error {
-	q, ok := d.writerDriverConn.(driver.QueryerContext)
-	if !ok {
-		return fmt.Errorf("SQLite driver type %T does not implement driver.QueryerContext", d.writerDriverConn)
-	}
 	named := make([]driver.NamedValue, len(args))
 	for i, x := range args {
 		named[i] = driver.NamedValue{Ordinal: i + 1, Value: x}
 	}
-	rows, err := q.QueryContext(context.Background(), query, named)
+	rows, err := d.writerDriverConn.QueryContext(context.Background(), query, named)
 	if err != nil {
 		return err
 	}

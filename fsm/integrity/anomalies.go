@@ -3,12 +3,11 @@ package integrity
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -90,30 +89,8 @@ func problemIf(found bool, problem string) string {
 // ApplyCorrections later calls change with the row's document, or with a zero value if the row does
 // not exist. If change returns true, the changed document is stored. Otherwise, the row is deleted.
 func addCorrection[T any, P record.DocumentPtr[T]](f *Findings, table, columns string, key []any, change func(*T) (keep bool)) {
-	placeholders := "?" + strings.Repeat(", ?", len(key)-1)
-	where := fmt.Sprintf(" WHERE (%s) = (%s)", columns, placeholders)
 	f.corrections = append(f.corrections, func(ctx context.Context, tx *sql.Tx) error {
-		x, write := new(T), fmt.Sprintf("INSERT INTO %s (doc, %s) VALUES (?, %s)", table, columns, placeholders)
-		var doc []byte
-		err := tx.QueryRowContext(ctx, "SELECT doc FROM "+table+where, key...).Scan(&doc)
-		if err == nil {
-			write = "UPDATE " + table + " SET doc = ?" + where
-			if doc, err = record.VerifyChecksum(doc); err == nil {
-				x, err = record.DecodeDoc[T, P](doc)
-			}
-		}
-		if err != nil && !errors.Is(err, sql.ErrNoRows) {
-			return err
-		}
-		if !change(x) {
-			_, err := tx.ExecContext(ctx, "DELETE FROM "+table+where, key...)
-			return err
-		}
-		if doc, err = P(x).MarshalMsg(nil); err != nil {
-			return err
-		}
-		_, err = tx.ExecContext(ctx, write, append([]any{record.AppendChecksum(doc)}, key...)...)
-		return err
+		return database.EditDoc[T, P](ctx, tx, table, columns, key, change)
 	})
 }
 

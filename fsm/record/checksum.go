@@ -2,7 +2,6 @@ package record
 
 import (
 	"encoding/binary"
-	"errors"
 	"hash/crc32"
 	"slices"
 )
@@ -14,7 +13,7 @@ import (
 const ChecksumSize = 4
 
 // ErrBadChecksum is returned when a document does not match its checksum.
-var ErrBadChecksum = errors.New("row checksum mismatch")
+const ErrBadChecksum = DamageError("row checksum mismatch")
 
 // AppendChecksum appends doc's checksum to doc and returns the extended slice.
 func AppendChecksum(doc []byte) []byte {
@@ -41,3 +40,8 @@ func VerifyChecksum(sealed []byte) ([]byte, error) {
 	}
 	return sealed[:n:n], nil
 }
+
+// DamageError reports that stored bytes are damaged.
+type DamageError string
+
+func (e DamageError) Error() string { return string(e) }

@@ -2,7 +2,6 @@ package record
 
 import (
 	"bytes"
-	"errors"
 
 	"github.com/klauspost/compress/zstd"
 )
@@ -20,7 +19,7 @@ const (
 )
 
 // ErrDamagedFrame is returned when a document cannot be decompressed.
-var ErrDamagedFrame = errors.New("a compressed row is damaged")
+const ErrDamagedFrame = DamageError("a compressed row is damaged")
 
 // The encoder and decoder are safe for concurrent use, and allocate their buffers on first use. The
 // constructors fail only for invalid options.

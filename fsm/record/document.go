@@ -37,4 +37,4 @@ func DecodeDoc[T any, P DocumentPtr[T]](doc []byte) (*T, error) {
 }
 
 // ErrDamagedSegment is returned when a segment cannot be decompressed or decoded.
-var ErrDamagedSegment = errors.New("a segment of completed jobs is damaged")
+const ErrDamagedSegment = DamageError("a segment of completed jobs is damaged")

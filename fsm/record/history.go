@@ -50,7 +50,11 @@ type HistoryPeriod struct {
 // clock jumped.
 func (p *HistoryPeriod) Continues(now job.Time, term uint64) bool {
 	silence := job.Duration(now - p.End)
-	return silence >= -MaxHistoryClockSkew && (silence < MinHistoryGap || term == p.Term && silence < UptimeInterval+job.Minute)
+	longest := MinHistoryGap
+	if term == p.Term {
+		longest = UptimeInterval + job.Minute
+	}
+	return silence >= -MaxHistoryClockSkew && silence < longest
 }
 
 // SeriesKey identifies a series. The series for a schedule's workflow runs has no type or queue.

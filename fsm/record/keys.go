@@ -1,8 +1,6 @@
 package record
 
 import (
-	"errors"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -29,7 +27,7 @@ func DedupKey(s *model.Spec) string {
 }
 
 // ErrDamagedKeyIndex is returned when the rows of the key index are malformed or incomplete.
-var ErrDamagedKeyIndex = errors.New("the index of idempotency keys is damaged")
+const ErrDamagedKeyIndex = DamageError("the index of idempotency keys is damaged")
 
 // DedupKeyExpiry returns when a job's deduplication key expires, or 0 if the job has no uniqueness
 // period.

@@ -311,7 +311,8 @@ func (b *Budget) updateLevel(ctx context.Context) {
 // When free space is below the reserve, it shrinks even a database that has no free pages, because
 // shrinking also truncates the write-ahead log.
 func (b *Budget) shrinkIfWorthwhile(ctx context.Context, db DatabaseUsage, free int64) bool {
-	if b.cfg.ShrinkDatabase == nil || db == b.usageAtLastShrink || db.FreePageBytes < b.ReserveBytes()/16 && free >= b.ReserveBytes() {
+	worthwhile := db.FreePageBytes >= b.ReserveBytes()/16 || free < b.ReserveBytes()
+	if !worthwhile || b.cfg.ShrinkDatabase == nil || db == b.usageAtLastShrink {
 		return false
 	}
 	b.usageAtLastShrink = db

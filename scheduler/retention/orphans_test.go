@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
-	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testenv"
 )
@@ -130,7 +129,7 @@ func TestLargeRunsAreSweptInSmallPages(t *testing.T) {
 	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 		const n = 20
-		input := job.JSON(`"` + string(bytes.Repeat([]byte("x"), query.MaxSweepBytes/16)) + `"`)
+		input := job.JSON(`"` + string(bytes.Repeat([]byte("x"), (8<<20)/16)) + `"`)
 		var ids []job.ID
 		for range n {
 			spec := model.RunSpec{Workflow: "w", Version: 1, Depth: 1, Input: input, ConcurrencyKey: "k", Retention: job.Second}
