@@ -23,7 +23,8 @@ func (c *checker) checkAlerts(ctx context.Context, v *dbView) error {
 			return fmt.Errorf("alert %.40q does not match its key or has a cursor beyond the last log entry", key)
 		}
 		for i := range a.State.Deliveries {
-			if d := &a.State.Deliveries[i]; d.State == job.DeliveryPending && (i > 0 || len(d.Problems) == 0 || d.Attempts < 0) {
+			d := &a.State.Deliveries[i]
+			if sendable := i == 0 && len(d.Problems) > 0 && d.Attempts >= 0; d.State == job.DeliveryPending && !sendable {
 				return fmt.Errorf("alert %.40q has an invalid pending delivery", key)
 			}
 		}

@@ -1,6 +1,7 @@
 package integrity
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -120,9 +121,14 @@ func LogAnomalies(ctx context.Context, log *slog.Logger, r job.AnomalyReport) {
 // allTimesInRange reports whether every time in list is zero or a valid timestamp.
 func allTimesInRange(list ...job.Time) bool {
 	for _, t := range list {
-		if t < 0 || t > record.MaxTimestamp {
+		if outside(t, 0, record.MaxTimestamp) {
 			return false
 		}
 	}
 	return true
 }
+
+// outside reports whether x is not in the inclusive range.
+func outside[T cmp.Ordered](x, low, high T) bool { return x < low || x > high }
+
+func malformedJSON(doc job.JSON) bool { return len(doc) > 0 && !doc.Valid() }

@@ -17,34 +17,28 @@ import (
 func (c *checker) checkArtifacts(ctx context.Context, v *dbView) error {
 	var chunks, storedChunks int64
 	usage, storedUsage := map[model.Key]model.ArtifactUsage{}, map[model.Key]model.ArtifactUsage{}
-	// Read one row per query, because the view may have only one connection.
-	for key := model.Key(""); ; {
-		var a *model.Artifact
+	err := v.forEachRow(ctx, "SELECT name, due, doc FROM artifacts", func(r database.RowScanner) error {
+		var key model.Key
 		var due job.Time
-		err := database.QueryRows(ctx, v, "SELECT name, due, doc FROM artifacts WHERE name > ? ORDER BY name LIMIT 1", []any{string(key)}, func(r database.RowScanner) (_ bool, err error) {
-			a, err = database.DecodeRow[model.Artifact](r, &key, &due)
-			return false, err
-		})
-		if err != nil {
+		a, err := database.DecodeRow[model.Artifact](r, &key, &due)
+		switch {
+		case err != nil:
 			return err
-		}
-		if a == nil {
-			break
-		}
-		if a.Key() != key || a.ExpiresAt != due || !api.IsDigest(a.Digest) || a.Received > a.Size || a.Complete && a.Received != a.Size {
+		case a.Key() != key, a.ExpiresAt != due, !api.IsDigest(a.Digest), a.Received > a.Size, a.Complete && a.Received != a.Size:
 			return fmt.Errorf("artifact %.140q does not match its columns, or has an invalid digest or size", key)
-		}
-		if err := c.checkArtifactContent(ctx, v, a); err != nil {
-			return err
 		}
 		u := usage[model.Key(a.Namespace)]
 		usage[model.Key(a.Namespace)] = model.ArtifactUsage{Count: u.Count + 1, Bytes: u.Bytes + a.Size}
 		chunks += a.ChunkCount()
+		return c.checkArtifactContent(ctx, v, a)
+	})
+	if err != nil {
+		return err
 	}
 	if err := v.QueryRowContext(ctx, "SELECT count(*) FROM artifact_chunks").Scan(&storedChunks); err != nil {
 		return err
 	}
-	err := database.EachNamedDoc(ctx, v, "artifact_usage", func(key model.Key, u *model.ArtifactUsage) error {
+	err = database.EachNamedDoc(ctx, v, "artifact_usage", func(key model.Key, u *model.ArtifactUsage) error {
 		storedUsage[key] = *u
 		return nil
 	})

@@ -21,10 +21,10 @@ func (c *checker) checkBatches(ctx context.Context, v *dbView) error {
 		var namespace string
 		var state job.BatchState
 		b, err := database.DecodeRow[model.Batch](r, &id, &namespace, &state, &parent)
-		if err != nil {
+		switch {
+		case err != nil:
 			return err
-		}
-		if b.ID != id || b.Namespace != namespace || b.State != state || b.Parent != parent {
+		case b.ID != id, b.Namespace != namespace, b.State != state, b.Parent != parent:
 			return fmt.Errorf("the columns of batch %d do not match its document", id)
 		}
 		if problem := c.batchCorruption(b); problem != "" {
@@ -59,14 +59,14 @@ func (c *checker) checkBatches(ctx context.Context, v *dbView) error {
 // jobCorruption for what counts as corrupt.
 func (c *checker) batchCorruption(b *model.Batch) string {
 	for _, t := range []*model.Template{b.OnSuccess, b.OnFailure, b.OnComplete} {
-		if t != nil && (t.Priority < 0 || t.Priority > job.MaxPriority) {
+		if t != nil && outside(t.Priority, 0, job.MaxPriority) {
 			return "has a callback with an unknown priority"
 		}
 	}
 	switch {
-	case b.ID < 1 || b.ID > c.lastID || b.Parent < 0 || b.Parent >= b.ID || max(b.Callbacks.Success, b.Callbacks.Failure, b.Callbacks.Complete) > c.lastID:
+	case outside(b.ID, 1, c.lastID) || outside(b.Parent, 0, b.ID-1) || max(b.Callbacks.Success, b.Callbacks.Failure, b.Callbacks.Complete) > c.lastID:
 		return "contains an ID that was never issued"
-	case b.State < job.BatchOpen || b.State > job.BatchCancelled:
+	case outside(b.State, job.BatchOpen, job.BatchCancelled):
 		return "has an unknown state"
 	}
 	return ""
@@ -74,11 +74,12 @@ func (c *checker) batchCorruption(b *model.Batch) string {
 
 // batchAnomaly describes the first rule that a stored batch breaks, or returns "".
 func batchAnomaly(b *model.Batch) string {
-	contradicts := b.State.Ended() != (b.FinishedAt != 0) || b.State == job.BatchSucceeded && (b.Unfinished() > 0 || !b.NoFailures()) ||
-		!b.State.Ended() && b.State != job.BatchOpen && b.Unfinished() == 0
+	wronglySucceeded := b.State == job.BatchSucceeded && (b.Unfinished() > 0 || !b.NoFailures())
+	overdue := !b.State.Ended() && b.State != job.BatchOpen && b.Unfinished() == 0
+	contradicts := b.State.Ended() != (b.FinishedAt != 0) || wronglySucceeded || overdue
 	return cmp.Or(
 		validationProblem(model.ValidateBatchSpec(&b.BatchSpec)),
-		problemIf(b.Depth < 1 || b.Depth > job.MaxBatchDepth, "is nested too deeply"),
+		problemIf(outside(b.Depth, 1, job.MaxBatchDepth), "is nested too deeply"),
 		problemIf(min(b.Batches.Succeeded, b.Batches.Failed) < 0, "has a negative count of child batches"),
 		problemIf(contradicts, "is "+b.State.String()+", which contradicts its counts"),
 		problemIf(!allTimesInRange(b.CreatedAt, b.ClosedAt, b.FinishedAt), problemBadTimestamp),

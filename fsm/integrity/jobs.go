@@ -25,11 +25,11 @@ import (
 func jobCorruption(j *model.Job, index uint64) string {
 	n := len(j.Attempts)
 	switch {
-	case j.State < job.Scheduled || j.State > job.Expired:
+	case outside(j.State, job.Scheduled, job.Expired):
 		return "has an unknown state"
-	case j.Priority < 0 || j.Priority > job.MaxPriority:
+	case outside(j.Priority, 0, job.MaxPriority):
 		return "has an unknown priority"
-	case len(j.Payload) > 0 && !j.Payload.Valid(), len(j.Result) > 0 && !j.Result.Valid(), j.Collected != nil && !record.CollectedPayload(j.Collected).Valid():
+	case malformedJSON(j.Payload), malformedJSON(j.Result), j.Collected != nil && !record.CollectedPayload(j.Collected).Valid():
 		return "has a payload or result that is not JSON"
 	case len(j.EventIndexes) > 0 && j.EventIndexes[len(j.EventIndexes)-1] > index, uint64(j.Fence) > index:
 		return "refers to a log entry that has not been applied"
@@ -54,6 +54,7 @@ func jobAnomaly(j *model.Job) string {
 		spec.Unique = new(*u) // validation forbids dependencies with ConflictReplace, but a stored job may have inherited some; validate a copy with ConflictReturn instead
 		spec.Unique.OnConflict = job.ConflictReturn
 	}
+	canWake := j.ReadyAt != 0 || len(j.WaitingFor) > 0 || j.Steps.IsSuspended()
 	switch problem := validationProblem(model.ValidateSpec(&spec)); {
 	case problem != "":
 		return problem
@@ -63,7 +64,7 @@ func jobAnomaly(j *model.Job) string {
 		return "has collected payloads, but is not waiting to collect more"
 	case len(j.Attempts) > job.MaxAttemptsKept || len(j.EventIndexes) > job.MaxEventIndexes:
 		return "has more history than is normally kept"
-	case j.State == job.Scheduled && j.ReadyAt == 0 && len(j.WaitingFor) == 0 && !j.Steps.IsSuspended():
+	case j.State == job.Scheduled && !canWake:
 		return "is scheduled but has no start time or dependency"
 	case j.Paused != nil && (j.State != job.Scheduled || !allTimesInRange(j.Paused.At, j.Paused.Until)):
 		return "has an invalid pause"
@@ -117,13 +118,8 @@ func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
 				addToHash(&c.logHeadBalance, record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})
 			}
 		}
-		// Count the job only if it is newer than the schedule. An older job belongs to a deleted
-		// schedule that had the same name.
-		if s := c.openJobsBySchedule[j.ScheduleKey()]; s != nil && j.ID > s.scheduleID && !j.State.Terminal() {
-			s.unmatchedCount--
-			if slices.Contains(s.listedJobIDs, j.ID) {
-				s.confirmedOpenIDs = append(s.confirmedOpenIDs, j.ID)
-			}
+		if !j.State.Terminal() {
+			c.subtractFromSchedule(j.ScheduleKey(), j.ID)
 		}
 		return c.retention.addJob(ctx, s, j)
 	})

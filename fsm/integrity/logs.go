@@ -43,8 +43,8 @@ func (c *checker) checkLogHeads(ctx context.Context, v *dbView) error {
 // checkLogHead reports whether the counts in h are consistent. It also adds the chunks listed in h
 // to logChunkBalance.
 func (c *checker) checkLogHead(h *record.LogManifest, fence job.Fence) bool {
-	if h.HeadChunkCount < 0 || h.HeadChunkCount > len(h.Chunks) || !h.HeadIsFull && h.HeadChunkCount != len(h.Chunks) || h.DroppedLines < 0 ||
-		h.DroppedLines > 0 && h.HeadChunkCount == len(h.Chunks) {
+	switch hasTail := h.HeadChunkCount < len(h.Chunks); {
+	case outside(h.HeadChunkCount, 0, len(h.Chunks)), hasTail && !h.HeadIsFull, h.DroppedLines < 0, h.DroppedLines > 0 && !hasTail:
 		return false
 	}
 	last, sizes := int64(0), [2]int64{}

@@ -30,11 +30,11 @@ func (c *checker) checkOperations(ctx context.Context, v *dbView) error {
 	return database.EachNamedDoc(ctx, v, "operations", func(key model.Key, o *model.Operation) error {
 		_, err := model.ParseJobFilter(o.Filter)
 		switch {
-		case o.Key() != key || o.ID < 1 || o.ID > c.lastID || o.MaxJobID >= o.ID || o.Position > o.MaxJobID:
+		case o.Key() != key, outside(o.ID, 1, c.lastID) || o.MaxJobID >= o.ID || o.Position > o.MaxJobID:
 			return fmt.Errorf("operation %.40q does not match its key or contains an ID that is out of range", key)
-		case o.Action < job.BulkCancel || o.Action > job.BulkSet || o.State < job.OperationRunning || o.State > job.OperationFailed,
-			len(o.Set.Payload) > 0 && !o.Set.Payload.Valid(), len(o.JobsToRevisit) > model.MaxAcceptedOperationJobs,
-			o.Set.Priority != nil && (*o.Set.Priority < 0 || *o.Set.Priority > job.MaxPriority):
+		case outside(o.Action, job.BulkCancel, job.BulkSet) || outside(o.State, job.OperationRunning, job.OperationFailed),
+			malformedJSON(o.Set.Payload), len(o.JobsToRevisit) > model.MaxAcceptedOperationJobs,
+			o.Set.Priority != nil && outside(*o.Set.Priority, 0, job.MaxPriority):
 			return fmt.Errorf("operation %.40q has an invalid action, state, job list or change", key)
 		}
 		problem := cmp.Or(problemIf(err != nil, "has a filter that is no longer valid"), validationProblem(model.ValidateJobEdit(&o.Set)), problemIf(!allTimesInRange(o.CreatedAt, o.FinishedAt), problemBadTimestamp))
@@ -79,11 +79,11 @@ func (c *checker) checkTwins(ctx context.Context, v *dbView) error {
 	return database.EachNamedDoc(ctx, v, "twins", func(key model.Key, t *model.Twin) error {
 		invalid := job.ValidateName(t.Agent) != "" || t.ObservedVersion > c.lastLogIndex || len(t.Error) > job.MaxTwinErrorBytes
 		for _, side := range []*job.TwinState{&t.Desired, &t.Reported} {
-			if t.Key() != key || side.Version > c.lastLogIndex || len(side.State) > 0 && !side.State.Valid() {
+			if t.Key() != key || side.Version > c.lastLogIndex || malformedJSON(side.State) {
 				return fmt.Errorf("twin %.40q does not match its key, has a version beyond the last log entry, or has a state that is not JSON", key)
 			}
-			invalid = invalid || !allTimesInRange(side.UpdatedAt) || (side.Version == 0) != (len(side.State) == 0) ||
-				side.Version != 0 && model.ValidateTwinState(side.State) != ""
+			badState := (side.Version == 0) != (len(side.State) == 0) || side.Version != 0 && model.ValidateTwinState(side.State) != ""
+			invalid = invalid || badState || !allTimesInRange(side.UpdatedAt)
 		}
 		c.reportByKey("twin", key, problemIf(invalid, "has an invalid name, version, timestamp or state"), "delete it with `orrery twin rm` and set it again")
 		return nil
@@ -95,9 +95,9 @@ func (c *checker) checkTypes(ctx context.Context, v *dbView) error {
 		switch d := t.Defaults; {
 		case t.Key() != key:
 			return fmt.Errorf("type %.40q does not match its key", key)
-		case len(t.Schema) > 0 && !t.Schema.Valid():
+		case malformedJSON(t.Schema):
 			return fmt.Errorf("type %.40q has a schema that is not valid JSON", key)
-		case d != nil && d.Priority != nil && (*d.Priority < 0 || *d.Priority > job.MaxPriority):
+		case d != nil && d.Priority != nil && outside(*d.Priority, 0, job.MaxPriority):
 			return fmt.Errorf("type %.40q has an unknown default priority", key)
 		case t.Rev > c.lastLogIndex:
 			return fmt.Errorf("type %.40q has a revision beyond the last log entry", key)
@@ -141,9 +141,9 @@ func (c *checker) checkAgents(ctx context.Context, v *dbView) error {
 		switch {
 		case a.Key() != id:
 			return fmt.Errorf("agent %.40q does not match its key", id)
-		case a.Status < job.AgentReady || a.Status > job.AgentLeft:
+		case outside(a.Status, job.AgentReady, job.AgentLeft):
 			return fmt.Errorf("agent %.40q has an unknown status", id)
-		case a.Slots < 0 || a.Slots > job.MaxSlots:
+		case outside(a.Slots, 0, job.MaxSlots):
 			return fmt.Errorf("agent %.40q has a slot count that is out of range", id)
 		case a.SessionLogIndex > c.lastLogIndex:
 			return fmt.Errorf("agent %.40q has a session that starts beyond the last log entry", id)

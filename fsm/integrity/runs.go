@@ -66,10 +66,10 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 		var namespace, workflow string
 		var state job.RunState
 		run, err := database.DecodeRow[model.Run](r, &id, &namespace, &workflow, &state, &parent, &wake)
-		if err != nil {
+		switch {
+		case err != nil:
 			return err
-		}
-		if run.ID != id || run.Namespace != namespace || run.Workflow != workflow || run.State != state || record.ParentRunID(run) != parent || record.RunWakeTime(run) != wake {
+		case run.ID != id, run.Namespace != namespace, run.Workflow != workflow, run.State != state, record.ParentRunID(run) != parent, record.RunWakeTime(run) != wake:
 			return fmt.Errorf("the columns of run %d do not match its document", id)
 		}
 		if problem := c.runCorruption(run); problem != "" {
@@ -80,11 +80,8 @@ func (c *checker) checkRuns(ctx context.Context, s *dbView) error {
 		if run.IdempotencyKey != "" {
 			addToHash(&c.jobKeyBalance, keyOwnedBy(record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey), run.ID))
 		}
-		if s := c.openJobsBySchedule[model.KeyOf(namespace, run.Cause.Name)]; s != nil && run.Cause.Kind == record.RunCauseSchedule && run.ID > s.scheduleID && !run.State.Ended() {
-			s.unmatchedCount--
-			if slices.Contains(s.listedJobIDs, run.ID) {
-				s.confirmedOpenIDs = append(s.confirmedOpenIDs, run.ID)
-			}
+		if run.Cause.Kind == record.RunCauseSchedule && !run.State.Ended() {
+			c.subtractFromSchedule(model.KeyOf(namespace, run.Cause.Name), id)
 		}
 		if w := c.workflowsToReconcile[model.KeyOf(namespace, workflow)]; w != nil && w.OwnsRun(run) {
 			model.AdjustRunCount(w, run, -1)
@@ -109,7 +106,7 @@ func (c *checker) checkRunItems(ctx context.Context, s *dbView, bytesByRun map[j
 			return err
 		case i.StepRef != ref || i.State != state:
 			return fmt.Errorf("the columns of item %d in run %d do not match its document", ref.Item, ref.Run)
-		case ref.Item < model.ItemListRunItemNumber || i.Job > c.lastID || i.Child > c.lastID || !allTimesInRange(i.FinishedAt):
+		case ref.Item < model.ItemListRunItemNumber || max(i.Job, i.Child) > c.lastID || !allTimesInRange(i.FinishedAt):
 			c.reportByID("run", "rm", "", ref.Run, fmt.Sprintf("has an out-of-range ID or timestamp in item %d of step %.200q", ref.Item, ref.Step))
 		}
 		bytesByRun[ref.Run] += record.StoredItemSize(i)
@@ -121,9 +118,9 @@ func (c *checker) checkRunItems(ctx context.Context, s *dbView, bytesByRun map[j
 // none. See jobCorruption for what counts as corrupt.
 func (c *checker) runCorruption(r *model.Run) string {
 	switch {
-	case r.ID < 1 || r.ID > c.lastID || record.ParentRunID(r) < 0 || record.ParentRunID(r) >= r.ID:
+	case outside(r.ID, 1, c.lastID) || record.ParentRunID(r) < 0 || record.ParentRunID(r) >= r.ID:
 		return "contains an ID that was never issued"
-	case r.State < job.RunPending || r.State > job.RunTimedOut:
+	case outside(r.State, job.RunPending, job.RunTimedOut):
 		return "has an unknown state"
 	}
 	return ""
@@ -132,13 +129,13 @@ func (c *checker) runCorruption(r *model.Run) string {
 // runAnomaly describes the first rule that a stored workflow run breaks, or returns "".
 func (c *checker) runAnomaly(r *model.Run) string {
 	switch {
-	case r.Depth < 0 || r.Depth > job.MaxRunDepth:
+	case outside(r.Depth, 0, job.MaxRunDepth):
 		return "is nested too deeply"
 	case !allTimesInRange(r.CreatedAt, r.StartedAt, r.FinishedAt, r.Deadline, r.PausedAt):
 		return problemBadTimestamp
 	}
 	for i := range r.Steps {
-		if s := &r.Steps[i]; s.State < job.StepRunning || s.State > job.StepTimedOut || s.Job > c.lastID || s.Run > c.lastID || !allTimesInRange(s.StartedAt, s.FinishedAt, s.Until) {
+		if s := &r.Steps[i]; outside(s.State, job.StepRunning, job.StepTimedOut) || max(s.Job, s.Run) > c.lastID || !allTimesInRange(s.StartedAt, s.FinishedAt, s.Until) {
 			return "has a step with a state, ID or timestamp that is out of range"
 		}
 	}

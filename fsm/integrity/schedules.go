@@ -42,9 +42,9 @@ func (c *checker) scheduleCorruption(key model.Key, s *model.Schedule) string {
 	switch t := &s.Template; {
 	case s.Key() != key:
 		return "does not match its key"
-	case len(t.Payload) > 0 && !t.Payload.Valid(), t.Priority < 0 || t.Priority > job.MaxPriority:
+	case malformedJSON(t.Payload), outside(t.Priority, 0, job.MaxPriority):
 		return "has a template with an unknown priority or a payload that is not JSON"
-	case s.ID < 1 || s.ID > c.lastID || s.LastJob > c.lastID:
+	case outside(s.ID, 1, c.lastID) || s.LastJob > c.lastID:
 		return "contains an ID that was never issued"
 	case s.Rev > c.lastLogIndex:
 		return "has a revision beyond the last log entry"
@@ -93,10 +93,10 @@ func (c *checker) checkTicks(ctx context.Context, v *dbView) error {
 			return err
 		}
 		last, again := newest[key]
-		if t.Seq != seq || t.Action < job.TickFired || t.Action > job.TickUnknown {
+		if t.Seq != seq || outside(t.Action, job.TickFired, job.TickUnknown) {
 			return fmt.Errorf("history entry %d of schedule %.40q has the wrong number or an unknown action", seq, key)
 		}
-		if again && seq != last+1 || t.Job > c.lastID || !allTimesInRange(t.Planned, t.Through, t.At) {
+		if gap := again && seq != last+1; gap || t.Job > c.lastID || !allTimesInRange(t.Planned, t.Through, t.At) {
 			c.reportByKey("schedule", key, fmt.Sprintf("has a gap or an invalid value at history entry %d", seq), scheduleRepairAdvice)
 		}
 		newest[key] = seq
@@ -121,6 +121,17 @@ func (c *checker) reconcileSchedules() {
 				schedule.Open, schedule.OpenJobs = schedule.Open-s.unmatchedCount, slices.Sorted(slices.Values(s.confirmedOpenIDs))
 				return true
 			})
+		}
+	}
+}
+
+// subtractFromSchedule counts an unfinished job or run. One that is older than the schedule belongs to
+// a deleted schedule that had the same name.
+func (c *checker) subtractFromSchedule(key model.Key, id job.ID) {
+	if s := c.openJobsBySchedule[key]; s != nil && id > s.scheduleID {
+		s.unmatchedCount--
+		if slices.Contains(s.listedJobIDs, id) {
+			s.confirmedOpenIDs = append(s.confirmedOpenIDs, id)
 		}
 	}
 }

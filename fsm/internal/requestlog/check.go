@@ -23,7 +23,8 @@ func Check(ctx context.Context, q database.Queryer, lastIndex uint64, lastID job
 		}
 		good := index > 0 && uint64(index) <= lastIndex //nolint:gosec // positive
 		at, err := decodeResults(index, doc, func(at requestTime, result *storedResult) {
-			good = good && result.expiresAt >= at.expiryClock && result.expiresAt-at.expiryClock <= command.RequestTTL && idsWereIssued(lastID, &result.firstPartResult, result.partCount)
+			validTTL := result.expiresAt >= at.expiryClock && result.expiresAt-at.expiryClock <= command.RequestTTL
+			good = good && validTTL && idsWereIssued(lastID, &result.firstPartResult, result.partCount)
 		})
 		if err != nil {
 			return err
@@ -40,5 +41,5 @@ func Check(ctx context.Context, q database.Queryer, lastIndex uint64, lastID job
 // idsWereIssued reports whether the cluster has issued the count consecutive job IDs that start at
 // r.Job. It ignores the separate list r.Jobs, which may contain IDs that a client supplied.
 func idsWereIssued(lastID job.ID, r *command.Result, count uint32) bool {
-	return r.Job >= 0 && r.Job <= lastID && (count == 1 || r.Job+job.ID(count)-1 <= lastID)
+	return r.Job >= 0 && r.Job <= lastID && r.Job+job.ID(count)-1 <= lastID
 }

@@ -44,7 +44,11 @@ type storedResult struct {
 
 // isJobOnlyResult reports whether a result contains only the ID of a new job.
 func isJobOnlyResult(r *command.Result) bool {
-	return r.Err == nil && len(r.Jobs)+len(r.Duplicates) == 0 && r.AffectedCount == 0 && !r.Existing && r.DedupOutcome == 0 && !r.Replayed && r.LastLogLineSeq == 0 && r.EventPosition == 0
+	switch {
+	case r.Err != nil, r.Existing, r.Replayed, r.DedupOutcome != 0, len(r.Jobs)+len(r.Duplicates) > 0:
+		return false
+	}
+	return r.AffectedCount == 0 && r.LastLogLineSeq == 0 && r.EventPosition == 0
 }
 
 // coversPart reports whether s includes the result of the given part.
@@ -67,14 +71,9 @@ func (s *storedResult) resultFor(part uint32) command.Result {
 // element's sequence. For example, if the last element records that parts 0 to 2 created jobs 10 to
 // 12, a result in which part 3 created job 13 is merged.
 func appendOrMergeResult(list []storedResult, r *storedResult) []storedResult {
-	if n := len(list); n > 0 {
-		last := &list[n-1]
-		if last.key == r.key && last.firstPart+last.partCount == r.firstPart && last.expiresAt == r.expiresAt && last.requestDigest == r.requestDigest &&
-			last.firstPartResult.Index == r.firstPartResult.Index && last.firstPartResult.Job != 0 && last.firstPartResult.Job+job.ID(last.partCount) == r.firstPartResult.Job &&
-			isJobOnlyResult(&last.firstPartResult) && isJobOnlyResult(&r.firstPartResult) {
-			last.partCount++
-			return list
-		}
+	if n := len(list); n > 0 && r.continues(&list[n-1]) {
+		list[n-1].partCount++
+		return list
 	}
 	return append(list, *r)
 }
@@ -242,4 +241,15 @@ func (r *resultReader) readResult(to *command.Result) {
 	default:
 		r.malformed = true
 	}
+}
+
+// continues reports whether s is the next part of the same request, and created the next job.
+func (s *storedResult) continues(last *storedResult) bool {
+	a, b := &last.firstPartResult, &s.firstPartResult
+	sameRequest := last.key == s.key && last.requestDigest == s.requestDigest && last.expiresAt == s.expiresAt
+	if !sameRequest || a.Index != b.Index || s.firstPart != last.firstPart+last.partCount {
+		return false
+	}
+	nextJob := a.Job != 0 && b.Job == a.Job+job.ID(last.partCount)
+	return nextJob && isJobOnlyResult(a) && isJobOnlyResult(b)
 }

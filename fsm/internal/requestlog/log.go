@@ -48,15 +48,13 @@ type Log struct {
 	resultCount         int64               // total results in rowSummaries
 	storedBytes         int64
 	expiredThroughIndex int64 // rows up to this log index have expired
-	deletedThroughIndex int64 // rows up to this log index were passed to a flush, which deletes them
 
 	currentEntryResults    []storedResult // results of the entry being applied
 	entryHadFullRejection  bool           // the current entry had a request rejected for lack of space
 	lastLookup             requestResults // cache of the most recent lookup
 	flushingRows           []unflushedRow // being written by the flusher
-	flushingExpiredThrough int64          // the current flush deletes rows up to this index; 0 for none
-	dirtyRows              []unflushedRow // rows that no flush has collected yet
-	uncommittedRows        []unflushedRow // not in SQLite yet, oldest first; includes dirtyRows and flushingRows
+	flushingExpiredThrough int64          // the current flush deletes rows up to this index
+	uncommittedRows        []unflushedRow // not in SQLite yet, oldest first; includes flushingRows
 
 	rejectedCount, reusedIDCount int64 // for the metrics
 }
@@ -210,7 +208,6 @@ func (l *Log) FinishEntry(index uint64, now job.Time) error {
 		return err
 	}
 	row := unflushedRow{logIndex: int64(index), doc: doc} //nolint:gosec // a log index
-	l.dirtyRows = append(l.dirtyRows, row)
 	l.uncommittedRows = append(l.uncommittedRows, row)
 	sum := requestRowSummary{logIndex: row.logIndex, recordedAt: l.lastRecordedAt, bytes: int32(len(doc) + record.ChecksumSize + sqliteRowOverhead)} //nolint:gosec // bounded by the size of a log entry
 	for i := range l.currentEntryResults {

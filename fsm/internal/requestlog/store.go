@@ -18,11 +18,7 @@ const (
 
 // TakeDirty collects the changes for the next Write and returns the number of new rows.
 func (l *Log) TakeDirty() int {
-	l.flushingRows, l.dirtyRows = l.dirtyRows, l.flushingRows[:0]
-	l.flushingExpiredThrough = 0
-	if l.expiredThroughIndex != l.deletedThroughIndex {
-		l.flushingExpiredThrough, l.deletedThroughIndex = l.expiredThroughIndex, l.expiredThroughIndex
-	}
+	l.flushingRows, l.flushingExpiredThrough = l.uncommittedRows, l.expiredThroughIndex
 	return len(l.flushingRows)
 }
 
@@ -36,24 +32,12 @@ func (l *Log) Write(tx *database.Tx) error {
 			return err
 		}
 	}
-	if l.flushingExpiredThrough == 0 {
-		return nil
-	}
 	return tx.Exec(sqlTrimRequests, l.flushingExpiredThrough)
 }
 
-// MarkFlushed releases the in-memory rows up to the given log index. Call it after those rows have
-// been committed to SQLite.
+// MarkFlushed releases the rows up to the given log index, which have been committed to SQLite.
 func (l *Log) MarkFlushed(index uint64) {
-	clear(l.flushingRows)
-	n := 0
-	for n < len(l.uncommittedRows) && l.uncommittedRows[n].logIndex <= int64(index) { //nolint:gosec // a log index
-		n++
-	}
-	clear(l.uncommittedRows[:n])
-	if l.uncommittedRows = l.uncommittedRows[n:]; len(l.uncommittedRows) == 0 {
-		l.uncommittedRows = nil
-	}
+	l.uncommittedRows = slices.DeleteFunc(l.uncommittedRows, func(r unflushedRow) bool { return r.logIndex <= int64(index) }) //nolint:gosec // a log index
 }
 
 // Load builds a Log from the request results stored in db. The Log rejects new requests once its
