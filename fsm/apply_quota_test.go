@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/testenv"
 )
 
 func (ha *harness) mustExceedQuota(c command.Command, quota string) {
@@ -154,30 +153,8 @@ func TestSharesEndAsSoonAsTheLastNamespaceIsDeleted(t *testing.T) {
 	h.mustApply(&command.SetNamespace{Name: "other"})
 	h.flush()
 	h.mustApply(&command.DeleteNamespace{Name: "other"})
-	if h.machine.memory().HasSeveralNamespaces() {
+	if h.machine.memory().Namespaces.Stats.Bytes() > 0 {
 		t.Error("the deleted namespace still counts")
-	}
-}
-
-func TestNamespacesShareTypeCountsAndErrorGroups(t *testing.T) {
-	t.Parallel()
-	testenv.SkipIfShort(t)
-	h := newHarness(t, Config{})
-	h.mustApply(&command.SetNamespace{Name: "other"})
-	half := make([]command.Command, tables.MaxCountedTypes/2)
-	for i := range half {
-		half[i] = submitCommand(func(s *model.Spec) { s.Type = fmt.Sprint("t", i) })
-	}
-	h.apply(half...)
-	h.flush()
-	h.reopen()
-	h.machine.liveStore.Tables.ErrorGroups.GroupCount.Add("", tables.MaxErrorGroups/2)
-	for namespace, full := range map[string]bool{"": true, "other": false} {
-		id := h.applyInNamespace(namespace, submitCommand(nil)).Job
-		h.mustApply(&command.FinishAttempt{Job: id, Fence: h.dispatch(id), Outcome: job.OutcomeFailed, NextState: job.Failed})
-		if j := h.job(id); j.ExcludedFromTypeCounts != full || (j.ErrorGroup == "") != full {
-			t.Errorf("namespace %q: excluded from type counts: %t, error group: %q", namespace, j.ExcludedFromTypeCounts, j.ErrorGroup)
-		}
 	}
 }
 

@@ -163,36 +163,33 @@ func (ha *harness) wantSameHashAfterReplay() {
 	}
 }
 
-func TestHistoryLimitsSeriesPerNamespace(t *testing.T) {
+func TestHistoryLimitsSeries(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
 	h.now = record.StartOfStep(h.now, job.Day).Add(job.Day)
-	h.mustApply(&command.SetNamespace{Name: "quiet"})
-	const share = tables.MaxHistorySeries / 2
+	const limit = tables.MaxHistorySeries
 	for round := range 2 {
 		var flood []command.Command
-		for i := range share - 100 {
+		for i := range limit - 100 {
 			flood = append(flood, submitCommand(func(s *model.Spec) { s.Type = fmt.Sprintf("t%d-%d", round, i) }))
 		}
 		h.apply(flood...)
 		h.flush()
 		h.reopen()
 	}
-	if got := h.historyRowCount(); got != share+1 {
-		t.Errorf("got %d rows, want %d and an overflow row", got, share)
+	if got := h.historyRowCount(); got != limit+1 {
+		t.Errorf("got %d rows, want %d and an overflow row", got, limit)
 	}
 	h.now = h.now.Add(job.Minute)
-	h.applyItems(command.Item{Namespace: "quiet", Command: submitCommand(nil)})
 	for _, tt := range []struct {
 		q          query.HistoryQuery
 		lastSeries int64
 		incomplete bool
 	}{
-		{query.HistoryQuery{}, 2 * (share - 100), false},
-		{query.HistoryQuery{GroupBy: "type"}, 2*(share-100) - 10, true},
+		{query.HistoryQuery{}, 2 * (limit - 100), false},
+		{query.HistoryQuery{GroupBy: "type"}, 2*(limit-100) - 10, true},
 		{query.HistoryQuery{Types: []string{"t0-0"}}, 1, true},
-		{query.HistoryQuery{Namespace: "quiet", Types: []string{"email.send"}}, 1, false},
 	} {
 		got := h.history(job.Day, tt.q)
 		if n := got.Series[len(got.Series)-1].Total.Submitted; n != tt.lastSeries || got.Incomplete != tt.incomplete {

@@ -60,8 +60,8 @@ func (ha *harness) checkCountersMatchJobs() {
 			ha.t.Errorf("group %s: got count %d, want %d", key, g.Count, groups[key])
 		}
 	})
-	if n != len(groups) || n != ha.machine.liveStore.Tables.ErrorGroups.GroupCount.Total {
-		ha.t.Errorf("got %d group rows and GroupCount %d, want %d", n, ha.machine.liveStore.Tables.ErrorGroups.GroupCount.Total, len(groups))
+	if n != len(groups) || n != ha.machine.liveStore.Tables.ErrorGroups.GroupCount {
+		ha.t.Errorf("got %d group rows and GroupCount %d, want %d", n, ha.machine.liveStore.Tables.ErrorGroups.GroupCount, len(groups))
 	}
 }
 
@@ -182,12 +182,12 @@ func TestErrorGroups(t *testing.T) {
 	h.checkCountersMatchJobs()
 
 	t.Run("the number of groups is limited", func(t *testing.T) {
-		h.machine.liveStore.Tables.ErrorGroups.GroupCount.Add("", tables.MaxErrorGroups/2)
+		h.machine.liveStore.Tables.ErrorGroups.GroupCount += tables.MaxErrorGroups / 2
 		a, c := h.job(die("mail", "smtp", "no route")), h.job(die("mail", "smtp", "no disk"))
 		if a.ErrorGroup != c.ErrorGroup || a.ErrorGroup == "" {
 			t.Errorf("got groups %q and %q, want one shared group", a.ErrorGroup, c.ErrorGroup)
 		}
-		h.machine.liveStore.Tables.ErrorGroups.GroupCount.Add("", tables.MaxErrorGroups/2)
+		h.machine.liveStore.Tables.ErrorGroups.GroupCount += tables.MaxErrorGroups / 2
 		if x := h.job(die("mail", "other", "x")); x.ErrorGroup != "" {
 			t.Errorf("got group %q at the limit, want none", x.ErrorGroup)
 		}

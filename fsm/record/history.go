@@ -31,7 +31,7 @@ const (
 	// MaxHistoryClockSkew is the largest backward clock change that the history ignores. After a
 	// smaller change, jobs are still counted in the latest minute.
 	MaxHistoryClockSkew = 2 * job.Minute
-	// OverflowName replaces the names in a SeriesKey once a namespace has too many series.
+	// OverflowName replaces the names in a SeriesKey once there are too many series.
 	OverflowName = "*"
 )
 

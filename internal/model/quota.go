@@ -53,8 +53,3 @@ func ErrQuotaExceeded(namespace, quota string, used, limit int64, advice string)
 	return job.Errorf(job.Overloaded, job.CodeQuotaExceeded, "the %s quota of namespace %s does not allow this: %d of %d are used", quota, namespace, used, limit).
 		WithHint("%s; `orrery namespace quota %s` shows the quotas, and a cluster administrator can raise them", advice, namespace)
 }
-
-// DefaultShare returns how many bytes or rows a namespace may use of a pool that it shares with
-// other namespaces: half of what the others leave free. However many namespaces use their whole
-// share, part of the pool therefore stays available.
-func DefaultShare(pool, usedByOthers int64) int64 { return max((pool-usedByOthers)/2, 1) }

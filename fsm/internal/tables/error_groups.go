@@ -13,25 +13,20 @@ import (
 // MaxErrorGroups limits the number of dead-letter groups. See AssignGroupToJob.
 const MaxErrorGroups = 10_000
 
-// These limits apply to empty groups, which do not count toward MaxErrorGroups.
-const (
-	maxEmptyGroups             = 5000
-	maxEmptyGroupsPerNamespace = 200
-)
+// maxEmptyGroups limits the empty groups, which do not count toward MaxErrorGroups.
+const maxEmptyGroups = 200
 
 // ErrorGroupTable keeps a running count of the dead letters in each group, so that the groups can
 // be listed without scanning jobs. A group whose last job is redriven remains as an empty group, so
 // that its first failure time and trend continue if the jobs fail again.
 type ErrorGroupTable struct {
 	*rowcache.Table[model.Key, record.DeadLetterGroup]
-	GroupCount RowCount // excludes empty groups
-	emptyCount RowCount
-	empty      map[string][]*record.DeadLetterGroup // by namespace, in no particular order
-	set        *Set
+	GroupCount int                       // excludes empty groups
+	empty      []*record.DeadLetterGroup // in no particular order
 }
 
 func (s *Set) addErrorGroupTable() {
-	t := &ErrorGroupTable{Table: resident[record.DeadLetterGroup](s, "error_groups"), set: s, empty: map[string][]*record.DeadLetterGroup{}}
+	t := &ErrorGroupTable{Table: resident[record.DeadLetterGroup](s, "error_groups")}
 	t.Observe(func(_ model.Key, old, next *record.DeadLetterGroup, _ int) {
 		t.count(old, -1)
 		t.count(next, 1)
@@ -44,14 +39,11 @@ func (t *ErrorGroupTable) count(g *record.DeadLetterGroup, sign int) {
 	switch {
 	case g == nil:
 	case g.Count != 0:
-		t.GroupCount.Add(g.Namespace, sign)
+		t.GroupCount += sign
+	case sign > 0:
+		t.empty = append(t.empty, g)
 	default:
-		t.emptyCount.Add(g.Namespace, sign)
-		list := slices.DeleteFunc(t.empty[g.Namespace], func(other *record.DeadLetterGroup) bool { return other == g })
-		if sign > 0 {
-			list = append(list, g)
-		}
-		t.empty[g.Namespace] = list
+		t.empty = slices.DeleteFunc(t.empty, func(other *record.DeadLetterGroup) bool { return other == g })
 	}
 }
 
@@ -59,22 +51,21 @@ func (t *ErrorGroupTable) count(g *record.DeadLetterGroup, sign int) {
 //
 // A group is normally identified by job type, error kind and the given error message pattern. Two
 // limits restrict the creation of new groups:
-//   - Once the namespace has half of its share of MaxErrorGroups, a new group is identified only by
+//   - Once there are half of MaxErrorGroups, a new group is identified only by
 //     job type and error kind.
-//   - Once it has its whole share, no more are created. A job that fits no existing group is left
+//   - Once the limit is reached, no more are created. A job that fits no existing group is left
 //     without one.
 func (t *ErrorGroupTable) AssignGroupToJob(j *model.Job, pattern string) {
 	kind := ""
 	if j.Error != nil {
 		kind = j.Error.Kind
 	}
-	used, allowed := t.set.RowShare(&t.GroupCount, j.Namespace, MaxErrorGroups)
 	for _, group := range []struct {
 		id    string
 		limit int
-	}{{model.ErrorGroupOf(j.Type, kind, pattern), allowed / 2}, {model.ErrorGroupOf(j.Type, kind, ""), allowed}} {
+	}{{model.ErrorGroupOf(j.Type, kind, pattern), MaxErrorGroups / 2}, {model.ErrorGroupOf(j.Type, kind, ""), MaxErrorGroups}} {
 		row, _ := t.Peek(record.ErrorGroupKey(j.QueueKey(), group.id))
-		if row != nil && row.Count > 0 || used < group.limit {
+		if row != nil && row.Count > 0 || t.GroupCount < group.limit {
 			j.ErrorGroup = group.id
 			return
 		}
@@ -117,21 +108,19 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 	t.Put(key, g)
 }
 
-// keepEmpty stores g as an empty group. If the namespace then has too many, it removes the one that
-// failed least recently.
-func (t *ErrorGroupTable) keepEmpty(key model.Key, g record.DeadLetterGroup) {
-	g.Count, g.NewestMessage = 0, ""
-	t.Put(key, &g)
-	if used, allowed := t.set.RowShare(&t.emptyCount, g.Namespace, maxEmptyGroups); used > min(allowed, maxEmptyGroupsPerNamespace) {
-		oldest := slices.MinFunc(t.empty[g.Namespace], func(a, b *record.DeadLetterGroup) int {
-			return cmp.Or(cmp.Compare(a.LastFailedAt, b.LastFailedAt), cmp.Compare(a.Key(), b.Key()))
-		})
-		t.Remove(oldest.Key())
-	}
-}
-
 // RemoveNamespace removes the groups of a namespace that has no jobs.
 func (t *ErrorGroupTable) RemoveNamespace(namespace string) {
 	RemoveInNamespace(t.Table, namespace)
-	delete(t.empty, namespace)
+}
+
+// keepEmpty stores g as an empty group. If there are then too many, it removes the one that failed
+// least recently.
+func (t *ErrorGroupTable) keepEmpty(key model.Key, g record.DeadLetterGroup) {
+	g.Count, g.NewestMessage = 0, ""
+	t.Put(key, &g)
+	if len(t.empty) > maxEmptyGroups {
+		t.Remove(slices.MinFunc(t.empty, func(a, b *record.DeadLetterGroup) int {
+			return cmp.Or(cmp.Compare(a.LastFailedAt, b.LastFailedAt), cmp.Compare(a.Key(), b.Key()))
+		}).Key())
+	}
 }

@@ -2,6 +2,7 @@ package tables
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -12,8 +13,6 @@ import (
 const (
 	// MaxHistorySeries limits the series that are active in one period of the coarsest resolution.
 	MaxHistorySeries = 2000
-	// seriesNameBytes is the total length of names for which a series counts once more toward the limit.
-	seriesNameBytes = 100
 	// historyRowSize is the approximate memory used by an unflushed row, in bytes.
 	historyRowSize = 600
 
@@ -31,7 +30,6 @@ type HistoryTable struct {
 	Spec
 	set         *Set
 	byKey       map[record.SeriesKey]*series
-	seriesCount RowCount
 	lastUsed    *series   // cached because consecutive commands usually use the same series
 	dirtySeries []*series // the series whose open minute has changed since the last flush
 
@@ -92,7 +90,7 @@ func (t *HistoryTable) Advance(now job.Time) {
 	}
 	// Even the coarsest period is new, so no series is active.
 	clear(t.byKey)
-	t.seriesCount, t.lastUsed = RowCount{}, nil
+	t.lastUsed = nil
 }
 
 // closeMinute adds the open minute to the coarser periods. Map order affects only the order in which
@@ -148,14 +146,13 @@ func (t *HistoryTable) Edit(key record.SeriesKey) *record.HistoryStats {
 	return &s.stats[0]
 }
 
-// keyWithinLimit returns the key under which a new series is recorded. As a namespace uses up its
-// share of MaxHistorySeries, new series lose first their schedule and then their type and queue.
+// keyWithinLimit returns the key under which a new series is recorded. As their number
+// approaches MaxHistorySeries, new series lose first their schedule and then their type and queue.
 func (t *HistoryTable) keyWithinLimit(key record.SeriesKey) record.SeriesKey {
-	used, allowed := t.set.RowShare(&t.seriesCount, key.Namespace, MaxHistorySeries)
-	if key.Schedule != "" && used >= allowed*3/4 {
+	if key.Schedule != "" && len(t.byKey) >= MaxHistorySeries*3/4 {
 		key.Schedule = record.OverflowName
 	}
-	if key.Type != "" && used >= allowed && t.byKey[key] == nil {
+	if key.Type != "" && len(t.byKey) >= MaxHistorySeries && t.byKey[key] == nil {
 		key.Type, key.Queue = record.OverflowName, record.OverflowName
 	}
 	return key
@@ -166,23 +163,13 @@ func (t *HistoryTable) ensureSeries(key record.SeriesKey) *series {
 	if s == nil {
 		s = &series{key: key}
 		t.byKey[key] = s
-		t.seriesCount.Add(key.Namespace, seriesWeight(key))
 	}
 	return s
 }
 
-func seriesWeight(k record.SeriesKey) int {
-	return 1 + (len(k.Namespace)+len(k.Type)+len(k.Queue)+len(k.Schedule))/seriesNameBytes
-}
-
 // RemoveNamespace deletes the history of a namespace.
 func (t *HistoryTable) RemoveNamespace(namespace string) {
-	for key := range t.byKey {
-		if key.Namespace == namespace {
-			delete(t.byKey, key)
-			t.seriesCount.Add(namespace, -seriesWeight(key))
-		}
-	}
+	maps.DeleteFunc(t.byKey, func(key record.SeriesKey, _ *series) bool { return key.Namespace == namespace })
 	t.lastUsed = nil
 	t.queueDirtySeries()
 	t.unflushed.rows = slices.DeleteFunc(t.unflushed.rows, func(r *historyRow) bool { return r.key.Namespace == namespace })

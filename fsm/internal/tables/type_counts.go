@@ -15,14 +15,13 @@ import (
 // a log entry. Reads are safe for concurrent use.
 type TypeCountTable struct {
 	*counters[record.QueueTypeKey, record.JobTypeCounts]
-	set      *Set
-	rowCount RowCount
+	set *Set
 }
 
 const (
 	// MaxCountedTypes is the maximum number of (queue, type) pairs that have job counts. Without a
-	// limit, a client that uses a new type for every job could exhaust memory. Once a namespace has
-	// used its share, a job with a new combination of queue and type is marked
+	// limit, a client that uses a new type for every job could exhaust memory. At
+	// the limit, a job with a new combination of queue and type is marked
 	// ExcludedFromTypeCounts instead of being counted.
 	MaxCountedTypes = 20_000
 )
@@ -32,10 +31,7 @@ func (s *Set) addTypeCountTable() {
 	t.counters = addCounters(s, storage[record.QueueTypeKey, record.JobTypeCounts]{
 		Spec: Spec{"type_counts", "queue, type", ""}, load: t.load,
 		key: func(k record.QueueTypeKey) []any { return []any{string(k.Queue), k.Type} },
-	}, func(key record.QueueTypeKey, n int) {
-		namespace, _ := key.Queue.Split()
-		t.rowCount.Add(namespace, n)
-	})
+	}, func(record.QueueTypeKey, int) {})
 	s.TypeCounts = t
 }
 
@@ -57,8 +53,7 @@ func (t *TypeCountTable) load(ctx context.Context) error {
 // be nil.
 func (t *TypeCountTable) UpdateJobCounts(old, next *model.Job, now job.Time) {
 	if next != nil && (old == nil || old.Queue != next.Queue) {
-		used, allowed := t.set.RowShare(&t.rowCount, next.Namespace, MaxCountedTypes)
-		next.ExcludedFromTypeCounts = used >= allowed && t.rows[typeKeyOf(next)] == nil
+		next.ExcludedFromTypeCounts = len(t.rows) >= MaxCountedTypes && t.rows[typeKeyOf(next)] == nil
 	}
 	if next != nil && !next.ExcludedFromTypeCounts {
 		updateRow(t.counters, typeKeyOf(next), func(c *record.JobTypeCounts) bool {

@@ -37,9 +37,6 @@ func (s *Set) Quota(namespace string) *model.Quota {
 	return q
 }
 
-// HasSeveralNamespaces reports whether there is a namespace besides the default one.
-func (s *Set) HasSeveralNamespaces() bool { return s.Namespaces.Stats.Bytes() > 0 }
-
 // CountsTowardAgentQuota reports whether an agent is connected, or may still reconnect and resume
 // its attempts. It returns false for nil.
 func CountsTowardAgentQuota(a *model.Agent) bool {
