@@ -352,7 +352,7 @@ func TestNonTextKeysAreInconsistent(t *testing.T) {
 func alterDocument(t *testing.T, db *sql.DB, table string, change func(map[string]any)) {
 	t.Helper()
 	key := map[string]string{
-		"queues": "name", "settings": "name", "agents": "id", "schedules": "name", "batches": "id", "log_heads": "job", "log_chunks": "id", "jobs": "id", "type_counts": "type",
+		"queues": "name", "settings": "name", "agents": "name", "schedules": "name", "batches": "id", "log_heads": "job", "log_chunks": "id", "jobs": "id", "type_counts": "type",
 	}[table]
 	var id any
 	var sealed []byte
