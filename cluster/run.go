@@ -153,7 +153,7 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 	conf.SnapshotThreshold = math.MaxUint64
 	conf.TrailingLogs = n.cfg.TrailingLogs
 	conf.ShutdownOnRemove = false
-	conf.Logger = raftlog.New(n.log, "raft")
+	conf.Logger = raftlog.New(n.log)
 	var stable raft.StableStore = n.logStore
 	if n.guardedTransport != nil {
 		stable = n.guardedTransport.termLock
