@@ -4,7 +4,7 @@
 //
 //   - Raft receives a snapshot in its main loop, without a timeout. A frozen sender would therefore
 //     keep the receiver from voting. This package gives each snapshot its own connection. The
-//     transfer may take any amount of time, but fails if it stalls. By default, the receiver allows
+//     transfer may take any amount of time, but fails if it stalls. The receiver allows
 //     a stall of 5 seconds. Raft's size-based limit, TimeoutScale, is not used.
 //   - Raft stops reading a pipeline's responses after the first failure. The sending goroutine then
 //     blocks, which also blocks the shutdown of a deposed leader. To prevent this, the pipeline
@@ -20,5 +20,4 @@
 //   - transport.go implements raft.Transport.
 //   - pipeline.go implements the pipeline.
 //   - stream_layer.go implements the connections and their timeouts.
-//   - snapshot_transfer.go tracks the progress of a snapshot.
 package transport

@@ -4,16 +4,20 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/cluster/internal/raftlog"
+	"github.com/orrery-io/orrery/internal/obs"
 )
 
 // Config configures a Transport.
@@ -26,11 +30,6 @@ type Config struct {
 	// LookupAddress returns the latest known address of a node. If it is nil or returns "", the
 	// address in the Raft configuration is used.
 	LookupAddress func(node string) string
-
-	// SnapshotReceiveStallTimeout is how long an inbound snapshot may stall before the transfer is
-	// aborted. Zero means 5s. While the node is waiting for snapshot data, it cannot vote in
-	// elections.
-	SnapshotReceiveStallTimeout time.Duration
 
 	// Log receives log messages. Nil discards them.
 	Log *slog.Logger
@@ -48,6 +47,8 @@ const (
 	dialTimeout = 2 * time.Second
 	// snapshotSendStallTimeout is how long an outbound snapshot may make no progress.
 	snapshotSendStallTimeout = 15 * time.Second
+	// snapshotReceiveStallTimeout is the same for an inbound snapshot. The node cannot vote while it waits.
+	snapshotReceiveStallTimeout = 5 * time.Second
 )
 
 // Transport is a raft.NetworkTransport that uses the listener and dialer in its Config. It looks
@@ -59,25 +60,19 @@ const (
 //
 // A Transport accepts connections from the call to New until the call to Close.
 type Transport struct {
-	cfg           Config
-	log           *slog.Logger
-	raftTransport *raft.NetworkTransport
-	ctx           context.Context //nolint:containedctx // cancelled by Close
-	cancel        context.CancelFunc
+	*raft.NetworkTransport
 
-	outboundCtx    context.Context //nolint:containedctx // for outbound requests; cancelled by AbortOutboundAndSnapshots
-	cancelOutbound context.CancelFunc
+	cfg    Config
+	ctx    context.Context //nolint:containedctx // cancelled by Close
+	cancel context.CancelFunc
 
-	mu                     sync.Mutex
-	conns                  map[closer]struct{} // all open connections
-	lastAddressByNode      map[string]string
-	outboundSnapshots      map[uint64]*snapshotTransfer // by transfer ID
-	connByInboundSnapshot  map[*snapshotTransfer]closer
-	lastSnapshotTransferID uint64
-	heartbeatWaiters       map[string]chan struct{} // closed when the next heartbeat to the node succeeds
+	outboundCtx     context.Context //nolint:containedctx // for outbound requests; cancelled by AbortOutboundAndSnapshots
+	cancelOutbound  context.CancelFunc
+	inboundSnapshot atomic.Pointer[inboundConn] // the connection that last read snapshot data, until it closes
+
+	mu               sync.Mutex
+	heartbeatWaiters map[string]chan struct{} // closed when the next heartbeat to the node succeeds
 }
-
-type closer interface{ Close() error }
 
 var (
 	_ raft.Transport   = (*Transport)(nil)
@@ -87,23 +82,18 @@ var (
 
 // New returns a Transport. It must be closed, which Raft does when it shuts down.
 func New(cfg Config) *Transport {
-	cfg.SnapshotReceiveStallTimeout = cmp.Or(cfg.SnapshotReceiveStallTimeout, 5*time.Second)
 	if cfg.LookupAddress == nil {
 		cfg.LookupAddress = func(string) string { return "" }
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	t := &Transport{
-		cfg: cfg, log: cfg.Log, conns: map[closer]struct{}{}, lastAddressByNode: map[string]string{},
-		outboundSnapshots: map[uint64]*snapshotTransfer{}, connByInboundSnapshot: map[*snapshotTransfer]closer{},
-		heartbeatWaiters: map[string]chan struct{}{},
-	}
+	t := &Transport{cfg: cfg, heartbeatWaiters: map[string]chan struct{}{}}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.outboundCtx, t.cancelOutbound = context.WithCancel(t.ctx)
-	t.raftTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: streamLayer{t}, MaxPool: maxIdleConns, Timeout: rpcTimeout,
-		Logger: raftlog.New(cfg.Log, "raft-net"),
+	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		Stream: streamLayer{cfg.Listener, t}, MaxPool: maxIdleConns, Timeout: rpcTimeout,
+		Logger: raftlog.New(cfg.Log),
 	})
 	return t
 }
@@ -111,82 +101,33 @@ func New(cfg Config) *Transport {
 // Close closes the listener and all connections. It may be called more than once.
 func (t *Transport) Close() error {
 	t.cancel()
-	err := t.raftTransport.Close()
-	t.raftTransport.CloseStreams()
-	t.mu.Lock()
-	conns := t.conns
-	t.conns = map[closer]struct{}{}
-	t.mu.Unlock()
-	for c := range conns {
-		_ = c.Close()
-	}
-	return err
+	t.CloseStreams()
+	return t.NetworkTransport.Close()
 }
 
 // AbortOutboundAndSnapshots aborts all outbound requests and all snapshot transfers, both inbound
 // and outbound, so that they do not delay Raft's shutdown. After the call, new outbound requests
 // and snapshot transfers fail immediately. The transport continues to serve other inbound requests.
-func (t *Transport) AbortOutboundAndSnapshots() {
-	t.mu.Lock()
-	t.cancelOutbound()
-	for _, transfer := range t.outboundSnapshots {
-		transfer.interrupt()
-	}
-	for transfer := range t.connByInboundSnapshot {
-		transfer.interrupt()
-	}
-	var open []closer
-	for c := range t.conns {
-		if _, ok := c.(*outboundConn); ok {
-			open = append(open, c)
-		}
-	}
-	t.mu.Unlock()
-	for _, c := range open {
-		go func() { _ = c.Close() }() // closing TLS can block briefly if the peer is down
-	}
-}
+func (t *Transport) AbortOutboundAndSnapshots() { t.cancelOutbound() }
 
 // SnapshotProgress returns the bytes received and the total size of the inbound snapshot. It
 // returns zeros if there is no inbound snapshot. A fully received snapshot is still reported until
 // its installation has finished.
 func (t *Transport) SnapshotProgress() (got, size int64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var newest *snapshotTransfer
-	for transfer := range t.connByInboundSnapshot {
-		if newest == nil || transfer.lastProgressUnixNano.Load() > newest.lastProgressUnixNano.Load() {
-			newest = transfer
-		}
+	if c := t.inboundSnapshot.Load(); c != nil {
+		return min(c.receivedBytes.Load(), c.snapshotBytes), c.snapshotBytes
 	}
-	if newest == nil {
-		return 0, 0
-	}
-	return newest.progressBytes(), newest.totalBytes
-}
-
-// Consumer implements raft.Transport.
-func (t *Transport) Consumer() <-chan raft.RPC { return t.raftTransport.Consumer() }
-
-// LocalAddr implements raft.Transport.
-func (t *Transport) LocalAddr() raft.ServerAddress { return t.raftTransport.LocalAddr() }
-
-// SetHeartbeatHandler implements raft.Transport.
-func (t *Transport) SetHeartbeatHandler(cb func(rpc raft.RPC)) {
-	t.raftTransport.SetHeartbeatHandler(cb)
+	return 0, 0
 }
 
 // EncodePeer implements raft.Transport. It encodes the node's latest known address.
 func (t *Transport) EncodePeer(id raft.ServerID, addr raft.ServerAddress) []byte {
-	return t.raftTransport.EncodePeer(id, raft.ServerAddress(t.resolveAddress(id, addr)))
+	return []byte(t.resolveAddress(id, addr))
 }
-
-// DecodePeer implements raft.Transport.
-func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return t.raftTransport.DecodePeer(b) }
 
 // AppendEntriesPipeline implements raft.Transport.
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := t.raftTransport.AppendEntriesPipeline(id, t.encodeTarget(id, addr))
+	p, err := t.NetworkTransport.AppendEntriesPipeline(id, t.encodeTarget(id, addr, 0))
 	if err != nil {
 		return nil, err
 	}
@@ -200,8 +141,8 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 // Raft would also retry the request, but its backoff grows to ten seconds. A node that has come
 // back could wait that long for its entries.
 func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	send := func() error { return t.raftTransport.AppendEntries(id, t.encodeTarget(id, addr), req, resp) }
-	if !isHeartbeat(req) {
+	send := func() error { return t.NetworkTransport.AppendEntries(id, t.encodeTarget(id, addr, 0), req, resp) }
+	if !IsHeartbeat(req) {
 		return t.retryAfterHeartbeat(string(id), send)
 	}
 	err := send()
@@ -209,11 +150,6 @@ func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req
 		t.notifyHeartbeat(string(id))
 	}
 	return err
-}
-
-// isHeartbeat reports whether req is a heartbeat, using the same fields as Raft's own check.
-func isHeartbeat(req *raft.AppendEntriesRequest) bool {
-	return req.PrevLogEntry == 0 && req.PrevLogTerm == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 }
 
 // heartbeatWaitTimeout limits how long a request to an unreachable node waits in
@@ -263,65 +199,32 @@ func (t *Transport) notifyHeartbeat(node string) {
 
 // RequestVote implements raft.Transport.
 func (t *Transport) RequestVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.retryOnStaleConn(func() error { return t.raftTransport.RequestVote(id, t.encodeTarget(id, addr), req, resp) })
+	return t.retryOnStaleConn(func() error { return t.NetworkTransport.RequestVote(id, t.encodeTarget(id, addr, 0), req, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.retryOnStaleConn(func() error { return t.raftTransport.RequestPreVote(id, t.encodeTarget(id, addr), req, resp) })
+	return t.retryOnStaleConn(func() error { return t.NetworkTransport.RequestPreVote(id, t.encodeTarget(id, addr, 0), req, resp) })
 }
 
 // TimeoutNow implements raft.Transport.
 func (t *Transport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return t.retryOnStaleConn(func() error { return t.raftTransport.TimeoutNow(id, t.encodeTarget(id, addr), req, resp) })
+	return t.retryOnStaleConn(func() error { return t.NetworkTransport.TimeoutNow(id, t.encodeTarget(id, addr, 0), req, resp) })
 }
 
 // InstallSnapshot implements raft.Transport. It sends the snapshot over a dedicated connection.
 func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	transfer := newSnapshotTransfer(t, string(id), req.Size)
-	t.mu.Lock()
-	if t.outboundCtx.Err() != nil {
-		t.mu.Unlock()
-		return errSnapshotInterrupted
-	}
-	t.lastSnapshotTransferID++
-	serial := t.lastSnapshotTransferID
-	t.outboundSnapshots[serial] = transfer
-	t.mu.Unlock()
-	defer func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		delete(t.outboundSnapshots, serial)
-	}()
-	target := dialTarget{nodeID: string(id), addr: t.resolveAddress(id, addr), snapshotTransferID: serial}
-	return transfer.failureCause(t.raftTransport.InstallSnapshot(id, target.encode(), req, resp, data))
+	t.cfg.Log.Info("sending snapshot; `orrery cluster status` shows the progress", obs.PeerNode(string(id)), obs.Bytes(req.Size))
+	return t.NetworkTransport.InstallSnapshot(id, t.encodeTarget(id, addr, req.Size), req, resp, data)
 }
 
-// resolveAddress returns the latest known address of the node, or addr if no address is known. If
-// the node has moved, resolveAddress closes the connections to the old address.
+// resolveAddress returns the latest known address of the node, or addr if no address is known.
 func (t *Transport) resolveAddress(id raft.ServerID, addr raft.ServerAddress) string {
-	newest := t.cfg.LookupAddress(string(id))
-	if newest == "" {
-		return string(addr)
-	}
-	t.mu.Lock()
-	moved := t.lastAddressByNode[string(id)] != "" && t.lastAddressByNode[string(id)] != newest
-	t.lastAddressByNode[string(id)] = newest
-	var old []closer
-	for c := range t.conns {
-		if conn, ok := c.(*outboundConn); ok && moved && conn.to.nodeID == string(id) && conn.to.addr != newest {
-			old = append(old, c)
-		}
-	}
-	t.mu.Unlock()
-	for _, c := range old {
-		_ = c.Close()
-	}
-	return newest
+	return cmp.Or(t.cfg.LookupAddress(string(id)), string(addr))
 }
 
-func (t *Transport) encodeTarget(id raft.ServerID, addr raft.ServerAddress) raft.ServerAddress {
-	return dialTarget{nodeID: string(id), addr: t.resolveAddress(id, addr)}.encode()
+func (t *Transport) encodeTarget(id raft.ServerID, addr raft.ServerAddress, snapshotBytes int64) raft.ServerAddress {
+	return raft.ServerAddress(fmt.Sprintf(dialTargetFormat, id, t.resolveAddress(id, addr), snapshotBytes))
 }
 
 // retryOnStaleConn sends a request, and retries it if the connection turns out to be closed. The
@@ -347,4 +250,9 @@ func isConnClosed(err error) bool {
 var connClosedErrors = []error{
 	io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed,
 	syscall.ECONNRESET, syscall.EPIPE, syscall.ETIMEDOUT, syscall.EHOSTUNREACH, syscall.ENETUNREACH,
+}
+
+// IsHeartbeat reports whether req is a heartbeat, which refers to no log entry.
+func IsHeartbeat(req *raft.AppendEntriesRequest) bool {
+	return req.PrevLogEntry == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 }
