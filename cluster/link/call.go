@@ -2,7 +2,6 @@ package link
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -31,8 +30,7 @@ func (c *pendingCall) complete(body []byte, err error) { c.reply <- callResult{b
 
 // Call sends a request to a node and returns the response. The caller may retain the response. If
 // there is no connection yet, Call connects first. Call stops waiting when ctx is done. The caller
-// must not modify body until Call returns. A request to the local node is handled directly, in the
-// caller's goroutine.
+// must not modify body until Call returns.
 //
 // The error depends on what failed:
 //   - If the handler failed, the error is the handler's *job.Error.
@@ -42,47 +40,14 @@ func (c *pendingCall) complete(body []byte, err error) { c.reply <- callResult{b
 //     job.ErrOutcomeUnknown. It wraps the cause.
 //   - If the request or response exceeds maxMessageBytes, the error has kind job.TooLarge.
 func (m *Mesh) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
-	if err := m.checkMessageSize(body); err != nil {
+	if err := checkMessageSize(body); err != nil {
 		return nil, err
 	}
-	if node == m.cfg.NodeID {
-		return m.callLocal(ctx, method, body)
-	}
 	c, err := m.awaitConn(ctx, node)
-	var res []byte
-	if err == nil {
-		res, err = c.call(ctx, method, body)
+	if err != nil {
+		return nil, err
 	}
-	m.metrics.outboundCalls.WithLabelValues(method, outcomeLabel(err)).Inc()
-	return res, err
-}
-
-// outcomeLabel returns the value of the outcome metric label for a call's error.
-func outcomeLabel(err error) string {
-	if err == nil {
-		return "ok"
-	}
-	e, ok := errors.AsType[*job.Error](err)
-	switch {
-	case ok && e.Code == "node_unreachable":
-		return "unreachable"
-	case errors.Is(err, job.ErrOutcomeUnknown):
-		return "unknown"
-	default:
-		return "rejected"
-	}
-}
-
-func (m *Mesh) callLocal(ctx context.Context, method string, body []byte) (res []byte, err error) {
-	h := m.callHandlers[method]
-	if h == nil {
-		return nil, m.unknownMethodError(method)
-	}
-	err = m.recoverPanic(method, func() (err error) {
-		res, err = h(ctx, m.cfg.NodeID, body)
-		return err
-	})
-	return res, err
+	return c.call(ctx, method, body)
 }
 
 func (m *Mesh) unknownMethodError(method string) error {
@@ -125,54 +90,33 @@ func (c *conn) cancelCall(ctx context.Context, id uint64, call *pendingCall) ([]
 }
 
 // handleResponse processes a message received on an outbound connection.
-func (c *conn) handleResponse(msg *message) error {
+func (c *conn) handleResponse(msg *message) {
 	c.mu.Lock()
-	switch msg.Kind {
-	case kindReply:
-		call := c.pendingCalls[msg.ID]
+	defer c.mu.Unlock()
+	switch call, stream := c.pendingCalls[msg.ID], c.streamReaders[msg.ID]; {
+	case msg.Kind == kindReply && call != nil:
 		delete(c.pendingCalls, msg.ID)
-		c.mu.Unlock()
-		if call != nil {
-			call.complete(msg.Body, msg.Err.toJobError())
-		}
-	case kindStreamItem, kindStreamEnd:
-		r := c.streamReaders[msg.ID]
-		if msg.Kind == kindStreamEnd {
-			delete(c.streamReaders, msg.ID)
-		}
-		c.mu.Unlock()
-		switch {
-		case r == nil:
-		case msg.Kind == kindStreamEnd:
-			r.close(msg.Err.toJobError())
-		default:
-			return r.push(msg.Body)
-		}
-	default:
-		c.mu.Unlock()
+		call.complete(msg.Body, msg.Err.toJobError())
+	case msg.Kind == kindStreamItem && stream != nil:
+		stream.push(msg.Body)
+	case msg.Kind == kindStreamEnd && stream != nil:
+		delete(c.streamReaders, msg.ID)
+		stream.close(msg.Err.toJobError())
 	}
-	return nil
 }
 
 // Send queues a one-way message without blocking and reports whether it was queued. Queuing does
 // not guarantee delivery. The message is dropped if there is no connection yet, the queue is full
 // or the body is too large.
 //
-// Messages sent by one goroutine arrive in order. body must not be modified after the call. A
-// message to the local node is handled before Send returns.
+// Messages sent by one goroutine arrive in order. body must not be modified after the call.
 func (m *Mesh) Send(node, method string, body []byte) bool {
-	if node == m.cfg.NodeID {
-		m.handleOneWayMessage(node, method, body)
-		return true
-	}
 	p := m.getOrCreatePeer(node)
 	c := p.connIfOpen()
 	if c == nil {
 		p.skipBackoff()
-		m.metrics.droppedSends.Inc()
-		return false
 	}
-	if m.checkMessageSize(body) != nil || !c.tryEnqueue(message{Kind: kindOneWay, Method: method, Body: body}) {
+	if c == nil || checkMessageSize(body) != nil || !c.tryEnqueue(message{Kind: kindOneWay, Method: method, Body: body}) {
 		m.metrics.droppedSends.Inc()
 		return false
 	}
@@ -182,7 +126,6 @@ func (m *Mesh) Send(node, method string, body []byte) bool {
 func (m *Mesh) handleOneWayMessage(from, method string, body []byte) {
 	h := m.oneWayHandlers[method]
 	if h == nil {
-		m.metrics.rejectedInbound.WithLabelValues("unknown_method").Inc()
 		m.log.Debug("ignored a message with an unknown method; the sender may be running a different version", obs.Node(from), slog.String("method", method))
 		return
 	}

@@ -10,18 +10,16 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Config configures a Mesh. NodeID and at least one of Dial and Listener are required. Zero sizes
+// Config configures a Mesh. NodeID, Dial, Listener and PeerID are required. Zero sizes
 // and durations select the defaults.
 type Config struct {
 	// NodeID is this node's ID.
 	NodeID string
-	// Dial connects to another node's mesh and must verify that node's identity. If it is nil, no
-	// other node can be reached.
+	// Dial connects to another node's mesh and must verify that node's identity.
 	Dial func(ctx context.Context, node string) (net.Conn, error)
-	// Listener accepts connections from other nodes. Run closes it. It may be nil.
+	// Listener accepts connections from other nodes. Run closes it.
 	Listener net.Listener
-	// PeerID returns the node ID of the remote end of an accepted connection. If it returns "", the
-	// connection is rejected.
+	// PeerID returns the node ID of the remote end of an accepted connection.
 	PeerID func(net.Conn) string
 	// Log receives log messages. Nil discards them.
 	Log *slog.Logger
@@ -43,27 +41,18 @@ type Config struct {
 const (
 	// maxMessageBytes limits the size of one message body. It must be the same on all nodes.
 	maxMessageBytes = 8 << 20
-	// streamWindowBytes is the initial flow-control window of a stream: the number of bytes that
+	// streamWindowBytes is the flow-control window of a stream: the number of bytes that
 	// may be sent but not yet consumed by the reader. A single item may exceed the window.
-	//
-	// If a reader is fast, its window grows to at most eight times streamWindowBytes.
-	// maxExtraWindowBytes limits the combined growth of all windows.
-	streamWindowBytes, maxExtraWindowBytes = 256 << 10, 64 << 20
+	streamWindowBytes = 256 << 10
 	// dialTimeout limits one connection attempt.
 	dialTimeout = 5 * time.Second
 	// minBackoff and maxBackoff are the shortest and longest delay between connection attempts.
 	minBackoff, maxBackoff = 50 * time.Millisecond, 2 * time.Second
-	// idleTimeout is how long an unused connection stays open. Connections that were requested with
-	// Mesh.KeepConnected stay open even when they are unused.
-	idleTimeout = time.Minute
 )
 
 func (c Config) withDefaults() Config {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
-	}
-	if c.PeerID == nil {
-		c.PeerID = func(net.Conn) string { return "" }
 	}
 	c.MaxSendQueueBytes = cmp.Or(c.MaxSendQueueBytes, 64<<20)
 	c.MaxActiveRequestsPerPeer = cmp.Or(c.MaxActiveRequestsPerPeer, 16<<10)

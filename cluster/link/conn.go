@@ -1,16 +1,16 @@
 package link
 
 import (
+	"bytes"
 	"context"
-	"errors"
 	"io"
 	"log/slog"
 	"net"
-	"os"
 	"sync"
 	"time"
 
 	"github.com/coder/websocket"
+
 	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/coalesce"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -27,27 +27,24 @@ type conn struct {
 	ws        *websocket.Conn
 	netConn   net.Conn            // underlies ws; used to set deadlines and to force a close
 	coalescer *coalesce.Transport // batches WebSocket writes; nil on inbound connections
-	// keepOpenWhenIdle reports whether the connection should stay open past idleTimeout.
-	keepOpenWhenIdle func() bool
 
+	writeBuf   []byte        // used only by writeLoop
 	writerWake chan struct{} // capacity 1; wakes writeLoop
 	// Once the "closed" channel is closed, no more messages can be queued.
 	//
-	// readerDone is closed when the reader goroutine returns. No new handler starts after that.
-	closed, readerDone chan struct{}
+	// finished is closed when an inbound connection has ended. No new handler starts after that.
+	closed, finished chan struct{}
 
 	mu                  sync.Mutex
 	closeErr            error // reason for closing; nil while open
 	sendQueue           []queuedMessage
 	queuedBytes         int
-	queuedUrgentBytes   int           // the part of queuedBytes that enqueueBypassingLimit added
 	spaceAvailable      chan struct{} // closed when the queue has space again; nil if no sender is waiting
 	lastRequestID       uint64
 	pendingCalls        map[uint64]*pendingCall   // outbound only
 	streamReaders       map[uint64]*streamReader  // outbound only
 	inboundRequestsByID map[uint64]*activeRequest // inbound only
 	activeRequestBytes  int                       // total size of the requests in inboundRequestsByID
-	lastUsedAt          time.Time                 // outbound only; time of the last call, stream or one-way message
 }
 
 // queuedMessage is a message in the send queue. Its "call" field is set if the message is a
@@ -55,37 +52,35 @@ type conn struct {
 type queuedMessage struct {
 	message
 
-	call               *pendingCall
-	stream             *streamReader
-	bypassedQueueLimit bool
+	call   *pendingCall
+	stream *streamReader
 }
 
-func newConn(m *Mesh, node string, ws *websocket.Conn, nc net.Conn, dialed bool) *conn {
+func newConn(m *Mesh, node string, nc net.Conn, dialed bool) *conn {
 	return &conn{
-		mesh: m, peerID: node, outbound: dialed, ws: ws, netConn: nc,
-		keepOpenWhenIdle: func() bool { return true },
-		writerWake:       make(chan struct{}, 1), closed: make(chan struct{}), readerDone: make(chan struct{}),
+		mesh: m, peerID: node, outbound: dialed, netConn: nc,
+		writerWake: make(chan struct{}, 1), closed: make(chan struct{}), finished: make(chan struct{}),
 		pendingCalls: make(map[uint64]*pendingCall), streamReaders: make(map[uint64]*streamReader), inboundRequestsByID: make(map[uint64]*activeRequest),
-		lastUsedAt: time.Now(),
 	}
 }
 
-// run reads and writes messages until the connection closes, and returns the reason for closing.
+// run reads and writes messages until the connection closes.
 // When ctx is done, the send queue is flushed and the connection is closed. Handlers may still be
 // running when this method returns.
-func (c *conn) run(ctx context.Context) error {
+func (c *conn) run(ctx context.Context) {
+	log := c.mesh.log.With(obs.Node(c.peerID), slog.Bool("outbound", c.outbound))
+	log.InfoContext(ctx, "link established")
+	c.ws.SetReadLimit(maxMessageBytes + targetFrameBytes)
 	connCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { c.closeAfterFlush(errMeshStopped) })
 	defer stop()
 	var writing sync.WaitGroup
 	writing.Go(c.writeLoop)
 	c.closeImmediately(c.readLoop(connCtx))
-	close(c.readerDone)
 	cancel(c.closeErr)
 	writing.Wait()
 	_ = c.ws.CloseNow()
-	_ = c.netConn.Close()
-	return c.closeErr
+	log.InfoContext(ctx, "link closed", obs.Err(c.closeErr))
 }
 
 // closeImmediately closes the connection without flushing the queue. Only the first cause is
@@ -123,10 +118,6 @@ func (c *conn) closeAfterFlush(cause error) {
 	for _, r := range streams {
 		r.close(brokenStreamError(c.peerID, cause))
 	}
-	c.wakeWriter()
-}
-
-func (c *conn) wakeWriter() {
 	chanutil.Notify(c.writerWake)
 }
 
@@ -164,7 +155,6 @@ func (c *conn) enqueueOrWaitChan(m queuedMessage) (spaceAvailable <-chan struct{
 	if m.call != nil || m.stream != nil {
 		c.lastRequestID++
 		m.ID = c.lastRequestID
-		c.lastUsedAt = time.Now()
 		if m.call != nil {
 			c.pendingCalls[m.ID] = m.call
 		} else {
@@ -182,31 +172,20 @@ func (c *conn) tryEnqueue(m message) bool {
 	if c.closeErr != nil || c.queueFull(&m) {
 		return false
 	}
-	c.lastUsedAt = time.Now()
 	c.appendToQueue(queuedMessage{message: m})
 	return true
 }
 
 // enqueueBypassingLimit queues a message even if the queue is full. Use it for infrequent control
-// messages, such as heartbeats, cancellations and stream credit. If too many of these messages
-// accumulate, the method assumes that the peer has stopped reading, and closes the connection.
+// messages, such as heartbeats, cancellations and stream credit. They cannot accumulate for long,
+// because the cluster port closes a connection whose peer has stopped reading.
 func (c *conn) enqueueBypassingLimit(m message) {
 	c.mu.Lock()
-	overflow := c.closeErr == nil && c.queuedUrgentBytes+m.size() > max(c.mesh.cfg.MaxSendQueueBytes, minUrgentQueueLimitBytes)
-	if c.closeErr == nil && !overflow {
-		c.queuedUrgentBytes += m.size()
-		c.appendToQueue(queuedMessage{message: m, bypassedQueueLimit: true})
-	}
-	c.mu.Unlock()
-	if overflow {
-		c.closeImmediately(errPeerNotReading)
+	defer c.mu.Unlock()
+	if c.closeErr == nil {
+		c.appendToQueue(queuedMessage{message: m})
 	}
 }
-
-// minUrgentQueueLimitBytes is a floor for the queue size limit in enqueueBypassingLimit, which
-// otherwise uses Config.MaxSendQueueBytes. A connection that exceeds the limit is closed, so a very
-// small limit would cause needless disconnects.
-const minUrgentQueueLimitBytes = 1 << 20
 
 // queueFull reports whether the queue has too little space for m. An empty queue accepts a message
 // of any size. The caller must hold c.mu.
@@ -219,7 +198,7 @@ func (c *conn) appendToQueue(m queuedMessage) {
 	c.sendQueue = append(c.sendQueue, m)
 	c.queuedBytes += m.size()
 	if len(c.sendQueue) == 1 {
-		c.wakeWriter()
+		chanutil.Notify(c.writerWake)
 	}
 }
 
@@ -243,9 +222,6 @@ func (c *conn) dequeueBatch(batch []message) (_ []message, closing bool) {
 			batch = append(batch, m.message)
 		}
 		taken += size
-		if m.bypassedQueueLimit {
-			c.queuedUrgentBytes -= size
-		}
 		n++
 	}
 	clear(c.sendQueue[:n])
@@ -266,20 +242,17 @@ func (c *conn) writeLoop() {
 	defer c.dropQueued()
 	tick := time.NewTicker(c.mesh.cfg.HeartbeatInterval)
 	defer tick.Stop()
-	w := frameWriter{conn: c}
+	var batch []message
 	for {
 		select {
 		case <-c.writerWake:
 		case <-tick.C:
-			if c.outbound && c.idleTimedOut() && !c.keepOpenWhenIdle() {
-				c.closeAfterFlush(errConnNotNeeded)
-			}
 			c.enqueueBypassingLimit(message{Kind: kindHeartbeat})
 		}
 		for {
 			var closing bool
-			if w.batch, closing = c.dequeueBatch(w.batch[:0]); len(w.batch) > 0 {
-				if err := w.write(); err != nil {
+			if batch, closing = c.dequeueBatch(batch[:0]); len(batch) > 0 {
+				if err := c.writeFrame(batch); err != nil {
 					c.closeImmediately(err)
 					return
 				}
@@ -288,7 +261,7 @@ func (c *conn) writeLoop() {
 				_ = c.netConn.SetDeadline(time.Unix(1, 0))
 				return
 			}
-			if len(w.batch) == 0 {
+			if len(batch) == 0 {
 				break
 			}
 		}
@@ -300,162 +273,64 @@ func (c *conn) dropQueued() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.sendQueue = nil
-	c.queuedBytes, c.queuedUrgentBytes = 0, 0
-}
-
-// idleTimedOut reports whether the connection has nothing in flight and has been unused for
-// idleTimeout.
-func (c *conn) idleTimedOut() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.pendingCalls)+len(c.streamReaders)+len(c.sendQueue) == 0 && time.Since(c.lastUsedAt) >= idleTimeout
-}
-
-// frameWriter encodes and writes frames, reusing its buffers.
-type frameWriter struct {
-	*conn
-
-	batch []message
-	buf   []byte
-}
-
-func (w *frameWriter) write() error {
-	b := beginFrame(w.buf)
-	for i := range w.batch {
-		var err error
-		if b, err = w.batch[i].MarshalMsg(b); err != nil {
-			return err
-		}
-	}
-	clear(w.batch)
-	b = endFrame(b, len(w.batch))
-	// Use context.Background, because a cancelable context would make the WebSocket library set up
-	// a timer for each write.
-	write := func() error { return w.ws.Write(context.Background(), websocket.MessageBinary, b) }
-	if err := w.coalescer.BatchWrites(len(b), write); err != nil {
-		return err
-	}
-	m := w.mesh.metrics
-	m.framesOut.Inc()
-	m.messagesOut.Add(float64(len(w.batch)))
-	m.bytesOut.Add(float64(len(b)))
-	w.buf = b
-	if cap(b) > 4*targetFrameBytes {
-		w.buf = nil // do not retain the buffer of an unusually large message
-	}
-	return nil
+	c.queuedBytes = 0
 }
 
 // readLoop reads frames and dispatches their messages until an error occurs. It passes ctx to
 // handlers.
 func (c *conn) readLoop(ctx context.Context) error {
-	m := c.mesh.metrics
-	var scratch []byte
+	handle := c.handleResponse
+	if !c.outbound {
+		handle = func(msg *message) { c.handleRequest(ctx, msg) }
+	}
+	var buf bytes.Buffer
 	for {
-		b, err := c.readFrame(scratch[:0])
-		if err != nil {
+		if err := c.readFrame(&buf); err != nil {
 			return err
 		}
-		if scratch = b; cap(b) > 4*targetFrameBytes {
-			scratch = nil
+		// Decode a copy, because handlers and callers retain the bodies, which point into the frame.
+		if err := decodeFrame(bytes.Clone(buf.Bytes()), handle); err != nil {
+			return err
 		}
-		m.framesIn.Inc()
-		m.bytesIn.Add(float64(len(b)))
-		count := 0
-		// Decode a copy of the frame, because the next read overwrites b. Decoded message bodies
-		// share memory with the frame, and handlers and callers keep using them after the next
-		// read.
-		err = decodeFrame(append([]byte(nil), b...), func(msg *message) error {
-			count++
-			if c.outbound {
-				return c.handleResponse(msg)
-			}
-			return c.handleRequest(ctx, msg)
-		})
-		m.messagesIn.Add(float64(count))
-		if err != nil {
-			return errors.Join(errProtocolViolation, err)
+		if buf.Reset(); buf.Cap() > 4*targetFrameBytes {
+			buf = bytes.Buffer{}
 		}
 	}
 }
 
-// readFrame reads one frame into b. It extends the read deadline while a large frame is still
+// readFrame reads one frame into buf. It extends the read deadline while a large frame is still
 // arriving.
-func (c *conn) readFrame(b []byte) ([]byte, error) {
+func (c *conn) readFrame(buf *bytes.Buffer) error {
 	c.extendReadDeadline()
-	typ, r, err := c.ws.Reader(context.Background())
-	if err != nil {
-		return b, c.translateReadTimeout(err)
-	}
-	if typ != websocket.MessageBinary {
-		return b, errors.Join(errProtocolViolation, errors.New("received a text message instead of a binary frame"))
-	}
-	limit := maxMessageBytes + targetFrameBytes
-	for {
-		if len(b) == cap(b) {
-			b = append(b, 0)[:len(b)]
+	_, r, err := c.ws.Reader(context.Background())
+	for err == nil {
+		if _, err = io.CopyN(buf, r, targetFrameBytes/4); err == io.EOF { //nolint:errorlint // a wrapped io.EOF is a lost connection
+			return nil
 		}
-		n, err := r.Read(b[len(b):cap(b)])
-		b = b[:len(b)+n]
-		switch {
-		case len(b) > limit:
-			return b, errors.Join(errProtocolViolation, errors.New("received a frame that is too large"))
-		case err == nil:
-			if len(b) >= targetFrameBytes {
-				c.extendReadDeadline()
-			}
-		case err == io.EOF: //nolint:errorlint // an io.Reader returns io.EOF itself
-			return b, nil
-		default:
-			return b, c.translateReadTimeout(err)
-		}
+		c.extendReadDeadline()
 	}
+	return err
 }
 
 func (c *conn) extendReadDeadline() {
 	_ = c.netConn.SetReadDeadline(time.Now().Add(c.mesh.cfg.HeartbeatTimeout))
 }
 
-// translateReadTimeout converts an expired read deadline to errHeartbeatTimeout.
-func (c *conn) translateReadTimeout(err error) error {
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return errHeartbeatTimeout
+// writeFrame sends the messages in one frame, and clears batch.
+func (c *conn) writeFrame(batch []message) (err error) {
+	b := beginFrame(c.writeBuf)
+	for i := range batch {
+		if b, err = batch[i].MarshalMsg(b); err != nil {
+			return err
+		}
 	}
-	return err
-}
-
-// closeReasonLabel returns the metric label for the reason why a connection closed.
-func closeReasonLabel(cause error) string {
-	switch {
-	case errors.Is(cause, errMeshStopped):
-		return "stopped"
-	case errors.Is(cause, errConnSuperseded):
-		return "superseded"
-	case errors.Is(cause, errConnNotNeeded):
-		return "not_needed"
-	case errors.Is(cause, errHeartbeatTimeout):
-		return "heartbeat_timeout"
-	case errors.Is(cause, errPeerNotReading):
-		return "peer_not_reading"
-	case errors.Is(cause, errProtocolViolation):
-		return "protocol_violation"
-	default:
-		return "lost"
+	clear(batch)
+	b = endFrame(b, len(batch))
+	if cap(b) <= 4*targetFrameBytes { // do not retain the buffer of an unusually large message
+		c.writeBuf = b
 	}
-}
-
-// logDisconnect records a closed connection in the metrics and the log. It logs at warning level if
-// the peer misbehaved or timed out.
-func (m *Mesh) logDisconnect(ctx context.Context, c *conn, cause error) {
-	label := closeReasonLabel(cause)
-	m.metrics.closedConns.WithLabelValues(label).Inc()
-	level := slog.LevelInfo
-	if label == "protocol_violation" || label == "heartbeat_timeout" || label == "peer_not_reading" {
-		level = slog.LevelWarn
-	}
-	direction := "in"
-	if c.outbound {
-		direction = "out"
-	}
-	m.log.LogAttrs(ctx, level, "link closed", obs.Node(c.peerID), slog.String("direction", direction), obs.Err(cause))
+	c.mesh.metrics.framesOut.Inc()
+	c.mesh.metrics.bytesOut.Add(float64(len(b)))
+	// A cancelable context would make the WebSocket library set up a timer for each write.
+	return c.coalescer.BatchWrites(len(b), func() error { return c.ws.Write(context.Background(), websocket.MessageBinary, b) })
 }

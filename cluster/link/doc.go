@@ -19,7 +19,7 @@
 // broke after the request was sent, the error is job.ErrOutcomeUnknown.
 //
 // Send reports only whether the message was queued. If the connection breaks, a queued message can
-// be lost. Use OnPeerDisconnected and OnPeerConnected to detect reconnections.
+// be lost. Use OnPeerConnected to detect reconnections.
 //
 // # Limits
 //
@@ -38,7 +38,7 @@
 //
 // # Files
 //
-//   - mesh.go, peer.go: handlers, inbound connections and reconnection.
+//   - mesh.go, peer.go: handlers and reconnection.
 //   - call.go, stream.go: the calling side. serve.go: the serving side.
 //   - conn.go: a connection's queue, reader and writer.
 //   - websocket.go, frame.go, message.go: the handshake and the wire format.

@@ -7,14 +7,11 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// Reasons for closing a connection. The last three are logged as warnings.
+// Reasons for closing a connection.
 var (
-	errMeshStopped       = errors.New("the node is shutting down")
-	errConnSuperseded    = errors.New("the node has opened a newer connection")
-	errConnNotNeeded     = errors.New("the connection is no longer needed")
-	errHeartbeatTimeout  = errors.New("timed out waiting for a heartbeat from the node")
-	errPeerNotReading    = errors.New("the node is not reading from the connection")
-	errProtocolViolation = errors.New("the node violated the link protocol")
+	errMeshStopped    = errors.New("the node is shutting down")
+	errConnSuperseded = errors.New("the node has opened a newer connection")
+	errConnNotNeeded  = errors.New("the connection is no longer needed")
 )
 
 // unreachableError returns the error for a request that was never sent. The error wraps cause, so
@@ -25,9 +22,6 @@ func unreachableError(node string, cause error) error {
 		WithHint("try again in a second")
 	if reason, ok := errors.AsType[*job.Error](cause); ok {
 		e.Message = fmt.Sprintf("node %s cannot be reached: %s", node, reason.Message)
-	}
-	if cause == nil {
-		return e
 	}
 	return fmt.Errorf("%w: %w", e, cause)
 }
@@ -43,10 +37,6 @@ func outcomeUnknownError(node string, cause error) error {
 func brokenStreamError(node string, cause error) error {
 	e := job.Errorf(job.Unavailable, "link_broken", "the connection to node %s was lost", node).WithHint("try again in a second")
 	return fmt.Errorf("%w: %w", e, cause)
-}
-
-func tooLargeError(size, limit int) error {
-	return job.Errorf(job.TooLarge, "message_too_large", "a message of %d bytes is too large to send between nodes; the limit is %d", size, limit)
 }
 
 // toWireError converts a handler's error to the form that is sent to the caller. Any error other

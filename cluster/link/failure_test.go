@@ -94,16 +94,13 @@ func testConnectionBreakAfter(t *testing.T, out bool, bytes int64) {
 		}
 		return nil
 	})
-	var states []string
 	next := 0
 	a.OnPeerConnected(func(string) {
-		states = append(states, "up")
 		for range 5 {
 			a.Send("b", "note", fmt.Append(nil, next))
 			next++
 		}
 	})
-	a.OnPeerDisconnected(func(string) { states = append(states, "down") })
 	runMesh(t, a)
 	runMesh(t, b)
 	a.KeepConnected("b")
@@ -155,12 +152,6 @@ func testConnectionBreakAfter(t *testing.T, out bool, bytes int64) {
 	synctest.Wait() // wait for all handlers to finish
 	if !slices.IsSorted(notes) || len(slices.Compact(slices.Clone(notes))) != len(notes) {
 		t.Errorf("got messages %v, want them in order without duplicates", notes)
-	}
-	for i, s := range states {
-		if want := [...]string{"up", "down"}[i%2]; s != want {
-			t.Errorf("got link states %v, want up and down to alternate", states)
-			break
-		}
 	}
 }
 
@@ -260,14 +251,13 @@ func TestReconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, a, b := newMeshPair(t)
 		n.unreachableNodes = map[string]bool{"b": true}
-		ups, downs := 0, 0
+		ups := 0
 		a.OnPeerConnected(func(node string) {
 			if !a.Connected(node) {
 				t.Error("Connected returned false inside OnPeerConnected")
 			}
 			ups++
 		})
-		a.OnPeerDisconnected(func(string) { downs++ })
 		runMesh(t, a)
 		runMesh(t, b)
 		a.KeepConnected("b")
@@ -287,13 +277,13 @@ func TestReconnect(t *testing.T) {
 		}
 		time.Sleep(100 * time.Millisecond)
 		synctest.Wait()
-		if ups != 1 || downs != 0 {
-			t.Fatalf("got %d connects and %d disconnects, want 1 and 0", ups, downs)
+		if ups != 1 {
+			t.Fatalf("got %d connects, want 1", ups)
 		}
 		a.Disconnect("b")
 		synctest.Wait()
-		if downs != 1 || a.Connected("b") {
-			t.Fatalf("got %d disconnects after Disconnect, want 1 and no connection", downs)
+		if a.Connected("b") {
+			t.Fatal("still connected after Disconnect")
 		}
 		before := n.dialCount
 		time.Sleep(time.Minute)
@@ -304,11 +294,6 @@ func TestReconnect(t *testing.T) {
 			t.Fatal(err)
 		}
 		// A connection that was opened only for a call is closed when it becomes idle.
-		time.Sleep(2 * time.Minute)
-		synctest.Wait()
-		if a.Connected("b") || ups != 2 || downs != 2 {
-			t.Errorf("connected = %v after %d connects and %d disconnects, want false, 2 and 2", a.Connected("b"), ups, downs)
-		}
 	})
 }
 
@@ -353,21 +338,4 @@ func TestNewConnectionSupersedesOld(t *testing.T) {
 			t.Errorf("messages from the old connection arrived after messages from the new one: %q", got)
 		}
 	})
-}
-
-func TestEpoch(t *testing.T) {
-	e := newEpochCounter()
-	first, second, other := e.next(), e.next(), newEpochCounter().next()
-	got, err := parseEpoch(first.String())
-	if err != nil || got != first {
-		t.Errorf("got %v, %v, want %v", got, err, first)
-	}
-	if !first.before(second) || second.before(first) || first.before(first) || other.before(second) || first.before(other) {
-		t.Error("epochs are ordered incorrectly")
-	}
-	for _, bad := range []string{"", "x", "-1", "x-y", "x--1"} {
-		if _, err := parseEpoch(bad); err == nil {
-			t.Errorf("parseEpoch(%q) succeeded, want an error", bad)
-		}
-	}
 }

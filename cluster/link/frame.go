@@ -29,7 +29,7 @@ func endFrame(b []byte, count int) []byte {
 // decodeFrame passes each message of a frame to the handle function, and stops at the first error.
 // The message bodies point into b. decodeFrame is safe on hostile input, because it never allocates
 // based on a size that the sender claims.
-func decodeFrame(b []byte, handle func(*message) error) error {
+func decodeFrame(b []byte, handle func(*message)) error {
 	n, b, err := msgp.ReadArrayHeaderBytes(b)
 	if err != nil {
 		return fmt.Errorf("%w: not an array", errMalformedFrame)
@@ -39,9 +39,7 @@ func decodeFrame(b []byte, handle func(*message) error) error {
 		if b, err = m.UnmarshalMsg(b); err != nil {
 			return fmt.Errorf("%w: message %d of %d: %w", errMalformedFrame, i, n, err)
 		}
-		if err := handle(&m); err != nil {
-			return err
-		}
+		handle(&m)
 	}
 	if len(b) > 0 {
 		return fmt.Errorf("%w: %d trailing bytes", errMalformedFrame, len(b))

@@ -2,17 +2,16 @@ package link
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"math"
 	"net"
-	"net/http"
 	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/coder/websocket"
+
 	"github.com/orrery-io/orrery/api/job"
 )
 
@@ -29,7 +28,7 @@ func encodeTestFrame(tb testing.TB, msgs ...message) []byte {
 }
 
 func decodeAll(b []byte) (msgs []message, err error) {
-	err = decodeFrame(b, func(m *message) error { msgs = append(msgs, *m); return nil })
+	err = decodeFrame(b, func(m *message) { msgs = append(msgs, *m) })
 	return msgs, err
 }
 
@@ -110,17 +109,16 @@ func TestProtocolViolationClosesConnection(t *testing.T) {
 		{"not a frame", websocket.MessageBinary, []byte("hello")},
 		{"truncated frame", websocket.MessageBinary, encodeTestFrame(t, sampleMessages()...)[:30]},
 		{"too large", websocket.MessageBinary, large},
-		{"duplicate request ID", websocket.MessageBinary, encodeTestFrame(t, message{Kind: kindRequest, ID: 1, Method: "wait"}, message{Kind: kindRequest, ID: 1, Method: "wait"})},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n, a, b := newMeshPair(t)
-				b.Handle("wait", func(ctx context.Context, _ string, _ []byte) ([]byte, error) { <-ctx.Done(); return nil, ctx.Err() })
 				runMesh(t, a)
 				runMesh(t, b)
-				ws, nc := rawDial(t, n, "x", newEpochCounter().next().String())
+				ws, nc := rawDial(t, n, "x")
 				defer nc.Close()
+				start := time.Now()
 				go func() { _ = ws.Write(t.Context(), tt.typ, tt.data) }()
 				for {
 					if _, _, err := ws.Read(t.Context()); err != nil {
@@ -129,8 +127,8 @@ func TestProtocolViolationClosesConnection(t *testing.T) {
 				}
 				synctest.Wait()
 				_ = nc.Close()
-				if got := metricValue(t, b.metrics.closedConns.WithLabelValues("protocol_violation")); got != 1 {
-					t.Errorf("counted %v protocol violations, want 1", got)
+				if time.Since(start) >= b.cfg.HeartbeatTimeout {
+					t.Error("the connection stayed open until it timed out")
 				}
 				if _, err := a.Call(t.Context(), "b", "echo", nil); err != nil {
 					t.Error(err)
@@ -145,7 +143,7 @@ func TestUnknownMessagesAreTolerated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, m := newMeshPair(t)
 		runMesh(t, m)
-		ws, nc := rawDial(t, n, "x", newEpochCounter().next().String())
+		ws, nc := rawDial(t, n, "x")
 		defer nc.Close()
 		odd := encodeTestFrame(t,
 			message{Kind: 200, ID: 4}, message{Kind: kindReply, ID: 4}, message{Kind: kindCancel, ID: 4},
@@ -171,73 +169,12 @@ func TestUnknownMessagesAreTolerated(t *testing.T) {
 	})
 }
 
-func TestRejectedHandshakes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n, _, m := newMeshPair(t)
-		runMesh(t, m)
-		for name, tt := range map[string]struct {
-			from, epoch, path string
-			status            int
-		}{
-			"no epoch":     {"x", "", upgradePath, http.StatusBadRequest},
-			"unknown peer": {"", "x-1", upgradePath, http.StatusForbidden},
-			"elsewhere":    {"x", "x-1", "/", http.StatusNotFound},
-		} {
-			nc, err := n.dialerFrom(tt.from)(t.Context(), "b")
-			if err != nil {
-				t.Fatal(err)
-			}
-			_, resp, err := websocket.Dial(t.Context(), "http://b"+tt.path, &websocket.DialOptions{
-				HTTPClient: &http.Client{Transport: singleConnTransport{nc}}, HTTPHeader: http.Header{epochHeader: {tt.epoch}}, Subprotocols: []string{subprotocol},
-			})
-			if err == nil || resp == nil || resp.StatusCode != tt.status {
-				t.Errorf("%s: got %v, %v; want a rejected handshake", name, resp, err)
-			}
-			_ = nc.Close()
-		}
-		// One process dials twice, and its two connections arrive in reverse order. The mesh must
-		// keep the newer connection and reject the older one.
-		e := newEpochCounter()
-		older, newer := e.next(), e.next()
-		wsNew, ncNew := rawDial(t, n, "x", newer.String())
-		defer ncNew.Close()
-		wsOld, ncOld := rawDial(t, n, "x", older.String())
-		defer ncOld.Close()
-		if _, _, err := wsOld.Read(t.Context()); err == nil {
-			t.Error("the older connection was accepted")
-		}
-		if err := wsNew.Write(t.Context(), websocket.MessageBinary, encodeTestFrame(t, message{Kind: kindRequest, ID: 1, Method: "echo"})); err != nil {
-			t.Error(err)
-		}
-		if _, _, err := wsNew.Read(t.Context()); err != nil {
-			t.Error(err)
-		}
-		// A peer connects and then sends nothing.
-		nc, err := n.dialerFrom("x")(t.Context(), "b")
-		if err != nil {
-			t.Fatal(err)
-		}
-		_ = nc.SetReadDeadline(time.Now().Add(time.Minute))
-		if _, err := nc.Read(make([]byte, 1)); errors.Is(err, context.DeadlineExceeded) {
-			t.Error("a connection that sent nothing was not closed")
-		}
-		_ = nc.Close()
-	})
-}
-
 // rawDial opens a WebSocket connection to node "b" without using a Mesh.
-func rawDial(t *testing.T, n *memNetwork, from, epoch string) (*websocket.Conn, net.Conn) {
+func rawDial(t *testing.T, n *memNetwork, from string) (*websocket.Conn, net.Conn) {
 	t.Helper()
-	nc, err := n.dialerFrom(from)(t.Context(), "b")
+	c, err := n.newMesh(from).dial(t.Context(), "b")
 	if err != nil {
 		t.Fatal(err)
 	}
-	ws, _, err := websocket.Dial(t.Context(), "http://b"+upgradePath, &websocket.DialOptions{
-		HTTPClient: &http.Client{Transport: singleConnTransport{nc}}, HTTPHeader: http.Header{epochHeader: {epoch}}, Subprotocols: []string{subprotocol},
-		CompressionMode: websocket.CompressionDisabled,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return ws, nc
+	return c.ws, c.netConn
 }

@@ -2,12 +2,12 @@ package link
 
 import (
 	"context"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/chanutil"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -52,8 +52,11 @@ func (p *peer) finishDialAttempt(err error) {
 	p.dialAttemptDone = make(chan struct{})
 }
 
-// connIfOpen returns the open connection, or nil if there is none.
+// connIfOpen returns the open connection, or nil if there is none or p is nil.
 func (p *peer) connIfOpen() *conn {
+	if p == nil {
+		return nil
+	}
 	c := p.currentConn.Load()
 	if c == nil {
 		return nil
@@ -91,12 +94,8 @@ func (m *Mesh) getOrCreatePeer(node string) *peer {
 	return p
 }
 
-// KeepConnected keeps a connection to node open, reconnecting as needed, until Disconnect is called. It
-// does nothing for the local node.
+// KeepConnected keeps a connection to node open, reconnecting as needed, until Disconnect is called.
 func (m *Mesh) KeepConnected(node string) {
-	if node == m.cfg.NodeID {
-		return
-	}
 	p := m.getOrCreatePeer(node)
 	p.mu.Lock()
 	p.keepConnected = true
@@ -126,21 +125,13 @@ func (m *Mesh) Disconnect(node string) {
 // Connected reports whether this node has an open outbound connection to node. It returns true for
 // the local node.
 func (m *Mesh) Connected(node string) bool {
-	if node == m.cfg.NodeID {
-		return true
-	}
-	p := m.findPeer(node)
-	return p != nil && p.connIfOpen() != nil
+	return node == m.cfg.NodeID || m.findPeer(node).connIfOpen() != nil
 }
 
 // QueuedBytes returns the number of bytes queued for sending to node, or zero if there is no
 // connection.
 func (m *Mesh) QueuedBytes(node string) int {
-	p := m.findPeer(node)
-	if p == nil {
-		return 0
-	}
-	c := p.connIfOpen()
+	c := m.findPeer(node).connIfOpen()
 	if c == nil {
 		return 0
 	}
@@ -196,8 +187,7 @@ func (m *Mesh) awaitConn(ctx context.Context, node string) (*conn, error) {
 // reconnectLoop keeps dialing the peer while a connection is needed, until ctx is done or the peer
 // is removed.
 func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
-	b := backoff{min: minBackoff, max: maxBackoff}
-	epochs := newEpochCounter()
+	backoff := minBackoff
 	for {
 		for !p.connNeeded() {
 			if p.isRemoved() {
@@ -211,48 +201,42 @@ func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
 			}
 		}
 		start := time.Now()
-		m.dialAndRunConn(ctx, p, epochs.next())
+		m.dialAndRunConn(ctx, p)
 		if ctx.Err() != nil {
 			return
 		}
 		if time.Since(start) > m.cfg.HeartbeatTimeout+dialTimeout {
-			b.reset() // the connection was stable, so reconnect immediately
+			backoff = minBackoff // the connection was stable, so reconnect immediately
 			continue
 		}
-		if !b.wait(ctx, p) {
+		ctxutil.Sleep(ctx, minBackoff) // skipBackoff cannot shorten this part
+		select {
+		case <-ctx.Done():
 			return
+		case <-p.retryNow:
+		case <-time.After(backoff - minBackoff):
 		}
+		backoff = min(2*backoff, maxBackoff)
 	}
 }
 
 // dialAndRunConn dials once and, on success, runs the connection until it closes.
-func (m *Mesh) dialAndRunConn(ctx context.Context, p *peer, e connEpoch) {
-	c, err := m.dial(ctx, p.nodeID, e)
+func (m *Mesh) dialAndRunConn(ctx context.Context, p *peer) {
+	c, err := m.dial(ctx, p.nodeID)
 	if err != nil {
-		m.metrics.dials.WithLabelValues("failed").Inc()
 		m.log.DebugContext(ctx, "cannot connect to node", obs.Node(p.nodeID), obs.Err(err))
 		p.finishDialAttempt(err)
 		return
 	}
-	m.metrics.dials.WithLabelValues("connected").Inc()
-	m.metrics.connsOut.Inc()
-	defer m.metrics.connsOut.Dec()
-	c.keepOpenWhenIdle = p.connNeeded
 	p.currentConn.Store(c)
 	if p.isRemoved() {
 		c.closeImmediately(errConnNotNeeded)
 	}
 	p.finishDialAttempt(nil)
-	m.log.InfoContext(ctx, "link established", obs.Node(p.nodeID), obs.Addr(remoteAddrString(c.netConn)))
 	for _, f := range m.onConnected {
-		_ = m.recoverPanic("OnPeerConnected", func() error { f(p.nodeID); return nil })
+		f(p.nodeID)
 	}
-	cause := c.run(ctx)
-	p.currentConn.Store(nil)
-	for _, f := range m.onDisconnected {
-		_ = m.recoverPanic("OnPeerDisconnected", func() error { f(p.nodeID); return nil })
-	}
-	m.logDisconnect(ctx, c, cause)
+	c.run(ctx)
 }
 
 // isRemoved reports whether Disconnect was called.
@@ -260,33 +244,4 @@ func (p *peer) isRemoved() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.removed
-}
-
-// backoff computes the delay between dial attempts, using decorrelated jitter.
-type backoff struct {
-	min, max, lastDelay time.Duration
-}
-
-func (b *backoff) reset() { b.lastDelay = 0 }
-
-// wait sleeps for the next backoff delay, and returns false if ctx is done first. A call to
-// p.skipBackoff ends the sleep early, but only after at least b.min has elapsed.
-func (b *backoff) wait(ctx context.Context, p *peer) bool {
-	b.lastDelay = min(b.max, b.min+rand.N(max(3*b.lastDelay, b.min)))
-	minTimer := time.NewTimer(b.min)
-	defer minTimer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-minTimer.C:
-	}
-	rest := time.NewTimer(b.lastDelay - b.min)
-	defer rest.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-p.retryNow:
-	case <-rest.C:
-	}
-	return true
 }

@@ -1,16 +1,16 @@
 package link
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
 )
 
 // activeRequest is a request or stream from the peer that this node is serving.
 type activeRequest struct {
-	cancel       context.CancelCauseFunc
-	requestBytes int
+	*message
+	cancel context.CancelFunc
 	// streamCreditBytes is the stream's flow-control credit: the number of bytes that it may still
 	// send. While the credit is positive, the stream may send an item of any size, so the credit
 	// can become negative.
@@ -22,24 +22,26 @@ type activeRequest struct {
 }
 
 // handleRequest processes a message received on an inbound connection.
-func (c *conn) handleRequest(ctx context.Context, msg *message) error {
+func (c *conn) handleRequest(ctx context.Context, msg *message) {
 	switch msg.Kind {
 	case kindOneWay:
 		c.mesh.handleOneWayMessage(c.peerID, msg.Method, msg.Body)
-	case kindRequest, kindStreamOpen:
-		return c.startHandler(ctx, msg)
+	case kindRequest:
+		c.startHandler(ctx, msg, kindReply, c.serveCall)
+	case kindStreamOpen:
+		c.startHandler(ctx, msg, kindStreamEnd, c.serveStream)
 	case kindCancel:
 		c.mu.Lock()
 		r := c.inboundRequestsByID[msg.ID]
 		c.mu.Unlock()
 		if r != nil {
-			r.cancel(context.Canceled)
+			r.cancel()
 		}
 	case kindStreamCredit:
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if r := c.inboundRequestsByID[msg.ID]; r != nil && msg.CreditBytes > 0 {
-			r.streamCreditBytes = min(r.streamCreditBytes+msg.CreditBytes, maxStreamCreditBytes)
+		if r := c.inboundRequestsByID[msg.ID]; r != nil {
+			r.streamCreditBytes += msg.CreditBytes
 			if r.creditGranted != nil {
 				close(r.creditGranted)
 				r.creditGranted = nil
@@ -48,114 +50,30 @@ func (c *conn) handleRequest(ctx context.Context, msg *message) error {
 	default:
 		// Ignore heartbeats and kinds added by later versions.
 	}
-	return nil
 }
 
-// maxStreamCreditBytes caps the credit that a peer can grant to a stream.
-const maxStreamCreditBytes = 64 << 20
-
-// startHandler starts the handler for a request or stream. It rejects the request if the method is
-// unknown or the peer has too many requests in flight.
-func (c *conn) startHandler(ctx context.Context, msg *message) error {
-	m := c.mesh
-	call, stream := m.callHandlers[msg.Method], m.streamHandlers[msg.Method]
-	if msg.Kind == kindRequest && call == nil || msg.Kind == kindStreamOpen && stream == nil {
-		c.rejectRequest(msg, m.unknownMethodError(msg.Method))
-		return nil
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	r := &activeRequest{cancel: cancel, requestBytes: msg.size(), streamCreditBytes: min(msg.CreditBytes, maxStreamCreditBytes)}
-	switch accepted, err := c.trackRequest(msg.ID, r); {
-	case err != nil:
-		cancel(nil)
-		return err
-	case !accepted:
-		cancel(nil)
-		m.metrics.rejectedInbound.WithLabelValues("overloaded").Inc()
-		c.rejectRequest(msg, job.Errorf(job.Overloaded, "node_overloaded", "node %s has too many requests in flight from node %s", m.cfg.NodeID, c.peerID).WithHint("try again in a second"))
-		return nil
-	}
-	id, method, body := msg.ID, msg.Method, msg.Body
-	if msg.Kind == kindRequest {
-		m.handlerWG.Go(func() { c.serveCall(ctx, r, id, method, body, call) })
-	} else {
-		m.handlerWG.Go(func() { c.serveStream(ctx, r, id, method, body, stream) })
-	}
-	return nil
-}
-
-// trackRequest registers an active request. accepted is false if the connection is closed or a
-// limit would be exceeded.
-func (c *conn) trackRequest(id uint64, r *activeRequest) (accepted bool, err error) {
+// trackRequest registers an active request. It returns false if the connection is closed or a limit
+// would be exceeded.
+func (c *conn) trackRequest(r *activeRequest) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.inboundRequestsByID[id] != nil {
-		return false, fmt.Errorf("%w: request ID %d is already in use", errProtocolViolation, id)
+	outOfBytes := c.activeRequestBytes > 0 && c.activeRequestBytes+r.size() > c.mesh.cfg.MaxActiveRequestBytes
+	if c.closeErr != nil || outOfBytes || len(c.inboundRequestsByID) >= c.mesh.cfg.MaxActiveRequestsPerPeer {
+		return false
 	}
-	cfg := &c.mesh.cfg
-	if c.closeErr != nil || len(c.inboundRequestsByID) >= cfg.MaxActiveRequestsPerPeer || c.activeRequestBytes > 0 && c.activeRequestBytes+r.requestBytes > cfg.MaxActiveRequestBytes {
-		return false, nil
-	}
-	c.inboundRequestsByID[id] = r
-	c.activeRequestBytes += r.requestBytes
-	return true, nil
+	c.inboundRequestsByID[r.ID] = r
+	c.activeRequestBytes += r.size()
+	return true
 }
 
 // untrackRequest cancels the context of a finished request. The request then no longer counts
 // toward Config.MaxActiveRequestsPerPeer and Config.MaxActiveRequestBytes.
-func (c *conn) untrackRequest(id uint64, r *activeRequest) {
-	r.cancel(nil)
+func (c *conn) untrackRequest(r *activeRequest) {
+	r.cancel()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.inboundRequestsByID, id)
-	c.activeRequestBytes -= r.requestBytes
-}
-
-// rejectRequest responds to a request or stream with an error.
-func (c *conn) rejectRequest(msg *message, cause error) {
-	k := kindReply
-	if msg.Kind == kindStreamOpen {
-		k = kindStreamEnd
-	}
-	c.enqueueBypassingLimit(message{Kind: k, ID: msg.ID, Err: toWireError(cause)})
-}
-
-// serveCall runs the handler for a request and queues the response.
-func (c *conn) serveCall(ctx context.Context, r *activeRequest, id uint64, method string, body []byte, h callHandler) {
-	var res []byte
-	err := c.mesh.recoverPanic(method, func() (err error) {
-		res, err = h(ctx, c.peerID, body)
-		return err
-	})
-	if err == nil {
-		if err = c.mesh.checkMessageSize(res); err != nil {
-			res = nil
-		}
-	}
-	if ctx.Err() == nil { // the caller is still waiting
-		_, _ = c.enqueue(ctx, queuedMessage{message: message{Kind: kindReply, ID: id, Body: res, Err: toWireError(err)}})
-	}
-	c.untrackRequest(id, r)
-}
-
-// serveStream runs the handler for a stream and then queues the end of the stream.
-func (c *conn) serveStream(ctx context.Context, r *activeRequest, id uint64, method string, body []byte, h streamHandler) {
-	err := c.mesh.recoverPanic(method, func() error {
-		return h(ctx, c.peerID, body, func(b []byte) error {
-			if err := c.mesh.checkMessageSize(b); err != nil {
-				return err
-			}
-			if err := c.acquireCredit(ctx, r, int64(len(b)+messageOverheadBytes)); err != nil {
-				return err
-			}
-			_, err := c.enqueue(ctx, queuedMessage{message: message{Kind: kindStreamItem, ID: id, Body: b}})
-			return err
-		})
-	})
-	if ctx.Err() == nil {
-		_, _ = c.enqueue(ctx, queuedMessage{message: message{Kind: kindStreamEnd, ID: id, Err: toWireError(err)}})
-	}
-	c.untrackRequest(id, r)
+	delete(c.inboundRequestsByID, r.ID)
+	c.activeRequestBytes -= r.size()
 }
 
 // acquireCredit waits until the stream's credit is positive and then subtracts n bytes. The credit
@@ -182,4 +100,57 @@ func (c *conn) acquireCredit(ctx context.Context, r *activeRequest, n int64) err
 		case <-ctx.Done():
 		}
 	}
+}
+
+// startHandler serves a request or stream in a new goroutine, and sends the outcome in a message of
+// the given kind. It rejects the request if the peer has too many in flight.
+func (c *conn) startHandler(ctx context.Context, msg *message, replyKind messageKind, serve func(context.Context, *activeRequest) ([]byte, error)) {
+	ctx, cancel := context.WithCancel(ctx)
+	r := &activeRequest{message: msg, cancel: cancel, streamCreditBytes: msg.CreditBytes}
+	reply := message{Kind: replyKind, ID: msg.ID}
+	if !c.trackRequest(r) {
+		cancel()
+		reply.Err = toWireError(job.Errorf(job.Overloaded, "node_overloaded", "node %s has too many requests in flight from node %s", c.mesh.cfg.NodeID, c.peerID).WithHint("try again in a second"))
+		c.enqueueBypassingLimit(reply)
+		return
+	}
+	c.mesh.handlerWG.Go(func() {
+		defer c.untrackRequest(r)
+		reply.Err = toWireError(c.mesh.recoverPanic(msg.Method, func() (err error) {
+			reply.Body, err = serve(ctx, r)
+			return err
+		}))
+		if ctx.Err() == nil { // the caller is still waiting
+			_, _ = c.enqueue(ctx, queuedMessage{message: reply})
+		}
+	})
+}
+
+func (c *conn) serveCall(ctx context.Context, r *activeRequest) ([]byte, error) {
+	h := c.mesh.callHandlers[r.Method]
+	if h == nil {
+		return nil, c.mesh.unknownMethodError(r.Method)
+	}
+	res, err := h(ctx, c.peerID, r.Body)
+	if err := cmp.Or(err, checkMessageSize(res)); err != nil {
+		return nil, err
+	}
+	return res, nil
+}
+
+func (c *conn) serveStream(ctx context.Context, r *activeRequest) ([]byte, error) {
+	h := c.mesh.streamHandlers[r.Method]
+	if h == nil {
+		return nil, c.mesh.unknownMethodError(r.Method)
+	}
+	return nil, h(ctx, c.peerID, r.Body, func(b []byte) error {
+		if err := checkMessageSize(b); err != nil {
+			return err
+		}
+		if err := c.acquireCredit(ctx, r, int64(len(b)+messageOverheadBytes)); err != nil {
+			return err
+		}
+		_, err := c.enqueue(ctx, queuedMessage{message: message{Kind: kindStreamItem, ID: r.ID, Body: b}})
+		return err
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -112,44 +111,6 @@ func TestSlowReaderBlocksOnlyItsStream(t *testing.T) {
 	})
 }
 
-// TestStreamWindowGrows checks that a fast reader's flow-control window grows within its limit, and
-// that the bytes reserved for this growth are released when the stream ends.
-func TestStreamWindowGrows(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		_, a, b := newMeshPair(t)
-		var ahead atomic.Int64
-		b.HandleStream("flood", func(_ context.Context, _ string, _ []byte, send func([]byte) error) error {
-			for {
-				if err := send(make([]byte, 10_000)); err != nil {
-					return err
-				}
-				ahead.Add(1)
-			}
-		})
-		runMesh(t, a)
-		runMesh(t, b)
-		read, maxWindow := 0, int64(0)
-		for _, err := range a.Stream(t.Context(), "b", "flood", nil) {
-			if err != nil {
-				t.Fatal(err)
-			}
-			maxWindow = max(maxWindow, a.extraWindowBytes.Load())
-			if read++; read == 5000 {
-				break
-			}
-		}
-		if maxWindow == 0 {
-			t.Error("the window did not grow")
-		}
-		if n := a.extraWindowBytes.Load(); n != 0 {
-			t.Errorf("%d bytes of extra window are still reserved, want 0", n)
-		}
-		if n := ahead.Load() - int64(read); n > 8*28 {
-			t.Errorf("the handler is %d items ahead of the reader, want at most eight windows", n)
-		}
-	})
-}
-
 // TestStreamCancellation checks that either side can end an idle stream.
 func TestStreamCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -205,7 +166,7 @@ func TestOverload(t *testing.T) {
 			assertErrorCode(t, <-results, job.Overloaded, "node_overloaded")
 		}
 		for _, err := range a.Stream(t.Context(), "b", "echo", nil) {
-			assertErrorCode(t, err, job.Invalid, "unknown_method")
+			assertErrorCode(t, err, job.Overloaded, "node_overloaded")
 		}
 		close(free)
 		for range 10 {
@@ -223,7 +184,8 @@ func TestOverload(t *testing.T) {
 			t.Error(err)
 		}
 		synctest.Wait()
-		if n := b.sumOverConns(func(c *conn) int { return c.activeRequestBytes + len(c.inboundRequestsByID) }); n != 0 {
+		c := b.inboundConns["a"]
+		if n := c.activeRequestBytes + len(c.inboundRequestsByID); n != 0 {
 			t.Errorf("%d bytes and requests are still counted", n)
 		}
 	})
