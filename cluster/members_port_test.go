@@ -108,7 +108,7 @@ func (po *portCluster) startNode(id, dir string, initialVoters []raft.Server) *p
 		NodeID: id, Dial: dial(port.ProtoLink), Listener: p.Listener(port.ProtoLink), Log: newTestLogger(po.t),
 		PeerID: func(c net.Conn) string {
 			if pc, ok := c.(*port.Conn); ok {
-				return pc.Peer().NodeID
+				return pc.Peer.NodeID
 			}
 			return ""
 		},

@@ -3,11 +3,8 @@ package gossip
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
 	"net"
-	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -40,24 +37,13 @@ type Config struct {
 	// KnownAddresses returns additional addresses to join, such as the last known addresses of the
 	// members. It is called on every join attempt and may be nil.
 	KnownAddresses func() []string
-	// OnDuplicateID is called once per probe interval while two processes use the same node ID. It must
-	// not block. Nil does nothing.
-	OnDuplicateID func(node, address, otherAddress string)
 
 	// ProbeInterval is the time between liveness probes. Zero means 1s. A dead node is detected
 	// after about five intervals.
 	ProbeInterval time.Duration
-	// JoinRetryInterval is the base delay between attempts to join other nodes. Zero means 500ms.
-	// The actual delay depends on this node's state:
-	//   - While no peer is alive, the delay starts at this value and doubles up to 10 times this
-	//     value.
-	//   - While a peer is alive and [Meta.BootstrapUndecided] is true, the delay is 5 times this
-	//     value.
-	//   - Otherwise, the delay is 60 times this value.
+	// JoinRetryInterval is the first delay between attempts to join other nodes. It doubles up to
+	// maxJoinRetryInterval. Zero means 500ms.
 	JoinRetryInterval time.Duration
-	// LeaveTimeout limits how long Run spends announcing that this node is leaving. Zero means
-	// 350ms.
-	LeaveTimeout time.Duration
 
 	// Log receives log messages. Nil discards them.
 	Log *slog.Logger
@@ -65,27 +51,14 @@ type Config struct {
 	Registerer prometheus.Registerer
 }
 
-func (cfg Config) withDefaults() (Config, error) {
-	switch {
-	case cfg.NodeID == "" || strings.Contains(cfg.NodeID, incarnationSeparator):
-		return cfg, fmt.Errorf("gossip: Config.NodeID %q is not a valid node ID", cfg.NodeID)
-	case cfg.PacketConn == nil, cfg.Listener == nil, cfg.Dial == nil, cfg.PacketKeys == nil, cfg.LocalMeta == nil:
-		return cfg, errors.New("gossip: Config.PacketConn, Listener, Dial, PacketKeys and LocalMeta are required")
-	}
-	if _, _, err := net.SplitHostPort(cfg.AdvertiseAddress); err != nil {
-		return cfg, fmt.Errorf("the advertise address must be host:port: %w", err)
-	}
+func (cfg Config) withDefaults() Config {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
-	}
-	if cfg.OnDuplicateID == nil {
-		cfg.OnDuplicateID = func(_, _, _ string) {}
 	}
 	if cfg.KnownAddresses == nil {
 		cfg.KnownAddresses = func() []string { return nil }
 	}
 	cfg.ProbeInterval = cmp.Or(cfg.ProbeInterval, time.Second)
 	cfg.JoinRetryInterval = cmp.Or(cfg.JoinRetryInterval, 500*time.Millisecond)
-	cfg.LeaveTimeout = cmp.Or(cfg.LeaveTimeout, 350*time.Millisecond)
-	return cfg, nil
+	return cfg
 }

@@ -1,13 +1,12 @@
 package gossip
 
 import (
-	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/memberlist"
+
 	"github.com/orrery-io/orrery/cluster/port"
 	"github.com/orrery-io/orrery/internal/obs"
 )
@@ -15,13 +14,6 @@ import (
 // delegate implements memberlist's callbacks. memberlist holds its locks while it calls most of
 // these callbacks. A callback must therefore not block or call back into memberlist.
 type delegate struct{ g *Gossip }
-
-var (
-	_ memberlist.Delegate      = delegate{}
-	_ memberlist.EventDelegate = delegate{}
-	_ memberlist.AliveDelegate = delegate{}
-	_ memberlist.MergeDelegate = delegate{}
-)
 
 // NodeMeta implements memberlist.Delegate.
 func (d delegate) NodeMeta(int) []byte { return *d.g.encodedMeta.Load() }
@@ -58,40 +50,9 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	}
 	if localCluster := d.g.clusterID(); port.IsForeignCluster(localCluster, m.Meta.ClusterID) {
 		d.g.rejectForeignNode(n, m.Meta.ClusterID)
-		return foreignClusterError(localCluster, m.Meta.ClusterID)
+		return port.ErrForeignCluster
 	}
 	return nil
-}
-
-// NotifyMerge implements memberlist.MergeDelegate. During a join, memberlist calls it with the
-// nodes that the remote node knows. It fails the join if all the live nodes in that list belong to
-// another cluster.
-func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
-	localCluster, foreignCluster, hasLocalPeer := d.g.clusterID(), "", false
-	for _, n := range nodes {
-		if n.Name == d.g.incarnationName || n.State != memberlist.StateAlive {
-			continue
-		}
-		m, err := decodeWireMeta(n.Meta)
-		if err != nil {
-			continue
-		}
-		if !port.IsForeignCluster(localCluster, m.Meta.ClusterID) {
-			hasLocalPeer = true
-			continue
-		}
-		foreignCluster = m.Meta.ClusterID
-		d.g.rejectForeignNode(n, foreignCluster)
-	}
-	if hasLocalPeer || foreignCluster == "" {
-		return nil
-	}
-	return foreignClusterError(localCluster, foreignCluster)
-}
-
-func foreignClusterError(localCluster, remoteCluster string) error {
-	return fmt.Errorf("the remote node belongs to cluster %s, but this node belongs to cluster %s; "+
-		"check --join, and give each cluster its own key", remoteCluster, localCluster)
 }
 
 // memberlistLogger forwards memberlist's log messages to slog. It uses the debug level, because
@@ -100,35 +61,17 @@ func foreignClusterError(localCluster, remoteCluster string) error {
 type memberlistLogger struct {
 	log *slog.Logger
 
-	mu             sync.Mutex
-	lastUDPWarning time.Time // time of the last warning about blocked UDP
+	udpWarning sync.Once
 }
-
-// udpWarnInterval is the minimum time between warnings about blocked UDP.
-const udpWarnInterval = 10 * time.Minute
 
 // Write implements io.Writer for the standard library's logger.
 func (l *memberlistLogger) Write(line []byte) (int, error) {
 	text := strings.TrimSpace(string(line))
-	for _, mark := range []string{"[DEBUG] ", "[INFO] ", "[WARN] ", "[ERR] ", "[ERROR] ", "memberlist: "} {
-		text = strings.TrimPrefix(text, mark)
-	}
-	l.log.Debug("memberlist: " + text) //nolint:sloglint // the message comes from memberlist
+	l.log.Debug(text) //nolint:sloglint // the message comes from memberlist
 	if strings.Contains(text, "over TCP but UDP probes failed") {
-		l.warnUDP(text)
+		l.udpWarning.Do(func() {
+			l.log.Warn("UDP packets do not reach another node; falling back to TCP, which spreads changes slowly; open the cluster port for UDP", obs.Reason(text))
+		})
 	}
 	return len(line), nil
-}
-
-func (l *memberlistLogger) warnUDP(text string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if time.Since(l.lastUDPWarning) < udpWarnInterval {
-		return
-	}
-	l.lastUDPWarning = time.Now()
-	var name string
-	_, _ = fmt.Sscanf(text, "Was able to connect to %s over TCP", &name)
-	node, _ := parseIncarnationName(name)
-	l.log.Warn("UDP packets do not reach another node; falling back to TCP, which spreads changes slowly; open the cluster port for UDP", obs.Node(node))
 }

@@ -14,7 +14,7 @@
 // had passed.
 //
 // Callers see the latest live incarnation of each node ID. If two incarnations stay alive together,
-// a data directory was cloned. See Config.OnDuplicateID.
+// a data directory was cloned. See Peer.AliveAtOtherAddress.
 //
 // # Joining
 //
@@ -42,5 +42,3 @@
 // memberlist holds its locks while it calls the callbacks in delegate.go. These callbacks must not
 // block or call back into memberlist.
 package gossip
-
-//go:generate go tool -modfile=../../tools.mod msgp -unexported=true -tests=false -io=false -file=meta.go -o=meta_gen.go

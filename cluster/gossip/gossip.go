@@ -9,14 +9,17 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/orrery-io/orrery/cluster/internal/logrepeat"
 	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/metric"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -24,31 +27,24 @@ import (
 type Gossip struct {
 	cfg             Config
 	log             *slog.Logger
-	metrics         *metrics
+	repeats         logrepeat.Filter
+	rejectedPackets prometheus.Counter
 	incarnationName string // this process's name in memberlist
 	encodedMeta     atomic.Pointer[[]byte]
 	ownMeta         atomic.Pointer[Meta]
 	knownPeers      *peerRegistry
-	peersChanged    chan struct{} // capacity 1; a peer joined, left or changed
-	metaUpdated     chan struct{} // capacity 1; UpdateMeta was called
-	runningSession  atomic.Pointer[memberlistSession]
+	peersChanged    chan struct{}                  // capacity 1; a peer joined, left or changed
+	metaUpdated     chan struct{}                  // capacity 1; UpdateMeta was called
+	running         atomic.Pointer[memberlistNode] // nil unless Run is running
+	suggestedAddrs  chan string                    // capacity 1; see JoinInBackground
 
-	backgroundJoinAddrs chan string // capacity 1; an address passed to JoinInBackground
-	triedAllSeeds       atomic.Bool // every configured address has been tried once
+	triedAllSeeds atomic.Bool // every configured address has been tried once
 
-	mu               sync.Mutex
-	onChange         []func()
-	extraSeeds       []string                    // addresses that Join reached successfully; they are retried like SeedAddresses
-	logThrottleByKey map[string]logThrottleState // state for rate limiting log messages, by address or peer
+	mu       sync.Mutex
+	onChange []func()
 }
 
-// memberlistSession holds the resources that exist only while Run is running.
-type memberlistSession struct {
-	memberlist memberlistNode
-	transport  *transport
-}
-
-// memberlistNode is the part of *memberlist.Memberlist that a session uses. It is an interface to
+// memberlistNode is the part of *memberlist.Memberlist that Gossip uses. It is an interface to
 // reduce build time: memberlist.Memberlist contains a generic B-tree, which Go would otherwise
 // compile again in every package that refers to Gossip, even indirectly.
 type memberlistNode interface {
@@ -58,46 +54,20 @@ type memberlistNode interface {
 	Shutdown() error
 }
 
-// errNotRunning is returned by Join before Run starts and after it stops.
-var errNotRunning = errors.New("gossip is not running")
-
-// New validates cfg and returns a Gossip. It starts no goroutines. Its errors are written for the
+// New returns a Gossip. It starts no goroutines. Its errors are written for the
 // operator who starts the node.
 func New(cfg Config) (*Gossip, error) {
-	cfg, err := cfg.withDefaults()
-	if err != nil {
-		return nil, err
-	}
+	cfg = cfg.withDefaults()
 	g := &Gossip{
 		cfg: cfg, log: cfg.Log, incarnationName: incarnationName(cfg.NodeID, time.Now()),
 		knownPeers:   &peerRegistry{incarnations: make(map[string]*incarnation)},
 		peersChanged: make(chan struct{}, 1), metaUpdated: make(chan struct{}, 1),
-		backgroundJoinAddrs: make(chan string, 1), logThrottleByKey: make(map[string]logThrottleState),
+		suggestedAddrs: make(chan string, 1), rejectedPackets: metric.Counter(cfg.Registerer, "orrery_gossip_packets_rejected_total", "Gossip packets that could not be decrypted with any of this node's cluster keys."),
 	}
-	g.metrics = newMetrics(g, cfg.Registerer)
 	if _, err := g.reloadOwnMeta(); err != nil {
 		return nil, err
 	}
-	largest := *g.ownMeta.Load()
-	largest.ClusterID, largest.Version = maxLengthClusterID, ""
-	if _, err := (wireMeta{Meta: largest, HostnameAddress: g.hostnameAddressOrEmpty()}).encode(); err != nil {
-		return nil, err
-	}
 	return g, nil
-}
-
-// maxLengthClusterID is a placeholder of the maximum length for a cluster ID. A node may start
-// without a cluster ID, and its metadata grows when it gets an ID. New uses the placeholder to
-// check that the metadata will still be within memberlist's size limit.
-const maxLengthClusterID = "00000000000000000000000000000000"
-
-// hostnameAddressOrEmpty returns the advertised address if it contains a host name, or "" if it
-// contains an IP address.
-func (g *Gossip) hostnameAddressOrEmpty() string {
-	if _, err := netip.ParseAddrPort(g.cfg.AdvertiseAddress); err == nil {
-		return ""
-	}
-	return g.cfg.AdvertiseAddress
 }
 
 // reloadOwnMeta calls Config.LocalMeta, stores the result and reports whether it changed.
@@ -107,7 +77,11 @@ func (g *Gossip) reloadOwnMeta() (bool, error) {
 	if old != nil && *old == meta {
 		return false, nil
 	}
-	b, err := wireMeta{Meta: meta, HostnameAddress: g.hostnameAddressOrEmpty()}.encode()
+	wire := wireMeta{Meta: meta}
+	if _, err := netip.ParseAddrPort(g.cfg.AdvertiseAddress); err != nil {
+		wire.HostnameAddress = g.cfg.AdvertiseAddress
+	}
+	b, err := wire.encode()
 	if err != nil {
 		return false, err
 	}
@@ -123,33 +97,30 @@ func (g *Gossip) clusterID() string { return g.ownMeta.Load().ClusterID }
 // a clean shutdown.
 func (g *Gossip) Run(ctx context.Context) error {
 	self, err := g.resolveAdvertiseAddress(ctx)
+	t := startTransport(ctx, g.cfg, g.rejectedPackets, self)
+	defer t.Shutdown() //nolint:errcheck // always nil
+	if ctx.Err() != nil {
+		return nil //nolint:nilerr // stopped while resolving the address
+	}
 	if err == nil {
 		_, err = g.reloadOwnMeta()
 	}
 	if err != nil {
-		if ctx.Err() != nil {
-			err = nil
-		}
-		return errors.Join(err, ignoreClosed(g.cfg.PacketConn.Close()), ignoreClosed(g.cfg.Listener.Close()))
+		return err
 	}
-	s := &memberlistSession{transport: newTransport(g.cfg, g.metrics, self)}
-	s.transport.start()
-	if s.memberlist, err = memberlist.Create(g.memberlistConfig(s.transport)); err != nil {
-		return errors.Join(fmt.Errorf("start gossip: %w", err), s.transport.Shutdown())
+	var list memberlistNode
+	if list, err = memberlist.Create(g.memberlistConfig(t)); err != nil {
+		return fmt.Errorf("start gossip: %w", err)
 	}
-	g.runningSession.Store(s)
+	g.running.Store(&list)
 	var work sync.WaitGroup
-	work.Go(func() { g.joinLoop(ctx, s) })
-	work.Go(func() { g.backgroundJoinLoop(ctx, s) })
-	work.Go(func() { g.eventLoop(ctx, s) })
-	<-ctx.Done()
-	s.transport.cancelDials() // this does not affect the leave message below, which is sent over UDP
+	work.Go(func() { g.joinLoop(ctx) })
+	g.eventLoop(ctx, list)
 	work.Wait()
-	g.runningSession.Store(nil)
-	if err := s.memberlist.Leave(g.cfg.LeaveTimeout); err != nil {
-		g.log.DebugContext(context.WithoutCancel(ctx), "could not announce that this node is leaving", obs.Err(err))
-	}
-	return s.memberlist.Shutdown()
+	g.running.Store(nil)
+	const leaveTimeout = 350 * time.Millisecond
+	_ = list.Leave(leaveTimeout) // otherwise, the peers' probes detect that this node is gone
+	return list.Shutdown()
 }
 
 func (g *Gossip) memberlistConfig(t *transport) *memberlist.Config {
@@ -157,7 +128,7 @@ func (g *Gossip) memberlistConfig(t *transport) *memberlist.Config {
 	conf := memberlist.DefaultLANConfig()
 	conf.Name = g.incarnationName
 	conf.Transport = t
-	conf.Delegate, conf.Events, conf.Alive, conf.Merge = d, d, d, d
+	conf.Delegate, conf.Events, conf.Alive = d, d, d
 	conf.Logger = log.New(&memberlistLogger{log: g.log}, "", 0)
 	conf.TCPTimeout = streamTimeout
 	conf.ProbeInterval = g.cfg.ProbeInterval
@@ -176,7 +147,7 @@ const streamTimeout = 5 * time.Second
 // resolveAdvertiseAddress returns the IP address to advertise. It retries failed lookups, because
 // the host name may not be in DNS yet.
 func (g *Gossip) resolveAdvertiseAddress(ctx context.Context) (netip.AddrPort, error) {
-	for pause := g.cfg.JoinRetryInterval; ; pause = min(2*pause, 10*g.cfg.JoinRetryInterval) {
+	for pause := g.cfg.JoinRetryInterval; ; pause = min(2*pause, maxJoinRetryInterval) {
 		addrs, err := resolve(ctx, g.cfg.AdvertiseAddress)
 		if err == nil {
 			return addrs[0], nil
@@ -185,15 +156,14 @@ func (g *Gossip) resolveAdvertiseAddress(ctx context.Context) (netip.AddrPort, e
 			return netip.AddrPort{}, bad
 		}
 		g.log.WarnContext(ctx, "cannot resolve the advertise address yet; retrying", obs.Addr(g.cfg.AdvertiseAddress), obs.Err(err))
-		if !ctxutil.Sleep(ctx, jitter(pause)) {
+		if !ctxutil.Sleep(ctx, pause) {
 			return netip.AddrPort{}, context.Cause(ctx)
 		}
 	}
 }
 
-// eventLoop runs the OnChange callbacks, broadcasts metadata changes and checks for duplicate node
-// IDs until ctx is done.
-func (g *Gossip) eventLoop(ctx context.Context, s *memberlistSession) {
+// eventLoop runs the OnChange callbacks and broadcasts metadata changes until ctx is done.
+func (g *Gossip) eventLoop(ctx context.Context, list memberlistNode) {
 	tick := time.NewTicker(g.cfg.ProbeInterval)
 	defer tick.Stop()
 	for {
@@ -203,19 +173,16 @@ func (g *Gossip) eventLoop(ctx context.Context, s *memberlistSession) {
 		case <-g.peersChanged:
 			g.runCallbacks()
 		case <-g.metaUpdated:
-			g.broadcastMeta(ctx, s)
+			g.broadcastMeta(ctx, list)
 		case <-tick.C:
-			g.broadcastMeta(ctx, s)
+			g.broadcastMeta(ctx, list)
 			g.knownPeers.pruneDead()
-			for _, n := range g.knownPeers.findDuplicateIDs(probesUntilDuplicateID * g.cfg.ProbeInterval) {
-				g.cfg.OnDuplicateID(n.nodeID, n.oldestAddr, n.newestAddr)
-			}
 		}
 	}
 }
 
 // broadcastMeta sends this node's metadata to its peers if it has changed.
-func (g *Gossip) broadcastMeta(ctx context.Context, s *memberlistSession) {
+func (g *Gossip) broadcastMeta(ctx context.Context, list memberlistNode) {
 	changed, err := g.reloadOwnMeta()
 	if err != nil {
 		g.log.ErrorContext(ctx, "cannot broadcast node metadata", obs.Err(err))
@@ -224,46 +191,30 @@ func (g *Gossip) broadcastMeta(ctx context.Context, s *memberlistSession) {
 	if !changed {
 		return
 	}
-	if err := s.memberlist.UpdateNode(g.cfg.ProbeInterval); err != nil {
+	if err := list.UpdateNode(g.cfg.ProbeInterval); err != nil {
 		g.log.DebugContext(ctx, "node metadata has not been broadcast yet", obs.Err(err)) // memberlist keeps trying
 	}
-	g.signalChange() // this node's cluster ID may have changed, which affects the nodes that Peers returns
+	chanutil.Notify(g.peersChanged) // this node's cluster ID may have changed, which affects the nodes that Peers returns
 }
-
-// probesUntilDuplicateID is the number of probe intervals after which two live processes with the
-// same node ID are reported as duplicates. The delay avoids a false report after a restart, when
-// the old process appears to be alive until memberlist detects its failure.
-const probesUntilDuplicateID = 30
 
 // onPeerEvent records that one process (incarnation) of a node is alive or dead.
 func (g *Gossip) onPeerEvent(n *memberlist.Node, alive bool) {
 	g.knownPeers.recordIncarnation(n, alive)
-	node, _ := parseIncarnationName(n.Name)
-	if node == g.cfg.NodeID {
-		return
-	}
-	g.signalChange()
-	addr := net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))
-	g.log.Debug("gossip peer state changed", obs.Node(node), obs.Addr(addr), slog.Bool("alive", alive))
+	chanutil.Notify(g.peersChanged)
 }
 
 // rejectForeignNode logs the rejection of a node from another cluster. It also removes the node
 // from the known peers. The node may have been admitted earlier, when it had no cluster ID yet.
 func (g *Gossip) rejectForeignNode(n *memberlist.Node, cluster string) {
 	if g.knownPeers.remove(n.Name) {
-		g.signalChange()
+		chanutil.Notify(g.peersChanged)
 	}
 	node, _ := parseIncarnationName(n.Name)
-	if !g.shouldLog("foreign "+n.Name, cluster, 0, partiallyJoinedLogInterval) {
+	if !g.repeats.Allow(n.Name) {
 		return
 	}
-	g.metrics.rejectedForeignNodes.Inc()
 	g.log.Warn("rejected a node from another cluster; check --join, and give each cluster its own key",
-		obs.Node(node), obs.Addr(net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))), slog.String("peer_cluster", cluster))
-}
-
-func (g *Gossip) signalChange() {
-	chanutil.Notify(g.peersChanged)
+		obs.Node(node), obs.Addr(n.Address()), slog.String("peer_cluster", cluster))
 }
 
 func (g *Gossip) runCallbacks() {
@@ -302,14 +253,4 @@ func (g *Gossip) Peer(node string) (Peer, bool) {
 		}
 	}
 	return Peer{}, false
-}
-
-func (g *Gossip) alivePeerCount() int {
-	n := 0
-	for _, p := range g.Peers() {
-		if p.Alive {
-			n++
-		}
-	}
-	return n
 }

@@ -17,14 +17,14 @@ import (
 func TestNodesFindEachOther(t *testing.T) {
 	t.Parallel()
 	runCase(t, "through one seed address", func(t *testing.T, nw *testNetwork) {
-		a := nw.start(t, "n-a", nodeOptions{meta: Meta{ClusterID: "c", HTTPAddress: "http://a:7700", Version: "1", BootstrapExpect: 3, Draining: true}})
+		a := nw.start(t, "n-a", nodeOptions{meta: Meta{ClusterID: "c", HTTPAddress: "http://a:7700", BootstrapExpect: 3, Draining: true}})
 		b := nw.start(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}})
 		c := nw.start(t, "n-c", nodeOptions{seedAddresses: []string{b.addr()}})
 		a.awaitAlive("n-b", "n-c")
 		b.awaitAlive("n-a", "n-c")
 		c.awaitAlive("n-a", "n-b")
 		p, ok := c.Peer("n-a")
-		if want := (Meta{ClusterID: "c", HTTPAddress: "http://a:7700", Version: "1", BootstrapExpect: 3, Draining: true}); !ok || p.Meta != want || p.Address != a.addr() {
+		if want := (Meta{ClusterID: "c", HTTPAddress: "http://a:7700", BootstrapExpect: 3, Draining: true}); !ok || p.Meta != want || p.Address != a.addr() {
 			t.Errorf("peer n-a = %+v, want its metadata and address", p)
 		}
 		if text := a.log.String() + b.log.String() + c.log.String(); text != "" {
@@ -58,11 +58,11 @@ func TestNodesFindEachOther(t *testing.T) {
 		}
 		b.awaitAlive("n-a")
 		a.awaitAlive("n-b")
-		if err := a.Join(t.Context(), "127.0.0.1:1", "nonsense"); err == nil ||
-			!strings.Contains(err.Error(), "127.0.0.1:1: ") || !strings.Contains(err.Error(), "nonsense: ") {
+		if err := a.Join(t.Context(), "127.0.0.1:1"); err == nil ||
+			!strings.Contains(err.Error(), "127.0.0.1:1: ") {
 			t.Errorf("Join = %v", err)
 		}
-		if targets := a.unreachedTargets(t.Context()); len(targets) > 0 {
+		if targets := a.joinUnreached(t.Context()); len(targets) > 0 {
 			t.Errorf("the node keeps retrying %v after a failed join", targets)
 		}
 	})
@@ -125,11 +125,11 @@ func TestSameAddressAfterRestart(t *testing.T) {
 	t.Parallel()
 	runOnNetwork(t, func(t *testing.T, nw *testNetwork) {
 		a := nw.start(t, "n-a", nodeOptions{})
-		b := nw.start(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}, meta: Meta{Version: "1"}})
+		b := nw.start(t, "n-b", nodeOptions{seedAddresses: []string{a.addr()}, meta: Meta{HTTPAddress: "1"}})
 		a.awaitAlive("n-b")
 		b.kill()
-		again := nw.start(t, "n-b", nodeOptions{listen: b.addr(), meta: Meta{Version: "2"}, seedAddresses: []string{a.addr()}})
-		a.await("the new incarnation", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Alive && p.Version == "2" })
+		again := nw.start(t, "n-b", nodeOptions{listen: b.addr(), meta: Meta{HTTPAddress: "2"}, seedAddresses: []string{a.addr()}})
+		a.await("the new incarnation", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Alive && p.HTTPAddress == "2" })
 		again.awaitAlive("n-a")
 	})
 }
@@ -137,12 +137,9 @@ func TestSameAddressAfterRestart(t *testing.T) {
 func TestDuplicateIDIsReported(t *testing.T) {
 	t.Parallel()
 	runOnNetwork(t, func(t *testing.T, nw *testNetwork) {
-		n := nw.start(t, "n-a", nodeOptions{configure: func(cfg *Config) {
-			cfg.OnDuplicateID = func(node, _, _ string) { cfg.Log.Error("duplicate", "id", node) }
-		}})
+		n := nw.start(t, "n-a", nodeOptions{})
 		nw.start(t, "n-b", nodeOptions{seedAddresses: []string{n.addr()}})
 		nw.start(t, "n-b", nodeOptions{seedAddresses: []string{n.addr()}})
-		n.awaitLog("duplicate id=n-b")
 		n.await("an ambiguous address", func(peers []Peer) bool { return len(peers) == 1 && peers[0].AliveAtOtherAddress })
 	})
 }
@@ -153,7 +150,7 @@ func TestForeignCluster(t *testing.T) {
 		a := nw.start(t, "n-a", nodeOptions{meta: Meta{ClusterID: "one"}})
 		b := nw.start(t, "n-b", nodeOptions{meta: Meta{ClusterID: "two"}, seedAddresses: []string{a.addr()}})
 		a.awaitLog("rejected a node from another cluster")
-		b.awaitLog("belongs to cluster one, but this node belongs to cluster two")
+		b.awaitLog("peer_cluster=one")
 		a.awaitAlive()
 		b.awaitAlive()
 	})
@@ -190,8 +187,8 @@ func TestPacketsLost(t *testing.T) {
 		// succeeds.
 		a.awaitLog("UDP packets do not reach another node")
 		a.awaitAlive("n-b")
-		b.meta.Store(&Meta{Version: "2"})
-		a.await("the new version", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Version == "2" })
+		b.meta.Store(&Meta{HTTPAddress: "2"})
+		a.await("the new version", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.HTTPAddress == "2" })
 	})
 }
 
@@ -230,9 +227,9 @@ func TestGarbagePacketsAreCounted(t *testing.T) {
 			}
 		}
 		a.await("the rejected packets to be counted", func([]Peer) bool { return a.rejectedPackets() >= 6 })
-		b.meta.Store(&Meta{Version: "2"})
+		b.meta.Store(&Meta{HTTPAddress: "2"})
 		b.UpdateMeta()
-		a.await("the new version", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.Version == "2" })
+		a.await("the new version", func([]Peer) bool { p, _ := a.Peer("n-b"); return p.HTTPAddress == "2" })
 	})
 }
 
@@ -248,16 +245,11 @@ func TestNewRejectsInvalidConfig(t *testing.T) {
 		change func(*Config)
 		want   string
 	}{
-		{"empty ID", func(c *Config) { c.NodeID = "" }, "not a valid node ID"},
-		{"ID with the incarnation separator", func(c *Config) { c.NodeID = "n@1" }, "not a valid node ID"},
-		{"no port", func(c *Config) { c.AdvertiseAddress = "10.0.0.1" }, "must be host:port"},
-		{"no keys", func(c *Config) { c.PacketKeys = nil }, "required"},
 		{"addresses too long", func(c *Config) {
 			c.AdvertiseAddress = strings.Repeat("a", 250) + ":7701"
 			c.LocalMeta = func() Meta { return Meta{HTTPAddress: "http://" + strings.Repeat("b", 250)} }
 		}, "too long"},
 		{"valid", func(*Config) {}, ""},
-		{"long version", func(c *Config) { c.LocalMeta = func() Meta { return Meta{Version: strings.Repeat("v", 600)} } }, ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -278,15 +270,6 @@ func errText(err error) string {
 	return err.Error()
 }
 
-func TestJitterBounds(t *testing.T) {
-	t.Parallel()
-	for range 1000 {
-		if d := jitter(time.Second); d < 750*time.Millisecond || d > 1250*time.Millisecond {
-			t.Fatal(d)
-		}
-	}
-}
-
 // TestStopWhileJoining checks that stopping a node does not wait for an unresponsive peer, either
 // while dialing or while reading from the connection.
 func TestStopWhileJoining(t *testing.T) {
@@ -304,7 +287,9 @@ func TestStopWhileJoining(t *testing.T) {
 					}
 					mine, other := net.Pipe()
 					go func() {
-						_, _ = other.Read(make([]byte, 1))
+						if _, err := other.Read(make([]byte, 1)); err != nil {
+							return // the trial connection
+						}
 						asked <- struct{}{}
 						_, err := io.Copy(io.Discard, other) // returns when the node closes its end
 						cause <- err

@@ -14,7 +14,7 @@ func (*testNode) refusingDialFunc(context.Context, string, string) (net.Conn, er
 }
 
 func FuzzDecodeWireMeta(f *testing.F) {
-	b, err := wireMeta{Meta: Meta{ClusterID: "c", HTTPAddress: "http://h", Version: "v", BootstrapExpect: 3, BootstrapUndecided: true}, HostnameAddress: "h:1"}.encode()
+	b, err := wireMeta{Meta: Meta{ClusterID: "c", HTTPAddress: "http://h", BootstrapExpect: 3, BootstrapUndecided: true}, HostnameAddress: "h:1"}.encode()
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func FuzzDecryptPacket(f *testing.F) {
 func TestWireMetaIgnoresUnknownFields(t *testing.T) {
 	t.Parallel()
 	// {"m": {"c": "x", "new": [1, {"a": 2}]}, "also": 1}
-	b := []byte("\x82\xa1m\x82\xa1c\xa1x\xa3new\x92\x01\x81\xa1a\x02\xa4also\x01")
+	b := []byte(`{"m":{"c":"x","new":[1]},"also":1}`)
 	m, err := decodeWireMeta(b)
 	if err != nil || m.Meta.ClusterID != "x" {
 		t.Errorf("decodeWireMeta = %+v, %v; want cluster ID x", m, err)
@@ -63,7 +63,7 @@ func TestNewestLiveIncarnationWins(t *testing.T) {
 	t.Parallel()
 	r := &peerRegistry{incarnations: make(map[string]*incarnation)}
 	put := func(at int64, version string, alive bool) {
-		b, err := wireMeta{Meta: Meta{Version: version}}.encode()
+		b, err := wireMeta{Meta: Meta{HTTPAddress: version}}.encode()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -72,7 +72,7 @@ func TestNewestLiveIncarnationWins(t *testing.T) {
 	want := func(version string, alive bool) {
 		t.Helper()
 		peers := r.peers("n-a", "")
-		if len(peers) != 1 || peers[0].Version != version || peers[0].Alive != alive {
+		if len(peers) != 1 || peers[0].HTTPAddress != version || peers[0].Alive != alive {
 			t.Errorf("got %+v, want version %s", peers, version)
 		}
 	}

@@ -3,7 +3,6 @@ package gossip
 import (
 	"cmp"
 	"maps"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
 	"github.com/orrery-io/orrery/cluster/port"
 )
 
@@ -44,11 +44,8 @@ func parseIncarnationName(name string) (node string, at int64) {
 	return node, at
 }
 
-// These constants limit how long a dead peer is retained and how many dead peers are retained.
-const (
-	deadPeerRetention = 24 * time.Hour
-	maxDeadPeers      = 256
-)
+// deadPeerRetention is how long a dead peer is retained.
+const deadPeerRetention = 24 * time.Hour
 
 // peerRegistry holds all known incarnations, keyed by incarnation name.
 type peerRegistry struct {
@@ -68,7 +65,7 @@ func (r *peerRegistry) recordIncarnation(n *memberlist.Node, alive bool) {
 	if err != nil {
 		return // NotifyAlive has already rejected a node with invalid metadata
 	}
-	address := cmp.Or(m.HostnameAddress, net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port))))
+	address := cmp.Or(m.HostnameAddress, n.Address())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	i := r.incarnations[n.Name]
@@ -92,20 +89,13 @@ func (r *peerRegistry) remove(name string) bool {
 	return known
 }
 
-// pruneDead deletes incarnations that have been dead for longer than deadPeerRetention. If more
-// than maxDeadPeers dead incarnations remain, it also deletes those that died first.
+// pruneDead deletes incarnations that have been dead for longer than deadPeerRetention.
 func (r *peerRegistry) pruneDead() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	gone := slices.SortedFunc(maps.Keys(r.incarnations), func(a, b string) int {
-		return r.incarnations[b].peer.StateChangedAt.Compare(r.incarnations[a].peer.StateChangedAt)
+	maps.DeleteFunc(r.incarnations, func(_ string, i *incarnation) bool {
+		return !i.peer.Alive && time.Since(i.peer.StateChangedAt) > deadPeerRetention
 	})
-	gone = slices.DeleteFunc(gone, func(name string) bool { return r.incarnations[name].peer.Alive })
-	for i, name := range gone {
-		if i >= maxDeadPeers || time.Since(r.incarnations[name].peer.StateChangedAt) > deadPeerRetention {
-			delete(r.incarnations, name)
-		}
-	}
 }
 
 // peers returns all nodes except self, sorted by ID. Nodes of other clusters are omitted. Each node
@@ -127,7 +117,9 @@ func (r *peerRegistry) peers(self, cluster string) []Peer {
 	for _, s := range best {
 		peer := s.peer
 		for _, t := range r.incarnations {
-			peer.AliveAtOtherAddress = peer.AliveAtOtherAddress || t.peer.Alive && t.peer.NodeID == peer.NodeID && t.peer.Address != peer.Address
+			if t.peer.Alive && t.peer.NodeID == peer.NodeID && t.peer.Address != peer.Address {
+				peer.AliveAtOtherAddress = true
+			}
 		}
 		list = append(list, peer)
 	}
@@ -143,28 +135,4 @@ func (i *incarnation) supersedes(t *incarnation) bool {
 		return i.peer.Alive
 	}
 	return i.startedUnixNano > t.startedUnixNano
-}
-
-// nodeIDConflict describes a node ID that two processes are using.
-type nodeIDConflict struct{ nodeID, oldestAddr, newestAddr string }
-
-// findDuplicateIDs returns the nodes that have had two live incarnations for longer than minAge.
-func (r *peerRegistry) findDuplicateIDs(minAge time.Duration) []nodeIDConflict {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	alive := make(map[string][]*incarnation)
-	for _, s := range r.incarnations {
-		if s.peer.Alive && time.Since(s.peer.StateChangedAt) > minAge {
-			alive[s.peer.NodeID] = append(alive[s.peer.NodeID], s)
-		}
-	}
-	var found []nodeIDConflict
-	for node, incarnations := range alive {
-		if len(incarnations) < 2 {
-			continue
-		}
-		slices.SortFunc(incarnations, func(a, b *incarnation) int { return cmp.Compare(a.startedUnixNano, b.startedUnixNano) })
-		found = append(found, nodeIDConflict{nodeID: node, oldestAddr: incarnations[0].peer.Address, newestAddr: incarnations[len(incarnations)-1].peer.Address})
-	}
-	return found
 }

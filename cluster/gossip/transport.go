@@ -3,56 +3,49 @@ package gossip
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/memberlist"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 const (
-	maxPacketBytes   = 64 << 10
-	packetQueueSize  = 256                    // received packets that memberlist has not read yet
-	acceptRetryDelay = 100 * time.Millisecond // delay after a temporary read or accept error
+	maxPacketBytes  = 64 << 10
+	packetQueueSize = 256                    // received packets that memberlist has not read yet
+	readRetryDelay  = 100 * time.Millisecond // delay after a temporary read error
 )
 
 // transport implements memberlist.NodeAwareTransport and encrypts its packets. Its goroutines run
-// from start until Shutdown.
+// from startTransport until Shutdown.
 type transport struct {
-	cfg            Config
-	metrics        *metrics
-	advertisedAddr netip.AddrPort
-	packets        chan *memberlist.Packet
-	streams        chan net.Conn
+	cfg             Config
+	rejectedPackets prometheus.Counter
+	advertisedAddr  netip.AddrPort
+	packets         chan *memberlist.Packet
+	streams         chan net.Conn
 
-	ctx         context.Context //nolint:containedctx // cancelled by Shutdown; memberlist's interface passes no context
-	stop        context.CancelFunc
-	dialCtx     context.Context //nolint:containedctx // for outgoing connections; cancelled by cancelDials
-	cancelDials context.CancelFunc
-	loopsWG     sync.WaitGroup
-
-	mu         sync.Mutex
-	dialErrors map[string]error // last dial error for each address that is being joined
+	ctx     context.Context //nolint:containedctx // cancelled by Shutdown; memberlist's interface passes no context
+	stop    context.CancelFunc
+	dialCtx context.Context //nolint:containedctx // for outgoing connections; cancelled before the node announces that it is leaving
+	loopsWG sync.WaitGroup
 }
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
-func newTransport(cfg Config, m *metrics, self netip.AddrPort) *transport {
+func startTransport(dialCtx context.Context, cfg Config, rejectedPackets prometheus.Counter, self netip.AddrPort) *transport {
 	t := &transport{
-		cfg: cfg, metrics: m, advertisedAddr: self, dialErrors: make(map[string]error),
+		cfg: cfg, rejectedPackets: rejectedPackets, advertisedAddr: self, dialCtx: dialCtx,
 		packets: make(chan *memberlist.Packet, packetQueueSize), streams: make(chan net.Conn),
 	}
 	t.ctx, t.stop = context.WithCancel(context.Background())
-	t.dialCtx, t.cancelDials = context.WithCancel(t.ctx)
-	return t
-}
-
-func (t *transport) start() {
 	t.loopsWG.Go(t.receiveLoop)
 	t.loopsWG.Go(t.acceptLoop)
+	return t
 }
 
 // receiveLoop reads packets until Shutdown. It drops packets when the queue to memberlist is full.
@@ -65,18 +58,17 @@ func (t *transport) receiveLoop() {
 			return
 		}
 		if err != nil { // keep reading: an error, such as an ICMP error, affects only one packet
-			t.sleepAfterError()
+			ctxutil.Sleep(t.ctx, readRetryDelay)
 			continue
 		}
 		plain, err := decryptPacket(t.cfg.PacketKeys(), buf[:n])
 		if err != nil {
-			t.metrics.undecryptablePackets.Inc()
+			t.rejectedPackets.Inc()
 			continue
 		}
 		select {
 		case t.packets <- &memberlist.Packet{Buf: plain, From: from, Timestamp: at}:
 		default:
-			t.metrics.droppedPackets.Inc()
 		}
 	}
 }
@@ -85,15 +77,8 @@ func (t *transport) receiveLoop() {
 func (t *transport) acceptLoop() {
 	for {
 		conn, err := t.cfg.Listener.Accept()
-		if t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
-			if err == nil {
-				_ = conn.Close()
-			}
-			return
-		}
 		if err != nil {
-			t.sleepAfterError()
-			continue
+			return // the listener of the cluster port fails only when it is closed
 		}
 		select {
 		case t.streams <- conn:
@@ -101,13 +86,6 @@ func (t *transport) acceptLoop() {
 			_ = conn.Close()
 			return
 		}
-	}
-}
-
-func (t *transport) sleepAfterError() {
-	select {
-	case <-t.ctx.Done():
-	case <-time.After(acceptRetryDelay):
 	}
 }
 
@@ -148,65 +126,20 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport.
 func (t *transport) DialAddressTimeout(addr memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeoutCause(t.dialCtx, timeout, fmt.Errorf("%s did not respond within %s: %w", addr.Addr, timeout, os.ErrDeadlineExceeded))
+	ctx, cancel := context.WithTimeout(t.dialCtx, timeout)
 	defer cancel()
 	node, _ := parseIncarnationName(addr.Name)
 	conn, err := t.cfg.Dial(ctx, addr.Addr, node)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if _, asked := t.dialErrors[addr.Addr]; asked {
-		t.dialErrors[addr.Addr] = err
-	}
 	if err != nil {
 		return nil, err
 	}
-	return &outboundConn{Conn: conn, stopCloseOnCancel: context.AfterFunc(t.dialCtx, func() { _ = conn.Close() })}, nil
-}
-
-// outboundConn is an outgoing connection that is closed when cancelDials is called. memberlist does
-// not accept a context, so closing the connection is the only way to interrupt an exchange in
-// progress.
-type outboundConn struct {
-	net.Conn
-	stopCloseOnCancel func() bool
-}
-
-// Close implements net.Conn.
-func (c *outboundConn) Close() error {
-	c.stopCloseOnCancel()
-	return c.Conn.Close()
-}
-
-// trackDialErrors starts recording the errors of dials to addr.
-func (t *transport) trackDialErrors(addr string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.dialErrors[addr] = nil
-}
-
-// takeDialError returns the error of the last dial to addr since the call to trackDialErrors. It
-// also stops tracking addr. Callers need this method to get the original error value, because
-// memberlist keeps only the error's text.
-func (t *transport) takeDialError(addr string) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	err := t.dialErrors[addr]
-	delete(t.dialErrors, addr)
-	return err
+	return ctxutil.NewConn(t.dialCtx, conn), nil
 }
 
 // Shutdown implements memberlist.Transport.
 func (t *transport) Shutdown() error {
 	t.stop()
-	err := errors.Join(ignoreClosed(t.cfg.PacketConn.Close()), ignoreClosed(t.cfg.Listener.Close()))
+	_, _ = t.cfg.PacketConn.Close(), t.cfg.Listener.Close()
 	t.loopsWG.Wait()
-	return err
-}
-
-// ignoreClosed returns nil if err is net.ErrClosed, and err otherwise.
-func ignoreClosed(err error) error {
-	if errors.Is(err, net.ErrClosed) {
-		return nil
-	}
-	return err
+	return nil
 }

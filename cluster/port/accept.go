@@ -1,6 +1,7 @@
 package port
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -8,125 +9,107 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"os"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-// acceptConn starts the handshake of an inbound connection.
+// acceptConn starts the handshake of an inbound connection, which must finish within
+// Config.HandshakeTimeout.
 func (p *Port) acceptConn(c net.Conn) {
-	conn := newTCPConn(c)
-	_ = conn.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
-	h := p.handshakeLimiter.add(conn)
-	if h == nil {
-		_ = conn.Close()
-		return
-	}
+	tcp := newTCPConn(c)
+	_ = tcp.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
+	host, _, _ := net.SplitHostPort(c.RemoteAddr().String())
+	p.handshakeLimiter.add(tcp, host)
 	p.inboundHandshakeWG.Go(func() {
-		defer p.handshakeLimiter.release(h)
-		p.serverHandshake(h)
+		defer context.AfterFunc(p.ctx, func() { _ = tcp.Close() })()
+		if reason, err := p.serverHandshake(tcp); reason != "" {
+			p.recordRejection(reason, err, c.RemoteAddr())
+			_ = tcp.Close()
+		}
 	})
 }
 
-// serverHandshake performs the TLS handshake and the hello exchange for an inbound connection. It
-// then delivers the connection to the listener for the negotiated protocol. Both steps must finish
-// before the deadline that is already set on the connection.
-func (p *Port) serverHandshake(s *pendingHandshake) {
-	limiter := &handshakeSizeLimiter{Conn: s.tcp}
-	conn := tls.Server(limiter, p.serverTLSConfig)
-	reject := func(reason string, err error) {
-		if p.handshakeLimiter.release(s) {
-			reason, err = reasonEvicted, nil
-		}
-		p.recordRejection(reason, err, s.tcp.RemoteAddr())
-		_ = s.tcp.Close()
+// serverHandshake authenticates the peer and then calls exchangeHellos. If the connection is rejected,
+// it returns the reason and any error that explains it.
+func (p *Port) serverHandshake(tcp *tcpConn) (rejectReason string, _ error) {
+	limiter := &handshakeSizeLimiter{Conn: tcp}
+	c := &Conn{Conn: tls.Server(limiter, p.serverTLSConfig), tcp: tcp, port: p}
+	err := c.HandshakeContext(p.ctx)
+	if err == nil {
+		limiter.handshakeDone = true
+		c.Peer, err = p.cfg.Keyring.AuthenticatePeer(c.ConnectionState())
+	} else {
+		p.sendHandshakeError(tcp, err)
 	}
-	// The handshake does not need a cancelable context. Closing the port closes the connection,
-	// which interrupts the handshake.
-	if err := conn.HandshakeContext(context.Background()); err != nil {
-		p.sendHandshakeError(s.tcp, err)
-		reject(handshakeFailureReason(err), err)
-		return
+	switch evicted := p.handshakeLimiter.release(tcp); {
+	case evicted:
+		return rejectEvicted, err
+	case err == nil:
+		return p.exchangeHellos(c)
+	case isWrongKey(err):
+		return rejectWrongKey, err
 	}
-	limiter.handshakeDone = true
-	identity, err := p.cfg.Keyring.AuthenticatePeer(conn.ConnectionState())
-	if err != nil { // the peer's key was removed from the keyring just after the handshake
-		reject(reasonWrongKey, err)
-		return
-	}
-	// The peer has now proved that it has the cluster key.
-	if !p.handshakeLimiter.markAuthenticated(s) {
-		reject(reasonEvicted, nil)
-		return
-	}
-	l := p.listeners[conn.ConnectionState().NegotiatedProtocol]
-	if l == nil {
-		reject(reasonUnknownProtocol, errors.New("the peer did not request a protocol"))
-		return
-	}
-	h, err := readHello(conn)
-	switch {
-	case err != nil:
-		reject(helloFailureReason(err), err)
-		return
-	case h.NodeID != identity.NodeID:
-		reject(reasonBadHello, errors.New("the node ID in the peer's hello does not match its certificate"))
-		return
-	}
-	p.replyToHello(s.tcp, conn, l, h, identity)
+	return rejectHandshake, err
 }
 
-// replyToHello sends this node's hello, and either rejects the connection or delivers it to l.
-func (p *Port) replyToHello(w *tcpConn, conn *tls.Conn, l *protocolListener, h hello, identity keyring.Peer) {
+// exchangeHellos reads the hello of an authenticated peer, replies, and delivers the connection to the
+// listener of its protocol. Its results are those of serverHandshake.
+func (p *Port) exchangeHellos(c *Conn) (rejectReason string, _ error) {
+	l := p.listeners[c.ConnectionState().NegotiatedProtocol]
+	if l == nil {
+		return rejectHandshake, ErrNoCommonProtocol
+	}
+	h, err := readHello(c, c.Peer.NodeID)
+	if err != nil {
+		return rejectHandshake, err
+	}
 	local := p.localHello()
+	local.MemberAtIndex = p.cfg.MemberAtIndex(h.NodeID)
+	if local.RejectReason, err = p.checkHello(local, h, l); local.RejectReason != "" {
+		_ = writeHello(c, local) // the connection is about to be closed
+		closeWriteAndDrain(c.tcp)
+		return local.RejectReason, err
+	}
+	if err := cmp.Or(writeHello(c, local), c.SetDeadline(time.Time{})); err != nil || !p.trackConn(c) {
+		return rejectHandshake, err
+	}
+	select {
+	case l.acceptQueue <- c:
+	case <-l.ctx.Done():
+		_ = c.Close()
+	}
+	return "", nil
+}
+
+// checkHello returns the reason to reject a dialer, or "", and reports a misconfigured dialer.
+func (p *Port) checkHello(local, h hello, l *protocolListener) (rejectReason string, _ error) {
 	if problem := incompatibilityReason(local, h); problem != "" {
-		local.RejectReason = rejectIncompatible
-		p.recordRejection(reasonIncompatible, errors.New(problem), w.RemoteAddr())
-		_ = writeHello(conn, local) // ignore the error; the connection is about to be closed
-		closeWriteAndDrain(w)
-		_ = w.Close()
-		return
+		return rejectIncompatible, errors.New(problem)
 	}
 	p.reportIfClone(h)
-	local.MemberAtIndex = p.cfg.MemberAtIndex(h.NodeID)
-	var cause error
 	peer := PeerMismatch{NodeID: h.NodeID, Address: h.Address, ClusterID: h.ClusterID}
 	if h.WantNodeID != local.NodeID {
 		peer.ExpectedNodeID = h.WantNodeID
 	}
 	switch {
 	case IsForeignCluster(local.ClusterID, h.ClusterID):
-		local.RejectReason = rejectForeignCluster
-		cause = fmt.Errorf("node %s belongs to cluster %s, but this node belongs to cluster %s", h.NodeID, h.ClusterID, local.ClusterID)
 		p.cfg.OnPeerMismatch(peer)
+		return rejectForeignCluster, fmt.Errorf("node %s belongs to cluster %s, but this node belongs to cluster %s", h.NodeID, h.ClusterID, local.ClusterID)
 	case peer.ExpectedNodeID != "":
-		local.RejectReason = rejectWrongNode
 		p.cfg.OnPeerMismatch(peer)
-	case !p.allowsPeer(local, h):
-		local.RejectReason = rejectStopping
-	default:
-		local.RejectReason = l.reserveQueueSlot()
+		return rejectWrongNode, ErrWrongNode
+	case !p.allowsPeer(local, h), l.ctx.Err() != nil:
+		return rejectStopping, net.ErrClosed
 	}
-	err := writeHello(conn, local)
-	if local.RejectReason != "" {
-		p.recordRejection(local.RejectReason, cause, w.RemoteAddr())
-		closeWriteAndDrain(w)
-		_ = w.Close()
-		return
-	}
-	c := &Conn{Conn: conn, tcp: w, port: p, peerKeyID: identity.KeyID, peer: Peer{NodeID: identity.NodeID, ClusterID: h.ClusterID, Version: h.Version}}
-	if err != nil || w.SetDeadline(time.Time{}) != nil || !p.trackConn(c) {
-		l.releaseQueueSlot()
-		p.recordRejection(reasonClosedByPeer, err, w.RemoteAddr())
-		_ = w.Close()
-		return
-	}
-	p.metrics.acceptedConns.WithLabelValues(conn.ConnectionState().NegotiatedProtocol).Inc()
-	l.enqueueReserved(c)
+	return "", nil
+}
+
+// isWrongKey reports whether either side of a TLS handshake rejected the other's certificate.
+func isWrongKey(err error) bool {
+	return errors.Is(err, keyring.ErrWrongKey) || tlsErrorContains(err, "bad certificate")
 }
 
 func (p *Port) localHello() hello {
@@ -137,7 +120,8 @@ func (p *Port) localHello() hello {
 // node's cluster, allowsPeer returns the result of Config.AllowPeer. It returns true in every other
 // case, including when this node has no cluster ID yet.
 func (p *Port) allowsPeer(local, peer hello) bool {
-	return local.ClusterID == "" || peer.ClusterID != local.ClusterID || peer.NodeID == local.NodeID || p.cfg.AllowPeer(peer.NodeID, peer.Address, peer.MemberAtIndex)
+	sameCluster := local.ClusterID != "" && peer.ClusterID == local.ClusterID
+	return !sameCluster || peer.NodeID == local.NodeID || p.cfg.AllowPeer(peer.NodeID, peer.Address, peer.MemberAtIndex)
 }
 
 // reportIfClone calls Config.OnClone if peer is another process with this node's ID.
@@ -150,35 +134,6 @@ func (p *Port) reportIfClone(peer hello) {
 // IsForeignCluster reports whether a and b identify different clusters. A node without a cluster ID
 // may connect to any cluster.
 func IsForeignCluster(a, b string) bool { return a != b && a != "" && b != "" }
-
-// handshakeFailureReason returns the rejection reason for a failed inbound TLS handshake.
-func handshakeFailureReason(err error) string {
-	switch {
-	case errors.Is(err, keyring.ErrWrongKey):
-		return reasonWrongKey
-	case errors.Is(err, keyring.ErrNoCertificate), tlsErrorContains(err, "didn't provide a certificate"):
-		return reasonNoCertificate
-	case tlsErrorContains(err, "unsupported application protocols"):
-		return reasonUnknownProtocol
-	case tlsErrorContains(err, "remote error: tls: bad certificate"):
-		return reasonWrongKey // the peer rejected this node's certificate
-	}
-	return classifyConnError(err, reasonNoTLS)
-}
-
-func helloFailureReason(err error) string { return classifyConnError(err, reasonBadHello) }
-
-// classifyConnError returns the rejection reason for a connection error. It recognizes timeouts and
-// closed connections. For any other error, it returns its second argument.
-func classifyConnError(err error, other string) string {
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return reasonTimeout
-	}
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) || isResetOrBrokenPipe(err) {
-		return reasonClosedByPeer
-	}
-	return other
-}
 
 // sendHandshakeError lets the peer see why the handshake failed. If the peer is a plain HTTP
 // client, it sends an HTTP error.
@@ -213,57 +168,16 @@ func closeWriteAndDrain(c *tcpConn) {
 	_, _ = io.CopyN(io.Discard, c, maxCloseDrainBytes)
 }
 
-// warningLimiter keeps unauthenticated peers from flooding the log. For each rejection reason, it
-// allows one warning per warnInterval.
-type warningLimiter struct {
-	mu                 sync.Mutex
-	lastWarnedByReason map[string]time.Time
-	suppressedByReason map[string]int // warnings suppressed since the last one logged
-}
-
-const warnInterval = 10 * time.Second
-
-// allow reports whether to log a warning for the given reason now. If so, it also returns how many
-// warnings for that reason were suppressed since the previous warning was logged.
-func (w *warningLimiter) allow(reason string) (skipped int, ok bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.lastWarnedByReason == nil {
-		w.lastWarnedByReason, w.suppressedByReason = map[string]time.Time{}, map[string]int{}
-	}
-	if at, warned := w.lastWarnedByReason[reason]; warned && time.Since(at) < warnInterval {
-		w.suppressedByReason[reason]++
-		return 0, false
-	}
-	skipped = w.suppressedByReason[reason]
-	w.lastWarnedByReason[reason], w.suppressedByReason[reason] = time.Now(), 0
-	return skipped, true
-}
-
 // recordRejection records a failed inbound connection in the metrics and the log. If the reason
 // needs an operator's attention, it logs a rate-limited warning. Otherwise, it logs at debug level.
 func (p *Port) recordRejection(reason string, err error, from net.Addr) {
-	p.metrics.rejectedConns.WithLabelValues(reason).Inc()
+	p.rejectedConns.WithLabelValues(reason).Inc()
 	level := slog.LevelDebug
 	switch reason {
-	case reasonWrongKey, reasonIncompatible, reasonForeignCluster, reasonEvicted, reasonBusy:
-		level = slog.LevelWarn
-	}
-	if !p.log.Enabled(context.Background(), level) {
-		return
-	}
-	attrs := []slog.Attr{obs.Addr(from.String()), obs.Reason(reason)}
-	if err != nil {
-		attrs = append(attrs, obs.Err(err))
-	}
-	if level == slog.LevelWarn {
-		skipped, due := p.rejectionLogLimiter.allow(reason)
-		if !due {
-			return
-		}
-		if skipped > 0 {
-			attrs = append(attrs, slog.Int("suppressed", skipped))
+	case rejectWrongKey, rejectIncompatible, rejectForeignCluster, rejectEvicted:
+		if p.repeats.Allow(reason) {
+			level = slog.LevelWarn
 		}
 	}
-	p.log.LogAttrs(context.Background(), level, "rejected a connection to the cluster port", attrs...)
+	p.log.Log(p.ctx, level, "rejected a connection to the cluster port", obs.Addr(from.String()), obs.Reason(reason), obs.Err(err))
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"strings"
 )
 
 // advertiseAddress returns the address at which other nodes reach the bound port.
@@ -34,7 +35,7 @@ func addressWithDefaultPort(advertise, port string) (string, error) {
 	host, p, err := net.SplitHostPort(advertise)
 	if err != nil { // no port, or an IPv6 address without brackets
 		host, p = advertise, ""
-		if ip := net.ParseIP(trimBrackets(host)); ip != nil {
+		if ip := net.ParseIP(strings.Trim(host, "[]")); ip != nil {
 			host = ip.String()
 		} else if h, _, splitErr := net.SplitHostPort(host + ":0"); splitErr != nil || h == "" {
 			return "", fmt.Errorf("cannot advertise %s because it is not HOST:PORT: %w", advertise, err)
@@ -47,13 +48,6 @@ func addressWithDefaultPort(advertise, port string) (string, error) {
 		p = port
 	}
 	return net.JoinHostPort(host, p), nil
-}
-
-func trimBrackets(host string) string {
-	if len(host) > 1 && host[0] == '[' && host[len(host)-1] == ']' {
-		return host[1 : len(host)-1]
-	}
-	return host
 }
 
 // privateAddress returns a private IP address of this machine, or "" if there is none. It prefers

@@ -2,13 +2,13 @@ package port
 
 import (
 	"cmp"
-	"errors"
 	"log/slog"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/internal/sockets"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // ALPN protocol names of the cluster port.
@@ -58,16 +58,11 @@ type Config struct {
 	OnClone func(address string, older bool)
 
 	// HandshakeTimeout is the time allowed, once the TCP connection is established, for the TLS
-	// handshake and the exchange of hello messages. Zero means 5s.
+	// handshake and the exchange of hello messages. Connecting may take as long again. Zero means 5s.
 	HandshakeTimeout time.Duration
-	// DialTimeout limits how long Dial waits for the TCP connection. Zero means 5s.
-	DialTimeout time.Duration
 	// MaxPendingHandshakes is the maximum number of inbound connections that have not authenticated
 	// yet. Zero means 512.
 	MaxPendingHandshakes int
-	// AcceptBacklog is the maximum number of connections per protocol that may wait for Accept.
-	// Further connections are rejected. Zero means 128.
-	AcceptBacklog int
 
 	// Log receives log messages. Nil discards them.
 	Log *slog.Logger
@@ -86,15 +81,7 @@ type PeerMismatch struct {
 	ExpectedNodeID string
 }
 
-func (cfg Config) withDefaults() (Config, error) {
-	switch {
-	case cfg.Listen == "":
-		return cfg, errors.New("port: Config.Listen is required")
-	case cfg.NodeID == "":
-		return cfg, errors.New("port: Config.NodeID is required")
-	case cfg.Keyring == nil:
-		return cfg, errors.New("port: Config.Keyring is required")
-	}
+func (cfg Config) withDefaults() Config {
 	if cfg.ClusterID == nil {
 		cfg.ClusterID = func() string { return "" }
 	}
@@ -115,8 +102,6 @@ func (cfg Config) withDefaults() (Config, error) {
 	}
 	cfg.Network = cmp.Or(cfg.Network, sockets.System)
 	cfg.HandshakeTimeout = cmp.Or(cfg.HandshakeTimeout, 5*time.Second)
-	cfg.DialTimeout = cmp.Or(cfg.DialTimeout, 5*time.Second)
 	cfg.MaxPendingHandshakes = cmp.Or(cfg.MaxPendingHandshakes, 512)
-	cfg.AcceptBacklog = cmp.Or(cfg.AcceptBacklog, 128)
-	return cfg, nil
+	return cfg
 }

@@ -6,29 +6,18 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
-)
 
-// Peer identifies the remote node of a connection.
-type Peer struct {
-	// NodeID is the node ID in the peer's certificate.
-	NodeID string
-	// ClusterID is the peer's cluster ID at the time of the handshake, or "" if it had none.
-	ClusterID string
-	// Version is the Orrery version that the peer runs.
-	Version string
-}
+	"github.com/orrery-io/orrery/cluster/keyring"
+)
 
 // Conn is an authenticated connection to another node. It implements net.Conn.
 type Conn struct {
 	*tls.Conn
-	tcp       *tcpConn
-	port      *Port
-	peer      Peer
-	peerKeyID string // ID of the cluster key that the peer authenticated with
+	tcp  *tcpConn
+	port *Port
+	// Peer is the identity in the remote node's certificate.
+	Peer keyring.Peer
 }
-
-// Peer returns the identity of the remote node.
-func (c *Conn) Peer() Peer { return c.peer }
 
 // SetUserTimeout sets the TCP_USER_TIMEOUT socket option. The connection fails if sent data stays
 // unacknowledged for longer than d. It also fails if the peer's receive window stays closed for
@@ -44,12 +33,6 @@ func (c *Conn) Close() error {
 	c.port.untrackConn(c)
 	c.tcp.closing.Store(true)
 	return c.Conn.Close()
-}
-
-// abort closes the connection without sending a TLS close_notify alert.
-func (c *Conn) abort() {
-	c.port.untrackConn(c)
-	_ = c.tcp.Close()
 }
 
 // tcpConn is the TCP connection underneath TLS. Closing a TLS connection writes a close_notify

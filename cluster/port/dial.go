@@ -31,14 +31,10 @@ var (
 	// ErrNoCommonProtocol means that the address is not a cluster port, or that the node does not
 	// support the requested protocol.
 	ErrNoCommonProtocol = errors.New("no common protocol")
-	// ErrBusy means that the other node's accept backlog is full.
-	ErrBusy = errors.New("busy")
 )
 
 // DialError describes a failed Dial, with a message written for operators.
 type DialError struct {
-	// Addr is the address that was dialed.
-	Addr string
 	// Kind is one of this package's sentinel errors. Err is the underlying cause, if any.
 	Kind, Err error
 	message   string
@@ -55,14 +51,15 @@ func (e *DialError) Unwrap() []error {
 	return []error{e.Kind, e.Err}
 }
 
-func dialError(addr string, kind, cause error, format string, args ...any) error {
-	return &DialError{Addr: addr, Kind: kind, Err: cause, message: fmt.Sprintf(format, args...)}
+func dialError(kind, cause error, format string, args ...any) error {
+	return &DialError{Kind: kind, Err: cause, message: fmt.Sprintf(format, args...)}
 }
 
 // Dial connects to the node at addr with the given protocol. wantNode is the ID that the node must
 // have, or "" to accept any node.
 //
-// If ctx is cancelled, Dial returns context.Cause(ctx). If p is closed, Dial returns net.ErrClosed.
+// If ctx is cancelled, Dial returns context.Cause(ctx). It returns net.ErrClosed if p is closed or
+// the key was removed during the handshake.
 // Every other error is a *DialError, including the error for an expired ctx deadline.
 func (p *Port) Dial(ctx context.Context, proto, addr, wantNode string) (*Conn, error) {
 	c, err := p.dial(ctx, proto, addr, wantNode)
@@ -71,44 +68,19 @@ func (p *Port) Dial(ctx context.Context, proto, addr, wantNode string) (*Conn, e
 	}
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		if err = cause; errors.Is(cause, context.DeadlineExceeded) {
-			err = dialError(addr, ErrUnreachable, cause, "cannot reach %s at %s: timed out", describeNode(wantNode), addr)
+			err = dialError(ErrUnreachable, cause, "cannot reach %s at %s: timed out", describeNode(wantNode), addr)
 		}
 	}
-	p.metrics.dials.WithLabelValues(outcomeLabel(err)).Inc()
 	return c, err
 }
 
-// outcomeLabel returns the metric label for the result of Dial.
-func outcomeLabel(err error) string {
-	switch {
-	case err == nil:
-		return "ok"
-	case errors.Is(err, ErrUnreachable):
-		return "unreachable"
-	case errors.Is(err, ErrWrongKey):
-		return reasonWrongKey
-	case errors.Is(err, ErrForeignCluster):
-		return reasonForeignCluster
-	case errors.Is(err, ErrIncompatibleVersion):
-		return reasonIncompatible
-	case errors.Is(err, ErrWrongNode):
-		return reasonWrongNode
-	case errors.Is(err, ErrNoCommonProtocol):
-		return reasonUnknownProtocol
-	case errors.Is(err, ErrBusy):
-		return reasonBusy
-	default:
-		return "cancelled"
-	}
-}
-
 func (p *Port) dial(ctx context.Context, proto, addr, wantNode string) (*Conn, error) {
-	if p.isClosed() {
+	if p.ctx.Err() != nil {
 		return nil, net.ErrClosed
 	}
-	raw, err := p.cfg.Network.Dial(ctx, &net.Dialer{Timeout: p.cfg.DialTimeout}, addr)
+	raw, err := p.cfg.Network.Dial(ctx, &net.Dialer{Timeout: p.cfg.HandshakeTimeout}, addr)
 	if err != nil {
-		return nil, dialError(addr, ErrUnreachable, err, "cannot reach %s at %s: %s", describeNode(wantNode), addr, netErrorText(err))
+		return nil, dialError(ErrUnreachable, err, "cannot reach %s at %s: %s", describeNode(wantNode), addr, netErrorText(err))
 	}
 	conn := newTCPConn(raw)
 	_ = conn.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
@@ -121,21 +93,12 @@ func (p *Port) dial(ctx context.Context, proto, addr, wantNode string) (*Conn, e
 	}
 	if err == nil && (conn.SetDeadline(time.Time{}) != nil || !p.trackConn(c)) {
 		err = net.ErrClosed
-		if !p.isClosed() {
-			err = dialError(addr, ErrWrongKey, nil, "the connection to %s used a cluster key that was removed from the key file during the handshake", addr)
-		}
 	}
 	if err != nil {
 		_ = conn.Close()
 		return nil, err
 	}
 	return c, nil
-}
-
-func (p *Port) isClosed() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.closed
 }
 
 // clientHandshake performs the TLS handshake and the hello exchange for an outbound connection.
@@ -150,7 +113,7 @@ func (p *Port) clientHandshake(ctx context.Context, c *tcpConn, proto, addr, wan
 	case err != nil:
 		return nil, p.handshakeError(addr, wantNode, err)
 	case state.NegotiatedProtocol != proto:
-		return nil, dialError(addr, ErrNoCommonProtocol, nil, "node %s at %s does not support the protocol %s; it may be running an older version", identity.NodeID, addr, proto)
+		return nil, dialError(ErrNoCommonProtocol, nil, "node %s at %s does not support the protocol %s; it may be running an older version", identity.NodeID, addr, proto)
 	}
 	// Send the hello even if the peer's ID is not wantNode. The peer may be the expected machine,
 	// which got a new ID when its disk was replaced. The hello lets that machine find its former
@@ -163,45 +126,41 @@ func (p *Port) clientHandshake(ctx context.Context, c *tcpConn, proto, addr, wan
 	// If the peer rejects this node's certificate, the error appears in this read and not in the
 	// handshake above. In TLS 1.3, the client finishes its handshake before the server checks the
 	// client's certificate.
-	h, err := readHello(conn)
+	h, err := readHello(conn, identity.NodeID)
 	p.reportIfClone(h)
 	if err == nil && IsForeignCluster(local.ClusterID, h.ClusterID) {
 		p.cfg.OnPeerMismatch(PeerMismatch{NodeID: identity.NodeID, Address: addr, ClusterID: h.ClusterID})
 	}
 	switch {
 	case wantNode != "" && identity.NodeID != wantNode:
-		return nil, dialError(addr, ErrWrongNode, nil, "the node at %s is %s, not %s", addr, identity.NodeID, wantNode)
-	case errors.Is(err, errMalformedHello), err == nil && h.NodeID != identity.NodeID:
-		return nil, dialError(addr, ErrNoCommonProtocol, err, "node %s at %s sent an invalid hello; it may be running an older version", identity.NodeID, addr)
+		return nil, dialError(ErrWrongNode, nil, "the node at %s is %s, not %s", addr, identity.NodeID, wantNode)
 	case err != nil:
 		return nil, p.handshakeError(addr, identity.NodeID, err)
 	case incompatibilityReason(local, h) != "":
-		return nil, dialError(addr, ErrIncompatibleVersion, nil, "incompatible version at %s: %s", addr, incompatibilityReason(local, h))
+		return nil, dialError(ErrIncompatibleVersion, nil, "incompatible version at %s: %s", addr, incompatibilityReason(local, h))
 	case h.RejectReason == rejectForeignCluster, IsForeignCluster(local.ClusterID, h.ClusterID):
-		return nil, dialError(addr, ErrForeignCluster, nil, "node %s at %s belongs to another cluster (%s), not to this node's cluster (%s); check --join; if a node is in the wrong cluster, make sure that the cluster you want to keep is healthy, then move that node's data directory aside",
+		return nil, dialError(ErrForeignCluster, nil, "node %s at %s belongs to another cluster (%s), not to this node's cluster (%s); check --join; if a node is in the wrong cluster, make sure that the cluster you want to keep is healthy, then move that node's data directory aside",
 			identity.NodeID, addr, h.ClusterID, local.ClusterID)
 	case !p.allowsPeer(local, h):
-		return nil, dialError(addr, ErrUnreachable, nil, "node %s at %s is not a known member of this cluster", identity.NodeID, addr)
-	case h.RejectReason == rejectStopping:
-		return nil, dialError(addr, ErrUnreachable, nil, "node %s at %s is stopping, or has no record of this node; see `orrery cluster status` on that node", identity.NodeID, addr)
+		return nil, dialError(ErrUnreachable, nil, "node %s at %s is not a known member of this cluster", identity.NodeID, addr)
 	case h.RejectReason != "":
-		return nil, dialError(addr, ErrBusy, nil, "node %s at %s is not accepting more connections (%s)", identity.NodeID, addr, h.RejectReason)
+		return nil, dialError(ErrUnreachable, nil, "node %s at %s is stopping, or has no record of this node; see `orrery cluster status` on that node", identity.NodeID, addr)
 	}
-	return &Conn{Conn: conn, tcp: c, port: p, peerKeyID: identity.KeyID, peer: Peer{NodeID: identity.NodeID, ClusterID: h.ClusterID, Version: h.Version}}, nil
+	return &Conn{Conn: conn, tcp: c, port: p, Peer: identity}, nil
 }
 
 // handshakeError converts an error during the handshake into a *DialError.
 func (p *Port) handshakeError(addr, node string, err error) error {
 	_, noTLS := errors.AsType[tls.RecordHeaderError](err)
 	switch {
-	case errors.Is(err, keyring.ErrWrongKey), errors.Is(err, keyring.ErrNoCertificate), tlsErrorContains(err, "bad certificate"):
-		return dialError(addr, ErrWrongKey, err, "%s at %s has a different cluster key; all nodes need the same key file", describeNode(node), addr)
+	case isWrongKey(err):
+		return dialError(ErrWrongKey, err, "%s at %s has a different cluster key; all nodes need the same key file", describeNode(node), addr)
 	case noTLS, tlsErrorContains(err, "first record does not look like"):
-		return dialError(addr, ErrNoCommonProtocol, err, "the server at %s is not the cluster port of an Orrery node", addr)
+		return dialError(ErrNoCommonProtocol, err, "the server at %s is not the cluster port of an Orrery node", addr)
 	case tlsErrorContains(err, "no application protocol"), tlsErrorContains(err, "protocol version not supported"):
-		return dialError(addr, ErrNoCommonProtocol, err, "%s at %s has no protocol in common with this node; it may be running an older version", describeNode(node), addr)
+		return dialError(ErrNoCommonProtocol, err, "%s at %s has no protocol in common with this node; it may be running an older version", describeNode(node), addr)
 	}
-	return dialError(addr, ErrUnreachable, err, "%s at %s did not complete the handshake: %s", describeNode(node), addr, netErrorText(err))
+	return dialError(ErrUnreachable, err, "%s at %s did not complete the handshake: %s", describeNode(node), addr, netErrorText(err))
 }
 
 func describeNode(id string) string {

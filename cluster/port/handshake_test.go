@@ -89,45 +89,43 @@ func TestInvalidHandshakesAreRejected(t *testing.T) {
 		reason    string
 		wantReply string // expected substring of the response
 	}{
-		{"garbage", send(bytes.Repeat([]byte{0xde, 0xad, 0xbe, 0xef}, 4096)), reasonNoTLS, ""},
-		{"zeros", send(make([]byte, 64)), reasonNoTLS, ""},
-		{"HTTP request", send([]byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n")), reasonNoTLS, "This is the cluster port"},
-		{"large HTTP request", send([]byte("POST /v1/jobs HTTP/1.1\r\nHost: x\r\n\r\n" + strings.Repeat("x", 200<<10))), reasonNoTLS, ""},
-		{"SSH", send([]byte("SSH-2.0-OpenSSH_9.9\r\n")), reasonNoTLS, ""},
-		{"oversized TLS record", send([]byte{22, 3, 1, 0xff, 0xff, 1}), reasonNoTLS, ""},
-		{"oversized handshake message", send(oversizedHandshake()), reasonNoTLS, ""},
-		{"corrupt ClientHello", send(append(recorded[:len(recorded)/2:len(recorded)/2], bytes.Repeat([]byte{0xff}, len(recorded)-len(recorded)/2)...)), reasonNoTLS, ""},
-		{"wrong key", handshake(wrong, func(c *tls.Config) { c.VerifyConnection = nil }), reasonWrongKey, ""},
-		{"wrong key, client rejects the server", handshake(wrong, nil), reasonWrongKey, ""},
-		{"no client certificate", handshake(ring, func(c *tls.Config) { c.GetClientCertificate = nil }), reasonNoCertificate, ""},
-		{"unknown protocol", handshake(ring, func(c *tls.Config) { c.NextProtos = []string{"h2", "http/1.1"} }), reasonUnknownProtocol, ""},
-		{"no protocol", handshake(ring, func(c *tls.Config) { c.NextProtos = nil }), reasonUnknownProtocol, ""},
-		{"TLS 1.2", handshake(ring, func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 }), reasonNoTLS, ""},
-		{"oversized hello", greet(append([]byte{0xff, 0xff}, make([]byte, 1<<16)...)), reasonBadHello, ""},
-		{"hello is not JSON", greet(lengthPrefixed("hello")), reasonBadHello, ""},
-		{"hello without a node ID", greet(lengthPrefixed("{}")), reasonBadHello, ""},
-		{"hello with a long field", greet(lengthPrefixed(`{"node":"n9","version":"` + strings.Repeat("x", 300) + `"}`)), reasonBadHello, ""},
-		{"hello with control characters", greet(lengthPrefixed(`{"node":"n9","version":"\u001b[2J"}`)), reasonBadHello, ""},
-		{"hello with another node's ID", greet(lengthPrefixed(`{"node":"n1"}`)), reasonBadHello, ""},
-		{"foreign cluster", greet(lengthPrefixed(fmt.Sprintf(`{"node":"n9","cluster":"c2","protocol":%d}`, NodeProtocol))), reasonForeignCluster, `"refused":"foreign_cluster"`},
-		{"closed immediately", func(s side) net.Conn { c := dialRaw(s.t, s.nw, s.addr); c.Close(); return c }, reasonClosedByPeer, ""},
+		{"garbage", send(bytes.Repeat([]byte{0xde, 0xad, 0xbe, 0xef}, 4096)), rejectHandshake, ""},
+		{"zeros", send(make([]byte, 64)), rejectHandshake, ""},
+		{"HTTP request", send([]byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n")), rejectHandshake, "This is the cluster port"},
+		{"large HTTP request", send([]byte("POST /v1/jobs HTTP/1.1\r\nHost: x\r\n\r\n" + strings.Repeat("x", 200<<10))), rejectHandshake, ""},
+		{"SSH", send([]byte("SSH-2.0-OpenSSH_9.9\r\n")), rejectHandshake, ""},
+		{"oversized TLS record", send([]byte{22, 3, 1, 0xff, 0xff, 1}), rejectHandshake, ""},
+		{"oversized handshake message", send(oversizedHandshake()), rejectHandshake, ""},
+		{"corrupt ClientHello", send(append(recorded[:len(recorded)/2:len(recorded)/2], bytes.Repeat([]byte{0xff}, len(recorded)-len(recorded)/2)...)), rejectHandshake, ""},
+		{"wrong key", handshake(wrong, func(c *tls.Config) { c.VerifyConnection = nil }), rejectWrongKey, ""},
+		{"wrong key, client rejects the server", handshake(wrong, nil), rejectWrongKey, ""},
+		{"no client certificate", handshake(ring, func(c *tls.Config) { c.GetClientCertificate = nil }), rejectHandshake, ""},
+		{"unknown protocol", handshake(ring, func(c *tls.Config) { c.NextProtos = []string{"h2", "http/1.1"} }), rejectHandshake, ""},
+		{"no protocol", handshake(ring, func(c *tls.Config) { c.NextProtos = nil }), rejectHandshake, ""},
+		{"TLS 1.2", handshake(ring, func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 }), rejectHandshake, ""},
+		{"oversized hello", greet(append([]byte{0xff, 0xff}, make([]byte, 1<<16)...)), rejectHandshake, ""},
+		{"hello is not JSON", greet(lengthPrefixed("hello")), rejectHandshake, ""},
+		{"hello without a node ID", greet(lengthPrefixed("{}")), rejectHandshake, ""},
+		{"hello with another node's ID", greet(lengthPrefixed(`{"node":"n1"}`)), rejectHandshake, ""},
+		{"foreign cluster", greet(lengthPrefixed(fmt.Sprintf(`{"node":"n9","cluster":"c2","protocol":%d}`, NodeProtocol))), rejectForeignCluster, `"refused":"foreign_cluster"`},
+		{"closed immediately", func(s side) net.Conn { c := dialRaw(s.t, s.nw, s.addr); c.Close(); return c }, rejectHandshake, ""},
 		{"closed during the handshake", func(s side) net.Conn {
 			c := send(recorded[:len(recorded)-5])(s)
 			c.(interface{ CloseWrite() error }).CloseWrite()
 			return c
-		}, reasonClosedByPeer, ""},
+		}, rejectHandshake, ""},
 		{"closed after the first message", func(s side) net.Conn {
 			c := send(recorded)(s)
 			_, _ = c.Read(make([]byte, 1))
 			c.Close()
 			return c
-		}, reasonClosedByPeer, ""},
-		{"closed before the hello", func(s side) net.Conn { c := dialTLS(s.t, s.nw, s.addr, ring, nil); c.Close(); return c }, reasonClosedByPeer, ""},
+		}, rejectHandshake, ""},
+		{"closed before the hello", func(s side) net.Conn { c := dialTLS(s.t, s.nw, s.addr, ring, nil); c.Close(); return c }, rejectHandshake, ""},
 		{"closed during the hello", func(s side) net.Conn {
 			c := greet(lengthPrefixed(`{"node":"n9"}`)[:5])(s)
 			c.Close()
 			return c
-		}, reasonClosedByPeer, ""},
+		}, rejectHandshake, ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -143,16 +141,14 @@ func TestInvalidHandshakesAreRejected(t *testing.T) {
 				c.Close()
 				b.awaitMetric(t, "orrery_port_rejected_total", tt.reason, 1)
 				total := 0.0
-				for _, r := range rejectReasons {
+				for _, r := range []string{rejectHandshake, rejectWrongKey, rejectForeignCluster} {
 					total += b.metric(t, "orrery_port_rejected_total", r)
 				}
 				if total != 1 {
 					t.Errorf("counted %g rejected connections, want 1", total)
 				}
-				for _, proto := range []string{ProtoRaft, ProtoLink, ProtoGossip} {
-					if n := len(b.listeners[proto].acceptQueue); n != 0 {
-						t.Errorf("%d connections reached the %s listener, want 0", n, proto)
-					}
+				if n := b.connCount(); n != 0 {
+					t.Errorf("%d connections were accepted, want 0", n)
 				}
 				// The port must still accept valid connections.
 				b.serveEcho(ProtoRaft)
@@ -206,7 +202,7 @@ func TestHandshakeTimeout(t *testing.T) {
 				c := do(t, nw, p.Addr())
 				_, _ = io.ReadAll(c) // returns when the port closes the connection
 				c.Close()
-				p.awaitMetric(t, "orrery_port_rejected_total", reasonTimeout, 1)
+				p.awaitMetric(t, "orrery_port_rejected_total", rejectHandshake, 1)
 			})
 		})
 	}
@@ -273,7 +269,7 @@ func TestValidNodesConnectDuringFlood(t *testing.T) {
 			t.Errorf("connection opened during the flood: %v", err)
 		}
 		attackers.Wait()
-		b.awaitMetric(t, "orrery_port_rejected_total", reasonEvicted, 1)
+		b.awaitMetric(t, "orrery_port_rejected_total", rejectEvicted, 1)
 		if n := b.handshakeLimiter.unauthenticatedCount(); n > limit {
 			t.Errorf("got %d pending handshakes, want at most %d", n, limit)
 		}
@@ -304,7 +300,7 @@ func TestFloodResourceUseIsBounded(t *testing.T) {
 		dialRaw(t, sockets.System, p.Addr())
 	}
 	// All connections over the limit are evicted.
-	p.awaitMetric(t, "orrery_port_rejected_total", reasonEvicted, flood-limit)
+	p.awaitMetric(t, "orrery_port_rejected_total", rejectEvicted, flood-limit)
 	if n := p.handshakeLimiter.unauthenticatedCount(); n > limit {
 		t.Errorf("got %d pending handshakes, want at most %d", n, limit)
 	}
@@ -333,44 +329,23 @@ func openFDCount() int {
 // TestHandshakeGateEvictsFloodingHost checks that a flood from one host evicts only that host's
 // connections.
 func TestHandshakeGateEvictsFloodingHost(t *testing.T) {
-	l, err := sockets.System.Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	g := newHandshakeLimiter(4)
-	enter := func(host string) *pendingHandshake {
-		c := dialRaw(t, sockets.System, l.Addr().String())
-		h := g.add(newTCPConn(c))
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		if h != nil && h.element != nil { // pretend that the connection came from the given host
-			g.unauthenticatedByHost[h.host]--
-			h.host = host
-			g.unauthenticatedByHost[host]++
-		}
-		return h
+	l := handshakeLimiter{maxPending: 4}
+	enter := func(host string) net.Conn {
+		c, _ := net.Pipe()
+		l.add(c, host)
+		return c
 	}
 	quiet := enter("quiet")
-	var floodConns []*pendingHandshake
+	var flood []net.Conn
 	for range 50 {
-		floodConns = append(floodConns, enter("loud"))
+		flood = append(flood, enter("loud"))
 	}
-	if quiet.evicted || g.unauthenticatedCount() != 4 {
-		t.Errorf("quiet host evicted = %v with %d connections pending, want false and 4", quiet.evicted, g.unauthenticatedCount())
-	}
-	for i, h := range floodConns {
-		if evicted := g.release(h); evicted != (i < 47) {
+	for i, c := range flood {
+		if evicted := l.release(c); evicted != (i < 47) {
 			t.Errorf("connection %d of the flooding host: evicted = %v, want only the oldest 47 evicted", i, evicted)
 		}
 	}
-	for range 2 { // release must be idempotent
-		if g.release(quiet) || g.unauthenticatedCount() != 0 {
-			t.Error("the quiet host's connection was evicted or is still counted")
-		}
-	}
-	g.close()
-	if g.add(newTCPConn(dialRaw(t, sockets.System, l.Addr().String()))) != nil {
-		t.Error("a closed gate accepted a connection")
+	if l.release(quiet) || l.unauthenticatedCount() != 0 {
+		t.Error("the quiet host's connection was evicted or is still counted")
 	}
 }

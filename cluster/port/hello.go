@@ -4,19 +4,11 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
-	"strings"
-	"unicode"
-	"unicode/utf8"
 )
 
-// maxHelloBytes limits the size of a hello, excluding its length prefix. maxHelloFieldBytes limits
-// each string in it.
-const (
-	maxHelloBytes      = 2048
-	maxHelloFieldBytes = 255
-)
+// maxHelloBytes limits the size of a hello, excluding its length prefix.
+const maxHelloBytes = 2048
 
 // hello is the first message that each side sends after the TLS handshake. The dialer sends its
 // hello first. The message is encoded as JSON with a two-byte big-endian length prefix. Unknown
@@ -40,12 +32,14 @@ type hello struct {
 	RejectReason string `json:"refused,omitempty"`
 }
 
-// Values of hello.RejectReason.
+// Reasons to reject a connection, for hello.RejectReason and orrery_port_rejected_total.
 const (
 	rejectForeignCluster = "foreign_cluster"
 	rejectWrongNode      = "wrong_node"
 	rejectIncompatible   = "incompatible_version"
-	rejectBusy           = "busy"
+	rejectWrongKey       = "wrong_key"
+	rejectEvicted        = "evicted"   // see handshakeLimiter
+	rejectHandshake      = "handshake" // the handshake was malformed, timed out or was abandoned
 	rejectStopping       = "stopping"
 )
 
@@ -56,40 +50,24 @@ func writeHello(w io.Writer, h hello) error {
 	if err != nil {
 		return err
 	}
-	if len(body) > maxHelloBytes {
-		return fmt.Errorf("%w: %d bytes, at most %d are allowed", errMalformedHello, len(body), maxHelloBytes)
-	}
-	frame := binary.BigEndian.AppendUint16(nil, uint16(len(body))) //nolint:gosec // bounded above
+	frame := binary.BigEndian.AppendUint16(nil, uint16(len(body))) //nolint:gosec // a few IDs and an address
 	_, err = w.Write(append(frame, body...))
 	return err
 }
 
-// readHello reads and validates a hello message. It does not read past the end of the message. It
-// rejects a message that is longer than maxHelloBytes.
-func readHello(r io.Reader) (hello, error) {
-	var size [2]byte
-	if _, err := io.ReadFull(r, size[:]); err != nil {
-		return hello{}, err
+// readHello reads the hello of the node with the given authenticated ID. It does not read past the
+// end of the message.
+func readHello(r io.Reader, node string) (h hello, _ error) {
+	var size uint16
+	if err := binary.Read(r, binary.BigEndian, &size); err != nil {
+		return h, err
 	}
-	n := binary.BigEndian.Uint16(size[:])
-	if n > maxHelloBytes {
-		return hello{}, fmt.Errorf("%w: %d bytes, at most %d are allowed", errMalformedHello, n, maxHelloBytes)
-	}
-	body := make([]byte, n)
+	body := make([]byte, min(size, maxHelloBytes))
 	if _, err := io.ReadFull(r, body); err != nil {
-		return hello{}, err
+		return h, err
 	}
-	var h hello
-	if err := json.Unmarshal(body, &h); err != nil {
-		return hello{}, fmt.Errorf("%w: %w", errMalformedHello, err)
-	}
-	for _, s := range []string{h.NodeID, h.ClusterID, h.Version, h.Address, h.WantNodeID, h.RejectReason} {
-		if len(s) > maxHelloFieldBytes || !utf8.ValidString(s) || strings.ContainsFunc(s, unicode.IsControl) {
-			return hello{}, fmt.Errorf("%w: a field is too long or contains control characters", errMalformedHello)
-		}
-	}
-	if h.NodeID == "" {
-		return hello{}, fmt.Errorf("%w: missing node ID", errMalformedHello)
+	if size > maxHelloBytes || json.Unmarshal(body, &h) != nil || h.NodeID != node {
+		return hello{}, errMalformedHello
 	}
 	return h, nil
 }

@@ -10,39 +10,41 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/orrery-io/orrery/cluster/internal/logrepeat"
 	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/metric"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
 // Port is the cluster port of one node. Its methods are safe for concurrent use.
 type Port struct {
-	cfg                 Config
-	log                 *slog.Logger
-	metrics             *metrics
-	tcpListener         net.Listener
-	udpConn             net.PacketConn
-	advertisedAddress   string
-	startedUnixNano     int64 // see hello.StartedUnixNano
-	serverTLSConfig     *tls.Config
-	listeners           map[string]*protocolListener
-	handshakeLimiter    *handshakeLimiter
-	rejectionLogLimiter warningLimiter
-	inboundHandshakeWG  sync.WaitGroup
+	cfg                Config
+	log                *slog.Logger
+	rejectedConns      *prometheus.CounterVec
+	ctx                context.Context //nolint:containedctx // cancelled by Close
+	cancel             context.CancelFunc
+	tcpListener        net.Listener
+	udpConn            net.PacketConn
+	advertisedAddress  string
+	startedUnixNano    int64 // see hello.StartedUnixNano
+	serverTLSConfig    *tls.Config
+	listeners          map[string]*protocolListener
+	handshakeLimiter   handshakeLimiter
+	repeats            logrepeat.Filter
+	inboundHandshakeWG sync.WaitGroup
 
-	mu     sync.Mutex
-	conns  map[*Conn]struct{}
-	closed bool
+	mu    sync.Mutex
+	conns map[*Conn]struct{}
 }
 
 // Listen binds the port. Dial works immediately, but connections are accepted only after Run is
 // called. If Run is never called, the caller must call Close. Errors are written for the operator
 // who starts the node.
-func Listen(cfg Config) (*Port, error) {
-	cfg, err := cfg.withDefaults()
-	if err != nil {
-		return nil, err
-	}
-	p := &Port{cfg: cfg, log: cfg.Log, startedUnixNano: time.Now().UnixNano(), handshakeLimiter: newHandshakeLimiter(cfg.MaxPendingHandshakes), conns: map[*Conn]struct{}{}, listeners: map[string]*protocolListener{}}
+func Listen(cfg Config) (_ *Port, err error) {
+	cfg = cfg.withDefaults()
+	p := &Port{cfg: cfg, log: cfg.Log, startedUnixNano: time.Now().UnixNano(), handshakeLimiter: handshakeLimiter{maxPending: cfg.MaxPendingHandshakes}, conns: map[*Conn]struct{}{}, listeners: map[string]*protocolListener{}}
 	if err := p.bind(); err != nil {
 		return nil, fmt.Errorf("the cluster port cannot listen on %s: %w", cfg.Listen, err)
 	}
@@ -50,12 +52,16 @@ func Listen(cfg Config) (*Port, error) {
 	if p.advertisedAddress, err = advertiseAddress(cfg.Listen, cfg.AdvertiseAddress, bound); err != nil {
 		return nil, errors.Join(err, p.tcpListener.Close(), p.udpConn.Close())
 	}
+	p.ctx, p.cancel = context.WithCancel(context.Background())
 	protocols := []string{ProtoRaft, ProtoLink, ProtoGossip}
 	for _, proto := range protocols {
-		p.listeners[proto] = newProtocolListener(advertisedAddr(p.advertisedAddress), cfg.AcceptBacklog)
+		l := &protocolListener{addr: advertisedAddr(p.advertisedAddress), acceptQueue: make(chan *Conn)}
+		l.ctx, l.cancel = context.WithCancel(p.ctx)
+		p.listeners[proto] = l
 	}
 	p.serverTLSConfig = cfg.Keyring.ServerConfig(cfg.NodeID, protocols...)
-	p.metrics = newMetrics(p, cfg.Registerer)
+	p.rejectedConns = metric.CounterVec(cfg.Registerer, "orrery_port_rejected_total", "Connections to the cluster port that were rejected, by reason.", []string{"reason"})
+	p.rejectedConns.WithLabelValues(rejectWrongKey)
 	return p, nil
 }
 
@@ -86,24 +92,18 @@ func (p *Port) bind() error {
 	}
 }
 
-// Addr returns the local address that the port is bound to.
-func (p *Port) Addr() string { return p.tcpListener.Addr().String() }
-
 // AdvertisedAddress returns the host:port at which other nodes reach the port.
 func (p *Port) AdvertisedAddress() string { return p.advertisedAddress }
 
 // PacketConn returns the port's UDP socket. It is closed when Run returns.
 func (p *Port) PacketConn() net.PacketConn { return p.udpConn }
 
-// Listener returns the listener for ProtoRaft, ProtoLink or ProtoGossip. It returns nil for any
-// other protocol. The listener's Accept method returns a *Conn, and its Addr method returns the
+// Listener returns the listener for ProtoRaft, ProtoLink or ProtoGossip.
+// The listener's Accept method returns a *Conn, and its Addr method returns the
 // advertised address. The port closes the listener when Run returns. If the caller closes the
 // listener earlier, connections for that protocol are rejected.
 func (p *Port) Listener(proto string) net.Listener {
-	if l := p.listeners[proto]; l != nil {
-		return l
-	}
-	return nil
+	return p.listeners[proto]
 }
 
 // Run accepts connections until ctx is done or Close is called. It then closes the port and all
@@ -127,7 +127,7 @@ func (p *Port) Run(ctx context.Context) error {
 		case err == nil:
 			pause = 0
 			p.acceptConn(c)
-		case ctx.Err() != nil, p.isClosed():
+		case ctx.Err() != nil, p.ctx.Err() != nil:
 			return nil
 		case errors.Is(err, net.ErrClosed):
 			return err
@@ -142,26 +142,10 @@ func (p *Port) Run(ctx context.Context) error {
 // Close closes the port and all its connections, and waits for handshakes to end. It
 // may be called more than once.
 func (p *Port) Close() {
-	p.mu.Lock()
-	p.closed = true
-	conns := p.conns
-	p.conns = map[*Conn]struct{}{}
-	p.mu.Unlock()
+	p.cancel()
 	_, _ = p.tcpListener.Close(), p.udpConn.Close()
-	p.handshakeLimiter.close()
-	for c := range conns {
-		c.abort()
-	}
-	for _, l := range p.listeners {
-		_ = l.Close()
-	}
+	p.abortConns(func(*Conn) bool { return true })
 	p.inboundHandshakeWG.Wait()
-}
-
-func (p *Port) connCount() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return len(p.conns)
 }
 
 // trackConn registers c, so that c is closed when the port closes or when the peer's cluster key is
@@ -172,7 +156,7 @@ func (p *Port) trackConn(c *Conn) bool {
 	// Check the key and register c under one lock, because the key may be removed concurrently. If
 	// the key is removed before the check, c is rejected here. If it is removed after the check,
 	// closeRevokedConns finds c and closes it.
-	if p.closed || !p.cfg.Keyring.HasKeyID(c.peerKeyID) {
+	if p.ctx.Err() != nil || !p.cfg.Keyring.HasKeyID(c.Peer.KeyID) {
 		return false
 	}
 	p.conns[c] = struct{}{}
@@ -190,20 +174,8 @@ func (p *Port) untrackConn(c *Conn) {
 func (p *Port) closeRevokedConns(ctx context.Context) {
 	for {
 		changed := p.cfg.Keyring.Changed()
-		var dropped []*Conn
-		p.mu.Lock()
-		for c := range p.conns {
-			if !p.cfg.Keyring.HasKeyID(c.peerKeyID) {
-				dropped = append(dropped, c)
-			}
-		}
-		p.mu.Unlock()
-		for _, c := range dropped {
-			c.abort()
-			p.metrics.revokedConns.Inc()
-		}
-		if len(dropped) > 0 {
-			p.log.InfoContext(ctx, "closed connections whose cluster key was removed from the key file", obs.Count(len(dropped)))
+		if n := p.abortConns(func(c *Conn) bool { return !p.cfg.Keyring.HasKeyID(c.Peer.KeyID) }); n > 0 {
+			p.log.InfoContext(ctx, "closed connections whose cluster key was removed from the key file", obs.Count(n))
 		}
 		select {
 		case <-ctx.Done():
@@ -211,4 +183,18 @@ func (p *Port) closeRevokedConns(ctx context.Context) {
 		case <-changed:
 		}
 	}
+}
+
+// abortConns closes the matching connections without a TLS close_notify alert, and returns their number.
+func (p *Port) abortConns(match func(*Conn) bool) (n int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for c := range p.conns {
+		if match(c) {
+			delete(p.conns, c)
+			_ = c.tcp.Close()
+			n++
+		}
+	}
+	return n
 }

@@ -26,14 +26,14 @@ func TestIncompatibleNodes(t *testing.T) {
 			if err := writeHello(conn, peer); err != nil {
 				t.Fatal(err)
 			}
-			if reply, err := readHello(conn); err != nil || reply.RejectReason != rejectIncompatible {
+			if reply, err := readHello(conn, node.cfg.NodeID); err != nil || reply.RejectReason != rejectIncompatible {
 				t.Errorf("protocol %d: got reply %+v, %v; want a rejection", protocol, reply, err)
 			}
 			if checkEcho(conn, "x") == nil {
 				t.Errorf("protocol %d: the connection was accepted", protocol)
 			}
 			conn.Close()
-			node.awaitMetric(t, "orrery_port_rejected_total", reasonIncompatible, 1)
+			node.awaitMetric(t, "orrery_port_rejected_total", rejectIncompatible, 1)
 			if !strings.Contains(logged.String(), "node n2 (version other) uses node protocol") {
 				t.Errorf("protocol %d: log %q does not report the mismatch", protocol, logged.String())
 			}
@@ -41,7 +41,7 @@ func TestIncompatibleNodes(t *testing.T) {
 			// This peer accepts every hello.
 			addr := startFakeServer(t, nw, func(c net.Conn) {
 				server := tls.Server(c, ring.ServerConfig(peer.NodeID, ProtoRaft))
-				if _, err := readHello(server); err == nil {
+				if _, err := readHello(server, node.cfg.NodeID); err == nil {
 					_ = writeHello(server, peer)
 				}
 			})

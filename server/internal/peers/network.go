@@ -156,7 +156,6 @@ func (n *Network) open() (err error) {
 		LocalMeta:        n.gossipMeta,
 		SeedAddresses:    cfg.JoinAddrs,
 		KnownAddresses:   n.cfg.DataDir.PeerAddresses,
-		OnDuplicateID:    n.identityConflictTracker.RecordDuplicateID,
 		Log:              cfg.Log,
 		Registerer:       cfg.Registerer,
 	}); err != nil {
@@ -221,7 +220,7 @@ func (n *Network) dialGossip(ctx context.Context, addr, node string) (net.Conn, 
 // peerNodeID returns the ID of the node at the other end of a cluster port connection.
 func peerNodeID(c net.Conn) string {
 	if c, ok := c.(*port.Conn); ok {
-		return c.Peer().NodeID
+		return c.Peer.NodeID
 	}
 	return ""
 }
@@ -246,7 +245,7 @@ func (n *Network) storedOrPendingClusterID() string {
 func (n *Network) gossipMeta() gossip.Meta {
 	undecided := n.bootstrapper != nil && n.bootstrapper.Undecided()
 	return gossip.Meta{
-		ClusterID: n.storedOrPendingClusterID(), HTTPAddress: n.cfg.HTTPURL(), Version: n.cfg.ProgramVersion,
+		ClusterID: n.storedOrPendingClusterID(), HTTPAddress: n.cfg.HTTPURL(),
 		BootstrapExpect: n.cfg.BootstrapExpect, BootstrapUndecided: undecided, Draining: n.cfg.IsDraining(),
 	}
 }
