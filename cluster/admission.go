@@ -63,7 +63,7 @@ func (a *admissionControl) runAdmissionChecks(ctx context.Context) {
 		case <-tick.C:
 		}
 		followers := a.node.membership.Followers()
-		a.throttle.update(a.log, followers, a.node.proposer.QueueDelay())
+		a.throttle.update(a.log, followers, a.node.proposer.Stats().QueueDelay)
 		if a.node.activeLeaderTerm.Load() == 0 {
 			a.resetLeaderState(a.cfg.DiskAllowance())
 			continue

@@ -13,8 +13,8 @@ type leaderTracker struct {
 	mu              sync.Mutex
 	leaderID        string // "" while no leader is known
 	leaderChangedAt time.Time
-	changed         chan struct{} // closed at the next change
-	onChange        []func(id string)
+	changed         chan struct{}     // closed at the next change
+	onChange        []func(id string) // does not change once Run is called
 }
 
 func newLeaderTracker() *leaderTracker {
@@ -62,12 +62,6 @@ func (l *leaderTracker) wakeLocked() {
 	l.changed = make(chan struct{})
 }
 
-func (l *leaderTracker) changeCallbacks() []func(string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.onChange
-}
-
 // Leader returns the ID of the current leader as seen by this node, or "" if there is none. Just
 // after this node wins an election, Leader may return this node's ID even though the node does not
 // accept proposals yet.
@@ -88,12 +82,10 @@ func (n *Node) LeaderlessFor() time.Duration {
 // leader. Calls are made in order from one goroutine, and short-lived leaders may be skipped. The
 // function f must not block. OnLeaderChange must be called before Run.
 func (n *Node) OnLeaderChange(f func(id string)) {
-	n.leaderTracker.mu.Lock()
-	defer n.leaderTracker.mu.Unlock()
 	n.leaderTracker.onChange = append(n.leaderTracker.onChange, f)
 }
 
-// watchLeader keeps n.leaderTracker up to date until ctx is cancelled.
+// watchLeader keeps n.leaderTracker and n.forwarder up to date until ctx is cancelled.
 func (n *Node) watchLeader(ctx context.Context, r *raft.Raft) {
 	// Raft drops observations while this channel is full. That is harmless, because an observation
 	// only wakes the loop below, which then asks Raft for the current leader.
@@ -107,23 +99,22 @@ func (n *Node) watchLeader(ctx context.Context, r *raft.Raft) {
 	})
 	r.RegisterObserver(o)
 	defer r.DeregisterObserver(o)
+	defer n.forwarder.Wait()
+	stopForwarding := func() {}
 	for {
 		_, id := r.LeaderWithID()
 		if n.leaderTracker.setLeader(string(id)) {
-			other := string(id)
-			if other == n.cfg.ID || n.cfg.Peers == nil {
-				other = ""
+			stopForwarding()
+			if id != "" && string(id) != n.cfg.ID {
+				stopForwarding = n.forwarder.Follow(ctx, string(id))
 			}
-			n.forwarder.SetLeader(other)
-			if string(id) == n.cfg.ID {
-				n.forwarder.OnLocalLeadership()
-			}
-			for _, f := range n.leaderTracker.changeCallbacks() {
+			for _, f := range n.leaderTracker.onChange {
 				f(string(id))
 			}
 		}
 		select {
 		case <-ctx.Done():
+			stopForwarding()
 			return
 		case <-seen:
 		}

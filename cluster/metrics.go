@@ -47,7 +47,7 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 			return float64(count)
 		})
 	metric.GaugeFunc(reg, "orrery_cluster_queued_items", "Commands waiting in the proposer's queue.",
-		func() float64 { return float64(n.proposer.QueuedItemCount()) })
+		func() float64 { return float64(n.proposer.Stats().QueuedItems) })
 	metric.GaugeFunc(reg, "orrery_cluster_log_file_bytes",
 		"Size of the Raft log file. The file never shrinks; space freed by compaction is reused.",
 		func() float64 { return float64(logstore.FileSize(n.cfg.LogDir)) })

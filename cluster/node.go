@@ -157,7 +157,6 @@ func (n *Node) proposerConfig() proposer.Config {
 func (n *Node) forwarderConfig() proposer.ForwarderConfig {
 	return proposer.ForwarderConfig{
 		Call: n.commitNotifier.callAndReceiveCommit, Version: n.cfg.Version, MaxQueuedItems: n.cfg.MaxQueuedItems, MaxQueuedBytes: n.cfg.MaxQueuedBytes,
-		Log: n.log, Registerer: n.cfg.Registerer,
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"time"
 
@@ -49,8 +48,10 @@ func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Re
 	}
 	defer n.lifecycle.inflightCallsWG.Done()
 	var all []command.Result
-	for chunk := range splitBySize(items, maxForwardChunkBytes) {
-		results, err := n.proposeViaLeader(ctx, chunk)
+	for len(all) < len(items) {
+		rest := items[len(all):]
+		count, _ := proposer.PrefixWithin(rest, maxForwardChunkBytes)
+		results, err := n.proposeViaLeader(ctx, rest[:count])
 		rejection, _ := errors.AsType[*job.Error](err)
 		switch {
 		case err == nil:
@@ -59,7 +60,7 @@ func (n *Node) Propose(ctx context.Context, items ...command.Item) ([]command.Re
 			// The leader rejected this chunk because it is overloaded, but the earlier chunks were
 			// committed. The outcome of every item is known, so return the earlier results and mark
 			// the remaining items as rejected.
-			return append(all, slices.Repeat([]command.Result{{Err: rejection}}, len(items)-len(all))...), nil
+			return append(all, slices.Repeat([]command.Result{{Err: rejection}}, len(rest))...), nil
 		case outcomeUnknown || len(all) > 0:
 			return nil, fmt.Errorf("%w: %w", job.ErrOutcomeUnknown, err) // some items may already have been committed
 		default:
@@ -126,27 +127,6 @@ func canRetryUnknownOutcome(items []command.Item, err error) bool {
 // in one chunk. Peers must support messages of twice this size, which leaves space for encoding
 // overhead.
 const maxForwardChunkBytes = 4 << 20
-
-// splitBySize splits items into chunks of at most maxBytes. A larger item gets a chunk of its own.
-func splitBySize(items []command.Item, maxBytes int) iter.Seq[[]command.Item] {
-	return func(yield func([]command.Item) bool) {
-		start, size := 0, 0
-		for i := range items {
-			if items[i].Command == nil {
-				continue // skip the size calculation; validation later rejects the chunk that contains this item
-			}
-			n := items[i].MaxEncodedSize()
-			if i > start && size+n > maxBytes {
-				if !yield(items[start:i]) {
-					return
-				}
-				start, size = i, 0
-			}
-			size += n
-		}
-		yield(items[start:])
-	}
-}
 
 // proposeLocal applies admission control and passes items to this node's proposer. It fails unless
 // this node is the leader.
@@ -252,24 +232,16 @@ func (n *Node) waitAppliedBestEffort(ctx context.Context, index uint64) {
 
 // handleForwardedCalls proposes the calls that a follower has forwarded.
 func (n *Node) handleForwardedCalls(ctx context.Context, _ string, body []byte) ([]byte, error) {
-	calls, err := proposer.DecodeCalls(body, n.cfg.Version)
-	if err != nil {
-		return nil, err
-	}
 	if err := n.awaitLeaderReady(ctx); err != nil {
 		return nil, err
 	}
 	var admitted int64
-	callResults, err := n.proposer.ProposeForwarded(ctx, calls, func(items []command.Item) ([]command.Item, func([]command.Result) []command.Result, error) {
+	defer func() { n.admission.unmeasuredWrites.addFinished(admitted) }()
+	return n.proposer.ServeForwarded(ctx, body, func(items []command.Item) ([]command.Item, func([]command.Result) []command.Result, error) {
 		accepted, size, mergeResults, err := n.admission.filterAndReserveDisk(false, items)
 		admitted += size
 		return accepted, mergeResults, err
-	})
-	n.admission.unmeasuredWrites.addFinished(admitted)
-	if err != nil {
-		return nil, err
-	}
-	return proposer.AppendCallResults(nil, n.applier.LastCommandIndex(), callResults)
+	}, n.applier.LastCommandIndex)
 }
 
 // awaitLeaderReady blocks during the short time in which this node has won an election but does not

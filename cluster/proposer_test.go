@@ -33,7 +33,7 @@ type proposeResult struct {
 func (tn *testNode) awaitQueued(t testing.TB, n int) {
 	t.Helper()
 	synctest.Wait()
-	if got := tn.proposer.QueuedItemCount(); got != n {
+	if got := tn.proposer.Stats().QueuedItems; got != n {
 		t.Fatalf("%d items are queued, want %d", got, n)
 	}
 }
@@ -94,7 +94,7 @@ func TestPropose(t *testing.T) {
 		}
 		second := node.proposeAsync(t.Context(), many...)
 		synctest.Wait()
-		if n := node.proposer.InFlightEntryCount(); n != 2 {
+		if n := node.proposer.Stats().InFlightEntries; n != 2 {
 			t.Fatalf("%d entries are in flight, want 2", n)
 		}
 		third := node.proposeAsync(t.Context(), many...)

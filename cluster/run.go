@@ -114,7 +114,6 @@ func (n *Node) run(ctx context.Context) error {
 	// Stop every goroutine that may be waiting for a Raft future before shutting down Raft. Raft
 	// does not resolve pending futures when it shuts down, so such a goroutine would wait forever.
 	n.proposer.Shutdown(job.ErrClosed)
-	n.forwarder.Shutdown()
 	cancelLate()
 	stopped := make(chan error, 1)
 	go func() {

@@ -102,10 +102,6 @@ func (d *stallDetector) stages() []writeStage {
 		{stallMessage: "preparing a log entry is taking too long", sampleProgress: d.prepareActivity.sample},
 		{stallMessage: "processing the results of a log entry is taking too long", sampleProgress: d.resultCallbackActivity.sample},
 		{stallMessage: "the leader services of the previous term have not stopped", sampleProgress: d.termShutdownActivity.sample},
-		{stallMessage: "the proposer is not processing queued commands", sampleProgress: func() (uint64, bool) {
-			entries, _ := d.prepareActivity.sample()
-			return entries, d.node.proposer.QueuedItemCount() > 0 && d.node.proposer.InFlightEntryCount() == 0
-		}},
 	}
 }
 

@@ -9,10 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/raft"
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cluster/internal/machinetest"
-	"github.com/orrery-io/orrery/cluster/proposer"
 	"github.com/orrery-io/orrery/fsm/command"
 )
 
@@ -149,49 +145,6 @@ func TestSlowLeaderKeepsLeading(t *testing.T) {
 
 		if st := leader.Status(); st.Term != term || c.logOutput.Count("the write path is stuck") > 0 {
 			t.Errorf("got status %+v, want term %d and no logged stall", st, term)
-		}
-	})
-}
-
-// blockedFuture is the future of a log entry that stays pending until the channel is closed.
-type blockedFuture chan struct{}
-
-func (f blockedFuture) Error() error { <-f; return raft.ErrNotLeader }
-func (blockedFuture) Index() uint64  { return 0 }
-func (blockedFuture) Response() any  { return nil }
-
-func TestIdleProposerWithQueuedCommandsIsStuck(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		cfg, err := Config{ID: "n1", LogDir: t.TempDir(), Machine: machinetest.New(nil)}.withDefaults()
-		mustSucceed(t, err)
-		n, commit := &Node{}, make(blockedFuture)
-		d := &stallDetector{nodeDeps: nodeDeps{node: n, cfg: &cfg, log: cfg.Log}}
-		n.proposer = proposer.New(proposer.Config{
-			PrepareEntry: d.monitoredPrepare, ApplyToRaft: func([]byte) raft.ApplyFuture { return commit }, FitItemsInEntry: new(machinetest.Machine).ItemsFittingInEntry,
-			MaxEntryItems: 1, MaxEntryBytes: 1 << 20, MaxEntryTouchedRowBytes: 1 << 20, MaxQueuedItems: 10, MaxQueuedBytes: 1 << 20,
-		})
-		n.proposer.StartAccepting()
-		defer n.proposer.Shutdown(job.ErrClosed)
-		defer close(commit)
-		go d.run(t.Context(), new(raft.Raft))
-		expect := func(when, want string) {
-			t.Helper()
-			time.Sleep(stallDetectionWait)
-			if got := d.currentStallCause(); got != want {
-				t.Errorf("%s: got stall cause %q, want %q", when, got, want)
-			}
-		}
-		expect("with an empty queue", "")
-
-		go n.proposer.Propose(t.Context(), []command.Item{newSubmitItem("1"), newSubmitItem("2")})
-		expect("before the proposer runs", "the proposer is not processing queued commands")
-
-		// The second command stays queued behind an entry that waits for followers.
-		go n.proposer.Run()
-		expect("with an entry in flight", "")
-		if queued := n.proposer.QueuedItemCount(); queued != 1 {
-			t.Errorf("%d commands are queued, want 1", queued)
 		}
 	})
 }

@@ -5,9 +5,9 @@
 // and a busy node commits many commands with one fsync. The Proposer never waits for a batch to
 // fill.
 //
-//	callers → queue → proposeLoop: PrepareEntry, encode → Raft: log, fsync, commit
+//	callers → queue → startEntry: PrepareEntry, encode → Raft: log, fsync, commit
 //	                                                     ↓
-//	callers ← completeLoop: results ←────────────── state machine
+//	callers ← finishEntry: results ←─────────────── state machine
 //
 // A [Forwarder] runs on the other nodes and batches their callers' commands into requests to the
 // leader. The leader decodes forwarded commands and encodes them again, which would drop any data
@@ -16,7 +16,8 @@
 //
 // # Files
 //
-//   - proposer.go, queue.go: the leader's loops and its queue.
+//   - call.go, queue.go: the queue that both sides use.
+//   - proposer.go: the leader's side.
 //   - background.go: low-priority proposals.
 //   - forwarder.go, forwarded.go, encoding.go: forwarding and its wire format.
 package proposer

@@ -12,47 +12,18 @@ import (
 )
 
 func TestForwarderCancelsRequestsToHungLeader(t *testing.T) {
-	for _, tt := range []struct {
-		name    string
-		leaders []string // the leader changes to simulate, in order; "this" means the local node
-		want    time.Duration
-	}{
-		{"long grace period without a new leader", []string{""}, formerLeaderGrace},
-		{"short grace period after an election", []string{"", "b"}, supersededLeaderGrace},
-		{"short grace period after a direct leader change", []string{"b"}, supersededLeaderGrace},
-		{"short grace period when this node becomes the leader", []string{"", "this"}, supersededLeaderGrace},
-		{"long grace period when the same leader is reelected", []string{"", "a"}, formerLeaderGrace},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				f := NewForwarder(ForwarderConfig{MaxQueuedItems: 100, MaxQueuedBytes: 1 << 20})
-				defer f.Shutdown()
-				f.send = func(ctx context.Context, _ string, _ []*proposeCall) (uint64, []CallResult, error) {
-					<-ctx.Done()
-					return 0, nil, context.Cause(ctx)
-				}
-				f.SetLeader("a")
-				done := make(chan error, 1)
-				go func() {
-					_, _, err := f.Propose(t.Context(), []command.Item{{Command: &command.VerifyState{}}})
-					done <- err
-				}()
-				synctest.Wait()
-				start := time.Now()
-				for _, id := range tt.leaders {
-					if id == "this" {
-						f.OnLocalLeadership()
-						continue
-					}
-					f.SetLeader(id)
-				}
-				if err := <-done; !errors.Is(err, job.ErrOutcomeUnknown) {
-					t.Errorf("Propose returned %v, want ErrOutcomeUnknown", err)
-				}
-				if took := time.Since(start); took != tt.want {
-					t.Errorf("the request was cancelled after %v, want %v", took, tt.want)
-				}
-			})
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := NewForwarder(ForwarderConfig{Call: func(ctx context.Context, _, _ string, _ []byte) ([]byte, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}})
+		defer f.Wait()
+		time.AfterFunc(time.Minute, f.Follow(t.Context(), "a"))
+		start, items := time.Now(), []command.Item{{Command: &command.VerifyState{}}}
+		for _, want := range []error{job.ErrOutcomeUnknown, job.ErrNotLeader} {
+			if _, _, err := f.Propose(t.Context(), items); !errors.Is(err, want) || time.Since(start) != time.Minute+formerLeaderGrace {
+				t.Errorf("Propose returned %v after %s, want %v at the end of the grace period", err, time.Since(start), want)
+			}
+		}
+	})
 }

@@ -4,37 +4,30 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
+	"math"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/metric"
 	"github.com/orrery-io/orrery/internal/wallclock"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // maxItemBytes limits the size of a single command to protect the log. User-facing limits are
 // enforced earlier, when a request is received.
 const maxItemBytes = 64 << 20
 
-// inflightEntry is a log entry that is being filled or has been proposed.
-type inflightEntry struct {
-	items             []command.Item
-	callParts         []callPart
-	encodedBytesBound int
-	touchedRowBytes   int
-	onResults         func([]command.Result, error)
-	future            raft.ApplyFuture
-	proposedAt        time.Time
-}
-
-func (e *inflightEntry) reset() {
-	clear(e.items)
-	clear(e.callParts)
-	*e = inflightEntry{items: e.items[:0], callParts: e.callParts[:0]}
-}
+// With two entries in flight, the disk writes the second while the state machine applies the first.
+// Fewer than minItemsToPipeline commands would not justify another fsync.
+const (
+	maxInflightEntries = 2
+	minItemsToPipeline = 256
+)
 
 // Config configures a [Proposer].
 type Config struct {
@@ -70,161 +63,82 @@ type Config struct {
 
 // Proposer batches calls into log entries and delivers the results to the callers.
 type Proposer struct {
-	cfg     Config
-	metrics *metrics
-	queue   *callQueue
-
-	background *backgroundBudget
-
-	callPool          sync.Pool
-	freeEntries       chan *inflightEntry // capacity maxInflightEntries+1: one being filled, the others in flight
-	entriesToComplete chan *inflightEntry // capacity maxInflightEntries; in log order
-	encodeBuf         []byte
-
-	mu               sync.Mutex
-	inflightEntrySet map[*inflightEntry]struct{}
+	cfg           Config
+	queue         *callQueue
+	background    *backgroundBudget
+	commitSeconds prometheus.Histogram
+	encodeBuf     []byte
 }
 
 // New returns a Proposer that rejects calls until StartAccepting is called.
 func New(cfg Config) *Proposer {
+	maxEntry := load{cfg.MaxEntryItems, cfg.MaxEntryBytes, cfg.MaxEntryTouchedRowBytes}
 	p := &Proposer{
-		cfg:               cfg,
-		queue:             newCallQueue(cfg),
-		metrics:           newMetrics(cfg.Registerer),
-		freeEntries:       make(chan *inflightEntry, maxInflightEntries+1),
-		entriesToComplete: make(chan *inflightEntry, maxInflightEntries),
-		inflightEntrySet:  map[*inflightEntry]struct{}{},
-
-		background: newBackgroundBudget(maxInflightEntries * budgetUnitsPerFullEntry),
+		cfg: cfg,
+		queue: newCallQueue(queueLimits{
+			maxQueued: load{cfg.MaxQueuedItems, cfg.MaxQueuedBytes, math.MaxInt}, maxBatch: maxEntry,
+			maxInflight: maxInflightEntries, minItemsToPipeline: minItemsToPipeline,
+		}),
+		background: &backgroundBudget{limit: maxEntry.plus(maxEntry), turn: make(chan struct{}, 1), released: make(chan struct{}, 1)},
+		commitSeconds: metric.Histogram(cfg.Registerer, "orrery_cluster_commit_seconds", "Time from proposing a log entry until it is applied.",
+			prometheus.ExponentialBuckets(0.0002, 2, 16)),
 	}
-	p.callPool.New = func() any { return &proposeCall{done: make(chan struct{}, 1)} }
-	for range maxInflightEntries + 1 {
-		p.freeEntries <- &inflightEntry{}
-	}
+	p.StopAccepting(job.ErrNotLeader)
 	return p
 }
 
 // StartAccepting makes the proposer accept calls.
-func (p *Proposer) StartAccepting() { p.queue.startAccepting() }
+func (p *Proposer) StartAccepting() { p.queue.setRejection(nil, false) }
 
 // StopAccepting rejects new and queued calls with err, without committing them. In-flight entries
 // still complete.
-func (p *Proposer) StopAccepting(err error) { p.queue.rejectAll(err) }
+func (p *Proposer) StopAccepting(err error) { p.queue.setRejection(err, false) }
 
 // Shutdown permanently rejects calls with err and makes Run return.
-func (p *Proposer) Shutdown(err error) { p.queue.shutdown(err) }
-
-// QueuedItemCount returns the number of commands in the queue.
-func (p *Proposer) QueuedItemCount() int { return p.queue.queuedItems() }
-
-// InFlightEntryCount returns the number of proposed entries that have no result yet.
-func (p *Proposer) InFlightEntryCount() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return len(p.inflightEntrySet)
-}
+func (p *Proposer) Shutdown(err error) { p.queue.setRejection(err, true) }
 
 // Run proposes entries until Shutdown is called, and returns when all in-flight entries have
 // completed.
 func (p *Proposer) Run() {
-	var wg sync.WaitGroup
-	wg.Go(p.completeLoop)
-	p.proposeLoop()
-	wg.Wait()
+	proposed := make(chan *entry, maxInflightEntries) // in log order
+	go func() {
+		defer close(proposed)
+		for calls := p.queue.nextBatch(); calls != nil; calls = p.queue.nextBatch() {
+			proposed <- p.startEntry(calls)
+		}
+	}()
+	for e := range proposed {
+		p.finishEntry(e)
+	}
 }
 
 // Propose queues items and waits until they have been committed and applied. It returns one result
 // per item.
 func (p *Proposer) Propose(ctx context.Context, items []command.Item) ([]command.Result, error) {
-	if len(items) == 0 {
-		return nil, nil
-	}
-	if err := ctx.Err(); err != nil {
-		return nil, context.Cause(ctx)
-	}
-	size, err := validateAndBoundSize(items)
-	if err != nil {
+	calls, err := p.split(items)
+	if len(calls) == 0 {
 		return nil, err
 	}
-	c := p.callPool.Get().(*proposeCall) //nolint:errcheck // the pool holds nothing else
-	c.items, c.encodedBytesBound = items, size
-	for end := 0; end < len(items); {
-		n, touchedBytes := p.cfg.FitItemsInEntry(items[end:], p.cfg.MaxEntryTouchedRowBytes)
-		end += n
-		c.spans = append(c.spans, itemSpan{endIndex: end, touchedRowBytes: touchedBytes})
-	}
-	if err := p.queue.push(ctx, c); err != nil {
-		p.returnCallToPool(c)
-		return nil, err
-	}
-	select {
-	case <-c.done:
-	case <-ctx.Done():
-		if c.state.CompareAndSwap(callQueued, callAbandoned) {
-			return nil, context.Cause(ctx)
-		}
-		if c.state.CompareAndSwap(callInFlight, callAbandoned) {
-			return nil, fmt.Errorf("%w: %w", job.ErrOutcomeUnknown, context.Cause(ctx))
-		}
-		<-c.done // the result arrived concurrently
-	}
-	results, err := c.results, c.err
-	p.returnCallToPool(c)
-	return results, err
+	return p.queue.submit(ctx, calls...)
 }
 
-func (p *Proposer) returnCallToPool(c *proposeCall) {
-	c.reset()
-	p.callPool.Put(c)
-}
-
-// validateAndBoundSize returns an upper bound on the encoded size of items. It returns an error for any
-// item that the decoder would reject. Such an item must not reach the log, because an entry that
-// cannot be decoded would stop every node.
-func validateAndBoundSize(items []command.Item) (int, error) {
-	size := 0
+// validate returns an error for any item that the decoder would reject. Such an item must not reach
+// the log, because an entry that cannot be decoded would stop every node.
+func validate(items []command.Item) error {
 	for i := range items {
 		switch {
 		case items[i].Command == nil:
-			return 0, fmt.Errorf("propose: item %d has no command", i)
+			return fmt.Errorf("propose: item %d has no command", i)
 		case items[i].Request != nil && (items[i].Request.ID == "" || len(items[i].Request.ID) > command.MaxRequestIDBytes):
-			return 0, job.Errorf(job.Invalid, "request_id_too_long", "a request ID must be 1 to %d bytes long, got %d",
+			return job.Errorf(job.Invalid, "request_id_too_long", "a request ID must be 1 to %d bytes long, got %d",
 				command.MaxRequestIDBytes, len(items[i].Request.ID))
 		case len(items[i].Namespace) > command.MaxNameBytes || len(items[i].Actor) > command.MaxNameBytes:
-			return 0, job.Errorf(job.Invalid, "name_too_long", "a namespace or token name must be at most %d bytes long", command.MaxNameBytes)
+			return job.Errorf(job.Invalid, "name_too_long", "a namespace or token name must be at most %d bytes long", command.MaxNameBytes)
+		case items[i].MaxEncodedSize() > maxItemBytes:
+			return job.Errorf(job.TooLarge, "command_too_large", "the request is too large: it is stored as a single command, which is limited to %d MiB", maxItemBytes>>20)
 		}
-		n := items[i].MaxEncodedSize()
-		if n > maxItemBytes {
-			return 0, job.Errorf(job.TooLarge, "command_too_large", "the request is too large: it is stored as a single command, which is limited to %d MiB", maxItemBytes>>20)
-		}
-		size += n
 	}
-	return size, nil
-}
-
-// proposeLoop fills and proposes entries until the queue is shut down.
-func (p *Proposer) proposeLoop() {
-	defer close(p.entriesToComplete)
-	for {
-		e := <-p.freeEntries
-		if !p.queue.nextEntry(e) {
-			return
-		}
-		e.onResults = p.cfg.PrepareEntry(e.items)
-		p.metrics.entryItems.Observe(float64(len(e.items)))
-		data, err := p.encodeEntry(e.items)
-		if err != nil {
-			p.finishEntry(e, nil, err)
-			continue
-		}
-		p.metrics.entryBytes.Observe(float64(len(data)))
-		e.proposedAt = time.Now()
-		p.mu.Lock()
-		p.inflightEntrySet[e] = struct{}{}
-		p.mu.Unlock()
-		e.future = p.cfg.ApplyToRaft(data)
-		p.entriesToComplete <- e
-	}
+	return nil
 }
 
 // encodeEntry returns items as an encoded log entry. Raft keeps the returned slice, so the result is a
@@ -242,41 +156,9 @@ func (p *Proposer) encodeEntry(items []command.Item) ([]byte, error) {
 	return command.Compress(b), nil
 }
 
-// completeLoop delivers the results of entries in log order, until proposeLoop has returned.
-func (p *Proposer) completeLoop() {
-	for e := range p.entriesToComplete {
-		results, err := AwaitApply(e.future)
-		if err == nil && len(results) != len(e.items) {
-			err = fmt.Errorf("the state machine returned %d results for %d commands", len(results), len(e.items))
-			p.cfg.Fail(err)
-			err = job.ErrOutcomeUnknown
-		}
-		p.metrics.commitSeconds.Observe(time.Since(e.proposedAt).Seconds())
-		p.mu.Lock()
-		_, ok := p.inflightEntrySet[e]
-		delete(p.inflightEntrySet, e)
-		p.mu.Unlock()
-		if ok {
-			p.finishEntry(e, results, err)
-		}
-		if err == nil {
-			p.cfg.OnCommit()
-		}
-	}
-}
-
 // AbortInFlight fails all in-flight calls with job.ErrOutcomeUnknown. It is used when Raft will
 // never complete them.
-func (p *Proposer) AbortInFlight() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for e := range p.inflightEntrySet {
-		delete(p.inflightEntrySet, e)
-		for i := range e.callParts {
-			p.queue.deliverResults(e.callParts[i], nil, job.ErrOutcomeUnknown)
-		}
-	}
-}
+func (p *Proposer) AbortInFlight() { close(p.queue.aborted) }
 
 // AwaitApply waits for f and returns the entry's results. It converts Raft's errors to
 // job.ErrNotLeader if nothing was written, and to job.ErrOutcomeUnknown otherwise.
@@ -295,33 +177,109 @@ func AwaitApply(f raft.ApplyFuture) ([]command.Result, error) {
 	}
 }
 
-func (p *Proposer) finishEntry(e *inflightEntry, results []command.Result, err error) {
-	e.onResults(results, err)
-	for i := range e.callParts {
-		p.queue.deliverResults(e.callParts[i], results, err)
-	}
-	switch n := float64(len(e.items)); {
-	case err == nil:
-		p.metrics.committedCommands.Add(n)
-	case job.KindOf(err) == job.Unknown:
-		p.metrics.unknownOutcomeCommands.Add(n)
-	default:
-		p.metrics.rejectedCommands.Add(n)
-	}
-	e.reset()
-	p.queue.entryDone()
-	p.freeEntries <- e
-}
-
 // Drain waits until no entries are in flight, including an entry that is about to be passed to
 // Raft. It returns false if ctx is cancelled first.
 func (p *Proposer) Drain(ctx context.Context) bool {
-	for {
-		if !p.queue.hasUnfinishedEntries() {
-			return true
-		}
-		if !ctxutil.Sleep(ctx, time.Millisecond) {
-			return false
-		}
+	return ctxutil.Poll(ctx, time.Millisecond, func() bool { return p.Stats().InFlightEntries == 0 })
+}
+
+// split validates items and divides them into calls that each fit into one entry.
+func (p *Proposer) split(items []command.Item) (calls []*call, _ error) {
+	if err := validate(items); err != nil {
+		return nil, err
 	}
+	for len(items) > 0 {
+		n, size := PrefixWithin(items[:min(len(items), p.cfg.MaxEntryItems)], p.cfg.MaxEntryBytes)
+		fitting, rowBytes := p.cfg.FitItemsInEntry(items[:n], p.cfg.MaxEntryTouchedRowBytes)
+		if fitting < n {
+			n, size = PrefixWithin(items[:fitting], size)
+		}
+		calls, items = append(calls, newCall(items[:n], size, rowBytes)), items[n:]
+	}
+	return calls, nil
+}
+
+// PrefixWithin returns how many items from the start of the slice fit into maxBytes, and an upper
+// bound on their encoded size. The first item always fits.
+func PrefixWithin(items []command.Item, maxBytes int) (n, size int) {
+	for ; n < len(items); n++ {
+		next := size + items[n].MaxEncodedSize()
+		if next > maxBytes && n > 0 {
+			break
+		}
+		size = next
+	}
+	return n, size
+}
+
+// entry is a log entry in flight.
+type entry struct {
+	calls      []*call
+	items      []command.Item
+	onResults  func([]command.Result, error)
+	proposedAt time.Time
+	future     raft.ApplyFuture // nil if encodeErr is set
+	encodeErr  error
+}
+
+// startEntry passes the calls to Raft as one entry.
+func (p *Proposer) startEntry(calls []*call) *entry {
+	lists := make([][]command.Item, len(calls))
+	for i, c := range calls {
+		lists[i] = c.items
+	}
+	e := &entry{calls: calls, items: slices.Concat(lists...)}
+	e.onResults = p.cfg.PrepareEntry(e.items)
+	data, err := p.encodeEntry(e.items)
+	if e.proposedAt, e.encodeErr = time.Now(), err; err == nil {
+		e.future = p.cfg.ApplyToRaft(data)
+	}
+	return e
+}
+
+// finishEntry waits for the results of e and delivers them.
+func (p *Proposer) finishEntry(e *entry) {
+	var results []command.Result
+	err := e.encodeErr
+	if err == nil {
+		results, err = AwaitApply(e.future)
+	}
+	if err == nil && len(results) != len(e.items) {
+		p.cfg.Fail(fmt.Errorf("the state machine returned %d results for %d commands", len(results), len(e.items)))
+		err = job.ErrOutcomeUnknown
+	}
+	p.commitSeconds.Observe(time.Since(e.proposedAt).Seconds())
+	e.onResults(results, err)
+	e.deliver(results, err)
+	p.queue.batchDone()
+	if err == nil {
+		p.cfg.OnCommit()
+	}
+}
+
+func (e *entry) deliver(results []command.Result, err error) {
+	for _, c := range e.calls {
+		n := min(len(c.items), len(results)) // a failed entry has no results
+		c.finish(results[:n:n], err)
+		results = results[n:]
+	}
+}
+
+// Stats describes a Proposer's backlog.
+type Stats struct {
+	QueuedItems, InFlightEntries int
+	// QueueDelay is how long the oldest queued call has waited.
+	QueueDelay time.Duration
+}
+
+// Stats returns the current backlog.
+func (p *Proposer) Stats() Stats {
+	q := p.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	s := Stats{QueuedItems: q.queued.items, InFlightEntries: q.inflight}
+	if len(q.calls) > 0 {
+		s.QueueDelay = time.Since(q.calls[0].queuedAt)
+	}
+	return s
 }

@@ -28,7 +28,7 @@ var mutants = []mutant{
 			{"cluster/proposer/proposer.go", "		e.future = p.cfg.ApplyToRaft(data)\n", "		e.future = p.cfg.ApplyToRaft(data)\n		if MUTATED { p.acknowledgeEarly(e) }\n"},
 			// Acknowledge cancel and retry commands before they are committed. Leave submissions
 			// alone, because their results cannot be predicted.
-			{"cluster/proposer/proposer.go", "func (p *Proposer) encodeEntry(", `func (p *Proposer) acknowledgeEarly(e *inflightEntry) {
+			{"cluster/proposer/proposer.go", "func (p *Proposer) encodeEntry(", `func (p *Proposer) acknowledgeEarly(e *entry) {
 	results := make([]command.Result, len(e.items))
 	for i := range e.items {
 		switch c := e.items[i].Command.(type) {
@@ -40,10 +40,8 @@ var mutants = []mutant{
 			return
 		}
 	}
-	for i := range e.callParts {
-		p.queue.deliverResults(e.callParts[i], results, nil)
-	}
-	e.callParts = e.callParts[:0]
+	e.deliver(results, nil)
+	e.calls = nil
 }
 
 func (p *Proposer) encodeEntry(`},
