@@ -14,7 +14,10 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/cluster/gossip"
+	"github.com/orrery-io/orrery/cluster/internal/logrepeat"
+	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/internal/chanutil"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -38,7 +41,7 @@ type Config struct {
 	Peers         func() []gossip.Peer
 	OnPeersChange func(func())
 	// Call sends an RPC to another node, which serves it with Bootstrapper.Handlers. Required.
-	Call func(ctx context.Context, node, method string, body []byte) ([]byte, error)
+	Call peers.CallFunc
 	// BootstrapDelayReason can keep this node from bootstrapping a cluster for a while. It receives
 	// the time since New was called, and returns the reason to keep waiting, or "" to proceed.
 	// While it waits, the node can still join an existing cluster. A nil function means no delay.
@@ -55,7 +58,6 @@ type Config struct {
 const (
 	minRPCTimeout                 = 3 * time.Second
 	maxRPCTimeout                 = 30 * time.Second
-	waitLogInterval               = 10 * time.Second
 	proposerUnresponsiveWarnAfter = 30 * time.Second
 )
 
@@ -75,10 +77,9 @@ type Bootstrapper struct {
 	onChange         []func()
 
 	// These fields are used only by Run.
-	lastLoggedWaitReason string
-	lastLoggedAt         time.Time
-	proposerLastSeen     time.Time // when the proposer of PromisedProposal last responded to a status request
-	rpcTimeout           time.Duration
+	repeats          logrepeat.Filter
+	proposerLastSeen time.Time // when the proposer of PromisedProposal last responded to a status request
+	rpcTimeout       time.Duration
 }
 
 // cachedStatus is the state that callers can read without waiting for disk I/O.
@@ -96,9 +97,6 @@ func New(cfg Config) (*Bootstrapper, error) {
 }
 
 func newBootstrapper(cfg Config, s stateStore) (*Bootstrapper, error) {
-	if cfg.NodeID == "" || cfg.Address == "" || cfg.Peers == nil || cfg.Call == nil || cfg.ExpectedNodes < 0 {
-		return nil, errors.New("bootstrap: Config.NodeID, Address, Peers and Call are required, and ExpectedNodes must not be negative")
-	}
 	if cfg.ClusterID == nil {
 		cfg.ClusterID = func() string { return "" }
 	}
@@ -195,7 +193,7 @@ func (b *Bootstrapper) SeedNodeIDs() []string {
 		list = append(list, first)
 	}
 	for _, p := range b.cfg.Peers() {
-		if p.Alive && p.ClusterID != "" && !p.BootstrapUndecided && p.NodeID != first {
+		if isMember := p.ClusterID != "" && !p.BootstrapUndecided; isMember && p.Alive && p.NodeID != first {
 			list = append(list, p.NodeID)
 		}
 	}
@@ -266,16 +264,14 @@ func (b *Bootstrapper) currentState() (durableState, error) {
 }
 
 // logWaitReason publishes the reason for waiting. It logs a new reason immediately and repeats an
-// unchanged reason every waitLogInterval.
+// unchanged reason periodically.
 func (b *Bootstrapper) logWaitReason(ctx context.Context, waitReason string) {
 	b.mu.Lock()
 	b.publishState(waitReason)
 	b.mu.Unlock()
-	if waitReason == b.lastLoggedWaitReason && time.Since(b.lastLoggedAt) < waitLogInterval {
-		return
+	if b.repeats.Allow(waitReason) {
+		b.log.InfoContext(ctx, "waiting for a cluster", obs.Reason(waitReason))
 	}
-	b.lastLoggedWaitReason, b.lastLoggedAt = waitReason, time.Now()
-	b.log.InfoContext(ctx, "waiting for a cluster", obs.Reason(waitReason))
 }
 
 // waitForChange waits for a wake signal or for the jittered retry interval.
@@ -334,13 +330,13 @@ func (b *Bootstrapper) joinExisting(cluster string) error {
 // pollProposer checks the status of p, a proposal that this node has promised to accept. It asks
 // the node that made the proposal.
 func (b *Bootstrapper) pollProposer(ctx context.Context, p Proposal) (waitReason string, err error) {
-	resp, err := callPeer[proposalStatusReply](ctx, b, minRPCTimeout, p.ProposerID, methodProposalStatus, proposalStatusRequest{ProposalNumber: p.SequenceNumber, ClusterID: p.ClusterID})
+	resp, err := peers.CallJSONWithin[proposalStatusReply](ctx, minRPCTimeout, b.cfg.Call, p.ProposerID, methodProposalStatus, proposalStatusRequest{ProposalNumber: p.SequenceNumber, ClusterID: p.ClusterID})
 	if err == nil {
 		b.proposerLastSeen = time.Now()
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		switch promised := b.durableState.PromisedProposal; {
-		case promised == nil || promised.ProposerID != p.ProposerID || promised.SequenceNumber != p.SequenceNumber:
+		switch {
+		case !b.durableState.hasPromised(p.ProposerID, p.SequenceNumber):
 			return "", nil // while the call was in flight, this node's promise was dropped or moved to another proposal
 		case resp.Status == statusCommitted:
 			return "", b.saveState(b.durableState.recordJoin(p.ClusterID))
@@ -374,7 +370,7 @@ func (b *Bootstrapper) tryPropose(ctx context.Context, list []InitialVoter) (wai
 		b.mu.Unlock()
 		return "", nil // this node accepted another node's proposal in the meantime
 	}
-	err = b.saveState(b.durableState.createProposal(b.cfg.NodeID, newClusterID(), list))
+	err = b.saveState(b.durableState.createProposal(b.cfg.NodeID, rand.Text(), list))
 	rec := b.durableState
 	b.mu.Unlock()
 	if err != nil {
@@ -390,9 +386,6 @@ func (b *Bootstrapper) tryPropose(ctx context.Context, list []InitialVoter) (wai
 	return "", b.saveState(b.durableState.commitOwnProposal(b.cfg.NodeID, p.SequenceNumber))
 }
 
-// newClusterID returns a random ID of 26 letters and digits.
-func newClusterID() string { return rand.Text() }
-
 // requestVotes sends req to all the given nodes concurrently. It returns "" if they all accept the
 // request. Otherwise, it returns a message that lists their errors and rejection reasons.
 func (b *Bootstrapper) requestVotes(ctx context.Context, nodes []InitialVoter, method string, req any) (waitReason string) {
@@ -401,7 +394,7 @@ func (b *Bootstrapper) requestVotes(ctx context.Context, nodes []InitialVoter, m
 	var wg sync.WaitGroup
 	for i, node := range nodes {
 		wg.Go(func() {
-			r, err := callPeer[voteReply](ctx, b, limit, node.ID, method, req)
+			r, err := peers.CallJSONWithin[voteReply](ctx, limit, b.cfg.Call, node.ID, method, req)
 			switch {
 			case err != nil:
 				reasons[i] = node.ID + " at " + node.Address + " cannot be reached: " + err.Error()

@@ -84,6 +84,11 @@ func (s durableState) committedOrJoined() bool {
 	return s.OwnProposalCommitted || s.JoinedClusterID != ""
 }
 
+func (s durableState) hasPromised(proposer string, number uint64) bool {
+	p := s.PromisedProposal
+	return p != nil && p.ProposerID == proposer && p.SequenceNumber == number
+}
+
 // ownPendingProposal returns this node's proposal if it is neither committed nor aborted.
 func (s durableState) ownPendingProposal(self string) (Proposal, bool) {
 	if s.PromisedProposal == nil || s.PromisedProposal.ProposerID != self || s.committedOrJoined() {
@@ -137,7 +142,7 @@ func (s durableState) promise(p Proposal) (durableState, error) {
 // releasePromise drops this node's promise to accept proposal p. Call it only after the proposer
 // has aborted p. It does nothing if the node has promised a different proposal.
 func (s durableState) releasePromise(p Proposal) durableState {
-	if promised := s.PromisedProposal; promised != nil && !s.committedOrJoined() && promised.ProposerID == p.ProposerID && promised.SequenceNumber == p.SequenceNumber {
+	if !s.committedOrJoined() && s.hasPromised(p.ProposerID, p.SequenceNumber) {
 		s.PromisedProposal = nil
 	}
 	return s
@@ -158,7 +163,7 @@ func (s durableState) recordJoin(cluster string) (durableState, error) {
 // proposalStatus returns the status of this node's proposal with the given number.
 func (s durableState) proposalStatus(self string, number uint64) proposalStatus {
 	switch {
-	case s.PromisedProposal == nil || s.PromisedProposal.ProposerID != self || s.PromisedProposal.SequenceNumber != number:
+	case !s.hasPromised(self, number):
 		return statusAborted
 	case s.OwnProposalCommitted:
 		return statusCommitted

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 
 	"github.com/orrery-io/orrery/internal/atomicfs"
 )
@@ -23,8 +22,7 @@ type stateStore interface {
 
 // fileStore is a stateStore backed by a JSON file.
 type fileStore struct {
-	path      string
-	failpoint func(name string) error // test hook called between the steps of save; may be nil
+	path string
 }
 
 func (f fileStore) load() (durableState, error) {
@@ -51,44 +49,8 @@ func (f fileStore) save(s durableState) error {
 	if err != nil {
 		return err
 	}
-	if err := f.writeAtomic(append(b, '\n')); err != nil {
+	if err := atomicfs.WriteFile(f.path, append(b, '\n')); err != nil {
 		return fmt.Errorf("write bootstrap state: %w", err)
 	}
 	return nil
-}
-
-// writeAtomic replaces the file so that a crash leaves either the old or the new content.
-func (f fileStore) writeAtomic(b []byte) error {
-	fresh := f.path + ".new"
-	w, err := os.OpenFile(fresh, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = w.Write(b)
-	if err == nil {
-		err = f.runFailpoint("written")
-	}
-	if err == nil {
-		err = w.Sync()
-	}
-	if err = errors.Join(err, w.Close()); err != nil {
-		return err
-	}
-	if err := f.runFailpoint("synced"); err != nil {
-		return err
-	}
-	if err := os.Rename(fresh, f.path); err != nil {
-		return err
-	}
-	if err := f.runFailpoint("renamed"); err != nil {
-		return err
-	}
-	return atomicfs.SyncDir(filepath.Dir(f.path))
-}
-
-func (f fileStore) runFailpoint(name string) error {
-	if f.failpoint == nil {
-		return nil
-	}
-	return f.failpoint(name)
 }

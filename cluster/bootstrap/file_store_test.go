@@ -1,7 +1,6 @@
 package bootstrap
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -11,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/gossip"
 )
 
-func TestFileStoreSaveIsAtomic(t *testing.T) {
+func TestFileStoreRoundTrip(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "bootstrap.json")
 	f := fileStore{path: path}
 	if state, err := f.load(); err != nil || !reflect.DeepEqual(state, durableState{}) {
@@ -25,37 +24,8 @@ func TestFileStoreSaveIsAtomic(t *testing.T) {
 		t.Fatal(err)
 	}
 	first.FileFormatVersion = fileVersion
-	second := durableState{FileFormatVersion: fileVersion, LastProposalNumber: 7}
-	died := errors.New("died")
-	steps := []struct {
-		name string
-		want durableState
-	}{
-		{"written", first},
-		{"synced", first},
-		{"renamed", second},
-		{"", second},
-	}
-	for _, s := range steps {
-		t.Run("crash after step "+s.name, func(t *testing.T) {
-			if err := f.save(first); err != nil {
-				t.Fatal(err)
-			}
-			crashingStore := fileStore{path: path, failpoint: func(name string) error {
-				if name == s.name {
-					return died
-				}
-				return nil
-			}}
-			if err := crashingStore.save(second); s.name != "" && !errors.Is(err, died) || s.name == "" && err != nil {
-				t.Errorf("save = %v", err)
-			}
-			// The crash may have left a temporary file behind. Loading the state must ignore that
-			// file.
-			if state, err := f.load(); err != nil || !reflect.DeepEqual(state, s.want) {
-				t.Errorf("load = %+v, %v; want %+v", state, err, s.want)
-			}
-		})
+	if state, err := f.load(); err != nil || !reflect.DeepEqual(state, first) {
+		t.Errorf("load = %+v, %v; want %+v", state, err, first)
 	}
 }
 

@@ -2,10 +2,10 @@ package bootstrap
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
-	"time"
+
+	"github.com/orrery-io/orrery/cluster/internal/peers"
 )
 
 // RPC methods of the bootstrap protocol.
@@ -37,43 +37,13 @@ type proposalStatusReply struct {
 	Status proposalStatus `json:"fate"`
 }
 
-// callPeer sends a JSON request to another node and decodes the response. The call times out after
-// the given duration.
-func callPeer[A any](ctx context.Context, f *Bootstrapper, limit time.Duration, node, method string, req any) (resp A, err error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	body, err := json.Marshal(req)
-	if err != nil {
-		return resp, err
-	}
-	b, err := f.cfg.Call(ctx, node, method, body)
-	if err == nil {
-		err = json.Unmarshal(b, &resp)
-	}
-	return resp, err
-}
-
 // Handlers returns the protocol's RPC handlers, keyed by method. They must stay registered for as
 // long as the node runs, because other nodes may call them after Run has returned.
-func (b *Bootstrapper) Handlers() map[string]func(ctx context.Context, from string, body []byte) ([]byte, error) {
-	return map[string]func(context.Context, string, []byte) ([]byte, error){
-		methodCheckReady:     jsonHandler(b.handleReady),
-		methodPromise:        jsonHandler(b.handlePromise),
-		methodProposalStatus: jsonHandler(b.handleStatus),
-	}
-}
-
-func jsonHandler[Q, A any](handle func(from string, q Q) (A, error)) func(context.Context, string, []byte) ([]byte, error) {
-	return func(_ context.Context, from string, body []byte) ([]byte, error) {
-		var q Q
-		if err := json.Unmarshal(body, &q); err != nil {
-			return nil, fmt.Errorf("bootstrap: decode request: %w", err)
-		}
-		a, err := handle(from, q)
-		if err != nil {
-			return nil, err
-		}
-		return json.Marshal(a)
+func (b *Bootstrapper) Handlers() map[string]peers.Handler {
+	return map[string]peers.Handler{
+		methodCheckReady:     peers.JSONHandler(b.handleReady),
+		methodPromise:        peers.JSONHandler(b.handlePromise),
+		methodProposalStatus: peers.JSONHandler(b.handleStatus),
 	}
 }
 
@@ -95,7 +65,7 @@ func (b *Bootstrapper) inactiveReason() string {
 
 // handleReady reports whether this node would accept a proposal with the given voters. It does not
 // store a promise.
-func (b *Bootstrapper) handleReady(from string, r preVoteRequest) (voteReply, error) {
+func (b *Bootstrapper) handleReady(_ context.Context, from string, r preVoteRequest) (voteReply, error) {
 	hold := b.bootstrapDelayReason()
 	v := newPeerView(b.cfg, b.cfg.Peers())
 	b.mu.Lock()
@@ -125,7 +95,7 @@ func (b *Bootstrapper) handleReady(from string, r preVoteRequest) (voteReply, er
 //   - The proposal is invalid.
 //   - This node cannot take part in a proposal.
 //   - This node has already made a conflicting promise.
-func (b *Bootstrapper) handlePromise(from string, p Proposal) (voteReply, error) {
+func (b *Bootstrapper) handlePromise(_ context.Context, from string, p Proposal) (voteReply, error) {
 	if err := p.validate(from, b.cfg.NodeID, b.cfg.ExpectedNodes); err != nil {
 		return rejectionReply(err.Error()), nil //nolint:nilerr // the reply carries the error
 	}
@@ -146,7 +116,7 @@ func (b *Bootstrapper) handlePromise(from string, p Proposal) (voteReply, error)
 }
 
 // handleStatus returns the status of one of this node's proposals.
-func (b *Bootstrapper) handleStatus(_ string, r proposalStatusRequest) (proposalStatusReply, error) {
+func (b *Bootstrapper) handleStatus(_ context.Context, _ string, r proposalStatusRequest) (proposalStatusReply, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.storeErr != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 )
@@ -52,4 +53,19 @@ func CallJSON[A any](ctx context.Context, p Peers, node, method string, q any) (
 		return a, fmt.Errorf("decode response from node %s to %s: %w", node, method, err)
 	}
 	return a, nil
+}
+
+// CallFunc adapts a function to Peers.
+type CallFunc func(ctx context.Context, node, method string, body []byte) ([]byte, error)
+
+// Call implements Peers.
+func (f CallFunc) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
+	return f(ctx, node, method, body)
+}
+
+// CallJSONWithin is CallJSON with a timeout.
+func CallJSONWithin[A any](ctx context.Context, timeout time.Duration, p Peers, node, method string, q any) (A, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return CallJSON[A](ctx, p, node, method, q)
 }
