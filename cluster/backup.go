@@ -4,20 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/snapshot"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/integrity"
-	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/remedy"
 )
@@ -86,26 +86,19 @@ func (n *Node) Restore(ctx context.Context, path string, opts RestoreOptions) (a
 		if consumed {
 			return job.Errorf(job.Unavailable, "restore_interrupted", "the backup was not restored because the leader changed").WithHint("try again")
 		}
-		if leader != n.cfg.ID {
-			reply, err := n.restorer.uploadBackupToLeader(ctx, leader, path, info, opts)
-			if err == nil {
-				anomalies = reply.AnomalyCount
-				n.waitAppliedBestEffort(ctx, reply.AppliedIndex)
-			}
-			return err
-		}
-		if opts.MayMoveFile {
+		if leader == n.cfg.ID && opts.MayMoveFile {
 			if localPath, err := n.snapshotStore.MoveBackupIntoDir(path); err == nil {
 				consumed = true
 				anomalies, err = n.restorer.restoreOnLeader(ctx, localPath, opts)
 				return err
 			}
 		}
-		localPath, err := n.restorer.copyBackupToSnapshotDir(ctx, path, info.SizeBytes)
+		f, err := os.Open(path)
 		if err != nil {
 			return err
 		}
-		anomalies, err = n.restorer.restoreOnLeader(ctx, localPath, opts)
+		defer f.Close()
+		anomalies, err = n.restorer.restoreViaLeader(ctx, leader, f, info.SizeBytes, opts)
 		return err
 	})
 	return anomalies, err
@@ -116,7 +109,7 @@ type restorer struct {
 	nodeDeps
 	requests          chan *restoreRequest // executed by the leader loop while its services are stopped
 	restoreInProgress atomic.Bool
-	incomingUpload    backupUpload
+	offeredFiles      sync.Map // the io.Reader of each restoreOffer in flight, by ID
 }
 
 // RestoreOptions configures [Node.Restore].
@@ -190,7 +183,8 @@ func (re *restorer) restoreOnLeader(ctx context.Context, path string, opts Resto
 // cluster is related, because the recovery moved this cluster's counters past its IDs.
 func (re *restorer) checkIDReuse(info backupfile.Info, opts RestoreOptions) error {
 	m := re.cfg.Machine
-	if opts.AllowIDReuse || m.LastID() == 0 || info.ClusterID == m.ClusterID() || slices.Contains(m.Settings().FormerClusterIDs, info.ClusterID) {
+	related := info.ClusterID == m.ClusterID() || slices.Contains(m.Settings().FormerClusterIDs, info.ClusterID)
+	if related || opts.AllowIDReuse || m.LastID() == 0 {
 		return nil
 	}
 	return job.Errorf(job.Conflict, "backup_unrelated", "the backup is from cluster %s, but this is cluster %s, which has already issued IDs; "+
@@ -269,7 +263,6 @@ func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *r
 	applied, _ := re.cfg.Machine.AppliedPosition()
 	switch {
 	case err == nil:
-		re.metrics.backupsRestored.Inc()
 		re.log.WarnContext(ctx, "restored a backup; all changes made after the backup was taken have been discarded", obs.LogIndex(applied))
 		return nil
 	case file.MovedToSink():
@@ -288,23 +281,4 @@ func (re *restorer) restoreThroughRaft(ctx context.Context, r *raft.Raft, req *r
 // machine has assigned.
 func (cfg *Config) logIndexAfterRestore(known uint64) (uint64, error) {
 	return cfg.nextCounterBase(max(known, uint64(cfg.Machine.LastID())), cfg.Clock.Now()) //nolint:gosec // IDs are positive
-}
-
-// copyBackupToSnapshotDir copies a backup file into the snapshot directory and returns the path of
-// the copy. The snapshot store can then install the backup by renaming the copy.
-func (re *restorer) copyBackupToSnapshotDir(ctx context.Context, path string, size int64) (_ string, err error) {
-	from, err := os.Open(path)
-	if err != nil {
-		return "", job.Errorf(job.Invalid, "backup_unreadable", "the file %s cannot be read (%v)", path, err)
-	}
-	defer from.Close()
-	to, err := re.node.snapshotStore.CreateBackupFile(size)
-	if err != nil {
-		return "", err
-	}
-	_, err = io.Copy(to, ctxutil.NewReader(ctx, from))
-	if err = errors.Join(err, to.Close()); err != nil {
-		return "", errors.Join(err, os.Remove(to.Name()))
-	}
-	return to.Name(), nil
 }

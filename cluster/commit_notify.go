@@ -68,10 +68,6 @@ func newCommitNotifier(deps nodeDeps) *commitNotifier {
 	return &commitNotifier{nodeDeps: deps, wake: make(chan struct{}, 1), stateByFollower: map[string]*followerNotifyState{}}
 }
 
-func (n *commitNotifier) commitHandlers() map[string]Handler {
-	return map[string]Handler{methodNotifyCommit: n.handleCommit}
-}
-
 // onCommit wakes the goroutine that sends notifications.
 func (n *commitNotifier) onCommit() {
 	chanutil.Notify(n.wake)

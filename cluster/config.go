@@ -152,16 +152,10 @@ type Config struct {
 	// voter is removed after an hour.
 	MinVotersAfterCleanup int
 
-	// HeartbeatTimeout is how long a follower waits for contact from the leader before it starts an
-	// election. The default is 500ms. A standalone node elects itself immediately.
-	HeartbeatTimeout time.Duration
-	// ElectionTimeout is how long an election may take. The default is 500ms. If the disk is too
-	// slow to store the votes in that time, the node extends the timeout automatically.
+	// ElectionTimeout is how long a follower waits for the leader, a candidate for votes, and a leader for
+	// contact with a quorum. Reads do not rely on it. The default is 500ms. A candidate waits longer if
+	// the disk is too slow to store the votes in that time.
 	ElectionTimeout time.Duration
-	// LeaderLeaseTimeout is how long a leader may be without contact to a quorum before it steps
-	// down. The default is HeartbeatTimeout, because no follower would replace the leader sooner.
-	// Reads do not rely on this lease.
-	LeaderLeaseTimeout time.Duration
 	// LeaderWaitTimeout is how long a call waits for a leader to become available. The default is
 	// 5s. Calls do not wait if Peers is nil.
 	LeaderWaitTimeout time.Duration
@@ -292,9 +286,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	}
 	cfg.Clock = cmp.Or(cfg.Clock, new(wallclock.Clock))
 	cfg.newestSchemaVersion = cmp.Or(cfg.newestSchemaVersion, schema.NewestSupportedVersion)
-	cfg.HeartbeatTimeout = cmp.Or(cfg.HeartbeatTimeout, 500*time.Millisecond)
 	cfg.ElectionTimeout = cmp.Or(cfg.ElectionTimeout, 500*time.Millisecond)
-	cfg.LeaderLeaseTimeout = cmp.Or(cfg.LeaderLeaseTimeout, cfg.HeartbeatTimeout)
 	cfg.MinVotersAfterCleanup = cmp.Or(cfg.MinVotersAfterCleanup, 3)
 	cfg.LeaderWaitTimeout = cmp.Or(cfg.LeaderWaitTimeout, 5*time.Second)
 	cfg.LogWriteTimeout = cmp.Or(cfg.LogWriteTimeout, 5*time.Second)

@@ -11,12 +11,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -112,10 +112,6 @@ type divergenceDetector struct {
 	digestAlarm, verifyAlarm string
 }
 
-type digestRequest struct {
-	Index uint64 `json:"index"`
-}
-
 type digestReply struct {
 	ClusterID string     `json:"cluster"`
 	Digest    fsm.Digest `json:"digest"`
@@ -123,17 +119,17 @@ type digestReply struct {
 
 func (d *divergenceDetector) handlers() map[string]Handler {
 	return map[string]Handler{
-		methodGetDigest: peers.JSONHandler(func(_ context.Context, _ string, r digestRequest) (digestReply, error) {
+		methodGetDigest: peers.JSONHandler(func(_ context.Context, _ string, index uint64) (digestReply, error) {
 			if d.cfg.Machine.HasCorruptSnapshot() {
 				// Return no digest, because this node's database came from a corrupt snapshot. This
 				// node and the snapshot's sender could have the same wrong digest, and together
 				// they would outvote the only intact node.
 				return digestReply{}, nil
 			}
-			return digestReply{Digest: d.cfg.Machine.Digest(r.Index), ClusterID: d.cfg.Machine.ClusterID()}, nil
+			return digestReply{Digest: d.cfg.Machine.Digest(index), ClusterID: d.cfg.Machine.ClusterID()}, nil
 		}),
 		methodGetVoters: peers.JSONHandler(func(context.Context, string, struct{}) ([]string, error) {
-			return d.localVoters(), nil
+			return d.node.voterIDs(), nil
 		}),
 		methodVerificationResult: peers.JSONHandler(func(ctx context.Context, _ string, c checksumComparison) (struct{}, error) {
 			d.handleVerification(ctx, c)
@@ -146,44 +142,21 @@ func (d *divergenceDetector) handlers() map[string]Handler {
 // because a diverged node may also have a wrong list of voters. If this node is the leader or gets
 // no response, fetchVotersFromLeader returns the local list.
 func (d *divergenceDetector) fetchVotersFromLeader(ctx context.Context) []string {
-	if r := d.node.raft.Load(); r != nil {
-		if _, leader := r.LeaderWithID(); leader != "" && string(leader) != d.cfg.ID {
-			ctx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
-			defer cancel()
-			if ids, err := peers.CallJSON[[]string](ctx, d.cfg.Peers, string(leader), methodGetVoters, struct{}{}); err == nil && len(ids) > 0 {
-				return ids
-			}
+	if leader := d.node.Leader(); leader != "" && leader != d.cfg.ID {
+		if ids, err := peers.CallJSONWithin[[]string](ctx, membership.PollTimeout, d.cfg.Peers, leader, methodGetVoters, nil); err == nil && len(ids) > 0 {
+			return ids
 		}
 	}
-	return d.localVoters()
-}
-
-// localVoters returns the IDs of the voters in this node's configuration, or nil before Raft has started.
-func (d *divergenceDetector) localVoters() (ids []string) {
-	if r := d.node.raft.Load(); r != nil {
-		for _, s := range r.GetConfiguration().Configuration().Servers {
-			if s.Suffrage == raft.Voter {
-				ids = append(ids, string(s.ID))
-			}
-		}
-	}
-	return ids
+	return d.node.voterIDs()
 }
 
 // run periodically compares this node's digest with those of the voters, until ctx is cancelled.
 // Once the voters have confirmed the latest digest, it sends no requests until the digest changes.
 func (d *divergenceDetector) run(ctx context.Context) {
-	tick := time.NewTicker(digestCompareInterval)
-	defer tick.Stop()
 	var confirmed fsm.Digest
 	var disputes int    // consecutive comparisons without a majority
 	var disputed uint64 // log index of the latest comparison that had no majority
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for ctxutil.Sleep(ctx, digestCompareInterval) {
 		latest := d.cfg.Machine.Digest(math.MaxUint64)
 		if latest.Index == 0 || latest == confirmed {
 			continue
@@ -267,29 +240,15 @@ func sameLogPosition(a, b fsm.Digest) bool {
 // fetchDigests returns each voter's latest digest at or before index. It omits a voter that has no
 // such digest, does not respond, or belongs to another cluster.
 func (d *divergenceDetector) fetchDigests(ctx context.Context, voters []string, index uint64) map[string]fsm.Digest {
-	ctx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
-	defer cancel()
 	digests := map[string]fsm.Digest{}
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for _, id := range voters {
-		wg.Go(func() {
-			cluster := d.cfg.Machine.ClusterID()
-			var reply digestReply
-			var err error
-			if id == d.cfg.ID {
-				reply = digestReply{ClusterID: cluster, Digest: d.cfg.Machine.Digest(index)}
-			} else {
-				reply, err = peers.CallJSON[digestReply](ctx, d.cfg.Peers, id, methodGetDigest, digestRequest{index})
-			}
-			if err == nil && reply.ClusterID == cluster && reply.Digest.Index != 0 {
-				mu.Lock()
-				defer mu.Unlock()
-				digests[id] = reply.Digest
-			}
-		})
+	if own := d.cfg.Machine.Digest(index); own.Index != 0 && slices.Contains(voters, d.cfg.ID) {
+		digests[d.cfg.ID] = own
 	}
-	wg.Wait()
+	for r := range callEach[digestReply](ctx, d.node, membership.PollTimeout, d.node.withoutSelf(slices.Clone(voters)), methodGetDigest, index) {
+		if r.err == nil && r.value.ClusterID == d.cfg.Machine.ClusterID() && r.value.Digest.Index != 0 {
+			digests[r.id] = r.value.Digest
+		}
+	}
 	return digests
 }
 
@@ -302,20 +261,14 @@ func (d *divergenceDetector) broadcastVerification(ctx context.Context, v *api.V
 		c.ChecksumByNode[id] = inconsistentRowsChecksum
 	}
 	outvoted = c.outvotedNodes(d.fetchVotersFromLeader(ctx))
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), listMembersTimeout)
-	defer cancel()
-	var wg sync.WaitGroup
-	for id := range c.ChecksumByNode {
-		if id != d.cfg.ID {
-			wg.Go(func() {
-				if _, err := peers.CallJSON[struct{}](ctx, d.cfg.Peers, id, methodVerificationResult, c); err != nil {
-					d.log.WarnContext(ctx, "a node did not acknowledge the result of a verification", obs.PeerNode(id), obs.Err(err))
-				}
-			})
+	ctx = context.WithoutCancel(ctx)
+	others := d.node.withoutSelf(slices.Collect(maps.Keys(c.ChecksumByNode)))
+	for r := range callEach[struct{}](ctx, d.node, listMembersTimeout, others, methodVerificationResult, c) {
+		if r.err != nil {
+			d.log.WarnContext(ctx, "a node did not acknowledge the result of a verification", obs.PeerNode(r.id), obs.Err(r.err))
 		}
 	}
-	wg.Wait()
-	d.handleVerification(context.WithoutCancel(ctx), c)
+	d.handleVerification(ctx, c)
 	return outvoted
 }
 
@@ -325,7 +278,7 @@ func (d *divergenceDetector) handleVerification(ctx context.Context, c checksumC
 	// resynchronized in the meantime, and the verification no longer applies.
 	ctx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
 	defer cancel()
-	resp, err := d.node.localStateHash(ctx, c.Index)
+	resp, err := d.node.serveStateHash(ctx, d.cfg.ID, c.Index)
 	localHash := resp.Hash
 	if isInconsistentRowsError(err) {
 		localHash = inconsistentRowsChecksum

@@ -38,18 +38,16 @@ type termHistoryReply struct {
 	History fsm.TermHistory `json:"history"`
 }
 
-func (n *Node) termHistoryHandlers() map[string]Handler {
-	return map[string]Handler{methodGetTermHistory: peers.JSONHandler(func(context.Context, string, struct{}) (termHistoryReply, error) {
-		history, _, err := n.logTermHistory()
-		if err != nil {
-			return termHistoryReply{}, err
-		}
-		// Read the current term after reading the history. The history is unreliable if the log was
-		// truncated during the read. A leader's log is not truncated during its own term, so an
-		// unchanged term proves to the caller that the history is reliable.
-		term, err := n.logStore.Uint64OrZero(logstore.KeyCurrentTerm)
-		return termHistoryReply{Term: term, History: history}, err
-	})}
+func (n *Node) serveTermHistory(context.Context, string, struct{}) (termHistoryReply, error) {
+	history, _, err := n.logTermHistory()
+	if err != nil {
+		return termHistoryReply{}, err
+	}
+	// Read the current term after reading the history. The history is unreliable if the log was
+	// truncated during the read. A leader's log is not truncated during its own term, so an
+	// unchanged term proves to the caller that the history is reliable.
+	term, err := n.logStore.Uint64OrZero(logstore.KeyCurrentTerm)
+	return termHistoryReply{Term: term, History: history}, err
 }
 
 // logTermHistory returns the Raft terms of all commands that this node has, applied or not. The
@@ -143,9 +141,7 @@ func (n *Node) checkForFork(leaderID []byte, term uint64, field []byte) error {
 	if n.cfg.Peers == nil {
 		return errForkedLog
 	}
-	ctx, cancel := context.WithTimeout(n.runCtx(), readIndexRoundTimeout)
-	defer cancel()
-	reply, err := peers.CallJSON[termHistoryReply](ctx, n.cfg.Peers, string(leaderID), methodGetTermHistory, struct{}{})
+	reply, err := peers.CallJSONWithin[termHistoryReply](n.runCtx(), readIndexRoundTimeout, n.cfg.Peers, string(leaderID), methodGetTermHistory, struct{}{})
 	switch {
 	case err != nil || reply.Term != term:
 		return errForkedLog

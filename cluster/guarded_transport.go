@@ -10,7 +10,10 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/cluster/transport"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -151,14 +154,17 @@ func (g *guardedTransport) lastIndex() uint64 {
 // checked too, because nodes that were rolled back can elect a second leader for the same term.
 func (g *guardedTransport) checkLeaderLogHasMarker(leader []byte, term, index uint64) {
 	p := g.node.snapshotStore.MarkerPosition()
-	if index >= p.Index || term < p.Term || g.node.cfg.Peers == nil || !g.leaderLogCheckActive.CompareAndSwap(false, true) {
+	if index >= p.Index || term < p.Term || g.node.cfg.Peers == nil {
+		return
+	}
+	if !g.leaderLogCheckActive.CompareAndSwap(false, true) {
 		return
 	}
 	go func() {
-		ctx, cancel := context.WithTimeout(g.node.runCtx(), readIndexRoundTimeout)
-		defer cancel()
-		remote, last, at, err := g.node.readIndexBatcher.fetchPeerEntryTerm(ctx, string(leader), p.Index)
-		if err == nil && remote == term && (last < p.Index || at > 0 && at != p.Term) && g.node.snapshotStore.MarkerPosition() == p {
+		reply, err := peers.CallJSONWithin[termReply](g.node.runCtx(), readIndexRoundTimeout, g.node.cfg.Peers, string(leader), methodGetTerm, p.Index)
+		lacksMarker := reply.LastIndex < p.Index || reply.EntryTerm > 0 && reply.EntryTerm != p.Term
+		stillCurrent := reply.Term == term && g.node.snapshotStore.MarkerPosition() == p
+		if err == nil && stillCurrent && lacksMarker {
 			g.node.stopOnLogConflict(p)
 		}
 		time.AfterFunc(readIndexRoundTimeout, func() { g.leaderLogCheckActive.Store(false) })
@@ -289,7 +295,7 @@ func truncateAppendRequest(req *raft.AppendEntriesRequest, maxBytes int) {
 // history. The pipeline ends if either node restarts.
 func (g *guardedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	truncateAppendRequest(req, g.node.cfg.MaxAppendBytes)
-	if req.PrevLogEntry == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0 {
+	if transport.IsHeartbeat(req) {
 		return g.Transport.AppendEntries(id, target, req, resp)
 	}
 	history, err := g.node.encodedTermHistory()

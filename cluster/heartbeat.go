@@ -71,7 +71,8 @@ func (g *guardedTransport) tryFastPath(rpc raft.RPC, handle func(raft.RPC)) bool
 	g.termLock.fastPath <- struct{}{}
 	defer func() { <-g.termLock.fastPath }()
 	term := r.CurrentTerm()
-	safe := req.Term < term || req.Term == term && term == g.termLock.term.Load() && r.State() == raft.Follower
+	settledFollower := term == g.termLock.term.Load() && r.State() == raft.Follower
+	safe := req.Term < term || req.Term == term && settledFollower
 	if safe {
 		handle(rpc)
 	}

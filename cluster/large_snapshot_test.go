@@ -96,7 +96,7 @@ func TestLargeSnapshotInstall(t *testing.T) {
 	network := &tcpNetwork{addrs: map[string]string{}}
 	c := newRealTimeDBCluster(t, 3, 1, func(_ int, cfg *Config) {
 		cfg.Transport = network.listen(t, cfg.ID)
-		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = 3*time.Second, 3*time.Second, 2*time.Second
+		cfg.ElectionTimeout = 3 * time.Second
 		cfg.TrailingLogs, cfg.SnapshotThresholdBytes, cfg.SnapshotLogRetention = 8, 1<<40, time.Minute
 	})
 	l := c.awaitLeaderIndex(t)

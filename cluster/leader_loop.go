@@ -72,7 +72,7 @@ func (l *leaderLoop) runTerm(ctx context.Context, r *raft.Raft) error {
 		return nil
 	}
 	term := r.CurrentTerm()
-	l.node.syncClock(ctx, r) // this node may have just started with a wrong clock
+	l.node.syncClock(ctx) // this node may have just started with a wrong clock
 	if err := l.initializeCluster(ctx, r); err != nil {
 		return err
 	}

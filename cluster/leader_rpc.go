@@ -2,33 +2,15 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
+	"iter"
 	"maps"
+	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
+	"github.com/orrery-io/orrery/cluster/proposer"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
-
-// callLeader sends an RPC to the leader. If this node is the leader, it calls the handler directly.
-// While no leader is reachable, callLeader retries for up to the given duration.
-//
-// The RPC's handler must return job.ErrNotLeader when it runs on a follower, because that error
-// makes callLeader retry.
-func (n *Node) callLeader(ctx context.Context, wait time.Duration, method string, body []byte) (b []byte, err error) {
-	err = n.retryWithLeader(ctx, wait, func(leader string) error {
-		switch {
-		case leader == n.cfg.ID:
-			b, err = n.Handlers()[method](ctx, n.cfg.ID, body)
-		case n.cfg.Peers == nil:
-			b, err = nil, n.lifecycle.closedOrNotLeaderError()
-		default:
-			b, err = n.cfg.Peers.Call(ctx, leader, method, body)
-		}
-		return err
-	})
-	return b, err
-}
 
 // localVisibilityTimeout limits how long awaitChangeVisibleLocally waits.
 const localVisibilityTimeout = time.Second
@@ -36,54 +18,82 @@ const localVisibilityTimeout = time.Second
 // awaitChangeVisibleLocally waits until a change made by the leader has reached this node, so that
 // the client can read its own write. It polls the "known" function, which reports whether the
 // change has arrived. A timeout is not an error, because the leader has already made the change.
-func (n *Node) awaitChangeVisibleLocally(ctx context.Context, known func(r *raft.Raft) bool) {
-	r := n.raft.Load()
-	if r == nil {
-		return
-	}
-	limit := time.NewTimer(localVisibilityTimeout)
-	defer limit.Stop()
-	for !known(r) {
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-limit.C:
-			return
-		case <-ctx.Done():
-			return
-		case <-n.lifecycle.failureCtx.Done():
-			return
-		case <-n.lifecycle.done:
-			return
-		}
-	}
+func (n *Node) awaitChangeVisibleLocally(ctx context.Context, known func() bool) {
+	ctx, cancel := context.WithTimeout(ctx, localVisibilityTimeout)
+	defer cancel()
+	ctxutil.Poll(ctx, 10*time.Millisecond, func() bool { return known() || n.lifecycle.isClosed() })
 }
 
-// callLeaderJSON is like callLeader, but encodes the request and decodes the response as JSON. It
-// retries for up to Config.LeaderWaitTimeout.
+// callLeaderJSON sends an RPC to the leader. If this node is the leader, it calls the handler directly.
+// It retries for up to Config.LeaderWaitTimeout while no leader is reachable, or the handler returns
+// job.ErrNotLeader.
 func callLeaderJSON[A any](ctx context.Context, n *Node, method string, q any) (a A, err error) {
-	body, err := json.Marshal(q)
-	if err != nil {
-		return a, err
-	}
-	b, err := n.callLeader(ctx, n.cfg.LeaderWaitTimeout, method, body)
-	if err != nil {
-		return a, err
-	}
-	err = json.Unmarshal(b, &a)
+	err = n.retryWithLeader(ctx, n.cfg.LeaderWaitTimeout, func(leader string) error {
+		a, err = peers.CallJSON[A](ctx, anyNode{n}, leader, method, q)
+		return err
+	})
 	return a, err
 }
 
 // Handlers returns this node's RPC handlers by method name. They may be called as soon as New has
 // returned, but most of them return job.ErrNotLeader until Run has started Raft.
 func (n *Node) Handlers() map[string]Handler {
-	all := map[string]Handler{methodTime: peers.JSONHandler(n.serveTime)}
+	all := map[string]Handler{
+		proposer.MethodPropose: n.commitNotifier.withPiggybackedCommit(n.handleForwardedCalls),
+		methodNotifyCommit:     n.commitNotifier.handleCommit,
+		methodTime:             peers.JSONHandler(n.serveTime),
+		methodReadIndex:        peers.JSONHandler(n.readIndexBatcher.handleReadIndex),
+		methodGetTerm:          peers.JSONHandler(n.readIndexBatcher.handleGetTerm),
+		methodGetTermHistory:   peers.JSONHandler(n.serveTermHistory),
+		methodGetStateHash:     peers.JSONHandler(n.serveStateHash),
+		methodRestore:          peers.JSONHandler(n.restorer.handleRestore),
+		methodReadBackup:       peers.JSONHandler(n.restorer.handleReadBackup),
+	}
 	maps.Copy(all, n.membership.Handlers())
-	maps.Copy(all, n.proposeHandlers())
-	maps.Copy(all, n.readIndexBatcher.rpcHandlers())
-	maps.Copy(all, n.commitNotifier.commitHandlers())
-	maps.Copy(all, n.restorer.restoreHandlers())
-	maps.Copy(all, n.stateHashHandlers())
-	maps.Copy(all, n.termHistoryHandlers())
 	maps.Copy(all, n.divergenceDetector.handlers())
 	return all
+}
+
+// anyNode is a Peers that also reaches this node, by calling the handler directly.
+type anyNode struct{ *Node }
+
+// Call implements Peers.
+func (n anyNode) Call(ctx context.Context, id, method string, body []byte) ([]byte, error) {
+	switch {
+	case id == n.cfg.ID:
+		return n.Handlers()[method](ctx, id, body)
+	case n.cfg.Peers == nil:
+		return nil, n.lifecycle.closedOrNotLeaderError()
+	}
+	return n.cfg.Peers.Call(ctx, id, method, body)
+}
+
+// nodeReply is one node's response to callEach.
+type nodeReply[A any] struct {
+	id    string
+	value A
+	err   error
+}
+
+// callEach sends an RPC to the nodes concurrently, and yields their responses as they arrive. The
+// nodes may include this one. Leaving the loop cancels the remaining calls.
+func callEach[A any](ctx context.Context, n *Node, timeout time.Duration, ids []string, method string, q any) iter.Seq[nodeReply[A]] {
+	return func(yield func(nodeReply[A]) bool) {
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		replies := make(chan nodeReply[A], len(ids))
+		for _, id := range ids {
+			calls.Go(func() {
+				value, err := peers.CallJSON[A](ctx, anyNode{n}, id, method, q)
+				replies <- nodeReply[A]{id, value, err}
+			})
+		}
+		for range ids {
+			if !yield(<-replies) {
+				return
+			}
+		}
+	}
 }

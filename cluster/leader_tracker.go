@@ -29,14 +29,6 @@ func (l *leaderTracker) current() (id string, changed <-chan struct{}) {
 	return l.leaderID, l.changed
 }
 
-// leaderlessDuration returns how long this node has been without a known leader. If a leader is
-// known, the second result is false and the duration is the time since the last leader change.
-func (l *leaderTracker) leaderlessDuration() (time.Duration, bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return time.Since(l.leaderChangedAt), l.leaderID == ""
-}
-
 // setLeader records the leader's ID and reports whether it changed.
 func (l *leaderTracker) setLeader(id string) bool {
 	l.mu.Lock()
@@ -72,10 +64,13 @@ func (n *Node) Leader() string {
 
 // LeaderlessFor returns how long this node has been without a leader, or zero if it has one.
 func (n *Node) LeaderlessFor() time.Duration {
-	if d, leaderless := n.leaderTracker.leaderlessDuration(); leaderless {
-		return d
+	l := n.leaderTracker
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.leaderID != "" {
+		return 0
 	}
-	return 0
+	return time.Since(l.leaderChangedAt)
 }
 
 // OnLeaderChange registers f to be called with the new leader's ID, or with "" if there is no

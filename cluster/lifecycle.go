@@ -108,7 +108,8 @@ const (
 // The caller closes termDone when this node's term as leader has ended.
 func (n *Node) resignAndDrain(r *raft.Raft, termDone <-chan struct{}) {
 	// Do not transfer leadership during a restore, because no other node has the backup yet.
-	if n.lifecycle.failureCtx.Err() == nil && n.cfg.Peers != nil && r.State() == raft.Leader && !n.applier.RestoringBackup() {
+	leadsOthers := n.cfg.Peers != nil && r.State() == raft.Leader
+	if leadsOthers && n.lifecycle.failureCtx.Err() == nil && !n.applier.RestoringBackup() {
 		n.lifecycle.setPhase(phaseResigning)
 		limit, cancel := context.WithTimeout(n.lifecycle.failureCtx, resignTimeout)
 		n.handOverLeadership(limit, r, termDone)
@@ -121,11 +122,9 @@ func (n *Node) resignAndDrain(r *raft.Raft, termDone <-chan struct{}) {
 	}
 	drained := make(chan struct{})
 	go func() { n.lifecycle.inflightCallsWG.Wait(); close(drained) }()
-	limit := time.NewTimer(inflightDrainTimeout)
-	defer limit.Stop()
 	select {
 	case <-drained:
-	case <-limit.C:
+	case <-time.After(inflightDrainTimeout):
 	case <-n.lifecycle.failureCtx.Done():
 	}
 }

@@ -2,12 +2,12 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
@@ -34,16 +34,19 @@ const listMembersTimeout = 2 * time.Second
 
 // Members returns the leader's view of all cluster members. If no leader is available, it returns
 // this node's view, with each member marked as stale.
-func (n *Node) Members(ctx context.Context) ([]api.Member, error) {
+func (n *Node) Members(ctx context.Context) (list []api.Member, err error) {
 	timeoutCtx, cancel := context.WithTimeoutCause(ctx, listMembersTimeout, job.ErrNotLeader)
 	defer cancel()
-	b, err := n.callLeader(timeoutCtx, n.membership.ListMembersLeaderWait(), membership.MethodMembers, nil)
-	if err != nil && ctx.Err() == nil && (timeoutCtx.Err() != nil || job.KindOf(err) == job.Unavailable) {
-		return n.membership.LocallyKnownMembers(), nil
+	var wait time.Duration
+	if len(n.Servers()) > 0 && n.LeaderlessFor() <= 4*n.cfg.ElectionTimeout {
+		wait = 500 * time.Millisecond // an election may be about to finish
 	}
-	var list []api.Member
-	if err == nil {
-		err = json.Unmarshal(b, &list)
+	err = n.retryWithLeader(timeoutCtx, wait, func(leader string) error {
+		list, err = peers.CallJSON[[]api.Member](timeoutCtx, anyNode{n}, leader, membership.MethodMembers, nil)
+		return err
+	})
+	if noLeader := timeoutCtx.Err() != nil || job.KindOf(err) == job.Unavailable; err != nil && noLeader && ctx.Err() == nil {
+		return n.membership.LocallyKnownMembers(), nil
 	}
 	return list, err
 }
@@ -56,8 +59,8 @@ func (n *Node) Members(ctx context.Context) ([]api.Member, error) {
 func (n *Node) Join(ctx context.Context, j membership.JoinRequest) (membership.JoinReply, error) {
 	reply, err := callLeaderJSON[membership.JoinReply](ctx, n, membership.MethodJoinOnLeader, j)
 	if err == nil {
-		n.awaitChangeVisibleLocally(ctx, func(r *raft.Raft) bool {
-			s, ok := membership.FindServer(membership.RaftServers(r), j.ID)
+		n.awaitChangeVisibleLocally(ctx, func() bool {
+			s, ok := membership.FindServer(n.Servers(), j.ID)
 			return ok && s.Address == j.Address
 		})
 	}
@@ -85,8 +88,8 @@ func (n *Node) Remove(ctx context.Context, id string, force bool) error {
 	case err != nil:
 		return err
 	}
-	n.awaitChangeVisibleLocally(ctx, func(r *raft.Raft) bool {
-		_, ok := membership.FindServer(membership.RaftServers(r), id)
+	n.awaitChangeVisibleLocally(ctx, func() bool {
+		_, ok := membership.FindServer(n.Servers(), id)
 		return !ok
 	})
 	return nil
@@ -104,7 +107,7 @@ func (n *Node) wasRemoved() bool {
 // the leader now, and job.Unavailable if the transfer failed.
 func (n *Node) TransferLeadership(ctx context.Context, to string) (leader string, err error) {
 	if leader, err = callLeaderJSON[string](ctx, n, membership.MethodTransferLeadership, to); err == nil {
-		n.awaitChangeVisibleLocally(ctx, func(*raft.Raft) bool { return n.Leader() == leader })
+		n.awaitChangeVisibleLocally(ctx, func() bool { return n.Leader() == leader })
 	}
 	return leader, err
 }
@@ -123,11 +126,6 @@ func (a membershipAdapter) CurrentLeader() (string, <-chan struct{}) {
 	return a.leaderTracker.current()
 }
 
-// LeaderlessDuration implements membership.Node.
-func (a membershipAdapter) LeaderlessDuration() (time.Duration, bool) {
-	return a.leaderTracker.leaderlessDuration()
-}
-
 // UnavailableError implements membership.Node.
 func (a membershipAdapter) UnavailableError() error { return a.lifecycle.closedOrNotLeaderError() }
 
@@ -136,12 +134,6 @@ func (a membershipAdapter) Fail(err error) { a.lifecycle.fail(err) }
 
 // LastAppliedCommandIndex implements membership.Node.
 func (a membershipAdapter) LastAppliedCommandIndex() uint64 { return a.applier.LastCommandIndex() }
-
-// FetchPeerLastLogIndex implements membership.Node.
-func (a membershipAdapter) FetchPeerLastLogIndex(ctx context.Context, id string) (uint64, error) {
-	_, last, err := a.readIndexBatcher.fetchPeerTermAndLastIndex(ctx, id)
-	return last, err
-}
 
 // StatusReport implements membership.Node.
 func (a membershipAdapter) StatusReport() membership.StatusReport { return a.statusReport() }

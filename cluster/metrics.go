@@ -11,11 +11,7 @@ import (
 type metrics struct {
 	logWriteSeconds    prometheus.Histogram
 	leaderTermsStarted prometheus.Counter
-	backupsRestored    prometheus.Counter
-	// Replica verification.
-	verifications    prometheus.Counter
-	divergedNodes    prometheus.Gauge
-	rejectedCommands prometheus.Counter
+	rejectedCommands   prometheus.Counter
 }
 
 func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
@@ -23,10 +19,6 @@ func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 		logWriteSeconds: metric.Histogram(reg, "orrery_cluster_log_write_seconds", "Time to write entries to the Raft log, including fsync.",
 			prometheus.ExponentialBuckets(0.0001, 2, 16)),
 		leaderTermsStarted: metric.Counter(reg, "orrery_cluster_terms_total", "Terms in which this node became the leader."),
-		verifications:      metric.Counter(reg, "orrery_cluster_verifications_total", "Replica verifications that this node has coordinated."),
-		divergedNodes: metric.Gauge(reg, "orrery_cluster_diverged_nodes",
-			"Nodes whose state differed from the majority's in the latest verification."),
-		backupsRestored: metric.Counter(reg, "orrery_cluster_restores_total", "Backups that this node has restored as the leader."),
 		rejectedCommands: metric.Counter(reg, "orrery_cluster_rejected_submissions_total",
 			"Commands that this node rejected as the leader because of overload, low memory or low disk space."),
 	}

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cluster/internal/snapshot"
 	"github.com/orrery-io/orrery/cluster/logstore"
@@ -102,10 +104,10 @@ func openNode(cfg Config, openLog func(dir string) (logstore.Backend, error)) (*
 		return nil, errors.Join(err, file.Close())
 	}
 	n.membership = membership.New(membership.Config{
-		ID: cfg.ID, Address: cfg.RaftAddress, HTTPAddress: cfg.HTTPAddress, Version: cfg.Version, NewestSchemaVersion: cfg.newestSchemaVersion,
+		ID: cfg.ID, Address: cfg.RaftAddress, Version: cfg.Version, NewestSchemaVersion: cfg.newestSchemaVersion,
 		Node: membershipAdapter{n}, Machine: cfg.Machine, LogStore: n.logStore, Peers: cfg.Peers, SeedNodeIDs: cfg.SeedNodeIDs, Conflicts: cfg.Conflicts, WasMember: cfg.WasMember, SaveMembers: cfg.SaveMembers,
 		CheckSplitBrain: cfg.CheckSplitBrain, Handover: cfg.Handover,
-		MinVotersAfterCleanup: cfg.MinVotersAfterCleanup, DeadNodeCleanupAfter: cfg.deadNodeCleanupAfter, ElectionTimeout: cfg.ElectionTimeout, Log: n.log,
+		MinVotersAfterCleanup: cfg.MinVotersAfterCleanup, DeadNodeCleanupAfter: cfg.deadNodeCleanupAfter, Log: n.log,
 	})
 	n.snapshotStore = snapshot.New(snapshot.Config{
 		Dir: filepath.Join(cfg.LogDir, "snapshots"), Machine: monitoredMachine{cfg.Machine, &n.lifecycle.stallDetector.applyActivity}, Log: cfg.Log, LogStore: n.logStore, CopyRetention: cfg.SnapshotLogRetention,
@@ -288,13 +290,25 @@ func (n *Node) Status() Status {
 }
 
 // Servers returns the members in the Raft configuration, or nil if Raft is not running. It never blocks.
-func (n *Node) Servers() (servers []api.Server) {
+func (n *Node) Servers() []api.Server {
 	r := n.raft.Load()
 	if r == nil || r.State() == raft.Shutdown {
 		return nil
 	}
-	for _, s := range r.GetConfiguration().Configuration().Servers {
-		servers = append(servers, api.Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
+	return membership.RaftServers(r)
+}
+
+// voterIDs returns the IDs of the voters in Servers, including this node if it is one.
+func (n *Node) voterIDs() (ids []string) {
+	for _, s := range n.Servers() {
+		if s.Voter {
+			ids = append(ids, s.ID)
+		}
 	}
-	return servers
+	return ids
+}
+
+// withoutSelf removes this node's ID from ids, in place.
+func (n *Node) withoutSelf(ids []string) []string {
+	return slices.DeleteFunc(ids, func(id string) bool { return id == n.cfg.ID })
 }

@@ -13,10 +13,6 @@ import (
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
-func (n *Node) proposeHandlers() map[string]Handler {
-	return map[string]Handler{proposer.MethodPropose: n.commitNotifier.withPiggybackedCommit(n.handleForwardedCalls)}
-}
-
 // Propose commits items in order and returns one result per item. The items go into a single log
 // entry unless they exceed the entry limits. Propose takes ownership of the items, even if it
 // returns an error.
@@ -158,7 +154,7 @@ func (n *Node) canRetryElsewhere(ctx context.Context) bool {
 func isRetryableOnNewLeader(err error) bool {
 	e, ok := errors.AsType[*job.Error](err)
 	return ok && e.Kind == job.Unavailable &&
-		(e.Code == job.ErrNotLeader.Code || e.Code == job.ErrClosed.Code || e.Code == codeUnreachable)
+		slices.Contains([]string{job.ErrNotLeader.Code, job.ErrClosed.Code, codeUnreachable}, e.Code)
 }
 
 // codeUnreachable is the error code that Peers returns if a request did not reach the other node.
@@ -193,23 +189,18 @@ func (n *Node) retryWithLeader(ctx context.Context, wait time.Duration, try func
 				return err
 			}
 		}
-		retryTimer := time.NewTimer(backoff)
 		select {
 		case <-changed:
 			backoff = minRetryBackoff
-		case <-retryTimer.C:
+		case <-time.After(backoff):
 			backoff = min(2*backoff, maxRetryBackoff)
 		case <-timeout.C:
-			retryTimer.Stop()
 			return err
 		case <-ctx.Done():
-			retryTimer.Stop()
 			return context.Cause(ctx)
 		case <-n.lifecycle.done:
-			retryTimer.Stop()
 			return job.ErrClosed
 		}
-		retryTimer.Stop()
 		if n.lifecycle.isClosed() {
 			return job.ErrClosed
 		}

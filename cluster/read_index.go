@@ -3,15 +3,14 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/tinylib/msgp/msgp"
 )
 
 // readIndexBatcher lets concurrent linearizable reads share one round of RPCs.
@@ -54,10 +53,6 @@ const (
 	methodReadIndex = "cluster.read"
 	methodGetTerm   = "cluster.confirm"
 )
-
-func (rib *readIndexBatcher) rpcHandlers() map[string]Handler {
-	return map[string]Handler{methodReadIndex: rib.handleReadIndex, methodGetTerm: rib.handleGetTerm}
-}
 
 // readIndexRoundTimeout is the timeout for one round of RPCs. A failed round can be retried.
 const readIndexRoundTimeout = time.Second
@@ -164,16 +159,10 @@ func (rib *readIndexBatcher) runRound(ctx context.Context, r *raft.Raft) (index,
 	if leader == "" || leader == rib.cfg.ID || rib.cfg.Peers == nil {
 		return 0, 0, rib.node.lifecycle.closedOrNotLeaderError()
 	}
-	ctx, cancel := context.WithTimeout(ctx, readIndexRoundTimeout)
-	defer cancel()
-	resp, err := rib.cfg.Peers.Call(ctx, leader, methodReadIndex, msgp.AppendUint64(nil, r.CurrentTerm()))
+	index, err = peers.CallJSONWithin[uint64](ctx, readIndexRoundTimeout, rib.cfg.Peers, leader, methodReadIndex, r.CurrentTerm())
 	if err != nil {
 		rib.log.DebugContext(ctx, "cannot get a read index from the leader", obs.PeerNode(leader), obs.Err(err))
 		return 0, 0, job.ErrNotLeader
-	}
-	index, _, err = msgp.ReadUint64Bytes(resp)
-	if err != nil {
-		return 0, 0, fmt.Errorf("decode the read index from node %s: %w", leader, err)
 	}
 	return index, 0, nil
 }
@@ -212,27 +201,19 @@ func (rib *readIndexBatcher) lastCommittedCommandIndex(r *raft.Raft) (uint64, er
 // Raft's VerifyLeader is too weak for this check. VerifyLeader counts responses from non-voters,
 // and also responses to requests that were sent before the check began.
 func (rib *readIndexBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, term uint64) error {
-	others, need := rib.otherVotersAndVotesNeeded(r)
-	if rib.cfg.Peers == nil && need > 0 {
+	others, need := rib.otherVotersAndVotesNeeded()
+	if rib.cfg.Peers == nil && len(others) > 0 {
 		if err := r.VerifyLeader().Error(); err != nil || rib.node.activeLeaderTerm.Load() != term {
 			return rib.node.lifecycle.closedOrNotLeaderError()
 		}
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, readIndexRoundTimeout)
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer cancel()
-	confirmations := make(chan bool, len(others))
-	for _, id := range others {
-		wg.Go(func() { confirmations <- rib.peerConfirmsTerm(ctx, id, term) })
-	}
-	for range others {
+	for reply := range callEach[termReply](ctx, rib.node, readIndexRoundTimeout, others, methodGetTerm, 0) {
+		if reply.err == nil && reply.value.Term <= term {
+			need--
+		}
 		if need <= 0 {
 			break
-		}
-		if <-confirmations {
-			need--
 		}
 	}
 	if need > 0 || rib.node.activeLeaderTerm.Load() != term || r.CurrentTerm() != term {
@@ -243,74 +224,31 @@ func (rib *readIndexBatcher) confirmQuorum(ctx context.Context, r *raft.Raft, te
 
 // otherVotersAndVotesNeeded returns the IDs of the voters other than this node. It also returns how
 // many of those voters must respond for this node to have a quorum.
-func (rib *readIndexBatcher) otherVotersAndVotesNeeded(r *raft.Raft) (others []string, need int) {
-	all, selfVote := 0, 0
-	for _, s := range r.GetConfiguration().Configuration().Servers {
-		switch {
-		case s.Suffrage != raft.Voter:
-		case s.ID == raft.ServerID(rib.cfg.ID):
-			all, selfVote = all+1, 1
-		default:
-			all++
-			others = append(others, string(s.ID))
-		}
-	}
-	return others, all/2 + 1 - selfVote
+func (rib *readIndexBatcher) otherVotersAndVotesNeeded() (others []string, need int) {
+	voters := rib.node.voterIDs()
+	all := len(voters)
+	others = rib.node.withoutSelf(voters)
+	return others, all/2 + 1 - (all - len(others))
 }
 
-func (rib *readIndexBatcher) peerConfirmsTerm(ctx context.Context, id string, term uint64) bool {
-	remote, _, err := rib.fetchPeerTermAndLastIndex(ctx, id)
-	return err == nil && remote <= term
+// termReply is the response to methodGetTerm. It proves that the sender had not voted in a later term.
+type termReply struct {
+	Term      uint64 `json:"term"`
+	LastIndex uint64 `json:"last"`
+	// EntryTerm is the term of the entry at the requested index, or 0 if there is none.
+	EntryTerm uint64 `json:"entry_term,omitempty"`
 }
 
-// fetchPeerTermAndLastIndex returns a peer's current term and last log index. The response proves
-// that the peer had not yet voted in a later term.
-func (rib *readIndexBatcher) fetchPeerTermAndLastIndex(ctx context.Context, id string) (term, last uint64, err error) {
-	term, last, _, err = rib.fetchPeerEntryTerm(ctx, id, 0)
-	return term, last, err
-}
-
-// fetchPeerEntryTerm asks a peer about its log. It returns:
-//   - term: the peer's current term
-//   - last: the peer's last log index
-//   - at: the term of the peer's entry at the given index, or 0 if the peer has no such entry
-func (rib *readIndexBatcher) fetchPeerEntryTerm(ctx context.Context, id string, index uint64) (term, last, at uint64, err error) {
-	var req []byte
-	if index > 0 {
-		req = msgp.AppendUint64(nil, index)
-	}
-	resp, err := rib.cfg.Peers.Call(ctx, id, methodGetTerm, req)
-	if err != nil {
-		return 0, 0, 0, err
-	}
-	if term, resp, err = msgp.ReadUint64Bytes(resp); err != nil {
-		return 0, 0, 0, err
-	}
-	if last, resp, err = msgp.ReadUint64Bytes(resp); err == nil && len(resp) > 0 {
-		at, _, err = msgp.ReadUint64Bytes(resp)
-	}
-	return term, last, at, err
-}
-
-func (rib *readIndexBatcher) handleGetTerm(_ context.Context, _ string, req []byte) ([]byte, error) {
+func (rib *readIndexBatcher) handleGetTerm(_ context.Context, _ string, index uint64) (termReply, error) {
 	r := rib.node.raft.Load()
 	if r == nil || rib.node.lifecycle.isClosed() {
-		return nil, rib.node.lifecycle.closedOrNotLeaderError()
+		return termReply{}, rib.node.lifecycle.closedOrNotLeaderError()
 	}
-	b := msgp.AppendUint64(nil, r.CurrentTerm())
-	b = msgp.AppendUint64(b, r.LastIndex())
-	if len(req) == 0 {
-		return b, nil
+	reply := termReply{Term: r.CurrentTerm(), LastIndex: r.LastIndex()}
+	if l := new(raft.Log); index > 0 && rib.node.logCache.GetLog(index, l) == nil {
+		reply.EntryTerm = l.Term
 	}
-	index, _, err := msgp.ReadUint64Bytes(req)
-	if err != nil {
-		return nil, job.Errorf(job.Invalid, "malformed_read", "cannot decode the request for a log entry's term")
-	}
-	var l raft.Log
-	if err := rib.node.logCache.GetLog(index, &l); err != nil && !errors.Is(err, raft.ErrLogNotFound) {
-		return nil, err
-	}
-	return msgp.AppendUint64(b, l.Term), nil
+	return reply, nil
 }
 
 // handleReadIndex returns a read index to a follower.
@@ -319,28 +257,18 @@ func (rib *readIndexBatcher) handleGetTerm(_ context.Context, _ string, req []by
 // one confirmation. The request carries the follower's term, which the follower looked up after its
 // reads began. If that term is not newer than the leader's term, the follower still accepts this
 // leader. With three voters, these two nodes are a quorum, so no further RPCs are needed.
-func (rib *readIndexBatcher) handleReadIndex(ctx context.Context, from string, body []byte) ([]byte, error) {
-	remote, _, err := msgp.ReadUint64Bytes(body)
-	if err != nil {
-		return nil, job.Errorf(job.Invalid, "malformed_read", "cannot decode the request for a read index")
-	}
+func (rib *readIndexBatcher) handleReadIndex(ctx context.Context, from string, remoteTerm uint64) (uint64, error) {
 	if err := rib.node.awaitLeaderReady(ctx); err != nil {
-		return nil, err
+		return 0, err
 	}
 	r, term := rib.node.raft.Load(), rib.node.activeLeaderTerm.Load()
-	if others, need := rib.otherVotersAndVotesNeeded(r); need <= 1 && slices.Contains(others, from) && remote <= term {
+	if others, need := rib.otherVotersAndVotesNeeded(); need <= 1 && slices.Contains(others, from) && remoteTerm <= term {
 		index, err := rib.lastCommittedCommandIndex(r)
-		if err != nil {
-			return nil, err
-		}
 		if r.CurrentTerm() != term || rib.node.activeLeaderTerm.Load() != term {
-			return nil, rib.node.lifecycle.closedOrNotLeaderError()
+			return 0, rib.node.lifecycle.closedOrNotLeaderError()
 		}
-		return msgp.AppendUint64(nil, index), nil
+		return index, err
 	}
 	index, _, err := rib.awaitNextRound(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return msgp.AppendUint64(nil, index), nil
+	return index, err
 }

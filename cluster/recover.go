@@ -11,9 +11,11 @@ import (
 	"syscall"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/atomicfs"
@@ -67,9 +69,8 @@ func InspectForRecovery(cfg Config) (in RecoveryInspection, err error) {
 		return in, err
 	}
 	in.LastUsableIndex, in.LastUsableTerm = cfg.Machine.AppliedPosition()
-	if _, conf := cfg.Machine.Configuration(); conf != nil {
-		in.setOtherServers(raft.DecodeConfiguration(conf).Servers, cfg.ID)
-	}
+	_, conf := cfg.Machine.Configuration()
+	in.OtherServers = serversExcept(conf, cfg.ID)
 	n, err := openNode(cfg, logstore.OpenReadOnly)
 	if err == nil {
 		defer n.Close()
@@ -82,15 +83,6 @@ func InspectForRecovery(cfg Config) (in RecoveryInspection, err error) {
 		err = ErrNothingToRecover
 	}
 	return in, err
-}
-
-func (in *RecoveryInspection) setOtherServers(servers []raft.Server, self string) {
-	in.OtherServers = nil
-	for _, s := range servers {
-		if string(s.ID) != self {
-			in.OtherServers = append(in.OtherServers, api.Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
-		}
-	}
 }
 
 // inspectLog finds the last log entry that can be replayed onto the database, and records its index
@@ -115,7 +107,7 @@ func (n *Node) inspectLog(in *RecoveryInspection) error {
 	if err != nil {
 		return err
 	}
-	if st.lastLogIndex > 0 && (p.wipeLog || !same || st.lastLogIndex < st.appliedIndex) {
+	if outdated := p.wipeLog || !same || st.lastLogIndex < st.appliedIndex; outdated && st.lastLogIndex > 0 {
 		return unusableLogErrorf("the log in %s is older than the database, which came from a snapshot", n.cfg.LogDir)
 	}
 	if last := n.logStore.LastIntactIndex(st.appliedIndex + 1); last > st.appliedIndex {
@@ -130,7 +122,7 @@ func (n *Node) inspectLog(in *RecoveryInspection) error {
 	}
 	others, err := n.otherServers()
 	if err == nil {
-		in.setOtherServers(others, n.cfg.ID)
+		in.OtherServers = others
 	}
 	return err
 }
@@ -307,22 +299,7 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) er
 // ownAddress returns this node's Raft address from the Config, or else from the stored Raft
 // configuration.
 func (n *Node) ownAddress() (raft.ServerAddress, error) {
-	if n.cfg.RaftAddress != "" {
-		return raft.ServerAddress(n.cfg.RaftAddress), nil
-	}
-	conf, err := n.logStore.LatestRaftConfiguration()
-	if err != nil {
-		return "", err
-	}
-	if conf == nil {
-		_, conf = n.cfg.Machine.Configuration()
-	}
-	if conf != nil {
-		for _, s := range raft.DecodeConfiguration(conf).Servers {
-			if s.ID == raft.ServerID(n.cfg.ID) {
-				return s.Address, nil
-			}
-		}
-	}
-	return raft.ServerAddress(n.cfg.ID), nil
+	conf, err := n.storedConfiguration()
+	self, _ := membership.FindServer(membership.DecodeServers(conf), n.cfg.ID)
+	return raft.ServerAddress(cmp.Or(n.cfg.RaftAddress, self.Address, n.cfg.ID)), err
 }

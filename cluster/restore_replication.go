@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/remedy"
@@ -62,27 +63,16 @@ const (
 // lost.
 func (re *restorer) abandonRestoreIfStalled(ctx context.Context, r *raft.Raft) {
 	maxReceived, last := map[string]int64{}, time.Now() // highest byte count reported by each voter
-	tick := time.NewTicker(membership.PollInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for ctxutil.Sleep(ctx, membership.PollInterval) {
 		marker := re.node.snapshotStore.MarkerPosition()
 		restored, size := re.node.logStore.PendingRestore()
 		if restored == 0 || restored != marker.Index {
 			last = time.Now() // the leader is still installing the backup itself, which counts as progress
 			continue
 		}
-		voters, _ := re.node.readIndexBatcher.otherVotersAndVotesNeeded(r)
-		for _, id := range voters {
-			timeoutCtx, cancel := context.WithTimeout(ctx, membership.PollTimeout)
-			rep, err := peers.CallJSON[membership.StatusReport](timeoutCtx, re.cfg.Peers, id, membership.MethodStatus, struct{}{})
-			cancel()
-			if err == nil && rep.SnapshotProgress != nil && rep.SnapshotProgress.Bytes > maxReceived[id] {
-				maxReceived[id], last = rep.SnapshotProgress.Bytes, time.Now()
+		for _, f := range re.node.membership.PollAll(ctx, r) {
+			if p := f.LastReport.SnapshotProgress; f.Voter && p != nil && p.Bytes > maxReceived[f.ID] {
+				maxReceived[f.ID], last = p.Bytes, time.Now()
 			}
 		}
 		if time.Since(last) < restoreStallTimeout+time.Duration(size/backupCheckBytesPerSecond)*time.Second || ctx.Err() != nil || r.State() != raft.Leader {

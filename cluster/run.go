@@ -5,13 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/raftlog"
 	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -36,7 +39,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.storedRunCtx.Store(&ctx)
 	defer context.AfterFunc(n.lifecycle.failureCtx, stop)()
 
-	stopWatchdog := n.logStore.StartWatchdog(n.lifecycle.failureCtx, n.cfg.WatchdogTimeout, n.log)
+	stopWatchdog := logstore.StartWatchdog(n.lifecycle.failureCtx, n.cfg.WatchdogTimeout, n.log)
 	err := n.run(ctx)
 
 	n.proposer.Shutdown(job.ErrClosed)
@@ -90,7 +93,7 @@ func (n *Node) run(ctx context.Context) error {
 	proposerWG.Go(n.proposer.Run)
 	termDone := make(chan struct{})
 	work.Go(func() { defer close(termDone); n.leaderLoop.run(ctx, r) })
-	work.Go(func() { n.runClockSync(ctx, r) })
+	work.Go(func() { n.runClockSync(ctx) })
 	work.Go(func() { n.runSnapshotLoop(ctx, r) })
 	work.Go(func() { n.lifecycle.stallDetector.run(ctx, r) })
 	work.Go(func() { n.membership.RunAnnouncer(ctx, r) })
@@ -104,7 +107,7 @@ func (n *Node) run(ctx context.Context) error {
 		work.Go(func() { n.commitNotifier.run(lateCtx, r) })
 		work.Go(func() { n.divergenceDetector.run(ctx) })
 	}
-	n.electSelfIfSoleVoter(r)
+	n.electSelfIfSoleVoter()
 
 	<-ctx.Done()
 	n.resignAndDrain(r, termDone)
@@ -121,13 +124,11 @@ func (n *Node) run(ctx context.Context) error {
 		proposerWG.Wait()
 		stopped <- r.Shutdown().Error()
 	}()
-	limit := time.NewTimer(raftShutdownTimeout)
-	defer limit.Stop()
 	select {
 	case err := <-stopped:
 		return err
 	case <-n.lifecycle.diskHung:
-	case <-limit.C:
+	case <-time.After(raftShutdownTimeout):
 		n.lifecycle.skipLogClose = true
 		n.log.Error("shutdown timed out; the goroutine stacks show what is still running", obs.GoroutineStacks(goroutineStacks()))
 		return fmt.Errorf("the node did not stop within %s", raftShutdownTimeout)
@@ -141,9 +142,9 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 	n.logCache = logstore.NewCache(n.logStore, n.cfg.MaxLogCacheBytes)
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(n.cfg.ID)
-	conf.HeartbeatTimeout = n.cfg.HeartbeatTimeout
+	conf.HeartbeatTimeout = n.cfg.ElectionTimeout
 	conf.ElectionTimeout = n.cfg.ElectionTimeout
-	conf.LeaderLeaseTimeout = n.cfg.LeaderLeaseTimeout
+	conf.LeaderLeaseTimeout = n.cfg.ElectionTimeout
 	conf.MaxAppendEntries = n.cfg.MaxAppendEntries
 	conf.BatchApplyCh = true
 	conf.NoSnapshotRestoreOnStart = true // the database already contains the snapshot
@@ -168,15 +169,8 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 
 // electSelfIfSoleVoter makes a standalone node the leader without waiting for the heartbeat
 // timeout. The node sends itself the TimeoutNow request that Raft uses for leadership transfers.
-func (n *Node) electSelfIfSoleVoter(r *raft.Raft) {
-	voters, isVoter := 0, false
-	for _, s := range r.GetConfiguration().Configuration().Servers {
-		if s.Suffrage == raft.Voter {
-			voters++
-			isVoter = s.ID == raft.ServerID(n.cfg.ID)
-		}
-	}
-	if voters != 1 || !isVoter || n.cfg.Transport != nil {
+func (n *Node) electSelfIfSoleVoter() {
+	if n.cfg.Transport != nil || !slices.Equal(n.voterIDs(), []string{n.cfg.ID}) {
 		return
 	}
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.cfg.ID), Addr: []byte(n.transport.LocalAddr())}
@@ -196,15 +190,8 @@ const (
 // runSnapshotLoop takes a snapshot when enough bytes have been written to the log or enough time
 // has passed.
 func (n *Node) runSnapshotLoop(ctx context.Context, r *raft.Raft) {
-	tick := time.NewTicker(snapshotCheckInterval)
-	defer tick.Stop()
 	last := time.Now()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for ctxutil.Sleep(ctx, snapshotCheckInterval) {
 		n.tryLiftVoteFloor()
 		if n.logStore.BytesSinceMarker() < n.cfg.SnapshotThresholdBytes && time.Since(last) < n.cfg.SnapshotInterval {
 			continue

@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -108,15 +110,8 @@ func (d *stallDetector) stages() []writeStage {
 // run checks the stages until ctx is cancelled. If a check finds a stuck stage and this node is the
 // leader, the node tries to step down.
 func (d *stallDetector) run(ctx context.Context, r *raft.Raft) {
-	tick := time.NewTicker(stallCheckInterval)
-	defer tick.Stop()
 	stages := d.stages()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for ctxutil.Sleep(ctx, stallCheckInterval) {
 		cause, flushing := "", d.cfg.Machine.Flushing()
 		for i := range stages {
 			if stages[i].checkStuck(flushing) && cause == "" {

@@ -10,7 +10,9 @@ import (
 	"strings"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/remedy"
@@ -99,7 +101,7 @@ func (c *Config) unusableLogAdvice() string {
 	switch {
 	case applied == 0:
 		return remedy.LostDatabaseAdvice
-	case c.Transport != nil, conf != nil && len(raft.DecodeConfiguration(conf).Servers) > 1:
+	case c.Transport != nil, len(membership.DecodeServers(conf)) > 1:
 		return remedy.RejoinOrRecoverAdvice(c.dataDir())
 	}
 	return remedy.RecoverStandaloneAdvice(c.dataDir())
@@ -139,7 +141,7 @@ func (s *startupReconciler) rejectIfClusterMember() error {
 	}
 	names := make([]string, len(others))
 	for i, s := range others {
-		names[i] = string(s.ID)
+		names[i] = s.ID
 	}
 	return fmt.Errorf("this node belongs to a cluster with %s; start it with --cluster, or, if those nodes are permanently lost, run %s to continue without them",
 		strings.Join(names, ", "), remedy.RecoverCommand(s.cfg.dataDir()))
@@ -149,6 +151,8 @@ func (s *startupReconciler) compareLogAndDatabase(st persistedPositions) (startu
 	// fromSnapshot is true if the database came from a snapshot and no entries have been applied to
 	// it since. In that case, it is normal for the log to end before the snapshot's index.
 	fromSnapshot := st.hasMarker && st.appliedIndex <= st.installedSnapshotIndex
+	// jumpAnnounced is true if the database never reached the index that initRecoveredCluster announced.
+	jumpAnnounced := st.appliedIndex < st.installedSnapshotIndex && st.installedSnapshotIndex != math.MaxUint64
 	switch {
 	case st.snapshotMarker.Index < st.highestMarkerIndex, st.lastLogIndex > 0 && st.firstLogIndex > st.appliedIndex+1 && !fromSnapshot, st.discardDatabaseFlag > 0:
 		return s.planForLostDatabase(st)
@@ -162,7 +166,7 @@ func (s *startupReconciler) compareLogAndDatabase(st persistedPositions) (startu
 		return startupPlan{bootstrapCluster: st.currentTerm <= 1 && st.lastVoteTerm == 0 && st.voteFloor == logstore.Position{}}, nil
 	case st.lastLogIndex == 0 && fromSnapshot && st.highestMarkerIndex > 0:
 		return startupPlan{}, nil // installing a snapshot emptied the log
-	case st.lastLogIndex == 0 && st.highestMarkerIndex == 0 && st.appliedIndex < st.installedSnapshotIndex && st.installedSnapshotIndex != math.MaxUint64:
+	case st.lastLogIndex == 0 && st.highestMarkerIndex == 0 && jumpAnnounced:
 		return startupPlan{}, s.lostLogError(st) // a recovery was interrupted after it had moved the log aside
 	case st.lastLogIndex < st.appliedIndex && !fromSnapshot:
 		return startupPlan{}, s.lostLogError(st)

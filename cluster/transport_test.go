@@ -35,7 +35,7 @@ func TestTransport(t *testing.T) {
 		receiver := newTestTransport(t, host, "n1")
 		leader, candidate := newTestTransport(t, host, "n2"), newTestTransport(t, host, "n3")
 		// The node is a voter, but its long timeouts keep it from starting an election.
-		startNode(t, Config{ID: "n1", LogDir: t.TempDir(), Transport: receiver, HeartbeatTimeout: time.Hour, ElectionTimeout: time.Hour, InitialVoters: []raft.Server{
+		startNode(t, Config{ID: "n1", LogDir: t.TempDir(), Transport: receiver, ElectionTimeout: time.Hour, InitialVoters: []raft.Server{
 			{Suffrage: raft.Voter, ID: "n1", Address: "n1"}, {Suffrage: raft.Voter, ID: "n2", Address: "n2"}, {Suffrage: raft.Voter, ID: "n3", Address: "n3"},
 		}})
 		unblock := make(chan struct{})

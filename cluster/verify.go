@@ -5,12 +5,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/integrity"
@@ -28,19 +26,9 @@ const (
 	stateHashTimeout = 9 * time.Minute
 )
 
-type stateHashRequest struct {
-	Index uint64 `json:"index"`
-}
-
 type stateHashReply struct {
 	Hash      string            `json:"hash"`
 	Anomalies job.AnomalyReport `json:"anomalies,omitzero"`
-}
-
-func (n *Node) stateHashHandlers() map[string]Handler {
-	return map[string]Handler{methodGetStateHash: peers.JSONHandler(func(ctx context.Context, _ string, r stateHashRequest) (stateHashReply, error) {
-		return n.localStateHash(ctx, r.Index)
-	})}
 }
 
 // awaitVerifyIndex waits until this node has applied the VerifyState command at index.
@@ -50,12 +38,10 @@ func (n *Node) awaitVerifyIndex(ctx context.Context, index uint64) error {
 	return n.cfg.Machine.WaitApplied(ctx, index)
 }
 
-func (n *Node) localStateHash(ctx context.Context, index uint64) (stateHashReply, error) {
+func (n *Node) serveStateHash(ctx context.Context, _ string, index uint64) (stateHashReply, error) {
 	if err := n.awaitVerifyIndex(ctx, index); err != nil {
 		return stateHashReply{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, stateHashTimeout)
-	defer cancel()
 	sum, err := n.cfg.Machine.WaitForStateHash(ctx, index)
 	if err != nil {
 		return stateHashReply{}, err
@@ -68,7 +54,7 @@ func (n *Node) localStateHash(ctx context.Context, index uint64) (stateHashReply
 // several seconds per million jobs.
 //
 // A member that is unreachable, or does not reach the index within a minute, is reported as
-// missing. Differences are also logged and counted in metrics. A node that differs from a majority
+// missing. Differences are also logged. A node that differs from a majority
 // of the voters stops and resynchronizes.
 func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 	results, err := n.Propose(ctx, command.Item{Command: &command.VerifyState{}})
@@ -78,7 +64,7 @@ func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 	if err != nil {
 		return api.Verification{}, err
 	}
-	v := api.Verification{Index: results[0].Index, Equal: true, Hashes: map[string]string{}, Inconsistencies: map[string]string{}}
+	v := api.Verification{Index: results[0].Index, Hashes: map[string]string{}, Inconsistencies: map[string]string{}}
 	ctx, cancel := context.WithTimeout(ctx, stateHashTimeout)
 	defer cancel()
 	// Get the member list from the leader. This node's own list may have diverged, for example if
@@ -90,39 +76,19 @@ func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 	if err := n.awaitVerifyIndex(ctx, v.Index); err != nil {
 		return api.Verification{}, err
 	}
-	var wg sync.WaitGroup
-	var mu sync.Mutex
+	var ids []string
 	for _, m := range members {
-		id := m.ID
-		wg.Go(func() {
-			var r stateHashReply
-			var err error
-			if id == n.cfg.ID {
-				r, err = n.localStateHash(ctx, v.Index)
-			} else {
-				r, err = peers.CallJSON[stateHashReply](ctx, n.cfg.Peers, id, methodGetStateHash, stateHashRequest{v.Index})
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if isInconsistentRowsError(err) {
-				n.log.ErrorContext(ctx, "a node's database contains inconsistent rows", obs.PeerNode(id), obs.LogIndex(v.Index), obs.Err(err))
-				v.Inconsistencies[id] = err.Error()
-				return
-			}
-			if err != nil {
-				n.log.WarnContext(ctx, "a node could not be verified", obs.PeerNode(id), obs.LogIndex(v.Index), obs.Err(err))
-				v.Missing = append(v.Missing, id)
-				return
-			}
-			v.Hashes[id] = r.Hash
-			if r.Anomalies.Count > 0 && (v.Anomalies == nil || r.Anomalies.Count > v.Anomalies.Count) {
-				v.Anomalies = &r.Anomalies
-			}
-		})
+		ids = append(ids, m.ID)
 	}
-	wg.Wait()
+	for r := range callEach[stateHashReply](ctx, n, stateHashTimeout, ids, methodGetStateHash, v.Index) {
+		n.recordStateHash(ctx, &v, r)
+	}
 	slices.Sort(v.Missing)
-	n.recordHashComparison(ctx, &v)
+	comparison := checksumComparison{v.Index, v.Hashes}
+	v.Equal = comparison.unanimous() && len(v.Hashes) > 0 && len(v.Inconsistencies) == 0
+	if !comparison.unanimous() {
+		n.log.ErrorContext(ctx, "replicas have different state at the same log index", obs.Reason(comparison.String()))
+	}
 	v.Resyncing = n.divergenceDetector.broadcastVerification(ctx, &v)
 	withholdUnsafeRepairs(&v)
 	return v, nil
@@ -132,7 +98,7 @@ func (n *Node) Verify(ctx context.Context) (api.Verification, error) {
 // nodes may have different data. Some repairs involve restoring a backup. A backup of a diverged
 // node would overwrite the correct data on the other nodes.
 func withholdUnsafeRepairs(v *api.Verification) {
-	if v.Anomalies == nil || v.Equal && len(v.Missing) == 0 && len(v.Resyncing) == 0 {
+	if identical := v.Equal && len(v.Missing) == 0 && len(v.Resyncing) == 0; identical || v.Anomalies == nil {
 		return
 	}
 	v.Anomalies.List = slices.Clone(v.Anomalies.List) // the state machine may share this slice
@@ -147,25 +113,19 @@ func isInconsistentRowsError(err error) bool {
 	return ok && e.Code == integrity.CodeInconsistent
 }
 
-// recordHashComparison sets v.Equal, updates the metrics and logs any differing hashes.
-func (n *Node) recordHashComparison(ctx context.Context, v *api.Verification) {
-	counts := map[string]int{}
-	for _, h := range v.Hashes {
-		counts[h]++
-	}
-	v.Equal = len(counts) == 1 && len(v.Inconsistencies) == 0
-	n.metrics.verifications.Inc()
-	if len(counts) < 2 {
-		n.metrics.divergedNodes.Set(float64(len(v.Inconsistencies)))
-		return
-	}
-	maxCount := 0
-	for _, c := range counts {
-		maxCount = max(maxCount, c)
-	}
-	n.metrics.divergedNodes.Set(float64(len(v.Inconsistencies) + len(v.Hashes) - maxCount))
-	for id, h := range v.Hashes {
-		n.log.ErrorContext(ctx, "replicas have different state at the same log index",
-			obs.PeerNode(id), obs.LogIndex(v.Index), obs.Reason(h))
+// recordStateHash adds one node's response to v.
+func (n *Node) recordStateHash(ctx context.Context, v *api.Verification, r nodeReply[stateHashReply]) {
+	switch {
+	case isInconsistentRowsError(r.err):
+		n.log.ErrorContext(ctx, "a node's database contains inconsistent rows", obs.PeerNode(r.id), obs.LogIndex(v.Index), obs.Err(r.err))
+		v.Inconsistencies[r.id] = r.err.Error()
+	case r.err != nil:
+		n.log.WarnContext(ctx, "a node could not be verified", obs.PeerNode(r.id), obs.LogIndex(v.Index), obs.Err(r.err))
+		v.Missing = append(v.Missing, r.id)
+	default:
+		v.Hashes[r.id] = r.value.Hash
+		if found := r.value.Anomalies; found.Count > 0 && (v.Anomalies == nil || found.Count > v.Anomalies.Count) {
+			v.Anomalies = &found
+		}
 	}
 }

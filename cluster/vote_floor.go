@@ -5,11 +5,15 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/obs"
@@ -85,7 +89,7 @@ var ErrRestartToResync = errors.New("the node must restart to fetch the state fr
 // database from the leader at its next start. A standalone node logs the error and keeps serving
 // the readable data. ReportCorruption does not wait for the node to stop.
 func (n *Node) ReportCorruption(err error) {
-	if others, e := n.otherServers(); e != nil || len(others) == 0 || n.guardedTransport == nil {
+	if !n.canResync() {
 		n.log.Error("a database row is damaged, and there is no other node to fetch it from; restore a backup", obs.Err(err))
 		return
 	}
@@ -113,11 +117,10 @@ func (n *Node) corruptDatabaseError(err error) error {
 // The flag is needed because a large database is not fully checked when it is opened. Without the
 // flag, the next start could miss the damage.
 func (n *Node) markForResync() bool {
-	others, err := n.otherServers()
 	// Do not set the flag if the FilePins check fails. That means that a file was replaced while
 	// the node was running. The replacement could explain the failed read, so the database may not
 	// be damaged.
-	if err != nil || len(others) == 0 || n.guardedTransport == nil || n.cfg.FilePins.Check() != nil {
+	if !n.canResync() || n.cfg.FilePins.Check() != nil {
 		return false
 	}
 	return n.logStore.SetUint64(logstore.KeyDiscardDatabase, 1) == nil
@@ -144,25 +147,12 @@ func (n *Node) tryLiftVoteFloor() bool {
 
 // otherServers returns the other cluster members, according to the latest configuration in the log
 // or the database.
-func (n *Node) otherServers() ([]raft.Server, error) {
-	conf, err := n.logStore.LatestRaftConfiguration()
-	if err != nil {
-		return nil, err
-	}
+func (n *Node) otherServers() ([]api.Server, error) {
+	conf, err := n.storedConfiguration()
 	if conf == nil {
-		_, conf = n.cfg.Machine.Configuration()
+		conf = raft.EncodeConfiguration(raft.Configuration{Servers: n.cfg.InitialVoters})
 	}
-	servers := n.cfg.InitialVoters
-	if conf != nil {
-		servers = raft.DecodeConfiguration(conf).Servers
-	}
-	var others []raft.Server
-	for _, s := range servers {
-		if s.ID != raft.ServerID(n.cfg.ID) {
-			others = append(others, s)
-		}
-	}
-	return others, nil
+	return serversExcept(conf, n.cfg.ID), err
 }
 
 // OpenOrQuarantineMachine opens the state machine of a node whose log is in raftDir.
@@ -182,11 +172,7 @@ func OpenOrQuarantineMachine(ctx context.Context, cfg fsm.Config, raftDir, id st
 	if failed != nil {
 		return nil, errors.Join(err, failed)
 	}
-	var servers []raft.Server
-	if conf != nil {
-		servers = raft.DecodeConfiguration(conf).Servers
-	}
-	if len(servers) == 0 || len(servers) == 1 && servers[0].ID == raft.ServerID(id) {
+	if len(serversExcept(conf, id)) == 0 {
 		return nil, err // no other node has a copy
 	}
 	quarantined, failed := database.Quarantine(cfg.Dir)
@@ -210,4 +196,23 @@ func readLogConfiguration(dir string) ([]byte, error) {
 	}
 	conf, err := s.LatestRaftConfiguration()
 	return conf, errors.Join(err, s.Close())
+}
+
+// storedConfiguration returns the latest Raft configuration in the log or the database, or nil.
+func (n *Node) storedConfiguration() ([]byte, error) {
+	conf, err := n.logStore.LatestRaftConfiguration()
+	if conf == nil {
+		_, conf = n.cfg.Machine.Configuration()
+	}
+	return conf, err
+}
+
+func serversExcept(conf []byte, id string) []api.Server {
+	return slices.DeleteFunc(membership.DecodeServers(conf), func(s api.Server) bool { return s.ID == id })
+}
+
+// canResync reports whether there is another node from which to fetch the database.
+func (n *Node) canResync() bool {
+	others, err := n.otherServers()
+	return err == nil && len(others) > 0 && n.guardedTransport != nil
 }

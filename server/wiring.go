@@ -218,7 +218,6 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 		FilePins:               s.dataDir.PinnedFiles(),
 		OnDiskHang:             s.cfg.OnHang,
 		JoinedBefore:           s.dataDir.ClusterID() != "",
-		HeartbeatTimeout:       s.cfg.ElectionTimeout,
 		ElectionTimeout:        s.cfg.ElectionTimeout,
 		SnapshotThresholdBytes: s.cfg.SnapshotThreshold,
 		MinVotersAfterCleanup:  max(3, s.cfg.BootstrapExpect),

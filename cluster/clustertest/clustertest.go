@@ -236,7 +236,7 @@ func (c *Cluster) AwaitLeader(except ...*Node) (leader *Node) {
 	c.t.Helper()
 	c.await("a leader was elected", func() bool {
 		for _, n := range c.Nodes {
-			if n.Node != nil && !slices.Contains(except, n) && n.IsLeader() && (leader == nil || n.Status().Term > leader.Status().Term) {
+			if leads := n.Node != nil && !slices.Contains(except, n) && n.IsLeader(); leads && (leader == nil || n.Status().Term > leader.Status().Term) {
 				leader = n // a replaced leader may not have stepped down yet
 			}
 		}

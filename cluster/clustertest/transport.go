@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	rafttransport "github.com/orrery-io/orrery/cluster/transport"
 )
 
 // Timeouts for the responses to Raft RPCs.
@@ -59,7 +60,7 @@ func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) {
 
 // deliver passes a request to Raft. Heartbeats bypass the queue and go to the heartbeat handler.
 func (t *transport) deliver(ctx context.Context, rpc raft.RPC) bool {
-	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && a.Term != 0 && a.PrevLogEntry == 0 && a.PrevLogTerm == 0 && len(a.Entries) == 0 && a.LeaderCommitIndex == 0 {
+	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && rafttransport.IsHeartbeat(a) {
 		t.mu.Lock()
 		f := t.heartbeatHandler
 		t.mu.Unlock()

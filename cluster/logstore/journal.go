@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+
 	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/chanutil"
 )
@@ -132,11 +132,8 @@ var keyJournalInUse = []byte("OrreryJournalInUse")
 // checkJournalExists returns an error if the node was not shut down cleanly and a journal file is
 // missing or truncated. That file may have held the only copy of acknowledged entries.
 func checkJournalExists(dir string, log Backend) error {
-	inUse, err := log.GetUint64(keyJournalInUse)
-	if errors.Is(err, raftboltdb.ErrKeyNotFound) || err == nil && inUse == 0 {
-		return nil
-	}
-	if err != nil {
+	inUse, err := getOrZero(log.GetUint64, keyJournalInUse)
+	if err != nil || inUse == 0 {
 		return err
 	}
 	for _, name := range journalFileNames {

@@ -58,42 +58,21 @@ var (
 )
 
 // Uint64OrZero returns the number stored under key, or zero if the key is missing.
-func (s *Store) Uint64OrZero(key []byte) (uint64, error) {
-	v, err := s.backend.GetUint64(key)
-	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, fmt.Errorf("read the log's key %s: %w", key, err)
-	}
-	return v, nil
-}
+func (s *Store) Uint64OrZero(key []byte) (uint64, error) { return getOrZero(s.backend.GetUint64, key) }
 
 // StringOrEmpty returns the string stored under key, or "" if the key is missing.
 func (s *Store) StringOrEmpty(key []byte) (string, error) {
-	b, err := s.backend.Get(key)
-	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
-		return "", nil
-	}
-	if err != nil {
-		return "", fmt.Errorf("read the log's key %s: %w", key, err)
-	}
-	return string(b), nil
+	b, err := getOrZero(s.backend.Get, key)
+	return string(b), err
 }
 
 // VoteFloor returns the vote floor, or zero if there is none.
-func (s *Store) VoteFloor() (Position, error) {
-	b, err := s.backend.Get(KeyVoteFloor)
-	if errors.Is(err, raftboltdb.ErrKeyNotFound) || err == nil && len(b) == 0 {
-		return Position{}, nil
+func (s *Store) VoteFloor() (floor Position, _ error) {
+	b, err := getOrZero(s.backend.Get, KeyVoteFloor)
+	if len(b) > 0 {
+		_, err = binary.Decode(b, binary.BigEndian, &floor)
 	}
-	if err == nil && len(b) != 16 {
-		err = errors.New("the value has an invalid length")
-	}
-	if err != nil {
-		return Position{}, fmt.Errorf("read the log's key %s: %w", KeyVoteFloor, err)
-	}
-	return Position{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])}, nil
+	return floor, err
 }
 
 // SetVoteFloor stores the vote floor. The zero Position clears it.
@@ -122,14 +101,7 @@ func (s *Store) LatestRaftConfiguration() ([]byte, error) {
 			return l.Data, nil
 		}
 	}
-	b, err := s.backend.Get(KeyRaftConfiguration)
-	if errors.Is(err, raftboltdb.ErrKeyNotFound) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read the log's key %s: %w", KeyRaftConfiguration, err)
-	}
-	return b, nil
+	return getOrZero(s.backend.Get, KeyRaftConfiguration)
 }
 
 // SetPendingRestore records a restore under KeyPendingRestore. It stores the log index of the
@@ -146,4 +118,12 @@ func (s *Store) PendingRestore() (marker uint64, size int64) {
 		return 0, 0
 	}
 	return binary.BigEndian.Uint64(b), int64(binary.BigEndian.Uint64(b[8:])) //nolint:gosec // a size
+}
+
+func getOrZero[T any](get func([]byte) (T, error), key []byte) (T, error) {
+	v, err := get(key)
+	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
+		return v, fmt.Errorf("read the log's key %s: %w", key, err)
+	}
+	return v, nil
 }

@@ -75,7 +75,6 @@ type Store struct {
 	bytesSinceMarker   atomic.Int64
 	entriesSinceMarker atomic.Int64
 	totalBytesWritten  atomic.Int64 // since the process started
-	inflightWrites     inflightWrites
 
 	mu                  sync.Mutex
 	lastIndex, lastTerm uint64
@@ -151,11 +150,10 @@ func (s *Store) EntryTerm(index uint64) (uint64, error) {
 // startWriteTimeout starts the deadline for one write. The caller must call the returned function
 // when the write has finished.
 func (s *Store) startWriteTimeout(op string) func() {
-	end := s.inflightWrites.begin()
 	timer := newPauseAwareTimer(s.cfg.WriteTimeout, func() {
 		s.cfg.OnDiskHang(fmt.Errorf("the disk is not responding: %s has taken more than %s; this process is exiting so that other nodes can take over; check the disk", op, s.cfg.WriteTimeout))
 	})
-	return func() { timer.stop(); end() }
+	return timer.stop
 }
 
 // failNodeOnStorageError stops the node after a storage error. If Raft has not started yet, the
@@ -372,11 +370,8 @@ func (s *Store) deletePrefix(low, high uint64) error {
 	}
 	for low <= high {
 		end := min(s.batchEnd(low), high)
-		stop := s.startWriteTimeout("truncating the log")
-		err := s.backend.DeleteRange(low, end)
-		stop()
-		if err != nil {
-			return s.failNodeOnStorageError("truncate the log", err)
+		if err := s.deleteAtomically(low, end); err != nil {
+			return err
 		}
 		low = end + 1
 	}
@@ -395,27 +390,16 @@ func (s *Store) batchEnd(low uint64) uint64 {
 }
 
 func (s *Store) deleteSuffix(low, high uint64) error {
-	if err := s.deleteBackwards(low, high); err != nil {
+	if err := s.deleteAtomically(low, high); err != nil {
 		return err
 	}
 	return s.loadLastPosition()
 }
 
-// deleteBackwards deletes a range of entries in batches, newest first. If the node crashes between
-// two batches, the remaining log therefore has no gap.
-func (s *Store) deleteBackwards(low, high uint64) error {
-	for high >= low && high > 0 {
-		start := low
-		if high-low >= deleteBatchSize {
-			start = high - deleteBatchSize + 1
-		}
-		stop := s.startWriteTimeout("truncating the log")
-		err := s.backend.DeleteRange(start, high)
-		stop()
-		if err != nil {
-			return s.failNodeOnStorageError("truncate the log", err)
-		}
-		high = start - 1
+func (s *Store) deleteAtomically(low, high uint64) error {
+	defer s.startWriteTimeout("truncating the log")()
+	if err := s.backend.DeleteRange(low, high); err != nil {
+		return s.failNodeOnStorageError("truncate the log", err)
 	}
 	return nil
 }

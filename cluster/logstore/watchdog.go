@@ -25,48 +25,16 @@ type killTimer interface {
 	disarm() error
 }
 
-// inflightWrites tracks the start times of the log writes in progress.
-type inflightWrites struct {
-	mu          sync.Mutex
-	lastWriteID int
-	startTimes  map[int]time.Time
-}
-
-func (w *inflightWrites) begin() (end func()) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.startTimes == nil {
-		w.startTimes = map[int]time.Time{}
-	}
-	w.lastWriteID++
-	id := w.lastWriteID
-	w.startTimes[id] = time.Now()
-	return func() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		delete(w.startTimes, id)
-	}
-}
-
-// oldestAge returns how long the oldest write has been in progress, or zero if there is none.
-func (w *inflightWrites) oldestAge() (d time.Duration) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, t := range w.startTimes {
-		d = max(d, time.Since(t))
-	}
-	return d
-}
-
-// StartWatchdog makes the kernel kill the process if the Go runtime or a log write hangs for longer
+// StartWatchdog makes the kernel kill the process if the Go runtime hangs for longer
 // than the timeout (Linux only). A zero timeout disables the watchdog.
 //
-// The caller cancels nodeCtx when the node fails. The watchdog then stops resetting the kernel
+// The caller cancels nodeCtx when the node fails, which includes a hung write to the log.
+// The watchdog then stops resetting the kernel
 // timer, so the process is killed unless it exits or stops the watchdog in time.
 //
 // The returned function stops the watchdog and deletes the timer. If mustExit is true, the timer
 // stays armed instead, so that the kernel kills the process if it hangs while exiting.
-func (s *Store) StartWatchdog(nodeCtx context.Context, timeout time.Duration, log *slog.Logger) (end func(mustExit bool)) {
+func StartWatchdog(nodeCtx context.Context, timeout time.Duration, log *slog.Logger) (end func(mustExit bool)) {
 	if timeout == 0 {
 		return func(bool) {}
 	}
@@ -77,7 +45,7 @@ func (s *Store) StartWatchdog(nodeCtx context.Context, timeout time.Duration, lo
 	}
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
-	wg.Go(func() { s.feedWatchdog(nodeCtx, a, timeout, log, stop) })
+	wg.Go(func() { feedWatchdog(nodeCtx, a, timeout, log, stop) })
 	return func(mustExit bool) {
 		close(stop)
 		wg.Wait()
@@ -90,13 +58,13 @@ func (s *Store) StartWatchdog(nodeCtx context.Context, timeout time.Duration, lo
 	}
 }
 
-// feedWatchdog resets the timer regularly as long as no log write is stuck. It returns when stop is
+// feedWatchdog resets the timer regularly until the node fails. It returns when stop is
 // closed.
-func (s *Store) feedWatchdog(nodeCtx context.Context, a killTimer, timeout time.Duration, log *slog.Logger, stop <-chan struct{}) {
+func feedWatchdog(nodeCtx context.Context, a killTimer, timeout time.Duration, log *slog.Logger, stop <-chan struct{}) {
 	tick := time.NewTicker(timeout / 4)
 	defer tick.Stop()
 	for {
-		if s.inflightWrites.oldestAge() < timeout && nodeCtx.Err() == nil {
+		if nodeCtx.Err() == nil {
 			if err := a.reset(timeout); err != nil {
 				log.ErrorContext(nodeCtx, "cannot reset the watchdog timer", obs.Err(err))
 			}

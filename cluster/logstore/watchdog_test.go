@@ -20,19 +20,15 @@ func (f *fakeKillTimer) reset(d time.Duration) error {
 func (*fakeKillTimer) disarm() error { return nil }
 
 func TestWatchdogIsFedOnlyWhileHealthy(t *testing.T) {
-	for _, state := range []string{"healthy", "hung write", "failed node"} {
+	for _, state := range []string{"healthy", "failed node"} {
 		t.Run(state, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const timeout = time.Minute
-				store, timer := new(Store), new(fakeKillTimer)
+				timer := new(fakeKillTimer)
 				nodeCtx, fail := context.WithCancel(t.Context())
 				defer fail()
-				go store.feedWatchdog(nodeCtx, timer, timeout, slog.New(slog.DiscardHandler), t.Context().Done())
-				endWrite := store.inflightWrites.begin()
+				go feedWatchdog(nodeCtx, timer, timeout, slog.New(slog.DiscardHandler), t.Context().Done())
 				time.Sleep(timeout / 2)
-				if state != "hung write" {
-					endWrite()
-				}
 				if state == "failed node" {
 					fail()
 				}

@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/logstore"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -35,7 +37,7 @@ type joinRequester struct {
 	leaderLastSeenAt   time.Time // last time that a leader was known
 	nextAnnounceAt     time.Time // earliest time of the next join request
 	membershipRecorded bool      // true once logstore.KeyWasMember has been stored
-	lastLogged         loggedMessage
+	announcing         bool      // a join request has been needed since this node was last registered
 }
 
 // RunAnnouncer keeps this node registered in the cluster at its current address, until ctx is done.
@@ -44,17 +46,13 @@ func (m *Manager) RunAnnouncer(ctx context.Context, r *raft.Raft) {
 		return
 	}
 	a := joinRequester{manager: m, raft: r, leaderLastSeenAt: time.Now()}
-	tick := time.NewTicker(announceInterval)
-	defer tick.Stop()
 	for {
 		if err := a.announceIfNeeded(ctx); err != nil && ctx.Err() == nil {
 			m.node.Fail(err)
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxutil.Sleep(ctx, announceInterval) {
 			return
-		case <-tick.C:
 		}
 	}
 }
@@ -80,15 +78,16 @@ func (an *joinRequester) announceIfNeeded(ctx context.Context) error {
 	}
 	reason := an.announceReason()
 	if reason == "" {
-		if an.lastLogged.message != "" {
+		if an.announcing {
 			an.manager.log.InfoContext(ctx, "this node is a member of the cluster", obs.Addr(an.manager.cfg.Address))
-			an.lastLogged = loggedMessage{}
+			an.announcing = false
 		}
 		return nil
 	}
 	if time.Now().Before(an.nextAnnounceAt) {
 		return nil
 	}
+	an.announcing = true
 	return an.requestJoin(ctx, reason)
 }
 
@@ -109,8 +108,9 @@ func (an *joinRequester) reportSecondGroup(ctx context.Context) {
 			continue
 		}
 		timeoutCtx, cancel := context.WithTimeout(ctx, PollTimeout)
-		rep, err := peers.CallJSON[StatusReport](timeoutCtx, m.cfg.Peers, id, MethodStatus, struct{}{})
-		if err == nil && rep.ClusterID == m.cfg.Machine.ClusterID() && rep.Leader != "" && rep.Leader != m.cfg.ID {
+		rep, err := m.fetchStatus(timeoutCtx, id)
+		hasOtherLeader := rep.Leader != "" && rep.Leader != m.cfg.ID
+		if err == nil && rep.ClusterID == m.cfg.Machine.ClusterID() && hasOtherLeader {
 			_ = m.rejectFormerMember(timeoutCtx, an.raft, id, rep.Address) // this call records a conflict if a quorum confirms that the other node is not a member
 		}
 		cancel()
@@ -120,12 +120,8 @@ func (an *joinRequester) reportSecondGroup(ctx context.Context) {
 // recordMembership stores logstore.KeyWasMember once this node has become a member. From then on,
 // the node can no longer join a cluster as a new node.
 func (an *joinRequester) recordMembership() error {
-	if an.membershipRecorded {
-		return nil
-	}
 	m := an.manager
-	_, conf := m.cfg.Machine.Configuration()
-	if conf == nil || !slices.ContainsFunc(raft.DecodeConfiguration(conf).Servers, func(s raft.Server) bool { return string(s.ID) == m.cfg.ID }) {
+	if an.membershipRecorded || !m.isAppliedMember(m.cfg.ID) {
 		return nil
 	}
 	an.membershipRecorded = true
@@ -167,7 +163,12 @@ func (an *joinRequester) requestJoin(ctx context.Context, announceReason string)
 	reason := "no other node is known; specify one with --join"
 	for _, id := range an.nodesToAsk() {
 		timeoutCtx, cancel := context.WithTimeout(ctx, announceTimeout)
-		r, err := an.sendJoinRequest(timeoutCtx, id, j)
+		var r JoinReply
+		if id == m.cfg.ID {
+			r, err = m.handleJoin(timeoutCtx, j)
+		} else {
+			r, err = peers.CallJSON[JoinReply](timeoutCtx, m.cfg.Peers, id, MethodJoin, j)
+		}
 		cancel()
 		switch {
 		case err == nil:
@@ -181,19 +182,10 @@ func (an *joinRequester) requestJoin(ctx context.Context, announceReason string)
 		an.recordRejection(id, err)
 		reason = fmt.Sprintf("the request to node %s failed: %s", id, errorWithHint(err))
 	}
-	if an.shouldLog(announceReason + reason) {
+	if m.repeats.Allow(announceReason + reason) {
 		m.log.InfoContext(ctx, "this node cannot register with its cluster: "+announceReason, obs.Reason(reason)) //nolint:sloglint // announceReason is one of a few phrases
 	}
 	return nil
-}
-
-// sendJoinRequest sends j to the node with the given ID, which may be this node.
-func (an *joinRequester) sendJoinRequest(ctx context.Context, id string, j JoinRequest) (JoinReply, error) {
-	m := an.manager
-	if id == m.cfg.ID {
-		return m.handleJoin(ctx, j)
-	}
-	return peers.CallJSON[JoinReply](ctx, m.cfg.Peers, id, MethodJoin, j)
 }
 
 // recordRejection stores the reason why the node with the given ID rejected this node's join
@@ -216,11 +208,11 @@ func (an *joinRequester) handleJoinReply(ctx context.Context, reply JoinReply) e
 	switch {
 	case reply.Voter && m.storedJoinPendingReason.Load() == nil:
 		an.nextAnnounceAt = time.Now().Add(reannounceDelayAfterJoin)
-		if an.shouldLog("admitted by " + reply.LeaderID) {
+		if m.repeats.Allow("admitted by " + reply.LeaderID) {
 			m.log.InfoContext(ctx, "the leader has admitted this node; waiting for log entries", obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID))
 		}
 		return nil
-	case reply.PendingReason != "" && an.shouldLog(reply.PendingReason):
+	case reply.PendingReason != "" && m.repeats.Allow(reply.PendingReason):
 		m.log.InfoContext(ctx, "this node is joining the cluster", obs.Leader(reply.LeaderID), obs.Cluster(reply.ClusterID), obs.Reason(reply.PendingReason))
 	}
 	return m.setJoinPendingReason(reply.PendingReason)
@@ -230,7 +222,7 @@ func (an *joinRequester) joinRequest() (JoinRequest, error) {
 	m := an.manager
 	memberID, err := m.cfg.LogStore.StringOrEmpty(logstore.KeyWasMember)
 	return JoinRequest{
-		ID: m.cfg.ID, ProcessInstanceID: m.instanceID, Address: m.cfg.Address, HTTPAddress: m.cfg.HTTPAddress, ClusterID: m.cfg.Machine.ClusterID(), NeverJoined: memberID == "",
+		ID: m.cfg.ID, ProcessInstanceID: m.instanceID, Address: m.cfg.Address, ClusterID: m.cfg.Machine.ClusterID(), NeverJoined: memberID == "",
 		Version: m.cfg.Version, MaxSchemaVersion: m.cfg.NewestSchemaVersion,
 	}, err
 }
@@ -269,10 +261,7 @@ func (an *joinRequester) fatalJoinError(j JoinRequest, err error) error {
 	}
 	switch e.Code {
 	case codeNodeRemoved:
-		if err := an.manager.markRemovedAndStop(j.ClusterID); err != nil {
-			return err
-		}
-		return ErrRemoved
+		return cmp.Or(an.manager.markRemovedAndStop(j.ClusterID), ErrRemoved)
 	case codeDuplicateNode:
 		// This process runs on a copy of another node's data directory. Record permanently that the
 		// copy must not run. Otherwise, the copy could be restarted while the original node is
@@ -292,15 +281,4 @@ func errorWithHint(err error) string {
 		return e.Message + "; " + e.Hint
 	}
 	return err.Error()
-}
-
-// shouldLog reports whether to log msg. It suppresses repeats of the previous message for 30
-// seconds.
-func (an *joinRequester) shouldLog(msg string) bool {
-	const repeatInterval = 30 * time.Second
-	if an.lastLogged.message == msg && time.Since(an.lastLogged.loggedAt) < repeatInterval {
-		return false
-	}
-	an.lastLogged = loggedMessage{message: msg, loggedAt: time.Now()}
-	return true
 }

@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -25,7 +25,6 @@ type JoinRequest struct {
 	ClusterID string `json:"cluster,omitempty"`
 	// NeverJoined is true for a node that was never a member.
 	NeverJoined bool   `json:"fresh,omitempty"`
-	HTTPAddress string `json:"http,omitempty"`
 	Version     string `json:"version,omitempty"`
 	// MaxSchemaVersion is the newest cluster version that the node supports.
 	MaxSchemaVersion int `json:"schema"`
@@ -113,10 +112,8 @@ func (m *Manager) checkDuplicateID(ctx context.Context, r *raft.Raft, j JoinRequ
 	}
 	running := StatusReport{ProcessInstanceID: m.instanceID, Address: m.cfg.Address}
 	if j.ID != m.cfg.ID {
-		timeoutCtx, cancel := context.WithTimeout(ctx, PollTimeout)
-		defer cancel()
 		var err error
-		if running, err = peers.CallJSON[StatusReport](timeoutCtx, m.cfg.Peers, j.ID, MethodStatus, struct{}{}); err != nil {
+		if running, err = m.fetchStatus(ctx, j.ID); err != nil {
 			return context.Cause(ctx) // No response: assume that the member restarted and sent this request. The result is nil unless ctx is done.
 		}
 	}
@@ -192,15 +189,8 @@ func (m *Manager) rejectFormerMember(ctx context.Context, r *raft.Raft, id, addr
 	if !m.node.IsLeader() || m.node.ActiveLeaderTerm() != term {
 		return job.ErrNotLeader
 	}
-	if _, conf := m.cfg.Machine.Configuration(); conf != nil {
-		for _, s := range raft.DecodeConfiguration(conf).Servers {
-			if string(s.ID) == id {
-				return job.ErrNotLeader // the removal is still in progress
-			}
-		}
-	}
-	if _, member := FindServer(RaftServers(r), id); member {
-		return job.ErrNotLeader
+	if _, member := FindServer(RaftServers(r), id); member || m.isAppliedMember(id) {
+		return job.ErrNotLeader // the removal is still in progress
 	}
 	if m.cfg.WasMember != nil && !m.cfg.WasMember(id) {
 		// The leader has no record that this node was ever a member. However, the leader's data may
@@ -222,11 +212,8 @@ func (m *Manager) addOrMoveServer(ctx context.Context, r *raft.Raft, h *peerHeal
 		if other.Address != s.Address || other.ID == s.ID {
 			continue
 		}
-		taken := other.ID == m.cfg.ID && m.cfg.Address == s.Address
-		for _, f := range h.followers(0) {
-			taken = taken || f.ID == other.ID && f.Alive && f.LastReport.Address == s.Address
-		}
-		if taken {
+		runsThere := func(f Follower) bool { return f.ID == other.ID && f.Alive && f.LastReport.Address == s.Address }
+		if other.ID == m.cfg.ID && m.cfg.Address == s.Address || slices.ContainsFunc(h.followers(0), runsThere) {
 			return job.Errorf(job.Conflict, "address_taken", "nodes %s and %s both advertise the address %s", other.ID, s.ID, s.Address).
 				WithHint("give each node its own address with --cluster or --advertise")
 		}

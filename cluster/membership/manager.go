@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"log/slog"
@@ -9,18 +10,12 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/cluster/internal/logrepeat"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/internal/model"
-)
-
-const (
-	// membersLeaderWait is how long a request for the member list waits for an election to finish.
-	membersLeaderWait = 500 * time.Millisecond
-	// electionTimeoutsPerElection is the longest that a normal election takes, as a multiple of
-	// Config.ElectionTimeout.
-	electionTimeoutsPerElection = 4
 )
 
 // Node is the part of the local cluster node that a Manager uses.
@@ -33,11 +28,7 @@ type Node interface {
 	ActiveLeaderTerm() uint64
 	// CurrentLeader returns the leader's ID, or "" if no leader is known. It also returns a channel
 	// that is closed when the leader may have changed.
-	//
-	// LeaderlessDuration returns how long this node has been without a known leader. Its second
-	// result is false if a leader is known.
 	CurrentLeader() (id string, changed <-chan struct{})
-	LeaderlessDuration() (time.Duration, bool)
 	// UnavailableError returns the error for a request that the node cannot serve.
 	UnavailableError() error
 	// Fail stops the node with err.
@@ -48,8 +39,6 @@ type Node interface {
 	// that index in the log.
 	LastAppliedCommandIndex() uint64
 	ReadIndex(ctx context.Context) (uint64, error)
-	// FetchPeerLastLogIndex returns the index of the last entry in another node's log.
-	FetchPeerLastLogIndex(ctx context.Context, id string) (uint64, error)
 	// StatusReport returns the node's current status.
 	StatusReport() StatusReport
 	// Join forwards the request to the current leader.
@@ -76,7 +65,7 @@ type Handover interface {
 
 // Config configures a Manager. All fields except Peers, SeedNodeIDs and DeadNodeCleanupAfter are required.
 type Config struct {
-	ID, Address, HTTPAddress, Version string
+	ID, Address, Version string
 	// NewestSchemaVersion is the newest schema version that this binary supports.
 	NewestSchemaVersion int
 	Node                Node
@@ -103,7 +92,6 @@ type Config struct {
 	// removed. Tests set DeadNodeCleanupAfter to override the node_cleanup_after setting.
 	MinVotersAfterCleanup int
 	DeadNodeCleanupAfter  time.Duration
-	ElectionTimeout       time.Duration
 	Log                   *slog.Logger
 }
 
@@ -113,6 +101,7 @@ type Manager struct {
 	cfg                     Config
 	node                    Node
 	log                     *slog.Logger
+	repeats                 logrepeat.Filter
 	configChangeLock        chan struct{}              // capacity 1; held during a membership change
 	peerHealth              atomic.Pointer[peerHealth] // nil unless this node is the leader
 	instanceID              string                     // random; see StatusReport.ProcessInstanceID
@@ -162,7 +151,7 @@ func (m *Manager) JoinPendingReason(servers []api.Server) string {
 // is unsafe for an operator to replace another node. A restart does not change that, so the reason
 // is stored on disk. Only the announcer calls this method.
 func (m *Manager) setJoinPendingReason(reason string) error {
-	if old := m.storedJoinPendingReason.Load(); old == nil && reason == "" || old != nil && *old == reason {
+	if *cmp.Or(m.storedJoinPendingReason.Load(), new("")) == reason {
 		return nil
 	}
 	if reason != "" {
@@ -201,20 +190,6 @@ func (m *Manager) Handlers() map[string]peers.Handler {
 			return struct{}{}, m.handleRemovalNotice(id)
 		}),
 	}
-}
-
-// ListMembersLeaderWait returns how long a request for the member list should wait for a leader.
-// The result is zero if no leader is expected soon. That is the case if this node is not in a
-// cluster, or has had no leader for longer than an election normally takes.
-func (m *Manager) ListMembersLeaderWait() time.Duration {
-	r := m.node.Raft()
-	if r == nil || len(RaftServers(r)) == 0 {
-		return 0
-	}
-	if since, unknown := m.node.LeaderlessDuration(); unknown && since > electionTimeoutsPerElection*m.cfg.ElectionTimeout {
-		return 0
-	}
-	return membersLeaderWait
 }
 
 // raftAndHealthIfLeader returns the Raft instance and the peer health tracker. It returns
@@ -286,7 +261,7 @@ func (f *Follower) state() api.MemberState {
 		return api.MemberStopping
 	case f.LastReport.Stopping:
 		return api.MemberStopped
-	case !f.Alive && f.LastContact.IsZero() && !f.Voter && time.Since(f.FirstPolledAt) < firstContactGrace:
+	case f.LastContact.IsZero() && !f.Voter && time.Since(f.FirstPolledAt) < firstContactGrace:
 		return api.MemberJoining
 	case !f.Alive:
 		return api.MemberUnreachable

@@ -8,9 +8,10 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 const (
@@ -20,8 +21,6 @@ const (
 	PollTimeout  = time.Second
 	// LivenessTimeout is how long a server counts as alive after its last response.
 	LivenessTimeout = 2 * time.Second
-	// maxConcurrentPolls is the maximum number of status requests in flight.
-	maxConcurrentPolls = 32
 	// appliedHistoryLen is the number of samples that the leader keeps of its own applied index.
 	// The leader takes one sample per poll, so the oldest is about one second old. A new node has
 	// caught up when its applied index reaches that oldest sample.
@@ -41,7 +40,7 @@ type Follower struct {
 	Alive bool
 	// LagEntries is how many entries the follower has yet to apply.
 	LagEntries uint64
-	// LagAtLastContact is the lag when the latest successful poll began. It does not grow between polls.
+	// LagAtLastContact is the lag at the latest successful poll. It does not grow between polls.
 	LagAtLastContact uint64
 }
 
@@ -49,8 +48,6 @@ type Follower struct {
 // peerHealth.
 type peerHealth struct {
 	firstPollDone chan struct{} // closed when every server has been polled once
-	pollSemaphore chan struct{} // limits the polls in flight to maxConcurrentPolls
-	pollWG        sync.WaitGroup
 
 	mu                   sync.Mutex
 	stateByServerID      map[string]*peerState
@@ -60,19 +57,15 @@ type peerHealth struct {
 
 // peerState holds the poll results for one server. It is guarded by peerHealth.mu.
 type peerState struct {
-	api.Server
+	Follower        // except Alive and LagEntries, which depend on the time
 	pollInFlight    bool
-	firstPolledAt   time.Time
-	lastContact     time.Time
 	respondingSince time.Time // when the current streak of successful polls began; zero after a failure
 	missedPolls     int       // consecutive failed polls
-	lastReport      StatusReport
-	lag             uint64
 }
 
 func newPeerHealth() *peerHealth {
 	return &peerHealth{
-		firstPollDone: make(chan struct{}), pollSemaphore: make(chan struct{}, maxConcurrentPolls), stateByServerID: map[string]*peerState{},
+		firstPollDone: make(chan struct{}), stateByServerID: map[string]*peerState{},
 	}
 }
 
@@ -91,22 +84,16 @@ func (h *peerHealth) followers(applied uint64) []Follower {
 	defer h.mu.Unlock()
 	list := make([]Follower, 0, len(h.stateByServerID))
 	for _, s := range h.stateByServerID {
-		list = append(list, s.toFollower(applied))
+		f := s.Follower
+		f.Alive, f.LagEntries = s.alive(), applied-min(applied, f.LastReport.AppliedIndex)
+		list = append(list, f)
 	}
 	slices.SortFunc(list, func(a, b Follower) int { return cmp.Compare(a.ID, b.ID) })
 	return list
 }
 
-func (s *peerState) toFollower(applied uint64) Follower {
-	f := Follower{Server: s.Server, LastReport: s.lastReport, LastContact: s.lastContact, FirstPolledAt: s.firstPolledAt, Alive: s.alive(), LagAtLastContact: s.lag}
-	if applied > s.lastReport.AppliedIndex {
-		f.LagEntries = applied - s.lastReport.AppliedIndex
-	}
-	return f
-}
-
 func (s *peerState) alive() bool {
-	return !s.lastContact.IsZero() && time.Since(s.lastContact) < LivenessTimeout
+	return time.Since(s.LastContact) < LivenessTimeout
 }
 
 // alive reports whether the last response from server id is no older than LivenessTimeout.
@@ -131,11 +118,7 @@ func (h *peerHealth) unresponsiveFor(id string) time.Duration {
 	if s == nil || s.missedPolls < minMissedPolls {
 		return 0
 	}
-	since := s.firstPolledAt
-	if s.lastContact.After(since) {
-		since = s.lastContact
-	}
-	return time.Since(since)
+	return min(time.Since(s.FirstPolledAt), time.Since(s.LastContact))
 }
 
 // awaitFirstPoll waits until every server has been polled once in this term.
@@ -150,27 +133,12 @@ func (h *peerHealth) awaitFirstPoll(ctx context.Context) error {
 
 // pollLoop polls all servers every PollInterval until ctx is done.
 func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, h *peerHealth) {
-	tick := time.NewTicker(PollInterval)
-	defer tick.Stop()
-	var round sync.WaitGroup
-	for first := true; ; first = false {
-		for _, id := range h.beginPoll(RaftServers(r), m.cfg.ID, m.node.LastAppliedCommandIndex()) {
-			round.Add(1)
-			h.pollWG.Go(func() {
-				defer round.Done()
-				m.pollPeer(ctx, h, id)
-			})
-		}
-		if first {
-			round.Wait()
-			close(h.firstPollDone)
-		}
-		select {
-		case <-ctx.Done():
-			h.pollWG.Wait()
-			return
-		case <-tick.C:
-		}
+	m.pollRound(ctx, r, h)
+	close(h.firstPollDone)
+	var rounds sync.WaitGroup
+	defer rounds.Wait()
+	for ctxutil.Sleep(ctx, PollInterval) {
+		rounds.Go(func() { m.pollRound(ctx, r, h) }) // a slow server must not delay the polls of the others
 	}
 }
 
@@ -179,10 +147,7 @@ func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, h *peerHealth) {
 // truncation, and it returns nil between two terms as leader.
 func (m *Manager) PollAll(ctx context.Context, r *raft.Raft) []Follower {
 	h := newPeerHealth()
-	for _, id := range h.beginPoll(RaftServers(r), m.cfg.ID, 0) {
-		h.pollWG.Go(func() { m.pollPeer(ctx, h, id) })
-	}
-	h.pollWG.Wait()
+	m.pollRound(ctx, r, h)
 	return h.followers(0)
 }
 
@@ -195,7 +160,7 @@ func (h *peerHealth) beginPoll(conf []api.Server, self string, applied uint64) (
 	h.leaderAppliedHistory[appliedHistoryLen-1] = applied
 	h.pollCount++
 	for id := range h.stateByServerID {
-		if !slices.ContainsFunc(conf, func(s api.Server) bool { return s.ID == id }) {
+		if _, member := FindServer(conf, id); !member {
 			delete(h.stateByServerID, id)
 		}
 	}
@@ -205,7 +170,7 @@ func (h *peerHealth) beginPoll(conf []api.Server, self string, applied uint64) (
 		}
 		state := h.stateByServerID[s.ID]
 		if state == nil {
-			state = &peerState{firstPolledAt: time.Now()}
+			state = &peerState{Follower: Follower{FirstPolledAt: time.Now()}}
 			h.stateByServerID[s.ID] = state
 		}
 		state.Server = s
@@ -215,20 +180,6 @@ func (h *peerHealth) beginPoll(conf []api.Server, self string, applied uint64) (
 		}
 	}
 	return ids
-}
-
-func (m *Manager) pollPeer(ctx context.Context, h *peerHealth, id string) {
-	rep, err := StatusReport{}, error(job.ErrNotLeader)
-	select {
-	case h.pollSemaphore <- struct{}{}:
-		timeoutCtx, cancel := context.WithTimeout(ctx, PollTimeout)
-		rep, err = peers.CallJSON[StatusReport](timeoutCtx, m.cfg.Peers, id, MethodStatus, struct{}{})
-		cancel()
-		<-h.pollSemaphore
-	case <-ctx.Done():
-	}
-	clusterID := m.cfg.Machine.ClusterID()
-	h.recordReport(id, rep, err == nil && rep.ID == id && (rep.ClusterID == "" || rep.ClusterID == clusterID))
 }
 
 // recordReport stores the result of a poll. ok is false if the poll failed.
@@ -246,20 +197,15 @@ func (h *peerHealth) recordReport(id string, rep StatusReport, ok bool) {
 		return
 	}
 	now, applied := time.Now(), h.leaderAppliedHistory[appliedHistoryLen-1]
-	s.lag = applied - min(applied, rep.AppliedIndex)
+	s.LagAtLastContact = applied - min(applied, rep.AppliedIndex)
 	if s.respondingSince.IsZero() {
 		s.respondingSince = now
 	}
-	s.lastContact, s.lastReport, s.missedPolls = now, rep, 0
+	s.LastContact, s.LastReport, s.missedPolls = now, rep, 0
 }
 
 // RaftServers returns the servers in Raft's current configuration.
-func RaftServers(r *raft.Raft) (list []api.Server) {
-	for _, s := range r.GetConfiguration().Configuration().Servers {
-		list = append(list, api.Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
-	}
-	return list
-}
+func RaftServers(r *raft.Raft) []api.Server { return toServers(r.GetConfiguration().Configuration()) }
 
 // FindServer returns the server in list that has the given ID.
 func FindServer(list []api.Server, id string) (api.Server, bool) {
@@ -268,4 +214,43 @@ func FindServer(list []api.Server, id string) (api.Server, bool) {
 		return api.Server{}, false
 	}
 	return list[i], true
+}
+
+// pollRound polls the other servers concurrently, and records the results in h.
+func (m *Manager) pollRound(ctx context.Context, r *raft.Raft, h *peerHealth) {
+	var polls sync.WaitGroup
+	for _, id := range h.beginPoll(RaftServers(r), m.cfg.ID, m.node.LastAppliedCommandIndex()) {
+		polls.Go(func() {
+			rep, err := m.fetchStatus(ctx, id)
+			foreign := rep.ClusterID != "" && rep.ClusterID != m.cfg.Machine.ClusterID()
+			h.recordReport(id, rep, err == nil && rep.ID == id && !foreign)
+		})
+	}
+	polls.Wait()
+}
+
+func (m *Manager) fetchStatus(ctx context.Context, id string) (StatusReport, error) {
+	return peers.CallJSONWithin[StatusReport](ctx, PollTimeout, m.cfg.Peers, id, MethodStatus, nil)
+}
+
+// DecodeServers returns the servers in an encoded Raft configuration, which may be nil.
+func DecodeServers(conf []byte) []api.Server {
+	if conf == nil {
+		return nil
+	}
+	return toServers(raft.DecodeConfiguration(conf))
+}
+
+func toServers(conf raft.Configuration) (list []api.Server) {
+	for _, s := range conf.Servers {
+		list = append(list, api.Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
+	}
+	return list
+}
+
+// isAppliedMember reports whether the latest applied configuration lists the node.
+func (m *Manager) isAppliedMember(id string) bool {
+	_, conf := m.cfg.Machine.Configuration()
+	_, member := FindServer(DecodeServers(conf), id)
+	return member
 }

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 )
 
@@ -18,8 +21,6 @@ const (
 	// nonVoterCleanupAfter caps how long a non-voter may be unresponsive before the leader removes
 	// it.
 	nonVoterCleanupAfter = time.Hour
-	// reconcilerLogInterval is the shortest time between two log messages about the same node.
-	reconcilerLogInterval = 5 * time.Second
 )
 
 // StartReconciler starts polling and reconciling the members for one term as leader. The returned
@@ -27,29 +28,17 @@ const (
 func (m *Manager) StartReconciler(ctx context.Context, r *raft.Raft) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	h := newPeerHealth()
+	m.peerHealth.Store(h)
+	var work sync.WaitGroup
 	if m.cfg.Peers == nil {
 		close(h.firstPollDone)
+	} else {
+		work.Go(func() { m.pollLoop(ctx, r, h) })
+		work.Go(func() { (&reconciler{m, r, h}).run(ctx) })
 	}
-	m.peerHealth.Store(h)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		if m.cfg.Peers == nil {
-			t := reconciler{manager: m, raft: r, health: h, lastLoggedByNode: map[string]loggedMessage{}}
-			t.updateOwnAddress(ctx)
-			return
-		}
-		polled := make(chan struct{})
-		go func() {
-			defer close(polled)
-			m.pollLoop(ctx, r, h)
-		}()
-		m.reconcileLoop(ctx, r, h)
-		<-polled
-	}()
 	return func() {
 		cancel()
-		<-done
+		work.Wait()
 		m.peerHealth.CompareAndSwap(h, nil)
 	}
 }
@@ -57,131 +46,48 @@ func (m *Manager) StartReconciler(ctx context.Context, r *raft.Raft) (end func()
 // reconciler runs on the leader. It promotes non-voters that have caught up, removes dead servers
 // and migrates the schema. It is used by a single goroutine.
 type reconciler struct {
-	manager          *Manager
-	raft             *raft.Raft
-	health           *peerHealth
-	lastLoggedByNode map[string]loggedMessage
-}
-
-// loggedMessage records the last message logged about a node, so that repeats can be suppressed.
-type loggedMessage struct {
-	message  string
-	loggedAt time.Time
-}
-
-// reconcileLoop runs the reconciler's steps every PollInterval until ctx is done.
-func (m *Manager) reconcileLoop(ctx context.Context, r *raft.Raft, h *peerHealth) {
-	t := reconciler{manager: m, raft: r, health: h, lastLoggedByNode: map[string]loggedMessage{}}
-	if h.awaitFirstPoll(ctx) != nil {
-		return
-	}
-	tick := time.NewTicker(PollInterval)
-	defer tick.Stop()
-	for {
-		for _, step := range []func(context.Context){t.updateOwnAddress, t.promoteCaughtUpNonVoter, t.removeDeadServer, t.migrateSchema} {
-			if ctx.Err() == nil && m.node.IsLeader() {
-				step(ctx)
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-	}
-}
-
-// withChangeLock calls the given function while holding the membership change lock, unless ctx is
-// done first.
-func (r *reconciler) withChangeLock(ctx context.Context, do func() error) error {
-	release, err := r.manager.lockConfigChanges(ctx)
-	if err != nil {
-		return err
-	}
-	defer release()
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return do()
-}
-
-// warn logs a rate-limited warning about a failure. It logs nothing if ctx is done, because
-// failures are expected once this node's term as leader has ended.
-func (r *reconciler) warn(ctx context.Context, msg, id string, err error) {
-	if ctx.Err() == nil && r.shouldLog(id, msg+err.Error()) {
-		r.manager.log.WarnContext(ctx, msg, obs.PeerNode(id), obs.Err(err)) //nolint:sloglint // constant at every caller
-	}
-}
-
-// shouldLog reports whether to log msg about the node with the given ID. For each node, it allows
-// one message per reconcilerLogInterval. If msg repeats the previous message, the wait is at least
-// a minute.
-func (r *reconciler) shouldLog(id, msg string) bool {
-	last := r.lastLoggedByNode[id]
-	if since := time.Since(last.loggedAt); since < reconcilerLogInterval || last.message == msg && since < time.Minute {
-		return false
-	}
-	r.lastLoggedByNode[id] = loggedMessage{message: msg, loggedAt: time.Now()}
-	return true
+	manager *Manager
+	raft    *raft.Raft
+	health  *peerHealth
 }
 
 // updateOwnAddress corrects the leader's own address in the Raft configuration if it has changed.
-func (r *reconciler) updateOwnAddress(ctx context.Context) {
+func (r *reconciler) updateOwnAddress(ctx context.Context) error {
 	m := r.manager
 	s, ok := FindServer(RaftServers(r.raft), m.cfg.ID)
 	if !ok || m.cfg.Address == "" || s.Address == m.cfg.Address {
-		return
-	}
-	err := r.withChangeLock(ctx, func() error {
-		oldAddress := s.Address
-		s.Address = m.cfg.Address
-		if err := m.addOrMoveServer(ctx, r.raft, r.health, s); err != nil {
-			return err
-		}
-		m.log.InfoContext(ctx, "node address changed", obs.PeerNode(s.ID), obs.Addr(s.Address), obs.PreviousValue(oldAddress))
 		return nil
-	})
-	if err != nil {
-		r.warn(ctx, "cannot record this node's address", s.ID, err)
 	}
+	s.Address = m.cfg.Address
+	return m.addOrMoveServer(ctx, r.raft, r.health, s)
 }
 
 // promoteCaughtUpNonVoter promotes at most one non-voter that has caught up.
-func (r *reconciler) promoteCaughtUpNonVoter(ctx context.Context) {
+func (r *reconciler) promoteCaughtUpNonVoter(ctx context.Context) error {
+	const usualCatchUpTime = 5 * time.Second
 	m := r.manager
-	for _, s := range RaftServers(r.raft) {
-		if s.Voter {
+	for _, f := range m.Followers() {
+		s, member := FindServer(RaftServers(r.raft), f.ID) // f is only as recent as the last poll
+		if !member || s.Voter {
 			continue
 		}
-		reason := r.health.promotionBlocker(s.ID, m.cfg.ID, m.cfg.Machine.SchemaVersion())
-		if reason != "" {
-			if _, known := r.lastLoggedByNode[s.ID]; !known {
-				r.lastLoggedByNode[s.ID] = loggedMessage{loggedAt: time.Now()} // log nothing yet; most nodes catch up within reconcilerLogInterval
-			} else if r.shouldLog(s.ID, reason) {
+		if reason := r.health.promotionBlocker(s.ID, m.cfg.ID, m.cfg.Machine.SchemaVersion()); reason != "" {
+			if time.Since(f.FirstPolledAt) >= usualCatchUpTime && m.repeats.Allow(s.ID) {
 				m.log.InfoContext(ctx, "node is catching up and is not a voter yet", obs.PeerNode(s.ID), obs.Reason(reason))
 			}
 			continue
 		}
-		err := r.withChangeLock(ctx, func() error {
-			current, ok := FindServer(RaftServers(r.raft), s.ID)
-			if !ok || current.Voter || r.health.promotionBlocker(s.ID, m.cfg.ID, m.cfg.Machine.SchemaVersion()) != "" {
-				return nil // the node's state changed while the reconciler waited for the lock
-			}
-			if err := r.removeDisplacedServers(ctx, current.Address); err != nil {
-				return err
-			}
-			current.Voter = true
-			if err := m.writeServerConfig(r.raft, current); err != nil {
-				return err
-			}
-			m.log.InfoContext(ctx, "node has caught up and is now a voter", obs.PeerNode(s.ID))
-			return nil
-		})
-		if err != nil {
-			r.warn(ctx, "cannot promote node to voter", s.ID, err)
+		if err := r.removeDisplacedServers(ctx, s.Address); err != nil {
+			return err
 		}
-		return
+		s.Voter = true
+		if err := m.writeServerConfig(r.raft, s); err != nil {
+			return err
+		}
+		m.log.InfoContext(ctx, "node has caught up and is now a voter", obs.PeerNode(s.ID))
+		break
 	}
+	return nil
 }
 
 // removeDisplacedServers removes the unresponsive servers whose address a new node has taken over
@@ -210,22 +116,22 @@ func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 	s := h.stateByServerID[id]
 	goal, now := h.leaderAppliedHistory[0], h.leaderAppliedHistory[appliedHistoryLen-1]
 	switch {
-	case s == nil || s.lastContact.IsZero():
+	case s == nil || s.LastContact.IsZero():
 		return "it has not responded yet"
 	case !s.alive():
 		return "it has stopped responding"
-	case s.lastReport.SnapshotProgress != nil:
-		p := s.lastReport.SnapshotProgress
+	case s.LastReport.SnapshotProgress != nil:
+		p := s.LastReport.SnapshotProgress
 		return fmt.Sprintf("it has received %s of a %s snapshot", obs.FormatBytes(p.Bytes), obs.FormatBytes(p.Size))
-	case s.lastReport.Stopping:
+	case s.LastReport.Stopping:
 		return "it is shutting down"
-	case s.lastReport.DiskProblem != "":
-		return "it has a disk problem: " + s.lastReport.DiskProblem
-	case s.lastReport.MaxSchemaVersion < schema:
-		return fmt.Sprintf("it runs version %s, which supports schema versions only up to %d", s.lastReport.Version, s.lastReport.MaxSchemaVersion)
-	case s.lastReport.ClusterID == "" || h.pollCount < appliedHistoryLen || s.lastReport.AppliedIndex < goal:
-		return fmt.Sprintf("it has applied %d%% of the log", s.lastReport.AppliedIndex*100/max(now, s.lastReport.AppliedIndex, 1))
-	case s.lastReport.Leader != self || s.lastReport.SinceLeaderContact > LivenessTimeout:
+	case s.LastReport.DiskProblem != "":
+		return "it has a disk problem: " + s.LastReport.DiskProblem
+	case s.LastReport.MaxSchemaVersion < schema:
+		return fmt.Sprintf("it runs version %s, which supports schema versions only up to %d", s.LastReport.Version, s.LastReport.MaxSchemaVersion)
+	case s.LastReport.ClusterID == "" || h.pollCount < appliedHistoryLen || s.LastReport.AppliedIndex < goal:
+		return fmt.Sprintf("it has applied %d%% of the log", s.LastReport.AppliedIndex*100/max(now, s.LastReport.AppliedIndex, 1))
+	case s.LastReport.Leader != self || s.LastReport.SinceLeaderContact > LivenessTimeout:
 		return "it is not in contact with the leader"
 	case s.respondingSince.IsZero() || time.Since(s.respondingSince) < promotionStablePeriod:
 		return "it started responding only recently"
@@ -237,32 +143,19 @@ func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 // removes a voter only if both of these conditions hold:
 //   - At least MinVotersAfterCleanup voters would remain.
 //   - A majority of the remaining voters are alive.
-func (r *reconciler) removeDeadServer(ctx context.Context) {
-	m := r.manager
-	if r.deadNodeCleanupAfter() < 0 {
-		return
-	}
-	for _, s := range RaftServers(r.raft) {
-		if s.ID == m.cfg.ID || !r.isDead(s) {
+func (r *reconciler) removeDeadServer(ctx context.Context) error {
+	m, conf := r.manager, RaftServers(r.raft)
+	for _, s := range conf {
+		if s.ID == m.cfg.ID || r.deadNodeCleanupAfter() < 0 || !r.isDead(s) {
 			continue
 		}
-		err := r.withChangeLock(ctx, func() error {
-			conf := RaftServers(r.raft)
-			current, ok := FindServer(conf, s.ID)
-			if !ok || !r.isDead(current) {
-				return nil
-			}
-			if remaining, alive, _ := m.countVotersExcluding(r.health, conf, s.ID); current.Voter && (remaining < m.cfg.MinVotersAfterCleanup || alive < quorumSize(remaining)) {
-				return nil
-			}
-			m.log.WarnContext(ctx, "removing a node that has been unresponsive for too long", obs.PeerNode(s.ID), obs.Elapsed(r.health.unresponsiveFor(s.ID)))
-			return m.removeServer(ctx, r.raft, r.health, s.ID)
-		})
-		if err != nil {
-			r.warn(ctx, "cannot remove dead node", s.ID, err)
-			return
+		if remaining, alive, _ := m.countVotersExcluding(r.health, conf, s.ID); s.Voter && (remaining < m.cfg.MinVotersAfterCleanup || alive < quorumSize(remaining)) {
+			continue
 		}
+		m.log.WarnContext(ctx, "removing a node that has been unresponsive for too long", obs.PeerNode(s.ID), obs.Elapsed(r.health.unresponsiveFor(s.ID)))
+		return m.removeServer(ctx, r.raft, r.health, s.ID)
 	}
+	return nil
 }
 
 // deadNodeCleanupAfter returns how long a voter must be unresponsive before it is removed. A
@@ -283,31 +176,57 @@ func (r *reconciler) isDead(s api.Server) bool {
 
 // migrateSchema migrates the schema to the newest version that every server supports. It does
 // nothing unless all servers are alive.
-func (r *reconciler) migrateSchema(ctx context.Context) {
+func (r *reconciler) migrateSchema(ctx context.Context) error {
 	m := r.manager
 	have := m.cfg.Machine.SchemaVersion()
 	to := m.cfg.NewestSchemaVersion
 	if have >= to {
-		return
+		return nil
 	}
 	for _, f := range m.Followers() {
 		switch {
 		case !f.Alive:
-			if r.shouldLog("schema", f.ID) {
+			if m.repeats.Allow("schema down") {
 				m.log.InfoContext(ctx, "schema migration is waiting for a node that is not responding", obs.PeerNode(f.ID))
 			}
-			return
+			return nil
 		case f.LastReport.MaxSchemaVersion <= have:
-			if r.shouldLog("schema", f.ID) {
+			if m.repeats.Allow("schema old") {
 				m.log.InfoContext(ctx, "schema migration is waiting for a node that runs an older version", obs.PeerNode(f.ID))
 			}
-			return
+			return nil
 		}
 		to = min(to, f.LastReport.MaxSchemaVersion)
 	}
 	if err := m.node.MigrateSchema(ctx, to); err != nil {
-		r.warn(ctx, "schema migration failed", m.cfg.ID, err)
-		return
+		return err
 	}
 	m.log.InfoContext(ctx, "migrated the schema to a newer version that all nodes support", obs.SchemaVersion(to))
+	return nil
+}
+
+// run performs the reconciler's steps every PollInterval until ctx is done.
+func (r *reconciler) run(ctx context.Context) {
+	for ok := r.health.awaitFirstPoll(ctx) == nil; ok; ok = ctxutil.Sleep(ctx, PollInterval) {
+		r.step(ctx, "cannot record this node's address", r.updateOwnAddress)
+		r.step(ctx, "cannot promote node to voter", r.promoteCaughtUpNonVoter)
+		r.step(ctx, "cannot remove dead node", r.removeDeadServer)
+		r.step(ctx, "schema migration failed", r.migrateSchema)
+	}
+}
+
+// step calls do while holding the membership change lock, and logs a failure unless the term has ended.
+func (r *reconciler) step(ctx context.Context, failure string, do func(context.Context) error) {
+	m := r.manager
+	release, err := m.lockConfigChanges(ctx)
+	if err != nil {
+		return
+	}
+	defer release()
+	if ctx.Err() != nil || !m.node.IsLeader() {
+		return
+	}
+	if err := do(ctx); err != nil && ctx.Err() == nil && m.repeats.Allow(failure) {
+		m.log.WarnContext(ctx, failure, obs.Err(err)) //nolint:sloglint // constant at every caller
+	}
 }

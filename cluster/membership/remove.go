@@ -148,9 +148,7 @@ func (m *Manager) removeServer(ctx context.Context, r *raft.Raft, h *peerHealth,
 	}
 	m.log.InfoContext(ctx, "node removed", obs.PeerNode(id))
 	if alive {
-		timeoutCtx, cancel := context.WithTimeout(ctx, removalNotifyTimeout)
-		defer cancel()
-		if _, err := peers.CallJSON[struct{}](timeoutCtx, m.cfg.Peers, id, MethodNotifyRemoved, m.cfg.Machine.ClusterID()); err != nil {
+		if _, err := peers.CallJSONWithin[struct{}](ctx, removalNotifyTimeout, m.cfg.Peers, id, MethodNotifyRemoved, m.cfg.Machine.ClusterID()); err != nil {
 			// Failing to notify the node is harmless. When the removed node loses contact with the
 			// leader, it sends a join request, and learns about its removal from the response.
 			m.log.DebugContext(ctx, "could not notify the removed node", obs.PeerNode(id), obs.Err(err))

@@ -1,13 +1,15 @@
 package membership
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
 )
@@ -194,49 +196,24 @@ func (m *Manager) chooseTransferTarget(ctx context.Context, r *raft.Raft, limit 
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	const unfit, draining = -2, -1
-	type candidate struct {
-		api.Server
-		last uint64 // last log index
-		rank int    // higher is better: 0 if healthy, -1 if draining, -2 if unfit
-		err  error
-	}
-	results := make(chan candidate)
-	pending := 0
-	for _, s := range RaftServers(r) {
-		if !s.Voter || s.ID == m.cfg.ID {
-			continue
+	const unfit, draining, healthy = 0, 1, 2
+	rank := func(f Follower) int {
+		switch {
+		case f.LastReport.Stopping, f.LastReport.DiskProblem != "":
+			return unfit
+		case f.LastReport.Draining:
+			return draining
 		}
-		pending++
-		go func() {
-			c := candidate{Server: s}
-			var rep StatusReport
-			if c.last, c.err = m.node.FetchPeerLastLogIndex(ctx, s.ID); c.err == nil {
-				rep, c.err = peers.CallJSON[StatusReport](ctx, m.cfg.Peers, s.ID, MethodStatus, struct{}{})
-			}
-			switch {
-			case rep.StallCause != "":
-				c.err = ErrNoTransferTarget // a stalled voter would step down as soon as it became the leader
-			case rep.Stopping, rep.DiskProblem != "":
-				c.rank = unfit
-			case rep.Draining:
-				c.rank = draining
-			}
-			results <- c
-		}()
+		return healthy
 	}
-	var best candidate
-	for range pending {
-		c := <-results
-		if c.err != nil || c.rank == unfit && !allowUnfit {
-			continue
-		}
-		if best.ID == "" || c.rank > best.rank || c.rank == best.rank && c.last > best.last {
-			best = c
-		}
-	}
-	if best.ID == "" {
+	candidates := slices.DeleteFunc(m.PollAll(ctx, r), func(f Follower) bool {
+		able := f.Voter && f.LastReport.RaftState == "follower" && f.LastReport.StallCause == ""
+		return !able || rank(f) == unfit && !allowUnfit
+	})
+	if len(candidates) == 0 {
 		return api.Server{}, ErrNoTransferTarget
 	}
-	return best.Server, nil
+	return slices.MaxFunc(candidates, func(a, b Follower) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.LastReport.LastLogIndex, b.LastReport.LastLogIndex))
+	}).Server, nil
 }
