@@ -58,9 +58,6 @@ func (a *entryApplier) applyItems(items []command.Item) (_ []command.Result, err
 	defer catchAbort(&err)
 	results := make([]command.Result, len(items))
 	for i := range items {
-		if _, idle := items[i].Command.(*command.RecordUptime); !idle {
-			a.state.lastChangeIndex = a.index
-		}
 		a.applyItem(&items[i], &results[i])
 	}
 	a.batches.storeEditedBatch()

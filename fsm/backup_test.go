@@ -60,19 +60,6 @@ func (ha *harness) logicalRows() (all []string) {
 	return all
 }
 
-func TestUptimeIsNotAChange(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t, Config{})
-	want := h.mustApply(submitCommand(nil)).Index
-	h.mustApply(&command.RecordUptime{})
-	if got := h.machine.LastChangeIndex(); got != want {
-		t.Errorf("LastChangeIndex = %d, want %d", got, want)
-	}
-	if h.reopen(); h.machine.LastChangeIndex() < want {
-		t.Error("LastChangeIndex decreased after a restart")
-	}
-}
-
 func TestBackupOmitsDeletedPayloads(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)

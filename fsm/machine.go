@@ -129,7 +129,6 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 	m.liveStore.DB, m.liveStore.Tables, m.state, m.snapshotMarker = st, s.tables, s, marker
 	m.adoptMarkerRaftConfig(marker)
 	m.digests.reset(s.digest, s.terms)
-	s.lastChangeIndex = s.appliedIndex
 	m.setAppliedPosition(s.appliedIndex, s.appliedTerm)
 	m.liveStore.ApplyMu.Unlock()
 	m.snapshotIsCorrupt.Store(m.dbGeneration.IsMarkedCorrupt())

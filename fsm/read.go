@@ -51,16 +51,6 @@ func (m *Machine) JobCountsByType() []record.QueueInfo {
 	return m.memory().TypeCounts.TotalsByType()
 }
 
-// LastChangeIndex returns a log index at or after the last change to the database. Entries that only
-// record uptime do not count as changes.
-func (m *Machine) LastChangeIndex() uint64 {
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	m.liveStore.ApplyMu.Lock()
-	defer m.liveStore.ApplyMu.Unlock()
-	return m.state.lastChangeIndex
-}
-
 // UptimeRecordDue reports whether the leader of the given term should propose command.RecordUptime,
 // because no recent entry shows that the cluster is up.
 func (m *Machine) UptimeRecordDue(now job.Time, term uint64) bool {

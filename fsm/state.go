@@ -20,8 +20,6 @@ type SnapshotMarker struct {
 
 // state holds all the replicated data that Apply reads and modifies. Modifications require ApplyMu.
 type state struct {
-	lastChangeIndex uint64 // local to this node; see Machine.LastChangeIndex
-
 	metaRow
 	schemaVersions
 

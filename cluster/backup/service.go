@@ -29,9 +29,6 @@ type Config struct {
 	Dir string
 	// WriteBackup writes a backup to a file, as fsm.Machine.CompressedBackup does. It is required.
 	WriteBackup func(ctx context.Context, path string, madeAt time.Time) (backupfile.Info, error)
-	// LastChangeIndex returns a number that changes whenever the database does. If it is not nil, an
-	// unchanged database is backed up less often.
-	LastChangeIndex func() uint64
 	// Interval is the time between backups. The default is 24h. A negative value disables backups.
 	Interval time.Duration
 	// KeepCount is the number of backups to keep. The default is 3.
@@ -54,9 +51,8 @@ type Config struct {
 type Service struct {
 	cfg                    Config
 	createdAt              time.Time
-	newestBackup           atomic.Pointer[time.Time]     // nil if there is none
-	lastWritten            atomic.Pointer[writtenBackup] // nil without Config.LastChangeIndex
-	lastResult             atomic.Pointer[error]         // nil until the first attempt has finished
+	newestBackup           atomic.Pointer[time.Time] // nil if there is none
+	lastResult             atomic.Pointer[error]     // nil until the first attempt has finished
 	backupsCreated         prometheus.Counter
 	backupsFailed          prometheus.Counter
 	backupsSkippedForSpace prometheus.Counter
@@ -115,10 +111,6 @@ func (s *Service) Run(ctx context.Context) error {
 		for {
 			if !ctxutil.Sleep(ctx, wait) {
 				return nil
-			}
-			if s.reuseBackup() {
-				wait = s.cfg.Interval
-				continue
 			}
 			err := s.createBackup(ctx)
 			s.lastResult.Store(&err)
@@ -181,7 +173,6 @@ func (s *Service) listBackups() ([]backupFile, error) {
 
 // createBackup takes one backup, and then deletes all but the newest KeepCount backups.
 func (s *Service) createBackup(ctx context.Context) error {
-	s.lastWritten.Store(nil) // after a failure, the next attempt must not be skipped
 	if err := atomicfs.MkdirAll(s.cfg.Dir); err != nil {
 		return err
 	}
@@ -193,10 +184,6 @@ func (s *Service) createBackup(ctx context.Context) error {
 	}
 	now := s.cfg.Clock.Now().UTC()
 	path := filepath.Join(s.cfg.Dir, filePrefix+now.Format(fileTimeLayout)+fileSuffix)
-	var written *writtenBackup
-	if s.cfg.LastChangeIndex != nil {
-		written = &writtenBackup{backupFile: backupFile{path, now.Truncate(time.Second)}, changeIndex: s.cfg.LastChangeIndex()}
-	}
 	if _, err := s.cfg.WriteBackup(ctx, path, now); err != nil {
 		return err
 	}
@@ -213,7 +200,6 @@ func (s *Service) createBackup(ctx context.Context) error {
 		}
 		found = found[1:]
 	}
-	s.lastWritten.Store(written)
 	return nil
 }
 

@@ -10,7 +10,6 @@ type Status struct {
 	// Interval is zero if backups are disabled.
 	Interval time.Duration
 	// Newest is the time of the newest backup when the directory was last read, or zero if there was none.
-	// A backup that was skipped because the database was unchanged also updates this time.
 	Newest time.Time
 	// LastError is the error of the latest attempt, or "".
 	LastError string
@@ -23,9 +22,6 @@ func (s *Service) Status() Status {
 	status := Status{Interval: max(s.cfg.Interval, 0)}
 	if newest := s.newestBackup.Load(); newest != nil {
 		status.Newest = *newest
-	}
-	if last := s.lastWritten.Load(); last != nil && last.reuses > 0 && last.createdAt.Equal(status.Newest) {
-		status.Newest = last.currentAt
 	}
 	switch err := s.lastResult.Load(); {
 	case err == nil:

@@ -9,16 +9,18 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/orrery-io/orrery/cluster/backup"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/internal/atomicfs"
 	"github.com/orrery-io/orrery/internal/blocking"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wallclock"
 	"github.com/orrery-io/orrery/server/internal/datadir"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // The backups directory may be on another file system, through a mount point or a link. That file
@@ -59,7 +61,6 @@ func New(cfg Config) (s *Service, err error) {
 	s.periodicBackups, err = backup.New(backup.Config{
 		Dir:               s.cfg.DataDir.EntryPath(datadir.BackupsDir),
 		WriteBackup:       s.Write,
-		LastChangeIndex:   s.cfg.Machine.LastChangeIndex,
 		Interval:          s.cfg.Interval,
 		KeepCount:         s.cfg.KeepCount,
 		RequiredFreeBytes: s.requiredFreeBytes,
@@ -150,11 +151,7 @@ func copyDurably(ctx context.Context, from, to string) error {
 	if err := os.Rename(part, to); err != nil {
 		return err
 	}
-	dir, err := os.Open(filepath.Dir(to))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return atomicfs.SyncDir(filepath.Dir(to))
 }
 
 // requiredFreeBytes returns the free space in bytes that an automatic backup needs.
