@@ -24,7 +24,7 @@
 //
 //   - key.go derives keys.
 //   - ring.go holds the current keys.
-//   - file.go loads and watches the key file.
+//   - file.go loads the key file.
 //   - tls.go builds TLS configurations that always use the current keys.
 //   - https.go derives a separate CA, which issues the certificates of the HTTP API.
 package keyring

@@ -2,25 +2,15 @@ package keyring
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"log/slog"
 	"os"
 	"strings"
-	"time"
-
-	"github.com/orrery-io/orrery/internal/blocking"
-	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/token"
 )
 
-const (
-	maxKeyFileBytes     = 64 << 10
-	keyFilePollInterval = 2 * time.Second
-)
+const maxKeyFileBytes = 64 << 10
 
 // Load reads a key file, which holds one key per line. This node uses the first key, and accepts
 // any of the keys from other nodes. Load ignores empty lines and comments, which start with #.
@@ -32,9 +22,6 @@ func Load(path string) (*Ring, error) {
 	}
 	return r, nil
 }
-
-// keyFileReadTimeout is how long Watch waits for the key file before it reports an error.
-const keyFileReadTimeout = 2 * time.Second
 
 // Reload reads the key file again and reports whether the keys changed. It returns the same errors
 // as Load and keeps the current keys on error. It does nothing if the ring has no file.
@@ -92,42 +79,4 @@ func parseFile(path string, data []byte) ([]*clusterKey, error) {
 		return nil, fmt.Errorf("there is no key in the cluster key file %s; %s", path, keyFileAdvice)
 	}
 	return keys, nil
-}
-
-// Watch reloads the key file every two seconds until ctx is done. It logs each change, and logs a
-// recurring error only once. If the ring has no file, Watch only waits for ctx.
-func (r *Ring) Watch(ctx context.Context, log *slog.Logger) {
-	if r.keyFilePath == "" {
-		<-ctx.Done()
-		return
-	}
-	log = log.With(obs.Path(r.keyFilePath))
-	guard := blocking.NewGuard(keyFileReadTimeout)
-	if open, _ := blocking.CallWithTimeout(ctx, guard, func() (bool, error) { return token.IsWorldAccessible(r.keyFilePath), nil }); open {
-		log.WarnContext(ctx, "the cluster key file is readable or writable by all users; restrict it with chmod 600")
-	}
-	tick := time.NewTicker(keyFilePollInterval)
-	defer tick.Stop()
-	lastErr := ""
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		changed, err := blocking.CallRejectingPipes(ctx, guard, r.Reload, r.keyFilePath)
-		switch {
-		case ctx.Err() != nil:
-			return
-		case err != nil && err.Error() != lastErr:
-			log.ErrorContext(ctx, "cannot reload the cluster key file; keeping the current keys", obs.Err(err))
-		case changed:
-			keys := r.KeyIDs()
-			log.InfoContext(ctx, "cluster keys changed", slog.String("used", keys[0]), slog.Any("accepted", keys))
-		}
-		lastErr = ""
-		if err != nil {
-			lastErr = err.Error()
-		}
-	}
 }

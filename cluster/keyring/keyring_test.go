@@ -2,22 +2,18 @@ package keyring
 
 import (
 	"bytes"
-	"context"
 	"crypto/ed25519"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/hex"
 	"errors"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
@@ -330,73 +326,6 @@ func replaceFile(t *testing.T, path, content string) {
 	if err := os.Rename(path+".new", path); err != nil {
 		t.Fatal(err)
 	}
-}
-
-func TestWatch(t *testing.T) {
-	k1, k2 := GenerateKey(), GenerateKey()
-	path := filepath.Join(t.TempDir(), "cluster.key")
-	replaceFile(t, path, k1+"\n")
-	if err := os.Chmod(path, 0o644); err != nil {
-		t.Fatal(err)
-	}
-	synctest.Test(t, func(t *testing.T) {
-		r, err := Load(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var log bytes.Buffer
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			r.Watch(ctx, slog.New(slog.NewTextHandler(&log, nil)))
-		}()
-		changed := r.Changed()
-		synctest.Wait() // wait until Watch has checked the file's permissions
-		replaceFile(t, path, "oops\n")
-		time.Sleep(5 * keyFilePollInterval)
-		synctest.Wait()
-		if got := strings.Count(log.String(), "level=ERROR"); got != 1 || !strings.Contains(log.String(), "line 1") {
-			t.Errorf("got %d errors about the invalid file, want 1 that names line 1:\n%s", got, log.String())
-		}
-		replaceFile(t, path, k2+"\n"+k1+"\n")
-		<-changed
-		synctest.Wait()
-		if want := mustNewRing(t, k2, k1).KeyIDs(); !slices.Equal(r.KeyIDs(), want) {
-			t.Errorf("keys %q, want %q", r.KeyIDs(), want)
-		}
-		if err := os.Remove(path); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(2 * keyFilePollInterval)
-		synctest.Wait()
-		replaceFile(t, path, "oops\n")
-		time.Sleep(2 * keyFilePollInterval)
-		cancel()
-		<-done
-		text := log.String()
-		if got := strings.Count(text, "level=ERROR"); got != 3 {
-			t.Errorf("got %d errors, want 3:\n%s", got, text)
-		}
-		if runtime.GOOS != "windows" && !strings.Contains(text, "chmod 600") {
-			t.Errorf("no warning about the world-readable file:\n%s", text)
-		}
-		for _, secret := range []string{k1[:10], k2[:10], "oops"} {
-			if strings.Contains(text, secret) {
-				t.Errorf("the log may reveal a key:\n%s", text)
-			}
-		}
-	})
-}
-
-func TestWatch_withoutFile(t *testing.T) {
-	r := mustNewRing(t, GenerateKey())
-	if changed, err := r.Reload(); changed || err != nil {
-		t.Errorf("Reload = %v, %v; want false, nil", changed, err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	r.Watch(ctx, slog.New(slog.DiscardHandler))
 }
 
 func FuzzKeyFile(f *testing.F) {

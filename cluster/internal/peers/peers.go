@@ -19,7 +19,7 @@ type Peers interface {
 }
 
 // Handler serves a request from another node. It is called concurrently.
-type Handler func(ctx context.Context, from string, body []byte) ([]byte, error)
+type Handler = func(ctx context.Context, from string, body []byte) ([]byte, error)
 
 // JSONHandler returns a Handler that decodes a JSON request, calls f and encodes the result as
 // JSON.

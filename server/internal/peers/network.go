@@ -9,6 +9,8 @@ import (
 	"net"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
@@ -20,11 +22,12 @@ import (
 	"github.com/orrery-io/orrery/cluster/port"
 	"github.com/orrery-io/orrery/cluster/transport"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/sockets"
+	"github.com/orrery-io/orrery/internal/token"
 	"github.com/orrery-io/orrery/server/internal/configerr"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 	"github.com/orrery-io/orrery/server/internal/reload"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // Config configures a Network. Fields that are copied from server.Config are documented there.
@@ -110,7 +113,10 @@ func (n *Network) open() (err error) {
 	if n.keyring, err = keyring.Load(cfg.KeyFile); err != nil {
 		return err
 	}
-	cfg.Reloader.Add("cluster key", n.keyring.Reload, cfg.KeyFile)
+	if token.IsWorldAccessible(cfg.KeyFile) {
+		cfg.Log.Warn("the cluster key file is readable or writable by all users; restrict it with chmod 600", obs.Path(cfg.KeyFile))
+	}
+	cfg.Reloader.Add("cluster key", n.reloadKeys, cfg.KeyFile)
 	id := n.localNodeID
 	if n.clusterPort, err = port.Listen(port.Config{
 		Network:              cfg.Sockets,
@@ -179,8 +185,17 @@ func (n *Network) open() (err error) {
 	return err
 }
 
+func (n *Network) reloadKeys() (changed bool, err error) {
+	if changed, err = n.keyring.Reload(); changed {
+		keys := n.keyring.KeyIDs()
+		n.cfg.Log.Info("cluster keys changed", obs.Path(n.cfg.KeyFile), slog.String("used", keys[0]), slog.Any("accepted", keys))
+	}
+	return changed, err
+}
+
 // validate checks the cluster flags.
 func (cfg *Config) validate() error {
+	wasMember := cfg.DataDir.ClusterID() != "" || len(cfg.DataDir.PeerAddresses()) > 0
 	switch {
 	case cfg.KeyFile == "":
 		return configerr.Errorf("a cluster node needs the cluster key; create one with `orrery cluster key --out FILE`, " +
@@ -189,7 +204,7 @@ func (cfg *Config) validate() error {
 		return configerr.Errorf("--bootstrap-expect 1 starts a new cluster, and --join joins an existing one; use only one of the two (--join, if the cluster already exists)")
 	case cfg.BootstrapExpect < 0:
 		return configerr.Errorf("--bootstrap-expect %d must not be negative; set it to the number of nodes that bootstrap the cluster together, such as 3", cfg.BootstrapExpect)
-	case cfg.BootstrapExpect == 0 && len(cfg.JoinAddrs) == 0 && cfg.DataDir.ClusterID() == "" && len(cfg.DataDir.PeerAddresses()) == 0:
+	case cfg.BootstrapExpect == 0 && len(cfg.JoinAddrs) == 0 && !wasMember:
 		return configerr.Errorf("this node has no other node to contact; specify one with --join HOST:PORT, " +
 			"or start a new cluster with --bootstrap-expect 3 and --join on each of its first three nodes")
 	}
@@ -274,10 +289,6 @@ func (n *Network) addressOf(node string) string {
 // order.
 func (n *Network) StartComponents(start func(name string, run func(context.Context) error)) {
 	start("cluster port", n.clusterPort.Run)
-	start("cluster key", func(ctx context.Context) error {
-		n.keyring.Watch(ctx, n.cfg.Log)
-		return nil
-	})
 	start("links", n.linkMesh.Run)
 	start("gossip", n.gossip.Run)
 }

@@ -51,7 +51,7 @@ func (s *Secrets) loadAutoTLS(ctx context.Context) error {
 	s.Certificate, s.ClusterCAs = c, ring.HTTPSCAs
 	s.warnIfWorldAccessible(ctx, "the cluster key file", cfg.ClusterKeyFile)
 	cfg.Log.InfoContext(ctx, "the API is using HTTPS with a certificate from the cluster's CA; `orrery cluster ca` prints the CA's certificate", obs.Path(cfg.ClusterKeyFile))
-	cfg.Reloader.AddPolled("HTTPS CA", func() (bool, error) {
+	cfg.Reloader.Add("HTTPS CA", func() (bool, error) {
 		changed, err := ring.Reload()
 		if changed {
 			err = c.reissue()

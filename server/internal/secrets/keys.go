@@ -26,7 +26,7 @@ func (s *Secrets) loadKeys(ctx context.Context) (err error) {
 		return configerr.Errorf("%v", err)
 	}
 	s.warnIfWorldAccessible(ctx, "the secrets key file", path)
-	s.cfg.Reloader.AddPolled("secrets key file", s.Keys.Reload, path)
+	s.cfg.Reloader.Add("secrets key file", s.Keys.Reload, path)
 	return nil
 }
 

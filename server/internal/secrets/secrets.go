@@ -66,7 +66,7 @@ func (s *Secrets) load(ctx context.Context) (err error) {
 			return err
 		}
 		s.warnIfWorldAccessible(ctx, "the token file", cfg.TokenFile)
-		cfg.Reloader.AddPolled("token file", s.reloadTokens, cfg.TokenFile)
+		cfg.Reloader.Add("token file", s.reloadTokens, cfg.TokenFile)
 	case cfg.Token != "":
 		s.Tokens = token.NewSet(token.Token{Name: "default", Secret: cfg.Token})
 	}
@@ -92,7 +92,7 @@ func (s *Secrets) load(ctx context.Context) (err error) {
 		// Log the invalid certificate but start anyway, because the cluster still needs this node.
 		s.cfg.Log.ErrorContext(ctx, "clients will reject the TLS certificate", obs.Path(cfg.TLSCert), obs.Err(err))
 	}
-	cfg.Reloader.AddPolled("TLS certificate", c.reload, cfg.TLSCert, cfg.TLSKey)
+	cfg.Reloader.Add("TLS certificate", c.reload, cfg.TLSCert, cfg.TLSKey)
 	return nil
 }
 
