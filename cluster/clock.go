@@ -40,16 +40,19 @@ func (n *Node) runClockSync(ctx context.Context) {
 // syncClock sets Config.Clock to a time on which a majority of this node and the voters agree. Without
 // such a majority, the clock continues from the last agreed time.
 func (n *Node) syncClock(ctx context.Context) {
-	ids, start := []string{n.cfg.ID}, time.Now()
+	var others []string
 	if n.cfg.Peers != nil {
-		ids = append(ids, n.withoutSelf(n.voterIDs())...)
+		others = n.withoutSelf(n.voterIDs())
 	}
-	var readings []wallclock.Reading
-	for vote := range callEach[time.Time](ctx, n, clockSyncTimeout, ids, methodTime, nil) {
+	start, readings := time.Now(), []wallclock.Reading{wallclock.ReadingOf(n.cfg.Clock.Local.Now())}
+	if len(others) == 0 {
+		n.cfg.Clock.Set(readings[0])
+	}
+	for vote := range callEach[time.Time](ctx, n, clockSyncTimeout, others, methodTime, nil) {
 		if vote.err == nil && time.Since(start) <= clockSyncTimeout { // this process may have been suspended
 			readings = append(readings, wallclock.ReadingOf(vote.value))
 		}
-		if agreed, ok := wallclock.Majority(readings, len(ids)/2+1); ok {
+		if agreed, ok := wallclock.Majority(readings, (len(others)+1)/2+1); ok {
 			n.cfg.Clock.Set(agreed)
 			return
 		}
