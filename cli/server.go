@@ -19,9 +19,6 @@ import (
 
 const (
 	defaultDataDir = "orrery-data"
-	// minSnapshotThreshold is the smallest accepted --snapshot-threshold. Lower values would
-	// compact the log constantly.
-	minSnapshotThreshold = 32 << 10
 	// maxBootstrapExpect is the largest accepted --bootstrap-expect. Larger clusters are
 	// impractical, because every write waits for a majority of the nodes.
 	maxBootstrapExpect = 25
@@ -119,7 +116,6 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 		"(default: as many as fit in --memory, from 256 to 65536)")
 	flags.IntVar(&cfg.MetricsLabelLimit, "metrics-label-limit", 100, "maximum number of queues that get their own series in /metrics; job types and schedules have separate limits of the same size; "+
 		"the remaining queues and types are summed under the label value _other; set 0 to sum them all")
-	flags.Var(flagtypes.ByteSize(&cfg.SnapshotThreshold, minSnapshotThreshold), "snapshot-threshold", "Raft log `size` at which the node takes a snapshot and compacts the log (default 64MiB)")
 	flags.Var(flagtypes.DurationOrOff(&cfg.BackupEvery, time.Minute), "backup-every", "interval between automatic backups to the data directory, or off (default 1d)")
 	flags.IntVar(&cfg.BackupKeep, "backup-keep", 3, "number of automatic backups to keep")
 	flags.StringVar(&cfg.TLSCert, "tls-cert", "", "PEM `file` with the TLS certificate chain for the HTTP API; reloaded when the file changes")

@@ -76,9 +76,6 @@ type Config struct {
 	// ClusterKeyFile is the path of the file with the cluster key, which all nodes share. It is
 	// required if Cluster is set.
 	ClusterKeyFile string
-	// SnapshotThreshold is the size of the Raft log, in bytes, at which the node takes a snapshot
-	// and truncates the log. Zero means 64 MiB, or less on a node with little memory or disk space.
-	SnapshotThreshold int64
 	// ElectionTimeout is how long a follower waits without contact from the leader before it starts
 	// an election. Zero means 500ms.
 	ElectionTimeout time.Duration

@@ -41,17 +41,6 @@ func (s *Server) diskCriticalFunc() func() bool {
 	return func() bool { return s.raftNode.DiskLevel() == disk.Full }
 }
 
-// snapshotThreshold returns the size of the Raft log that triggers a snapshot. If
-// Config.SnapshotThreshold is set, the argument holds that value and is returned unchanged.
-// Otherwise the argument is a share of the memory budget, and snapshotThreshold lowers it if needed
-// to fit the disk reserve.
-func (s *Server) snapshotThreshold(byMemory int64) int64 {
-	if s.cfg.SnapshotThreshold != 0 {
-		return byMemory
-	}
-	return s.capToDiskReserve(byMemory)
-}
-
 // capToDiskReserve caps limit at one eighth of the disk reserve. The cap is at least 1 MiB. If
 // there is no reserve, limit is returned unchanged.
 //

@@ -93,9 +93,7 @@ func withClusterMemoryLimits(b *memory.Budget, cfg cluster.Config) cluster.Confi
 	cfg.MaxEntryTouchedRowBytes = memoryShareBytes(b, 64, 2, 32)
 	cfg.IsMemoryFull = b.NearLimit
 	cfg.MemoryUsage = func() api.Memory { return api.Memory{Limit: b.Limit(), Used: b.LiveHeap(), Full: b.NearLimit()} }
-	if cfg.SnapshotThresholdBytes == 0 {
-		cfg.SnapshotThresholdBytes = b.ClampedShare(8, 16*mib, 64*mib) // keep the log small, because a follower may have to apply all of it
-	}
+	cfg.SnapshotThresholdBytes = b.ClampedShare(8, 16*mib, 64*mib) // keep the log small, because a follower may have to apply all of it
 	return cfg
 }
 

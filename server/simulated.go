@@ -26,3 +26,7 @@ func (s *Server) newRaftNode(cfg cluster.Config) (*cluster.Node, error) {
 	}
 	return cluster.New(cfg)
 }
+
+// chaosSnapshotThreshold, if not zero, is the log size that triggers a snapshot. Only a binary built
+// with the chaos tag sets it.
+var chaosSnapshotThreshold int64

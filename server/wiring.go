@@ -1,8 +1,11 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"regexp"
+
+	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/agentconn/relay"
@@ -21,7 +24,6 @@ import (
 	"github.com/orrery-io/orrery/server/internal/localbackup"
 	"github.com/orrery-io/orrery/server/internal/peers"
 	"github.com/orrery-io/orrery/server/internal/secrets"
-	"github.com/prometheus/client_golang/prometheus/collectors"
 )
 
 // This file creates the components of a node, in the order in which New needs them. Some components
@@ -159,7 +161,7 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 	if s.cfg.DiskReserve >= 0 { // a negative reserve disables the disk budget, whose cached free space is then rarely refreshed
 		conf.CachedDiskFreeBytes = s.diskBudget.FreeBytes
 	}
-	conf.DiskLevel, conf.SnapshotThresholdBytes = s.diskBudget.SpaceLevel, s.snapshotThreshold(conf.SnapshotThresholdBytes)
+	conf.DiskLevel, conf.SnapshotThresholdBytes = s.diskBudget.SpaceLevel, cmp.Or(chaosSnapshotThreshold, s.capToDiskReserve(conf.SnapshotThresholdBytes))
 	if s.raftNode, err = s.newRaftNode(conf); err != nil {
 		return err
 	}
@@ -206,24 +208,23 @@ func (s *Server) newRelay() *relay.Relay {
 
 func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Result, error)) cluster.Config {
 	conf := cluster.Config{
-		ID:                     s.dataDir.NodeID(),
-		LogDir:                 s.dataDir.EntryPath(datadir.RaftDir),
-		Machine:                s.stateMachine,
-		Clock:                  &s.clock,
-		Version:                s.cfg.Version,
-		PrepareEntry:           prepare,
-		OnLeadership:           s.runLeaderTerm,
-		DefaultRetentionBytes:  model.RetentionBytesForDisk(s.diskBudget.TotalBytes()),
-		Handover:               clusterAdmin{s},
-		FilePins:               s.dataDir.PinnedFiles(),
-		OnDiskHang:             s.cfg.OnHang,
-		JoinedBefore:           s.dataDir.ClusterID() != "",
-		ElectionTimeout:        s.cfg.ElectionTimeout,
-		SnapshotThresholdBytes: s.cfg.SnapshotThreshold,
-		MinVotersAfterCleanup:  max(3, s.cfg.BootstrapExpect),
-		WatchdogTimeout:        s.cfg.Watchdog,
-		Log:                    s.log,
-		Registerer:             s.metricsRegistry,
+		ID:                    s.dataDir.NodeID(),
+		LogDir:                s.dataDir.EntryPath(datadir.RaftDir),
+		Machine:               s.stateMachine,
+		Clock:                 &s.clock,
+		Version:               s.cfg.Version,
+		PrepareEntry:          prepare,
+		OnLeadership:          s.runLeaderTerm,
+		DefaultRetentionBytes: model.RetentionBytesForDisk(s.diskBudget.TotalBytes()),
+		Handover:              clusterAdmin{s},
+		FilePins:              s.dataDir.PinnedFiles(),
+		OnDiskHang:            s.cfg.OnHang,
+		JoinedBefore:          s.dataDir.ClusterID() != "",
+		ElectionTimeout:       s.cfg.ElectionTimeout,
+		MinVotersAfterCleanup: max(3, s.cfg.BootstrapExpect),
+		WatchdogTimeout:       s.cfg.Watchdog,
+		Log:                   s.log,
+		Registerer:            s.metricsRegistry,
 	}
 	if s.peerNetwork != nil {
 		s.peerNetwork.ConfigureRaftNode(&conf)

@@ -69,6 +69,7 @@ func (c *cluster) spawnNode(n *node) error {
 		c.orreryBinary, "server", "--data", n.dataDir(), "--http", n.httpAddr, "--log-level", "info",
 		"--token-file", c.tokenFile, "--tls-auto", "--cluster-key-file", c.clusterKeyFile,
 	}
+	env := []string{"ORRERY_CHAOS_CLOCK=" + n.clockOffsetFile}
 	if len(c.nodes) > 1 {
 		var join []string
 		for _, o := range c.nodes {
@@ -79,13 +80,13 @@ func (c *cluster) spawnNode(n *node) error {
 		argv = append(argv, "--http-advertise", "https://"+n.httpAddrForAgents, "--cluster", n.clusterAddr, "--advertise", n.proxyClusterAddr,
 			"--join", strings.Join(join, ","), "--bootstrap-expect", strconv.Itoa(len(c.nodes)))
 		if !c.useDefaultSettings {
-			argv = append(argv, "--snapshot-threshold", "32768") // small, to compact the log often
+			env = append(env, "ORRERY_CHAOS_SNAPSHOT_BYTES=32768") // small, to compact the log often
 		}
 	}
 	if n.openFileLimit > 0 {
 		argv = append([]string{"sh", "-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(n.openFileLimit)}, argv...)
 	}
-	p, err := spawnOptionallyPiped(true, n.netns, n.name, n.logFile, []string{"ORRERY_CHAOS_CLOCK=" + n.clockOffsetFile}, argv...)
+	p, err := spawnOptionallyPiped(true, n.netns, n.name, n.logFile, env, argv...)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,12 @@
+//go:build chaos
+
+package server
+
+import (
+	"os"
+	"strconv"
+)
+
+func init() {
+	chaosSnapshotThreshold, _ = strconv.ParseInt(os.Getenv("ORRERY_CHAOS_SNAPSHOT_BYTES"), 10, 64)
+}
