@@ -52,7 +52,11 @@ func TestSuggestionsForStorage(t *testing.T) {
 			in.overrides = append(in.overrides, withKeyFile(key))
 			in.start(n)
 			in.awaitVoters(n)
-			in.overrides = nil // the other nodes still run as root
+			// The final check restarts all nodes as root, like the other two.
+			in.stop(n)
+			in.runCommand("chown", "-R", "0", n.dataDir)
+			in.overrides = nil
+			in.start(n)
 		}}},
 		{"no permission for node.json", 1, provokeRootOwnedFile("node.json"), "no permission", suggestUndoAndRestart(owner)},
 		{"no permission for db", 1, provokeRootOwnedFile("db"), "permission denied", suggestUndoAndRestart(forUser)},
