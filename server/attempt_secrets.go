@@ -18,7 +18,7 @@ const attemptCatchUpTimeout = 3 * time.Second
 // of a secret, so the values are unknown if one was set after the dispatch.
 func (s *Server) attemptSecrets(ctx context.Context, namespace string, id job.ID, fence job.Fence) (map[string]string, error) {
 	j, err := s.stateMachine.Job(ctx, id)
-	if (err != nil || j.Fence < fence) && (s.secrets.Keys != nil || len(s.stateMachine.Secrets()) > 0) {
+	if mayLag := err != nil || j.Fence < fence; mayLag && (s.secrets.Keys != nil || len(s.stateMachine.Secrets()) > 0) {
 		timeoutCtx, cancel := context.WithTimeout(ctx, attemptCatchUpTimeout)
 		defer cancel()
 		if _, err := s.raftNode.ReadIndex(timeoutCtx); err != nil {

@@ -225,8 +225,9 @@ func (d *Dir) saveRescueFile(standalone bool, db RescuableDatabase) string {
 // descend from.
 func (d *Dir) findCompetingRescueFile(db RescuableDatabase) (RescueFile, bool) {
 	for _, f := range FindRescueFiles(d.path) {
-		if f.ClusterID == db.ClusterID && cmp.Or(cmp.Compare(f.Term, db.Term), cmp.Compare(f.Index, db.Index)) > 0 ||
-			f.ClusterID != db.ClusterID && f.SameDataDir && !slices.Contains(db.FormerClusterIDs, f.ClusterID) {
+		newer := f.ClusterID == db.ClusterID && cmp.Or(cmp.Compare(f.Term, db.Term), cmp.Compare(f.Index, db.Index)) > 0
+		unrelated := f.ClusterID != db.ClusterID && !slices.Contains(db.FormerClusterIDs, f.ClusterID)
+		if newer || unrelated && f.SameDataDir {
 			return f, true
 		}
 	}

@@ -108,7 +108,7 @@ func checkRescueOwner(path, dataDir string, euid int) (unverifiedOwner string, a
 	owner := ownerID(info)
 	nodeUser, known := dataDirOwner(dataDir)
 	switch {
-	case owner == 0 || owner == euid || known && owner == nodeUser:
+	case owner == 0, owner == euid, known && owner == nodeUser:
 		return "", true
 	case euid == 0 && !known:
 		return userName(owner), true

@@ -101,7 +101,7 @@ func CheckAdvertisedWithoutToken(httpURL, clusterAddr string) error {
 func AdvertisedURL(explicit, listening, clusterAddr string, tls bool) (string, error) {
 	if explicit != "" {
 		u, err := url.Parse(explicit)
-		if err != nil || u.Host == "" || u.User != nil || strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment != "" || u.Scheme != "http" && u.Scheme != "https" {
+		if err != nil || !isHTTPOrigin(u) {
 			return "", configerr.Errorf("--http-advertise %q is not a valid URL; use one such as http://10.0.0.5:7700", explicit)
 		}
 		if tls && u.Scheme == "http" {
@@ -122,4 +122,10 @@ func AdvertisedURL(explicit, listening, clusterAddr string, tls bool) (string, e
 		return "https://" + net.JoinHostPort(host, p), nil
 	}
 	return "http://" + net.JoinHostPort(host, p), nil
+}
+
+// isHTTPOrigin reports whether u consists of only an HTTP or HTTPS scheme and a host.
+func isHTTPOrigin(u *url.URL) bool {
+	bare := u.Host != "" && u.User == nil && strings.Trim(u.Path, "/")+u.RawQuery+u.Fragment == ""
+	return bare && (u.Scheme == "http" || u.Scheme == "https")
 }

@@ -32,7 +32,7 @@ func (n *Network) PeerIDs() []string {
 func (n *Network) AgentHostIDs() []string {
 	ids, clusterID := n.PeerIDs(), n.storedClusterID()
 	for _, p := range n.gossip.Peers() {
-		if p.Alive && clusterID != "" && p.ClusterID == clusterID && !slices.Contains(ids, p.NodeID) {
+		if sameCluster := clusterID != "" && p.ClusterID == clusterID; sameCluster && p.Alive && !slices.Contains(ids, p.NodeID) {
 			ids = append(ids, p.NodeID)
 		}
 	}
