@@ -64,8 +64,9 @@ func TestThrottle(t *testing.T) {
 			{name: "catches up", lag: maxFollowerLag / 2},
 			{name: "falls behind again", lag: 2 * maxFollowerLag, want: errFollowersLagging},
 			{name: "goes down", lag: 2 * maxFollowerLag, down: true},
-			{name: "returns", lag: 9 * maxFollowerLag},
+			{name: "returns", lag: 2 * maxFollowerLag},
 			{name: "keeps up with a slow leader", queueDelay: 2 * maxQueueDelay, want: errProposalBacklog},
+{name: "has yet to receive a restore", lag: 1 << 40},
 		} {
 			time.Sleep(step.after)
 			f := membership.Follower{Server: api.Server{ID: "n2"}, Alive: !step.down, LagAtLastContact: step.lag}

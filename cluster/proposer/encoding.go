@@ -32,21 +32,21 @@ var errMalformedForward = job.Errorf(job.Invalid, "malformed_forward", "cannot d
 func decodeCall(b []byte, version string) ([]command.Item, error) {
 	e, err := command.Decode(b)
 	if unknown, ok := errors.AsType[*command.UnknownKindError](err); ok {
-		return nil, leaderOutdatedError(unknown.WriterVersion)
+		return nil, leaderOutdatedError("commands of kind %d, which were written by version %q", unknown.Kind, unknown.WriterVersion)
 	} else if err != nil {
 		return nil, errMalformedForward
 	}
 	if e.WriterVersion != version {
 		if reencoded, err := e.Append(nil); err != nil || len(reencoded) < len(b) {
-			return nil, leaderOutdatedError(e.WriterVersion)
+			return nil, leaderOutdatedError("all options of this request, which was forwarded by version %q", e.WriterVersion)
 		}
 	}
 	ClearAgentAssignments(e.Items)
 	return e.Items, nil
 }
 
-func leaderOutdatedError(version string) error {
-	return job.Errorf(job.Unavailable, "leader_outdated", "the leader does not support all options of this request, which was forwarded by version %q", version).
+func leaderOutdatedError(format string, args ...any) error {
+	return job.Errorf(job.Unavailable, "leader_outdated", "the leader does not support "+format, args...).
 		WithHint("upgrade all nodes to the same version")
 }
 
