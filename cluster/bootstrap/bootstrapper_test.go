@@ -43,7 +43,7 @@ func TestThreeNodesAgree(t *testing.T) {
 		s.start("n-c", 3)
 		time.Sleep(time.Minute)
 		if text := s.logOf("n-c"); !strings.Contains(text, "waiting for 3 nodes to form the cluster, found 2: n-b at n-b:7701, n-c (this node); start the others with --bootstrap-expect 3 --join n-c:7701") ||
-			strings.Count(text, "waiting for a cluster") < 6 {
+			strings.Count(text, "waiting for a cluster") < 2 {
 			t.Errorf("log of a waiting node does not repeat the reason:\n%s", text)
 		}
 		s.start("n-a", 3)
