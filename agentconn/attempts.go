@@ -3,7 +3,6 @@ package agentconn
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -32,9 +31,6 @@ const (
 // slot, plus the attempts whose results are unacknowledged.
 const maxTrackedAttempts = 1 << 17
 
-// maxRecentlyReleased is the capacity of attemptTracker.recentlyReleased.
-const maxRecentlyReleased = 256
-
 // attemptTracker tracks the attempts that an agent holds. It is guarded by session.mu.
 type attemptTracker struct {
 	states map[attemptKey]attemptState
@@ -45,37 +41,17 @@ type attemptTracker struct {
 	// masks has an entry for each attempt whose secrets have been determined. The entry is nil if the
 	// attempt has no secrets.
 	masks map[attemptKey]*attemptMask
-	// recentlyReleased is a ring buffer of the attempts that the agent released most recently. The
-	// agent may resend the results of these attempts without a penalty. nextReleasedRingIndex is
-	// the next slot to overwrite.
-	//
-	// unknownAttemptCount counts the unknown attempts that the current batch of messages mentions.
-	// An attempt is unknown if it is neither tracked nor in recentlyReleased. trackAttempts resets
-	// the count for each batch.
-	recentlyReleased      []attemptKey
-	nextReleasedRingIndex int
-	unknownAttemptCount   int
 }
 
-// trackAttempts updates the tracked attempts from the agent's messages. It penalizes the agent for
-// mentioning unknown attempts and for sending heartbeats too often. It returns false if the agent
+// trackAttempts updates the tracked attempts from the agent's messages.
+// It returns false if the agent
 // claims more than maxTrackedAttempts attempts.
 func (s *session) trackAttempts(msgs []wire.Message) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.attempts.unknownAttemptCount = 0
 	for i := range msgs {
-		if h := msgs[i].Heartbeat; h != nil {
-			s.heartbeats.lastReceivedSeq = h.Seq
-			now := time.Now()
-			if now.Sub(s.lastHeartbeatAt) < minHeartbeatInterval {
-				s.pendingPenalty++
-			}
-			s.lastHeartbeatAt = now
-		}
 		s.attempts.updateFromMessage(&msgs[i])
 	}
-	s.pendingPenalty += unknownAttemptPenalty * s.attempts.unknownAttemptCount
 	return len(s.attempts.states) <= maxTrackedAttempts
 }
 
@@ -140,9 +116,6 @@ func (t *attemptTracker) markUnverifiedIfUnknown(a attemptKey) {
 			t.unverifiedClaims = make(map[attemptKey]struct{})
 		}
 		t.unverifiedClaims[a] = struct{}{}
-		if !slices.Contains(t.recentlyReleased, a) {
-			t.unknownAttemptCount++
-		}
 	}
 }
 
@@ -183,24 +156,10 @@ func (t *attemptTracker) markHeld(list []wire.HeldAttempt) {
 func (t *attemptTracker) untrack(list ...wire.HeldAttempt) {
 	for _, h := range list {
 		a := attemptKey{h.Job, h.Fence}
-		if _, unverified := t.unverifiedClaims[a]; !unverified && t.states[a] == attemptResultPending {
-			t.rememberReleased(a)
-		}
 		delete(t.states, a)
 		delete(t.masks, a)
 		delete(t.unverifiedClaims, a)
 	}
-}
-
-// rememberReleased records a released attempt, so that the agent is not penalized for resending its
-// result.
-func (t *attemptTracker) rememberReleased(a attemptKey) {
-	if len(t.recentlyReleased) < maxRecentlyReleased {
-		t.recentlyReleased = append(t.recentlyReleased, a)
-		return
-	}
-	t.recentlyReleased[t.nextReleasedRingIndex] = a
-	t.nextReleasedRingIndex = (t.nextReleasedRingIndex + 1) % maxRecentlyReleased
 }
 
 // attemptSnapshot lists the attempts that an agent holds. The node sends this information when it

@@ -1,8 +1,6 @@
 package agentconn
 
 import (
-	"github.com/coder/websocket"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -22,7 +20,7 @@ func (s *session) authorizeHello(h *wire.Hello) *closeReason {
 		return nil
 	}
 	if err := s.authorization.AdmitHello(h); err != nil {
-		return protocolViolationReason(err.Code, err.Message+"; "+err.Hint, websocket.StatusPolicyViolation, true)
+		return fatalViolation(err.Code, err.Message+"; "+err.Hint)
 	}
 	return nil
 }

@@ -44,41 +44,23 @@ func NewCallInput() *CallInput {
 
 // WaitForReader waits until a reader calls Next. If ctx ends first, it returns context.Cause(ctx).
 func (in *CallInput) WaitForReader(ctx context.Context) error {
-	for {
-		in.mu.Lock()
-		wanted, changed := in.readStarted, in.stateChanged
-		in.mu.Unlock()
-		if wanted {
-			return nil
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.waitUntil(ctx, func() bool { return in.readStarted })
 }
 
 // Put waits for buffer space and appends a chunk, which the caller must not modify afterward. If
 // ctx ends first, it returns context.Cause(ctx).
 func (in *CallInput) Put(ctx context.Context, c wire.Chunk) error {
-	for {
-		in.mu.Lock()
-		if in.bufferedBytes < callFlowWindowBytes {
-			in.chunks = append(in.chunks, c)
-			in.bufferedBytes += c.CreditCost()
-			in.wakeWaiters()
-			in.mu.Unlock()
-			return nil
-		}
-		changed := in.stateChanged
-		in.mu.Unlock()
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if err := in.waitUntil(ctx, func() bool { return in.bufferedBytes < callFlowWindowBytes }); err != nil {
+		return err
 	}
+	in.chunks = append(in.chunks, c)
+	in.bufferedBytes += c.CreditCost()
+	in.wakeWaiters()
+	return nil
 }
 
 // End marks the end of the input.
@@ -115,33 +97,27 @@ type CallInputReader struct{ input *CallInput }
 // Close, and context.Cause(ctx) if ctx ends.
 func (r *CallInputReader) Next(ctx context.Context) (wire.Chunk, error) {
 	in := r.input
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if !in.readStarted {
+		in.readStarted = true
+		in.wakeWaiters()
+	}
 	for {
-		in.mu.Lock()
-		if !in.readStarted {
-			in.readStarted = true
-			in.wakeWaiters()
-		}
 		next, open := in.readerPositions[r]
-		if !open {
-			in.mu.Unlock()
+		switch i := next - in.firstChunkIndex; {
+		case !open:
 			return wire.Chunk{}, job.ErrClosed
-		}
-		if i := next - in.firstChunkIndex; i < len(in.chunks) {
+		case i < len(in.chunks):
 			c := in.chunks[i]
-			in.readerPositions[r] = next + 1
+			in.readerPositions[r]++
 			in.dropConsumedChunks()
-			in.mu.Unlock()
 			return c, nil
-		}
-		ended, changed := in.ended, in.stateChanged
-		in.mu.Unlock()
-		if ended {
+		case in.ended:
 			return wire.Chunk{}, io.EOF
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return wire.Chunk{}, context.Cause(ctx)
+		if err := waitUnlocked(ctx, &in.mu, in.stateChanged); err != nil {
+			return wire.Chunk{}, err
 		}
 	}
 }
@@ -205,23 +181,38 @@ func (a *ActiveCall) SendInput(ctx context.Context, r *CallInputReader) {
 // waitForInputCredit waits until the agent has granted credit. It returns false if the call
 // finishes or ctx ends first.
 func (a *ActiveCall) waitForInputCredit(ctx context.Context) bool {
-	for {
-		a.mu.Lock()
-		finished, credit := a.finished, a.inputCreditBytes > 0
-		a.mu.Unlock()
-		if finished || credit {
-			return !finished
-		}
-		select {
-		case <-a.inputCreditAvailable:
-		case <-ctx.Done():
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for !a.finished && a.inputCreditBytes <= 0 {
+		if waitUnlocked(ctx, &a.mu, a.inputCreditAvailable) != nil {
 			return false
 		}
 	}
+	return !a.finished
 }
 
 // addInputCredit adds credit that the agent granted for the caller's input. a.mu must be held.
 func (a *ActiveCall) addInputCredit(c *wire.Credit) {
 	a.inputCreditBytes = min(a.inputCreditBytes+min(max(c.Bytes, 0), callFlowWindowBytes), callFlowWindowBytes)
 	chanutil.Notify(a.inputCreditAvailable)
+}
+
+// waitUntil waits until ready returns true, or returns context.Cause(ctx). in.mu must be held.
+func (in *CallInput) waitUntil(ctx context.Context, ready func() bool) (err error) {
+	for err == nil && !ready() {
+		err = waitUnlocked(ctx, &in.mu, in.stateChanged)
+	}
+	return err
+}
+
+// waitUnlocked releases mu while it waits for a signal. If ctx ends first, it returns context.Cause(ctx).
+func waitUnlocked(ctx context.Context, mu *sync.Mutex, signal <-chan struct{}) error {
+	mu.Unlock()
+	defer mu.Lock()
+	select {
+	case <-signal:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }

@@ -171,7 +171,6 @@ func (s *session) handleCallMessage(m *wire.Message) *closeReason {
 	s.mu.Unlock()
 	if x == nil {
 		s.hub.metrics.unknownCallMessages.Inc()
-		s.pendingPenalty++
 		return nil
 	}
 	x.mu.Lock()

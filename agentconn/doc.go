@@ -22,8 +22,7 @@
 // frames as possible. Batches therefore grow under load, while a message for an idle session is
 // sent immediately.
 //
-// The reader and the writer never block each other. An agent that stops reading is disconnected. If
-// a dispatch cannot be delivered, the hub sends the leader a reject for it.
+// The reader and the writer never block each other. An agent that stops reading is disconnected.
 //
 // # Lost messages
 //
@@ -58,11 +57,10 @@
 //	route.go           where each message goes; validate.go checks and truncates it
 //	attempts.go        the attempts that an agent holds
 //	mask.go            masking the values of secrets in an attempt's messages
-//	undeliverable.go   dispatches that cannot be delivered; rejects.go repeats rejects
+//	closed_sessions.go repeats the end of a session; rejects.go repeats rejects
 //	log_batcher.go     batching and rate limiting of job logs; log_subscriber.go streams them live
 //	job_output.go      streamed job output and its flow control
 //	calls.go           calls to agents; call_input.go streams their input
 //	user_messages.go   messages to and from agents
-//	throttle.go        slowing down agents that flood the node
-//	large_frames.go    memory limits, with payload_budget.go and reply_budget.go
+//	payloads.go        the memory of outgoing calls and messages; large_frames.go limits incoming frames
 package agentconn

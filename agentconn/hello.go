@@ -35,7 +35,7 @@ func validateHello(h *wire.Hello) *closeReason {
 		h.Queues = []string{job.DefaultQueue}
 	}
 	if problem := describeHelloError(h); problem != "" {
-		return protocolViolationReason("invalid_hello", "hello."+problem, websocket.StatusPolicyViolation, true)
+		return fatalViolation("invalid_hello", "hello."+problem)
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package agentconn
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"maps"
 	"runtime"
@@ -21,7 +20,20 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// Config configures a Hub. A zero duration or size selects the default.
+const (
+	helloTimeout = 10 * time.Second // for a new connection to send its hello
+	writeTimeout = 30 * time.Second // for writing one frame
+	closeTimeout = 2 * time.Second  // for closing a connection gracefully
+	// stopTimeout is how long Run waits for sessions to end before it closes their sockets.
+	stopTimeout = 500 * time.Millisecond
+	// maxMissedHeartbeats is the number of consecutive missed heartbeats that closes a connection.
+	maxMissedHeartbeats = 3
+	// maxSendQueueMessages is the number of queued messages, beyond two for each job slot, at which an
+	// agent is disconnected for reading too slowly.
+	maxSendQueueMessages = 16 << 10
+)
+
+// Config configures a Hub. A zero size selects the default.
 type Config struct {
 	// NodeID is the ID of this node.
 	NodeID string
@@ -41,19 +53,6 @@ type Config struct {
 
 	// MaxSessions is the maximum number of agent connections to this node. The default is 20,000.
 	MaxSessions int
-	// HelloTimeout is how long a new connection has to send its hello. The default is 10 seconds.
-	HelloTimeout time.Duration
-	// WriteTimeout limits the time to write one frame to an agent. The default is 30 seconds.
-	WriteTimeout time.Duration
-	// CloseTimeout is the time allowed for closing a connection gracefully. The default is 2
-	// seconds.
-	CloseTimeout time.Duration
-	// StopTimeout is how long Run waits for sessions to end before it closes their sockets. The
-	// default is 500 milliseconds.
-	StopTimeout time.Duration
-	// MaxMissedHeartbeats is the number of consecutive missed heartbeats after which a connection
-	// is closed. The default is 3.
-	MaxMissedHeartbeats int
 	// Memory is charged for the payloads of calls and user messages until they are written, and for
 	// replies until they are read. If it is nil, there is no limit.
 	Memory *memory.Semaphore
@@ -64,17 +63,12 @@ type Config struct {
 	// the leader. While it returns true, the hub pauses after each large frame that it reads. If
 	// LeaderCongested is nil, the hub never pauses for congestion.
 	LeaderCongested func() bool
-	// MaxSendQueueBytes limits the total size of the dispatches, calls and user messages that are
-	// queued for one agent. The default is 64 MiB. If a dispatch does not fit, the hub sends the
-	// leader a reject message for it.
+	// MaxSendQueueBytes is the size of an agent's send queue at which calls and user messages are
+	// rejected. The default is 64 MiB.
 	MaxSendQueueBytes int
 	// MaxRetainedOutputBytes limits the streamed job output that the hub keeps for readers that
 	// attach later. The default is 64 MiB.
 	MaxRetainedOutputBytes int
-	// MaxSendQueueMessages limits the number of messages queued for one agent. The default is
-	// 16,384. The hub raises the limit by two for each of the agent's job slots. If the queue
-	// exceeds the limit, the hub disconnects the agent for reading too slowly.
-	MaxSendQueueMessages int
 }
 
 func (c Config) withDefaults() Config {
@@ -88,39 +82,33 @@ func (c Config) withDefaults() Config {
 		c.LeaderCongested = func() bool { return false }
 	}
 	c.MaxSessions = cmp.Or(c.MaxSessions, 20_000)
-	c.HelloTimeout = cmp.Or(c.HelloTimeout, 10*time.Second)
-	c.WriteTimeout = cmp.Or(c.WriteTimeout, 30*time.Second)
-	c.CloseTimeout = cmp.Or(c.CloseTimeout, 2*time.Second)
-	c.StopTimeout = cmp.Or(c.StopTimeout, 500*time.Millisecond)
-	c.MaxMissedHeartbeats = cmp.Or(c.MaxMissedHeartbeats, 3)
 	c.MaxRetainedOutputBytes = cmp.Or(c.MaxRetainedOutputBytes, 64<<20)
 	c.MaxSendQueueBytes = cmp.Or(c.MaxSendQueueBytes, 64<<20)
-	c.MaxSendQueueMessages = cmp.Or(c.MaxSendQueueMessages, 16<<10)
 	return c
 }
 
 // Hub manages the agent connections of one node. It accepts connections only while Run is running.
 // It is safe for concurrent use.
 type Hub struct {
-	cfg                 Config
-	log                 *slog.Logger
-	metrics             *metrics
-	logSubscribers      logSubscriberRegistry
-	jobOutputs          outputRegistry
-	userMessageRegistry userMessageRegistry
-	abuseThrottle       abuseThrottle
-	bufferPool          sync.Pool // of *[]byte; shared so that idle sessions hold no buffer
+	cfg            Config
+	log            *slog.Logger
+	metrics        *metrics
+	logSubscribers subscribers[job.ID, *LogSubscriber]
+	jobOutputs     outputRegistry
+	listeners      subscribers[string, *UserMessageListener] // by agent key
+	bufferPool     sync.Pool                                 // of *[]byte; shared so that idle sessions hold no buffer
 
 	largeFrames    chan struct{} // holds one element for each large frame being read
 	closedSessions closedSessionCache
 	readLoopWG     sync.WaitGroup // the sessions' readLoop goroutines
 	waitingWriters atomic.Int32   // writeLoop goroutines that have been created but have not run yet
 
+	stopped    context.Context //nolint:containedctx // ends when Run returns
+	stop       context.CancelFunc
 	runStarted chan struct{} // closed when Run starts
 
-	mu        sync.RWMutex
-	runCalled bool
-	running   bool
+	mu      sync.RWMutex
+	running bool
 	// secondClusterReason is set by RejectAgentsOfSecondCluster.
 	secondClusterReason string
 	// draining is set while agents are redirected to other nodes. announcedNodeURLs are the URLs
@@ -147,7 +135,7 @@ func New(cfg Config) *Hub {
 		largeFrames:     make(chan struct{}, cmp.Or(cfg.MaxLargeFrames, 32)),
 		runStarted:      make(chan struct{}),
 	}
-	h.logSubscribers.droppedLinesMetric = m.subscriberLinesDropped
+	h.stopped, h.stop = context.WithCancel(context.Background())
 	h.jobOutputs.maxTotalBytes = int64(cfg.MaxRetainedOutputBytes)
 	return h
 }
@@ -156,21 +144,17 @@ func New(cfg Config) *Hub {
 // waits for all sessions to end, and returns nil. It may be called only once.
 func (h *Hub) Run(ctx context.Context) error {
 	h.mu.Lock()
-	if h.runCalled {
-		h.mu.Unlock()
-		return errors.New("agentconn: Run was called twice")
-	}
-	h.runCalled, h.running = true, true
+	h.running = true
 	h.mu.Unlock()
 	close(h.runStarted)
 
 	<-ctx.Done()
 
 	h.Shutdown(ctx)
-	cut := time.AfterFunc(h.cfg.StopTimeout, h.closeAllSockets)
+	cut := time.AfterFunc(stopTimeout, h.closeAllSockets)
 	h.readLoopWG.Wait()
 	cut.Stop()
-	h.logSubscribers.closeAll()
+	h.stop()
 	return nil
 }
 
@@ -242,19 +226,15 @@ func (h *Hub) sessionsByLeaseExpiry() (sessions []*session, interval time.Durati
 	for _, s := range sessions {
 		s.mu.Lock()
 		renewedAt[s] = s.heartbeats.lastAckedAt
-		interval = min(interval, s.heartbeats.silenceTimeout/time.Duration(h.cfg.MaxMissedHeartbeats))
+		interval = min(interval, s.heartbeats.silenceTimeout/maxMissedHeartbeats)
 		s.mu.Unlock()
 	}
 	slices.SortFunc(sessions, func(a, b *session) int { return renewedAt[a].Compare(renewedAt[b]) })
 	return sessions, interval
 }
 
-// SubscribeLog subscribes to a job's future log lines and progress from agents on this node. The
-// caller must close the LogSubscriber.
-func (h *Hub) SubscribeLog(id job.ID) *LogSubscriber { return h.logSubscribers.add(id) }
-
 // LogSubscriberCount returns the number of open log subscribers.
-func (h *Hub) LogSubscriberCount() int { return int(h.logSubscribers.subscriberCount.Load()) }
+func (h *Hub) LogSubscriberCount() int { return int(h.logSubscribers.count.Load()) }
 
 // closeAllSockets closes all connections without a close handshake.
 func (h *Hub) closeAllSockets() {

@@ -318,9 +318,7 @@ func TestShutdownDoesNotWaitForUnresponsiveAgent(t *testing.T) {
 func TestShutdownIsBounded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newHubFixture(t, func(c *Config) {
-			c.CloseTimeout, c.WriteTimeout, c.HelloTimeout, c.StopTimeout = time.Hour, time.Hour, time.Hour, 10*time.Millisecond
-		})
+		f := newHubFixture(t)
 		f.connect(t, wire.JSON, "a1") // this agent never reads
 		f.dial(t, wire.JSON)          // this agent never sends a hello
 		start := time.Now()
@@ -338,7 +336,7 @@ func TestShutdownIsBounded(t *testing.T) {
 func TestShutdownDoesNotWaitForASlowAgent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		f := newHubFixture(t, func(c *Config) { c.CloseTimeout, c.WriteTimeout = 10*time.Millisecond, time.Hour })
+		f := newHubFixture(t)
 		_, up := f.connect(t, wire.Msgpack, "a1") // this agent never reads
 		f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
 		for range 10 {
@@ -398,25 +396,26 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 	t.Parallel()
 	big := wire.Message{Dispatch: &wire.Dispatch{Job: 1, Fence: 1, PayloadBytes: make([]byte, job.MaxPayloadBytes)}}
 	runSynctestCase(t, "write_timeout", func(t *testing.T) {
-		f := newHubFixture(t, func(c *Config) { c.WriteTimeout = 20 * time.Millisecond })
+		f := newHubFixture(t)
 		_, up := f.connect(t, wire.Msgpack, "a1")
 		f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
 		for range 10 { // more than the socket buffers hold
 			f.deliverToSession(up, big)
 		}
+		time.Sleep(writeTimeout)
 		if code := f.leader.waitSessionDown(t); code != "slow_agent" {
 			t.Errorf("got close code %s, want slow_agent", code)
 		}
 	})
 
 	runSynctestCase(t, "too_many_queued_messages", func(t *testing.T) {
-		f := newHubFixture(t, func(c *Config) { c.MaxSendQueueMessages = 1000 })
+		f := newHubFixture(t)
 		_, up := f.connect(t, wire.Msgpack, "a1")
 		f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
 		for range 10 {
 			f.deliverToSession(up, big)
 		}
-		for range 1100 {
+		for range maxSendQueueMessages + 100 {
 			f.deliverToSession(up, wire.Message{HeartbeatAck: &wire.HeartbeatAck{}})
 		}
 		if code := f.leader.waitSessionDown(t); code != "slow_agent" {
@@ -424,37 +423,6 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 		}
 	})
 
-	runSynctestCase(t, "queued_dispatch_bytes_are_limited", func(t *testing.T) {
-		f := newHubFixture(t, func(c *Config) { c.MaxSendQueueBytes = 3 << 20 })
-		a, up := f.connect(t, wire.Msgpack, "a1")
-		f.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
-		a.mustReadFrame(t)
-		for range 100 {
-			f.deliverToSession(up, big)
-		}
-		f.deliverToSession(up, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 9}})
-		got := 0
-		for {
-			msgs := a.mustReadFrame(t)
-			if n := len(msgs); msgs[n-1].HeartbeatAck != nil {
-				got += n - 1
-				break
-			}
-			got += len(msgs)
-		}
-		if got == 0 || got == 100 {
-			t.Errorf("got %d of 100 dispatches, want some but not all", got)
-		}
-		synctest.Wait()
-		// The queue is empty again, so new dispatches must fit. Each one frees its space when it is
-		// written.
-		for range 10 {
-			f.deliverToSession(up, big)
-			if msgs := a.mustReadFrame(t); len(msgs) != 1 || msgs[0].Dispatch == nil {
-				t.Fatalf("got %d messages, want a single dispatch", len(msgs))
-			}
-		}
-	})
 }
 
 // revokedWriter upgrades to a connection whose token is revoked once the flag is set. Its writes

@@ -175,7 +175,8 @@ func (r *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
 		o.firstUncreditedChunk = max(o.firstUncreditedChunk, read)
 		o.creditAdjustment, more = min(more, 0), max(more, 0)
 		if o.creditUsedBytes -= more; more > 0 && o.session != nil && !o.attemptEnded {
-			if read == o.endChunkIndex() && len(o.readers) > 0 && o.creditWindowBytes < maxOutputWindowBytes && r.totalBytes < r.maxTotalBytes/2 {
+			readersKeepUp := read == o.endChunkIndex() && len(o.readers) > 0
+			if readersKeepUp && o.creditWindowBytes < maxOutputWindowBytes && r.totalBytes < r.maxTotalBytes/2 {
 				more += o.creditWindowBytes
 				o.creditWindowBytes *= 2
 			}
@@ -310,12 +311,6 @@ func (h *Hub) NewOutputReader(opts OutputOptions) *OutputReader {
 	defer registry.mu.Unlock()
 	o := registry.getOrCreate(attemptKey{opts.Job, opts.Fence})
 	r := &OutputReader{registry: registry, output: o, nextChunkIndex: o.firstChunkIndex, byteOffset: opts.Offset, lossy: opts.Lossy, attemptEnded: opts.AttemptEnded}
-	for r.nextChunkIndex < o.endChunkIndex() { // find the first chunk that ends after opts.Offset
-		if c := &o.chunks[r.nextChunkIndex-o.firstChunkIndex]; c.OutputOffset+c.OutputLength() > opts.Offset {
-			break
-		}
-		r.nextChunkIndex++
-	}
 	o.readers[r] = struct{}{}
 	r.adjustReaderCountAtChunk(+1)
 	return r
@@ -348,38 +343,26 @@ func (r *OutputReader) adjustReaderCountAtChunk(by int) (last bool) {
 //   - context.Cause(ctx) if ctx ends.
 func (r *OutputReader) Next(ctx context.Context) (wire.Chunk, error) {
 	registry, o := r.registry, r.output
+	registry.mu.Lock()
+	defer registry.mu.Unlock()
 	for {
-		registry.mu.Lock()
-		if r.nextChunkIndex = max(r.nextChunkIndex, o.firstChunkIndex); r.nextChunkIndex < o.endChunkIndex() {
-			c := o.chunks[r.nextChunkIndex-o.firstChunkIndex]
-			last := r.adjustReaderCountAtChunk(-1)
-			r.nextChunkIndex++
-			r.adjustReaderCountAtChunk(+1)
-			if last {
-				registry.grantCreditAndTrim(o)
-			}
-			registry.mu.Unlock()
-			if skip := r.byteOffset - c.OutputOffset; skip > 0 { // the chunk starts before the requested offset
-				if skip >= c.OutputLength() {
-					continue
+		switch r.nextChunkIndex = max(r.nextChunkIndex, o.firstChunkIndex); {
+		case r.nextChunkIndex < o.endChunkIndex():
+			if c := r.takeChunk(); r.byteOffset < c.OutputOffset+c.OutputLength() {
+				if skip := r.byteOffset - c.OutputOffset; skip > 0 {
+					c = trimChunkPrefix(c, skip)
 				}
-				c = trimChunkPrefix(c, skip)
+				r.byteOffset = c.OutputOffset + c.OutputLength()
+				return c, nil
 			}
-			r.byteOffset = c.OutputOffset + c.OutputLength()
-			return c, nil
-		}
-		ended, gone, changed := o.attemptEnded || r.attemptEnded, o.session == nil && o.endChunkIndex() > 0, o.stateChanged
-		registry.mu.Unlock()
-		switch {
-		case ended:
+		case o.attemptEnded || r.attemptEnded:
 			return wire.Chunk{}, io.EOF
-		case gone:
+		case o.session == nil && o.endChunkIndex() > 0:
 			return wire.Chunk{}, job.Errorf(job.Unavailable, "agent_gone", "the agent disconnected from this node")
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return wire.Chunk{}, context.Cause(ctx)
+		default:
+			if err := waitUnlocked(ctx, &registry.mu, o.stateChanged); err != nil {
+				return wire.Chunk{}, err
+			}
 		}
 	}
 }
@@ -408,4 +391,16 @@ func (r *OutputReader) Close() {
 	if len(o.readers) == 0 && o.endChunkIndex() == 0 { // the output is empty and has no readers left, so discard it
 		registry.remove(o)
 	}
+}
+
+// takeChunk moves r past its next chunk and returns that chunk. outputRegistry.mu must be held.
+func (r *OutputReader) takeChunk() wire.Chunk {
+	c := r.output.chunks[r.nextChunkIndex-r.output.firstChunkIndex]
+	last := r.adjustReaderCountAtChunk(-1)
+	r.nextChunkIndex++
+	r.adjustReaderCountAtChunk(+1)
+	if last {
+		r.registry.grantCreditAndTrim(r.output)
+	}
+	return c
 }

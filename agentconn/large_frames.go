@@ -4,6 +4,8 @@ import (
 	"context"
 	"net"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 const (
@@ -60,15 +62,9 @@ func (s *session) throttleAndReleaseFrame(ctx context.Context) {
 	if frame.frameBytes <= maxUnthrottledFrameBytes || !s.hub.cfg.LeaderCongested() {
 		return
 	}
-	tick := time.NewTicker(congestionPollInterval)
-	defer tick.Stop()
-	for until := time.Now().Add(maxResultBacklogWait); s.hub.cfg.LeaderCongested() && time.Now().Before(until) && !s.isClosing(); {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-	}
+	ctx, cancel := context.WithTimeout(ctx, maxResultBacklogWait)
+	defer cancel()
+	ctxutil.Poll(ctx, congestionPollInterval, func() bool { return !s.hub.cfg.LeaderCongested() || s.isClosing() })
 }
 
 func (s *session) isClosing() bool {

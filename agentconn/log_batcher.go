@@ -31,9 +31,9 @@ const (
 // logBatcher holds the log lines and progress that have not been sent to the leader yet. It is
 // guarded by session.upstreamMu.
 type logBatcher struct {
-	logBuffers       map[attemptKey]*logBuffer
-	bufferedLogBytes int // total size of logBuffers
-	logFlushTimer    *time.Timer
+	logBuffers        map[attemptKey]*logBuffer
+	bufferedLogBytes  int // total size of logBuffers
+	logFlushScheduled bool
 }
 
 // logBuffer holds the unsent lines and progress of one attempt.
@@ -71,8 +71,9 @@ func (s *session) bufferLogsAndProgress(msgs []wire.Message) []wire.Message {
 	if s.bufferedLogBytes > maxBufferedLogBytes {
 		out = s.flushAllLogs(out)
 	}
-	if len(s.logBuffers) > 0 && s.logFlushTimer == nil {
-		s.logFlushTimer = time.AfterFunc(logFlushInterval, s.onLogTimer)
+	if len(s.logBuffers) > 0 && !s.logFlushScheduled {
+		s.logFlushScheduled = true
+		time.AfterFunc(logFlushInterval, s.onLogTimer)
 	}
 	return out
 }
@@ -117,7 +118,11 @@ func (s *session) bufferLog(out []wire.Message, l *wire.Log) []wire.Message {
 		}
 		size := len(line.Text) + logLineOverheadBytes
 		overBudget := b.burstBytesUsed+b.bufferedBytes+size > logBurstBytes
-		if !overBudget && b.bufferedBytes+size > logChunkBytes || overBudget && b.burstBytesUsed+b.bufferedBytes <= logBurstBytes {
+		endsBatch := b.bufferedBytes+size > logChunkBytes
+		if overBudget {
+			endsBatch = b.burstBytesUsed+b.bufferedBytes <= logBurstBytes // send the rest of the burst
+		}
+		if endsBatch {
 			out = s.flushLogBuffer(out, a, b)
 		}
 		b.lines = append(b.lines, line)
@@ -188,7 +193,7 @@ func (s *session) sendBufferedLogs() {
 func (s *session) onLogTimer() {
 	s.upstreamMu.Lock()
 	defer s.upstreamMu.Unlock()
-	s.logFlushTimer = nil
+	s.logFlushScheduled = false
 	if s.closeSentToLeader {
 		return
 	}
@@ -202,13 +207,19 @@ func (s *session) onLogTimer() {
 		s.logBuffers = nil // free the map while the session is idle
 		return
 	}
-	s.logFlushTimer = time.AfterFunc(logFlushInterval, s.onLogTimer)
+	s.logFlushScheduled = true
+	time.AfterFunc(logFlushInterval, s.onLogTimer)
 }
 
-// stopLogTimer stops the flush timer. s.upstreamMu must be held.
-func (s *session) stopLogTimer() {
-	if s.logFlushTimer != nil {
-		s.logFlushTimer.Stop()
-		s.logFlushTimer = nil
+// droppedLogBytesPerSecond is the maximum rate at which the node reads log lines that it then has to
+// drop. It is generous, because the agent's heartbeats can be queued behind megabytes of logs.
+const droppedLogBytesPerSecond = 16 << 20
+
+// pauseForDroppedLogs sleeps to enforce droppedLogBytesPerSecond. The pause slows down the job's
+// handler, as if the handler were writing its logs to a slow pipe.
+func (s *session) pauseForDroppedLogs() {
+	if pause := time.Duration(s.droppedLogBytes) * time.Second / droppedLogBytesPerSecond; pause >= time.Millisecond {
+		s.droppedLogBytes = 0
+		time.Sleep(pause)
 	}
 }

@@ -1,13 +1,11 @@
 package agentconn
 
 import (
-	"slices"
+	"context"
 	"sync"
-	"sync/atomic"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // Limits on the number of updates queued for a log subscriber, and on the size of each update.
@@ -74,167 +72,83 @@ type LogSubscriber struct {
 	// C is closed when you call Close or when the Hub stops.
 	C <-chan LogUpdate
 
-	registry *logSubscriberRegistry
-	jobID    job.ID
-	// done is closed together with C.
-	done chan struct{}
+	hub    *Hub
+	jobID  job.ID
+	ctx    context.Context //nolint:containedctx // see Context
+	cancel context.CancelFunc
 
-	mu           sync.Mutex
-	updates      chan LogUpdate
-	droppedLines int
-	closed       bool
+	mu      sync.Mutex
+	updates chan LogUpdate
+	closed  bool
 }
 
-// Done returns a channel that is closed when the subscriber is closed.
-func (s *LogSubscriber) Done() <-chan struct{} { return s.done }
+// SubscribeLog subscribes to a job's future log lines and progress from agents on this node. The
+// caller must close the LogSubscriber.
+func (h *Hub) SubscribeLog(id job.ID) *LogSubscriber {
+	c := make(chan LogUpdate, logSubscriberQueueLen)
+	s := &LogSubscriber{C: c, updates: c, hub: h, jobID: id}
+	s.ctx, s.cancel = context.WithCancel(h.stopped)
+	h.logSubscribers.add(id, s)
+	context.AfterFunc(s.ctx, s.Close)
+	return s
+}
 
-// Enqueue queues an update that was received from another node. It does not block.
+// Context returns a context that ends when the subscriber is closed.
+func (s *LogSubscriber) Context() context.Context { return s.ctx }
+
+// Enqueue queues an update without blocking. If the queue is full, it drops the oldest update.
 func (s *LogSubscriber) Enqueue(u LogUpdate) {
-	s.mu.Lock()
-	s.droppedLines += u.DroppedLines
-	s.mu.Unlock()
-	s.enqueueDroppingOldest(u, s.registry.droppedLinesMetric)
-}
-
-// Close ends the subscription. It may be called more than once.
-func (s *LogSubscriber) Close() {
-	s.registry.remove(s)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.closed {
-		s.closed = true
-		close(s.updates)
-		close(s.done)
-	}
-}
-
-// enqueueDroppingOldest queues an update without blocking. If the queue is full, it drops the
-// oldest update.
-func (s *LogSubscriber) enqueueDroppingOldest(u LogUpdate, dropped prometheus.Counter) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return
 	}
-	for {
-		u.DroppedLines = s.droppedLines
-		select {
-		case s.updates <- u:
-			s.droppedLines = 0
-			return
-		default:
-		}
+	if len(s.updates) == cap(s.updates) {
 		select {
 		case old := <-s.updates:
-			s.droppedLines += old.DroppedLines + len(old.Lines)
-			dropped.Add(float64(len(old.Lines)))
-		default:
+			u.DroppedLines += old.DroppedLines + len(old.Lines)
+			s.hub.metrics.subscriberLinesDropped.Add(float64(len(old.Lines)))
+		default: // the subscriber has emptied the queue
 		}
 	}
+	s.updates <- u
 }
 
-// logSubscriberRegistry indexes a Hub's log subscribers by job.
-type logSubscriberRegistry struct {
-	droppedLinesMetric prometheus.Counter
-	subscriberCount    atomic.Int64 // allows skipping the locks when there are no subscribers
-
-	mu     sync.RWMutex
-	byJob  map[job.ID][]*LogSubscriber
-	closed bool
-}
-
-func (l *logSubscriberRegistry) add(id job.ID) *LogSubscriber {
-	c := make(chan LogUpdate, logSubscriberQueueLen)
-	s := &LogSubscriber{C: c, updates: c, registry: l, jobID: id, done: make(chan struct{})}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.closed {
+// Close ends the subscription. It may be called more than once.
+func (s *LogSubscriber) Close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.closed {
 		s.closed = true
-		close(c)
-		close(s.done)
-		return s
-	}
-	if l.byJob == nil {
-		l.byJob = make(map[job.ID][]*LogSubscriber)
-	}
-	l.byJob[id] = append(slices.Clip(l.byJob[id]), s)
-	l.subscriberCount.Add(1)
-	return s
-}
-
-func (l *logSubscriberRegistry) remove(s *LogSubscriber) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	i := slices.Index(l.byJob[s.jobID], s)
-	if i < 0 {
-		return
-	}
-	l.subscriberCount.Add(-1)
-	if len(l.byJob[s.jobID]) == 1 {
-		delete(l.byJob, s.jobID)
-		return
-	}
-	l.byJob[s.jobID] = slices.Delete(slices.Clone(l.byJob[s.jobID]), i, i+1)
-}
-
-func (l *logSubscriberRegistry) forJob(id job.ID) []*LogSubscriber {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.byJob[id]
-}
-
-func (l *logSubscriberRegistry) closeAll() {
-	l.mu.Lock()
-	l.closed = true
-	var all []*LogSubscriber
-	for _, fs := range l.byJob {
-		all = append(all, fs...)
-	}
-	l.mu.Unlock()
-	for _, s := range all {
-		s.Close()
+		close(s.updates)
+		s.cancel()
+		s.hub.logSubscribers.remove(s.jobID, s)
 	}
 }
 
 // publishToLogSubscribers publishes the log lines and progress updates in msgs, but only for
 // attempts that are assigned to this agent.
 func (s *session) publishToLogSubscribers(msgs []wire.Message) {
-	if s.hub.logSubscribers.subscriberCount.Load() == 0 {
+	if s.hub.logSubscribers.count.Load() == 0 {
 		return
 	}
-	assigned := make([]wire.Message, 0, len(msgs))
-	s.mu.Lock()
 	for i := range msgs {
-		switch m := &msgs[i]; {
-		case !s.welcomeSent:
-		case m.Log != nil && s.attempts.isAssigned(attemptKey{m.Log.Job, m.Log.Fence}),
-			m.Progress != nil && s.attempts.isAssigned(attemptKey{m.Progress.Job, m.Progress.Fence}):
-			assigned = append(assigned, *m)
-		}
-	}
-	s.mu.Unlock()
-	s.hub.logSubscribers.publish(assigned)
-}
-
-// publish sends the log lines and progress in msgs to the subscribers of their jobs.
-func (l *logSubscriberRegistry) publish(msgs []wire.Message) {
-	for i := range msgs {
-		m := &msgs[i]
-		var to []*LogSubscriber
-		switch {
-		case m.Log != nil:
-			to = l.forJob(m.Log.Job)
-		case m.Progress != nil:
-			to = l.forJob(m.Progress.Job)
-		}
-		if len(to) > 0 {
-			l.sendInChunks(to, LogUpdateFromMessage(m))
+		if m := &msgs[i]; m.Log != nil || m.Progress != nil {
+			a, _ := attemptWithOutput(m)
+			if _, held := s.heldAttemptMask(a); held {
+				s.hub.publishLog(a.jobID, m)
+			}
 		}
 	}
 }
 
-// sendInChunks sends an update to the subscribers, split into pieces of about maxLogUpdateBytes.
-func (l *logSubscriberRegistry) sendInChunks(to []*LogSubscriber, u LogUpdate) {
+// publishLog sends a log or progress message to a job's subscribers, in pieces of about maxLogUpdateBytes.
+func (h *Hub) publishLog(id job.ID, m *wire.Message) {
+	to := h.logSubscribers.get(id)
+	if len(to) == 0 {
+		return
+	}
+	u := LogUpdateFromMessage(m)
 	for lines := u.Lines; ; {
 		n, size := 0, 0
 		for n < len(lines) && (n == 0 || size+len(lines[n].Text)+logLineOverheadBytes <= maxLogUpdateBytes) {
@@ -243,7 +157,7 @@ func (l *logSubscriberRegistry) sendInChunks(to []*LogSubscriber, u LogUpdate) {
 		}
 		u.Lines, lines = lines[:n:n], lines[n:]
 		for _, s := range to {
-			s.enqueueDroppingOldest(u, l.droppedLinesMetric)
+			s.Enqueue(u)
 		}
 		if len(lines) == 0 {
 			return

@@ -15,14 +15,12 @@ type metrics struct {
 	bytesIn, bytesOut       prometheus.Counter
 
 	unexpectedMessages     *prometheus.CounterVec
-	dispatchesRejected     prometheus.Counter
 	resultsInvalidated     *prometheus.CounterVec
 	logLinesReceived       prometheus.Counter
 	logLinesDropped        prometheus.Counter
 	subscriberLinesDropped prometheus.Counter
 	callsSent              prometheus.Counter
 	unknownCallMessages    prometheus.Counter
-	throttlePauses         prometheus.Counter
 	userMessagesDropped    prometheus.Counter
 }
 
@@ -48,13 +46,11 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		bytesIn: bytes.WithLabelValues("in"), bytesOut: bytes.WithLabelValues("out"),
 
 		unexpectedMessages:     vec("unexpected_messages_total", "Messages from agents that were ignored because their kind was not expected, by kind.", "kind"),
-		dispatchesRejected:     counter("dispatches_dropped_total", "Dispatches that were returned to the leader because the agent's send queue was full or they could not be encoded."),
 		resultsInvalidated:     vec("invalid_results_total", "Invalid results that were converted to failures, by reason.", "reason"),
 		logLinesReceived:       counter("log_lines_total", "Job log lines received from agents."),
 		logLinesDropped:        counter("log_lines_dropped_total", "Job log lines that were dropped because an attempt exceeded the log rate limit."),
 		callsSent:              counter("calls_total", "Calls sent to agents."),
 		unknownCallMessages:    counter("unknown_calls_total", "Messages from agents that were ignored because they referred to a finished or unknown call."),
-		throttlePauses:         counter("read_throttles_total", "Times that an agent was throttled for too many useless messages or protocol errors. The node throttles an agent by pausing reads or by delaying the agent's connection."),
 		userMessagesDropped:    counter("listener_messages_dropped_total", "Messages from agents that were dropped because a listener read too slowly."),
 		subscriberLinesDropped: counter("subscriber_lines_dropped_total", "Job log lines that were dropped because a live subscriber read too slowly."),
 	}

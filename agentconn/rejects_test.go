@@ -45,16 +45,6 @@ func TestRejectsAreResentUntilAcked(t *testing.T) {
 			t.Errorf("step %d: got %q, want %q", i, got, step.want)
 		}
 	}
-	// An agent with many slots may reject thousands of attempts at once. The tracker must keep all
-	// of these reject messages, but it drops the reason text after the first maxRejectsWithReason.
-	for i := range maxRejectsWithReason + 9 {
-		m := reject(job.ID(i + 1))
-		m.Reject.Reason = "drains"
-		r.trackAndInsertUnacked([]wire.Message{m}, 0)
-	}
-	if all := r.unackedMessages(); len(all) != maxRejectsWithReason+9 || all[maxRejectsWithReason-1].Reject.Reason == "" || all[maxRejectsWithReason].Reject.Reason != "" {
-		t.Errorf("got %d rejects, want all of them, with reasons only for the first maxRejectsWithReason", len(all))
-	}
 	r.unacked = slices.Grow(r.unacked, maxTrackedAttempts+9)
 	for i := range maxTrackedAttempts + 9 {
 		r.trackAndInsertUnacked([]wire.Message{reject(job.ID(i + 1))}, 0)

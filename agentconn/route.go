@@ -1,34 +1,29 @@
 package agentconn
 
 import (
-	"slices"
-
 	"github.com/coder/websocket"
+
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // handleMessages routes the agent's messages according to wire.Kind.Route. It returns a non-nil
 // closeReason if the session must end.
 func (s *session) handleMessages(msgs []wire.Message) *closeReason {
-	forLeader, forSubscribers, r := s.routeMessages(msgs)
+	forLeader, r := s.routeMessages(msgs)
 	if len(forLeader) == 0 {
 		return r
 	}
 	if !s.trackAttempts(forLeader) {
-		return protocolViolationReason("too_many_attempts", "the agent reported more attempts than can be assigned to one agent", websocket.StatusPolicyViolation, true)
+		return fatalViolation("too_many_attempts", "the agent reported more attempts than can be assigned to one agent")
 	}
-	if forSubscribers {
-		s.publishToLogSubscribers(forLeader)
-	}
+	s.publishToLogSubscribers(forLeader)
 	s.forwardToLeader(forLeader)
 	return r
 }
 
 // routeMessages validates msgs and returns those that must be sent to the leader, in order. It
 // delivers call messages and user messages directly, without involving the leader.
-//
-// forSubscribers is true if any returned message must also be sent to log subscribers.
-func (s *session) routeMessages(msgs []wire.Message) (forLeader []wire.Message, forSubscribers bool, r *closeReason) {
+func (s *session) routeMessages(msgs []wire.Message) (forLeader []wire.Message, r *closeReason) {
 	n := 0
 	for i := range msgs {
 		m := &msgs[i]
@@ -36,7 +31,7 @@ func (s *session) routeMessages(msgs []wire.Message) (forLeader []wire.Message, 
 		to := kind.Route()
 		if to&wire.ToCaller != 0 {
 			if r := s.handleCallMessage(m); r != nil {
-				return msgs[:n], forSubscribers, r
+				return msgs[:n], r
 			}
 			continue
 		}
@@ -53,9 +48,8 @@ func (s *session) routeMessages(msgs []wire.Message) (forLeader []wire.Message, 
 			continue
 		}
 		if r := s.validateAndSanitizeMessage(kind, m); r != nil {
-			return msgs[:n], forSubscribers, r
+			return msgs[:n], r
 		}
-		forSubscribers = forSubscribers || to&wire.ToJobSubscribers != 0
 		if kind == wire.KindResult {
 			s.endOutput(attemptKey{m.Result.Job, m.Result.Fence})
 		}
@@ -64,10 +58,10 @@ func (s *session) routeMessages(msgs []wire.Message) (forLeader []wire.Message, 
 		}
 		n++
 		if kind == wire.KindBye {
-			return msgs[:n], forSubscribers, &closeReason{code: "bye", reason: "the agent disconnected gracefully", webSocketStatus: websocket.StatusNormalClosure}
+			return msgs[:n], &closeReason{code: "bye", reason: "the agent disconnected gracefully", webSocketStatus: websocket.StatusNormalClosure}
 		}
 	}
-	return msgs[:n], forSubscribers, nil
+	return msgs[:n], nil
 }
 
 // ignoreUnexpected handles a message of a kind that agents should not send: it discards the message
@@ -76,7 +70,6 @@ func (s *session) routeMessages(msgs []wire.Message) (forLeader []wire.Message, 
 func (s *session) ignoreUnexpected(kind wire.Kind) {
 	name := kind.String()
 	s.hub.metrics.unexpectedMessages.WithLabelValues(name).Inc()
-	s.pendingPenalty++
 	if s.unexpectedKindsBitmask&(1<<kind) != 0 {
 		return
 	}
@@ -92,9 +85,6 @@ func (s *session) ignoreUnexpected(kind wire.Kind) {
 func (s *session) forwardToLeader(msgs []wire.Message) {
 	s.upstreamMu.Lock()
 	defer s.upstreamMu.Unlock()
-	if rejects := s.takeQueuedRejects(); len(rejects) > 0 {
-		msgs = slices.Concat(rejects, msgs)
-	}
 	if out := s.bufferLogsAndProgress(s.unackedRejects.trackAndInsertUnacked(msgs, s.lastAckedHeartbeat())); len(out) > 0 {
 		s.sendToLeader(wire.Envelope{Messages: out})
 	}

@@ -50,7 +50,6 @@ func TestEveryMessageKindIsRouted(t *testing.T) {
 			r := s.handleMessages([]wire.Message{m, m})
 			s.upstreamMu.Lock()
 			s.sendBufferedLogs()
-			s.stopLogTimer()
 			s.upstreamMu.Unlock()
 
 			if r != nil && r.code != "bye" {

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/coder/websocket"
+
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -26,17 +28,21 @@ const welcomeTimeout = time.Minute
 type session struct {
 	hub        *Hub
 	conn       *websocket.Conn
-	socket     *discardLimitedConn // underlies conn; used for deadlines and forced closes
+	socket     net.Conn // underlies conn; used for deadlines and forced closes
 	wireFormat wire.Format
-	sessionRequestInfo
 
-	sessionIdentity
+	remoteAddr    string
+	namespace     string // "" for the default namespace
+	authorization Authorization
+	// The reader sets these fields once, when the hello arrives.
+	id, agentKey string
+	agentSlots   int
 
 	writerDone chan struct{} // closed when the last writer exits
 	readerDone chan struct{} // closed when the reader stops reading
 
 	currentFrameReservation frameReservation // owned by the reader
-	throttleState                            // owned by the reader
+	droppedLogBytes         int              // since the last pause; owned by the reader
 
 	// upstreamMu is held while sending to the leader, so that envelopes stay in order.
 	upstreamMu        sync.Mutex
@@ -52,7 +58,6 @@ type session struct {
 	// The payloads in queuedPayloads are still in the send queue. Those in
 	// writingPayloads are being written to the agent.
 	queuedPayloads, writingPayloads payloadCharges
-	undeliverableDispatches         undeliverableDispatches
 	heartbeats                      heartbeatState
 	calls                           callTable
 	unexpectedKindsBitmask          uint64 // the message kinds for which the agent has already been sent an "unexpected message" error
@@ -60,36 +65,8 @@ type session struct {
 	closeReason                     *closeReason // set once, when the session starts to close
 }
 
-// throttleState holds the counters that the reader uses to throttle an agent.
-type throttleState struct {
-	// pendingPenalty counts the penalty points that the agent has received for misbehavior since
-	// the last call to pauseForPenalty. That function converts the points into a pause.
-	// throttleWarningSent is set after the first pause.
-	pendingPenalty      int
-	throttleWarningSent bool
-	lastHeartbeatAt     time.Time
-	droppedLogBytes     int // bytes of log lines dropped since the last pause
-}
-
-// sessionIdentity identifies a session and its agent. The reader sets it once, when the hello
-// arrives.
-type sessionIdentity struct {
-	id         string
-	agentKey   string
-	agentSlots int
-}
-
-// sessionRequestInfo holds the details of the HTTP request that opened a session.
-type sessionRequestInfo struct {
-	remoteAddr string
-	// namespace is the agent's namespace, or "" for the default namespace.
-	namespace     string
-	authorization Authorization
-}
-
 // heartbeatState tracks the agent's heartbeats.
 type heartbeatState struct {
-	lastReceivedSeq         uint64        // last heartbeat received from the agent
 	lastAckedSeq            uint64        // last heartbeat acknowledged by the leader
 	lastAckedAt             time.Time     // when that acknowledgment arrived
 	silenceTimeout          time.Duration // the session is closed if no frame arrives for this long
@@ -107,8 +84,7 @@ type closeReason struct {
 	// finalMessage is sent to the agent before the close, unless it is empty.
 	finalMessage wire.Message
 	// waitForAgentToClose makes the node wait for the agent to close the connection, so that the
-	// agent can first send its remaining messages. The wait is limited to half of CloseTimeout or
-	// half of StopTimeout, whichever is shorter.
+	// agent can first send its remaining messages. The wait is limited to half of stopTimeout.
 	waitForAgentToClose bool
 	// skipCloseHandshake closes the socket without writing anything more.
 	skipCloseHandshake bool
@@ -119,6 +95,11 @@ func protocolViolationReason(code, reason string, status websocket.StatusCode, f
 	return &closeReason{code: code, reason: reason, webSocketStatus: status, finalMessage: wire.Message{
 		Error: &wire.Error{Code: code, Message: reason, Fatal: fatal},
 	}}
+}
+
+// fatalViolation is a protocolViolationReason after which the agent should not reconnect.
+func fatalViolation(code, reason string) *closeReason {
+	return protocolViolationReason(code, reason, websocket.StatusPolicyViolation, true)
 }
 
 // beginClose starts closing the session. Only the first call has an effect.
@@ -137,7 +118,7 @@ func (s *session) beginCloseLocked(r closeReason) {
 		s.sendQueue.msgs = nil
 		_ = s.socket.SetDeadline(time.Unix(1, 0)) // unblocks pending I/O; unlike Close, SetDeadline never blocks
 	} else {
-		_ = s.socket.SetWriteDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
+		_ = s.socket.SetWriteDeadline(time.Now().Add(closeTimeout))
 		if r.finalMessage.Kind() != 0 {
 			s.sendQueue.msgs = append(s.sendQueue.msgs, r.finalMessage)
 		}
@@ -188,10 +169,7 @@ func (s *session) readLoop(ctx context.Context) {
 			return
 		}
 		if s.announcedHello != nil {
-			if s.pendingPenalty > 0 {
-				s.pauseForPenalty(ctx)
-			}
-			s.pauseForDroppedLogs(s.writerDone)
+			s.pauseForDroppedLogs()
 			s.extendReadDeadline()
 		}
 	}
@@ -201,7 +179,7 @@ func (s *session) readLoop(ctx context.Context) {
 // openSession announces the new session to the leader.
 func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason {
 	if m.Hello == nil {
-		return protocolViolationReason("hello_expected", "the first message must be hello, not "+m.Kind().String(), websocket.StatusPolicyViolation, true)
+		return fatalViolation("hello_expected", "the first message must be hello, not "+m.Kind().String())
 	}
 	if r := validateHello(m.Hello); r != nil {
 		return r
@@ -210,10 +188,8 @@ func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason 
 		return r
 	}
 	s.id, s.agentKey, s.agentSlots = rand.Text(), string(model.KeyOf(s.namespace, m.Hello.ID)), m.Hello.Slots
-	s.pauseForPenalty(ctx) // the agent may have a penalty from an earlier connection
 	s.trackAttempts([]wire.Message{m})
 	if !s.hub.indexSession(s) {
-		s.agentKey = "" // do not penalize the agent that has this ID
 		return protocolViolationReason("agent_id_taken", "another identity is connected with this agent ID; use another ID", websocket.StatusPolicyViolation, false)
 	}
 	s.upstreamMu.Lock()
@@ -232,7 +208,6 @@ func (s *session) announceToLeader() {
 	if s.announcedHello == nil || s.closeSentToLeader {
 		return
 	}
-	s.takeAndTrackQueuedRejects()
 	hello, snapshot := *s.announcedHello, s.snapshotAttempts()
 	hello.HeldAttempts, hello.UnackedResults = snapshot.queuedOrRunningAttempts, snapshot.pendingResults
 	hello.HighestDispatchSeq = max(hello.HighestDispatchSeq, snapshot.highestDispatchNumber) // so that a new leader numbers its dispatches above those already sent
@@ -321,7 +296,7 @@ func (s *session) closeReasonForReadError(err error) *closeReason {
 	case status != -1:
 		return &closeReason{code: "closed", reason: "the agent closed the connection with status " + status.String(), skipCloseHandshake: true}
 	case errors.Is(err, os.ErrDeadlineExceeded) && s.announcedHello == nil:
-		return protocolViolationReason("hello_timeout", "the agent did not send a hello within "+s.hub.cfg.HelloTimeout.String(), websocket.StatusPolicyViolation, false)
+		return protocolViolationReason("hello_timeout", "the agent did not send a hello within "+helloTimeout.String(), websocket.StatusPolicyViolation, false)
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return protocolViolationReason("heartbeat_timeout", "timed out waiting for a heartbeat from the agent", websocket.StatusPolicyViolation, false)
 	default:
@@ -332,7 +307,7 @@ func (s *session) closeReasonForReadError(err error) *closeReason {
 // closeReasonForLostConnection describes a connection that failed during a read or write. Either
 // can fail first, and the WebSocket library does not pass the first error on to the other.
 func (s *session) closeReasonForLostConnection() *closeReason {
-	if c, ok := s.socket.Conn.(interface{ TokenRevoked() bool }); ok && c.TokenRevoked() {
+	if c, ok := s.socket.(interface{ TokenRevoked() bool }); ok && c.TokenRevoked() {
 		return &closeReason{code: "token_revoked", reason: "the agent's token was revoked", skipCloseHandshake: true}
 	}
 	return &closeReason{code: "lost", reason: "the connection was lost", skipCloseHandshake: true}
@@ -352,7 +327,6 @@ func (s *session) cleanUp(ctx context.Context) {
 	s.upstreamMu.Lock()
 	if s.announcedHello != nil {
 		s.sendBufferedLogs()
-		s.takeAndTrackQueuedRejects()
 		last := wire.Envelope{
 			Session: s.id, Node: s.hub.cfg.NodeID, Agent: s.agentKey, Identity: s.authorization.Identity,
 			Messages: s.unackedRejects.unackedMessages(), CloseSessionError: &wire.Error{Code: r.code, Message: r.reason}, UnackedDispatches: s.listTrackedAttempts(),
@@ -361,16 +335,12 @@ func (s *session) cleanUp(ctx context.Context) {
 		s.sendToLeader(last)
 	}
 	s.closeSentToLeader = true
-	s.stopLogTimer()
 	s.upstreamMu.Unlock()
 	s.failOpenCalls()
 	s.hub.jobOutputs.detachSession(s)
 
 	s.hub.removeSession(s)
 	s.hub.metrics.connectionsClosed.WithLabelValues(r.code).Inc()
-	if r.finalMessage.Error != nil {
-		s.hub.abuseThrottle.penalizeProtocolError(s.agentKey, s.remoteAddr, r.finalMessage.Error)
-	}
 	level := slog.LevelInfo
 	if r.finalMessage.Error != nil {
 		level = slog.LevelWarn

@@ -18,7 +18,7 @@ import (
 func newDetachedSession(f wire.Format) (*session, *fakeLeader) {
 	l := newFakeLeader()
 	h := New(Config{NodeID: "n1", SendToLeader: l.recordEnvelopes, Registerer: prometheus.NewRegistry()})
-	return &session{hub: h, sessionIdentity: sessionIdentity{id: "s1", agentKey: "a1"}, wireFormat: f, announcedHello: newHello("a1"), sendQueue: sendQueue{writerActive: true}}, l
+	return &session{hub: h, id: "s1", agentKey: "a1", wireFormat: f, announcedHello: newHello("a1"), sendQueue: sendQueue{writerActive: true}}, l
 }
 
 // takeMessageSummaries returns a one-line summary of each message that the leader has received, and
@@ -94,7 +94,7 @@ func TestLogBatching(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		want(t, "later", l)
-		if s.logFlushTimer != nil || s.logBuffers != nil || s.bufferedLogBytes != 0 {
+		if s.logFlushScheduled || s.logBuffers != nil || s.bufferedLogBytes != 0 {
 			t.Error("the idle session still has a log timer or buffers")
 		}
 		relay(t, s, logMessage(1, 2, "z"))
@@ -206,7 +206,7 @@ func TestLogBatching(t *testing.T) {
 		synctest.Wait()
 		s.upstreamMu.Lock()
 		defer s.upstreamMu.Unlock()
-		if s.logFlushTimer != nil || s.logBuffers != nil || s.bufferedLogBytes != 0 {
+		if s.logFlushScheduled || s.logBuffers != nil || s.bufferedLogBytes != 0 {
 			t.Error("the idle session still has a log timer or buffers")
 		}
 	})
@@ -233,7 +233,6 @@ func TestLogBatching(t *testing.T) {
 		if len(l.takeMessageSummaries()) == 0 {
 			t.Error("no lines were forwarded to the leader")
 		}
-		s.stopLogTimer()
 	})
 
 	runSynctestCase(t, "flushes_before_the_session_closes", func(t *testing.T) {
@@ -526,7 +525,7 @@ func TestLogSubscriber(t *testing.T) {
 		f := s.hub.SubscribeLog(1)
 		const sent = logSubscriberQueueLen + 10
 		for i := range sent {
-			s.hub.logSubscribers.publish([]wire.Message{logMessage(1, 2, fmt.Sprint(i), "x")})
+			s.hub.publishLog(1, new(logMessage(1, 2, fmt.Sprint(i), "x")))
 		}
 		seen, dropped := 0, 0
 		for range logSubscriberQueueLen {
@@ -537,10 +536,10 @@ func TestLogSubscriber(t *testing.T) {
 		if seen != 2*logSubscriberQueueLen || dropped != 20 {
 			t.Errorf("got %d lines and %d dropped of %d, want 20 dropped and the rest received", seen, dropped, 2*sent)
 		}
-		s.hub.logSubscribers.publish([]wire.Message{logMessage(1, 2, "now")})
+		s.hub.publishLog(1, new(logMessage(1, 2, "now")))
 		assertJSONEqual(t, "afterwards", (<-f.C).DroppedLines, 0)
 		f.Close()
-		if s.hub.logSubscribers.subscriberCount.Load() != 0 || len(s.hub.logSubscribers.byJob) != 0 {
+		if s.hub.logSubscribers.count.Load() != 0 || len(s.hub.logSubscribers.byKey) != 0 {
 			t.Error("the closed subscriber is still registered")
 		}
 	})
@@ -549,7 +548,7 @@ func TestLogSubscriber(t *testing.T) {
 		s, _ := newDetachedSession(wire.JSON)
 		f := s.hub.SubscribeLog(1)
 		defer f.Close()
-		s.hub.logSubscribers.publish([]wire.Message{logMessage(1, 2, slices.Repeat([]string{strings.Repeat("x", 7<<10)}, 5)...)})
+		s.hub.publishLog(1, new(logMessage(1, 2, slices.Repeat([]string{strings.Repeat("x", 7<<10)}, 5)...)))
 		for _, want := range []int{2, 2, 1} {
 			assertJSONEqual(t, "lines", len((<-f.C).Lines), want)
 		}

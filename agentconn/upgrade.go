@@ -7,10 +7,10 @@ import (
 	"net"
 	"net/http"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/coder/websocket"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/obs"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -44,13 +44,12 @@ func (h *Hub) accept(w http.ResponseWriter, r *http.Request, a Authorization) {
 			"the request must offer the subprotocol "+strings.Join(wire.Subprotocols(), " or ")+" in Sec-WebSocket-Protocol")
 		return
 	}
-	h.delayAbusiveHost(r.RemoteAddr)
 	s := &session{
-		hub:                h,
-		sessionRequestInfo: sessionRequestInfo{remoteAddr: r.RemoteAddr, namespace: r.Header.Get(job.NamespaceHeader), authorization: a},
-		writerDone:         make(chan struct{}),
-		readerDone:         make(chan struct{}),
-		heartbeats:         heartbeatState{silenceTimeout: welcomeTimeout},
+		hub:        h,
+		remoteAddr: r.RemoteAddr, namespace: r.Header.Get(job.NamespaceHeader), authorization: a,
+		writerDone: make(chan struct{}),
+		readerDone: make(chan struct{}),
+		heartbeats: heartbeatState{silenceTimeout: welcomeTimeout},
 	}
 	recorder := &hijackRecorder{ResponseWriter: w}
 	conn, err := websocket.Accept(recorder, r, &websocket.AcceptOptions{
@@ -69,7 +68,7 @@ func (h *Hub) accept(w http.ResponseWriter, r *http.Request, a Authorization) {
 	conn.SetReadLimit(-1) // readFrame enforces the limit, so that it can send the agent an error
 	s.conn, s.socket = conn, recorder.conn
 	s.wireFormat, _ = wire.FormatForSubprotocol(conn.Subprotocol())
-	_ = s.socket.SetReadDeadline(time.Now().Add(h.cfg.HelloTimeout))
+	_ = s.socket.SetReadDeadline(time.Now().Add(helloTimeout))
 	h.metrics.connectionsOpened.Inc()
 	// Use a background context, because the session outlives the request. Timeouts are enforced
 	// with socket deadlines instead. With a cancelable context, the WebSocket library would need a
@@ -109,38 +108,7 @@ func offersSubprotocol(r *http.Request) bool {
 // can set deadlines on it.
 type hijackRecorder struct {
 	http.ResponseWriter
-	conn *discardLimitedConn
-}
-
-// discardLimitedConn wraps a WebSocket's underlying connection. After a protocol violation, it
-// limits how much input is read and how fast.
-type discardLimitedConn struct {
-	net.Conn
-
-	// discardingInput is set when the session is being closed for a protocol violation. The
-	// WebSocket library then keeps reading, and discards all input until it finds the agent's close
-	// frame. discardedBytes counts that input.
-	discardingInput atomic.Bool
-	discardedBytes  atomic.Int64
-}
-
-// maxDiscardedBytes is how much input may be discarded before Read returns an error.
-const maxDiscardedBytes = 2 * wire.MaxFrameSize
-
-// Read implements io.Reader.
-func (s *discardLimitedConn) Read(p []byte) (int, error) {
-	n, err := s.Conn.Read(p)
-	if !s.discardingInput.Load() {
-		return n, err
-	}
-	all := s.discardedBytes.Add(int64(n))
-	if all > maxDiscardedBytes {
-		return 0, net.ErrClosed
-	}
-	if all%(droppedLogBytesPerSecond/1000) < int64(n) { // throttle to droppedLogBytesPerSecond by sleeping 1 ms for each millisecond's worth of bytes
-		time.Sleep(time.Millisecond)
-	}
-	return n, err
+	conn net.Conn
 }
 
 // socketBufferSize is the size in bytes of each connection's read and write buffers. The size is
@@ -154,7 +122,7 @@ func (r *hijackRecorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	r.conn = &discardLimitedConn{Conn: conn}
+	r.conn = conn
 	if rw.Reader.Buffered()+rw.Writer.Buffered() == 0 {
 		rw = bufio.NewReadWriter(bufio.NewReaderSize(r.conn, socketBufferSize), bufio.NewWriterSize(conn, socketBufferSize))
 	}

@@ -2,9 +2,7 @@ package agentconn
 
 import (
 	"context"
-	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/chanutil"
@@ -86,54 +84,28 @@ func userMessageSize(p *wire.AgentMessage) int {
 	return len(p.Topic) + len(p.Data) + len(p.Bytes) + wire.ChunkOverheadBytes
 }
 
-// userMessageRegistry indexes a Hub's listeners by agent.
-type userMessageRegistry struct {
-	listenerCount atomic.Int64
-
-	mu      sync.RWMutex
-	byAgent map[string][]*UserMessageListener
-}
-
 // ListenForUserMessages returns a listener for the future messages that an agent sends while it is
 // connected to this node. The caller must call StopListening.
 func (h *Hub) ListenForUserMessages(agent model.Key) *UserMessageListener {
 	l := &UserMessageListener{agentKey: string(agent), messageAvailable: make(chan struct{}, 1)}
-	h.userMessageRegistry.mu.Lock()
-	defer h.userMessageRegistry.mu.Unlock()
-	if h.userMessageRegistry.byAgent == nil {
-		h.userMessageRegistry.byAgent = make(map[string][]*UserMessageListener)
-	}
-	h.userMessageRegistry.byAgent[l.agentKey] = append(slices.Clip(h.userMessageRegistry.byAgent[l.agentKey]), l)
-	h.userMessageRegistry.listenerCount.Add(1)
+	h.listeners.add(l.agentKey, l)
 	return l
 }
 
 // StopListening unregisters a listener.
-func (h *Hub) StopListening(l *UserMessageListener) {
-	h.userMessageRegistry.mu.Lock()
-	defer h.userMessageRegistry.mu.Unlock()
-	left := slices.DeleteFunc(slices.Clone(h.userMessageRegistry.byAgent[l.agentKey]), func(x *UserMessageListener) bool { return x == l })
-	if len(left) == 0 {
-		delete(h.userMessageRegistry.byAgent, l.agentKey)
-	} else {
-		h.userMessageRegistry.byAgent[l.agentKey] = left
-	}
-	h.userMessageRegistry.listenerCount.Add(-1)
-}
+func (h *Hub) StopListening(l *UserMessageListener) { h.listeners.remove(l.agentKey, l) }
 
 // handleUserMessage delivers a message from the agent to its listeners. If there are none, the
 // message is discarded.
 func (s *session) handleUserMessage(p *wire.AgentMessage) {
-	if s.hub.userMessageRegistry.listenerCount.Load() == 0 || !s.mayUseAgentID() {
+	if s.hub.listeners.count.Load() == 0 || !s.mayUseAgentID() {
 		return
 	}
 	p.Topic = sanitizeText(p.Topic, maxReasonBytes)
 	if len(p.Data) > 0 && !p.Data.Valid() {
 		p.Data, p.Bytes = nil, p.Data
 	}
-	s.hub.userMessageRegistry.mu.RLock()
-	defer s.hub.userMessageRegistry.mu.RUnlock()
-	for _, l := range s.hub.userMessageRegistry.byAgent[s.agentKey] {
+	for _, l := range s.hub.listeners.get(s.agentKey) {
 		s.hub.metrics.userMessagesDropped.Add(float64(l.add(p)))
 	}
 }

@@ -118,7 +118,7 @@ func (s *session) validateAndSanitizeMessage(kind wire.Kind, m *wire.Message) *c
 		return protocolViolationReason("unexpected_message", "this node cannot validate messages of kind "+kind.String(), websocket.StatusInternalError, false)
 	}
 	if !isValidAttempt(id, fence) {
-		return protocolViolationReason("invalid_message", kind.String()+" must include a job and a fence", websocket.StatusPolicyViolation, true)
+		return fatalViolation("invalid_message", kind.String()+" must include a job and a fence")
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func (s *session) validateAndSanitizeMessage(kind wire.Kind, m *wire.Message) *c
 func (s *session) validateHeartbeat(h *wire.Heartbeat) *closeReason {
 	sanitizeGauges(h)
 	if !areValidAttempts(h.HeldAttempts) || !areValidAttempts(h.UnackedResults) {
-		return protocolViolationReason("invalid_message", "each entry in heartbeat.held and heartbeat.outbox must include a job ID and a fencing token", websocket.StatusPolicyViolation, true)
+		return fatalViolation("invalid_message", "each entry in heartbeat.held and heartbeat.outbox must include a job ID and a fencing token")
 	}
 	if h.HighestDispatchSeq == 0 && s.usesDispatchNumbers() {
 		return protocolViolationReason("invalid_message", "heartbeat.last_dispatch_seq must be the highest dispatch_seq that the agent has received; "+
@@ -189,9 +189,9 @@ func (s *session) recordTwinVersion(version uint64) {
 // failure. It returns the error kind of that failure, or "" if the result was valid.
 func sanitizeResult(r *wire.Result) string {
 	isInvalidName := func(name string) bool { return model.ValidateStepName(name) != "" }
-	if len(r.Waits) > 0 && (r.Outcome != job.OutcomeSnoozed.String() || len(r.Waits) > job.MaxSteps || slices.ContainsFunc(r.Waits, isInvalidName)) {
-		replaceWithPermanentFailure(r, errorKindResultInvalid, "the result has an invalid waits field; the field requires the outcome snoozed, and may list at most %d step names", job.MaxSteps)
-		return errorKindResultInvalid
+	hasValidNames := len(r.Waits) <= job.MaxSteps && !slices.ContainsFunc(r.Waits, isInvalidName)
+	if !hasValidNames || len(r.Waits) > 0 && r.Outcome != job.OutcomeSnoozed.String() {
+		return replaceWithPermanentFailure(r, errorKindResultInvalid, "the result has an invalid waits field; the field requires the outcome snoozed, and may list at most %d step names", job.MaxSteps)
 	}
 	r.LastLogSeq, r.SnoozeMillis = min(max(r.LastLogSeq, 0), maxLogSeq), min(max(r.SnoozeMillis, 0), int64(job.MaxDuration))
 	r.RunMicros = min(max(r.RunMicros, 0), job.MaxDuration.Duration().Microseconds())
@@ -201,22 +201,17 @@ func sanitizeResult(r *wire.Result) string {
 		r.Error = nil
 	case job.OutcomeFailed.String(), job.OutcomeTimedOut.String(), job.OutcomeCancelled.String(), job.OutcomeSnoozed.String():
 	default:
-		replaceWithPermanentFailure(r, errorKindResultInvalid, "the agent reported the invalid outcome %q; it must be completed, failed, timed_out, cancelled or snoozed", textutil.ValidUTF8Prefix(r.Outcome, maxErrorKindBytes))
-		return errorKindResultInvalid
+		return replaceWithPermanentFailure(r, errorKindResultInvalid, "the agent reported the invalid outcome %q; it must be completed, failed, timed_out, cancelled or snoozed", textutil.ValidUTF8Prefix(r.Outcome, maxErrorKindBytes))
 	}
 	switch size := len(r.Result) + len(r.ResultBytes); {
 	case size > job.MaxPayloadBytes:
-		replaceWithPermanentFailure(r, errorKindResultTooLarge, "the result is %d bytes; the limit is %d", size, job.MaxPayloadBytes)
-		return errorKindResultTooLarge
+		return replaceWithPermanentFailure(r, errorKindResultTooLarge, "the result is %d bytes; the limit is %d", size, job.MaxPayloadBytes)
 	case len(r.Result) > 0 && len(r.ResultBytes) > 0:
-		replaceWithPermanentFailure(r, errorKindResultInvalid, "the agent set both result and result_bytes; only one is allowed")
-		return errorKindResultInvalid
+		return replaceWithPermanentFailure(r, errorKindResultInvalid, "the agent set both result and result_bytes; only one is allowed")
 	case len(r.Result) > 0 && !r.Result.Valid():
-		replaceWithPermanentFailure(r, errorKindResultInvalid, "the result is not valid UTF-8 JSON")
-		return errorKindResultInvalid
+		return replaceWithPermanentFailure(r, errorKindResultInvalid, "the result is not valid UTF-8 JSON")
 	case r.Result.Depth() > job.MaxJSONDepth:
-		replaceWithPermanentFailure(r, errorKindResultInvalid, "the result is nested more than %d levels deep", job.MaxJSONDepth)
-		return errorKindResultInvalid
+		return replaceWithPermanentFailure(r, errorKindResultInvalid, "the result is nested more than %d levels deep", job.MaxJSONDepth)
 	}
 	if r.Error == nil && r.Outcome == job.OutcomeFailed.String() {
 		r.Error = &wire.Failure{Kind: "error", Message: "the agent reported a failure without an error message"}
@@ -238,11 +233,12 @@ func sanitizeFailure(f *wire.Failure) {
 }
 
 // replaceWithPermanentFailure turns r into a failure that is not retried, because a retry would
-// probably produce the same invalid result.
-func replaceWithPermanentFailure(r *wire.Result, kind, format string, args ...any) {
+// probably produce the same invalid result. It returns kind.
+func replaceWithPermanentFailure(r *wire.Result, kind, format string, args ...any) string {
 	r.Outcome = job.OutcomeFailed.String()
 	r.Result, r.ResultBytes, r.Waits = nil, nil, nil
 	r.Error = &wire.Failure{Kind: kind, Message: fmt.Sprintf(format, args...), Permanent: true}
+	return kind
 }
 
 func sanitizeLogLines(lines []wire.LogLine) {

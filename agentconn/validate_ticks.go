@@ -3,6 +3,7 @@ package agentconn
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
@@ -12,12 +13,14 @@ import (
 // maxTimestampMillis is the end of the year 9999, in Unix milliseconds.
 const maxTimestampMillis = 253402300799999
 
-func isValidTimestamp(ms int64) bool { return ms >= 0 && ms <= maxTimestampMillis }
+func areValidTimestamps(ms ...int64) bool {
+	return slices.Min(ms) >= 0 && slices.Max(ms) <= maxTimestampMillis
+}
 
 // validateTicks sanitizes a tick report and describes its first problem. It returns "" if the report
 // is valid.
 func validateTicks(m *wire.TickReport) string {
-	if len(m.Ticks) > wire.MaxTicksPerReport || job.ValidateName(m.ScheduleName) != "" || !isValidTimestamp(m.NextPlannedMillis) {
+	if len(m.Ticks) > wire.MaxTicksPerReport || job.ValidateName(m.ScheduleName) != "" || !areValidTimestamps(m.NextPlannedMillis) {
 		return fmt.Sprintf("must have a valid schedule name, a valid timestamp in next_ms, and at most %d ticks", wire.MaxTicksPerReport)
 	}
 	for i := range m.Ticks {
@@ -36,7 +39,7 @@ func validateTick(t *wire.Tick) string {
 	switch err := action.UnmarshalText([]byte(t.Action)); {
 	case err != nil, action == 0, action == job.TickQueued, action == job.TickManual, action == job.TickBackfilled:
 		return "has an action that agents are not allowed to report"
-	case !isValidTimestamp(t.PreviousPlannedMillis), !isValidTimestamp(t.PlannedMillis), !isValidTimestamp(t.LastPlannedMillis), t.PreviousPlannedMillis >= t.PlannedMillis, t.LastPlannedMillis != 0 && t.LastPlannedMillis < t.PlannedMillis:
+	case !areValidTimestamps(t.PreviousPlannedMillis, t.PlannedMillis, t.LastPlannedMillis), t.PreviousPlannedMillis >= t.PlannedMillis, t.LastPlannedMillis != 0 && t.LastPlannedMillis < t.PlannedMillis:
 		return "has timestamps that are invalid or out of order"
 	case action.Fires() != (t.Job != nil):
 		return "must have a job for each tick that fired, and no job for any other tick"
@@ -50,7 +53,8 @@ func validateTickJob(j *wire.TickJob) string {
 	spec := model.Spec{Type: j.Type, Payload: j.Payload, PayloadBytes: j.PayloadBytes, MaxAttempts: j.MaxAttempts}
 	model.NormalizeSpec(&spec)
 	j.MaxAttempts = spec.MaxAttempts
-	if len(j.Payload)+len(j.PayloadBytes) > job.MaxLocalScheduleBytes || len(j.Payload) > 0 && !j.Payload.Valid() || len(model.ValidateSpec(&spec)) > 0 {
+	isMalformed := len(j.Payload) > 0 && !j.Payload.Valid()
+	if isMalformed || len(j.Payload)+len(j.PayloadBytes) > job.MaxLocalScheduleBytes || len(model.ValidateSpec(&spec)) > 0 {
 		return "has a job that is invalid or too large for a local schedule"
 	}
 	if len(j.Attempts) == 0 || len(j.Attempts) > wire.MaxTickAttempts {
@@ -64,7 +68,7 @@ func validateTickJob(j *wire.TickJob) string {
 	number := 0
 	for i := range j.Attempts {
 		at := &j.Attempts[i]
-		if at.Number <= number || at.Number > math.MaxInt32 || !isValidTimestamp(at.StartedUnixMillis) || !isValidTimestamp(at.FinishedUnixMillis) {
+		if at.Number <= number || at.Number > math.MaxInt32 || !areValidTimestamps(at.StartedUnixMillis, at.FinishedUnixMillis) {
 			return "has an attempt with an invalid number or timestamp"
 		}
 		number = at.Number

@@ -23,36 +23,19 @@ type sendQueue struct {
 	writerActive bool
 }
 
-// collectQueuedDispatchKeys returns the set of attempts whose dispatches are in the queue.
-func (q *sendQueue) collectQueuedDispatchKeys() map[attemptKey]bool {
-	all := make(map[attemptKey]bool)
-	for i := range q.msgs {
-		if d := q.msgs[i].Dispatch; d != nil {
-			all[attemptKey{d.Job, d.Fence}] = true
-		}
-	}
-	return all
-}
-
-// sendToAgent queues messages for the agent without blocking. If a dispatch would make the queue
-// exceed Config.MaxSendQueueBytes, the leader receives a reject for that dispatch instead. If the
-// queue exceeds its limit on the number of messages, the session is closed.
+// sendToAgent queues messages for the agent without blocking. The leader limits the bytes of
+// dispatches. If the queue exceeds its limit on the number of messages, the session is closed.
 func (s *session) sendToAgent(msgs []wire.Message) {
 	s.mu.Lock()
-	hasRejects := s.enqueue(msgs)
-	s.mu.Unlock()
-	if hasRejects {
-		s.sendQueuedRejects()
-	}
+	defer s.mu.Unlock()
+	s.enqueue(msgs)
 }
 
-// enqueue adds msgs to the send queue, and reports whether there are rejects to send to the leader.
-// s.mu must be held.
-func (s *session) enqueue(msgs []wire.Message) bool {
+// enqueue adds msgs to the send queue. s.mu must be held.
+func (s *session) enqueue(msgs []wire.Message) {
 	if s.closeReason != nil {
-		return false // the session is closing; its final envelope will list for the leader the dispatches that the agent may have received
+		return // the session is closing; its final envelope will list for the leader the dispatches that the agent may have received
 	}
-	var queued map[attemptKey]bool // the attempts with a queued dispatch; computed only if the queue is full
 	for _, m := range msgs {
 		switch {
 		case m.Welcome != nil:
@@ -62,7 +45,6 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 		case m.HeartbeatAck != nil:
 			s.heartbeats.lastAckedSeq = max(s.heartbeats.lastAckedSeq, m.HeartbeatAck.HeartbeatSeq)
 			s.heartbeats.lastAckedAt = time.Now()
-			s.undeliverableDispatches.pruneBeforeHeartbeat(m.HeartbeatAck.HeartbeatSeq)
 			s.attempts.untrack(m.HeartbeatAck.RevokedAttempts...)
 		case m.ResultAck != nil:
 			s.attempts.untrack(wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence})
@@ -76,30 +58,16 @@ func (s *session) enqueue(msgs []wire.Message) bool {
 			// session is announced again.
 			continue
 		case m.Dispatch != nil:
-			size, a := m.Msgsize(), attemptKey{m.Dispatch.Job, m.Dispatch.Fence}
-			if _, rejected := s.undeliverableDispatches.heartbeatSeqAtReject[a]; rejected {
-				continue
-			}
-			if !s.sendQueueHasRoom(size) {
-				if queued == nil {
-					queued = s.sendQueue.collectQueuedDispatchKeys()
-				}
-				if !queued[a] && s.attempts.states[a] == 0 { // do not reject a duplicate of a dispatch that is already queued or written
-					s.queueReject(m.Dispatch, rejectReasonQueueFull)
-				}
-				continue
-			}
-			s.sendQueue.unwrittenBytes += size
+			s.sendQueue.unwrittenBytes += m.Msgsize()
 		}
 		s.heartbeats.highestDispatchNumber = max(s.heartbeats.highestDispatchNumber, dispatchNumberOf(&m))
 		s.sendQueue.msgs = wire.AppendPooled(s.sendQueue.msgs, &m)
 		s.sendQueue.unwrittenMessages++
 	}
-	if s.sendQueue.unwrittenMessages > s.hub.cfg.MaxSendQueueMessages+2*s.agentSlots {
+	if s.sendQueue.unwrittenMessages > maxSendQueueMessages+2*s.agentSlots {
 		s.beginCloseLocked(closeReason{code: "slow_agent", reason: "the agent is reading too slowly", skipCloseHandshake: true})
 	}
 	s.startWriter()
-	return len(s.undeliverableDispatches.unsentRejects) > 0
 }
 
 // sendQueueHasRoom reports whether a message of the given size may be queued. s.mu must be held.
@@ -125,7 +93,7 @@ func dispatchNumberOf(m *wire.Message) uint64 {
 func (s *session) addNodeInfoToWelcome(w wire.Welcome) *wire.Welcome {
 	w.SessionID, w.NodeID, w.NodeURLs = s.id, s.hub.cfg.NodeID, s.hub.cfg.NodeURLs()
 	if w.HeartbeatIntervalMillis > 0 {
-		s.heartbeats.silenceTimeout = time.Duration(s.hub.cfg.MaxMissedHeartbeats) * time.Duration(w.HeartbeatIntervalMillis) * time.Millisecond
+		s.heartbeats.silenceTimeout = maxMissedHeartbeats * time.Duration(w.HeartbeatIntervalMillis) * time.Millisecond
 		_ = s.socket.SetReadDeadline(time.Now().Add(s.heartbeats.silenceTimeout))
 	}
 	return &w
@@ -140,7 +108,6 @@ func (s *session) takeSendQueue() ([]wire.Message, *closeReason) {
 	s.sendQueue = sendQueue{unwrittenMessages: len(msgs), writerActive: true}
 	s.writingPayloads.release()
 	s.writingPayloads, s.queuedPayloads = s.queuedPayloads, nil
-	s.undeliverableDispatches.warningLogged = false
 	for i := range msgs {
 		switch m := &msgs[i]; {
 		case m.Dispatch != nil:
@@ -160,9 +127,9 @@ func (s *session) setWriteDeadline() {
 	defer s.mu.Unlock()
 	switch {
 	case s.closeReason == nil:
-		_ = s.socket.SetWriteDeadline(time.Now().Add(s.hub.cfg.WriteTimeout))
+		_ = s.socket.SetWriteDeadline(time.Now().Add(writeTimeout))
 	case !s.closeReason.skipCloseHandshake:
-		_ = s.socket.SetWriteDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
+		_ = s.socket.SetWriteDeadline(time.Now().Add(closeTimeout))
 	}
 }
 
@@ -206,20 +173,16 @@ func (s *session) writeBatch(ctx context.Context, msgs []wire.Message, r *closeR
 	if r.waitForAgentToClose {
 		select {
 		case <-s.readerDone:
-		case <-time.After(min(s.hub.cfg.CloseTimeout, s.hub.cfg.StopTimeout) / 2):
+		case <-time.After(stopTimeout / 2):
 		}
 	}
 	s.closeGracefully(r)
 	return true
 }
 
-// closeGracefully performs the WebSocket close handshake, waiting at most CloseTimeout.
+// closeGracefully performs the WebSocket close handshake, waiting at most closeTimeout.
 func (s *session) closeGracefully(r *closeReason) {
-	_ = s.socket.SetDeadline(time.Now().Add(s.hub.cfg.CloseTimeout))
-	// After a protocol error, the node reads only a limited amount of further input. An oversized
-	// frame is the exception, because the agent may be unable to read the error until it has sent
-	// the whole frame.
-	s.socket.discardingInput.Store(r.finalMessage.Error != nil && r.webSocketStatus != websocket.StatusMessageTooBig)
+	_ = s.socket.SetDeadline(time.Now().Add(closeTimeout))
 	_ = s.conn.Close(r.webSocketStatus, textutil.ValidUTF8Prefix(r.reason, 120))
 	_ = s.socket.SetDeadline(time.Unix(1, 0))
 }
@@ -242,13 +205,11 @@ func (s *session) writeAsFrames(ctx context.Context, msgs []wire.Message) error 
 }
 
 // writeFrame writes msgs as one frame. If a message cannot be encoded, writeFrame logs and drops
-// that message, and sends each remaining message in a separate frame. If the dropped message is a
-// dispatch, the leader receives a reject for it.
+// that message, and sends each remaining message in a separate frame.
 func (s *session) writeFrame(ctx context.Context, buf *[]byte, msgs []wire.Message) (err error) {
 	if *buf, err = wire.AppendFrame((*buf)[:0], s.wireFormat, msgs); err != nil {
 		if len(msgs) == 1 {
 			s.hub.log.ErrorContext(ctx, "dropped a message that could not be encoded", obs.Agent(s.agentKey), slog.String("kind", msgs[0].Kind().String()), obs.Err(err))
-			s.rejectUnencodableDispatch(msgs[0].Dispatch)
 			return nil
 		}
 		for i := range msgs {

@@ -32,7 +32,7 @@ type agentLoadCache struct {
 // AgentLoad returns the leader's view of an agent's load, or false if it is unknown.
 func (r *Relay) AgentLoad(key model.Key) (api.AgentLoad, bool) {
 	leader := r.leadershipSnapshot.Load().leaderID
-	if leader == r.nodeID || leader == "" || r.mesh == nil {
+	if r.isLocal(leader) {
 		return r.scheduler.AgentLoad(key)
 	}
 	r.agentLoadCache.mu.Lock()

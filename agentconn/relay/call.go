@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"sync"
 
@@ -17,17 +18,9 @@ import (
 // agent is connected to. CallAgents passes the agents' chunks and replies to onMessage, one at a
 // time. It stops as soon as onMessage returns an error.
 func (r *Relay) CallAgents(ctx context.Context, req *agentconn.CallAgentsRequest, onMessage func(agent model.Key, m *wire.Message) error) error {
-	sink := replySink{cancelCall: func(error) {}, onMessage: onMessage}
-	if len(req.Agents) == 1 && req.Input == nil { // fast path: a single agent needs no fan-out and no shared cancellation
-		r.callAgentsOnNode(ctx, r.nodeIDOfAgent(req.Agents[0]), &perNodeCallRequest{agents: []model.Key{req.Agents[0].Key()}, call: &req.Call}, &sink)
-		if sink.callbackErr != nil {
-			return sink.callbackErr
-		}
-		return context.Cause(ctx)
-	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	sink.cancelCall = cancel
+	sink := replySink{cancelCall: cancel, onMessage: onMessage}
 	byNode := make(map[string]*perNodeCallRequest)
 	for _, a := range req.Agents {
 		node := r.nodeIDOfAgent(a)
@@ -96,25 +89,21 @@ func (c *perNodeCallRequest) closeInputReaders() {
 // replySink serializes the delivery of chunks and replies to the caller. The first error cancels
 // the call.
 type replySink struct {
-	cancelCall  context.CancelCauseFunc
-	mu          sync.Mutex
-	onMessage   func(agent model.Key, m *wire.Message) error
-	callbackErr error // first error from onMessage; nothing is delivered after it
+	cancelCall context.CancelCauseFunc
+	mu         sync.Mutex
+	onMessage  func(agent model.Key, m *wire.Message) error
 }
-
-// errCallerGone stops a stream whose caller no longer reads replies.
-var errCallerGone = errors.New("the caller stopped reading replies")
 
 func (s *replySink) deliver(ctx context.Context, agent model.Key, m *wire.Message) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.callbackErr != nil || ctx.Err() != nil {
+	if ctx.Err() != nil {
 		return false
 	}
-	if s.callbackErr = s.onMessage(agent, m); s.callbackErr != nil {
-		s.cancelCall(s.callbackErr)
+	if err := s.onMessage(agent, m); err != nil {
+		s.cancelCall(err)
 	}
-	return s.callbackErr == nil
+	return ctx.Err() == nil
 }
 
 // failureReply converts err to a failed reply on behalf of an agent that could not reply.
@@ -140,8 +129,9 @@ func (r *Relay) callAgentsOnNode(ctx context.Context, node string, request *perN
 	}
 	envs[0].Messages = []wire.Message{{Call: request.call}}
 	if len(request.inputReaders) > 0 {
-		id := r.callInputRegistry.add(request.inputReaders[0])
-		defer r.callInputRegistry.take(id)
+		id := rand.Text()
+		r.callInputs.Store(id, request.inputReaders[0])
+		defer r.callInputs.Delete(id)
 		envs[0].Session = id
 	}
 	err := func() error {
@@ -164,7 +154,7 @@ func (r *Relay) callAgentsOnNode(ctx context.Context, node string, request *perN
 						delete(unanswered, model.Key(envs[i].Agent))
 					}
 					if !sink.deliver(ctx, model.Key(envs[i].Agent), m) {
-						return errCallerGone
+						return context.Cause(ctx)
 					}
 				}
 			}
@@ -229,9 +219,9 @@ func (r *Relay) callAgent(ctx context.Context, agent model.Key, call *wire.Call,
 
 // serveCall calls this node's agents on behalf of another node.
 func (r *Relay) serveCall(ctx context.Context, from string, body []byte, send func([]byte) error) error {
-	envs, err := wire.DecodeEnvelopes(body, peerDecodeLimits())
-	if err != nil || len(envs) == 0 || len(envs[0].Messages) != 1 || envs[0].Messages[0].Call == nil {
-		return job.Errorf(job.Invalid, "invalid_request", "the request does not contain a call")
+	envs, err := decodeRequest(body, wire.KindCall)
+	if err != nil {
+		return err
 	}
 	charge := r.memory.NewCharge() // the payload stays in memory until all agents have replied
 	if !charge.Grow(memory.Input, int64(len(body))) {

@@ -22,5 +22,6 @@
 //	call.go           calls to agents on any node; call_input.go streams their input
 //	log_stream.go     live job logs; output.go streams job output
 //	user_messages.go  messages to and from agents
+//	stream.go         the encoding that those streams share
 //	queries.go        queries to the leader's scheduler; agent_load.go caches agent loads
 package relay

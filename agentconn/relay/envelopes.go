@@ -44,7 +44,7 @@ func (r *Relay) Deliver(envs []wire.Envelope) {
 		switch {
 		case node == r.nodeID:
 			r.hub.Deliver(envs)
-		case r.mesh == nil || !r.sendEnvelopes(node, methodEnvelopesFromLeader, term, envs):
+		case !r.sendEnvelopes(node, methodEnvelopesFromLeader, term, envs):
 			r.markNodeNeedsResync(node)
 		}
 	}

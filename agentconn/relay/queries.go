@@ -58,7 +58,7 @@ func (r *Relay) tenantsLocal(_ context.Context, request tenantsRequest) (respons
 // calls the handler locally instead.
 func queryLeader[Q, A any](ctx context.Context, r *Relay, method string, q Q, handler func(context.Context, Q) (A, error)) (a A, err error) {
 	leader := r.leadershipSnapshot.Load().leaderID
-	if leader == r.nodeID || leader == "" || r.mesh == nil {
+	if r.isLocal(leader) {
 		return handler(ctx, q)
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderQueryTimeout)

@@ -84,7 +84,7 @@ type Relay struct {
 
 	leadershipSnapshot atomic.Pointer[leadershipView]
 	agentLoadCache     agentLoadCache
-	callInputRegistry  callInputRegistry
+	callInputs         sync.Map // *agentconn.CallInputReader by ID, until the agents' node fetches it
 	idleHeartbeats     idleHeartbeatBatch
 
 	// These channels ask the Run method to resynchronize sessions. After a signal on resyncSoon,

@@ -158,8 +158,8 @@ func (r *Relay) Run(ctx context.Context) error {
 func (r *Relay) sendPendingAnnouncements(ctx context.Context) bool {
 	r.mu.Lock()
 	l := *r.leadershipSnapshot.Load()
-	announce := r.needsAnnounceToLeader && l.leaderID != "" && !time.Now().Before(r.announceNotBefore) &&
-		(l.leaderID == r.nodeID || r.mesh != nil && r.mesh.Connected(l.leaderID))
+	reachable := l.leaderID == r.nodeID || !r.isLocal(l.leaderID) && r.mesh.Connected(l.leaderID)
+	announce := r.needsAnnounceToLeader && reachable && !time.Now().Before(r.announceNotBefore)
 	if announce {
 		r.needsAnnounceToLeader = false
 	}

@@ -2,9 +2,7 @@ package relay
 
 import (
 	"context"
-	"encoding/binary"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -24,9 +22,9 @@ func (r *Relay) SendUserMessage(ctx context.Context, to *model.Agent, p *wire.Ag
 }
 
 func (r *Relay) serveSendUserMessage(ctx context.Context, _ string, body []byte) ([]byte, error) {
-	envs, err := wire.DecodeEnvelopes(body, peerDecodeLimits())
-	if err != nil || len(envs) != 1 || len(envs[0].Messages) != 1 || envs[0].Messages[0].AgentMessage == nil {
-		return nil, job.Errorf(job.Invalid, "invalid_request", "the request does not contain a message")
+	envs, err := decodeRequest(body, wire.KindAgentMessage)
+	if err != nil {
+		return nil, err
 	}
 	return nil, r.hub.SendUserMessage(ctx, model.Key(envs[0].Agent), envs[0].Messages[0].AgentMessage)
 }
@@ -35,32 +33,12 @@ func (r *Relay) serveSendUserMessage(ctx context.Context, _ string, body []byte)
 // until ctx is done. It calls onItem with each batch of messages. The "dropped" argument is the
 // number of messages that were lost before the batch.
 func (r *Relay) ListenForUserMessages(ctx context.Context, node string, agent model.Key, onItem func(messages []*wire.AgentMessage, dropped int) error) error {
-	if node == r.nodeID || node == "" || r.mesh == nil {
+	if r.isLocal(node) {
 		return r.streamLocalUserMessages(ctx, agent, onItem)
 	}
-	for b, err := range r.mesh.Stream(ctx, node, methodUserMessageStream, []byte(agent)) {
-		if err != nil {
-			return err
-		}
-		dropped, n := binary.Uvarint(b)
-		if n <= 0 {
-			return job.Errorf(job.Invalid, "invalid_response", "the number of dropped messages is missing")
-		}
-		msgs, err := wire.DecodeFrame(wire.Msgpack, b[n:], peerDecodeLimits())
-		if err != nil {
-			return err
-		}
-		var messages []*wire.AgentMessage
-		for i := range msgs {
-			if p := msgs[i].AgentMessage; p != nil {
-				messages = append(messages, p)
-			}
-		}
-		if err := onItem(messages, int(min(dropped, 1<<30))); err != nil {
-			return err
-		}
-	}
-	return nil
+	return r.receiveMessages(ctx, node, methodUserMessageStream, []byte(agent), func(m *wire.Message, dropped int) error {
+		return onItem([]*wire.AgentMessage{m.AgentMessage}, dropped)
+	})
 }
 
 func (r *Relay) streamLocalUserMessages(ctx context.Context, agent model.Key, onItem func(messages []*wire.AgentMessage, dropped int) error) error {
@@ -87,10 +65,6 @@ func (r *Relay) serveUserMessageStream(ctx context.Context, _ string, body []byt
 		for i, p := range messages {
 			msgs[i].AgentMessage = p
 		}
-		b, err := wire.AppendFrame(binary.AppendUvarint(nil, uint64(dropped)), wire.Msgpack, msgs) //nolint:gosec // not negative
-		if err != nil {
-			return err
-		}
-		return send(b)
+		return sendMessages(send, dropped, msgs...)
 	})
 }
