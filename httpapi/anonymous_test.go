@@ -78,7 +78,7 @@ func TestAnonymousBodiesLeaveRoomForOthers(t *testing.T) {
 		upload := func(size, sent int) net.Conn {
 			return send(fmt.Sprintf("POST /webhook HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", size, strings.Repeat(" ", sent)))
 		}
-		upload(300<<10, 299<<10)
+		upload(450<<10, 449<<10)
 		synctest.Wait()
 		for size, want := range map[int]int{100 << 10: http.StatusTooManyRequests, 4 << 10: http.StatusOK} {
 			if resp, err := http.ReadResponse(bufio.NewReader(upload(size, size)), nil); err != nil || resp.StatusCode != want {

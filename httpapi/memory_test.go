@@ -25,7 +25,9 @@ import (
 // charged when the test ends.
 func newLowMemoryTestAPI(t *testing.T) (*testAPI, *memory.Semaphore) {
 	s := memory.NewSemaphore(8 << 20)
-	a := newTestAPI(t, func(c *Config) { c.MemoryBudget = MemoryBudget{InFlight: s, MaxStreams: 1, MaxRequests: 1} })
+	a := newTestAPI(t, func(c *Config) {
+		c.MemoryBudget = MemoryBudget{InFlight: s, MaxStreams: 1, MaxRequests: 1, MaxPageBuilders: 1}
+	})
 	t.Cleanup(func() {
 		if n := s.Used(); n != 0 {
 			t.Errorf("%d bytes were not released", n)
@@ -163,18 +165,6 @@ func checkWaiterRetainsNoRow(t *testing.T, query string) {
 	all.Wait()
 }
 
-func TestUnpagedListsReserveMemory(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		a, r := newLowMemoryTestAPI(t)
-		defer fill(r, memory.Output)()
-		for _, path := range []string{"/v1/queues", "/v1/limits", "/v1/operations", "/v1/namespaces", "/v1/overview", "/v1/workflows/w/versions"} {
-			a.get(path).wantProblem(429, "memory_full")
-		}
-		a.get("/healthz").wantStatus(200)
-		a.get("/v1/jobs/" + a.submitJob().String()).wantStatus(200)
-	})
-}
-
 // fill leaves no room in s for the given priority.
 func fill(s *memory.Semaphore, p memory.Priority) (release func()) {
 	c := s.NewCharge()
@@ -199,5 +189,27 @@ func TestHTTP2RequestsAreLimited(t *testing.T) {
 		if after := status(2, "/v1/queues"); during != 429 || http1 != 200 || after != 200 {
 			t.Errorf("got status %d at the limit, %d over HTTP/1 and %d afterward; want 429, 200 and 200", during, http1, after)
 		}
+	})
+}
+
+func TestListsAreChargedForTheirSize(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a, r := newLowMemoryTestAPI(t)
+		a.post("/v1/jobs", largeSubmissionBody()).wantStatus(201)
+		defer fill(r, memory.Output)()
+		a.get("/v1/jobs").wantProblem(429, "memory_full")
+		a.get("/v1/queues").wantStatus(200)
+	})
+}
+
+func TestListsTakeTurns(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a, _ := newLowMemoryTestAPI(t)
+		a.restServer.NewExchange(nil, nil).StartPage()
+		for _, path := range []string{"/v1/queues", "/v1/limits", "/v1/operations", "/v1/namespaces", "/v1/overview", "/v1/workflows/w/versions"} {
+			a.get(path).wantProblem(429, "memory_full")
+		}
+		a.get("/healthz").wantStatus(200)
+		a.get("/v1/jobs/" + a.submitJob().String()).wantStatus(200)
 	})
 }

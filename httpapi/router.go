@@ -53,6 +53,7 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	x := a.restServer.NewExchange(rw, r)
 	x.Traceparent = traceparent.Sanitize(r.Header.Get(traceparent.Header))
 	defer x.Memory.Release()
+	defer x.EndPage()
 	defer a.auditRequest(x)
 	a.metrics.requestsInFlight.Inc()
 	defer a.metrics.requestsInFlight.Dec()
@@ -113,7 +114,7 @@ func (a *API) handlePanic(x *rest.Exchange, v any) {
 func (a *API) registerRoutes(routes []rest.Route) {
 	for i := range routes {
 		rt := &routes[i]
-		names, reserves, checkTarget := rt.QueryParamNames(), rt.ReservesListMemory(), a.targetCheckFor(rt)
+		names, buildsPage, checkTarget := rt.QueryParamNames(), rt.BuildsPage(), a.targetCheckFor(rt)
 		a.handle(rt.Pattern, func(x *rest.Exchange) error {
 			x.Route = rt
 			err := a.admit(x, names)
@@ -123,8 +124,8 @@ func (a *API) registerRoutes(routes []rest.Route) {
 			if err == nil && rt.IsRead() {
 				err = a.backend.AwaitMinIndex(x)
 			}
-			if err == nil && reserves {
-				err = x.ReserveEncodingMemory(rest.MaxPageBytes)
+			if err == nil && buildsPage {
+				err = x.StartPage()
 			}
 			if err == nil {
 				err = rt.Serve(x)

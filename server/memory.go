@@ -143,5 +143,8 @@ func withLinkMemoryLimits(b *memory.Budget, cfg peers.Config) peers.Config {
 // for other requests.
 func (s *Server) apiMemoryBudget() httpapi.MemoryBudget {
 	conns := s.socketLimits.MaxClientConns
-	return httpapi.MemoryBudget{InFlight: s.memoryBudget.InFlight, MaxRequests: int64(conns), MaxStreams: (conns + 1) / 2, NodeMemoryExhausted: s.memoryBudget.NearLimit}
+	return httpapi.MemoryBudget{
+		InFlight: s.memoryBudget.InFlight, NodeMemoryExhausted: s.memoryBudget.NearLimit, MaxRequests: int64(conns), MaxStreams: (conns + 1) / 2,
+		MaxPageBuilders: memoryShareBytes(s.memoryBudget, 16, 8, 512) / (4 * mib), // a page's rows and their encodings
+	}
 }

@@ -10,19 +10,21 @@ import (
 // when large ones have filled the semaphore. The limit on connections bounds their total.
 const FreeBytes = 16 << 10
 
-// Priority is the number of quarters of a Semaphore that a kind of data may fill. Work that is
+// Priority is the percentage of a Semaphore that a kind of data may fill. Work that is
 // closer to completion has a higher priority, so new work cannot keep accepted work from finishing.
 type Priority int64
 
 const (
-	// Low is for unauthenticated requests and long transfers.
-	Low Priority = iota + 1
+	// Transfer is for the buffers of artifact transfers, which can last a long time.
+	Transfer Priority = 25
+	// Anonymous is for unauthenticated requests, such as signed webhooks.
+	Anonymous Priority = 40
 	// Input is for request bodies.
-	Input
+	Input Priority = 50
 	// Output is for data that is about to be encoded for a client or an agent. It can wait.
-	Output
+	Output Priority = 75
 	// Unread is for data that is already in memory, and is discarded if it does not fit.
-	Unread
+	Unread Priority = 100
 )
 
 // Semaphore counts the bytes that a node holds for requests in flight. It is safe for concurrent
@@ -43,7 +45,7 @@ func (s *Semaphore) Limit(p Priority) int64 {
 	if s == nil {
 		return math.MaxInt64
 	}
-	return s.limit / 4 * int64(p)
+	return s.limit * int64(p) / 100
 }
 
 // Used returns the total of all charges. The semaphore must not be nil.

@@ -12,10 +12,10 @@ const quarter = 1 << 20
 func TestEachPriorityLeavesRoomForTheNext(t *testing.T) {
 	t.Parallel()
 	s := NewSemaphore(4 * quarter)
-	for p := Low; p <= Unread; p++ {
+	for _, p := range []Priority{Transfer, Anonymous, Input, Output, Unread} {
 		first, second := s.NewCharge(), s.NewCharge()
-		if !first.Grow(p, quarter) || second.Grow(p, FreeBytes+1) || !second.Grow(p, FreeBytes) {
-			t.Errorf("priority %d: want one more quarter to fit, and then only a small charge", p)
+		if !first.Grow(p, s.Limit(p)-s.Used()) || second.Grow(p, FreeBytes+1) || !second.Grow(p, FreeBytes) {
+			t.Errorf("priority %d: want room up to its limit, and then only for a small charge", p)
 		}
 	}
 }

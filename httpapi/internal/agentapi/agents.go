@@ -163,7 +163,6 @@ func (h *Handler) listAgents(x *rest.Exchange) error {
 // whole response in memory. The response can be very large: the list is not paginated by default,
 // and an agent's JSON can be several times the size of its stored record.
 func (h *Handler) streamAgentList(x *rest.Exchange, agents []*model.Agent, newest map[string]string, nextCursor string) {
-	x.Memory.Shrink(rest.MaxPageBytes)
 	x.Header().Set("Content-Type", rest.MediaJSON)
 	x.WriteHeader(http.StatusOK)
 	rc := http.NewResponseController(x.ResponseWriter)

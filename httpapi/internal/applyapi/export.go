@@ -24,7 +24,7 @@ func (h *Handler) export(x *rest.Exchange) (*api.ResourceExport, error) {
 			return nil, err
 		}
 	}
-	x.Memory.Release() // the tenant's running apply may need the memory before it can finish
+	x.EndPage() // an export can wait for minutes, and charges its own memory
 	files, size := map[string][]string{}, 0
 	err := h.limiter.run(x.Context(), x, func(ctx context.Context, t *task) error {
 		if err := t.takeTurn(ctx); err != nil {

@@ -18,8 +18,7 @@ func (h *Handler) download(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
-	x.Memory.Release()
-	if !x.Memory.Grow(memory.Low, transferMemoryBytes) {
+	if !x.Memory.Grow(memory.Transfer, transferMemoryBytes) {
 		return rest.ErrTooManyStreams
 	}
 	ctx, stop, err := x.RegisterLongRequest(x.Context())

@@ -45,7 +45,7 @@ func (h *Handler) upload(x *rest.Exchange) (*api.Artifact, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !x.Memory.Grow(memory.Low, transferMemoryBytes) {
+	if !x.Memory.Grow(memory.Transfer, transferMemoryBytes) {
 		return nil, rest.ErrTooManyStreams
 	}
 	ctx, stop, err := x.RegisterLongRequest(x.Context())

@@ -20,6 +20,8 @@ type MemoryBudget struct {
 	MaxRequests int64
 	// MaxStreams limits the open streams, calls and waiting requests.
 	MaxStreams int
+	// MaxPageBuilders limits the reads that load and encode a response concurrently.
+	MaxPageBuilders int
 	// NodeMemoryExhausted reports whether the heap is above its watermark. It may be nil.
 	NodeMemoryExhausted func() bool
 }
@@ -27,7 +29,7 @@ type MemoryBudget struct {
 const (
 	// EncodingCopies counts a response's rows, their JSON, and the encoder's copy of that JSON.
 	EncodingCopies = 3
-	// responseMemoryTimeout limits how long a read waits for the memory of its response.
+	// responseMemoryTimeout limits how long a read waits for its turn, or for the memory of its response.
 	responseMemoryTimeout = 5 * time.Second
 )
 
@@ -50,7 +52,7 @@ func (x *Exchange) NewCharge() memory.Charge { return x.server.MemoryBudget.InFl
 // TryReserveBodyMemory raises the request's charge to n bytes of input and reports whether it succeeded.
 func (x *Exchange) TryReserveBodyMemory(n int64) bool {
 	if x.AuthError != nil {
-		return x.Memory.Grow(memory.Low, n)
+		return x.Memory.Grow(memory.Anonymous, n)
 	}
 	return x.Memory.Grow(memory.Input, n)
 }
@@ -72,6 +74,26 @@ func (x *Exchange) ReserveEncodingMemory(size int) error {
 		defer cancel()
 	}
 	return x.Memory.Wait(ctx, EncodingCopies*int64(size))
+}
+
+// StartPage waits until the request may build a response of about MaxPageBytes. The size is not
+// known in advance, so these requests are limited by number until WriteBody charges the result.
+func (x *Exchange) StartPage() error {
+	select {
+	case x.server.pageBuilders <- struct{}{}:
+		x.buildsPage = true
+		return nil
+	case <-time.After(responseMemoryTimeout):
+		return ErrNoMemory
+	}
+}
+
+// EndPage lets another request build its response. WriteHeader calls it. It is idempotent.
+func (x *Exchange) EndPage() {
+	if x.buildsPage {
+		x.buildsPage = false
+		<-x.server.pageBuilders
+	}
 }
 
 // readWithReservation reads src into b and returns the buffer that holds the data. If b is too

@@ -3,6 +3,7 @@ package rest
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -38,8 +39,9 @@ type Exchange struct {
 	Created bool
 
 	// Memory is the charge for the request's body, and later for its response.
-	Memory memory.Charge
-	server *Server
+	Memory     memory.Charge
+	buildsPage bool // see StartPage
+	server     *Server
 	// Status is the HTTP status of the response, or 0 if the response has not started.
 	Status int
 	// IsLongRunning excludes the request from the duration metric.
@@ -100,6 +102,7 @@ func (x *Exchange) Require(required access.Permission, t access.Target) error {
 
 // WriteHeader implements http.ResponseWriter.
 func (x *Exchange) WriteHeader(status int) {
+	x.EndPage()
 	if x.Status == 0 {
 		x.Status = status
 	}
@@ -177,7 +180,11 @@ func (x *Exchange) WriteJSON(status int, v any) error {
 // WriteBody responds with the contents of b. If the response's ETag matches the request's
 // If-None-Match header, WriteBody responds with 304 Not Modified instead.
 func (x *Exchange) WriteBody(status int, media string, b *bytes.Buffer) {
-	if err := x.checkMaySendData(status); err != nil {
+	var err error
+	if x.buildsPage && status == http.StatusOK {
+		err = x.ReserveEncodingMemory(b.Len())
+	}
+	if err = cmp.Or(err, x.checkMaySendData(status)); err != nil {
 		x.WriteError(err)
 		return
 	}

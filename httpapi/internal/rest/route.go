@@ -138,14 +138,14 @@ func (rt *Route) HasParam(name string) bool {
 	return slices.ContainsFunc(rt.Params, func(p Param) bool { return p.Name == name })
 }
 
-// ReservesListMemory reports whether the router reserves the memory for one page before it calls the
+// BuildsPage reports whether the router calls Exchange.StartPage before it calls the
 // handler. The result is true for most GET routes, so the author of a new route does not have to
-// remember the reservation.
+// think about memory.
 //
-// The result is false for a route that can wait or stream, because such a route would hold the
-// memory for too long. Its handler must call ReserveEncodingMemory or TryReserveEncodingMemory
+// The result is false for a route that can wait or stream, because such a route would hold its
+// turn for too long. Its handler must call ReserveEncodingMemory or TryReserveEncodingMemory
 // itself.
-func (rt *Route) ReservesListMemory() bool {
+func (rt *Route) BuildsPage() bool {
 	names := rt.QueryParamNames()
 	switch {
 	case rt.Method != http.MethodGet || rt.ServedWithoutCluster || slices.Contains(names, "wait"):

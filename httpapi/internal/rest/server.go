@@ -1,8 +1,10 @@
 package rest
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
+	"math"
 	"net/http"
 
 	"github.com/orrery-io/orrery/internal/model"
@@ -16,12 +18,16 @@ type Server struct {
 	Quotas func(namespace string) model.QuotaLimits
 
 	log          *slog.Logger
+	pageBuilders chan struct{} // holds one element for each request between StartPage and EndPage
 	longRequests longRequestRegistry
 }
 
 // NewServer returns a Server that logs internal errors to log.
 func NewServer(memory MemoryBudget, log *slog.Logger) *Server {
-	return &Server{MemoryBudget: memory, log: log, longRequests: longRequestRegistry{cancelsByID: map[int64]context.CancelCauseFunc{}, byNamespace: map[string]int64{}}}
+	return &Server{
+		MemoryBudget: memory, log: log, pageBuilders: make(chan struct{}, cmp.Or(memory.MaxPageBuilders, math.MaxInt32)),
+		longRequests: longRequestRegistry{cancelsByID: map[int64]context.CancelCauseFunc{}, byNamespace: map[string]int64{}},
+	}
 }
 
 // NewResponse wraps the writer of one request. Release its Memory when the request ends.

@@ -74,9 +74,6 @@ func NewStream(x *Exchange, format string) *Stream {
 	}
 	x.IsLongRunning = true
 	x.WriteHeader(http.StatusOK)
-	if x.Request.Method == http.MethodGet { // otherwise, the body stays in memory
-		x.Memory.Release()
-	}
 	if x.Request.Method == http.MethodHead {
 		return nil
 	}

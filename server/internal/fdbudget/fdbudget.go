@@ -81,7 +81,8 @@ func Compute(ctx context.Context, b *memory.Budget, requested int, log *slog.Log
 		return l, err
 	}
 	open, _ := os.ReadDir("/dev/fd") // count the descriptors that are already open, such as inherited ones or those of an embedding program
-	desired := cmp.Or(requested, int(min(max((b.Limit()-memory.MinBudgetBytes)/connBytes, 256), 1<<16)))
+	available := b.Limit() - max(b.Limit()/4, memory.MinBudgetBytes)
+	desired := cmp.Or(requested, int(min(max(available/connBytes, 256), 1<<16)))
 	if l, err = allocateDescriptors(b, limit, len(open), desired); err != nil {
 		return l, err
 	}
