@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -45,10 +46,6 @@ type DatabaseUsage struct {
 	UnflushedBytes int64
 }
 
-// headroom returns the disk space that must stay free on top of the reserve. The space must be
-// enough for a backup, or for a transaction that rewrites every row.
-func (d DatabaseUsage) headroom() int64 { return d.UsedBytes + d.UnflushedBytes }
-
 // WriteAllowance limits how many bytes of commands may be written before the disk space is measured
 // again. Without this limit, a burst of commands could fill the disk between two measurements.
 type WriteAllowance struct {
@@ -68,38 +65,6 @@ func (w WriteAllowance) MaxUploadBytes(reserve int64) int64 {
 
 // UnlimitedWriteAllowance allows any number of bytes. It applies when the disk budget is disabled.
 var UnlimitedWriteAllowance = WriteAllowance{NewWorkBytes: math.MaxInt64, AnyWriteBytes: math.MaxInt64}
-
-// allowanceFor computes the Allowance from the current disk space. The allowance deliberately lets
-// writes go slightly past the thresholds of the Low and Full levels. Otherwise, small writes would
-// be rejected just short of a threshold, and the budget would never report that level.
-func allowanceFor(free, available, needed, reserve int64) WriteAllowance {
-	if reserve == 0 {
-		return UnlimitedWriteAllowance
-	}
-	// A command takes space in the Raft log, the write-ahead log and the database.
-	const copies = 3
-	return WriteAllowance{
-		NewWorkBytes:  (max(min(available-needed, free-reserve/2), 0) + reserve/4) / copies,
-		AnyWriteBytes: (max(min(available-reserve/2, free-reserve/4), 0) + reserve/8) / copies,
-	}
-}
-
-// measurement is the state of the disk at one point in time, in bytes.
-type measurement struct {
-	free      int64 // free space on the file system
-	temporary int64 // the size of Config.ScratchDir
-	reserve   int64
-	db        DatabaseUsage
-}
-
-// available returns the free space plus the space that can be reused, minus pending writes.
-func (m measurement) available() int64 {
-	return m.free + m.db.FreePageBytes + m.temporary - 2*m.db.UnflushedBytes
-}
-
-func (m measurement) allowance() WriteAllowance {
-	return allowanceFor(m.free, m.available(), m.reserve+m.db.headroom(), m.reserve)
-}
 
 // Config describes a budget. Dir is required.
 type Config struct {
@@ -131,14 +96,8 @@ type Config struct {
 // Budget tracks the available space of one data directory. Its methods are safe for concurrent use.
 type Budget struct {
 	cfg               Config
-	reserveBytes      atomic.Int64
-	freeBytes         atomic.Int64
-	requiredBytes     atomic.Int64 // the reserve plus the database's headroom
-	totalBytes        atomic.Int64
-	runningLow        atomic.Bool
-	level             atomic.Int32
 	latest            atomic.Pointer[measurement]
-	lastMeasuredLevel SpaceLevel    // the result of the latest complete check; used only by Run
+	checked           measurement   // the result of the latest complete check; used only by Run
 	scratchBytes      int64         // the size of Config.ScratchDir at the latest check; used only by Run
 	usageAtLastShrink DatabaseUsage // the database's usage at the latest call of ShrinkDatabase; used only by Run
 }
@@ -154,40 +113,40 @@ func New(cfg Config) (*Budget, error) {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	b := &Budget{cfg: cfg}
-	free, err := b.measureFreeSpace()
+	m, err := b.measure(context.Background(), false)
 	if err != nil {
 		return nil, err
 	}
-	if total := b.totalBytes.Load(); total > 0 && cfg.ReserveBytes >= total {
+	if total := m.total; total > 0 && cfg.ReserveBytes >= total {
 		return nil, fmt.Errorf("the disk reserve is %d MiB, but the file system of %s has only %d MiB; lower --disk-reserve, or omit it to use the default",
 			cfg.ReserveBytes>>20, cfg.Dir, total>>20)
 	}
-	b.level.Store(int32(classifyLevel(free, free, b.ReserveBytes(), b.ReserveBytes(), OK)))
-	b.latest.Store(&measurement{free: free, reserve: b.ReserveBytes()})
+	m.classify(new(measurement))
+	b.latest.Store(&m)
 	if cfg.Registerer != nil {
 		gauge := func(name, help string, value func() int64) {
 			cfg.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
 		}
-		gauge("orrery_disk_free_bytes", "Free space on the file system of the data directory.", b.freeBytes.Load)
+		gauge("orrery_disk_free_bytes", "Free space on the file system of the data directory.", b.FreeBytes)
 		gauge("orrery_disk_reserve_bytes", "Disk space reserved for work that has already been accepted.", b.ReserveBytes)
-		gauge("orrery_disk_needed_bytes", "Minimum available disk space required to accept new work. This is the disk reserve plus space for a copy of the database.", b.requiredBytes.Load)
+		gauge("orrery_disk_needed_bytes", "Minimum available disk space required to accept new work. This is the disk reserve plus space for a copy of the database.", func() int64 { return b.latest.Load().needed() })
 		gauge("orrery_disk_level", "0 if this node has enough disk space, 1 if it is low, 2 if it is full.", func() int64 { return int64(b.SpaceLevel()) })
 	}
 	return b, nil
 }
 
 // TotalBytes returns the size of the file system.
-func (b *Budget) TotalBytes() int64 { return b.totalBytes.Load() }
+func (b *Budget) TotalBytes() int64 { return b.latest.Load().total }
 
 // SpaceLevel returns the level as of the latest check.
-func (b *Budget) SpaceLevel() SpaceLevel { return SpaceLevel(b.level.Load()) }
+func (b *Budget) SpaceLevel() SpaceLevel { return b.latest.Load().level }
 
 // RunningLow gives early warning of the Low level. It reports whether the space above that level's
 // threshold is less than the threshold itself, or less than a tenth of the file system (at most 5 GiB).
-func (b *Budget) RunningLow() bool { return b.runningLow.Load() }
+func (b *Budget) RunningLow() bool { return b.latest.Load().runningLow }
 
 // FreeBytes returns the free space in bytes as of the latest check.
-func (b *Budget) FreeBytes() int64 { return b.freeBytes.Load() }
+func (b *Budget) FreeBytes() int64 { return b.latest.Load().free }
 
 // WriteAllowance returns the allowance as of the latest check.
 func (b *Budget) WriteAllowance() WriteAllowance { return b.latest.Load().allowance() }
@@ -210,10 +169,10 @@ func (b *Budget) RefreshWriteAllowance() {
 }
 
 // ReserveBytes returns the reserved space in bytes, or zero if the budget is disabled.
-func (b *Budget) ReserveBytes() int64 { return b.reserveBytes.Load() }
+func (b *Budget) ReserveBytes() int64 { return b.latest.Load().reserve }
 
 // MinFreeAfterBackup returns the bytes that must remain free after an automatic backup.
-func (b *Budget) MinFreeAfterBackup() int64 { return b.requiredBytes.Load() + b.ReserveBytes() }
+func (b *Budget) MinFreeAfterBackup() int64 { return b.latest.Load().needed() + b.ReserveBytes() }
 
 // Run checks the disk ten times a second until ctx is cancelled, and then returns nil.
 func (b *Budget) Run(ctx context.Context) error {
@@ -233,69 +192,49 @@ func (b *Budget) Run(ctx context.Context) error {
 	}
 }
 
-// measureFreeSpace returns the free space. It also updates the default reserve, because file systems can
-// be resized while they are mounted.
-func (b *Budget) measureFreeSpace() (int64, error) {
-	free, total, err := b.cfg.measureFileSystem(b.cfg.Dir)
-	if err != nil {
-		return 0, err
+// measure reads the file system and, if asked to, the database. It computes the default reserve each
+// time, because file systems can be resized while they are mounted.
+func (b *Budget) measure(ctx context.Context, withDatabase bool) (m measurement, err error) {
+	m.free, m.total, err = b.cfg.measureFileSystem(b.cfg.Dir)
+	m.reserve = max(cmp.Or(b.cfg.ReserveBytes, min(m.total/4, maxDefaultReserve)), 0)
+	if err == nil && m.reserve > 0 && withDatabase {
+		m.db, err = b.cfg.MeasureDatabase(ctx)
 	}
-	reserve := max(b.cfg.ReserveBytes, 0)
-	if b.cfg.ReserveBytes == 0 {
-		reserve = min(total/4, maxDefaultReserve) // 0 on file systems that report no size
+	return m, err
+}
+
+// measureAndMakeRoom measures the disk after shrinking the database and deleting expendable files, if
+// that is necessary.
+func (b *Budget) measureAndMakeRoom(ctx context.Context) (measurement, error) {
+	m, err := b.measure(ctx, b.cfg.MeasureDatabase != nil)
+	// Free pages count toward the size of a backup, because the backup copies them too.
+	if err == nil && m.free < m.needed()+m.db.FreePageBytes+m.reserve && b.shrinkIfWorthwhile(ctx, m.db, m.free) {
+		m, err = b.measure(ctx, true)
 	}
-	b.reserveBytes.Store(reserve)
-	b.freeBytes.Store(free)
-	b.totalBytes.Store(total)
-	return free, nil
+	// A deleted copy of the database disappears before its space is free, so use the larger of the
+	// current and previous sizes. Measure it after the free space, so that a growing copy counts in full.
+	scratch := dirSize(b.cfg.ScratchDir)
+	m.temporary, b.scratchBytes = max(b.scratchBytes, scratch), scratch
+	target := max(m.needed()+m.reserve/2-m.db.FreePageBytes-m.temporary, m.reserve)
+	if err == nil && m.free < target && b.cfg.DeleteExpendableFiles != nil {
+		b.cfg.DeleteExpendableFiles(ctx, target)
+		m.free, _, err = b.cfg.measureFileSystem(b.cfg.Dir)
+	}
+	return m, err
 }
 
 func (b *Budget) updateLevel(ctx context.Context) {
-	free, err := b.measureFreeSpace()
-	reserve := b.ReserveBytes()
-	var db DatabaseUsage
-	if err == nil && reserve > 0 && b.cfg.MeasureDatabase != nil {
-		db, err = b.cfg.MeasureDatabase(ctx)
-	}
-	needed := reserve + db.headroom()
-	// If there is too little space for a backup, shrink the database and measure again. Free pages
-	// count toward the size of a backup, because the backup copies them too.
-	if err == nil && free < needed+db.FreePageBytes+reserve && b.shrinkIfWorthwhile(ctx, db, free) {
-		if db, err = b.cfg.MeasureDatabase(ctx); err == nil {
-			free, err = b.measureFreeSpace()
-		}
-	}
-	// For temporary files, use the larger of the scratch directory's current and previous sizes.
-	// When a database copy is deleted, the file disappears before the file system frees its space.
-	// That space would otherwise briefly count as neither free nor temporary. Measure the directory
-	// after the free space, so that a copy that is growing is counted in full.
-	previous := b.scratchBytes
-	b.scratchBytes = dirSize(b.cfg.ScratchDir)
-	temporary := max(previous, b.scratchBytes)
-	if target := max(needed+reserve/2-db.FreePageBytes-temporary, reserve); err == nil && free < target && b.cfg.DeleteExpendableFiles != nil {
-		b.cfg.DeleteExpendableFiles(ctx, target)
-		free, err = b.measureFreeSpace()
-	}
+	m, err := b.measureAndMakeRoom(ctx)
 	if err != nil {
 		return // keep the previous level; if the disk is broken, failed writes will reveal the problem
 	}
-	b.requiredBytes.Store(needed)
-	m := measurement{free: free, temporary: temporary, reserve: reserve, db: db}
+	previous := b.checked
+	m.classify(&previous)
+	b.checked = m
 	b.latest.Store(&m)
-	available := m.available()
-	level := classifyLevel(free, available, needed, reserve, b.lastMeasuredLevel)
-	b.level.Store(int32(level))
-	margin := max(needed, min(b.totalBytes.Load()/10, maxWarningMargin))
-	if b.RunningLow() {
-		margin += margin / 8 // avoid switching back and forth
-	}
-	b.runningLow.Store(level != OK || available < needed+margin)
-	if level == b.lastMeasuredLevel {
-		return
-	}
-	b.lastMeasuredLevel = level
-	attrs := []any{slog.String("path", b.cfg.Dir), slog.Int64("free_bytes", free), slog.Int64("needed_bytes", needed)}
-	switch level {
+	attrs := []any{slog.String("path", b.cfg.Dir), slog.Int64("free_bytes", m.free), slog.Int64("needed_bytes", m.needed())}
+	switch m.level {
+	case previous.level:
 	case OK:
 		b.cfg.Log.InfoContext(ctx, "disk space is sufficient again", attrs...)
 	case Low:
@@ -320,32 +259,4 @@ func (b *Budget) shrinkIfWorthwhile(ctx context.Context, db DatabaseUsage, free 
 		b.cfg.Log.WarnContext(ctx, "failed to return free database pages to the file system", slog.Any("error", err))
 	}
 	return true
-}
-
-// classifyLevel returns the Level for two measurements of disk space:
-//   - free is the free space on the file system.
-//   - available is the same space plus the free pages inside the database.
-//
-// Each level has a separate threshold for each measurement, because the Raft log and the
-// write-ahead log cannot use the database's free pages.
-func classifyLevel(free, available, needed, reserve int64, old SpaceLevel) SpaceLevel {
-	if reserve == 0 {
-		return OK
-	}
-	// Returning to a better level requires some extra space. This margin keeps the level from
-	// switching back and forth near a threshold.
-	margin := func(l SpaceLevel) int64 {
-		if old >= l {
-			return reserve / 8
-		}
-		return 0
-	}
-	switch {
-	case available < reserve/2+margin(Full), free < reserve/4:
-		return Full
-	case available < needed+margin(Low), free < reserve/2:
-		return Low
-	default:
-		return OK
-	}
 }

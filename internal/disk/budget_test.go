@@ -173,7 +173,7 @@ func TestUploadsLeaveSpaceForNewWork(t *testing.T) {
 		m.free -= 2 * size // in the Raft log and in the database
 		m.db.UsedBytes += size
 	}
-	if level := classifyLevel(m.free, m.available(), m.reserve+m.db.headroom(), m.reserve, OK); level != OK || m.db.UsedBytes < 50<<20 {
-		t.Errorf("got level %d after %d MiB of uploads, want level 0 and at least 50 MiB", level, m.db.UsedBytes>>20)
+	if m.classify(new(measurement)); m.level != OK || m.db.UsedBytes < 50<<20 {
+		t.Errorf("got level %d after %d MiB of uploads, want level 0 and at least 50 MiB", m.level, m.db.UsedBytes>>20)
 	}
 }

@@ -22,5 +22,6 @@
 // At every level, the cluster still accepts small results and cancellations, and deletion
 // and retention keep working. Each restriction ends automatically when space is available again.
 //
-// budget.go computes the level. copies.go checks the space for temporary copies of the database.
+// budget.go measures the disk, and measurement.go has the thresholds.
+// copies.go checks the space for temporary copies of the database.
 package disk
