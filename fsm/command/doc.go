@@ -17,7 +17,7 @@
 //   - kinds.go: the table of all commands; version.go: the schema version that a command needs
 //   - job.go, schedule.go, run.go, batch.go and others: the commands, by resource
 //   - entry.go, scope.go, request.go, compress.go: the encoding of entries
-//   - result.go: results
+//   - result.go: results; subjects.go: the jobs that a command changes or submits
 //   - full_disk.go: the commands that are allowed while the disk is full
 package command
 

@@ -27,7 +27,7 @@
 // # Files
 //
 //   - db.go: opening; read_only.go: opening without changing files; schema_check.go: schema checks
-//   - read.go: queries and lookups; write.go: transactions
+//   - read.go: queries and lookups; documents.go: reading and editing whole rows; write.go: transactions
 //   - generation.go, stamp.go, quarantine.go: the data directory
 //   - copy.go: consistent copies; file.go: working on files that are not in use
 //   - space.go: checkpoints and releasing disk space

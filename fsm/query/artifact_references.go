@@ -1,12 +1,11 @@
 package query
 
 import (
-	"bytes"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
-	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/internal/expiry"
@@ -77,22 +76,14 @@ func (s *referenceScan) inReadTx(ctx context.Context, f func() error) error {
 
 // scanCurrentWork scans the definitions and the unfinished jobs and runs.
 func (s *referenceScan) scanCurrentWork(ctx context.Context) error {
-	for _, source := range []struct {
-		query string
-		scan  func(ctx context.Context, doc []byte) error
-	}{
-		{sqlScheduleDocs, s.scanSchedule},
-		{sqlWorkflowDocs, s.scanWorkflow},
-		{sqlTwinDocs, s.scanTwin},
-		{sqlOpenRunDocs, s.scanRun},
-		{sqlOpenJobDocs, s.scanJob},
-		{sqlPendingJobDocs, s.scanJob},
-	} {
-		if err := s.eachDoc(ctx, record.WithJobPayloads(source.query), nil, func(doc []byte) error { return source.scan(ctx, doc) }); err != nil {
-			return err
-		}
-	}
-	return nil
+	return errors.Join(
+		s.eachDoc(ctx, scanRow(s, func(x *model.Schedule) string { return x.Namespace }), sqlScheduleDocs),
+		s.eachDoc(ctx, scanRow(s, func(t *model.Twin) string { return t.Namespace }), sqlTwinDocs),
+		s.eachDoc(ctx, s.scanWorkflow, sqlWorkflowDocs),
+		s.eachDoc(ctx, s.scanRun, sqlOpenRunDocs),
+		s.eachDoc(ctx, s.scanJob, record.WithJobPayloads(sqlOpenJobDocs)),
+		s.eachDoc(ctx, s.scanJob, record.WithJobPayloads(sqlPendingJobDocs)),
+	)
 }
 
 // scanReferrers scans the rows that are indexed under a hash, for as long as needed returns true.
@@ -125,39 +116,27 @@ func (s *referenceScan) scanReferrer(ctx context.Context, kind expiry.Kind, id j
 	}
 	query, scan := sqlRunDoc, s.scanRun
 	if kind == expiry.Batch {
-		query, scan = sqlBatchDoc, s.scanBatch
+		query, scan = sqlBatchDoc, scanRow(s, func(b *model.Batch) string { return b.Namespace })
 	}
 	return s.inReadTx(ctx, func() error {
-		return s.eachDoc(ctx, query, []any{id}, func(doc []byte) error { return scan(ctx, doc) })
+		return s.eachDoc(ctx, scan, query, id)
 	})
 }
 
 // eachDoc calls f for each document of a query. It stops when every candidate has a reference.
-func (s *referenceScan) eachDoc(ctx context.Context, query string, args []any, f func(doc []byte) error) error {
+func (s *referenceScan) eachDoc(ctx context.Context, f docScanner, query string, args ...any) error {
 	return database.QueryRows(ctx, s.tx, query, args, func(r database.RowScanner) (bool, error) {
 		doc, err := r.ScanDoc()
 		if err == nil {
-			err = f(doc)
+			err = f(ctx, doc)
 		}
 		return len(s.unreferenced) > 0, err
 	})
 }
 
-// scanRow marks the references in one document. It decodes the document only if it may have any.
-func scanRow[T any, P record.DocumentPtr[T]](s *referenceScan, doc []byte, namespace func(*T) string) error {
-	if !bytes.Contains(doc, []byte(api.DigestPrefix)) {
-		return nil
-	}
-	row, err := record.DecodeDoc[T, P](doc)
-	if err == nil {
-		s.markReferences(namespace(row), doc)
-	}
-	return err
-}
-
 func (s *referenceScan) scanJob(_ context.Context, doc []byte) error {
 	doc, err := record.DecompressDoc(doc)
-	if err != nil || !bytes.Contains(doc, []byte(api.DigestPrefix)) {
+	if err != nil || !expiry.MayHaveDigests(doc) {
 		return err
 	}
 	j, err := record.DecodeDoc[model.Job](doc)
@@ -173,18 +152,6 @@ func (s *referenceScan) markJobReferences(j *model.Job) error {
 	doc, err := withoutLogs.MarshalMsg(nil)
 	s.markReferences(j.Namespace, doc)
 	return err
-}
-
-func (s *referenceScan) scanBatch(_ context.Context, doc []byte) error {
-	return scanRow(s, doc, func(b *model.Batch) string { return b.Namespace })
-}
-
-func (s *referenceScan) scanSchedule(_ context.Context, doc []byte) error {
-	return scanRow(s, doc, func(x *model.Schedule) string { return x.Namespace })
-}
-
-func (s *referenceScan) scanTwin(_ context.Context, doc []byte) error {
-	return scanRow(s, doc, func(t *model.Twin) string { return t.Namespace })
 }
 
 func (s *referenceScan) scanWorkflow(ctx context.Context, doc []byte) error {
@@ -211,15 +178,32 @@ func (s *referenceScan) scanRun(ctx context.Context, doc []byte) error {
 }
 
 func (s *referenceScan) scanDocs(ctx context.Context, namespace, query string, arg any) error {
-	return s.eachDoc(ctx, query, []any{arg}, func(doc []byte) error {
+	return s.eachDoc(ctx, func(_ context.Context, doc []byte) error {
 		s.markReferences(namespace, doc)
 		return nil
-	})
+	}, query, arg)
 }
 
 // markReferences removes each digest that appears in doc from the unreferenced artifacts.
 func (s *referenceScan) markReferences(namespace string, doc []byte) {
 	for digest := range expiry.Digests(doc) {
 		delete(s.unreferenced, model.KeyOf(namespace, digest))
+	}
+}
+
+// docScanner marks the references in one document.
+type docScanner func(ctx context.Context, doc []byte) error
+
+// scanRow returns a docScanner that decodes a document only if it may have references.
+func scanRow[T any, P record.DocumentPtr[T]](s *referenceScan, namespace func(*T) string) docScanner {
+	return func(_ context.Context, doc []byte) error {
+		if !expiry.MayHaveDigests(doc) {
+			return nil
+		}
+		row, err := record.DecodeDoc[T, P](doc)
+		if err == nil {
+			s.markReferences(namespace(row), doc)
+		}
+		return err
 	}
 }

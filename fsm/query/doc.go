@@ -5,6 +5,7 @@
 // call fsm.Machine.Flush first or follow the feed. Tests compare the plans of frequent queries with
 // testdata/plans.txt.
 //
+//   - reader.go: locking and helpers that all queries share
 //   - jobs.go: listing and counting jobs
 //   - search.go, search_source.go: choosing indexes for a filter and merging their results
 //   - ready.go, due.go: pending, scheduled, expiring and active jobs, for the scheduler

@@ -3,6 +3,7 @@ package query
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -51,6 +52,36 @@ func TestSearchStopsWhenCanceled(t *testing.T) {
 		cancel()
 		if !errors.Is(err, context.Canceled) {
 			t.Errorf("%s: got %v after cancellation, want context.Canceled", name, err)
+		}
+	}
+}
+
+// The names are prefixes of each other, and the default namespace's queues lie between the others.
+func TestSearchByPlaceAgreesWithTheFilter(t *testing.T) {
+	t.Parallel()
+	var jobs []*model.Job
+	namespaces, names := []string{"", "a", "ab"}, []string{"a", "ab", "b"}
+	for i := range 54 {
+		j := testJob(job.ID(i+1), []job.State{job.Pending, job.Failed}[i/27], func(s *model.Spec) { s.Queue, s.Type, s.Batch = names[i%3], names[i/3%3], 99 })
+		j.Namespace, j.ErrorGroup = namespaces[i/9%3], names[i%2]
+		jobs = append(jobs, j)
+	}
+	r := newTestReader(t, jobs...)
+	r.live.Tables.Namespaces.Put("a", &model.Namespace{Name: "a"})
+	slices.Reverse(jobs)
+	filters := []model.JobFilter{{Batches: []job.ID{99}, ErrorGroup: "a"}}
+	lists := [][]string{nil, {"a"}, {"ab"}, {"b", "aa", "a"}}
+	for i := range 48 {
+		filters = append(filters, model.JobFilter{Namespace: namespaces[i/16], Queues: lists[i%4], Types: lists[i/4%4]})
+	}
+	for _, f := range filters {
+		want := slices.DeleteFunc(slices.Clone(jobs), func(j *model.Job) bool { return !f.Matches(j) })
+		page, err := r.ListJobs(t.Context(), f, 0, 100, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !slices.EqualFunc(page.Jobs, want, func(a, b *model.Job) bool { return a.ID == b.ID }) || f.Batches == nil && page.ScannedJobCount > 0 {
+			t.Errorf("%q in namespace %q: got %d jobs after scanning %d, want %d", f.String(), f.Namespace, len(page.Jobs), page.ScannedJobCount, len(want))
 		}
 	}
 }
