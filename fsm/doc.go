@@ -65,7 +65,6 @@
 // Each subpackage imports only the subpackages listed after it.
 //
 //   - query: lists, searches and the scheduler's indexes
-//   - cost: estimates of the memory and disk space that commands use
 //   - feed: the event feed
 //   - backupfile: the backup file format
 //   - integrity: hashing and consistency checks
