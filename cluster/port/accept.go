@@ -19,7 +19,7 @@ import (
 // acceptConn starts the handshake of an inbound connection, which must finish within
 // Config.HandshakeTimeout.
 func (p *Port) acceptConn(c net.Conn) {
-	tcp := newTCPConn(c)
+	tcp := withTCPTimeouts(c)
 	_ = tcp.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
 	host, _, _ := net.SplitHostPort(c.RemoteAddr().String())
 	p.handshakeLimiter.add(tcp, host)
@@ -34,7 +34,7 @@ func (p *Port) acceptConn(c net.Conn) {
 
 // serverHandshake authenticates the peer and then calls exchangeHellos. If the connection is rejected,
 // it returns the reason and any error that explains it.
-func (p *Port) serverHandshake(tcp *tcpConn) (rejectReason string, _ error) {
+func (p *Port) serverHandshake(tcp net.Conn) (rejectReason string, _ error) {
 	limiter := &handshakeSizeLimiter{Conn: tcp}
 	c := &Conn{Conn: tls.Server(limiter, p.serverTLSConfig), tcp: tcp, port: p}
 	err := c.HandshakeContext(p.ctx)
@@ -141,7 +141,7 @@ func IsForeignCluster(a, b string) bool { return a != b && a != "" && b != "" }
 // The method then drains the connection's input and waits briefly for the peer to close. Closing a
 // TCP connection with unread input could discard the TLS alert or HTTP error before the peer reads
 // it.
-func (p *Port) sendHandshakeError(c *tcpConn, err error) {
+func (p *Port) sendHandshakeError(c net.Conn, err error) {
 	if e, ok := errors.AsType[tls.RecordHeaderError](err); ok && e.Conn != nil && looksLikeHTTP(e.RecordHeader) {
 		_, _ = io.WriteString(c, "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n"+
 			"This is the cluster port, which Orrery nodes use to communicate with each other. The API uses a different port, 7700 by default.\n")
@@ -160,8 +160,8 @@ const (
 )
 
 // closeWriteAndDrain half-closes the connection and waits briefly for the peer to close its side.
-func closeWriteAndDrain(c *tcpConn) {
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
+func closeWriteAndDrain(c net.Conn) {
+	if half, ok := c.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
 		return
 	}
 	_ = c.SetReadDeadline(time.Now().Add(closeDrainTimeout))

@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
-	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/cluster/keyring"
@@ -13,7 +12,7 @@ import (
 // Conn is an authenticated connection to another node. It implements net.Conn.
 type Conn struct {
 	*tls.Conn
-	tcp  *tcpConn
+	tcp  net.Conn
 	port *Port
 	// Peer is the identity in the remote node's certificate.
 	Peer keyring.Peer
@@ -23,24 +22,18 @@ type Conn struct {
 // unacknowledged for longer than d. It also fails if the peer's receive window stays closed for
 // that long. The default is 5s. On systems without this option, SetUserTimeout does nothing.
 func (c *Conn) SetUserTimeout(d time.Duration) {
-	if tcp, ok := c.tcp.Conn.(*net.TCPConn); ok {
+	if tcp, ok := c.tcp.(*net.TCPConn); ok {
 		setUserTimeout(tcp, d)
 	}
 }
 
-// Close closes the connection. It may be called more than once.
+// Close closes the connection. It may be called more than once. It sends no TLS close_notify alert,
+// because that write could block, and every protocol on the port frames its own messages.
 func (c *Conn) Close() error {
-	c.port.untrackConn(c)
-	c.tcp.closing.Store(true)
-	return c.Conn.Close()
-}
-
-// tcpConn is the TCP connection underneath TLS. Closing a TLS connection writes a close_notify
-// alert, and that write can block if the peer has stopped reading. During Close, tcpConn therefore
-// shortens the write deadline.
-type tcpConn struct {
-	net.Conn
-	closing atomic.Bool
+	c.port.mu.Lock()
+	defer c.port.mu.Unlock()
+	delete(c.port.conns, c)
+	return c.tcp.Close()
 }
 
 // maxHandshakeBytes limits how much is read from a peer before the peer has proved that it has the
@@ -69,15 +62,6 @@ func (h *handshakeSizeLimiter) Read(b []byte) (int, error) {
 	return n, err
 }
 
-const closeNotifyTimeout = 200 * time.Millisecond
-
-func (c *tcpConn) SetWriteDeadline(t time.Time) error {
-	if deadline := time.Now().Add(closeNotifyTimeout); c.closing.Load() && t.After(deadline) {
-		t = deadline
-	}
-	return c.Conn.SetWriteDeadline(t)
-}
-
 // TCP settings for detecting a dead peer.
 const (
 	keepAliveIdle     = 10 * time.Second // idle time before the first probe
@@ -86,13 +70,13 @@ const (
 	tcpUserTimeout    = 5 * time.Second // see Conn.SetUserTimeout
 )
 
-// newTCPConn enables keepalives and a user timeout. These make the connection fail quickly if the
+// withTCPTimeouts enables keepalives and a user timeout. These make the connection fail quickly if the
 // peer dies or the network is partitioned. Without them, TCP would keep retransmitting for minutes.
 // TCP's growing retransmission backoff would also delay recovery after the network returns.
-func newTCPConn(c net.Conn) *tcpConn {
+func withTCPTimeouts(c net.Conn) net.Conn {
 	if tcp, ok := c.(*net.TCPConn); ok {
 		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepAliveIdle, Interval: keepAliveInterval, Count: keepAliveCount})
 		setUserTimeout(tcp, tcpUserTimeout)
 	}
-	return &tcpConn{Conn: c}
+	return c
 }

@@ -82,7 +82,7 @@ func (p *Port) dial(ctx context.Context, proto, addr, wantNode string) (*Conn, e
 	if err != nil {
 		return nil, dialError(ErrUnreachable, err, "cannot reach %s at %s: %s", describeNode(wantNode), addr, netErrorText(err))
 	}
-	conn := newTCPConn(raw)
+	conn := withTCPTimeouts(raw)
 	_ = conn.SetDeadline(time.Now().Add(p.cfg.HandshakeTimeout))
 	// When ctx is done, interrupt the handshake by closing the connection. Setting an expired
 	// deadline would be unreliable, because a later call could overwrite the deadline.
@@ -102,7 +102,7 @@ func (p *Port) dial(ctx context.Context, proto, addr, wantNode string) (*Conn, e
 }
 
 // clientHandshake performs the TLS handshake and the hello exchange for an outbound connection.
-func (p *Port) clientHandshake(ctx context.Context, c *tcpConn, proto, addr, wantNode string) (*Conn, error) {
+func (p *Port) clientHandshake(ctx context.Context, c net.Conn, proto, addr, wantNode string) (*Conn, error) {
 	conn := tls.Client(c, p.cfg.Keyring.ClientConfig(p.cfg.NodeID, proto))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, p.handshakeError(addr, wantNode, err)

@@ -110,15 +110,11 @@ func (p *Port) Listener(proto string) net.Listener {
 // connections, and returns nil. An error means that the listener failed and the port no longer
 // accepts connections.
 func (p *Port) Run(ctx context.Context) error {
-	ctx, stop := context.WithCancel(ctx)
 	var work sync.WaitGroup
-	defer func() {
-		stop()
-		p.Close()
-		work.Wait()
-	}()
-	work.Go(func() { p.closeRevokedConns(ctx) })
-	work.Go(func() { <-ctx.Done(); _ = p.tcpListener.Close() })
+	defer work.Wait()
+	defer p.Close()
+	work.Go(func() { p.closeRevokedConns(p.ctx) })
+	defer context.AfterFunc(ctx, func() { _ = p.tcpListener.Close() })()
 
 	var pause time.Duration
 	for {
@@ -163,12 +159,6 @@ func (p *Port) trackConn(c *Conn) bool {
 	return true
 }
 
-func (p *Port) untrackConn(c *Conn) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.conns, c)
-}
-
 // closeRevokedConns watches the keyring until ctx is done. Whenever a key is removed, it closes the
 // connections whose peer authenticated with that key.
 func (p *Port) closeRevokedConns(ctx context.Context) {
@@ -185,7 +175,7 @@ func (p *Port) closeRevokedConns(ctx context.Context) {
 	}
 }
 
-// abortConns closes the matching connections without a TLS close_notify alert, and returns their number.
+// abortConns closes the matching connections and returns their number.
 func (p *Port) abortConns(match func(*Conn) bool) (n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
