@@ -8,7 +8,6 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"fmt"
-	"math/big"
 	"net"
 	"time"
 )
@@ -35,27 +34,8 @@ func deriveHTTPSCA(keyID string, seed, serial []byte) (*httpsCA, error) {
 	if err != nil {
 		return nil, fmt.Errorf("derive the HTTPS CA's key: %w", err)
 	}
-	serial[0] = serial[0]&0x7f | 0x40 // make the serial number positive and of fixed length
-	template := &x509.Certificate{
-		SerialNumber:          new(big.Int).SetBytes(serial),
-		Subject:               pkix.Name{CommonName: "Orrery HTTPS CA " + keyID},
-		SubjectKeyId:          serial,
-		NotBefore:             certNotBefore,
-		NotAfter:              certNotAfter,
-		IsCA:                  true,
-		BasicConstraintsValid: true,
-		KeyUsage:              x509.KeyUsageCertSign,
-	}
-	// Without a random source, the signature is deterministic (RFC 6979).
-	der, err := x509.CreateCertificate(nil, template, template, key.Public(), key)
-	if err != nil {
-		return nil, fmt.Errorf("create the HTTPS CA's certificate: %w", err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		return nil, fmt.Errorf("parse the HTTPS CA's certificate: %w", err)
-	}
-	return &httpsCA{cert: cert, key: key}, nil
+	cert, err := selfSignCA(&x509.Certificate{Subject: pkix.Name{CommonName: "Orrery HTTPS CA " + keyID}}, serial, key)
+	return &httpsCA{cert: cert, key: key}, err
 }
 
 // HTTPSCAs returns the DER certificate of each key's CA for the HTTP API, starting with the key in
@@ -91,18 +71,15 @@ func (r *Ring) IssueHTTPSCert(hosts []string, now time.Time) (*tls.Certificate, 
 			template.DNSNames = append(template.DNSNames, host)
 		}
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, ca.cert, private.Public(), ca.key)
+	cert, err := signLeaf(template, private, ca.cert, ca.key)
 	if err != nil {
-		return nil, fmt.Errorf("issue the HTTPS certificate: %w", err)
-	}
-	cert := &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}
-	if cert.Leaf, err = x509.ParseCertificate(der); err != nil {
-		return nil, fmt.Errorf("issue the HTTPS certificate: %w", err)
+		return nil, err
 	}
 	for _, other := range keys[1:] {
 		cross := *ca.cert
 		cross.SerialNumber = nil // choose a random one
-		if der, err = x509.CreateCertificate(rand.Reader, &cross, other.https.cert, ca.key.Public(), other.https.key); err != nil {
+		der, err := x509.CreateCertificate(rand.Reader, &cross, other.https.cert, ca.key.Public(), other.https.key)
+		if err != nil {
 			return nil, fmt.Errorf("cross-sign the HTTPS CA: %w", err)
 		}
 		cert.Certificate = append(cert.Certificate, der)

@@ -1,6 +1,7 @@
 package keyring
 
 import (
+	"crypto"
 	"crypto/ed25519"
 	"crypto/hkdf"
 	"crypto/rand"
@@ -77,26 +78,10 @@ func deriveClusterKey(secret []byte) (*clusterKey, error) {
 	if firstErr != nil {
 		return nil, firstErr
 	}
-	serial[0] = serial[0]&0x7f | 0x40 // make the serial number positive and of fixed length
 	k := &clusterKey{id: hex.EncodeToString(id), gossipKey: gossip, caPrivateKey: ed25519.NewKeyFromSeed(seed)}
-	template := &x509.Certificate{
-		SerialNumber:          new(big.Int).SetBytes(serial),
-		Subject:               pkix.Name{CommonName: "Orrery cluster key " + k.id},
-		SubjectKeyId:          serial,
-		NotBefore:             certNotBefore,
-		NotAfter:              certNotAfter,
-		IsCA:                  true,
-		BasicConstraintsValid: true,
-		MaxPathLenZero:        true,
-		KeyUsage:              x509.KeyUsageCertSign,
-	}
-	// Ed25519 signatures need no randomness, so the random source can be nil.
-	der, err := x509.CreateCertificate(nil, template, template, k.caPrivateKey.Public(), k.caPrivateKey)
-	if err != nil {
-		return nil, fmt.Errorf("create CA certificate: %w", err)
-	}
-	if k.caCert, err = x509.ParseCertificate(der); err != nil {
-		return nil, fmt.Errorf("parse CA certificate: %w", err)
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: "Orrery cluster key " + k.id}, MaxPathLenZero: true}
+	if k.caCert, err = selfSignCA(template, serial, k.caPrivateKey); err != nil {
+		return nil, err
 	}
 	if k.https, err = deriveHTTPSCA(k.id, httpsSeed, httpsSerial); err != nil {
 		return nil, err
@@ -106,28 +91,40 @@ func deriveClusterKey(secret []byte) (*clusterKey, error) {
 
 // issueCert generates a key pair for a node and returns it with a certificate signed by k's CA.
 func (k *clusterKey) issueCert(node string) (*tls.Certificate, error) {
-	public, private, err := ed25519.GenerateKey(rand.Reader)
+	_, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		return nil, err
 	}
-	serial := make([]byte, 16)
-	_, _ = rand.Read(serial) // never fails
-	serial[0] = serial[0]&0x7f | 0x40
 	template := &x509.Certificate{
-		SerialNumber: new(big.Int).SetBytes(serial),
-		Subject:      pkix.Name{CommonName: node},
-		NotBefore:    certNotBefore,
-		NotAfter:     certNotAfter,
-		KeyUsage:     x509.KeyUsageDigitalSignature,
-		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+		Subject:     pkix.Name{CommonName: node},
+		NotBefore:   certNotBefore,
+		NotAfter:    certNotAfter,
+		KeyUsage:    x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, k.caCert, public, k.caPrivateKey)
+	return signLeaf(template, private, k.caCert, k.caPrivateKey)
+}
+
+// selfSignCA completes the template of a CA and signs it. Without a random source, the signature is
+// deterministic, also for ECDSA (RFC 6979).
+func selfSignCA(template *x509.Certificate, serial []byte, key crypto.Signer) (*x509.Certificate, error) {
+	serial[0] = serial[0]&0x7f | 0x40 // make the serial number positive and of fixed length
+	template.SerialNumber, template.SubjectKeyId = new(big.Int).SetBytes(serial), serial
+	template.NotBefore, template.NotAfter = certNotBefore, certNotAfter
+	template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true, x509.KeyUsageCertSign
+	der, err := x509.CreateCertificate(nil, template, template, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("issue a certificate for node %s: %w", node, err)
+		return nil, fmt.Errorf("create CA certificate: %w", err)
+	}
+	return x509.ParseCertificate(der)
+}
+
+// signLeaf issues a certificate for key, with a random serial number.
+func signLeaf(template *x509.Certificate, key crypto.Signer, ca *x509.Certificate, caKey crypto.Signer) (*tls.Certificate, error) {
+	der, err := x509.CreateCertificate(rand.Reader, template, ca, key.Public(), caKey)
+	if err != nil {
+		return nil, fmt.Errorf("issue a certificate for %s: %w", template.Subject.CommonName, err)
 	}
 	leaf, err := x509.ParseCertificate(der)
-	if err != nil {
-		return nil, fmt.Errorf("issue a certificate for node %s: %w", node, err)
-	}
-	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private, Leaf: leaf}, nil
+	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, err
 }

@@ -58,17 +58,17 @@ var (
 )
 
 // Uint64OrZero returns the number stored under key, or zero if the key is missing.
-func (s *Store) Uint64OrZero(key []byte) (uint64, error) { return getOrZero(s.backend.GetUint64, key) }
+func (s *Store) Uint64OrZero(key []byte) (uint64, error) { return getOrZero(s.GetUint64, key) }
 
 // StringOrEmpty returns the string stored under key, or "" if the key is missing.
 func (s *Store) StringOrEmpty(key []byte) (string, error) {
-	b, err := getOrZero(s.backend.Get, key)
+	b, err := getOrZero(s.Get, key)
 	return string(b), err
 }
 
 // VoteFloor returns the vote floor, or zero if there is none.
 func (s *Store) VoteFloor() (floor Position, _ error) {
-	b, err := getOrZero(s.backend.Get, KeyVoteFloor)
+	b, err := getOrZero(s.Get, KeyVoteFloor)
 	if len(b) > 0 {
 		_, err = binary.Decode(b, binary.BigEndian, &floor)
 	}
@@ -84,24 +84,24 @@ func (s *Store) SetVoteFloor(p Position) error {
 // LatestRaftConfiguration returns the newest Raft configuration in the log or, failing that, in the
 // stable store. It returns nil if there is none.
 func (s *Store) LatestRaftConfiguration() ([]byte, error) {
-	first, err := s.backend.FirstIndex()
+	first, err := s.FirstIndex()
 	if err != nil {
 		return nil, fmt.Errorf("read the log: %w", err)
 	}
-	last, err := s.backend.LastIndex()
+	last, err := s.LastIndex()
 	if err != nil {
 		return nil, fmt.Errorf("read the log: %w", err)
 	}
 	for i := last; i >= first && i > 0; i-- {
 		var l raft.Log
-		if err := s.backend.GetLog(i, &l); err != nil {
+		if err := s.Backend.GetLog(i, &l); err != nil {
 			return nil, &CorruptionError{fmt.Errorf("read entry %d of the log: %w", i, err)}
 		}
 		if l.Type == raft.LogConfiguration {
 			return l.Data, nil
 		}
 	}
-	return getOrZero(s.backend.Get, KeyRaftConfiguration)
+	return getOrZero(s.Get, KeyRaftConfiguration)
 }
 
 // SetPendingRestore records a restore under KeyPendingRestore. It stores the log index of the
@@ -113,7 +113,7 @@ func (s *Store) SetPendingRestore(marker uint64, size int64) error {
 
 // PendingRestore returns the values stored by SetPendingRestore, or zeros if no restore is pending.
 func (s *Store) PendingRestore() (marker uint64, size int64) {
-	b, err := s.backend.Get(KeyPendingRestore)
+	b, err := s.Get(KeyPendingRestore)
 	if err != nil || len(b) != 16 {
 		return 0, 0
 	}

@@ -45,7 +45,7 @@ func (s *Store) CopyToQuarantine(dir string) error {
 // copyEntries writes all entries up to the given index to a new log file.
 func (s *Store) copyEntries(path string, last uint64) (err error) {
 	const batchBytes, entryOverhead = 4 << 20, 100
-	first, err := s.backend.FirstIndex()
+	first, err := s.FirstIndex()
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (s *Store) copyEntries(path string, last uint64) (err error) {
 	size := 0
 	for i := first; i <= last; i++ {
 		l := new(raft.Log)
-		if s.backend.GetLog(i, l) != nil {
+		if s.Backend.GetLog(i, l) != nil {
 			continue // skip an unreadable entry, so that the node can still resynchronize
 		}
 		batch, size = append(batch, l), size+len(l.Data)+entryOverhead

@@ -68,8 +68,9 @@ type Config struct {
 // Store implements Raft's log store and stable store. Writes and deletions can happen concurrently.
 // Raft writes from its main goroutine and deletes old entries from its snapshot goroutine.
 type Store struct {
-	cfg     Config
-	backend Backend
+	Backend // Store overrides all methods that write
+
+	cfg Config
 
 	raftStarted        atomic.Bool // see MarkRaftStarted
 	bytesSinceMarker   atomic.Int64
@@ -95,12 +96,9 @@ func New(cfg Config) (*Store, error) {
 	if cfg.WriteSecondsObserver == nil {
 		cfg.WriteSecondsObserver = prometheus.ObserverFunc(func(float64) {})
 	}
-	s := &Store{cfg: cfg, backend: cfg.Backend}
+	s := &Store{cfg: cfg, Backend: cfg.Backend}
 	return s, s.loadLastPosition()
 }
-
-// Close closes the log.
-func (s *Store) Close() error { return s.backend.Close() }
 
 // MarkRaftStarted records that Raft is using the store. From then on, a storage error terminates
 // the calling goroutine in addition to stopping the node. See failNodeOnStorageError.
@@ -125,7 +123,7 @@ func (s *Store) IsMonotonic() bool { return true }
 func (s *Store) loadLastPosition() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	last, err := s.backend.LastIndex()
+	last, err := s.LastIndex()
 	if err != nil {
 		return fmt.Errorf("read the log: %w", err)
 	}
@@ -141,7 +139,7 @@ func (s *Store) loadLastPosition() error {
 // EntryTerm returns the term of an entry that is in the log.
 func (s *Store) EntryTerm(index uint64) (uint64, error) {
 	var l raft.Log
-	if err := s.backend.GetLog(index, &l); err != nil {
+	if err := s.Backend.GetLog(index, &l); err != nil {
 		return 0, &CorruptionError{fmt.Errorf("read entry %d of the log: %w", index, err)}
 	}
 	return l.Term, nil
@@ -190,7 +188,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	}
 	start := time.Now()
 	stop := s.startWriteTimeout("writing the log")
-	err := s.backend.StoreLogs(logs)
+	err := s.Backend.StoreLogs(logs)
 	if err == nil {
 		err = s.cfg.FilePins.Check()
 	}
@@ -248,7 +246,7 @@ func IsTermOnly(l *raft.Log) bool { return bytes.Equal(l.Extensions, termOnlyExt
 //
 // If a placeholder is ever replicated, the receiving node rejects it. See IsTermOnly.
 func (s *Store) GetLog(index uint64, l *raft.Log) error {
-	err := s.backend.GetLog(index, l)
+	err := s.Backend.GetLog(index, l)
 	if errors.Is(err, raft.ErrLogNotFound) && index > 1 {
 		if term, ok := s.cfg.SnapshotTermAt(index); ok {
 			*l = raft.Log{Index: index, Term: term, Type: raft.LogNoop, Extensions: termOnlyExtension}
@@ -267,11 +265,11 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 // PeekLog reads an entry for a caller other than Raft. Like GetLog, it stops the node if the entry
 // is corrupt. Unlike GetLog, it does not terminate the calling goroutine.
 func (s *Store) PeekLog(index uint64, l *raft.Log) error {
-	err := s.backend.GetLog(index, l)
+	err := s.Backend.GetLog(index, l)
 	if errors.Is(err, raft.ErrLogNotFound) || err == nil && checksumMatches(l) {
 		return err
 	}
-	if _, err := s.backend.FirstIndex(); err != nil {
+	if _, err := s.FirstIndex(); err != nil {
 		return err // the log has been closed
 	}
 	err = fmt.Errorf("read entry %d of the log: %w", index, errors.Join(err, errCorruptEntry))
@@ -287,7 +285,7 @@ var errCorruptEntry = errors.New("the entry is corrupt; check the disk; " + reme
 func (s *Store) LastIntactIndex(from uint64) uint64 {
 	for i := from; ; i++ {
 		var l raft.Log
-		if s.backend.GetLog(i, &l) != nil || l.Index != i || !checksumMatches(&l) {
+		if s.Backend.GetLog(i, &l) != nil || l.Index != i || !checksumMatches(&l) {
 			return i - 1
 		}
 	}
@@ -306,12 +304,6 @@ func checksumMatches(l *raft.Log) bool {
 	return l.Type != raft.LogCommand || len(l.Extensions) == 0 || bytes.Equal(l.Extensions, CommandChecksum(l.Data))
 }
 
-// FirstIndex implements raft.LogStore.
-func (s *Store) FirstIndex() (uint64, error) { return s.backend.FirstIndex() }
-
-// LastIndex implements raft.LogStore.
-func (s *Store) LastIndex() (uint64, error) { return s.backend.LastIndex() }
-
 // DeleteRange implements raft.LogStore. Raft calls it in three cases:
 //   - After taking a snapshot, Raft deletes a prefix.
 //   - If entries conflict with a new leader's log, Raft deletes a suffix.
@@ -321,7 +313,7 @@ func (s *Store) LastIndex() (uint64, error) { return s.backend.LastIndex() }
 // remaining entries after a later snapshot.
 func (s *Store) DeleteRange(low, high uint64) error {
 	marker := s.cfg.MarkerIndex()
-	first, err := s.backend.FirstIndex()
+	first, err := s.FirstIndex()
 	if err != nil {
 		return s.failNodeOnStorageError("truncate the log", err)
 	}
@@ -398,7 +390,7 @@ func (s *Store) deleteSuffix(low, high uint64) error {
 
 func (s *Store) deleteAtomically(low, high uint64) error {
 	defer s.startWriteTimeout("truncating the log")()
-	if err := s.backend.DeleteRange(low, high); err != nil {
+	if err := s.Backend.DeleteRange(low, high); err != nil {
 		return s.failNodeOnStorageError("truncate the log", err)
 	}
 	return nil
@@ -406,25 +398,19 @@ func (s *Store) deleteAtomically(low, high uint64) error {
 
 // DeleteAll deletes all entries. The caller must ensure that they are no longer needed.
 func (s *Store) DeleteAll() error {
-	first, err := s.backend.FirstIndex()
+	first, err := s.FirstIndex()
 	if err != nil {
 		return s.failNodeOnStorageError("read the log", err)
 	}
-	last, err := s.backend.LastIndex()
-	if err != nil {
-		return s.failNodeOnStorageError("read the log", err)
-	}
-	if last > 0 {
-		if err := s.deletePrefix(first, last); err != nil {
-			return err
-		}
+	if err := s.deletePrefix(first, s.LastPosition().Index); err != nil {
+		return err
 	}
 	return s.loadLastPosition()
 }
 
 // Set implements raft.StableStore. The value is on disk when it returns.
 func (s *Store) Set(key, val []byte) error {
-	return s.writeStable(func() error { return s.backend.Set(key, val) })
+	return s.writeStable(func() error { return s.Backend.Set(key, val) })
 }
 
 func (s *Store) writeStable(write func() error) error {
@@ -444,13 +430,7 @@ func (s *Store) writeStable(write func() error) error {
 	return nil
 }
 
-// Get implements raft.StableStore.
-func (s *Store) Get(key []byte) ([]byte, error) { return s.backend.Get(key) }
-
 // SetUint64 implements raft.StableStore. The value is on disk when it returns.
 func (s *Store) SetUint64(key []byte, val uint64) error {
-	return s.writeStable(func() error { return s.backend.SetUint64(key, val) })
+	return s.writeStable(func() error { return s.Backend.SetUint64(key, val) })
 }
-
-// GetUint64 implements raft.StableStore.
-func (s *Store) GetUint64(key []byte) (uint64, error) { return s.backend.GetUint64(key) }

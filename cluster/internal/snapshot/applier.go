@@ -60,10 +60,7 @@ func (a *Applier) RestoringBackup() bool { return a.restoringBackup.Load() }
 // restoring. No other node has that database yet.
 func (a *Applier) SetRestoringBackup(on bool) { a.restoringBackup.Store(on) }
 
-var (
-	_ raft.BatchingFSM        = (*Applier)(nil)
-	_ raft.ConfigurationStore = (*Applier)(nil)
-)
+var _ raft.BatchingFSM = (*Applier)(nil)
 
 // ApplyBatch implements raft.BatchingFSM. If the state machine returns an error, ApplyBatch stops
 // the node. The node must not continue after such an error, because it would then skip a committed
@@ -131,12 +128,6 @@ func (a *Applier) fail(err error) {
 // Apply implements raft.FSM. Raft never calls Apply, because Applier also implements ApplyBatch.
 func (a *Applier) Apply(l *raft.Log) any { return a.ApplyBatch([]*raft.Log{l})[0] }
 
-// StoreConfiguration implements raft.ConfigurationStore. Raft never calls this method, because Raft
-// passes configurations to ApplyBatch.
-func (a *Applier) StoreConfiguration(index uint64, conf raft.Configuration) {
-	a.machine.StoreConfiguration(index, raft.EncodeConfiguration(conf))
-}
-
 // Snapshot implements raft.FSM. It copies no data, because the database itself serves as the
 // snapshot. Persisting the result only records a snapshot marker in the database.
 func (a *Applier) Snapshot() (raft.FSMSnapshot, error) {
@@ -188,7 +179,7 @@ func (a *Applier) installReceivedFile(r *receivedDatabase) error {
 		// fails. The backup itself has already been validated.
 		ctx = context.WithoutCancel(ctx)
 	}
-	marker, err := a.machine.InstallSnapshot(ctx, r.path, fsm.SnapshotMarker{
+	marker, err := a.machine.InstallSnapshot(ctx, r.Name(), fsm.SnapshotMarker{
 		Index: r.meta.Index, Term: r.meta.Term,
 		ConfigurationIndex: r.meta.ConfigurationIndex, Configuration: raft.EncodeConfiguration(r.meta.Configuration),
 	})
@@ -247,16 +238,14 @@ func (a *Applier) checkInstalled(r *receivedDatabase, marker fsm.SnapshotMarker,
 // receivedDatabase is a database received from another node and opened for Restore.
 type receivedDatabase struct {
 	*os.File
-	path   string
-	meta   raft.SnapshotMeta
-	remove func() error
+	meta raft.SnapshotMeta
 }
 
 // Close closes and removes the file. By the time Close is called, the file has been either
 // installed or rejected.
 func (r *receivedDatabase) Close() error {
 	err := r.File.Close()
-	if removeErr := r.remove(); !errors.Is(removeErr, os.ErrNotExist) { // the file is already gone if it was installed
+	if removeErr := os.Remove(r.Name()); !errors.Is(removeErr, os.ErrNotExist) { // the file is already gone if it was installed
 		err = errors.Join(err, removeErr)
 	}
 	return err

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
-	"strconv"
 
 	"github.com/orrery-io/orrery/fsm/backupfile"
 )
@@ -52,7 +50,7 @@ func (f *RestoreSource) WriteTo(w io.Writer) (int64, error) {
 // CreateBackupFile creates an empty file in the snapshot directory, after checking that size bytes
 // fit on the disk.
 func (s *Store) CreateBackupFile(size int64) (*os.File, error) {
-	path := s.newBackupPath()
+	path := s.newPath("backup")
 	if err := backupfile.CheckFreeSpace(path, size, s.cfg.DiskReserveBytes()); err != nil {
 		return nil, err
 	}
@@ -62,13 +60,6 @@ func (s *Store) CreateBackupFile(size int64) (*os.File, error) {
 // MoveBackupIntoDir moves a backup into the snapshot directory and returns its new path. It fails if the
 // backup is on another file system.
 func (s *Store) MoveBackupIntoDir(from string) (string, error) {
-	path := s.newBackupPath()
+	path := s.newPath("backup")
 	return path, os.Rename(from, path)
-}
-
-func (s *Store) newBackupPath() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.lastFileNumber++
-	return filepath.Join(s.dir, "backup-"+strconv.FormatUint(s.lastFileNumber, 10)+".db")
 }

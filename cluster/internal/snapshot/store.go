@@ -10,18 +10,18 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/disk"
 	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // Machine is the subset of *fsm.Machine that this package uses.
@@ -78,14 +78,11 @@ type Config struct {
 //   - After Raft sends a copy, it reads the log entry at the copy's marker. The log therefore
 //     retains that entry during the transfer and for CopyRetention afterward.
 type Store struct {
-	cfg           Config
-	machine       Machine
-	log           *slog.Logger
-	metrics       *metrics
-	logStore      *logstore.Store
-	dir           string // for copies and received files; emptied at start
-	copyRetention time.Duration
+	cfg     Config
+	machine Machine
+	metrics *metrics
 
+	lastFileNumber   atomic.Uint64
 	lastDiskShortage atomic.Pointer[diskShortage]
 
 	markerMu             sync.Mutex // held while the marker changes or the database is copied
@@ -99,7 +96,6 @@ type Store struct {
 	logPins             map[*logPin]struct{}
 	latestCopy          *databaseCopy    // newest copy of the database since the last snapshot installation started, or nil
 	receivedSinksByID   map[string]*sink // fully received snapshots that have not been opened yet
-	lastFileNumber      uint64
 }
 
 // logPin prevents the log entry at index, and all later entries, from being trimmed.
@@ -108,8 +104,7 @@ type logPin struct{ index, term uint64 }
 // New returns a Store that starts from the database's current snapshot marker.
 func New(cfg Config) *Store {
 	s := &Store{
-		cfg: cfg, machine: cfg.Machine, log: cfg.Log, metrics: newMetrics(cfg.Registerer), logStore: cfg.LogStore,
-		dir: cfg.Dir, copyRetention: cfg.CopyRetention,
+		cfg: cfg, machine: cfg.Machine, metrics: newMetrics(cfg.Registerer),
 		unreleasedSnapshots: map[*localSnapshot]struct{}{}, logPins: map[*logPin]struct{}{}, receivedSinksByID: map[string]*sink{},
 	}
 	s.snapshotReleased = sync.NewCond(&s.mu)
@@ -122,10 +117,10 @@ func New(cfg Config) *Store {
 // ResetDir recreates the snapshot directory as an empty directory. None of its files is needed
 // after a restart.
 func (s *Store) ResetDir() error {
-	if err := os.RemoveAll(s.dir); err != nil {
+	if err := os.RemoveAll(s.cfg.Dir); err != nil {
 		return fmt.Errorf("clear snapshot directory: %w", err)
 	}
-	if err := os.MkdirAll(s.dir, 0o700); err != nil {
+	if err := os.MkdirAll(s.cfg.Dir, 0o700); err != nil {
 		return fmt.Errorf("create snapshot directory: %w", err)
 	}
 	return nil
@@ -182,7 +177,7 @@ func (s *Store) ClearMarker() { s.markerPosition.Store(nil) }
 // reading the position does not block.
 func (s *Store) recordMarkerInLogStore(m fsm.SnapshotMarker) error {
 	if !bytes.Equal(m.Configuration, s.lastStoredRaftConfig) {
-		if err := s.logStore.Set(logstore.KeyRaftConfiguration, m.Configuration); err != nil {
+		if err := s.cfg.LogStore.Set(logstore.KeyRaftConfiguration, m.Configuration); err != nil {
 			return err
 		}
 		s.lastStoredRaftConfig = m.Configuration
@@ -190,12 +185,12 @@ func (s *Store) recordMarkerInLogStore(m fsm.SnapshotMarker) error {
 	// Write the term before the index. A crash between the two writes then leaves the new term
 	// paired with the old index. A term that is too high is harmless.
 	if old := s.MarkerPosition(); old.Term != m.Term {
-		if err := s.logStore.SetUint64(logstore.KeyMarkerTerm, m.Term); err != nil {
+		if err := s.cfg.LogStore.SetUint64(logstore.KeyMarkerTerm, m.Term); err != nil {
 			return err
 		}
 	}
 	s.markerPosition.Store(&logstore.Position{Term: m.Term, Index: m.Index})
-	return s.logStore.SetUint64(logstore.KeyHighestMarkerIndex, m.Index)
+	return s.cfg.LogStore.SetUint64(logstore.KeyHighestMarkerIndex, m.Index)
 }
 
 // SetMarker writes the snapshot marker to the database and then records it in the log store.
@@ -212,21 +207,21 @@ func (s *Store) SetMarker(ctx context.Context, m fsm.SnapshotMarker) error {
 // beginInstall records in the log store that an installation is in progress. Call it before the
 // installation changes anything. If the snapshot is rejected, call rollback.
 func (s *Store) beginInstall() (rollback func() error, err error) {
-	before, err := s.logStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex)
+	before, err := s.cfg.LogStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex)
 	if err != nil {
 		return nil, err
 	}
-	rollback = func() error { return s.logStore.SetUint64(logstore.KeyInstalledSnapshotIndex, before) }
-	return rollback, s.logStore.SetUint64(logstore.KeyInstalledSnapshotIndex, math.MaxUint64)
+	rollback = func() error { return s.cfg.LogStore.SetUint64(logstore.KeyInstalledSnapshotIndex, before) }
+	return rollback, s.cfg.LogStore.SetUint64(logstore.KeyInstalledSnapshotIndex, math.MaxUint64)
 }
 
 // finishInstall records in the log store that an installation has completed.
 func (s *Store) finishInstall() error {
 	applied, _ := s.machine.AppliedPosition()
 	marker, _ := s.machine.LatestSnapshotMarker()
-	s.logStore.MarkSnapshotInstalled()
+	s.cfg.LogStore.MarkSnapshotInstalled()
 	s.lastDiskShortage.Store(nil)
-	return errors.Join(s.recordMarkerInLogStore(marker), s.logStore.SetUint64(logstore.KeyInstalledSnapshotIndex, applied))
+	return errors.Join(s.recordMarkerInLogStore(marker), s.cfg.LogStore.SetUint64(logstore.KeyInstalledSnapshotIndex, applied))
 }
 
 // newLocalSnapshot returns a local snapshot that is valid until the next installation.
@@ -310,14 +305,11 @@ type sink struct {
 
 // Create implements raft.SnapshotStore.
 func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.lastFileNumber++
-	id := fmt.Sprintf("%d-%d-%d", term, index, s.lastFileNumber)
+	path := s.newPath("received")
 	return &sink{
 		store: s,
-		path:  filepath.Join(s.dir, "received-"+strconv.FormatUint(s.lastFileNumber, 10)+".db"),
-		meta:  raft.SnapshotMeta{Version: version, ID: id, Index: index, Term: term, Configuration: conf, ConfigurationIndex: confIndex},
+		path:  path,
+		meta:  raft.SnapshotMeta{Version: version, ID: filepath.Base(path), Index: index, Term: term, Configuration: conf, ConfigurationIndex: confIndex},
 	}, nil
 }
 
@@ -328,7 +320,7 @@ func (s *sink) ID() string { return s.meta.ID }
 func (s *sink) Write(b []byte) (int, error) {
 	// Raft does not pass the total size to the sink, so check the free disk space before every
 	// write.
-	if err := disk.CheckSnapshotFits(s.store.dir, int64(len(b)), s.store.cfg.DiskReserveBytes()); err != nil {
+	if err := disk.CheckSnapshotFits(s.store.cfg.Dir, int64(len(b)), s.store.cfg.DiskReserveBytes()); err != nil {
 		s.store.recordReceiveError(err, s.meta.Size)
 		return 0, err
 	}
@@ -426,7 +418,7 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 			return nil, nil, err
 		}
 		meta := got.meta
-		return &meta, &receivedDatabase{File: f, path: got.path, meta: meta, remove: func() error { return os.Remove(got.path) }}, nil
+		return &meta, &receivedDatabase{File: f, meta: meta}, nil
 	}
 	if s.cfg.AwaitSnapshotDemand != nil {
 		if err := s.cfg.AwaitSnapshotDemand(s.cfg.RunContext()); err != nil {
@@ -453,7 +445,7 @@ func (s *Store) openCopy() (*raft.SnapshotMeta, io.ReadCloser, error) {
 	defer s.markerMu.Unlock()
 	s.mu.Lock()
 	c := s.latestCopy
-	if c != nil && time.Since(c.createdAt) < s.copyRetention {
+	if c != nil && time.Since(c.createdAt) < s.cfg.CopyRetention {
 		c.openReaders++
 	} else {
 		c = nil
@@ -484,11 +476,9 @@ func (s *Store) makeCopy() (_ *databaseCopy, err error) {
 	if !ok {
 		return nil, errors.New("there is no snapshot yet")
 	}
-	c := &databaseCopy{meta: *snapshotMeta(m), createdAt: time.Now(), logPin: &logPin{index: m.Index, term: m.Term}, openReaders: 1}
+	c := &databaseCopy{meta: *snapshotMeta(m), path: s.newPath("copy"), createdAt: time.Now(), logPin: &logPin{index: m.Index, term: m.Term}, openReaders: 1}
 	s.mu.Lock()
 	s.logPins[c.logPin] = struct{}{}
-	s.lastFileNumber++
-	c.path = filepath.Join(s.dir, "copy-"+strconv.FormatUint(s.lastFileNumber, 10)+".db")
 	s.mu.Unlock()
 	if c.meta.Size, err = s.machine.CopyDatabaseTo(s.cfg.RunContext(), c.path); err != nil {
 		s.mu.Lock()
@@ -500,7 +490,7 @@ func (s *Store) makeCopy() (_ *databaseCopy, err error) {
 	s.latestCopy = c
 	s.mu.Unlock()
 	s.metrics.databaseCopies.Inc()
-	s.log.Info("copied the database for another node", obs.LogIndex(m.Index), slog.Int64("bytes", c.meta.Size), obs.Elapsed(time.Since(c.createdAt)))
+	s.cfg.Log.Info("copied the database for another node", obs.LogIndex(m.Index), slog.Int64("bytes", c.meta.Size), obs.Elapsed(time.Since(c.createdAt)))
 	return c, nil
 }
 
@@ -517,7 +507,7 @@ func (s *Store) removeCopyFile(c *databaseCopy) {
 		s.latestCopy = nil
 	}
 	if err := os.Remove(c.path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		s.log.Warn("cannot delete a temporary copy of the database", obs.Path(c.path), obs.Err(err))
+		s.cfg.Log.Warn("cannot delete a temporary copy of the database", obs.Path(c.path), obs.Err(err))
 	}
 }
 
@@ -534,10 +524,10 @@ func (s *Store) releaseCopy(c *databaseCopy) {
 	if c.openReaders == 0 && s.cfg.DiskLow != nil && s.cfg.DiskLow() {
 		s.removeCopyFile(c)
 	}
-	time.AfterFunc(s.copyRetention, func() {
+	time.AfterFunc(s.cfg.CopyRetention, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if c.openReaders == 0 && time.Since(c.lastReaderClosedAt) >= s.copyRetention {
+		if c.openReaders == 0 && time.Since(c.lastReaderClosedAt) >= s.cfg.CopyRetention {
 			s.discardCopy(c)
 		}
 	})
@@ -560,4 +550,9 @@ func (r *databaseCopyReader) Close() (err error) {
 		r.store.releaseCopy(r.source)
 	})
 	return err
+}
+
+// newPath returns an unused path in the snapshot directory.
+func (s *Store) newPath(kind string) string {
+	return filepath.Join(s.cfg.Dir, fmt.Sprintf("%s-%d.db", kind, s.lastFileNumber.Add(1)))
 }

@@ -123,7 +123,7 @@ func TestSnapshots(t *testing.T) {
 		if marker, _ := m.LatestSnapshotMarker(); marker.Index != 12 {
 			t.Errorf("marker %+v", marker)
 		}
-		if n, err := s.logStore.Uint64OrZero(logstore.KeyHighestMarkerIndex); n != 12 || err != nil {
+		if n, err := s.cfg.LogStore.Uint64OrZero(logstore.KeyHighestMarkerIndex); n != 12 || err != nil {
 			t.Errorf("marker index in the log store = %d, %v; want 12", n, err)
 		}
 		if applied, _ := m.AppliedPosition(); applied != 12 {
@@ -157,12 +157,12 @@ func TestSnapshots(t *testing.T) {
 		if got := a.lastCommandIndex.Load(); got != 60 {
 			t.Errorf("last command index = %d, want 60", got)
 		}
-		if n, err := s.logStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex); n != 60 || err != nil {
+		if n, err := s.cfg.LogStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex); n != 60 || err != nil {
 			t.Errorf("installed index in the log store = %d, %v; want 60", n, err)
 		}
 		// Raft deletes the whole log after an installation.
-		if err := s.logStore.DeleteRange(1, 20); err != nil || s.logStore.LastPosition() != (logstore.Position{}) {
-			t.Errorf("the log still ends at %v, %v", s.logStore.LastPosition(), err)
+		if err := s.cfg.LogStore.DeleteRange(1, 20); err != nil || s.cfg.LogStore.LastPosition() != (logstore.Position{}) {
+			t.Errorf("the log still ends at %v, %v", s.cfg.LogStore.LastPosition(), err)
 		}
 	})
 
@@ -208,10 +208,10 @@ func TestSnapshots(t *testing.T) {
 		if applied, _ := m.AppliedPosition(); applied != 10 {
 			t.Errorf("applied index = %d, want 10", applied)
 		}
-		if n, err := s.logStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex); n != 0 || err != nil {
+		if n, err := s.cfg.LogStore.Uint64OrZero(logstore.KeyInstalledSnapshotIndex); n != 0 || err != nil {
 			t.Errorf("installed index in the log store = %d, %v; want 0", n, err)
 		}
-		if files, err := os.ReadDir(s.dir); err != nil || len(files) != 0 {
+		if files, err := os.ReadDir(s.cfg.Dir); err != nil || len(files) != 0 {
 			t.Errorf("snapshot directory contains %v, %v; want it empty", files, err)
 		}
 		if err := a.Restore(io.NopCloser(strings.NewReader("x"))); err == nil {
@@ -236,7 +236,7 @@ func TestSnapshots(t *testing.T) {
 		if err := sink.Close(); err == nil {
 			t.Error("Close succeeded after Cancel")
 		}
-		if files, err := os.ReadDir(s.dir); err != nil || len(files) != 0 {
+		if files, err := os.ReadDir(s.cfg.Dir); err != nil || len(files) != 0 {
 			t.Errorf("snapshot directory contains %v, %v; want it empty", files, err)
 		}
 		if empty, err := s.Create(1, 50, 1, raft.Configuration{}, 1, nil); err != nil || empty.Close() == nil {
@@ -281,7 +281,7 @@ func TestSnapshots(t *testing.T) {
 		if got := s.MaxTrimmableIndex(); got != 11 {
 			t.Errorf("MaxTrimmableIndex = %d, want 11", got)
 		}
-		s.copyRetention = 0
+		s.cfg.CopyRetention = 0
 		s.latestCopy.createdAt = time.Time{}
 		_, rc, err := s.Open("1-12")
 		if err != nil {
@@ -339,11 +339,11 @@ func TestTermOfSentMarkerIsRetained(t *testing.T) {
 	if err := a.Restore(receiveSnapshot(t, s, 50, newerSnapshotData(t))); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.logStore.DeleteRange(1, 20); err != nil {
+	if err := s.cfg.LogStore.DeleteRange(1, 20); err != nil {
 		t.Fatal(err)
 	}
 	for i := uint64(51); i < 70; i++ {
-		if err := s.logStore.StoreLog(&raft.Log{Index: i, Term: 2}); err != nil {
+		if err := s.cfg.LogStore.StoreLog(&raft.Log{Index: i, Term: 2}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -363,10 +363,10 @@ func TestTermOfSentMarkerIsRetained(t *testing.T) {
 	}
 	snap.Release()
 	var l raft.Log
-	if err := s.logStore.GetLog(50, &l); err != nil || l.Term != 1 || !logstore.IsTermOnly(&l) {
+	if err := s.cfg.LogStore.GetLog(50, &l); err != nil || l.Term != 1 || !logstore.IsTermOnly(&l) {
 		t.Errorf("GetLog(50) = %+v, %v; want a term-only entry of term 1", l, err)
 	}
-	if err := s.logStore.GetLog(49, &l); !errors.Is(err, raft.ErrLogNotFound) {
+	if err := s.cfg.LogStore.GetLog(49, &l); !errors.Is(err, raft.ErrLogNotFound) {
 		t.Errorf("entry 49: %v", err)
 	}
 }
@@ -377,7 +377,7 @@ type foreignSink struct{ raft.SnapshotSink }
 func TestReceivedFilesRespectDiskReserve(t *testing.T) {
 	t.Parallel()
 	s, _, _ := newTestStore(t)
-	free, err := disk.FreeBytes(s.dir)
+	free, err := disk.FreeBytes(s.cfg.Dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -422,7 +422,7 @@ func TestSentCopyIsDeletedEarlyOnALowDisk(t *testing.T) {
 		if err := sent.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if files, _ := os.ReadDir(s.dir); (len(files) == 0) != low || len(s.logPins) != 1 {
+		if files, _ := os.ReadDir(s.cfg.Dir); (len(files) == 0) != low || len(s.logPins) != 1 {
 			t.Errorf("low disk %v: %d files and %d log pins remain", low, len(files), len(s.logPins))
 		}
 	}
