@@ -7,7 +7,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/httpapi"
@@ -16,13 +15,9 @@ import (
 )
 
 // clusterAdmin implements the cluster administration operations of the HTTP API.
-type clusterAdmin struct{ *Server }
-
-var _ httpapi.Cluster = clusterAdmin{}
-
-// Members implements httpapi.Cluster.
-func (a clusterAdmin) Members(ctx context.Context) ([]api.Member, error) {
-	return a.raftNode.Members(ctx)
+type clusterAdmin struct {
+	handover
+	*cluster.Node
 }
 
 // Join implements httpapi.Cluster. It makes this node look for a cluster at addr.
@@ -49,8 +44,8 @@ func (a clusterAdmin) TransferLeadership(ctx context.Context, to string) (string
 	return a.raftNode.TransferLeadership(ctx, to)
 }
 
-// Drain implements httpapi.Cluster.
-func (a clusterAdmin) Drain(ctx context.Context, id string, on bool) error {
+// Drain implements httpapi.Cluster and membership.Handover.
+func (a handover) Drain(ctx context.Context, id string, on bool) error {
 	if a.peerNetwork == nil {
 		return httpapi.ErrStandalone
 	}
@@ -81,14 +76,6 @@ func (s *Server) setDraining(ctx context.Context, on bool) error {
 	return nil
 }
 
-// Verify implements httpapi.Cluster.
-func (a clusterAdmin) Verify(ctx context.Context) (api.Verification, error) {
-	return a.raftNode.Verify(ctx)
-}
-
-// Snapshot implements httpapi.Cluster.
-func (a clusterAdmin) Snapshot(ctx context.Context) (uint64, error) { return a.raftNode.Snapshot(ctx) }
-
 // Backup implements httpapi.Cluster.
 func (a clusterAdmin) Backup(ctx context.Context) (file *os.File, anomalies int, err error) {
 	path := a.dataDir.EntryPath(datadir.ScratchDir) + "/backup-" + time.Now().UTC().Format("20060102T150405.000000000") + ".db"
@@ -104,9 +91,4 @@ func (a clusterAdmin) Backup(ctx context.Context) (file *os.File, anomalies int,
 		return nil, 0, errors.Join(err, os.Remove(path))
 	}
 	return f, info.Anomalies.Count, nil
-}
-
-// Restore implements httpapi.Cluster.
-func (a clusterAdmin) Restore(ctx context.Context, path string, opts cluster.RestoreOptions) (anomalies int, err error) {
-	return a.raftNode.Restore(ctx, path, opts)
 }

@@ -21,8 +21,11 @@ const (
 	departurePollInterval = 50 * time.Millisecond
 )
 
+// handover implements membership.Handover.
+type handover struct{ *Server }
+
 // Quiesce implements membership.Handover.
-func (a clusterAdmin) Quiesce(ctx context.Context) (resume func(), err error) {
+func (a handover) Quiesce(ctx context.Context) (resume func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, handoverTimeout)
 	defer cancel()
 	if !a.runs.Quiesce(ctx) {

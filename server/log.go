@@ -2,7 +2,7 @@ package server
 
 import (
 	"github.com/orrery-io/orrery/internal/logqueue"
-	"github.com/prometheus/client_golang/prometheus"
+	"github.com/orrery-io/orrery/internal/metric"
 )
 
 // installLogQueue puts a bounded queue in front of Config.Log, so that no component blocks on the
@@ -16,8 +16,7 @@ func (s *Server) installLogQueue() {
 			onHang(err)
 		}
 	}
-	s.metricsRegistry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
-		Name: "orrery_server_log_lines_dropped_total",
-		Help: "Lines of this node's own log that were lost because the destination was blocked or closed.",
-	}, func() float64 { return float64(s.logQueue.DroppedLines()) }))
+	metric.CounterFunc(s.metricsRegistry, "orrery_server_log_lines_dropped_total",
+		"Lines of this node's own log that were lost because the destination was blocked or closed.",
+		func() float64 { return float64(s.logQueue.DroppedLines()) })
 }

@@ -4,17 +4,18 @@ import (
 	"context"
 	"log/slog"
 
+	"go.opentelemetry.io/otel/attribute"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/metric"
 	"github.com/orrery-io/orrery/internal/otlp"
 	"github.com/orrery-io/orrery/internal/traceparent"
 	"github.com/orrery-io/orrery/internal/tracing"
 	"github.com/orrery-io/orrery/scheduler/jobspans"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/orrery-io/orrery/server/internal/configerr"
-	"github.com/prometheus/client_golang/prometheus"
-	"go.opentelemetry.io/otel/attribute"
-	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 )
 
 // TracingConfig configures OpenTelemetry tracing. Use the same configuration on every node. The zero
@@ -38,12 +39,9 @@ type TracingConfig struct {
 func (s *Server) openTracing(ctx context.Context) (err error) {
 	s.log = slog.New(traceIDHandler{s.log.Handler(), s.stateMachine})
 	s.cfg.Log = s.log
-	recorded := prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "orrery_server_spans_recorded_total", Help: "Tracing spans that this node has recorded.",
-	})
-	s.metricsRegistry.MustRegister(recorded, prometheus.NewCounterFunc(prometheus.CounterOpts{
-		Name: "orrery_server_spans_exported_total", Help: "Tracing spans that the collector has accepted. The other recorded spans are still buffered, or were dropped.",
-	}, func() float64 { return float64(s.spanPipeline.ExportedSpans()) }))
+	recorded := metric.Counter(s.metricsRegistry, "orrery_server_spans_recorded_total", "Tracing spans that this node has recorded.")
+	metric.CounterFunc(s.metricsRegistry, "orrery_server_spans_exported_total", "Tracing spans that the collector has accepted. The other recorded spans are still buffered, or were dropped.",
+		func() float64 { return float64(s.spanPipeline.ExportedSpans()) })
 	cfg := s.cfg.Tracing
 	if cfg.Exporter == nil && !cfg.FromEnvironment {
 		return nil
