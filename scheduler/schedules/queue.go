@@ -50,7 +50,6 @@ type scheduleQueue struct {
 	heap    []*scheduleEntry
 	lastSeq uint64
 	wakeup  chan struct{} // capacity 1
-
 }
 
 func newScheduleQueue() scheduleQueue {

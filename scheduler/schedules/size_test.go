@@ -91,12 +91,12 @@ func TestLargeCatchUpsTakeTurnsWithOtherSchedules(t *testing.T) {
 			h.putSchedule(name, "@every 1s", func(s *model.ScheduleSpec) { setLargePayload(s); setCatchUpAll(s) })
 		}
 		h.putSchedule("small", "@every 10s", nil)
-		h.restartAfterOutage(12*time.Second, func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+		h.restartAfterOutage(19*time.Second, func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
 			ctxutil.Sleep(ctx, 10*time.Millisecond)
 			return h.Propose(ctx, items...)
 		})
 		h.advanceClock(25 * time.Millisecond) // enough for two batches per loop
-		if small, large := h.getSchedule("small").Ticks, h.getSchedule("large1").Ticks; small.Fired != 1 || large.Fired == 12 {
+		if small, large := h.getSchedule("small").Ticks, h.getSchedule("large1").Ticks; small.Fired != 1 || large.Fired == 19 {
 			t.Errorf("small schedule = %+v, large schedule = %+v; want the small schedule to fire during the catch-up", small, large)
 		}
 	})

@@ -2,16 +2,17 @@ package agenttest
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/coder/websocket"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -33,9 +34,8 @@ type fakeNode struct {
 	jobRejectedCh chan struct{}
 
 	mu sync.Mutex
-	// currentConn is nil while the agent is disconnected. writeMu serializes writes to it.
+	// currentConn is nil while the agent is disconnected.
 	currentConn *websocket.Conn
-	writeMu     sync.Mutex
 	// While partitioned is true, the node rejects connections.
 	//
 	// sessionReadyCh is closed when the agent completes a handshake. When the agent disconnects,
@@ -69,7 +69,7 @@ func (n *fakeNode) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, errPartitioned
 	}
 	serverConn, clientConn := net.Pipe()
-	recorder := &upgradeRecorder{conn: serverConn, header: http.Header{}}
+	recorder := &upgradeRecorder{httptest.NewRecorder(), serverConn}
 	ws, err := websocket.Accept(recorder, r, &websocket.AcceptOptions{Subprotocols: wire.Subprotocols()})
 	if err != nil {
 		return nil, err
@@ -77,23 +77,16 @@ func (n *fakeNode) RoundTrip(r *http.Request) (*http.Response, error) {
 	ws.SetReadLimit(wire.MaxFrameSize)
 	n.currentConn = ws
 	n.connWG.Go(func() { n.serve(ws) })
-	return &http.Response{
-		StatusCode: recorder.status, Status: http.StatusText(recorder.status), Header: recorder.header,
-		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Body: clientConn, Request: r,
-	}, nil
+	response := recorder.Result()
+	response.Body = clientConn
+	return response, nil
 }
 
 // upgradeRecorder is an http.ResponseWriter that records the WebSocket handshake response.
 type upgradeRecorder struct {
-	conn   net.Conn
-	header http.Header
-	status int
-	body   bytes.Buffer
+	*httptest.ResponseRecorder
+	conn net.Conn
 }
-
-func (u *upgradeRecorder) Header() http.Header         { return u.header }
-func (u *upgradeRecorder) WriteHeader(status int)      { u.status = status }
-func (u *upgradeRecorder) Write(p []byte) (int, error) { return u.body.Write(p) }
 
 func (u *upgradeRecorder) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return u.conn, bufio.NewReadWriter(bufio.NewReader(u.conn), bufio.NewWriter(u.conn)), nil
@@ -137,8 +130,6 @@ func (n *fakeNode) send(ws *websocket.Conn, msgs ...wire.Message) {
 	if format == wire.JSON {
 		kind = websocket.MessageText
 	}
-	n.writeMu.Lock()
-	defer n.writeMu.Unlock()
 	_ = ws.Write(n.ctx, kind, frame) // the serve method detects a broken connection
 }
 

@@ -342,7 +342,7 @@ func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p
 		p.job.LogLine("warn", "killed processes that were still running after the program exited")
 	}
 	if p.exitStatus.Code != 0 && supervise.OutOfMemory(p.cgroupPath) {
-		return nil, &agent.Error{Kind: "out_of_memory", Message: p.failureMessage("the program was killed because it exceeded its memory limit of " + payload.Limits.Memory.String()), ExitCode: &p.exitStatus.Code}
+		return nil, &agent.Error{Kind: "out_of_memory", Message: p.failureMessage("the program was killed because it exceeded its memory limit of " + p.limits.Memory.String()), ExitCode: &p.exitStatus.Code}
 	}
 	if p.exitStatus.Code != 0 {
 		return nil, &agent.Error{Kind: "exit", Message: p.failureMessage(describeExit(p.exitStatus)), ExitCode: &p.exitStatus.Code}

@@ -7,6 +7,3 @@ import (
 // Size is a number of bytes, as an int64. In text, it is a number with an optional unit, such as
 // "512KiB", "64MB" or "1.5GiB". K, M and G are short for KiB, MiB and GiB.
 type Size = payloads.Size
-
-// ParseSize parses a non-negative size such as "64MiB", "2G" or "1024".
-func ParseSize(text string) (Size, error) { return payloads.ParseSize(text) }
