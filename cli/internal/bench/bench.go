@@ -111,7 +111,11 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if err := cmp.Or(err, b.finish(lifetime)); err != nil {
 		return nil, err
 	}
-	return b.report(initial, first, last), cmp.Or(context.Cause(ctx), first.err, last.err)
+	report := b.report(initial, first, last)
+	if b.Connections == 0 && report.LostConnections > 0 {
+		err = fmt.Errorf("lost %d connections of idle agents", report.LostConnections)
+	}
+	return report, cmp.Or(context.Cause(ctx), first.err, last.err, err)
 }
 
 func newBenchmark(cfg Config) (*benchmark, error) {
