@@ -6,7 +6,7 @@
 //
 //   - root.go: the command tree and the global flags
 //   - app.go: state shared by all commands, and the client configuration
-//   - command.go: building blocks for show and delete commands
+//   - command.go: building blocks for groups and for list, show and action commands
 //   - args.go, input.go, apply.go: arguments, payloads, prompts and definition files
 //   - errors.go, hints.go, suggestions.go: error messages, hints and "did you mean"
 //   - completion.go: shell completion

@@ -68,7 +68,7 @@ func newTypeLsCmd(a *app) *cobra.Command {
 					return []any{t.Name, t.Agents, schema, typeDefaultsText(t.Defaults), output.NumberOrEmpty(len(t.ErrorRules)), typePauseText(t, time.Now()), t.Description}
 				},
 				EmptyMessage: "no job types are defined; define them with `orrery type apply -f FILE`",
-			}.Print(a.out, output.SliceSeq(collectItems(c.Types(ctx, client.TypeOptions{}))))
+			}.Print(a.out, c.Types(ctx, client.TypeOptions{}))
 		}),
 	}
 }

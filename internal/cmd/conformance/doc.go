@@ -1,6 +1,5 @@
-// Conformance tests an agent in any language
-// against docs/reference/agent-protocol.md. It starts the agent's program and simulates two nodes
-// over real WebSockets.
+// Conformance tests an agent in any language against docs/reference/agent-protocol.md. It starts the
+// agent's program and simulates two nodes over real WebSockets.
 //
 // Each test case is a script in the cases directory:
 //
