@@ -43,7 +43,7 @@ const (
 	sqlRunsOfWorkflow        = "SELECT id FROM runs INDEXED BY runs_workflow WHERE parent IS NULL AND namespace = ? AND workflow = ?"
 	sqlRunsInState           = "SELECT id FROM runs INDEXED BY runs_state WHERE state <> 7 AND state = ?"
 	sqlTopLevelRunIDs        = "SELECT id FROM runs WHERE parent IS NULL"
-	sqlDueRuns               = "SELECT id, namespace, wake FROM runs INDEXED BY runs_wake WHERE wake IS NOT NULL AND wake <= ? AND (wake, id) > (?, ?) ORDER BY wake, id LIMIT ?"
+	sqlDueRuns               = "SELECT id, wake FROM runs INDEXED BY runs_wake WHERE wake IS NOT NULL AND wake <= ? AND (wake, id) > (?, ?) ORDER BY wake, id LIMIT ?"
 	sqlRunsByConcurrencyKey  = "SELECT id FROM runs INDEXED BY runs_key WHERE key = ? ORDER BY id LIMIT ?"
 	sqlPendingRuns           = "SELECT id FROM runs INDEXED BY runs_state WHERE state <> 7 AND state = 1"
 	sqlRunsWithLeaderActions = "SELECT id FROM runs INDEXED BY runs_acts WHERE acts IS NOT NULL"
@@ -116,16 +116,15 @@ func (rd *Reader) RunItems(ctx context.Context, run job.ID, step string, states 
 
 // DueRun identifies a workflow run and the time at which the leader must advance that run.
 type DueRun struct {
-	ID        job.ID
-	Namespace string
-	WakeAt    job.Time // the value 1 means that the run is due immediately
+	ID     job.ID
+	WakeAt job.Time // the value 1 means that the run is due immediately
 }
 
 // DueRuns returns a page of the workflow runs that are due at or before the given time, in all
 // namespaces. The page is ordered by wake time and ID. To get the next page, pass the last DueRun
 // of this page. The result may miss changes since the last flush.
 func (rd *Reader) DueRuns(ctx context.Context, until job.Time, after DueRun, limit int) ([]DueRun, error) {
-	scan := func(r database.RowScanner, run *DueRun) error { return r.Scan(&run.ID, &run.Namespace, &run.WakeAt) }
+	scan := func(r database.RowScanner, run *DueRun) error { return r.Scan(&run.ID, &run.WakeAt) }
 	return collect(ctx, rd, scan, sqlDueRuns, until, after.WakeAt, after.ID, limit)
 }
 

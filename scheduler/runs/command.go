@@ -157,7 +157,10 @@ func (t *leaderTerm) addControlMessages(c *command.AdvanceRun, change *workflow.
 	if change.MessageForChildRuns == model.RunPause {
 		reason = fmt.Sprintf("run %d was paused", c.Run)
 	}
-	for _, id := range env.runningChildRunIDs() {
+	for _, id := range env.runningWork {
+		if id == 0 {
+			continue
+		}
 		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: id, Message: model.RunMessage{Kind: change.MessageForChildRuns, Run: c.Run, Text: reason}})
 	}
 }

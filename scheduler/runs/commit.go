@@ -36,7 +36,7 @@ func (t *leaderTerm) commit(ctx context.Context, batch []*transition) bool {
 		case e == nil:
 			t.afterCommit(ctx, x)
 		case e.Code == "run_advanced", e.Code == "run_not_found", e.Code == "workflow_not_found":
-			t.enqueue(r.Namespace, r.ID) // the transition was stale, so compute it again
+			t.enqueue(r.ID) // the transition was stale, so compute it again
 		case leader.IsPermanent(e) && x.abortCause == nil:
 			if abort := t.planAbort(ctx, r, e); abort.outcome == ready {
 				aborts = append(aborts, abort)
@@ -44,7 +44,7 @@ func (t *leaderTerm) commit(ctx context.Context, batch []*transition) bool {
 			}
 			fallthrough
 		default:
-			t.retryLater(ctx, queuedRun{r.Namespace, r.ID}, e)
+			t.retryLater(ctx, r.ID, e)
 		}
 	}
 	return t.commit(ctx, aborts)
@@ -60,7 +60,7 @@ func (t *leaderTerm) afterCommit(ctx context.Context, x *transition) {
 	t.reportTransitionFailures(ctx, x)
 	r := x.runAfter
 	if t.watchRun(ctx, r, r.WakeAt); len(r.Inbox) > 0 {
-		t.enqueue(r.Namespace, r.ID)
+		t.enqueue(r.ID)
 	}
 }
 
@@ -68,7 +68,7 @@ func (t *leaderTerm) afterCommit(ctx context.Context, x *transition) {
 // Only the run's shard may call it, so that an older state never replaces a newer one.
 func (t *leaderTerm) watchRun(ctx context.Context, r *model.Run, wakeAt job.Time) {
 	if wakeAt != 0 {
-		t.wakeups.schedule(wakeAt, t.wallNow(), r.Namespace, r.ID)
+		t.wakeups.schedule(wakeAt, t.wallNow(), r.ID)
 	}
 	if isReopenedAndPending(r) {
 		t.concurrencyRechecks.add(true, concurrencyKeyOf(r))
@@ -77,7 +77,7 @@ func (t *leaderTerm) watchRun(ctx context.Context, r *model.Run, wakeAt job.Time
 	if r.NeedsLeader {
 		stored, d, err := t.loadRun(ctx, r.ID) // only the stored row has the log index at which each wait started
 		if err != nil {
-			t.retryLater(ctx, queuedRun{r.Namespace, r.ID}, ignoreNotFound(err))
+			t.retryLater(ctx, r.ID, ignoreNotFound(err))
 			return
 		}
 		r, want = stored, d.EngineActions(stored, t.newEnv(ctx, stored))
@@ -94,28 +94,25 @@ func (t *leaderTerm) watchRun(ctx context.Context, r *model.Run, wakeAt job.Time
 func (t *leaderTerm) takeOverRuns(ctx context.Context) error {
 	ids, err := t.Machine.Query().RunIDsWithLeaderActions(ctx)
 	for _, id := range ids {
-		switch r, _, err := t.loadRun(ctx, id); {
-		case err == nil:
+		if r, _, err := t.loadRun(ctx, id); err == nil {
 			t.watchRun(ctx, r, 0)
-		case r != nil:
-			t.enqueue(r.Namespace, id) // the shard reads the definition again, or aborts the run
-		case ignoreNotFound(err) != nil:
-			return err
+		} else {
+			t.enqueue(id) // the shard reads the run again, or aborts it
 		}
 	}
 	return err
 }
 
 // retryLater logs err, unless it is nil, and plans the run again after runRetryDelay.
-func (t *leaderTerm) retryLater(ctx context.Context, run queuedRun, err error) {
-	time.AfterFunc(runRetryDelay, func() { t.enqueue(run.namespace, run.id) })
+func (t *leaderTerm) retryLater(ctx context.Context, run job.ID, err error) {
+	time.AfterFunc(runRetryDelay, func() { t.enqueue(run) })
 	switch e, _ := errors.AsType[*job.Error](err); {
 	case err == nil || ctx.Err() != nil:
 	case e == nil || e.Code != job.CodeQuotaExceeded:
-		t.log.ErrorContext(ctx, "failed to advance a run; retrying", obs.RunID(run.id), obs.Err(err))
+		t.log.ErrorContext(ctx, "failed to advance a run; retrying", obs.RunID(run), obs.Err(err))
 	default: // a quota can block any number of runs, so log only one per minute
 		if minute := time.Now().Unix() / 60; t.quotaLogMinute.Swap(minute) != minute {
-			t.log.WarnContext(ctx, "runs are waiting for a quota", obs.RunID(run.id), obs.Err(err))
+			t.log.WarnContext(ctx, "runs are waiting for a quota", obs.RunID(run), obs.Err(err))
 		}
 	}
 }

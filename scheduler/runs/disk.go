@@ -59,9 +59,9 @@ func (t *leaderTerm) resumeParkedLoop(ctx context.Context, _ uint64) error {
 	for ctxutil.Sleep(ctx, time.Second) {
 		level := t.DiskLevel()
 		for key, parkedAt := range t.parkedRuns.Range {
-			if run := key.(queuedRun); level < parkedAt.(disk.SpaceLevel) {
+			if run := key.(job.ID); level < parkedAt.(disk.SpaceLevel) {
 				t.parkedRuns.Delete(run)
-				t.enqueue(run.namespace, run.id)
+				t.enqueue(run)
 			}
 		}
 	}

@@ -226,21 +226,21 @@ func (e *runEnv) isAgentGone(id string) bool {
 	return a == nil || !a.Available()
 }
 
-// runningChildRunIDs returns the IDs of the child runs that this run is waiting for.
-func (e *runEnv) runningChildRunIDs() (list []job.ID) {
+// runningWork iterates over the job and the child run of each running step and loop item. Either ID may be zero.
+func (e *runEnv) runningWork(yield func(id, child job.ID) bool) {
 	for i := range e.run.Steps {
 		s := &e.run.Steps[i]
-		switch {
-		case s.State != job.StepRunning || s.InHandler():
-		case s.Run != 0:
-			list = append(list, s.Run)
-		case s.Loop != nil && s.Loop.Running > 0:
-			for _, item := range e.runningItems(s.ID) {
-				if item.Child != 0 {
-					list = append(list, item.Child)
-				}
+		if s.State != job.StepRunning || s.InHandler() {
+			continue
+		}
+		items := []*model.RunItem{{Job: s.Job, Child: s.Run}}
+		if s.Loop != nil && s.Loop.Running > 0 {
+			items = e.runningItems(s.ID)
+		}
+		for _, item := range items {
+			if !yield(item.Job, item.Child) {
+				return
 			}
 		}
 	}
-	return list
 }

@@ -133,7 +133,7 @@ func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 				if !wait.wait.closed {
 					wait.wait.noMatchThroughTime = max(wait.wait.noMatchThroughTime, wait.deadline)
 				}
-				t.enqueue(wait.wait.run.Namespace, wait.wait.run.ID)
+				t.enqueue(wait.wait.run.ID)
 			}
 			due = nil
 		}

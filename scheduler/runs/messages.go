@@ -20,14 +20,11 @@ func (d *DefinitionCache) RouteMessage(ctx context.Context, r *model.Run, m *mod
 			return 0, err
 		}
 	}
-	if r.LoopStep != "" && m.Kind != model.RunVote && m.Kind != model.RunCancel {
-		return 0, d.iterationError(ctx, r, m.Kind)
+	if isForOwner := r.LoopStep != "" && m.Kind != model.RunVote && m.Kind != model.RunCancel; isForOwner || r.Parent != nil && m.Kind == model.RunRetry {
+		return 0, d.nestedRunError(ctx, r, m.Kind)
 	}
 	if m.Kind == model.RunCompensate {
 		return r.ID, d.validateRollback(ctx, r)
-	}
-	if r.Parent != nil && m.Kind == model.RunRetry {
-		return 0, d.childRetryError(ctx, r)
 	}
 	if m.Kind != model.RunVote {
 		return r.ID, d.validateMessage(ctx, r, m)
@@ -47,29 +44,20 @@ func (d *DefinitionCache) RouteMessage(ctx context.Context, r *model.Run, m *mod
 	return id, env.firstErr
 }
 
-// iterationError returns the error for a message that was sent to r, a run that executes one
-// iteration of a loop. The error names the run to which the message should be sent instead.
-func (d *DefinitionCache) iterationError(ctx context.Context, r *model.Run, kind model.RunMessageKind) (err error) {
+// nestedRunError returns the error for a message to a loop iteration, or for the retry of a child run, whose work
+// a rollback of the parent would miss. The error names the run to which the message should be sent instead.
+func (d *DefinitionCache) nestedRunError(ctx context.Context, r *model.Run, kind model.RunMessageKind) (err error) {
 	owner := r
 	for owner.LoopStep != "" || owner.Parent != nil && kind == model.RunRetry {
 		if owner, err = d.machine.WorkflowRun(ctx, owner.Parent.Run); err != nil {
 			return err
 		}
 	}
+	if r.LoopStep == "" {
+		return childRunError(r, owner, "retried").WithHint("retry run %d instead, or start a new run of workflow %s", owner.ID, r.Workflow)
+	}
 	return job.Errorf(job.Conflict, "run_is_iteration", "run %d is one iteration of step %s in run %d; you can only approve, reject or cancel an iteration", r.ID, r.LoopStep, owner.ID).
 		WithHint("send the request to run %d instead", owner.ID)
-}
-
-// childRetryError returns the error for an attempt to retry the child run r directly. A rollback of
-// the parent would miss the work of such a retry.
-func (d *DefinitionCache) childRetryError(ctx context.Context, r *model.Run) (err error) {
-	top := r
-	for top.Parent != nil {
-		if top, err = d.machine.WorkflowRun(ctx, top.Parent.Run); err != nil {
-			return err
-		}
-	}
-	return childRunError(r, top, "retried").WithHint("retry run %d instead, or start a new run of workflow %s", top.ID, r.Workflow)
 }
 
 // checkTermination returns an error if r has an unfinished parent, whose rollback would miss some of

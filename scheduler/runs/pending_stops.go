@@ -17,9 +17,9 @@ import (
 // value is ready for use.
 type pendingStops struct {
 	mu sync.Mutex
-	// heldRuns has a key for each run with an unprocessed stop request. The value maps the IDs of
-	// the skipped descendants to their namespaces.
-	heldRuns map[job.ID]map[job.ID]string
+	// heldRuns has a key for each run with an unprocessed stop request. The value is the set of
+	// the skipped descendants.
+	heldRuns map[job.ID]map[job.ID]bool
 }
 
 // add records that a run has received a stop request. The run must be enqueued afterward, so that
@@ -28,15 +28,15 @@ func (p *pendingStops) add(id job.ID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.heldRuns == nil {
-		p.heldRuns = make(map[job.ID]map[job.ID]string)
+		p.heldRuns = make(map[job.ID]map[job.ID]bool)
 	}
 	if p.heldRuns[id] == nil {
-		p.heldRuns[id] = make(map[job.ID]string)
+		p.heldRuns[id] = make(map[job.ID]bool)
 	}
 }
 
 // remove deletes the record of a run's stop request, and returns the descendants that it held.
-func (p *pendingStops) remove(id job.ID) map[job.ID]string {
+func (p *pendingStops) remove(id job.ID) map[job.ID]bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	held := p.heldRuns[id]
@@ -56,7 +56,7 @@ func (p *pendingStops) waitForAncestor(r *model.Run, ancestor job.ID) bool {
 	defer p.mu.Unlock()
 	held := p.heldRuns[ancestor]
 	if held != nil {
-		held[r.ID] = r.Namespace
+		held[r.ID] = true
 	}
 	return held != nil
 }
@@ -77,7 +77,7 @@ func (t *leaderTerm) handOverStopRequest(x *transition) {
 	for i := range x.command.MessagesToRuns {
 		if m := &x.command.MessagesToRuns[i]; isStopRequest(m.Message.Kind) {
 			t.stops.add(m.Run)
-			t.enqueue(x.runBefore.Namespace, m.Run)
+			t.enqueue(m.Run)
 		}
 	}
 	t.trackStopRequest(x.runAfter)
@@ -95,8 +95,8 @@ func (t *leaderTerm) trackStopRequest(r *model.Run) bool {
 
 // releaseDescendants enqueues the runs that were waiting for a run to process its stop request.
 func (t *leaderTerm) releaseDescendants(ancestor job.ID) {
-	for id, namespace := range t.stops.remove(ancestor) {
-		t.enqueue(namespace, id)
+	for id := range t.stops.remove(ancestor) {
+		t.enqueue(id)
 	}
 }
 

@@ -76,7 +76,7 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 			x, id := p.transition, results[p.itemIndex].Run
 			t.Tracer.RecordTransition(x.runBefore, x.runAfter, t.wallNow())
 			if x.runAfter.WakeAt != 0 || x.runAfter.NeedsLeader || x.runBefore.NeedsLeader {
-				t.enqueue(x.runBefore.Namespace, id) // for watchRun
+				t.enqueue(id) // for watchRun
 			}
 		}
 	}

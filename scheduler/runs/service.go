@@ -108,7 +108,7 @@ type leaderTerm struct {
 	stops               pendingStops
 	// loopLists holds the item lists of a run's loops between transitions.
 	loopLists memory.Cache[job.ID, workflow.LoopCache]
-	// parkedRuns maps each queuedRun that waits for disk space to the disk.SpaceLevel at which it was parked.
+	// parkedRuns maps the ID of each run that waits for disk space to the disk.SpaceLevel at which it was parked.
 	parkedRuns sync.Map
 	// targetWatches has a *targetWatch key for each rollout that is running and not paused.
 	targetWatches sync.Map
@@ -173,7 +173,7 @@ func (t *leaderTerm) followFeed(ctx context.Context, sub *feed.Subscription) err
 				t.stops.add(events[i].Subject.ID)
 			}
 			if events[i].Type != job.RunEnded {
-				t.enqueue(events[i].Subject.Namespace, events[i].Subject.ID)
+				t.enqueue(events[i].Subject.ID)
 			} else {
 				t.loopLists.Delete(events[i].Subject.ID)
 			}
@@ -185,8 +185,8 @@ func (t *leaderTerm) followFeed(ctx context.Context, sub *feed.Subscription) err
 }
 
 // enqueue adds a run to its shard's queue, so that its next transition is computed.
-func (t *leaderTerm) enqueue(namespace string, id job.ID) {
-	t.shardOf(id).enqueue(namespace, id)
+func (t *leaderTerm) enqueue(id job.ID) {
+	t.shardOf(id).enqueue(id)
 }
 
 func (t *leaderTerm) shardOf(id job.ID) *runQueue {
@@ -202,7 +202,7 @@ func await(ctx context.Context, signal <-chan struct{}) bool {
 	return ctx.Err() == nil
 }
 
-// loadRun returns a run and its definition. It returns the run even if the definition cannot be read.
+// loadRun returns a run and its definition.
 func (t *leaderTerm) loadRun(ctx context.Context, id job.ID) (*model.Run, *workflow.Definition, error) {
 	r, err := t.Machine.WorkflowRun(ctx, id)
 	if err != nil {

@@ -24,7 +24,7 @@ func (t *leaderTerm) shardLoop(ctx context.Context, q *runQueue) error {
 			await(ctx, q.wakeup)
 		case !t.commit(ctx, batch):
 			for _, run := range taken {
-				q.enqueue(run.namespace, run.id)
+				q.enqueue(run)
 			}
 			ctxutil.Sleep(ctx, time.Second)
 		}
@@ -33,7 +33,7 @@ func (t *leaderTerm) shardLoop(ctx context.Context, q *runQueue) error {
 }
 
 // planBatch takes runs from q until their transitions fill one proposal.
-func (t *leaderTerm) planBatch(ctx context.Context, q *runQueue) (batch []*transition, taken []queuedRun) {
+func (t *leaderTerm) planBatch(ctx context.Context, q *runQueue) (batch []*transition, taken []job.ID) {
 	size, runBytes := 0, 0
 	for start := time.Now(); len(taken) < maxRunsPerBatch && time.Since(start) < maxBatchComputeTime; {
 		run, ok := q.dequeue(taken)
@@ -52,15 +52,15 @@ func (t *leaderTerm) planBatch(ctx context.Context, q *runQueue) (batch []*trans
 }
 
 // visit returns the next transition of a run if it is ready. Otherwise, it arranges the next visit and returns nil.
-func (t *leaderTerm) visit(ctx context.Context, run queuedRun) *transition {
-	r, err := t.Machine.WorkflowRun(ctx, run.id)
+func (t *leaderTerm) visit(ctx context.Context, run job.ID) *transition {
+	r, err := t.Machine.WorkflowRun(ctx, run)
 	switch {
 	case ignoreNotFound(err) != nil:
 		t.retryLater(ctx, run, err)
 		return nil
 	case err != nil: // the run was deleted
-		t.releaseDescendants(run.id)
-		t.watchRun(ctx, &model.Run{ID: run.id}, 0)
+		t.releaseDescendants(run)
+		t.watchRun(ctx, &model.Run{ID: run}, 0)
 		return nil
 	case t.holdForStopRequest(ctx, r):
 		return nil

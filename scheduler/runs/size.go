@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 // These constants are limits on the encoded size of transitions, in bytes.
@@ -142,19 +141,4 @@ func (t *leaderTerm) stopRequestChunks(ctx context.Context, x *transition) (chun
 		}
 	}
 	return append(chunks, chunk), totalBytes
-}
-
-// maxStarts returns how many jobs and child runs the next transition of r may start. That is one if r's chain is
-// full, because one rejection is enough to end a loop.
-func (t *leaderTerm) maxStarts(r *model.Run) int {
-	if r.Chain != nil {
-		if root := t.Machine.RunInMemory(r.Chain.Root); root != nil && isFull(root.ChainTotals) {
-			return 1
-		}
-	}
-	return workflow.MaxStartsPerTransition
-}
-
-func isFull(c *model.ChainTotals) bool {
-	return c != nil && (c.OpenRuns >= job.MaxChainOpenRuns || c.OpenSteps+workflow.MaxSteps > job.MaxChainOpenSteps)
 }

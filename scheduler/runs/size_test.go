@@ -47,7 +47,7 @@ func TestSmallTransitionsOfLargeRunsAreSplit(t *testing.T) {
 		}
 		shard := newRunQueue()
 		for range maxBatchRunRowBytes/size + 5 {
-			shard.enqueue("", h.MustApply(&command.StartRun{Spec: *spec})[0].Job)
+			shard.enqueue(h.MustApply(&command.StartRun{Spec: *spec})[0].Job)
 		}
 		leading := &leaderTerm{Service: h.service, loopLists: memory.NewCache[job.ID, workflow.LoopCache](1)}
 		if batch, _ := leading.planBatch(h.t.Context(), shard); len(batch) != maxBatchRunRowBytes/size+1 {

@@ -203,6 +203,6 @@ func (h *harness) delayTransitions(id job.ID, d time.Duration) {
 		q.mu.Lock()
 		delete(q.queuedIDs, id)
 		q.mu.Unlock()
-		q.enqueue("", id)
+		q.enqueue(id)
 	})
 }

@@ -161,23 +161,9 @@ func (e *runEnv) eachOpenJob(id, child job.ID, visit func(*model.Job)) {
 			visit(j)
 		}
 	}
-	if child == 0 {
-		return
-	}
-	r, _ := e.Run(child)
-	if r == nil {
-		return
-	}
-	inner := e.envFor(r)
-	for i := range r.Steps {
-		switch st := &r.Steps[i]; {
-		case st.State != job.StepRunning || st.InHandler():
-		case st.Loop == nil:
-			inner.eachOpenJob(st.Job, st.Run, visit)
-		case st.Loop.Running > 0:
-			for _, item := range inner.runningItems(st.ID) {
-				inner.eachOpenJob(item.Job, item.Child, visit)
-			}
+	if r := e.term.findRun(e.ctx, child); r != nil {
+		for id, child := range e.envFor(r).runningWork {
+			e.eachOpenJob(id, child, visit)
 		}
 	}
 }

@@ -79,7 +79,7 @@ func (t *leaderTerm) planAdvance(e *runEnv) (_ *transition, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for maxStarts := t.maxStarts(r); ; {
+	for maxStarts := workflow.MaxStartsPerTransition; ; {
 		x := t.advance(e, d, r, maxStarts)
 		switch {
 		case x.outcome == oversized && e.isInline():

@@ -59,11 +59,11 @@ func (w *wakeupHeap) Pop() any {
 //
 // A wake-up is due soon if it is before q.loadedThrough or within wakeupLookahead of the current
 // time. The second condition matters if the clock has jumped forward since the last load.
-func (q *wakeupQueue) schedule(when, now job.Time, namespace string, id job.ID) {
+func (q *wakeupQueue) schedule(when, now job.Time, id job.ID) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if when < max(q.loadedThrough, now.Add(wakeupLookahead)) {
-		if heap.Push(&q.heap, query.DueRun{ID: id, Namespace: namespace, WakeAt: when}); q.heap[0].ID == id {
+		if heap.Push(&q.heap, query.DueRun{ID: id, WakeAt: when}); q.heap[0].ID == id {
 			chanutil.Notify(q.headChanged)
 		}
 	}
@@ -88,7 +88,7 @@ func (t *leaderTerm) wakeupLoop(ctx context.Context, _ uint64) error {
 	for ctx.Err() == nil {
 		due, wait := t.wakeups.popDue(t.wallNow())
 		if due.ID != 0 {
-			t.enqueue(due.Namespace, due.ID)
+			t.enqueue(due.ID)
 			continue
 		}
 		select {
@@ -137,7 +137,7 @@ func (t *leaderTerm) loadWakeups(ctx context.Context, after *query.DueRun, horiz
 		}
 		now := t.wallNow()
 		for _, r := range list {
-			t.wakeups.schedule(r.WakeAt, now, r.Namespace, r.ID)
+			t.wakeups.schedule(r.WakeAt, now, r.ID)
 			*after = r
 		}
 		if len(list) < wakeupPageSize {
