@@ -33,9 +33,10 @@ func (a *API) serveOverConnLimit(x *rest.Exchange) {
 // serveAnonymous serves a request that has no valid credentials. It limits the time for reading the
 // body and for writing the response, so that a slow client cannot hold memory indefinitely.
 func (a *API) serveAnonymous(x *rest.Exchange, handler http.Handler) {
-	connlimit.MarkAnonymous(x.Request)
+	r := x.Request
+	connlimit.MarkAnonymous(r)
 	rc := http.NewResponseController(x.ResponseWriter)
-	if x.Request.ProtoMajor == 1 {
+	if r.ProtoMajor == 1 {
 		_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
 	} else {
 		defer limitHTTP2WriteTime(rc)()
@@ -43,11 +44,11 @@ func (a *API) serveAnonymous(x *rest.Exchange, handler http.Handler) {
 	// Do not set a read deadline on an HTTP/1 request that has no body. For such a request, the
 	// server is already reading from the connection to detect a disconnect. A deadline would make
 	// that read fail, and the server would then cancel the request.
-	if x.Request.ContentLength != 0 || x.Request.ProtoMajor > 1 {
+	if r.ContentLength != 0 || r.ProtoMajor > 1 {
 		_ = rc.SetReadDeadline(time.Now().Add(rest.AnonymousBodyTimeout))
 	}
-	handler.ServeHTTP(x, x.Request)
-	if x.Request.ProtoMajor > 1 {
+	handler.ServeHTTP(x, r)
+	if r.ProtoMajor > 1 {
 		// Flush while the time limit applies, because a client can use flow control to stall the response.
 		_ = rc.Flush()
 	}

@@ -97,7 +97,7 @@ type Config struct {
 	// public routes such as health checks and documentation.
 	//
 	// If Tokens is nil, no token is required. Instead, the Host header must contain a loopback
-	// address or one of AllowedHosts.
+	// address.
 	Tokens *token.Set
 	// SecretKeys encrypts and decrypts secrets. It is nil if the node has no key file.
 	SecretKeys *secret.Keyring
@@ -105,9 +105,6 @@ type Config struct {
 	SendNotification func(context.Context, *workflow.NotifyRequest) (job.JSON, *job.RunError)
 	// SSO is the provider for single sign-on. It may be nil, and requires Tokens.
 	SSO *sso.Provider
-	// AllowedHosts applies only to a node that has no tokens. It lists the host names that the node
-	// accepts in the Host header, in addition to loopback addresses.
-	AllowedHosts []string
 	// MemoryBudget limits the memory of requests in flight.
 	MemoryBudget MemoryBudget
 	// Version is the program's version.
@@ -156,7 +153,7 @@ func New(cfg Config) *API {
 		restServer:    rest.NewServer(cfg.MemoryBudget, cfg.Log),
 		backend:       backend.New(cfg.Machine, cfg.Node, cfg.Tracer, cfg.Log),
 		machine:       cfg.Machine,
-		authenticator: auth.New(cfg.Tokens, cfg.Machine, cfg.AllowedHosts),
+		authenticator: auth.New(cfg.Tokens, cfg.Machine),
 		log:           cfg.Log,
 		mux:           new(router),
 	}

@@ -26,10 +26,10 @@ func (a *API) auditRequest(x *rest.Exchange) {
 		}
 		return
 	}
-	if state.Recorded || x.Committed || x.Request.Method == http.MethodGet || x.Request.Method == http.MethodHead {
+	if state.Recorded || x.Committed {
 		return
 	}
-	if x.Route == nil || x.Route.Permission != access.Admin {
+	if x.Route == nil || x.Route.Permission != access.Admin || x.Route.Method == http.MethodGet {
 		return
 	}
 	e := x.NewAuditEntry()

@@ -17,10 +17,10 @@ import (
 
 func TestAuthChecksHost(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		a := newTestAPI(t, func(c *Config) { c.AllowedHosts = []string{"orrery.test"} })
+		a := newTestAPI(t)
 		for _, host := range []string{
 			"127.0.0.1", "127.0.0.1:7700", "127.9.9.9:80", "localhost", "LOCALHOST:7700", "dev.localhost:1", "localhost.", "[::1]:7700", "[::1]",
-			"[::ffff:127.0.0.1]:7700", "orrery.test", "Orrery.Test:7700",
+			"[::ffff:127.0.0.1]:7700",
 		} {
 			r := a.get("/v1/queues", "Host", host)
 			if r.status != 200 {

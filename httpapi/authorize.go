@@ -56,8 +56,8 @@ func (a *API) needsCurrentTokens(x *rest.Exchange) bool {
 }
 
 // authenticate rejects a cross-origin request, and an anonymous request for a route that is not public.
-func (a *API) authenticate(x *rest.Exchange, rt *rest.Route) error {
-	if rt.Permission == access.Public {
+func (a *API) authenticate(x *rest.Exchange) error {
+	if x.Route.Permission == access.Public {
 		return a.authenticator.Authorize(x, access.Public)
 	}
 	return a.authenticator.Authorize(x, access.Authenticated)
@@ -235,11 +235,7 @@ func (a *API) checkScheduleNamed(x *rest.Exchange, name string, required access.
 	if err != nil {
 		return err
 	}
-	var defaults *job.Defaults
-	if t := a.machine.Type(x.NamespacedKey(s.Template.Type)); t != nil {
-		defaults = t.Defaults
-	}
-	t := access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, defaults)
+	t := a.backend.ScheduleTarget(s.Namespace, &s.ScheduleSpec)
 	return concealTarget(x, x.Require(required, t), required, t, "schedule "+name)
 }
 

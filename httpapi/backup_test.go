@@ -20,7 +20,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/orrery-io/orrery/httpapi/internal/clusterapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
@@ -98,27 +97,6 @@ func TestBackupCanFollowAnotherImmediately(t *testing.T) {
 		a.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/v1/cluster/backup", http.NoBody))
 		if got := w.Body.String(); got != "content" {
 			t.Errorf("got the backup %q", got)
-		}
-	})
-}
-
-func TestChunkDeadline(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		start := time.Now()
-		for _, tt := range []struct {
-			since time.Duration
-			done  int64
-			want  time.Duration
-		}{
-			{0, 0, clusterapi.TransferChunkTimeout},
-			{10 * time.Second, 0, clusterapi.TransferChunkTimeout},                  // the first chunk's timeout runs from the start of the transfer
-			{time.Hour, 1 << 20, clusterapi.TransferChunkTimeout + time.Second},     // 1 MiB in an hour is below the minimum rate, so the deadline has passed
-			{time.Second, 100 << 20, time.Second + clusterapi.TransferChunkTimeout}, // a fast transfer may pause for one full timeout
-		} {
-			got := clusterapi.TransferChunkDeadline(start.Add(-tt.since), tt.done).Sub(start.Add(-tt.since))
-			if got != tt.want {
-				t.Errorf("%s after the start with %d bytes done: got %s, want %s", tt.since, tt.done, got, tt.want)
-			}
 		}
 	})
 }
@@ -283,7 +261,7 @@ func TestRestoreChecksDiskSpace(t *testing.T) {
 		r.ContentLength++
 		w = httptest.NewRecorder()
 		a.ServeHTTP(w, r)
-		(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(413, "too_large")
+		(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(507, "disk_full")
 		if c.joinedCallLog() != "" {
 			t.Errorf("unexpected cluster calls: %s", c.joinedCallLog())
 		}

@@ -57,7 +57,7 @@ func TestChannelTestsInFlightAreLimited(t *testing.T) {
 		})
 		a.put("/v1/channels/c", localWebhookJSON).wantStatus(204)
 		var wg sync.WaitGroup
-		for range 2 {
+		for range 8 {
 			wg.Go(func() { a.post("/v1/channels/c/test", "").wantStatus(200) })
 			<-started
 		}

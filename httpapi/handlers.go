@@ -22,7 +22,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/nodeapi"
 	"github.com/orrery-io/orrery/httpapi/internal/operationapi"
 	"github.com/orrery-io/orrery/httpapi/internal/outputapi"
-	"github.com/orrery-io/orrery/httpapi/internal/overviewapi"
 	"github.com/orrery-io/orrery/httpapi/internal/queueapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/rolloutapi"
@@ -46,7 +45,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	submissions := &submitapi.Handler{Backend: b, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, JobHandler: jobs}
 	output := &outputapi.Handler{Backend: b, Hub: cfg.Hub}
 	batches := &batchapi.Handler{Backend: b, JobHandler: jobs, SubmitHandler: submissions}
-	operations := &operationapi.Handler{Backend: b, Node: cfg.Node, Admitter: cfg.Admitter}
+	operations := &operationapi.Handler{Backend: b, Admitter: cfg.Admitter}
 
 	queues := &queueapi.Handler{Backend: b, Scheduler: cfg.Scheduler}
 	limits := &limitapi.Handler{Backend: b, Scheduler: cfg.Scheduler}
@@ -66,9 +65,8 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	rollouts := &rolloutapi.Handler{Backend: b, Definitions: cfg.WorkflowDefinitions, RunHandler: runs, AgentHandler: a.agentHandler}
 
 	enrollment := &identityapi.EnrollmentHandler{Backend: b, ClusterCAs: cfg.ClusterCAs}
-	history := &historyapi.Handler{Backend: b, Node: cfg.Node}
-	events := &eventapi.Handler{Backend: b, Node: cfg.Node}
-	overview := &overviewapi.Handler{Backend: b, Scheduler: cfg.Scheduler}
+	history := &historyapi.Handler{Backend: b}
+	events := &eventapi.Handler{Backend: b}
 	namespaces := &namespaceapi.Handler{Backend: b}
 	secrets := &secretapi.Handler{Backend: b, Keys: cfg.SecretKeys}
 	channels := &channelapi.Handler{Backend: b, Keys: cfg.SecretKeys, Send: cfg.SendNotification}
@@ -90,7 +88,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	jobResource := jobs.Resource()
 	jobResource.Routes = slices.Concat(submissions.Routes(), jobResource.Routes, output.Routes())
 	statsResource := queues.StatsResource()
-	statsResource.Routes = append(statsResource.Routes, overview.Route(), history.Route())
+	statsResource.Routes = append(statsResource.Routes, a.agentHandler.OverviewRoute(), history.Route())
 	clusterResource := cluster.Resource()
 	clusterResource.Routes = append(clusterResource.Routes, secrets.RotationRoute())
 
@@ -101,7 +99,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		a.agentHandler.Resource(), a.agentHandler.TwinResource(), a.callHandler.Resource(), events.Resource(),
 		artifactapi.New(b).Resource(), secrets.Resource(), channels.Resource(), (&alertapi.Handler{Backend: b, ChannelError: cfg.ChannelError}).Resource(),
 		identities.Resource(), (&auditapi.Handler{Backend: b}).Resource(),
-		(&healthapi.Handler{Machine: m, Check: cfg.CheckHealth}).Resource(),
+		(&healthapi.Handler{Backend: b, Check: cfg.CheckHealth}).Resource(),
 		namespaces.Resource(), settings.Resource(), clusterResource, a.nodeHandler.Resource(),
 		enrollment.Resource(), apply.Resource(),
 	}

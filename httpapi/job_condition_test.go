@@ -43,3 +43,22 @@ func TestJobActionsIfMatch(t *testing.T) {
 		a.post(path+"/cancel", "", "If-Match", "*").wantStatus(200)
 	})
 }
+
+func TestPreconditionsOfNamedResources(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		for path, body := range map[string]string{
+			"/v1/types/t":      `{}`,
+			"/v1/identities/i": `{}`,
+			"/v1/workflows/w":  `{"workflow":"w","steps":[{"wait":"go"}]}`,
+			"/v1/schedules/s":  nightlyScheduleJSON,
+		} {
+			a.put(path, body, "If-Match", "*").wantProblem(412, "precondition_failed")
+			if got := a.put(path, body, "If-None-Match", "*").wantStatus(201).header.Get("Location"); got != path {
+				t.Errorf("got Location %q, want %s", got, path)
+			}
+			a.put(path, body, "If-None-Match", "*").wantProblem(412, "precondition_failed")
+			current := a.put(path, body, "If-Match", `"999"`).wantStatus(412).header.Get("ETag")
+			a.put(path, body, "If-Match", current).wantStatus(200)
+		}
+	})
+}

@@ -1,11 +1,14 @@
 package httpapi
 
 import (
+	"cmp"
+	"net/http"
 	"strconv"
 	"time"
 
-	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
 // metrics holds the API's Prometheus metrics. To keep the number of series bounded, the "route"
@@ -48,18 +51,8 @@ func (m *metrics) observeRequest(route string, x *rest.Exchange, took time.Durat
 	if route == "" || route == "/" {
 		route = "none"
 	}
-	m.requestsTotal.WithLabelValues(route, statusLabel(x.Status)).Inc()
+	m.requestsTotal.WithLabelValues(route, strconv.Itoa(cmp.Or(x.Status, http.StatusOK))).Inc()
 	if !x.IsLongRunning {
 		m.requestDurations.WithLabelValues(route).Observe(took.Seconds())
 	}
-}
-
-func statusLabel(status int) string {
-	switch status {
-	case 0, 200:
-		return "200"
-	case 201:
-		return "201"
-	}
-	return strconv.Itoa(status)
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // requestNamespace returns the namespace that a request names, or "" for the default one.
@@ -24,7 +23,7 @@ func requestNamespace(r *http.Request, q *rest.Query) (string, error) {
 		return "", nil
 	}
 	if problem := model.ValidateNamespace(name); problem != "" {
-		return "", rest.BadRequest("invalid_name", "%q is not a valid namespace name: it %s", textutil.Excerpt(name), problem)
+		return "", rest.InvalidName(name, "a namespace", problem)
 	}
 	return name, nil
 }

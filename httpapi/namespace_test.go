@@ -40,3 +40,10 @@ func TestNamespacesDefault(t *testing.T) {
 		}
 	})
 }
+
+func TestWriteWithRepeatedNamespaceHasNoEffect(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		a.put("/v1/types/t?namespace=a&namespace=b", `{}`).wantProblem(400, "duplicate_parameter")
+		a.get("/v1/types/t").wantStatus(404)
+	})
+}

@@ -390,7 +390,7 @@ func TestCommittedRequestIsNotReportedAsRejected(t *testing.T) {
 		inVirtualTime(t, func(t *testing.T) {
 			a, _ := newLowMemoryTestAPI(t)
 			a.put("/v1/workflows/w", `{"workflow":"w","steps":[{"wait":"go"}]}`).wantStatus(201)
-			_, stop, _ := a.restServer.NewExchange(nil, nil).RegisterLongRequest(t.Context())
+			_, stop, _ := a.restServer.NewExchange(nil, new(http.Request)).RegisterLongRequest()
 			defer stop()
 			a.post("/v1/workflows/w/runs?wait=10m", "").wantStatus(201)
 			a.post("/v1/runs/1/signals/go", "").wantStatus(200)

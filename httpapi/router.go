@@ -138,6 +138,7 @@ func (a *API) registerRoutes(routes []rest.Route) {
 // unmatchedRouteError returns the error for a request that matches no route: 405 if the path exists
 // with another method, and 404 otherwise.
 func (a *API) unmatchedRouteError(x *rest.Exchange) error {
+	r := x.Request
 	// Authorize first so that the error does not reveal which routes exist to an unauthorized
 	// client.
 	if err := a.authenticator.Authorize(x, access.Authenticated); err != nil {
@@ -145,16 +146,16 @@ func (a *API) unmatchedRouteError(x *rest.Exchange) error {
 	}
 	var allow []string
 	for _, m := range []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete} {
-		c := *x.Request
+		c := *r
 		c.Method = m
 		if _, pattern := a.mux.Handler(&c); pattern != "" && pattern != "/" {
 			allow = append(allow, m)
 		}
 	}
 	if len(allow) > 0 {
-		return rest.MethodNotAllowed(x.Request.Method, x.Request.URL.Path, strings.Join(allow, ", "))
+		return rest.MethodNotAllowed(r.Method, r.URL.Path, strings.Join(allow, ", "))
 	}
-	return rest.RouteNotFound(textutil.Excerpt(x.Request.Method), x.Request.URL.Path, a.suggestRoute(x.Request.URL.Path))
+	return rest.RouteNotFound(textutil.Excerpt(r.Method), r.URL.Path, a.suggestRoute(r.URL.Path))
 }
 
 // suggestRoute returns the route that is closest to a mistyped path, or "" if none is close.
@@ -174,10 +175,7 @@ func (a *API) suggestRoute(path string) string {
 		}
 	}
 	// Clients often omit the /v1 prefix.
-	if suggestion := textutil.ClosestMatch("/v1"+path, known); suggestion != "" {
-		return suggestion
-	}
-	return ""
+	return textutil.ClosestMatch("/v1"+path, known)
 }
 
 // tokenNameAttr returns the log attribute with the name of the request's token. The token itself is never
@@ -216,7 +214,7 @@ func (a *API) handlePublic(pattern, auditAction string, serve func(*rest.Exchang
 // then catches up with the leader, and authenticates the client again if that changed its token or roles.
 func (a *API) admit(x *rest.Exchange, queryNames []string) (err error) {
 	rt := x.Route
-	if err := cmp.Or(a.authenticate(x, rt), a.nodeHandler.CheckRouteAvailable(rt)); err != nil {
+	if err := cmp.Or(a.authenticate(x), a.nodeHandler.CheckRouteAvailable(rt)); err != nil {
 		return err
 	}
 	if raw := x.Request.URL.RawQuery; raw != "" {
@@ -234,7 +232,7 @@ func (a *API) admit(x *rest.Exchange, queryNames []string) (err error) {
 		return err
 	}
 	a.authenticator.Identify(x)
-	return a.authenticate(x, rt)
+	return a.authenticate(x)
 }
 
 // parsePath is like x.ParsePath, but also rejects a token, which an error message could repeat.

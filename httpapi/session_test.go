@@ -55,7 +55,6 @@ func TestSession(t *testing.T) {
 		const secret = `a "token"; with=all, kinds`
 		a := newTestAPI(t, func(c *Config) {
 			c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: secret})
-			c.AllowedHosts = []string{"example.org"}
 		})
 		getSession := func(headers ...string) (s auth.Session) {
 			if err := json.Unmarshal(a.get(auth.SessionPath, headers...).wantStatus(200).body, &s); err != nil {

@@ -51,7 +51,7 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 		r.Description = "Applies to every agent that matches the selector. Use id=* to match all agents. " +
 			"Returns 404 if the selector names an ID that is not registered, and 409 or 503 if it cannot be determined whether an agent matches. " +
 			"Agents are updated in batches of up to 1,000, and each batch is atomic. " + r.Description
-		r.Params = []rest.Param{SelectorParam, {Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Return the matching agents without changing them."}}
+		r.Params = []rest.Param{SelectorParam, {Name: "dry_run", Kind: "boolean", Doc: "Return the matching agents without changing them."}}
 		r.ErrorStatuses = []int{http.StatusConflict}
 		r.CurlExample, r.Handler = `"$ORRERY/v1/agents`+verb+`?selector=env=prod"`+curl, h.bulkAgentActionHandler(read, maxAgentsPerCommand)
 		all = append(all, r)
@@ -237,11 +237,12 @@ func (h *Handler) deleteAgent(x *rest.Exchange) error {
 }
 
 func (h *Handler) changeAgents(x *rest.Exchange, read agentActionDecoder, perCommand int) (*api.AgentActionResult, error) {
-	s, dryRun := ParseSelector(x.Query), x.Query.Boolean("dry_run", false)
-	if s == nil && x.Query.Err() == nil {
-		x.Query.AddErrorf("missing_parameter", "selector", "is required; use id=* to match all agents")
+	q := x.Query
+	s, dryRun := ParseSelector(q), q.Boolean("dry_run", false)
+	if s == nil && q.Err() == nil {
+		q.AddErrorf("missing_parameter", "selector", "is required; use id=* to match all agents")
 	}
-	if err := x.Query.Err(); err != nil {
+	if err := q.Err(); err != nil {
 		return nil, err
 	}
 	newCommand, err := read(x)

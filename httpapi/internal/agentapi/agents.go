@@ -47,7 +47,7 @@ func (h *Handler) agentRoutes() []rest.Route {
 			Params: []rest.Param{
 				SelectorParam,
 				{Name: "limit", Kind: "integer", Doc: "The maximum number of agents to return, from 1 to 500. By default, all agents are returned."},
-				{Name: "cursor", Kind: "string", Doc: "The next_cursor value from the previous page."},
+				{Name: "cursor", Doc: "The next_cursor value from the previous page."},
 			},
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "Connected and offline agents, with their current load.", JSONBodyType: reflect.TypeFor[api.AgentList]()}},
 			CurlExample:      `"$ORRERY/v1/agents?selector=env=prod"`,
@@ -125,10 +125,11 @@ func (h *Handler) agentViewWithOutdatedTypes(agent *model.Agent, newest map[stri
 }
 
 func (h *Handler) listAgents(x *rest.Exchange) error {
-	s := ParseSelector(x.Query)
-	limit, scope := int(x.Query.Integer("limit", 0, 1, rest.MaxPageItems)), x.Query.CursorScope("agents")
-	after := x.Query.ParseNameCursor(scope)
-	if _, err := x.Negotiate(rest.MediaJSON); err != nil || x.Query.Err() != nil {
+	q := x.Query
+	s := ParseSelector(q)
+	limit, scope := int(q.Integer("limit", 0, 1, rest.MaxPageItems)), q.CursorScope("agents")
+	after := q.ParseNameCursor(scope)
+	if _, err := x.Negotiate(rest.MediaJSON); err != nil || q.Err() != nil {
 		return err
 	}
 	list, all := api.AgentList{Agents: []api.Agent{}}, h.AgentsInNamespace(x.Namespace)

@@ -25,8 +25,8 @@ func (h *Handler) agentGroupsRoute() rest.Route {
 		Summary: "Summarize agents by group or label",
 		Params: []rest.Param{
 			SelectorParam,
-			{Name: "by", Kind: "string", DefaultValue: "group", Doc: "The attribute to group by: group, node, version, status or a label key."},
-			{Name: "gauge", Kind: "string", Doc: "The gauge to report as each agent's value. By default, the value is the agent's slot utilization (assigned jobs divided by slots)."},
+			{Name: "by", DefaultValue: "group", Doc: "The attribute to group by: group, node, version, status or a label key."},
+			{Name: "gauge", Doc: "The gauge to report as each agent's value. By default, the value is the agent's slot utilization (assigned jobs divided by slots)."},
 		},
 		Returns:     "The 50 largest groups, sorted by name.",
 		CurlExample: `"$ORRERY/v1/agent-groups?by=region&gauge=cpu"`,

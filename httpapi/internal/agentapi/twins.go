@@ -42,7 +42,7 @@ func (h *Handler) twinRoutes() []rest.Route {
 		{
 			Pattern: "GET /v1/twins", OperationID: "listTwins", Permission: access.View,
 			Summary: "List twins",
-			Params: []rest.Param{{Name: "differs", Kind: "boolean", Doc: "If true, return only twins that have not converged. " +
+			Params: []rest.Param{{Name: "differs", Kind: "boolean", NoDefault: true, Doc: "If true, return only twins that have not converged. " +
 				"If false, return only twins that have converged."}},
 			Paged:       true,
 			Returns:     "A page of twins without their state documents, sorted by agent ID. The Link header with rel=next points to the next page.",
@@ -57,7 +57,7 @@ func (h *Handler) twinRoutes() []rest.Route {
 				"You can safely retry the request, because twins that already have the patched values do not change.",
 			Params: []rest.Param{
 				SelectorParam,
-				{Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Return the matching agents without changing their twins."},
+				{Name: "dry_run", Kind: "boolean", Doc: "Return the matching agents without changing their twins."},
 			},
 			RequestBodyType: reflect.TypeFor[twinStateSchema](),
 			Returns:         "The matching agents and the number of twins that changed.",

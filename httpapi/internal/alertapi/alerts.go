@@ -163,7 +163,8 @@ func (h *Handler) checkMayChange(by access.Principal, key model.Key) *job.Error 
 // has no schedule.
 func (h *Handler) checkWorkflowIsScheduled(row *model.Alert) error {
 	startsWorkflow := func(s *model.Schedule) bool { return s.Namespace == row.Namespace && s.Workflow == row.Workflow }
-	if row.Workflow == "" || row.WatchesEvents() || slices.Contains(row.Conditions, api.ConditionApprovalsPending) || slices.ContainsFunc(h.Machine.Schedules(), startsWorkflow) {
+	needsSchedule := row.Workflow != "" && !row.WatchesEvents() && !slices.Contains(row.Conditions, api.ConditionApprovalsPending)
+	if !needsSchedule || slices.ContainsFunc(h.Machine.Schedules(), startsWorkflow) {
 		return nil
 	}
 	return rest.InvalidField("invalid_value", "/workflow", "never matches these conditions, because no schedule starts it; to report failed runs, use --event run.failed")
@@ -173,8 +174,8 @@ func (h *Handler) checkWorkflowIsScheduled(row *model.Alert) error {
 // conditions, but would no longer be allowed to report them.
 func (h *Handler) checkKeepsClusterConditions(row *model.Alert) *job.Error {
 	old := h.Machine.Alert(row.Key())
-	if old == nil || !selectsClusterConditions(old) || !selectsClusterConditions(row) ||
-		!access.AlertViewsCluster(h.Machine, old) || access.AlertViewsCluster(h.Machine, row) {
+	reported := old != nil && selectsClusterConditions(old) && access.AlertViewsCluster(h.Machine, old)
+	if !reported || !selectsClusterConditions(row) || access.AlertViewsCluster(h.Machine, row) {
 		return nil
 	}
 	return job.Errorf(job.Forbidden, access.CodeDenied, "the alert would stop reporting cluster conditions such as node_down, because you, its identity or the channel's author lack the %q permission for %s", access.View, access.Cluster()).

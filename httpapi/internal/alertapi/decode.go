@@ -19,7 +19,6 @@ const maxBodyBytes = 16 << 10
 // decodeSpec reads and validates a definition, and applies the defaults.
 func decodeSpec(body rest.RawJSON) (*model.AlertSpec, error) {
 	s := new(model.AlertSpec)
-	name := func(field string, to *string) rest.Field { return rest.ValueField(field, to, (*rest.Decoder).Name) }
 	duration := func(field string, to *job.Duration) rest.Field {
 		return rest.FuncField(field, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
 			if *to = d.Duration(p, raw, false); *to > 0 && *to < job.Second {
@@ -28,7 +27,7 @@ func decodeSpec(body rest.RawJSON) (*model.AlertSpec, error) {
 		})
 	}
 	err := body.Decode(rest.Fields{
-		name("channel", &s.Channel), name("schedule", &s.Schedule), name("queue", &s.Queue), name("type", &s.Type), name("workflow", &s.Workflow),
+		rest.NameField("channel", &s.Channel), rest.NameField("schedule", &s.Schedule), rest.NameField("queue", &s.Queue), rest.NameField("type", &s.Type), rest.NameField("workflow", &s.Workflow),
 		rest.StringsField("conditions", &s.Conditions, len(health.Kinds())), rest.StringField("min_severity", &s.MinSeverity),
 		rest.StringsField("events", &s.Events, job.MaxAlertEventTypes), rest.StringsField("custom_events", &s.CustomEvents, job.MaxAlertEventTypes),
 		rest.BoolField("all_namespaces", &s.AllNamespaces), rest.StringField("run_as", &s.RunAs),

@@ -26,41 +26,33 @@ func (h *Handler) export(x *rest.Exchange) (*api.ResourceExport, error) {
 	}
 	x.EndPage() // an export can wait for minutes, and charges its own memory
 	files, size := map[string][]string{}, 0
-	err := h.limiter.run(x.Context(), x, func(ctx context.Context, t *task) error {
-		if err := t.takeTurn(ctx); err != nil {
-			return err
-		}
-		refs := storedRefs(h.cluster.Machine)
-		if err := t.reserve(len(refs) * rowOverheadBytes); err != nil {
-			return err
-		}
-		for _, v := range refs {
-			if !all && (!v.kind.isNamespaced() || v.namespace != x.Namespace) {
-				continue
-			}
-			if err := t.takeTurn(ctx); err != nil {
-				return err
-			}
-			file, text, err := exportResource(ctx, h.cluster.Machine, v)
-			if err != nil {
-				return err
-			}
-			n := escapedSize(text)
-			if size += n; size > maxBytes {
-				return rest.TooLarge("", fmt.Sprintf("the export exceeds %d MiB; export one namespace at a time, or use `orrery backup`", maxBytes>>20))
-			}
-			if err := t.reserve(3 * n); err != nil { // encoding the response makes two copies
-				return err
-			}
-			if text != "" {
-				files[file] = append(files[file], text)
-			}
-		}
-		t.endTurn()
-		return x.ReserveEncodingMemory(size)
-	})
+	ctx, t, finish, err := h.start(x)
 	if err != nil {
 		return nil, err
+	}
+	defer finish()
+	refs := storedRefs(h.cluster.Machine)
+	if err := t.reserve(len(refs) * rowOverheadBytes); err != nil {
+		return nil, err
+	}
+	for _, v := range refs {
+		if !all && (!v.kind.isNamespaced() || v.namespace != x.Namespace) {
+			continue
+		}
+		file, text, err := exportResource(ctx, h.cluster.Machine, v)
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return nil, err
+		}
+		n := escapedSize(text)
+		if size += n; size > maxBytes {
+			return nil, rest.TooLarge("", fmt.Sprintf("the export exceeds %d MiB; export one namespace at a time, or use `orrery backup`", maxBytes>>20))
+		}
+		if err := t.reserve(3 * n); err != nil { // encoding the response makes two copies
+			return nil, err
+		}
+		if text != "" {
+			files[file] = append(files[file], text)
+		}
 	}
 	out := api.ResourceExport{Files: []api.ResourceFile{}}
 	for _, name := range slices.Sorted(maps.Keys(files)) {

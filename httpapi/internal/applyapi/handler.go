@@ -3,7 +3,6 @@ package applyapi
 import (
 	"context"
 	"net/http"
-	"reflect"
 	"sync"
 
 	"github.com/orrery-io/orrery/api"
@@ -60,21 +59,20 @@ type Handler struct {
 	cluster    *Target
 	newSandbox func() *Target
 	schema     func() ([]byte, error)
-	limiter    *limiter
+	// running is a semaphore of size one.
+	running        chan struct{}
+	maxMemoryBytes int64
 }
 
 // New returns a Handler. It calls openAPIDocument when the JSON Schema is first requested. One request
 // may use maxBytes of memory.
 func New(b *backend.Backend, maxBytes int64, cluster *Target, newSandbox func() *Target, openAPIDocument func() ([]byte, error)) *Handler {
 	schema := sync.OnceValues(func() ([]byte, error) { return buildSchema(openAPIDocument) })
-	return &Handler{backend: b, cluster: cluster, newSandbox: newSandbox, schema: schema, limiter: newLimiter(maxBytes)}
+	return &Handler{backend: b, cluster: cluster, newSandbox: newSandbox, schema: schema, running: make(chan struct{}, 1), maxMemoryBytes: maxBytes}
 }
 
 // Resource returns the routes.
 func (h *Handler) Resource() rest.Resource {
-	ok := func(doc string, t reflect.Type) []rest.ResponseSpec {
-		return []rest.ResponseSpec{{Status: http.StatusOK, Doc: doc, JSONBodyType: t}}
-	}
 	return rest.Resource{
 		Tag: "apply", Doc: "Configure the cluster from resource files, and export its configuration.",
 		Routes: []rest.Route{
@@ -103,10 +101,10 @@ func (h *Handler) Resource() rest.Resource {
 			},
 			{
 				Pattern: "GET /v1/schemas/resources.json", OperationID: "getResourceSchema", Permission: access.View,
-				Summary:          "Get the JSON Schema for resource files",
-				SuccessResponses: ok("The schema, which editors can use for validation and completion.", reflect.TypeFor[api.JSONObject]()),
-				CurlExample:      `$ORRERY/v1/schemas/resources.json`,
-				Handler:          rest.Raw(h.getSchema),
+				Summary:     "Get the JSON Schema for resource files",
+				Returns:     "The schema, which editors can use for validation and completion.",
+				CurlExample: `$ORRERY/v1/schemas/resources.json`,
+				Handler:     rest.Out(h.getSchema),
 			},
 		},
 	}
@@ -120,7 +118,7 @@ func readRequest(x *rest.Exchange, body rest.RawJSON) (*api.ApplyRequest, error)
 			d.Object(p, raw, rest.Fields{rest.StringField("path", &f.Path), rest.StringField("content", &f.Content)})
 			in.Files = append(in.Files, f)
 		}),
-		rest.StringField("default_kind", &in.DefaultKind), rest.ValueField("set", &in.Set, (*rest.Decoder).Name),
+		rest.StringField("default_kind", &in.DefaultKind), rest.NameField("set", &in.Set),
 		rest.BoolField("prune", &in.Prune), rest.BoolField("take_over", &in.TakeOver), rest.BoolField("dry_run", &in.DryRun),
 	})
 	switch {
@@ -139,37 +137,31 @@ func (h *Handler) apply(x *rest.Exchange, body rest.Body[api.ApplyRequest]) (*ap
 	if err != nil {
 		return nil, err
 	}
-	var result *api.ApplyResult
-	err = h.limiter.run(x.Context(), x, func(ctx context.Context, t *task) error {
-		p, err := h.newPlan(ctx, t, in)
-		if err != nil {
-			return err
-		}
-		if err := p.build(ctx); err != nil {
-			return err
-		}
-		if result = p.result(); !in.DryRun {
-			if err := p.execute(ctx); err != nil {
-				return err
-			}
-		}
-		t.endTurn()
-		return x.ReserveEncodingMemory(p.resultBytes)
-	})
+	ctx, t, finish, err := h.start(x)
 	if err != nil {
 		return nil, err
 	}
-	applied, _ := h.cluster.Machine.AppliedPosition()
-	x.RaiseIndexHeader(applied)
-	return result, nil
+	defer finish()
+	p, err := h.newPlan(ctx, t, in)
+	if err == nil {
+		err = p.build(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	result := p.result()
+	if !in.DryRun {
+		if err := p.execute(ctx); err != nil {
+			return nil, err
+		}
+	}
+	h.backend.ReportAppliedIndex(x)
+	return result, x.ReserveEncodingMemory(p.resultBytes)
 }
 
 // newPlan returns an empty plan with a current sandbox.
 func (h *Handler) newPlan(ctx context.Context, t *task, in *api.ApplyRequest) (*plan, error) {
 	if err := h.backend.CatchUpWithLeader(ctx); err != nil {
-		return nil, err
-	}
-	if err := t.takeTurn(ctx); err != nil {
 		return nil, err
 	}
 	if err := t.caller.CheckNotRevoked(); err != nil {

@@ -187,7 +187,7 @@ func (d *document) locate(pointer string) string {
 	n, line := d.root, d.root.Line
 	for name := range strings.FieldsFuncSeq(pointer, func(c rune) bool { return strings.ContainsRune(separators, c) }) {
 		key, value := entry(n, name)
-		if i, err := strconv.Atoi(name); err == nil && n.Kind == yaml.SequenceNode && i >= 0 && i < len(n.Content) {
+		if i, err := strconv.ParseUint(name, 10, 31); err == nil && n.Kind == yaml.SequenceNode && int(i) < len(n.Content) {
 			key, value = n.Content[i], n.Content[i]
 		}
 		if key == nil {

@@ -34,7 +34,7 @@ func FuzzParseFiles(f *testing.F) {
 
 func parseText(t *testing.T, text string) ([]*document, error) {
 	caller := new(rest.Exchange)
-	p := &plan{request: &api.ApplyRequest{Files: []api.ResourceFile{{Path: "f", Content: text}}}, caller: caller, task: &task{limiter: newLimiter(8 << 20), caller: caller}}
+	p := &plan{request: &api.ApplyRequest{Files: []api.ResourceFile{{Path: "f", Content: text}}}, caller: caller, task: &task{maxBytes: 8 << 20, caller: caller}}
 	documents, err := p.parseFiles(t.Context())
 	if err == nil {
 		err = p.problemsError()

@@ -86,7 +86,7 @@ func (p *plan) build(ctx context.Context) error {
 	return p.problemsError()
 }
 
-// next waits until the plan may work on another resource. It returns an error if planning must stop.
+// next prepares the plan to work on another resource. It returns an error if planning must stop.
 func (p *plan) next(ctx context.Context) error {
 	if len(p.problems) == maxProblems {
 		return p.problemsError()
@@ -96,7 +96,7 @@ func (p *plan) next(ctx context.Context) error {
 	if err := p.task.reserve(unreserved); err != nil {
 		return err
 	}
-	return p.task.takeTurn(ctx)
+	return ctx.Err()
 }
 
 // report records err if it is a rejection of the resource. It returns an error if planning must stop.
@@ -180,7 +180,7 @@ func (p *plan) save(ctx context.Context, d *document) (err error) {
 	if err := p.perform(ctx, p.sandbox, c); err != nil {
 		return err
 	}
-	if p.set != "" && owner != "" && owner != p.set && !p.request.TakeOver {
+	if inOtherSet := owner != "" && owner != p.set; inOtherSet && p.set != "" && !p.request.TakeOver {
 		return conflictf("the set %s manages it; remove it from these files, or use --take-over to move it to %s", owner, p.set)
 	}
 	if name := omittedRetention(before, d.fields); name != "" {
@@ -229,7 +229,7 @@ func (p *plan) add(c *change, before, after *yaml.Node) {
 		c.warnings = append(c.warnings, "the diff is omitted because the response is too large")
 		return
 	}
-	if before != nil && isLarge(before) || after != nil && isLarge(after) {
+	if isLarge(before) || isLarge(after) {
 		c.warnings = append(c.warnings, "the diff is omitted because the resource is too large")
 		return
 	}
@@ -287,11 +287,8 @@ func (p *plan) execute(ctx context.Context) error {
 	for i, c := range p.changes {
 		var err error
 		if c.action == api.ResourceDelete {
-			if err = p.task.takeTurn(ctx); err == nil {
-				err = p.checkPrunable(ctx, p.cluster, c.ref) // the cluster may have changed since the dry run
-			}
+			err = p.checkPrunable(ctx, p.cluster, c.ref) // the cluster may have changed since the dry run
 		}
-		p.task.endTurn() // the handlers have their own limits, and wait for commits
 		if err = cmp.Or(err, context.Cause(ctx)); err == nil {
 			// Finish the change even if the client disconnects, or the resource could be left outside its set.
 			changeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeTimeout)

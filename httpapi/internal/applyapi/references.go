@@ -19,7 +19,7 @@ func (p *plan) warnAboutMissingReferences(ctx context.Context) error {
 		if c.kind != kindWorkflow || !p.mayPrune(c.ref) { // a narrower role may not learn what exists
 			continue
 		}
-		if err := p.task.takeTurn(ctx); err != nil {
+		if err := ctx.Err(); err != nil {
 			return err
 		}
 		needs, err := p.sandbox.references(ctx, c.ref)
@@ -27,7 +27,10 @@ func (p *plan) warnAboutMissingReferences(ctx context.Context) error {
 			return err
 		}
 		i := slices.IndexFunc(needs, func(r ref) bool {
-			return r.kind == kindWorkflow && m.Workflow(r.key()) == nil || r.kind == kindChannel && r.name != "" && m.Channel(r.key()) == nil
+			if r.kind == kindWorkflow {
+				return m.Workflow(r.key()) == nil
+			}
+			return r.kind == kindChannel && r.name != "" && m.Channel(r.key()) == nil
 		})
 		if i >= 0 {
 			c.warnings = append(c.warnings, fmt.Sprintf("%s uses %s, which does not exist", c.ref, needs[i]))
@@ -44,7 +47,7 @@ func (p *plan) findConflicts(ctx context.Context, obsolete map[ref]bool) (map[re
 		if obsolete[r] || !p.mayPrune(r) { // a resource refers only to its own namespace, or to resources that only admins can prune
 			continue
 		}
-		if err := p.task.takeTurn(ctx); err != nil {
+		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
 		if r.kind == kindWorkflow {
@@ -92,7 +95,7 @@ func (p *plan) addRunConflicts(ctx context.Context, r ref, obsolete map[ref]bool
 			continue
 		}
 		inspected[run.Version] = true
-		if err := p.task.takeTurn(ctx); err != nil {
+		if err := ctx.Err(); err != nil {
 			return err
 		}
 		needs, err := t.workflowReferences(ctx, r, run.Version)

@@ -67,7 +67,10 @@ func (p *plan) checkRetentionOrder() {
 	for _, n := range p.cluster.Machine.Namespaces() {
 		namespace := storedNamespace(n.Name)
 		if !slices.ContainsFunc(p.changes, func(c *change) bool {
-			return c.namespace == namespace && (c.kind == kindQueue || c.kind == kindType) || c.ref == ref{kindNamespace, "", n.Name}
+			if c.kind == kindQueue || c.kind == kindType {
+				return c.namespace == namespace
+			}
+			return c.ref == ref{kindNamespace, "", n.Name}
 		}) {
 			continue
 		}

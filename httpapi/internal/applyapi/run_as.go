@@ -46,7 +46,8 @@ func definitionOf(ctx context.Context, m *fsm.Machine, d *document) (*yaml.Node,
 		return nil, access.Principal{}, err
 	}
 	identity, err := runsAs(ctx, m, d.ref)
-	if v := field(d.fields, runAsField); d.kind == kindAlert && v != nil && v.Value != "" && v.Tag != nullTag {
+	v := field(d.fields, runAsField)
+	if namesIdentity := v != nil && v.Value != "" && v.Tag != nullTag; namesIdentity && d.kind == kindAlert {
 		fields = withDefault(without(fields, runAsField), runAsField, stringNode(identity.Name))
 	}
 	return fields, identity, err
@@ -58,10 +59,14 @@ func (p *plan) alertCoverageWarnings(c *change) []string {
 		return nil
 	}
 	for _, a := range p.sandbox.Machine.Alerts() {
-		if a.Namespace != c.namespace || cmp.Or(a.Schedule, a.Queue, a.Type, a.Workflow) != "" || len(a.Conditions) > 0 || a.WatchesEvents() {
+		filtered := cmp.Or(a.Schedule, a.Queue, a.Type, a.Workflow) != "" || len(a.Conditions) > 0 || a.WatchesEvents()
+		if a.Namespace != c.namespace || filtered {
 			continue
 		}
-		affected := c.kind == kindAlert && a.Name == c.name || c.kind == kindChannel && a.Channel == c.name && a.AuthorViewsCluster
+		affected := a.Name == c.name
+		if c.kind == kindChannel {
+			affected = a.Channel == c.name && a.AuthorViewsCluster
+		}
 		if affected && !access.AlertViewsCluster(p.sandbox.Machine, a) {
 			return []string{fmt.Sprintf("alert %s will not report cluster conditions such as node_down; "+
 				"for those, you, its identity and the channel's author need the viewer role in all namespaces", a.Name)}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"net/http"
 	"regexp"
 	"strings"
 
@@ -16,13 +15,7 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-func (h *Handler) getSchema(x *rest.Exchange) error {
-	schema, err := h.schema()
-	if err != nil {
-		return err
-	}
-	return x.WriteJSON(http.StatusOK, api.JSONObject(schema))
-}
+func (h *Handler) getSchema(*rest.Exchange) (api.JSONObject, error) { return h.schema() }
 
 type object = map[string]any
 

@@ -45,7 +45,8 @@ func (s section) parse() (*yaml.Node, error) {
 	// An export writes a resource as one line of JSON if it exceeds a limit of the YAML parser.
 	line := strings.TrimSpace(strings.TrimPrefix(s.text, "---"))
 	var fromLine *yaml.Node
-	if strings.HasPrefix(line, "{") && len(line) <= maxDocumentBytes && !strings.Contains(line, "\n") && json.Valid([]byte(line)) {
+	isOneObject := strings.HasPrefix(line, "{") && !strings.Contains(line, "\n")
+	if isOneObject && len(line) <= maxDocumentBytes && json.Valid([]byte(line)) {
 		if fromLine = fromLargeJSON([]byte(line)); fromLine != nil && isLargeJSON(line) {
 			return fromLine, nil
 		}

@@ -2,13 +2,14 @@ package applyapi
 
 import (
 	"bytes"
-	"encoding/json"
 	"slices"
 	"strings"
 
+	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/yamldoc"
-	"go.yaml.in/yaml/v3"
 )
 
 const (
@@ -68,6 +69,9 @@ func lineBreaks(s string) int {
 }
 
 func isLarge(n *yaml.Node) bool {
+	if n == nil {
+		return false
+	}
 	s := measure(n)
 	return s.values > maxYAMLValues || s.jsonBytes+s.layoutBytes > maxYAMLBytes || slices.ContainsFunc(n.Content, isRaw)
 }
@@ -117,8 +121,6 @@ func fromLargeJSON(text []byte) *yaml.Node {
 // marshalJSON does not escape HTML characters, which could make a payload too large to apply.
 func marshalJSON(v any) ([]byte, error) {
 	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	err := e.Encode(v)
+	err := rest.AppendJSONLine(&b, v)
 	return bytes.TrimSpace(b.Bytes()), err
 }

@@ -56,7 +56,7 @@ func (h *Handler) Resource() rest.Resource {
 					"A failed upload stores nothing, and the request is safe to repeat. " +
 					"Send Expect: 100-continue to skip the transfer if the artifact already exists or is rejected.",
 				Params: []rest.Param{
-					{Name: "name", Kind: "string", Doc: "A label of up to 255 bytes, usually the file name."},
+					{Name: "name", Doc: "A label of up to 255 bytes, usually the file name."},
 					{Name: "retention", Kind: "duration", Doc: "How long to keep the artifact. The default is the artifact_retention setting."},
 				},
 				RequestBodyType: reflect.TypeFor[artifactContentSchema](),
@@ -78,7 +78,7 @@ func (h *Handler) Resource() rest.Resource {
 				Pattern: "GET /v1/artifacts/{digest}/content", OperationID: "downloadArtifact", Permission: access.Download,
 				Summary:     "Download an artifact",
 				Description: "Send a Range header to get part of the content or to resume a download.",
-				Params:      []rest.Param{{Name: "Range", In: "header", Kind: "string", Doc: "The byte range to return.", Example: "bytes=1024-"}},
+				Params:      []rest.Param{{Name: "Range", In: "header", Doc: "The byte range to return.", Example: "bytes=1024-"}},
 				Cacheable:   true,
 				SuccessResponses: []rest.ResponseSpec{
 					{Status: http.StatusOK, Doc: "The complete content.", DocsByMediaType: content},
@@ -113,26 +113,19 @@ func (h *Handler) get(x *rest.Exchange) (*api.Artifact, error) {
 }
 
 func (h *Handler) list(x *rest.Exchange) (*api.ArtifactList, error) {
-	scope := x.Query.CursorScope("artifacts")
-	limit, after := int(x.Query.Integer("limit", 50, 1, rest.MaxPageItems)), x.Query.ParseNameCursor(scope)
+	p := x.Query.ParsePage("artifacts")
 	if err := h.FlushForRead(x); err != nil {
 		return nil, err
 	}
-	rows, err := h.Machine.Query().Artifacts(x.Context(), x.Namespace, after, limit+1)
+	rows, err := h.Machine.Query().Artifacts(x.Context(), x.Namespace, p.After, p.Limit+1)
 	if err != nil {
 		return nil, err
 	}
 	list := api.ArtifactList{
-		Artifacts: []api.Artifact{}, UsedBytes: h.Machine.Query().ArtifactUsage(x.Namespace).Bytes,
+		UsedBytes:  h.Machine.Query().ArtifactUsage(x.Namespace).Bytes,
 		QuotaBytes: h.Machine.Settings().EffectiveSettings().ArtifactQuotaBytes,
 	}
-	if len(rows) > limit {
-		rows = rows[:limit]
-		list.NextCursor = x.LinkNextNamePage(rows[limit-1].Digest, scope)
-	}
-	for _, a := range rows {
-		list.Artifacts = append(list.Artifacts, artifactView(a))
-	}
+	list.Artifacts, list.NextCursor = rest.List(x, "artifacts", rows, func(a *model.Artifact) (string, bool) { return a.Digest, true }, artifactView)
 	return &list, nil
 }
 

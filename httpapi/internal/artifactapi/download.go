@@ -21,7 +21,7 @@ func (h *Handler) download(x *rest.Exchange) error {
 	if !x.Memory.Grow(memory.Transfer, transferMemoryBytes) {
 		return rest.ErrTooManyStreams
 	}
-	ctx, stop, err := x.RegisterLongRequest(x.Context())
+	ctx, stop, err := x.RegisterLongRequest()
 	if err != nil {
 		return err
 	}

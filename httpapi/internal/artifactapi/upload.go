@@ -48,7 +48,7 @@ func (h *Handler) upload(x *rest.Exchange) (*api.Artifact, error) {
 	if !x.Memory.Grow(memory.Transfer, transferMemoryBytes) {
 		return nil, rest.ErrTooManyStreams
 	}
-	ctx, stop, err := x.RegisterLongRequest(x.Context())
+	ctx, stop, err := x.RegisterLongRequest()
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +178,8 @@ func (h *Handler) propose(ctx context.Context, x *rest.Exchange, c command.Comma
 			unknown = err
 		}
 		overloaded := kind == job.Overloaded && c.Kind() == command.KindAppendUpload && !errors.Is(err, command.ErrDiskFull)
-		retry := kind == job.Unknown || overloaded || errors.Is(err, job.ErrNotLeader) && x.Committed
+		leaderChanged := errors.Is(err, job.ErrNotLeader) && x.Committed
+		retry := kind == job.Unknown || overloaded || leaderChanged
 		if !retry || time.Since(start) > backend.ProposeTimeout || !ctxutil.Sleep(ctx, retryDelay) {
 			if unknown != nil {
 				err = unknown

@@ -3,8 +3,6 @@ package auditapi
 import (
 	"net/http"
 	"reflect"
-	"slices"
-	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -13,7 +11,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // Handler serves /v1/audit.
@@ -40,13 +37,13 @@ func (h *Handler) Resource() rest.Resource {
 			Description: "Returns the newest entries first. You need the admin permission in the namespace that you name, or in all namespaces (*) " +
 				"if you name none. To export all matching entries, send Accept: application/x-ndjson.",
 			Params: []rest.Param{
-				{Name: "namespace", Kind: "string", Doc: "Return only this namespace's entries. If omitted, entries for all namespaces and for cluster-wide actions are returned."},
-				{Name: job.NamespaceHeader, In: "header", Kind: "string", Doc: "The default for the namespace query parameter. To override it with all namespaces, use namespace=*."},
-				{Name: "identity", Kind: "string", Doc: "Only entries that have this name in identity or requested_by."},
-				{Name: "action", Kind: "string", Doc: "Only entries with this action.", Example: "deleteQueue"},
-				{Name: "result", Kind: "string", Doc: "Only entries with this result.", Enum: results},
-				{Name: "category", Kind: "string", Doc: "Only entries in this category.", Enum: categories},
-				{Name: "target", Kind: "string", Doc: "Only entries whose target starts with this path.", Example: "/v1/queues/"},
+				{Name: "namespace", Doc: "Return only this namespace's entries. If omitted, entries for all namespaces and for cluster-wide actions are returned."},
+				{Name: job.NamespaceHeader, In: "header", Doc: "The default for the namespace query parameter. To override it with all namespaces, use namespace=*."},
+				{Name: "identity", Doc: "Only entries that have this name in identity or requested_by."},
+				{Name: "action", Doc: "Only entries with this action.", Example: "deleteQueue"},
+				{Name: "result", Doc: "Only entries with this result.", Enum: results},
+				{Name: "category", Doc: "Only entries in this category.", Enum: categories},
+				{Name: "target", Doc: "Only entries whose target starts with this path.", Example: "/v1/queues/"},
 				{Name: "since", Kind: "moment", Doc: "Only entries at or after this time."},
 				{Name: "until", Kind: "moment", Doc: "Only entries before this time."},
 			},
@@ -63,18 +60,13 @@ func (h *Handler) Resource() rest.Resource {
 
 // parseFilter returns the request's filter, if the client may read the entries that it selects.
 func (h *Handler) parseFilter(x *rest.Exchange) (*query.AuditFilter, error) {
+	q := x.Query
 	now := h.Machine.Now()
-	text := func(name string, allowed ...string) string {
-		value := x.Query.NonEmptyString(name, job.MaxAuditTextBytes)
-		if value != "" && len(allowed) > 0 && !slices.Contains(allowed, value) {
-			x.Query.AddErrorf("invalid_value", name, "is %q; use one of %s", textutil.Excerpt(value), strings.Join(allowed, ", "))
-		}
-		return value
-	}
+	text := func(name string) string { return q.NonEmptyString(name, job.MaxAuditTextBytes) }
 	f := &query.AuditFilter{
 		Namespace: text("namespace"), Identity: text("identity"), Action: text("action"), TargetPrefix: text("target"),
-		Result: text("result", results...), Category: text("category", categories...),
-		Since: max(x.Query.Timestamp("since", now), now.Add(-job.AuditRetention)), Until: x.Query.Timestamp("until", now),
+		Result: q.Choice("result", results...), Category: q.Choice("category", categories...),
+		Since: max(q.Timestamp("since", now), now.Add(-job.AuditRetention)), Until: q.Timestamp("until", now),
 	}
 	if f.Namespace == "" {
 		f.Namespace = x.Request.Header.Get(job.NamespaceHeader)
@@ -84,7 +76,7 @@ func (h *Handler) parseFilter(x *rest.Exchange) (*query.AuditFilter, error) {
 		return f, x.Require(access.Admin, access.Cluster())
 	}
 	if problem := model.ValidateNamespace(f.Namespace); problem != "" {
-		return nil, rest.BadRequest("invalid_name", "%q is not a valid namespace name: it %s", textutil.Excerpt(f.Namespace), problem)
+		return nil, rest.InvalidName(f.Namespace, "a namespace", problem)
 	}
 	if !x.Principal.Can(access.Admin, access.Cluster()) {
 		createdAt, _ := h.Machine.NamespaceCreatedAt(f.Namespace)
@@ -103,10 +95,7 @@ func (h *Handler) listEntries(x *rest.Exchange) error {
 		return err
 	}
 	page := x.Query.ParsePage("audit/" + f.Namespace)
-	if err := x.Query.Err(); err != nil {
-		return err
-	}
-	if err := h.Machine.Flush(x.Context()); err != nil {
+	if err := h.FlushForRead(x); err != nil {
 		return err
 	}
 	if format == rest.MediaNDJSON {
@@ -116,21 +105,19 @@ func (h *Handler) listEntries(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
-	list := api.AuditList{Entries: []*job.AuditEntry{}}
+	var list api.AuditList
 	if len(rows) > page.Limit {
 		rows = rows[:page.Limit]
 		list.NextCursor = x.LinkNextPage(rows[len(rows)-1].ID, page.CursorScope)
 	}
-	for _, e := range rows {
-		list.Entries = append(list.Entries, e.Public())
-	}
+	list.Entries = rest.Views(rows, (*model.AuditEntry).Public)
 	return x.WriteJSON(http.StatusOK, &list)
 }
 
 // export streams all matching entries. It aborts the response if it cannot finish, so that a partial
 // export does not look complete.
 func (h *Handler) export(x *rest.Exchange, f *query.AuditFilter, before job.ID) error {
-	ctx, stop, err := x.RegisterLongRequest(x.Context())
+	ctx, stop, err := x.RegisterLongRequest()
 	if err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -35,16 +34,14 @@ type Authenticator struct {
 	tokens *token.Set // nil if the node has no tokens
 	issued *issuedTokens
 	local  localSessions
-	// allowedHosts applies only if the node has no tokens. It lists the host names that the node
-	// accepts in addition to loopback addresses.
-	allowedHosts          []string
+
 	crossOriginProtection http.CrossOriginProtection
 }
 
 // New returns an Authenticator. If tokens is nil, the Authenticator accepts only requests that are
-// addressed to loopback or to one of the given hosts. Call Close when you are done with it.
-func New(tokens *token.Set, store Store, hosts []string) *Authenticator {
-	return &Authenticator{tokens: tokens, issued: newIssuedTokens(store, tokens), allowedHosts: hosts}
+// addressed to loopback. Call Close when you are done with it.
+func New(tokens *token.Set, store Store) *Authenticator {
+	return &Authenticator{tokens: tokens, issued: newIssuedTokens(store, tokens)}
 }
 
 // Close stops watching for revoked tokens. It is idempotent.
@@ -79,7 +76,7 @@ func (a *Authenticator) Authorize(x *rest.Exchange, required access.Permission) 
 }
 
 func (a *Authenticator) checkHostAndOrigin(r *http.Request) error {
-	if a.tokens == nil && !a.isLoopbackOrAllowedHost(r.Host) {
+	if a.tokens == nil && !isLoopback(stripPort(r.Host)) {
 		return job.Errorf(job.Forbidden, "host_not_allowed", "host %q is not allowed on a node without a token", textutil.Excerpt(r.Host)).
 			WithHint("use 127.0.0.1 or localhost, or start the node with a token to allow other host names")
 	}
@@ -150,13 +147,6 @@ func (a *Authenticator) lookupToken(secret string) (access.Principal, *token.Gra
 		WithHint("use a token from `orrery token create` or from the node's token file")
 }
 
-// isLoopbackOrAllowedHost reports whether a Host header is a loopback address or one of
-// allowedHosts.
-func (a *Authenticator) isLoopbackOrAllowedHost(hostport string) bool {
-	host := stripPort(hostport)
-	return isLoopback(host) || a.isAllowedHost(host)
-}
-
 // stripPort returns a Host header without its port, IPv6 brackets and trailing dot.
 func stripPort(hostport string) string {
 	host := hostport
@@ -173,8 +163,4 @@ func isLoopback(host string) bool {
 	}
 	host = strings.ToLower(host)
 	return host == "localhost" || strings.HasSuffix(host, ".localhost")
-}
-
-func (a *Authenticator) isAllowedHost(host string) bool {
-	return slices.ContainsFunc(a.allowedHosts, func(h string) bool { return strings.EqualFold(h, host) })
 }

@@ -3,7 +3,7 @@ package auth
 import (
 	"cmp"
 	"net/http"
-	"net/url"
+	"strings"
 
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/token"
@@ -31,8 +31,7 @@ func newCookie(name, value string, maxAge int) *http.Cookie {
 // HTTPS. To detect this case, sessionCookieName checks the scheme of the Origin header. Browsers send
 // that header with every state-changing request.
 func sessionCookieName(r *http.Request) string {
-	origin, err := url.Parse(r.Header.Get("Origin"))
-	if r.TLS != nil || err == nil && origin.Scheme == "https" || isLoopback(stripPort(r.Host)) {
+	if r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https:") || isLoopback(stripPort(r.Host)) {
 		return SecureCookieName
 	}
 	return insecureCookieName

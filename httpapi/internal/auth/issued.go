@@ -130,8 +130,7 @@ func (s *issuedTokens) newGrant(lifetime context.Context, row *model.Token, prin
 
 func sameRoles(a, b access.Principal) bool {
 	// Rows are immutable, so the common case needs only a comparison of addresses.
-	return len(a.Bindings) == len(b.Bindings) &&
-		(len(a.Bindings) == 0 || &a.Bindings[0] == &b.Bindings[0] || reflect.DeepEqual(a.Bindings, b.Bindings))
+	return len(a.Bindings)+len(b.Bindings) == 0 || reflect.DeepEqual(a.Bindings, b.Bindings)
 }
 
 // remove revokes and deletes a grant, if it exists. The caller must hold s.mu.

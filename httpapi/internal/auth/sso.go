@@ -111,17 +111,18 @@ func (h *SessionHandler) startInBrowser(x *rest.Exchange) error {
 }
 
 func (h *SessionHandler) callback(x *rest.Exchange) error {
-	query := x.Request.URL.Query()
+	r := x.Request
+	query := r.URL.Query()
 	state := query.Get("state")
 	if _, suffix, ok := strings.Cut(state, "."); ok {
 		if port, err := strconv.ParseUint(suffix, 10, 16); err == nil && port >= minCLIPort {
 			forwarded := url.Values{"state": {state}, "code": {query.Get("code")}, "error": {query.Get("error")}}
-			http.Redirect(x, x.Request, fmt.Sprintf("http://127.0.0.1:%d%s?%s", port, sso.CallbackPath, forwarded.Encode()), http.StatusSeeOther)
+			http.Redirect(x, r, fmt.Sprintf("http://127.0.0.1:%d%s?%s", port, sso.CallbackPath, forwarded.Encode()), http.StatusSeeOther)
 			return nil
 		}
 	}
 	var flow, replaced string
-	if cookie, err := x.Request.Cookie(flowCookieName); err == nil {
+	if cookie, err := r.Cookie(flowCookieName); err == nil {
 		flow, replaced, _ = strings.Cut(cookie.Value, ".")
 	}
 	if flow == "" || subtle.ConstantTimeCompare([]byte(sso.Flow(flow).State()), []byte(state)) != 1 {
@@ -135,9 +136,9 @@ func (h *SessionHandler) callback(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
-	h.revokeReplacedSession(x, cmp.Or(sessionFromCookie(x.Request), replaced))
+	h.revokeReplacedSession(x, cmp.Or(sessionFromCookie(r), replaced))
 	http.SetCookie(x, newCookie(SecureCookieName, session, 0)) // the redirect URL uses HTTPS or loopback
-	http.Redirect(x, x.Request, h.SSO.BaseURL()+"/", http.StatusSeeOther)
+	http.Redirect(x, r, h.SSO.BaseURL()+"/", http.StatusSeeOther)
 	return nil
 }
 

@@ -73,7 +73,7 @@ func submitsAuditedJob(c command.Command) bool {
 func (b *Backend) RecordAudit(ctx context.Context, e *model.AuditEntry) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), auditTimeout)
 	defer cancel()
-	results, err := b.node.Propose(ctx, command.Item{Command: &command.RecordAudit{Entry: *e}})
+	results, err := b.Node.Propose(ctx, command.Item{Command: &command.RecordAudit{Entry: *e}})
 	if err == nil {
 		err = results[0].Error()
 	}

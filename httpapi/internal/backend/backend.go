@@ -16,8 +16,9 @@ type Backend struct {
 	// Tracer is nil if tracing is off.
 	Tracer *tracing.Tracer
 
-	Machine   *fsm.Machine
-	node      Node
+	Machine *fsm.Machine
+	Node    Node
+
 	watchers  *watcherSet
 	staleness stalenessMonitor
 	log       *slog.Logger
@@ -29,7 +30,7 @@ type Backend struct {
 // New returns a Backend that reads from machine and proposes commands through node.
 func New(machine *fsm.Machine, node Node, tracer *tracing.Tracer, log *slog.Logger) *Backend {
 	subscribe := func() EventSubscription { return machine.Feed().Subscribe(machine.Feed().LastEvent()) }
-	b := &Backend{Tracer: tracer, Machine: machine, node: node, log: log, watchers: &watcherSet{subscribeToFeed: subscribe, log: log}}
+	b := &Backend{Tracer: tracer, Machine: machine, Node: node, log: log, watchers: &watcherSet{subscribeToFeed: subscribe, log: log}}
 	b.staleness.tryCatchUp = b.tryCatchUp
 	return b
 }

@@ -3,6 +3,7 @@
 //
 // Main files:
 //
+//   - resources.go: finds, changes and updates the resource in the path
 //   - propose.go: proposes commands
 //   - replay.go: gives a resent request its original result
 //   - read.go: catching up before a read; follow.go: ending waits and streams on a stale node

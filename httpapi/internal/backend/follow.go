@@ -18,8 +18,8 @@ const (
 
 // FollowChanges is like Exchange.RegisterLongRequest, for a request that waits for future changes. The
 // context also ends if this node stops receiving changes, so that the client can move to another node.
-func (b *Backend) FollowChanges(ctx context.Context, x *rest.Exchange) (_ context.Context, stop func(), _ error) {
-	ctx, unregister, err := x.RegisterLongRequest(ctx)
+func (b *Backend) FollowChanges(x *rest.Exchange) (_ context.Context, stop func(), _ error) {
+	ctx, unregister, err := x.RegisterLongRequest()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -30,15 +30,6 @@ func (b *Backend) FollowChanges(ctx context.Context, x *rest.Exchange) (_ contex
 	}
 	b.staleness.add(x, cancel)
 	return ctx, func() { b.staleness.remove(x); unregister() }, nil
-}
-
-// AwaitOutcome is like FollowChanges, for a stream that ends with a job's outcome. A stale node rejects
-// the stream, because the job may have been retried.
-func (b *Backend) AwaitOutcome(ctx context.Context, x *rest.Exchange) (_ context.Context, stop func(), _ error) {
-	if x.Stale {
-		return nil, nil, errStale
-	}
-	return b.FollowChanges(ctx, x)
 }
 
 // stalenessMonitor cancels requests when the node cannot catch up with a leader. All requests share one
@@ -81,4 +72,30 @@ func (m *stalenessMonitor) run(ctx context.Context) {
 		}
 		m.mu.Unlock()
 	}
+}
+
+// Follow responds with a stream that waits for future changes; see FollowChanges.
+func (b *Backend) Follow(x *rest.Exchange, format string, write func(context.Context, *rest.Stream) error) error {
+	ctx, stop, err := b.FollowChanges(x)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	x.Stream(ctx, format, func(s *rest.Stream) error {
+		s.WriteReconnectDelay()
+		return write(ctx, s)
+	})
+	return nil
+}
+
+// FollowJob is like Follow, for a stream that ends with a job's outcome. A stale node rejects the stream,
+// because the job may have been retried.
+func (b *Backend) FollowJob(x *rest.Exchange, format string, write func(context.Context, *rest.Stream) error) error {
+	if x.Stale {
+		return errStale
+	}
+	return b.Follow(x, format, func(ctx context.Context, s *rest.Stream) error {
+		b.AbortStreamOnRestore(s)
+		return write(ctx, s)
+	})
 }

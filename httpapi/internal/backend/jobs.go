@@ -65,13 +65,7 @@ func JobLastChangeIndex(j *model.Job) uint64 {
 // AwaitJobFinished waits for a job to finish and returns the job. If d elapses first or the API
 // closes, it returns the job in its current state.
 func (b *Backend) AwaitJobFinished(x *rest.Exchange, id job.ID, d time.Duration) (*model.Job, error) {
-	return b.AwaitJob(x, id, d, true, func(j *model.Job) (bool, error) { return j.State.Terminal(), nil })
-}
-
-// AwaitJob waits until isDone returns true for the job with the given ID, and returns the job. See
-// AwaitRow for details.
-func (b *Backend) AwaitJob(x *rest.Exchange, id job.ID, d time.Duration, terminalOnly bool, isDone func(*model.Job) (bool, error)) (*model.Job, error) {
-	return AwaitRow(x.Context(), b, x, id, d, terminalOnly, b.Machine.Job, isDone)
+	return AwaitRow(b, x, id, d, true, b.Machine.Job, func(j *model.Job) bool { return j.State.Terminal() })
 }
 
 // JobResponse prepares a response that contains j, and returns the job to send. It raises the Orrery-Index

@@ -79,7 +79,7 @@ func (b *Backend) ProposeItems(ctx context.Context, x *rest.Exchange, items ...c
 	}
 	timeoutCtx, cancel := context.WithTimeout(ctx, ProposeTimeout)
 	defer cancel()
-	results, err := b.node.Propose(timeoutCtx, items...)
+	results, err := b.Node.Propose(timeoutCtx, items...)
 	if err != nil {
 		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 			return nil, job.ErrOutcomeUnknown

@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 const (
@@ -26,16 +25,12 @@ var errStale = job.Errorf(job.Unavailable, job.ErrNotLeader.Code, "this node can
 // BeginRead waits until this node has applied every committed write. If that is not possible, it marks
 // the response as stale, or rejects a request that needs current data. The router calls it for every read.
 func (b *Backend) BeginRead(x *rest.Exchange) error {
-	switch consistency, _ := x.Query.String("consistency"); consistency {
-	case "":
+	switch x.Query.Choice("consistency", "stale", "linearizable") {
 	case "linearizable":
 		return b.CatchUpOnce(x)
 	case "stale":
 		x.Header().Set(rest.StaleHeader, "true")
 		return nil
-	default:
-		x.Query.AddErrorf("invalid_value", "consistency", "is %q; it must be stale or linearizable", textutil.Excerpt(consistency))
-		return x.Query.Err()
 	}
 	if b.tryCatchUp(x.Context()) {
 		x.CaughtUpWithLeader = true
@@ -52,10 +47,10 @@ func (b *Backend) BeginRead(x *rest.Exchange) error {
 // tryCatchUp reports whether this node caught up with a leader within staleAfter. The time that the node
 // has already spent without a leader counts, so reads stay fast during an outage.
 func (b *Backend) tryCatchUp(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, staleAfter-b.node.LeaderlessFor())
+	ctx, cancel := context.WithTimeout(ctx, staleAfter-b.Node.LeaderlessFor())
 	defer cancel()
 	for { // ReadIndex does not wait for a standalone node to elect itself
-		_, err := b.node.ReadIndex(ctx)
+		_, err := b.Node.ReadIndex(ctx)
 		if !errors.Is(err, job.ErrNotLeader) || !ctxutil.Sleep(ctx, 20*time.Millisecond) {
 			return err == nil
 		}
@@ -84,7 +79,7 @@ func (b *Backend) FlushForRead(x *rest.Exchange) error {
 func (b *Backend) CatchUpWithLeader(ctx context.Context) error {
 	timeoutCtx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	_, err := b.node.ReadIndex(timeoutCtx)
+	_, err := b.Node.ReadIndex(timeoutCtx)
 	return err
 }
 

@@ -19,12 +19,11 @@ import (
 // result, it returns rejection and a zero Result.
 func (b *Backend) ProposeChecked(x *rest.Exchange, part uint32, c command.Command, rejection error) (command.Result, error) {
 	if rejection == nil {
-		item, err := x.NewCommandItem(c)
+		request, err := x.RequestIDAndDigest()
 		if err != nil {
 			return command.Result{}, err
 		}
-		item.RequestPart = part
-		return b.ProposeItem(x.Context(), x, item)
+		return b.ProposeItem(x.Context(), x, command.Item{Request: request, RequestPart: part, Command: c})
 	}
 	res, found, err := b.RecordedResult(x, part)
 	switch {

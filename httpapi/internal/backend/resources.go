@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -90,4 +91,17 @@ func (b *Backend) Update(x *rest.Exchange, build func() (command.Command, error)
 		}
 	}
 	return job.Errorf(job.Conflict, "revision_conflict", "cannot update %s because of repeated conflicts with concurrent changes", x.Name).WithHint("retry the request")
+}
+
+// TypeDefaults returns the defaults of a job type, or nil if it has none.
+func (b *Backend) TypeDefaults(namespace, jobType string) *job.Defaults {
+	if row := b.Machine.Type(model.KeyOf(namespace, jobType)); row != nil {
+		return row.Defaults
+	}
+	return nil
+}
+
+// ScheduleTarget returns the job or workflow that a schedule starts, for a permission check.
+func (b *Backend) ScheduleTarget(namespace string, s *model.ScheduleSpec) access.Target {
+	return access.ScheduleTarget(namespace, s, b.TypeDefaults(namespace, s.Template.Type))
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -71,24 +72,12 @@ func (w *Watcher) Close() {
 	ws := w.owningSet
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	list := ws.watchersByID[w.watchedID]
-	for i, watcher := range list {
-		if watcher == w {
-			list[i] = list[len(list)-1]
-			list[len(list)-1] = nil
-			list = list[:len(list)-1]
-			break
-		}
-	}
+	list := slices.DeleteFunc(ws.watchersByID[w.watchedID], func(other *Watcher) bool { return other == w })
 	if len(list) == 0 {
 		delete(ws.watchersByID, w.watchedID)
 		return
 	}
 	ws.watchersByID[w.watchedID] = list
-}
-
-func (w *Watcher) notify() {
-	chanutil.Notify(w.WakeCh)
 }
 
 // dispatchLoop notifies watchers of events until ctx is done.
@@ -114,6 +103,8 @@ func (ws *watcherSet) dispatchLoop(ctx context.Context, sub EventSubscription) {
 	}
 }
 
+var terminalEvents = []job.EventType{job.JobDeleted, job.BatchEnded, job.BatchDeleted, job.RunEnded, job.RunDeleted}
+
 func (ws *watcherSet) notifyWatchers(events []model.Event) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -126,10 +117,10 @@ func (ws *watcherSet) notifyWatchers(events []model.Event) {
 		if len(list) == 0 {
 			continue
 		}
-		isTerminal := e.EndsJob() || e.Type == job.JobDeleted || e.Type == job.BatchEnded || e.Type == job.BatchDeleted || e.Type == job.RunEnded || e.Type == job.RunDeleted
+		isTerminal := e.EndsJob() || slices.Contains(terminalEvents, e.Type)
 		for _, w := range list {
 			if isTerminal || !w.terminalOnly {
-				w.notify()
+				chanutil.Notify(w.WakeCh)
 			}
 		}
 	}
@@ -140,7 +131,7 @@ func (ws *watcherSet) wakeAll() {
 	defer ws.mu.Unlock()
 	for _, list := range ws.watchersByID {
 		for _, w := range list {
-			w.notify()
+			chanutil.Notify(w.WakeCh)
 		}
 	}
 }
@@ -167,10 +158,11 @@ func (ws *watcherSet) close() {
 //
 // AwaitRow rereads the row after each event for that ID. If terminalOnly is set, it ignores events
 // until the row finishes or is deleted.
-func AwaitRow[T any](ctx context.Context, b *Backend, x *rest.Exchange, id job.ID, d time.Duration, terminalOnly bool, read func(context.Context, job.ID) (*T, error), isDone func(*T) (bool, error)) (*T, error) {
+func AwaitRow[T any](b *Backend, x *rest.Exchange, id job.ID, d time.Duration, terminalOnly bool, read func(context.Context, job.ID) (*T, error), isDone func(*T) bool) (*T, error) {
+	ctx := x.Context()
 	watch := b.watchers.addWatcher(id, terminalOnly)
 	defer watch.Close()
-	waiting, stop, err := b.FollowChanges(ctx, x)
+	waiting, stop, err := b.FollowChanges(x)
 	if err != nil && x.Committed {
 		return read(ctx, id)
 	}
@@ -190,8 +182,8 @@ func AwaitRow[T any](ctx context.Context, b *Backend, x *rest.Exchange, id job.I
 		if err != nil {
 			return nil, err
 		}
-		if ok, err := isDone(row); ok || last || err != nil {
-			return row, err
+		if last || isDone(row) {
+			return row, nil
 		}
 		select {
 		case <-watch.WakeCh:

@@ -34,7 +34,7 @@ func (h *Handler) batchReadRoutes() []rest.Route {
 				{Name: "state", Kind: "list", Doc: "Only batches in one of these states.", Enum: rest.EnumNames[job.BatchState]()},
 				{Name: "parent", Kind: "integer", Doc: "Only batches with this parent."},
 				{Name: "tag", Kind: "list", Doc: "Only batches with all of these tags."},
-				{Name: "text", Kind: "string", Doc: "Only batches whose description contains this string."},
+				{Name: "text", Doc: "Only batches whose description contains this string."},
 			},
 			Paged:       true,
 			Returns:     "A page of batches, newest first. The Link header with rel=next has the URL of the next page.",
@@ -45,7 +45,7 @@ func (h *Handler) batchReadRoutes() []rest.Route {
 			Pattern: "GET /v1/batches/{id}", OperationID: "getBatch", Permission: access.View,
 			Summary:     "Get a batch",
 			Description: "Returns the batch with its job counts. To list its jobs, use GET /v1/jobs?batch=ID.",
-			Params:      []rest.Param{{Name: "wait", Kind: "duration", Doc: "How long to wait for the batch to finish, up to 10m. If the wait times out, the response has the batch's current state.", Example: "30s"}},
+			Params:      []rest.Param{rest.WaitParam},
 			Returns:     "The batch.",
 			CurlExample: `"$ORRERY/v1/batches/42?wait=30s"`,
 			Handler:     rest.Out(h.getBatch),
@@ -61,11 +61,12 @@ func (h *Handler) batchReadRoutes() []rest.Route {
 }
 
 func (h *Handler) listBatches(x *rest.Exchange) (*api.BatchList, error) {
+	q := x.Query
 	f := query.BatchFilter{
-		Namespace: x.Namespace, Parent: job.ID(x.Query.Integer("parent", 0, 1, 1<<62)), Tags: x.Query.List("tag"), DescriptionContains: x.Query.NonEmptyString("text", rest.MaxSearchTextBytes),
+		Namespace: x.Namespace, Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"), DescriptionContains: q.NonEmptyString("text", rest.MaxSearchTextBytes),
 	}
-	f.States = rest.ParseEnumListParam[job.BatchState](x.Query, "state")
-	p := x.Query.ParsePage("batches")
+	f.States = rest.ParseEnumListParam[job.BatchState](q, "state")
+	p := q.ParsePage("batches")
 	if err := h.FlushForRead(x); err != nil {
 		return nil, err
 	}
@@ -73,21 +74,14 @@ func (h *Handler) listBatches(x *rest.Exchange) (*api.BatchList, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := api.BatchList{Batches: make([]*api.Batch, len(rows))}
-	for i, b := range rows {
-		list.Batches[i] = batchView(b)
-	}
-	if next != 0 {
-		list.NextCursor = x.LinkNextPage(next, p.CursorScope)
-	}
-	return &list, nil
+	return &api.BatchList{Batches: rest.Views(rows, batchView), NextCursor: x.LinkNextPage(next, p.CursorScope)}, nil
 }
 
 func (h *Handler) getBatch(x *rest.Exchange) (*api.Batch, error) {
 	wait := x.Query.WaitDuration()
 	b, err := h.FindBatch(x, x.ID)
 	if err == nil && wait > 0 && !b.State.Ended() {
-		b, err = backend.AwaitRow(x.Context(), h.Backend, x, b.ID, wait, true, h.Machine.Batch, func(b *model.Batch) (bool, error) { return b.State.Ended(), nil })
+		b, err = backend.AwaitRow(h.Backend, x, b.ID, wait, true, h.Machine.Batch, func(b *model.Batch) bool { return b.State.Ended() })
 	}
 	h.ReportAppliedIndex(x)
 	if err == nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net/http"
 	"reflect"
-	"strconv"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -16,9 +15,6 @@ import (
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
-
-// batchRequestFieldNames lists the fields of a request to create a batch.
-var batchRequestFieldNames = []string{"description", "tags", "metadata", "parent", "open", "jobs", "on_success", "on_failure", "on_complete"}
 
 // callerAttemptParams documents the from_job and fence parameters. A running job sends these
 // parameters to identify itself when it adds work to a batch.
@@ -49,8 +45,8 @@ func (h *Handler) batchWriteRoutes() []rest.Route {
 			Description: "The batch must be open, or the request must come from one of its running jobs (see from_job). " +
 				"The request body and response are the same as for POST /v1/jobs/batch.",
 			Params: append([]rest.Param{
-				{Name: "atomic", Kind: "boolean", DefaultValue: false, Doc: "If true, either all jobs are created or none are."},
-				{Name: "Prefer", In: "header", Kind: "string", Doc: "Send return=representation to include the jobs in the response.", Example: "return=representation"},
+				{Name: "atomic", Kind: "boolean", Doc: "If true, either all jobs are created or none are."},
+				{Name: "Prefer", In: "header", Doc: "Send return=representation to include the jobs in the response.", Example: "return=representation"},
 			}, callerAttemptParams()...),
 			RequestBodyType:   reflect.TypeFor[[]api.Submission](),
 			RequestMediaTypes: []string{rest.MediaJSON, rest.MediaNDJSON},
@@ -124,11 +120,7 @@ func (h *Handler) createBatch(x *rest.Exchange, body rest.Body[api.BatchDefiniti
 		return nil, err
 	}
 	x.Locate("/v1/batches/"+res.Job.String(), false)
-	resp := &api.CreatedBatch{Batch: *batchView(row), JobIDs: res.Jobs}
-	if resp.JobIDs == nil {
-		resp.JobIDs = []job.ID{}
-	}
-	return resp, nil
+	return &api.CreatedBatch{Batch: *batchView(row), JobIDs: append([]job.ID{}, res.Jobs...)}, nil
 }
 
 // decodeBatch decodes and validates a request to create a batch. The result shares no memory with
@@ -137,32 +129,20 @@ func (h *Handler) decodeBatch(x *rest.Exchange, raw []byte, now job.Time) (*comm
 	var d rest.Decoder
 	c := &command.CreateBatch{}
 	var inner error
-	d.ForEachFieldIndex(rest.FieldPath{}, raw, batchRequestFieldNames, func(n int, value []byte) {
-		p := rest.FieldAt("", batchRequestFieldNames[n])
-		var err error
-		switch s := &c.Spec; p.Name {
-		case "description":
-			s.Description = d.String(p, value)
-		case "tags":
-			s.Tags = d.Strings(p, value, job.MaxTags)
-		case "metadata":
-			s.Metadata = d.Labels(p, value)
-		case "parent":
-			s.Parent = job.ID(d.Integer(p, value, 1, 1<<62))
-		case "open":
-			c.KeepOpen = d.Boolean(p, value)
-		case "jobs":
-			c.Jobs, err = h.decodeBatchJobs(x, &d, p, value, now)
-		case "on_success":
-			s.OnSuccess, err = h.decodeCallbackTemplate(x, p, value)
-		case "on_failure":
-			s.OnFailure, err = h.decodeCallbackTemplate(x, p, value)
-		case "on_complete":
-			s.OnComplete, err = h.decodeCallbackTemplate(x, p, value)
-		}
-		if err = rest.MergeFieldErrors(&d, err); err != nil && inner == nil {
-			inner = err
-		}
+	callback := func(d *rest.Decoder, p rest.FieldPath, value []byte) *model.Template {
+		t, err := h.decodeCallbackTemplate(x, p, value)
+		inner = cmp.Or(inner, rest.MergeFieldErrors(d, err))
+		return t
+	}
+	s := &c.Spec
+	d.Object(rest.FieldPath{}, raw, rest.Fields{
+		rest.StringField("description", &s.Description), rest.StringsField("tags", &s.Tags, job.MaxTags),
+		rest.ValueField("metadata", &s.Metadata, (*rest.Decoder).Labels), rest.IntField("parent", &s.Parent, 1, 1<<62), rest.BoolField("open", &c.KeepOpen),
+		rest.FuncField("jobs", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
+			jobs, err := h.decodeBatchJobs(x, d, p, value, now)
+			c.Jobs, inner = jobs, cmp.Or(inner, rest.MergeFieldErrors(d, err))
+		}),
+		rest.ValueField("on_success", &s.OnSuccess, callback), rest.ValueField("on_failure", &s.OnFailure, callback), rest.ValueField("on_complete", &s.OnComplete, callback),
 	})
 	if inner != nil {
 		return nil, inner
@@ -261,7 +241,7 @@ func (h *Handler) deleteBatch(x *rest.Exchange) error {
 		if err != nil {
 			return err
 		}
-		return job.Errorf(job.Conflict, "batch_not_ended", "cannot delete batch %d because it is %s (unfinished jobs: %s)", x.ID, b.State, strconv.FormatInt(b.Unfinished(), 10)).
+		return job.Errorf(job.Conflict, "batch_not_ended", "cannot delete batch %d because it is %s (unfinished jobs: %d)", x.ID, b.State, b.Unfinished()).
 			WithHint("wait for the batch to finish, or cancel it first")
 	}
 	return nil

@@ -1,7 +1,6 @@
 package callapi
 
 import (
-	"bytes"
 	"context"
 	"maps"
 	"net/http"
@@ -76,21 +75,23 @@ func (h *Handler) Resource() rest.Resource {
 		rest.MediaSSE:    "Server-sent events of the types line, progress, data and reply, followed by a final end event.",
 		rest.MediaText:   "The handlers' log lines and replies, one per line.",
 	}
+	results := maps.Clone(streams)
+	results[rest.MediaJSON], results[rest.MediaBinary] = "The JSON value that the handler returned.", "The raw bytes that the handler returned."
 	commonParams := []rest.Param{
 		{Name: "timeout", Kind: "duration", DefaultValue: "30s", Doc: "The time that handlers have to reply. The maximum is 24h."},
 		{Name: "idle_timeout", Kind: "duration", Doc: "End the call if no agent sends anything for this long. Disabled by default."},
 		{Name: "input", Kind: "boolean", Doc: "Stream the request body to the running handler instead of sending it as the payload. " +
 			"With Content-Type application/x-ndjson, each line is one JSON value of up to 1 MiB. " +
 			"Any other content type is streamed as raw bytes. The total size is unlimited, and the timeout parameter defaults to 24h."},
-		{Name: PayloadHeader, In: "header", Kind: "string", Doc: "The JSON payload of the call. Use this parameter when input=true, because the request body is then streamed to the handler.", Example: `{"argv":["tar","x"]}`},
-		{Name: "mode", Kind: "string", DefaultValue: "wait", Doc: "When the server responds. With wait, it waits for the replies. With fire_and_forget, it responds as soon as the agents have received the call. " +
+		{Name: PayloadHeader, In: "header", Doc: "The JSON payload of the call. Use this parameter when input=true, because the request body is then streamed to the handler.", Example: `{"argv":["tar","x"]}`},
+		{Name: "mode", DefaultValue: "wait", Doc: "When the server responds. With wait, it waits for the replies. With fire_and_forget, it responds as soon as the agents have received the call. " +
 			"With fire_and_forget, the handlers' results are discarded."},
-		{Name: "offline", Kind: "string", DefaultValue: "fail", Doc: "What to do about target agents that are offline or draining. " +
+		{Name: "offline", DefaultValue: "fail", Doc: "What to do about target agents that are offline or draining. " +
 			"With fail, each gets a failed reply and is reported as unreachable. With skip, each is reported as skipped. " +
 			"With wait, each is called when it reconnects, and is reported as unreachable if the timeout expires first. " +
 			"A response that holds only the handler's result treats skip like fail."},
-		{Name: "sentinel", Kind: "string", Doc: "End the call when an agent sends or returns this JSON value. The maximum size is 1 KiB.", Example: "true"},
-		{Name: "traceparent", In: "header", Kind: "string", Doc: "The W3C trace context to pass to the handler."},
+		{Name: "sentinel", Doc: "End the call when an agent sends or returns this JSON value. The maximum size is 1 KiB.", Example: "true"},
+		{Name: "traceparent", In: "header", Doc: "The W3C trace context to pass to the handler."},
 	}
 	return rest.Resource{
 		Tag: "calls", Doc: "Call handlers on agents and receive their replies directly. Unlike a job, a call is not stored, " +
@@ -106,12 +107,10 @@ func (h *Handler) Resource() rest.Resource {
 				Params:          commonParams,
 				RequestBodyType: reflect.TypeFor[job.JSON](),
 				NoRequestID:     true, RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary, rest.MediaNDJSON}, BodyOptional: true,
-				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The handler's result.", DocsByMediaType: mergeMaps(streams, text{
-					rest.MediaJSON: "The JSON value that the handler returned.", rest.MediaBinary: "The raw bytes that the handler returned.",
-				})}},
-				ErrorStatuses: []int{http.StatusTooManyRequests, http.StatusBadGateway, http.StatusGatewayTimeout},
-				CurlExample:   `$ORRERY/v1/agents/laptop/call/echo --json '{"hello":"world"}'`,
-				Handler:       rest.Raw(h.callAgent),
+				SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The handler's result.", DocsByMediaType: results}},
+				ErrorStatuses:    []int{http.StatusTooManyRequests, http.StatusBadGateway, http.StatusGatewayTimeout},
+				CurlExample:      `$ORRERY/v1/agents/laptop/call/echo --json '{"hello":"world"}'`,
+				Handler:          rest.Raw(h.callAgent),
 			},
 			{
 				Pattern: "POST /v1/call/{type}", OperationID: "callAgents", Permission: access.Submit,
@@ -121,8 +120,8 @@ func (h *Handler) Resource() rest.Resource {
 					"Returns 404 if no agent qualifies.",
 				Params: append([]rest.Param{
 					agentapi.SelectorParam,
-					{Name: "target", Kind: "string", DefaultValue: "1", Doc: "The number of matching agents to call. Connected agents are chosen first. The value is a number, a percentage such as 20%, or the keyword `one` or `all`.", Example: "all"},
-					{Name: "placement", Kind: "string", Example: "lowest gpu_utilization", Doc: "How to choose among the matching agents, in the syntax of a job's placement: " +
+					{Name: "target", DefaultValue: "1", Doc: "The number of matching agents to call. Connected agents are chosen first. The value is a number, a percentage such as 20%, or the keyword `one` or `all`.", Example: "all"},
+					{Name: "placement", Example: "lowest gpu_utilization", Doc: "How to choose among the matching agents, in the syntax of a job's placement: " +
 						"least_loaded, round_robin, pack, lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY. By default, agents are chosen at random. Not allowed with target=all."},
 					{Name: "max_replies", Kind: "integer", Doc: "End the call after this many agents have replied."},
 				}, commonParams...),
@@ -135,12 +134,6 @@ func (h *Handler) Resource() rest.Resource {
 			},
 		}...),
 	}
-}
-
-func mergeMaps(a, b map[string]string) map[string]string {
-	all := maps.Clone(a)
-	maps.Copy(all, b)
-	return all
 }
 
 // activeCall holds the parameters and state of a call in progress.
@@ -174,21 +167,22 @@ type activeCall struct {
 // readCallRequest parses and validates the query parameters and the payload. It is used by both
 // callAgent and callAgents.
 func (h *Handler) readCallRequest(x *rest.Exchange) (*activeCall, error) {
+	q := x.Query
 	typ := x.Request.PathValue("type")
 	if problem := job.ValidateName(typ); problem != "" {
 		return nil, rest.InvalidName(typ, "a job type", problem)
 	}
-	c := &activeCall{callMessage: wire.Call{Type: typ, FireAndForget: parseFireAndForget(x.Query), Traceparent: h.Tracer.Sample(x.Traceparent, typ)}}
+	c := &activeCall{callMessage: wire.Call{Type: typ, FireAndForget: q.Choice("mode", "wait", "fire_and_forget") == "fire_and_forget", Traceparent: h.Tracer.Sample(x.Traceparent, typ)}}
 	c.audit = x.NewAuditEntry()
-	input := x.Query.Boolean("input", false)
+	input := q.Boolean("input", false)
 	defaultTimeout := defaultCallTimeout
 	if input {
 		defaultTimeout = defaultInputCallTimeout
 	}
-	c.timeout = parseCallDuration(x.Query, "timeout", defaultTimeout)
-	c.stallTimeout = parseCallDuration(x.Query, "idle_timeout", 0)
-	c.stopSentinel = parseSentinel(x.Query)
-	c.offline = parseOfflinePolicy(x.Query)
+	c.timeout = parseCallDuration(q, "timeout", defaultTimeout)
+	c.stallTimeout = parseCallDuration(q, "idle_timeout", 0)
+	c.stopSentinel = parseSentinel(q)
+	c.offline = parseOfflinePolicy(q)
 	if h.Caller == nil {
 		return nil, job.Errorf(job.Unavailable, "calls_unavailable", "this node cannot make calls to agents")
 	}
@@ -196,42 +190,16 @@ func (h *Handler) readCallRequest(x *rest.Exchange) (*activeCall, error) {
 	var err error
 	if input {
 		if c.callMessage.FireAndForget {
-			x.Query.AddErrorf("invalid_value", "mode", "cannot be fire_and_forget when input is true")
+			q.AddErrorf("invalid_value", "mode", "cannot be fire_and_forget when input is true")
 		}
 		err = c.prepareInput(x.Request)
-	} else {
-		err = h.readCallPayload(x, &c.callMessage)
+	} else if x.Request.ContentLength != 0 {
+		c.callMessage.Payload, c.callMessage.PayloadBytes, err = readPayload(x)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return c, h.admitCall(x.Principal, x.Namespace, &c.callMessage)
-}
-
-// readCallPayload reads the request body, if there is one, into the payload of c.
-func (h *Handler) readCallPayload(x *rest.Exchange, c *wire.Call) error {
-	if x.Request.ContentLength == 0 {
-		return nil
-	}
-	media, err := rest.CheckContentType(x.Request, rest.MediaJSON, rest.MediaBinary)
-	if err != nil {
-		return err
-	}
-	b, err := x.ReadBody(job.MaxPayloadBytes)
-	if err != nil {
-		return err
-	}
-	defer rest.PutBuffer(b)
-	body := bytes.Clone(b.Bytes())
-	if media == rest.MediaBinary {
-		c.PayloadBytes = body
-		return nil
-	}
-	if err := rest.CheckJSON("the body", body); err != nil {
-		return err
-	}
-	c.Payload = jsonscan.Trim(body)
-	return nil
 }
 
 func (h *Handler) callAgent(x *rest.Exchange) error {
@@ -287,4 +255,13 @@ func (h *Handler) callAgents(x *rest.Exchange) error {
 // because an agent uses the same handler for calls and for jobs.
 func (h *Handler) admitCall(by access.Principal, namespace string, c *wire.Call) error {
 	return submission.RejectionError(rest.FieldPath{}, h.Admitter.AdmitCall(by, namespace, c.Type, c.Payload, c.PayloadBytes))
+}
+
+// readPayload reads a request body that is either JSON or raw bytes.
+func readPayload(x *rest.Exchange) (job.JSON, []byte, error) {
+	body, media, err := x.ReadBytes(job.MaxPayloadBytes, rest.MediaJSON, rest.MediaBinary)
+	if media != rest.MediaJSON {
+		return nil, body, err
+	}
+	return jsonscan.Trim(body), nil, rest.CheckJSON("the body", body)
 }

@@ -172,7 +172,7 @@ func withSentBytes(maxBytes int, each func(p *api.CallPart) error) func(p *api.C
 // returns nil.
 func errorFromCallReply(a *api.CallReply, end api.CallEnd) error {
 	if a == nil {
-		return &rest.HTTPError{Cause: job.Errorf(job.Unknown, "call_timed_out", "timed out waiting for a reply from agent %s", strings.Join(end.UnresponsiveAgents, ", ")), StatusOverride: http.StatusGatewayTimeout}
+		return job.Errorf(job.Unknown, "call_timed_out", "timed out waiting for a reply from agent %s", strings.Join(end.UnresponsiveAgents, ", "))
 	}
 	if a.Outcome == job.OutcomeCompleted.String() {
 		return nil
@@ -190,7 +190,7 @@ func errorFromCallReply(a *api.CallReply, end api.CallEnd) error {
 		return job.Errorf(job.NotFound, kind, "%s", message)
 	}
 	if a.Outcome == job.OutcomeTimedOut.String() {
-		return &rest.HTTPError{Cause: job.Errorf(job.Unknown, "call_timed_out", "%s", message), StatusOverride: http.StatusGatewayTimeout}
+		return job.Errorf(job.Unknown, "call_timed_out", "%s", message)
 	}
-	return &rest.HTTPError{Cause: job.Errorf(job.Invalid, "handler_failed", "handler failed: %s: %s", kind, message), StatusOverride: http.StatusBadGateway}
+	return rest.WithStatus(http.StatusBadGateway, job.Errorf(job.Invalid, "handler_failed", "handler failed: %s: %s", kind, message))
 }

@@ -98,7 +98,7 @@ func (c *activeCall) startStreamingInput(ctx context.Context, x *rest.Exchange) 
 	}
 }
 
-var errTruncatedInput = &rest.HTTPError{Cause: job.Errorf(job.Invalid, "incomplete_body", "the request body was truncated"), StatusOverride: http.StatusBadRequest}
+var errTruncatedInput = job.Errorf(job.Invalid, "incomplete_body", "the request body was truncated")
 
 // copyRawInput copies raw bytes from the request body to the call's input as they arrive.
 func copyRawInput(ctx context.Context, in *agentconn.CallInput, body io.Reader, buffered *memory.Charge) error {

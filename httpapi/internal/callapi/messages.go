@@ -1,10 +1,11 @@
 package callapi
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"net/http"
 	"reflect"
+	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -12,7 +13,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
-	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -25,7 +25,7 @@ func (h *Handler) messageRoutes() []rest.Route {
 			Description: "Sends a one-way message, as JSON or raw bytes of up to 1 MiB. Messages are not stored, and the agent does not reply. " +
 				"A 202 response means that the message was queued on the agent's connection. " +
 				"The request fails if the agent is not connected or does not accept messages.",
-			Params:          []rest.Param{{Name: "topic", Kind: "string", Doc: "A name that identifies the kind of message."}},
+			Params:          []rest.Param{{Name: "topic", Doc: "A name that identifies the kind of message."}},
 			RequestBodyType: reflect.TypeFor[job.JSON](),
 			NoRequestID:     true, RequestMediaTypes: []string{rest.MediaJSON, rest.MediaBinary},
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusAccepted, Doc: "The message was queued on the agent's connection."}},
@@ -60,22 +60,9 @@ func (h *Handler) sendMessage(x *rest.Exchange) error {
 	if err := x.Query.Err(); err != nil {
 		return err
 	}
-	media, err := rest.CheckContentType(x.Request, rest.MediaJSON, rest.MediaBinary)
-	if err != nil {
+	var err error
+	if p.Data, p.Bytes, err = readPayload(x); err != nil {
 		return err
-	}
-	b, err := x.ReadBody(job.MaxPayloadBytes)
-	if err != nil {
-		return err
-	}
-	defer rest.PutBuffer(b)
-	if body := bytes.Clone(b.Bytes()); media == rest.MediaBinary {
-		p.Bytes = body
-	} else {
-		if err := rest.CheckJSON("the body", body); err != nil {
-			return err
-		}
-		p.Data = jsonscan.Trim(body)
 	}
 	agent, err := h.Machine.Agent(x.Key())
 	if err != nil {
@@ -97,54 +84,29 @@ func (h *Handler) sendMessage(x *rest.Exchange) error {
 
 func (h *Handler) streamAgentMessages(x *rest.Exchange) error {
 	format, err := x.Negotiate(rest.MediaNDJSON, rest.MediaSSE, rest.MediaText)
-	if err == nil {
-		err = x.Query.Err()
-	}
-	if err != nil {
+	_, missing := h.Machine.Agent(x.Key())
+	if err := cmp.Or(err, missing); err != nil {
 		return err
 	}
-	key := x.Key()
-	if _, err := h.Machine.Agent(key); err != nil {
-		return err
-	}
-	ctx, stop, err := h.FollowChanges(x.Context(), x)
-	if err != nil {
-		return err
-	}
-	defer stop()
 	messages := make(chan api.AgentMessage)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		h.forwardAgentMessages(ctx, key, messages)
-	}()
-	defer func() {
-		stop()
-		<-done
-	}()
-	s := rest.NewStream(x, format)
-	if s == nil {
-		return nil
-	}
-	s.WriteReconnectDelay()
-	keepAlive := rest.NewKeepAliveTicker()
-	defer keepAlive.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case m := <-messages:
-			err = s.WriteEvent("", "message", &m)
-			if err == nil {
-				err = s.Flush()
+	listening, stop := context.WithCancel(x.Context())
+	var listener sync.WaitGroup
+	defer listener.Wait()
+	defer stop()
+	listener.Go(func() { h.forwardAgentMessages(listening, x.Key(), messages) })
+	return h.Follow(x, format, func(ctx context.Context, s *rest.Stream) (err error) {
+		for err == nil {
+			select {
+			case <-ctx.Done():
+				return nil
+			case m := <-messages:
+				err = s.Send("message", &m)
+			case <-s.KeepAliveDue:
+				err = s.SendKeepAlive("")
 			}
-		case <-keepAlive.C:
-			err = s.SendKeepAlive("")
 		}
-		if err != nil {
-			return nil //nolint:nilerr // the client disconnected
-		}
-	}
+		return err
+	})
 }
 
 // agentMovePollInterval is how often a listener checks whether the agent has moved to another node.

@@ -14,7 +14,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -26,18 +25,6 @@ const (
 	offlineSkip
 	offlineWait
 )
-
-func parseOfflinePolicy(q *rest.Query) offlinePolicy {
-	switch text, present := q.String("offline"); {
-	case text == "skip":
-		return offlineSkip
-	case text == "wait":
-		return offlineWait
-	case present && text != "fail":
-		q.AddErrorf("invalid_value", "offline", "must be fail, skip or wait, not %q", textutil.Excerpt(text))
-	}
-	return offlineFail
-}
 
 // offlineReasons has an entry for each error kind that shows that an agent is offline or draining.
 // The values are used for api.CallTarget.Reason.
@@ -93,7 +80,8 @@ func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline
 		ready = h.readyAgents(candidates, called, want-len(called))
 		req := &agentconn.CallAgentsRequest{Agents: ready, Call: c.callMessage, Input: c.streamedInput}
 		req.Call.TimeoutMillis = time.Until(deadline).Milliseconds()
-		if len(ready) > 0 && req.Call.TimeoutMillis > 0 && (c.streamedInput == nil || len(ready) == want) {
+		enough := len(ready) > 0 && (c.streamedInput == nil || len(ready) == want)
+		if enough && req.Call.TimeoutMillis > 0 {
 			for _, a := range ready {
 				called[a.Key()] = true
 			}
@@ -143,4 +131,8 @@ func (h *Handler) readyAgents(candidates []*model.Agent, called map[model.Key]bo
 		}
 	}
 	return ready
+}
+
+func parseOfflinePolicy(q *rest.Query) offlinePolicy {
+	return map[string]offlinePolicy{"skip": offlineSkip, "wait": offlineWait}[q.Choice("offline", "fail", "skip", "wait")]
 }

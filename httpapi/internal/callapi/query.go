@@ -16,16 +16,7 @@ import (
 
 // parseCallDuration parses a query parameter as a positive duration of at most 24 hours.
 func parseCallDuration(q *rest.Query, name string, fallback time.Duration) time.Duration {
-	text, ok := q.String(name)
-	if !ok {
-		return fallback
-	}
-	d, err := job.ParseDuration(text)
-	if err != nil || d <= 0 || d > 24*job.Hour {
-		q.AddErrorf("invalid_value", name, "must be a positive duration of at most 24h, such as 30s, not %q", textutil.Excerpt(text))
-		return fallback
-	}
-	return d.Duration()
+	return q.Duration(name, fallback, time.Millisecond, 24*time.Hour)
 }
 
 // parseTargetCount parses the target parameter and returns how many of the n candidate agents to
@@ -38,22 +29,13 @@ func parseTargetCount(q *rest.Query, text string, n int) int {
 		return min(1, n)
 	case text == "all":
 		return n
-	case err != nil || k < 1 || isPercent && k > 100:
+	case err != nil, k < 1, isPercent && k > 100:
 		q.AddErrorf("invalid_value", "target", "must be a positive number, a percentage such as 20%%, or all, not %q", textutil.Excerpt(text))
 		return 0
 	case isPercent:
 		return (n*k + 99) / 100
 	}
 	return min(k, n)
-}
-
-// parseFireAndForget reports whether the mode parameter is fire_and_forget.
-func parseFireAndForget(q *rest.Query) bool {
-	mode, present := q.String("mode")
-	if present && mode != "wait" && mode != "fire_and_forget" {
-		q.AddErrorf("invalid_value", "mode", "must be wait or fire_and_forget, not %q", textutil.Excerpt(mode))
-	}
-	return mode == "fire_and_forget"
 }
 
 // maxSentinelBytes is the maximum size of the sentinel parameter.

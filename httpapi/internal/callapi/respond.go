@@ -130,23 +130,12 @@ func (h *Handler) callAndStreamReplies(x *rest.Exchange, c *activeCall, format s
 	defer stop()
 	ctx, stopInput := c.startStreamingInput(ctx, x)
 	defer stopInput()
-	s := rest.NewStream(x, format)
-	if s == nil {
-		return nil
-	}
-	callEnd, err := h.executeCall(ctx, end, c, func(p *api.CallPart) error {
-		if err := s.WriteEvent("", p.EventName(), p); err != nil {
+	x.Stream(ctx, format, func(s *rest.Stream) error {
+		callEnd, err := h.executeCall(ctx, end, c, func(p *api.CallPart) error { return s.Send(p.EventName(), p) })
+		if err != nil {
 			return err
 		}
-		return s.Flush()
+		return s.Send("end", &api.CallPart{End: &callEnd})
 	})
-	if err != nil {
-		s.EndWithError(ctx, err)
-		return nil
-	}
-	if err := s.WriteEvent("", "end", &api.CallPart{End: &callEnd}); err != nil {
-		return nil //nolint:nilerr // the client disconnected
-	}
-	_ = s.Flush()
 	return nil
 }

@@ -2,6 +2,7 @@ package callapi
 
 import (
 	"log/slog"
+	"slices"
 
 	"github.com/orrery-io/orrery/api"
 )
@@ -33,7 +34,7 @@ func callErrorKind(end *api.CallEnd, err error) string {
 		return end.Reason
 	}
 	for _, t := range end.Targets {
-		if t.Status == api.TargetFailed || t.Status == api.TargetUnreachable || t.Status == api.TargetUnknown && end.Reason == "all_replied" {
+		if slices.Contains([]api.TargetState{api.TargetFailed, api.TargetUnreachable}, t.Status) || t.Status == api.TargetUnknown && end.Reason == "all_replied" {
 			return string(t.Status)
 		}
 	}

@@ -3,6 +3,7 @@ package channelapi
 import (
 	"context"
 	"net/http"
+	"sync/atomic"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -16,8 +17,6 @@ import (
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
-const maxBodyBytes = 64 << 10
-
 // Handler serves the routes for channels. Changing or testing a channel requires the Operate permission
 // for the whole namespace, which includes the right to use all of its secrets.
 type Handler struct {
@@ -26,7 +25,7 @@ type Handler struct {
 	Keys *secret.Keyring
 	Send func(context.Context, *workflow.NotifyRequest) (job.JSON, *job.RunError)
 
-	tests testLimiter
+	tests atomic.Int32 // test messages in flight
 }
 
 // Resource returns the routes and documentation for a namespace's channels.
@@ -46,7 +45,6 @@ func (h *Handler) Resource() rest.Resource {
 				Pattern: "PUT /v1/channels/{name}", OperationID: "putChannel", Permission: access.Operate,
 				Summary:       "Create or replace a channel",
 				Description:   "The channel's secrets must exist. Pending deliveries use the new definition from their next attempt.",
-				MaxBodyBytes:  maxBodyBytes,
 				Returns:       "The channel was stored.",
 				ErrorStatuses: []int{http.StatusConflict},
 				CurlExample:   `-X PUT $ORRERY/v1/channels/ops --json '{"type":"webhook","url":"http://127.0.0.1:9000/alerts"}'`,
@@ -83,8 +81,7 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func (h *Handler) listChannels(x *rest.Exchange) (*api.ChannelList, error) {
-	rows := model.ToPublicSlice(h.Machine.Channels(x.Namespace))
-	return &api.ChannelList{Channels: append([]*job.Channel{}, rows...)}, nil
+	return &api.ChannelList{Channels: rest.Views(h.Machine.Channels(x.Namespace), (*model.Channel).Public)}, nil
 }
 
 func (h *Handler) getChannel(x *rest.Exchange) (*job.Channel, error) {

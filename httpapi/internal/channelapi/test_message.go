@@ -3,7 +3,6 @@ package channelapi
 import (
 	"crypto/rand"
 	"strings"
-	"sync"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -14,9 +13,8 @@ import (
 
 const (
 	testTimeout = 15 * job.Second
-	// These constants limit the test messages that a node has in flight.
-	maxTests             = 8
-	maxTestsPerNamespace = 2
+	// maxTests limits the test messages that a node has in flight.
+	maxTests = 8
 )
 
 func (h *Handler) testChannel(x *rest.Exchange) (*api.ChannelTest, error) {
@@ -27,10 +25,10 @@ func (h *Handler) testChannel(x *rest.Exchange) (*api.ChannelTest, error) {
 	if unusable != nil {
 		return nil, unusable
 	}
-	if !h.tests.acquire(c.Namespace) {
+	defer h.tests.Add(-1)
+	if h.tests.Add(1) > maxTests {
 		return nil, job.Errorf(job.Overloaded, "overloaded", "too many test messages are in flight; try again in a few seconds")
 	}
-	defer h.tests.release(c.Namespace)
 	entry := x.NewAuditEntry()
 	entry.Category, entry.Result, entry.Detail = job.AuditExecution, job.AuditStarted, strings.Join(c.SecretNames(), " ")
 	h.RecordAudit(x.Context(), entry)
@@ -47,34 +45,4 @@ func (h *Handler) testChannel(x *rest.Exchange) (*api.ChannelTest, error) {
 		result.Delivered = true
 	}
 	return &result, nil
-}
-
-// testLimiter counts the test messages in flight.
-type testLimiter struct {
-	mu          sync.Mutex
-	total       int
-	byNamespace map[string]int
-}
-
-func (l *testLimiter) acquire(namespace string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.total >= maxTests || l.byNamespace[namespace] >= maxTestsPerNamespace {
-		return false
-	}
-	if l.byNamespace == nil {
-		l.byNamespace = map[string]int{}
-	}
-	l.total++
-	l.byNamespace[namespace]++
-	return true
-}
-
-func (l *testLimiter) release(namespace string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.total--
-	if l.byNamespace[namespace]--; l.byNamespace[namespace] == 0 {
-		delete(l.byNamespace, namespace)
-	}
 }

@@ -8,7 +8,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
 	"net/http"
 	"os"
@@ -20,6 +19,7 @@ import (
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
@@ -35,15 +35,10 @@ import (
 
 // Limits of backup downloads and uploads.
 const (
-	// maxRestoreBytes is the maximum size of an uploaded backup. In practice, free disk space is
-	// the tighter limit.
-	maxRestoreBytes = 1 << 40
-	// TransferChunkTimeout limits the time to transfer each chunk of a file. In addition, the whole
-	// transfer must average at least minTransferBytesPerSecond. Without these limits, a slow client
-	// could keep a temporary file on disk indefinitely.
-	TransferChunkTimeout      = time.Minute
-	transferChunkBytes        = 1 << 20
-	minTransferBytesPerSecond = 1 << 20
+	// TransferChunkTimeout limits the time to transfer each chunk of a file, so that a stalled client does not
+	// keep a temporary file on disk.
+	TransferChunkTimeout = time.Minute
+	transferChunkBytes   = 1 << 20
 	// restoreTimeout limits the time that a restore may take after the file has been uploaded.
 	restoreTimeout = time.Hour
 )
@@ -52,7 +47,7 @@ const (
 type backupFileSchema struct{}
 
 func (h *Handler) backupRoutes() []rest.Route {
-	digest := rest.Param{Name: "Repr-Digest", In: "header", Kind: "string", Doc: "The SHA-256 digest of the file (RFC 9530). The upload is rejected if it does not match.", Example: "sha-256=:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=:"}
+	digest := rest.Param{Name: "Repr-Digest", In: "header", Doc: "The SHA-256 digest of the file (RFC 9530). The upload is rejected if it does not match.", Example: "sha-256=:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=:"}
 	return []rest.Route{
 		{
 			Pattern: "POST /v1/cluster/backup", OperationID: "createBackup", Permission: access.Admin,
@@ -64,7 +59,7 @@ func (h *Handler) backupRoutes() []rest.Route {
 				"Use POST /v1/cluster/verify to list them with suggested repairs. " +
 				"The header `Orrery-Diverged: true` means that the node has detected a data mismatch between nodes, so the backup may contain incorrect data. " +
 				"Returns 409 if the node is already creating a backup and 507 if it lacks disk space. " +
-				"The node closes the connection if the download rate stays below 1 MiB/s.",
+				"The node closes the connection if the download stalls for a minute.",
 			NoRequestID:      true,
 			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The backup file.", DocsByMediaType: map[string]string{rest.MediaBinary: "An SQLite database."}}},
 			ErrorStatuses:    []int{http.StatusConflict, http.StatusInsufficientStorage},
@@ -138,7 +133,7 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 	header.Set("Content-Type", rest.MediaBinary)
 	header.Set("Content-Length", strconv.FormatInt(size, 10))
 	header.Set("Content-Disposition", `attachment; filename="orrery-`+start.UTC().Format("20060102T150405Z")+`.db.zst"`)
-	header.Set("Repr-Digest", formatDigestHeader(sum))
+	header.Set("Repr-Digest", "sha-256=:"+base64.StdEncoding.EncodeToString(sum.Sum(nil))+":")
 	header.Set("Orrery-Anomalies", strconv.Itoa(anomalies))
 	if h.Machine.MayHaveDiverged() {
 		header.Set("Orrery-Diverged", "true")
@@ -163,7 +158,6 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 		}
 	}()
 	chunk := make([]byte, transferChunkBytes)
-	transferStart := time.Now()
 	for remaining := size; remaining > 0; {
 		n, err := io.ReadFull(file, chunk[:min(remaining, transferChunkBytes)])
 		if err != nil {
@@ -173,7 +167,7 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 		if int64(n) == remaining {
 			release() // a client that has the last chunk may immediately request another backup
 		}
-		_ = rc.SetWriteDeadline(TransferChunkDeadline(transferStart, size-remaining))
+		_ = rc.SetWriteDeadline(time.Now().Add(TransferChunkTimeout))
 		if err = ctx.Err(); err == nil {
 			_, err = x.Write(chunk[:n])
 		}
@@ -190,29 +184,15 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 	return nil
 }
 
-// TransferChunkDeadline returns the deadline for the next chunk of a file transfer. The start
-// argument is when the transfer started, and done is the number of bytes transferred so far.
-func TransferChunkDeadline(start time.Time, done int64) time.Time {
-	overallDeadline := start.Add(TransferChunkTimeout + time.Duration(done/minTransferBytesPerSecond)*time.Second)
-	if next := time.Now().Add(TransferChunkTimeout); next.Before(overallDeadline) {
-		return next
-	}
-	return overallDeadline
-}
-
-// formatDigestHeader formats a SHA-256 hash as the value of a Repr-Digest header.
-func formatDigestHeader(sum hash.Hash) string {
-	return "sha-256=:" + base64.StdEncoding.EncodeToString(sum.Sum(nil)) + ":"
-}
-
 // restoreBackup receives a backup file and replaces the cluster's state with it.
 func (h *Handler) restoreBackup(x *rest.Exchange) (*api.ClusterInfo, error) {
-	confirmed := x.Query.Boolean("confirm", false)
+	q := x.Query
+	confirmed := q.Boolean("confirm", false)
 	opts := cluster.RestoreOptions{
-		PauseSchedules: x.Query.Boolean("pause_schedules", false), AllowDiverged: x.Query.Boolean("allow_diverged", false),
-		AllowIDReuse: x.Query.Boolean("allow_id_reuse", false), MayMoveFile: true,
+		PauseSchedules: q.Boolean("pause_schedules", false), AllowDiverged: q.Boolean("allow_diverged", false),
+		AllowIDReuse: q.Boolean("allow_id_reuse", false), MayMoveFile: true,
 	}
-	if err := x.Query.Err(); err != nil {
+	if err := q.Err(); err != nil {
 		return nil, err
 	}
 	if !confirmed {
@@ -285,9 +265,6 @@ func parseDigestHeader(r *http.Request) ([]byte, error) {
 // checks the file against the given SHA-256 digest, unless the digest is nil. The caller must
 // remove the file.
 func (h *Handler) receiveRestoreFile(x *rest.Exchange, want []byte) (_ string, err error) {
-	if x.Request.ContentLength > maxRestoreBytes {
-		return "", rest.TooLarge("", fmt.Sprintf("the body is %s; the limit is %s", textutil.FormatBytes(x.Request.ContentLength), textutil.FormatBytes(maxRestoreBytes)))
-	}
 	if err := h.checkDiskSpace(x.Request.ContentLength, restoreSpaceHint); err != nil {
 		return "", err
 	}
@@ -316,14 +293,13 @@ func (h *Handler) receiveRestoreFile(x *rest.Exchange, want []byte) (_ string, e
 	return file.Name(), nil
 }
 
-// copyRestoreBody copies the request body to the writer. It fails if the client is too slow, the
-// body is too large or disk space runs low.
+// copyRestoreBody copies the request body to the writer. It fails if the client stalls or
+// disk space runs low.
 func (h *Handler) copyRestoreBody(x *rest.Exchange, to io.Writer) (size int64, err error) {
 	rc := http.NewResponseController(x.ResponseWriter)
 	chunk := make([]byte, transferChunkBytes)
-	start := time.Now()
 	for {
-		_ = rc.SetReadDeadline(TransferChunkDeadline(start, size))
+		_ = rc.SetReadDeadline(time.Now().Add(TransferChunkTimeout))
 		n, err := x.Request.Body.Read(chunk)
 		size += int64(n)
 		if n > 0 {
@@ -338,11 +314,10 @@ func (h *Handler) copyRestoreBody(x *rest.Exchange, to io.Writer) (size int64, e
 		case errors.Is(err, io.EOF): // the body is complete; a truncated body would cause a different error
 			return size, nil
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			return size, rest.BadRequest("body_timeout", "the upload timed out: no data arrived for %s, or the rate was below %s per second", TransferChunkTimeout, textutil.FormatBytes(minTransferBytesPerSecond))
+			return size, rest.BadRequest("body_timeout", "the upload timed out: no data arrived for %s", TransferChunkTimeout)
 		case err != nil:
 			return size, rest.BadRequest("incomplete_body", "the request body was truncated")
-		case size > maxRestoreBytes:
-			return size, rest.TooLarge("", "the body exceeds the limit of "+textutil.FormatBytes(maxRestoreBytes))
+
 		}
 	}
 }
@@ -380,10 +355,7 @@ func wrapBackupErrorIfDiskFull(ctx context.Context, err error) error {
 }
 
 func newDiskFullError(hint, format string, args ...any) error {
-	return &rest.HTTPError{
-		Cause:          job.Errorf(job.Unavailable, "disk_full", format, args...).WithHint("%s", hint),
-		StatusOverride: http.StatusInsufficientStorage,
-	}
+	return rest.WithStatus(http.StatusInsufficientStorage, job.Errorf(job.Unavailable, "disk_full", format, args...).WithHint("%s", hint))
 }
 
 // Schema implements huma.SchemaProvider.

@@ -215,8 +215,8 @@ func (h *Handler) joinNodeByAddress(x *rest.Exchange, body rest.Body[api.JoinReq
 	if err != nil {
 		return nil, err
 	}
-	host, port, err := net.SplitHostPort(addr)
-	if n, portErr := strconv.ParseUint(port, 10, 16); err != nil || host == "" || portErr != nil || n == 0 {
+	host, port, _ := net.SplitHostPort(addr) // both are empty on error
+	if n, err := strconv.ParseUint(port, 10, 16); err != nil || host == "" || n == 0 {
 		return nil, rest.InvalidField("invalid_value", "/address", fmt.Sprintf("must be the address of a node's cluster port, such as 10.0.0.2:7701; got %.100q", addr))
 	}
 	ctx, cancel := context.WithTimeout(x.Context(), joinTimeout)
@@ -227,21 +227,13 @@ func (h *Handler) joinNodeByAddress(x *rest.Exchange, body rest.Body[api.JoinReq
 	return h.getCluster(x)
 }
 
-func decodeNodeID(d *rest.Decoder, p rest.FieldPath, raw []byte) string {
-	id := d.String(p, raw)
-	if detail := job.ValidateName(id); detail != "" && raw[0] == '"' {
-		d.AddErrorf("invalid_value", p, "is not a valid node ID: it %s", detail)
-	}
-	return id
-}
-
 func errMissingNodeID() error {
 	return rest.InvalidField("missing_field", "/id", "is required; use a node ID from GET /v1/cluster")
 }
 
 func (h *Handler) removeMember(x *rest.Exchange, body rest.Body[api.RemoveRequest]) (*api.ClusterInfo, error) {
 	var req api.RemoveRequest
-	err := body.Decode(rest.Fields{rest.ValueField("id", &req.ID, decodeNodeID), rest.BoolField("force", &req.Force)})
+	err := body.Decode(rest.Fields{rest.NameField("id", &req.ID), rest.BoolField("force", &req.Force)})
 	switch {
 	case err != nil:
 		return nil, err
@@ -258,7 +250,7 @@ func (h *Handler) removeMember(x *rest.Exchange, body rest.Body[api.RemoveReques
 
 func (h *Handler) transferLeadership(x *rest.Exchange, body rest.Body[api.TransferRequest]) (*api.TransferResult, error) {
 	to := ""
-	err := body.Decode(rest.Fields{rest.ValueField("to", &to, decodeNodeID)})
+	err := body.Decode(rest.Fields{rest.NameField("to", &to)})
 	if err != nil {
 		return nil, err
 	}
@@ -275,7 +267,7 @@ func (h *Handler) transferLeadership(x *rest.Exchange, body rest.Body[api.Transf
 
 func (h *Handler) setNodeDraining(x *rest.Exchange, body rest.Body[api.DrainRequest]) (*api.ClusterInfo, error) {
 	id, enabled := "", true
-	err := body.Decode(rest.Fields{rest.ValueField("id", &id, decodeNodeID), rest.BoolField("enabled", &enabled)})
+	err := body.Decode(rest.Fields{rest.NameField("id", &id), rest.BoolField("enabled", &enabled)})
 	switch {
 	case err != nil:
 		return nil, err

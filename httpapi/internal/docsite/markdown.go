@@ -165,7 +165,8 @@ func (b *pageBuilder) addHeading(n *ast.Heading) {
 // unless n starts a list item and points to another page.
 func (b *pageBuilder) addToLinkGroup(n *ast.Link) {
 	file, _, ok := b.resolveLink(n.Destination)
-	if !ok || !b.hasFile(file) || path.Ext(file) != ".md" || n.PreviousSibling() != nil || n.Parent().Parent().Kind() != ast.KindListItem {
+	isPage := ok && b.hasFile(file) && path.Ext(file) == ".md"
+	if !isPage || n.PreviousSibling() != nil || n.Parent().Parent().Kind() != ast.KindListItem {
 		return
 	}
 	title := b.title
@@ -185,7 +186,7 @@ func (b *pageBuilder) addToLinkGroup(n *ast.Link) {
 // relative to the docs directory.
 func (b *pageBuilder) resolveLink(destination []byte) (file, fragment string, ok bool) {
 	u, err := url.Parse(string(destination))
-	if err != nil || u.Scheme != "" || u.Host != "" || u.Path == "" {
+	if err != nil || u.Scheme+u.Host != "" || u.Path == "" {
 		return "", "", false
 	}
 	if u.Fragment != "" {

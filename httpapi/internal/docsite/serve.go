@@ -36,12 +36,13 @@ var mediaTypes = map[string]string{
 
 // Serve responds to a GET or HEAD request for /docs or a path below it.
 func (s *Site) Serve(x *rest.Exchange) error {
-	escaped := x.Request.URL.EscapedPath()
+	r := x.Request
+	escaped := r.URL.EscapedPath()
 	if len(escaped) > maxPathBytes {
-		return rest.RouteNotFound(x.Request.Method, x.Request.URL.Path, "/docs")
+		return rest.RouteNotFound(r.Method, r.URL.Path, "/docs")
 	}
 	root := strings.Repeat("../", strings.Count(escaped, "/")-1)
-	name := strings.Trim(strings.TrimPrefix(x.Request.URL.Path, "/docs"), "/")
+	name := strings.Trim(strings.TrimPrefix(r.URL.Path, "/docs"), "/")
 	x.Header().Set("Content-Security-Policy", pageCSP)
 	x.Header().Set("Referrer-Policy", "no-referrer")
 	x.Header().Set("Cache-Control", "no-cache")
@@ -60,7 +61,7 @@ func (s *Site) Serve(x *rest.Exchange) error {
 		x.Header().Set("Content-Security-Policy", fileCSP)
 		return s.writeStatic(x, cmp.Or(mediaTypes[path.Ext(name)], "text/plain; charset=utf-8"), name)
 	case name == "search":
-		query := textutil.TruncateRunes(strings.ToValidUTF8(x.Request.URL.Query().Get("q"), ""), maxQueryRunes)
+		query := textutil.TruncateRunes(strings.ToValidUTF8(r.URL.Query().Get("q"), ""), maxQueryRunes)
 		results, err := s.search(query)
 		if err != nil {
 			return err

@@ -15,8 +15,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // Limits and intervals of the changes stream.
@@ -47,7 +47,7 @@ func (h *Handler) changesRoute() rest.Route {
 			"If you request JSON instead of a stream, the response is a single message with no changes. " +
 			"Messages cover only the events that your roles allow you to view.",
 		Params: []rest.Param{
-			{Name: "namespace", Kind: "string", Doc: "Omit changes in namespaces other than this one. Changes to cluster-wide resources are still included."},
+			{Name: "namespace", Doc: "Omit changes in namespaces other than this one. Changes to cluster-wide resources are still included."},
 			namespaceHeaderParam(),
 			{Name: "interval", Kind: "duration", DefaultValue: "1s", Doc: "The minimum time between messages, from 100ms to 1m."},
 		},
@@ -76,13 +76,7 @@ func (h *Handler) followChanges(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
-	interval := time.Second
-	if text, ok := x.Query.String("interval"); ok {
-		d, err := job.ParseDuration(text)
-		if interval = d.Duration(); err != nil || interval < 100*time.Millisecond || interval > time.Minute {
-			x.Query.AddErrorf("invalid_value", "interval", "is %q; it must be a duration from 100ms to 1m", textutil.Excerpt(text))
-		}
-	}
+	interval := x.Query.Duration("interval", time.Second, 100*time.Millisecond, time.Minute)
 	if err := x.Query.Err(); err != nil {
 		return err
 	}
@@ -92,26 +86,13 @@ func (h *Handler) followChanges(x *rest.Exchange) error {
 	if format == rest.MediaJSON {
 		return x.WriteJSON(http.StatusOK, h.takeChangesMessage(aggregator))
 	}
-	ctx, stop, err := h.FollowChanges(x.Context(), x)
-	if err != nil {
-		return err
-	}
-	defer stop()
 	// The stream does not report changes from before the subscription. A client picks those up by
 	// reloading when the stream opens. Queue ages are read from the database, so wait until
 	// those changes have been flushed before opening the stream.
-	if err := h.Machine.WaitFlushed(ctx); err != nil {
+	if err := h.Machine.WaitFlushed(x.Context()); err != nil {
 		return err
 	}
-	s := rest.NewStream(x, format)
-	if s == nil {
-		return nil
-	}
-	s.WriteReconnectDelay()
-	if err := h.streamChanges(ctx, s, aggregator, interval); err != nil {
-		s.EndWithError(ctx, err)
-	}
-	return nil
+	return h.Follow(x, format, func(ctx context.Context, s *rest.Stream) error { return h.streamChanges(ctx, s, aggregator, interval) })
 }
 
 // streamChanges sends change summaries until ctx is done. It reports a change immediately, unless
@@ -119,7 +100,7 @@ func (h *Handler) followChanges(x *rest.Exchange) error {
 // when the interval ends.
 func (h *Handler) streamChanges(ctx context.Context, s *rest.Stream, aggregator *changeAggregator, interval time.Duration) error {
 	// Send the first message immediately, to confirm the connection and report the current leader.
-	if err := h.sendChanges(s, aggregator); err != nil {
+	if err := s.Send("changes", h.takeChangesMessage(aggregator)); err != nil {
 		return err
 	}
 	for next := time.Now(); ; {
@@ -133,7 +114,7 @@ func (h *Handler) streamChanges(ctx context.Context, s *rest.Stream, aggregator 
 			} else if err != nil {
 				return err
 			}
-			if err := h.sendChanges(s, aggregator); err != nil {
+			if err := s.Send("changes", h.takeChangesMessage(aggregator)); err != nil {
 				return err
 			}
 		}
@@ -145,13 +126,6 @@ func (h *Handler) streamChanges(ctx context.Context, s *rest.Stream, aggregator 
 			return err
 		}
 	}
-}
-
-func (h *Handler) sendChanges(s *rest.Stream, aggregator *changeAggregator) error {
-	if err := s.WriteEvent("", "changes", h.takeChangesMessage(aggregator)); err != nil {
-		return err
-	}
-	return s.Flush()
 }
 
 // takeChangesMessage returns a message with the aggregated changes and resets the aggregator.
@@ -186,12 +160,7 @@ func (c *changeAggregator) hasChanges() bool { return len(c.changedByKind) > 0 }
 // the given deadline, it returns nil.
 func (c *changeAggregator) readEvents(ctx context.Context, until time.Time) error {
 	if c.hasChanges() && !c.hasBacklog {
-		pause := time.NewTimer(min(changesPollInterval, time.Until(until)))
-		defer pause.Stop()
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-		}
+		ctxutil.Sleep(ctx, min(changesPollInterval, time.Until(until)))
 	}
 	limit, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
@@ -210,7 +179,7 @@ func (c *changeAggregator) readEvents(ctx context.Context, until time.Time) erro
 }
 
 func (c *changeAggregator) addEvent(e *model.Event) {
-	if !c.visible.includes(e) || len(c.namespaces) > 0 && e.Subject.Namespace != "" && !slices.Contains(c.namespaces, e.Subject.Namespace) {
+	if !c.visible.includes(e) || e.Subject.Namespace != "" && !rest.Allows(c.namespaces, e.Subject.Namespace) {
 		return
 	}
 	c.eventCountsByCode[model.EventTypeCode(e.Type)]++

@@ -1,12 +1,11 @@
 package eventapi
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"math"
 	"net/http"
 	"reflect"
-	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -22,7 +21,6 @@ import (
 // Handler serves /v1/events and /v1/changes.
 type Handler struct {
 	*backend.Backend
-	Node backend.Node
 }
 
 // Resource returns the routes and documentation for the event feed.
@@ -45,7 +43,7 @@ func (h *Handler) eventRoutes() []rest.Route {
 			"Accept: text/event-stream or application/x-ndjson. Without the `after` parameter, a request with follow enabled starts at the next new event, " +
 			"and any other request starts at the oldest retained event. The response has only the events that your roles allow you to view.",
 		Params: []rest.Param{
-			{Name: "after", Kind: "string", Doc: "Start after the event with this ID. Use the keyword oldest to start at the oldest retained event, or latest to start at the next new event.", Example: "1234.0"},
+			{Name: "after", Doc: "Start after the event with this ID. Use the keyword oldest to start at the oldest retained event, or latest to start at the next new event.", Example: "1234.0"},
 			{Name: "types", Kind: "list", Doc: "Only events of these built-in or custom types. A trailing * matches by prefix, as in job.*.", Example: "job.completed,job.failed"},
 			{Name: "kind", Kind: "list", Doc: "Only events about resources of these kinds.", Enum: job.EventKinds()},
 			{Name: "namespace", Kind: "list", Doc: "Only events about resources in these namespaces. You can name a deleted namespace. Excludes events about cluster-wide resources."},
@@ -56,8 +54,8 @@ func (h *Handler) eventRoutes() []rest.Route {
 			{Name: "job_type", Kind: "list", Doc: "Only events about jobs of these types."},
 			{Name: "schedule", Kind: "list", Doc: "Only events about these schedules, their ticks, and the jobs and runs that they created."},
 			{Name: "limit", Kind: "integer", Doc: "The maximum number of events, from 1 to 5000. Defaults to 100 for JSON and to no limit for a stream. Cannot be combined with follow."},
-			{Name: "follow", Kind: "boolean", Doc: "Keep the stream open and send new events. Defaults to true for text/event-stream and to false otherwise."},
-			{Name: "Last-Event-ID", In: "header", Kind: "string", Doc: "Resume after this event ID. EventSource clients send it when they reconnect. Takes precedence over the after parameter."},
+			{Name: "follow", Kind: "boolean", NoDefault: true, Doc: "Keep the stream open and send new events. Defaults to true for text/event-stream and to false otherwise."},
+			{Name: "Last-Event-ID", In: "header", Doc: "Resume after this event ID. EventSource clients send it when they reconnect. Takes precedence over the after parameter."},
 		},
 		SuccessResponses: []rest.ResponseSpec{{
 			Status: http.StatusOK, Doc: "The events.", JSONBodyType: reflect.TypeFor[api.EventList](),
@@ -80,15 +78,10 @@ func (h *Handler) parseStartEventID(r *http.Request, q *rest.Query, follow bool)
 		return id, nil
 	}
 	text, _ := q.String("after")
-	switch text {
-	case "latest":
+	switch {
+	case text == "latest", text == "" && follow:
 		return h.Machine.Feed().LastEvent(), nil
-	case "oldest":
-		return h.Machine.Feed().OldestCursor(), nil
-	case "":
-		if follow {
-			return h.Machine.Feed().LastEvent(), nil
-		}
+	case text == "oldest", text == "":
 		return h.Machine.Feed().OldestCursor(), nil
 	}
 	id, err := job.ParseEventID(text)
@@ -103,31 +96,21 @@ func (h *Handler) parseStartEventID(r *http.Request, q *rest.Query, follow bool)
 const maxDataBytesPerPage = 1 << 20
 
 func (h *Handler) listOrFollowEvents(x *rest.Exchange) error {
-	format, err := x.Negotiate(rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
+	q := x.Query
+	format, follow, err := x.NegotiateFollow(rest.MediaSSE, rest.MediaNDJSON)
 	if err != nil {
 		return err
 	}
-	follow := x.Query.Boolean("follow", format == rest.MediaSSE)
-	if follow && format == rest.MediaJSON {
-		x.Query.AddErrorf("invalid_value", "follow", "requires Accept: %s or %s", rest.MediaSSE, rest.MediaNDJSON)
-	}
-	filter := parseEventFilter(x.Query)
+	filter := parseEventFilter(q)
 	if filter.namespaces, err = namespacesOrHeader(x.Request, filter.namespaces); err != nil {
 		return err
 	}
 	if filter.visible, err = h.visibilityFor(x.Principal, filter.namespaces); err != nil {
 		return err
 	}
-	limit := int(x.Query.Integer("limit", 100, 1, 5000))
-	_, limited := x.Query.Values["limit"]
-	if follow && limited {
-		x.Query.AddErrorf("invalid_value", "limit", "cannot be combined with follow")
-	}
-	after, err := h.parseStartEventID(x.Request, x.Query, follow)
-	if err != nil {
-		return err
-	}
-	if err := x.Query.Err(); err != nil {
+	limit := int(q.Integer("limit", 100, 1, 5000))
+	after, err := h.parseStartEventID(x.Request, q, follow)
+	if err := cmp.Or(err, q.Err()); err != nil {
 		return err
 	}
 	if err := h.rejectFutureEventID(x, after); err != nil {
@@ -149,7 +132,7 @@ func (h *Handler) listOrFollowEvents(x *rest.Exchange) error {
 		}
 		return x.WriteJSON(http.StatusOK, &list)
 	}
-	if !limited {
+	if !q.Values.Has("limit") {
 		limit = math.MaxInt
 	}
 	return h.streamStoredEvents(x, format, after, filter, limit)
@@ -176,71 +159,39 @@ func (h *Handler) rejectFutureEventID(x *rest.Exchange, after job.EventID) error
 // streamStoredEvents streams existing events, up to the given limit, and does not wait for new
 // ones.
 func (h *Handler) streamStoredEvents(x *rest.Exchange, format string, after job.EventID, filter eventFilter, limit int) error {
-	ctx, stop, err := x.RegisterLongRequest(x.Context())
+	ctx, stop, err := x.RegisterLongRequest()
 	if err != nil {
 		return err
 	}
 	defer stop()
-	// Delay the response headers until the first event has been read. If that read fails, the
-	// client can then still get a normal error response with a status code.
-	var s *rest.Stream
-	next, err := h.forEachStoredEvent(ctx, after, filter, func(e *model.Event) (bool, error) {
-		if s == nil {
-			if s = rest.NewStream(x, format); s == nil {
-				return false, errHeadRequest
-			}
-		}
-		limit--
-		return limit > 0, s.WriteEvent(e.ID.String(), e.Type.String(), e)
-	})
-	switch {
-	case errors.Is(err, errHeadRequest):
-		return nil
-	case err != nil && s == nil:
+	// Try the first read before the response starts, so that a trimmed position gets an error status.
+	if _, err := h.Machine.Feed().SubscribeWithoutRows(after).Poll(ctx); err != nil {
 		return err
-	case err != nil:
-		s.EndWithError(ctx, err)
-		return nil
-	case s == nil:
-		if s = rest.NewStream(x, format); s == nil {
-			return nil
-		}
 	}
-	if format == rest.MediaSSE {
-		if err := s.WriteEvent("", "end", struct {
-			NextAfter string `json:"next_after"`
-		}{next}); err != nil {
+	x.Stream(ctx, format, func(s *rest.Stream) error {
+		next, err := h.forEachStoredEvent(ctx, after, filter, func(e *model.Event) (bool, error) {
+			limit--
+			return limit > 0, s.WriteEvent(e.ID.String(), e.Type.String(), e)
+		})
+		if err != nil {
 			return err
 		}
-	}
-	return s.Flush()
+		return s.WriteSSE("end", map[string]string{"next_after": next})
+	})
+	return nil
 }
-
-var errHeadRequest = errors.New("HEAD request has no response body")
 
 // followEvents streams events until the client disconnects, the node becomes stale or the API closes.
 func (h *Handler) followEvents(x *rest.Exchange, format string, after job.EventID, filter eventFilter) error {
-	ctx, stop, err := h.FollowChanges(x.Context(), x)
-	if err != nil {
-		return err
-	}
-	defer stop()
 	sub := h.Machine.Feed().SubscribeWithoutRows(after)
-	s := rest.NewStream(x, format)
-	if s == nil {
-		return nil
-	}
-	s.WriteReconnectDelay()
-	err = streamEventsFromSubscription(ctx, s, sub, func(e *model.Event) (bool, error) {
-		if !filter.matches(e) {
-			return true, nil
+	return h.Follow(x, format, func(ctx context.Context, s *rest.Stream) (err error) {
+		for last := ""; err == nil && ctx.Err() == nil; {
+			if last, err = forwardEvents(ctx, s, sub, &filter, last); err == nil && ctx.Err() == nil {
+				err = s.SendKeepAlive(last)
+			}
 		}
-		return true, s.WriteEvent(e.ID.String(), e.Type.String(), e)
+		return err
 	})
-	if err != nil {
-		s.EndWithError(ctx, err)
-	}
-	return nil
 }
 
 // forEachStoredEvent calls the callback for each existing event that matches the filter, until the
@@ -278,44 +229,29 @@ func (eventIDSchema) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeString, Examples: []any{"1234.0"}, Description: "An event ID, which consists of a log index and the event's position within that log entry."}
 }
 
-// streamEventsFromSubscription calls the callback for every event from sub. It flushes s after each
-// batch of events, and sends keep-alives, because the callback may skip every event.
-// It stops when ctx is done, when the callback returns false, or when an error occurs.
-func streamEventsFromSubscription(ctx context.Context, s *rest.Stream, sub backend.EventSubscription, each func(e *model.Event) (more bool, err error)) error {
-	last, keepAliveAt := "", time.Now().Add(rest.KeepAliveInterval)
-	for {
-		next, cancel := context.WithDeadline(ctx, keepAliveAt)
-		events, err := sub.Next(next)
-		cancel()
-		if ctx.Err() != nil {
-			return nil //nolint:nilerr // cancellation ends the stream normally
+// forwardEvents sends matching events until a keep-alive is due. It returns the ID of the last event
+// that it examined, or else last.
+func forwardEvents(ctx context.Context, s *rest.Stream, sub *feed.Subscription, filter *eventFilter, last string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, rest.KeepAliveInterval)
+	defer cancel()
+	for ctx.Err() == nil {
+		events, err := sub.Next(ctx)
+		if err != nil && ctx.Err() == nil {
+			return "", err
 		}
-		if err != nil && !errors.Is(err, context.DeadlineExceeded) {
-			return err
-		}
-		if !time.Now().Before(keepAliveAt) {
-			if err := s.SendKeepAlive(last); err != nil {
-				return err
-			}
-			keepAliveAt = time.Now().Add(rest.KeepAliveInterval)
-		}
-		more := true
 		for i := range events {
-			if more, err = each(&events[i]); err != nil {
-				return err
-			}
-			if !more {
-				break
+			if e := &events[i]; filter.matches(e) {
+				if err := s.WriteEvent(e.ID.String(), e.Type.String(), e); err != nil {
+					return "", err
+				}
 			}
 		}
 		if err := s.Flush(); err != nil {
-			return err
-		}
-		if !more {
-			return nil
+			return "", err
 		}
 		if n := len(events); n > 0 {
 			last = events[n-1].ID.String()
 		}
 	}
+	return last, nil
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // eventFilter selects among the visible events. An empty list does not filter.
@@ -26,20 +25,11 @@ type eventFilter struct {
 }
 
 func (f *eventFilter) matches(e *model.Event) bool {
-	return f.visible.includes(e) &&
-		(len(f.types) == 0 || slices.ContainsFunc(f.types, func(pattern string) bool { return typeMatches(pattern, string(e.Type)) })) &&
-		(len(f.kinds) == 0 || slices.Contains(f.kinds, e.Subject.Kind)) &&
-		(len(f.jobIDs) == 0 || slices.Contains(f.jobIDs, e.Job)) &&
-		(len(f.jobTypes) == 0 || slices.Contains(f.jobTypes, e.JobType)) &&
-		(len(f.queues) == 0 || slices.Contains(f.queues, e.Queue) || subjectMatches(&e.Subject, job.KindQueue, f.queues)) &&
-		(len(f.schedules) == 0 || slices.Contains(f.schedules, e.Schedule) || subjectMatches(&e.Subject, job.KindSchedule, f.schedules)) &&
-		(len(f.namespaces) == 0 || slices.Contains(f.namespaces, e.Subject.Namespace)) &&
-		(len(f.subjectNames) == 0 || slices.Contains(f.subjectNames, e.Subject.Name) || slices.Contains(f.subjectIDs, e.Subject.ID))
-}
-
-// subjectMatches reports whether s has the given kind and one of the given names.
-func subjectMatches(s *model.Subject, kind string, names []string) bool {
-	return s.Kind == kind && slices.Contains(names, s.Name)
+	hasType := len(f.types) == 0 || slices.ContainsFunc(f.types, func(pattern string) bool { return typeMatches(pattern, string(e.Type)) })
+	if !hasType || !f.visible.includes(e) {
+		return false
+	}
+	return f.matchesSubject(&e.Subject) && f.matchesJob(e)
 }
 
 func parseEventFilter(q *rest.Query) eventFilter {
@@ -52,14 +42,7 @@ func parseEventFilter(q *rest.Query) eventFilter {
 			f.subjectIDs = append(f.subjectIDs, job.ID(id))
 		}
 	}
-	for _, text := range q.List("job") {
-		id, err := strconv.ParseInt(text, 10, 64)
-		if err != nil || id <= 0 {
-			q.AddErrorf("invalid_value", "job", "%q is not a job ID", textutil.Excerpt(text))
-		}
-		f.jobIDs = append(f.jobIDs, job.ID(id))
-	}
-	f.types, f.kinds = parseTypePatterns(q), parseKinds(q)
+	f.jobIDs, f.types, f.kinds = q.IDs("job", "a job"), parseTypePatterns(q), q.Choices("kind", "a resource kind", job.EventKinds())
 	return f
 }
 
@@ -85,12 +68,16 @@ func parseTypePatterns(q *rest.Query) []string {
 	return patterns
 }
 
-func parseKinds(q *rest.Query) []string {
-	kinds, known := q.List("kind"), job.EventKinds()
-	for _, kind := range kinds {
-		if !slices.Contains(known, kind) {
-			q.AddErrorf("invalid_value", "kind", "%s", rest.ErrorTextWithSuggestion(&job.EnumError{Value: kind, Description: "a resource kind", Known: known}))
-		}
+func (f *eventFilter) matchesSubject(s *model.Subject) bool {
+	named := rest.Allows(f.subjectNames, s.Name) || slices.Contains(f.subjectIDs, s.ID)
+	return named && rest.Allows(f.kinds, s.Kind) && rest.Allows(f.namespaces, s.Namespace)
+}
+
+// matchesJob applies the filters on a job's fields. An event about a queue or schedule also matches its name.
+func (f *eventFilter) matchesJob(e *model.Event) bool {
+	in := func(names []string, ofJob, kind string) bool {
+		return rest.Allows(names, ofJob) || e.Subject.Kind == kind && slices.Contains(names, e.Subject.Name)
 	}
-	return kinds
+	selected := rest.Allows(f.jobIDs, e.Job) && rest.Allows(f.jobTypes, e.JobType)
+	return selected && in(f.queues, e.Queue, job.KindQueue) && in(f.schedules, e.Schedule, job.KindSchedule)
 }

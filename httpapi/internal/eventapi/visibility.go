@@ -7,7 +7,6 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // visibility selects the events that a client may view. The zero visibility selects none.
@@ -56,7 +55,7 @@ func (v *visibility) includes(e *model.Event) bool {
 }
 
 func namespaceHeaderParam() rest.Param {
-	return rest.Param{Name: job.NamespaceHeader, In: "header", Kind: "string", Doc: "The default for the namespace query parameter."}
+	return rest.Param{Name: job.NamespaceHeader, In: "header", Doc: "The default for the namespace query parameter."}
 }
 
 // namespacesOrHeader returns the namespaces from the query, or else those from the request's header.
@@ -67,7 +66,7 @@ func namespacesOrHeader(r *http.Request, fromQuery []string) ([]string, error) {
 	names := r.Header.Values(job.NamespaceHeader)
 	for _, name := range names {
 		if problem := model.ValidateNamespace(name); problem != "" {
-			return nil, rest.BadRequest("invalid_name", "%q is not a valid namespace name: it %s", textutil.Excerpt(name), problem)
+			return nil, rest.InvalidName(name, "a namespace", problem)
 		}
 	}
 	return names, nil

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
@@ -17,7 +18,7 @@ import (
 
 // Handler serves /v1/health.
 type Handler struct {
-	Machine *fsm.Machine
+	*backend.Backend
 	// Check returns the unfiltered report. If it is nil, every kind is unchecked.
 	Check func(context.Context) api.HealthReport
 }
@@ -31,7 +32,7 @@ func (h *Handler) Resource() rest.Resource {
 			Summary: "Get the health report",
 			Description: "Returns the conditions that your roles allow you to view. The report can be a few seconds old. " +
 				"This endpoint works without a leader, and returns 200 even if there are problems.",
-			Params:        []rest.Param{{Name: "namespace", Kind: "string", Doc: "Omit the conditions of other namespaces. By default, the report covers every namespace that you can view."}},
+			Params:        []rest.Param{{Name: "namespace", Doc: "Omit the conditions of other namespaces. By default, the report covers every namespace that you can view."}},
 			Returns:       "The report.",
 			ErrorStatuses: []int{http.StatusNotFound},
 			CurlExample:   `$ORRERY/v1/health`,
@@ -133,11 +134,7 @@ func (h *Handler) target(c *api.Condition) access.Target {
 	if err != nil {
 		return access.Target{Namespace: namespace}
 	}
-	var defaults *job.Defaults
-	if t := h.Machine.Type(model.KeyOf(namespace, s.Template.Type)); t != nil {
-		defaults = t.Defaults
-	}
-	return access.ScheduleTarget(namespace, &s.ScheduleSpec, defaults)
+	return h.ScheduleTarget(namespace, &s.ScheduleSpec)
 }
 
 func storedName(namespace string) string {

@@ -2,7 +2,7 @@ package historyapi
 
 import (
 	"cmp"
-	"slices"
+	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -11,19 +11,16 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
-	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 const (
 	defaultSeries, maxSeries = 20, 500
 	maxRange                 = 64 * job.Day
-	maxFilterNames           = 100
 )
 
 // Handler serves /v1/history.
 type Handler struct {
 	*backend.Backend
-	Node backend.Node
 }
 
 // Route returns the route for GET /v1/history, which is part of the stats resource.
@@ -40,7 +37,7 @@ func (h *Handler) Route() rest.Route {
 			{Name: "type", Kind: "list", Doc: "Only jobs of one of these types."},
 			{Name: "queue", Kind: "list", Doc: "Only jobs in one of these queues."},
 			{Name: "schedule", Kind: "list", Doc: "Only the jobs or workflow runs that one of these schedules started."},
-			{Name: "group_by", Kind: "string", Enum: query.HistoryGroups(), Doc: "Return one series for each type, queue or schedule."},
+			{Name: "group_by", Enum: query.HistoryGroups(), Doc: "Return one series for each type, queue or schedule."},
 			{Name: "limit", Kind: "integer", DefaultValue: defaultSeries, Doc: "The maximum number of named series, up to 500. Fewer are returned if they would have more than 20,000 points in total."},
 			{Name: "compare", Kind: "boolean", Doc: "Also return each series' totals for the preceding range of the same length."},
 			{Name: "points", Kind: "boolean", DefaultValue: true, Doc: "Set to false to return only totals."},
@@ -68,15 +65,8 @@ func (h *Handler) getHistory(x *rest.Exchange) (*api.History, error) {
 }
 
 func parseQuery(q *rest.Query, now job.Time) *query.HistoryQuery {
-	names := func(param string) []string {
-		list := q.ValidatedNames(param)
-		if len(list) > maxFilterNames {
-			q.AddErrorf("invalid_value", param, "has %d names; the maximum is %d", len(list), maxFilterNames)
-		}
-		return list
-	}
 	hq := &query.HistoryQuery{
-		Types: names("type"), Queues: names("queue"), Schedules: names("schedule"), Now: now,
+		Types: q.ValidatedNames("type"), Queues: q.ValidatedNames("queue"), Schedules: q.ValidatedNames("schedule"), Now: now,
 		Limit: int(q.Integer("limit", defaultSeries, 1, maxSeries)), Compare: q.Boolean("compare", false), Points: q.Boolean("points", true),
 	}
 	hq.Until = min(cmp.Or(q.Timestamp("until", now), now+1), now+1)
@@ -87,14 +77,9 @@ func parseQuery(q *rest.Query, now job.Time) *query.HistoryQuery {
 	case job.Duration(hq.Until-hq.Since) > maxRange+job.Minute:
 		q.AddErrorf("invalid_value", "since", "gives a range of more than %s, which is how long history is kept", maxRange)
 	}
-	if text, ok := q.String("step"); ok {
-		var err error
-		if hq.Step, err = job.ParseDuration(text); err != nil || hq.Step <= 0 || hq.Step > maxRange {
-			q.AddErrorf("invalid_value", "step", "%q must be a duration of at most %s, such as 1h", textutil.Excerpt(text), maxRange)
-		}
-	}
-	if hq.GroupBy, _ = q.String("group_by"); hq.GroupBy != "" && !slices.Contains(query.HistoryGroups(), hq.GroupBy) {
-		q.AddErrorf("invalid_value", "group_by", "%q must be type, queue or schedule", textutil.Excerpt(hq.GroupBy))
+	hq.Step = job.DurationOf(q.Duration("step", 0, time.Millisecond, maxRange.Duration()))
+	if q.Values.Get("group_by") != "" {
+		hq.GroupBy = q.Choice("group_by", query.HistoryGroups()...)
 	}
 	return hq
 }

@@ -81,14 +81,6 @@ func (h *Handler) getIdentity(x *rest.Exchange) (*job.Identity, error) {
 	return nil, fsm.ErrNoIdentity(x.Name)
 }
 
-func descriptionField(to *string) rest.Field {
-	return rest.FuncField("description", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
-		if *to = d.String(p, value); len(*to) > job.MaxDescriptionBytes {
-			d.AddErrorf("invalid_value", p, "is %d bytes long; the limit is %d", len(*to), job.MaxDescriptionBytes)
-		}
-	})
-}
-
 // patternsField decodes a list that narrows a role. It rejects an empty list, so that a client whose
 // computed list happens to be empty does not grant the whole namespace by accident.
 func patternsField(name string, to *[]string) rest.Field {
@@ -115,7 +107,7 @@ func decodeBinding(d *rest.Decoder, p rest.FieldPath, raw []byte) (b model.RoleB
 func (h *Handler) putIdentity(x *rest.Exchange, body rest.Body[api.IdentityRequest]) (*job.Identity, error) {
 	c := &command.SetIdentity{Name: x.Name, Precondition: x.Precondition}
 	err := body.Decode(append(rest.Fields{
-		descriptionField(&c.Description),
+		rest.DescriptionField(&c.Description),
 		rest.ArrayField("roles", "roles", access.MaxBindings, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
 			c.Roles = append(c.Roles, decodeBinding(d, p, raw))
 		}),

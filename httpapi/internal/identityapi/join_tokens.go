@@ -72,7 +72,7 @@ func (h *EnrollmentHandler) caRoute() rest.Route {
 func decodeGrant(d *rest.Decoder, p rest.FieldPath, raw []byte) (g model.AgentGrant) {
 	before := len(d.FieldErrors)
 	d.Object(p, raw, rest.Fields{
-		rest.ValueField("labels", &g.Labels, (*rest.Decoder).Labels), rest.ValueField("group", &g.Group, (*rest.Decoder).Name),
+		rest.ValueField("labels", &g.Labels, (*rest.Decoder).Labels), rest.NameField("group", &g.Group),
 		patternsField("ids", &g.IDs), patternsField("queues", &g.Queues), patternsField("types", &g.Types),
 	})
 	if len(d.FieldErrors) == before {
@@ -86,7 +86,7 @@ func (h *EnrollmentHandler) createJoinToken(x *rest.Exchange, body rest.Body[api
 	c := &command.CreateJoinToken{}
 	t := &c.Token
 	err := body.Decode(rest.Fields{
-		descriptionField(&t.Description), rest.ValueField("grant", &t.Grant, decodeGrant), rest.BoolField("require_approval", &t.RequireApproval),
+		rest.DescriptionField(&t.Description), rest.ValueField("grant", &t.Grant, decodeGrant), rest.BoolField("require_approval", &t.RequireApproval),
 		rest.IntField("max_uses", &t.MaxUses, 1, maxJoinTokenUses), rest.DurationField("expires_in", &c.ExpiresIn),
 	})
 	if err != nil {

@@ -12,11 +12,8 @@ import (
 	"github.com/orrery-io/orrery/internal/textutil"
 )
 
-func permissionNames() (names []string) {
-	for _, p := range access.Permissions() {
-		names = append(names, p.String())
-	}
-	return names
+func permissionNames() []string {
+	return rest.Views(access.Permissions(), access.Permission.String)
 }
 
 func (h *Handler) selfRoutes() []rest.Route {
@@ -33,11 +30,11 @@ func (h *Handler) selfRoutes() []rest.Route {
 			Summary:     "Check a permission",
 			Description: "Without a queue, type or workflow, checks the permission for the whole namespace. With submit and a type, it also applies the rule for privileged job types.",
 			Params: []rest.Param{
-				{Name: "permission", Kind: "string", Doc: "The permission to check. Required.", Enum: permissionNames()},
-				{Name: "namespace", Kind: "string", DefaultValue: job.DefaultNamespace, Doc: "The namespace, or * for the cluster."},
-				{Name: "queue", Kind: "string", Doc: "A queue."},
-				{Name: "type", Kind: "string", Doc: "A job type."},
-				{Name: "workflow", Kind: "string", Doc: "A workflow. Cannot be combined with queue or type."},
+				{Name: "permission", Doc: "The permission to check. Required.", Enum: permissionNames()},
+				{Name: "namespace", DefaultValue: job.DefaultNamespace, Doc: "The namespace, or * for the cluster."},
+				{Name: "queue", Doc: "A queue."},
+				{Name: "type", Doc: "A job type."},
+				{Name: "workflow", Doc: "A workflow. Cannot be combined with queue or type."},
 			},
 			Returns:     "The result of the check.",
 			CurlExample: `"$ORRERY/v1/auth/can-i?permission=submit&queue=mail"`,
@@ -60,22 +57,23 @@ func (h *Handler) whoAmI(x *rest.Exchange) (*api.WhoAmI, error) {
 }
 
 func checkPermission(x *rest.Exchange) (*api.PermissionCheck, error) {
-	name, _ := x.Query.String("permission")
+	q := x.Query
+	name, _ := q.String("permission")
 	i := slices.Index(permissionNames(), name)
 	if i < 0 {
-		x.Query.AddErrorf("invalid_value", "permission", "is %q; use one of %s", textutil.Excerpt(name), strings.Join(permissionNames(), ", "))
+		q.AddErrorf("invalid_value", "permission", "is %q; use one of %s", textutil.Excerpt(name), strings.Join(permissionNames(), ", "))
 	}
 	t := access.Target{
-		Namespace: x.Query.NonEmptyString("namespace", job.MaxNameBytes), Workflow: x.Query.NonEmptyString("workflow", job.MaxNameBytes),
-		Queue: x.Query.NonEmptyString("queue", job.MaxNameBytes), Type: x.Query.NonEmptyString("type", job.MaxNameBytes),
+		Namespace: q.NonEmptyString("namespace", job.MaxNameBytes), Workflow: q.NonEmptyString("workflow", job.MaxNameBytes),
+		Queue: q.NonEmptyString("queue", job.MaxNameBytes), Type: q.NonEmptyString("type", job.MaxNameBytes),
 	}
 	if t.Namespace == "" {
 		t.Namespace = x.Request.Header.Get(job.NamespaceHeader)
 	}
 	if t.Workflow != "" && t.Queue+t.Type != "" {
-		x.Query.AddErrorf("invalid_value", "workflow", "cannot be combined with queue or type")
+		q.AddErrorf("invalid_value", "workflow", "cannot be combined with queue or type")
 	}
-	if err := x.Query.Err(); err != nil {
+	if err := q.Err(); err != nil {
 		return nil, err
 	}
 	required := access.Permissions()[i]

@@ -29,7 +29,7 @@ func (h *Handler) tokenRoutes() []rest.Route {
 			Pattern: "GET /v1/tokens", OperationID: "listTokens", Permission: access.Authenticated,
 			Summary:     "List tokens",
 			Description: "A cluster administrator gets every identity's tokens, and anyone else gets only their own. Tokens from the token file are not listed.",
-			Params:      []rest.Param{{Name: "identity", Kind: "string", Doc: "Only the tokens of this identity."}},
+			Params:      []rest.Param{{Name: "identity", Doc: "Only the tokens of this identity."}},
 			Paged:       true,
 			Returns:     "A page of tokens, without their secrets.",
 			CurlExample: `$ORRERY/v1/tokens`,
@@ -50,7 +50,7 @@ func (h *Handler) tokenRoutes() []rest.Route {
 func (h *Handler) createToken(x *rest.Exchange, body rest.Body[api.TokenRequest]) (*api.CreatedToken, error) {
 	c := &command.CreateToken{Token: model.Token{Kind: token.KindAPI}}
 	err := body.Decode(rest.Fields{
-		rest.StringField("identity", &c.Token.Identity), descriptionField(&c.Token.Description), rest.DurationField("expires_in", &c.ExpiresIn),
+		rest.StringField("identity", &c.Token.Identity), rest.DescriptionField(&c.Token.Description), rest.DurationField("expires_in", &c.ExpiresIn),
 	})
 	switch {
 	case err != nil:

@@ -87,7 +87,8 @@ func (e *Explainer) explainRetryFilters(j *model.Job) {
 	}
 	last := &j.Attempts[len(j.Attempts)-1]
 	f := last.Error
-	if f == nil || last.Outcome != job.OutcomeFailed && last.Outcome != job.OutcomeTimedOut || j.Retry.Allows(f) {
+	failed := last.Outcome == job.OutcomeFailed || last.Outcome == job.OutcomeTimedOut
+	if f == nil || !failed || j.Retry.Allows(f) {
 		return
 	}
 	failure := "kind " + f.Kind
@@ -106,7 +107,7 @@ func (e *Explainer) explainRetryFilters(j *model.Job) {
 
 // ExplainJobState adds the reasons for the state of j to e, without the details that p may not view.
 func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Explainer, j *model.Job, now job.Time) {
-	switch {
+	switch delayed := j.State == job.Scheduled && j.ReadyAt > now; {
 	case j.State.Terminal():
 		e.AddReason("the job finished with state %s", j.State) // keep this reason first, because the dashboard relies on its position to hide it
 		if j.State.DeadLetter() {
@@ -121,9 +122,9 @@ func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Ex
 		e.explainSuspension(j, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
 		h.explainDependencies(ctx, p, e, j)
-	case j.State == job.Scheduled && j.ReadyAt > now && (j.Debounce != nil || j.Collected != nil) && j.LatestAttemptNumber() == 0:
+	case delayed && awaitsSubmissions(j) && j.LatestAttemptNumber() == 0:
 		explainDebounceOrCollect(e, j, now)
-	case j.State == job.Scheduled && j.ReadyAt > now:
+	case delayed:
 		reason := "the job is scheduled for later"
 		if j.LatestAttemptNumber() > 0 {
 			reason = describeLastAttempt(j) + ", and the next attempt is not due yet"
@@ -179,8 +180,8 @@ func (h *Handler) explainActiveJob(ctx context.Context, e *Explainer, j *model.J
 	default:
 		e.AddReason("agent %s has been running attempt %d for %s", j.Agent, j.LatestAttemptNumber(), now.Sub(j.StartedAt))
 	}
-	mayBeOverdue := j.CancelRequested || j.Timeout > 0 && elapsed > j.Timeout || h.DiskLow != nil && h.DiskLow()
-	if !mayBeOverdue {
+	timedOut, diskLow := j.Timeout > 0 && elapsed > j.Timeout, h.DiskLow != nil && h.DiskLow()
+	if !j.CancelRequested && !timedOut && !diskLow {
 		return
 	}
 	reasons, _ := h.Scheduler.Explain(ctx, j.ID) // on error, omit the extra reasons
@@ -303,7 +304,8 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 func pauseWarnings(reasons []scheduler.WaitReason) (warnings []string) {
 	allCordoned := !slices.ContainsFunc(reasons, func(r scheduler.WaitReason) bool { return r.Kind != scheduler.AgentCordoned })
 	for _, r := range reasons {
-		if allCordoned || r.Kind == scheduler.QueuePaused || r.Kind == scheduler.TypePaused || r.Kind == scheduler.KeyPaused {
+		paused := r.Kind == scheduler.QueuePaused || r.Kind == scheduler.TypePaused || r.Kind == scheduler.KeyPaused
+		if allCordoned || paused {
 			warnings = append(warnings, r.Text)
 		}
 	}

@@ -69,3 +69,5 @@ func explainDebounceOrCollect(e *Explainer, j *model.Job, now job.Time) {
 	}
 	e.suggestJobAction(j, "promote", "runs the job now")
 }
+
+func awaitsSubmissions(j *model.Job) bool { return j.Debounce != nil || j.Collected != nil }

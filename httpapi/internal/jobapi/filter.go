@@ -30,11 +30,7 @@ const metadataParamPrefix = model.MetadataParamPrefix
 // jobFilterParamNames returns the names of the filter parameters. A name that ends in * stands for
 // all parameters that start with the text before the *.
 func jobFilterParamNames() []string {
-	names := make([]string, 0, len(FilterParams()))
-	for _, p := range FilterParams() {
-		names = append(names, p.Name)
-	}
-	return names
+	return rest.Views(FilterParams(), func(p rest.Param) string { return p.Name })
 }
 
 // unindexedFilterDoc is appended to the description of each filter that has no index.
@@ -51,10 +47,10 @@ func FilterParams() []rest.Param {
 		{Name: "schedule", Kind: "list", Doc: "Only jobs created by one of these schedules."},
 		{Name: "batch", Kind: "list", Doc: "Only jobs in one of these batches."},
 		{Name: "error_kind", Kind: "list", Doc: "Only jobs whose last error is of one of these kinds." + unindexedFilterDoc},
-		{Name: "error_group", Kind: "string", Doc: "Only dead-letter jobs in this error group. An error group contains jobs that failed in a similar way. GET /v1/dead-letters lists the groups."},
-		{Name: metadataParamPrefix + "*", Kind: "string", Doc: "Only jobs with this metadata value. Put the key after the dot, as in meta.env=prod." + unindexedFilterDoc},
-		{Name: "correlation_id", Kind: "string", Doc: "Only jobs with this correlation ID."},
-		{Name: "text", Kind: "string", Doc: "Only jobs that contain this string in their type, queue, tags, metadata, correlation ID, error or payload." + unindexedFilterDoc},
+		{Name: "error_group", Doc: "Only dead-letter jobs in this error group. An error group contains jobs that failed in a similar way. GET /v1/dead-letters lists the groups."},
+		{Name: metadataParamPrefix + "*", Doc: "Only jobs with this metadata value. Put the key after the dot, as in meta.env=prod." + unindexedFilterDoc},
+		{Name: "correlation_id", Doc: "Only jobs with this correlation ID."},
+		{Name: "text", Doc: "Only jobs that contain this string in their type, queue, tags, metadata, correlation ID, error or payload." + unindexedFilterDoc},
 		{Name: "created_after", Kind: "moment", Doc: "Only jobs submitted at or after this time. Use an RFC 3339 timestamp, or a duration before now such as 24h."},
 		{Name: "created_before", Kind: "moment", Doc: "Only jobs submitted before this time."},
 		{Name: "finished_after", Kind: "moment", Doc: "Only jobs that finished at or after this time." + unindexedFilterDoc},
@@ -64,14 +60,7 @@ func FilterParams() []rest.Param {
 
 // ParseFilter parses the job filter in a query.
 func ParseFilter(q *rest.Query, now job.Time) (f model.JobFilter) {
-	for _, s := range q.List("state") {
-		v, err := job.ParseState(s)
-		if err != nil {
-			q.AddErrorf("invalid_value", "state", "%s", rest.ErrorTextWithSuggestion(err))
-			continue
-		}
-		f.States = append(f.States, v)
-	}
+	f.States = rest.ParseEnumListParam[job.State](q, "state")
 	f.Queues = q.ValidatedNames("queue")
 	f.Types = q.ValidatedNames("type")
 	f.Agents = q.ValidatedNames("agent")

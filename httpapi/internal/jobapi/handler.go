@@ -63,7 +63,7 @@ func (h *Handler) jobRoutes() []rest.Route {
 			Summary: "List jobs",
 			Description: "Returns jobs that match all of the filters, newest first. " +
 				"If a filter has several comma-separated values, a job must match at least one value. The tag filter is an exception: a job must have every listed tag.",
-			Params:      append([]rest.Param{{Name: "brief", Kind: "boolean", DefaultValue: false, Doc: "Omit fields that can be large: payloads, results, attempts, steps, pending dependencies and stack traces. The response has previews instead."}}, FilterParams()...),
+			Params:      append([]rest.Param{{Name: "brief", Kind: "boolean", Doc: "Omit fields that can be large: payloads, results, attempts, steps, pending dependencies and stack traces. The response has previews instead."}}, FilterParams()...),
 			Paged:       true,
 			Returns:     "A page of jobs. The Link header with rel=next has the URL of the next page.",
 			CurlExample: `"$ORRERY/v1/jobs?state=failed,timed_out&created_after=24h&limit=20"`,
@@ -74,7 +74,7 @@ func (h *Handler) jobRoutes() []rest.Route {
 			Summary: "Get a job",
 			Description: "Set the wait parameter to delay the response until the job finishes. To also return when the job changes, set min_index. The response is then sent when the job " +
 				"changes at or after that log index, or when it finishes. If the wait times out, the response has the job's current state.",
-			Params:    []rest.Param{{Name: "wait", Kind: "duration", Doc: "How long to wait, up to 10m. By default, the request does not wait.", Example: "30s"}},
+			Params:    []rest.Param{rest.WaitParam},
 			Cacheable: true, PollsByIndex: true,
 			Returns:     "The job.",
 			CurlExample: `"$ORRERY/v1/jobs/42?wait=30s"`,

@@ -45,7 +45,7 @@ func scheduledReason(j *model.Job) string {
 		return fmt.Sprintf("waiting for %d jobs", len(j.WaitingFor))
 	case j.LatestAttemptNumber() > 0:
 		return fmt.Sprintf("waiting for attempt %d", j.LatestAttemptNumber()+1)
-	case j.Debounce != nil || j.Collected != nil:
+	case awaitsSubmissions(j):
 		return "waiting for more submissions"
 	}
 	return "delayed"

@@ -15,8 +15,8 @@ func (h *Handler) getJob(x *rest.Exchange) (*model.Job, error) {
 	j, err := h.FindJob(x, x.ID)
 	if err == nil && wait > 0 && !j.State.Terminal() {
 		// In a long poll, min_index waits for a change of the job, not for the node.
-		j, err = h.AwaitJob(x, x.ID, wait, minIndex == 0, func(j *model.Job) (bool, error) {
-			return j.State.Terminal() || minIndex > 0 && backend.JobLastChangeIndex(j) >= minIndex, nil
+		j, err = backend.AwaitRow(h.Backend, x, x.ID, wait, minIndex == 0, h.Machine.Job, func(j *model.Job) bool {
+			return j.State.Terminal() || minIndex > 0 && backend.JobLastChangeIndex(j) >= minIndex
 		})
 	}
 	if err == nil {
@@ -46,7 +46,7 @@ func (h *Handler) listJobs(x *rest.Exchange) (*api.JobList, error) {
 		return nil, err
 	}
 	rest.SetSearchTiming(x, start)
-	list := api.JobList{Jobs: append([]*job.Job{}, model.ToPublicSlice(found.Jobs)...), Scanned: found.ScannedJobCount}
+	list := api.JobList{Jobs: rest.Views(found.Jobs, (*model.Job).Public), Scanned: found.ScannedJobCount}
 	if brief {
 		handled := h.handledTypes(x.Namespace)
 		for i, j := range list.Jobs {
@@ -54,9 +54,7 @@ func (h *Handler) listJobs(x *rest.Exchange) (*api.JobList, error) {
 			list.Previews = append(list.Previews, h.preview(x, found.Jobs[i], handled))
 		}
 	}
-	if found.NextAfterID != 0 {
-		list.NextCursor = x.LinkNextPage(found.NextAfterID, p.CursorScope)
-	}
+	list.NextCursor = x.LinkNextPage(found.NextAfterID, p.CursorScope)
 	return &list, nil
 }
 

@@ -47,7 +47,7 @@ func (h *Handler) limitRoutes() []rest.Route {
 			Summary:     "List limits",
 			Description: "Returns every key that has a declared limit or is paused. Also returns the undeclared keys that have the most waiting jobs.",
 			Params: []rest.Param{
-				{Name: "prefix", Kind: "string", Doc: "Only keys that start with this prefix.", Example: "tenant:"},
+				{Name: "prefix", Doc: "Only keys that start with this prefix.", Example: "tenant:"},
 				{Name: "max_keys", Kind: "integer", DefaultValue: 100, Doc: "The maximum number of undeclared keys to return, from 0 to 1000."},
 			},
 			Returns:     "The limits, sorted by key.",

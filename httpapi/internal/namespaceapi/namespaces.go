@@ -107,13 +107,7 @@ func (h *Handler) setNamespace(x *rest.Exchange, body rest.Body[api.NamespaceReq
 			c.Description = n.Description // keep the old description unless the body has a new one
 		}
 	}
-	err := body.Decode(rest.Fields{
-		rest.FuncField("description", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
-			if c.Description = d.String(p, value); len(c.Description) > job.MaxDescriptionBytes {
-				d.AddErrorf("invalid_value", p, "is %d bytes long; the limit is %d", len(c.Description), job.MaxDescriptionBytes)
-			}
-		}),
-	})
+	err := body.Decode(rest.Fields{rest.DescriptionField(&c.Description)})
 	if err != nil {
 		return nil, err
 	}
@@ -141,6 +135,6 @@ func (h *Handler) setNamespaceRetention(x *rest.Exchange, body rest.Body[rest.Re
 	if err != nil {
 		return nil, err
 	}
-	selectNamespace(x, x.Name)
+	selectNamespace(x)
 	return backend.Change(h.Backend, x, &command.SetRetention{Retention: retention}, h.getNamespace)
 }

@@ -37,8 +37,8 @@ func (h *Handler) quotaRoutes() []rest.Route {
 }
 
 // selectNamespace makes the request apply to the namespace in its URL path.
-func selectNamespace(x *rest.Exchange, name string) {
-	if x.Namespace = name; name == job.DefaultNamespace {
+func selectNamespace(x *rest.Exchange) {
+	if x.Namespace = x.Name; x.Name == job.DefaultNamespace {
 		x.Namespace = ""
 	}
 }
@@ -53,7 +53,7 @@ func (h *Handler) setQuotas(x *rest.Exchange, body rest.Body[api.QuotaLimits]) (
 	if err := body.Decode(fields); err != nil {
 		return nil, err
 	}
-	selectNamespace(x, x.Name)
+	selectNamespace(x)
 	return backend.Change(h.Backend, x, &command.SetQuotas{Limits: model.QuotaLimits(limits)}, h.getQuotas)
 }
 
@@ -61,7 +61,7 @@ func (h *Handler) getQuotas(x *rest.Exchange) (*api.NamespaceQuotas, error) {
 	if err := x.Require(access.View, access.Target{Namespace: x.Name}); err != nil {
 		return nil, err
 	}
-	selectNamespace(x, x.Name)
+	selectNamespace(x)
 	namespace := x.Namespace
 	if !h.Machine.HasNamespace(namespace) {
 		return nil, fsm.ErrNoNamespace(namespace)

@@ -2,6 +2,7 @@ package openapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
@@ -126,10 +128,10 @@ func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool)
 		op.Parameters = append(op.Parameters, buildParameter(&p))
 	}
 	if rt.RequestBodyType != nil {
-		before := schemaNameSet(reg.Map())
+		before := maps.Clone(reg.Map())
 		s := reg.Schema(rt.RequestBodyType, true, rt.OperationID+"Request")
 		for name := range reg.Map() {
-			if !before[name] {
+			if before[name] == nil {
 				requests[name] = true
 			}
 		}
@@ -178,7 +180,7 @@ func buildOperation(reg huma.Registry, rt *rest.Route, requests map[string]bool)
 	}
 	addErrorResponse("default", "An error occurred.")
 	for _, status := range allErrorStatuses(rt) {
-		addErrorResponse(strconv.Itoa(status), errorStatusDescription(status))
+		addErrorResponse(strconv.Itoa(status), cmp.Or(errorDescriptions[status], http.StatusText(status)))
 	}
 	return op
 }
@@ -203,60 +205,35 @@ func allErrorStatuses(rt *rest.Route) []int {
 	return all
 }
 
-// errorStatusDescription returns the OpenAPI description of an error status.
-func errorStatusDescription(status int) string {
-	switch status {
-	case http.StatusBadRequest:
-		return "The request is invalid. The errors field lists any validation errors."
-	case http.StatusUnauthorized:
-		return "The token is missing or invalid."
-	case http.StatusForbidden:
-		return "The token lacks the required permission, the request is cross-origin, or the Host header is not allowed."
-	case http.StatusNotFound:
-		return "The resource was not found."
-	case http.StatusNotAcceptable:
-		return "The response is not available in any media type that the Accept header allows."
-	case http.StatusConflict:
-		return "The request conflicts with the current state of the resource."
-	case http.StatusPreconditionFailed:
-		return "The If-Match or If-None-Match precondition failed."
-	case http.StatusRequestEntityTooLarge:
-		return "The request body or one of its fields is too large."
-	case http.StatusUnsupportedMediaType:
-		return "The Content-Type or Content-Encoding of the request is not supported."
-	case http.StatusUnprocessableEntity:
-		return "The request ID or idempotency key was already used for a different request."
-	case http.StatusTooManyRequests:
-		return "The node or cluster is overloaded. Retry after the number of seconds in the Retry-After header."
-	case http.StatusServiceUnavailable:
-		return "The node is temporarily unavailable, for example because there is no leader, or the node is lagging or out of capacity. " +
-			"Retry after the number of seconds in the Retry-After header."
-	case http.StatusGatewayTimeout:
-		return "The request may or may not have been applied. Retry it with the same request ID or idempotency key."
-	}
-	return http.StatusText(status)
-}
-
-func schemaNameSet(m map[string]*huma.Schema) map[string]bool {
-	names := make(map[string]bool, len(m))
-	for n := range m {
-		names[n] = true
-	}
-	return names
+// errorDescriptions documents the error statuses.
+var errorDescriptions = map[int]string{
+	http.StatusBadRequest:            "The request is invalid. The errors field lists any validation errors.",
+	http.StatusUnauthorized:          "The token is missing or invalid.",
+	http.StatusForbidden:             "The token lacks the required permission, the request is cross-origin, or the Host header is not allowed.",
+	http.StatusNotFound:              "The resource was not found.",
+	http.StatusNotAcceptable:         "The response is not available in any media type that the Accept header allows.",
+	http.StatusConflict:              "The request conflicts with the current state of the resource.",
+	http.StatusPreconditionFailed:    "The If-Match or If-None-Match precondition failed.",
+	http.StatusRequestEntityTooLarge: "The request body or one of its fields is too large.",
+	http.StatusUnsupportedMediaType:  "The Content-Type or Content-Encoding of the request is not supported.",
+	http.StatusUnprocessableEntity:   "The request ID or idempotency key was already used for a different request.",
+	http.StatusTooManyRequests:       "The node or cluster is overloaded. Retry after the number of seconds in the Retry-After header.",
+	http.StatusServiceUnavailable: "The node is temporarily unavailable, for example because there is no leader, or the node is lagging or out of capacity. " +
+		"Retry after the number of seconds in the Retry-After header.",
+	http.StatusGatewayTimeout: "The request may or may not have been applied. Retry it with the same request ID or idempotency key.",
 }
 
 func buildParameter(p *rest.Param) *huma.Param {
-	in := p.In
-	if in == "" {
-		in = "query"
-	}
-	d := &huma.Param{Name: p.Name, In: in, Description: p.Doc, Example: p.Example}
+	d := &huma.Param{Name: p.Name, In: cmp.Or(p.In, "query"), Description: p.Doc, Example: p.Example}
 	s := &huma.Schema{Type: huma.TypeString, Default: p.DefaultValue}
 	switch p.Kind {
 	case "integer":
 		s.Type, s.Format = huma.TypeInteger, "int64"
 	case "boolean":
 		s.Type = huma.TypeBoolean
+		if !p.NoDefault {
+			s.Default = cmp.Or(s.Default, any(false))
+		}
 	case "list":
 		s.Type = huma.TypeArray
 		s.Items = &huma.Schema{Type: huma.TypeString}

@@ -24,7 +24,7 @@ func (h *Handler) DeadLetterResource() rest.Resource {
 }
 
 func (h *Handler) deadLetterRoutes() []rest.Route {
-	dryRunParams := []rest.Param{{Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Count the matching jobs without changing them."}}
+	dryRunParams := []rest.Param{{Name: "dry_run", Kind: "boolean", Doc: "Count the matching jobs without changing them."}}
 	responses := []rest.ResponseSpec{
 		{Status: http.StatusOK, Doc: "The number of jobs that matched and the number that changed.", JSONBodyType: reflect.TypeFor[api.DeadLetterResult]()},
 		{Status: http.StatusAccepted, Doc: "The filter matches more than 2,000 jobs, so a bulk operation was started to process them in the background.", JSONBodyType: reflect.TypeFor[api.DeadLetterResult]()},
@@ -113,10 +113,8 @@ func (h *Handler) listDeadLetters(x *rest.Exchange) (*api.DeadLetters, error) {
 		return nil, err
 	}
 	rest.SetSearchTiming(x, start)
-	list.Jobs, list.Scanned = append([]*job.Job{}, model.ToPublicSlice(found.Jobs)...), max(list.Scanned, found.ScannedJobCount)
-	if found.NextAfterID != 0 {
-		list.NextCursor = x.LinkNextPage(found.NextAfterID, p.CursorScope)
-	}
+	list.Jobs, list.Scanned = rest.Views(found.Jobs, (*model.Job).Public), max(list.Scanned, found.ScannedJobCount)
+	list.NextCursor = x.LinkNextPage(found.NextAfterID, p.CursorScope)
 	return &list, nil
 }
 

@@ -22,7 +22,6 @@ import (
 // Handler serves /v1/operations and /v1/dead-letters.
 type Handler struct {
 	*backend.Backend
-	Node     backend.Node
 	Admitter *admission.Admitter
 }
 
@@ -30,53 +29,49 @@ type Handler struct {
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "operations", Doc: "Change many jobs in the background and track the progress.",
-		Routes: h.operationRoutes(),
-	}
-}
-
-func (h *Handler) operationRoutes() []rest.Route {
-	return []rest.Route{
-		{
-			Pattern: "GET /v1/operations", OperationID: "listOperations", Permission: access.View,
-			Summary: "List bulk operations",
-			Description: "Returns operations newest first. Each namespace retains up to 1,000 finished operations for up to one week. " +
-				"The list omits `set.payload`.",
-			Returns:     "All operations in the namespace.",
-			CurlExample: `$ORRERY/v1/operations`,
-			Handler:     rest.Out(h.listOperations),
-		},
-		{
-			Pattern: "POST /v1/operations", OperationID: "startOperation", Permission: access.Operate,
-			Summary: "Start a bulk operation",
-			Description: "Applies an action to every job that matches a filter. The request returns immediately, and the leader " +
-				"runs the operation in the background, resuming it after a failover. The operation covers only jobs that already exist. " +
-				"It changes each job at most once, and only if the job still matches when the operation reaches it. " +
-				"If the schema of a job's type rejects the new payload, the job is left unchanged and counted as failed.",
-			Params:          []rest.Param{{Name: "dry_run", Kind: "boolean", DefaultValue: false, Doc: "Count the matching jobs without starting the operation."}},
-			RequestBodyType: reflect.TypeFor[api.OperationRequest](),
-			SuccessResponses: []rest.ResponseSpec{
-				{Status: http.StatusAccepted, Doc: "The operation was started. The Location header contains its URL.", JSONBodyType: reflect.TypeFor[api.Operation]()},
-				{Status: http.StatusOK, Doc: "The number of matching jobs, if dry_run is true.", JSONBodyType: reflect.TypeFor[api.OperationPreview]()},
+		Routes: []rest.Route{
+			{
+				Pattern: "GET /v1/operations", OperationID: "listOperations", Permission: access.View,
+				Summary: "List bulk operations",
+				Description: "Returns operations newest first. Each namespace retains up to 1,000 finished operations for up to one week. " +
+					"The list omits `set.payload`.",
+				Returns:     "All operations in the namespace.",
+				CurlExample: `$ORRERY/v1/operations`,
+				Handler:     rest.Out(h.listOperations),
 			},
-			CurlExample: `"$ORRERY/v1/operations?dry_run=true" --json '{"action":"cancel","filter":{"type":"echo","state":"pending"}}'`,
-			Handler:     rest.Raw(h.startOperation),
-		},
-		{
-			Pattern: "GET /v1/operations/{id}", OperationID: "getOperation", Permission: access.View,
-			Summary:     "Get a bulk operation",
-			Params:      []rest.Param{{Name: "wait", Kind: "duration", Doc: "Wait up to this long for the operation to finish before responding. The maximum is 10m.", Example: "30s"}},
-			Returns:     "The operation.",
-			CurlExample: `"$ORRERY/v1/operations/42?wait=30s"`,
-			Handler:     rest.Out(h.getOperation),
-		},
-		{
-			Pattern: "POST /v1/operations/{id}/cancel", OperationID: "cancelOperation", Permission: access.Operate,
-			Summary:       "Cancel a bulk operation",
-			Description:   "Changes that the operation has already made are not rolled back.",
-			Returns:       "The operation.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `-X POST $ORRERY/v1/operations/42/cancel`,
-			Handler:       rest.Out(h.cancelOperation),
+			{
+				Pattern: "POST /v1/operations", OperationID: "startOperation", Permission: access.Operate,
+				Summary: "Start a bulk operation",
+				Description: "Applies an action to every job that matches a filter. The request returns immediately, and the leader " +
+					"runs the operation in the background, resuming it after a failover. The operation covers only jobs that already exist. " +
+					"It changes each job at most once, and only if the job still matches when the operation reaches it. " +
+					"If the schema of a job's type rejects the new payload, the job is left unchanged and counted as failed.",
+				Params:          []rest.Param{{Name: "dry_run", Kind: "boolean", Doc: "Count the matching jobs without starting the operation."}},
+				RequestBodyType: reflect.TypeFor[api.OperationRequest](),
+				SuccessResponses: []rest.ResponseSpec{
+					{Status: http.StatusAccepted, Doc: "The operation was started. The Location header contains its URL.", JSONBodyType: reflect.TypeFor[api.Operation]()},
+					{Status: http.StatusOK, Doc: "The number of matching jobs, if dry_run is true.", JSONBodyType: reflect.TypeFor[api.OperationPreview]()},
+				},
+				CurlExample: `"$ORRERY/v1/operations?dry_run=true" --json '{"action":"cancel","filter":{"type":"echo","state":"pending"}}'`,
+				Handler:     rest.Raw(h.startOperation),
+			},
+			{
+				Pattern: "GET /v1/operations/{id}", OperationID: "getOperation", Permission: access.View,
+				Summary:     "Get a bulk operation",
+				Params:      []rest.Param{rest.WaitParam},
+				Returns:     "The operation.",
+				CurlExample: `"$ORRERY/v1/operations/42?wait=30s"`,
+				Handler:     rest.Out(h.getOperation),
+			},
+			{
+				Pattern: "POST /v1/operations/{id}/cancel", OperationID: "cancelOperation", Permission: access.Operate,
+				Summary:       "Cancel a bulk operation",
+				Description:   "Changes that the operation has already made are not rolled back.",
+				Returns:       "The operation.",
+				ErrorStatuses: []int{http.StatusConflict},
+				CurlExample:   `-X POST $ORRERY/v1/operations/42/cancel`,
+				Handler:       rest.Out(h.cancelOperation),
+			},
 		},
 	}
 }
@@ -130,7 +125,7 @@ func (h *Handler) getOperation(x *rest.Exchange) (*api.Operation, error) {
 // without an error.
 func (h *Handler) awaitOperationFinished(x *rest.Exchange, o *model.Operation, d time.Duration) (*model.Operation, error) {
 	ended := h.Machine.Feed().SubscribeTypes(h.Machine.Feed().LastEvent(), job.OperationEnded)
-	waiting, stop, err := h.FollowChanges(x.Context(), x)
+	waiting, stop, err := h.FollowChanges(x)
 	if err != nil {
 		return nil, err
 	}
@@ -153,53 +148,26 @@ func (h *Handler) awaitOperationFinished(x *rest.Exchange, o *model.Operation, d
 func (h *Handler) startOperation(x *rest.Exchange) error {
 	c := &command.StartOperation{}
 	f, dryRun, err := h.readOperationRequest(x, c)
-	if err != nil {
-		return err
+	if err == nil {
+		err = h.countJobs(x, c, f)
 	}
-	return h.countAndStartOperation(x, c, f, dryRun)
-}
-
-// countJobsTimeout limits the time spent counting the jobs that match an operation's filter.
-const countJobsTimeout = 2 * time.Second
-
-// countAndStartOperation counts the jobs that match f and starts the operation. For a dry run, it
-// only responds with the count.
-func (h *Handler) countAndStartOperation(x *rest.Exchange, c *command.StartOperation, f *model.JobFilter, dryRun bool) error {
-	if err := h.CatchUpOnce(x); err != nil {
+	switch {
+	case err != nil:
 		return err
-	}
-	if err := h.Machine.Flush(x.Context()); err != nil {
-		return err
-	}
-	n, all, err := h.Machine.Query().CountJobsWithin(x.Context(), *f, countJobsTimeout)
-	if err != nil {
-		return err
-	}
-	c.Filter, c.MatchedJobCount, c.TotalIsLowerBound = f.String(), n, !all
-	if len(c.Filter) > job.MaxFilterBytes {
+	case len(c.Filter) > job.MaxFilterBytes:
 		return rest.TooLarge("/filter", fmt.Sprintf("is %d bytes long; the limit is %d", len(c.Filter), job.MaxFilterBytes))
-	}
-	if dryRun {
-		return x.WriteJSON(http.StatusOK, &api.OperationPreview{DryRun: true, Action: c.Action, Filter: c.Filter, Matched: n, MatchedIsLowerBound: !all})
+	case dryRun:
+		return x.WriteJSON(http.StatusOK, &api.OperationPreview{DryRun: true, Action: c.Action, Filter: c.Filter, Matched: c.MatchedJobCount, MatchedIsLowerBound: c.TotalIsLowerBound})
 	}
 	o, err := h.proposeOperation(x, c)
 	if err != nil {
 		return err
 	}
-	x.Locate("/v1/operations/"+o.ID.String(), false)
-	return x.WriteJSON(http.StatusAccepted, operationView(o))
+	return x.WriteJSON(http.StatusAccepted, o)
 }
 
-// proposeOperation proposes a command that starts or cancels an operation, and returns that
-// operation.
-func (h *Handler) proposeOperation(x *rest.Exchange, c command.Command) (*model.Operation, error) {
-	res, err := h.Propose(x, c)
-	if err != nil {
-		return nil, err
-	}
-	o, err := h.Machine.Operation(model.BulkOperationKey(x.Namespace, res.Job))
-	return o, err
-}
+// countJobsTimeout limits the time spent counting the jobs that match an operation's filter.
+const countJobsTimeout = 2 * time.Second
 
 // readOperationRequest decodes the body of POST /v1/operations into c and returns the filter.
 func (h *Handler) readOperationRequest(x *rest.Exchange, c *command.StartOperation) (f *model.JobFilter, dryRun bool, err error) {
@@ -271,4 +239,25 @@ func validateAndRestrictOperation(c *command.StartOperation, f *model.JobFilter,
 
 func (h *Handler) cancelOperation(x *rest.Exchange) (*api.Operation, error) {
 	return backend.Change(h.Backend, x, &command.StopOperation{Operation: x.ID}, h.getOperation)
+}
+
+// countJobs sets the filter of c, and the number of jobs that currently match it.
+func (h *Handler) countJobs(x *rest.Exchange, c *command.StartOperation, f *model.JobFilter) error {
+	if err := cmp.Or(h.CatchUpOnce(x), h.FlushForRead(x)); err != nil {
+		return err
+	}
+	n, all, err := h.Machine.Query().CountJobsWithin(x.Context(), *f, countJobsTimeout)
+	c.Filter, c.MatchedJobCount, c.TotalIsLowerBound = f.String(), n, !all
+	return err
+}
+
+// proposeOperation starts an operation and returns it.
+func (h *Handler) proposeOperation(x *rest.Exchange, c *command.StartOperation) (*api.Operation, error) {
+	res, err := h.Propose(x, c)
+	if err != nil {
+		return nil, err
+	}
+	x.ID = res.Job
+	x.Locate("/v1/operations/"+x.ID.String(), false)
+	return h.getOperation(x)
 }

@@ -35,7 +35,7 @@ func (h *Handler) blobRoutes() []rest.Route {
 			Pattern: "GET /v1/jobs/{id}/" + route.pathSegment, OperationID: route.operationID, Permission: access.View,
 			Summary:     "Get a job's " + route.pathSegment,
 			Description: "Returns " + route.doc + ", either as the original JSON or as raw bytes without base64 encoding. Send a Range header to get part of it.",
-			Params:      []rest.Param{{Name: "Range", In: "header", Kind: "string", Doc: "The byte range to return.", Example: "bytes=0-1023"}},
+			Params:      []rest.Param{{Name: "Range", In: "header", Doc: "The byte range to return.", Example: "bytes=0-1023"}},
 			Cacheable:   true,
 			SuccessResponses: []rest.ResponseSpec{
 				{Status: http.StatusOK, Doc: "The complete content.", DocsByMediaType: map[string]string{rest.MediaJSON: "JSON.", rest.MediaBinary: "Raw bytes."}},

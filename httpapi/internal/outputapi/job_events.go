@@ -14,15 +14,8 @@ import (
 // getJobEvents responds with the events of a job. If the "follow" parameter is set, it streams new
 // events until the job finishes.
 func (h *Handler) getJobEvents(x *rest.Exchange) error {
-	format, err := x.Negotiate(rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON)
+	format, follow, err := x.NegotiateFollow(rest.MediaSSE, rest.MediaNDJSON)
 	if err != nil {
-		return err
-	}
-	follow := x.Query.Boolean("follow", format == rest.MediaSSE)
-	if follow && format == rest.MediaJSON {
-		x.Query.AddErrorf("invalid_value", "follow", "requires Accept: %s or %s", rest.MediaSSE, rest.MediaNDJSON)
-	}
-	if err := x.Query.Err(); err != nil {
 		return err
 	}
 	var last job.EventID
@@ -46,39 +39,23 @@ func (h *Handler) getJobEvents(x *rest.Exchange) error {
 	if format == rest.MediaJSON {
 		return x.WriteJSON(http.StatusOK, &api.JobEvents{Events: append([]job.Event{}, model.ToPublicEvents(events)...)})
 	}
-	register := h.FollowChanges
+	stream := h.Follow
 	if follow {
-		register = h.AwaitOutcome
+		stream = h.FollowJob
 	}
-	ctx, stop, err := register(x.Context(), x)
-	if err != nil {
-		return err
-	}
-	defer stop()
-	s := rest.NewStream(x, format)
-	if s == nil {
-		return nil
-	}
-	h.AbortStreamOnRestore(s)
-	s.WriteReconnectDelay()
-	if err := h.streamJobEvents(ctx, s, x.ID, last, follow); err != nil {
-		s.EndWithError(ctx, err)
-	}
-	return nil
+	return stream(x, format, func(ctx context.Context, s *rest.Stream) error { return h.streamJobEvents(ctx, s, x.ID, last, follow) })
 }
 
 func (h *Handler) streamJobEvents(ctx context.Context, s *rest.Stream, id job.ID, last job.EventID, follow bool) error {
 	watch := h.NewWatcher(id, false)
 	defer watch.Close()
-	keepAlive := rest.NewKeepAliveTicker()
-	defer keepAlive.Stop()
 	for {
 		// Read the job first and its events second. That way, if the job has finished, the events
 		// that are read include its final event. If the events were read first, the job could
 		// finish between the two reads, and the stream would end without the last events.
 		j, err := h.Machine.Job(ctx, id)
 		if errors.Is(err, job.ErrJobNotFound) {
-			return s.Flush() // the job was deleted
+			return nil // the job was deleted
 		}
 		if err != nil {
 			return err
@@ -98,17 +75,9 @@ func (h *Handler) streamJobEvents(ctx context.Context, s *rest.Stream, id job.ID
 			}
 		}
 		if j.State.Terminal() || !follow {
-			if s.MediaType == rest.MediaSSE {
-				if err := s.WriteEvent("", "end", jobEndEvent{id, j.State}); err != nil {
-					return err
-				}
-			}
-			return s.Flush()
+			return s.WriteSSE("end", jobEndEvent{id, j.State})
 		}
-		if err := s.Flush(); err != nil {
-			return err
-		}
-		if more, err := rest.WaitWithKeepAlive(ctx, s, watch.WakeCh, keepAlive.C, last.String()); !more || err != nil {
+		if more, err := s.Wait(ctx, watch.WakeCh, last.String()); !more || err != nil {
 			return err
 		}
 	}

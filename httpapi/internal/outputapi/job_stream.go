@@ -3,11 +3,9 @@ package outputapi
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"runtime"
-	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
@@ -16,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -48,7 +47,7 @@ func (h *Handler) jobStreamRoute() rest.Route {
 		Params: []rest.Param{
 			{Name: "attempt", Kind: "integer", Doc: "The attempt to start with. Defaults to the latest attempt."},
 			{Name: "drop_if_slow", Kind: "boolean", Doc: "If true, drop output that you read too slowly instead of blocking the handler."},
-			{Name: "Last-Event-ID", In: "header", Kind: "string", Doc: "Resume the stream after the part with this ID. You can resume on any node. Output that is no longer available is reported as missing."},
+			{Name: "Last-Event-ID", In: "header", Doc: "Resume the stream after the part with this ID. You can resume on any node. Output that is no longer available is reported as missing."},
 		},
 		SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The stream.", DocsByMediaType: map[string]string{
 			rest.MediaNDJSON: "One JobPart per line.",
@@ -67,54 +66,42 @@ func (h *Handler) streamJob(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
-	s := &jobStream{h: h, dropOutputWhenSlow: x.Query.Boolean("drop_if_slow", false)}
+	s := &jobStream{dropOutputWhenSlow: x.Query.Boolean("drop_if_slow", false)}
 	s.logTailer = logTailer{h: h, jobID: x.ID, currentAttempt: int(x.Query.Integer("attempt", 0, 1, 1<<30)), sink: s}
-	if text := x.Request.Header.Get("Last-Event-ID"); text != "" {
-		if err := s.resumeFromLastEventID(text); err != nil {
-			return err
-		}
-	}
-	if err := x.Query.Err(); err != nil {
+	resume, err := h.resumePosition(x, "1.42.4096")
+	if err != nil {
 		return err
+	}
+	if len(resume) > 0 {
+		s.currentAttempt, s.lastSentSeq, s.outputOffset = int(resume[0]), resume[1], resume[2]
 	}
 	j, err := h.FindJob(x, x.ID)
 	if err != nil {
 		return err
 	}
-	if s.logTailer.currentAttempt > j.LatestAttemptNumber() {
-		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; the number of attempts so far is %d", x.ID, s.logTailer.currentAttempt, j.LatestAttemptNumber())
-	}
-	ctx, stop, err := h.AwaitOutcome(x.Context(), x)
-	if err != nil {
+	if err := checkAttemptExists(j, s.currentAttempt); err != nil {
 		return err
 	}
-	defer stop()
 	s.liveLogSubscriber = h.Hub.SubscribeLog(x.ID)
 	defer s.liveLogSubscriber.Close()
 	s.jobWatcher = h.NewWatcher(x.ID, false)
 	defer s.jobWatcher.Close()
-	if s.stream = rest.NewStream(x, format); s.stream == nil {
-		return nil
-	}
-	h.AbortStreamOnRestore(s.stream)
-	s.stream.WriteReconnectDelay()
-	err = s.run(ctx)
-	if format == rest.MediaBinary && (err != nil || ctx.Err() != nil) {
-		_ = s.stream.Flush()
-		panic(http.ErrAbortHandler) // aborting is the only way to signal that a raw byte stream is incomplete
-	}
-	if err != nil {
-		s.stream.EndWithError(ctx, err)
-	}
-	return nil
+	return h.FollowJob(x, format, func(ctx context.Context, stream *rest.Stream) error {
+		s.stream = stream
+		err := s.run(ctx)
+		if format == rest.MediaBinary && (err != nil || ctx.Err() != nil) {
+			_ = stream.Flush()
+			panic(http.ErrAbortHandler) // aborting is the only way to signal that a raw byte stream is incomplete
+		}
+		return err
+	})
 }
 
 // jobStream writes the state, log, progress and output of a job to one stream. Only the request's
 // goroutine may use it.
 type jobStream struct {
-	h                  *Handler
+	logTailer
 	stream             *rest.Stream
-	logTailer          logTailer
 	liveLogSubscriber  *agentconn.LogSubscriber
 	jobWatcher         *backend.Watcher
 	dropOutputWhenSlow bool
@@ -135,40 +122,21 @@ type jobStream struct {
 
 // lastEventID returns the current stream position, in the form "attempt.logSeq.outputOffset".
 func (s *jobStream) lastEventID() string {
-	return strconv.Itoa(s.logTailer.currentAttempt) + "." + strconv.FormatInt(s.logTailer.lastSentSeq, 10) + "." + strconv.FormatInt(s.outputOffset, 10) + s.stream.EventIDSuffix
-}
-
-func (s *jobStream) resumeFromLastEventID(text string) error {
-	text, err := s.h.CutRestoreIndexSuffix(text)
-	if err != nil {
-		return err
-	}
-	attempt, remainder, _ := strings.Cut(text, ".")
-	line, at, _ := strings.Cut(remainder, ".")
-	n, err1 := strconv.Atoi(attempt)
-	after, err2 := strconv.ParseInt(line, 10, 64)
-	length, err3 := strconv.ParseInt(at, 10, 64)
-	if errors.Join(err1, err2, err3) != nil || min(int64(n), after, length) < 0 {
-		return rest.InvalidHeader("Last-Event-ID", "must be an event ID from this stream, such as 1.42.4096")
-	}
-	s.logTailer.currentAttempt, s.logTailer.lastSentSeq, s.outputOffset = n, after, length
-	return nil
+	return fmt.Sprintf("%d.%d.%d%s", s.currentAttempt, s.lastSentSeq, s.outputOffset, s.stream.EventIDSuffix)
 }
 
 // run streams the job's attempts in order until the job finishes.
 func (s *jobStream) run(ctx context.Context) error {
-	keepAlive := rest.NewKeepAliveTicker()
-	defer keepAlive.Stop()
 	for {
-		j, err := s.h.Machine.Job(ctx, s.logTailer.jobID)
+		j, err := s.h.Machine.Job(ctx, s.jobID)
 		if err != nil {
 			return err
 		}
-		if s.logTailer.currentAttempt == 0 {
-			s.logTailer.currentAttempt = j.LatestAttemptNumber()
+		if s.currentAttempt == 0 {
+			s.currentAttempt = j.LatestAttemptNumber()
 		}
-		if s.logTailer.onlyAttempt < s.logTailer.currentAttempt {
-			if err := s.streamAttempt(ctx, j, keepAlive.C); err != nil || ctx.Err() != nil {
+		if s.onlyAttempt < s.currentAttempt {
+			if err := s.streamAttempt(ctx, j); err != nil || ctx.Err() != nil {
 				return errors.Join(err, s.stream.Flush())
 			}
 			continue
@@ -179,17 +147,14 @@ func (s *jobStream) run(ctx context.Context) error {
 		if err := s.sendState(j); err != nil {
 			return err
 		}
-		if s.logTailer.currentAttempt < j.LatestAttemptNumber() {
-			s.logTailer.currentAttempt, s.logTailer.lastSentSeq, s.outputOffset = s.logTailer.currentAttempt+1, 0, 0
+		if s.currentAttempt < j.LatestAttemptNumber() {
+			s.currentAttempt, s.lastSentSeq, s.outputOffset = s.currentAttempt+1, 0, 0
 			continue
 		}
 		if j.State.Terminal() {
 			return s.end(j)
 		}
-		if err := s.stream.Flush(); err != nil {
-			return err
-		}
-		if more, err := rest.WaitWithKeepAlive(ctx, s.stream, s.jobWatcher.WakeCh, keepAlive.C, ""); !more || err != nil {
+		if more, err := s.stream.Wait(ctx, s.jobWatcher.WakeCh, ""); !more || err != nil {
 			return err
 		}
 	}
@@ -197,21 +162,21 @@ func (s *jobStream) run(ctx context.Context) error {
 
 // end finishes the stream. A raw stream is complete only if its attempt completed the job.
 func (s *jobStream) end(j *model.Job) error {
-	completed := j.State == job.Completed && s.logTailer.currentAttempt == j.LatestAttemptNumber()
+	completed := j.State == job.Completed && s.currentAttempt == j.LatestAttemptNumber()
 	if s.stream.MediaType == rest.MediaBinary && !completed {
 		return errOutputGap
 	}
-	return errors.Join(s.sendEvent("end", &api.JobPart{End: &api.JobEnd{State: j.State, Error: j.Error}}), s.stream.Flush())
+	return s.sendEvent("end", &api.JobPart{End: &api.JobEnd{State: j.State, Error: j.Error}})
 }
 
 // streamAttempt streams the log, progress and output of the current attempt until it finishes.
-func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job, keepAlive <-chan time.Time) error {
+func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 	if j.State.Active() { // any other state follows the attempt
 		if err := s.sendState(j); err != nil {
 			return err
 		}
 	}
-	s.logTailer.onlyAttempt = s.logTailer.currentAttempt
+	s.onlyAttempt = s.currentAttempt
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	recordedCtx, markRecorded := context.WithCancel(ctx)
@@ -220,19 +185,20 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job, keepAlive <
 	go func(j *model.Job, attempt int, at int64) {
 		defer close(parts)
 		s.h.fetchOutput(ctx, recordedCtx, j, attempt, agentconn.OutputOptions{Job: j.ID, Offset: at, Lossy: s.dropOutputWhenSlow}, parts)
-	}(j, s.logTailer.currentAttempt, s.outputOffset)
+	}(j, s.currentAttempt, s.outputOffset)
 	pollTicker := time.NewTicker(storedLogPollInterval)
 	defer pollTicker.Stop()
 	live := s.liveLogSubscriber.C
-	j, ended, err := s.logTailer.catchUpFromStoredLog(ctx)
+	j, ended, err := s.catchUpFromStoredLog(ctx)
 	for err == nil && ctx.Err() == nil {
 		if ended {
 			markRecorded()
 			if parts == nil && s.chunkAwaitingLogLines == nil {
-				return s.reportMissingOutputTail(j)
+				return s.reportMissing(attemptOf(j, s.currentAttempt).OutputBytes - s.outputOffset)
 			}
 		}
-		if s.chunkAwaitingLogLines != nil && (ended || s.chunkAwaitingLogLines.PrecedingLogSeq <= s.logTailer.lastSentSeq || s.logPollsWhileChunkWaits > 1) {
+		linesOverdue := ended || s.logPollsWhileChunkWaits > 1
+		if held := s.chunkAwaitingLogLines; held != nil && (linesOverdue || held.PrecedingLogSeq <= s.lastSentSeq) {
 			err = s.sendChunk(s.chunkAwaitingLogLines)
 			s.chunkAwaitingLogLines, s.logPollsWhileChunkWaits = nil, 0
 			continue
@@ -262,15 +228,15 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job, keepAlive <
 				live = nil // the hub has closed, so continue with the stored log
 				continue
 			}
-			j, ended, err = s.logTailer.handleLiveUpdate(ctx, j, u)
+			j, ended, err = s.handleLiveUpdate(ctx, j, u)
 		case <-s.jobWatcher.WakeCh:
-			if j, ended, err = s.logTailer.catchUpFromStoredLog(ctx); err == nil && !ended {
+			if j, ended, err = s.catchUpFromStoredLog(ctx); err == nil && !ended {
 				err = s.sendState(j)
 			}
 		case <-pollTicker.C:
 			s.logPollsWhileChunkWaits++
-			j, ended, err = s.logTailer.catchUpFromStoredLog(ctx)
-		case <-keepAlive:
+			j, ended, err = s.catchUpFromStoredLog(ctx)
+		case <-s.stream.KeepAliveDue:
 			err = s.stream.SendKeepAlive("")
 		}
 	}
@@ -286,7 +252,7 @@ func (s *jobStream) sendOrHoldChunk(parts chan *wire.Chunk, c *wire.Chunk, more 
 	if !more {
 		return nil, nil
 	}
-	if c.PrecedingLogSeq <= s.logTailer.lastSentSeq {
+	if c.PrecedingLogSeq <= s.lastSentSeq {
 		return parts, s.sendChunk(c)
 	}
 	s.chunkAwaitingLogLines, s.logPollsWhileChunkWaits = c, 0
@@ -299,12 +265,7 @@ func (s *jobStream) sendOrHoldChunk(parts chan *wire.Chunk, c *wire.Chunk, more 
 //
 // The caller must cancel recordedCtx when the job's record shows that the attempt has finished.
 func (h *Handler) fetchOutput(ctx, recordedCtx context.Context, j *model.Job, number int, opts agentconn.OutputOptions, parts chan<- *wire.Chunk) {
-	var at job.Attempt
-	for i := range j.Attempts {
-		if j.Attempts[i].Number == number {
-			at = j.Attempts[i]
-		}
-	}
+	at := attemptOf(j, number)
 	if opts.Fence, opts.AttemptEnded = at.Fence, at.FinishedAt != 0; at.Fence == 0 {
 		return // the attempt has been dropped from the job's history
 	}
@@ -312,25 +273,22 @@ func (h *Handler) fetchOutput(ctx, recordedCtx context.Context, j *model.Job, nu
 		return // the attempt ran in another cluster, so buffered output with its token is not its own
 	}
 	for retries := 0; ctx.Err() == nil; {
-		if a, err := h.Machine.Agent(model.KeyOf(j.Namespace, at.Agent)); err == nil && a.Node != "" && (!opts.AttemptEnded || at.FinishedAt != 0) {
+		endedMeanwhile := opts.AttemptEnded && at.FinishedAt == 0
+		if a, err := h.Machine.Agent(model.KeyOf(j.Namespace, at.Agent)); err == nil && a.Node != "" && !endedMeanwhile {
 			at.Node = a.Node
 		}
 		err := h.fetchOutputFromNode(ctx, recordedCtx, at.Node, &opts, parts)
-		e, _ := errors.AsType[*job.Error](err)
-		if err == nil || opts.AttemptEnded && (retries == maxOutputRetries || e == nil || e.Code != "too_many_streams") {
+		switch e, _ := errors.AsType[*job.Error](err); {
+		case err == nil:
 			return
+		case !opts.AttemptEnded:
+			opts.AttemptEnded = !ctxutil.Sleep(recordedCtx, outputRetryInterval)
+		case retries == maxOutputRetries, e == nil, e.Code != "too_many_streams":
+			return
+		default:
+			retries++
+			ctxutil.Sleep(ctx, outputRetryInterval)
 		}
-		next := recordedCtx
-		if opts.AttemptEnded {
-			next, retries = ctx, retries+1
-		}
-		retryTimer := time.NewTimer(outputRetryInterval)
-		select {
-		case <-next.Done():
-			opts.AttemptEnded = true
-		case <-retryTimer.C:
-		}
-		retryTimer.Stop()
 	}
 }
 
@@ -381,34 +339,13 @@ func (s *jobStream) sendProgress(p *job.Progress) error {
 	return s.sendEvent("progress", &api.JobPart{Progress: p})
 }
 
-// reportMissingOutputTail notifies the client if it has missed the end of the attempt's output.
-// That is the case if the attempt's recorded output size is greater than the stream's offset.
-func (s *jobStream) reportMissingOutputTail(j *model.Job) error {
-	i := slices.IndexFunc(j.Attempts, func(at job.Attempt) bool { return at.Number == s.logTailer.currentAttempt })
-	if i < 0 || j.Attempts[i].OutputBytes <= s.outputOffset {
-		return nil
-	}
-	if s.stream.MediaType == rest.MediaBinary {
-		return errOutputGap
-	}
-	missing := j.Attempts[i].OutputBytes - s.outputOffset
-	s.outputOffset = j.Attempts[i].OutputBytes
-	return s.sendEvent("missing", &api.JobPart{Missing: missing})
-}
-
 // sendChunk sends an output chunk. If there is a gap before the chunk, it reports the gap first.
 func (s *jobStream) sendChunk(c *wire.Chunk) error {
 	missing := c.OutputOffset - s.outputOffset
-	s.outputOffset = c.OutputOffset
-	if missing > 0 {
-		if s.stream.MediaType == rest.MediaBinary {
-			return errOutputGap
-		}
-		if err := s.sendEvent("missing", &api.JobPart{Missing: missing}); err != nil {
-			return err
-		}
+	if err := s.reportMissing(missing); err != nil {
+		return err
 	}
-	s.outputOffset += c.OutputLength()
+	s.outputOffset = c.OutputOffset + c.OutputLength()
 	if s.stream.MediaType == rest.MediaBinary {
 		return s.stream.WriteOutputChunk(c)
 	}
@@ -419,6 +356,18 @@ func (s *jobStream) sendEvent(name string, p *api.JobPart) error {
 	if s.stream.MediaType == rest.MediaBinary {
 		return nil
 	}
-	p.ID, p.Attempt = s.lastEventID(), s.logTailer.currentAttempt
+	p.ID, p.Attempt = s.lastEventID(), s.currentAttempt
 	return s.stream.WriteEvent(p.ID, name, p)
+}
+
+// reportMissing notifies the client of a gap in the output, unless its size in bytes is not positive.
+func (s *jobStream) reportMissing(size int64) error {
+	switch {
+	case size <= 0:
+		return nil
+	case s.stream.MediaType == rest.MediaBinary:
+		return errOutputGap
+	}
+	s.outputOffset += size
+	return s.sendEvent("missing", &api.JobPart{Missing: size})
 }

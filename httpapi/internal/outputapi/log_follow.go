@@ -3,6 +3,8 @@ package outputapi
 import (
 	"context"
 	"errors"
+	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -52,36 +54,26 @@ type logSink interface {
 
 // followLog streams log lines until the job finishes.
 func (h *Handler) followLog(x *rest.Exchange, format string, req logRequest) error {
-	ctx, stop, err := h.AwaitOutcome(x.Context(), x)
-	if err != nil {
-		return err
-	}
-	defer stop()
 	// Subscribe to live lines before reading the stored log. In the opposite order, a line that is
 	// logged between the two steps could be missed.
 	live := h.Hub.SubscribeLog(req.jobID)
 	defer live.Close()
 	watch := h.NewWatcher(req.jobID, false)
 	defer watch.Close()
-	s := rest.NewStream(x, format)
-	if s == nil {
+	return h.FollowJob(x, format, func(ctx context.Context, s *rest.Stream) error {
+		t := &logTailer{h: h, sink: httpLogSink{s}, jobID: req.jobID, currentAttempt: req.attempt, lastSentSeq: req.afterSeq, initialTailLineCount: req.tailLineCount}
+		if req.singleAttempt {
+			t.onlyAttempt = req.attempt
+		}
+		if err := t.run(ctx, s, live.C, watch.WakeCh); !errors.Is(err, job.ErrJobNotFound) {
+			return err
+		}
 		return nil
-	}
-	h.AbortStreamOnRestore(s)
-	s.WriteReconnectDelay()
-	t := &logTailer{h: h, sink: httpLogSink{s}, jobID: req.jobID, currentAttempt: req.attempt, lastSentSeq: req.afterSeq, initialTailLineCount: req.tailLineCount}
-	if req.singleAttempt {
-		t.onlyAttempt = req.attempt
-	}
-	if err := t.run(ctx, s, live.C, watch.WakeCh); err != nil && (!errors.Is(err, job.ErrJobNotFound) || s.ClusterRestored()) {
-		s.EndWithError(ctx, err)
-	}
-	return nil
+	})
 }
 
 func (t *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentconn.LogUpdate, wake <-chan struct{}) error {
-	keepAlive, pollTicker := rest.NewKeepAliveTicker(), time.NewTicker(storedLogPollInterval)
-	defer keepAlive.Stop()
+	pollTicker := time.NewTicker(storedLogPollInterval)
 	defer pollTicker.Stop()
 	j, finished, err := t.catchUpFromStoredLog(ctx)
 	for err == nil && !finished {
@@ -101,19 +93,14 @@ func (t *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentco
 			j, finished, err = t.catchUpFromStoredLog(ctx)
 		case <-pollTicker.C:
 			j, finished, err = t.catchUpFromStoredLog(ctx)
-		case <-keepAlive.C:
+		case <-s.KeepAliveDue:
 			err = s.SendKeepAlive("")
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if s.MediaType == rest.MediaSSE {
-		if err := s.WriteEvent("", "end", jobEndEvent{t.jobID, j.State}); err != nil {
-			return err
-		}
-	}
-	return s.Flush()
+	return s.WriteSSE("end", jobEndEvent{t.jobID, j.State})
 }
 
 // catchUpFromStoredLog sends the stored lines that have not been sent yet, and reports whether the
@@ -140,8 +127,8 @@ func (t *logTailer) catchUpFromStoredLog(ctx context.Context) (j *model.Job, fin
 	if err := t.sendContiguousLines(); err != nil {
 		return j, false, err
 	}
-	finished = j.State.Terminal() || t.onlyAttempt != 0 && (t.onlyAttempt < newest || attemptFinished(j, t.onlyAttempt))
-	return minimalJobCopy(j), finished, nil
+	finished = t.onlyAttempt != 0 && (t.onlyAttempt < newest || attemptOf(j, t.onlyAttempt).FinishedAt != 0)
+	return minimalJobCopy(j), finished || j.State.Terminal(), nil
 }
 
 // minimalJobCopy returns a copy of j without the large fields, such as the payload. A stream can
@@ -155,32 +142,11 @@ func minimalJobCopy(j *model.Job) *model.Job {
 	return skeleton
 }
 
-func attemptFinished(j *model.Job, number int) bool {
-	for i := range j.Attempts {
-		if j.Attempts[i].Number == number {
-			return j.Attempts[i].FinishedAt != 0
-		}
-	}
-	return true // the attempt is too old to be in the job's history, so it has finished
-}
-
 // sendStoredLines sends the stored lines of the current attempt, one page at a time.
 func (t *logTailer) sendStoredLines(ctx context.Context, j *model.Job) error {
-	for {
-		page, err := t.h.readLogPage(ctx, j, logRequest{jobID: t.jobID, attempt: t.currentAttempt, afterSeq: t.lastSentSeq, tailLineCount: t.initialTailLineCount, maxLines: 1000}, logStreamPageBytes)
-		if err != nil {
-			return err
-		}
-		t.initialTailLineCount = 0
-		for _, l := range page.Lines {
-			if err := t.sendLine(l); err != nil {
-				return err
-			}
-		}
-		if page.NextAfter == 0 {
-			return nil
-		}
-	}
+	req := logRequest{attempt: t.currentAttempt, afterSeq: t.lastSentSeq, tailLineCount: t.initialTailLineCount, maxLines: math.MaxInt}
+	t.initialTailLineCount = 0
+	return t.h.eachStoredLine(ctx, j, req, t.sendLine)
 }
 
 // handleLiveUpdate sends the log lines and progress in an update from the hub. If earlier lines are
@@ -276,18 +242,15 @@ type httpLogSink struct{ *rest.Stream }
 // sendLine writes a log line. In a server-sent event stream, it first writes a gap event if earlier
 // lines were dropped.
 func (s httpLogSink) sendLine(l api.LogLine) error {
-	if gap := l.GapBefore(); gap != nil && s.MediaType == rest.MediaSSE {
-		if err := s.WriteEvent("", "gap", gap); err != nil {
+	if gap := l.GapBefore(); gap != nil {
+		if err := s.WriteSSE("gap", gap); err != nil {
 			return err
 		}
 	}
-	return s.WriteEvent(logLineEventID(l)+s.EventIDSuffix, "log", l)
+	return s.WriteEvent(fmt.Sprintf("%d.%d%s", l.Attempt, l.Seq, s.EventIDSuffix), "log", l)
 }
 
 // sendProgress writes a progress event. Only server-sent event streams include progress.
 func (s httpLogSink) sendProgress(p *job.Progress) error {
-	if s.MediaType != rest.MediaSSE {
-		return nil
-	}
-	return s.WriteEvent("", "progress", p)
+	return s.WriteSSE("progress", p)
 }

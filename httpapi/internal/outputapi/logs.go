@@ -1,10 +1,12 @@
 package outputapi
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"net/http"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -37,8 +39,8 @@ type Handler struct {
 }
 
 func (h *Handler) logRoutes() []rest.Route {
-	follow := rest.Param{Name: "follow", Kind: "boolean", Doc: "Keep the stream open until the job finishes. Defaults to true for text/event-stream and to false otherwise."}
-	resume := rest.Param{Name: "Last-Event-ID", In: "header", Kind: "string", Doc: "Resume a stream after the event with this ID."}
+	follow := rest.Param{Name: "follow", Kind: "boolean", NoDefault: true, Doc: "Keep the stream open until the job finishes. Defaults to true for text/event-stream and to false otherwise."}
+	resume := rest.Param{Name: "Last-Event-ID", In: "header", Doc: "Resume a stream after the event with this ID."}
 	return []rest.Route{
 		h.jobStreamRoute(),
 		{
@@ -109,45 +111,32 @@ type logRequest struct {
 }
 
 func (h *Handler) getLogs(x *rest.Exchange) error {
-	format, err := x.Negotiate(rest.MediaJSON, rest.MediaSSE, rest.MediaNDJSON, rest.MediaText)
+	q := x.Query
+	format, follow, err := x.NegotiateFollow(rest.MediaSSE, rest.MediaNDJSON, rest.MediaText)
 	if err != nil {
 		return err
 	}
 	req := logRequest{
 		jobID:         x.ID,
-		attempt:       int(x.Query.Integer("attempt", 0, 1, math.MaxInt32)),
-		afterSeq:      x.Query.Integer("after", 0, 0, math.MaxInt64),
-		beforeSeq:     x.Query.Integer("before", 0, 1, math.MaxInt64),
-		tailLineCount: int(x.Query.Integer("tail", 0, 1, maxLogLinesPerResponse)),
-		maxLines:      int(x.Query.Integer("limit", 1000, 1, maxLogLinesPerResponse)),
+		attempt:       int(q.Integer("attempt", 0, 1, math.MaxInt32)),
+		afterSeq:      q.Integer("after", 0, 0, math.MaxInt64),
+		beforeSeq:     q.Integer("before", 0, 1, math.MaxInt64),
+		tailLineCount: int(q.Integer("tail", 0, 1, maxLogLinesPerResponse)),
+		maxLines:      int(q.Integer("limit", 1000, 1, maxLogLinesPerResponse)),
 	}
 	req.singleAttempt = req.attempt != 0
-	follow := x.Query.Boolean("follow", format == rest.MediaSSE)
-	if follow && format == rest.MediaJSON {
-		x.Query.AddErrorf("invalid_value", "follow", "requires Accept: %s, %s or %s", rest.MediaSSE, rest.MediaNDJSON, rest.MediaText)
-	}
-	if _, ok := x.Query.Values["limit"]; ok && follow {
-		x.Query.AddErrorf("invalid_value", "limit", "cannot be combined with follow")
-	}
 	if req.beforeSeq > 0 && follow {
-		x.Query.AddErrorf("invalid_value", "before", "cannot be combined with follow")
+		q.AddErrorf("invalid_value", "before", "cannot be combined with follow")
 	}
-	if text := x.Request.Header.Get("Last-Event-ID"); text != "" {
-		text, err := h.CutRestoreIndexSuffix(text)
-		if err != nil {
-			return err
-		}
-		attempt, after, err := parseLogLineEventID(text)
-		if err != nil {
-			return err
-		}
-		if req.singleAttempt && attempt != req.attempt {
+	resume, err := h.resumePosition(x, "1.42")
+	if err := cmp.Or(err, q.Err()); err != nil {
+		return err
+	}
+	if len(resume) > 0 {
+		if req.singleAttempt && int(resume[0]) != req.attempt {
 			return rest.InvalidHeader("Last-Event-ID", "belongs to a different attempt than the one in the \"attempt\" query parameter; omit the header or the parameter")
 		}
-		req.attempt, req.afterSeq, req.tailLineCount = attempt, after, 0
-	}
-	if err := x.Query.Err(); err != nil {
-		return err
+		req.attempt, req.afterSeq, req.tailLineCount = int(resume[0]), resume[1], 0
 	}
 	j, err := h.FindJob(x, x.ID)
 	if err != nil {
@@ -156,8 +145,8 @@ func (h *Handler) getLogs(x *rest.Exchange) error {
 	if j.Trimmed && !follow { // a client that follows the log still needs the job's final state
 		return errJobTrimmed(x.ID, "log")
 	}
-	if req.attempt > j.LatestAttemptNumber() {
-		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; the number of attempts so far is %d", x.ID, req.attempt, j.LatestAttemptNumber())
+	if err := checkAttemptExists(j, req.attempt); err != nil {
+		return err
 	}
 	if follow {
 		return h.followLog(x, format, req)
@@ -174,60 +163,19 @@ func (h *Handler) getLogs(x *rest.Exchange) error {
 
 // streamStoredLog sends up to req.maxLines stored lines, reading one small page at a time.
 func (h *Handler) streamStoredLog(x *rest.Exchange, format string, j *model.Job, req logRequest) error {
-	ctx, stop, err := x.RegisterLongRequest(x.Context())
+	ctx, stop, err := x.RegisterLongRequest()
 	if err != nil {
 		return err
 	}
 	defer stop()
-	page, err := h.readLogPage(ctx, j, req, logStreamPageBytes)
-	if err != nil {
-		return err
-	}
-	s := rest.NewStream(x, format)
-	if s == nil {
-		return nil
-	}
-	h.AbortStreamOnRestore(s)
-	for {
-		for _, l := range page.Lines {
-			if err := (httpLogSink{s}).sendLine(l); err != nil {
-				s.EndWithError(ctx, err)
-				return nil
-			}
-		}
-		req.afterSeq, req.tailLineCount, req.maxLines = page.NextAfter, 0, req.maxLines-len(page.Lines)
-		if req.afterSeq == 0 || req.maxLines == 0 {
-			break
-		}
-		if page, err = h.readLogPage(ctx, j, req, logStreamPageBytes); err != nil {
-			s.EndWithError(ctx, err)
-			return nil
-		}
-	}
-	if format == rest.MediaSSE {
-		if err := s.WriteEvent("", "end", jobEndEvent{j.ID, j.State}); err != nil {
+	x.Stream(ctx, format, func(s *rest.Stream) error {
+		h.AbortStreamOnRestore(s)
+		if err := h.eachStoredLine(ctx, j, req, httpLogSink{s}.sendLine); err != nil {
 			return err
 		}
-	}
-	if err := s.Flush(); err != nil {
-		s.EndWithError(ctx, err)
-	}
+		return s.WriteSSE("end", jobEndEvent{j.ID, j.State})
+	})
 	return nil
-}
-
-// logLineEventID returns the event ID of a line, in the form "attempt.seq".
-func logLineEventID(l api.LogLine) string {
-	return strconv.Itoa(l.Attempt) + "." + strconv.FormatInt(l.Seq, 10)
-}
-
-func parseLogLineEventID(text string) (attempt int, seq int64, err error) {
-	before, after, _ := strings.Cut(text, ".")
-	attempt, err1 := strconv.Atoi(before)
-	seq, err2 := strconv.ParseInt(after, 10, 64)
-	if err1 != nil || err2 != nil || attempt < 0 || seq < 0 {
-		return 0, 0, rest.InvalidHeader("Last-Event-ID", "must be an event ID from this stream, such as 1.42")
-	}
-	return attempt, seq, nil
 }
 
 // logStreamPageBytes is how much log text a stream reads at a time.
@@ -274,3 +222,58 @@ func (h *Handler) readLogPage(ctx context.Context, j *model.Job, req logRequest,
 
 // Routes returns the routes of this package, which are part of the jobs resource.
 func (h *Handler) Routes() []rest.Route { return append(h.logRoutes(), h.blobRoutes()...) }
+
+// resumePosition returns the numbers in the Last-Event-ID header, which must have the form of the example.
+// It returns none if the header is absent.
+func (h *Handler) resumePosition(x *rest.Exchange, example string) (numbers []int64, err error) {
+	text := x.Request.Header.Get("Last-Event-ID")
+	if text == "" {
+		return numbers, nil
+	}
+	if text, err = h.CutRestoreIndexSuffix(text); err != nil {
+		return nil, err
+	}
+	for part := range strings.SplitSeq(text, ".") {
+		n, err := strconv.ParseInt(part, 10, 64)
+		if err != nil || n < 0 || strings.Count(text, ".") != strings.Count(example, ".") {
+			return nil, rest.InvalidHeader("Last-Event-ID", "must be an event ID from this stream, such as "+example)
+		}
+		numbers = append(numbers, n)
+	}
+	return numbers, nil
+}
+
+func checkAttemptExists(j *model.Job, number int) error {
+	if latest := j.LatestAttemptNumber(); number > latest {
+		return job.Errorf(job.NotFound, "attempt_not_found", "job %d has no attempt %d; the number of attempts so far is %d", j.ID, number, latest)
+	}
+	return nil
+}
+
+// attemptOf returns the attempt with the given number, or the zero value if the job's history lacks it.
+func attemptOf(j *model.Job, number int) job.Attempt {
+	if i := slices.IndexFunc(j.Attempts, func(at job.Attempt) bool { return at.Number == number }); i >= 0 {
+		return j.Attempts[i]
+	}
+	return job.Attempt{}
+}
+
+// eachStoredLine calls send for up to req.maxLines lines of one attempt. It reads one small page at a time.
+func (h *Handler) eachStoredLine(ctx context.Context, j *model.Job, req logRequest, send func(api.LogLine) error) error {
+	for remaining := req.maxLines; ; {
+		req.maxLines = min(remaining, 1000)
+		page, err := h.readLogPage(ctx, j, req, logStreamPageBytes)
+		if err != nil {
+			return err
+		}
+		for _, l := range page.Lines {
+			if err := send(l); err != nil {
+				return err
+			}
+		}
+		if remaining -= len(page.Lines); remaining == 0 || page.NextAfter == 0 {
+			return nil
+		}
+		req.afterSeq, req.tailLineCount = page.NextAfter, 0
+	}
+}

@@ -34,73 +34,63 @@ const maxTenantsInResponse = 100
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "queues", Doc: "Inspect, pause and resume queues.",
-		Routes: append(h.queueRoutes(), h.queueRetentionRoutes()...),
-	}
-}
-
-func (h *Handler) queueRoutes() []rest.Route {
-	return []rest.Route{
-		{
-			Pattern: "GET /v1/queues", OperationID: "listQueues", Permission: access.View,
-			Summary:     "List queues",
-			Returns:     "All queues with their job counts, sorted by name.",
-			CurlExample: `$ORRERY/v1/queues`,
-			Handler:     rest.Out(h.listQueues),
-		},
-		{
-			Pattern: "GET /v1/queues/{name}", OperationID: "getQueue", Permission: access.View,
-			Summary:     "Get a queue",
-			Returns:     "The queue.",
-			CurlExample: `$ORRERY/v1/queues/default`,
-			Handler:     rest.Out(h.getQueue),
-		},
-		{
-			Pattern: "POST /v1/queues/{name}/pause", OperationID: "pauseQueue", Permission: access.Operate,
-			Summary: "Pause a queue",
-			Description: "Stops dispatching the queue's jobs until you resume it or the pause expires. Running jobs continue. " +
-				"You can pause a queue that does not exist yet. If the queue is already paused, the request replaces the reason and expiry.",
-			BodyOptional: true,
-			Returns:      "The queue.",
-			CurlExample:  `$ORRERY/v1/queues/default/pause --json '{"reason":"maintenance","for":"2h"}'`,
-			Handler:      backend.Pause(h.Backend, h.setQueuePaused),
-		},
-		{
-			Pattern: "POST /v1/queues/{name}/resume", OperationID: "resumeQueue", Permission: access.Operate,
-			Summary:     "Resume a queue",
-			Returns:     "The queue.",
-			CurlExample: `-X POST $ORRERY/v1/queues/default/resume`,
-			Handler:     backend.Resume(h.setQueuePaused),
-		},
-		{
-			Pattern: "DELETE /v1/queues/{name}", OperationID: "deleteQueue", Permission: access.Operate,
-			Summary: "Delete an empty queue",
-			Description: "A queue is empty when all of its jobs have finished and none is in the dead-letter queue. Completed, cancelled and expired " +
-				"jobs remain until their retention ends. Deleting a queue removes it from lists and metrics and clears its pause. " +
-				"The queue is created again when a client or a schedule submits a job to it.",
-			Returns:       "The queue was deleted.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `-X DELETE $ORRERY/v1/queues/default`,
-			Handler:       rest.Do(h.deleteQueue),
+		Routes: []rest.Route{
+			{
+				Pattern: "GET /v1/queues", OperationID: "listQueues", Permission: access.View,
+				Summary:     "List queues",
+				Returns:     "All queues with their job counts, sorted by name.",
+				CurlExample: `$ORRERY/v1/queues`,
+				Handler:     rest.Out(h.listQueues),
+			},
+			{
+				Pattern: "GET /v1/queues/{name}", OperationID: "getQueue", Permission: access.View,
+				Summary:     "Get a queue",
+				Returns:     "The queue.",
+				CurlExample: `$ORRERY/v1/queues/default`,
+				Handler:     rest.Out(h.getQueue),
+			},
+			{
+				Pattern: "POST /v1/queues/{name}/pause", OperationID: "pauseQueue", Permission: access.Operate,
+				Summary: "Pause a queue",
+				Description: "Stops dispatching the queue's jobs until you resume it or the pause expires. Running jobs continue. " +
+					"You can pause a queue that does not exist yet. If the queue is already paused, the request replaces the reason and expiry.",
+				BodyOptional: true,
+				Returns:      "The queue.",
+				CurlExample:  `$ORRERY/v1/queues/default/pause --json '{"reason":"maintenance","for":"2h"}'`,
+				Handler:      backend.Pause(h.Backend, h.setQueuePaused),
+			},
+			{
+				Pattern: "POST /v1/queues/{name}/resume", OperationID: "resumeQueue", Permission: access.Operate,
+				Summary:     "Resume a queue",
+				Returns:     "The queue.",
+				CurlExample: `-X POST $ORRERY/v1/queues/default/resume`,
+				Handler:     backend.Resume(h.setQueuePaused),
+			},
+			{
+				Pattern: "DELETE /v1/queues/{name}", OperationID: "deleteQueue", Permission: access.Operate,
+				Summary: "Delete an empty queue",
+				Description: "A queue is empty when all of its jobs have finished and none is in the dead-letter queue. Completed, cancelled and expired " +
+					"jobs remain until their retention ends. Deleting a queue removes it from lists and metrics and clears its pause. " +
+					"The queue is created again when a client or a schedule submits a job to it.",
+				Returns:       "The queue was deleted.",
+				ErrorStatuses: []int{http.StatusConflict},
+				CurlExample:   `-X DELETE $ORRERY/v1/queues/default`,
+				Handler:       rest.Do(h.deleteQueue),
+			},
+			{
+				Pattern: "PUT /v1/queues/{name}/retention", OperationID: "setQueueRetention", Permission: access.Operate,
+				Summary:     "Set a queue's retention policy",
+				Description: rest.RetentionDoc,
+				Returns:     "The updated queue.",
+				CurlExample: `-X PUT $ORRERY/v1/queues/default/retention --json '{"completed":"1h","failed":"90d"}'`,
+				Handler:     rest.InOut(h.setQueueRetention),
+			},
 		},
 	}
 }
 
 func queueView(info *record.QueueInfo) api.Queue {
 	return api.Queue{Queue: *info.Queue.Public(), Counts: stateCountsToMap(&info.CountsByState)}
-}
-
-// queueDetailView returns the API form of a queue, including its job types, tenants and throughput.
-func (h *Handler) queueDetailView(ctx context.Context, info *record.QueueInfo) (api.Queue, error) {
-	q := queueView(info)
-	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
-	q.OldestWaitingAt = finder.oldestReadyTimeInQueue(ctx, info)
-	types := slices.DeleteFunc(h.Machine.JobCountsByQueueAndType(info.Namespace), func(c record.JobTypeCounts) bool { return c.Queue != info.Name })
-	q.Types, q.OmittedTypeCount, q.QueueActivity = h.typeStats(ctx, types, finder, q.QueueActivity)
-	// Tenant data comes from the leader, so it is omitted if there is no leader.
-	if tenants, all, err := h.Scheduler.Tenants(ctx, model.KeyOf(info.Namespace, info.Name), maxTenantsInResponse); err == nil {
-		q.Tenants, q.OmittedTenantCount = tenants, all-len(tenants)
-	}
-	return q, finder.firstErr
 }
 
 func (h *Handler) listQueues(x *rest.Exchange) (*api.QueueList, error) {
@@ -126,10 +116,7 @@ func (h *Handler) listQueues(x *rest.Exchange) (*api.QueueList, error) {
 		one.OldestWaitingAt = finder.oldestReadyTimeInQueue(x.Context(), &info)
 		list.Queues = append(list.Queues, one)
 	}
-	if finder.firstErr != nil {
-		return nil, finder.firstErr
-	}
-	return &list, nil
+	return &list, finder.firstErr
 }
 
 func (h *Handler) getQueue(x *rest.Exchange) (*api.Queue, error) {
@@ -137,23 +124,19 @@ func (h *Handler) getQueue(x *rest.Exchange) (*api.Queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	view, err := h.queueDetailView(x.Context(), &info)
-	return &view, err
+	q, finder := queueView(&info), &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
+	q.OldestWaitingAt = finder.oldestReadyTimeInQueue(x.Context(), &info)
+	types := slices.DeleteFunc(h.Machine.JobCountsByQueueAndType(x.Namespace), func(c record.JobTypeCounts) bool { return c.Queue != x.Name })
+	q.Types, q.OmittedTypeCount, q.QueueActivity = h.typeStats(x.Context(), types, finder, q.QueueActivity)
+	// Tenant data comes from the leader, so it is omitted if there is no leader.
+	if tenants, all, err := h.Scheduler.Tenants(x.Context(), x.Key(), maxTenantsInResponse); err == nil {
+		q.Tenants, q.OmittedTenantCount = tenants, all-len(tenants)
+	}
+	return &q, finder.firstErr
 }
 
 func (h *Handler) deleteQueue(x *rest.Exchange) error {
 	return h.Commit(x, &command.DeleteQueue{Queue: x.Name}, nil)
-}
-
-func (h *Handler) queueRetentionRoutes() []rest.Route {
-	return []rest.Route{{
-		Pattern: "PUT /v1/queues/{name}/retention", OperationID: "setQueueRetention", Permission: access.Operate,
-		Summary:     "Set a queue's retention policy",
-		Description: rest.RetentionDoc,
-		Returns:     "The updated queue.",
-		CurlExample: `-X PUT $ORRERY/v1/queues/default/retention --json '{"completed":"1h","failed":"90d"}'`,
-		Handler:     rest.InOut(h.setQueueRetention),
-	}}
 }
 
 func (h *Handler) setQueueRetention(x *rest.Exchange, body rest.Body[rest.RetentionSchema]) (*api.Queue, error) {

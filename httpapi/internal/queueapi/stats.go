@@ -79,10 +79,7 @@ func (h *Handler) getStats(x *rest.Exchange) (*api.Stats, error) {
 	// that case.
 	s.Uncounted = max(0, s.Uncounted)
 	s.Types, s.OmittedTypeCount, s.QueueActivity = h.typeStats(x.Context(), types, finder, s.QueueActivity)
-	if finder.firstErr != nil {
-		return nil, finder.firstErr
-	}
-	return &s, nil
+	return &s, finder.firstErr
 }
 
 // typeStats adds up the counters of each job type across queues. It returns three values:

@@ -13,7 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/token"
 )
 
-// AuditState is the part of a Exchange that the audit log uses.
+// AuditState is the part of an Exchange that the audit log uses.
 type AuditState struct {
 	// Action names the action of a request that has no Route. It defaults to the request's pattern.
 	Action string

@@ -18,10 +18,7 @@ func (x *Exchange) ServeContent(content io.ReadSeeker, description string, size 
 	to := &rangeErrorInterceptor{Exchange: x}
 	http.ServeContent(to, x.Request, "", time.Time{}, content)
 	if to.rangeUnsatisfiable {
-		return &HTTPError{
-			Cause:          job.Errorf(job.Invalid, "range_not_satisfiable", "the requested range is outside %s, which is %d bytes long", description, size),
-			StatusOverride: http.StatusRequestedRangeNotSatisfiable,
-		}
+		return WithStatus(http.StatusRequestedRangeNotSatisfiable, job.Errorf(job.Invalid, "range_not_satisfiable", "the requested range is outside %s, which is %d bytes long", description, size))
 	}
 	return nil
 }

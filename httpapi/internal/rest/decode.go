@@ -113,16 +113,12 @@ func (d *Decoder) ForEachFieldIndex(p FieldPath, raw []byte, names []string, set
 		return
 	}
 	var seen uint64
-	parent := ""
 	for key, value := range jsonscan.Members(raw) {
 		n := indexOfQuoted(names, key)
 		if n < 0 {
 			name, err := jsonscan.Unquote(key)
 			if n = slices.Index(names, name); n < 0 || err != nil {
-				if parent == "" {
-					parent = p.String()
-				}
-				d.AddErrorf("unknown_field", FieldAt(parent, name), "%s", d.unknownFieldMessage(name, names))
+				d.AddErrorf("unknown_field", FieldAt(p.String(), name), "%s", d.unknownFieldMessage(name, names))
 				continue
 			}
 		}

@@ -31,5 +31,6 @@ func (x *Exchange) drainBody() {
 
 // hasUnreadBody reports whether the client may still be sending a body that has not been read.
 func (x *Exchange) hasUnreadBody() bool {
-	return !x.BodyFullyRead && x.Request.Body != nil && x.Request.Body != http.NoBody && x.Request.Header.Get("Expect") == ""
+	hasBody := x.Request.Body != nil && x.Request.Body != http.NoBody
+	return hasBody && !x.BodyFullyRead && x.Request.Header.Get("Expect") == ""
 }

@@ -67,29 +67,16 @@ func statusForKind(k job.ErrorKind) int {
 	return http.StatusInternalServerError
 }
 
-// defaultHintForCode returns the hint for an error code from a lower layer, or "" if the code has
-// no hint. The hints are defined here because they mention API routes, which the lower layers must
-// not depend on.
-func defaultHintForCode(code string) string {
-	switch code {
-	case job.ErrJobNotFound.Code:
-		return "the job may be in another namespace, and finished jobs are deleted after their retention period; list jobs with GET /v1/jobs"
-	case job.ErrAgentNotFound.Code:
-		return "list agents with GET /v1/agents"
-	case job.ErrQueueNotFound.Code:
-		return "a queue is created when its first job is submitted; list queues with GET /v1/queues"
-	case job.ErrTypeNotFound.Code:
-		return "list defined job types with GET /v1/types; a type does not need a definition for its jobs to run"
-	case job.ErrScheduleNotFound.Code:
-		return "list schedules with GET /v1/schedules"
-	case job.ErrBatchNotFound.Code:
-		return "the batch may be in another namespace, and finished batches are deleted after their retention period; list batches with GET /v1/batches"
-	case job.ErrOperationNotFound.Code:
-		return "operations are deleted a week after they finish; list the remaining operations with GET /v1/operations"
-	case "events_trimmed":
-		return "resume with after=oldest, and fetch the jobs directly to recover the state that you missed"
-	}
-	return ""
+// defaultHints holds hints for the error codes of the lower layers, which must not mention API routes.
+var defaultHints = map[string]string{
+	job.ErrJobNotFound.Code:       "the job may be in another namespace, and finished jobs are deleted after their retention period; list jobs with GET /v1/jobs",
+	job.ErrAgentNotFound.Code:     "list agents with GET /v1/agents",
+	job.ErrQueueNotFound.Code:     "a queue is created when its first job is submitted; list queues with GET /v1/queues",
+	job.ErrTypeNotFound.Code:      "list defined job types with GET /v1/types; a type does not need a definition for its jobs to run",
+	job.ErrScheduleNotFound.Code:  "list schedules with GET /v1/schedules",
+	job.ErrBatchNotFound.Code:     "the batch may be in another namespace, and finished batches are deleted after their retention period; list batches with GET /v1/batches",
+	job.ErrOperationNotFound.Code: "operations are deleted a week after they finish; list the remaining operations with GET /v1/operations",
+	"events_trimmed":              "resume with after=oldest, and fetch the jobs directly to recover the state that you missed",
 }
 
 // BadRequest returns a 400 error.
@@ -154,10 +141,7 @@ func MethodNotAllowed(method, path, allow string) *HTTPError {
 }
 
 func errNotAcceptable(offers []string) *HTTPError {
-	return &HTTPError{
-		Cause:          job.Errorf(job.Invalid, "not_acceptable", "the response is not available in any media type that the Accept header allows").WithHint("available media types: %s", strings.Join(offers, ", ")),
-		StatusOverride: http.StatusNotAcceptable,
-	}
+	return WithStatus(http.StatusNotAcceptable, job.Errorf(job.Invalid, "not_acceptable", "the response is not available in any media type that the Accept header allows").WithHint("available media types: %s", strings.Join(offers, ", ")))
 }
 
 func errUnsupportedMediaType(got string, want []string) *HTTPError {
@@ -165,17 +149,11 @@ func errUnsupportedMediaType(got string, want []string) *HTTPError {
 	if got == "" {
 		detail = "the request has no Content-Type header"
 	}
-	return &HTTPError{
-		Cause:          job.Errorf(job.Invalid, "unsupported_media_type", "%s", detail).WithHint("send Content-Type: %s; with curl, use --json instead of -d", strings.Join(want, " or ")),
-		StatusOverride: http.StatusUnsupportedMediaType,
-	}
+	return WithStatus(http.StatusUnsupportedMediaType, job.Errorf(job.Invalid, "unsupported_media_type", "%s", detail).WithHint("send Content-Type: %s; with curl, use --json instead of -d", strings.Join(want, " or ")))
 }
 
 func errUnsupportedEncoding(got string) *HTTPError {
-	return &HTTPError{
-		Cause:          job.Errorf(job.Invalid, "unsupported_content_encoding", "unsupported Content-Encoding %s", textutil.Excerpt(got)).WithHint("send the body uncompressed, without a Content-Encoding header"),
-		StatusOverride: http.StatusUnsupportedMediaType,
-	}
+	return WithStatus(http.StatusUnsupportedMediaType, job.Errorf(job.Invalid, "unsupported_content_encoding", "unsupported Content-Encoding %s", textutil.Excerpt(got)).WithHint("send the body uncompressed, without a Content-Encoding header"))
 }
 
 // ProblemFromError converts err to a response body. It returns false if err is an internal error,
@@ -205,7 +183,7 @@ func ProblemFromError(err error) (*api.Problem, bool) {
 		p.Code = "error"
 	}
 	if p.Hint == "" {
-		p.Hint = defaultHintForCode(p.Code)
+		p.Hint = defaultHints[p.Code]
 	}
 	setTypeAndTitle(p)
 	return p, true
@@ -227,7 +205,7 @@ func (x *Exchange) logAndHideInternalError(ctx context.Context, err error, attrs
 	}
 	p.Detail = "internal error; for details, search the node's log for reference " + p.Reference
 	setTypeAndTitle(p)
-	x.server.log.ErrorContext(ctx, "request failed", append([]any{referenceAttr(p.Reference), obs.Err(err), traceparent.LogAttr(x.Traceparent)}, attrs...)...)
+	x.server.log.ErrorContext(ctx, "request failed", append([]any{slog.String("reference", p.Reference), obs.Err(err), traceparent.LogAttr(x.Traceparent)}, attrs...)...)
 	return p
 }
 
@@ -368,9 +346,12 @@ func MethodAttr(m string) slog.Attr { return slog.String("method", m) }
 // URLPathAttr returns the log attribute for a request path, without any token in the path.
 func URLPathAttr(p string) slog.Attr { return slog.String("url_path", AuditText(p)) }
 
-func referenceAttr(ref string) slog.Attr { return slog.String("reference", ref) }
-
 // InvalidField returns a 400 error for the single field at a JSON pointer.
 func InvalidField(code, pointer, detail string) *HTTPError {
 	return InvalidFields(code, []job.FieldError{{Pointer: pointer, Detail: detail}})
+}
+
+// WithStatus returns an error whose HTTP status does not follow from its kind.
+func WithStatus(status int, e *job.Error) *HTTPError {
+	return &HTTPError{Cause: e, StatusOverride: status}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -42,14 +43,17 @@ func (x *Exchange) Write304IfETagMatches(body []byte) bool {
 	return false
 }
 
+var etagPattern = regexp.MustCompile(`^"(0|[1-9]\d*)(-[^"]+)?"$`)
+
 // ParseETag returns the revision in an ETag and reports whether the ETag is well formed. The ETag
 // may omit the checksum that normally follows the revision.
 func ParseETag(tag string) (uint64, bool) {
-	text, quoted := strings.CutPrefix(tag, `"`)
-	text, closed := strings.CutSuffix(text, `"`)
-	text, sum, long := strings.Cut(text, "-")
-	rev, err := strconv.ParseUint(text, 10, 64)
-	return rev, quoted && closed && err == nil && (!long || sum != "") && text == strconv.FormatUint(rev, 10)
+	m := etagPattern.FindStringSubmatch(tag)
+	if m == nil {
+		return 0, false
+	}
+	rev, err := strconv.ParseUint(m[1], 10, 64)
+	return rev, err == nil
 }
 
 // NotModifiedResponse documents the 304 response of a GET route.
@@ -57,15 +61,15 @@ func NotModifiedResponse() ResponseSpec {
 	return ResponseSpec{Status: http.StatusNotModified, Doc: "The resource still matches the ETag in If-None-Match."}
 }
 
-var ifNoneMatchParam = Param{Name: "If-None-Match", In: "header", Kind: "string", Doc: "The ETag of a previous response. If the resource has not changed, the response is 304 with no body.", Example: `"7-1d2c3b4a"`}
+var ifNoneMatchParam = Param{Name: "If-None-Match", In: "header", Doc: "The ETag of a previous response. If the resource has not changed, the response is 304 with no body.", Example: `"7-1d2c3b4a"`}
 
 // IfMatchParam documents the If-Match header of a conditional write.
-var IfMatchParam = Param{Name: "If-Match", In: "header", Kind: "string", Example: `"1234"`,
+var IfMatchParam = Param{Name: "If-Match", In: "header", Example: `"1234"`,
 	Doc: "Apply the request only if the resource has this revision or version, taken from the ETag of an earlier response. * matches any revision. " +
 		"Otherwise the response is 412, and its ETag has the current revision."}
 
 // CreateOnlyParam lets a conditional write accept "If-None-Match: *".
-var CreateOnlyParam = Param{Name: "If-None-Match", In: "header", Kind: "string", Doc: "Set to * to create the resource only if it does not exist. Returns 412 if it exists.", Enum: []string{"*"}}
+var CreateOnlyParam = Param{Name: "If-None-Match", In: "header", Doc: "Set to * to create the resource only if it does not exist. Returns 412 if it exists.", Enum: []string{"*"}}
 
 var errInvalidIfMatch = InvalidHeader("If-Match", `must be * or a single ETag, such as "1234" (including the quotes)`)
 
@@ -83,7 +87,7 @@ func (x *Exchange) ParsePrecondition() (c command.Precondition, hasRevision bool
 	case c.MustNotExist:
 		err = InvalidHeader("If-None-Match", "must be *, which applies the request only if the resource does not exist")
 	case c.MustExist:
-		if c.ExpectedRev, hasRevision = ParseETag(tag); !hasRevision || len(match) > 1 {
+		if c.ExpectedRev, hasRevision = ParseETag(tag); !hasRevision {
 			err = errInvalidIfMatch
 		}
 	}

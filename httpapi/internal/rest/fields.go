@@ -18,13 +18,7 @@ type Field struct {
 type Fields []Field
 
 // Names returns the names of the fields, in order.
-func (fields Fields) Names() []string {
-	names := make([]string, len(fields))
-	for i, f := range fields {
-		names[i] = f.name
-	}
-	return names
-}
+func (fields Fields) Names() []string { return Views(fields, func(f Field) string { return f.name }) }
 
 // Object decodes a JSON object into fields. It records an error for unknown and duplicate fields.
 func (d *Decoder) Object(p FieldPath, raw []byte, fields Fields) {
@@ -104,4 +98,16 @@ func ReadOnlyFields(names ...string) (fields Fields) {
 		}))
 	}
 	return fields
+}
+
+// NameField returns a field for a string that job.ValidateName accepts.
+func NameField(name string, to *string) Field { return ValueField(name, to, (*Decoder).Name) }
+
+// DescriptionField returns the field "description".
+func DescriptionField(to *string) Field {
+	return FuncField("description", func(d *Decoder, p FieldPath, value []byte) {
+		if *to = d.String(p, value); len(*to) > job.MaxDescriptionBytes {
+			d.AddErrorf("invalid_value", p, "is %d bytes long; the limit is %d", len(*to), job.MaxDescriptionBytes)
+		}
+	})
 }

@@ -1,8 +1,10 @@
 package rest
 
 import (
+	"cmp"
 	"mime"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -25,31 +27,17 @@ func CheckContentType(r *http.Request, want ...string) (string, error) {
 	if e := r.Header.Get("Content-Encoding"); e != "" && e != "identity" {
 		return "", errUnsupportedEncoding(e)
 	}
-	for _, t := range want {
-		if got == t {
-			return t, nil
-		}
+	if slices.Contains(want, got) {
+		return got, nil
 	}
 	media, params, err := mime.ParseMediaType(got)
-	if err != nil {
-		return "", errUnsupportedMediaType(got, want)
-	}
-	if c := params["charset"]; c != "" && !strings.EqualFold(c, "utf-8") {
-		return "", errUnsupportedMediaType(got, want)
-	}
-	for _, t := range want {
-		if media == t {
-			return t, nil
-		}
-	}
 	if media == "application/ndjson" || media == "application/jsonl" {
-		for _, t := range want {
-			if t == MediaNDJSON {
-				return t, nil
-			}
-		}
+		media = MediaNDJSON
 	}
-	return "", errUnsupportedMediaType(got, want)
+	if err != nil || !slices.Contains(want, media) || !strings.EqualFold(cmp.Or(params["charset"], "utf-8"), "utf-8") {
+		return "", errUnsupportedMediaType(got, want)
+	}
+	return media, nil
 }
 
 // Negotiate returns the media type in offers that best matches the Accept header, or a 406

@@ -3,6 +3,7 @@ package rest
 import (
 	"fmt"
 	"net/url"
+	"strconv"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -23,13 +24,15 @@ const MaxUnindexedScanTime = 500 * time.Millisecond
 func pageParams() []Param {
 	return []Param{
 		{Name: "limit", Kind: "integer", DefaultValue: 50, Doc: "The maximum number of items to return, from 1 to 500. A page can have fewer items even if it is not the last page."},
-		{Name: "cursor", Kind: "string", Doc: "The next_cursor value from the previous page. Keep the filter parameters the same."},
+		{Name: "cursor", Doc: "The next_cursor value from the previous page. Keep the filter parameters the same."},
 	}
 }
 
-// PageRequest identifies a page of a list that is sorted by ID.
+// PageRequest identifies a page of a list.
 type PageRequest struct {
-	Limit       int
+	Limit int
+	// After is the last name on the previous page. AfterID is set if the list is sorted by ID.
+	After       string
 	AfterID     job.ID
 	CursorScope string
 }
@@ -37,13 +40,9 @@ type PageRequest struct {
 // ParsePage parses the limit and cursor parameters for the named list.
 func (q *Query) ParsePage(list string) PageRequest {
 	p := PageRequest{Limit: int(q.Integer("limit", 50, 1, MaxPageItems)), CursorScope: q.CursorScope(list)}
-	if text, ok := q.String("cursor"); ok {
-		id, valid := decodeIDCursor(text, p.CursorScope)
-		if !valid {
-			q.addInvalidCursorError()
-		}
-		p.AfterID = id
-	}
+	p.After = q.ParseNameCursor(p.CursorScope)
+	id, _ := strconv.ParseUint(p.After, 10, 63)
+	p.AfterID = job.ID(id)
 	return p
 }
 
@@ -64,44 +63,32 @@ func (q *Query) CursorScope(list string) string {
 
 // ParseNameCursor parses the cursor of a list that is sorted by name. It returns the last name on
 // the previous page, or "" if the request is for the first page.
-func (q *Query) ParseNameCursor(scope string) (after string) {
-	if text, ok := q.String("cursor"); ok {
-		if after, ok = decodeNameCursor(text, scope); !ok {
-			q.addInvalidCursorError()
-		}
+func (q *Query) ParseNameCursor(scope string) string {
+	text, given := q.String("cursor")
+	after, ok := decodeNameCursor(text, scope)
+	if given && !ok {
+		q.AddErrorf("invalid_cursor", "cursor", "is not valid for this list and these parameters; use the same parameters as for the previous page, or omit the cursor to start from the first page")
 	}
 	return after
 }
 
-// addInvalidCursorError records that the cursor does not belong to this list.
-func (q *Query) addInvalidCursorError() {
-	q.AddErrorf("invalid_cursor", "cursor", "is not valid for this list and these parameters; use the same parameters as for the previous page, or omit the cursor to start from the first page")
-}
-
-// LinkNextPage sets the Link header to the URL of the next page, and returns the cursor for that
-// page. The next page starts after the item with the given ID, so pass the ID of the current page's
-// last item.
+// LinkNextPage is like LinkNextNamePage, for a list sorted by ID. Zero means that there is no next page.
 func (x *Exchange) LinkNextPage(last job.ID, scope string) string {
-	cursor := encodeIDCursor(last, scope)
-	x.setNextLink(cursor)
-	return cursor
+	if last == 0 {
+		return ""
+	}
+	return x.LinkNextNamePage(last.String(), scope)
 }
 
-// LinkNextNamePage is like LinkNextPage, but for a list sorted by name.
+// LinkNextNamePage sets the Link header to the page that starts after the named item, and returns its cursor.
 func (x *Exchange) LinkNextNamePage(last, scope string) string {
-	cursor := EncodeNameCursor(last, scope)
-	x.setNextLink(cursor)
-	return cursor
-}
-
-// setNextLink sets the Link header to the page that starts at cursor.
-func (x *Exchange) setNextLink(cursor string) {
-	v := x.Request.URL.Query()
+	cursor, v := EncodeNameCursor(last, scope), x.Request.URL.Query()
 	v.Set("cursor", cursor)
 	if x.Namespace != "" {
 		v.Set("namespace", x.Namespace)
 	}
 	x.Header().Set("Link", "<"+x.Request.URL.EscapedPath()+"?"+v.Encode()+`>; rel="next"`)
+	return cursor
 }
 
 // SetSearchTiming reports the duration of a search in the Server-Timing header, so that polling
@@ -113,16 +100,15 @@ func SetSearchTiming(x *Exchange, start time.Time) {
 // List returns the requested page of a list of named resources, and the cursor of the next page. The rows
 // must be sorted by name. The function name also reports whether a row belongs in the list.
 func List[Row interface{ Msgsize() int }, View any](x *Exchange, list string, rows []Row, name func(Row) (string, bool), view func(Row) View) (page []View, next string) {
-	scope := x.Query.CursorScope(list)
-	limit, last := int(x.Query.Integer("limit", 50, 1, MaxPageItems)), x.Query.ParseNameCursor(scope)
-	page, size := []View{}, 0
+	p := x.Query.ParsePage(list)
+	page, last, size := []View{}, p.After, 0
 	for _, row := range rows {
 		n, listed := name(row)
 		if !listed || n <= last {
 			continue
 		}
-		if len(page) == limit || size >= MaxPageBytes {
-			return page, x.LinkNextNamePage(last, scope)
+		if len(page) == p.Limit || size >= MaxPageBytes {
+			return page, x.LinkNextNamePage(last, p.CursorScope)
 		}
 		page, last, size = append(page, view(row)), n, size+row.Msgsize()
 	}

@@ -1,7 +1,6 @@
 package rest
 
 import (
-	"iter"
 	"net/http"
 	"strconv"
 	"strings"
@@ -16,72 +15,41 @@ const MaxWait = 10 * time.Minute
 // WaitDuration returns the value of the "wait" parameter, capped at MaxWait. The parameter can be a
 // duration or a number of seconds.
 func (q *Query) WaitDuration() time.Duration {
-	v, ok := q.String("wait")
+	text, ok := q.String("wait")
 	if !ok {
 		return 0
 	}
-	if n, err := strconv.ParseUint(v, 10, 31); err == nil {
-		return min(time.Duration(n)*time.Second, MaxWait)
-	}
-	d, err := job.ParseDuration(v)
+	wait, err := parseWait(text)
 	if err != nil {
 		q.AddErrorf("invalid_value", "wait", "%v", err)
-		return 0
 	}
-	return min(d.Duration(), MaxWait)
+	return wait
 }
 
 // parsePreferWait parses "Prefer: wait=30". It ignores invalid values, as RFC 7240 requires.
 func parsePreferWait(r *http.Request) (time.Duration, bool) {
-	for name, value := range preferHeaderPairs(r) {
-		if !strings.EqualFold(name, "wait") {
-			continue
-		}
-		if n, err := strconv.ParseUint(value, 10, 31); err == nil {
-			return min(time.Duration(n)*time.Second, MaxWait), true
-		}
-		if d, err := job.ParseDuration(value); err == nil {
-			return min(d.Duration(), MaxWait), true
-		}
+	text, ok := preference(r, "wait")
+	if !ok {
+		return 0, false
 	}
-	return 0, false
+	wait, err := parseWait(text)
+	return wait, err == nil
 }
 
 // WantsRepresentation reports whether the request has "Prefer: return=representation".
 func WantsRepresentation(r *http.Request) bool {
-	for name, value := range preferHeaderPairs(r) {
-		if strings.EqualFold(name, "return") {
-			return strings.EqualFold(value, "representation")
-		}
-	}
-	return false
+	value, _ := preference(r, "return")
+	return strings.EqualFold(value, "representation")
 }
 
 // ApplyOmitPayload reports whether the request has "Prefer: omit-payload". If so, it adds that
 // preference to the Preference-Applied header.
 func (x *Exchange) ApplyOmitPayload() bool {
-	const preference = "omit-payload"
-	for name := range preferHeaderPairs(x.Request) {
-		if strings.EqualFold(name, preference) {
-			x.Header().Add("Preference-Applied", preference)
-			return true
-		}
+	_, ok := preference(x.Request, "omit-payload")
+	if ok {
+		x.Header().Add("Preference-Applied", "omit-payload")
 	}
-	return false
-}
-
-// preferHeaderPairs yields the names and values in the Prefer header (RFC 7240).
-func preferHeaderPairs(r *http.Request) iter.Seq2[string, string] {
-	return func(yield func(string, string) bool) {
-		for _, line := range r.Header["Prefer"] {
-			for part := range strings.FieldsFuncSeq(line, func(c rune) bool { return c == ',' || c == ';' }) {
-				name, value, _ := strings.Cut(strings.TrimSpace(part), "=")
-				if !yield(strings.TrimSpace(name), strings.Trim(strings.TrimSpace(value), `"`)) {
-					return
-				}
-			}
-		}
-	}
+	return ok
 }
 
 // RequestedWait returns how long a request wants to wait for a result. The "wait" query parameter
@@ -95,4 +63,28 @@ func (x *Exchange) RequestedWait() time.Duration {
 		x.Header().Set("Preference-Applied", "wait="+strconv.Itoa(int(wait/time.Second)))
 	}
 	return wait
+}
+
+// WaitParam and PreferWaitParam document the parameters that RequestedWait reads.
+var (
+	WaitParam       = Param{Name: "wait", Kind: "duration", Example: "30s", Doc: "How long to wait for the work to finish, up to 10m. If the wait times out, the response has the current state. By default, the request does not wait."}
+	PreferWaitParam = Param{Name: "Prefer", In: "header", Example: "wait=30", Doc: "An alternative to the wait parameter, in seconds. For example, wait=30 waits up to 30 seconds."}
+)
+
+// preference returns the value of a preference in the Prefer header (RFC 7240), and whether it is present.
+func preference(r *http.Request, want string) (string, bool) {
+	for part := range strings.FieldsFuncSeq(strings.Join(r.Header["Prefer"], ","), func(c rune) bool { return c == ',' || c == ';' }) {
+		if name, value, _ := strings.Cut(part, "="); strings.EqualFold(strings.TrimSpace(name), want) {
+			return strings.Trim(value, ` "`), true
+		}
+	}
+	return "", false
+}
+
+func parseWait(text string) (time.Duration, error) {
+	if n, err := strconv.ParseUint(text, 10, 31); err == nil {
+		return min(time.Duration(n)*time.Second, MaxWait), nil
+	}
+	d, err := job.ParseDuration(text)
+	return min(d.Duration(), MaxWait), err
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/textutil"
@@ -219,3 +220,40 @@ func ParseEnumListParam[S any, P EnumPtrConstraint[S]](q *Query, name string) (l
 	}
 	return list
 }
+
+// Duration returns a duration between minimum and maximum, inclusive, or fallback if the parameter is absent.
+func (q *Query) Duration(name string, fallback, minimum, maximum time.Duration) time.Duration {
+	text, ok := q.String(name)
+	d, err := job.ParseDuration(text)
+	if err == nil && d.Duration() >= minimum && d.Duration() <= maximum {
+		return d.Duration()
+	}
+	if ok {
+		q.AddErrorf("invalid_value", name, "is %q; it must be a duration from %s to %s", textutil.Excerpt(text), job.DurationOf(minimum), job.DurationOf(maximum))
+	}
+	return fallback
+}
+
+// Choice returns a parameter that must be one of the given values, or "" if it is absent.
+func (q *Query) Choice(name string, choices ...string) string {
+	text, ok := q.String(name)
+	if ok && !slices.Contains(choices, text) {
+		q.AddErrorf("invalid_value", name, "is %q; it must be %s", textutil.Excerpt(text), textutil.FormatChoices(choices))
+		return ""
+	}
+	return text
+}
+
+// Choices returns a list whose values must be known. The description is a phrase such as "a schedule state".
+func (q *Query) Choices(name, description string, known []string) []string {
+	list := q.List(name)
+	for _, v := range list {
+		if !slices.Contains(known, v) {
+			q.AddErrorf("invalid_value", name, "%s", ErrorTextWithSuggestion(&job.EnumError{Value: v, Description: description, Known: known}))
+		}
+	}
+	return list
+}
+
+// Allows reports whether a value passes a list filter. An empty list allows every value.
+func Allows[T comparable](list []T, v T) bool { return len(list) == 0 || slices.Contains(list, v) }

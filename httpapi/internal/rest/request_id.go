@@ -25,7 +25,7 @@ const MaxRequestIDBytes = 100
 // requestIDParam documents the request ID header.
 func requestIDParam() Param {
 	return Param{
-		Name: RequestIDHeader, In: "header", Kind: "string",
+		Name: RequestIDHeader, In: "header",
 		Doc: "A unique ID of up to 100 characters that makes the request safe to retry. If you repeat the request with the same ID on any node within " + command.RequestTTL.String() + " after the cluster recorded the ID, the request is not applied again, and you get the original result with Orrery-Replayed: true. " +
 			"Reusing the ID with a different method, path, query, precondition or body returns 422 (request_id_reused). " +
 			"If the cluster cannot store more IDs, requests with a new ID return 429 (request_ids_full).",
@@ -46,20 +46,21 @@ func requestID(r *http.Request) (string, error) {
 //
 // The digest ignores white space, the order of fields and the "wait" parameter.
 func (x *Exchange) RequestIDAndDigest() (*command.IdempotentRequest, error) {
-	id, err := requestID(x.Request)
+	r := x.Request
+	id, err := requestID(r)
 	if id == "" || err != nil {
 		return nil, err
 	}
 	query := ""
-	if x.Request.URL.RawQuery != "" {
-		q, _ := url.ParseQuery(x.Request.URL.RawQuery) // rest.ParseQuery has already rejected a malformed query
+	if r.URL.RawQuery != "" {
+		q, _ := url.ParseQuery(r.URL.RawQuery) // rest.ParseQuery has already rejected a malformed query
 		q.Del("wait")
 		q.Del("namespace") // request IDs are stored per namespace, so the digest can omit the namespace
 		query = q.Encode() // Encode sorts by key
 	}
-	parts := [][]byte{[]byte(x.Request.Method), []byte(x.Request.URL.Path), []byte(query), x.requestBodyDigest[:]}
+	parts := [][]byte{[]byte(r.Method), []byte(r.URL.Path), []byte(query), x.requestBodyDigest[:]}
 	for _, name := range [...]string{"Idempotency-Key", "If-Match", "If-None-Match"} {
-		if values := x.Request.Header[name]; len(values) > 0 {
+		if values := r.Header[name]; len(values) > 0 {
 			parts = append(parts, []byte(name), []byte(strings.Join(values, ",")))
 		}
 	}
@@ -95,12 +96,6 @@ func (x *Exchange) ReplaceBodyDigest(digest [sha256.Size]byte) { x.requestBodyDi
 
 // SetReplayedHeader marks the response as the stored result of an earlier request with the same ID.
 func (x *Exchange) SetReplayedHeader() { x.Header().Set(ReplayedRequestHeader, "true") }
-
-// NewCommandItem returns a command.Item that holds c and the request's ID and digest.
-func (x *Exchange) NewCommandItem(c command.Command) (command.Item, error) {
-	q, err := x.RequestIDAndDigest()
-	return command.Item{Request: q, Command: c}, err
-}
 
 // IsRequestIDError reports whether err means that the request ID was reused for a different
 // request, or that the cluster cannot store more request IDs. Such an error rejects a whole bulk

@@ -81,11 +81,13 @@ type Resource struct {
 // parameter.
 type Param struct {
 	Name, In, Doc string
-	// Kind is one of "string", "integer", "boolean", "moment" (a point in time), "duration" and
+	// Kind is "" for a string, or else one of "integer", "boolean", "moment" (a point in time), "duration" and
 	// "list".
-	Kind         string
-	Enum         []string
+	Kind string
+	Enum []string
+	// DefaultValue is false for a boolean, unless NoDefault is set.
 	DefaultValue any
+	NoDefault    bool
 	Example      any
 }
 
@@ -186,7 +188,7 @@ func FillPathParams(route, requestPath string) string {
 // consistencyParams documents the parameters with which every read selects how current its data must be.
 func consistencyParams() []Param {
 	return []Param{
-		{Name: "consistency", Kind: "string", Enum: []string{"stale", "linearizable"}, Doc: "By default, the response includes every write that any node acknowledged before the request, or else has the Orrery-Stale header. " +
+		{Name: "consistency", Enum: []string{"stale", "linearizable"}, Doc: "By default, the response includes every write that any node acknowledged before the request, or else has the Orrery-Stale header. " +
 			"With linearizable, the request fails instead of returning stale data. With stale, the node does not contact the leader."},
 		{Name: "min_index", Kind: "integer", Doc: "Wait until the node has applied this log index, usually the Orrery-Index header of an earlier response. " +
 			"Returns 503 (node_lagging) if the node does not catch up within 5 seconds."},
@@ -196,8 +198,8 @@ func consistencyParams() []Param {
 // namespaceParams returns the parameters that select the namespace of a request.
 func namespaceParams() []Param {
 	return []Param{
-		{Name: "namespace", Kind: "string", DefaultValue: job.DefaultNamespace, Doc: "The namespace that the request applies to. Resources in other namespaces are not accessible."},
-		{Name: job.NamespaceHeader, In: "header", Kind: "string", Doc: "An alternative to the namespace query parameter. If you set both, they must match."},
+		{Name: "namespace", DefaultValue: job.DefaultNamespace, Doc: "The namespace that the request applies to. Resources in other namespaces are not accessible."},
+		{Name: job.NamespaceHeader, In: "header", Doc: "An alternative to the namespace query parameter. If you set both, they must match."},
 	}
 }
 

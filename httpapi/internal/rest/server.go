@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math"
 	"net/http"
+	"sync"
 
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -19,28 +20,39 @@ type Server struct {
 
 	log          *slog.Logger
 	pageBuilders chan struct{} // holds one element for each request between StartPage and EndPage
-	longRequests longRequestRegistry
+	// open is cancelled by Close.
+	open  context.Context //nolint:containedctx // ends the long requests
+	close context.CancelFunc
+
+	mu sync.Mutex
+	// longRequests counts the open streams, calls and waiting requests, in total and by namespace.
+	longRequests int
+	byNamespace  map[string]int64
 }
 
 // NewServer returns a Server that logs internal errors to log.
 func NewServer(memory MemoryBudget, log *slog.Logger) *Server {
-	return &Server{
-		MemoryBudget: memory, log: log, pageBuilders: make(chan struct{}, cmp.Or(memory.MaxPageBuilders, math.MaxInt32)),
-		longRequests: longRequestRegistry{cancelsByID: map[int64]context.CancelCauseFunc{}, byNamespace: map[string]int64{}},
-	}
+	s := &Server{MemoryBudget: memory, log: log, byNamespace: map[string]int64{}}
+	s.pageBuilders = make(chan struct{}, cmp.Or(memory.MaxPageBuilders, math.MaxInt32))
+	s.open, s.close = context.WithCancel(context.Background())
+	return s
 }
 
-// NewResponse wraps the writer of one request. Release its Memory when the request ends.
+// NewExchange wraps the writer of one request. Release its Memory when the request ends.
 func (s *Server) NewExchange(rw http.ResponseWriter, r *http.Request) *Exchange {
 	return &Exchange{ResponseWriter: rw, Request: r, Query: new(Query), Memory: s.MemoryBudget.InFlight.NewCharge(), server: s}
 }
 
 // LongRequestCount returns the number of open streams, calls and waiting requests.
-func (s *Server) LongRequestCount() int { return s.longRequests.count() }
+func (s *Server) LongRequestCount() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.longRequests
+}
 
 // Close cancels all streams, calls and long-polling requests. Any such request that starts after
 // Close is cancelled immediately.
-func (s *Server) Close() { s.longRequests.close() }
+func (s *Server) Close() { s.close() }
 
 // Closed reports whether Close has been called.
-func (s *Server) Closed() bool { return s.longRequests.isClosed() }
+func (s *Server) Closed() bool { return s.open.Err() != nil }

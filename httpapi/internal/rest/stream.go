@@ -2,8 +2,8 @@ package rest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/internal/traceparent"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -39,7 +40,8 @@ type Stream struct {
 	rc        *http.ResponseController
 	MediaType string
 	Buf       bytes.Buffer
-	enc       *json.Encoder
+	// KeepAliveDue has a value whenever it is time to call SendKeepAlive.
+	KeepAliveDue <-chan time.Time
 	// EventIDSuffix is appended to each event ID in a stream of job logs or output. It identifies
 	// the cluster's last restore, so that an ID from before that restore can be rejected. See
 	// Backend.RestoreIndexSuffix.
@@ -58,8 +60,6 @@ var errClusterRestored = job.Errorf(job.NotFound, "events_trimmed", "the cluster
 // type. NewStream returns nil for a HEAD request.
 func NewStream(x *Exchange, format string) *Stream {
 	s := &Stream{w: x, rc: http.NewResponseController(x.ResponseWriter), MediaType: format}
-	s.enc = json.NewEncoder(&s.Buf)
-	s.enc.SetEscapeHTML(false)
 	h := x.Header()
 	h.Set("Content-Type", format)
 	if format == MediaText {
@@ -83,40 +83,24 @@ func NewStream(x *Exchange, format string) *Stream {
 
 // WriteEvent writes v as one event or line. The id and name arguments are used only for server-sent
 // events. If id is empty, the client keeps the ID of the previous event.
-func (s *Stream) WriteEvent(id, name string, v any) error {
+func (s *Stream) WriteEvent(id, name string, v any) (err error) {
 	switch s.MediaType {
 	case MediaSSE:
 		if id != "" {
-			s.Buf.WriteString("id: ")
-			s.Buf.WriteString(id)
-			s.Buf.WriteByte('\n')
+			s.Buf.WriteString("id: " + id + "\n")
 		}
-		s.Buf.WriteString("event: ")
-		s.Buf.WriteString(name)
-		s.Buf.WriteString("\ndata: ")
-		if err := s.appendJSONLine(v); err != nil {
-			return err
-		}
+		s.Buf.WriteString("event: " + name + "\ndata: ")
+		err = AppendJSONLine(&s.Buf, v)
 		s.Buf.WriteByte('\n')
 	case MediaText:
-		s.Buf.WriteString(fmt.Sprint(v))
-		s.Buf.WriteByte('\n')
+		fmt.Fprintln(&s.Buf, v)
 	default:
-		if err := s.appendJSONLine(v); err != nil {
-			return err
-		}
+		err = AppendJSONLine(&s.Buf, v)
 	}
-	if s.Buf.Len() >= StreamBufferBytes {
+	if err == nil && s.Buf.Len() >= StreamBufferBytes {
 		return s.Flush()
 	}
-	return nil
-}
-
-func (s *Stream) appendJSONLine(v any) error {
-	if err := s.enc.Encode(v); err != nil {
-		return fmt.Errorf("encode event: %w", err)
-	}
-	return nil
+	return err
 }
 
 // WriteOutputChunk writes a chunk of job output unchanged. It does not copy large chunks.
@@ -222,23 +206,65 @@ func (s *Stream) EndWithError(ctx context.Context, err error) {
 	}
 }
 
-// NewKeepAliveTicker returns a ticker for calls to SendKeepAlive.
-func NewKeepAliveTicker() *time.Ticker { return time.NewTicker(KeepAliveInterval) }
+// Stream responds with what write writes, and then ends the stream. It does not call write for a HEAD request.
+func (x *Exchange) Stream(ctx context.Context, format string, write func(*Stream) error) {
+	s := NewStream(x, format)
+	if s == nil {
+		return
+	}
+	keepAlive := time.NewTicker(KeepAliveInterval)
+	defer keepAlive.Stop()
+	s.KeepAliveDue = keepAlive.C
+	err := write(s)
+	if err == nil {
+		err = s.Flush()
+	}
+	if err != nil {
+		s.EndWithError(ctx, err)
+	}
+}
 
-// WaitWithKeepAlive waits for a value on the wake channel and then returns true. While it waits, it
-// periodically sends keep-alive messages on s. It returns false if ctx is done or a keep-alive
-// message cannot be sent.
-func WaitWithKeepAlive(ctx context.Context, s *Stream, wake <-chan struct{}, keepAlive <-chan time.Time, id string) (more bool, err error) {
-	for {
+// WriteSSE writes an event that only a stream of server-sent events includes.
+func (s *Stream) WriteSSE(name string, v any) error {
+	if s.MediaType != MediaSSE {
+		return nil
+	}
+	return s.WriteEvent("", name, v)
+}
+
+// Send writes an event without an ID, and flushes it.
+func (s *Stream) Send(name string, v any) error {
+	if err := s.WriteEvent("", name, v); err != nil {
+		return err
+	}
+	return s.Flush()
+}
+
+// Wait flushes the stream, and then sends keep-alives with the given ID until wake has a value. It
+// returns false if ctx is done or a write fails.
+func (s *Stream) Wait(ctx context.Context, wake <-chan struct{}, id string) (more bool, err error) {
+	for err = s.Flush(); err == nil; err = s.SendKeepAlive(id) {
 		select {
 		case <-ctx.Done():
 			return false, nil
 		case <-wake:
 			return true, nil
-		case <-keepAlive:
-			if err := s.SendKeepAlive(id); err != nil {
-				return false, err
-			}
+		case <-s.KeepAliveDue:
 		}
 	}
+	return false, err
+}
+
+// NegotiateFollow chooses between JSON and the given stream formats, and parses the "follow" parameter.
+func (x *Exchange) NegotiateFollow(streams ...string) (format string, follow bool, err error) {
+	q := x.Query
+	format, err = x.Negotiate(append([]string{MediaJSON}, streams...)...)
+	follow = q.Boolean("follow", format == MediaSSE)
+	if follow && format == MediaJSON {
+		q.AddErrorf("invalid_value", "follow", "requires Accept: %s", textutil.FormatChoices(streams))
+	}
+	if follow && q.Values.Has("limit") {
+		q.AddErrorf("invalid_value", "limit", "cannot be combined with follow")
+	}
+	return format, follow, cmp.Or(err, q.Err())
 }

@@ -103,10 +103,6 @@ func commandField(name string, to *[]string) rest.Field {
 	})
 }
 
-func nameField(name string, to *string) rest.Field {
-	return rest.ValueField(name, to, (*rest.Decoder).Name)
-}
-
 // readRequest decodes and validates the body and the idempotency key of an HTTP request.
 func readRequest(x *rest.Exchange, body rest.RawJSON) (*request, error) {
 	req := &request{Agents: agentOptions{Target: "100%", Offline: "fail", UnreachableAfter: 5 * job.Minute, Tolerate: "0", TolerateUnreachable: "0"}}
@@ -136,10 +132,10 @@ func (req *request) fields() rest.Fields {
 		rest.StringField("match", &o.Match),
 		commandField("command", &req.Command),
 		commandField("rollback_command", &req.RollbackCommand),
-		nameField("workflow", &req.Workflow),
+		rest.NameField("workflow", &req.Workflow),
 		rest.RawJSONField("input", &req.Input),
 		rest.DurationField("timeout", &req.Timeout),
-		nameField("queue", &req.Queue),
+		rest.NameField("queue", &req.Queue),
 		rest.ValueField("target", &o.Target, decodePositiveSize),
 		rest.ArrayField("batch", "sizes", maxBatchSizes, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
 			o.Batch = append(o.Batch, decodePositiveSize(d, p, raw))
@@ -150,10 +146,10 @@ func (req *request) fields() rest.Fields {
 		rest.ValueField("tolerate", &o.Tolerate, decodeSize),
 		rest.ValueField("tolerate_unreachable", &o.TolerateUnreachable, decodeSize),
 		choiceField("on_budget_exceeded", &o.OnBudgetExceeded, "fail", "pause", "rollback"),
-		nameField("lock", &o.Lock),
+		rest.NameField("lock", &o.Lock),
 		commandField("health_command", &req.HealthCommand),
 		rest.DurationField("delay", &req.Delay),
-		nameField("health_workflow", &req.healthWorkflow),
+		rest.NameField("health_workflow", &req.healthWorkflow),
 		rest.BoolField("approval", &req.approval),
 		rest.StringsField("tags", &req.tags, job.MaxTags-1), // the run also gets the tag "rollout"
 		rest.StringField("idempotency_key", &req.idempotencyKey),

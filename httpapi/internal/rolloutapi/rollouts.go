@@ -43,7 +43,7 @@ func (h *Handler) Resource() rest.Resource {
 				Summary: "Start a rollout",
 				Description: "Starts a run of a generated workflow, which is not listed or exported. The run has the permissions of its creator. " +
 					"Returns 404 if no registered agent matches, or if a workflow in the request does not exist.",
-				Params:       []rest.Param{{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "A request that repeats this key with the same body returns the original run, for as long as that run is retained.", Example: "release-17"}},
+				Params:       []rest.Param{{Name: "Idempotency-Key", In: "header", Doc: "A request that repeats this key with the same body returns the original run, for as long as that run is retained.", Example: "release-17"}},
 				MaxBodyBytes: job.MaxPayloadBytes,
 				Returns:      "The existing run with the same idempotency key.",
 				Created:      "The run was created. The Location header contains its URL.",
@@ -54,7 +54,7 @@ func (h *Handler) Resource() rest.Resource {
 				Pattern: "POST /v1/rollouts/plan", OperationID: "planRollout", Permission: access.View,
 				Summary:      "Plan a rollout",
 				Description:  "Validates a request to start a rollout, and returns the batches that the rollout would have if it started now. Nothing is saved or started.",
-				Params:       []rest.Param{{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "Validated as in a request to start a rollout. The key is not stored."}},
+				Params:       []rest.Param{{Name: "Idempotency-Key", In: "header", Doc: "Validated as in a request to start a rollout. The key is not stored."}},
 				MaxBodyBytes: job.MaxPayloadBytes,
 				Returns:      "The targets and their batches.",
 				CurlExample:  `$ORRERY/v1/rollouts/plan` + example,
@@ -167,11 +167,8 @@ func (h *Handler) checkCanRunCommands(x *rest.Exchange, req *request, agents []*
 func (h *Handler) checkWorkflows(x *rest.Exchange, req *request) error {
 	if req.Workflow != "" {
 		spec, err := h.Definitions.NewRunSpecWithin(x.Context(), x.Namespace, req.Workflow, 0, req.Input, x.AdmissionWorkBudget)
-		if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
-			return rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt("", "input"), inputErr.Fields))
-		}
 		if err != nil {
-			return err
+			return runapi.InputError(rest.FieldPath{}, err)
 		}
 		d, err := h.Definitions.Get(x.Context(), x.NamespacedKey(req.Workflow), spec.Version)
 		if err != nil {

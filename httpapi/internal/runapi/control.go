@@ -217,8 +217,8 @@ func (h *Handler) routeRunMessage(x *rest.Exchange, id job.ID, m *model.RunMessa
 // If the concurrency policy may drop a queued retry, it also waits for that decision. It then
 // returns the run.
 func (h *Handler) awaitEmptyInbox(x *rest.Exchange, id job.ID) (*model.Run, error) {
-	return backend.AwaitRow(x.Context(), h.Backend, x, id, runMessageProcessingTimeout, false, h.Machine.WorkflowRun, func(run *model.Run) (bool, error) {
-		return len(run.Inbox) == 0 && (run.QueuedRetry == nil || !h.dropsWhenFull(x.Context(), run)), nil
+	return backend.AwaitRow(h.Backend, x, id, runMessageProcessingTimeout, false, h.Machine.WorkflowRun, func(run *model.Run) bool {
+		return len(run.Inbox) == 0 && (run.QueuedRetry == nil || !h.dropsWhenFull(x.Context(), run))
 	})
 }
 

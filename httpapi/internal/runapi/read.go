@@ -46,7 +46,7 @@ func (h *Handler) runReadRoutes() []rest.Route {
 			Summary:     "List runs",
 			Description: "Returns runs newest first. Child runs are listed only if you set the parent parameter.",
 			Params: []rest.Param{
-				{Name: "workflow", Kind: "string", Doc: "Return only runs of this workflow."},
+				{Name: "workflow", Doc: "Return only runs of this workflow."},
 				{Name: "state", Kind: "list", Doc: "Return only runs in one of these states.", Enum: rest.EnumNames[job.RunState]()},
 				{Name: "tag", Kind: "list", Doc: "Return only runs that have all of these tags."},
 				{Name: "parent", Kind: "integer", Doc: "Return only the child runs of the run with this ID."},
@@ -60,8 +60,8 @@ func (h *Handler) runReadRoutes() []rest.Route {
 			Pattern: "GET /v1/runs/{id}", OperationID: "getRun", Permission: access.View,
 			Summary: "Get a run",
 			Params: []rest.Param{
-				{Name: "wait", Kind: "duration", Doc: "Wait up to this long for the run to finish, and then return its current state. The maximum is 10m.", Example: "30s"},
-				{Name: "graph", Kind: "boolean", DefaultValue: false, Doc: "Include the graph of all steps in the workflow definition, even those that have not started, and the list of steps that are waiting for an approval or a signal."},
+				rest.WaitParam,
+				{Name: "graph", Kind: "boolean", Doc: "Include the graph of all steps in the workflow definition, even those that have not started, and the list of steps that are waiting for an approval or a signal."},
 			},
 			Returns:     "The run.",
 			CurlExample: `"$ORRERY/v1/runs/42?wait=30s"`,
@@ -84,7 +84,7 @@ func (h *Handler) runReadRoutes() []rest.Route {
 			Pattern: "GET /v1/runs/{id}/targets", OperationID: "listRunTargets", Permission: access.View,
 			Summary:     "List the targets of a rollout",
 			Description: "Lists every agent that a step with an agents field has selected, with its state and batch. Returns 404 (step_not_found) if the run has no such step.",
-			Params:      []rest.Param{{Name: "step", Kind: "string", Doc: "The ID of the step. Defaults to the last agents step that has selected its targets, or else the first."}},
+			Params:      []rest.Param{{Name: "step", Doc: "The ID of the step. Defaults to the last agents step that has selected its targets, or else the first."}},
 			Returns:     "The step's targets.",
 			CurlExample: `$ORRERY/v1/runs/42/targets`,
 			Handler:     rest.Out(h.listRunTargets),
@@ -100,11 +100,12 @@ func (h *Handler) runReadRoutes() []rest.Route {
 }
 
 func (h *Handler) listRuns(x *rest.Exchange) (*api.RunList, error) {
+	q := x.Query
 	f := query.RunFilter{
-		Namespace: x.Namespace, Workflow: x.Query.NonEmptyString("workflow", job.MaxNameBytes), Parent: job.ID(x.Query.Integer("parent", 0, 1, 1<<62)), Tags: x.Query.List("tag"),
+		Namespace: x.Namespace, Workflow: q.NonEmptyString("workflow", job.MaxNameBytes), Parent: job.ID(q.Integer("parent", 0, 1, 1<<62)), Tags: q.List("tag"),
 	}
-	f.States = rest.ParseEnumListParam[job.RunState](x.Query, "state")
-	p := x.Query.ParsePage("runs")
+	f.States = rest.ParseEnumListParam[job.RunState](q, "state")
+	p := q.ParsePage("runs")
 	if err := h.FlushForRead(x); err != nil {
 		return nil, err
 	}
@@ -112,16 +113,12 @@ func (h *Handler) listRuns(x *rest.Exchange) (*api.RunList, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := api.RunList{Runs: make([]*api.Run, len(rows))}
-	for i, row := range rows {
+	views := rest.Views(rows, func(row *model.Run) *api.Run {
 		brief := *row
 		brief.Steps = StepsWithoutOutputs(row.Steps)
-		list.Runs[i] = visibleRun(x.Principal, &brief)
-	}
-	if next != 0 {
-		list.NextCursor = x.LinkNextPage(next, p.CursorScope)
-	}
-	return &list, nil
+		return visibleRun(x.Principal, &brief)
+	})
+	return &api.RunList{Runs: views, NextCursor: x.LinkNextPage(next, p.CursorScope)}, nil
 }
 
 // StepsWithoutOutputs returns a copy of steps for use in list responses. The copy omits each step's
@@ -152,9 +149,8 @@ func (h *Handler) getRun(x *rest.Exchange) (*api.Run, error) {
 // AwaitRunFinished waits for a workflow run to finish and returns the run. If the run has not
 // finished within the given duration, AwaitRunFinished returns the run in its current state.
 func (h *Handler) AwaitRunFinished(x *rest.Exchange, id job.ID, wait time.Duration) (*model.Run, error) {
-	run, err := backend.AwaitRow(x.Context(), h.Backend, x, id, wait, true, h.Machine.WorkflowRun, func(r *model.Run) (bool, error) { return r.State.Ended() && len(r.Inbox) == 0, nil })
-	applied, _ := h.Machine.AppliedPosition()
-	x.SetIndexHeader(applied)
+	run, err := backend.AwaitRow(h.Backend, x, id, wait, true, h.Machine.WorkflowRun, func(r *model.Run) bool { return r.State.Ended() && len(r.Inbox) == 0 })
+	h.ReportAppliedIndex(x)
 	return run, err
 }
 
@@ -227,7 +223,7 @@ func (h *Handler) listRunItems(x *rest.Exchange) (*api.RunItems, error) {
 	if i := slices.IndexFunc(items, func(it *model.RunItem) bool { return !isLoopItem(run.Step(step), it) }); i >= 0 {
 		items, more = items[:i], false
 	}
-	list := api.RunItems{Items: append([]*job.RunItem{}, model.ToPublicSlice(items)...)}
+	list := api.RunItems{Items: rest.Views(items, (*model.RunItem).Public)}
 	if more {
 		list.NextAfter = items[len(items)-1].Item
 	}
@@ -252,11 +248,7 @@ func (h *Handler) listRunTargets(x *rest.Exchange) (*api.RolloutTargets, error) 
 	if err != nil {
 		return nil, err
 	}
-	targets, err := h.Definitions.RolloutTargets(x.Context(), run, step)
-	if err != nil {
-		return nil, err
-	}
-	return targets, nil
+	return h.Definitions.RolloutTargets(x.Context(), run, step)
 }
 
 func (h *Handler) explainRun(x *rest.Exchange) (*api.RunExplanation, error) {

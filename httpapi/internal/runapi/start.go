@@ -28,10 +28,10 @@ func (h *Handler) runWriteRoutes() []rest.Route {
 			Pattern: "POST /v1/workflows/{name}/runs", OperationID: "startRun", Permission: access.Submit,
 			Summary: "Start a run",
 			Params: []rest.Param{
-				{Name: "wait", Kind: "duration", Doc: "Wait up to this long for the run to finish before responding. The maximum is 10m.", Example: "30s"},
-				{Name: "Prefer", In: "header", Kind: "string", Doc: "An alternative to the wait parameter, in seconds. For example, wait=30 waits up to 30 seconds.", Example: "wait=30"},
-				{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "A request that repeats this key with the same input and version returns the original run, for as long as that run is retained.", Example: "order-17"},
-				{Name: "traceparent", In: "header", Kind: "string", Doc: "The W3C trace context, which is stored with the run and passed on to its steps."},
+				rest.WaitParam,
+				rest.PreferWaitParam,
+				{Name: "Idempotency-Key", In: "header", Doc: "A request that repeats this key with the same input and version returns the original run, for as long as that run is retained.", Example: "order-17"},
+				{Name: "traceparent", In: "header", Doc: "The W3C trace context, which is stored with the run and passed on to its steps."},
 			},
 			MaxBodyBytes: rest.MaxSubmissionBodyBytes,
 			BodyOptional: true,
@@ -84,11 +84,8 @@ func (h *Handler) decodeStartRun(x *rest.Exchange, name string, p rest.FieldPath
 		c.BodyHash = hash[:]
 	}
 	spec, err := h.Definitions.NewRunSpecWithin(x.Context(), x.Namespace, name, version, input, x.AdmissionWorkBudget)
-	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
-		return c, rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt(parent, "input"), inputErr.Fields))
-	}
 	if err != nil {
-		return c, err
+		return c, InputError(p, err)
 	}
 	spec.Tags = append(tags, slices.DeleteFunc(spec.Tags, func(tag string) bool { return slices.Contains(tags, tag) })...)
 	c.Spec = *spec
@@ -206,4 +203,13 @@ func (h *Handler) StartedRun(x *rest.Exchange, res *command.Result, wait time.Du
 	}
 	x.Locate("/v1/runs/"+res.Job.String(), res.Existing)
 	return h.runResponse(x, run, false)
+}
+
+// InputError converts a *runs.RunInputError to validation errors for the input field of the object at p.
+// It returns any other error unchanged.
+func InputError(p rest.FieldPath, err error) error {
+	if e, ok := errors.AsType[*runs.RunInputError](err); ok {
+		return rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt(p.String(), "input"), e.Fields))
+	}
+	return err
 }

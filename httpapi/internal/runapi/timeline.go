@@ -21,8 +21,8 @@ func (h *Handler) timelineRoutes() []rest.Route {
 		Description: "Returns a span for each step that has started. With the step parameter, returns a span for each item, repetition or attempt of that step instead. " +
 			"One request reads at most about 20,000 items, jobs and child runs, or 64 MiB.",
 		Params: []rest.Param{
-			{Name: "step", Kind: "string", Doc: "List the executions of the step with this ID. The order, after and limit parameters apply only to this list."},
-			{Name: "order", Kind: "string", Enum: []string{orderNumber, orderRunTime, orderDuration}, Doc: "Sort by ascending number (the default), by descending run time, or by descending duration including waits."},
+			{Name: "step", Doc: "List the executions of the step with this ID. The order, after and limit parameters apply only to this list."},
+			{Name: "order", Enum: []string{orderNumber, orderRunTime, orderDuration}, Doc: "Sort by ascending number (the default), by descending run time, or by descending duration including waits."},
 			{Name: "after", Kind: "integer", Doc: "Examine only the executions whose number is greater than this value."},
 			{Name: "limit", Kind: "integer", Doc: "The maximum number of spans to return, from 1 to 1,000. Defaults to 50."},
 		},
@@ -44,11 +44,8 @@ const timelinePageSize = 200
 
 func (h *Handler) getRunTimeline(x *rest.Exchange) (*api.RunTimeline, error) {
 	step, _ := x.Query.String("step")
-	order, _ := x.Query.String("order")
+	order := x.Query.Choice("order", orderNumber, orderRunTime, orderDuration)
 	top := &topSpans{order: cmp.Or(order, orderNumber), after: x.Query.Integer("after", 0, 0, 1<<62), limit: int(x.Query.Integer("limit", 50, 1, 1000))}
-	if !slices.Contains([]string{orderNumber, orderRunTime, orderDuration}, top.order) {
-		x.Query.AddErrorf("invalid_value", "order", "must be number, run_time or duration, not %.64q", order)
-	}
 	run, err := h.FindRun(x, x.ID)
 	if err != nil {
 		return nil, err
@@ -56,7 +53,7 @@ func (h *Handler) getRunTimeline(x *rest.Exchange) (*api.RunTimeline, error) {
 	if step != "" && run.Step(step) == nil {
 		return nil, errStepNotStarted(run, step)
 	}
-	if err := h.Machine.Flush(x.Context()); err != nil {
+	if err := h.FlushForRead(x); err != nil {
 		return nil, err
 	}
 	start := time.Now()
@@ -108,7 +105,8 @@ func (t *timelineReader) countNestedSteps(ctx context.Context, run job.ID, count
 				counts[st.ID] = map[string]int64{}
 			}
 			counts[st.ID][st.State.String()]++
-			hasChildren = hasChildren || st.Loop != nil || st.Run != 0 || st.Repetitions > 0 || st.ConsecutiveFailures > 0
+			startedRuns := st.Loop != nil || st.Run != 0 || st.Repetitions+st.ConsecutiveFailures > 0
+			hasChildren = hasChildren || startedRuns
 		}
 		if hasChildren {
 			t.countNestedSteps(ctx, child.ID, counts)
@@ -126,7 +124,7 @@ func (t *timelineReader) eachChild(ctx context.Context, run job.ID, visit func(*
 			if t.exhausted() {
 				return
 			}
-			if child := t.readRun(ctx, c.ID); child != nil {
+			if child := readRow(ctx, t, c.ID, t.h.Machine.WorkflowRun); child != nil {
 				visit(child)
 			}
 		}
@@ -194,7 +192,7 @@ func (t *timelineReader) addChildRuns(ctx context.Context, run *model.Run, st *m
 // so addJobs searches the earlier jobs of the same type.
 func (t *timelineReader) addJobs(ctx context.Context, run *model.Run, st *model.RunStep, top *topSpans) {
 	filter, before := model.JobFilter{Namespace: run.Namespace, CreatedAfter: run.CreatedAt}, job.ID(0)
-	if latest := t.readJob(ctx, st.Job); latest != nil {
+	if latest := readRow(ctx, t, st.Job, t.h.Machine.Job); latest != nil {
 		filter.Types, before = []string{latest.Type}, latest.ID+1
 	}
 	for number := int64(st.StartCount); number > 0 && !t.exhausted(); {

@@ -48,39 +48,6 @@ func (t *timelineReader) check(err error) bool {
 	return err == nil
 }
 
-// mayRead allows reads beyond the limits, so that the span in progress is normally completed.
-func (t *timelineReader) mayRead(id job.ID) bool {
-	return id != 0 && t.err == nil && t.rows < 2*maxTimelineRows && t.bytes < 2*maxTimelineBytes
-}
-
-// readJob returns nil if the job is unavailable.
-func (t *timelineReader) readJob(ctx context.Context, id job.ID) *model.Job {
-	if !t.mayRead(id) {
-		return nil
-	}
-	j, err := t.h.Machine.Job(ctx, id)
-	if !t.check(err) {
-		t.charge(0)
-		return nil
-	}
-	t.charge(j.Msgsize())
-	return j
-}
-
-// readRun returns nil if the run is unavailable.
-func (t *timelineReader) readRun(ctx context.Context, id job.ID) *model.Run {
-	if !t.mayRead(id) {
-		return nil
-	}
-	run, err := t.h.Machine.WorkflowRun(ctx, id)
-	if !t.check(err) {
-		t.charge(0)
-		return nil
-	}
-	t.charge(run.Msgsize())
-	return run
-}
-
 // node returns a step's definition. It is empty if the step is a compensation or the workflow was deleted.
 func (t *timelineReader) node(ctx context.Context, run *model.Run, step string) api.WorkflowStep {
 	key := definitionKey{run.Workflow, run.LoopStep, run.Version}
@@ -127,7 +94,7 @@ func executionCount(st *model.RunStep, kind string) int64 {
 		if st.StartCount > 1 {
 			return int64(st.StartCount)
 		}
-	case st.Repetitions+st.ConsecutiveFailures > 0 && (kind == "job" || kind == "workflow" || kind == "steps"):
+	case st.Repetitions+st.ConsecutiveFailures > 0 && slices.Contains([]string{"job", "workflow", "steps"}, kind):
 		return int64(st.StartCount) // the step is between two executions
 	}
 	return 0
@@ -136,7 +103,7 @@ func executionCount(st *model.RunStep, kind string) int64 {
 func isGroup(kind string) bool { return kind == "steps" || kind == "parallel" || kind == "switch" }
 
 func isWait(kind string) bool {
-	return kind == "wait" || kind == "delay" || kind == "until" || kind == "approval"
+	return slices.Contains([]string{"wait", "delay", "until", "approval"}, kind)
 }
 
 // latestAttempt returns a period that covers a step's latest attempt.
@@ -162,10 +129,10 @@ func (t *timelineReader) stepSpan(ctx context.Context, run *model.Run, st *model
 
 // jobOrRunSpan returns the span of a job or a child run. The span is empty if neither is available.
 func (t *timelineReader) jobOrRunSpan(ctx context.Context, jobID, runID job.ID) api.TimelineSpan {
-	if j := t.readJob(ctx, jobID); j != nil {
+	if j := readRow(ctx, t, jobID, t.h.Machine.Job); j != nil {
 		return t.jobSpan(j)
 	}
-	if run := t.readRun(ctx, runID); run != nil && t.mayView(run) {
+	if run := readRow(ctx, t, runID, t.h.Machine.WorkflowRun); run != nil && t.mayView(run) {
 		return t.runSpan(ctx, run)
 	}
 	return api.TimelineSpan{}
@@ -205,7 +172,7 @@ func (t *timelineReader) runSpan(ctx context.Context, run *model.Run) api.Timeli
 			whole.StartedAt = t.firstStart(ctx, run, st)
 			periods = append(periods, whole)
 		case !isGroup(kind):
-			if j := t.readJob(ctx, st.Job); j != nil {
+			if j := readRow(ctx, t, st.Job, t.h.Machine.Job); j != nil {
 				periods = append(periods, attemptPeriods(j)...)
 			} else {
 				periods = append(periods, latestAttempt(st))
@@ -227,4 +194,19 @@ func (t *timelineReader) setPeriods(span *api.TimelineSpan, periods []api.Timeli
 		}
 	}
 	span.Periods = slices.Clone(periods[max(0, len(periods)-maxSpanPeriods):])
+}
+
+// readRow returns nil if the row is unavailable. It reads beyond the limits, so that the span in
+// progress is normally completed.
+func readRow[Row interface{ Msgsize() int }](ctx context.Context, t *timelineReader, id job.ID, read func(context.Context, job.ID) (Row, error)) (none Row) {
+	if farBeyond := t.rows >= 2*maxTimelineRows || t.bytes >= 2*maxTimelineBytes; farBeyond || id == 0 || t.err != nil {
+		return none
+	}
+	row, err := read(ctx, id)
+	if !t.check(err) {
+		t.charge(0)
+		return none
+	}
+	t.charge(row.Msgsize())
+	return row
 }

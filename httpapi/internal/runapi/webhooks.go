@@ -35,12 +35,12 @@ func (h *Handler) webhookRoute() rest.Route {
 			"Without a secret, repeated deliveries are detected by the webhook-id, svix-id, X-GitHub-Delivery or Idempotency-Key header. " +
 			"With the github scheme, the JSON can also be sent in a form field named payload.",
 		Params: []rest.Param{
-			{Name: "X-Hub-Signature-256", In: "header", Kind: "string", Doc: "For the github scheme: the prefix `sha256=` followed by the hex-encoded HMAC-SHA256 of the body."},
-			{Name: "Stripe-Signature", In: "header", Kind: "string", Doc: "For the stripe scheme: `t=TIMESTAMP,v1=SIGNATURE`, where the signature is the hex-encoded HMAC-SHA256 of `timestamp.body`. The timestamp must be within five minutes of the server's clock."},
-			{Name: "webhook-id", In: "header", Kind: "string", Doc: "For the standard and svix schemes: the unique ID of the delivery. You can send svix-id, svix-timestamp and svix-signature instead of the corresponding webhook-* headers."},
-			{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "For a webhook without a secret: the unique ID of the delivery. It is ignored if the webhook has a secret."},
-			{Name: "webhook-timestamp", In: "header", Kind: "string", Doc: "The signing time, in seconds since the Unix epoch. It must be within five minutes of the server's clock."},
-			{Name: "webhook-signature", In: "header", Kind: "string", Doc: "The prefix `v1,` followed by the base64-encoded HMAC-SHA256 of `id.timestamp.body`."},
+			{Name: "X-Hub-Signature-256", In: "header", Doc: "For the github scheme: the prefix `sha256=` followed by the hex-encoded HMAC-SHA256 of the body."},
+			{Name: "Stripe-Signature", In: "header", Doc: "For the stripe scheme: `t=TIMESTAMP,v1=SIGNATURE`, where the signature is the hex-encoded HMAC-SHA256 of `timestamp.body`. The timestamp must be within five minutes of the server's clock."},
+			{Name: "webhook-id", In: "header", Doc: "For the standard and svix schemes: the unique ID of the delivery. You can send svix-id, svix-timestamp and svix-signature instead of the corresponding webhook-* headers."},
+			{Name: "Idempotency-Key", In: "header", Doc: "For a webhook without a secret: the unique ID of the delivery. It is ignored if the webhook has a secret."},
+			{Name: "webhook-timestamp", In: "header", Doc: "The signing time, in seconds since the Unix epoch. It must be within five minutes of the server's clock."},
+			{Name: "webhook-signature", In: "header", Doc: "The prefix `v1,` followed by the base64-encoded HMAC-SHA256 of `id.timestamp.body`."},
 		},
 		RequestBodyType: reflect.TypeFor[job.JSON](),
 		NoRequestID:     true,
@@ -76,11 +76,24 @@ func (h *Handler) receiveWebhook(x *rest.Exchange) error {
 	if s := trigger.Webhook.Scheme; (s == "" || s == webhook.GitHub) && webhook.IsGitHubPing(x.Request.Header, body) {
 		return x.WriteJSON(http.StatusOK, &api.WebhookResult{Skipped: api.WebhookPing})
 	}
+	return h.startDelivery(x, owner, trigger, delivery, body)
+}
+
+// startDelivery starts a run of the workflow named owner, unless the trigger's condition is false.
+func (h *Handler) startDelivery(x *rest.Exchange, owner string, trigger *workflow.Trigger, delivery webhook.Delivery, body job.JSON) (err error) {
 	c := new(command.StartRun)
 	if delivery.DedupKey != "" {
 		c.IdempotencyKey = "webhook/" + x.Name + "/" + delivery.DedupKey
 	}
-	spec, err := h.webhookRunSpec(x.Context(), x.Namespace, owner, trigger, workflow.TriggerData{Payload: body, Headers: webhook.HeadersJSON(x.Request.Header)})
+	data := workflow.TriggerData{Payload: body, Headers: webhook.HeadersJSON(x.Request.Header)}
+	var spec *model.RunSpec
+	if accepted, failed := trigger.Webhook.Accepts(data); failed != nil {
+		err = rest.BadRequest("invalid_webhook", "cannot evaluate the condition of webhook %s for this request: %s", x.Name, failed.Message)
+	} else if !accepted {
+		return x.WriteJSON(http.StatusOK, &api.WebhookResult{Skipped: api.WebhookFiltered})
+	} else if spec, err = h.Definitions.TriggeredRunSpec(x.Context(), x.Namespace, owner, trigger, data); err != nil {
+		err = rest.BadRequest("invalid_webhook", "cannot start workflow %s with this request body: %s", owner, err)
+	}
 	switch {
 	case err != nil:
 		// The sender may be repeating a delivery that already started a run, and the workflow may
@@ -89,12 +102,10 @@ func (h *Handler) receiveWebhook(x *rest.Exchange) error {
 		if !h.RunAlreadyStarted(x, c.IdempotencyKey) {
 			return err
 		}
-	case spec == nil:
-		return x.WriteJSON(http.StatusOK, &api.WebhookResult{Skipped: api.WebhookFiltered})
 	default:
 		c.Spec = *spec
 		c.Spec.Cause = model.RunCause{Kind: "webhook", Name: x.Name, ID: textutil.Excerpt(delivery.ID)}
-		if signed {
+		if trigger.Webhook.SecretName != "" {
 			if err := h.Definitions.AuthorizeWebhook(x.Namespace, spec, trigger); err != nil {
 				return err
 			}
@@ -120,21 +131,6 @@ func concealWebhookError(x *rest.Exchange, cause error) error {
 		return x.Principal.Denied(access.Submit, access.Target{Namespace: x.Namespace}).WithHint(hint)
 	}
 	return job.Errorf(job.Unauthorized, "webhook_rejected", "the request has no valid signature or token for this webhook, or the webhook does not exist").WithHint(hint)
-}
-
-// webhookRunSpec returns the spec of the run that a delivery starts, or nil if the trigger's
-// condition is false. owner is the name of the trigger's workflow.
-func (h *Handler) webhookRunSpec(ctx context.Context, namespace, owner string, trigger *workflow.Trigger, data workflow.TriggerData) (*model.RunSpec, error) {
-	if accepted, failed := trigger.Webhook.Accepts(data); failed != nil {
-		return nil, rest.BadRequest("invalid_webhook", "cannot evaluate the condition of webhook %s for this request: %s", trigger.Webhook.Name, failed.Message)
-	} else if !accepted {
-		return nil, nil //nolint:nilnil // the delivery starts no run
-	}
-	spec, err := h.Definitions.TriggeredRunSpec(ctx, namespace, owner, trigger, data)
-	if err != nil {
-		return nil, rest.BadRequest("invalid_webhook", "cannot start workflow %s with this request body: %s", owner, err)
-	}
-	return spec, nil
 }
 
 // readDelivery reads a webhook request and checks its signature. It returns the JSON payload. Unless

@@ -33,8 +33,8 @@ func (h *Handler) scheduleActionRoutes() []rest.Route {
 				"This ignores the schedule's times and overlap policy, and works even while the schedule is paused. " +
 				"To wait for the result, use the wait parameter or the Prefer header.",
 			Params: []rest.Param{
-				{Name: "wait", Kind: "duration", Doc: "Wait up to this long for the job or run to finish before responding. The maximum is 10m.", Example: "30s"},
-				{Name: "Prefer", In: "header", Kind: "string", Doc: "An alternative to the wait parameter, in seconds. For example, wait=30 waits up to 30 seconds.", Example: "wait=30"},
+				rest.WaitParam,
+				rest.PreferWaitParam,
 			},
 			BodyOptional: true,
 			Status:       http.StatusCreated, Returns: "The new job, or the new run if the schedule starts a workflow. The Location header contains its URL.",

@@ -2,15 +2,14 @@ package scheduleapi
 
 import (
 	"context"
-	"errors"
 	"strconv"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/runapi"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
 // admitScheduleTarget validates the work that a schedule starts on each tick. If the schedule
@@ -30,7 +29,7 @@ func (h *Handler) admitScheduleTarget(ctx context.Context, namespace string, s *
 
 // requireOnTarget checks the client's permission for the job or workflow that s starts.
 func (h *Handler) requireOnTarget(x *rest.Exchange, required access.Permission, s *model.ScheduleSpec) error {
-	t := access.ScheduleTarget(x.Namespace, s, h.jobTypeDefaults(x.Namespace, s.Template.Type))
+	t := h.ScheduleTarget(x.Namespace, s)
 	err := x.Require(required, t)
 	if usesDefault := t.Queue != access.ScheduleTarget(x.Namespace, s, nil).Queue; err != nil && usesDefault {
 		t.Queue = "" // the client may not be allowed to see the type's defaults
@@ -84,18 +83,11 @@ func (h *Handler) newRunScheduleCommand(x *rest.Exchange, row *model.Schedule, r
 	return &command.TriggerSchedule{Schedule: row.Name, ExpectedRev: row.Rev, Reason: reason, RunSpec: run, TemplateKeys: command.TemplateKeysIfChanged(&row.Template, &spec.Template)}, nil
 }
 
-// runSpecForSchedule returns the spec of the workflow run that a tick would start now. If the
-// schedule creates jobs instead, it returns nil.
+// runSpecForSchedule returns the spec of the workflow run that a tick would start now.
 func (h *Handler) runSpecForSchedule(ctx context.Context, namespace string, s *model.ScheduleSpec) (*model.RunSpec, error) {
-	if s.Workflow == "" {
-		return nil, nil //nolint:nilnil // the schedule creates jobs, not runs
-	}
 	spec, err := h.Definitions.NewRunSpec(ctx, namespace, s.Workflow, 0, s.Input)
-	if inputErr, ok := errors.AsType[*runs.RunInputError](err); ok {
-		return nil, rest.InvalidFields("invalid_input", rest.PrefixFieldErrorPointers(rest.FieldAt("", "input"), inputErr.Fields))
-	}
 	if job.KindOf(err) == job.NotFound {
 		return nil, rest.InvalidField("invalid_value", "/workflow", strconv.Quote(s.Workflow)+" does not exist")
 	}
-	return spec, err
+	return spec, runapi.InputError(rest.FieldPath{}, err)
 }

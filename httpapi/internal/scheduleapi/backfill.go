@@ -56,7 +56,7 @@ func (h *Handler) backfillSchedule(x *rest.Exchange, body rest.Body[api.Backfill
 	size := row.Template.Msgsize()
 	if c.RunSpec != nil {
 		size = c.RunSpec.Msgsize()
-	} else if defaults := h.jobTypeDefaults(x.Namespace, row.Template.Type); defaults != nil {
+	} else if defaults := h.TypeDefaults(x.Namespace, row.Template.Type); defaults != nil {
 		size += defaults.Msgsize()
 	}
 	times, err := ticksBetween(x.Context(), rule, b.from, b.to, min(job.MaxBackfillJobs, max(1, maxBackfillCreatedBytes/size)), backfillSearchTimeout)
@@ -141,11 +141,8 @@ func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, maxTi
 		}
 		timedOut := n > 0 && time.Since(start) >= timeout
 		if timedOut && firstExcess == 0 {
-			return nil, &rest.HTTPError{
-				Cause: job.Errorf(job.Invalid, "range_too_expensive", "finding the planned times in this range takes longer than %s", timeout).
-					WithHint("split the range at %q or earlier, or simplify the schedule's expressions and exclusions", t),
-				StatusOverride: http.StatusUnprocessableEntity,
-			}
+			return nil, rest.WithStatus(http.StatusUnprocessableEntity, job.Errorf(job.Invalid, "range_too_expensive", "finding the planned times in this range takes longer than %s", timeout).
+				WithHint("split the range at %q or earlier, or simplify the schedule's expressions and exclusions", t))
 		}
 		if partial = timedOut || n == maxTicksCountedForError; partial {
 			break
@@ -165,11 +162,8 @@ func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, maxTi
 	if partial {
 		count = "more than " + count
 	}
-	return nil, &rest.HTTPError{
-		Cause: job.Errorf(job.Invalid, "too_many_ticks", "this range has %s planned times, but one backfill of this schedule can create at most %d jobs", count, maxTicks).
-			WithHint("split the range: set \"to\" to %q to cover %d planned times, then start the next backfill from that time", firstExcess, maxTicks),
-		StatusOverride: http.StatusUnprocessableEntity,
-	}
+	return nil, rest.WithStatus(http.StatusUnprocessableEntity, job.Errorf(job.Invalid, "too_many_ticks", "this range has %s planned times, but one backfill of this schedule can create at most %d jobs", count, maxTicks).
+		WithHint("split the range: set \"to\" to %q to cover %d planned times, then start the next backfill from that time", firstExcess, maxTicks))
 }
 
 // recordedBackfill returns the result of an earlier try of the request. Computing the ticks again could

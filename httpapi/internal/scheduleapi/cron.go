@@ -71,11 +71,8 @@ func nextTicks(rule *cron.Rule, key model.Key, s *model.ScheduleSpec, after time
 	list := []api.PlannedTime{}
 	for start := time.Now(); len(list) < n; {
 		if len(list) > 0 && time.Since(start) >= timeout {
-			return nil, &rest.HTTPError{
-				Cause: job.Errorf(job.Invalid, "range_too_expensive", "finding %d planned times takes longer than %s", n, timeout).
-					WithHint("request at most %d, or simplify the schedule's expressions and exclusions", len(list)),
-				StatusOverride: http.StatusUnprocessableEntity,
-			}
+			return nil, rest.WithStatus(http.StatusUnprocessableEntity, job.Errorf(job.Invalid, "range_too_expensive", "finding %d planned times takes longer than %s", n, timeout).
+				WithHint("request at most %d, or simplify the schedule's expressions and exclusions", len(list)))
 		}
 		t, ok := rule.Next(after)
 		if !ok {

@@ -65,7 +65,7 @@ func decodeScheduleWithExtraFields(raw []byte, extra rest.Fields) (*model.Schedu
 		s.Template, inner = submission.DecodeTemplate(p, value)
 	})
 	d.Object(rest.FieldPath{}, raw, slices.Concat(fields, extra, rest.ReadOnlyFields(readOnlyScheduleFields()...)))
-	if !hasTemplate && s.Workflow == "" && (len(d.FieldErrors) == 0 || d.FieldErrors[0].Pointer != "") {
+	if isObject := len(d.FieldErrors) == 0 || d.FieldErrors[0].Pointer != ""; isObject && !hasTemplate && s.Workflow == "" {
 		d.AddErrorf("missing_field", rest.FieldAt("", "template"), "is required; specify the job that each tick creates, such as {\"type\":\"report\"}")
 	}
 	model.NormalizeScheduleSpec(s)

@@ -3,6 +3,7 @@ package scheduleapi
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 
@@ -42,12 +43,7 @@ func replaceParam() rest.Param {
 }
 
 func (h *Handler) patchSchedule(x *rest.Exchange, body rest.Body[schedulePatchSchema]) (*api.Schedule, error) {
-	replace := x.Query.List("replace")
-	for _, path := range replace {
-		if !slices.Contains(replaceableFields(), path) {
-			x.Query.AddErrorf("invalid_value", "replace", "has the value %.100q; use one of %s", path, strings.Join(replaceableFields(), ", "))
-		}
-	}
+	replace := x.Query.Choices("replace", "a replaceable field", replaceableFields())
 	if err := x.Query.Err(); err != nil {
 		return nil, err
 	}
@@ -124,7 +120,7 @@ func replaceField(merged, patch job.JSON, path []string) job.JSON {
 		return patch
 	}
 	var from, to map[string]json.RawMessage
-	if json.Unmarshal(patch, &from) != nil || json.Unmarshal(merged, &to) != nil || from[path[0]] == nil || to[path[0]] == nil {
+	if err := errors.Join(json.Unmarshal(patch, &from), json.Unmarshal(merged, &to)); err != nil || from[path[0]] == nil || to[path[0]] == nil {
 		return merged // nothing to replace; if a value has the wrong type, DecodeSchedule reports that later
 	}
 	to[path[0]] = json.RawMessage(replaceField(job.JSON(to[path[0]]), job.JSON(from[path[0]]), path[1:]))

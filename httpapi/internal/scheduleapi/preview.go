@@ -56,7 +56,7 @@ type previewRequest struct {
 // extraFields returns the fields that a preview request accepts in addition to those of a schedule.
 func (p *previewRequest) extraFields() rest.Fields {
 	return rest.Fields{
-		rest.ValueField("name", &p.scheduleName, (*rest.Decoder).Name),
+		rest.NameField("name", &p.scheduleName),
 		rest.IntField("n", &p.tickCount, 1, maxNextTicks),
 		rest.TimeField("from", &p.from),
 	}

@@ -21,8 +21,8 @@ func (h *Handler) scheduleReadRoutes() []rest.Route {
 				"Separate multiple values of one parameter with commas.",
 			Params: []rest.Param{
 				{Name: "state", Kind: "list", Doc: "Return only schedules in one of these states.", Enum: scheduleStates(), Example: "active,paused"},
-				{Name: "prefix", Kind: "string", Doc: "Return only schedules whose name starts with this prefix."},
-				{Name: "text", Kind: "string", Doc: "Return only schedules whose name, description, job type or workflow contains this string, ignoring case."},
+				{Name: "prefix", Doc: "Return only schedules whose name starts with this prefix."},
+				{Name: "text", Doc: "Return only schedules whose name, description, job type or workflow contains this string, ignoring case."},
 				{Name: "type", Kind: "list", Doc: "Return only schedules that create jobs of one of these types."},
 				{Name: "queue", Kind: "list", Doc: "Return only schedules that create jobs in one of these queues."},
 				{Name: "tag", Kind: "list", Doc: "Return only schedules whose jobs have all of these tags."},
@@ -86,12 +86,7 @@ type scheduleFilter struct {
 }
 
 func parseScheduleFilter(q *rest.Query) (f scheduleFilter) {
-	for _, s := range q.List("state") {
-		if !slices.Contains(scheduleStates(), s) {
-			q.AddErrorf("invalid_value", "state", "%s", rest.ErrorTextWithSuggestion(&job.EnumError{Value: s, Description: "a schedule state", Known: scheduleStates()}))
-		}
-		f.states = append(f.states, s)
-	}
+	f.states = q.Choices("state", "a schedule state", scheduleStates())
 	f.namePrefix = q.NonEmptyString("prefix", job.MaxNameBytes)
 	f.searchText = strings.ToLower(q.NonEmptyString("text", rest.MaxSearchTextBytes))
 	f.jobTypes, f.queues, f.tags = q.ValidatedNames("type"), q.ValidatedNames("queue"), q.List("tag")
@@ -100,16 +95,15 @@ func parseScheduleFilter(q *rest.Query) (f scheduleFilter) {
 
 func (f *scheduleFilter) matches(s *model.Schedule) bool {
 	t := &s.Template
-	allows := func(list []string, v string) bool { return len(list) == 0 || slices.Contains(list, v) }
 	for _, tag := range f.tags {
 		if !slices.Contains(t.Tags, tag) {
 			return false
 		}
 	}
 	in := func(s string) bool { return strings.Contains(strings.ToLower(s), f.searchText) }
-	return strings.HasPrefix(s.Name, f.namePrefix) && allows(f.jobTypes, t.Type) && allows(f.queues, t.Queue) &&
-		(len(f.states) == 0 || slices.Contains(f.states, scheduleState(s))) &&
-		(f.searchText == "" || in(s.Name) || in(s.Description) || in(t.Type) || in(s.Workflow))
+	hasText := strings.HasPrefix(s.Name, f.namePrefix) && slices.ContainsFunc([]string{s.Name, s.Description, t.Type, s.Workflow}, in)
+	hasJob := rest.Allows(f.jobTypes, t.Type) && rest.Allows(f.queues, t.Queue)
+	return hasText && hasJob && rest.Allows(f.states, scheduleState(s))
 }
 
 // emptyScheduleSize is the size that Schedule.Msgsize reports for an empty schedule. listSchedules
@@ -119,19 +113,18 @@ var emptyScheduleSize = new(model.Schedule).Msgsize()
 
 func (h *Handler) listSchedules(x *rest.Exchange) (*api.ScheduleList, error) {
 	f := parseScheduleFilter(x.Query)
-	limit, scope := int(x.Query.Integer("limit", 50, 1, rest.MaxPageItems)), x.Query.CursorScope("schedules")
-	after := x.Query.ParseNameCursor(scope)
+	p := x.Query.ParsePage("schedules")
 	list := api.ScheduleList{Schedules: []*api.Schedule{}}
 	now, size := h.Machine.Now(), 0
-	for row := range h.Machine.SchedulesFrom(x.NamespacedKey(after)) {
+	for row := range h.Machine.SchedulesFrom(x.NamespacedKey(p.After)) {
 		if row.Namespace != x.Namespace {
 			break
 		}
-		if row.Name == after || !f.matches(row) {
+		if row.Name == p.After || !f.matches(row) {
 			continue
 		}
-		if n := len(list.Schedules); n == limit || size >= rest.MaxPageBytes {
-			list.NextCursor = x.LinkNextNamePage(list.Schedules[n-1].Name, scope)
+		if n := len(list.Schedules); n == p.Limit || size >= rest.MaxPageBytes {
+			list.NextCursor = x.LinkNextNamePage(list.Schedules[n-1].Name, p.CursorScope)
 			break
 		}
 		list.Schedules = append(list.Schedules, h.scheduleView(x.Principal, row, now, false))

@@ -34,7 +34,7 @@ func scheduleState(row *model.Schedule) string {
 // would get.
 func (h *Handler) withTypeDefaults(row *model.Schedule) *model.Schedule {
 	s := *row
-	defaults := h.jobTypeDefaults(row.Namespace, row.Template.Type)
+	defaults := h.TypeDefaults(row.Namespace, row.Template.Type)
 	s.Template.Spec = model.TemplateSpecWithDefaults(&row.Template, defaults)
 	if row.Template.OmittedFields&model.FieldFairness != 0 {
 		s.Template.FairnessKeyFrom = ""
@@ -69,14 +69,6 @@ func (h *Handler) scheduleView(p access.Principal, row *model.Schedule, now job.
 		s.Warnings = h.scheduleWarnings(p, rule, effective, now)
 	}
 	return s
-}
-
-// jobTypeDefaults returns the defaults of a job type, or nil if it has none.
-func (h *Handler) jobTypeDefaults(namespace, typ string) *job.Defaults {
-	if row := h.Machine.Type(model.KeyOf(namespace, typ)); row != nil {
-		return row.Defaults
-	}
-	return nil
 }
 
 // maxRecheckedPayloadBytes is the largest payload of a built-in handler that each read validates again.

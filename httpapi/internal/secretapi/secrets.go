@@ -79,7 +79,7 @@ func (h *Handler) RotationRoute() rest.Route {
 
 func (h *Handler) listSecrets(x *rest.Exchange) (*api.SecretList, error) {
 	rows := slices.DeleteFunc(h.Machine.Secrets(), func(s *model.Secret) bool { return s.Namespace != x.Namespace })
-	return &api.SecretList{Secrets: append([]*job.Secret{}, model.ToPublicSlice(rows)...)}, nil
+	return &api.SecretList{Secrets: rest.Views(rows, (*model.Secret).Public)}, nil
 }
 
 func (h *Handler) putSecret(x *rest.Exchange, body rest.Body[api.SecretRequest]) error {

@@ -51,8 +51,8 @@ const MaxSelectorMatches = 500_000
 type selectorKey struct{ queue, jobType, selectorText string }
 
 // NewExpansionBudget returns the budget that limits the expanded size of one bulk request. It also
-// stores a separate work budget in r.AdmissionWorkBudget. The work budget rejects further work once
-// ctx is cancelled.
+// stores a separate work budget in x.AdmissionWorkBudget. The work budget rejects further work once
+// the request is cancelled.
 func (h *Handler) NewExpansionBudget(x *rest.Exchange, noun string, bodyLimit int64) *BulkRequestBudget {
 	x.AdmissionWorkBudget = budget.New(x.Context(), admission.MaxRequestCost)
 	return &BulkRequestBudget{handler: h, response: x, itemNoun: noun, maxBytes: maxBodyExpansionFactor * bodyLimit}

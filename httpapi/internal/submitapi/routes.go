@@ -31,7 +31,7 @@ type Handler struct {
 }
 
 func (h *Handler) submitRoutes() []rest.Route {
-	key := rest.Param{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "An alternative to the idempotency_key field. If you set both, they must be equal."}
+	key := rest.Param{Name: "Idempotency-Key", In: "header", Doc: "An alternative to the idempotency_key field. If you set both, they must be equal."}
 	return []rest.Route{
 		{
 			Pattern: "POST /v1/jobs", OperationID: "submitJob", Permission: access.Submit,
@@ -39,10 +39,10 @@ func (h *Handler) submitRoutes() []rest.Route {
 			Description: "The job is stored durably before the response is sent. To wait for the result, send Prefer: wait=30 or set wait=30s. " +
 				"The response is then sent when the job finishes. If the wait times out, the response has the job's current state.",
 			Params: []rest.Param{
-				{Name: "wait", Kind: "duration", Doc: "How long to wait for the job to finish, up to 10m. By default, the request does not wait.", Example: "30s"},
-				{Name: "Prefer", In: "header", Kind: "string", Doc: "Send wait=N to wait up to N seconds for the job to finish. The wait parameter takes precedence. Send omit-payload to leave the payload field out of a newly created job, unless the job uses collect.", Example: "wait=30"},
+				rest.WaitParam,
+				{Name: "Prefer", In: "header", Doc: "Send wait=N to wait up to N seconds for the job to finish. The wait parameter takes precedence. Send omit-payload to leave the payload field out of a newly created job, unless the job uses collect.", Example: "wait=30"},
 				key,
-				{Name: "traceparent", In: "header", Kind: "string", Doc: "The W3C trace context, which is stored with the job and passed to the handler."},
+				{Name: "traceparent", In: "header", Doc: "The W3C trace context, which is stored with the job and passed to the handler."},
 			},
 			RequestBodyType: reflect.TypeFor[api.Submission](),
 			Returns:         "The submission matched an existing job, whose URL is in the Content-Location header. The Orrery-Deduplication header has one of these values: `returned` (for a unique job), `replaced`, `debounced` or `collected`. If that header is absent, the idempotency key was already used with the same body.",
@@ -56,8 +56,8 @@ func (h *Handler) submitRoutes() []rest.Route {
 			Summary:     "Submit jobs in bulk",
 			Description: "Send up to 10,000 jobs and 16 MiB, as an array or as NDJSON. Each job is accepted or rejected independently, and the response lists the results in request order. With atomic=true the limit is 4 MiB, and one rejected job rejects them all. Job type defaults may increase the total size to at most twice the size limit. The whole request is rejected with 413 if its schemas, key expressions and selectors are too expensive to evaluate.",
 			Params: []rest.Param{
-				{Name: "atomic", Kind: "boolean", DefaultValue: false, Doc: "If true, either all jobs are created or none are."},
-				{Name: "Prefer", In: "header", Kind: "string", Doc: "Send return=representation to include the jobs in the response. In a non-atomic request, add omit-payload to leave the payload field out of newly created jobs that do not use collect.", Example: "return=representation"},
+				{Name: "atomic", Kind: "boolean", Doc: "If true, either all jobs are created or none are."},
+				{Name: "Prefer", In: "header", Doc: "Send return=representation to include the jobs in the response. In a non-atomic request, add omit-payload to leave the payload field out of newly created jobs that do not use collect.", Example: "return=representation"},
 			},
 			RequestBodyType:   reflect.TypeFor[[]api.Submission](),
 			RequestMediaTypes: []string{rest.MediaJSON, rest.MediaNDJSON},
@@ -68,6 +68,17 @@ func (h *Handler) submitRoutes() []rest.Route {
 			CurlExample: `$ORRERY/v1/jobs/batch --json '[{"type":"echo","payload":1},{"type":"echo","payload":2}]'`,
 			Handler:     rest.Raw(h.submitBulkWithoutBatch),
 		},
+		{
+			Pattern: "POST /v1/explain", OperationID: "explainSubmission", Permission: access.View,
+			Summary: "Dry-run a job submission",
+			Description: "Takes the same body as POST /v1/jobs and predicts the outcome from the leader's current state, without storing anything. " +
+				"You can send the request to any node. If the submission would be rejected, the response is still 200, and the problem field has the errors.",
+			Params:          []rest.Param{{Name: "Idempotency-Key", In: "header", Doc: "An alternative to the idempotency_key field. If you set both, they must be equal."}},
+			RequestBodyType: reflect.TypeFor[api.Submission](),
+			Returns:         "The predicted outcome, with reasons and suggestions.",
+			CurlExample:     `$ORRERY/v1/explain --json '{"type":"echo","payload":{"hello":"world"}}'`,
+			Handler:         rest.Out(h.explainSubmission),
+		},
 	}
 }
 
@@ -75,19 +86,5 @@ func (h *Handler) submitRoutes() []rest.Route {
 // existing job.
 const DedupOutcomeHeader = "Orrery-Deduplication"
 
-func (h *Handler) dryRunRoutes() []rest.Route {
-	return []rest.Route{{
-		Pattern: "POST /v1/explain", OperationID: "explainSubmission", Permission: access.View,
-		Summary: "Dry-run a job submission",
-		Description: "Takes the same body as POST /v1/jobs and predicts the outcome from the leader's current state, without storing anything. " +
-			"You can send the request to any node. If the submission would be rejected, the response is still 200, and the problem field has the errors.",
-		Params:          []rest.Param{{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "An alternative to the idempotency_key field. If you set both, they must be equal."}},
-		RequestBodyType: reflect.TypeFor[api.Submission](),
-		Returns:         "The predicted outcome, with reasons and suggestions.",
-		CurlExample:     `$ORRERY/v1/explain --json '{"type":"echo","payload":{"hello":"world"}}'`,
-		Handler:         rest.Out(h.explainSubmission),
-	}}
-}
-
 // Routes returns the submission routes, which are part of the jobs resource.
-func (h *Handler) Routes() []rest.Route { return append(h.submitRoutes(), h.dryRunRoutes()...) }
+func (h *Handler) Routes() []rest.Route { return h.submitRoutes() }

@@ -14,7 +14,8 @@ import (
 // payload is not checked against the rules of a built-in handler again.
 func (h *Handler) AdmitTemplate(by access.Principal, namespace string, t, stored *model.Template, p rest.FieldPath) error {
 	admitter := h.Admitter
-	if stored != nil && stored.Type == t.Type && bytes.Equal(stored.Payload, t.Payload) && bytes.Equal(stored.PayloadBytes, t.PayloadBytes) {
+	sameType := stored != nil && stored.Type == t.Type
+	if sameType && bytes.Equal(stored.Payload, t.Payload) && bytes.Equal(stored.PayloadBytes, t.PayloadBytes) {
 		admitter = admitter.WithoutBuiltinPayloads()
 	}
 	return submission.RejectionError(p, admitter.AdmitTemplate(by, namespace, t, h.Machine.Now()))

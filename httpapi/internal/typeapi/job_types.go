@@ -25,81 +25,72 @@ type Handler struct {
 // Resource returns the routes and documentation for job types.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
-		Tag:    "types",
-		Doc:    "Define a job type's payload schema, defaults, error rules and retention. Definitions are optional: you can submit jobs of any type.",
-		Routes: slices.Concat(h.typeRoutes(), h.typePauseRoutes()),
+		Tag: "types",
+		Doc: "Define a job type's payload schema, defaults, error rules and retention. Definitions are optional: you can submit jobs of any type.",
+		Routes: []rest.Route{
+			{
+				Pattern: "GET /v1/types", OperationID: "listTypes", Permission: access.View,
+				Summary: "List job types",
+				Params: []rest.Param{
+					{Name: "prefix", Doc: "Only types whose name starts with this prefix."},
+					{Name: "paused", Kind: "boolean", NoDefault: true, Doc: "If true, only paused types. If false, only types that are not paused."},
+				},
+				Paged:       true,
+				Returns:     "A page of defined or paused types, sorted by name. The Link header with rel=next has the URL of the next page.",
+				CurlExample: `$ORRERY/v1/types`,
+				Handler:     rest.Out(h.listTypes),
+			},
+			{
+				Pattern: "GET /v1/types/{name}", OperationID: "getType", Permission: access.View,
+				Summary:     "Get a job type",
+				Cacheable:   true,
+				Returns:     "The job type. The ETag starts with its revision.",
+				CurlExample: `$ORRERY/v1/types/email.send`,
+				Handler:     rest.Out(h.getType),
+			},
+			{
+				Pattern: "PUT /v1/types/{name}", OperationID: "putType", Permission: access.Operate,
+				Summary: "Create or replace a job type",
+				Description: "Omitted fields are cleared, but a pause remains in effect. The schema and defaults apply to new jobs, " +
+					"including jobs that existing schedules create from now on. The error rules and retention policy also apply to existing jobs.",
+				Params:       []rest.Param{rest.CreateOnlyParam},
+				MaxBodyBytes: 4 * job.MaxSchemaBytes,
+				Revision:     h.revision,
+				Returns:      "The job type. The ETag starts with its revision.",
+				Created:      "The job type was created.",
+				CurlExample:  `-X PUT $ORRERY/v1/types/email.send --json '{"schema":{"type":"object","required":["to"]},"defaults":{"timeout":"30s"},"error_rules":[{"match":"smtp: 4*","action":"snooze","delay":"5m"}]}'`,
+				Handler:      rest.InOut(h.putType),
+			},
+			{
+				Pattern: "DELETE /v1/types/{name}", OperationID: "deleteType", Permission: access.Operate,
+				Summary:     "Delete a job type",
+				Description: "Deletes the definition and clears any pause. Existing jobs are not deleted, and you can still submit jobs of this type.",
+				Revision:    h.revision,
+				Returns:     "The job type was deleted.",
+				CurlExample: `-X DELETE $ORRERY/v1/types/email.send`,
+				Handler:     rest.Do(h.deleteType),
+			},
+			{
+				Pattern: "POST /v1/types/{name}/pause", OperationID: "pauseType", Permission: access.Operate,
+				Summary: "Pause a job type",
+				Description: "Stops dispatching jobs of this type until you resume it or the pause expires. Running jobs continue. " +
+					"You can pause a type that has no jobs yet. If the type is already paused, the request replaces the reason and expiry.",
+				Revision: h.revision, BodyOptional: true,
+				Returns:     "The updated job type.",
+				CurlExample: `$ORRERY/v1/types/email.send/pause --json '{"reason":"wrong template","for":"2h"}'`,
+				Handler:     backend.Pause(h.Backend, h.setTypePaused),
+			},
+			{
+				Pattern: "POST /v1/types/{name}/resume", OperationID: "resumeType", Permission: access.Operate,
+				Summary:     "Resume a job type",
+				Revision:    h.revision,
+				Returns:     "The updated job type.",
+				CurlExample: `-X POST $ORRERY/v1/types/email.send/resume`,
+				Handler:     backend.Resume(h.setTypePaused),
+			},
+		},
 		SchemaAliases: map[reflect.Type]reflect.Type{
 			reflect.TypeFor[api.PayloadSchema](): reflect.TypeFor[payloadSchemaOpenAPIType](),
-		},
-	}
-}
-
-func (h *Handler) typeRoutes() []rest.Route {
-	return []rest.Route{
-		{
-			Pattern: "GET /v1/types", OperationID: "listTypes", Permission: access.View,
-			Summary: "List job types",
-			Params: []rest.Param{
-				{Name: "prefix", Kind: "string", Doc: "Only types whose name starts with this prefix."},
-				{Name: "paused", Kind: "boolean", Doc: "If true, only paused types. If false, only types that are not paused."},
-			},
-			Paged:       true,
-			Returns:     "A page of defined or paused types, sorted by name. The Link header with rel=next has the URL of the next page.",
-			CurlExample: `$ORRERY/v1/types`,
-			Handler:     rest.Out(h.listTypes),
-		},
-		{
-			Pattern: "GET /v1/types/{name}", OperationID: "getType", Permission: access.View,
-			Summary:     "Get a job type",
-			Cacheable:   true,
-			Returns:     "The job type. The ETag starts with its revision.",
-			CurlExample: `$ORRERY/v1/types/email.send`,
-			Handler:     rest.Out(h.getType),
-		},
-		{
-			Pattern: "PUT /v1/types/{name}", OperationID: "putType", Permission: access.Operate,
-			Summary: "Create or replace a job type",
-			Description: "Omitted fields are cleared, but a pause remains in effect. The schema and defaults apply to new jobs, " +
-				"including jobs that existing schedules create from now on. The error rules and retention policy also apply to existing jobs.",
-			Params:       []rest.Param{rest.CreateOnlyParam},
-			MaxBodyBytes: 4 * job.MaxSchemaBytes,
-			Revision:     h.revision,
-			Returns:      "The job type. The ETag starts with its revision.",
-			Created:      "The job type was created.",
-			CurlExample:  `-X PUT $ORRERY/v1/types/email.send --json '{"schema":{"type":"object","required":["to"]},"defaults":{"timeout":"30s"},"error_rules":[{"match":"smtp: 4*","action":"snooze","delay":"5m"}]}'`,
-			Handler:      rest.InOut(h.putType),
-		},
-		{
-			Pattern: "DELETE /v1/types/{name}", OperationID: "deleteType", Permission: access.Operate,
-			Summary:     "Delete a job type",
-			Description: "Deletes the definition and clears any pause. Existing jobs are not deleted, and you can still submit jobs of this type.",
-			Revision:    h.revision,
-			Returns:     "The job type was deleted.",
-			CurlExample: `-X DELETE $ORRERY/v1/types/email.send`,
-			Handler:     rest.Do(h.deleteType),
-		},
-	}
-}
-
-func (h *Handler) typePauseRoutes() []rest.Route {
-	return []rest.Route{
-		{
-			Pattern: "POST /v1/types/{name}/pause", OperationID: "pauseType", Permission: access.Operate,
-			Summary: "Pause a job type",
-			Description: "Stops dispatching jobs of this type until you resume it or the pause expires. Running jobs continue. " +
-				"You can pause a type that has no jobs yet. If the type is already paused, the request replaces the reason and expiry.",
-			Revision: h.revision, BodyOptional: true,
-			Returns:     "The updated job type.",
-			CurlExample: `$ORRERY/v1/types/email.send/pause --json '{"reason":"wrong template","for":"2h"}'`,
-			Handler:     backend.Pause(h.Backend, h.setTypePaused),
-		},
-		{
-			Pattern: "POST /v1/types/{name}/resume", OperationID: "resumeType", Permission: access.Operate,
-			Summary:     "Resume a job type",
-			Revision:    h.revision,
-			Returns:     "The updated job type.",
-			CurlExample: `-X POST $ORRERY/v1/types/email.send/resume`,
-			Handler:     backend.Resume(h.setTypePaused),
 		},
 	}
 }

@@ -3,7 +3,6 @@ package workflowapi
 import (
 	"cmp"
 	"fmt"
-	"net/http"
 
 	"github.com/rogpeppe/go-internal/diff"
 
@@ -36,40 +35,21 @@ func (h *Handler) diffWorkflow(x *rest.Exchange) (*api.WorkflowDiff, error) {
 	if err != nil {
 		return nil, err
 	}
-	if to == 0 {
-		to = row.Version
-	}
-	if from == 0 {
-		from = cmp.Or(row.VersionBefore(to), to)
-	}
-	text, err := h.diffVersions(x.Request, row, from, to)
-	if err != nil {
+	to = cmp.Or(to, row.Version)
+	from = cmp.Or(from, row.VersionBefore(to), to)
+	defer budget.ClientParsing.Acquire()()
+	old, oldErr := h.loadWorkflowVersion(x, row, from)
+	next, nextErr := h.loadWorkflowVersion(x, row, to)
+	if err := cmp.Or(x.Context().Err(), oldErr, nextErr); err != nil {
 		return nil, err
 	}
-	return &api.WorkflowDiff{From: from, To: to, Diff: text}, nil
-}
-
-// diffVersions returns the unified diff between two versions of a workflow.
-func (h *Handler) diffVersions(r *http.Request, row *model.Workflow, from, to int) (string, error) {
-	defer budget.ClientParsing.Acquire()()
-	if err := r.Context().Err(); err != nil {
-		return "", err
-	}
-	old, err := h.loadWorkflowVersion(r, row, from)
-	if err != nil {
-		return "", err
-	}
-	next, err := h.loadWorkflowVersion(r, row, to)
-	if err != nil {
-		return "", err
-	}
 	name := func(version int) string { return fmt.Sprintf("%s, version %d", row.Name, version) }
-	return string(diff.Diff(name(from), old.Source, name(to), next.Source)), nil
+	return &api.WorkflowDiff{From: from, To: to, Diff: string(diff.Diff(name(from), old.Source, name(to), next.Source))}, nil
 }
 
 // loadWorkflowVersion returns the given version of a workflow, or a not-found error.
-func (h *Handler) loadWorkflowVersion(r *http.Request, row *model.Workflow, version int) (*model.WorkflowVersion, error) {
-	v, err := h.Machine.WorkflowVersion(r.Context(), row.Key(), version)
+func (h *Handler) loadWorkflowVersion(x *rest.Exchange, row *model.Workflow, version int) (*model.WorkflowVersion, error) {
+	v, err := h.Machine.WorkflowVersion(x.Context(), row.Key(), version)
 	if err == nil && v == nil {
 		err = fsm.ErrNoWorkflowVersion(row, version)
 	}

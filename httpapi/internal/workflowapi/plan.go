@@ -16,7 +16,7 @@ func (h *Handler) workflowPlanRoutes() []rest.Route {
 			Summary: "Plan a run",
 			Description: "Returns the steps that a run would execute with the given input, without starting a run. " +
 				"The plan assumes that every step succeeds. A step that depends on the output of other steps has the action `maybe`, because the plan cannot predict whether it will run.",
-			Params:       []rest.Param{{Name: "Idempotency-Key", In: "header", Kind: "string", Doc: "Validated as in a request to start a run. The key is not stored."}},
+			Params:       []rest.Param{{Name: "Idempotency-Key", In: "header", Doc: "Validated as in a request to start a run. The key is not stored."}},
 			MaxBodyBytes: rest.MaxSubmissionBodyBytes,
 			BodyOptional: true,
 			Returns:      "The planned steps and the input with defaults applied.",

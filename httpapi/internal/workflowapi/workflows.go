@@ -37,10 +37,6 @@ type Handler struct {
 	MatchingAgentIDs func(namespace, selector string) (ids, undecided []string)
 }
 
-func nonNilProblems(problems []api.WorkflowProblem) []api.WorkflowProblem {
-	return append([]api.WorkflowProblem{}, problems...) // never nil, so that it encodes as []
-}
-
 // definitionMediaTypes are the media types accepted for workflow definitions, including older names
 // for YAML.
 var definitionMediaTypes = []string{rest.MediaYAML, rest.MediaJSON, "text/yaml", "application/x-yaml", "text/plain"}
@@ -59,7 +55,7 @@ func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag:    "workflows",
 		Doc:    "Manage workflows, which are versioned definitions of steps that run in sequence, in parallel or in loops.",
-		Routes: slices.Concat(h.workflowReadRoutes(), h.workflowWriteRoutes(), h.workflowPlanRoutes(), []rest.Route{h.workflowDiffRoute()}),
+		Routes: slices.Concat(h.workflowReadRoutes(), h.workflowPlanRoutes(), []rest.Route{h.workflowDiffRoute()}),
 		SchemaAliases: map[reflect.Type]reflect.Type{
 			reflect.TypeFor[job.RunCounts](): reflect.TypeFor[rest.StateCountsSchema](),
 		},
@@ -71,7 +67,7 @@ func (h *Handler) workflowReadRoutes() []rest.Route {
 		{
 			Pattern: "GET /v1/workflows", OperationID: "listWorkflows", Permission: access.View,
 			Summary:     "List workflows",
-			Params:      []rest.Param{{Name: "prefix", Kind: "string", Doc: "Return only workflows whose name starts with this prefix."}},
+			Params:      []rest.Param{{Name: "prefix", Doc: "Return only workflows whose name starts with this prefix."}},
 			Paged:       true,
 			Returns:     "A page of workflows, sorted by name. The Link header with rel=next points to the next page.",
 			CurlExample: `$ORRERY/v1/workflows`,
@@ -96,18 +92,13 @@ func (h *Handler) workflowReadRoutes() []rest.Route {
 		{
 			Pattern: "POST /v1/workflows/validate", OperationID: "validateWorkflow", Permission: access.View,
 			Summary:           "Validate a workflow definition",
-			Params:            []rest.Param{{Name: "input", Kind: "string", Doc: "A run input, as JSON. If set, the response includes a plan of the steps that a run would execute."}},
+			Params:            []rest.Param{{Name: "input", Doc: "A run input, as JSON. If set, the response includes a plan of the steps that a run would execute."}},
 			RequestBodyType:   reflect.TypeFor[definitionSchema](),
 			RequestMediaTypes: definitionMediaTypes,
 			Returns:           "The validation result. An invalid definition also returns 200, with valid set to false. Nothing is saved.",
 			CurlExample:       `$ORRERY/v1/workflows/validate -H 'Content-Type: application/yaml' --data-binary @deploy.yaml`,
 			Handler:           rest.Out(h.validateWorkflow),
 		},
-	}
-}
-
-func (h *Handler) workflowWriteRoutes() []rest.Route {
-	return []rest.Route{
 		{
 			Pattern: "PUT /v1/workflows/{name}", OperationID: "putWorkflow", Permission: access.Operate,
 			Summary: "Create or update a workflow",
@@ -160,7 +151,7 @@ func (h *Handler) getWorkflow(x *rest.Exchange) (*api.Workflow, error) {
 		return nil, err
 	}
 	version := int(x.Query.Integer("version", int64(row.Version), 1, job.HighestWorkflowVersion))
-	v, err := h.loadWorkflowVersion(x.Request, row, version)
+	v, err := h.loadWorkflowVersion(x, row, version)
 	if err != nil {
 		return nil, err
 	}
@@ -202,7 +193,7 @@ func (h *Handler) validateWorkflow(x *rest.Exchange) (*api.WorkflowValidation, e
 		return nil, err
 	}
 	d, problems := h.parseDefinition(x.Context(), x.Namespace, source)
-	check := api.WorkflowValidation{Valid: d != nil, Problems: nonNilProblems(problems)}
+	check := api.WorkflowValidation{Valid: d != nil, Problems: append([]api.WorkflowProblem{}, problems...)}
 	if d != nil {
 		check.Steps, check.Input = d.Graph(), api.JSONObject(d.InputSchema())
 	}
@@ -285,18 +276,14 @@ func (h *Handler) putWorkflow(x *rest.Exchange) (*api.Workflow, error) {
 // authorizeDefinition returns an error unless the client may save d. It returns the identity that the
 // new version runs as.
 func (h *Handler) authorizeDefinition(x *rest.Exchange, d *workflow.Definition) (string, error) {
-	for {
-		runAs, denied := h.Definitions.AuthorizeDefinition(x.Principal, x.Namespace, d, h.Admitter.WithBudget(budget.New(x.Context(), admission.MaxRequestCost)))
-		if denied == nil {
-			return runAs, h.RunHandler.CheckWebhooksUnique(x.Context(), x.Principal, x.Namespace, d)
-		}
-		if x.CaughtUpWithLeader {
-			return "", denied
-		}
-		if err := h.CatchUpOnce(x); err != nil { // the identity may have just changed through another node
-			return "", err
-		}
+	if err := h.CatchUpOnce(x); err != nil { // the identity may have just changed through another node
+		return "", err
 	}
+	runAs, denied := h.Definitions.AuthorizeDefinition(x.Principal, x.Namespace, d, h.Admitter.WithBudget(budget.New(x.Context(), admission.MaxRequestCost)))
+	if denied != nil {
+		return "", denied
+	}
+	return runAs, h.RunHandler.CheckWebhooksUnique(x.Context(), x.Principal, x.Namespace, d)
 }
 
 func (h *Handler) deleteWorkflow(x *rest.Exchange) error {

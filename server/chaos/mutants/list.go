@@ -68,7 +68,7 @@ func (p *Proposer) encodeEntry(`},
 	{
 		name: "stale", removedSafeguard: "a default read does not catch up with the leader",
 		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
-		sourceEdits: []sourceEdit{{"httpapi/internal/backend/read.go", `	if b.tryCatchUp(ctx) {`, "	if MUTATED { return nil }\n	if b.tryCatchUp(ctx) {"}},
+		sourceEdits: []sourceEdit{{"httpapi/internal/backend/read.go", `	if b.tryCatchUp(x.Context()) {`, "	if MUTATED { return nil }\n	if b.tryCatchUp(x.Context()) {"}},
 	},
 	{
 		name: "cursor", removedSafeguard: "apply accepts a tick with a stale cursor or revision",

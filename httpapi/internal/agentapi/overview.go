@@ -1,28 +1,15 @@
-package overviewapi
+package agentapi
 
 import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// Scheduler is the part of the scheduler that this package uses.
-type Scheduler interface {
-	// AgentLoad returns the current load of an agent, or false if it is unknown.
-	AgentLoad(key model.Key) (api.AgentLoad, bool)
-}
-
-// Handler serves /v1/overview.
-type Handler struct {
-	*backend.Backend
-	Scheduler Scheduler
-}
-
-// Route returns the route for GET /v1/overview, which is part of the stats resource.
-func (h *Handler) Route() rest.Route {
+// OverviewRoute returns the route for GET /v1/overview, which is part of the stats resource.
+func (h *Handler) OverviewRoute() rest.Route {
 	return rest.Route{
 		Pattern: "GET /v1/overview", OperationID: "getOverview", Permission: access.View,
 		Summary: "Get an overview of a namespace",

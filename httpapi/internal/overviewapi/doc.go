@@ -1,2 +1,0 @@
-// Package overviewapi serves the dashboard's overview of a namespace.
-package overviewapi
