@@ -62,9 +62,7 @@ func TestNodesFindEachOther(t *testing.T) {
 			!strings.Contains(err.Error(), "127.0.0.1:1: ") {
 			t.Errorf("Join = %v", err)
 		}
-		if targets := a.joinUnreached(t.Context()); len(targets) > 0 {
-			t.Errorf("the node keeps retrying %v after a failed join", targets)
-		}
+		a.joinUnreached(t.Context(), func(addr string, _ error) { t.Errorf("the node keeps retrying %s after a failed join", addr) })
 	})
 }
 

@@ -21,14 +21,14 @@ const maxJoinRetryInterval = 5 * time.Second
 // joinLoop keeps trying to join every address that has no live peer, until ctx is done.
 func (g *Gossip) joinLoop(ctx context.Context) {
 	for pause := g.cfg.JoinRetryInterval; ctx.Err() == nil; pause = min(2*pause, maxJoinRetryInterval) {
-		for addr, err := range g.joinUnreached(ctx) {
+		g.joinUnreached(ctx, func(addr string, err error) {
 			// Nodes that start together are briefly unreachable.
 			_, isNetErr := errors.AsType[net.Error](err)
 			expected := pause < maxJoinRetryInterval && (isNetErr || errors.Is(err, port.ErrUnreachable))
 			if !expected && ctx.Err() == nil && g.repeats.Allow(addr+err.Error()) {
 				g.log.WarnContext(ctx, "cannot reach another node yet; retrying", obs.Addr(addr), obs.Err(err))
 			}
-		}
+		})
 		g.triedAllSeeds.Store(true)
 		select {
 		case <-ctx.Done():
@@ -109,8 +109,8 @@ func resolve(ctx context.Context, addr string) ([]netip.AddrPort, error) {
 }
 
 // joinUnreached tries the configured addresses and those of dead peers, except where this node or a
-// live peer is listening. It returns the errors by configured address.
-func (g *Gossip) joinUnreached(ctx context.Context) map[string]error {
+// live peer is listening. It calls onFailure for each configured address that fails.
+func (g *Gossip) joinUnreached(ctx context.Context, onFailure func(addr string, err error)) {
 	configured := slices.Concat(g.cfg.SeedAddresses, g.cfg.KnownAddresses())
 	alive, dead := []string{g.cfg.AdvertiseAddress}, []string{}
 	for _, p := range g.Peers() {
@@ -125,7 +125,6 @@ func (g *Gossip) joinUnreached(ctx context.Context) map[string]error {
 		found, _ := resolve(ctx, addr) // at worst, this node joins a peer that it already knows
 		skip = append(skip, found...)
 	}
-	failures := map[string]error{}
 	for _, addr := range slices.Concat(configured, dead) {
 		found, err := resolve(ctx, addr)
 		for _, a := range found {
@@ -134,8 +133,7 @@ func (g *Gossip) joinUnreached(ctx context.Context) map[string]error {
 			}
 		}
 		if err != nil && slices.Contains(configured, addr) { // a dead peer may have been removed
-			failures[addr] = err
+			onFailure(addr, err)
 		}
 	}
-	return failures
 }
