@@ -13,20 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Cgroups creates a cgroup v2 control group for each command, under one parent directory.
-type Cgroups struct {
-	dir string
-	// enabledControllers records which of the memory, cpu and pids controllers are available.
-	enabledControllers map[string]bool
-}
-
-// CgroupLimits are the resource limits of a cgroup. Zero means no limit.
-type CgroupLimits struct {
-	Memory    int64   // bytes, including swap
-	CPUs      float64 // number of CPUs
-	Processes int64   // threads count as processes
-}
-
 // cgroupPrefix is the name prefix of the cgroups created for commands.
 const cgroupPrefix = "orrery-"
 
@@ -150,20 +136,6 @@ func (cg *Cgroups) removeStale() {
 	for _, dir := range old {
 		_ = unix.Rmdir(dir)
 	}
-}
-
-// MissingController returns the name of a cgroup controller that is needed to enforce l but is not
-// enabled. If all required controllers are enabled, it returns "". cg may be nil.
-func (cg *Cgroups) MissingController(l CgroupLimits) string {
-	switch {
-	case l.Memory > 0 && (cg == nil || !cg.enabledControllers["memory"]):
-		return "memory"
-	case l.CPUs > 0 && (cg == nil || !cg.enabledControllers["cpu"]):
-		return "cpu"
-	case l.Processes > 0 && (cg == nil || !cg.enabledControllers["pids"]):
-		return "pids"
-	}
-	return ""
 }
 
 // New creates a cgroup with the given limits and returns its directory, for use as

@@ -4,32 +4,9 @@ package supervise
 
 import "errors"
 
-// Cgroups is a stub, because cgroups exist only on Linux.
-type Cgroups struct{}
-
-// CgroupLimits are the resource limits of a cgroup.
-type CgroupLimits struct {
-	Memory    int64
-	CPUs      float64
-	Processes int64
-}
-
 // OpenCgroups always returns an error on this platform.
 func OpenCgroups(string) (*Cgroups, error) {
 	return nil, errors.New("cgroups are supported only on Linux")
-}
-
-// MissingController returns the name of a controller that l requires, or "" if l sets no limits.
-func (*Cgroups) MissingController(l CgroupLimits) string {
-	switch {
-	case l.Memory > 0:
-		return "memory"
-	case l.CPUs > 0:
-		return "cpu"
-	case l.Processes > 0:
-		return "pids"
-	}
-	return ""
 }
 
 // New always returns an error on this platform.

@@ -58,11 +58,9 @@ func (s *supervisorConn) killOrphanedProcesses(group int) Exit {
 	// Wait for the supervisor to exit completely before looking for orphans. A closed socket is not
 	// enough, because the kernel closes the socket before it makes the supervisor's children the
 	// children of this process.
-	timeout := time.NewTimer(killTimeout)
-	defer timeout.Stop()
 	select {
 	case <-s.exited:
-	case <-timeout.C:
+	case <-time.After(killTimeout):
 		return exit
 	}
 	exit.MayHaveOrphans = false

@@ -46,24 +46,20 @@ func (p *Pool) Run(c *Command, lifetime Lifetime) (Exit, error) {
 		_ = cmd.Wait()
 		close(exited)
 	}()
-	var late, stopRequested bool
+	var stopRequested bool
 	for stop := lifetime.Stop; ; {
-		timer := time.NewTimer(time.Duration(deadline - Now()))
 		select {
 		case <-deadlineChanged:
 			deadline, deadlineChanged = lifetime.Deadline()
 		case <-stop: // this platform has no graceful stop signal
 			stop, stopRequested = nil, true
 			_ = cmd.Process.Kill()
-		case <-timer.C:
-			late = true
+		case <-time.After(time.Duration(deadline - Now())):
 			_ = cmd.Process.Kill()
 			<-exited
-			return Exit{Code: cmd.ProcessState.ExitCode(), DeadlineExceeded: late, Stopped: stopRequested}, nil
+			return Exit{Code: cmd.ProcessState.ExitCode(), DeadlineExceeded: true, Stopped: stopRequested}, nil
 		case <-exited:
-			timer.Stop()
-			return Exit{Code: cmd.ProcessState.ExitCode(), DeadlineExceeded: late, Stopped: stopRequested}, nil
+			return Exit{Code: cmd.ProcessState.ExitCode(), Stopped: stopRequested}, nil
 		}
-		timer.Stop()
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -119,12 +120,9 @@ func (p *Pool) release(c *supervisorConn) {
 func (p *Pool) expireIdle(l *supervisorConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for i, x := range p.idleSupervisors {
-		if x == l {
-			p.idleSupervisors = append(p.idleSupervisors[:i], p.idleSupervisors[i+1:]...)
-			l.close()
-			return
-		}
+	if i := slices.Index(p.idleSupervisors, l); i >= 0 {
+		p.idleSupervisors = slices.Delete(p.idleSupervisors, i, i+1)
+		l.close()
 	}
 }
 
@@ -146,15 +144,14 @@ func startSupervisor(claim *os.File) (*supervisorConn, error) {
 	c := &supervisorConn{conn: conn.(*net.UnixConn), receivedFrames: make(chan frame, 4), exited: make(chan struct{})} //nolint:forcetypeassert // socketPair creates Unix sockets
 	// Do not use exec.CommandContext, because cancelling the context would kill the supervisor
 	// without cleanup. The supervisor cleans up and exits when the socket closes.
-	c.supervisorCmd = exec.Command(path) //nolint:noctx // see above
-	c.supervisorCmd.Args = []string{ProcessTitle}
-	c.supervisorCmd.Env = []string{"GOMAXPROCS=1"} // do not inherit the agent's environment, which may contain secrets
-	c.supervisorCmd.Stderr = os.Stderr
-	c.supervisorCmd.ExtraFiles = []*os.File{childEnd} // the supervisor receives this socket as descriptor socketFD
+	c.supervisorCmd = &exec.Cmd{
+		Path: path, Args: []string{ProcessTitle}, Stderr: os.Stderr, SysProcAttr: &syscall.SysProcAttr{Setsid: true},
+		Env:        []string{"GOMAXPROCS=1"}, // do not inherit the agent's environment, which may contain secrets
+		ExtraFiles: []*os.File{childEnd},     // the supervisor receives this socket as descriptor socketFD
+	}
 	if claim != nil {
 		c.supervisorCmd.ExtraFiles = append(c.supervisorCmd.ExtraFiles, claim) // pass on the lock socket (see Claim), so that the lock stays held while the supervisor runs
 	}
-	c.supervisorCmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := c.launch(); err != nil {
 		_ = c.conn.Close()
 		return nil, fmt.Errorf("start %s as %s: %w", path, ProcessTitle, err)
@@ -230,29 +227,21 @@ func (s *supervisorConn) startCommand(c *Command, deadline Time) (pid int, err e
 	if _, _, err := s.conn.WriteMsgUnix(appendFrame(nil, cmdFiles, nil), unix.UnixRights(files...), nil); err != nil {
 		return 0, err
 	}
-	if err := s.send(cmdStart, encodeStart(c, deadline)); err != nil {
+	start := startRequest{Path: c.Path, Dir: c.Dir, CgroupDir: c.CgroupDir, Argv: c.Argv, Env: c.Env, User: c.User, Limits: c.Limits, Deadline: deadline}
+	if err := s.send(cmdStart, encodeBody(start)); err != nil {
 		return 0, err
 	}
 	_ = s.conn.SetWriteDeadline(time.Time{})
-	timer := time.NewTimer(startResponseTimeout)
-	defer timer.Stop()
 	select {
-	case f, ok := <-s.receivedFrames:
-		if !ok {
-			return 0, errNoResponse
-		}
-		n, err := decodeNumber(f.body)
-		switch {
-		case err != nil:
-			return 0, errNoResponse
+	case f := <-s.receivedFrames:
+		switch n, err := decodeNumber(f.body); {
+		case err != nil: // includes a closed connection
 		case f.messageType == eventStartFailed:
 			return 0, syscall.Errno(n)
 		case f.messageType == eventStarted:
 			return int(n), nil
-		default:
-			return 0, errNoResponse
 		}
-	case <-timer.C:
-		return 0, errNoResponse
+	case <-time.After(startResponseTimeout):
 	}
+	return 0, errNoResponse
 }

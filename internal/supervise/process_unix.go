@@ -48,7 +48,7 @@ func (c *runningCommand) wait() (exit Exit) {
 			stop = nil
 			c.stopRequested = !c.mainProcessExited
 			if grace := c.lifetime.StopGrace(); grace > 0 {
-				_ = c.supervisor.send(cmdStop, []byte(formatInt(int64(grace))))
+				_ = c.supervisor.send(cmdStop, encodeNumber(int64(grace)))
 			} else {
 				kill()
 			}
@@ -70,7 +70,7 @@ func (c *runningCommand) handleFrame(f frame) bool {
 	if f.messageType != eventMainProcessExited && f.messageType != eventAllExited {
 		return false
 	}
-	exit, err := decodeExit(f.body)
+	exit, err := decodeBody[Exit](f.body)
 	if err != nil {
 		return false
 	}
@@ -86,6 +86,6 @@ func (c *runningCommand) sendDeadline() bool {
 	if Now() >= deadline {
 		return false
 	}
-	_ = c.supervisor.send(cmdDeadline, []byte(formatInt(int64(deadline))))
+	_ = c.supervisor.send(cmdDeadline, encodeNumber(int64(deadline)))
 	return true
 }

@@ -14,8 +14,6 @@ func FuzzCutFrame(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 0})
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 's'})
 	f.Add(appendFrame(appendFrame(nil, cmdKill, nil), cmdDeadline, []byte("12")))
-	f.Add(appendFrame(nil, cmdStart, encodeStart(&Command{Path: "/bin/ls", Argv: []string{"ls", "-l"}, Env: []string{"A=b"}, Dir: "/"}, 77)))
-	f.Add(appendFrame(nil, eventAllExited, encodeExit(Exit{Code: 3, KilledLeftoverChildren: true, UnkillableProcesses: []string{"1 (init)"}})))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		got, rest, ok, err := cutFrame(in)
 		if err != nil || !ok {
@@ -26,19 +24,6 @@ func FuzzCutFrame(f *testing.F) {
 		}
 		if again := append(appendFrame(nil, got.messageType, got.body), rest...); !bytes.Equal(again, in) {
 			t.Errorf("the round trip turned %x into %x", in, again)
-		}
-		if c, _, deadline, err := decodeStart(got.body); err == nil {
-			// Ignore the stdin flag. decodeStart does not store it in the Command, so it does not
-			// survive this round trip.
-			again, _, at, err := decodeStart(encodeStart(&c, deadline))
-			if err != nil || at != deadline || !reflect.DeepEqual(c, again) {
-				t.Errorf("the round trip turned %+v into %+v, with error %v", c, again, err)
-			}
-		}
-		if e, err := decodeExit(got.body); err == nil {
-			if again, err := decodeExit(encodeExit(e)); err != nil || !reflect.DeepEqual(e, again) {
-				t.Errorf("the round trip turned %+v into %+v, with error %v", e, again, err)
-			}
 		}
 	})
 }
@@ -58,5 +43,12 @@ func TestCutFrame(t *testing.T) {
 		if _, _, _, err := cutFrame(bad); !errors.Is(err, errMalformedFrame) {
 			t.Errorf("%x: got %v, want errMalformedFrame", bad, err)
 		}
+	}
+}
+
+func TestStartRequestKeepsRawBytesAndZeroValues(t *testing.T) {
+	want := startRequest{Argv: []string{"a", "", "\xff"}, User: &User{}, Limits: map[string]uint64{"fsize": 0}, Deadline: noDeadline}
+	if got, err := decodeBody[startRequest](encodeBody(want)); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
 }

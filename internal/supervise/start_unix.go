@@ -4,6 +4,7 @@ package supervise
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -28,7 +29,7 @@ const rlimitHelperTimeout = 5 * time.Second
 var rlimitsByName = map[string]int{"cpu": unix.RLIMIT_CPU, "data": unix.RLIMIT_DATA, "fsize": unix.RLIMIT_FSIZE, "nofile": unix.RLIMIT_NOFILE}
 
 // startCommand starts the command, through the rlimit helper if it has resource limits.
-func startCommand(c *Command, files []uintptr, pidfd *int, deadline Time) (pid int, err error) {
+func startCommand(c *startRequest, files []uintptr, pidfd *int) (pid int, err error) {
 	sys := sysProcAttr(pidfd)
 	if c.User != nil {
 		sys.Credential = &syscall.Credential{Uid: c.User.UID, Gid: c.User.GID, Groups: c.User.Groups}
@@ -55,12 +56,13 @@ func startCommand(c *Command, files []uintptr, pidfd *int, deadline Time) (pid i
 		_ = unix.Close(fds[1])
 		return 0, err
 	}
-	pid, err = syscall.ForkExec(self, append([]string{rlimitHelperTitle, strconv.Itoa(os.Getpid()), encodeLimits(c.Limits), c.Path}, c.Argv...), attr)
+	limits, _ := json.Marshal(c.Limits) // a map of numbers is always encodable
+	pid, err = syscall.ForkExec(self, append([]string{rlimitHelperTitle, strconv.Itoa(os.Getpid()), string(limits), c.Path}, c.Argv...), attr)
 	_ = unix.Close(fds[1])
 	if err != nil {
 		return 0, err
 	}
-	if err := awaitExec(fds[0], deadline); err != nil {
+	if err := awaitExec(fds[0], c.Deadline); err != nil {
 		_ = unix.Kill(-pid, unix.SIGKILL)
 		_, _ = unix.Wait4(pid, nil, 0, nil)
 		if *pidfd >= 0 {
@@ -114,8 +116,8 @@ func setRlimitsAndExec(args []string) error {
 	if len(args) < 5 {
 		return errMalformedFrame
 	}
-	limits, err := decodeLimits(args[2])
-	if err != nil {
+	var limits map[string]uint64
+	if err := json.Unmarshal([]byte(args[2]), &limits); err != nil {
 		return err
 	}
 	// Set the parent-death signal again. The setting belongs to a thread, and so far only this

@@ -92,3 +92,31 @@ type Lifetime struct {
 	OutputDrained      <-chan struct{}
 	OutputDrainTimeout time.Duration
 }
+
+// Cgroups creates a cgroup v2 control group for each command, under one parent directory.
+type Cgroups struct {
+	dir string
+	// enabledControllers records which of the memory, cpu and pids controllers are available.
+	enabledControllers map[string]bool
+}
+
+// CgroupLimits are the resource limits of a cgroup. Zero means no limit.
+type CgroupLimits struct {
+	Memory    int64   // bytes, including swap
+	CPUs      float64 // number of CPUs
+	Processes int64   // threads count as processes
+}
+
+// MissingController returns the name of a cgroup controller that is needed to enforce l but is not
+// enabled. If all required controllers are enabled, it returns "". cg may be nil.
+func (cg *Cgroups) MissingController(l CgroupLimits) string {
+	switch {
+	case l.Memory > 0 && (cg == nil || !cg.enabledControllers["memory"]):
+		return "memory"
+	case l.CPUs > 0 && (cg == nil || !cg.enabledControllers["cpu"]):
+		return "cpu"
+	case l.Processes > 0 && (cg == nil || !cg.enabledControllers["pids"]):
+		return "pids"
+	}
+	return ""
+}

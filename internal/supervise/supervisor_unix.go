@@ -54,10 +54,9 @@ type supervisedCommand struct {
 	// once that exit has been reported to the agent.
 	mainProcessExited, exitReported bool
 	// exitedBeforeKill is set if the command's main process had already exited when the supervisor
-	// began to kill the command's processes. killedLeftoverChildren is set if, in that case, the
-	// supervisor found child processes that were still running and killed them.
-	exitedBeforeKill, killedLeftoverChildren bool
-	exitStatus                               Exit
+	// began to kill the command's processes.
+	exitedBeforeKill bool
+	exitStatus       Exit
 }
 
 func (s *supervisor) run() error {
@@ -203,12 +202,8 @@ func (s *supervisor) handleFrame(f frame) error {
 }
 
 func (s *supervisor) startCommand(body []byte) error {
-	c, stdin, deadline, err := decodeStart(body)
-	want := 2
-	if stdin {
-		want = 3
-	}
-	if err != nil || s.currentCommand != nil || len(s.receivedFDs) != want {
+	c, err := decodeBody[startRequest](body)
+	if err != nil || s.currentCommand != nil || len(s.receivedFDs) < 2 {
 		return errMalformedFrame
 	}
 	defer func() {
@@ -218,25 +213,25 @@ func (s *supervisor) startCommand(body []byte) error {
 		s.receivedFDs = nil
 	}()
 	files := []uintptr{0, uintptr(s.receivedFDs[0]), uintptr(s.receivedFDs[1])}
-	if stdin {
+	if len(s.receivedFDs) > 2 {
 		files[0] = uintptr(s.receivedFDs[2])
 	}
 	pidfd := -1
-	if Now() >= deadline { // the deadline may already have passed if the agent was suspended while it sent the request
-		s.send(eventStartFailed, []byte(formatInt(int64(errDeadlinePassed))))
+	if Now() >= c.Deadline { // the deadline may already have passed if the agent was suspended while it sent the request
+		s.send(eventStartFailed, encodeNumber(int64(errDeadlinePassed)))
 		return nil
 	}
-	pid, err := startCommand(&c, files, &pidfd, deadline)
+	pid, err := startCommand(&c, files, &pidfd)
 	if err != nil {
 		var errno syscall.Errno
 		if !errors.As(err, &errno) {
 			errno = syscall.EINVAL
 		}
-		s.send(eventStartFailed, []byte(formatInt(int64(errno))))
+		s.send(eventStartFailed, encodeNumber(int64(errno)))
 		return nil
 	}
-	s.currentCommand = &supervisedCommand{pid: pid, pidfd: pidfd, deadline: deadline, cgroupDir: c.CgroupDir}
-	s.send(eventStarted, []byte(formatInt(int64(pid))))
+	s.currentCommand = &supervisedCommand{pid: pid, pidfd: pidfd, deadline: c.Deadline, cgroupDir: c.CgroupDir}
+	s.send(eventStarted, encodeNumber(int64(pid)))
 	return nil
 }
 
@@ -260,15 +255,18 @@ func (s *supervisor) reapAndEnforceDeadline() {
 		c.killAll()
 		allExited = c.reap()
 	}
-	elapsed := time.Duration(now - c.killingSince)
+	timeout := killTimeout
+	if s.agentGone {
+		timeout = orphanKillTimeout
+	}
 	switch {
 	case allExited:
 		s.reportFinalExit(nil)
-	case c.killingSince != 0 && (elapsed >= orphanKillTimeout || elapsed >= killTimeout && !s.agentGone):
+	case c.killingSince != 0 && now >= c.killingSince.Add(timeout):
 		s.reportFinalExit(survivingProcessNames())
 	case c.mainProcessExited && !c.exitReported:
 		c.exitReported = true
-		s.send(eventMainProcessExited, encodeExit(c.exitStatus))
+		s.send(eventMainProcessExited, encodeBody(c.exitStatus))
 	}
 }
 
@@ -280,8 +278,8 @@ func (s *supervisor) reportFinalExit(survivors []string) {
 	if s.agentGone {
 		RemoveCgroup(s.currentCommand.cgroupDir)
 	}
-	s.currentCommand.exitStatus.KilledLeftoverChildren, s.currentCommand.exitStatus.UnkillableProcesses = s.currentCommand.killedLeftoverChildren, survivors
-	s.send(eventAllExited, encodeExit(s.currentCommand.exitStatus))
+	s.currentCommand.exitStatus.UnkillableProcesses = survivors
+	s.send(eventAllExited, encodeBody(s.currentCommand.exitStatus))
 	if s.currentCommand.pidfd >= 0 {
 		_ = unix.Close(s.currentCommand.pidfd)
 	}
@@ -336,7 +334,9 @@ func (c *supervisedCommand) killAll() {
 	for _, i := range all {
 		_ = unix.Kill(i.pid, unix.SIGKILL)
 	}
-	c.killedLeftoverChildren = c.killedLeftoverChildren || c.exitedBeforeKill && (len(all) > 0 || !canListDescendants)
+	if c.exitedBeforeKill && (len(all) > 0 || !canListDescendants) {
+		c.exitStatus.KilledLeftoverChildren = true
+	}
 }
 
 // reap reaps exited children without blocking, and reports whether all of the command's processes

@@ -74,18 +74,14 @@ func scrubEnv(names []string) error {
 	if _, err := mem.ReadAt(block, from); err != nil {
 		return err
 	}
-	for at := 0; at < len(block); {
-		n := bytes.IndexByte(block[at:], 0)
-		if n < 0 {
-			n = len(block) - at
-		}
-		name, value, ok := strings.Cut(string(block[at:at+n]), "=")
+	for entry := range strings.SplitSeq(string(block), "\x00") {
+		name, value, ok := strings.Cut(entry, "=")
 		if ok && slices.Contains(names, name) {
-			if _, err := mem.WriteAt(make([]byte, len(value)), from+int64(at+len(name)+1)); err != nil {
+			if _, err := mem.WriteAt(make([]byte, len(value)), from+int64(len(name)+1)); err != nil {
 				return err
 			}
 		}
-		at += n + 1
+		from += int64(len(entry) + 1)
 	}
 	return nil
 }
