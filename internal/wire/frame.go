@@ -33,18 +33,15 @@ type DecodeLimits struct {
 	// MaxValues is the maximum total number of maps, arrays, keys and scalars in the frame,
 	// excluding those in payloads and results. The default is 262,144.
 	MaxValues int
-	// MaxDepth is the maximum nesting depth, not counting nesting inside payloads and results. The
-	// default is 32, which is also the highest allowed value.
-	MaxDepth int
 }
 
+// maxDepth is the maximum nesting depth, not counting nesting inside payloads and results.
 const maxDepth = 32
 
 func (l DecodeLimits) withDefaults() DecodeLimits {
 	l.MaxBytes = cmp.Or(l.MaxBytes, MaxFrameSize)
 	l.MaxMessages = cmp.Or(l.MaxMessages, 10_000)
 	l.MaxValues = cmp.Or(l.MaxValues, 1<<18)
-	l.MaxDepth = min(cmp.Or(l.MaxDepth, maxDepth), maxDepth)
 	return l
 }
 
@@ -100,7 +97,7 @@ func DecodeFrame(format Format, b []byte, limits DecodeLimits) ([]Message, error
 func DecodeFrameInto(before []Message, format Format, b []byte, limits DecodeLimits) ([]Message, error) {
 	l := limits.withDefaults()
 	if len(b) > l.MaxBytes {
-		return nil, fmt.Errorf("the frame %w: it has %d bytes; the limit is %d", ErrTooLarge, len(b), l.MaxBytes)
+		return nil, tooLarge("it has %d bytes; the limit is %d", len(b), l.MaxBytes)
 	}
 	if format == JSON {
 		return decodeJSON(before[:0], b, l)
@@ -109,15 +106,9 @@ func DecodeFrameInto(before []Message, format Format, b []byte, limits DecodeLim
 }
 
 func decodeMsgpack(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) {
-	if err := checkMsgpackLimits(b, l); err != nil {
-		return nil, err
-	}
-	n, b, err := msgp.ReadArrayHeaderBytes(b)
+	n, b, err := openMsgpackArray(b, l)
 	if err != nil {
-		return nil, fmt.Errorf("the frame %w: it must be an array of messages", ErrMalformed)
-	}
-	if int64(n) > int64(l.MaxMessages) {
-		return nil, fmt.Errorf("the frame %w: it has %d messages; the limit is %d", ErrTooLarge, n, l.MaxMessages)
+		return nil, err
 	}
 	msgs = slices.Grow(msgs, int(n))
 	for i := range n {
@@ -136,21 +127,21 @@ func decodeJSON(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) {
 	if !job.JSON(b).Valid() {
 		// encoding/json describes the mistake, and tolerates invalid UTF-8.
 		if err := json.Unmarshal(b, new(json.RawMessage)); err != nil {
-			return nil, fmt.Errorf("the frame %w: %w", ErrMalformed, err)
+			return nil, malformed("%v", err)
 		}
 	}
 	if jsonscan.Kind(b) != '[' {
-		return nil, fmt.Errorf("the frame %w: it must be an array of messages", ErrMalformed)
+		return nil, malformed("it must be an array of messages")
 	}
-	values := 0
+	values := valueCounter{limit: l.MaxValues}
 	for i, raw := range jsonscan.Elements(b) {
 		if i >= l.MaxMessages {
-			return nil, fmt.Errorf("the frame %w: it has more than %d messages", ErrTooLarge, l.MaxMessages)
+			return nil, tooLarge("it has more than %d messages", l.MaxMessages)
 		}
 		if jsonscan.Kind(raw) != '{' {
-			return nil, fmt.Errorf("the frame %w: a message must be an object", ErrMalformed)
+			return nil, malformed("a message must be an object")
 		}
-		err := checkJSONLimits(raw, messageDepth, &values, l)
+		err := values.addJSON(raw, messageDepth)
 		if err != nil {
 			return nil, err
 		}
@@ -197,17 +188,11 @@ func AppendEnvelopes(b []byte, envs []Envelope) ([]byte, error) {
 func DecodeEnvelopes(b []byte, limits DecodeLimits) ([]Envelope, error) {
 	l := limits.withDefaults()
 	if len(b) > l.MaxBytes {
-		return nil, fmt.Errorf("the envelope batch %w: it has %d bytes; the limit is %d", ErrTooLarge, len(b), l.MaxBytes)
+		return nil, tooLarge("it has %d bytes; the limit is %d", len(b), l.MaxBytes)
 	}
-	if err := checkMsgpackLimits(b, l); err != nil {
-		return nil, err
-	}
-	n, b, err := msgp.ReadArrayHeaderBytes(b)
+	n, b, err := openMsgpackArray(b, l)
 	if err != nil {
-		return nil, fmt.Errorf("the envelope batch %w: it must be an array", ErrMalformed)
-	}
-	if int64(n) > int64(l.MaxMessages) {
-		return nil, fmt.Errorf("the envelope batch %w: it has %d envelopes; the limit is %d", ErrTooLarge, n, l.MaxMessages)
+		return nil, err
 	}
 	envs := make([]Envelope, n)
 	for i := range envs {
@@ -233,4 +218,12 @@ func MessagesInNextFrame(msgs []Message) int {
 		}
 	}
 	return len(msgs)
+}
+
+func tooLarge(format string, args ...any) error {
+	return fmt.Errorf("the frame %w: %s", ErrTooLarge, fmt.Sprintf(format, args...))
+}
+
+func malformed(format string, args ...any) error {
+	return fmt.Errorf("the frame %w: %s", ErrMalformed, fmt.Sprintf(format, args...))
 }
