@@ -3,6 +3,7 @@ package schema
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -145,7 +146,8 @@ func (c *complexity) measure(v any, key string, depth, pointer int) {
 		// have unique items, and the library checks uniqueness with hashes. The hashes of arrays
 		// and objects collide easily, so the library may have to compare each such item with every
 		// other item.
-		if c.compileCost <= maxCompileCost && !slices.Contains(subschemaArrayKeywords, key) && key != "examples" && key != "default" {
+		allowsDuplicates := slices.Contains(subschemaArrayKeywords, key) || key == "examples" || key == "default"
+		if c.compileCost <= maxCompileCost && !allowsDuplicates {
 			comparisons := containers * (c.compileCost - before) / 2
 			c.compileCost += comparisons
 			c.metaschemaCost += comparisons
@@ -179,9 +181,7 @@ func hasRefCycle(all []*jsonschema.Schema) bool {
 		}
 		state[x] = visiting
 		next := slices.Concat([]*jsonschema.Schema{x.Ref, x.Not, x.If, x.Then, x.Else}, x.AllOf, x.AnyOf, x.OneOf)
-		for _, y := range x.DependentSchemas {
-			next = append(next, y)
-		}
+		next = slices.AppendSeq(next, maps.Values(x.DependentSchemas))
 		for _, y := range x.Dependencies {
 			if y, ok := y.(*jsonschema.Schema); ok {
 				next = append(next, y)

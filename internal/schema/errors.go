@@ -3,14 +3,16 @@ package schema
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/big"
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
+
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // describeErrors converts the validator's error tree to a list of readable errors, sorted by JSON
@@ -35,7 +37,6 @@ func collectErrors(list []FieldError, e *jsonschema.ValidationError) []FieldErro
 		pointer.WriteString("/" + escapePointerToken(name))
 	}
 	at := pointer.String()
-	addError := func(format string, args ...any) { list = append(list, FieldError{at, fmt.Sprintf(format, args...)}) }
 	fields := func(names []string, detail string) {
 		for _, name := range names[:min(len(names), maxErrorWeight/(1+len(at)/maxQuotedBytes))] {
 			list = append(list, FieldError{at + "/" + escapePointerToken(name), detail})
@@ -52,9 +53,7 @@ func collectErrors(list []FieldError, e *jsonschema.ValidationError) []FieldErro
 		if k.Subschemas == nil {
 			return append(append(list, FieldError{at, "does not match any of the allowed alternatives"}), closestAlternativeErrors(e.Causes)...)
 		}
-		addError("matches more than one oneOf alternative, but must match exactly one")
-	case *kind.Type:
-		addError("must be %s, not %s", describeTypes(k.Want...), describeTypes(k.Got))
+		list = append(list, FieldError{at, "matches more than one oneOf alternative, but must match exactly one"})
 	case *kind.Required:
 		fields(k.Missing, "is required")
 	case *kind.Dependency:
@@ -63,31 +62,31 @@ func collectErrors(list []FieldError, e *jsonschema.ValidationError) []FieldErro
 		fields(k.Missing, "is required together with "+textutil.Truncate(k.Prop, maxQuotedBytes))
 	case *kind.AdditionalProperties:
 		fields(k.Properties, "is not a known field")
-	case *kind.FalseSchema:
-		addError("is not allowed")
-	case *kind.PropertyNames:
-		addError("has a field name that is not allowed: %q", textutil.Truncate(k.Property, maxQuotedBytes))
-	case *kind.Format:
-		addError("%s", describeValueError(k))
-	case *kind.Pattern:
-		addError("must match the pattern %s", textutil.Truncate(k.Want, maxQuotedBytes))
 	default:
-		if text := describeViolation(e.ErrorKind); text != "" {
-			addError("%s", text)
-		} else if e.ErrorKind != nil {
-			addError("does not satisfy the schema keyword %s", strings.Join(e.ErrorKind.KeywordPath(), "/"))
-		} else {
-			addError("does not match the schema")
-		}
+		list = append(list, FieldError{at, describeViolation(k)})
 	}
 	return list
 }
 
-// describeViolation describes a violated numeric bound, size limit, enum or uniqueness constraint. It
-// returns "" for other errors.
+// describeViolation describes an error that has no causes and concerns the whole value.
 func describeViolation(e jsonschema.ErrorKind) string {
 	number := func(r *big.Rat) string { return strings.TrimSuffix(strings.TrimRight(r.FloatString(6), "0"), ".") }
 	switch k := e.(type) {
+	case nil:
+		return "does not match the schema"
+	case *kind.Type:
+		return fmt.Sprintf("must be %s, not %s", describeTypes(k.Want...), describeTypes(k.Got))
+	case *kind.FalseSchema:
+		return "is not allowed"
+	case *kind.PropertyNames:
+		return fmt.Sprintf("has a field name that is not allowed: %q", textutil.Truncate(k.Property, maxQuotedBytes))
+	case *kind.Format:
+		if err, ok := errors.AsType[valueError](k.Err); ok {
+			return err.Error()
+		}
+		return "must have the format " + k.Want
+	case *kind.Pattern:
+		return "must match the pattern " + textutil.Truncate(k.Want, maxQuotedBytes)
 	case *kind.Minimum:
 		return "must be at least " + number(k.Want)
 	case *kind.Maximum:
@@ -110,14 +109,14 @@ func describeViolation(e jsonschema.ErrorKind) string {
 		return fmt.Sprintf("has %d fields; it must have at least %d", k.Got, k.Want)
 	case *kind.MaxProperties:
 		return fmt.Sprintf("has %d fields; it must have at most %d", k.Got, k.Want)
-	case *kind.Enum: // occurs only when a schema is validated against the metaschema; validating data against a user's schema produces enumError instead
+	case *kind.Enum: // occurs only when a schema is validated against the metaschema; validating data against a user's schema produces valueError instead
 		return describeEnum(k.Want)
 	case *kind.Const:
 		return describeEnum([]any{k.Want})
 	case *kind.UniqueItems:
 		return fmt.Sprintf("has duplicate items at indexes %d and %d", k.Duplicates[0], k.Duplicates[1])
 	}
-	return ""
+	return "does not satisfy the schema keyword " + strings.Join(e.KeywordPath(), "/")
 }
 
 // closestAlternativeErrors picks the anyOf or oneOf alternative that has the fewest errors, and
@@ -136,11 +135,9 @@ func describeTypes(types ...string) string {
 	words := make([]string, len(types))
 	for i, t := range types {
 		switch t {
-		case "integer":
-			words[i] = "an integer"
 		case "null":
 			words[i] = "null"
-		case "object", "array":
+		case "integer", "object", "array":
 			words[i] = "an " + t
 		default:
 			words[i] = "a " + t
@@ -151,16 +148,6 @@ func describeTypes(types ...string) string {
 
 // maxListedEnumValues is the size of the largest enum that an error message lists in full.
 const maxListedEnumValues = 10
-
-func describeValueError(k *kind.Format) string {
-	switch err := k.Err.(type) { //nolint:errorlint // made by meteredSchema.checkTypeEnumAndFormat, never wrapped
-	case formatError:
-		return "must have the format " + err.name
-	case enumError:
-		return err.schema.describeEnumValues()
-	}
-	return "must have the format " + k.Want
-}
 
 func describeEnum(list []any) string {
 	var values []string

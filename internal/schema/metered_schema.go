@@ -3,7 +3,6 @@ package schema
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"maps"
 	"math/big"
 	"reflect"
@@ -12,10 +11,11 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/orrery-io/orrery/internal/pattern"
-	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
+
+	"github.com/orrery-io/orrery/internal/pattern"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // The validation library has no work limits of its own. To add limits, this file replaces every
@@ -53,12 +53,9 @@ type meteredSchema struct {
 	requiredNamesCost int
 	bounds            []numberBound
 	uniqueItems       bool
-	// enumStrings and nonStringEnumValues are the allowed values if hasEnum is set.
-	enumStrings         map[string]bool
-	nonStringEnumValues []any
-	hasEnum             bool
-	// describeEnumValues returns the error detail for a value that is not in the enum.
-	describeEnumValues func() string
+	// enumKeysByType holds the enumKey of each allowed value, by its type. It is nil if there is no enum.
+	enumKeysByType map[string]map[string]bool
+	enumError      valueError
 	// propertyNames holds the property names that the subschema mentions. Validation rejects an
 	// object key that differs from one of these names only in case. See findCaseVariant.
 	propertyNames propertyNames
@@ -98,7 +95,7 @@ func (s *Schema) meterSubschemas() *FieldError {
 }
 
 func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
-	schema := &meteredSchema{rootSchema: s, format: x.Format, uniqueItems: x.UniqueItems, enumStrings: map[string]bool{}}
+	schema := &meteredSchema{rootSchema: s, format: x.Format, uniqueItems: x.UniqueItems}
 	schema.propertyNames = propertyNamesOf(&x)
 	if x.Types != nil {
 		schema.allowedTypes = x.Types.ToStrings()
@@ -118,27 +115,11 @@ func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
 		{x.ExclusiveMaximum, 1, true, &kind.ExclusiveMaximum{Want: x.ExclusiveMaximum}},
 	}, func(b numberBound) bool { return b.limit == nil })
 	x.Minimum, x.Maximum, x.ExclusiveMinimum, x.ExclusiveMaximum = nil, nil, nil, nil
-	var values []any
-	if x.Enum != nil {
-		schema.hasEnum, values = true, x.Enum.Values
-	}
 	if x.Const != nil {
-		schema.hasEnum, values = true, []any{*x.Const}
+		schema.setEnum([]any{*x.Const})
+	} else if x.Enum != nil {
+		schema.setEnum(x.Enum.Values)
 	}
-	for _, v := range values {
-		if text, ok := v.(string); ok {
-			schema.enumStrings[text] = true
-		} else {
-			schema.nonStringEnumValues = append(schema.nonStringEnumValues, v)
-		}
-	}
-	schema.describeEnumValues = sync.OnceValue(func() string {
-		var words []any
-		for _, word := range slices.Sorted(maps.Keys(schema.enumStrings)) {
-			words = append(words, word)
-		}
-		return describeEnum(append(words, schema.nonStringEnumValues...))
-	})
 	x.Types, x.Enum, x.Const, x.Format, x.UniqueItems = nil, nil, nil, nil, false
 	ignored := []string{"DraftVersion", "Location", "ID", "Anchor", "Title", "Description", "Default", "Comment", "Examples"}
 	for field, v := range reflect.ValueOf(x).Fields() {
@@ -299,15 +280,13 @@ func ratCost(r *big.Rat) int { return (r.Num().BitLen() + r.Denom().BitLen()) / 
 
 // checkTypeEnumAndFormat validates v against the keywords "type", "const", "enum" and "format".
 func (m *meteredSchema) checkTypeEnumAndFormat(v any) jsonschema.ErrorKind {
-	if got := typeName(v); len(m.allowedTypes) > 0 && !slices.Contains(m.allowedTypes, got) && !(slices.Contains(m.allowedTypes, "integer") && m.isInteger(v)) {
-		return &kind.Type{Got: got, Want: m.allowedTypes}
+	if !m.allowsTypeOf(v) {
+		return &kind.Type{Got: typeName(v), Want: m.allowedTypes}
+	}
+	if m.enumKeysByType != nil && !m.inEnum(v) {
+		return &kind.Format{Err: m.enumError}
 	}
 	text, isText := v.(string)
-	if m.hasEnum {
-		if m.rootSchema.spendOrAbort(len(text) / 256); !m.inEnum(v) {
-			return &kind.Format{Err: enumError{m}}
-		}
-	}
 	if m.format == nil || !isText {
 		return nil
 	}
@@ -320,7 +299,7 @@ func (m *meteredSchema) checkTypeEnumAndFormat(v any) jsonschema.ErrorKind {
 		err = m.format.Validate(v)
 	}
 	if err != nil {
-		return &kind.Format{Err: formatError{m.format.Name}}
+		return &kind.Format{Want: m.format.Name}
 	}
 	return nil
 }
@@ -341,9 +320,12 @@ func typeName(v any) string {
 	return "null"
 }
 
-func (m *meteredSchema) isInteger(v any) bool {
+func (m *meteredSchema) allowsTypeOf(v any) bool {
+	if len(m.allowedTypes) == 0 || slices.Contains(m.allowedTypes, typeName(v)) {
+		return true
+	}
 	n, ok := v.(json.Number)
-	return ok && !strings.Contains(m.canonicalNumber(n), "/")
+	return ok && slices.Contains(m.allowedTypes, "integer") && !strings.Contains(m.canonicalNumber(n), "/")
 }
 
 // canonicalNumber formats n as an integer or a reduced fraction, so that equal numbers produce the
@@ -446,64 +428,42 @@ func (m *meteredSchema) appendEqualityKey(key []byte, v any) []byte {
 
 // inEnum reports whether v is one of the enum's values.
 func (m *meteredSchema) inEnum(v any) bool {
+	keys := m.enumKeysByType[typeName(v)]
+	return keys != nil && keys[m.enumKey(v)]
+}
+
+// valueError describes a value that is not in an enum. The text is built only if it is reported.
+type valueError func() string
+
+func (e valueError) Error() string { return e() }
+
+// enumKey returns a key that is the same for two values of one type only if they are equal.
+func (m *meteredSchema) enumKey(v any) string {
 	if text, ok := v.(string); ok {
-		return m.enumStrings[text]
+		m.rootSchema.spendOrAbort(len(text) / 256)
+		return text
 	}
-	for _, x := range m.nonStringEnumValues {
-		if m.equal(v, x) {
-			return true
-		}
-	}
-	return false
+	return string(m.appendEqualityKey(nil, v))
 }
 
-// equal reports whether two JSON values are equal. Numbers are compared by value, so 1 equals 1.0.
-func (m *meteredSchema) equal(a, b any) bool {
-	m.rootSchema.spendOrAbort(2)
-	switch a := a.(type) {
-	case json.Number:
-		b, ok := b.(json.Number)
-		return ok && (a == b || m.canonicalNumber(a) == m.canonicalNumber(b))
-	case []any:
-		b, ok := b.([]any)
-		if !ok || len(a) != len(b) {
-			return false
+func (m *meteredSchema) setEnum(values []any) {
+	m.enumKeysByType = map[string]map[string]bool{}
+	for _, v := range values {
+		if m.enumKeysByType[typeName(v)] == nil {
+			m.enumKeysByType[typeName(v)] = map[string]bool{}
 		}
-		for i := range a {
-			if !m.equal(a[i], b[i]) {
-				return false
-			}
-		}
-		return true
-	case map[string]any:
-		b, ok := b.(map[string]any)
-		if !ok || len(a) != len(b) {
-			return false
-		}
-		// Keep comparing after a mismatch, so that the cost does not depend on map iteration order.
-		equal := true
-		for key, y := range b {
-			m.rootSchema.spendOrAbort(1 + len(key)/256)
-			x, ok := a[key]
-			equal = ok && m.equal(x, y) && equal
-		}
-		return equal
-	case string:
-		m.rootSchema.spendOrAbort(len(a) / 256)
-		return a == b
-	default: // true, false or null
-		return a == b
+		m.enumKeysByType[typeName(v)][m.enumKey(v)] = true
 	}
+	m.enumError = sync.OnceValue(func() string { return describeEnum(slices.SortedStableFunc(slices.Values(values), stringsFirst)) })
 }
 
-// enumError reports a value that is not in an enum. formatError reports a string that does not have
-// the required format.
-type (
-	enumError   struct{ schema *meteredSchema }
-	formatError struct{ name string }
-)
-
-var errInvalidValue = errors.New("invalid value") // users never see this text, because describeErrors replaces it
-
-func (enumError) Error() string   { return errInvalidValue.Error() }
-func (formatError) Error() string { return errInvalidValue.Error() }
+// stringsFirst orders strings alphabetically, and before all other values.
+func stringsFirst(a, b any) int {
+	key := func(v any) string {
+		if text, ok := v.(string); ok {
+			return text
+		}
+		return "\xff" // greater than any UTF-8
+	}
+	return cmp.Compare(key(a), key(b))
+}
