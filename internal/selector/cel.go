@@ -56,7 +56,8 @@ func isCEL(text string) bool {
 		}
 	}
 	p := plain.String()
-	return strings.Contains(p, "&&") || strings.Contains(p, "||") || strings.ContainsAny(p, "([{?") || slices.Contains(strings.Fields(p), "in")
+	hasOperator := strings.Contains(p, "&&") || strings.Contains(p, "||") || slices.Contains(strings.Fields(p), "in")
+	return hasOperator || strings.ContainsAny(p, "([{?")
 }
 
 // compileCEL compiles s.text as a CEL expression.
@@ -98,7 +99,8 @@ func (s *Selector) compileCEL(b *budget.Budget) error {
 func rejectComputedCollections(tree *expression.Tree) (err *expression.Error) {
 	computed := func(e ast.Expr) bool { return e.Kind() != ast.LiteralKind }
 	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
-		if err == nil && (e.Kind() == ast.MapKind || e.Kind() == ast.ListKind && slices.ContainsFunc(e.AsList().Elements(), computed)) {
+		isComputedList := e.Kind() == ast.ListKind && slices.ContainsFunc(e.AsList().Elements(), computed)
+		if err == nil && (e.Kind() == ast.MapKind || isComputedList) {
 			err = tree.ErrorAt(e, "a selector cannot build lists or maps, so map() and filter() are not allowed; "+
 				`use all(), exists() or a list of literals such as ["a", "b"]`)
 		}
@@ -169,32 +171,20 @@ func (s *Selector) collectLabelAndGaugeNames(tree *ast.AST) (err error) {
 }
 
 // parseMapAccess splits an expression such as labels.env or labels["env"] into "labels" and "env".
-// It returns empty strings for other expressions.
+// The group is empty for other expressions.
 func parseMapAccess(e ast.Expr) (group, name string) {
-	var of ast.Expr
-	switch {
-	case e.Kind() == ast.SelectKind:
-		of, name = e.AsSelect().Operand(), e.AsSelect().FieldName()
-	case e.Kind() == ast.CallKind && e.AsCall().FunctionName() == operators.Index:
-		args := e.AsCall().Args()
-		text, ok := stringLiteral(args[1])
-		if !ok {
-			return "", ""
+	if e.Kind() == ast.SelectKind {
+		return e.AsSelect().Operand().AsIdent(), e.AsSelect().FieldName()
+	}
+	if call := e.AsCall(); call.FunctionName() == operators.Index {
+		if name, ok := stringLiteral(call.Args()[1]); ok {
+			return call.Args()[0].AsIdent(), name
 		}
-		of, name = args[0], text
-	default:
-		return "", ""
 	}
-	if of.Kind() != ast.IdentKind {
-		return "", ""
-	}
-	return of.AsIdent(), name
+	return "", ""
 }
 
 func stringLiteral(e ast.Expr) (string, bool) {
-	if e.Kind() != ast.LiteralKind {
-		return "", false
-	}
 	s, ok := e.AsLiteral().(types.String)
 	return string(s), ok
 }

@@ -70,8 +70,8 @@ func indexKeysOf(e ast.Expr) []IndexKey {
 			if group, name := parseMapAccess(side); group == "labels" {
 				return []IndexKey{{labelPrefix + name, is}}
 			}
-			if side.Kind() == ast.IdentKind && (side.AsIdent() == "id" || side.AsIdent() == "name" || side.AsIdent() == "group") {
-				return []IndexKey{{side.AsIdent(), is}}
+			if name := side.AsIdent(); name == "id" || name == "name" || name == "group" {
+				return []IndexKey{{name, is}}
 			}
 		}
 	}

@@ -79,7 +79,7 @@ func (t *term) describeAgentValue(a AgentAttributes) string {
 		name = builtinFieldNames[t.source-sourceID]
 	}
 	if v, ok := t.agentStringValue(a.Agent); ok {
-		return fmt.Sprintf("%s is %q", name, textutil.Truncate(v, maxQuotedBytes))
+		return fmt.Sprintf("%s is %q", name, textutil.Excerpt(v))
 	}
 	return name + " is not set"
 }
@@ -96,7 +96,7 @@ func (s *Selector) describeIndexKeyMismatch(a AgentAttributes) string {
 		case !ok:
 			return name + " is not set"
 		case is != k.Value:
-			return fmt.Sprintf("%s is %q", name, textutil.Truncate(is, maxQuotedBytes))
+			return fmt.Sprintf("%s is %q", name, textutil.Excerpt(is))
 		}
 	}
 	return ""

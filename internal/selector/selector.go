@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -72,33 +75,13 @@ type Selector struct {
 	literalIDs []string
 	// readsAllGauges is set if the expression uses the gauges map as a whole, such as in a loop.
 	readsAllGauges bool
-	// missingValueErr is the result of Validate.
-	missingValueErr error
 }
 
 // Parse parses a selector in the short form or in CEL. It returns nil for a blank string.
 //
 // Any error is an *expression.RequestFieldError. The error's message is a phrase such as "is not valid
 // UTF-8", so the caller should put the name of the request field in front of it.
-func Parse(text string) (*Selector, error) {
-	s, err := parse(text, nil)
-	if err = cmp.Or(err, s.Validate()); err != nil {
-		return nil, err
-	}
-	return s, nil
-}
-
-// ParseStored is like Parse, but does not call Validate, so that a stored selector remains usable.
-func ParseStored(text string) (*Selector, error) { return parse(text, nil) }
-
-// Validate returns an error if a value is missing, as in "id=a1|" after an unset variable was expanded.
-// The error has the same form as those of Parse.
-func (s *Selector) Validate() error {
-	if s == nil {
-		return nil
-	}
-	return s.missingValueErr
-}
+func Parse(text string) (*Selector, error) { return parse(text, nil) }
 
 func parse(text string, b *budget.Budget) (*Selector, error) {
 	if strings.TrimSpace(text) == "" {
@@ -188,38 +171,28 @@ func (s *Selector) DescribeUnknownNames(agents []AgentAttributes) string {
 	if s == nil {
 		return ""
 	}
-	var labels, gauges []string
-	known := make(map[string]bool)
-	add := func(to *[]string, kind, name string) {
-		if !known[kind+name] {
-			known[kind+name] = true
-			*to = append(*to, name)
-		}
-	}
+	labels, gauges := map[string]string{}, map[string]float64{}
 	for _, a := range agents {
-		for _, l := range a.AllLabels() {
-			add(&labels, "label", l.Key)
-		}
-		for g := range a.Gauges {
-			add(&gauges, "gauge", g)
-		}
+		maps.Copy(labels, a.AllLabels().Map())
+		maps.Copy(gauges, a.Gauges)
 	}
+	labelNames, gaugeNames := slices.Sorted(maps.Keys(labels)), slices.Sorted(maps.Keys(gauges))
 	for _, name := range s.labelNames {
 		switch {
-		case known["label"+name]:
-		case known["gauge"+name]:
-			return "no agent has the label \"" + name + "\"; to test the gauge, write gauges." + name
+		case slices.Contains(labelNames, name):
+		case slices.Contains(gaugeNames, name):
+			return fmt.Sprintf("no agent has the label %q; to test the gauge, write gauges.%[1]s", name)
 		default:
-			return "no agent has the label \"" + name + "\"" + textutil.DidYouMean(name, append(labels, builtinFieldNames...))
+			return fmt.Sprintf("no agent has the label %q%s", name, textutil.DidYouMean(name, append(labelNames, builtinFieldNames...)))
 		}
 	}
 	for _, name := range s.gaugeNames {
 		switch {
-		case known["gauge"+name]:
-		case known["label"+name]:
-			return "no agent reports the gauge \"" + name + "\"; to test the label, write labels." + name
+		case slices.Contains(gaugeNames, name):
+		case slices.Contains(labelNames, name):
+			return fmt.Sprintf("no agent reports the gauge %q; to test the label, write labels.%[1]s", name)
 		default:
-			return "no agent reports the gauge \"" + name + "\"" + textutil.DidYouMean(name, gauges)
+			return fmt.Sprintf("no agent reports the gauge %q%s", name, textutil.DidYouMean(name, gaugeNames))
 		}
 	}
 	return ""
@@ -243,7 +216,7 @@ const maxCachedSelectors = 1000
 
 const defaultCacheBytes = 16 << 20
 
-// Parse is like ParseStored, but returns a cached selector if there is one.
+// Parse is like the function Parse, but returns a cached selector if there is one.
 func (c *Cache) Parse(text string) (*Selector, error) { return c.ParseWithin(text, nil) }
 
 // ParseWithin is like Parse, but charges its work to the budget b, which may be nil. A cached

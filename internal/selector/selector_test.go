@@ -314,9 +314,3 @@ var benchmarkSelectors = map[string]string{
 	"short": "env=prod,group!=mail,gauges.gpu_utilization<50",
 	"cel":   `labels.env == "prod" && group != "mail" && gauges.gpu_utilization < 50`,
 }
-
-func TestStoredSelectorMayLackAValue(t *testing.T) {
-	if s, err := new(Cache).Parse("id=a1|"); err != nil || s.Validate() == nil {
-		t.Errorf("got the error %v, want a selector that only Validate rejects", err)
-	}
-}

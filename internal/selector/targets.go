@@ -85,8 +85,11 @@ func (s *Selector) decide(a AgentAttributes, registered bool, b *budget.Budget) 
 			}
 			return a.celVariable(name, b)
 		})
+		if err == nil {
+			return out == types.True, true
+		}
 		// A missing label is also an error, so check separately whether it excludes the agent.
-		return err == nil && out == types.True, decided || err == nil || registered && s.describeIndexKeyMismatch(a) != ""
+		return false, decided || registered && s.describeIndexKeyMismatch(a) != ""
 	}
 	for i := range s.shortFormTerms {
 		t := &s.shortFormTerms[i]
@@ -117,7 +120,7 @@ func literalIDsOf(e ast.Expr) (ids []string) {
 	}
 	args := e.AsCall().Args()
 	for i, side := range args {
-		if side.Kind() != ast.IdentKind || side.AsIdent() != "id" {
+		if side.AsIdent() != "id" {
 			continue
 		}
 		values := []ast.Expr{args[1-i]}

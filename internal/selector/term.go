@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/expression"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
@@ -90,11 +91,7 @@ func (v globValue) matches(s string) bool {
 		if !star {
 			return strings.HasSuffix(s, first)
 		}
-		var i int
-		if i = strings.Index(s, first); i < 0 {
-			return false
-		}
-		s = s[i+len(first):]
+		_, s, ok = strings.Cut(s, first)
 	}
 	return false
 }
@@ -134,15 +131,10 @@ func (t *term) cost(a AgentAttributes) int {
 func (t *term) matches(a AgentAttributes) bool {
 	switch t.source {
 	case sourceQueue:
-		return t.matchesAny(slices.Values(a.Queues))
+		// For example, queue=a|b is true if any queue is a or b, and queue!=a|b is true if none is.
+		return slices.ContainsFunc(a.Queues, t.hasOperandFor) == (t.op == opEqual)
 	case sourceType:
-		return t.matchesAny(func(yield func(string) bool) {
-			for _, c := range a.Capabilities {
-				if !yield(c.Type) {
-					return
-				}
-			}
-		})
+		return slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return t.hasOperandFor(c.Type) }) == (t.op == opEqual)
 	case sourceGauge:
 		g, ok := a.Gauges[t.lookupName]
 		return t.matchesGauge(g, ok)
@@ -176,17 +168,9 @@ func (t *term) agentStringValue(a *model.Agent) (string, bool) {
 	}
 }
 
-// matchesAny evaluates the term against an attribute that has several values, such as the agent's
-// queues. For example, queue=a|b is true if any queue is a or b, and queue!=a|b is true if none is.
-func (t *term) matchesAny(texts func(yield func(string) bool)) bool {
-	found := false
-	for s := range texts {
-		if slices.ContainsFunc(t.operands, func(v globValue) bool { return v.matches(s) }) {
-			found = true
-			break
-		}
-	}
-	return found == (t.op == opEqual)
+// hasOperandFor reports whether any of the term's operands matches s.
+func (t *term) hasOperandFor(s string) bool {
+	return slices.ContainsFunc(t.operands, func(v globValue) bool { return v.matches(s) })
 }
 
 // matchesString evaluates the term against a string attribute. The present argument is false if the
@@ -196,8 +180,7 @@ func (t *term) matchesString(s string, present bool) bool {
 	case opExists, opNotExists:
 		return present == (t.op == opExists)
 	case opEqual, opNotEqual:
-		return present && slices.ContainsFunc(t.operands, func(v globValue) bool { return v.matches(s) }) == (t.op == opEqual) ||
-			!present && t.op == opNotEqual
+		return (present && t.hasOperandFor(s)) == (t.op == opEqual)
 	default:
 		return present && s != "" && t.opAcceptsOrdering(CompareVersions(s, t.operands[0].text))
 	}
@@ -244,8 +227,6 @@ func (t *term) opAcceptsOrdering(c int) bool {
 type termParser struct {
 	text   string
 	offset int // in bytes
-	// missingValueErr describes the first missing value. It does not stop the parser.
-	missingValueErr error
 }
 
 // parseShortForm parses s.text as a comma-separated list of terms.
@@ -269,20 +250,19 @@ func (s *Selector) parseShortForm() error {
 			s.indexKeys = append(s.indexKeys, k)
 		}
 		if p.skipSpaces(); p.offset == len(p.text) {
-			s.missingValueErr = p.missingValueErr
 			return nil
 		}
-		if p.text[p.offset] != ',' {
-			return p.errorAt(p.offset, "expected a comma before %q", textutil.Truncate(p.text[p.offset:], maxQuotedBytes))
+		if !p.isAt(",") {
+			return p.errorAt(p.offset, "expected a comma before %q", textutil.Excerpt(p.text[p.offset:]))
 		}
 		p.offset++
 	}
 }
 
+func (p *termParser) isAt(text string) bool { return strings.HasPrefix(p.text[p.offset:], text) }
+
 func (p *termParser) skipSpaces() {
-	for p.offset < len(p.text) && strings.IndexByte(" \t\r\n", p.text[p.offset]) >= 0 {
-		p.offset++
-	}
+	p.offset = len(p.text) - len(strings.TrimLeft(p.text[p.offset:], " \t\r\n"))
 }
 
 // readUntil consumes and returns the text before the first of the delimiters, without trailing
@@ -300,7 +280,7 @@ func (p *termParser) readUntil(delimiters string) string {
 func (p *termParser) parseTerm() (term, error) {
 	p.skipSpaces()
 	start := p.offset
-	negated := strings.HasPrefix(p.text[p.offset:], "!")
+	negated := p.isAt("!")
 	if negated {
 		p.offset++
 		p.skipSpaces()
@@ -313,15 +293,15 @@ func (p *termParser) parseTerm() (term, error) {
 	}
 	t.op = opExists
 	for _, o := range operatorTokens {
-		if strings.HasPrefix(p.text[p.offset:], o.text) {
+		if p.isAt(o.text) {
 			p.offset += len(o.text)
 			t.op = o.op
 			break
 		}
 	}
 	switch {
-	case t.op == opExists && p.offset < len(p.text) && p.text[p.offset] == '!':
-		return t, p.errorAt(p.offset, "expected != after %q", textutil.Truncate(name, maxQuotedBytes))
+	case t.op == opExists && p.isAt("!"):
+		return t, p.errorAt(p.offset, "expected != after %q", textutil.Excerpt(name))
 	case t.op == opExists && (t.source == sourceQueue || t.source == sourceType):
 		return t, p.errorAt(start, "%s needs a value, as in %[1]s=mail", name)
 	case t.op == opExists && negated:
@@ -330,7 +310,7 @@ func (p *termParser) parseTerm() (term, error) {
 	case t.op == opExists:
 		return t, nil
 	case negated:
-		return t, p.errorAt(start, "a comparison cannot start with !; use %s!=VALUE", textutil.Truncate(name, maxQuotedBytes))
+		return t, p.errorAt(start, "a comparison cannot start with !; use %s!=VALUE", textutil.Excerpt(name))
 	}
 	err = p.parseOperands(&t, name)
 	return t, err
@@ -343,7 +323,7 @@ func (p *termParser) resolveName(name string, at int) (t term, err error) {
 		return t, p.errorAt(at, "expected a name, as in env=prod,group!=web")
 	}
 	if strings.ContainsAny(name, "\"' \t\r\n") {
-		return t, p.errorAt(at, "%q is not a valid name, because it contains spaces or quotes; write a selector such as env=prod,group!=web", textutil.Truncate(name, maxQuotedBytes))
+		return t, p.errorAt(at, "%q is not a valid name, because it contains spaces or quotes; write a selector such as env=prod,group!=web", textutil.Excerpt(name))
 	}
 	if i := slices.Index(builtinFieldNames, name); i >= 0 {
 		t.source = sourceID + attributeKind(i)
@@ -362,7 +342,7 @@ func (p *termParser) resolveName(name string, at int) (t term, err error) {
 		t.source, t.lookupName = sourceGauge, rest
 		return t, nil
 	case dot && textutil.ClosestMatch(group, []string{"labels", "gauges"}) != "":
-		return t, p.errorAt(at, "unknown prefix %q%s", textutil.Truncate(group, maxQuotedBytes), textutil.DidYouMean(group, []string{"labels", "gauges"}))
+		return t, p.errorAt(at, "unknown prefix %q%s", textutil.Excerpt(group), textutil.DidYouMean(group, []string{"labels", "gauges"}))
 	case slices.Contains([]string{"queues", "types", "groups", "names", "ids", "nodes"}, name):
 		return t, p.errorAt(at, "use the singular form of %q%s", name, textutil.DidYouMean(name, builtinFieldNames))
 	}
@@ -380,10 +360,11 @@ func (p *termParser) parseOperands(t *term, name string) error {
 			return err
 		}
 		t.operands = append(t.operands, v)
-		isLast := p.offset == len(p.text) || p.text[p.offset] != '|'
+		isLast := !p.isAt("|")
 		isBuiltin := t.source >= sourceID && t.source <= sourceType
-		if v == (globValue{}) && (isBuiltin || !isLast || len(t.operands) > 1) && p.missingValueErr == nil {
-			p.missingValueErr = p.errorAt(p.offset, `expected a value; to match an empty value, write ""`)
+		needsValue := isBuiltin || !isLast || len(t.operands) > 1
+		if needsValue && v == (globValue{}) { // as in "id=a1|", after an unset variable was expanded
+			return p.errorAt(p.offset, `expected a value; to match an empty value, write ""`)
 		}
 		if isLast {
 			break
@@ -398,19 +379,19 @@ func (p *termParser) parseOperands(t *term, name string) error {
 	}
 	switch {
 	case t.source == sourceGauge && (notNumber != nil || len(t.operands) > 1):
-		return p.errorAt(at, "a gauge must be compared with a single number, not %q", textutil.Truncate(strings.TrimSpace(p.text[at:p.offset]), maxQuotedBytes))
+		return p.errorAt(at, "a gauge must be compared with a single number, not %q", textutil.Excerpt(strings.TrimSpace(p.text[at:p.offset])))
 	case ordering && (t.source == sourceQueue || t.source == sourceType):
 		return p.errorAt(at, "%s supports only the operators = and !=", name)
 	}
 	if ordering && (len(t.operands) > 1 || t.operands[0].text == "") {
-		return p.errorAt(at, "%s must be compared with a single number or version", textutil.Truncate(name, maxQuotedBytes))
+		return p.errorAt(at, "%s must be compared with a single number or version", textutil.Excerpt(name))
 	}
 	return nil
 }
 
 // parseValue parses a quoted value, or an unquoted value that ends at a comma or |.
 func (p *termParser) parseValue() (globValue, error) {
-	if p.offset == len(p.text) || p.text[p.offset] != '"' && p.text[p.offset] != '\'' {
+	if !p.isAt(`"`) && !p.isAt("'") {
 		return globValue{text: p.readUntil(",|")}, nil
 	}
 	start, quote := p.offset, p.text[p.offset:p.offset+1]
@@ -437,6 +418,3 @@ func errorAt(at int, format string, args ...any) *expression.RequestFieldError {
 	}
 	return f
 }
-
-// maxQuotedBytes is the maximum number of bytes of a selector that are quoted in an error message.
-const maxQuotedBytes = 40

@@ -31,7 +31,7 @@ func CompareVersions(a, b string) int {
 // splitVersion splits a version such as "v1.2-rc.1+build" into "1.2" and "rc.1".
 func splitVersion(v string) (release, prerelease string) {
 	v, _, _ = strings.Cut(strings.TrimSpace(v), "+")
-	if len(v) > 1 && (v[0] == 'v' || v[0] == 'V') && isDigit(v[1]) {
+	if strings.IndexAny(v, "vV") == 0 && strings.IndexAny(v, "0123456789") == 1 {
 		v = v[1:]
 	}
 	if i := strings.IndexByte(v, '-'); i > 0 {
@@ -39,8 +39,6 @@ func splitVersion(v string) (release, prerelease string) {
 	}
 	return v, ""
 }
-
-func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 
 func compareVersionParts(a, b string) int {
 	for a != "" || b != "" {

@@ -297,15 +297,13 @@ func (p *parser) readSelector(n *yaml.Node, at exprContext, path string) *templa
 	if raw, ok := t.constantValue(); ok {
 		text, isText := decodeJSONString(raw)
 		p.spendOrAbort(estimateSelectorCost(text))
-		s, err := selector.ParseStored(text)
+		s, err := selector.Parse(text)
 		switch {
 		case !isText:
 			p.errorf(n, path, "%s must be a selector string, such as env=prod", path)
 		case err != nil:
 			p.errorf(n, path, "the selector %v", err)
 		case p.options.AlreadyStored:
-		case s.Validate() != nil:
-			p.errorf(n, path, "the selector %v", s.Validate())
 		case s == nil && !strings.HasSuffix(path, "requires"): // an empty "requires" overrides a default
 			p.errorf(n, path, "%s is empty; use id=* to match every agent", path)
 		}

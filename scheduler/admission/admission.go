@@ -280,11 +280,7 @@ func (a *Admitter) validateSelector(text string) []job.FieldError {
 	if text == "" {
 		return nil
 	}
-	s, err := a.CompileSelector(text)
-	if err == nil {
-		err = s.Validate()
-	}
-	if err != nil {
+	if _, err := a.CompileSelector(text); err != nil {
 		return []job.FieldError{{Pointer: "/requires", Detail: err.Error()}}
 	}
 	return nil
