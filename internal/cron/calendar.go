@@ -1,6 +1,9 @@
 package cron
 
-import "math/bits"
+import (
+	"iter"
+	"math/bits"
+)
 
 // calendarExpr is a parsed cron expression. It represents a set of civil times.
 type calendarExpr struct {
@@ -177,7 +180,7 @@ func (c *calendarExpr) nextAllowedTimeOfDay(weekday int, second int64) int64 {
 		if t < 0 {
 			return -1
 		}
-		if second = c.exclusions.windowEnd(weekday, t); second == t {
+		if second = skipSpan(c.exclusions.windowsByWeekday[weekday], t); second == t {
 			return t
 		}
 	}
@@ -198,10 +201,7 @@ func (c *calendarExpr) precompute() {
 // matchesAnyDate reports whether the day and month fields match at least one date in some year. It
 // ignores exclusions.
 func (c *calendarExpr) matchesAnyDate() bool {
-	for month := 1; month <= 12; month++ {
-		if c.monthBits>>month&1 == 0 {
-			continue
-		}
+	for month := range setBits(c.monthBits) {
 		for first := range 7 {
 			if c.matchingDayBits(maxDaysInMonth(month), first) != 0 || month == 2 && c.matchingDayBits(28, first) != 0 {
 				return true
@@ -209,4 +209,13 @@ func (c *calendarExpr) matchesAnyDate() bool {
 		}
 	}
 	return false
+}
+
+// setBits yields the positions of the bits that are set, in ascending order.
+func setBits[T ~uint8 | uint16 | uint32 | uint64](set T) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for b := uint64(set); b != 0 && yield(bits.TrailingZeros64(b)); {
+			b &= b - 1
+		}
+	}
 }

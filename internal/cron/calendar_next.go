@@ -97,8 +97,8 @@ func (c *calendarExpr) nextCivilTime(from int64) (int64, bool) {
 			if d != dom {
 				number, second, dom = number+int64(d-dom), 0, d
 			}
-			if last, ok := c.exclusions.dateRangeEnd(number); ok {
-				return c.nextCivilTime((last + 1) * secondsPerDay)
+			if end := skipSpan(c.exclusions.dateRanges, number); end > number {
+				return c.nextCivilTime(end * secondsPerDay)
 			}
 			if t := c.nextAllowedTimeOfDay(weekdayOfDayNumber(number), second); t >= 0 {
 				return number*secondsPerDay + t, true
@@ -119,7 +119,8 @@ func nextMonth(year, month int) (int, int) {
 }
 
 func daysIn(month, year int) int {
-	if month == 2 && (year%4 != 0 || year%100 == 0 && year%400 != 0) {
+	isLeapYear := year%4 == 0 && (year%100 != 0 || year%400 == 0)
+	if month == 2 && !isLeapYear {
 		return 28
 	}
 	return maxDaysInMonth(month)

@@ -62,17 +62,17 @@ func (f *dayOfMonthField) describe() string {
 	if f.dayBits != 0 {
 		words = append(words, describeNumbers("day", uint64(f.dayBits)))
 	}
-	for b := f.nearestWorkdays; b != 0; b &= b - 1 {
-		words = append(words, fmt.Sprintf("the weekday nearest to day %d", bits.TrailingZeros32(b)))
+	for i := range setBits(f.nearestWorkdays) {
+		words = append(words, fmt.Sprintf("the weekday nearest to day %d", i))
 	}
-	for b := f.offsetsFromLastDay &^ 1; b != 0; b &= b - 1 {
-		words = append(words, "the "+formatOrdinal(bits.TrailingZeros32(b)+1)+"-to-last day")
+	for i := range setBits(f.offsetsFromLastDay &^ 1) {
+		words = append(words, "the "+formatOrdinal(i+1)+"-to-last day")
 	}
 	if f.offsetsFromLastDay&1 != 0 {
 		words = append(words, "the last day")
 	}
-	for b := f.nearestWorkdaysFromLast &^ 1; b != 0; b &= b - 1 {
-		words = append(words, "the weekday nearest to the "+formatOrdinal(bits.TrailingZeros32(b)+1)+"-to-last day")
+	for i := range setBits(f.nearestWorkdaysFromLast &^ 1) {
+		words = append(words, "the weekday nearest to the "+formatOrdinal(i+1)+"-to-last day")
 	}
 	if f.nearestWorkdaysFromLast&1 != 0 {
 		words = append(words, "the last weekday")
@@ -85,12 +85,11 @@ func (f *dayOfWeekField) describe() string {
 	if f.weekdays != 0 {
 		words = append(words, f.weekdays.describe())
 	}
-	for b := f.nthWeekdayBits; b != 0; b &= b - 1 {
-		i := bits.TrailingZeros64(b)
+	for i := range setBits(f.nthWeekdayBits) {
 		words = append(words, fmt.Sprintf("the %s %s", ordinals[i%8], time.Weekday(i/8)))
 	}
-	for b := f.lastWeekdaysOfMonth; b != 0; b &= b - 1 {
-		words = append(words, "the last "+time.Weekday(bits.TrailingZeros8(uint8(b))).String())
+	for i := range setBits(f.lastWeekdaysOfMonth) {
+		words = append(words, "the last "+time.Weekday(i).String())
 	}
 	text := joinWithAnd(words)
 	if f.nthWeekdayBits != 0 || f.lastWeekdaysOfMonth != 0 {
@@ -113,18 +112,21 @@ func (w weekdaySet) describe() string {
 func (e *exclusion) describe() string {
 	switch {
 	case e.dates != nil:
-		return describeRange(formatDate(e.dates.firstDay*secondsPerDay), formatDate(e.dates.lastDay*secondsPerDay))
+		return describeRange(formatDate(e.dates.start*secondsPerDay), formatDate((e.dates.end-1)*secondsPerDay))
 	case e.yearlyRange != nil:
 		return describeRange(e.yearlyRange[0].String(), e.yearlyRange[1].String())
 	case e.startMinute == 0 && e.endMinute == 24*60:
 		return e.weekdays.describe()
 	}
-	to := fmt.Sprintf("%02d:%02d", e.endMinute/60, e.endMinute%60)
-	if e.endMinute > 24*60 {
-		to = fmt.Sprintf("%02d:%02d", e.endMinute/60-24, e.endMinute%60)
+	end := e.endMinute
+	if end > 24*60 {
+		end -= 24 * 60
 	}
-	return fmt.Sprintf("%s from %02d:%02d to %s", e.weekdays.describe(), e.startMinute/60, e.startMinute%60, to)
+	return e.weekdays.describe() + " from " + formatMinutes(e.startMinute) + " to " + formatMinutes(end)
 }
+
+// formatMinutes formats minutes since midnight as HH:MM.
+func formatMinutes(n int) string { return fmt.Sprintf("%02d:%02d", n/60, n%60) }
 
 func (m monthDay) String() string { return fmt.Sprintf("%d %s", m.day, time.Month(m.month)) }
 

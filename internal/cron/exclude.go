@@ -10,27 +10,25 @@ import (
 // before it searches for a time of day.
 type exclusions struct {
 	// dateRanges holds the excluded dates as sorted, non-overlapping ranges.
-	dateRanges []dateRange
+	dateRanges []span
 	// yearlyDayBits holds the days that are excluded every year. It is indexed by month, and bit d
 	// represents day d.
 	yearlyDayBits [13]uint32
 	// windowsByWeekday holds the excluded windows of each weekday, sorted and non-overlapping.
-	windowsByWeekday [7][]timeWindow
+	windowsByWeekday [7][]span
 	// parsedEntries holds the original exclusions, for descriptions and warnings.
 	parsedEntries []exclusion
 }
 
-// dateRange is an inclusive range of days, counted from 1970-01-01.
-type dateRange struct{ firstDay, lastDay int64 }
-
-// timeWindow is a half-open interval within one day, in seconds since midnight.
-type timeWindow struct{ startSecond, endSecond int64 }
+// span is a half-open interval. A date range counts days from 1970-01-01, and a time window counts
+// seconds from midnight.
+type span struct{ start, end int64 }
 
 // exclusion is one parsed entry of Config.Exclude. Exactly one of dates, yearlyRange and weekdays
 // is set.
 type exclusion struct {
 	text  string
-	dates *dateRange
+	dates *span
 	// yearlyRange holds the first and last day of a range that recurs every year. If the last day
 	// precedes the first, the range wraps around the end of the year.
 	yearlyRange *[2]monthDay
@@ -59,18 +57,9 @@ func compileExclusions(parts []exclusion) exclusions {
 			x.addWindows(e)
 		}
 	}
-	slices.SortFunc(x.dateRanges, func(a, b dateRange) int { return int(a.firstDay - b.firstDay) })
-	merged := x.dateRanges[:0]
-	for _, d := range x.dateRanges {
-		if n := len(merged); n > 0 && d.firstDay <= merged[n-1].lastDay+1 {
-			merged[n-1].lastDay = max(merged[n-1].lastDay, d.lastDay)
-		} else {
-			merged = append(merged, d)
-		}
-	}
-	x.dateRanges = merged
+	x.dateRanges = mergeSpans(x.dateRanges)
 	for i := range x.windowsByWeekday {
-		x.windowsByWeekday[i] = mergeWindows(x.windowsByWeekday[i])
+		x.windowsByWeekday[i] = mergeSpans(x.windowsByWeekday[i])
 	}
 	return x
 }
@@ -95,20 +84,20 @@ func (e *exclusions) addWindows(p exclusion) {
 		if p.weekdays&(1<<d) == 0 {
 			continue
 		}
-		e.windowsByWeekday[d] = append(e.windowsByWeekday[d], timeWindow{from, min(to, secondsPerDay)})
+		e.windowsByWeekday[d] = append(e.windowsByWeekday[d], span{from, min(to, secondsPerDay)})
 		if to > secondsPerDay {
 			next := (d + 1) % 7
-			e.windowsByWeekday[next] = append(e.windowsByWeekday[next], timeWindow{0, to - secondsPerDay})
+			e.windowsByWeekday[next] = append(e.windowsByWeekday[next], span{0, to - secondsPerDay})
 		}
 	}
 }
 
-func mergeWindows(list []timeWindow) []timeWindow {
-	slices.SortFunc(list, func(a, b timeWindow) int { return int(a.startSecond - b.startSecond) })
+func mergeSpans(list []span) []span {
+	slices.SortFunc(list, func(a, b span) int { return int(a.start - b.start) })
 	merged := list[:0]
 	for _, w := range list {
-		if n := len(merged); n > 0 && w.startSecond <= merged[n-1].endSecond {
-			merged[n-1].endSecond = max(merged[n-1].endSecond, w.endSecond)
+		if n := len(merged); n > 0 && w.start <= merged[n-1].end {
+			merged[n-1].end = max(merged[n-1].end, w.end)
 		} else {
 			merged = append(merged, w)
 		}
@@ -116,42 +105,27 @@ func mergeWindows(list []timeWindow) []timeWindow {
 	return merged
 }
 
-// dateRangeEnd returns the last day of the excluded date range that contains the given day number.
-// ok is false if no range contains it.
-func (e *exclusions) dateRangeEnd(number int64) (last int64, ok bool) {
-	if len(e.dateRanges) == 0 {
-		return 0, false
+// skipSpan returns the end of the span that contains x, or x if there is none. The spans must be
+// sorted and must not overlap.
+func skipSpan(list []span, x int64) int64 {
+	i := sort.Search(len(list), func(i int) bool { return list[i].end > x })
+	if i < len(list) && list[i].start <= x {
+		return list[i].end
 	}
-	i := sort.Search(len(e.dateRanges), func(i int) bool { return e.dateRanges[i].lastDay >= number })
-	if i == len(e.dateRanges) || e.dateRanges[i].firstDay > number {
-		return 0, false
-	}
-	return e.dateRanges[i].lastDay, true
-}
-
-// windowEnd looks for an excluded window that contains the given time of day on the given weekday,
-// and returns the window's end. If there is no such window, it returns the time unchanged. Both
-// times are in seconds since midnight.
-func (e *exclusions) windowEnd(weekday int, second int64) int64 {
-	list := e.windowsByWeekday[weekday]
-	i := sort.Search(len(list), func(i int) bool { return list[i].endSecond > second })
-	if i < len(list) && list[i].startSecond <= second {
-		return list[i].endSecond
-	}
-	return second
+	return x
 }
 
 // skipExcluded returns the end of the exclusion that contains the civil time c, or c if it is not
 // excluded. The result may itself fall in another exclusion.
 func (e *exclusions) skipExcluded(c int64) int64 {
 	number, second := splitDayAndSecond(c)
-	if last, ok := e.dateRangeEnd(number); ok {
-		return (last + 1) * secondsPerDay
+	if end := skipSpan(e.dateRanges, number); end > number {
+		return end * secondsPerDay
 	}
 	if date := civilToTime(c); e.yearlyDayBits[date.Month()]&(1<<date.Day()) != 0 {
 		return (number + 1) * secondsPerDay
 	}
-	return c - second + e.windowEnd(weekdayOfDayNumber(number), second)
+	return c - second + skipSpan(e.windowsByWeekday[weekdayOfDayNumber(number)], second)
 }
 
 func (e *exclusions) empty() bool { return len(e.parsedEntries) == 0 }

@@ -77,19 +77,19 @@ func (f *dayOfMonthField) String() string {
 		return "*"
 	}
 	items := formatSetItems(uint64(f.dayBits))
-	for b := f.nearestWorkdays; b != 0; b &= b - 1 {
-		items = append(items, strconv.Itoa(bits.TrailingZeros32(b))+"W")
+	for i := range setBits(f.nearestWorkdays) {
+		items = append(items, strconv.Itoa(i)+"W")
 	}
-	for b := f.offsetsFromLastDay; b != 0; b &= b - 1 {
-		if n := bits.TrailingZeros32(b); n > 0 {
-			items = append(items, "L-"+strconv.Itoa(n))
+	for i := range setBits(f.offsetsFromLastDay) {
+		if i > 0 {
+			items = append(items, "L-"+strconv.Itoa(i))
 		} else {
 			items = append(items, "L")
 		}
 	}
-	for b := f.nearestWorkdaysFromLast; b != 0; b &= b - 1 {
-		if n := bits.TrailingZeros32(b); n > 0 {
-			items = append(items, "L-"+strconv.Itoa(n)+"W")
+	for i := range setBits(f.nearestWorkdaysFromLast) {
+		if i > 0 {
+			items = append(items, "L-"+strconv.Itoa(i)+"W")
 		} else {
 			items = append(items, "LW")
 		}
@@ -102,12 +102,11 @@ func (f *dayOfWeekField) String() string {
 		return "*"
 	}
 	items := formatSetItems(uint64(f.weekdays))
-	for b := f.nthWeekdayBits; b != 0; b &= b - 1 {
-		i := bits.TrailingZeros64(b)
+	for i := range setBits(f.nthWeekdayBits) {
 		items = append(items, fmt.Sprintf("%d#%d", i/8, i%8))
 	}
-	for b := f.lastWeekdaysOfMonth; b != 0; b &= b - 1 {
-		items = append(items, strconv.Itoa(bits.TrailingZeros8(uint8(b)))+"L")
+	for i := range setBits(f.lastWeekdaysOfMonth) {
+		items = append(items, strconv.Itoa(i)+"L")
 	}
 	return strings.Join(items, ",")
 }

@@ -35,7 +35,8 @@ type searchCache struct {
 func (c *searchCache) next(after int64, search func(int64) (int64, int64, bool)) (tick, planned int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.populated || after < c.searchedAfter || c.found && after >= c.tickUnix {
+	passed := c.found && after >= c.tickUnix
+	if !c.populated || after < c.searchedAfter || passed {
 		c.tickUnix, c.plannedCivilTime, c.found = search(after)
 		c.searchedAfter, c.populated = after, true
 	}

@@ -2,15 +2,17 @@ package cron
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
 )
 
-// parser parses one expression and collects its errors.
+// parser parses one expression or exclusion and collects its errors.
 type parser struct {
 	text              string
-	expressionIndex   int
+	field             string // see FieldError
+	index             int
 	hashKey           string
 	zone              zone
 	defaultAnchorUnix int64
@@ -22,7 +24,7 @@ type parser struct {
 // addError records an error at a byte offset in the expression.
 func (p *parser) addError(offset int, format string, args ...any) {
 	p.errors = append(p.errors, FieldError{
-		Field: FieldExpressions, Index: p.expressionIndex, Offset: min(offset, len(p.text)),
+		Field: p.field, Index: p.index, Offset: min(offset, len(p.text)),
 		Message: fmt.Sprintf(format, args...),
 	})
 }
@@ -39,19 +41,12 @@ func (t token) cut(sep string) (before, after token, found bool) {
 	return token{a, t.offset}, token{b, t.offset + len(a) + len(sep)}, found
 }
 
+var wordPattern = regexp.MustCompile(`[^ \t\r\n]+`)
+
 // tokenize splits text at spaces, tabs and line breaks.
-func tokenize(text string) []token {
-	var list []token
-	start := -1
-	for i := 0; i <= len(text); i++ {
-		blank := i == len(text) || strings.IndexByte(" \t\r\n", text[i]) >= 0
-		switch {
-		case blank && start >= 0:
-			list = append(list, token{text[start:i], start})
-			start = -1
-		case !blank && start < 0:
-			start = i
-		}
+func tokenize(text string) (list []token) {
+	for _, at := range wordPattern.FindAllStringIndex(text, -1) {
+		list = append(list, token{text[at[0]:at[1]], at[0]})
 	}
 	return list
 }
@@ -166,10 +161,8 @@ func wildcardStepOf(field string) int {
 // text lists every month that the expression selects.
 func (c *calendarExpr) describeImpossibleDays(days string) string {
 	var names []string
-	for m := 1; m <= 12; m++ {
-		if c.monthBits>>m&1 != 0 {
-			names = append(names, time.Month(m).String())
-		}
+	for m := range setBits(c.monthBits) {
+		names = append(names, time.Month(m).String())
 	}
 	if len(names) == 1 {
 		return fmt.Sprintf("%s has no day %s", names[0], days)

@@ -2,6 +2,7 @@ package cron
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -18,10 +19,10 @@ func parseExclusions(texts []string) (exclusions, []FieldError) {
 	var fieldErrs []FieldError
 	parts := make([]exclusion, 0, len(texts))
 	for i, text := range texts {
-		p := excludeParser{text: text}
+		p := parser{text: text, field: FieldExclude, index: i}
 		e := p.parseExclusion()
-		if p.errorMessage != "" {
-			fieldErrs = append(fieldErrs, FieldError{Field: FieldExclude, Index: i, Offset: min(p.errorOffset, len(text)), Message: p.errorMessage})
+		if len(p.errors) > 0 {
+			fieldErrs = append(fieldErrs, p.errors[0])
 			continue
 		}
 		parts = append(parts, e)
@@ -29,38 +30,24 @@ func parseExclusions(texts []string) (exclusions, []FieldError) {
 	return compileExclusions(parts), fieldErrs
 }
 
-// excludeParser parses one entry of Config.Exclude.
-type excludeParser struct {
-	text string
-	// errorOffset and errorMessage describe the first error. errorMessage is "" if there is none.
-	errorOffset  int
-	errorMessage string
-}
-
-func (p *excludeParser) recordFirstError(offset int, format string, args ...any) {
-	if p.errorMessage == "" {
-		p.errorOffset, p.errorMessage = offset, fmt.Sprintf(format, args...)
-	}
-}
-
 const exclusionSyntaxHint = `use a date ("2026-12-24"), a date range ("2026-12-24..2027-01-01"), a yearly date ("12-25"), ` +
 	`days of the week ("sat,sun") or a time window ("mon-fri 22:00-06:00")`
 
-func (p *excludeParser) parseExclusion() exclusion {
+func (p *parser) parseExclusion() exclusion {
 	e := exclusion{text: strings.Join(strings.Fields(p.text), " ")}
 	if len(p.text) > MaxExpressionBytes {
-		p.recordFirstError(MaxExpressionBytes, "the exclusion is %d bytes long; the limit is %d", len(p.text), MaxExpressionBytes)
+		p.addError(MaxExpressionBytes, "the exclusion is %d bytes long; the limit is %d", len(p.text), MaxExpressionBytes)
 		return e
 	}
 	words := tokenize(p.text)
 	if len(words) == 0 {
-		p.recordFirstError(0, "the exclusion is empty; %s", exclusionSyntaxHint)
+		p.addError(0, "the exclusion is empty; %s", exclusionSyntaxHint)
 		return e
 	}
 	first := words[0]
 	if c := first.text[0]; c >= '0' && c <= '9' {
 		if len(words) > 1 {
-			p.recordFirstError(words[1].offset, "unexpected %s after the date; remove it", quoteTruncated(words[1].text))
+			p.addError(words[1].offset, "unexpected %s after the date; remove it", quoteTruncated(words[1].text))
 		}
 		p.parseDateRange(&e, first)
 		return e
@@ -70,7 +57,7 @@ func (p *excludeParser) parseExclusion() exclusion {
 	case len(words) == 1:
 		e.startMinute, e.endMinute = 0, 24*60
 	case len(words) > 2:
-		p.recordFirstError(words[2].offset, "unexpected %s after the time window; remove it", quoteTruncated(words[2].text))
+		p.addError(words[2].offset, "unexpected %s after the time window; remove it", quoteTruncated(words[2].text))
 	default:
 		p.parseWindow(&e, words[1])
 	}
@@ -78,7 +65,7 @@ func (p *excludeParser) parseExclusion() exclusion {
 }
 
 // parseDateRange parses a date or a range of dates. Dates without a year recur every year.
-func (p *excludeParser) parseDateRange(e *exclusion, t token) {
+func (p *parser) parseDateRange(e *exclusion, t token) {
 	from, to, ranged := t.cut("..")
 	if !ranged {
 		to = from
@@ -87,16 +74,16 @@ func (p *excludeParser) parseDateRange(e *exclusion, t token) {
 		e.yearlyRange = &[2]monthDay{p.parseMonthDay(from), p.parseMonthDay(to)}
 		return
 	}
-	e.dates = &dateRange{p.parseDate(from), p.parseDate(to)}
-	if e.dates.lastDay < e.dates.firstDay {
-		p.recordFirstError(to.offset, "the end date %s is before the start date %s; swap them", to.text, from.text)
+	e.dates = &span{p.parseDate(from), p.parseDate(to) + 1}
+	if e.dates.end <= e.dates.start {
+		p.addError(to.offset, "the end date %s is before the start date %s; swap them", to.text, from.text)
 	}
 }
 
-func (p *excludeParser) parseDate(t token) int64 {
+func (p *parser) parseDate(t token) int64 {
 	d, err := time.Parse(time.DateOnly, t.text)
 	if err != nil {
-		p.recordFirstError(t.offset, "invalid date %s; %s", quoteTruncated(t.text), describeInvalidDate(t.text))
+		p.addError(t.offset, "invalid date %s; %s", quoteTruncated(t.text), describeInvalidDate(t.text))
 	}
 	return d.Unix() / secondsPerDay
 }
@@ -112,28 +99,22 @@ func describeInvalidDate(text string) string {
 	return exclusionSyntaxHint
 }
 
-func (p *excludeParser) parseMonthDay(t token) monthDay {
+func (p *parser) parseMonthDay(t token) monthDay {
 	// Parse the date in a leap year, so that 29 February is valid.
 	d, err := time.Parse(time.DateOnly, "2000-"+t.text)
 	if err != nil {
-		p.recordFirstError(t.offset, `invalid yearly date %s; use a month and day in the form MM-DD, such as "12-25"`, quoteTruncated(t.text))
+		p.addError(t.offset, `invalid yearly date %s; use a month and day in the form MM-DD, such as "12-25"`, quoteTruncated(t.text))
 		return monthDay{1, 1}
 	}
 	return monthDay{int(d.Month()), d.Day()}
 }
 
 // parseWeekdays parses "*" or a comma-separated list of weekday names and ranges.
-func (p *excludeParser) parseWeekdays(t token) (set weekdaySet) {
+func (p *parser) parseWeekdays(t token) (set weekdaySet) {
 	if t.text == "*" {
 		return allWeekdays
 	}
-	for more := true; more; {
-		var item token
-		item, t, more = t.cut(",")
-		if item.text == "" {
-			p.recordFirstError(item.offset, "the list has an empty item; remove the extra comma")
-			return 0
-		}
+	p.forEachListItem(t, func(item token) {
 		from, to, ranged := item.cut("-")
 		lo := p.parseWeekday(from)
 		hi := lo
@@ -146,53 +127,51 @@ func (p *excludeParser) parseWeekdays(t token) (set weekdaySet) {
 				break
 			}
 		}
-	}
+	})
 	return set
 }
 
-func (p *excludeParser) parseWeekday(t token) int {
+func (p *parser) parseWeekday(t token) int {
 	for i, name := range weekdayNames {
 		if strings.EqualFold(name, t.text) {
 			return i
 		}
 	}
 	if t.text == "" {
-		p.recordFirstError(t.offset, "missing day of the week; use a name from SUN to SAT")
+		p.addError(t.offset, "missing day of the week; use a name from SUN to SAT")
 		return 0
 	}
-	p.recordFirstError(t.offset, "invalid day of the week %s%s", quoteTruncated(t.text), weekdayFieldSpec.suggestName(t.text, `a name from SUN to SAT, or "*" for every day`))
+	p.addError(t.offset, "invalid day of the week %s%s", quoteTruncated(t.text), weekdayFieldSpec.suggestName(t.text, `a name from SUN to SAT, or "*" for every day`))
 	return 0
 }
 
 // parseWindow parses a time window such as "22:00-06:00". A window whose end precedes its start
 // continues into the next day.
-func (p *excludeParser) parseWindow(e *exclusion, t token) {
+func (p *parser) parseWindow(e *exclusion, t token) {
 	from, to, ranged := t.cut("-")
 	if !ranged {
-		p.recordFirstError(t.offset, `invalid time window %s; use a start and an end time, such as "12:00-13:00"`, quoteTruncated(t.text))
+		p.addError(t.offset, `invalid time window %s; use a start and an end time, such as "12:00-13:00"`, quoteTruncated(t.text))
 		return
 	}
 	e.startMinute, e.endMinute = p.parseTimeOfDay(from, 24*60-1), p.parseTimeOfDay(to, 24*60)
 	switch {
 	case e.startMinute == e.endMinute:
-		p.recordFirstError(to.offset, `the time window starts and ends at the same time; use "00:00-24:00" for the whole day`)
+		p.addError(to.offset, `the time window starts and ends at the same time; use "00:00-24:00" for the whole day`)
 	case e.endMinute < e.startMinute:
 		e.endMinute += 24 * 60
 	}
 }
 
+var timeOfDayPattern = regexp.MustCompile(`^\d\d:[0-5]\d$`)
+
 // parseTimeOfDay parses HH:MM and returns the minutes since midnight. maxValue is the largest valid
 // result.
-func (p *excludeParser) parseTimeOfDay(t token, maxValue int) int {
-	h, m, ok := strings.Cut(t.text, ":")
+func (p *parser) parseTimeOfDay(t token, maxValue int) int {
+	h, m, _ := strings.Cut(t.text, ":")
 	hour, _ := strconv.Atoi(h)
 	minute, _ := strconv.Atoi(m)
-	if !ok || len(h) != 2 || len(m) != 2 || !isDigits(h) || !isDigits(m) || minute > 59 || hour*60+minute > maxValue {
-		limit := "23:59"
-		if maxValue == 24*60 {
-			limit = "24:00"
-		}
-		p.recordFirstError(t.offset, "invalid time of day %s; use HH:MM from 00:00 to %s", quoteTruncated(t.text), limit)
+	if !timeOfDayPattern.MatchString(t.text) || hour*60+minute > maxValue {
+		p.addError(t.offset, "invalid time of day %s; use HH:MM from 00:00 to %s", quoteTruncated(t.text), formatMinutes(maxValue))
 	}
 	return hour*60 + minute
 }

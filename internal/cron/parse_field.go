@@ -164,7 +164,7 @@ func (p *parser) parseItemRange(f *fieldSpec, t token, stepped bool) (lo, hi int
 		p.addError(t.offset, `"?" is allowed only by itself, in the day-of-month or day-of-week field; use "*" instead`)
 		return 0, 0, false, false
 	}
-	if t.text[:min(1, len(t.text))] == "H" || t.text[:min(1, len(t.text))] == "h" {
+	if strings.HasPrefix(strings.ToUpper(t.text), "H") {
 		lo, hi, ok = p.parseHashRange(f, t)
 		return lo, hi, true, ok
 	}
@@ -185,7 +185,7 @@ func (p *parser) parseItemRange(f *fieldSpec, t token, stepped bool) (lo, hi int
 	if hi, ok = p.parseValue(f, to); !ok {
 		return 0, 0, false, false
 	}
-	if f.hashSalt == weekdayFieldSpec.hashSalt {
+	if f == &weekdayFieldSpec {
 		// Weekday ranges may wrap around, as in FRI-MON, SAT-SUN and 5-7.
 		if lo == 7 {
 			lo = 0
@@ -273,7 +273,7 @@ func (p *parser) parseStep(f *fieldSpec, t token, size int) (int, bool) {
 		p.addError(t.offset, "the step cannot be 0; use a number from 1 to %d", maxValue)
 	case n > maxValue:
 		hint := ""
-		if f.hashSalt == weekdayFieldSpec.hashSalt && n < len(ordinals) {
+		if f == &weekdayFieldSpec && n < len(ordinals) {
 			hint = fmt.Sprintf("; for the %s Friday of the month, use FRI#%d", ordinals[n], n)
 		}
 		p.addError(t.offset, "step %d is too large for a range of %s and would match only the first value; "+
@@ -313,8 +313,6 @@ func (p *parser) parseValue(f *fieldSpec, t token) (int, bool) {
 	switch {
 	case t.text == "":
 		p.addError(t.offset, "missing %s; use %s", f.displayName, f.describeAllowed())
-	case f.valueNames == nil:
-		p.addError(t.offset, "invalid %s %s; use %s", f.displayName, quoteTruncated(t.text), f.describeAllowed())
 	default:
 		p.addError(t.offset, "invalid %s %s%s", f.displayName, quoteTruncated(t.text), f.suggestName(t.text, f.describeAllowed()))
 	}
@@ -358,11 +356,4 @@ func (p *parser) parseNumber(offset int, text string, lo, hi int, noun string) (
 }
 
 // isDigits reports whether text consists of one or more ASCII digits.
-func isDigits(text string) bool {
-	for _, r := range text {
-		if r < '0' || r > '9' {
-			return false
-		}
-	}
-	return text != ""
-}
+func isDigits(text string) bool { return text != "" && strings.Trim(text, "0123456789") == "" }

@@ -120,7 +120,7 @@ func (r *Rule) parseExpressions(cfg Config) (terms []tickSource, fieldErrs []Fie
 		anchor = cfg.IntervalAnchor.Unix()
 	}
 	for i, text := range cfg.Expressions {
-		p := parser{text: text, expressionIndex: i, hashKey: cfg.HashKey, zone: r.zone, defaultAnchorUnix: anchor, exclusions: &r.exclusions}
+		p := parser{text: text, field: FieldExpressions, index: i, hashKey: cfg.HashKey, zone: r.zone, defaultAnchorUnix: anchor, exclusions: &r.exclusions}
 		if t := p.parseExpression(); t != nil {
 			terms = append(terms, t)
 		}

@@ -3,6 +3,8 @@ package cron
 import (
 	"strconv"
 	"strings"
+
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // quoteTruncated quotes user input for a message, truncating it to 40 bytes.
@@ -25,14 +27,10 @@ func formatOrdinal(n int) string {
 
 // joinWithAnd joins words in the form "a, b and c".
 func joinWithAnd(words []string) string {
-	switch n := len(words); n {
-	case 0:
-		return ""
-	case 1:
-		return words[0]
-	default:
-		return strings.Join(words[:n-1], ", ") + " and " + words[n-1]
+	if last := len(words) - 1; last > 0 {
+		return strings.Join(words[:last], ", ") + " and " + words[last]
 	}
+	return strings.Join(words, "")
 }
 
 // didYouMean returns an error suffix that suggests the known word most similar to the given word.
@@ -42,7 +40,7 @@ func didYouMean(word string, known []string, fallback string) string {
 	best, bestDistance := "", 1+max(1, len(word)/3)
 	if len(word) <= 64 {
 		for _, k := range known {
-			if d := editDistance(lower, strings.ToLower(k)); d < bestDistance {
+			if d := textutil.EditDistance(lower, strings.ToLower(k)); d < bestDistance {
 				best, bestDistance = k, d
 			}
 		}
@@ -57,24 +55,4 @@ func didYouMean(word string, known []string, fallback string) string {
 		return fallback
 	}
 	return "; did you mean " + best + "?"
-}
-
-// editDistance returns the Levenshtein distance between a and b, in bytes.
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := 1
-			if a[i] == b[j] {
-				cost = 0
-			}
-			diagonal, row[j+1] = row[j+1], min(row[j+1]+1, row[j]+1, diagonal+cost)
-		}
-	}
-	return row[len(b)]
 }

@@ -42,7 +42,7 @@ func (r *Rule) warnNeverFires(now int64) string {
 	}
 	last := int64(minUnixTime)
 	for _, t := range r.tickSources {
-		tick, _, ok := copyWithExclusions(t, &exclusions{}).next(max(now, r.startUnix-1))
+		tick, _, ok := withoutExclusions(t).next(max(now, r.startUnix-1))
 		if ok && tick < r.endUnix {
 			return text + " because all of its remaining times are excluded"
 		}
@@ -59,8 +59,9 @@ func (r *Rule) warnNeverFires(now int64) string {
 	return text
 }
 
-// copyWithExclusions returns a copy of t that uses the exclusions e.
-func copyWithExclusions(t tickSource, e *exclusions) tickSource {
+// withoutExclusions returns a copy of t that ignores the rule's exclusions.
+func withoutExclusions(t tickSource) tickSource {
+	e := new(exclusions)
 	switch t := t.(type) {
 	case *calendarExpr:
 		c := *t

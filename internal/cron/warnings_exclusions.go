@@ -11,7 +11,7 @@ func (r *Rule) warnUnusedExclusions(now int64) (warnings []string) {
 		hits := false
 		e := compileExclusions([]exclusion{part})
 		for _, t := range r.tickSources {
-			hits = hits || r.excludesAnyTick(copyWithExclusions(t, &exclusions{}), &e, max(now, r.startUnix-1), &remaining)
+			hits = hits || r.excludesAnyTick(withoutExclusions(t), &e, max(now, r.startUnix-1), &remaining)
 		}
 		if !hits {
 			warnings = append(warnings, fmt.Sprintf("the exclusion %s has no effect because it matches no upcoming scheduled time", quoteTruncated(part.text)))
@@ -31,8 +31,10 @@ const maxExclusionProbes = 200_000
 // counter runs out, the function returns true, so that the caller issues no warning.
 func (r *Rule) excludesAnyTick(t tickSource, e *exclusions, now int64, remaining *int) bool {
 	removed := func(tick, planned int64, ok bool) bool {
-		*remaining--
-		return ok && tick < r.endUnix && e.skipExcluded(planned) != planned || *remaining < 0
+		if *remaining--; *remaining < 0 {
+			return true
+		}
+		return ok && tick < r.endUnix && e.skipExcluded(planned) != planned
 	}
 	// First check the next 1,000 ticks one by one, which is enough for a rule that fires rarely. If
 	// a rule fires often, those ticks cover only a short time. The second loop therefore looks for
@@ -52,8 +54,8 @@ func (r *Rule) excludesAnyTick(t tickSource, e *exclusions, now int64, remaining
 	number, _ := splitDayAndSecond(r.zone.toWallTime(now))
 	last := number + days
 	if len(e.dateRanges) > 0 {
-		number = max(number, e.dateRanges[0].firstDay)
-		last = min(e.dateRanges[0].lastDay, number+days)
+		number = max(number, e.dateRanges[0].start)
+		last = min(e.dateRanges[0].end-1, number+days)
 	}
 	for ; number <= last; number++ {
 		for c := number * secondsPerDay; c < (number+1)*secondsPerDay; {
@@ -80,8 +82,8 @@ func (r *Rule) excludesAnyTick(t tickSource, e *exclusions, now int64, remaining
 func (e *exclusions) nextWindowStart(c int64) int64 {
 	number, second := splitDayAndSecond(c)
 	for _, w := range e.windowsByWeekday[weekdayOfDayNumber(number)] {
-		if w.startSecond > second {
-			return c - second + w.startSecond
+		if w.start > second {
+			return c - second + w.start
 		}
 	}
 	return -1

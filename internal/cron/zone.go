@@ -154,13 +154,7 @@ func (z zone) toWallTime(t int64) int64 { return t + z.periodAt(t).utcOffsetSeco
 const secondsPerDay = 24 * 3600
 
 // floorMod returns a modulo b, in the range [0, b).
-func floorMod(a, b int64) int64 {
-	if m := a % b; m < 0 {
-		return m + b
-	} else {
-		return m
-	}
-}
+func floorMod(a, b int64) int64 { return (a%b + b) % b }
 
 // splitDayAndSecond splits the civil time c into days since 1970-01-01 and seconds since midnight.
 func splitDayAndSecond(c int64) (number, second int64) {

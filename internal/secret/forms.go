@@ -4,12 +4,11 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
-	"fmt"
 	"net/url"
 	"regexp"
 	"strings"
-	"unicode/utf16"
-	"unicode/utf8"
+
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 var (
@@ -39,7 +38,7 @@ func textForms(value string) []string {
 	escaped := string(quoted[1 : len(quoted)-1])
 	list := []string{
 		value, strings.TrimPrefix(value, "Bearer "), decodeLatin1(value),
-		escaped, string(htmlSafe[1 : len(htmlSafe)-1]), escapeNonASCII(escaped),
+		escaped, string(htmlSafe[1 : len(htmlSafe)-1]), textutil.EscapeNonASCII(escaped),
 		url.QueryEscape(value), strings.ReplaceAll(value, " ", "+"), // a query, before and after percent-decoding
 	}
 	multiline := strings.Contains(strings.TrimSpace(value), "\n")
@@ -83,17 +82,4 @@ func quoteJSON(s string, escapeHTML bool) []byte {
 	e.SetEscapeHTML(escapeHTML)
 	_ = e.Encode(s) // a string is always encodable
 	return bytes.TrimSpace(b.Bytes())
-}
-
-// escapeNonASCII escapes characters as Python's json.dumps does.
-func escapeNonASCII(s string) string {
-	var b []byte
-	for _, unit := range utf16.Encode([]rune(s)) {
-		if unit < utf8.RuneSelf {
-			b = append(b, byte(unit))
-		} else {
-			b = fmt.Appendf(b, `\u%04x`, unit)
-		}
-	}
-	return string(b)
 }

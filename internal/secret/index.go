@@ -96,7 +96,7 @@ func (x *formIndex) markEdges(s string, marks []bool, cut Edges, minBytes int) {
 		return
 	}
 	atStart, atEnd := cut.Start && x.mayContain(s), cut.End && x.mayContain(s[len(s)-minFragmentBytes:])
-	if atStart && atEnd && len(s) < longFragmentBytes && x.contains(s) {
+	if cutTwice := atStart && atEnd; cutTwice && len(s) < longFragmentBytes && x.contains(s) {
 		mark(marks[:len(s)])
 	}
 	for n := minBytes; n <= len(s) && n < longFragmentBytes; n++ {

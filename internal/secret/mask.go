@@ -173,11 +173,5 @@ func tokenLength(b []byte) int {
 	if b[0] != '"' {
 		return max(1, len(b)-len(bytes.TrimLeft(b, "0123456789+-.eE")))
 	}
-	i := 1
-	for ; b[i] != '"'; i++ {
-		if b[i] == '\\' {
-			i++
-		}
-	}
-	return i + 1
+	return job.JSON(b).StringEnd(0)
 }

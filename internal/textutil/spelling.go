@@ -15,10 +15,10 @@ func ClosestMatch(word string, known []string) string {
 		p := normalizeSpelling(k[:min(len(k), 2*longest)]) // limit the work, because the known words may be user input too
 		d := max(len(word)-len(p), len(p)-len(word))       // the edit distance is at least the difference in length
 		if d < bestDistance {
-			d = editDistance(word, p)
+			d = EditDistance(word, p)
 		}
 		// A prefix counts as a close match, such as "prio" for "priority".
-		if len(word) >= 3 && (strings.HasPrefix(p, word) || strings.HasPrefix(word, p) && len(p) >= 3) {
+		if n := min(len(word), len(p)); n >= 3 && word[:n] == p[:n] {
 			d = min(d, 1)
 		}
 		if d < bestDistance {
@@ -34,9 +34,9 @@ func normalizeSpelling(s string) string { return separatorRemover.Replace(string
 
 var separatorRemover = strings.NewReplacer("_", "", "-", "", " ", "")
 
-// editDistance returns the Levenshtein distance between a and b, counting a transposition of two
+// EditDistance returns the Levenshtein distance between a and b, counting a transposition of two
 // adjacent bytes as one edit.
-func editDistance(a, b string) int {
+func EditDistance(a, b string) int {
 	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range last {
 		last[j] = j
@@ -49,7 +49,7 @@ func editDistance(a, b string) int {
 				cost = 0
 			}
 			row[j] = min(last[j]+1, row[j-1]+1, last[j-1]+cost)
-			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
+			if min(i, j) > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
 				row[j] = min(row[j], before[j-2]+1)
 			}
 		}

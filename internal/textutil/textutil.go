@@ -3,6 +3,8 @@ package textutil
 import (
 	"fmt"
 	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
 )
 
 const ellipsis = "…"
@@ -84,4 +86,17 @@ func FormatChoices(values []string) string {
 		return strings.Join(values, " or ")
 	}
 	return "one of " + strings.Join(values, ", ")
+}
+
+// EscapeNonASCII replaces non-ASCII characters with JSON escapes, as Python's json.dumps does.
+func EscapeNonASCII(s string) string {
+	var b []byte
+	for _, unit := range utf16.Encode([]rune(s)) {
+		if unit < utf8.RuneSelf {
+			b = append(b, byte(unit))
+		} else {
+			b = fmt.Appendf(b, `\u%04x`, unit)
+		}
+	}
+	return string(b)
 }
