@@ -91,14 +91,14 @@ func equalityCost(args []ref.Val, limit int) int {
 		// A comparison with a scalar reads at most as many bytes as the shorter operand has.
 		return min(byteLength(args[0]), byteLength(args[1])) / bytesPerStep
 	}
-	return expandedSize(args[0], limit) + expandedSize(args[1], limit)
+	return deepSizeCost(1)(args, limit)
 }
 
 func hasValueCost(args []ref.Val, limit int) int {
 	if len(args) == 1 {
 		return 0
 	}
-	return expandedSize(args[0], limit) + expandedSize(args[1], limit)
+	return deepSizeCost(1)(args, limit)
 }
 
 func membershipCost(args []ref.Val, limit int) int {

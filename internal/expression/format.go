@@ -32,6 +32,8 @@ type formatClause struct {
 	verb      byte
 }
 
+func (f formatClause) writesFloat() bool { return f.verb == 'f' || f.verb == 'e' }
+
 // scanFormat calls literal and clause for the parts of a format string, in order. It stops when
 // clause returns false.
 func scanFormat(format string, literal func(string), clause func(formatClause) bool) error {
@@ -72,7 +74,7 @@ func parseFormatClause(options string, verb byte) (c formatClause, problem strin
 		return c, "is not supported; use %s, %d, %f, %e, %x, %X, %o or %b, or %% for a percent sign"
 	case widthErr != nil || n > maxFormatWidth:
 		return c, fmt.Sprintf("has an invalid width; use a number up to %d", maxFormatWidth)
-	case hasPrecision && verb != 'f' && verb != 'e':
+	case hasPrecision && !c.writesFloat():
 		return c, "cannot have a precision; only %f and %e can"
 	case hasPrecision && (precisionErr != nil || digits > maxFormatPrecision):
 		return c, fmt.Sprintf("has an invalid precision; use a number up to %d", maxFormatPrecision)
@@ -141,7 +143,7 @@ func (f formatClause) formatValue(c call, v ref.Val) ref.Val {
 		return toText(v)
 	case isDecimal && v.Type() == types.DoubleType && toDecimal(v).integerDigits() <= 15:
 		v = types.Double(parseFloat(formatNumber(v)))
-	case isDecimal || isNumber(v) && math.IsNaN(toSmallFloat(v)) && (f.verb == 'f' || f.verb == 'e'):
+	case isDecimal, isNumber(v) && math.IsNaN(toSmallFloat(v)) && f.writesFloat():
 		return types.NewErr("format() cannot write %s exactly with %%%c; use %%s", valueExcerpt(v), f.verb)
 	}
 	if f.precision != "" {

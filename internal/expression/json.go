@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math"
 	"math/big"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -105,8 +104,10 @@ func NormalizeNumbers(raw []byte, b *budget.Budget) []byte {
 // isNormalizedNumber is a quick check that a JSON number is already in the form that EncodeJSON produces.
 // It can return false for a number that is in that form.
 func isNormalizedNumber(number []byte) bool {
-	return len(number) <= maxPaddingZeros && !bytes.ContainsAny(number, "eE") && string(number) != "-0" &&
-		(number[len(number)-1] != '0' || bytes.IndexByte(number, '.') < 0)
+	if len(number) > maxPaddingZeros || bytes.ContainsAny(number, "eE") || string(number) == "-0" {
+		return false
+	}
+	return number[len(number)-1] != '0' || bytes.IndexByte(number, '.') < 0
 }
 
 // parseFloat converts a JSON number. The result is infinite if the number is too large.
@@ -186,30 +187,20 @@ func appendValue(b []byte, v ref.Val, depth int) ([]byte, error) {
 }
 
 func appendObject(b []byte, m traits.Mapper, depth int) ([]byte, error) {
-	type entry struct {
-		name  string
-		value ref.Val
-	}
-	var all []entry
-	for it := m.Iterator(); it.HasNext() == types.True; {
-		key := it.Next()
+	b = append(b, '{')
+	for i, key := range sortedKeys(m) {
 		name, ok := key.(types.String)
 		if !ok {
 			return nil, errors.New("an object has a key that is not a string; convert the key with string(x)")
 		}
-		all = append(all, entry{string(name), m.Get(key)})
-	}
-	slices.SortFunc(all, func(a, b entry) int { return strings.Compare(a.name, b.name) })
-	b = append(b, '{')
-	for i, x := range all {
 		if i > 0 {
 			b = append(b, ',')
 		}
 		var err error
-		if b, err = appendString(b, x.name); err != nil {
+		if b, err = appendString(b, string(name)); err != nil {
 			return nil, err
 		}
-		if b, err = appendValue(append(b, ':'), x.value, depth+1); err != nil {
+		if b, err = appendValue(append(b, ':'), m.Get(key), depth+1); err != nil {
 			return nil, err
 		}
 	}
@@ -221,7 +212,7 @@ func appendString(b []byte, s string) ([]byte, error) {
 	if len(b)+len(s) > MaxJSONBytes {
 		return nil, errResultTooLarge
 	}
-	if !strings.ContainsFunc(s, func(c rune) bool { return c < 0x20 || c == '"' || c == '\\' || c >= 0x80 }) {
+	if !strings.ContainsFunc(s, func(c rune) bool { return c < 0x20 || c >= 0x80 }) && !strings.ContainsAny(s, `"\`) {
 		return append(append(append(b, '"'), s...), '"'), nil
 	}
 	text, err := json.Marshal(s)

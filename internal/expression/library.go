@@ -58,15 +58,12 @@ func withOptionalParam(s []signature, param *types.Type) []signature {
 
 // accepts checks the types of arguments at run time. It does not look inside lists and maps.
 func (s signature) accepts(args []ref.Val) bool {
-	if len(args) != len(s.params) {
-		return false
-	}
-	for i, t := range s.params {
-		if t == numberType && !isNumber(args[i]) || t != numberType && t != types.DynType && t.TypeName() != args[i].Type().TypeName() {
-			return false
+	return slices.EqualFunc(s.params, args, func(t *types.Type, arg ref.Val) bool {
+		if t == numberType {
+			return isNumber(arg)
 		}
-	}
-	return true
+		return t == types.DynType || t.TypeName() == arg.Type().TypeName()
+	})
 }
 
 const (
@@ -199,10 +196,10 @@ func libraryFunctions() map[string]function {
 		"merge":           {cost: mapKeysCost, run: celMerge, signatures: methodSignature(types.NewMapType(text, dyn), object, object)},
 		mapInsertFunction: {cost: mapInsertCost, run: celMapInsert},
 
-		"parseTime":  {cost: timeFunctionCost(2), run: celParseTime, signatures: withOptionalParam(globalSignature(timestamp, text, text), text)},
-		"formatTime": {cost: timeFunctionCost(2), run: celFormatTime, signatures: withOptionalParam(methodSignature(text, timestamp, text), text)},
-		"startOf":    {cost: timeFunctionCost(2), run: celStartOf, signatures: withOptionalParam(methodSignature(timestamp, timestamp, text), text)},
-		"addDate":    {cost: timeFunctionCost(4), run: celAddDate, signatures: withOptionalParam(methodSignature(timestamp, timestamp, number, number, number), text)},
+		"parseTime":  {cost: timeFunctionCost(2), run: withTimeZone(2, celParseTime), signatures: withOptionalParam(globalSignature(timestamp, text, text), text)},
+		"formatTime": {cost: timeFunctionCost(2), run: withTimeZone(2, celFormatTime), signatures: withOptionalParam(methodSignature(text, timestamp, text), text)},
+		"startOf":    {cost: timeFunctionCost(2), run: withTimeZone(2, celStartOf), signatures: withOptionalParam(methodSignature(timestamp, timestamp, text), text)},
+		"addDate":    {cost: timeFunctionCost(4), run: withTimeZone(4, celAddDate), signatures: withOptionalParam(methodSignature(timestamp, timestamp, number, number, number), text)},
 
 		operators.OptSelect:       {inline: true},
 		operators.OptIndex:        {inline: true},

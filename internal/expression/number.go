@@ -142,7 +142,7 @@ func formatNumber(v ref.Val) string {
 func compareValues(a, b ref.Val) ref.Val {
 	_, exactA := a.(decimal)
 	_, exactB := b.(decimal)
-	if (exactA || exactB) && isNumber(a) && isNumber(b) {
+	if needsExact := exactA || exactB; needsExact && isNumber(a) && isNumber(b) {
 		return types.Int(toDecimal(a).compare(toDecimal(b)))
 	}
 	if c, ok := a.(interface{ Compare(other ref.Val) ref.Val }); ok {

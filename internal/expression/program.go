@@ -55,7 +55,7 @@ func (p *Program) Eval(b *budget.Budget, variables VariableResolver) (ref.Val, e
 	if !b.Spend(p.baseCost) {
 		return nil, b.Err()
 	}
-	v, _, err := p.program.Eval(&evalState{budget: b, resolveVariable: variables})
+	v, _, err := p.program.Eval(&evalState{budget: b, resolveVariable: variables, variables: map[string]ref.Val{}})
 	if b.Err() != nil {
 		return nil, b.Err()
 	}
@@ -75,17 +75,8 @@ type evalState struct {
 	resolveVariable VariableResolver
 	// argumentStack holds the arguments of the calls in progress.
 	argumentStack []ref.Val
-	// inlineBindings[:inlineBindingCount] caches the first few variables that are resolved. Further
-	// variables go into overflowBindings. Most evaluations use few variables, so they never
-	// allocate that map. An undefined variable is cached with a nil value.
-	inlineBindings     [4]resolvedVariable
-	inlineBindingCount int
-	overflowBindings   map[string]ref.Val
-}
-
-type resolvedVariable struct {
-	name  string
-	value ref.Val
+	// variables caches the resolved variables. An undefined variable has a nil value.
+	variables map[string]ref.Val
 }
 
 func stateOf(frame *interpreter.ExecutionFrame) *evalState {
@@ -101,26 +92,13 @@ func (s *evalState) ResolveName(name string) (any, bool) {
 	if name == stateVariableName {
 		return s, true
 	}
-	for _, variable := range s.inlineBindings[:s.inlineBindingCount] {
-		if variable.name == name {
-			return variable.value, variable.value != nil
-		}
-	}
-	v, ok := s.overflowBindings[name]
+	v, ok := s.variables[name]
 	if !ok {
 		if native, found := s.resolveVariable(name); found {
 			v = types.DefaultTypeAdapter.NativeToValue(native)
 		}
 		s.spendOrAbort(1)
-		switch {
-		case s.inlineBindingCount < len(s.inlineBindings):
-			s.inlineBindings[s.inlineBindingCount] = resolvedVariable{name, v}
-			s.inlineBindingCount++
-		case s.overflowBindings == nil:
-			s.overflowBindings = map[string]ref.Val{name: v}
-		default:
-			s.overflowBindings[name] = v
-		}
+		s.variables[name] = v
 	}
 	return v, v != nil
 }

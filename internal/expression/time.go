@@ -25,23 +25,6 @@ func unknownZoneError(name ref.Val) ref.Val {
 	return types.NewErr(`%q is not a known time zone; use an IANA name such as "Europe/Berlin", or an offset such as "+01:00"`, valueExcerpt(name))
 }
 
-// timeZoneArg returns the time zone in argument i, or UTC if the call has no such argument. The second
-// result is an error value, or nil.
-func (c call) timeZoneArg(i int) (*time.Location, ref.Val) {
-	if i >= len(c.args) {
-		return time.UTC, nil
-	}
-	name := c.stringArg(i)
-	if t, err := time.ParseInLocation("-07:00", name, time.UTC); err == nil {
-		return t.Location(), nil
-	}
-	zone, err := time.LoadLocation(name)
-	if err != nil || isMachineZone(name) {
-		return nil, unknownZoneError(c.args[i])
-	}
-	return zone, nil
-}
-
 func toTimestamp(t time.Time) ref.Val {
 	if t = t.UTC(); t.Year() < 1 || t.Year() > 9999 {
 		return types.NewErr("the year %d is out of range; a timestamp must be in the years 1 to 9999", t.Year())
@@ -81,11 +64,7 @@ func (c call) expandTimeFormat(format string, f func(directive byte) string) (st
 	}
 }
 
-func celFormatTime(c call) ref.Val {
-	zone, err := c.timeZoneArg(2)
-	if err != nil {
-		return err
-	}
+func celFormatTime(c call, zone *time.Location) ref.Val {
 	t := c.args[0].(types.Timestamp).In(zone)
 	text, err := c.expandTimeFormat(c.stringArg(1), func(directive byte) string {
 		switch year, week := t.ISOWeek(); directive {
@@ -106,11 +85,7 @@ func celFormatTime(c call) ref.Val {
 	return types.String(text)
 }
 
-func celParseTime(c call) ref.Val {
-	zone, err := c.timeZoneArg(2)
-	if err != nil {
-		return err
-	}
+func celParseTime(c call, zone *time.Location) ref.Val {
 	layout, err := c.expandTimeFormat(c.stringArg(1), func(directive byte) string { return layoutsByDirective[directive] })
 	if err != nil {
 		return err
@@ -132,12 +107,8 @@ func celParseTime(c call) ref.Val {
 	return toTimestamp(t)
 }
 
-func celAddDate(c call) ref.Val {
+func celAddDate(c call, zone *time.Location) ref.Val {
 	const maxAmount = 4_000_000 // more than the number of days in the range of a timestamp
-	zone, err := c.timeZoneArg(4)
-	if err != nil {
-		return err
-	}
 	var amounts [3]int
 	for i, arg := range c.args[1:4] {
 		n, ok := arg.(types.Int)
@@ -156,11 +127,7 @@ func celAddDate(c call) ref.Val {
 	return toTimestamp(time.Date(last.Year(), last.Month(), day, t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), zone))
 }
 
-func celStartOf(c call) ref.Val {
-	zone, err := c.timeZoneArg(2)
-	if err != nil {
-		return err
-	}
+func celStartOf(c call, zone *time.Location) ref.Val {
 	t := c.args[0].(types.Timestamp).In(zone)
 	year, month, day := t.Date()
 	switch c.stringArg(1) {
@@ -181,4 +148,22 @@ func celStartOf(c call) ref.Val {
 		_, start = start.ZoneBounds()
 	}
 	return toTimestamp(start)
+}
+
+// withTimeZone adapts a function whose argument i is an optional time zone. The default is UTC.
+func withTimeZone(i int, f func(call, *time.Location) ref.Val) func(call) ref.Val {
+	return func(c call) ref.Val {
+		if i >= len(c.args) {
+			return f(c, time.UTC)
+		}
+		name := c.stringArg(i)
+		if t, err := time.ParseInLocation("-07:00", name, time.UTC); err == nil {
+			return f(c, t.Location())
+		}
+		zone, err := time.LoadLocation(name)
+		if err != nil || isMachineZone(name) {
+			return unknownZoneError(c.args[i])
+		}
+		return f(c, zone)
+	}
 }
