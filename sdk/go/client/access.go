@@ -5,7 +5,6 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
-	"strconv"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -28,7 +27,7 @@ type PermissionQuery struct {
 
 // CheckPermission reports whether the client has a permission.
 func (c *Client) CheckPermission(ctx context.Context, p PermissionQuery) (*api.PermissionCheck, error) {
-	q := listQuery(false, map[string]string{"permission": p.Permission, "queue": p.Queue, "type": p.Type, "workflow": p.Workflow})
+	q := params{"permission": p.Permission, "queue": p.Queue, "type": p.Type, "workflow": p.Workflow}.encode()
 	if p.Cluster {
 		q.Set("namespace", "*")
 	}
@@ -50,20 +49,13 @@ func (c *Client) Identity(ctx context.Context, name string) (*job.Identity, erro
 
 // SetIdentity creates an identity, or replaces its description and roles.
 func (c *Client) SetIdentity(ctx context.Context, name string, body api.IdentityRequest) (*job.Identity, error) {
-	return c.putIdentity(ctx, name, body, nil)
+	return fetch[job.Identity](ctx, c, put(identityPath(name), body))
 }
 
 // UpdateIdentity is like [Client.SetIdentity], but only if the identity has the given revision.
 // Revision zero means that it must not exist. Otherwise, the error's code is "precondition_failed".
 func (c *Client) UpdateIdentity(ctx context.Context, name string, revision uint64, body api.IdentityRequest) (*job.Identity, error) {
-	if revision == 0 {
-		return c.putIdentity(ctx, name, body, http.Header{"If-None-Match": {"*"}})
-	}
-	return c.putIdentity(ctx, name, body, http.Header{"If-Match": {`"` + strconv.FormatUint(revision, 10) + `"`}})
-}
-
-func (c *Client) putIdentity(ctx context.Context, name string, body api.IdentityRequest, header http.Header) (*job.Identity, error) {
-	return fetch[job.Identity](ctx, c, request{method: http.MethodPut, path: identityPath(name), header: header, body: body, idempotent: true})
+	return fetch[job.Identity](ctx, c, put(identityPath(name), body).onlyIf(Precondition{Revision: revision, Absent: revision == 0}))
 }
 
 // DeleteIdentity deletes an identity and revokes its tokens.
@@ -81,7 +73,7 @@ func (c *Client) CreateToken(ctx context.Context, body api.TokenRequest) (*api.C
 // Tokens iterates over the unexpired tokens of an identity. If identity is "", it iterates over all
 // tokens that the client may see.
 func (c *Client) Tokens(ctx context.Context, identity string) iter.Seq2[*job.Token, error] {
-	return paginate(ctx, c, get("/v1/tokens", listQuery(false, map[string]string{"identity": identity})), 0, 0, func(l *api.TokenList) ([]*job.Token, string) {
+	return paginate(ctx, c, get("/v1/tokens", params{"identity": identity}.encode()), 0, 0, func(l *api.TokenList) ([]*job.Token, string) {
 		return l.Tokens, l.NextCursor
 	})
 }

@@ -16,10 +16,7 @@ func (c *Client) Agents(ctx context.Context) ([]api.Agent, error) { return c.Sel
 // SelectAgents returns the agents that match a selector, such as "env=prod,cpu<0.5". An
 // empty selector matches all agents.
 func (c *Client) SelectAgents(ctx context.Context, selector string) ([]api.Agent, error) {
-	r := get("/v1/agents", url.Values{})
-	if selector != "" {
-		r.query.Set("selector", selector)
-	}
+	r := get("/v1/agents", params{"selector": selector}.encode())
 	var page api.AgentList
 	err := c.do(ctx, r, &page)
 	return page.Agents, err
@@ -27,13 +24,13 @@ func (c *Client) SelectAgents(ctx context.Context, selector string) ([]api.Agent
 
 // Agent returns the agent with the given ID.
 func (c *Client) Agent(ctx context.Context, id string) (*api.Agent, error) {
-	return fetch[api.Agent](ctx, c, get("/v1/agents/"+url.PathEscape(id), nil))
+	return fetch[api.Agent](ctx, c, get(agentPath(id), nil))
 }
 
 // AgentHistory returns the recorded changes to an agent, oldest first.
 func (c *Client) AgentHistory(ctx context.Context, id string) ([]job.AgentChange, error) {
 	var h api.AgentHistory
-	err := c.do(ctx, get("/v1/agents/"+url.PathEscape(id)+"/history", nil), &h)
+	err := c.do(ctx, get(agentPath(id)+"/history", nil), &h)
 	return h.Changes, err
 }
 
@@ -67,7 +64,7 @@ func (c *Client) StopAgent(ctx context.Context, id string, to job.StopAction, r 
 }
 
 func (c *Client) changeAgent(ctx context.Context, method, id, verb string, body any) (*api.Agent, error) {
-	r := request{method: method, path: "/v1/agents/" + url.PathEscape(id) + verb, body: body, idempotent: true}
+	r := write(method, agentPath(id)+verb, body)
 	return fetch[api.Agent](ctx, c, r)
 }
 
@@ -111,15 +108,15 @@ func (s *SelectedAgents) applyAction(ctx context.Context, method, verb string, b
 }
 
 func (s *SelectedAgents) sendWithSelector(ctx context.Context, method, path string, body any) (*api.AgentActionResult, error) {
-	r := request{method: method, path: path, query: url.Values{"selector": {s.selector}}, body: body, idempotent: true}
-	if s.DryRun {
-		r.query.Set("dry_run", "true")
-	}
+	r := write(method, path, body).with(params{"dry_run": s.DryRun})
+	r.query.Set("selector", s.selector)
 	return fetch[api.AgentActionResult](ctx, s.client, r)
 }
 
 // DeleteAgent deletes the record of an offline agent, including the agent's server-assigned labels
 // and any cordon set with [Client.CordonAgent].
 func (c *Client) DeleteAgent(ctx context.Context, id string) error {
-	return c.do(ctx, del("/v1/agents/"+url.PathEscape(id)), nil)
+	return c.do(ctx, del(agentPath(id)), nil)
 }
+
+func agentPath(id string) string { return "/v1/agents/" + url.PathEscape(id) }

@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -19,7 +17,7 @@ const applyWait = 5 * time.Minute
 // Apply makes the cluster's resources match the files. If any file is invalid, nothing changes. After
 // any other error, some changes may have been made, and it is safe to call Apply again.
 func (c *Client) Apply(ctx context.Context, r api.ApplyRequest) (*api.ApplyResult, error) {
-	return fetch[api.ApplyResult](ctx, c, request{method: http.MethodPost, path: "/v1/apply", body: r, idempotent: true, longPollWait: applyWait})
+	return fetch[api.ApplyResult](ctx, c, post("/v1/apply", r).waiting(applyWait))
 }
 
 // ResourceSchema returns the JSON Schema of a document in a file for [Client.Apply].
@@ -34,6 +32,6 @@ func (c *Client) ResourceSchema(ctx context.Context) (api.JSONObject, error) {
 // exported.
 func (c *Client) Export(ctx context.Context, all bool) ([]api.ResourceFile, error) {
 	var export api.ResourceExport
-	err := c.do(ctx, request{method: http.MethodGet, path: "/v1/export", query: listQuery(false, map[string]string{"all": strconv.FormatBool(all)}), longPollWait: applyWait}, &export)
+	err := c.do(ctx, get("/v1/export", params{"all": all}.encode()).waiting(applyWait), &export)
 	return export.Files, err
 }

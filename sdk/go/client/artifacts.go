@@ -9,6 +9,7 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -55,7 +56,7 @@ func (c *Client) UploadArtifact(ctx context.Context, content io.ReaderAt, size i
 	defer stall.Stop()
 	r := request{
 		method: http.MethodPut, path: artifactPath(api.FormatDigest(sum.Sum(nil))), idempotent: true, longPollWait: uploadTimeout,
-		query:  listQuery(false, map[string]string{"name": opts.Name}),
+		query:  params{"name": opts.Name}.encode(),
 		header: http.Header{"Content-Type": {"application/octet-stream"}}, bodySize: size,
 		openBody: func() io.Reader {
 			if size == 0 {
@@ -98,7 +99,7 @@ func (c *Client) DownloadArtifact(ctx context.Context, digest, path string, prog
 		},
 		Retryable: func(err error) bool {
 			e, ok := errors.AsType[*Error](err)
-			return ok && (e.Code == CodeNoResponse || e.Code == CodeUnreachable || e.Status == http.StatusServiceUnavailable)
+			return ok && (slices.Contains([]string{CodeNoResponse, CodeUnreachable}, e.Code) || e.Status == http.StatusServiceUnavailable)
 		},
 	})
 }

@@ -27,14 +27,10 @@ type AuditOptions struct {
 // AuditEntries iterates over the audit log, newest first. The client needs the admin permission in the
 // selected namespace.
 func (c *Client) AuditEntries(ctx context.Context, o AuditOptions) iter.Seq2[*job.AuditEntry, error] {
-	q := listQuery(false, map[string]string{
+	q := params{
 		"namespace": o.Namespace, "identity": o.Identity, "action": o.Action, "result": o.Result, "category": o.Category, "target": o.TargetPrefix,
-	})
-	for name, t := range map[string]time.Time{"since": o.Since, "until": o.Until} {
-		if !t.IsZero() {
-			q.Set(name, job.TimeOf(t).String())
-		}
-	}
+		"since": o.Since, "until": o.Until,
+	}.encode()
 	return paginate(ctx, c, get("/v1/audit", q), o.Limit, 500, func(l *api.AuditList) ([]*job.AuditEntry, string) {
 		return l.Entries, l.NextCursor
 	})

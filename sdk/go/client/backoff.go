@@ -46,7 +46,10 @@ func (b *reconnectBackoff) waitIfRetryable(ctx context.Context, err error) bool 
 // isProxyTimeout reports whether err could mean that a proxy timed out a long poll.
 func isProxyTimeout(err error) bool {
 	e, ok := errors.AsType[*Error](err)
-	return ok && (e.Code == CodeNoResponse || e.Status == http.StatusBadGateway || e.Status == http.StatusGatewayTimeout)
+	if !ok {
+		return false
+	}
+	return e.Code == CodeNoResponse || e.Status == http.StatusBadGateway || e.Status == http.StatusGatewayTimeout
 }
 
 // isTransient reports whether err is a temporary failure that is worth retrying.

@@ -10,7 +10,6 @@ import (
 	"hash"
 	"io"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -179,16 +178,7 @@ func (c *Client) Restore(ctx context.Context, path string, opts RestoreOptions) 
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
-	query := url.Values{"confirm": {"true"}}
-	if opts.PauseSchedules {
-		query.Set("pause_schedules", "true")
-	}
-	if opts.AllowDiverged {
-		query.Set("allow_diverged", "true")
-	}
-	if opts.AllowIDReuse {
-		query.Set("allow_id_reuse", "true")
-	}
+	query := params{"confirm": true, "pause_schedules": opts.PauseSchedules, "allow_diverged": opts.AllowDiverged, "allow_id_reuse": opts.AllowIDReuse}.encode()
 	r := request{
 		method: http.MethodPost, path: "/v1/cluster/restore", longPollWait: restoreTimeout, query: query,
 		header: http.Header{

@@ -3,10 +3,6 @@ package client
 import (
 	"context"
 	"iter"
-	"net/http"
-	"net/url"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -21,15 +17,6 @@ type Attempt struct {
 	Fence job.Fence
 }
 
-func (a Attempt) addToQuery(q url.Values) {
-	if a.Job != 0 {
-		q.Set("from_job", a.Job.String())
-	}
-	if a.Fence != 0 {
-		q.Set("fence", strconv.FormatUint(uint64(a.Fence), 10))
-	}
-}
-
 func batchPath(id job.ID) string { return "/v1/batches/" + id.String() }
 
 // CreateBatch creates a batch with its first jobs. When it returns without an error, the batch and
@@ -39,8 +26,7 @@ func batchPath(id job.ID) string { return "/v1/batches/" + id.String() }
 // Attempt. The attempt matters when the new batch has a closed parent batch: only a running job
 // that belongs to the parent may add a child to it.
 func (c *Client) CreateBatch(ctx context.Context, d api.BatchDefinition, from Attempt) (*api.CreatedBatch, error) {
-	r := request{method: http.MethodPost, path: "/v1/batches", query: url.Values{}, body: d, idempotent: true}
-	from.addToQuery(r.query)
+	r := post("/v1/batches", d).with(params{"from_job": from.Job, "fence": uint64(from.Fence)})
 	return fetch[api.CreatedBatch](ctx, c, r)
 }
 
@@ -65,11 +51,7 @@ func (c *Client) AddToBatch(ctx context.Context, id job.ID, jobs []api.Submissio
 	if err != nil {
 		return nil, err
 	}
-	r := request{method: http.MethodPost, path: batchPath(id) + "/jobs", query: url.Values{}, body: jsonArray(encoded), idempotent: true}
-	opts.From.addToQuery(r.query)
-	if opts.Atomic {
-		r.query.Set("atomic", "true")
-	}
+	r := post(batchPath(id)+"/jobs", jsonArray(encoded)).with(params{"from_job": opts.From.Job, "fence": uint64(opts.From.Fence), "atomic": opts.Atomic})
 	return c.submitBatch(ctx, len(jobs), r)
 }
 
@@ -100,7 +82,7 @@ func (c *Client) Batch(ctx context.Context, id job.ID) (*api.Batch, error) {
 // in the same way as [Client.Wait].
 func (c *Client) WaitBatch(ctx context.Context, id job.ID) (*api.Batch, error) {
 	return pollUntilFinished(ctx, func(poll time.Duration) (*api.Batch, error) {
-		return fetch[api.Batch](ctx, c, request{method: http.MethodGet, path: batchPath(id), query: url.Values{"wait": {poll.String()}}, longPollWait: poll})
+		return fetch[api.Batch](ctx, c, longPoll(batchPath(id), poll))
 	}, func(b *api.Batch) bool { return b.State.Ended() })
 }
 
@@ -130,12 +112,10 @@ type BatchListOptions struct {
 // Batches returns an iterator over the matching batches, newest first. It fetches pages as needed
 // and stops after yielding an error.
 func (c *Client) Batches(ctx context.Context, opts BatchListOptions) iter.Seq2[*api.Batch, error] {
-	q := listQuery(opts.Linearizable, map[string]string{
-		"state": strings.Join(stringsOf(opts.States), ","), "tag": strings.Join(opts.Tags, ","), "text": opts.Text,
-	})
-	if opts.Parent != 0 {
-		q.Set("parent", opts.Parent.String())
-	}
+	q := params{
+		"state": stringsOf(opts.States), "tag": opts.Tags, "text": opts.Text, "parent": opts.Parent,
+		"consistency": consistency(opts.Linearizable),
+	}.encode()
 	return paginate(ctx, c, get("/v1/batches", q), opts.Limit, opts.PageSize, func(l *api.BatchList) ([]*api.Batch, string) {
 		return l.Batches, l.NextCursor
 	})

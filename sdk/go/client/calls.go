@@ -9,15 +9,13 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
-	"unicode/utf16"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
 
@@ -176,24 +174,16 @@ func (c *Client) Call(ctx context.Context, typ string, args any, opts CallOption
 }
 
 func newCallRequest(typ string, args any, opts CallOptions) (request, error) {
-	r := request{method: http.MethodPost, path: "/v1/call/" + url.PathEscape(typ), query: url.Values{}, header: http.Header{}, longPollWait: opts.Timeout}
+	r := request{method: http.MethodPost, path: "/v1/call/" + url.PathEscape(typ), header: http.Header{}, longPollWait: opts.Timeout}
+	r.query = params{"offline": opts.Offline, "timeout": max(opts.Timeout, 0), "idle_timeout": max(opts.IdleTimeout, 0), "sentinel": string(opts.Sentinel)}.encode()
 	if opts.Agent != "" {
-		r.path = "/v1/agents/" + url.PathEscape(opts.Agent) + "/call/" + url.PathEscape(typ)
+		r.path = agentPath(opts.Agent) + "/call/" + url.PathEscape(typ)
+	} else {
+		params{"selector": opts.Selector, "target": opts.Target, "placement": opts.Placement, "max_replies": max(opts.MaxReplies, 0)}.addTo(r.query)
 	}
-	set := func(name, value string, isSet bool) {
-		if isSet {
-			r.query.Set(name, value)
-		}
+	if opts.FireAndForget {
+		r.query.Set("mode", "fire_and_forget")
 	}
-	set("selector", opts.Selector, opts.Selector != "" && opts.Agent == "")
-	set("target", opts.Target, opts.Target != "" && opts.Agent == "")
-	set("placement", opts.Placement, opts.Placement != "" && opts.Agent == "")
-	set("offline", opts.Offline, opts.Offline != "")
-	set("max_replies", strconv.Itoa(opts.MaxReplies), opts.MaxReplies > 0 && opts.Agent == "")
-	set("timeout", opts.Timeout.String(), opts.Timeout > 0)
-	set("idle_timeout", opts.IdleTimeout.String(), opts.IdleTimeout > 0)
-	set("mode", "fire_and_forget", opts.FireAndForget)
-	set("sentinel", string(opts.Sentinel), len(opts.Sentinel) > 0)
 	if opts.Input != nil {
 		return withStreamingInput(r, args, opts.Input)
 	}
@@ -202,13 +192,7 @@ func newCallRequest(typ string, args any, opts CallOptions) (request, error) {
 		r.body = encodedBody(raw)
 		return r, nil
 	}
-	if args != nil {
-		body, err := encodeJSON(args)
-		if err != nil {
-			return r, err
-		}
-		r.body = body
-	}
+	r.body = args
 	return r, nil
 }
 
@@ -224,7 +208,7 @@ func withStreamingInput(r request, args any, input io.Reader) (request, error) {
 		if err != nil {
 			return r, err
 		}
-		r.header.Set("Orrery-Payload", escapeNonASCII(payload))
+		r.header.Set("Orrery-Payload", textutil.EscapeNonASCII(string(payload)))
 	}
 	r.header.Set("Content-Type", "application/octet-stream")
 	if _, ok := input.(*jsonLinesReader); ok {
@@ -233,24 +217,6 @@ func withStreamingInput(r request, args any, input io.Reader) (request, error) {
 	body := &readTracker{Reader: input}
 	r.openBody, r.bodySize, r.bodyConsumed = func() io.Reader { return io.NopCloser(body) }, -1, body.readStarted.Load
 	return r, nil
-}
-
-// escapeNonASCII replaces non-ASCII characters in JSON text with \u escapes, so that the text can
-// be sent in an HTTP header.
-func escapeNonASCII(text []byte) string {
-	var b strings.Builder
-	for _, c := range string(text) {
-		switch {
-		case c < 0x80:
-			b.WriteRune(c)
-		case c > 0xFFFF:
-			high, low := utf16.EncodeRune(c)
-			fmt.Fprintf(&b, `\u%04x\u%04x`, high, low)
-		default:
-			fmt.Fprintf(&b, `\u%04x`, c)
-		}
-	}
-	return b.String()
 }
 
 // Invoke makes a call like [Client.Call] and decodes the result of the first reply into an R. If R

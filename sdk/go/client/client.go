@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -95,7 +96,7 @@ type Client struct {
 // New returns a client for the given configuration, or an error if the configuration is invalid. It
 // does not connect to the cluster.
 func New(cfg Config) (*Client, error) {
-	c := &Client{token: cfg.Token, httpClient: cfg.HTTP, requestTimeout: cfg.Timeout, userAgent: cfg.UserAgent, namespace: cfg.Namespace, tracer: cfg.Tracer}
+	c := &Client{token: cfg.Token, httpClient: cfg.HTTP, requestTimeout: cfg.Timeout, userAgent: cmp.Or(cfg.UserAgent, "orrery-client"), namespace: cfg.Namespace, tracer: cfg.Tracer}
 	c.batcher.client, c.onThrottled, c.onStale = c, cfg.OnThrottled, cfg.OnStale
 	for _, a := range slices.Concat([]string{cfg.Addr}, cfg.Addrs) {
 		if a == "" {
@@ -117,9 +118,6 @@ func New(cfg Config) (*Client, error) {
 	}
 	if c.requestTimeout <= 0 {
 		c.requestTimeout = 30 * time.Second
-	}
-	if c.userAgent == "" {
-		c.userAgent = "orrery-client"
 	}
 	if c.token != "" && !cfg.Insecure {
 		for _, addr := range c.nodeAddrs {

@@ -81,7 +81,7 @@ func (c *Client) TransferLeadership(ctx context.Context, to string) (leader stri
 // Verify checks that all nodes store the same data. The error is nil even if the data differs, so
 // check the result's Equal field.
 func (c *Client) Verify(ctx context.Context) (*api.Verification, error) {
-	r := request{method: http.MethodPost, path: "/v1/cluster/verify", longPollWait: verifyTimeout, idempotent: true}
+	r := post("/v1/cluster/verify", nil).waiting(verifyTimeout)
 	return fetch[api.Verification](ctx, c, r)
 }
 
@@ -89,7 +89,7 @@ func (c *Client) Verify(ctx context.Context) (*api.Verification, error) {
 // last log index that the snapshot covers.
 func (c *Client) Snapshot(ctx context.Context) (index uint64, err error) {
 	var result api.SnapshotResult
-	r := request{method: http.MethodPost, path: "/v1/cluster/snapshot", longPollWait: snapshotTimeout, idempotent: true}
+	r := post("/v1/cluster/snapshot", nil).waiting(snapshotTimeout)
 	err = c.do(ctx, r, &result)
 	return result.Index, err
 }

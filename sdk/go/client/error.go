@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -72,13 +73,7 @@ func ProblemError(p *api.Problem) *Error {
 // Message returns a one-line description of the error. The description includes the field errors in
 // e.Errors, but omits e.Hint.
 func (e *Error) Message() string {
-	text := e.Detail
-	if text == "" {
-		text = strings.ToLower(e.Title)
-	}
-	if text == "" {
-		text = fmt.Sprintf("the node responded with %d %s", e.Status, http.StatusText(e.Status))
-	}
+	text := cmp.Or(e.Detail, strings.ToLower(e.Title), fmt.Sprintf("the node responded with %d %s", e.Status, http.StatusText(e.Status)))
 	if len(e.Errors) > 0 && strings.Contains(e.Detail, e.Errors[0].Detail) {
 		// Detail already includes the first field error, so avoid repeating it.
 		if len(e.Errors) == 1 {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"iter"
 	"net/url"
-	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -42,20 +41,10 @@ const (
 
 // query encodes the options as URL query parameters. It omits the starting position, o.After.
 func (o EventOptions) query() url.Values {
-	q := url.Values{}
-	set := func(name string, values []string) {
-		if len(values) > 0 {
-			q.Set(name, strings.Join(values, ","))
-		}
-	}
-	set("types", stringsOf(o.Types))
-	set("kind", o.Kinds)
-	set("namespace", o.Namespaces)
-	set("subject", o.Subjects)
-	set("queue", o.Queues)
-	set("job", stringsOf(o.Jobs))
-	set("job_type", o.JobTypes)
-	set("schedule", o.Schedules)
+	q := params{
+		"types": stringsOf(o.Types), "kind": o.Kinds, "namespace": o.Namespaces, "subject": o.Subjects,
+		"queue": o.Queues, "job": stringsOf(o.Jobs), "job_type": o.JobTypes, "schedule": o.Schedules,
+	}.encode()
 	if o.NoFollow {
 		q.Set("follow", "false")
 	}
@@ -93,15 +82,6 @@ func (c *Client) EmitEvent(ctx context.Context, e api.EventRequest) (job.EventID
 	return emitted.ID, err
 }
 
-// fetchLatestEventsAndCursor returns the current position of the feed, along with any events that
-// occurred during the request.
-func (c *Client) fetchLatestEventsAndCursor(ctx context.Context, q url.Values) (events []job.Event, next string, err error) {
-	q.Set("after", cursorLatest)
-	var page api.EventList
-	err = c.do(ctx, get("/v1/events", q), &page)
-	return page.Events, page.NextAfter, err
-}
-
 // followEvents passes each event in the stream to the yield function.
 func (c *Client) followEvents(ctx context.Context, opts EventOptions, yield func(job.Event, error) bool) error {
 	var last job.EventID
@@ -110,17 +90,18 @@ func (c *Client) followEvents(ctx context.Context, opts EventOptions, yield func
 		// Fetch the feed's current position first, and start the stream there. Otherwise, if the
 		// connection dropped before the first event, the client would have no position to resume
 		// from. It would restart at the end of the feed and miss the events in between.
-		events, next, err := c.fetchLatestEventsAndCursor(ctx, opts.query())
+		q.Set("after", cursorLatest)
+		page, err := fetch[api.EventList](ctx, c, get("/v1/events", q))
 		if err != nil {
 			return err
 		}
-		for _, e := range events {
+		for _, e := range page.Events {
 			last = e.ID
 			if !yield(e, nil) {
 				return nil
 			}
 		}
-		q.Set("after", next)
+		q.Set("after", page.NextAfter)
 	} else {
 		last = *opts.After
 		q.Set("after", formatEventCursor(last))

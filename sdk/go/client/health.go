@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/orrery-io/orrery/api"
 )
@@ -11,9 +10,6 @@ import (
 // covers every namespace that you can view, regardless of the client's namespace. It works without a
 // leader.
 func (c *Client) HealthReport(ctx context.Context, namespace string) (*api.HealthReport, error) {
-	query := url.Values{}
-	if namespace != "" {
-		query.Set("namespace", namespace)
-	}
+	query := params{"namespace": namespace}.encode()
 	return fetch[api.HealthReport](ctx, c, get("/v1/health", query))
 }

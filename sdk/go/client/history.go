@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"strconv"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -36,18 +35,12 @@ func (c *Client) History(ctx context.Context, opts HistoryOptions) (*api.History
 	if err != nil {
 		return nil, err
 	}
-	setIf := func(condition bool, key, value string) {
-		if condition {
-			q.Set(key, value)
-		}
+	params{
+		"since": opts.Since, "until": opts.Until, "step": job.DurationOf(opts.Step), "group_by": opts.GroupBy,
+		"limit": opts.Limit, "compare": opts.Compare, "consistency": consistency(opts.Linearizable),
+	}.addTo(q)
+	if opts.TotalsOnly {
+		q.Set("points", "false")
 	}
-	setIf(!opts.Since.IsZero(), "since", job.TimeOf(opts.Since).String())
-	setIf(!opts.Until.IsZero(), "until", job.TimeOf(opts.Until).String())
-	setIf(opts.Step != 0, "step", job.DurationOf(opts.Step).String())
-	setIf(opts.GroupBy != "", "group_by", opts.GroupBy)
-	setIf(opts.Limit != 0, "limit", strconv.Itoa(opts.Limit))
-	setIf(opts.Compare, "compare", "true")
-	setIf(opts.TotalsOnly, "points", "false")
-	setIf(opts.Linearizable, "consistency", "linearizable")
 	return fetch[api.History](ctx, c, get("/v1/history", q))
 }

@@ -6,7 +6,6 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
-	"strconv"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -26,14 +25,7 @@ type WatchOptions struct {
 }
 
 func (o *WatchOptions) query() url.Values {
-	q := url.Values{}
-	if o.Attempt > 0 {
-		q.Set("attempt", strconv.Itoa(o.Attempt))
-	}
-	if o.DropIfSlow {
-		q.Set("drop_if_slow", "true")
-	}
-	return q
+	return params{"attempt": o.Attempt, "drop_if_slow": o.DropIfSlow}.encode()
 }
 
 // Watch returns an iterator over the live updates and output of a job. When the job finishes, the

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"iter"
-	"net/http"
 	"net/url"
 	"strconv"
 	"time"
@@ -12,13 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-func jobTypePath(name, verb string) string {
-	path := "/v1/types/" + url.PathEscape(name)
-	if verb != "" {
-		path += "/" + verb
-	}
-	return path
-}
+func jobTypePath(name string) string { return "/v1/types/" + url.PathEscape(name) }
 
 // TypeOptions holds the filters and paging options for [Client.Types]. The zero value lists all job
 // types.
@@ -38,7 +31,7 @@ type TypeOptions struct {
 // Types returns an iterator over the job types that have been defined or paused, sorted by name. It
 // fetches pages as needed and stops after yielding an error.
 func (c *Client) Types(ctx context.Context, opts TypeOptions) iter.Seq2[*api.JobType, error] {
-	q := listQuery(false, map[string]string{"prefix": opts.Prefix})
+	q := params{"prefix": opts.Prefix}.encode()
 	if opts.Paused != nil {
 		q.Set("paused", strconv.FormatBool(*opts.Paused))
 	}
@@ -50,7 +43,7 @@ func (c *Client) Types(ctx context.Context, opts TypeOptions) iter.Seq2[*api.Job
 // Type returns the definition of a job type. If the type is neither defined nor paused, Type
 // returns an error that matches [job.ErrTypeNotFound], even if jobs of that type exist.
 func (c *Client) Type(ctx context.Context, name string) (*api.JobType, error) {
-	return fetch[api.JobType](ctx, c, get(jobTypePath(name, ""), nil))
+	return fetch[api.JobType](ctx, c, get(jobTypePath(name), nil))
 }
 
 // PutType creates or replaces the definition of a job type. A paused type remains paused.
@@ -61,25 +54,25 @@ func (c *Client) PutType(ctx context.Context, name string, d api.JobTypeDefiniti
 // PutTypeBody is like [Client.PutType] but accepts any value whose JSON encoding is a job type
 // definition, such as a json.RawMessage.
 func (c *Client) PutTypeBody(ctx context.Context, name string, body any, when Precondition) (*api.JobType, error) {
-	return fetch[api.JobType](ctx, c, request{method: http.MethodPut, path: jobTypePath(name, ""), body: body, header: when.header(), idempotent: true})
+	return fetch[api.JobType](ctx, c, put(jobTypePath(name), body).onlyIf(when))
 }
 
 // DeleteType deletes the definition of a job type. If the type is paused, DeleteType also resumes
 // it. It does not delete jobs of that type.
 func (c *Client) DeleteType(ctx context.Context, name string, when Precondition) error {
-	return c.do(ctx, request{method: http.MethodDelete, path: jobTypePath(name, ""), header: when.header(), idempotent: true}, nil)
+	return c.do(ctx, del(jobTypePath(name)).onlyIf(when), nil)
 }
 
 // PauseType prevents jobs of a type from starting until the type is resumed. If until is nonzero,
 // the type resumes automatically at that time. Running jobs are not affected. The reason is
 // optional, and the type does not need to have a definition.
 func (c *Client) PauseType(ctx context.Context, name, reason string, until time.Time) (*api.JobType, error) {
-	return fetch[api.JobType](ctx, c, post(jobTypePath(name, "pause"), api.PauseRequest{Reason: reason, Until: until}))
+	return fetch[api.JobType](ctx, c, post(jobTypePath(name)+"/pause", api.PauseRequest{Reason: reason, Until: until}))
 }
 
 // ResumeType lets the jobs of a paused type start again.
 func (c *Client) ResumeType(ctx context.Context, name string) (*api.JobType, error) {
-	return fetch[api.JobType](ctx, c, post(jobTypePath(name, "resume"), nil))
+	return fetch[api.JobType](ctx, c, post(jobTypePath(name)+"/resume", nil))
 }
 
 // SystemLimits returns the built-in limits, sorted by name. These limits cannot be configured.

@@ -16,7 +16,7 @@ func jobPath(id job.ID) string { return "/v1/jobs/" + id.String() }
 // Get returns the job with the given ID. The error matches [job.ErrJobNotFound] if the job does not
 // exist.
 func (c *Client) Get(ctx context.Context, id job.ID) (*job.Job, error) {
-	return c.getJob(ctx, id, 0)
+	return c.fetchJob(ctx, get(jobPath(id), nil))
 }
 
 // Explain reports why a job is not running, based on the leader's current state.
@@ -29,18 +29,6 @@ func (c *Client) Explain(ctx context.Context, id job.ID) (*api.Explanation, erro
 // fields.
 func newJobToDecodeInto() *job.Job { return &job.Job{Spec: new(job.Spec)} }
 
-func (c *Client) getJob(ctx context.Context, id job.ID, wait time.Duration) (*job.Job, error) {
-	r := request{method: http.MethodGet, path: jobPath(id), longPollWait: wait}
-	if wait > 0 {
-		r.query = url.Values{"wait": {wait.String()}}
-	}
-	j := newJobToDecodeInto()
-	if err := c.do(ctx, r, j); err != nil {
-		return nil, err
-	}
-	return j, nil
-}
-
 // Wait blocks until a job reaches a terminal state and returns the job. The error is nil even if
 // the job was unsuccessful, so check the job's State.
 //
@@ -48,7 +36,7 @@ func (c *Client) getJob(ctx context.Context, id job.ID, wait time.Duration) (*jo
 // through proxies that close idle connections. If Wait returns an error, it also returns the most
 // recently received version of the job. The job is nil if no version was received.
 func (c *Client) Wait(ctx context.Context, id job.ID) (*job.Job, error) {
-	return pollUntilFinished(ctx, func(poll time.Duration) (*job.Job, error) { return c.getJob(ctx, id, poll) }, func(j *job.Job) bool { return j.State.Terminal() })
+	return pollUntilFinished(ctx, func(poll time.Duration) (*job.Job, error) { return c.fetchJob(ctx, longPoll(jobPath(id), poll)) }, func(j *job.Job) bool { return j.State.Terminal() })
 }
 
 // pollUntilFinished long-polls a job, batch or run until it finishes. The get callback sends one
@@ -129,12 +117,19 @@ type ActionOption func(*Precondition)
 func AtRevision(rev uint64) ActionOption { return func(p *Precondition) { p.Revision = rev } }
 
 func (c *Client) jobAction(ctx context.Context, id job.ID, verb string, body any, opts []ActionOption) (*job.Job, error) {
-	j := newJobToDecodeInto()
-	var when Precondition
+	return c.fetchJob(ctx, post(jobPath(id)+"/"+verb, body).onlyIf(preconditionOf(opts)))
+}
+
+func preconditionOf(opts []ActionOption) (when Precondition) {
 	for _, o := range opts {
 		o(&when)
 	}
-	r := request{method: http.MethodPost, path: jobPath(id) + "/" + verb, body: body, header: when.header(), idempotent: true}
+	return when
+}
+
+// fetchJob is like fetch, for a response that is a job.
+func (c *Client) fetchJob(ctx context.Context, r request) (*job.Job, error) {
+	j := newJobToDecodeInto()
 	if err := c.do(ctx, r, j); err != nil {
 		return nil, err
 	}

@@ -15,10 +15,7 @@ import (
 // with the most waiting jobs are listed. The second result is the number of keys that were omitted.
 func (c *Client) Limits(ctx context.Context, prefix string) (limits []api.Limit, more int, err error) {
 	var page api.LimitList
-	r := get("/v1/limits", nil)
-	if prefix != "" {
-		r.query = url.Values{"prefix": {prefix}}
-	}
+	r := get("/v1/limits", params{"prefix": prefix}.encode())
 	err = c.do(ctx, r, &page)
 	return page.Limits, page.OmittedKeyCount, err
 }

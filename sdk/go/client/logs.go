@@ -50,20 +50,7 @@ func (c *Client) Logs(ctx context.Context, id job.ID, opts LogOptions) iter.Seq2
 }
 
 func (o LogOptions) query() url.Values {
-	q := url.Values{}
-	if o.Attempt > 0 {
-		q.Set("attempt", strconv.Itoa(o.Attempt))
-	}
-	if o.After > 0 {
-		q.Set("after", strconv.FormatInt(o.After, 10))
-	}
-	if o.Before > 0 {
-		q.Set("before", strconv.FormatInt(o.Before, 10))
-	}
-	if o.Tail > 0 {
-		q.Set("tail", strconv.Itoa(o.Tail))
-	}
-	return q
+	return params{"attempt": o.Attempt, "after": o.After, "before": o.Before, "tail": max(o.Tail, 0)}.encode()
 }
 
 // reportGap calls OnGap if lines are missing before l.

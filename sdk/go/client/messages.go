@@ -4,7 +4,6 @@ import (
 	"context"
 	"iter"
 	"net/http"
-	"net/url"
 
 	"github.com/orrery-io/orrery/api"
 )
@@ -15,10 +14,7 @@ import (
 // A nil error means only that the node passed the message to the agent's connection. Agents do not
 // acknowledge messages.
 func (c *Client) SendMessage(ctx context.Context, agent, topic string, message any) error {
-	r := request{method: http.MethodPost, path: "/v1/agents/" + url.PathEscape(agent) + "/messages", query: url.Values{}, header: http.Header{}, body: message}
-	if topic != "" {
-		r.query.Set("topic", topic)
-	}
+	r := request{method: http.MethodPost, path: agentPath(agent) + "/messages", query: params{"topic": topic}.encode(), header: http.Header{}, body: message}
 	if raw, ok := message.([]byte); ok {
 		r.header.Set("Content-Type", "application/octet-stream")
 		r.body = encodedBody(raw)
@@ -30,5 +26,5 @@ func (c *Client) SendMessage(ctx context.Context, agent, topic string, message a
 // which node the agent is connected to. It runs until ctx is done or an error occurs. If the
 // connection is lost, Messages reconnects, but messages sent in the meantime are lost.
 func (c *Client) Messages(ctx context.Context, agent string) iter.Seq2[api.AgentMessage, error] {
-	return followJSON[api.AgentMessage](ctx, c, get("/v1/agents/"+url.PathEscape(agent)+"/messages", nil), nil)
+	return followJSON[api.AgentMessage](ctx, c, get(agentPath(agent)+"/messages", nil), nil)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"net/url"
-	"strconv"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -14,16 +13,7 @@ import (
 // PatchJob updates a job that is waiting to run and returns the updated job. If the job has been
 // dispatched to an agent or has finished, the error's code is "wrong_state".
 func (c *Client) PatchJob(ctx context.Context, id job.ID, patch api.JobPatch, opts ...ActionOption) (*job.Job, error) {
-	var when Precondition
-	for _, o := range opts {
-		o(&when)
-	}
-	j := newJobToDecodeInto()
-	r := request{method: http.MethodPatch, path: jobPath(id), body: patch, header: when.header(), idempotent: true}
-	if err := c.do(ctx, r, j); err != nil {
-		return nil, err
-	}
-	return j, nil
+	return c.fetchJob(ctx, write(http.MethodPatch, jobPath(id), patch).onlyIf(preconditionOf(opts)))
 }
 
 // Delete deletes a finished job and its log.
@@ -60,7 +50,7 @@ func (c *Client) PreviewOperation(ctx context.Context, b Bulk) (*api.OperationPr
 	if err != nil {
 		return nil, err
 	}
-	r := request{method: http.MethodPost, path: "/v1/operations", query: url.Values{"dry_run": {"true"}}, body: body, idempotent: true}
+	r := post("/v1/operations", body).with(params{"dry_run": true})
 	return fetch[api.OperationPreview](ctx, c, r)
 }
 
@@ -100,4 +90,4 @@ func (c *Client) CancelOperation(ctx context.Context, id job.ID) (*api.Operation
 	return fetch[api.Operation](ctx, c, post(operationPath(id)+"/cancel", nil))
 }
 
-func operationPath(id job.ID) string { return "/v1/operations/" + strconv.FormatInt(int64(id), 10) }
+func operationPath(id job.ID) string { return "/v1/operations/" + id.String() }

@@ -45,17 +45,3 @@ func paginate[Page, T any](ctx context.Context, c *Client, r request, limit, siz
 		}
 	}
 }
-
-// listQuery returns the query of a list request. It omits filters whose value is empty.
-func listQuery(linearizable bool, filters map[string]string) url.Values {
-	q := url.Values{}
-	for key, value := range filters {
-		if value != "" {
-			q.Set(key, value)
-		}
-	}
-	if linearizable {
-		q.Set("consistency", "linearizable")
-	}
-	return q
-}

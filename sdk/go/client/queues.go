@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
-	"strconv"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -22,10 +21,7 @@ func (c *Client) Queues(ctx context.Context) ([]api.Queue, error) {
 // Queue returns the queue with the given name. If linearizable is true, Queue fails instead of
 // returning data that may be stale.
 func (c *Client) Queue(ctx context.Context, name string, linearizable bool) (*api.Queue, error) {
-	r := get("/v1/queues/"+url.PathEscape(name), nil)
-	if linearizable {
-		r.query = url.Values{"consistency": {"linearizable"}}
-	}
+	r := get(queuePath(name), params{"consistency": consistency(linearizable)}.encode())
 	return fetch[api.Queue](ctx, c, r)
 }
 
@@ -38,13 +34,13 @@ func (c *Client) PauseQueue(ctx context.Context, name, reason string) error {
 // PauseQueueUntil is like [Client.PauseQueue], but the queue resumes automatically at the given
 // time.
 func (c *Client) PauseQueueUntil(ctx context.Context, name, reason string, until time.Time) error {
-	return c.queueAction(ctx, name, "pause", api.PauseRequest{Reason: reason, Until: until})
+	return c.do(ctx, post(queuePath(name)+"/pause", api.PauseRequest{Reason: reason, Until: until}), nil)
 }
 
 // SetQueueRetention sets how long finished jobs in a queue are retained. The policy also applies to
 // jobs that have already finished. Pass the zero policy to remove the queue's own retention policy.
 func (c *Client) SetQueueRetention(ctx context.Context, name string, keep api.RetentionPolicy) (*api.Queue, error) {
-	r := put("/v1/queues/"+url.PathEscape(name)+"/retention", keep)
+	r := put(queuePath(name)+"/retention", keep)
 	return fetch[api.Queue](ctx, c, r)
 }
 
@@ -52,18 +48,15 @@ func (c *Client) SetQueueRetention(ctx context.Context, name string, keep api.Re
 // Submitting another job to the queue creates it again. The new queue is not paused, even if the
 // deleted queue was. The error matches [job.ErrQueueNotFound] if the queue does not exist.
 func (c *Client) DeleteQueue(ctx context.Context, name string) error {
-	return c.do(ctx, del("/v1/queues/"+url.PathEscape(name)), nil)
+	return c.do(ctx, del(queuePath(name)), nil)
 }
 
 // ResumeQueue resumes dispatching jobs from a paused queue.
 func (c *Client) ResumeQueue(ctx context.Context, name string) error {
-	return c.queueAction(ctx, name, "resume", nil)
+	return c.do(ctx, post(queuePath(name)+"/resume", nil), nil)
 }
 
-func (c *Client) queueAction(ctx context.Context, name, verb string, body any) error {
-	path := "/v1/queues/" + url.PathEscape(name) + "/" + verb
-	return c.do(ctx, post(path, body), nil)
-}
+func queuePath(name string) string { return "/v1/queues/" + url.PathEscape(name) }
 
 // DeadLetterOptions holds the filter and options for [Client.DeadLetters].
 type DeadLetterOptions struct {
@@ -82,12 +75,7 @@ func (c *Client) DeadLetters(ctx context.Context, opts DeadLetterOptions) (*api.
 	if err != nil {
 		return nil, err
 	}
-	if opts.Limit > 0 {
-		q.Set("limit", strconv.Itoa(opts.Limit))
-	}
-	if opts.Linearizable {
-		q.Set("consistency", "linearizable")
-	}
+	params{"limit": opts.Limit, "consistency": consistency(opts.Linearizable)}.addTo(q)
 	return fetch[api.DeadLetters](ctx, c, get("/v1/dead-letters", q))
 }
 
@@ -126,10 +114,7 @@ func (c *Client) deadLetterAction(ctx context.Context, verb string, s DeadLetter
 			return api.DeadLetterResult{}, err
 		}
 	}
-	r := request{method: http.MethodPost, path: "/v1/dead-letters/" + verb, body: body, idempotent: s.DryRun}
-	if s.DryRun {
-		r.query = url.Values{"dry_run": {"true"}}
-	}
+	r := request{method: http.MethodPost, path: "/v1/dead-letters/" + verb, body: body, idempotent: s.DryRun}.with(params{"dry_run": s.DryRun})
 	var a api.DeadLetterResult
 	err := c.do(ctx, r, &a)
 	return a, err

@@ -12,12 +12,15 @@ import (
 	mathrand "math/rand/v2"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json/v1"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
@@ -68,6 +71,30 @@ func del(path string) request             { return write(http.MethodDelete, path
 // write returns a request that is safe to retry, because the cluster deduplicates it by its ID.
 func write(method, path string, body any) request {
 	return request{method: method, path: path, body: body, idempotent: true}
+}
+
+// with returns r with the given query.
+func (r request) with(p params) request {
+	r.query = p.encode()
+	return r
+}
+
+// onlyIf returns r with the headers of a precondition.
+func (r request) onlyIf(p Precondition) request {
+	r.header = p.header()
+	return r
+}
+
+// waiting returns r with extra time for the node to respond.
+func (r request) waiting(d time.Duration) request {
+	r.longPollWait = d
+	return r
+}
+
+// longPoll returns a request for a resource, to which the node responds when the resource has
+// finished or the wait is over.
+func longPoll(path string, wait time.Duration) request {
+	return get(path, params{"wait": wait}.encode()).waiting(wait)
 }
 
 // fetch sends a request and decodes the response into a new T.
@@ -271,16 +298,8 @@ func (c *Client) failOverFrom(index int64) {
 // such path segments.
 func validatePathName(path string) error {
 	collection, rest, named := strings.Cut(strings.TrimPrefix(path, "/v1/"), "/")
-	kind := ""
-	switch collection {
-	case "queues":
-		kind = "queue"
-	case "schedules":
-		kind = "schedule"
-	case "agents":
-		kind = "agent"
-	}
-	if !named || kind == "" {
+	kind := strings.TrimSuffix(collection, "s")
+	if !named || !slices.Contains([]string{"queue", "schedule", "agent"}, kind) {
 		return nil
 	}
 	escaped, _, _ := strings.Cut(rest, "/")
@@ -411,12 +430,8 @@ func encodeJSON(v any) (encodedBody, error) {
 
 // sleep waits for d. If ctx is done first, it returns the context's cause.
 func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
+	if !ctxutil.Sleep(ctx, d) {
 		return context.Cause(ctx)
 	}
+	return nil
 }

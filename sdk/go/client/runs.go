@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -60,7 +59,7 @@ func (c *Client) GetRun(ctx context.Context, id job.ID) (*api.Run, error) {
 // in the same way as [Client.Wait].
 func (c *Client) WaitRun(ctx context.Context, id job.ID) (*api.Run, error) {
 	return pollUntilFinished(ctx, func(poll time.Duration) (*api.Run, error) {
-		return fetch[api.Run](ctx, c, request{method: http.MethodGet, path: runPath(id), query: url.Values{"wait": {poll.String()}}, longPollWait: poll})
+		return fetch[api.Run](ctx, c, longPoll(runPath(id), poll))
 	}, func(r *api.Run) bool { return r.State.Ended() })
 }
 
@@ -107,15 +106,7 @@ func (c *Client) ForceRollBackRun(ctx context.Context, id job.ID, reason string)
 // RunTargets returns the status of every agent that a run's agents step has selected. If step is "", it
 // uses the last agents step that has selected its targets, or else the first.
 func (c *Client) RunTargets(ctx context.Context, id job.ID, step string) (*api.RolloutTargets, error) {
-	q := url.Values{}
-	if step != "" {
-		q.Set("step", step)
-	}
-	var targets api.RolloutTargets
-	if err := c.do(ctx, get(runPath(id)+"/targets", q), &targets); err != nil {
-		return nil, err
-	}
-	return &targets, nil
+	return fetch[api.RolloutTargets](ctx, c, get(runPath(id)+"/targets", params{"step": step}.encode()))
 }
 
 // RetryRun continues an unsuccessful run from the point where it failed. Completed steps keep their
@@ -161,10 +152,7 @@ func (c *Client) ExplainRun(ctx context.Context, id job.ID) ([]string, error) {
 // states are given, it yields only the items in those states. It stops after yielding an error.
 func (c *Client) RunItems(ctx context.Context, id job.ID, step string, states ...job.RunStepState) iter.Seq2[*job.RunItem, error] {
 	return func(yield func(*job.RunItem, error) bool) {
-		q := url.Values{"limit": {"1000"}}
-		if len(states) > 0 {
-			q.Set("state", strings.Join(stringsOf(states), ","))
-		}
+		q := params{"limit": 1000, "state": stringsOf(states)}.encode()
 		for {
 			var page api.RunItems
 			if err := c.do(ctx, get(runPath(id)+"/steps/"+url.PathEscape(step)+"/items", q), &page); err != nil {
@@ -203,12 +191,10 @@ type RunListOptions struct {
 // Runs returns an iterator over the matching runs, newest first. It fetches pages as needed and
 // stops after yielding an error.
 func (c *Client) Runs(ctx context.Context, opts RunListOptions) iter.Seq2[*api.Run, error] {
-	q := listQuery(opts.Linearizable, map[string]string{
-		"workflow": opts.Workflow, "state": strings.Join(stringsOf(opts.States), ","), "tag": strings.Join(opts.Tags, ","),
-	})
-	if opts.Parent != 0 {
-		q.Set("parent", opts.Parent.String())
-	}
+	q := params{
+		"workflow": opts.Workflow, "state": stringsOf(opts.States), "tag": opts.Tags, "parent": opts.Parent,
+		"consistency": consistency(opts.Linearizable),
+	}.encode()
 	return paginate(ctx, c, get("/v1/runs", q), opts.Limit, opts.PageSize, func(l *api.RunList) ([]*api.Run, string) {
 		return l.Runs, l.NextCursor
 	})

@@ -7,20 +7,13 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 )
 
-func schedulePath(name, verb string) string {
-	path := "/v1/schedules/" + url.PathEscape(name)
-	if verb != "" {
-		path += "/" + verb
-	}
-	return path
-}
+func schedulePath(name string) string { return "/v1/schedules/" + url.PathEscape(name) }
 
 // ScheduleOptions holds the filters and paging options for [Client.Schedules]. The zero value lists
 // all schedules.
@@ -40,10 +33,11 @@ type ScheduleOptions struct {
 }
 
 func (o *ScheduleOptions) query() url.Values {
-	return listQuery(o.Linearizable, map[string]string{
-		"state": strings.Join(o.States, ","), "prefix": o.Prefix, "text": o.Text,
-		"type": strings.Join(o.Types, ","), "queue": strings.Join(o.Queues, ","), "tag": strings.Join(o.Tags, ","),
-	})
+	return params{
+		"state": o.States, "prefix": o.Prefix, "text": o.Text,
+		"type": o.Types, "queue": o.Queues, "tag": o.Tags,
+		"consistency": consistency(o.Linearizable),
+	}.encode()
 }
 
 // Schedules returns an iterator over the matching schedules, sorted by name. It fetches pages as
@@ -56,7 +50,7 @@ func (c *Client) Schedules(ctx context.Context, opts ScheduleOptions) iter.Seq2[
 
 // Schedule returns the schedule with the given name.
 func (c *Client) Schedule(ctx context.Context, name string) (*api.Schedule, error) {
-	return fetch[api.Schedule](ctx, c, get(schedulePath(name, ""), nil))
+	return fetch[api.Schedule](ctx, c, get(schedulePath(name), nil))
 }
 
 // Precondition makes a write conditional on the current state of the resource, for optimistic
@@ -94,24 +88,20 @@ func (c *Client) PutSchedule(ctx context.Context, name string, d api.ScheduleDef
 // PutScheduleBody is like [Client.PutSchedule] but accepts any value that encodes to a JSON
 // schedule definition, such as a json.RawMessage.
 func (c *Client) PutScheduleBody(ctx context.Context, name string, body any, when Precondition) (*api.Schedule, error) {
-	return fetch[api.Schedule](ctx, c, request{method: http.MethodPut, path: schedulePath(name, ""), body: body, header: when.header(), idempotent: true})
+	return fetch[api.Schedule](ctx, c, put(schedulePath(name), body).onlyIf(when))
 }
 
 // PatchSchedule updates some fields of a schedule. patch must encode to a JSON merge patch (RFC
 // 7396) for an [api.ScheduleDefinition]. An object in the patch is merged with the old one, unless
 // replace lists its field, such as "input" or "template.payload".
 func (c *Client) PatchSchedule(ctx context.Context, name string, patch any, when Precondition, replace ...string) (*api.Schedule, error) {
-	query := url.Values{}
-	if len(replace) > 0 {
-		query.Set("replace", strings.Join(replace, ","))
-	}
-	return fetch[api.Schedule](ctx, c, request{method: http.MethodPatch, path: schedulePath(name, ""), query: query, body: patch, header: when.header(), idempotent: true})
+	return fetch[api.Schedule](ctx, c, write(http.MethodPatch, schedulePath(name), patch).with(params{"replace": replace}).onlyIf(when))
 }
 
 // DeleteSchedule deletes a schedule and its history. It does not delete the jobs that the schedule
 // created.
 func (c *Client) DeleteSchedule(ctx context.Context, name string, when Precondition) error {
-	return c.do(ctx, request{method: http.MethodDelete, path: schedulePath(name, ""), header: when.header(), idempotent: true}, nil)
+	return c.do(ctx, del(schedulePath(name)).onlyIf(when), nil)
 }
 
 // JobOrRun is the result of [Client.RunSchedule]. Exactly one field is set.
@@ -141,7 +131,7 @@ func (x *JobOrRun) UnmarshalJSON(data []byte) error {
 // schedule's history.
 func (c *Client) RunSchedule(ctx context.Context, name, reason string) (JobOrRun, error) {
 	var started JobOrRun
-	r := post(schedulePath(name, "run"), api.ReasonRequest{Reason: reason})
+	r := post(schedulePath(name)+"/run", api.ReasonRequest{Reason: reason})
 	if err := c.do(ctx, r, &started); err != nil {
 		return JobOrRun{}, err
 	}
@@ -151,33 +141,27 @@ func (c *Client) RunSchedule(ctx context.Context, name, reason string) (JobOrRun
 // PauseSchedule prevents a schedule from firing until it is resumed. If until is nonzero, the
 // schedule resumes automatically at that time. The optional reason is shown with the schedule.
 func (c *Client) PauseSchedule(ctx context.Context, name, reason string, until time.Time) (*api.Schedule, error) {
-	return fetch[api.Schedule](ctx, c, post(schedulePath(name, "pause"), api.PauseRequest{Reason: reason, Until: until}))
+	return fetch[api.Schedule](ctx, c, post(schedulePath(name)+"/pause", api.PauseRequest{Reason: reason, Until: until}))
 }
 
 // ResumeSchedule resumes a paused schedule. Ticks that were due during the pause do not fire.
 func (c *Client) ResumeSchedule(ctx context.Context, name string) (*api.Schedule, error) {
-	return fetch[api.Schedule](ctx, c, post(schedulePath(name, "resume"), nil))
+	return fetch[api.Schedule](ctx, c, post(schedulePath(name)+"/resume", nil))
 }
 
 // BackfillSchedule creates a job or run for each tick of a schedule in a past time range. One call
 // can create at most [job.MaxBackfillJobs] jobs or runs. The call is atomic: it creates all of them
 // or none.
 func (c *Client) BackfillSchedule(ctx context.Context, name string, b api.BackfillRequest) (*api.BackfillResult, error) {
-	r := post(schedulePath(name, "backfill"), b)
+	r := post(schedulePath(name)+"/backfill", b)
 	return fetch[api.BackfillResult](ctx, c, r)
 }
 
 // NextTicks returns up to n upcoming ticks of a schedule, starting at the time "from". If n is
 // zero, it defaults to 10. If "from" is zero, it defaults to the current time.
 func (c *Client) NextTicks(ctx context.Context, name string, n int, from time.Time) (*api.NextTicks, error) {
-	q := url.Values{}
-	if n > 0 {
-		q.Set("n", strconv.Itoa(n))
-	}
-	if !from.IsZero() {
-		q.Set("from", job.TimeOf(from).String())
-	}
-	return fetch[api.NextTicks](ctx, c, get(schedulePath(name, "next"), q))
+	q := params{"n": n, "from": from}.encode()
+	return fetch[api.NextTicks](ctx, c, get(schedulePath(name)+"/next", q))
 }
 
 // PreviewOptions holds the options for [Client.PreviewSchedule].
@@ -218,7 +202,7 @@ type TickOptions struct {
 // Ticks returns an iterator over the history of a schedule, newest first. Each entry describes what
 // the cluster did for one tick, and why. The iterator stops after yielding an error.
 func (c *Client) Ticks(ctx context.Context, name string, opts TickOptions) iter.Seq2[*api.Tick, error] {
-	return paginate(ctx, c, get(schedulePath(name, "ticks"), listQuery(opts.Linearizable, nil)), opts.Limit, opts.PageSize, func(l *api.TickList) ([]*api.Tick, string) {
+	return paginate(ctx, c, get(schedulePath(name)+"/ticks", params{"consistency": consistency(opts.Linearizable)}.encode()), opts.Limit, opts.PageSize, func(l *api.TickList) ([]*api.Tick, string) {
 		return l.Ticks, l.NextCursor
 	})
 }

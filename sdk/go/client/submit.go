@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
@@ -157,10 +156,7 @@ func (c *Client) SubmitBatchJSON(ctx context.Context, jobs [][]byte, opts BatchO
 	if len(jobs) == 0 {
 		return &api.BatchResult{}, nil
 	}
-	r := post("/v1/jobs/batch", jsonArray(jobs))
-	if opts.Atomic {
-		r.query = url.Values{"atomic": {"true"}}
-	}
+	r := post("/v1/jobs/batch", jsonArray(jobs)).with(params{"atomic": opts.Atomic})
 	return c.submitBatch(ctx, len(jobs), r)
 }
 

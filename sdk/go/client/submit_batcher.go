@@ -150,7 +150,8 @@ func (s *submitBatcher) nextBatch() (batch []*pendingSubmit) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.yieldToSubmitters()
-	if s.inflightRequestCount > 1 && len(s.queuedSubmits) < batchFlushThreshold && s.queuedBytes < maxBatchBytes && time.Since(s.oldestQueuedAt) < batchMaxDelay {
+	isDue := len(s.queuedSubmits) >= batchFlushThreshold || s.queuedBytes >= maxBatchBytes || time.Since(s.oldestQueuedAt) >= batchMaxDelay
+	if s.inflightRequestCount > 1 && !isDue {
 		s.inflightRequestCount-- // another active sender will pick up the queued submissions
 		return nil
 	}
@@ -240,7 +241,8 @@ func (s *submitBatcher) readStoredJob(ctx context.Context, id job.ID) (*job.Job,
 // fails.
 func isRequestRejected(err error) bool {
 	e, ok := errors.AsType[*Error](err)
-	return ok && e.Status >= 400 && e.Status < 500 && e.Status != http.StatusUnauthorized && e.Status != http.StatusTooManyRequests
+	isClientError := ok && e.Status/100 == 4
+	return isClientError && e.Status != http.StatusUnauthorized && e.Status != http.StatusTooManyRequests
 }
 
 // submitPendingAsBatch submits the jobs in one non-atomic request and asks for the full jobs in the

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"net/http"
-	"net/url"
 
 	"github.com/orrery-io/orrery/api"
 )
@@ -37,23 +36,23 @@ func (c *Client) Twin(ctx context.Context, agent string) (*api.Twin, error) {
 // PatchDesired updates part of an agent's desired state. patch must encode to a JSON merge patch
 // (RFC 7396). The precondition's Revision is compared with the version of the desired state.
 func (c *Client) PatchDesired(ctx context.Context, agent string, patch any, when Precondition) (*api.Twin, error) {
-	return fetch[api.Twin](ctx, c, request{method: http.MethodPatch, path: twinPath(agent) + "/desired", body: patch, header: when.header(), idempotent: true})
+	return fetch[api.Twin](ctx, c, write(http.MethodPatch, twinPath(agent)+"/desired", patch).onlyIf(when))
 }
 
 // PutDesired replaces an agent's desired state. state must encode to a JSON object.
 func (c *Client) PutDesired(ctx context.Context, agent string, state any, when Precondition) (*api.Twin, error) {
-	return fetch[api.Twin](ctx, c, request{method: http.MethodPut, path: twinPath(agent) + "/desired", body: state, header: when.header(), idempotent: true})
+	return fetch[api.Twin](ctx, c, put(twinPath(agent)+"/desired", state).onlyIf(when))
 }
 
 // PatchReported applies a JSON merge patch to an agent's reported state. Use it to report state on
 // behalf of an agent that has no connection of its own.
 func (c *Client) PatchReported(ctx context.Context, agent string, patch any, when Precondition) (*api.Twin, error) {
-	return fetch[api.Twin](ctx, c, request{method: http.MethodPatch, path: twinPath(agent) + "/reported", body: patch, header: when.header(), idempotent: true})
+	return fetch[api.Twin](ctx, c, write(http.MethodPatch, twinPath(agent)+"/reported", patch).onlyIf(when))
 }
 
 // PutReported replaces an agent's reported state. state must encode to a JSON object.
 func (c *Client) PutReported(ctx context.Context, agent string, state any, when Precondition) (*api.Twin, error) {
-	return fetch[api.Twin](ctx, c, request{method: http.MethodPut, path: twinPath(agent) + "/reported", body: state, header: when.header(), idempotent: true})
+	return fetch[api.Twin](ctx, c, put(twinPath(agent)+"/reported", state).onlyIf(when))
 }
 
 // DeleteTwin deletes an agent's desired and reported state.
@@ -61,4 +60,4 @@ func (c *Client) DeleteTwin(ctx context.Context, agent string) error {
 	return c.do(ctx, del(twinPath(agent)), nil)
 }
 
-func twinPath(agent string) string { return "/v1/agents/" + url.PathEscape(agent) + "/twin" }
+func twinPath(agent string) string { return agentPath(agent) + "/twin" }

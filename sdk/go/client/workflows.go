@@ -7,7 +7,6 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
-	"strconv"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -41,10 +40,7 @@ func (c *Client) ValidateWorkflow(ctx context.Context, source []byte) (*api.Work
 // Workflow returns the named workflow, including the requested version of its definition. Version 0
 // means the latest version.
 func (c *Client) Workflow(ctx context.Context, name string, version int) (*api.Workflow, error) {
-	r := get(workflowPath(name), url.Values{})
-	if version != 0 {
-		r.query.Set("version", strconv.Itoa(version))
-	}
+	r := get(workflowPath(name), params{"version": version}.encode())
 	return fetch[api.Workflow](ctx, c, r)
 }
 
@@ -58,19 +54,14 @@ func (c *Client) WorkflowVersions(ctx context.Context, name string) ([]*job.Work
 // DiffWorkflow returns a unified diff between two versions of a workflow. If newer is 0, it is the
 // latest version. If older is 0, it is the version before newer.
 func (c *Client) DiffWorkflow(ctx context.Context, name string, older, newer int) (*api.WorkflowDiff, error) {
-	r := get(workflowPath(name)+"/diff", url.Values{})
-	for param, version := range map[string]int{"from": older, "to": newer} {
-		if version != 0 {
-			r.query.Set(param, strconv.Itoa(version))
-		}
-	}
+	r := get(workflowPath(name)+"/diff", params{"from": older, "to": newer}.encode())
 	return fetch[api.WorkflowDiff](ctx, c, r)
 }
 
 // DeleteWorkflow deletes a workflow and all of its versions. It fails if the workflow has
 // unfinished runs.
 func (c *Client) DeleteWorkflow(ctx context.Context, name string, when Precondition) error {
-	return c.do(ctx, request{method: http.MethodDelete, path: workflowPath(name), header: when.header(), idempotent: true}, nil)
+	return c.do(ctx, del(workflowPath(name)).onlyIf(when), nil)
 }
 
 // Workflows returns an iterator over all workflows, sorted by name. It fetches pages as needed and
