@@ -88,7 +88,7 @@ func (s *caseRun) appendTranscript(format string, args ...any) {
 // runScript executes the steps of a case. It returns a *Violation if the agent broke the protocol.
 func (s *caseRun) runScript(ctx context.Context, c *Case) error {
 	if first := c.steps[0]; first.linePrefix != "--" || !strings.HasPrefix(first.text, "the agent starts") {
-		if err := s.startAndWelcomeAgent(ctx); err != nil {
+		if err := s.startAndWelcomeAgent(ctx, defaultAgentSlots); err != nil {
 			return err
 		}
 	}
@@ -184,16 +184,10 @@ func (s *caseRun) awaitOrViolation(ctx context.Context, timeout time.Duration, e
 	if err != nil || ok {
 		return err
 	}
-	return newViolation(expected, "no match within %s%s", timeout, s.lastUnmatchedMessageText())
-}
-
-// lastUnmatchedMessageText describes the last unmatched message, for use at the end of a timeout
-// error.
-func (s *caseRun) lastUnmatchedMessageText() string {
-	if len(s.unmatchedMessages) == 0 {
-		return ""
+	if n := len(s.unmatchedMessages); n > 0 {
+		return newViolation(expected, "no match within %s; the last unmatched message was %s", timeout, s.unmatchedMessages[n-1])
 	}
-	return "; the last unmatched message was " + s.unmatchedMessages[len(s.unmatchedMessages)-1].String()
+	return newViolation(expected, "no match within %s", timeout)
 }
 
 func (s *caseRun) handleEvent(ctx context.Context, e connEvent) error {
@@ -269,7 +263,7 @@ func decodeFrameStrictly(c *agentConn, frame []byte) ([]*agentMessage, error) {
 			m.jsonFields, _ = body.(map[string]any)
 		}
 		if m.decoded.Kind().Route()&^wire.ToAgent == 0 {
-			return nil, newViolation("a kind of message that agents are allowed to send", "%s", m)
+			return nil, m.violates("a kind of message that agents are allowed to send")
 		}
 		all = append(all, m)
 	}
@@ -282,25 +276,25 @@ func (s *caseRun) handleMessage(ctx context.Context, m *agentMessage, at time.Ti
 	c := m.conn
 	switch {
 	case c.byeReceived:
-		return newViolation("no messages after a bye", "%s", m)
+		return m.violates("no messages after a bye")
 	case m.decoded.Hello != nil && c.hello == nil:
 		if v := s.checkHello(m); v != nil {
 			return v
 		}
 		c.hello, c.helloReceivedAt, s.currentConn = m.decoded.Hello, at, c
 	case m.decoded.Hello != nil:
-		return newViolation("only one hello per connection", "%s", m)
+		return m.violates("only one hello per connection")
 	case c.hello == nil:
-		return newViolation("a hello as the first message", "%s", m)
+		return m.violates("a hello as the first message")
 	case !c.welcomed:
-		return newViolation("no messages between the hello and the welcome", "%s", m)
+		return m.violates("no messages between the hello and the welcome")
 	}
 	if v := s.invariants.checkAgentMessage(m, at); v != nil {
 		return v
 	}
 	for _, no := range s.forbiddenPatterns {
 		if no.kind == m.kind && matchObject(no.body, m.jsonFields) {
-			return newViolation("no "+no.String(), "%s", m)
+			return m.violates("no " + no.String())
 		}
 	}
 	c.byeReceived = m.decoded.Bye != nil
@@ -319,13 +313,13 @@ func (s *caseRun) checkHello(m *agentMessage) *Violation {
 	h := m.decoded.Hello
 	switch {
 	case h.ProtocolVersion != wire.ProtocolVersion:
-		return newViolation(fmt.Sprintf("a hello with protocol %d", wire.ProtocolVersion), "%s", m)
+		return m.violates(fmt.Sprintf("a hello with protocol %d", wire.ProtocolVersion))
 	case h.ID != s.agentID:
-		return newViolation("a hello with the ID "+s.agentID+" from ORRERY_AGENT_ID", "%s", m)
+		return m.violates("a hello with the ID " + s.agentID + " from ORRERY_AGENT_ID")
 	case h.Slots != s.invariants.agentSlots:
-		return newViolation(fmt.Sprintf("a hello with the %d slots from ORRERY_AGENT_SLOTS", s.invariants.agentSlots), "%s", m)
+		return m.violates(fmt.Sprintf("a hello with the %d slots from ORRERY_AGENT_SLOTS", s.invariants.agentSlots))
 	case s.invariants.lastNumberSeenByAgent == 0 && len(h.HeldAttempts)+len(h.UnackedResults) > 0:
-		return newViolation("a hello that lists no attempts, because none have been dispatched yet", "%s", m)
+		return m.violates("a hello that lists no attempts, because none have been dispatched yet")
 	}
 	return nil
 }
@@ -337,7 +331,7 @@ func (s *caseRun) checkHello(m *agentMessage) *Violation {
 func (s *caseRun) forbidMessage(no scriptMessage) error {
 	for _, m := range s.unmatchedMessages {
 		if m.kind == no.kind && m.kind != "heartbeat" && matchObject(no.body, m.jsonFields) {
-			return newViolation("no "+no.String(), "%s", m)
+			return m.violates("no " + no.String())
 		}
 	}
 	s.forbiddenPatterns = append(s.forbiddenPatterns, no)
@@ -370,7 +364,7 @@ func (s *caseRun) expectMessage(ctx context.Context, want scriptMessage, timeout
 				s.unmatchedMessages = slices.Delete(s.unmatchedMessages, i, i+1)
 				i--
 			default:
-				return false, newViolation(want.String(), "%s", m)
+				return false, m.violates(want.String())
 			}
 		}
 		return false, nil

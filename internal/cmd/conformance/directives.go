@@ -22,71 +22,69 @@ type directiveFunc func(ctx context.Context, s *caseRun, args []string) error
 
 // directives maps the text of each "--" line to its implementation.
 var directives = []struct {
-	text *regexp.Regexp
+	text string // a regular expression for the whole line
 	do   directiveFunc
 }{
 	// This directive only starts the agent. The script must send the welcome message itself.
-	{anchoredRegexp(`the agent starts(?: with (1 slot|one address|MessagePack))?`), startAgentWithVariant},
+	{`the agent starts(?: with (1 slot|one address|MessagePack))?`, startAgentWithVariant},
 	// This directive starts the agent with only one slot and sends it a welcome message.
-	{anchoredRegexp(`the agent starts with 1 slot and is welcomed`), startSingleSlotAndWelcome},
+	{`the agent starts with 1 slot and is welcomed`, func(ctx context.Context, s *caseRun, _ []string) error { return s.startAndWelcomeAgent(ctx, 1) }},
 	// This directive sets the next dispatch_seq. It simulates the jump that happens when a new
 	// leader takes over.
-	{anchoredRegexp(`dispatch_seq continues from (\d+)`), setNextMessageNumber},
-	{anchoredRegexp(`(\S+) pass(?:es)?`), processEventsForDuration},
+	{`dispatch_seq continues from (\d+)`, setNextMessageNumber},
+	{`(\S+) pass(?:es)?`, processEventsForDuration},
 	// This directive lets a conformance.sleep or conformance.block job finish. If the script dispatches such a job
 	// without a payload, the job keeps running until the script reaches this directive.
-	{anchoredRegexp(`job (\d+) may finish`), releaseSleepingJob},
+	{`job (\d+) may finish`, releaseSleepingJob},
 
 	// These directives skip the case if the agent lacks an optional feature.
-	{anchoredRegexp(`the agent handles (\S+)`), skipUnlessHandled},
-	{anchoredRegexp(`the agent subscribes to its twin`), skipUnlessSubscribedToTwin},
+	{`the agent handles (\S+)`, skipUnlessHandled},
+	{`the agent subscribes to its twin`, skipUnlessSubscribedToTwin},
 
 	// These directives observe the handler of a conformance.block job.
-	{anchoredRegexp(`the handler of job (\d+) is running`), expectHandlerRunning},
-	{anchoredRegexp(`the handler of job (\d+) has stopped`), expectHandlerStopped},
-	{anchoredRegexp(`job (\d+) is held for (\S+), or until its handler has stopped`), expectHeldWhileRunning},
+	{`the handler of job (\d+) is running`, expectHandlerRunning},
+	{`the handler of job (\d+) has stopped`, expectHandlerStopped},
+	{`job (\d+) is held for (\S+), or until its handler has stopped`, expectHeldWhileRunning},
 
 	// While the leader is lost, the nodes do not respond to heartbeats or hellos. Once the leader
 	// is back, the nodes respond to every hello with a welcome message automatically.
-	{anchoredRegexp(`the leader is lost`), func(_ context.Context, s *caseRun, _ []string) error { s.leaderless = true; return nil }},
-	{anchoredRegexp(`the leader is back`), restoreLeader},
+	{`the leader is lost`, func(_ context.Context, s *caseRun, _ []string) error { s.leaderless = true; return nil }},
+	{`the leader is back`, restoreLeader},
 
-	{anchoredRegexp(`the connection breaks`), func(_ context.Context, s *caseRun, _ []string) error { return s.currentConn.ws.CloseNow() }},
-	{anchoredRegexp(`the node closes the connection with (\d+)`), closeConnWithStatus},
-	{anchoredRegexp(`the agent closes the connection`), expectAgentClose},
-	{anchoredRegexp(`the agent responds to a ping`), expectPong},
-	{anchoredRegexp(`the agent connects to the other node`), expectOtherNodeConnection},
-	{anchoredRegexp(`the agent does not reconnect within (\S+)`), expectNoReconnect},
+	{`the connection breaks`, func(_ context.Context, s *caseRun, _ []string) error { return s.currentConn.ws.CloseNow() }},
+	{`the node closes the connection with (\d+)`, closeConnWithStatus},
+	{`the agent closes the connection`, expectAgentClose},
+	{`the agent responds to a ping`, expectPong},
+	{`the agent connects to the other node`, expectOtherNodeConnection},
+	{`the agent does not reconnect within (\S+)`, expectNoReconnect},
 
 	// The following directives simulate two kinds of unavailable node. A node that rejects agents
 	// responds with the given HTTP status. A node that is down closes each new connection without
 	// responding.
-	{anchoredRegexp(`the other node rejects agents with (\d+)`), rejectAtOtherNode},
-	{anchoredRegexp(`all nodes go down`), stopAllNodes},
-	{anchoredRegexp(`the current node goes down`), stopCurrentNode},
-	{anchoredRegexp(`the nodes come back up`), restoreNodesAndAwaitConn},
-	{anchoredRegexp(`the agent tries both nodes, using backoff with jitter`), expectReconnectBackoff},
+	{`the other node rejects agents with (\d+)`, rejectAtOtherNode},
+	{`all nodes go down`, stopAllNodes},
+	{`the current node goes down`, stopCurrentNode},
+	{`the nodes come back up`, restoreNodesAndAwaitConn},
+	{`the agent tries both nodes, using backoff with jitter`, expectReconnectBackoff},
 
-	{anchoredRegexp(`the process is suspended`), suspendProcess},
-	{anchoredRegexp(`the process is resumed`), resumeProcess},
-	{anchoredRegexp(`the process receives SIGTERM`), terminateProcess},
-	{anchoredRegexp(`the process receives SIGKILL`), killProcess},
-	{anchoredRegexp(`the process may exit`), func(_ context.Context, s *caseRun, _ []string) error { s.exitAllowed = true; return nil }},
-	{anchoredRegexp(`the process exits with status 0`), expectCleanExit},
-	{anchoredRegexp(`the agent sends a bye`), expectBye},
+	{`the process is suspended`, suspendProcess},
+	{`the process is resumed`, resumeProcess},
+	{`the process receives SIGTERM`, terminateProcess},
+	{`the process receives SIGKILL`, killProcess},
+	{`the process may exit`, func(_ context.Context, s *caseRun, _ []string) error { s.exitAllowed = true; return nil }},
+	{`the process exits with status 0`, expectCleanExit},
+	{`the agent sends a bye`, expectBye},
 	// This directive expects the agent to send a reject message for the job. The agent may send an
 	// ack message first, but does not have to.
-	{anchoredRegexp(`job (\d+) with fence (\d+) is rejected`), expectJobRejected},
+	{`job (\d+) with fence (\d+) is rejected`, expectJobRejected},
 	// This directive runs a conformance.hostile job and call for each name in hostileValues. Each
 	// must end, with the given outcome if there is one.
-	{anchoredRegexp(`each hostile value is used as (\w+)(?:, with the outcome (\w+))?`), useHostileValues},
+	{`each hostile value is used as (\w+)(?:, with the outcome (\w+))?`, useHostileValues},
 }
-
-func anchoredRegexp(text string) *regexp.Regexp { return regexp.MustCompile("^" + text + "$") }
 
 func findDirective(text string) (directiveFunc, []string, error) {
 	for _, h := range directives {
-		if m := h.text.FindStringSubmatch(text); m != nil {
+		if m := regexp.MustCompile("^" + h.text + "$").FindStringSubmatch(text); m != nil {
 			return h.do, m[1:], nil
 		}
 	}
@@ -152,20 +150,11 @@ func startAgentWithVariant(ctx context.Context, r *caseRun, args []string) error
 	return nil
 }
 
-func startSingleSlotAndWelcome(ctx context.Context, r *caseRun, _ []string) error {
-	if err := r.startAgentProcess(ctx, 1, r.nodes[0].baseURL+","+r.nodes[1].baseURL); err != nil {
-		return err
-	}
-	return r.startAndWelcomeAgent(ctx)
-}
-
-// startAndWelcomeAgent starts the agent if it is not running yet, welcomes it, and waits for its
+// startAndWelcomeAgent starts the agent, welcomes it, and waits for its
 // first heartbeat.
-func (s *caseRun) startAndWelcomeAgent(ctx context.Context) error {
-	if s.agentProcess == nil {
-		if err := s.startAgentProcess(ctx, defaultAgentSlots, s.nodes[0].baseURL+","+s.nodes[1].baseURL); err != nil {
-			return err
-		}
+func (s *caseRun) startAndWelcomeAgent(ctx context.Context, slots int) error {
+	if err := s.startAgentProcess(ctx, slots, s.nodes[0].baseURL+","+s.nodes[1].baseURL); err != nil {
+		return err
 	}
 	if err := s.expectMessage(ctx, scriptMessage{"hello", map[string]any{}}, agentStartTimeout); err != nil {
 		return err
@@ -224,19 +213,11 @@ func expectPong(ctx context.Context, r *caseRun, _ []string) error {
 	defer cancel()
 	pong := make(chan error, 1)
 	go func() { pong <- r.currentConn.ws.Ping(ctx) }()
-	var err error
-	ok, failed := r.processEvents(ctx, r.stepTimeout, func() (bool, error) {
-		select {
-		case err = <-pong:
-			return true, nil
-		default:
-			return false, nil
-		}
-	})
-	if failed != nil {
-		return failed
+	ok, err := r.processEvents(ctx, r.stepTimeout, func() (bool, error) { return len(pong) > 0, nil })
+	if err != nil {
+		return err
 	}
-	if !ok || err != nil {
+	if !ok || <-pong != nil {
 		return newViolation("a pong", "no pong within %s", r.stepTimeout)
 	}
 	return nil
@@ -339,14 +320,13 @@ func terminateProcess(_ context.Context, r *caseRun, _ []string) error {
 }
 
 func expectCleanExit(ctx context.Context, r *caseRun, _ []string) error {
-	ended := false
 	err := r.awaitOrViolation(ctx, r.stepTimeout, "the agent to exit", func() (bool, error) {
 		select {
 		case <-r.agentProcess.exited:
-			ended = true
+			return true, nil
 		default:
+			return false, nil
 		}
-		return ended, nil
 	})
 	if err == nil && r.agentProcess.exitErr != nil {
 		return newViolation("the agent to exit with status 0", "%s", r.agentProcess.exitDescription())

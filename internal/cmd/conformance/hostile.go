@@ -92,7 +92,7 @@ func checkValueLimits(m *agentMessage) *Violation {
 	}
 	malformed := len(value) > 0 && !value.Valid()
 	if len(value)+len(raw) > limit || malformed || value.Depth() > job.MaxJSONDepth {
-		return newViolation(fmt.Sprintf("a value of at most %d bytes, with JSON in valid UTF-8 and nested at most %d levels deep", limit, job.MaxJSONDepth), "%s", m)
+		return m.violates(fmt.Sprintf("a value of at most %d bytes, with JSON in valid UTF-8 and nested at most %d levels deep", limit, job.MaxJSONDepth))
 	}
 	return nil
 }

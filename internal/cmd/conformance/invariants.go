@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -27,7 +28,7 @@ const dispatchAckTimeout = 5 * time.Second
 // that were sent to the agent, and checks each message from the agent against them.
 type invariantChecker struct {
 	agentSlots int
-	attempts   map[wire.HeldAttempt]*trackedAttempt
+	attempts   map[attemptID]*trackedAttempt
 	calls      map[uint64]*trackedCall
 	// These fields track dispatch_seq numbers:
 	//   - lastSentMessageNumber is the highest number that the nodes have sent.
@@ -92,7 +93,7 @@ type trackedCall struct {
 }
 
 func newInvariantChecker(slots int) *invariantChecker {
-	return &invariantChecker{agentSlots: slots, attempts: map[wire.HeldAttempt]*trackedAttempt{}, calls: map[uint64]*trackedCall{}, sentMessageNumbers: map[uint64]bool{}}
+	return &invariantChecker{agentSlots: slots, attempts: map[attemptID]*trackedAttempt{}, calls: map[uint64]*trackedCall{}, sentMessageNumbers: map[uint64]bool{}}
 }
 
 // nextMessageNumber allocates the next dispatch_seq.
@@ -102,7 +103,12 @@ func (i *invariantChecker) nextMessageNumber() uint64 {
 	return i.lastSentMessageNumber
 }
 
-func describeAttempt(h wire.HeldAttempt) string {
+type attemptID struct {
+	Job   job.ID
+	Fence job.Fence
+}
+
+func describeAttempt(h attemptID) string {
 	return fmt.Sprintf("job %d with fence %d", h.Job, h.Fence)
 }
 
@@ -121,13 +127,13 @@ func (i *invariantChecker) recordNodeMessage(m *wire.Message, now time.Time) {
 	case m.HeartbeatAck != nil:
 		i.recordRevokedAttempts(m.HeartbeatAck.RevokedAttempts, now)
 	case m.ResultAck != nil:
-		if at := i.attempts[wire.HeldAttempt{Job: m.ResultAck.Job, Fence: m.ResultAck.Fence}]; at != nil {
+		if at := i.attempts[attemptID{m.ResultAck.Job, m.ResultAck.Fence}]; at != nil {
 			at.ackOrRevokeMessageNumber = i.lastSentMessageNumber + 1
 		}
 	case m.Cancel != nil:
-		id := wire.HeldAttempt{Job: m.Cancel.Job, Fence: m.Cancel.Fence}
+		id := attemptID{m.Cancel.Job, m.Cancel.Fence}
 		if m.Cancel.Revoked {
-			i.recordRevokedAttempts([]wire.HeldAttempt{id}, now)
+			i.recordRevokedAttempts([]wire.HeldAttempt{{Job: id.Job, Fence: id.Fence}}, now)
 		} else if at := i.attempts[id]; at != nil {
 			at.cancelSent = true
 		}
@@ -141,7 +147,7 @@ func (i *invariantChecker) recordNodeMessage(m *wire.Message, now time.Time) {
 }
 
 func (i *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
-	id := wire.HeldAttempt{Job: d.Job, Fence: d.Fence}
+	id := attemptID{d.Job, d.Fence}
 	if i.attempts[id] != nil {
 		return
 	}
@@ -166,7 +172,7 @@ func (i *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
 // recordRevokedAttempts marks attempts as revoked by the node.
 func (i *invariantChecker) recordRevokedAttempts(drop []wire.HeldAttempt, now time.Time) {
 	for _, h := range drop {
-		if at := i.attempts[wire.HeldAttempt{Job: h.Job, Fence: h.Fence}]; at != nil && at.ackOrRevokeMessageNumber == 0 {
+		if at := i.attempts[attemptID{h.Job, h.Fence}]; at != nil && at.ackOrRevokeMessageNumber == 0 {
 			at.ackOrRevokeMessageNumber, at.revokedAt = i.lastSentMessageNumber+1, now
 		}
 	}
@@ -237,23 +243,25 @@ func (i *invariantChecker) checkAgentMessage(m *agentMessage, now time.Time) *Vi
 	case w.Heartbeat != nil:
 		return i.checkHeartbeat(m, now)
 	case w.Ack != nil:
-		return i.checkAck(m, wire.HeldAttempt{Job: w.Ack.Job, Fence: w.Ack.Fence})
+		return i.checkAck(m, attemptID{w.Ack.Job, w.Ack.Fence})
 	case w.Reject != nil:
-		return i.recordReject(wire.HeldAttempt{Job: w.Reject.Job, Fence: w.Reject.Fence})
+		if at := i.attempts[attemptID{w.Reject.Job, w.Reject.Fence}]; at != nil {
+			at.rejectedByAgent = true
+		}
 	case w.Start != nil:
-		return i.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Start.Job, Fence: w.Start.Fence})
+		return i.checkHandlerMessage(m, attemptID{w.Start.Job, w.Start.Fence})
 	case w.Progress != nil:
-		return i.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Progress.Job, Fence: w.Progress.Fence})
+		return i.checkHandlerMessage(m, attemptID{w.Progress.Job, w.Progress.Fence})
 	case w.Checkpoint != nil:
-		return i.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Checkpoint.Job, Fence: w.Checkpoint.Fence})
+		return i.checkHandlerMessage(m, attemptID{w.Checkpoint.Job, w.Checkpoint.Fence})
 	case w.Step != nil:
-		return i.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Step.Job, Fence: w.Step.Fence})
+		return i.checkHandlerMessage(m, attemptID{w.Step.Job, w.Step.Fence})
 	case w.Log != nil:
 		return i.checkLog(m, w.Log)
 	case w.Result != nil:
 		return i.checkResult(m, w.Result)
 	case w.Chunk != nil && w.Chunk.Job != 0:
-		return i.checkHandlerMessage(m, wire.HeldAttempt{Job: w.Chunk.Job, Fence: w.Chunk.Fence})
+		return i.checkHandlerMessage(m, attemptID{w.Chunk.Job, w.Chunk.Fence})
 	case w.Chunk != nil:
 		return i.checkChunk(m, w.Chunk)
 	case w.Reply != nil:
@@ -268,7 +276,7 @@ func (i *invariantChecker) checkHeartbeat(m *agentMessage, now time.Time) *Viola
 	case m.conn.seenHeartbeatSeqs[h.Seq]:
 		return newViolation("a seq that increases with each heartbeat", "a repeated seq %d: %s", h.Seq, m)
 	case h.HighestDispatchSeq == 0:
-		return newViolation("last_dispatch_seq in every heartbeat, set to the highest dispatch_seq received", "%s", m)
+		return m.violates("last_dispatch_seq in every heartbeat, set to the highest dispatch_seq received")
 	}
 	m.conn.seenHeartbeatSeqs[h.Seq] = true
 	return i.checkHeldList(m, h.HeldAttempts, h.UnackedResults, h.HighestDispatchSeq, now)
@@ -285,10 +293,10 @@ func (i *invariantChecker) checkHeldList(m *agentMessage, held, outbox []wire.He
 	}
 	i.lastNumberSeenByAgent = seen
 	i.expireLeases(now)
-	listed := map[wire.HeldAttempt]bool{}
+	listed := map[attemptID]bool{}
 	running := 0
 	for _, h := range held {
-		id := wire.HeldAttempt{Job: h.Job, Fence: h.Fence}
+		id := attemptID{h.Job, h.Fence}
 		at := i.attempts[id]
 		if at == nil {
 			return newViolation("only attempts that were dispatched to the agent in the held list", "%s: %s", describeAttempt(id), m)
@@ -303,10 +311,10 @@ func (i *invariantChecker) checkHeldList(m *agentMessage, held, outbox []wire.He
 		}
 	}
 	if running > i.agentSlots {
-		return newViolation(fmt.Sprintf("at most %d held attempts that are not waiting, one per slot", i.agentSlots), "%s", m)
+		return m.violates(fmt.Sprintf("at most %d held attempts that are not waiting, one per slot", i.agentSlots))
 	}
 	for _, h := range outbox {
-		listed[wire.HeldAttempt{Job: h.Job, Fence: h.Fence}] = true
+		listed[attemptID{h.Job, h.Fence}] = true
 	}
 	return i.checkNoMissingOrStaleAttempts(m, listed, seen, now)
 }
@@ -315,36 +323,29 @@ func (i *invariantChecker) checkHeldList(m *agentMessage, held, outbox []wire.He
 //   - The agent must list every attempt that it should still have.
 //   - The agent must stop listing an attempt after the node revokes the attempt or acknowledges its
 //     result.
-func (i *invariantChecker) checkNoMissingOrStaleAttempts(m *agentMessage, listed map[wire.HeldAttempt]bool, seen uint64, now time.Time) *Violation {
+func (i *invariantChecker) checkNoMissingOrStaleAttempts(m *agentMessage, listed map[attemptID]bool, seen uint64, now time.Time) *Violation {
 	for id, at := range i.attempts {
 		switch {
 		case listed[id]:
 			at.acked = at.acked || m.decoded.Hello != nil // the ack may have been lost with the old connection, so being listed in a hello also counts as an ack
 			released := at.ackOrRevokeMessageNumber != 0 && at.ackOrRevokeMessageNumber <= seen
 			if released && !at.ignoresCancellation && now.After(maxTime(at.revokedAt, i.processResumedAt).Add(i.leaseMargin)) {
-				return newViolation(describeAttempt(id)+" to be removed from held and outbox, because it was revoked or its result was acknowledged", "%s", m)
+				return m.violates(describeAttempt(id) + " to be removed from held and outbox, because it was revoked or its result was acknowledged")
 			}
 		case now.After(i.leaseEnd(at).Add(-i.leaseMargin * 3 / 2)): // the lease is about to expire, so the agent may have dropped the attempt already
 		case at.dispatchMessageNumber <= seen && at.mustBeHeld():
-			return newViolation(describeAttempt(id)+" in held or outbox, because last_dispatch_seq has reached its dispatch_seq of "+fmt.Sprint(at.dispatchMessageNumber), "%s", m)
+			return m.violates(describeAttempt(id) + " in held or outbox, because last_dispatch_seq has reached its dispatch_seq of " + fmt.Sprint(at.dispatchMessageNumber))
 		}
 	}
 	return nil
 }
 
-func (i *invariantChecker) checkAck(m *agentMessage, id wire.HeldAttempt) *Violation {
+func (i *invariantChecker) checkAck(m *agentMessage, id attemptID) *Violation {
 	at := i.attempts[id]
 	if at == nil {
-		return newViolation("acks only for dispatched attempts that are not superseded by a newer fence", "%s", m)
+		return m.violates("acks only for dispatched attempts that are not superseded by a newer fence")
 	}
 	at.acked = true
-	return nil
-}
-
-func (i *invariantChecker) recordReject(id wire.HeldAttempt) *Violation {
-	if at := i.attempts[id]; at != nil {
-		at.rejectedByAgent = true
-	}
 	return nil
 }
 
@@ -353,21 +354,21 @@ func (i *invariantChecker) recordReject(id wire.HeldAttempt) *Violation {
 //   - The attempt was dispatched to the agent.
 //   - The agent has acknowledged the attempt.
 //   - The agent has not rejected the attempt.
-func (i *invariantChecker) checkHandlerMessage(m *agentMessage, id wire.HeldAttempt) *Violation {
+func (i *invariantChecker) checkHandlerMessage(m *agentMessage, id attemptID) *Violation {
 	at := i.attempts[id]
 	switch {
 	case at == nil:
-		return newViolation("messages only about attempts that were dispatched to the agent", "%s", m)
+		return m.violates("messages only about attempts that were dispatched to the agent")
 	case at.rejectedByAgent:
-		return newViolation("no more messages about "+describeAttempt(id)+", which the agent rejected", "%s", m)
+		return m.violates("no more messages about " + describeAttempt(id) + ", which the agent rejected")
 	case !at.acked:
-		return newViolation("an ack for "+describeAttempt(id)+" before its handler is called", "%s", m)
+		return m.violates("an ack for " + describeAttempt(id) + " before its handler is called")
 	}
 	return nil
 }
 
 func (i *invariantChecker) checkLog(m *agentMessage, l *wire.Log) *Violation {
-	id := wire.HeldAttempt{Job: l.Job, Fence: l.Fence}
+	id := attemptID{l.Job, l.Fence}
 	if v := i.checkHandlerMessage(m, id); v != nil {
 		return v
 	}
@@ -375,12 +376,12 @@ func (i *invariantChecker) checkLog(m *agentMessage, l *wire.Log) *Violation {
 	for _, line := range l.Lines {
 		if text, duplicate := at.logTextBySeq[line.Seq]; duplicate {
 			if text != line.Text {
-				return newViolation(fmt.Sprintf("resent log line %d to have its original text %q", line.Seq, text), "%s", m)
+				return m.violates(fmt.Sprintf("resent log line %d to have its original text %q", line.Seq, text))
 			}
 			continue
 		}
 		if want := at.lastLogSeq + 1 + line.DroppedLinesBefore; line.Seq != want {
-			return newViolation(fmt.Sprintf("consecutive log line numbers, with seq %d next", want), "%s", m)
+			return m.violates(fmt.Sprintf("consecutive log line numbers, with seq %d next", want))
 		}
 		at.lastLogSeq, at.logTextBySeq[line.Seq] = line.Seq, line.Text
 	}
@@ -388,7 +389,7 @@ func (i *invariantChecker) checkLog(m *agentMessage, l *wire.Log) *Violation {
 }
 
 func (i *invariantChecker) checkResult(m *agentMessage, w *wire.Result) *Violation {
-	id := wire.HeldAttempt{Job: w.Job, Fence: w.Fence}
+	id := attemptID{w.Job, w.Fence}
 	if v := i.checkHandlerMessage(m, id); v != nil {
 		return v
 	}
@@ -397,22 +398,22 @@ func (i *invariantChecker) checkResult(m *agentMessage, w *wire.Result) *Violati
 	case "completed", "failed", "snoozed":
 	case "timed_out":
 		if at.timeout == 0 {
-			return newViolation("the outcome timed_out only for a job that has a timeout", "%s", m)
+			return m.violates("the outcome timed_out only for a job that has a timeout")
 		}
 	case "cancelled":
 		if !at.cancelSent {
-			return newViolation("the outcome cancelled only after a cancel message", "%s", m)
+			return m.violates("the outcome cancelled only after a cancel message")
 		}
 	default:
-		return newViolation("an outcome that the protocol defines", "%s", m)
+		return m.violates("an outcome that the protocol defines")
 	}
 	switch {
 	case w.Result != nil && w.ResultBytes != nil:
-		return newViolation("result or result_bytes, not both", "%s", m)
+		return m.violates("result or result_bytes, not both")
 	case w.LastLogSeq != 0 && w.LastLogSeq != at.lastLogSeq:
-		return newViolation(fmt.Sprintf("log_seq %d, the seq of the last log line sent before the result", at.lastLogSeq), "%s", m)
+		return m.violates(fmt.Sprintf("log_seq %d, the seq of the last log line sent before the result", at.lastLogSeq))
 	case !at.revokedAt.IsZero() && at.ackOrRevokeMessageNumber <= i.lastNumberSeenByAgent:
-		return newViolation("no result for "+describeAttempt(id)+", which was revoked", "%s", m)
+		return m.violates("no result for " + describeAttempt(id) + ", which was revoked")
 	}
 	return nil
 }
@@ -421,9 +422,9 @@ func (i *invariantChecker) checkChunk(m *agentMessage, w *wire.Chunk) *Violation
 	c := i.calls[w.CallID]
 	switch {
 	case c == nil, c.replied, c.fireAndForget:
-		return newViolation("chunks only for a call that is still waiting for its reply", "%s", m)
+		return m.violates("chunks only for a call that is still waiting for its reply")
 	case c.creditBytes <= 0:
-		return newViolation("no more chunks until the node grants more credit", "%s", m)
+		return m.violates("no more chunks until the node grants more credit")
 	}
 	c.creditBytes -= w.CreditCost()
 	return nil
@@ -432,7 +433,7 @@ func (i *invariantChecker) checkChunk(m *agentMessage, w *wire.Chunk) *Violation
 func (i *invariantChecker) checkReply(m *agentMessage, w *wire.Reply) *Violation {
 	c := i.calls[w.CallID]
 	if c == nil || c.replied || c.fireAndForget {
-		return newViolation("exactly one reply per call, and none for a fire-and-forget call", "%s", m)
+		return m.violates("exactly one reply per call, and none for a fire-and-forget call")
 	}
 	c.replied = true
 	return nil

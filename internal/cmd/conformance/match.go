@@ -159,34 +159,9 @@ func matchValue(field string, pattern, got any) bool {
 		case slices.Contains(unorderedFields, field):
 			return matchUnorderedSubset(p, g)
 		}
-		for i := range p {
-			if !matchValue("", p[i], g[i]) {
-				return false
-			}
-		}
-		return true
-	case json.Number:
-		g, ok := got.(json.Number)
-		return ok && equalNumber(p, g)
+		return slices.EqualFunc(p, g, func(p, g any) bool { return matchValue("", p, g) })
 	}
-	return pattern == got
-}
-
-// equalJSON reports whether two JSON values are exactly equal. It is used for application data such
-// as job results, in which an extra or missing field must count as a mismatch.
-func equalJSON(a, b any) bool {
-	switch a := a.(type) {
-	case map[string]any:
-		b, ok := b.(map[string]any)
-		return ok && maps.EqualFunc(a, b, equalJSON)
-	case []any:
-		b, ok := b.([]any)
-		return ok && slices.EqualFunc(a, b, equalJSON)
-	case json.Number:
-		b, ok := b.(json.Number)
-		return ok && equalNumber(a, b)
-	}
-	return a == b
+	return equalJSON(pattern, got)
 }
 
 func matchUnorderedSubset(pattern, got []any) bool {
@@ -202,20 +177,6 @@ next:
 		return false
 	}
 	return true
-}
-
-// equalNumber reports whether two JSON numbers are equal. It compares integers as strings, because
-// converting a large fencing token to float64 would lose precision.
-func equalNumber(a, b json.Number) bool {
-	if a == b {
-		return true
-	}
-	if !strings.ContainsAny(string(a)+string(b), ".eE") {
-		return false
-	}
-	x, errX := a.Float64()
-	y, errY := b.Float64()
-	return errX == nil && errY == nil && x == y
 }
 
 func isEmptyValue(v any) bool {
@@ -247,4 +208,28 @@ func attemptOrCallKey(body map[string]any) string {
 		return fmt.Sprintf("call %v", body["call"])
 	}
 	return ""
+}
+
+// violates returns a violation that reports m in place of what was expected.
+func (m agentMessage) violates(expected string) *Violation { return newViolation(expected, "%s", m) }
+
+// equalJSON reports whether two decoded values are equal. Numbers are compared by value.
+func equalJSON(a, b any) bool {
+	switch a := a.(type) {
+	case map[string]any:
+		b, ok := b.(map[string]any)
+		return ok && maps.EqualFunc(a, b, equalJSON)
+	case []any:
+		b, ok := b.([]any)
+		return ok && slices.EqualFunc(a, b, equalJSON)
+	case json.Number:
+		b, ok := b.(json.Number)
+		if !ok || !strings.ContainsAny(string(a+b), ".eE") {
+			return a == b // a float64 would round large integers
+		}
+		x, _ := a.Float64()
+		y, _ := b.Float64()
+		return x == y
+	}
+	return a == b
 }

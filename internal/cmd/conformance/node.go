@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -102,19 +101,12 @@ func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
 		n.rejectAgent(w)
 		return
 	}
-	offered := offeredSubprotocols(r)
 	supported := wire.Subprotocols()
 	if !n.preferMsgpack.Load() {
 		slices.Reverse(supported)
 	}
-	chosen := slices.IndexFunc(supported, func(p string) bool { return slices.Contains(offered, p) })
-	if chosen < 0 {
-		http.Error(w, "no supported subprotocol was offered", http.StatusBadRequest)
-		n.emitConnEvent(connEvent{closeErr: fmt.Errorf("the subprotocols %q, which include none of %q", offered, supported)})
-		return
-	}
 	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{
-		Subprotocols: supported[chosen : chosen+1], InsecureSkipVerify: true, CompressionMode: websocket.CompressionDisabled,
+		Subprotocols: supported, InsecureSkipVerify: true, CompressionMode: websocket.CompressionDisabled,
 	})
 	if err != nil {
 		n.emitConnEvent(connEvent{closeErr: fmt.Errorf("a failed handshake: %w", err)})
@@ -122,7 +114,11 @@ func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
 	}
 	defer ws.CloseNow() //nolint:errcheck // the connection is already closed or no longer needed
 	ws.SetReadLimit(wire.MaxFrameSize)
-	format, _ := wire.FormatForSubprotocol(supported[chosen])
+	format, ok := wire.FormatForSubprotocol(ws.Subprotocol())
+	if !ok {
+		n.emitConnEvent(connEvent{closeErr: fmt.Errorf("the subprotocols %q, which include none of %q", r.Header.Values("Sec-WebSocket-Protocol"), supported)})
+		return
+	}
 	c := &agentConn{node: n, ws: ws, format: format, seenHeartbeatSeqs: map[uint64]bool{}}
 	n.emitConnEvent(connEvent{conn: c})
 	for {
@@ -146,15 +142,6 @@ func (n *fakeNode) rejectAgent(w http.ResponseWriter) {
 	if raw, _, err := http.NewResponseController(w).Hijack(); err == nil {
 		_ = raw.Close()
 	}
-}
-
-func offeredSubprotocols(r *http.Request) (all []string) {
-	for _, line := range r.Header.Values("Sec-WebSocket-Protocol") {
-		for p := range strings.SplitSeq(line, ",") {
-			all = append(all, strings.TrimSpace(p))
-		}
-	}
-	return all
 }
 
 // write sends one frame.
