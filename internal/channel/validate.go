@@ -75,7 +75,8 @@ func validateWebhook(s *model.ChannelSpec, bad func(field, detail string)) {
 // problem without quoting the URL.
 func ParseURL(text string) (_ *url.URL, problem string) {
 	u, err := url.Parse(text)
-	if err != nil || len(text) > job.MaxChannelURLBytes || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" {
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+	if !isHTTP || u.Hostname() == "" || len(text) > job.MaxChannelURLBytes {
 		return nil, fmt.Sprintf("must be an https:// or http:// URL of at most %d bytes", job.MaxChannelURLBytes)
 	}
 	return u, ""
@@ -90,10 +91,13 @@ func validateEmail(s *model.ChannelSpec, bad func(field, detail string)) {
 			bad(field, "must be one email address, such as ops@example.com")
 		}
 	}
-	if host, port := SplitHostPort(s.SMTP); host == "" || port == 0 || !isText(s.SMTP) || strings.ContainsAny(host, "/@ ") {
+	host, port := SplitHostPort(s.SMTP)
+	if isHost := host != "" && !strings.ContainsAny(host, "/@ "); !isHost || port == 0 || !isText(s.SMTP) {
 		bad("smtp", "must be a host and a port, such as smtp.example.com:587")
 	}
-	if s.TLS != "" && s.TLS != job.SMTPStartTLS && s.TLS != job.SMTPImplicitTLS && s.TLS != job.SMTPNoTLS {
+	switch s.TLS {
+	case "", job.SMTPStartTLS, job.SMTPImplicitTLS, job.SMTPNoTLS:
+	default:
 		bad("tls", "must be starttls, implicit or none")
 	}
 	switch {

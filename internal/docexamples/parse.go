@@ -108,7 +108,8 @@ func parseConsole(ctx context.Context, content string, line int, options []strin
 		}
 		s.command, s.background = strings.CutSuffix(strings.TrimSpace(s.command), "&")
 		isDaemon := daemonPattern.MatchString(s.command) && !helpPattern.MatchString(s.command) && !s.fails
-		s.background = s.background || isDaemon || i == len(steps)-1 && slices.Contains(options, "background")
+		isMarked := i == len(steps)-1 && slices.Contains(options, "background")
+		s.background = s.background || isDaemon || isMarked
 	}
 	return steps, nil
 }

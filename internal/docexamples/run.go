@@ -91,7 +91,9 @@ func (r *pageRun) runStep(ctx context.Context, s step) error {
 		run = r.startProcess
 	}
 	err := run(ctx, s)
-	for deadline := time.Now().Add(r.cfg.retryTimeout); err != nil && s.retry && !s.background && ctx.Err() == nil && time.Now().Before(deadline); {
+	retrying, stop := context.WithTimeout(ctx, r.cfg.retryTimeout)
+	defer stop()
+	for repeats := s.retry && !s.background; repeats && err != nil && retrying.Err() == nil; {
 		time.Sleep(250 * time.Millisecond)
 		err = run(ctx, s)
 	}

@@ -27,7 +27,10 @@ func copyACL(f *os.File, root *os.Root, name string, mode os.FileMode) error {
 	n, err := unix.Lgetxattr(filepath.Join(root.Name(), name), aclAttribute, acl)
 	if err == nil {
 		err = unix.Fsetxattr(int(f.Fd()), aclAttribute, acl[:n], 0)
-		if info, _ := f.Stat(); err == nil && mode&0o070 == 0 && mode&0o007 != 0 && (info == nil || info.Mode()&0o070 != 0) {
+		info, _ := f.Stat()
+		wasEnforced := info == nil || info.Mode()&0o070 != 0
+		bypassesACL := mode&0o070 == 0 && mode&0o007 != 0
+		if err == nil && wasEnforced && bypassesACL {
 			err = fmt.Errorf("the mode %04o would disable it", uint32(mode.Perm()))
 		}
 	} else if isMissingAttribute(err) {

@@ -42,5 +42,5 @@ func DecodeName(text string) (name string, ok bool) {
 // IsLocal reports whether the slash-separated name is a valid relative path that stays inside its
 // directory. It does not access the file system.
 func IsLocal(name string) bool {
-	return filepath.IsLocal(name) && !strings.ContainsRune(name, 0) && (filepath.Separator == '/' || !strings.ContainsRune(name, filepath.Separator))
+	return filepath.IsLocal(name) && !strings.ContainsRune(name, 0) && filepath.ToSlash(name) == name
 }

@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"os"
 	"runtime"
+
+	"github.com/orrery-io/orrery/internal/ctxutil"
 )
 
 // ErrNotRegular is returned for a file that must be a regular file and is not.
@@ -54,17 +56,10 @@ func OpenRegular(open func(string, int, fs.FileMode) (*os.File, error), name str
 // read. The two always match each other, even if r is a file that is growing.
 func Checksum(ctx context.Context, r io.Reader) (sum string, size int64, err error) {
 	h := sha256.New()
-	for ctx.Err() == nil {
-		n, err := io.CopyN(h, r, 4<<20)
-		size += n
-		if errors.Is(err, io.EOF) {
-			return hex.EncodeToString(h.Sum(nil)), size, nil
-		}
-		if err != nil {
-			return "", 0, err
-		}
+	if size, err = io.Copy(h, ctxutil.NewReader(ctx, r)); err != nil {
+		return "", 0, err
 	}
-	return "", 0, context.Cause(ctx)
+	return hex.EncodeToString(h.Sum(nil)), size, nil
 }
 
 // Type returns "file", "directory", "link" or "other".

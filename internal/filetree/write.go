@@ -1,6 +1,7 @@
 package filetree
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -67,7 +68,7 @@ func OpenPart(root *os.Root, target, sum string, size int64) (*Part, error) {
 func (p *Part) reopen() bool {
 	named, err := p.root.Lstat(p.name)
 	dir, dirErr := p.root.Stat(path.Dir(p.name))
-	if err != nil || dirErr != nil || !named.Mode().IsRegular() || !isTrusted(named, dir) {
+	if cmp.Or(err, dirErr) != nil || !named.Mode().IsRegular() || !isTrusted(named, dir) {
 		return false
 	}
 	f, err := p.root.OpenFile(p.name, os.O_RDWR|nonblockFlag, 0)

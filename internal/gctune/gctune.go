@@ -104,7 +104,10 @@ const (
 // shouldReleaseMemory reports whether to return memory to the operating system. It decides from the
 // number of bytes allocated since the last release, and the number of consecutive idle intervals.
 func shouldReleaseMemory(allocated uint64, idleIntervals int) bool {
-	return idleIntervals > 0 && allocated > allocBytesForQuickRelease || idleIntervals >= intervalsBeforeDelayedRelease && allocated > allocBytesForDelayedRelease
+	if idleIntervals > 0 && allocated > allocBytesForQuickRelease {
+		return true
+	}
+	return idleIntervals >= intervalsBeforeDelayedRelease && allocated > allocBytesForDelayedRelease
 }
 
 // tuneGC periodically adjusts GOGC to the size of the live heap and releases memory when the

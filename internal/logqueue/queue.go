@@ -144,11 +144,9 @@ func (q *Queue) waitUntilDrained(timeout time.Duration) {
 	if idle == nil || alreadyTimedOut {
 		return
 	}
-	timer := time.NewTimer(timeout)
-	defer timer.Stop()
 	select {
 	case <-idle:
-	case <-timer.C:
+	case <-time.After(timeout):
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		if q.drained == idle {

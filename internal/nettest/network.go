@@ -84,7 +84,8 @@ func (n *Network) Heal() {
 }
 
 func (n *Network) isBlocked(from, to netip.Addr) bool {
-	return from != to && (n.cut[route{from, to}] || n.isolated[from] || n.isolated[to])
+	isIsolated := n.isolated[from] || n.isolated[to]
+	return from != to && (isIsolated || n.cut[route{from, to}])
 }
 
 func (n *Network) arrivalTime() time.Time {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -34,7 +35,8 @@ func exporterFromEnvironment(ctx context.Context) (sdktrace.SpanExporter, error)
 	case kind != "" && kind != "otlp":
 		return nil, fmt.Errorf("OTEL_TRACES_EXPORTER is %q; use otlp or none", kind)
 	}
-	if u, err := url.Parse(endpoint); endpoint != "" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "") {
+	u, err := url.Parse(endpoint)
+	if isURL := err == nil && u.Host != "" && slices.Contains([]string{"http", "https"}, u.Scheme); endpoint != "" && !isURL {
 		return nil, fmt.Errorf("%s must be a URL such as http://localhost:4318", endpointName) // the value may hold a password
 	}
 	if err := checkSampler(); err != nil {

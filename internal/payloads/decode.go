@@ -70,8 +70,8 @@ func (d *decoder) decodeValue(pointer string, raw []byte, v reflect.Value) {
 		d.decodeStruct(pointer, raw, v)
 	case raw[0] == '{' && kind == reflect.Map:
 		v.Set(reflect.MakeMap(v.Type()))
-		for key, value := range jsonscan.Members(raw) {
-			name, item := unquote(key), reflect.New(v.Type().Elem()).Elem()
+		for name, value := range jsonscan.Fields(raw) {
+			item := reflect.New(v.Type().Elem()).Elem()
 			d.decodeValue(member(pointer, name), value, item)
 			v.SetMapIndex(reflect.ValueOf(name), item)
 		}
@@ -95,8 +95,7 @@ func (d *decoder) decodeStruct(pointer string, raw []byte, v reflect.Value) {
 			names = append(names, name)
 		}
 	}
-	for key, value := range jsonscan.Members(raw) {
-		name := unquote(key)
+	for name, value := range jsonscan.Fields(raw) {
 		if i := slices.Index(names, name); i >= 0 {
 			d.decodeValue(member(pointer, name), value, v.Field(i))
 			continue
@@ -148,11 +147,6 @@ func describeType(t reflect.Type) string {
 	default:
 		return "an integer"
 	}
-}
-
-func unquote(key []byte) (name string) {
-	_ = json.Unmarshal(key, &name) // the payload is valid JSON
-	return name
 }
 
 var pointerEscaper = strings.NewReplacer("~", "~0", "/", "~1")

@@ -115,7 +115,7 @@ func (p *Exec) validateFiles(d *decoder) {
 // is unsafe if it is absolute, leads out of the directory, refers to the directory itself, or
 // contains a backslash or a NUL byte.
 func escapesDir(name string) bool {
-	return !filepath.IsLocal(name) || path.Clean(name) == "." || strings.Contains(name, "\\") || strings.ContainsRune(name, 0)
+	return !filepath.IsLocal(name) || path.Clean(name) == "." || strings.ContainsAny(name, "\\\x00")
 }
 
 // Input is the source of an input file. In JSON, it is the digest of an artifact, or an object.

@@ -108,8 +108,8 @@ func (p *FilePut) validate(d *decoder) {
 		d.reject("/mode", "is %q, but file.put cannot set the setuid or setgid bit; use %q", p.Mode, p.Mode[1:])
 	}
 	// A part of a multipart upload may omit its data to ask for the next offset.
-	isWholeFile := !p.Directory && p.Size == nil && !d.computed["/directory"] && !d.computed["/size"]
-	if isWholeFile && p.Data == nil {
+	mayBeDirectory, mayBePart := p.Directory || d.computed["/directory"], p.Size != nil || d.computed["/size"]
+	if !mayBeDirectory && !mayBePart && p.Data == nil {
 		d.reject("/data", `is required, because file.put replaces the file's content; use "" for an empty file`)
 	}
 }

@@ -109,7 +109,7 @@ func EscapeURL(text string) string {
 }
 
 func (u *URL) validateAt(d *decoder, pointer string) {
-	if p := u.Parsed; p == nil || p.Host == "" || p.Scheme != "http" && p.Scheme != "https" {
+	if p := u.Parsed; p == nil || p.Host == "" || !slices.Contains([]string{"http", "https"}, p.Scheme) {
 		d.reject(pointer, "must be an http or https URL, such as https://example.org/")
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"unicode/utf8"
+
+	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
 // Scalar is a string that may be written as a JSON number or boolean, as in ["sleep", 5].
@@ -29,7 +31,7 @@ type StringOrNumber string
 
 // UnmarshalJSON accepts a string or a number. It keeps a number exactly as written.
 func (n *StringOrNumber) UnmarshalJSON(b []byte) error {
-	if b[0] == '-' || b[0] >= '0' && b[0] <= '9' {
+	if jsonscan.Kind(b) == '0' {
 		*n = StringOrNumber(b)
 		return nil
 	}
@@ -60,7 +62,9 @@ func (c Content) MarshalBase64() ([]byte, error) {
 // UnmarshalJSON implements json.Unmarshaler.
 func (c *Content) UnmarshalJSON(b []byte) error {
 	if len(b) > 0 && b[0] == '"' {
-		return json.Unmarshal(b, (*bytesAsJSONString)(c))
+		text, err := jsonscan.Unquote(b)
+		*c = Content(text)
+		return err
 	}
 	var raw struct {
 		Base64 *[]byte `json:"base64"`
@@ -70,15 +74,4 @@ func (c *Content) UnmarshalJSON(b []byte) error {
 	}
 	*c = *raw.Base64
 	return nil
-}
-
-// bytesAsJSONString decodes a JSON string into bytes without base64 decoding.
-type bytesAsJSONString []byte
-
-// UnmarshalJSON implements json.Unmarshaler.
-func (j *bytesAsJSONString) UnmarshalJSON(b []byte) error {
-	var s string
-	err := json.Unmarshal(b, &s)
-	*j = bytesAsJSONString(s)
-	return err
 }

@@ -59,7 +59,8 @@ func isComplete(claims map[string]any, name string) bool {
 // many providers let users enter any address.
 func (sets claimSets) value(name string) (any, error) {
 	i := slices.IndexFunc(sets, func(claims map[string]any) bool { return isComplete(claims, name) })
-	if name == emailClaim && (i < 0 || sets[i]["email_verified"] != true && sets[i]["email_verified"] != "true") {
+	isVerified := i >= 0 && (sets[i]["email_verified"] == true || sets[i]["email_verified"] == "true")
+	if name == emailClaim && !isVerified {
 		return nil, Rejected("the identity provider did not report a verified email address for you").
 			WithHint("verify your address at the provider, or ask an administrator to choose another claim with --oidc-username-claim")
 	}

@@ -50,8 +50,11 @@ func (c *Config) validate() error {
 // isSecureURL reports whether s is a plain URL that uses HTTPS, or HTTP on loopback.
 func isSecureURL(s string) bool {
 	u, err := url.Parse(s)
-	return err == nil && u.Host != "" && u.User == nil && u.RawQuery+u.Fragment == "" &&
-		(u.Scheme == "https" || u.Scheme == "http" && trust.IsLoopback(u.Hostname()))
+	if err != nil || u.Host == "" {
+		return false
+	}
+	isProtected := u.Scheme == "https" || u.Scheme == "http" && trust.IsLoopback(u.Hostname())
+	return isProtected && u.User == nil && u.RawQuery+u.Fragment == ""
 }
 
 func (c *Config) readClientSecret() (string, error) {

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"regexp"
 	"runtime"
 	"strings"
 )
@@ -127,11 +128,9 @@ func parseLine(text string, line int) (t Token, problem string) {
 	return t, ""
 }
 
-func validName(name string) bool {
-	return name != "" && len(name) <= maxNameLength && !strings.ContainsFunc(name, func(r rune) bool {
-		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune(".-_", r))
-	})
-}
+var namePattern = regexp.MustCompile(`^[\w.-]+$`)
+
+func validName(name string) bool { return len(name) <= maxNameLength && namePattern.MatchString(name) }
 
 // IsWorldAccessible reports whether all users on the machine can read or write the file at path.
 // Group permissions are ignored, because container orchestrators commonly make secret files

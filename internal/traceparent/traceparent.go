@@ -23,20 +23,17 @@ type Context struct {
 
 // Parse decodes "version-traceid-spanid-flags". It returns the zero Context if s is malformed.
 func Parse(s string) Context {
-	if len(s) != encodedLength || s[2] != '-' || s[35] != '-' || s[52] != '-' || strings.ContainsAny(s, "ABCDEF") {
+	if len(s) != encodedLength || [3]byte{s[2], s[35], s[52]} != [3]byte{'-', '-', '-'} || strings.ContainsAny(s, "ABCDEF") {
 		return Context{}
 	}
-	decode := func(dst []byte, src string) bool {
-		_, err := hex.Decode(dst, []byte(src))
-		return err == nil
-	}
-	var c Context
-	var version, flags [1]byte
-	ok := decode(version[:], s[:2]) && decode(c.TraceID[:], s[3:35]) && decode(c.SpanID[:], s[36:52]) && decode(flags[:], s[53:])
-	if !ok || version[0] == 0xff || !c.IsValid() {
+	b, err := hex.DecodeString(s[:2] + s[3:35] + s[36:52] + s[53:])
+	if err != nil || b[0] == 0xff {
 		return Context{}
 	}
-	c.Flags = flags[0]
+	c := Context{TraceID: [16]byte(b[1:]), SpanID: [8]byte(b[17:]), Flags: b[25]}
+	if !c.IsValid() {
+		return Context{}
+	}
 	return c
 }
 

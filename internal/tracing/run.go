@@ -64,14 +64,16 @@ func (t *Tracer) RecordTransition(before, after *model.Run, now job.Time) {
 	}
 	for i := range after.Steps {
 		s := &after.Steps[i]
-		if s.State == job.StepSkipped && s.AttemptID == 0 || !s.State.Ended() && !after.State.Ended() {
+		neverStarted := s.State == job.StepSkipped && s.AttemptID == 0
+		if neverStarted || !s.State.Ended() && !after.State.Ended() {
 			continue
 		}
-		if old := findOld(s.ID); old == nil || old.AttemptID != s.AttemptID || wasOpen && !old.State.Ended() {
+		old := findOld(s.ID)
+		if isNewAttempt := old == nil || old.AttemptID != s.AttemptID; isNewAttempt || wasOpen && !old.State.Ended() {
 			t.recordStep(c, after, s, now)
 		}
 	}
-	if wasOpen && generation(before) == 0 && (after.State.Ended() || reopened) {
+	if ended := after.State.Ended() || reopened; ended && wasOpen && generation(before) == 0 {
 		t.recordRun(c, after, now)
 	}
 	if reopened && generation(after) != 0 {

@@ -1,7 +1,6 @@
 package trust
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
@@ -48,7 +47,7 @@ func (c Config) TLS() (*tls.Config, error) {
 	if len(c.Pins) == 0 {
 		return cfg, nil
 	}
-	var pins [][]byte
+	var pins []string
 	for _, text := range c.Pins {
 		encoded, ok := strings.CutPrefix(text, "sha256/")
 		if len(encoded) == base64.StdEncoding.EncodedLen(sha256.Size)+1 {
@@ -58,7 +57,7 @@ func (c Config) TLS() (*tls.Config, error) {
 		if err != nil || len(sum) != sha256.Size || !ok {
 			return nil, fmt.Errorf("invalid pin %q; use sha256/ followed by 44 base64 characters; the node logs its pin in this format at startup", text)
 		}
-		pins = append(pins, sum)
+		pins = append(pins, "sha256/"+base64.StdEncoding.EncodeToString(sum))
 	}
 	cfg.InsecureSkipVerify = c.CAFile == "" // without a CA file, skip the standard verification and rely on the pin check below
 	cfg.VerifyConnection = func(s tls.ConnectionState) error { return verifyPins(s, pins) }
@@ -75,23 +74,17 @@ func (e *pinMismatchError) Error() string {
 // verifyPins returns nil in two cases:
 //   - The node's own key is pinned.
 //   - The node's certificate is valid for the server name and chains to a CA whose key is pinned.
-func verifyPins(s tls.ConnectionState, pins [][]byte) error {
+func verifyPins(s tls.ConnectionState, pins []string) error {
 	leaf := s.PeerCertificates[0]
-	if isPinned(leaf, pins) {
+	isPinned := func(c *x509.Certificate) bool { return slices.Contains(pins, PublicKeyPin(c)) }
+	if isPinned(leaf) || slices.ContainsFunc(slices.Concat(s.VerifiedChains...), isPinned) {
 		return nil
-	}
-	for _, chain := range s.VerifiedChains {
-		for _, c := range chain {
-			if isPinned(c, pins) {
-				return nil
-			}
-		}
 	}
 	if s.VerifiedChains == nil {
 		roots, intermediates := x509.NewCertPool(), x509.NewCertPool()
 		found := false
 		for _, c := range s.PeerCertificates[1:] {
-			if isPinned(c, pins) {
+			if isPinned(c) {
 				roots.AddCert(c)
 				found = true
 			}
@@ -107,16 +100,6 @@ func verifyPins(s tls.ConnectionState, pins [][]byte) error {
 		}
 	}
 	return &pinMismatchError{PublicKeyPin(leaf)}
-}
-
-func isPinned(c *x509.Certificate, pins [][]byte) bool {
-	sum := sha256.Sum256(c.RawSubjectPublicKeyInfo)
-	for _, p := range pins {
-		if bytes.Equal(p, sum[:]) {
-			return true
-		}
-	}
-	return false
 }
 
 // PublicKeyPin returns the pin of a certificate's public key, in the format of Config.Pins.
@@ -243,8 +226,8 @@ func PlainTextFirstLine(contentType string, body []byte) string {
 // returns for a plain HTTP request.
 func IsHTTPSRequiredResponse(status int, body []byte) bool {
 	text := strings.ToLower(string(body[:min(len(body), 1024)]))
-	return status == http.StatusBadRequest && strings.Contains(text, "http request") && strings.Contains(text, "to") &&
-		strings.Contains(text, "https") && !strings.HasPrefix(strings.TrimSpace(text), "{")
+	namesBothSchemes := strings.Contains(text, "http request") && strings.Contains(text, "to") && strings.Contains(text, "https")
+	return status == http.StatusBadRequest && namesBothSchemes && !strings.HasPrefix(strings.TrimSpace(text), "{")
 }
 
 // LacksPort reports whether addr is a URL without a port, which implies port 80 or 443.

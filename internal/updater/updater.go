@@ -12,6 +12,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/atomicfs"
 )
 
 // The child's file descriptors for the pipes from and to the updater.
@@ -190,10 +192,7 @@ func installNextVersion(path string) error {
 
 // syncParent flushes the directory that contains path, where the file system supports it.
 func syncParent(path string) {
-	if dir, err := os.Open(filepath.Dir(path)); err == nil {
-		_ = dir.Sync()
-		_ = dir.Close()
-	}
+	_ = atomicfs.SyncDir(filepath.Dir(path))
 }
 
 func (cfg *Config) startChild() (*child, error) {

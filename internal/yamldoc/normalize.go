@@ -5,12 +5,11 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"unicode/utf16"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/internal/jsonscan"
 )
 
 // normalize resolves aliases and merge keys in place, and sets the tag of each scalar. An alias is
@@ -111,8 +110,7 @@ func joinSurrogatePairs(text []byte) []byte {
 		if m[1] != 'u' {
 			return m
 		}
-		high, _ := strconv.ParseUint(string(m[2:6]), 16, 16) // the pattern matched four hex digits
-		low, _ := strconv.ParseUint(string(m[8:12]), 16, 16)
-		return utf8.AppendRune(nil, utf16.DecodeRune(rune(high), rune(low)))
+		character, _ := jsonscan.Unquote(fmt.Appendf(nil, `"%s"`, m)) // the pattern matched a valid pair
+		return []byte(character)
 	})
 }

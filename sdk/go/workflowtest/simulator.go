@@ -277,7 +277,8 @@ func (si *Simulator) RunEvents(limit int) (n int) {
 func (si *Simulator) advance(r *simulatedRun) {
 	row := r.runRow
 	due := row.WakeAt > 0 && row.WakeAt <= si.Now()
-	if len(row.Inbox) == 0 && !due && (row.StartedAt != 0 || row.State != job.RunRunning) {
+	isNew := row.StartedAt == 0 && row.State == job.RunRunning
+	if len(row.Inbox) == 0 && !due && !isNew {
 		return
 	}
 	si.transitionCount++

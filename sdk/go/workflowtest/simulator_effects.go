@@ -302,7 +302,7 @@ func (r *simulatedRun) Run(id job.ID) (*model.Run, workflow.Env) {
 func (r *simulatedRun) EachItem(step string, state job.RunStepState, f func(*model.RunItem) bool) {
 	items := r.itemsByStep[step]
 	for _, n := range slices.Sorted(maps.Keys(items)) {
-		if n > 0 && (state == 0 || items[n].State == state) && !f(items[n]) {
+		if selected := n > 0 && (state == 0 || items[n].State == state); selected && !f(items[n]) {
 			return
 		}
 	}

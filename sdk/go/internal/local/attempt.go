@@ -83,7 +83,7 @@ func (r *Runner) startRunnableAttempts(ctx context.Context) error {
 // are reported in order.
 func (r *Runner) nextRunnable(s *schedule, now job.Time) *tickEntry {
 	for _, e := range s.unfinishedTicks {
-		if r.cancelByRunningTick[e] == nil && e.NotBefore <= now && (!r.diskQuotaExceeded() || e == s.unackedTicks[0]) {
+		if isDue := r.cancelByRunningTick[e] == nil && e.NotBefore <= now; isDue && (!r.diskQuotaExceeded() || e == s.unackedTicks[0]) {
 			return e
 		}
 		if s.Row.Overlap != job.OverlapAllow {

@@ -108,7 +108,9 @@ func (r *Runner) updateSchedule(s *schedule, row *model.Schedule, rule *cron.Rul
 		return err
 	}
 	s.storedSchedule, s.cronRule, s.ackedRevision = next, rule, 0
-	if n := len(s.unfinishedTicks); row.Paused && row.Overlap == job.OverlapQueueOne && n > 1 && s.unfinishedTicks[n-1].lastAttempt() == nil {
+	n := len(s.unfinishedTicks)
+	hasQueuedTick := row.Overlap == job.OverlapQueueOne && n > 1 && s.unfinishedTicks[n-1].lastAttempt() == nil
+	if row.Paused && hasQueuedTick {
 		r.finishWithoutRunning(s.unfinishedTicks[n-1], job.TickPaused, "the schedule was paused while the tick was queued")
 	}
 	return nil
