@@ -1,8 +1,9 @@
-// The messages between the parts of an agent. ARCHITECTURE.md describes the parts:
+// The messages between the parts of an agent:
 //
 //	application thread ◀──▶ core thread ◀──▶ worker processes
 //	(function handlers)     (connection)     (module handlers)
 //
+// The core thread runs no user code. It owns the connection, the leases and the worker pool.
 // A host is a thread that runs handlers: the application's thread, or the main thread of a worker.
 
 import type { MessagePort } from "node:worker_threads";
