@@ -67,7 +67,7 @@ func TestOneNamespaceCannotExhaustTheNode(t *testing.T) {
 		mustSend(http.MethodPost, "/v1/jobs", `{"type":"none","queue":"new"}`)
 		mustSend(http.MethodDelete, "/v1/schedules/s0?namespace=greedy", "")
 
-		// Explicit quotas replace the default shares.
+		// Raising a quota takes effect immediately.
 		succeeds(n.Client.SetNamespaceQuotas(ctx, "greedy", api.QuotaLimits{ResidentBytes: 24 << 20, Streams: 40}))(t)
 		mustSend(http.MethodPut, "/v1/schedules/more?namespace=greedy", large)
 		mustSend(http.MethodPut, "/v1/schedules/even-more?namespace=greedy", large)

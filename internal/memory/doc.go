@@ -6,9 +6,8 @@
 //
 //  1. Fixed caps bound one request: its body (httpapi/internal/rest), and its payloads and number of
 //     items (api/job). They also bound the number of connections (package connlimit), of streams and
-//     of lists being built, and the size of each cache and queue.
-//     server/memory.go derives those from the [Budget]. A full cache evicts, and a
-//     full queue makes its producer wait.
+//     of lists being built, and the size of each cache and queue. server/memory.go derives those
+//     from the [Budget]. A full cache evicts, and a full queue makes its producer wait.
 //  2. One [Semaphore], a quarter of the budget, bounds all requests together. Each holds a [Charge] for
 //     the bytes that it has in memory: its body as it arrives, and then its response until the client
 //     has read it. Calls to agents are charged in the same way. An idle stream or agent holds nothing. A
