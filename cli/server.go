@@ -7,14 +7,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
 	"github.com/orrery-io/orrery/cli/internal/config"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/internal/memory"
-	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/server"
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 )
 
 const (
@@ -158,7 +158,7 @@ func (a *app) loadConfig(cmd *cobra.Command, file *string, excluded ...string) e
 		*file = a.getenv(config.EnvVarForFlag("config"))
 	}
 	err := config.FillUnsetFlags(cmd.Flags(), config.Sources{
-		YAMLPath: *file, Getenv: a.getenv, SuggestName: textutil.ClosestMatch,
+		YAMLPath: *file, Getenv: a.getenv,
 		ExcludedFlags: append(excluded, "help", "config", "json"),
 	})
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {

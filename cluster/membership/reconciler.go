@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 const (
@@ -122,7 +123,7 @@ func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 		return "it has stopped responding"
 	case s.LastReport.SnapshotProgress != nil:
 		p := s.LastReport.SnapshotProgress
-		return fmt.Sprintf("it has received %s of a %s snapshot", obs.FormatBytes(p.Bytes), obs.FormatBytes(p.Size))
+		return fmt.Sprintf("it has received %s of a %s snapshot", textutil.FormatBytes(p.Bytes), textutil.FormatBytes(p.Size))
 	case s.LastReport.Stopping:
 		return "it is shutting down"
 	case s.LastReport.DiskProblem != "":

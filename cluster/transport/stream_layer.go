@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/orrery-io/orrery/internal/ctxutil"
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/textutil"
 )
 
 // dialTargetFormat encodes the node ID, its address and the size of the snapshot to send, which is
@@ -144,7 +144,7 @@ func (c *inboundConn) readSnapshot(b []byte) (int, error) {
 	}
 	_ = c.Close() // or Raft would keep reading after the error
 	if got < c.snapshotBytes {
-		err = fmt.Errorf("the snapshot transfer stalled after %s of %s: %w", obs.FormatBytes(got), obs.FormatBytes(c.snapshotBytes), err)
+		err = fmt.Errorf("the snapshot transfer stalled after %s of %s: %w", textutil.FormatBytes(got), textutil.FormatBytes(c.snapshotBytes), err)
 	}
 	return n, err
 }

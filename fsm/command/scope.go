@@ -6,7 +6,6 @@ import (
 
 	"github.com/tinylib/msgp/msgp"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -37,9 +36,7 @@ func (it *Item) inheritedScope() (s Scope) {
 	if it != nil {
 		s = Scope{Namespace: it.Namespace, Actor: it.Actor, Credential: it.Credential}
 	}
-	if s.Namespace == job.DefaultNamespace {
-		s.Namespace = ""
-	}
+	s.Namespace = model.StoredNamespace(s.Namespace)
 	return s
 }
 

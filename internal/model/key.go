@@ -85,9 +85,13 @@ func (q *Queue) Key() Key { return KeyOf(q.Namespace, q.Name) }
 func (s *Subject) Key() Key { return s.KeyFor(s.Name) }
 
 // KeyFor returns the key of a name in the subject's namespace.
-func (s *Subject) KeyFor(name string) Key {
-	if s.Namespace == job.DefaultNamespace {
-		return KeyOf("", name)
+func (s *Subject) KeyFor(name string) Key { return KeyOf(StoredNamespace(s.Namespace), name) }
+
+// StoredNamespace returns the form of a namespace's name that rows and commands use. It is empty for
+// the default namespace.
+func StoredNamespace(name string) string {
+	if name == job.DefaultNamespace {
+		return ""
 	}
-	return KeyOf(s.Namespace, name)
+	return name
 }

@@ -4,11 +4,6 @@ import "github.com/orrery-io/orrery/api/job"
 
 //go:generate go run ../../internal/apigen
 
-// ToPublicSlice converts rows to their public type. A nil slice stays nil.
-func ToPublicSlice[Row interface{ Public() *Public }, Public any](rows []Row) []*Public {
-	return convertSlice(rows, func(row *Row) *Public { return (*row).Public() })
-}
-
 // ToPublicEvents converts events to their public type. A nil slice stays nil.
 func ToPublicEvents(events []Event) []job.Event { return convertSlice(events, (*Event).publicValue) }
 

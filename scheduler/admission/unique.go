@@ -102,8 +102,8 @@ func valueAtPointer(raw []byte, pointer string) (value []byte, ok bool) {
 		}
 		switch in[0] {
 		case '{':
-			for key, x := range jsonscan.Members(in) {
-				if k, err := jsonscan.Unquote(key); err == nil && k == name {
+			for key, x := range jsonscan.Fields(in) {
+				if key == name {
 					value, ok = x, true
 				}
 			}

@@ -34,7 +34,9 @@ type observation struct {
 	redriveSeenAt job.Time
 }
 
-func queueKey(p *model.AlertProblem) model.Key { return model.KeyOf(storedNamespace(p), p.Queue) }
+func queueKey(p *model.AlertProblem) model.Key {
+	return model.KeyOf(model.StoredNamespace(p.Namespace), p.Queue)
+}
 
 // observation returns the observation of p, and keeps it for the next check.
 func (r *recoveryCheck) observation(p *model.AlertProblem) *observation {
@@ -78,7 +80,7 @@ func (r *recoveryCheck) followRedrivenJobs(ctx context.Context, p *model.AlertPr
 		return
 	}
 	for _, state := range []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running} {
-		filter := model.JobFilter{Namespace: storedNamespace(p), Queues: []string{p.Queue}, Types: []string{p.Type}, States: []job.State{state}}
+		filter := model.JobFilter{Namespace: model.StoredNamespace(p.Namespace), Queues: []string{p.Queue}, Types: []string{p.Type}, States: []job.State{state}}
 		page, err := r.machine.Query().ListJobs(ctx, filter, 0, maxFollowedJobs, redriveSearchTimeout)
 		if err != nil {
 			return
@@ -205,7 +207,7 @@ func (r *recoveryCheck) waitingJobsEndReason(ctx context.Context, p *model.Alert
 // serves reports whether an agent accepts jobs of p's queue and type. Unlike the health check, it has no grace period.
 func serves(a *model.Agent, p *model.AlertProblem) bool {
 	available := a.Status == job.AgentReady && a.Cordoned == nil
-	return available && a.Namespace == storedNamespace(p) && a.Serves(p.Queue, p.Type)
+	return available && a.Namespace == model.StoredNamespace(p.Namespace) && a.Serves(p.Queue, p.Type)
 }
 
 func anyMatches(agents []*model.Agent, requires string, work *budget.Budget) bool {

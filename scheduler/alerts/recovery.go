@@ -25,16 +25,9 @@ type recoveryCheck struct {
 	previous, observed map[string]*observation
 }
 
-func storedNamespace(p *model.AlertProblem) string {
-	if p.Namespace == job.DefaultNamespace {
-		return ""
-	}
-	return p.Namespace
-}
-
 // schedule returns the schedule that p names, or nil.
 func (r *recoveryCheck) schedule(p *model.AlertProblem) *model.Schedule {
-	s, _ := r.machine.Schedule(model.KeyOf(storedNamespace(p), p.Schedule))
+	s, _ := r.machine.Schedule(model.KeyOf(model.StoredNamespace(p.Namespace), p.Schedule))
 	return s
 }
 
@@ -99,7 +92,7 @@ func reasonUnless(recovered bool, reason string) string {
 // absence from the report is not evidence, because deletions and changed settings have the same effect.
 func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) string {
 	switch {
-	case !r.machine.HasNamespace(storedNamespace(p)):
+	case !r.machine.HasNamespace(model.StoredNamespace(p.Namespace)):
 		return "the namespace was deleted"
 	case p.ID == uncheckedID(p):
 		return ""
@@ -120,10 +113,10 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 	case api.ConditionDeliveryFailing:
 		return r.deliveryEndReason(p)
 	case api.ConditionQueuePaused:
-		q, err := r.machine.Queue(model.KeyOf(storedNamespace(p), p.Queue))
+		q, err := r.machine.Queue(model.KeyOf(model.StoredNamespace(p.Namespace), p.Queue))
 		return reasonUnless(err == nil && !q.Paused, "the queue has no pending jobs")
 	case api.ConditionTypePaused:
-		t := r.machine.Type(model.KeyOf(storedNamespace(p), p.Type))
+		t := r.machine.Type(model.KeyOf(model.StoredNamespace(p.Namespace), p.Type))
 		return reasonUnless(t != nil && !t.Paused, "no pending jobs are blocked by the pause")
 	case api.ConditionApprovalsPending:
 		if run, err := r.machine.WorkflowRun(ctx, p.Run); err == nil {
@@ -209,7 +202,7 @@ func (r *recoveryCheck) nodeEndReason(p *model.AlertProblem) string {
 // alert returns the alert that p is about, if p is its delivery_failing condition with the given ID suffix.
 func (r *recoveryCheck) alert(p *model.AlertProblem, suffix string) *model.Alert {
 	for _, a := range r.machine.Alerts() {
-		if a.Namespace == storedNamespace(p) && p.ID == problemID(health.DeliveryConditionID(a)+suffix) {
+		if a.Namespace == model.StoredNamespace(p.Namespace) && p.ID == problemID(health.DeliveryConditionID(a)+suffix) {
 			return a
 		}
 	}
@@ -243,7 +236,7 @@ func (r *recoveryCheck) agentsEndReason(p *model.AlertProblem) string {
 		return "an agent is still offline"
 	}
 	for _, id := range p.OfflineAgents {
-		if a, err := r.machine.Agent(model.KeyOf(storedNamespace(p), id)); err != nil || a.ConnectedAt < p.Since {
+		if a, err := r.machine.Agent(model.KeyOf(model.StoredNamespace(p.Namespace), id)); err != nil || a.ConnectedAt < p.Since {
 			return "an agent was deleted or has not reconnected"
 		}
 	}
@@ -252,7 +245,7 @@ func (r *recoveryCheck) agentsEndReason(p *model.AlertProblem) string {
 
 func (r *recoveryCheck) hasOfflineAgent(p *model.AlertProblem) bool {
 	return slices.ContainsFunc(r.machine.Agents(), func(a *model.Agent) bool {
-		return a.Namespace == storedNamespace(p) && a.Unreachable() && a.DisconnectedAt >= p.Since
+		return a.Namespace == model.StoredNamespace(p.Namespace) && a.Unreachable() && a.DisconnectedAt >= p.Since
 	})
 }
 

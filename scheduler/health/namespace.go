@@ -123,10 +123,7 @@ func (c *Checker) listNamespaces(all *findings) (list []*namespace) {
 	schedules := groupBy(m.Schedules(), func(s *model.Schedule) string { return s.Namespace })
 	alerts := groupBy(m.Alerts(), func(a *model.Alert) string { return a.Namespace })
 	for _, info := range m.Namespaces() {
-		stored := info.Name
-		if stored == job.DefaultNamespace {
-			stored = ""
-		}
+		stored := model.StoredNamespace(info.Name)
 		list = append(list, &namespace{
 			findings: findings{now: all.now, settings: all.settings}, name: info.Name, storedName: stored,
 			jobCounts: info.Jobs, queues: queues[stored], agents: agents[stored], schedules: schedules[stored], alerts: alerts[stored],

@@ -132,12 +132,6 @@ func (r *relay) deliver(ctx context.Context, batch []*message) {
 
 func (r *relay) backOff(ctx context.Context) {
 	r.backoff = min(max(2*r.backoff, minBackoff), maxBackoff)
-	sleep(ctx, r.backoff-rand.N(r.backoff/2))
+	ctxutil.Sleep(ctx, r.backoff-rand.N(r.backoff/2))
 }
 
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}

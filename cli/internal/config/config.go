@@ -18,9 +18,6 @@ type Sources struct {
 	Getenv func(string) string
 	// ExcludedFlags lists the flags that can be set only on the command line.
 	ExcludedFlags []string
-	// SuggestName returns the known name that is closest to a misspelled name, or "" if none is
-	// close. It may be nil.
-	SuggestName func(name string, known []string) string
 }
 
 // EnvVarForFlag returns the name of the environment variable for a flag.
@@ -43,7 +40,7 @@ func FillUnsetFlags(flags *pflag.FlagSet, src Sources) error {
 	var file map[string]fileSetting
 	if src.YAMLPath != "" {
 		var err error
-		if file, err = readSettingsFile(src.YAMLPath, names, src.SuggestName); err != nil {
+		if file, err = readSettingsFile(src.YAMLPath, names); err != nil {
 			return err
 		}
 	}

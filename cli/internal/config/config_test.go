@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/cli/internal/config"
-	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/spf13/pflag"
+
+	"github.com/orrery-io/orrery/cli/internal/config"
 )
 
 type flagValues struct {
@@ -42,7 +42,7 @@ func parseAndFillFlags(t *testing.T, args []string, env map[string]string, file 
 	if err := f.Parse(args); err != nil {
 		t.Fatal(err)
 	}
-	src := config.Sources{Getenv: func(k string) string { return env[k] }, ExcludedFlags: []string{"help"}, SuggestName: textutil.ClosestMatch}
+	src := config.Sources{Getenv: func(k string) string { return env[k] }, ExcludedFlags: []string{"help"}}
 	if file != "" {
 		src.YAMLPath = filepath.Join(t.TempDir(), "orrery.yaml")
 		if err := os.WriteFile(src.YAMLPath, []byte(file), 0o600); err != nil {
@@ -139,6 +139,6 @@ func FuzzFill(f *testing.F) {
 			t.Fatal(err)
 		}
 		set, _ := newTestFlags()
-		_ = config.FillUnsetFlags(set, config.Sources{YAMLPath: path, SuggestName: textutil.ClosestMatch})
+		_ = config.FillUnsetFlags(set, config.Sources{YAMLPath: path})
 	})
 }

@@ -51,7 +51,7 @@ func (s fileSetting) applyToFlag(flags *pflag.FlagSet, f *pflag.Flag) error {
 
 // readSettingsFile parses a configuration file. The file must be a single YAML document that maps
 // setting names to scalars, or to lists or mappings of scalars.
-func readSettingsFile(path string, names []string, nearest func(string, []string) string) (map[string]fileSetting, error) {
+func readSettingsFile(path string, names []string) (map[string]fileSetting, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("read the configuration file: %w", err)
@@ -83,7 +83,7 @@ func readSettingsFile(path string, names []string, nearest func(string, []string
 	all := map[string]fileSetting{}
 	for i := 0; i+1 < len(top.Content); i += 2 {
 		key, value := top.Content[i], top.Content[i+1]
-		if err := addSetting(all, key, value, names, nearest); err != nil {
+		if err := addSetting(all, key, value, names); err != nil {
 			return nil, fmt.Errorf("%s:%d: %w", path, key.Line, err)
 		}
 	}
@@ -91,14 +91,10 @@ func readSettingsFile(path string, names []string, nearest func(string, []string
 }
 
 // addSetting validates one key-value pair and adds it to the given map of settings.
-func addSetting(all map[string]fileSetting, key, value *yaml.Node, names []string, nearest func(string, []string) string) error {
+func addSetting(all map[string]fileSetting, key, value *yaml.Node, names []string) error {
 	name := key.Value
 	if !slices.Contains(names, name) {
-		suggestion := ""
-		if nearest != nil {
-			suggestion = nearest(name, names)
-		}
-		if suggestion != "" {
+		if suggestion := textutil.ClosestMatch(name, names); suggestion != "" {
 			return fmt.Errorf("unknown setting %q; did you mean %s?", textutil.TruncateRunes(name, 40), suggestion)
 		}
 		return fmt.Errorf("unknown setting %q; valid settings are %s", textutil.TruncateRunes(name, 40), strings.Join(names, ", "))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -168,12 +169,8 @@ func isTransient(err error) bool {
 
 // sleepBackoff sleeps before a retry, with exponential backoff from 1 to 16 seconds.
 func sleepBackoff(ctx context.Context, attempt int) error {
-	select {
-	case <-time.After(time.Second << min(attempt, 4)):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	ctxutil.Sleep(ctx, time.Second<<min(attempt, 4))
+	return context.Cause(ctx)
 }
 
 // hasKind reports whether err is a handler's error of the given kind.

@@ -115,8 +115,7 @@ func (h *Handler) decodeLabelPatch(x *rest.Exchange) (agentCommand, error) {
 			d.AddWrongTypeError(at, "an object", value)
 			return
 		}
-		for key, value := range jsonscan.Members(value) {
-			name, _ := jsonscan.Unquote(key)
+		for name, value := range jsonscan.Fields(value) {
 			if string(value) == "null" {
 				c.RemoveKeys = append(c.RemoveKeys, name)
 			} else {

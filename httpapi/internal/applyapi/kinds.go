@@ -70,14 +70,6 @@ type ref struct {
 
 var defaultNamespace = ref{kind: kindNamespace, name: job.DefaultNamespace}
 
-// storedNamespace returns the form of a namespace's name that rows and commands use.
-func storedNamespace(name string) string {
-	if name == job.DefaultNamespace {
-		return ""
-	}
-	return name
-}
-
 func (r ref) key() model.Key { return model.KeyOf(r.namespace, r.name) }
 
 func (r ref) compare(other ref) int {

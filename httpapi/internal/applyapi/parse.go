@@ -9,10 +9,12 @@ import (
 	"strconv"
 	"strings"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/textutil"
-	"go.yaml.in/yaml/v3"
 )
 
 // document is the definition of one resource in a file.
@@ -160,7 +162,7 @@ func (d *document) readHeader(defaultKind, namespace string) (at, problem string
 	case d.name == "":
 		return "", "name is required"
 	case d.kind.isNamespaced():
-		d.namespace = storedNamespace(cmp.Or(header["namespace"], namespace))
+		d.namespace = model.StoredNamespace(cmp.Or(header["namespace"], namespace))
 	}
 	if v := field(d.fields, "paused"); v != nil && v.Value != "false" { // the API would ignore it as a read-only field
 		return "paused", "a file cannot pause or resume a resource; remove the field paused, and use a command such as `orrery schedule pause`"

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -136,7 +137,7 @@ func (t *Target) references(ctx context.Context, r ref) (list []ref, _ error) {
 	case kindIdentity:
 		if x := m.Identity(r.name); x != nil {
 			for i := range x.Roles {
-				list = append(list, ref{kindNamespace, "", storedNamespace(x.Roles[i].Namespace)})
+				list = append(list, ref{kindNamespace, "", model.StoredNamespace(x.Roles[i].Namespace)})
 			}
 		}
 	case kindSchedule:

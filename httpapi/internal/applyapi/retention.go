@@ -65,7 +65,7 @@ func retentionLevels(m *fsm.Machine, jobs *record.JobTypeCounts, state job.State
 // retention than both before and after. The leader could delete them during that time.
 func (p *plan) checkRetentionOrder() {
 	for _, n := range p.cluster.Machine.Namespaces() {
-		namespace := storedNamespace(n.Name)
+		namespace := model.StoredNamespace(n.Name)
 		if !slices.ContainsFunc(p.changes, func(c *change) bool {
 			if c.kind == kindQueue || c.kind == kindType {
 				return c.namespace == namespace

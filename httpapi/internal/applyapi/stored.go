@@ -19,7 +19,7 @@ func storedRefs(m *fsm.Machine) []ref {
 	list := []ref{{kind: kindSettings}}
 	for _, n := range m.Namespaces() {
 		list = append(list, ref{kindNamespace, "", n.Name})
-		for _, x := range m.Channels(storedNamespace(n.Name)) {
+		for _, x := range m.Channels(model.StoredNamespace(n.Name)) {
 			list = append(list, ref{kindChannel, x.Namespace, x.Name})
 		}
 	}
@@ -158,7 +158,7 @@ func settingOverrides(row *model.SettingsRow) map[string]string {
 }
 
 func namespaceDefinition(m *fsm.Machine, name string) *containerDefinition {
-	quotas := m.Quotas(storedNamespace(name))
+	quotas := m.Quotas(model.StoredNamespace(name))
 	d := &containerDefinition{Quotas: api.QuotaLimits(quotas)}
 	if name == job.DefaultNamespace {
 		return d

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -52,7 +51,7 @@ func (h *Handler) getHealth(x *rest.Exchange) (*api.HealthReport, error) {
 		report = h.Check(x.Context())
 	}
 	// A node that cannot check namespaces may also be missing the newest ones.
-	if storedName(only) != "" && report.Checked(api.ConditionAgentsOffline, only) && !h.Machine.HasNamespace(only) {
+	if model.StoredNamespace(only) != "" && report.Checked(api.ConditionAgentsOffline, only) && !h.Machine.HasNamespace(only) {
 		return nil, fsm.ErrNoNamespace(textutil.Excerpt(only))
 	}
 	return h.filter(&report, p, only), nil
@@ -126,7 +125,7 @@ func redact(c *api.Condition) api.Condition {
 
 // target returns the resource that a client must be able to view in order to see a condition.
 func (h *Handler) target(c *api.Condition) access.Target {
-	namespace := storedName(c.Namespace)
+	namespace := model.StoredNamespace(c.Namespace)
 	if c.Schedule == "" {
 		return access.Target{Namespace: namespace, Queue: c.Queue, Type: c.Type, Workflow: c.Workflow}
 	}
@@ -135,11 +134,4 @@ func (h *Handler) target(c *api.Condition) access.Target {
 		return access.Target{Namespace: namespace}
 	}
 	return h.ScheduleTarget(namespace, &s.ScheduleSpec)
-}
-
-func storedName(namespace string) string {
-	if namespace == job.DefaultNamespace {
-		return ""
-	}
-	return namespace
 }

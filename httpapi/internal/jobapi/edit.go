@@ -74,8 +74,7 @@ func DecodeJobPatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.JobCha
 	if len(d.FieldErrors) > errorsBefore {
 		return c
 	}
-	for key, value := range jsonscan.Members(jsonscan.Trim(raw)) {
-		name, _ := jsonscan.Unquote(key)
+	for name, value := range jsonscan.Fields(jsonscan.Trim(raw)) {
 		switch {
 		case !rest.IsNull(value):
 		case name == "run_at" || name == "delay":

@@ -136,8 +136,7 @@ func filterObjectToQuery(d *rest.Decoder, p rest.FieldPath, raw []byte) *rest.Qu
 	values := url.Values{}
 	known := append(jobFilterParamNames(), "metadata")
 	parent := p.String()
-	for key, value := range jsonscan.Members(raw) {
-		name, _ := jsonscan.Unquote(key)
+	for name, value := range jsonscan.Fields(raw) {
 		at := rest.FieldAt(parent, name)
 		switch {
 		case !rest.MatchesNameOrWildcard(known, name):

@@ -38,9 +38,7 @@ func (h *Handler) quotaRoutes() []rest.Route {
 
 // selectNamespace makes the request apply to the namespace in its URL path.
 func selectNamespace(x *rest.Exchange) {
-	if x.Namespace = x.Name; x.Name == job.DefaultNamespace {
-		x.Namespace = ""
-	}
+	x.Namespace = model.StoredNamespace(x.Name)
 }
 
 func (h *Handler) setQuotas(x *rest.Exchange, body rest.Body[api.QuotaLimits]) (*api.NamespaceQuotas, error) {

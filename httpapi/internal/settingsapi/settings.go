@@ -131,8 +131,8 @@ func decodeSettingsPatch(c *command.SetSettings, patch []byte) error {
 	if err := d.Err(); err != nil {
 		return err
 	}
-	for key, value := range jsonscan.Members(jsonscan.Trim(patch)) {
-		if name, err := jsonscan.Unquote(key); err == nil && rest.IsNull(value) && slices.Contains(names, name) {
+	for name, value := range jsonscan.Fields(jsonscan.Trim(patch)) {
+		if rest.IsNull(value) && slices.Contains(names, name) {
 			c.ResetNames = append(c.ResetNames, name)
 		}
 	}
