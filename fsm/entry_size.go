@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"context"
+	"math"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -18,8 +19,9 @@ const (
 	// MaxRelatedBytes caps the rows that commands change as a side effect: dependencies, duplicates
 	// that are replaced, and runs.
 	MaxRelatedBytes = 32 << 20
-	// minRelatedJobBytes is the least that a related job counts, which caps their number too.
-	minRelatedJobBytes = MaxRelatedBytes / (2 * job.MaxBatchJobs)
+	// maxSharedRowsPerCommand caps the dependencies, batches and runs of a bulk command's jobs, because
+	// loading a dependency may require decompressing a segment.
+	maxSharedRowsPerCommand = 10 * job.MaxDependencies
 	// largeRowBytes is the row size up to which the cap on an entry's commands is sufficient.
 	largeRowBytes = 64 << 10
 )
@@ -32,7 +34,7 @@ func (m *Machine) ItemsFittingInEntry(items []command.Item, limit int) (n, bytes
 	t := m.liveStore.Tables
 	hasLargeRows := max(t.Jobs.Stats.LargestRowBytes(), t.Runs.Stats.LargestRowBytes(), t.Batches.Stats.LargestRowBytes()) > largeRowBytes
 	r := rowTotals{tables: t}
-	return r.fit(len(items), limit, func(i int) {
+	return r.fit(len(items), limit, math.MaxInt, func(i int) {
 		r.own += copiedBytes(t, &items[i])
 		if hasLargeRows {
 			r.addItem(&items[i])
@@ -46,7 +48,7 @@ func (m *Machine) JobsFittingInCommand(ids []job.ID, growth, limit int) int {
 	m.liveStore.SwapMu.RLock()
 	defer m.liveStore.SwapMu.RUnlock()
 	r := rowTotals{tables: m.liveStore.Tables}
-	n, _ := r.fit(len(ids), limit, func(i int) {
+	n, _ := r.fit(len(ids), limit, maxSharedRowsPerCommand, func(i int) {
 		r.own += growth
 		r.addJob(ids[i])
 	})
@@ -74,10 +76,10 @@ type rowTotals struct {
 
 // fit calls add for 0 to count-1 until a cap is exceeded. It returns the number and size of those
 // that fit.
-func (r *rowTotals) fit(count, limit int, add func(int)) (n, bytes int) {
+func (r *rowTotals) fit(count, maxOwnBytes, maxShared int, add func(int)) (n, bytes int) {
 	for ; n < count; n++ {
 		add(n)
-		if n > 0 && (r.own > limit || r.related > MaxRelatedBytes) {
+		if full := r.own > maxOwnBytes || r.related > MaxRelatedBytes || len(r.shared) > maxShared; full && n > 0 {
 			break
 		}
 		bytes = r.own + r.related
@@ -145,7 +147,7 @@ func (r *rowTotals) addRun(id job.ID) {
 func (r *rowTotals) addRelatedJobs(ids ...job.ID) {
 	for _, id := range ids {
 		if r.needsCounting(id) {
-			r.related += max(r.tables.Jobs.JobBytesWithoutLoading(id), minRelatedJobBytes)
+			r.related += r.tables.Jobs.JobBytesWithoutLoading(id)
 		}
 	}
 }

@@ -128,7 +128,7 @@ func TestRedriveWithLargeNewPayloadSplitsCommands(t *testing.T) {
 func TestRedriveWithManyDependenciesSplitsCommands(t *testing.T) {
 	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
-		const n = 21
+		const n = 11
 		failed := a.createDeadLetter()
 		var dependents []string
 		for last := failed; len(dependents) < n; {
