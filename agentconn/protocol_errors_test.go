@@ -87,7 +87,7 @@ func TestProtocolViolationsCloseSession(t *testing.T) {
 		status websocket.StatusCode
 	}{
 		{"ack_first", wire.JSON, true, false, frame(wire.JSON, ack), "hello_expected", "not ack", websocket.StatusPolicyViolation},
-		{"garbage_first", wire.JSON, true, false, []byte("GET / HTTP/1.1"), "malformed_frame", "array", websocket.StatusInvalidFramePayloadData},
+		{"garbage_first", wire.JSON, true, false, []byte("GET / HTTP/1.1"), "malformed_frame", "invalid character", websocket.StatusInvalidFramePayloadData},
 		{"garbage_first", wire.Msgpack, true, true, []byte("GET / HTTP/1.1"), "malformed_frame", "13 trailing bytes", websocket.StatusInvalidFramePayloadData},
 		{"garbage", wire.JSON, false, false, []byte(`[{"ack":{"job":true}}]`), "malformed_frame", "message 0", websocket.StatusInvalidFramePayloadData},
 		{"garbage", wire.Msgpack, false, true, []byte("\x91\x81\xa3ack\xc1"), "malformed_frame", "0xc1", websocket.StatusInvalidFramePayloadData},
