@@ -17,7 +17,7 @@ type RolloutTargets struct {
 type RolloutTarget struct {
 	// Agent is the agent's ID.
 	Agent string `json:"agent"`
-	// pending, waiting (for the agent to connect) or running; afterward succeeded, failed, unreachable,
+	// State is one of pending, waiting (for the agent to connect) or running; afterward succeeded, failed, unreachable,
 	// skipped or unknown.
 	State TargetState `json:"state"`
 	// Batch is the batch in which the target last started or, if it is pending, is expected to start. Batches
@@ -29,7 +29,7 @@ type RolloutTarget struct {
 	Run job.ID `json:"run,omitempty"`
 	// Error is why the target has not succeeded.
 	Error *job.RunError `json:"error,omitempty"`
-	// running, restored or failed. Absent unless a rollback has reached the target and had something to undo.
+	// Rollback is one of running, restored or failed. Absent unless a rollback has reached the target and had something to undo.
 	Rollback RollbackState `json:"rollback,omitempty"`
 	// RollbackError is why the target could not be restored.
 	RollbackError *job.RunError `json:"rollback_error,omitempty"`

@@ -52,7 +52,7 @@ type Hub interface {
 	outputapi.Hub
 }
 
-// Config configures an API. Machine, Node, Cluster, Scheduler and Hub are required.
+// Config configures an API. Machine, Node, Cluster, Scheduler, Hub and Caller are required.
 type Config struct {
 	Machine   *fsm.Machine
 	Node      Node
@@ -64,7 +64,7 @@ type Config struct {
 	Admitter *admission.Admitter
 	// WorkflowDefinitions caches parsed workflows. If it is nil, New creates a cache.
 	WorkflowDefinitions *runs.DefinitionCache
-	// Caller sends calls to agents. If it is nil, calls are rejected.
+	// Caller sends calls to agents.
 	Caller Caller
 	// Cluster administers the cluster.
 	Cluster Cluster

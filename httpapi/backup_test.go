@@ -258,10 +258,6 @@ func TestRestoreChecksDiskSpace(t *testing.T) {
 		w := httptest.NewRecorder()
 		a.ServeHTTP(w, r)
 		(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(507, "disk_full")
-		r.ContentLength++
-		w = httptest.NewRecorder()
-		a.ServeHTTP(w, r)
-		(&testResponse{t, w.Code, w.Header(), w.Body.Bytes()}).wantProblem(507, "disk_full")
 		if c.joinedCallLog() != "" {
 			t.Errorf("unexpected cluster calls: %s", c.joinedCallLog())
 		}

@@ -3,7 +3,9 @@
 package job
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -68,18 +70,9 @@ func (a *Agent) AllLabels() Labels {
 	if len(a.ServerLabels) == 0 {
 		return a.Labels
 	}
-	all := make(Labels, 0, len(a.Labels)+len(a.ServerLabels))
-	own := a.Labels
-	for _, l := range a.ServerLabels {
-		for len(own) > 0 && own[0].Key < l.Key {
-			all, own = append(all, own[0]), own[1:]
-		}
-		if len(own) > 0 && own[0].Key == l.Key {
-			own = own[1:]
-		}
-		all = append(all, l)
-	}
-	return append(all, own...)
+	all := slices.Concat(a.ServerLabels, a.Labels) // of two equal keys, the first is kept
+	slices.SortStableFunc(all, func(x, y Label) int { return cmp.Compare(x.Key, y.Key) })
+	return slices.CompactFunc(all, func(x, y Label) bool { return x.Key == y.Key })
 }
 
 // Label returns the value for key in AllLabels and reports whether the key exists.
@@ -195,7 +188,7 @@ type AlertProblem struct {
 type AlertDelivery struct {
 	// ID is the ID of the message, which is the same in every attempt.
 	ID string `json:"id"`
-	// State is a pending delivery is retried until it succeeds. It is dropped if the alert no longer covers
+	// A pending delivery is retried until it succeeds. It is dropped if the alert no longer covers
 	// any of its problems.
 	State string `json:"state" enum:"pending,delivered,dropped"`
 	// Title is the title of the message. Absent if you may not view the message's problems.
@@ -1304,7 +1297,8 @@ func (t *Twin) Difference() JSON {
 		return t.Desired.State
 	}
 	difference := t.Reported.State.Difference(t.Desired.State)
-	if difference == nil && (t.Error != "" || t.ObservedVersion != 0 && t.ObservedVersion != t.Desired.Version) {
+	isBehind := t.ObservedVersion != 0 && t.ObservedVersion != t.Desired.Version
+	if difference == nil && (t.Error != "" || isBehind) {
 		return t.Desired.State
 	}
 	return difference

@@ -117,11 +117,9 @@ func (s RunStepState) Unsuccessful() bool { return s >= StepFailed }
 type StepRef struct {
 	// Run is the run's ID.
 	Run ID `json:"run" msg:"r"`
-	// Step is the loop step's ID.
+	// Step is the step's ID.
 	Step string `json:"step" msg:"s"`
-	// Item is the item's number, starting at 1.
-	//
-	// It is zero if the reference is to a whole step.
+	// Item is the loop item's number, starting at 1. Omitted if the step is not a loop.
 	Item int64 `json:"item,omitempty" msg:"i,omitempty"`
 }
 

@@ -53,8 +53,9 @@ func writeFieldDocs(b *bytes.Buffer, pkg string, spec *ast.TypeSpec) {
 		if f.Doc == nil || f.Tag == nil || f.Names == nil {
 			continue
 		}
-		name, _, _ := strings.Cut(reflect.StructTag(strings.Trim(f.Tag.Value, "`")).Get("json"), ",")
-		if name != "" && name != "-" {
+		tag := reflect.StructTag(strings.Trim(f.Tag.Value, "`"))
+		name, _, _ := strings.Cut(tag.Get("json"), ",")
+		if name != "" && name != "-" && tag.Get("doc") == "" { // api.Submission has doc tags, which the CLI reads
 			fmt.Fprintf(b, "\"%s.%s.%s\": %q,\n\n", pkg, spec.Name, name, describe(f.Names[0].Name, f.Doc.Text()))
 		}
 	}

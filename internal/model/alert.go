@@ -157,7 +157,7 @@ type AlertProblem struct {
 type AlertDelivery struct {
 	// ID is the ID of the message, which is the same in every attempt.
 	ID string `json:"id" msg:"id"`
-	// State is a pending delivery is retried until it succeeds. It is dropped if the alert no longer covers
+	// A pending delivery is retried until it succeeds. It is dropped if the alert no longer covers
 	// any of its problems.
 	State string `json:"state" msg:"s" enum:"pending,delivered,dropped"`
 	// Title is the title of the message. Absent if you may not view the message's problems.

@@ -49,8 +49,7 @@ type Handler struct {
 	Admitter     *admission.Admitter
 	AgentHandler *agentapi.Handler
 	Hub          Hub
-	// Caller may be nil, in which case calls are rejected.
-	Caller AgentCaller
+	Caller       AgentCaller
 
 	roundRobin roundRobinCounters
 }
@@ -183,9 +182,6 @@ func (h *Handler) readCallRequest(x *rest.Exchange) (*activeCall, error) {
 	c.stallTimeout = parseCallDuration(q, "idle_timeout", 0)
 	c.stopSentinel = parseSentinel(q)
 	c.offline = parseOfflinePolicy(q)
-	if h.Caller == nil {
-		return nil, job.Errorf(job.Unavailable, "calls_unavailable", "this node cannot make calls to agents")
-	}
 	c.callMessage.TimeoutMillis = c.timeout.Milliseconds()
 	var err error
 	if input {

@@ -1155,22 +1155,6 @@ var fieldDocs = map[string]string{
 
 	"api.CallPart.end": "How the call ended. This is the last event of the stream.",
 
-	"api.MultiplexedCall.id": "A positive number that identifies the call and is repeated in its reply. It must be unique among the request's in-flight calls.",
-
-	"api.MultiplexedCall.agent": "The ID of the agent to call.",
-
-	"api.MultiplexedCall.type": "The job type whose handler runs the call.",
-
-	"api.MultiplexedCall.payload_bytes": "The payload as base64-encoded bytes, instead of the payload field.",
-
-	"api.MultiplexedCall.timeout": "The time limit for the handler. The default is 30s and the maximum is 24h.",
-
-	"api.MultiplexedCall.cancel": "Cancel the in-flight call with this ID. Set no other field except id.",
-
-	"api.MultiplexedCall.traceparent": "The W3C trace context of this call. The traceparent header of the request is not used.",
-
-	"api.MultiplexedReply.id": "The ID of the call, or 0 for an error that ends the whole request.",
-
 	"api.ChannelList.channels": "All of the namespace's channels, sorted by name.",
 
 	"api.ChannelTest.delivered": "Whether the destination accepted the test message.",
@@ -1663,19 +1647,17 @@ var fieldDocs = map[string]string{
 
 	"api.QuotaLimits.stored_bytes": "The maximum uncompressed size of the stored jobs, logs, batches and runs, including finished ones.",
 
-	"api.QuotaLimits.resident_bytes": "The maximum size of the rows that stay in memory, such as schedules, job types and queues. It replaces the default share.",
+	"api.QuotaLimits.resident_bytes": "The maximum size of the rows that stay in memory, such as schedules, job types and queues.",
 
 	"api.QuotaLimits.agents": "The maximum number of connected agents.",
 
-	"api.QuotaLimits.streams": "The maximum number of open streams, calls and waiting requests on each node. It replaces the default share.",
+	"api.QuotaLimits.streams": "The maximum number of open streams, calls and waiting requests on each node.",
 
 	"api.QuotaStatus.name": "The name of the quota, such as pending_jobs.",
 
 	"api.QuotaStatus.used": "The current usage. For streams, it covers only the node that responded. Submissions are counted only while their quota is set.",
 
 	"api.QuotaStatus.limit": "The quota. Omitted if it is not set.",
-
-	"api.QuotaStatus.default_share": "The limit that applies because the quota is not set and the cluster has several namespaces. For streams, it is the number of event streams that fit.",
 
 	"api.NamespaceQuotas.namespace": "The name of the namespace.",
 
@@ -1781,7 +1763,7 @@ var fieldDocs = map[string]string{
 
 	"api.RolloutTarget.agent": "The agent's ID.",
 
-	"api.RolloutTarget.state": "Pending, waiting (for the agent to connect) or running; afterward succeeded, failed, unreachable, skipped or unknown.",
+	"api.RolloutTarget.state": "One of pending, waiting (for the agent to connect) or running; afterward succeeded, failed, unreachable, skipped or unknown.",
 
 	"api.RolloutTarget.batch": "The batch in which the target last started or, if it is pending, is expected to start. Batches are numbered from 1.",
 
@@ -1791,7 +1773,7 @@ var fieldDocs = map[string]string{
 
 	"api.RolloutTarget.error": "Why the target has not succeeded.",
 
-	"api.RolloutTarget.rollback": "Running, restored or failed. Absent unless a rollback has reached the target and had something to undo.",
+	"api.RolloutTarget.rollback": "One of running, restored or failed. Absent unless a rollback has reached the target and had something to undo.",
 
 	"api.RolloutTarget.rollback_error": "Why the target could not be restored.",
 
@@ -2058,8 +2040,6 @@ var fieldDocs = map[string]string{
 	"api.AgentTotals.slots": "The total number of jobs that the ready agents can run concurrently.",
 
 	"api.AgentTotals.busy_slots": "The number of jobs that agents are running. It is 0 while the cluster has no leader.",
-
-	"api.Submission.payload": "Encoded with encoding/json. A json.RawMessage or job.JSON is sent unchanged. After a Submission is decoded from JSON, this field holds a json.RawMessage.",
 
 	"api.RetryPolicy.backoff": "How the delay grows. The default is exponential.",
 
@@ -2439,9 +2419,9 @@ var fieldDocs = map[string]string{
 
 	"job.StepRef.run": "The run's ID.",
 
-	"job.StepRef.step": "The loop step's ID.",
+	"job.StepRef.step": "The step's ID.",
 
-	"job.StepRef.item": "The item's number, starting at 1.",
+	"job.StepRef.item": "The loop item's number, starting at 1. Omitted if the step is not a loop.",
 
 	"job.RunError.step": "The ID of the step that failed.",
 
