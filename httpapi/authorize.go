@@ -95,7 +95,8 @@ func (a *API) authorize(x *rest.Exchange, checkTarget targetCheck) (err error) {
 	}
 	// A permission for the whole namespace needs no further check, except for Submit. A client that has
 	// Submit but not Operate may act only on its own jobs, runs and batches.
-	if checkTarget == nil || allowed && (rt.Permission != access.Submit || p.Can(access.Operate, whole)) {
+	onlyOwn := rt.Permission == access.Submit && !p.Can(access.Operate, whole)
+	if checkTarget == nil || allowed && !onlyOwn {
 		return nil
 	}
 	return checkTarget(x, rt.Permission)
@@ -244,7 +245,8 @@ func (a *API) checkScheduleNamed(x *rest.Exchange, name string, required access.
 func (a *API) checkHistoryFilter(x *rest.Exchange, required access.Permission) error {
 	schedules := x.Query.List("schedule")
 	group, _ := x.Query.String("group_by")
-	if len(schedules) == 0 || len(x.Query.List("queue"))+len(x.Query.List("type")) > 0 || group != "" && group != "schedule" {
+	revealsJobs := len(x.Query.List("queue"))+len(x.Query.List("type")) > 0 || group != "" && group != "schedule"
+	if len(schedules) == 0 || revealsJobs {
 		return checkJobFilter(x, required)
 	}
 	for _, name := range schedules {
