@@ -68,15 +68,11 @@ that time, so you can use this command to upgrade agents.`),
 }
 
 func (a *app) listAgents(cmd *cobra.Command, selector string) error {
-	c, err := a.newClient()
-	if err != nil {
-		return err
-	}
 	empty := "no agents have connected yet; start one with `orrery agent`"
 	if selector != "" {
 		empty = "no agents match the selector"
 	}
-	agents, err := c.SelectAgents(cmd.Context(), selector)
+	agents, err := a.client.SelectAgents(cmd.Context(), selector)
 	now := time.Now()
 	err = output.ListFormat[api.Agent]{
 		Header: []string{"ID", "NAME", "GROUP", "STATUS", "BUSY", "CREDIT", "QUEUES", "TYPES", "SINCE"},

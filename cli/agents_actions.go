@@ -33,7 +33,7 @@ func newAgentActionCmd(a *app, spec agentActionCmdSpec) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use: spec.use, Short: spec.shortHelp, Long: spec.longHelp, Example: spec.example,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			if (selector == "") == (len(args) == 0) {
 				return exit.Usagef("specify either agent IDs or --selector")
 			}
@@ -41,12 +41,12 @@ func newAgentActionCmd(a *app, spec agentActionCmdSpec) *cobra.Command {
 				return exit.Usagef("--dry-run requires --selector")
 			}
 			if selector != "" {
-				s := c.AgentsMatching(selector)
+				s := a.client.AgentsMatching(selector)
 				s.DryRun = dryRun
 				return a.applyToSelectedAgents(ctx, s, spec.applyToSelected)
 			}
 			return a.forEachAgent(args, func(id string) error {
-				ag, err := spec.applyToOne(ctx, c, id)
+				ag, err := spec.applyToOne(ctx, a.client, id)
 				if err != nil {
 					return err
 				}
@@ -242,9 +242,9 @@ An offline agent is deleted automatically unless an operator has configured it. 
 agent_retention setting controls how long the agent is kept.`,
 		Example: `  orrery agents rm web-1 web-2`,
 		Args:    oneOrMore("agent IDs"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			return a.forEachAgent(args, func(id string) error {
-				err := c.DeleteAgent(ctx, id)
+				err := a.client.DeleteAgent(ctx, id)
 				return a.confirmUnless(err, "agent %s deleted\n", id)
 			})
 		}),

@@ -64,13 +64,9 @@ const drainPollInterval = time.Second
 // awaitDrained waits until none of the agents in ids is draining. It polls the agents that match
 // selector, or all agents if selector is empty.
 func (a *app) awaitDrained(ctx context.Context, selector string, ids []string) error {
-	c, err := a.newClient()
-	if err != nil {
-		return err
-	}
 	ids = slices.Sorted(slices.Values(ids))
 	for before := ""; ; {
-		agents, err := readCurrent(ctx, a, func() ([]api.Agent, error) { return c.SelectAgents(ctx, selector) })
+		agents, err := readCurrent(ctx, a, func() ([]api.Agent, error) { return a.client.SelectAgents(ctx, selector) })
 		if err != nil {
 			return err
 		}
@@ -123,13 +119,13 @@ func newAgentsHistoryCmd(a *app) *cobra.Command {
 		Short:   "Show the history of an agent",
 		Example: `  orrery agents history web-1`,
 		Args:    oneArg("an agent ID"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			return output.ListFormat[job.AgentChange]{
 				Header: []string{"TIME", "EVENT", "DETAIL", "NODE", "BY"},
 				RowCells: func(change job.AgentChange) []any {
 					return []any{output.FormatAge(change.At, time.Now()), change.Event, change.Detail, change.Node, change.By}
 				},
-			}.Print(a.out, output.SliceSeq(c.AgentHistory(ctx, args[0])))
+			}.Print(a.out, output.SliceSeq(a.client.AgentHistory(ctx, args[0])))
 		}),
 	}
 }

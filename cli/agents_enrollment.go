@@ -63,12 +63,12 @@ standard error. You cannot read the token again.`,
 		Example: `  orrery agents join-token create --label env=prod
   orrery agents join-token create --queues build --uses 1000 --expires-in 30d`,
 		Args: noArgs,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			if req.MaxUses < 1 || expiresIn < time.Second {
 				return exit.Usagef("--uses must be at least 1, and --expires-in at least 1s; a join token cannot be unlimited")
 			}
 			req.Grant.Labels, req.ExpiresIn = job.LabelsOf(labels), job.Duration(expiresIn.Milliseconds())
-			t, err := c.CreateJoinToken(ctx, req)
+			t, err := a.client.CreateJoinToken(ctx, req)
 			if err != nil {
 				return err
 			}

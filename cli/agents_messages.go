@@ -4,12 +4,12 @@ import (
 	"context"
 	"encoding/json"
 
+	"github.com/spf13/cobra"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/textutil"
-	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 func newAgentsSendCmd(a *app) *cobra.Command {
@@ -24,7 +24,7 @@ The message is not stored, and the agent does not reply. Use "orrery call" if yo
 reply, or submit a job if the work must survive failures.`,
 		Example: `  orrery agents send worker-7 '{"config":7}' --topic reload`,
 		Args:    requireArgCount(2, 2, "an agent ID and a message"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			b, err := a.readLiteralFileOrStdin(args[1], job.MaxPayloadBytes)
 			if err != nil {
 				return err
@@ -32,7 +32,7 @@ reply, or submit a job if the work must survive failures.`,
 			if err := checkJSON(b); err != nil {
 				return exit.Usagef("the message is not valid JSON: %s", err)
 			}
-			return c.SendMessage(ctx, args[0], topic, json.RawMessage(b))
+			return a.client.SendMessage(ctx, args[0], topic, json.RawMessage(b))
 		}),
 	}
 	cmd.Flags().StringVar(&topic, "topic", "", "`topic` of the message")
@@ -45,8 +45,8 @@ func newAgentsListenCmd(a *app) *cobra.Command {
 		Short:   "Stream the messages that an agent sends",
 		Example: `  orrery agents listen worker-7`,
 		Args:    oneArg("an agent ID"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			for m, err := range c.Messages(ctx, args[0]) {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			for m, err := range a.client.Messages(ctx, args[0]) {
 				if err != nil {
 					return err
 				}

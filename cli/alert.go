@@ -57,12 +57,12 @@ flags are reset to their defaults.`,
 		Args: oneArg("an alert name"),
 	}
 	f := cmd.Flags()
-	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.RunE = withArgs(func(ctx context.Context, args []string) error {
 		if keep {
 			if !reflect.DeepEqual(spec, job.AlertSpec{RunAs: spec.RunAs}) {
 				return exit.Usagef("--keep-definition can be combined only with --run-as")
 			}
-			old, err := c.Alert(ctx, args[0])
+			old, err := a.client.Alert(ctx, args[0])
 			if err != nil {
 				return err
 			}
@@ -72,7 +72,7 @@ flags are reset to their defaults.`,
 		if spec.Channel == "" {
 			return exit.Usagef("--channel is required; `orrery channel ls` lists the channels")
 		}
-		alert, err := c.SetAlert(ctx, args[0], spec)
+		alert, err := a.client.SetAlert(ctx, args[0], spec)
 		if err != nil {
 			return err
 		}
@@ -196,14 +196,14 @@ func newAlertDeliveriesCmd(a *app) *cobra.Command {
 		Use:   "deliveries NAME",
 		Short: "List an alert's latest messages and their delivery attempts",
 		Args:  oneArg("an alert name"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			return output.ListFormat[*job.AlertDelivery]{
 				Header: []string{"AGE", "STATE", "ATTEMPTS", "TITLE", "ERROR"},
 				RowCells: func(d *job.AlertDelivery) []any {
 					return []any{output.FormatAge(d.CreatedAt, time.Now()), d.State, d.Attempts, d.Title, d.Error}
 				},
 				EmptyMessage: "the alert has sent no messages yet",
-			}.Print(a.out, output.SliceSeq(c.AlertDeliveries(ctx, args[0])))
+			}.Print(a.out, output.SliceSeq(a.client.AlertDeliveries(ctx, args[0])))
 		}),
 	}
 }

@@ -56,6 +56,9 @@ type app struct {
 	// contextName and contextToken are set by applyContext if the command uses a saved context.
 	contextName, contextToken string
 
+	// client is set before a command runs, if needsClient reports true for it.
+	client *client.Client
+
 	// staleReads counts the responses that may have been stale.
 	staleReads atomic.Int64
 }
@@ -97,13 +100,12 @@ func readCurrent[T any](ctx context.Context, a *app, read func() (T, error)) (T,
 	}
 }
 
-// checkLimitAndNewClient returns an error if limit, the value of a --limit flag, is negative.
-// Otherwise, it calls newClient.
-func (a *app) checkLimitAndNewClient(limit int) (*client.Client, error) {
+// checkLimit returns an error if limit, the value of a --limit flag, is negative.
+func checkLimit(limit int) error {
 	if limit < 0 {
-		return nil, exit.Usagef("--limit is %d; it must be 0 (all) or more", limit)
+		return exit.Usagef("--limit is %d; it must be 0 (all) or more", limit)
 	}
-	return a.newClient()
+	return nil
 }
 
 // nodeAddrs returns the node addresses from --addr or ORRERY_ADDR, or the default address.

@@ -123,11 +123,7 @@ func (a *app) applyFiles(ctx context.Context, o *applyOptions) (*api.ApplyResult
 		}
 		o.request.Files = append(o.request.Files, files...)
 	}
-	c, err := a.newClient()
-	if err != nil {
-		return nil, err
-	}
-	result, err := c.Apply(ctx, o.request)
+	result, err := a.client.Apply(ctx, o.request)
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == client.CodeInvalidResources && !a.out.JSONMode {
 		for _, f := range e.Errors {
 			a.out.StderrPrintf("%s: %s\n", f.Pointer, f.Detail)

@@ -52,7 +52,7 @@ func newArtifactUploadCmd(a *app) *cobra.Command {
 retention is renewed, and it keeps its name.`,
 		Example: `  orrery artifact upload firmware.bin --retention 90d`,
 		Args:    oneArg("a file name"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			keep, err := job.ParseDuration(cmp.Or(retention, "0s"))
 			if err != nil || retention != "" && keep < job.Minute {
 				return exit.Usagef("--retention must be a duration of at least 1m, such as 30d, not %q", retention)
@@ -70,7 +70,7 @@ retention is renewed, and it keeps its name.`,
 			}
 			defer file.Close()
 			progress := a.out.NewTransferProgress("sent")
-			artifact, err := c.UploadArtifact(ctx, file, info.Size(), client.UploadOptions{
+			artifact, err := a.client.UploadArtifact(ctx, file, info.Size(), client.UploadOptions{
 				Name: cmp.Or(name, filepath.Base(args[0])), Retention: keep.Duration(), Progress: progress.Update,
 			})
 			progress.Clear()
@@ -95,17 +95,17 @@ func newArtifactDownloadCmd(a *app) *cobra.Command {
 		Long: `Download an artifact. FILE is created, or replaced, only after the digest is verified.
 If the download is interrupted, run the command again to resume from FILE.partial.`,
 		Args: requireArgCount(2, 2, "a digest and a file name"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			digest, path := args[0], args[1]
 			if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 				return exit.Usagef("cannot replace %s: not a regular file", path)
 			}
-			artifact, err := c.Artifact(ctx, digest)
+			artifact, err := a.client.Artifact(ctx, digest)
 			if err != nil {
 				return err
 			}
 			progress := a.out.NewTransferProgress("received")
-			err = c.DownloadArtifact(ctx, digest, path, progress.Update)
+			err = a.client.DownloadArtifact(ctx, digest, path, progress.Update)
 			progress.Clear()
 			if err != nil {
 				return err
@@ -120,13 +120,13 @@ func newArtifactLsCmd(a *app) *cobra.Command {
 		Use:   "ls",
 		Short: "List artifacts",
 		Args:  noArgs,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			return output.ListFormat[api.Artifact]{
 				Header: []string{"DIGEST", "SIZE", "EXPIRES", "NAME"}, EmptyMessage: "no artifacts",
 				RowCells: func(x api.Artifact) []any {
 					return []any{x.Digest, textutil.FormatBytes(x.Size), output.FormatTimeUntil(x.ExpiresAt, time.Now()), x.Name}
 				},
-			}.Print(a.out, c.Artifacts(ctx, 0))
+			}.Print(a.out, a.client.Artifacts(ctx, 0))
 		}),
 	}
 }

@@ -26,8 +26,7 @@ namespaces that you read.`,
   orrery audit --limit 0 --json > audit.jsonl`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.checkLimitAndNewClient(limit)
-			if err != nil {
+			if err := checkLimit(limit); err != nil {
 				return err
 			}
 			opts.Namespace, opts.Limit = a.activeNamespace(), output.LimitPlusOne(limit)
@@ -41,7 +40,7 @@ namespaces that you read.`,
 					}
 					return []any{e.Time.String(), who, e.Address, e.Namespace, e.Action, e.Target, e.Result, auditDetail(e)}
 				},
-			}.Print(a.out, c.AuditEntries(cmd.Context(), opts))
+			}.Print(a.out, a.client.AuditEntries(cmd.Context(), opts))
 		},
 	}
 	flags := cmd.Flags()

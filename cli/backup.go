@@ -29,8 +29,8 @@ Keep some copies on another machine.`,
 		Example: `  orrery backup /backups/orrery-$(date +%F).db.zst
   orrery backup - | ssh vault 'cat > orrery.db.zst'`,
 		Args: oneArg("a file name, or - for stdout"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.downloadBackup(ctx, c, args[0])
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			return a.downloadBackup(ctx, args[0])
 		}),
 	}
 }
@@ -38,10 +38,10 @@ Keep some copies on another machine.`,
 // warnBackupDivergence prints a warning if any node's data has diverged from the other nodes, and
 // reports whether it printed one. It checks every node, because a load balancer may hide which node
 // served the backup. If the cluster status is unavailable, it prints nothing.
-func (a *app) warnBackupDivergence(ctx context.Context, c *client.Client) bool {
+func (a *app) warnBackupDivergence(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	cl, err := c.Cluster(ctx)
+	cl, err := a.client.Cluster(ctx)
 	if err != nil {
 		return false
 	}
@@ -56,7 +56,7 @@ func (a *app) warnBackupDivergence(ctx context.Context, c *client.Client) bool {
 	return false
 }
 
-func (a *app) downloadBackup(ctx context.Context, c *client.Client, path string) error {
+func (a *app) downloadBackup(ctx context.Context, path string) error {
 	start := time.Now()
 	show := a.out.NewTransferProgress("received")
 	if path == "-" {
@@ -64,9 +64,9 @@ func (a *app) downloadBackup(ctx context.Context, c *client.Client, path string)
 			return exit.Usagef("cannot write a binary backup to a terminal").
 				WithHint("specify a file, or redirect the output")
 		}
-		info, err := c.BackupTo(ctx, a.out.Stdout, show.Update)
+		info, err := a.client.BackupTo(ctx, a.out.Stdout, show.Update)
 		show.Clear()
-		if err == nil && !a.warnBackupDivergence(ctx, c) {
+		if err == nil && !a.warnBackupDivergence(ctx) {
 			a.warnBackupAnomalies(info.Anomalies)
 		}
 		return err
@@ -74,17 +74,17 @@ func (a *app) downloadBackup(ctx context.Context, c *client.Client, path string)
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return exit.Usagef("cannot replace %s: not a regular file", path)
 	}
-	info, err := c.Backup(ctx, path, show.Update)
+	info, err := a.client.Backup(ctx, path, show.Update)
 	show.Clear()
 	switch {
 	case err != nil:
 		return err
 	case a.out.JSONMode:
-		a.warnBackupDivergence(ctx, c)
+		a.warnBackupDivergence(ctx)
 		return a.out.PrintJSON(map[string]any{"file": path, "bytes": info.Size, "anomalies": info.Anomalies})
 	}
 	a.out.Printf("wrote %s to %s in %s\n", textutil.FormatBytes(info.Size), path, output.FormatElapsed(time.Since(start)))
-	if !a.warnBackupDivergence(ctx, c) {
+	if !a.warnBackupDivergence(ctx) {
 		a.warnBackupAnomalies(info.Anomalies)
 	}
 	return nil
@@ -125,8 +125,8 @@ example to refresh a staging copy. Stop that cluster's clients first.`,
 		Example: `  orrery restore orrery-2027-01-31.db.zst
   orrery backup before.db.zst && orrery restore orrery-2027-01-31.db.zst --pause-schedules`,
 		Args: oneArg("the name of a backup file"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			return a.restoreBackup(ctx, c, args[0], yes, opts)
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			return a.restoreBackup(ctx, args[0], yes, opts)
 		}),
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
@@ -136,7 +136,7 @@ example to refresh a staging copy. Stop that cluster's clients first.`,
 	return cmd
 }
 
-func (a *app) restoreBackup(ctx context.Context, c *client.Client, path string, yes bool, opts client.RestoreOptions) error {
+func (a *app) restoreBackup(ctx context.Context, path string, yes bool, opts client.RestoreOptions) error {
 	info, err := os.Stat(path)
 	switch {
 	case err != nil:
@@ -147,7 +147,7 @@ func (a *app) restoreBackup(ctx context.Context, c *client.Client, path string, 
 		return exit.Failuref("", "%s is empty", path)
 	}
 	if !yes {
-		cl, err := c.Cluster(ctx)
+		cl, err := a.client.Cluster(ctx)
 		if err != nil {
 			return err
 		}
@@ -160,7 +160,7 @@ func (a *app) restoreBackup(ctx context.Context, c *client.Client, path string, 
 	start := time.Now()
 	show := a.out.NewTransferProgress("sent")
 	opts.Progress = show.Update
-	cl, err := c.Restore(ctx, path, opts)
+	cl, err := a.client.Restore(ctx, path, opts)
 	show.Clear()
 	const hint = "before you retry, check the cluster with `orrery cluster status` and `orrery job ls`"
 	e, ok := errors.AsType[*client.Error](err)

@@ -54,8 +54,7 @@ func newBatchLsCmd(a *app) *cobra.Command {
 }
 
 func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) error {
-	c, err := a.checkLimitAndNewClient(opts.Limit)
-	if err != nil {
+	if err := checkLimit(opts.Limit); err != nil {
 		return err
 	}
 	limit := opts.Limit
@@ -67,7 +66,7 @@ func (a *app) listBatches(cmd *cobra.Command, opts client.BatchListOptions) erro
 		},
 		EmptyMessage: "no batches" + emptyListFilterSuffix(cmd),
 		MaxItems:     limit,
-	}.Print(a.out, c.Batches(cmd.Context(), opts))
+	}.Print(a.out, a.client.Batches(cmd.Context(), opts))
 }
 
 func newBatchShowCmd(a *app) *cobra.Command {
@@ -76,8 +75,8 @@ func newBatchShowCmd(a *app) *cobra.Command {
 		Short:   "Show a batch's progress and what it is waiting for",
 		Example: `  orrery batch show 42`,
 		Args:    oneArg("a batch ID"),
-		RunE: a.withID("batch", func(ctx context.Context, c *client.Client, id job.ID) error {
-			b, err := c.Batch(ctx, id)
+		RunE: withID("batch", func(ctx context.Context, id job.ID) error {
+			b, err := a.client.Batch(ctx, id)
 			if err != nil {
 				return err
 			}
@@ -86,7 +85,7 @@ func newBatchShowCmd(a *app) *cobra.Command {
 			}
 			var reasons []string
 			if !b.State.Ended() {
-				e, err := c.ExplainBatch(ctx, id)
+				e, err := a.client.ExplainBatch(ctx, id)
 				if err != nil {
 					return err
 				}
@@ -183,14 +182,14 @@ func newBatchWaitCmd(a *app) *cobra.Command {
 The exit code is 0 if the batch succeeded, and 3 if it failed or was cancelled.`,
 		Example: `  orrery batch wait 42 --timeout 30m`,
 		Args:    oneArg("a batch ID"),
-		RunE: a.withID("batch", func(ctx context.Context, c *client.Client, id job.ID) error {
+		RunE: withID("batch", func(ctx context.Context, id job.ID) error {
 			if timeout > 0 {
 				timeoutErr := exit.Failuref(fmt.Sprintf("run `orrery batch show %d` to see what it is waiting for", id), "batch %d did not finish within %s", id, job.DurationOf(timeout))
 				var cancel context.CancelFunc
 				ctx, cancel = context.WithTimeoutCause(ctx, timeout, timeoutErr)
 				defer cancel()
 			}
-			return a.waitBatch(ctx, c, id)
+			return a.waitBatch(ctx, id)
 		}),
 	}
 	cmd.Flags().Var(flagtypes.Duration(&timeout), "timeout", "maximum `duration` to wait (default: no limit)")
@@ -198,9 +197,9 @@ The exit code is 0 if the batch succeeded, and 3 if it failed or was cancelled.`
 }
 
 // waitBatch waits for a batch to finish and reports its outcome.
-func (a *app) waitBatch(ctx context.Context, c *client.Client, id job.ID) error {
-	end := a.startBatchProgress(ctx, c, id)
-	b, err := c.WaitBatch(ctx, id)
+func (a *app) waitBatch(ctx context.Context, id job.ID) error {
+	end := a.startBatchProgress(ctx, id)
+	b, err := a.client.WaitBatch(ctx, id)
 	end()
 	if err != nil {
 		return err
@@ -230,7 +229,7 @@ func (a *app) waitBatch(ctx context.Context, c *client.Client, id job.ID) error 
 
 // startBatchProgress shows the batch's progress on stderr until end is called. It does nothing in
 // JSON mode or if stderr is not a terminal.
-func (a *app) startBatchProgress(ctx context.Context, c *client.Client, id job.ID) (end func()) {
+func (a *app) startBatchProgress(ctx context.Context, id job.ID) (end func()) {
 	if a.out.JSONMode || !output.IsTerminal(a.out.Stderr) {
 		return func() {}
 	}
@@ -240,7 +239,7 @@ func (a *app) startBatchProgress(ctx context.Context, c *client.Client, id job.I
 		tick := time.NewTicker(time.Second)
 		defer tick.Stop()
 		for {
-			if b, err := c.Batch(ctx, id); err == nil {
+			if b, err := a.client.Batch(ctx, id); err == nil {
 				a.out.StderrPrintf("\r\x1b[K%s; %s", batchProgressText(b), stateCountsText(&b.Jobs))
 			}
 			select {

@@ -93,28 +93,24 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 		return err
 	}
 	defer from.close()
-	c, err := a.newClient()
-	if err != nil {
-		return err
-	}
 	// If the jobs do not fit in one request, keep the batch open until all of them have been added.
 	d := f.BatchDefinition
 	if d.Jobs, err = from.readJobsForOneRequest(); err != nil {
 		return err
 	}
 	d.Open = d.Open || !from.eof
-	b, err := c.CreateBatch(ctx, d, f.jobInputFlags.submitterAttempt)
+	b, err := a.client.CreateBatch(ctx, d, f.jobInputFlags.submitterAttempt)
 	if err != nil {
 		return err
 	}
-	if accepted, _, err := addRemainingJobs(ctx, c, b.ID, from, f.jobInputFlags.submitterAttempt); err != nil {
+	if accepted, _, err := addRemainingJobs(ctx, a.client, b.ID, from, f.jobInputFlags.submitterAttempt); err != nil {
 		return partialBatchError(b.ID, accepted, err)
 	}
 	last := &b.Batch
 	if d.Open != f.Open {
-		last, err = c.CloseBatch(ctx, b.ID)
+		last, err = a.client.CloseBatch(ctx, b.ID)
 	} else if from.jobsRead > len(d.Jobs) {
-		last, err = c.Batch(ctx, b.ID)
+		last, err = a.client.Batch(ctx, b.ID)
 	}
 	if err != nil {
 		return partialBatchError(b.ID, from.jobsRead, err)
@@ -128,22 +124,22 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 		a.out.Printf("batch %d %s (%s)\n", b.ID, batchStatePhrase(last.State), textutil.FormatCount(last.Progress.Total, "job"))
 	}
 	if f.waitForEnd || !a.out.JSONMode && !f.printOnlyID {
-		a.warnStuckBatch(ctx, c, last)
+		a.warnStuckBatch(ctx, last)
 	}
 	if f.waitForEnd {
-		return a.waitBatch(ctx, c, b.ID)
+		return a.waitBatch(ctx, b.ID)
 	}
 	return nil
 }
 
 // warnStuckBatch prints a warning if a new batch cannot make progress without intervention.
-func (a *app) warnStuckBatch(ctx context.Context, c *client.Client, b *api.Batch) {
+func (a *app) warnStuckBatch(ctx context.Context, b *api.Batch) {
 	if b.State != job.BatchRunning {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if e, err := c.ExplainBatch(ctx, b.ID); err == nil {
+	if e, err := a.client.ExplainBatch(ctx, b.ID); err == nil {
 		a.warnWhyBlocked(e.Stuck, e.Reasons, e.Warnings)
 	}
 }
@@ -191,7 +187,7 @@ from an exec job, pass --from-job and --fence as in the last example.`,
   orrery batch add $ORRERY_BATCH more.ndjson --from-job $ORRERY_JOB_ID --fence $ORRERY_FENCE`,
 		Args: requireArgCount(2, 2, "a batch ID and a file of jobs (or - for stdin)"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.parseIDAndNewClient("batch", args[0])
+			id, err := parseID("batch", args[0])
 			if err != nil {
 				return err
 			}
@@ -200,14 +196,14 @@ from an exec job, pass --from-job and --fence as in the last example.`,
 				return err
 			}
 			defer from.close()
-			accepted, created, err := addRemainingJobs(cmd.Context(), c, id, from, f.submitterAttempt)
+			accepted, created, err := addRemainingJobs(cmd.Context(), a.client, id, from, f.submitterAttempt)
 			switch {
 			case err != nil && accepted > 0:
 				return exit.Failuref("the remaining jobs were not added", "added only the first %s: %s", textutil.FormatCount(accepted, "job"), err)
 			case err != nil:
 				return err
 			}
-			b, err := c.Batch(cmd.Context(), id)
+			b, err := a.client.Batch(cmd.Context(), id)
 			if err != nil {
 				return err
 			}
@@ -255,8 +251,8 @@ func newBatchRmCmd(a *app) *cobra.Command {
 // applyToEachBatch returns a RunE that runs an action on each batch whose ID is in args, and prints each result.
 // It stops at the first error.
 func (a *app) applyToEachBatch(do func(*client.Client, context.Context, job.ID) (*api.Batch, error)) runFunc {
-	return a.withEachID("batch", func(ctx context.Context, c *client.Client, id job.ID) error {
-		b, err := do(c, ctx, id)
+	return a.withEachID("batch", func(ctx context.Context, id job.ID) error {
+		b, err := do(a.client, ctx, id)
 		if err != nil {
 			return err
 		}

@@ -57,8 +57,8 @@ func newChannelTestCmd(a *app) *cobra.Command {
 		Short: "Send a test message now",
 		Long:  "Send a test message now, without retries. If the delivery fails, the command prints the error.",
 		Args:  oneArg("a channel name"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			result, err := c.TestChannel(ctx, args[0])
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			result, err := a.client.TestChannel(ctx, args[0])
 			if err != nil {
 				return err
 			}

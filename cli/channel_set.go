@@ -8,14 +8,14 @@ import (
 	"reflect"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/channel"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 // channelFlags holds the flags of "orrery channel set".
@@ -45,11 +45,11 @@ admin role. An operator can refer to existing secrets with the flags that end in
 			}
 			return nil
 		},
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			if keep {
-				return a.resaveChannel(ctx, c, args[0], &f)
+				return a.resaveChannel(ctx, args[0], &f)
 			}
-			return a.setChannel(ctx, c, args[0], &f)
+			return a.setChannel(ctx, args[0], &f)
 		}),
 	}
 	flags := cmd.Flags()
@@ -74,19 +74,19 @@ admin role. An operator can refer to existing secrets with the flags that end in
 	return cmd
 }
 
-func (a *app) resaveChannel(ctx context.Context, c *client.Client, name string, f *channelFlags) error {
+func (a *app) resaveChannel(ctx context.Context, name string, f *channelFlags) error {
 	if !reflect.DeepEqual(f, &channelFlags{}) {
 		return exit.Usagef("--keep-definition cannot be combined with flags that define the channel")
 	}
-	old, err := c.Channel(ctx, name)
+	old, err := a.client.Channel(ctx, name)
 	if err != nil {
 		return err
 	}
 	a.out.PrintfUnlessJSON("destination: %s\n", output.Sanitize(channelDestination(old)))
-	return a.setChannel(ctx, c, name, &channelFlags{spec: old.ChannelSpec})
+	return a.setChannel(ctx, name, &channelFlags{spec: old.ChannelSpec})
 }
 
-func (a *app) setChannel(ctx context.Context, c *client.Client, name string, f *channelFlags) error {
+func (a *app) setChannel(ctx context.Context, name string, f *channelFlags) error {
 	secrets, err := a.readChannelCredentials(name, f)
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func (a *app) setChannel(ctx context.Context, c *client.Client, name string, f *
 	}
 	for _, secretName := range spec.SecretNames() {
 		if value, ok := secrets[secretName]; ok {
-			if err := c.SetSecret(ctx, secretName, value); err != nil {
+			if err := a.client.SetSecret(ctx, secretName, value); err != nil {
 				return fmt.Errorf("storing secret %s: %w", secretName, err)
 			}
 			a.out.PrintfUnlessJSON("secret %s set\n", secretName)
@@ -110,9 +110,9 @@ func (a *app) setChannel(ctx context.Context, c *client.Client, name string, f *
 		result["signing_key"] = secrets[spec.SigningSecret]
 		a.out.PrintfUnlessJSON("signing key (shown only once): %s\n", result["signing_key"])
 	}
-	old, err := c.Channel(ctx, name)
+	old, err := a.client.Channel(ctx, name)
 	wasSigned := err == nil && old.SigningSecret != ""
-	if err := c.SetChannel(ctx, name, f.spec); err != nil {
+	if err := a.client.SetChannel(ctx, name, f.spec); err != nil {
 		return err
 	}
 	if wasSigned && spec.SigningSecret == "" && spec.Type == job.ChannelWebhook {

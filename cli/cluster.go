@@ -9,14 +9,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/remedy"
 	"github.com/orrery-io/orrery/internal/textutil"
-	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 func newClusterCmd(a *app) *cobra.Command {
@@ -45,8 +45,8 @@ reported by the leader.
 If the cluster has no leader, this command shows the contacted node's own view and exits
 with code 1.`,
 		Args: noArgs,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			cl, err := c.Cluster(ctx)
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
+			cl, err := a.client.Cluster(ctx)
 			if err != nil {
 				return err
 			}
@@ -253,8 +253,8 @@ func newClusterMembersCmd(a *app) *cobra.Command {
 		Aliases: []string{"ls", "list"},
 		Short:   "List the nodes in the cluster",
 		Args:    noArgs,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			members, err := c.Members(ctx)
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
+			members, err := a.client.Members(ctx)
 			switch {
 			case err != nil:
 				return err
@@ -284,8 +284,8 @@ You can also start a new node with "orrery server --join".`,
 		Example: `  orrery cluster join 10.0.0.4:7701
   orrery --addr http://10.0.0.4:7700 cluster join 10.0.0.1:7701`,
 		Args: oneArg("the cluster address of another node"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			cl, err := c.Join(ctx, args[0])
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			cl, err := a.client.Join(ctx, args[0])
 			if err != nil {
 				return err
 			}
@@ -296,8 +296,8 @@ You can also start a new node with "orrery server --join".`,
 
 // resolveMember returns the member whose ID equals text. If there is no exact match, text must be a
 // prefix of exactly one member's ID.
-func (a *app) resolveMember(ctx context.Context, c *client.Client, text string) (api.Member, error) {
-	cl, err := c.Cluster(ctx)
+func (a *app) resolveMember(ctx context.Context, text string) (api.Member, error) {
+	cl, err := a.client.Cluster(ctx)
 	if err != nil {
 		return api.Member{}, err
 	}

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/internal/textutil"
-	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 func newClusterRemoveCmd(a *app) *cobra.Command {
@@ -28,8 +28,8 @@ A lost node still counts toward the quorum size, so remove it before another nod
 		Example: `  orrery cluster remove n-k3xq7w2abc
   orrery cluster drain n-k3xq7w2abc && orrery cluster remove n-k3xq7w2abc --yes`,
 		Args: oneArg("a node ID"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			m, err := a.resolveMember(ctx, c, args[0])
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			m, err := a.resolveMember(ctx, args[0])
 			if err != nil {
 				return err
 			}
@@ -38,7 +38,7 @@ A lost node still counts toward the quorum size, so remove it before another nod
 					return err
 				}
 			}
-			cl, err := c.RemoveMember(ctx, m.ID, force)
+			cl, err := a.client.RemoveMember(ctx, m.ID, force)
 			if err != nil {
 				return err
 			}
@@ -76,16 +76,16 @@ Requests are delayed briefly during the transfer, but do not fail.`,
 		Example: `  orrery cluster transfer
   orrery cluster transfer n-k3xq7w2abc`,
 		Args: requireArgCount(0, 1, "at most one node ID"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			to := ""
 			if len(args) > 0 {
-				m, err := a.resolveMember(ctx, c, args[0])
+				m, err := a.resolveMember(ctx, args[0])
 				if err != nil {
 					return err
 				}
 				to = m.ID
 			}
-			leader, err := c.TransferLeadership(ctx, to)
+			leader, err := a.client.TransferLeadership(ctx, to)
 			if err != nil {
 				return err
 			}
@@ -107,12 +107,12 @@ The drain ends when you run this command with --off or restart the node.`,
 		Example: `  orrery cluster drain n-k3xq7w2abc
   orrery cluster drain n-k3xq7w2abc --off`,
 		Args: oneArg("a node ID"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			m, err := a.resolveMember(ctx, c, args[0])
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			m, err := a.resolveMember(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			cl, err := c.DrainNode(ctx, m.ID, !off)
+			cl, err := a.client.DrainNode(ctx, m.ID, !off)
 			switch {
 			case err != nil:
 				return err
@@ -144,8 +144,8 @@ This command also lists anomalies (intact rows that break a consistency rule) an
 repair them. Conflicts, such as a node that the leader does not list, are printed as
 warnings. Neither anomalies nor conflicts affect the exit code.`,
 		Args: noArgs,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			v, err := c.Verify(ctx)
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
+			v, err := a.client.Verify(ctx)
 			if err != nil {
 				return err
 			}
@@ -155,7 +155,7 @@ warnings. Neither anomalies nor conflicts affect the exit code.`,
 				err = a.showVerification(v)
 			}
 			if err == nil {
-				a.warnAboutConflicts(ctx, c)
+				a.warnAboutConflicts(ctx)
 				err = checkHashesMatch(v)
 			}
 			return err
@@ -168,8 +168,8 @@ warnings. Neither anomalies nor conflicts affect the exit code.`,
 // compares only the listed nodes, so it would overlook that node.
 //
 // If the cluster status is unavailable, warnAboutConflicts prints nothing.
-func (a *app) warnAboutConflicts(ctx context.Context, c *client.Client) {
-	cl, err := c.Cluster(ctx)
+func (a *app) warnAboutConflicts(ctx context.Context) {
+	cl, err := a.client.Cluster(ctx)
 	if err != nil {
 		return
 	}
@@ -259,8 +259,8 @@ func newClusterSnapshotCmd(a *app) *cobra.Command {
 		Long: `Sync the database of the node at --addr to disk and compact its Raft log. Nodes do this
 automatically, but a node starts faster if you run this command before you restart it.`,
 		Args: noArgs,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			index, err := c.Snapshot(ctx)
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
+			index, err := a.client.Snapshot(ctx)
 			if err != nil {
 				return err
 			}

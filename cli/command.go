@@ -37,15 +37,11 @@ func asCommandGroup(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Co
 	return cmd
 }
 
-// forEachWithClient creates a client, and then calls the callback with that client and each item of
-// list. It stops at the first error, and warns about the items that it did not reach.
-func forEachWithClient[T any](ctx context.Context, a *app, list []T, do func(context.Context, *client.Client, T) error) error {
-	c, err := a.newClient()
-	if err != nil {
-		return err
-	}
+// forEachArg calls do with each item of list. It stops at the first error, and
+// warns about the items that it did not reach.
+func forEachArg[T any](ctx context.Context, a *app, list []T, do func(context.Context, T) error) error {
 	for i, x := range list {
-		if err := do(ctx, c, x); err != nil {
+		if err := do(ctx, x); err != nil {
 			if rest := list[i+1:]; len(rest) > 0 && !a.out.JSONMode {
 				a.out.StderrPrintf("skipped because of the error below: %s\n", strings.Trim(fmt.Sprint(rest), "[]"))
 			}
@@ -72,46 +68,39 @@ func emptyListFilterSuffix(cmd *cobra.Command) string {
 // runFunc is the type of cobra.Command.RunE.
 type runFunc = func(cmd *cobra.Command, args []string) error
 
-// withClient adapts a callback for use as a command's RunE. The returned function creates a client
-// for the configured nodes and passes it to the callback.
-func (a *app) withClient(run func(ctx context.Context, c *client.Client, args []string) error) runFunc {
+// withArgs adapts a callback that needs only a context and arguments for use as a command's RunE.
+func withArgs(run func(ctx context.Context, args []string) error) runFunc {
 	return func(cmd *cobra.Command, args []string) error {
-		c, err := a.newClient()
-		if err != nil {
-			return err
-		}
-		return run(cmd.Context(), c, args)
+		return run(cmd.Context(), args)
 	}
 }
 
 // withID adapts a callback for use as a command's RunE. The returned function parses the command's
-// first argument as an ID of the given kind, such as "job". It passes that ID and a client to the
-// callback.
-func (a *app) withID(kind string, run func(ctx context.Context, c *client.Client, id job.ID) error) runFunc {
+// first argument as an ID of the given kind, such as "job". It passes that ID to the callback.
+func withID(kind string, run func(ctx context.Context, id job.ID) error) runFunc {
 	return func(cmd *cobra.Command, args []string) error {
-		id, c, err := a.parseIDAndNewClient(kind, args[0])
+		id, err := parseID(kind, args[0])
 		if err != nil {
 			return err
 		}
-		return run(cmd.Context(), c, id)
+		return run(cmd.Context(), id)
 	}
 }
 
-// parseIDAndNewClient parses arg as an ID of the given kind and creates a client.
-func (a *app) parseIDAndNewClient(kind, arg string) (job.ID, *client.Client, error) {
+// parseID parses arg as an ID of the given kind.
+func parseID(kind, arg string) (job.ID, error) {
 	ids, err := parseIDs(kind, []string{arg})
 	if err != nil {
-		return 0, nil, err
+		return 0, err
 	}
-	c, err := a.newClient()
-	return ids[0], c, err
+	return ids[0], nil
 }
 
 // runEShowByName returns a RunE that fetches the resource named by the first argument. It prints
 // the resource with the show function, or as JSON.
 func runEShowByName[T any](a *app, get func(*client.Client, context.Context, string) (T, error), show func(T, time.Time) error) runFunc {
-	return a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-		v, err := get(c, ctx, args[0])
+	return withArgs(func(ctx context.Context, args []string) error {
+		v, err := get(a.client, ctx, args[0])
 		switch {
 		case err != nil:
 			return err
@@ -125,15 +114,15 @@ func runEShowByName[T any](a *app, get func(*client.Client, context.Context, str
 // runEForEachName returns a RunE that calls action for each argument, and stops at the first error.
 // After each successful call, the RunE prints doneFormat with %s replaced by the argument.
 func (a *app) runEForEachName(doneFormat string, action func(*client.Client, context.Context, string) error) runFunc {
-	return a.withEachName(func(ctx context.Context, c *client.Client, name string) error {
-		return a.confirmUnless(action(c, ctx, name), doneFormat, name)
+	return a.withEachName(func(ctx context.Context, name string) error {
+		return a.confirmUnless(action(a.client, ctx, name), doneFormat, name)
 	})
 }
 
 // deleteEachByID returns a RunE that deletes the jobs or batches whose IDs are its arguments.
 func (a *app) deleteEachByID(kind string, remove func(*client.Client, context.Context, job.ID) error) runFunc {
-	return a.withEachID(kind, func(ctx context.Context, c *client.Client, id job.ID) error {
-		return a.confirmUnless(remove(c, ctx, id), "%s %d deleted\n", kind, id)
+	return a.withEachID(kind, func(ctx context.Context, id job.ID) error {
+		return a.confirmUnless(remove(a.client, ctx, id), "%s %d deleted\n", kind, id)
 	})
 }
 
@@ -160,25 +149,25 @@ func fromSlice[T any](list func(*client.Client, context.Context) ([]T, error)) l
 func newListCmd[T any](a *app, short string, list lister[T], format output.ListFormat[T]) *cobra.Command {
 	return &cobra.Command{
 		Use: "ls", Short: short, Args: noArgs,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			return format.Print(a.out, list(c, ctx))
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
+			return format.Print(a.out, list(a.client, ctx))
 		}),
 	}
 }
 
-// withEachName returns a RunE that calls forEachWithClient with the command's arguments.
-func (a *app) withEachName(do func(context.Context, *client.Client, string) error) runFunc {
-	return func(cmd *cobra.Command, args []string) error { return forEachWithClient(cmd.Context(), a, args, do) }
+// withEachName returns a RunE that calls forEachArg with the command's arguments.
+func (a *app) withEachName(do func(context.Context, string) error) runFunc {
+	return func(cmd *cobra.Command, args []string) error { return forEachArg(cmd.Context(), a, args, do) }
 }
 
 // withEachID is like withEachName for IDs of the given kind. It parses all of them first.
-func (a *app) withEachID(kind string, do func(context.Context, *client.Client, job.ID) error) runFunc {
+func (a *app) withEachID(kind string, do func(context.Context, job.ID) error) runFunc {
 	return func(cmd *cobra.Command, args []string) error {
 		ids, err := parseIDs(kind, args)
 		if err != nil {
 			return err
 		}
-		return forEachWithClient(cmd.Context(), a, ids, do)
+		return forEachArg(cmd.Context(), a, ids, do)
 	}
 }
 

@@ -37,11 +37,7 @@ func newDeadLsCmd(a *app) *cobra.Command {
   orrery job ls --state failed,timed_out --limit 0`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			d, err := c.DeadLetters(cmd.Context(), client.DeadLetterOptions{Filter: f, Limit: limit})
+			d, err := a.client.DeadLetters(cmd.Context(), client.DeadLetterOptions{Filter: f, Limit: limit})
 			switch {
 			case err != nil:
 				return err
@@ -201,13 +197,9 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 	case len(ids) == 0:
 		sel.Filter = &f.filter
 	}
-	c, err := a.newClient()
-	if err != nil {
-		return err
-	}
 	if f.dryRun || sel.Filter != nil && !f.skipConfirmation {
 		sel.DryRun = true
-		r, err := do(c, cmd.Context(), sel)
+		r, err := do(a.client, cmd.Context(), sel)
 		if err != nil {
 			return err
 		}
@@ -227,12 +219,12 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 		}
 		sel.DryRun = false
 	}
-	r, err := do(c, cmd.Context(), sel)
+	r, err := do(a.client, cmd.Context(), sel)
 	if err != nil {
 		return err
 	}
 	if r.Operation != nil {
-		return a.followOperation(cmd.Context(), c, r.Operation, done)
+		return a.followOperation(cmd.Context(), r.Operation, done)
 	}
 	if err := a.out.PrintResult(r, "%s %s\n", textutil.FormatCount(r.Changed, "dead letter"), done); err != nil {
 		return err
@@ -248,7 +240,7 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 		if cmd.Name() == "redrive" {
 			explain = explainStepJob
 		}
-		if err := explain(cmd.Context(), c, ids); err != nil {
+		if err := explain(cmd.Context(), a.client, ids); err != nil {
 			return err
 		}
 		return exit.Failuref("run `orrery dead ls` to list the dead letters", "%s not in the dead-letter queue", subject)

@@ -34,12 +34,12 @@ Exit codes:
   orrery doctor --json | jq -r '.conditions[].cause'`,
 		Args: noArgs,
 	}
-	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+	cmd.RunE = withArgs(func(ctx context.Context, _ []string) error {
 		namespace := ""
 		if cmd.Flags().Changed("namespace") { // ignore the namespace of the context or the environment
 			namespace = a.namespaceFlag
 		}
-		report, err := c.HealthReport(ctx, namespace)
+		report, err := a.client.HealthReport(ctx, namespace)
 		if err != nil {
 			report = &api.HealthReport{Status: api.HealthUnknown, CheckedAt: job.TimeOf(time.Now()), Conditions: []api.Condition{}, Unchecked: health.Kinds()}
 		}

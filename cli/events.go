@@ -105,7 +105,7 @@ TYPE is two or more lowercase words separated by dots, such as order.paid. The p
 built-in types, such as "job.", are reserved.`,
 		Example: `  orrery events emit order.paid --subject 17 --data '{"total":42}'`,
 		Args:    oneArg("an event type"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			e := api.EventRequest{Type: args[0], Subject: subject}
 			if data != "" {
 				if !job.JSON(data).Valid() {
@@ -113,7 +113,7 @@ built-in types, such as "job.", are reserved.`,
 				}
 				e.Data = job.JSON(data)
 			}
-			id, err := c.EmitEvent(ctx, e)
+			id, err := a.client.EmitEvent(ctx, e)
 			if err != nil {
 				return err
 			}
@@ -148,12 +148,8 @@ func parseEventTypes(names []string) (list []job.EventType, err error) {
 // Without --follow, the events command calls this function only if it found no events. Checking
 // earlier would prevent users from viewing the events of a deleted namespace.
 func (a *app) checkNamespacesExist(ctx context.Context, names []string) error {
-	c, err := a.newClient()
-	if err != nil {
-		return err
-	}
 	for _, name := range names {
-		_, err := c.Namespace(ctx, name)
+		_, err := a.client.Namespace(ctx, name)
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "namespace_not_found" {
 			return err
 		}
@@ -163,12 +159,8 @@ func (a *app) checkNamespacesExist(ctx context.Context, names []string) error {
 
 // showEvents prints the matching events and returns how many it printed.
 func (a *app) showEvents(cmd *cobra.Command, opts client.EventOptions) (shown int, err error) {
-	c, err := a.newClient()
-	if err != nil {
-		return 0, err
-	}
 	ctx := cmd.Context()
-	for e, err := range c.Events(ctx, opts) {
+	for e, err := range a.client.Events(ctx, opts) {
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return shown, context.Cause(ctx)

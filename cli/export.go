@@ -30,8 +30,8 @@ resources in that namespace are exported, and the viewer role is enough.`,
 		Example: `  orrery export -o config/
   orrery export --namespace billing > billing.yaml`,
 		Args: noArgs,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			files, err := c.Export(ctx, a.activeNamespace() == "")
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
+			files, err := a.client.Export(ctx, a.activeNamespace() == "")
 			if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusForbidden && a.activeNamespace() == "" {
 				e.Hint = "to export only one namespace, use --namespace"
 			}

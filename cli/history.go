@@ -35,9 +35,9 @@ dead-letter queue, and ERRORS counts failed attempts, including those that were 
   orrery history --type report.build --since 14d --step 1d
   orrery history --by schedule --since 30d`,
 		Args: noArgs,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			applyHistoryDefaults(&opts)
-			h, err := c.History(ctx, opts)
+			h, err := a.client.History(ctx, opts)
 			switch {
 			case err != nil:
 				return err

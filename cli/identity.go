@@ -104,7 +104,7 @@ func (a *app) roleCommand(cmd *cobra.Command, edit func(*job.Identity, job.RoleB
 	var allNamespaces bool
 	cmd.Flags().BoolVar(&allNamespaces, "all-namespaces", false, "the role applies to every namespace and to the cluster itself")
 	cmd.Args = requireArgCount(2, 2, "an identity name and a role")
-	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.RunE = withArgs(func(ctx context.Context, args []string) error {
 		b := job.RoleBinding{Role: args[1], Namespace: cmp.Or(a.activeNamespace(), job.DefaultNamespace)}
 		switch {
 		case !slices.Contains(access.Roles(), b.Role):
@@ -114,7 +114,7 @@ func (a *app) roleCommand(cmd *cobra.Command, edit func(*job.Identity, job.RoleB
 		case allNamespaces:
 			b.Namespace = access.AllNamespaces
 		}
-		identity, err := c.Identity(ctx, args[0])
+		identity, err := a.client.Identity(ctx, args[0])
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "identity_not_found" {
 			identity, err = &job.Identity{Name: args[0]}, nil
 		}
@@ -122,7 +122,7 @@ func (a *app) roleCommand(cmd *cobra.Command, edit func(*job.Identity, job.RoleB
 			err = edit(identity, b)
 		}
 		if err == nil {
-			identity, err = c.UpdateIdentity(ctx, identity.Name, identity.Rev, api.IdentityRequest{Description: identity.Description, Roles: identity.Roles})
+			identity, err = a.client.UpdateIdentity(ctx, identity.Name, identity.Rev, api.IdentityRequest{Description: identity.Description, Roles: identity.Roles})
 		}
 		switch {
 		case err != nil:

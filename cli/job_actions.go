@@ -85,14 +85,14 @@ func newJobResumeCmd(a *app) *cobra.Command {
 // applyToEachJob returns a RunE that runs an action on each job ID in args and prints the job's new state. If the
 // action fails for one job, applyToEachJob reports the error and continues with the remaining jobs.
 func (a *app) applyToEachJob(do func(context.Context, *client.Client, job.ID) (*job.Job, error)) runFunc {
-	return a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+	return withArgs(func(ctx context.Context, args []string) error {
 		ids, err := parseIDs("job", args)
 		if err != nil {
 			return err
 		}
 		refused := 0
 		for _, id := range ids {
-			j, err := do(ctx, c, id)
+			j, err := do(ctx, a.client, id)
 			switch {
 			case err != nil && (len(ids) == 1 || ctx.Err() != nil):
 				return err

@@ -84,12 +84,8 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 		return err
 	}
 	b.Filter, b.PerSecond = client.Filter{Query: query}, f.jobsPerSecond
-	c, err := a.newClient()
-	if err != nil {
-		return err
-	}
 	if f.dryRun || !f.skipConfirmation {
-		p, err := c.PreviewOperation(ctx, b)
+		p, err := a.client.PreviewOperation(ctx, b)
 		switch {
 		case err != nil:
 			return err
@@ -100,14 +96,14 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 			return err
 		}
 	}
-	o, err := c.StartOperation(ctx, b)
+	o, err := a.client.StartOperation(ctx, b)
 	if err != nil {
 		return err
 	}
 	if f.skipWaiting {
 		return a.out.PrintResult(o, "operation %d started; check its progress with `orrery operation show %d`\n", o.ID, o.ID)
 	}
-	return a.followOperation(ctx, c, o, done)
+	return a.followOperation(ctx, o, done)
 }
 
 func matchedJobsText(p *api.OperationPreview) string {
@@ -123,10 +119,10 @@ const operationLongPollTimeout = 2 * time.Second
 
 // followOperation waits for an operation to finish and prints the result. It shows progress if
 // stderr is a terminal.
-func (a *app) followOperation(ctx context.Context, c *client.Client, o *api.Operation, done string) error {
+func (a *app) followOperation(ctx context.Context, o *api.Operation, done string) error {
 	id, shown := o.ID, false
 	for o.State == job.OperationRunning {
-		next, err := c.Operation(ctx, id, operationLongPollTimeout)
+		next, err := a.client.Operation(ctx, id, operationLongPollTimeout)
 		if err != nil {
 			if errors.Is(err, exit.ErrInterrupted) || ctx.Err() != nil {
 				a.out.StderrPrintf("\noperation %d is still running; stop it with `orrery operation cancel %d`\n", id, id)

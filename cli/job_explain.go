@@ -18,8 +18,8 @@ func newJobExplainCmd(a *app) *cobra.Command {
 		Example: `  orrery job explain 42
   orrery job explain 42 --json | jq .reasons`,
 		Args: oneArg("a job ID"),
-		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
-			e, err := c.Explain(ctx, id)
+		RunE: withID("job", func(ctx context.Context, id job.ID) error {
+			e, err := a.client.Explain(ctx, id)
 			if err != nil {
 				return err
 			}
@@ -37,11 +37,7 @@ func newJobExplainCmd(a *app) *cobra.Command {
 // explainSubmission prints what would happen if s were submitted, without submitting it. If the
 // node would reject the job, explainSubmission returns the error that a real submission would get.
 func (a *app) explainSubmission(ctx context.Context, s api.Submission) error {
-	c, err := a.newClient()
-	if err != nil {
-		return err
-	}
-	r, err := c.ExplainSubmission(ctx, s)
+	r, err := a.client.ExplainSubmission(ctx, s)
 	switch {
 	case err != nil:
 		return err

@@ -24,17 +24,17 @@ any later attempts until the job finishes. The exit code is then 3 unless the jo
   orrery job logs 42 --follow
   orrery job logs 42 --attempt 1 --raw > output.txt`,
 		Args: oneArg("a job ID"),
-		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
+		RunE: withID("job", func(ctx context.Context, id job.ID) error {
 			if opts.Attempt < 0 || opts.Tail < 0 {
 				return exit.Usagef("--attempt and --tail cannot be negative")
 			}
 			if opts.Follow {
-				opts.Follow = a.prepareToFollowLog(ctx, c, id)
+				opts.Follow = a.prepareToFollowLog(ctx, id)
 			}
-			if err := a.showLog(ctx, c, id, opts, raw); err != nil || !opts.Follow {
+			if err := a.showLog(ctx, id, opts, raw); err != nil || !opts.Follow {
 				return err
 			}
-			j, err := c.Get(ctx, id)
+			j, err := a.client.Get(ctx, id)
 			if err != nil || j.State.Waiting() || j.State.Active() {
 				return err
 			}
@@ -49,7 +49,7 @@ any later attempts until the job finishes. The exit code is then 3 unless the jo
 	return cmd
 }
 
-func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts client.LogOptions, raw bool) error {
+func (a *app) showLog(ctx context.Context, id job.ID, opts client.LogOptions, raw bool) error {
 	var gapErr error
 	opts.OnGap = func(cut api.LogGap) {
 		if raw {
@@ -62,7 +62,7 @@ func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts cli
 		a.out.StderrPrintf("… %s (%d bytes) dropped\n", textutil.FormatCount(cut.Lines, "line"), cut.Bytes)
 	}
 	attempt, n := 0, 0
-	for l, err := range c.Logs(ctx, id, opts) {
+	for l, err := range a.client.Logs(ctx, id, opts) {
 		if err != nil {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
@@ -96,7 +96,7 @@ func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts cli
 		}
 	}
 	if n == 0 && !opts.Follow && !a.out.JSONMode {
-		return a.explainEmptyLog(ctx, c, id, opts.Attempt)
+		return a.explainEmptyLog(ctx, id, opts.Attempt)
 	}
 	return gapErr
 }
@@ -104,8 +104,8 @@ func (a *app) showLog(ctx context.Context, c *client.Client, id job.ID, opts cli
 // prepareToFollowLog prints a note if the job has not started yet, and reports whether its log can be
 // followed. A trimmed job's log cannot: the stream would be empty, whereas a plain request returns an
 // error that explains the trimming.
-func (a *app) prepareToFollowLog(ctx context.Context, c *client.Client, id job.ID) bool {
-	j, err := c.Get(ctx, id)
+func (a *app) prepareToFollowLog(ctx context.Context, id job.ID) bool {
+	j, err := a.client.Get(ctx, id)
 	if err != nil {
 		return true // the request for the log will report the same problem
 	}
@@ -116,8 +116,8 @@ func (a *app) prepareToFollowLog(ctx context.Context, c *client.Client, id job.I
 }
 
 // explainEmptyLog prints the reason why a job's log is empty.
-func (a *app) explainEmptyLog(ctx context.Context, c *client.Client, id job.ID, attempt int) error {
-	j, err := c.Get(ctx, id)
+func (a *app) explainEmptyLog(ctx context.Context, id job.ID, attempt int) error {
+	j, err := a.client.Get(ctx, id)
 	if err != nil {
 		return err
 	}

@@ -77,8 +77,7 @@ func rejectFilterOverlap(cmd *cobra.Command, query string) (err error) {
 }
 
 func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
-	c, err := a.checkLimitAndNewClient(opts.Limit)
-	if err != nil {
+	if err := checkLimit(opts.Limit); err != nil {
 		return err
 	}
 	limit := opts.Limit
@@ -92,7 +91,7 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 		},
 		EmptyMessage: "no jobs" + emptyListFilterSuffix(cmd),
 		MaxItems:     limit,
-	}.Print(a.out, c.List(cmd.Context(), opts))
+	}.Print(a.out, a.client.List(cmd.Context(), opts))
 }
 
 // attemptsOfMaxText formats the latest attempt number and max_attempts, such as "2/5". The attempt

@@ -21,7 +21,7 @@ Use --payload or --checkpoint to write the payload or the checkpoint instead.`,
   orrery job result 42 > picture.png
   orrery job result 42 --payload`,
 		Args: oneArg("a job ID"),
-		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
+		RunE: withID("job", func(ctx context.Context, id job.ID) error {
 			part := client.ResultPart
 			switch {
 			case payload:
@@ -29,7 +29,7 @@ Use --payload or --checkpoint to write the payload or the checkpoint instead.`,
 			case checkpoint:
 				part = client.CheckpointPart
 			}
-			data, err := c.ReadPart(ctx, id, part)
+			data, err := a.client.ReadPart(ctx, id, part)
 			if err != nil {
 				return err
 			}

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 func newJobShowCmd(a *app) *cobra.Command {
@@ -22,11 +22,11 @@ func newJobShowCmd(a *app) *cobra.Command {
   orrery job show 42 --events
   orrery job show 42 --json | jq .attempts`,
 		Args: oneArg("a job ID"),
-		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
+		RunE: withID("job", func(ctx context.Context, id job.ID) error {
 			if events {
-				return a.showJobEvents(ctx, c, id)
+				return a.showJobEvents(ctx, id)
 			}
-			j, err := c.Get(ctx, id)
+			j, err := a.client.Get(ctx, id)
 			if err != nil {
 				return err
 			}
@@ -35,7 +35,7 @@ func newJobShowCmd(a *app) *cobra.Command {
 			}
 			var reasons []string
 			if !j.State.Terminal() && !j.State.Active() {
-				e, err := c.Explain(ctx, j.ID)
+				e, err := a.client.Explain(ctx, j.ID)
 				if err != nil {
 					return err
 				}
@@ -48,13 +48,13 @@ func newJobShowCmd(a *app) *cobra.Command {
 	return cmd
 }
 
-func (a *app) showJobEvents(ctx context.Context, c *client.Client, id job.ID) error {
+func (a *app) showJobEvents(ctx context.Context, id job.ID) error {
 	return output.ListFormat[job.Event]{
 		Header: []string{"ID", "TIME", "EVENT", "STATE", "ATTEMPT", "AGENT", "DETAIL"},
 		RowCells: func(e job.Event) []any {
 			return []any{e.ID, e.Time, e.Type, stateOrEmpty(e.State), output.NumberOrEmpty(e.Attempt), e.Agent, e.Detail}
 		},
-	}.Print(a.out, output.SliceSeq(c.JobEvents(ctx, id)))
+	}.Print(a.out, output.SliceSeq(a.client.JobEvents(ctx, id)))
 }
 
 // showJob prints a job. It also prints the strings in reasons, which explain why the job is

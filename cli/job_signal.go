@@ -31,12 +31,12 @@ receives it. If no step is waiting yet, the signal is stored until a step waits 
 func (a *app) signalCommand(kind string, send func(context.Context, *client.Client, job.ID, string, job.JSON) (any, error), cmd *cobra.Command) *cobra.Command {
 	payload := "null"
 	cmd.Args = requireArgCount(2, 2, "a "+kind+" ID and a signal name")
-	cmd.RunE = a.withID(kind, func(ctx context.Context, c *client.Client, id job.ID) error {
+	cmd.RunE = withID(kind, func(ctx context.Context, id job.ID) error {
 		if !job.JSON(payload).Valid() {
 			return exit.Usagef("the payload is not valid JSON; strings need quotes, as in '\"yes\"'")
 		}
 		name := cmd.Flags().Arg(1)
-		result, err := send(ctx, c, id, name, job.JSON(payload))
+		result, err := send(ctx, a.client, id, name, job.JSON(payload))
 		if err != nil {
 			return err
 		}

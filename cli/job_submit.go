@@ -102,18 +102,14 @@ The following flags take comma-separated options. For details, see
 }
 
 func (a *app) submitJob(ctx context.Context, s api.Submission, f submitFlags) error {
-	c, err := a.newClient()
-	if err != nil {
-		return err
-	}
-	j, outcome, err := c.SubmitWithOutcome(ctx, s)
+	j, outcome, err := a.client.SubmitWithOutcome(ctx, s)
 	if err != nil {
 		return submitInterruptedError(ctx, s, err)
 	}
 	if outcome != 0 && !f.printOnlyID && !a.out.JSONMode {
 		a.out.StderrPrintf("deduplicated: job %d %s\n", j.ID, deduplicationText(outcome))
 	}
-	return a.reportSubmittedJob(ctx, c, j, f)
+	return a.reportSubmittedJob(ctx, j, f)
 }
 
 // deduplicationText describes the effect of a deduplicated submission on the existing job.
@@ -132,7 +128,7 @@ func deduplicationText(outcome job.DedupOutcome) string {
 
 // reportSubmittedJob prints a submitted job. With --wait, it also waits for the job to finish. With
 // --follow, it streams the job's log while it waits.
-func (a *app) reportSubmittedJob(ctx context.Context, c *client.Client, j *job.Job, f submitFlags) (err error) {
+func (a *app) reportSubmittedJob(ctx context.Context, j *job.Job, f submitFlags) (err error) {
 	if !a.out.JSONMode && !f.printOnlyID {
 		a.out.Printf("job %d %s: %s in queue %s%s\n", j.ID, j.State, j.Type, j.Queue, jobReadyAtSuffix(j))
 		if err := a.out.Err(); err != nil {
@@ -140,16 +136,16 @@ func (a *app) reportSubmittedJob(ctx context.Context, c *client.Client, j *job.J
 		}
 	}
 	if !a.out.JSONMode && !f.printOnlyID || f.waits() {
-		a.warnStuckJob(ctx, c, j) // with --json or --quiet, warn only if the command is about to wait, because it could wait forever
+		a.warnStuckJob(ctx, j) // with --json or --quiet, warn only if the command is about to wait, because it could wait forever
 	}
 	if f.followLog && !a.out.JSONMode { // JSON output must be a single document
-		if err := a.showLog(ctx, c, j.ID, client.LogOptions{Follow: true}, false); err != nil {
+		if err := a.showLog(ctx, j.ID, client.LogOptions{Follow: true}, false); err != nil {
 			return waitInterruptedError(ctx, j.ID, err)
 		}
 	}
 	if f.waits() && !j.State.Terminal() {
 		id := j.ID
-		if j, err = c.Wait(ctx, id); err != nil {
+		if j, err = a.client.Wait(ctx, id); err != nil {
 			return waitInterruptedError(ctx, id, fmt.Errorf("job %d was submitted, but waiting for it failed: %w", id, err))
 		}
 	}
@@ -172,13 +168,13 @@ func (a *app) reportSubmittedJob(ctx context.Context, c *client.Client, j *job.J
 
 // warnStuckJob prints a warning if a new job cannot start without intervention. It ignores errors,
 // because the submission has already succeeded.
-func (a *app) warnStuckJob(ctx context.Context, c *client.Client, j *job.Job) {
+func (a *app) warnStuckJob(ctx context.Context, j *job.Job) {
 	if j.State != job.Pending {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if e, err := c.Explain(ctx, j.ID); err == nil {
+	if e, err := a.client.Explain(ctx, j.ID); err == nil {
 		a.warnWhyBlocked(e.Stuck, e.Reasons, e.Warnings)
 	}
 }

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 func newJobWaitCmd(a *app) *cobra.Command {
@@ -25,7 +25,7 @@ cancelled.`,
 		Example: `  orrery job wait 42
   orrery job wait 42 --timeout 5m --json | jq .result`,
 		Args: oneArg("a job ID"),
-		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
+		RunE: withID("job", func(ctx context.Context, id job.ID) error {
 			waitCtx := ctx
 			if timeout > 0 {
 				timeoutErr := exit.Failuref(fmt.Sprintf("run `orrery job show %d` for details", id), "job %d did not finish within %s", id, job.DurationOf(timeout))
@@ -33,7 +33,7 @@ cancelled.`,
 				waitCtx, cancel = context.WithTimeoutCause(ctx, timeout, timeoutErr)
 				defer cancel()
 			}
-			j, err := c.Wait(waitCtx, id)
+			j, err := a.client.Wait(waitCtx, id)
 			if err != nil {
 				return waitInterruptedError(ctx, id, err)
 			}

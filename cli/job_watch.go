@@ -34,9 +34,9 @@ sent the output ends without completing (exit code 3).`,
   orrery job watch 42 --raw > dump.sql
   orrery job watch 42 --json | jq -c .progress`,
 		Args: oneArg("a job ID"),
-		RunE: a.withID("job", func(ctx context.Context, c *client.Client, id job.ID) error {
+		RunE: withID("job", func(ctx context.Context, id job.ID) error {
 			w := jobWatch{app: a, opts: opts, raw: raw, printed: map[int]bool{}}
-			return w.run(ctx, c, id)
+			return w.run(ctx, a.client, id)
 		}),
 	}
 	flags := cmd.Flags()

@@ -30,7 +30,7 @@ func TestRunInputKeepsNumbersWithSet(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	input, err := new(app).buildRunInput(t.Context(), c, "w", `{"id":9007199254740993,"n":1}`, map[string]string{
+	input, err := (&app{client: c}).buildRunInput(t.Context(), "w", `{"id":9007199254740993,"n":1}`, map[string]string{
 		"n": "2.0", "hash": "1234e56", "version": "1.10", "ratio": "1.5",
 	})
 	if err != nil {

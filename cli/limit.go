@@ -65,8 +65,8 @@ func newLimitLsCmd(a *app) *cobra.Command {
 		Example: `  orrery limit ls
   orrery limit ls tenant:`,
 		Args: requireArgCount(0, 1, "at most one key prefix"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			limits, more, err := c.Limits(ctx, strings.Join(args, ""))
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			limits, more, err := a.client.Limits(ctx, strings.Join(args, ""))
 			err = output.ListFormat[api.Limit]{
 				Header: []string{"KEY", "CONCURRENCY", "RATE", "WEIGHT", "RUNNING", "WAITING", "DECLARED", "DESCRIPTION"},
 				RowCells: func(l api.Limit) []any {
@@ -156,11 +156,7 @@ were submitted with applies.`,
 			if fieldErrs := model.ValidateLimit(&model.Limit{Key: args[0]}); len(fieldErrs) > 0 {
 				return exit.Usagef("the limit key %s", fieldErrs[0].Detail)
 			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
-			l, err := c.PatchLimit(cmd.Context(), args[0], change)
+			l, err := a.client.PatchLimit(cmd.Context(), args[0], change)
 			if err != nil {
 				return err
 			}

@@ -67,11 +67,11 @@ func newNamespaceCreateCmd(a *app) *cobra.Command {
 		Short:   "Create a namespace or update its description",
 		Example: `  orrery namespace create team-a --description "Jobs of team A"`,
 		Args:    oneArg("a namespace name"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			if problem := model.ValidateNamespace(args[0]); problem != "" {
 				return exit.Usagef("the namespace name %s", problem)
 			}
-			n, err := c.SetNamespace(ctx, args[0], description)
+			n, err := a.client.SetNamespace(ctx, args[0], description)
 			if err != nil {
 				return err
 			}
@@ -91,8 +91,8 @@ func newNamespaceShowCmd(a *app) *cobra.Command {
 		Use:   "show NAME",
 		Short: "Show a namespace and its resource counts",
 		Args:  oneArg("a namespace name"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			n, err := c.Namespace(ctx, args[0])
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			n, err := a.client.Namespace(ctx, args[0])
 			if err != nil {
 				return err
 			}

@@ -30,10 +30,10 @@ resident_bytes, agents and streams.`,
 		Example: `  orrery namespace quota team-a
   orrery namespace quota team-a pending_jobs=100000 resident_bytes=8MiB agents=none`,
 		Args: requireArgCount(1, -1, "a namespace name"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			quotas, err := c.NamespaceQuotas(ctx, args[0])
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			quotas, err := a.client.NamespaceQuotas(ctx, args[0])
 			if err == nil && len(args) > 1 {
-				quotas, err = changeQuotas(ctx, c, quotas, args[1:])
+				quotas, err = changeQuotas(ctx, a.client, quotas, args[1:])
 			}
 			if err != nil {
 				return err

@@ -62,13 +62,13 @@ func newOperationShowCmd(a *app) *cobra.Command {
 		Example: `  orrery operation show 57
   orrery operation show 57 --wait`,
 		Args: oneArg("an operation ID"),
-		RunE: a.withID("operation", func(ctx context.Context, c *client.Client, id job.ID) error {
-			o, err := c.Operation(ctx, id, 0)
+		RunE: withID("operation", func(ctx context.Context, id job.ID) error {
+			o, err := a.client.Operation(ctx, id, 0)
 			if err != nil {
 				return err
 			}
 			if wait {
-				return a.followOperation(ctx, c, o, "changed")
+				return a.followOperation(ctx, o, "changed")
 			}
 			if a.out.JSONMode {
 				return a.out.PrintJSON(o)
@@ -99,8 +99,8 @@ func newOperationCancelCmd(a *app) *cobra.Command {
 		Use:   "cancel ID",
 		Short: "Cancel a bulk operation without reverting its changes",
 		Args:  oneArg("an operation ID"),
-		RunE: a.withID("operation", func(ctx context.Context, c *client.Client, id job.ID) error {
-			o, err := c.CancelOperation(ctx, id)
+		RunE: withID("operation", func(ctx context.Context, id job.ID) error {
+			o, err := a.client.CancelOperation(ctx, id)
 			if err != nil {
 				return err
 			}

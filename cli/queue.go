@@ -51,9 +51,9 @@ func newQueuePauseCmd(a *app) *cobra.Command {
 		Example: `  orrery queue pause email --reason "provider is down"
   orrery queue pause email --for 2h`,
 		Args: oneOrMore("queue names"),
-		RunE: a.withEachName(func(ctx context.Context, c *client.Client, name string) error {
-			_, lookupErr := findQueue(c, ctx, name)
-			if err := c.PauseQueueUntil(ctx, name, f.reason, f.until); err != nil {
+		RunE: a.withEachName(func(ctx context.Context, name string) error {
+			_, lookupErr := findQueue(a.client, ctx, name)
+			if err := a.client.PauseQueueUntil(ctx, name, f.reason, f.until); err != nil {
 				return err
 			}
 			a.out.PrintfUnlessJSON("queue %s is paused%s\n", name, untilSuffix(job.TimeOf(f.until)))
@@ -98,10 +98,10 @@ Submitting a job to a deleted queue creates the queue again.`,
 }
 
 // removeQueue deletes a queue. It prints a warning if a schedule will recreate the queue.
-func (a *app) removeQueue(ctx context.Context, c *client.Client, name string) error {
-	err := c.DeleteQueue(ctx, name)
+func (a *app) removeQueue(ctx context.Context, name string) error {
+	err := a.client.DeleteQueue(ctx, name)
 	if errors.Is(err, job.ErrQueueNotFound) {
-		if _, err := findQueue(c, ctx, name); err != nil {
+		if _, err := findQueue(a.client, ctx, name); err != nil {
 			return err
 		}
 	}
@@ -109,7 +109,7 @@ func (a *app) removeQueue(ctx context.Context, c *client.Client, name string) er
 		return err
 	}
 	a.out.PrintfUnlessJSON("queue %s deleted\n", name)
-	for s, err := range c.Schedules(ctx, client.ScheduleOptions{Queues: []string{name}, States: []string{"active", "paused"}}) {
+	for s, err := range a.client.Schedules(ctx, client.ScheduleOptions{Queues: []string{name}, States: []string{"active", "paused"}}) {
 		if err != nil {
 			return fmt.Errorf("the queue was deleted, but this command could not check whether any schedule still uses the queue: %w", err)
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 const retentionHelp = `Set how long finished jobs are kept. KEEP is one of:
@@ -35,12 +34,12 @@ func newQueueRetentionCmd(a *app) *cobra.Command {
   orrery queue retention mail 7d
   orrery queue retention mail none`,
 		Args: requireArgCount(2, -1, "a queue name and a retention policy"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			retention, err := parseRetention(args[1:])
 			if err != nil {
 				return err
 			}
-			q, err := c.SetQueueRetention(ctx, args[0], retention)
+			q, err := a.client.SetQueueRetention(ctx, args[0], retention)
 			if err != nil {
 				return err
 			}
@@ -56,12 +55,12 @@ func newNamespaceRetentionCmd(a *app) *cobra.Command {
 		Long:    retentionHelp,
 		Example: `  orrery namespace retention team-a completed=1h failed=90d`,
 		Args:    requireArgCount(2, -1, "a namespace name and a retention policy"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			retention, err := parseRetention(args[1:])
 			if err != nil {
 				return err
 			}
-			n, err := c.SetNamespaceRetention(ctx, args[0], retention)
+			n, err := a.client.SetNamespaceRetention(ctx, args[0], retention)
 			if err != nil {
 				return err
 			}

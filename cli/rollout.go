@@ -42,8 +42,7 @@ func newRolloutLsCmd(a *app) *cobra.Command {
 		Example: `  orrery rollout ls --state running,paused`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.checkLimitAndNewClient(opts.Limit)
-			if err != nil {
+			if err := checkLimit(opts.Limit); err != nil {
 				return err
 			}
 			limit := opts.Limit
@@ -61,7 +60,7 @@ func newRolloutLsCmd(a *app) *cobra.Command {
 				},
 				EmptyMessage: "no rollouts" + emptyListFilterSuffix(cmd),
 				MaxItems:     limit,
-			}.Print(a.out, c.Runs(cmd.Context(), opts))
+			}.Print(a.out, a.client.Runs(cmd.Context(), opts))
 		},
 	}
 	flags := cmd.Flags()
@@ -100,8 +99,8 @@ The exit code is 0 if the rollout completed within its budgets, and 3 otherwise.
 		Example: `  orrery rollout watch 42
   orrery rollout watch 42 --json | jq '.steps[].targets[]'`,
 		Args: oneArg("a rollout ID"),
-		RunE: a.withID("rollout", func(ctx context.Context, c *client.Client, id job.ID) error {
-			return a.watchRollout(ctx, c, id, rolloutOutcome)
+		RunE: withID("rollout", func(ctx context.Context, id job.ID) error {
+			return a.watchRollout(ctx, id, rolloutOutcome)
 		}),
 	}
 }
@@ -129,15 +128,15 @@ because the rollback could undo that work too.
 The exit code is 3 if a target could not be restored.`,
 		Example: `  orrery rollout rollback 42 --reason "error rate doubled"`,
 		Args:    oneArg("a rollout ID"),
-		RunE: a.withID("rollout", func(ctx context.Context, c *client.Client, id job.ID) (err error) {
-			confirmed, rollBack := yes, c.RollBackRun
+		RunE: withID("rollout", func(ctx context.Context, id job.ID) (err error) {
+			confirmed, rollBack := yes, a.client.RollBackRun
 			if !confirmed {
-				if confirmed, err = a.confirmIfSuperseded(ctx, c, id); err != nil {
+				if confirmed, err = a.confirmIfSuperseded(ctx, id); err != nil {
 					return err
 				}
 			}
 			if confirmed {
-				rollBack = c.ForceRollBackRun
+				rollBack = a.client.ForceRollBackRun
 			}
 			r, err := rollBack(ctx, id, reason)
 			switch {
@@ -146,7 +145,7 @@ The exit code is 3 if a target could not be restored.`,
 			case detach:
 				return a.out.PrintResult(r, "rollout %d is being rolled back\n", id)
 			}
-			return a.watchRollout(ctx, c, id, rollbackOutcome)
+			return a.watchRollout(ctx, id, rollbackOutcome)
 		}),
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "`reason` to record on the rollout")
@@ -157,23 +156,23 @@ The exit code is 3 if a target could not be restored.`,
 
 // confirmIfSuperseded asks for confirmation if a newer rollout has worked on any of the same agents,
 // and has not been rolled back.
-func (a *app) confirmIfSuperseded(ctx context.Context, c *client.Client, id job.ID) (asked bool, err error) {
-	r, err := c.GetRun(ctx, id)
+func (a *app) confirmIfSuperseded(ctx context.Context, id job.ID) (asked bool, err error) {
+	r, err := a.client.GetRun(ctx, id)
 	if err != nil {
 		return false, err
 	}
-	changed, err := changedAgents(ctx, c, r)
+	changed, err := changedAgents(ctx, a.client, r)
 	if err != nil {
 		return false, err
 	}
-	for newer, err := range c.Runs(ctx, client.RunListOptions{Tags: []string{api.RolloutTag}, Linearizable: true}) {
+	for newer, err := range a.client.Runs(ctx, client.RunListOptions{Tags: []string{api.RolloutTag}, Linearizable: true}) {
 		if err != nil || newer.ID <= id {
 			return false, err
 		}
-		if newer, err = c.GetRun(ctx, newer.ID); err != nil {
+		if newer, err = a.client.GetRun(ctx, newer.ID); err != nil {
 			return false, err
 		}
-		agents, err := changedAgents(ctx, c, newer)
+		agents, err := changedAgents(ctx, a.client, newer)
 		if err != nil {
 			return false, err
 		}
@@ -213,21 +212,21 @@ reached. Targets that succeeded are not touched. If a rollback could not restore
 the retry repeats only their rollback.`,
 		Example: `  orrery rollout retry 42`,
 		Args:    oneArg("a rollout ID"),
-		RunE: a.withID("rollout", func(ctx context.Context, c *client.Client, id job.ID) error {
-			before, err := c.GetRun(ctx, id)
+		RunE: withID("rollout", func(ctx context.Context, id job.ID) error {
+			before, err := a.client.GetRun(ctx, id)
 			if err != nil {
 				return err
 			}
-			r, err := retryRun(ctx, c, id, api.RetryRunRequest{})
+			r, err := retryRun(ctx, a.client, id, api.RetryRunRequest{})
 			switch {
 			case err != nil:
 				return err
 			case detach:
 				return a.out.PrintResult(r, "rollout %d is being retried\n", id)
 			case isRollbackIncomplete(before):
-				return a.watchRollout(ctx, c, id, rollbackOutcome)
+				return a.watchRollout(ctx, id, rollbackOutcome)
 			}
-			return a.watchRollout(ctx, c, id, rolloutOutcome)
+			return a.watchRollout(ctx, id, rolloutOutcome)
 		}),
 	}
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "return without waiting for the rollout to finish")

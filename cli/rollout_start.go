@@ -5,13 +5,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/internal/textutil"
-	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 // rolloutStartFlags holds the flags of "orrery rollout start".
@@ -42,18 +42,15 @@ if the rollout completed within its budgets, and 3 otherwise.`,
 			if err := f.check(cmd, args); err != nil {
 				return err
 			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
 			req := f.request(args)
-			if req.Input, err = a.buildRunInput(cmd.Context(), c, req.Workflow, f.input, f.inputValues); err != nil {
+			var err error
+			if req.Input, err = a.buildRunInput(cmd.Context(), req.Workflow, f.input, f.inputValues); err != nil {
 				return err
 			}
 			if f.dryRun {
-				return a.showRolloutPlan(cmd.Context(), c, req)
+				return a.showRolloutPlan(cmd.Context(), req)
 			}
-			return a.startRollout(cmd.Context(), c, req, f.detach)
+			return a.startRollout(cmd.Context(), req, f.detach)
 		},
 	}
 	f.register(cmd)
@@ -124,8 +121,8 @@ func shellArgv(script string) []string {
 	return []string{"sh", "-c", script}
 }
 
-func (a *app) startRollout(ctx context.Context, c *client.Client, req api.RolloutRequest, detach bool) error {
-	r, err := c.StartRollout(ctx, req)
+func (a *app) startRollout(ctx context.Context, req api.RolloutRequest, detach bool) error {
+	r, err := a.client.StartRollout(ctx, req)
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return &exit.Error{
@@ -137,11 +134,11 @@ func (a *app) startRollout(ctx context.Context, c *client.Client, req api.Rollou
 	case detach:
 		return a.out.PrintResult(r, "%d\n", r.ID)
 	}
-	return a.watchRollout(ctx, c, r.ID, rolloutOutcome)
+	return a.watchRollout(ctx, r.ID, rolloutOutcome)
 }
 
-func (a *app) showRolloutPlan(ctx context.Context, c *client.Client, req api.RolloutRequest) error {
-	plan, err := c.PlanRollout(ctx, req)
+func (a *app) showRolloutPlan(ctx context.Context, req api.RolloutRequest) error {
+	plan, err := a.client.PlanRollout(ctx, req)
 	if err != nil {
 		return err
 	}

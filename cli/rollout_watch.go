@@ -67,15 +67,15 @@ func (s *rolloutStatus) prefix(step *api.RolloutTargets) string {
 
 // watchRollout shows a rollout's progress until it finishes, and then prints its result. The
 // outcome function decides whether the command succeeded.
-func (a *app) watchRollout(ctx context.Context, c *client.Client, id job.ID, outcome func(*rolloutStatus) error) error {
+func (a *app) watchRollout(ctx context.Context, id job.ID, outcome func(*rolloutStatus) error) error {
 	var status *rolloutStatus
 	var loadedAt time.Time
 	progress := newRolloutProgress(a)
-	_, err := a.followRun(ctx, c, id, func(r *api.Run) (err error) {
+	_, err := a.followRun(ctx, id, func(r *api.Run) (err error) {
 		if !r.State.Ended() && time.Since(loadedAt) < targetsRefreshInterval {
 			return nil
 		}
-		if status, err = loadRolloutStatus(ctx, c, r); err == nil && !a.out.JSONMode {
+		if status, err = loadRolloutStatus(ctx, a.client, r); err == nil && !a.out.JSONMode {
 			progress.print(status)
 		}
 		loadedAt = time.Now()

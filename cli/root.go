@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 func newRootCmd(a *app) *cobra.Command {
@@ -82,11 +85,32 @@ Exit codes:
 	root.AddCommand(newVersionCmd(a), newDemoAgentCmd(a), newManCmd())
 	registerSuggestions(root)
 	flagtypes.RejectRepeatedFlags(root)
-	root.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
-		if err := rejectEmptyFlags(cmd, args); err != nil {
-			return err
-		}
-		return a.applyContext(cmd)
-	}
+	root.PersistentPreRunE = a.prepare
 	return root
+}
+
+// prepare runs before every command. It checks the flags, applies the saved context and creates the client.
+func (a *app) prepare(cmd *cobra.Command, args []string) (err error) {
+	if err := rejectEmptyFlags(cmd, args); err != nil {
+		return err
+	}
+	if err := a.applyContext(cmd); err != nil {
+		return err
+	}
+	if needsClient(cmd) {
+		a.client, err = a.newClient()
+	}
+	return err
+}
+
+// needsClient reports whether a command uses app.client. Other commands work without a cluster or
+// create their own clients, so an unreadable token file must not stop them from starting.
+func needsClient(cmd *cobra.Command) bool {
+	switch strings.TrimPrefix(cmd.CommandPath(), "orrery ") {
+	case "logout", "debug bundle", "job search save", "job search ls", "job search rm":
+		return false
+	case "agents", "events", "settings": // other commands with subcommands only print their help
+		return true
+	}
+	return !cmd.HasSubCommands() && !ignoresContexts(cmd)
 }

@@ -49,8 +49,7 @@ func newRunLsCmd(a *app) *cobra.Command {
 }
 
 func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
-	c, err := a.checkLimitAndNewClient(opts.Limit)
-	if err != nil {
+	if err := checkLimit(opts.Limit); err != nil {
 		return err
 	}
 	limit := opts.Limit
@@ -74,7 +73,7 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 		},
 		EmptyMessage: "no runs" + emptyListFilterSuffix(cmd),
 		MaxItems:     limit,
-	}.Print(a.out, c.Runs(cmd.Context(), opts))
+	}.Print(a.out, a.client.Runs(cmd.Context(), opts))
 }
 
 func newRunShowCmd(a *app) *cobra.Command {
@@ -84,8 +83,8 @@ func newRunShowCmd(a *app) *cobra.Command {
 		Example: `  orrery run show 42
   orrery run show 42 --json | jq .output`,
 		Args: oneArg("a run ID"),
-		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
-			r, err := c.GetRun(ctx, id)
+		RunE: withID("run", func(ctx context.Context, id job.ID) error {
+			r, err := a.client.GetRun(ctx, id)
 			switch {
 			case err != nil:
 				return err
@@ -94,7 +93,7 @@ func newRunShowCmd(a *app) *cobra.Command {
 			}
 			var reasons []string
 			if !r.State.Ended() {
-				if reasons, err = c.ExplainRun(ctx, id); err != nil {
+				if reasons, err = a.client.ExplainRun(ctx, id); err != nil {
 					return err
 				}
 			}
@@ -178,7 +177,7 @@ func newRunItemsCmd(a *app) *cobra.Command {
 		Example: `  orrery run items 42 install --state failed`,
 		Args:    requireArgCount(2, 2, "a run ID and a step ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			id, c, err := a.parseIDAndNewClient("run", args[0])
+			id, err := parseID("run", args[0])
 			if err != nil {
 				return err
 			}
@@ -191,7 +190,7 @@ func newRunItemsCmd(a *app) *cobra.Command {
 					}
 					return []any{i.Item, i.State, output.NumberOrEmpty(int(i.Job)), output.NumberOrEmpty(int(i.Child)), errorText}
 				},
-			}.Print(a.out, c.RunItems(cmd.Context(), id, args[1], states...))
+			}.Print(a.out, a.client.RunItems(cmd.Context(), id, args[1], states...))
 		},
 	}
 	cmd.Flags().Var(flagtypes.States(&states), "state", "filter by comma-separated `states`")
@@ -199,8 +198,8 @@ func newRunItemsCmd(a *app) *cobra.Command {
 }
 
 // waitRun waits for a run to finish and reports its outcome.
-func (a *app) waitRun(ctx context.Context, c *client.Client, id job.ID) error {
-	r, err := c.WaitRun(ctx, id)
+func (a *app) waitRun(ctx context.Context, id job.ID) error {
+	r, err := a.client.WaitRun(ctx, id)
 	if err != nil {
 		return fmt.Errorf("wait for run %d: %w", id, err)
 	}
@@ -210,7 +209,7 @@ func (a *app) waitRun(ctx context.Context, c *client.Client, id job.ID) error {
 		}
 	}
 	if r.State == job.RunFailed {
-		if full, err := c.GetRun(ctx, r.ID); err == nil { // the graph only improves the hint
+		if full, err := a.client.GetRun(ctx, r.ID); err == nil { // the graph only improves the hint
 			r.Graph = full.Graph
 		}
 	}
@@ -284,8 +283,8 @@ func newRunExplainCmd(a *app) *cobra.Command {
 		Short:   "Explain why a run has not finished and suggest fixes",
 		Example: `  orrery run explain 42`,
 		Args:    oneArg("a run ID"),
-		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
-			reasons, err := c.ExplainRun(ctx, id)
+		RunE: withID("run", func(ctx context.Context, id job.ID) error {
+			reasons, err := a.client.ExplainRun(ctx, id)
 			if err != nil {
 				return err
 			}

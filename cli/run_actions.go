@@ -60,8 +60,8 @@ func (a *app) newRunActionCmd(noun, use, short, done string, do func(ctx context
 	var reason string
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: oneOrMore("" + noun + " IDs"),
-		RunE: a.withEachID(noun, func(ctx context.Context, c *client.Client, id job.ID) error {
-			return a.confirmUnless(do(ctx, c, id, reason), "%s %d %s\n", noun, id, done)
+		RunE: a.withEachID(noun, func(ctx context.Context, id job.ID) error {
+			return a.confirmUnless(do(ctx, a.client, id, reason), "%s %d %s\n", noun, id, done)
 		}),
 	}
 	if cmd.Name() != "resume" && cmd.Name() != "rm" {
@@ -82,12 +82,12 @@ even if they completed.`,
 		Example: `  orrery run retry 42 --watch
   orrery run retry 42 --from build`,
 		Args: oneArg("a run ID"),
-		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
-			if _, err := retryRun(ctx, c, id, api.RetryRunRequest{From: from}); err != nil {
+		RunE: withID("run", func(ctx context.Context, id job.ID) error {
+			if _, err := retryRun(ctx, a.client, id, api.RetryRunRequest{From: from}); err != nil {
 				return err
 			}
 			if watch {
-				return a.watchRun(ctx, c, id)
+				return a.watchRun(ctx, id)
 			}
 			a.out.PrintfUnlessJSON("run %d is being retried\n", id)
 			return nil
@@ -127,7 +127,7 @@ func newRunApprovalCmd(a *app, verb, short, done string, vote func(*client.Clien
 		Use: verb + " ID", Short: short,
 		Example: `  orrery run ` + verb + ` 42 --reason "as discussed"`,
 		Args:    oneArg("a run ID"),
-		RunE: a.withID("run", func(ctx context.Context, c *client.Client, id job.ID) error {
+		RunE: withID("run", func(ctx context.Context, id job.ID) error {
 			if form != "" {
 				if !job.JSON(form).Valid() {
 					return exit.Usagef("--form is not valid JSON")
@@ -136,11 +136,11 @@ func newRunApprovalCmd(a *app, verb, short, done string, vote func(*client.Clien
 			}
 			if step == "" {
 				var err error
-				if step, err = pendingApprovalStep(ctx, c, id, v.Request); err != nil {
+				if step, err = pendingApprovalStep(ctx, a.client, id, v.Request); err != nil {
 					return err
 				}
 			}
-			if _, err := vote(c, ctx, id, step, v); err != nil {
+			if _, err := vote(a.client, ctx, id, step, v); err != nil {
 				return err
 			}
 			a.out.PrintfUnlessJSON("step %s of run %d: %s recorded\n", step, id, done)

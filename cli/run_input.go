@@ -10,12 +10,11 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/internal/expression"
-	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 // buildRunInput builds the input of a workflow run from the text of --input and the values of
 // --set.
-func (a *app) buildRunInput(ctx context.Context, c *client.Client, workflow, text string, values map[string]string) (any, error) {
+func (a *app) buildRunInput(ctx context.Context, workflow, text string, values map[string]string) (any, error) {
 	if text == "" && len(values) == 0 {
 		return nil, nil //nolint:nilnil // the definition has its defaults
 	}
@@ -39,7 +38,7 @@ func (a *app) buildRunInput(ctx context.Context, c *client.Client, workflow, tex
 			input[name] = value
 		}
 	}
-	w, err := c.Workflow(ctx, workflow, 0)
+	w, err := a.client.Workflow(ctx, workflow, 0)
 	if err != nil {
 		return nil, err
 	}

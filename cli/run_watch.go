@@ -25,14 +25,14 @@ Otherwise, one line is printed for each change.
 The exit code is 0 if the run completed, and 3 if it finished in any other state.`,
 		Example: `  orrery run watch 42`,
 		Args:    oneArg("a run ID"),
-		RunE:    a.withID("run", a.watchRun),
+		RunE:    withID("run", a.watchRun),
 	}
 }
 
 // watchRun shows a workflow run's progress until the run finishes. Interrupting the command does
 // not affect the run.
-func (a *app) watchRun(ctx context.Context, c *client.Client, id job.ID) error {
-	r, err := a.followRun(ctx, c, id, a.newRunRenderer())
+func (a *app) watchRun(ctx context.Context, id job.ID) error {
+	r, err := a.followRun(ctx, id, a.newRunRenderer())
 	if err != nil {
 		return err
 	}
@@ -41,13 +41,13 @@ func (a *app) watchRun(ctx context.Context, c *client.Client, id job.ID) error {
 
 // followRun calls show when a run changes, and at least once per second. It returns the run when
 // the run has finished.
-func (a *app) followRun(ctx context.Context, c *client.Client, id job.ID, show func(*api.Run) error) (*api.Run, error) {
+func (a *app) followRun(ctx context.Context, id job.ID, show func(*api.Run) error) (*api.Run, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	changes := make(chan error, 1)
 	go func() {
 		opts := client.EventOptions{Kinds: []string{job.KindRun}, Subjects: []string{id.String()}}
-		for _, err := range c.Events(ctx, opts) {
+		for _, err := range a.client.Events(ctx, opts) {
 			select {
 			case changes <- err:
 			default: // a refresh is already pending
@@ -60,7 +60,7 @@ func (a *app) followRun(ctx context.Context, c *client.Client, id job.ID, show f
 	// Refresh once per second as well as on each event, to keep the displayed step durations current.
 	// The first refreshes come sooner, to pick up changes from before the event stream connected.
 	for interval := 25 * time.Millisecond; ; interval = min(2*interval, time.Second) {
-		r, err := readCurrent(ctx, a, func() (*api.Run, error) { return c.GetRun(ctx, id) })
+		r, err := readCurrent(ctx, a, func() (*api.Run, error) { return a.client.GetRun(ctx, id) })
 		if err != nil {
 			return nil, err
 		}

@@ -23,15 +23,15 @@ func newScheduleRunCmd(a *app) *cobra.Command {
 		Example: `  orrery schedule run nightly --follow
   orrery schedule run nightly --wait --reason 'the data arrived late'`,
 		Args: oneArg("a schedule name"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			started, err := c.RunSchedule(ctx, args[0], reason)
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			started, err := a.client.RunSchedule(ctx, args[0], reason)
 			switch {
 			case err != nil:
 				return err
 			case started.Run != nil:
-				return a.reportStartedRun(ctx, c, started.Run, f)
+				return a.reportStartedRun(ctx, started.Run, f)
 			}
-			return a.reportSubmittedJob(ctx, c, started.Job, f)
+			return a.reportSubmittedJob(ctx, started.Job, f)
 		}),
 	}
 	flags := cmd.Flags()
@@ -56,8 +56,8 @@ later. Use "orrery schedule backfill" to run them.`,
   orrery schedule pause nightly --for 2h
   orrery schedule pause nightly --until 2027-02-01T00:00:00Z`,
 		Args: oneOrMore("schedule names"),
-		RunE: a.withEachName(func(ctx context.Context, c *client.Client, name string) error {
-			s, err := c.PauseSchedule(ctx, name, f.reason, f.until)
+		RunE: a.withEachName(func(ctx context.Context, name string) error {
+			s, err := a.client.PauseSchedule(ctx, name, f.reason, f.until)
 			if err != nil {
 				return err
 			}
@@ -74,8 +74,8 @@ func newScheduleResumeCmd(a *app) *cobra.Command {
 		Use:   "resume NAME...",
 		Short: "Resume paused schedules",
 		Args:  oneOrMore("schedule names"),
-		RunE: a.withEachName(func(ctx context.Context, c *client.Client, name string) error {
-			s, err := c.ResumeSchedule(ctx, name)
+		RunE: a.withEachName(func(ctx context.Context, name string) error {
+			s, err := a.client.ResumeSchedule(ctx, name)
 			if err != nil {
 				return err
 			}
@@ -131,17 +131,13 @@ The command shows the number of jobs or runs and asks for confirmation.`,
 }
 
 func (a *app) backfillSchedule(ctx context.Context, name string, b api.BackfillRequest, yes bool) error {
-	c, err := a.newClient()
-	if err != nil {
-		return err
-	}
 	if b.To.IsZero() {
 		b.To = time.Now() // pin the end time, so that the prompt and the backfill use the same range
 	}
 	if b.DryRun || !yes {
 		dryRunRequest := b
 		dryRunRequest.DryRun = true
-		res, err := c.BackfillSchedule(ctx, name, dryRunRequest)
+		res, err := a.client.BackfillSchedule(ctx, name, dryRunRequest)
 		switch {
 		case err != nil:
 			return err
@@ -155,7 +151,7 @@ func (a *app) backfillSchedule(ctx context.Context, name string, b api.BackfillR
 			return err
 		}
 	}
-	res, err := c.BackfillSchedule(ctx, name, b)
+	res, err := a.client.BackfillSchedule(ctx, name, b)
 	switch {
 	case err != nil:
 		return err

@@ -70,14 +70,10 @@ Arguments after "--" become the command of an exec job, as in "orrery job submit
 }
 
 func (a *app) createSchedule(ctx context.Context, name string, d api.ScheduleDefinition, replace, keep bool) error {
-	c, err := a.newClient()
-	if err != nil {
-		return err
-	}
-	s, err := c.PutSchedule(ctx, name, d, client.Precondition{Absent: !replace})
+	s, err := a.client.PutSchedule(ctx, name, d, client.Precondition{Absent: !replace})
 	switch {
 	case isScheduleExistsError(err) && keep:
-		if s, err = c.Schedule(ctx, name); err != nil {
+		if s, err = a.client.Schedule(ctx, name); err != nil {
 			return err
 		}
 		return a.out.PrintResult(s, "schedule %s already exists and was not changed: %s\n", name, s.Summary)
@@ -87,19 +83,19 @@ func (a *app) createSchedule(ctx context.Context, name string, d api.ScheduleDef
 	case err != nil:
 		return annotateCronError(err, d.Expressions, d.Exclude)
 	}
-	return a.reportScheduleSaved(ctx, c, s, "saved")
+	return a.reportScheduleSaved(ctx, s, "saved")
 }
 
 // upcomingTickCount is how many upcoming ticks are printed with a schedule.
 const upcomingTickCount = 3
 
 // reportScheduleSaved prints a saved schedule's summary, warnings and upcoming ticks.
-func (a *app) reportScheduleSaved(ctx context.Context, c *client.Client, s *api.Schedule, outcome string) error {
+func (a *app) reportScheduleSaved(ctx context.Context, s *api.Schedule, outcome string) error {
 	if a.out.JSONMode {
 		return a.out.PrintJSON(s)
 	}
 	a.out.Printf("schedule %s %s: %s\n", s.Name, outcome, s.Summary)
-	next, err := c.NextTicks(ctx, s.Name, upcomingTickCount, time.Time{})
+	next, err := a.client.NextTicks(ctx, s.Name, upcomingTickCount, time.Time{})
 	if err != nil {
 		return err
 	}
@@ -111,11 +107,7 @@ func (a *app) reportScheduleSaved(ctx context.Context, c *client.Client, s *api.
 }
 
 func (a *app) previewSchedule(ctx context.Context, name string, d api.ScheduleDefinition) error {
-	c, err := a.newClient()
-	if err != nil {
-		return err
-	}
-	p, err := c.PreviewSchedule(ctx, d, client.PreviewOptions{Name: name})
+	p, err := a.client.PreviewSchedule(ctx, d, client.PreviewOptions{Name: name})
 	switch {
 	case err != nil:
 		return annotateCronError(err, d.Expressions, d.Exclude)

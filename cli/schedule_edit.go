@@ -40,20 +40,16 @@ workflow, specify --type or --workflow.`,
 				return exit.Usagef("no changes specified; provide an expression or at least one flag").
 					WithHint(fmt.Sprintf("run `orrery schedule show %s` to see the current definition", args[0]))
 			}
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
 			if len(d.Input) > 0 && d.Workflow == "" {
-				if err := checkScheduleTakesInput(cmd.Context(), c, args[0]); err != nil {
+				if err := checkScheduleTakesInput(cmd.Context(), a.client, args[0]); err != nil {
 					return err
 				}
 			}
-			s, err := c.PatchSchedule(cmd.Context(), args[0], patch, client.Precondition{}, replacedScheduleFields(cmd)...)
+			s, err := a.client.PatchSchedule(cmd.Context(), args[0], patch, client.Precondition{}, replacedScheduleFields(cmd)...)
 			if err != nil {
 				return annotateCronError(err, d.Expressions, d.Exclude)
 			}
-			return a.reportScheduleSaved(cmd.Context(), c, s, "updated")
+			return a.reportScheduleSaved(cmd.Context(), s, "updated")
 		},
 	}
 	f.register(cmd, &d)

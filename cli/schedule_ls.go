@@ -22,10 +22,6 @@ func newScheduleLsCmd(a *app) *cobra.Command {
   orrery schedule ls --text report --json | jq -r .name`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			c, err := a.newClient()
-			if err != nil {
-				return err
-			}
 			empty := "no schedules yet; create one with `orrery schedule create`"
 			if suffix := emptyListFilterSuffix(cmd); suffix != "" {
 				empty = "no schedules" + suffix
@@ -40,7 +36,7 @@ func newScheduleLsCmd(a *app) *cobra.Command {
 					}
 				},
 				EmptyMessage: empty,
-			}.Print(a.out, c.Schedules(cmd.Context(), opts))
+			}.Print(a.out, a.client.Schedules(cmd.Context(), opts))
 		},
 	}
 	opts.PageSize = 500

@@ -24,19 +24,19 @@ func newScheduleShowCmd(a *app) *cobra.Command {
 		Short:   "Show a schedule with its results and ticks",
 		Example: `  orrery schedule show nightly`,
 		Args:    oneArg("a schedule name"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			s, err := c.Schedule(ctx, args[0])
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			s, err := a.client.Schedule(ctx, args[0])
 			switch {
 			case err != nil:
 				return err
 			case a.out.JSONMode:
 				return a.out.PrintJSON(s)
 			}
-			next, err := c.NextTicks(ctx, s.Name, upcomingTickCount, time.Time{})
+			next, err := a.client.NextTicks(ctx, s.Name, upcomingTickCount, time.Time{})
 			if err != nil {
 				return err
 			}
-			ticks, err := collectItems(c.Ticks(ctx, s.Name, client.TickOptions{Limit: recentTickCount}))
+			ticks, err := collectItems(a.client.Ticks(ctx, s.Name, client.TickOptions{Limit: recentTickCount}))
 			if err != nil {
 				return err
 			}

@@ -25,11 +25,11 @@ func newScheduleNextCmd(a *app) *cobra.Command {
 		Example: `  orrery schedule next nightly
   orrery schedule next nightly -n 5 --from 2027-03-26T00:00:00Z`,
 		Args: oneArg("a schedule name"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			if n < 1 {
 				return exit.Usagef("-n is %d; it must be 1 or more", n)
 			}
-			next, err := c.NextTicks(ctx, args[0], n, from)
+			next, err := a.client.NextTicks(ctx, args[0], n, from)
 			switch {
 			case err != nil:
 				return err
@@ -65,11 +65,10 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
   orrery schedule ticks nightly --limit 0 --json | jq 'select(.action=="missed")'`,
 		Args: oneArg("a schedule name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.checkLimitAndNewClient(opts.Limit)
-			if err != nil {
+			if err := checkLimit(opts.Limit); err != nil {
 				return err
 			}
-			ticks, err := collectItems(c.Ticks(cmd.Context(), args[0], opts))
+			ticks, err := collectItems(a.client.Ticks(cmd.Context(), args[0], opts))
 			if err != nil {
 				return err
 			}

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 
-	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
 
@@ -17,8 +16,8 @@ Editors can use it for completion and validation.
 Save it as a hidden file, so that "orrery apply" does not read it as a resource file.`,
 		Example: `  orrery schema > .orrery.schema.json`,
 		Args:    noArgs,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			schema, err := c.ResourceSchema(ctx)
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
+			schema, err := a.client.ResourceSchema(ctx)
 			if err != nil {
 				return err
 			}

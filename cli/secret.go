@@ -51,7 +51,7 @@ one-line value is removed.`,
 			}
 			return nil
 		},
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			value, err := a.readSecretValue(file)
 			if err != nil {
 				return err
@@ -59,7 +59,7 @@ one-line value is removed.`,
 			if problem := job.ValidateSecretValue(value); problem != "" {
 				return exit.Usagef("the value %s", problem)
 			}
-			return a.confirmUnless(c.SetSecret(ctx, args[0], value), "secret %s set\n", args[0])
+			return a.confirmUnless(a.client.SetSecret(ctx, args[0], value), "secret %s set\n", args[0])
 		}),
 	}
 	cmd.Flags().StringVar(&file, "file", "", "`file` that contains the value (default: standard input)")
@@ -118,8 +118,8 @@ func newSecretRotateCmd(a *app) *cobra.Command {
 		Long: `Re-encrypt the secrets of all namespaces with the first key in the node's key file. Every
 node must already have that key. The values do not change.`,
 		Args: noArgs,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			r, err := c.RotateSecrets(ctx)
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
+			r, err := a.client.RotateSecrets(ctx)
 			if err != nil {
 				return err
 			}

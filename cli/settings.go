@@ -28,11 +28,11 @@ immediately. To configure an individual node, use the flags of "orrery server".`
   orrery settings reset cancel_grace`,
 	}
 	asCommandGroup(cmd, newSettingsSetCmd(a), newSettingsResetCmd(a), newSettingsLimitsCmd(a))
-	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.RunE = withArgs(func(ctx context.Context, args []string) error {
 		if len(args) > 0 {
 			return unknownCommandError(cmd, args[0])
 		}
-		s, err := c.Settings(ctx)
+		s, err := a.client.Settings(ctx)
 		switch {
 		case err != nil:
 			return err
@@ -53,13 +53,13 @@ func newSettingsLimitsCmd(a *app) *cobra.Command {
 		Use:   "limits",
 		Short: "List the fixed system limits",
 		Args:  noArgs,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			return output.ListFormat[job.SystemLimit]{
 				Header: []string{"LIMIT", "VALUE", "DESCRIPTION"},
 				RowCells: func(l job.SystemLimit) []any {
 					return []any{l.Name, (&model.SettingDefinition{Unit: l.Unit}).Format(l.Value), l.Description}
 				},
-			}.Print(a.out, output.SliceSeq(c.SystemLimits(ctx)))
+			}.Print(a.out, output.SliceSeq(a.client.SystemLimits(ctx)))
 		}),
 	}
 }
@@ -113,11 +113,7 @@ func newSettingsResetCmd(a *app) *cobra.Command {
 // leaves validation to the node, because the node may support settings that are unknown to this
 // version of the CLI.
 func changeSettings(cmd *cobra.Command, a *app, change client.SettingsChange) error {
-	c, err := a.newClient()
-	if err != nil {
-		return err
-	}
-	s, err := c.PatchSettings(cmd.Context(), change)
+	s, err := a.client.PatchSettings(cmd.Context(), change)
 	switch {
 	case err != nil:
 		return err

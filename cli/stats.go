@@ -9,7 +9,6 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/top"
 	"github.com/orrery-io/orrery/internal/textutil"
-	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 func newStatsCmd(a *app) *cobra.Command {
@@ -17,8 +16,8 @@ func newStatsCmd(a *app) *cobra.Command {
 		Use:   "stats",
 		Short: "Show backlog, wait times and throughput by job type",
 		Args:  noArgs,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			s, err := c.Stats(ctx)
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
+			s, err := a.client.Stats(ctx)
 			switch {
 			case err != nil:
 				return err

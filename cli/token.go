@@ -31,11 +31,11 @@ you cannot read the token again. To create the identity, use "orrery identity gr
 		Example: `  orrery token create shop --expires-in 90d > shop.token`,
 		Args:    oneArg("an identity name"),
 	}
-	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.RunE = withArgs(func(ctx context.Context, args []string) error {
 		if cmd.Flags().Changed("expires-in") && expiresIn < time.Second {
 			return exit.Usagef("--expires-in must be at least 1s; omit it for a token that does not expire")
 		}
-		created, err := c.CreateToken(ctx, api.TokenRequest{Identity: args[0], Description: description, ExpiresIn: job.DurationOf(expiresIn)})
+		created, err := a.client.CreateToken(ctx, api.TokenRequest{Identity: args[0], Description: description, ExpiresIn: job.DurationOf(expiresIn)})
 		if err != nil {
 			return err
 		}
@@ -53,14 +53,14 @@ func newTokenLsCmd(a *app) *cobra.Command {
 	var identity string
 	cmd := &cobra.Command{
 		Use: "ls", Short: "List your tokens, or all tokens if you are a cluster administrator", Args: noArgs,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			return output.ListFormat[*job.Token]{
 				Header: []string{"ID", "IDENTITY", "KIND", "AGE", "EXPIRES", "CREATED BY", "DESCRIPTION"},
 				RowCells: func(t *job.Token) []any {
 					now := time.Now()
 					return []any{t.ID, t.Identity, t.Kind, output.FormatAge(t.CreatedAt, now), cmp.Or(output.FormatAge(t.ExpiresAt, now), "never"), t.CreatedBy, t.Description}
 				},
-			}.Print(a.out, c.Tokens(ctx, identity))
+			}.Print(a.out, a.client.Tokens(ctx, identity))
 		}),
 	}
 	cmd.Flags().StringVar(&identity, "identity", "", "list only the tokens of the identity with this `name`")

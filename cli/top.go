@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/spf13/cobra"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/top"
-	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 func newTopCmd(a *app) *cobra.Command {
@@ -23,8 +23,8 @@ Keys:
   Up, Down, j, k, PgUp, PgDn  Scroll
   q                           Quit`,
 		Args: noArgs,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			return top.Run(ctx, c, a.out, cmp.Or(a.activeNamespace(), job.DefaultNamespace))
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
+			return top.Run(ctx, a.client, a.out, cmp.Or(a.activeNamespace(), job.DefaultNamespace))
 		}),
 	}
 }

@@ -118,12 +118,12 @@ object, or - to read one from stdin.`,
   orrery twin set pump-7 --replace '{"mode":"day"}'
   orrery twin set --selector group=pumps fan.speed=3`,
 		Args: requireArgCount(1, -1, "an agent ID and the fields to change"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			if selector != "" {
 				if replace || when.Revision != 0 {
 					return exit.Usagef("--replace and --if-version cannot be combined with --selector")
 				}
-				return a.patchSelectedTwins(ctx, c, selector, dryRun, args)
+				return a.patchSelectedTwins(ctx, selector, dryRun, args)
 			}
 			if dryRun {
 				return exit.Usagef("--dry-run requires --selector")
@@ -135,9 +135,9 @@ object, or - to read one from stdin.`,
 			if err != nil {
 				return err
 			}
-			change := c.PatchDesired
+			change := a.client.PatchDesired
 			if replace {
-				change = c.PutDesired
+				change = a.client.PutDesired
 			}
 			t, err := change(ctx, args[0], patch, when)
 			if err != nil {
@@ -154,12 +154,12 @@ object, or - to read one from stdin.`,
 }
 
 // patchSelectedTwins patches the desired state of all agents that match selector.
-func (a *app) patchSelectedTwins(ctx context.Context, c *client.Client, selector string, dryRun bool, args []string) error {
+func (a *app) patchSelectedTwins(ctx context.Context, selector string, dryRun bool, args []string) error {
 	patch, err := a.parseTwinPatch(args)
 	if err != nil {
 		return err
 	}
-	s := c.AgentsMatching(selector)
+	s := a.client.AgentsMatching(selector)
 	s.DryRun = dryRun
 	return a.applyToSelectedAgents(ctx, s, func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
 		return s.PatchDesired(ctx, patch)
@@ -227,8 +227,8 @@ func setNestedField(in map[string]any, path []string, value string) error {
 func newTwinDiffCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "diff AGENT", Short: "Show how an agent's reported state differs from its desired state", Args: oneArg("an agent ID"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			t, err := c.Twin(ctx, args[0])
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			t, err := a.client.Twin(ctx, args[0])
 			switch {
 			case err != nil:
 				return err

@@ -57,7 +57,7 @@ func newTypeLsCmd(a *app) *cobra.Command {
 		Use:   "ls",
 		Short: "List defined job types",
 		Args:  noArgs,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			return output.ListFormat[*api.JobType]{
 				Header: []string{"TYPE", "AGENTS", "SCHEMA", "DEFAULTS", "ERROR RULES", "PAUSED", "DESCRIPTION"},
 				RowCells: func(t *api.JobType) []any {
@@ -68,7 +68,7 @@ func newTypeLsCmd(a *app) *cobra.Command {
 					return []any{t.Name, t.Agents, schema, typeDefaultsText(t.Defaults), output.NumberOrEmpty(len(t.ErrorRules)), typePauseText(t, time.Now()), t.Description}
 				},
 				EmptyMessage: "no job types are defined; define them with `orrery type apply -f FILE`",
-			}.Print(a.out, c.Types(ctx, client.TypeOptions{}))
+			}.Print(a.out, a.client.Types(ctx, client.TypeOptions{}))
 		}),
 	}
 }
@@ -152,8 +152,8 @@ func newTypePauseCmd(a *app) *cobra.Command {
 		Short:   "Stop dispatching jobs of a type; running jobs continue",
 		Example: `  orrery type pause email.send --reason "wrong template" --for 2h`,
 		Args:    oneOrMore("job types"),
-		RunE: a.withEachName(func(ctx context.Context, c *client.Client, name string) error {
-			t, err := c.PauseType(ctx, name, f.reason, f.until)
+		RunE: a.withEachName(func(ctx context.Context, name string) error {
+			t, err := a.client.PauseType(ctx, name, f.reason, f.until)
 			if err != nil {
 				return err
 			}

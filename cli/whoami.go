@@ -20,8 +20,8 @@ func newWhoAmICmd(a *app) *cobra.Command {
 		Use:   "whoami",
 		Short: "Show your identity and roles",
 		Args:  noArgs,
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
-			me, err := c.WhoAmI(ctx)
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
+			me, err := a.client.WhoAmI(ctx)
 			if err != nil {
 				return err
 			}
@@ -56,9 +56,9 @@ download or upload. The exit code is 0 if you do, and 1 if you do not.`,
 		Example: `  orrery auth can-i submit --queue mail --type email.send
   orrery auth can-i admin --cluster`,
 		Args: oneArg("a permission"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			query.Permission = args[0]
-			result, err := c.CheckPermission(ctx, query)
+			result, err := a.client.CheckPermission(ctx, query)
 			if err != nil {
 				return err
 			}

@@ -69,8 +69,8 @@ var resourceFilePattern = regexp.MustCompile(`(?m)^kind:|\n---$`)
 
 // validateWorkflowFile validates a definition on the node. If it is invalid, validateWorkflowFile
 // prints the problems and returns an error.
-func (a *app) validateWorkflowFile(ctx context.Context, c *client.Client, f *workflowFile) (*api.WorkflowValidation, error) {
-	check, err := c.ValidateWorkflow(ctx, f.source)
+func (a *app) validateWorkflowFile(ctx context.Context, f *workflowFile) (*api.WorkflowValidation, error) {
+	check, err := a.client.ValidateWorkflow(ctx, f.source)
 	if err != nil || check.Valid {
 		return check, err
 	}
@@ -97,13 +97,13 @@ field or several documents, use "orrery diff -f PATH".`,
 		Example: `  orrery workflow validate deploy.yaml
   orrery workflow validate workflows/`,
 		Args: oneOrMore("definition files, or - for stdin"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			list, err := a.readWorkflows(args)
 			if err != nil {
 				return err
 			}
 			for i := range list {
-				check, err := a.validateWorkflowFile(ctx, c, &list[i])
+				check, err := a.validateWorkflowFile(ctx, &list[i])
 				if check != nil && a.out.JSONMode {
 					if err := a.out.PrintJSONLine(check); err != nil {
 						return err
@@ -142,8 +142,8 @@ func newWorkflowShowCmd(a *app) *cobra.Command {
 		Args: oneArg("a workflow name"),
 	}
 	version := registerWorkflowVersionFlag(cmd)
-	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-		w, err := c.Workflow(ctx, args[0], *version)
+	cmd.RunE = withArgs(func(ctx context.Context, args []string) error {
+		w, err := a.client.Workflow(ctx, args[0], *version)
 		switch {
 		case err != nil:
 			return err
@@ -165,20 +165,20 @@ func newWorkflowGraphCmd(a *app) *cobra.Command {
 		Args: oneArg("a workflow name or a definition file"),
 	}
 	version := registerWorkflowVersionFlag(cmd)
-	cmd.RunE = a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.RunE = withArgs(func(ctx context.Context, args []string) error {
 		var steps []api.WorkflowStep
 		if _, err := os.Stat(args[0]); err == nil || args[0] == "-" {
 			list, err := a.readWorkflows(args)
 			if err != nil {
 				return err
 			}
-			check, err := a.validateWorkflowFile(ctx, c, &list[0])
+			check, err := a.validateWorkflowFile(ctx, &list[0])
 			if err != nil {
 				return err
 			}
 			steps = check.Steps
 		} else {
-			w, err := c.Workflow(ctx, args[0], *version)
+			w, err := a.client.Workflow(ctx, args[0], *version)
 			if err != nil {
 				return err
 			}
@@ -198,8 +198,8 @@ func newWorkflowVersionsCmd(a *app) *cobra.Command {
 		Use:   "versions NAME",
 		Short: "List the versions of a workflow",
 		Args:  oneArg("a workflow name"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			list, err := c.WorkflowVersions(ctx, args[0])
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			list, err := a.client.WorkflowVersions(ctx, args[0])
 			switch {
 			case err != nil:
 				return err
@@ -228,19 +228,19 @@ func newWorkflowRunCmd(a *app) *cobra.Command {
 		Example: `  orrery workflow run deploy-app --set version=1.4.2 --watch
   orrery workflow run report --input '{"month":"2026-11"}' --wait`,
 		Args: oneArg("a workflow name"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			runInput, err := a.buildRunInput(ctx, c, args[0], input, values)
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			runInput, err := a.buildRunInput(ctx, args[0], input, values)
 			if err != nil {
 				return err
 			}
 			if dryRun {
-				return a.showRunPlan(ctx, c, args[0], runInput, opts.Version)
+				return a.showRunPlan(ctx, args[0], runInput, opts.Version)
 			}
-			r, err := c.StartRun(ctx, args[0], runInput, opts)
+			r, err := a.client.StartRun(ctx, args[0], runInput, opts)
 			if err != nil {
 				return err
 			}
-			return a.reportStartedRun(ctx, c, r, report)
+			return a.reportStartedRun(ctx, r, report)
 		}),
 	}
 	flags := cmd.Flags()
@@ -258,12 +258,12 @@ func newWorkflowRunCmd(a *app) *cobra.Command {
 
 // reportStartedRun prints a run that was just started. With --wait, it waits for the run to finish
 // instead. With --follow, it also shows the run's progress while it waits.
-func (a *app) reportStartedRun(ctx context.Context, c *client.Client, r *api.Run, f submitFlags) error {
+func (a *app) reportStartedRun(ctx context.Context, r *api.Run, f submitFlags) error {
 	switch {
 	case f.followLog:
-		return a.watchRun(ctx, c, r.ID)
+		return a.watchRun(ctx, r.ID)
 	case f.waitForEnd:
-		return a.waitRun(ctx, c, r.ID)
+		return a.waitRun(ctx, r.ID)
 	case a.out.JSONMode:
 		return a.out.PrintJSON(r)
 	case f.printOnlyID:
@@ -279,8 +279,8 @@ func (a *app) reportStartedRun(ctx context.Context, c *client.Client, r *api.Run
 
 // showRunPlan predicts what each step of the named workflow would do if it were run with the given
 // input, and prints the predictions.
-func (a *app) showRunPlan(ctx context.Context, c *client.Client, name string, input any, version int) error {
-	steps, err := c.PlanRun(ctx, name, input, version)
+func (a *app) showRunPlan(ctx context.Context, name string, input any, version int) error {
+	steps, err := a.client.PlanRun(ctx, name, input, version)
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ With -f, show the changes that "orrery workflow apply" would make.`,
   orrery workflow diff deploy-app 2 5
   orrery workflow diff -f workflows/`,
 		Args: requireArgCount(0, 3, "a workflow name and up to two versions"),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: withArgs(func(ctx context.Context, args []string) error {
 			switch {
 			case len(files) > 0 && len(args) == 0:
 				_, err := a.applyFiles(ctx, &applyOptions{paths: files, request: api.ApplyRequest{DefaultKind: "workflow", DryRun: true}})
@@ -40,16 +40,16 @@ With -f, show the changes that "orrery workflow apply" would make.`,
 					return exit.Usagef("invalid version %q; list the versions with `orrery workflow versions %s`", text, args[0])
 				}
 			}
-			next, err := c.Workflow(ctx, args[0], versions[1])
+			next, err := a.client.Workflow(ctx, args[0], versions[1])
 			if err != nil {
 				return err
 			}
 			if versions[0] == 0 {
-				if versions[0], err = previousWorkflowVersion(ctx, c, next); err != nil {
+				if versions[0], err = previousWorkflowVersion(ctx, a.client, next); err != nil {
 					return err
 				}
 			}
-			old, err := c.Workflow(ctx, args[0], versions[0])
+			old, err := a.client.Workflow(ctx, args[0], versions[0])
 			if err != nil {
 				return err
 			}

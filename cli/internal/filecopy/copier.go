@@ -50,9 +50,9 @@ func splitRemotePath(name string) (agent, path string, ok bool) {
 
 // Copy copies files to or from an agent and prints a summary. For an upload, the destination has
 // the form AGENT:PATH and the sources are local. For a download, the sources have that form and the
-// destination is local. Copy validates the arguments before it calls newClient.
-func Copy(ctx context.Context, newClient func() (*client.Client, error), out *output.Printer, opts Options, sources []string, to string) error {
-	c := &copier{out: out, opts: opts}
+// destination is local.
+func Copy(ctx context.Context, cluster *client.Client, out *output.Printer, opts Options, sources []string, to string) error {
+	c := &copier{out: out, client: cluster, opts: opts}
 	if c.opts.DeleteExtraneous && (!c.opts.Recursive || len(sources) > 1) {
 		return exit.Usagef("--delete requires --recursive and exactly one source")
 	}
@@ -86,15 +86,12 @@ func Copy(ctx context.Context, newClient func() (*client.Client, error), out *ou
 		}
 		sourceByName[name] = s
 	}
-	var err error
-	if c.client, err = newClient(); err != nil {
-		return err
-	}
 	c.agentID = agent
 	if skip, err := c.applyOfflinePolicy(ctx); skip || err != nil {
 		return err
 	}
 	for _, s := range sources {
+		var err error
 		if up {
 			err = c.upload(ctx, s, target, len(sources) > 1)
 		} else {

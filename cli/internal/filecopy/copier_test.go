@@ -51,8 +51,11 @@ func (a *fakeAgent) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func (a *fakeAgent) copy(t *testing.T, opts Options, from, to string) error {
-	newClient := func() (*client.Client, error) { return client.New(client.Config{HTTP: &http.Client{Transport: a}}) }
-	return Copy(t.Context(), newClient, &output.Printer{Stdout: io.Discard, Stderr: io.Discard}, opts, []string{from}, to)
+	c, err := client.New(client.Config{HTTP: &http.Client{Transport: a}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return Copy(t.Context(), c, &output.Printer{Stdout: io.Discard, Stderr: io.Discard}, opts, []string{from}, to)
 }
 
 func sends(data string) func(int) []api.CallPart {
