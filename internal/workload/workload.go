@@ -2,6 +2,8 @@ package workload
 
 import (
 	"encoding/binary"
+	"fmt"
+	"io"
 	"math/rand/v2"
 	"strconv"
 )
@@ -44,6 +46,21 @@ func (g *Generator) JSON(size int) []byte {
 	g.FillText(b)
 	b[0], b[size-1] = '"', '"'
 	return b
+}
+
+// NumberedJSON is like JSON, but the string starts with number, padded with zeros to the given digits.
+func (g *Generator) NumberedJSON(size, digits int, number int64) []byte {
+	b := g.JSON(size)
+	copy(b[1:], fmt.Sprintf("%0*d", digits, number))
+	return b
+}
+
+// Number returns the number in a payload that NumberedJSON made.
+func Number(payload []byte, digits int) (int64, error) {
+	if len(payload) < digits+2 {
+		return 0, io.ErrUnexpectedEOF
+	}
+	return strconv.ParseInt(string(payload[1:1+digits]), 10, 64)
 }
 
 // Key returns a random UUID.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -62,8 +61,7 @@ func (a *goApplication) runCaller(ctx context.Context, caller int) {
 	for first := range a.batches {
 		jobs := make([]submission, sh.Batch)
 		for i := range jobs {
-			jobs[i].payload = random.JSON(sh.Payload)
-			copy(jobs[i].payload[1:], fmt.Sprintf("%0*d", numberDigits, first+i))
+			jobs[i].payload = random.NumberedJSON(sh.Payload, numberDigits, int64(first+i))
 			if sh.Keys {
 				jobs[i].key = random.Key()
 			}
@@ -81,7 +79,7 @@ func (a *goApplication) handle(payload []byte, log func(string)) []byte {
 		a.env.fail(fmt.Errorf("received a payload of %d bytes instead of %d", len(payload), sh.Payload))
 		return nil
 	}
-	number, err := strconv.Atoi(string(payload[1 : 1+numberDigits]))
+	number, err := workload.Number(payload, numberDigits)
 	if err != nil {
 		a.env.fail(err)
 	}
@@ -92,7 +90,7 @@ func (a *goApplication) handle(payload []byte, log func(string)) []byte {
 		log(random.LogLine())
 	}
 	a.mu.Lock()
-	a.executions = append(a.executions, number)
+	a.executions = append(a.executions, int(number))
 	a.mu.Unlock()
 	if sh.Result == 0 {
 		return nil

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -82,11 +81,10 @@ func (b *benchmark) nextRequest(ctx context.Context, start time.Time) (n int64, 
 }
 
 func (b *benchmark) send(ctx context.Context, c *client.Client, n int64, due time.Time) error {
-	content, timestamp := workload.New(rand.Uint64()), fmt.Sprintf("%0*d", timestampDigits, due.Sub(b.epoch))
+	content := workload.New(rand.Uint64())
 	jobs := make([]api.Submission, n)
 	for i := range jobs {
-		payload := job.JSON(content.JSON(int(b.PayloadBytes)))
-		copy(payload[1:], timestamp)
+		payload := job.JSON(content.NumberedJSON(int(b.PayloadBytes), timestampDigits, int64(due.Sub(b.epoch))))
 		jobs[i] = api.Submission{Type: jobType, Queue: b.queue, Payload: payload, Retention: b.retention()}
 		if b.Keys {
 			jobs[i].IdempotencyKey = content.Key()
@@ -178,10 +176,7 @@ func (b *benchmark) countResult(j *agent.RawJob) {
 
 // age returns the time since a job was due, or 0 if the benchmark did not submit it.
 func (b *benchmark) age(j *agent.RawJob) time.Duration {
-	if len(j.Payload) < MinPayloadBytes {
-		return 0
-	}
-	due, err := strconv.ParseInt(string(j.Payload[1:1+timestampDigits]), 10, 64)
+	due, err := workload.Number(j.Payload, timestampDigits)
 	if err != nil {
 		return 0
 	}
