@@ -114,7 +114,7 @@ func (s *postgresSource) Fetch(ctx context.Context) ([]*message, error) {
 		batch, err = s.claimAndReadEach(ctx)
 	}
 	if len(batch) == 0 {
-		ctxutil.Sleep(ctx, pollInterval)
+		sleep(ctx, pollInterval)
 	}
 	return batch, s.withAdvice(err)
 }

@@ -132,6 +132,12 @@ func (r *relay) deliver(ctx context.Context, batch []*message) {
 
 func (r *relay) backOff(ctx context.Context) {
 	r.backoff = min(max(2*r.backoff, minBackoff), maxBackoff)
-	ctxutil.Sleep(ctx, r.backoff-rand.N(r.backoff/2))
+	sleep(ctx, r.backoff-rand.N(r.backoff/2))
 }
 
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}

@@ -45,7 +45,7 @@ func (s *status) log(event string) {
 }
 
 func (s *status) logProgress(ctx context.Context) {
-	for ctxutil.Sleep(ctx, progressInterval) {
+	for sleep(ctx, progressInterval); ctx.Err() == nil; sleep(ctx, progressInterval) {
 		s.log("progress")
 	}
 }
