@@ -118,7 +118,7 @@ func TestExplainClusterWideHold(t *testing.T) {
 	until := job.TimeOf(time.Now())
 	for want, reason := range map[string]scheduler.WaitReason{
 		"wait until " + until.String(): {Kind: scheduler.RestoreHold, Until: until},
-		"disk space":                   {Kind: scheduler.DiskCritical},
+		"disk space":                   {Kind: scheduler.DiskFull},
 	} {
 		var e jobapi.Explainer
 		e.ExplainPending(&model.Job{Spec: &model.Spec{}}, []scheduler.WaitReason{reason}, nil)

@@ -4,13 +4,13 @@ import (
 	"time"
 )
 
-// diskPollInterval is how often the scheduler calls Config.DiskCritical.
+// diskPollInterval is how often the scheduler calls Config.DiskFull.
 const diskPollInterval = 100 * time.Millisecond
 
 // pollDiskSpace updates the disk gate and schedules the next poll.
 func (t *leaderTerm) pollDiskSpace() {
-	if critical := t.scheduler.cfg.DiskCritical(); critical != t.gates.diskCritical {
-		t.gates.diskCritical = critical
+	if full := t.scheduler.cfg.DiskFull(); full != t.gates.diskFull {
+		t.gates.diskFull = full
 		t.gates.recheck()
 	}
 	t.after(diskPollInterval, t.pollDiskSpace)

@@ -11,26 +11,26 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-func TestCriticalDiskStopsDispatchButNotResults(t *testing.T) {
+func TestFullDiskStopsDispatchButNotResults(t *testing.T) {
 	t.Parallel()
-	var critical atomic.Bool
-	runWithHarness(t, Config{DiskCritical: critical.Load}, func(h *harness) {
+	var full atomic.Bool
+	runWithHarness(t, Config{DiskFull: full.Load}, func(h *harness) {
 		a := h.connectAgent("x", 2)
 		first := h.submitJob(model.Spec{})
 		running := a.acceptOnlyDispatch()
 
-		critical.Store(true)
+		full.Store(true)
 		h.advanceClock(time.Second)
 		second := h.submitJob(model.Spec{})
 		a.completeAttempt(running)
 		h.wantJobState(first, job.Completed)
 		h.advanceClock(time.Second)
 		h.wantJobState(second, job.Pending)
-		if reasons, err := h.scheduler.Explain(h.t.Context(), second); err != nil || len(reasons) != 1 || reasons[0].Kind != DiskCritical {
-			t.Errorf("Explain() = %v, %v; want one DiskCritical reason", reasons, err)
+		if reasons, err := h.scheduler.Explain(h.t.Context(), second); err != nil || len(reasons) != 1 || reasons[0].Kind != DiskFull {
+			t.Errorf("Explain() = %v, %v; want one DiskFull reason", reasons, err)
 		}
 
-		critical.Store(false)
+		full.Store(false)
 		h.advanceClock(time.Second)
 		a.completeAttempt(a.acceptOnlyDispatch())
 		h.wantJobState(second, job.Completed)

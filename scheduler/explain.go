@@ -28,9 +28,9 @@ const (
 	// RestoreHold means that dispatching is suspended after a restore or recovery. The cluster is
 	// waiting for the leases that it granted earlier to expire.
 	RestoreHold WaitReasonKind = "restored"
-	// DiskCritical means that the cluster has too little disk space to dispatch jobs or store
+	// DiskFull means that the cluster has too little disk space to dispatch jobs or store
 	// results.
-	DiskCritical WaitReasonKind = "disk_critical"
+	DiskFull WaitReasonKind = "disk_full"
 	// HandlerStuck means that a handler is still running after its timeout or cancellation and the
 	// grace period.
 	HandlerStuck WaitReasonKind = "handler_stuck"
@@ -123,7 +123,7 @@ func (t *leaderTerm) explainActiveJob(id job.ID) []WaitReason {
 	switch att := t.attempts.byJobID[id]; {
 	case att == nil:
 	case att.diskFullRejections.resultRejected:
-		return []WaitReason{{Kind: DiskCritical, Text: "the handler has finished, but the cluster has no disk space for the result, so the agent is keeping it; " +
+		return []WaitReason{{Kind: DiskFull, Text: "the handler has finished, but the cluster has no disk space for the result, so the agent is keeping it; " +
 			"add space, or delete artifacts, finished jobs and runs"}}
 	case att.overdueReason != "":
 		return []WaitReason{{Kind: HandlerStuck, Agent: att.agent.id, Text: att.overdueReason + "; the attempt ends when the handler returns or the agent exits"}}
@@ -169,8 +169,8 @@ func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 	addPause := func(kind WaitReasonKind, subject, key string, p *job.Pause) {
 		reasons = append(reasons, WaitReason{Kind: kind, Key: key, Text: subject + " has been paused" + describePause(p), Until: p.Until})
 	}
-	if ex.gates.diskCritical {
-		reasons = append(reasons, WaitReason{Kind: DiskCritical, Text: "no jobs are dispatched while the cluster is critically low on disk space; add space, cancel and delete runs, or delete jobs"})
+	if ex.gates.diskFull {
+		reasons = append(reasons, WaitReason{Kind: DiskFull, Text: "no jobs are dispatched while the cluster's disks are almost full; add space, cancel and delete runs, or delete jobs"})
 	}
 	if q, err := ex.store.Queue(g.key.queue); err == nil && q.Paused {
 		addPause(QueuePaused, "queue "+q.Name, "", &job.Pause{At: q.PausedAt, By: q.PausedBy, Until: q.PausedUntil, Reason: q.Reason})

@@ -16,15 +16,15 @@ type dispatchGates struct {
 	// restoreHoldEnd is set for a while after a restore or recovery. Agents may still be running attempts
 	// that the restored state does not contain, so dispatching waits until the old leases have expired.
 	restoreHoldEnd job.Time
-	// diskCritical leaves the remaining disk space to the results and logs of running jobs.
-	diskCritical bool
+	// diskFull leaves the remaining disk space to the results and logs of running jobs.
+	diskFull bool
 
 	blocker     dispatchBlocker
 	readyGroups *readyGroups
 }
 
 func (dg *dispatchGates) blocks(g *readyGroup) bool {
-	return dg.diskCritical || dg.restoreHoldEnd != 0 || dg.isPaused(g.key, g.constraints)
+	return dg.diskFull || dg.restoreHoldEnd != 0 || dg.isPaused(g.key, g.constraints)
 }
 
 // isPaused reports whether the queue, the type or one of the limits of a job is paused.

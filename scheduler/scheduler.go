@@ -35,9 +35,9 @@ type Config struct {
 	// The scheduler reuses the Messages slices after the call returns, so do not keep them. The
 	// values that the messages point to are not reused.
 	SendToAgents func(envelopes []wire.Envelope)
-	// DiskCritical reports whether dispatching must stop for lack of disk space. It must not block.
+	// DiskFull reports whether dispatching must stop for lack of disk space. It must not block.
 	// If the field is nil, dispatching never stops for this reason.
-	DiskCritical func() bool
+	DiskFull func() bool
 	// Tracer is nil if tracing is off.
 	Tracer *tracing.Tracer
 	// SecretKeys decrypts the secrets of jobs. If it is nil, the attempts of jobs with secrets fail.

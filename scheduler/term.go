@@ -171,7 +171,7 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 	t.holdDispatchAfterRestore(m.Settings())
 	t.attempts.foreignRestoreIndex = m.Settings().ForeignRestoreIndex
 	t.reportProposer.restoreIndex = m.Settings().RestoreIndex
-	if t.scheduler.cfg.DiskCritical != nil {
+	if t.scheduler.cfg.DiskFull != nil {
 		t.pollDiskSpace()
 	}
 	t.limiters.initRateClock(max(m.LastEntryTime(), m.Now()))

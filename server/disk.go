@@ -32,9 +32,9 @@ func (s *Server) reclaimSpace(ctx context.Context) error {
 // diskLow reports whether the cluster is low on disk space.
 func (s *Server) diskLow() bool { return s.raftNode.DiskLevel() != disk.OK }
 
-// diskCriticalFunc returns a function that reports whether disk space is critically low, or nil if the
+// diskFullFunc returns a function that reports whether the disk level is Full, or nil if the
 // disk budget is disabled.
-func (s *Server) diskCriticalFunc() func() bool {
+func (s *Server) diskFullFunc() func() bool {
 	if s.cfg.DiskReserve < 0 {
 		return nil
 	}

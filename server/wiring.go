@@ -139,7 +139,7 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 		Propose:           s.propose,
 		ConfirmLeadership: s.confirmLeadership,
 		SendToAgents:      s.agentRelay.Deliver,
-		DiskCritical:      s.diskCriticalFunc(),
+		DiskFull:          s.diskFullFunc(),
 		Tracer:            s.tracer,
 		SecretKeys:        s.secrets.Keys,
 		MaxMetricLabels:   s.cfg.MetricsLabelLimit,

@@ -11,5 +11,4 @@ import (
 
 func limitUnsent(net.Conn, int) {}
 
-
 func idleDuration(net.Conn) time.Duration { return 0 }

@@ -62,7 +62,7 @@ func TestSmallTransitionsWaitOnFullDisk(t *testing.T) {
 		id := h.startRun("{}")
 		time.Sleep(time.Minute)
 		if r := h.getRun(id); r.TransitionCount > 1 {
-			h.t.Fatalf("run is %s after %d transitions, want at most 1 transition while disk space is critical", r.State, r.TransitionCount)
+			h.t.Fatalf("run is %s after %d transitions, want at most 1 transition while the disk is full", r.State, r.TransitionCount)
 		}
 		h.diskLevel.Store(int32(disk.Low))
 		time.Sleep(time.Minute)

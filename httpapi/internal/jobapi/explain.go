@@ -273,7 +273,7 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 			e.addNextStep("POST /v1/agents/%s/uncordon lets the agent receive jobs again", r.Agent)
 		case scheduler.RestoreHold:
 			e.addNextStep("wait until %s, when dispatching resumes automatically", r.Until)
-		case scheduler.DiskCritical:
+		case scheduler.DiskFull:
 			wait = true
 			e.addNextStep("free or add disk space on the nodes; dispatching then resumes automatically")
 		case scheduler.InvalidSelector:
