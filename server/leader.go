@@ -39,7 +39,7 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 			},
 		}).Lead},
 		{Name: "batches", Lead: batches.New(batches.Config{
-			Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metricsRegistry,
+			Machine: s.stateMachine, Propose: s.proposeBackground, DiskFull: s.diskFullFunc(), Log: s.cfg.Log, Registerer: s.metricsRegistry,
 		}).Lead},
 		{Name: "pauses", Lead: pauses.New(pauses.Config{Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log}).Lead},
 		{Name: "retention", Lead: s.retention.Lead},

@@ -24,6 +24,9 @@ type Config struct {
 	Machine *fsm.Machine
 	// Propose submits commands to the Raft log.
 	Propose leader.ProposeFunc
+	// DiskFull reports whether cancellations must wait for disk space. Each one enlarges a row, so a
+	// large batch could use up the space that deletions need. It may be nil.
+	DiskFull func() bool
 	// Log is the service's logger. If it is nil, nothing is logged.
 	Log *slog.Logger
 	// Registerer registers the service's metrics. It may be nil.
@@ -34,6 +37,7 @@ type Config struct {
 type Service struct {
 	machine              *fsm.Machine
 	propose              leader.ProposeFunc
+	diskFull             func() bool
 	log                  *slog.Logger
 	cancelledJobsCounter prometheus.Counter
 }
@@ -42,7 +46,7 @@ type Service struct {
 func New(cfg Config) *Service {
 	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	return &Service{
-		machine: cfg.Machine, propose: leader.WithRetry(cfg.Propose, log), log: log,
+		machine: cfg.Machine, propose: leader.WithRetry(cfg.Propose, log), diskFull: cfg.DiskFull, log: log,
 		cancelledJobsCounter: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
 			Name: "orrery_batches_cancelled_jobs_total", Help: "Jobs that were cancelled, or asked to stop, because their batch was cancelled.",
 		}),
@@ -88,9 +92,10 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 	if job.KindOf(err) == job.NotFound || err == nil && b.State != job.BatchCancelling {
 		return nil // the batch has already finished
 	}
-	if err == nil {
-		err = s.cancelNestedBatches(ctx, b)
+	if err != nil {
+		return err
 	}
+	err = s.cancelNestedBatches(ctx, b)
 	filter := model.JobFilter{Namespace: b.Namespace, Batches: []job.ID{id}, States: []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}}
 	for after := job.ID(0); err == nil; {
 		var jobs []*model.Job
@@ -145,6 +150,9 @@ func (s *Service) cancelNestedBatches(ctx context.Context, b *model.Batch) error
 func (s *Service) proposeAndCountApplied(ctx context.Context, items []command.Item) (n int, err error) {
 	if len(items) == 0 {
 		return 0, nil
+	}
+	if s.diskFull != nil && s.diskFull() {
+		return 0, command.ErrDiskFull // the next scan tries again
 	}
 	results, err := s.propose(ctx, items...)
 	for i := range results {
