@@ -23,6 +23,17 @@ type agentApplier struct {
 	twins  *twinApplier
 }
 
+func (a *agentApplier) commands() []commandHandler {
+	return []commandHandler{
+		noResult(a.setAgent),
+		noResult(a.recordAgentSessionEnd),
+		withResult(a.deleteAgents),
+		withResult(a.labelAgents),
+		withResult(a.cordonOrUncordonAgents),
+		withResult(a.setOrClearAgentOrders),
+	}
+}
+
 // setAgent creates or updates an agent's row, preserving the settings made by operators.
 func (a *agentApplier) setAgent(c *command.SetAgent) *job.Error {
 	if !a.catalog.HasNamespace(c.Agent.Namespace) {

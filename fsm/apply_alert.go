@@ -23,6 +23,14 @@ type alertApplier struct {
 	owners *ownerApplier
 }
 
+func (a *alertApplier) commands() []commandHandler {
+	return []commandHandler{
+		withResult(a.setAlert),
+		noResult(a.deleteAlert),
+		noResult(a.advanceAlert),
+	}
+}
+
 // alertEditLookback limits the age of the past schedule failures that an edited alert reports. Wider
 // filters must not bring up old failures, but the leader may not have seen the latest ones yet.
 const alertEditLookback = 10 * job.Second

@@ -18,6 +18,15 @@ type artifactApplier struct {
 	usageOf       func(namespace string) model.ArtifactUsage
 }
 
+func (a *artifactApplier) commands() []commandHandler {
+	return []commandHandler{
+		withResult(a.startUpload),
+		noResult(a.appendUpload),
+		noResult(a.deleteArtifact),
+		noResult(a.expireArtifact),
+	}
+}
+
 // uploadIdleTimeout is how long after its latest chunk an upload expires. It applies when the
 // receiving node could not delete a failed upload itself, for example because it crashed.
 const uploadIdleTimeout = 3 * job.Minute

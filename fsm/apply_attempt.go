@@ -21,6 +21,15 @@ type attemptApplier struct {
 	transitions *transitionApplier
 }
 
+func (a *attemptApplier) commands() []commandHandler {
+	return []commandHandler{
+		withResult(a.markAttemptRunning),
+		withResult(a.recordProgress),
+		withResult(a.finishAttempt),
+		noResult(a.saveCheckpoint),
+	}
+}
+
 // markAttemptRunning moves a dispatched job to the running state.
 func (a *attemptApplier) markAttemptRunning(c *command.StartAttempt, r *command.Result) *job.Error {
 	old, err := a.jobs.requireAttempt(c.Job, c.Fence)

@@ -23,6 +23,10 @@ type auditLog struct {
 	auditGrew bool // the current log entry added to the audit log
 }
 
+func (a *auditLog) commands() []commandHandler {
+	return []commandHandler{noResult(a.recordAudit)}
+}
+
 const (
 	// auditExpiryInterval is the minimum time between two searches for expired audit entries.
 	auditExpiryInterval = job.Hour

@@ -27,6 +27,14 @@ type batchApplier struct {
 	notifyCost    int      // the cost of the batches that this entry has edited (see maxNotifyCostPerEntry)
 }
 
+func (a *batchApplier) commands() []commandHandler {
+	return []commandHandler{
+		noResult(a.closeBatch),
+		noResult(a.cancelBatch),
+		withResult(a.deleteBatches),
+	}
+}
+
 // insert adds a new batch. If the batch has a parent, it increments the parent's count of
 // unfinished children.
 func (a *batchApplier) insert(b *model.Batch) {

@@ -15,6 +15,10 @@ type channelApplier struct {
 	alerts *alertApplier
 }
 
+func (a *channelApplier) commands() []commandHandler {
+	return []commandHandler{withResult(a.setChannel), noResult(a.deleteChannel)}
+}
+
 func (a *channelApplier) setChannel(c *command.SetChannel, r *command.Result) *job.Error {
 	next := &model.Channel{Namespace: a.namespace, Name: c.Name, ChannelSpec: c.Spec, UpdatedAt: a.now, UpdatedBy: a.actor}
 	if len(next.To) == 0 {

@@ -19,6 +19,17 @@ type clusterApplier struct {
 	meta *metaRow
 }
 
+func (a *clusterApplier) commands() []commandHandler {
+	return []commandHandler{
+		noResult(a.initCluster),
+		noResult(a.migrateSchema),
+		noResult(a.trimFeed),
+		noResult(a.setSettings),
+		noResult(a.confirmShorterLease),
+		noResult(a.requestVerification),
+	}
+}
+
 // initCluster sets the ID of a cluster that is new or has just been recovered.
 func (a *clusterApplier) initCluster(c *command.InitCluster) *job.Error {
 	if a.meta.clusterID != c.PreviousClusterID {

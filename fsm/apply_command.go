@@ -25,9 +25,14 @@ func noResult[C command.Command](f func(C) *job.Error) commandHandler {
 	return withResult(func(c C, _ *command.Result) *job.Error { return f(c) })
 }
 
-func (a *entryApplier) handle(handlers ...commandHandler) {
-	for _, h := range handlers {
-		a.handlers[h.kind] = h
+// component lists the commands of the resource that it owns.
+type component interface{ commands() []commandHandler }
+
+func (a *entryApplier) register(components ...component) {
+	for _, c := range components {
+		for _, h := range c.commands() {
+			a.handlers[h.kind] = h
+		}
 	}
 }
 

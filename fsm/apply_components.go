@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/orrery-io/orrery/fsm/command"
+
 // newEntryApplier connects the components that apply commands to s. Each component gets the tables and
 // the other components that it uses, and nothing else.
 //
@@ -74,51 +76,14 @@ func newEntryApplier(s *state) *entryApplier {
 		entryContext: ctx, history: history, audit: audit, subjects: subjects, limits: limits, batches: batches,
 		dependencies: dependencies, submissions: submissions, schedules: schedules, ticks: ticks, cluster: cluster, state: s,
 	}
-	a.handle(
-		withResult(ctx.emitCustomEvent),
-		noResult(owners.setResourceOwner),
-		noResult(history.recordUptime),
-		noResult(audit.recordAudit),
-		noResult(quotas.setQuotas),
-		withResult(limits.setLimit), noResult(limits.deleteLimit), noResult(limits.pruneRates), noResult(limits.pauseOrResumeLimit),
-		withResult(types.setType), noResult(types.deleteType), noResult(types.pauseOrResumeType),
-		withResult(logs.appendLog),
-		noResult(batches.closeBatch), noResult(batches.cancelBatch), withResult(batches.deleteBatches),
-		noResult(dependencies.resumeNotifyingDependents),
-		noResult(steps.saveDurableStep), withResult(steps.signalJob),
-		withResult(dispatcher.dispatchJob), noResult(dispatcher.pruneStickyKeys),
-		withResult(submissions.submitJob), withResult(submissions.submitAll), withResult(submissions.createBatch),
-		withResult(control.markJobsReady), withResult(control.cancelJob), withResult(control.expireJob), withResult(control.retryJob),
-		withResult(control.promoteJob), withResult(control.redriveJobs), withResult(control.deleteJobs),
-		withResult(control.pauseOrResumeJob), withResult(control.editWaitingJob),
-		withResult(operations.startOperation), withResult(operations.advanceOperation), withResult(operations.cancelOrFailOperation),
-		withResult(operations.deleteOperations),
-		withResult(workflows.setWorkflow), noResult(workflows.deleteWorkflow), noResult(workflows.advanceTriggerCursors),
-		withResult(inbox.sendRunMessage),
-		noResult(transitions.claimRequest), withResult(transitions.advanceRun),
-		withResult(runCommands.startRun), withResult(runCommands.deleteRuns),
-		withResult(attempts.markAttemptRunning), withResult(attempts.recordProgress), withResult(attempts.finishAttempt),
-		noResult(attempts.saveCheckpoint),
-		withResult(schedules.setSchedule), noResult(schedules.pauseOrResumeSchedule), noResult(schedules.deleteSchedule),
-		withResult(ticks.recordTick), withResult(ticks.triggerScheduleManually),
-		noResult(localTicks.reportTicks),
-		withResult(twins.changeTwin), noResult(twins.deleteTwin),
-		noResult(agents.setAgent), noResult(agents.recordAgentSessionEnd), withResult(agents.deleteAgents),
-		withResult(agents.labelAgents), withResult(agents.cordonOrUncordonAgents), withResult(agents.setOrClearAgentOrders),
-		withResult(identities.setIdentity), noResult(identities.deleteIdentity), noResult(identities.createToken),
-		noResult(identities.revokeToken),
-		noResult(enrollments.createJoinToken), noResult(enrollments.revokeJoinToken), noResult(enrollments.enrollAgent),
-		noResult(enrollments.approveEnrollment), noResult(enrollments.revokeEnrollment), noResult(enrollments.deleteEnrollment),
-		noResult(enrollments.pruneEnrollments),
-		withResult(secrets.setSecret), noResult(secrets.deleteSecret), noResult(secrets.reencryptSecret),
-		withResult(artifacts.startUpload), noResult(artifacts.appendUpload), noResult(artifacts.deleteArtifact),
-		noResult(artifacts.expireArtifact),
-		withResult(alerts.setAlert), noResult(alerts.deleteAlert), noResult(alerts.advanceAlert),
-		withResult(channels.setChannel), noResult(channels.deleteChannel),
-		withResult(namespaces.setNamespace), noResult(namespaces.deleteNamespace),
-		noResult(queues.pauseOrResumeQueue), noResult(queues.deleteQueue), noResult(queues.setRetention),
-		noResult(cluster.initCluster), noResult(cluster.migrateSchema), noResult(cluster.trimFeed), noResult(cluster.setSettings),
-		noResult(cluster.confirmShorterLease), noResult(cluster.requestVerification),
+	a.register(
+		owners, history, audit, quotas,
+		limits, types, logs, batches, dependencies, steps, dispatcher, submissions, control, operations,
+		workflows, inbox, transitions, runCommands, attempts,
+		schedules, ticks, localTicks,
+		twins, agents, identities, enrollments,
+		secrets, artifacts, alerts, channels, namespaces, queues, cluster,
 	)
+	a.handlers[command.KindEmitEvent] = withResult(ctx.emitCustomEvent)
 	return a
 }

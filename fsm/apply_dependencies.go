@@ -22,6 +22,10 @@ type dependencyApplier struct {
 	dependencyWork
 }
 
+func (a *dependencyApplier) commands() []commandHandler {
+	return []commandHandler{noResult(a.resumeNotifyingDependents)}
+}
+
 // A job with dependencies stays in the scheduled state, without a start time, until every
 // dependency is satisfied. The link is stored in both directions. The waiting job lists its
 // dependencies in WaitingFor, and each dependency lists the waiting job in Relations.Dependents.

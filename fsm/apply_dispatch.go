@@ -23,6 +23,10 @@ type dispatchApplier struct {
 	logs   *logApplier
 }
 
+func (a *dispatchApplier) commands() []commandHandler {
+	return []commandHandler{withResult(a.dispatchJob), noResult(a.pruneStickyKeys)}
+}
+
 // CodeDispatchPaused is the error code for a dispatch that is rejected because the job's queue,
 // type or limit is paused. The job remains pending.
 const CodeDispatchPaused = "held"

@@ -21,6 +21,18 @@ type enrollmentApplier struct {
 	identities *identityApplier
 }
 
+func (a *enrollmentApplier) commands() []commandHandler {
+	return []commandHandler{
+		noResult(a.createJoinToken),
+		noResult(a.revokeJoinToken),
+		noResult(a.enrollAgent),
+		noResult(a.approveEnrollment),
+		noResult(a.revokeEnrollment),
+		noResult(a.deleteEnrollment),
+		noResult(a.pruneEnrollments),
+	}
+}
+
 // maxJoinTokensPerNamespace limits the unexpired join tokens, because they stay in memory.
 const maxJoinTokensPerNamespace = 1000
 

@@ -15,6 +15,10 @@ type historyRecorder struct {
 	periods *tables.HistoryPeriodTable
 }
 
+func (a *historyRecorder) commands() []commandHandler {
+	return []commandHandler{noResult(a.recordUptime)}
+}
+
 // advance moves the history to the time of this entry.
 func (a *historyRecorder) advance(term uint64) {
 	a.rows.Advance(a.leaderClock)

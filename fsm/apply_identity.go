@@ -23,6 +23,15 @@ type identityApplier struct {
 	owners *ownerApplier
 }
 
+func (a *identityApplier) commands() []commandHandler {
+	return []commandHandler{
+		withResult(a.setIdentity),
+		noResult(a.deleteIdentity),
+		noResult(a.createToken),
+		noResult(a.revokeToken),
+	}
+}
+
 // maxTokensPerIdentity limits an identity's unexpired tokens of one kind, because every token stays
 // in memory.
 const maxTokensPerIdentity = 100

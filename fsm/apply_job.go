@@ -25,6 +25,20 @@ type jobController struct {
 	steps        *durableStepApplier
 }
 
+func (a *jobController) commands() []commandHandler {
+	return []commandHandler{
+		withResult(a.markJobsReady),
+		withResult(a.cancelJob),
+		withResult(a.expireJob),
+		withResult(a.retryJob),
+		withResult(a.promoteJob),
+		withResult(a.redriveJobs),
+		withResult(a.deleteJobs),
+		withResult(a.pauseOrResumeJob),
+		withResult(a.editWaitingJob),
+	}
+}
+
 // markJobsReady moves the listed scheduled jobs to pending if they are due.
 func (a *jobController) markJobsReady(c *command.MarkPending, r *command.Result) *job.Error {
 	for _, id := range c.Jobs {

@@ -21,6 +21,15 @@ type limitApplier struct {
 	pausedLimitKeys *model.PausedLimitIndex // computed on demand, and reset when a limit changes
 }
 
+func (a *limitApplier) commands() []commandHandler {
+	return []commandHandler{
+		withResult(a.setLimit),
+		noResult(a.deleteLimit),
+		noResult(a.pruneRates),
+		noResult(a.pauseOrResumeLimit),
+	}
+}
+
 // maxDeclaredLimits is the maximum number of declared limits. The number is capped because every
 // declared limit stays in memory, and resolving a new key scans them all.
 const maxDeclaredLimits = 10_000

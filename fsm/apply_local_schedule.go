@@ -26,6 +26,10 @@ type localTickApplier struct {
 	ticks     *tickApplier
 }
 
+func (a *localTickApplier) commands() []commandHandler {
+	return []commandHandler{noResult(a.reportTicks)}
+}
+
 // maxFormerTypes limits the length of model.Schedule.FormerTypes.
 const maxFormerTypes = 4
 

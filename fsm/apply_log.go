@@ -25,6 +25,10 @@ type logApplier struct {
 	lastChunkID *int64
 }
 
+func (a *logApplier) commands() []commandHandler {
+	return []commandHandler{withResult(a.appendLog)}
+}
+
 // lateLogGraceMillis is how long after the end of an attempt its log lines are still accepted. The
 // time is measured with the timestamps of Raft log entries.
 const lateLogGraceMillis = 60_000

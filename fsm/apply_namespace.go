@@ -25,6 +25,10 @@ type namespaceApplier struct {
 	enrollments *enrollmentApplier
 }
 
+func (a *namespaceApplier) commands() []commandHandler {
+	return []commandHandler{withResult(a.setNamespace), noResult(a.deleteNamespace)}
+}
+
 // maxNamespaces is the maximum number of namespaces. The number is capped because every namespace
 // row stays in memory.
 const maxNamespaces = 10_000

@@ -23,6 +23,15 @@ type operationApplier struct {
 	control      *jobController
 }
 
+func (a *operationApplier) commands() []commandHandler {
+	return []commandHandler{
+		withResult(a.startOperation),
+		withResult(a.advanceOperation),
+		withResult(a.cancelOrFailOperation),
+		withResult(a.deleteOperations),
+	}
+}
+
 // startOperation creates a bulk operation. Jobs are processed later, by advanceOperation.
 func (a *operationApplier) startOperation(c *command.StartOperation, r *command.Result) *job.Error {
 	if c.Action < job.BulkCancel || c.Action > job.BulkSet {

@@ -13,6 +13,10 @@ type ownerApplier struct {
 	rows table[record.ResourceOwner]
 }
 
+func (a *ownerApplier) commands() []commandHandler {
+	return []commandHandler{noResult(a.setResourceOwner)}
+}
+
 func ownerKey(kind, namespace, name string) model.Key { return model.KeyOf(namespace, kind+"/"+name) }
 
 func (a *ownerApplier) setResourceOwner(c *command.SetResourceOwner) *job.Error {

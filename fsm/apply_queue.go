@@ -19,6 +19,14 @@ type queueApplier struct {
 	namespaces *namespaceApplier
 }
 
+func (a *queueApplier) commands() []commandHandler {
+	return []commandHandler{
+		noResult(a.pauseOrResumeQueue),
+		noResult(a.deleteQueue),
+		noResult(a.setRetention),
+	}
+}
+
 // pauseOrResumeQueue pauses or resumes a queue.
 func (a *queueApplier) pauseOrResumeQueue(c *command.PauseQueue) *job.Error {
 	key := a.namespacedKey(c.Queue)

@@ -20,6 +20,10 @@ type quotaApplier struct {
 	runs *runStore
 }
 
+func (a *quotaApplier) commands() []commandHandler {
+	return []commandHandler{noResult(a.setQuotas)}
+}
+
 // The state machine enforces the quotas on pending jobs, runs, submissions, stored bytes and agents.
 // They reject only new work. What accepted work leads to, such as a step's job, a batch's callback or
 // a job's retry, counts toward the usage. Only checkDetachedRun and the ceilings of storageClass

@@ -27,6 +27,10 @@ type runApplier struct {
 	transitions *transitionApplier
 }
 
+func (a *runApplier) commands() []commandHandler {
+	return []commandHandler{withResult(a.startRun), withResult(a.deleteRuns)}
+}
+
 // startRun creates a workflow run, or returns the existing run for a repeated idempotency key.
 func (a *runApplier) startRun(c *command.StartRun, r *command.Result) *job.Error {
 	key := record.RunIdempotencyKey(a.namespace, c.IdempotencyKey)

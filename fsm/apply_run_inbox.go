@@ -21,6 +21,10 @@ type runInbox struct {
 	locks  *rolloutLocker
 }
 
+func (a *runInbox) commands() []commandHandler {
+	return []commandHandler{withResult(a.sendRunMessage)}
+}
+
 // Each workflow run has an inbox. Appending a message to the inbox emits an event, which wakes the
 // leader. The leader processes the inbox and proposes a transition. If another transition of the
 // same run is applied first, the proposed transition is rejected.

@@ -24,6 +24,10 @@ type transitionApplier struct {
 	inbox       *runInbox
 }
 
+func (a *transitionApplier) commands() []commandHandler {
+	return []commandHandler{noResult(a.claimRequest), withResult(a.advanceRun)}
+}
+
 // applyInline applies a transition that the leader computed in advance and attached to
 // the current command. An outdated transition is skipped. A transition is outdated if the workflow
 // run advanced or received other messages after the leader computed it.

@@ -20,6 +20,14 @@ type scheduleApplier struct {
 	outcomes *outcomeRecorder
 }
 
+func (a *scheduleApplier) commands() []commandHandler {
+	return []commandHandler{
+		withResult(a.setSchedule),
+		noResult(a.pauseOrResumeSchedule),
+		noResult(a.deleteSchedule),
+	}
+}
+
 // require returns a schedule, or a rejection if the schedule does not exist. If rev is
 // nonzero, it also returns a rejection unless the schedule has that revision.
 func (a *scheduleApplier) require(name string, rev uint64) (*model.Schedule, *job.Error) {

@@ -14,6 +14,14 @@ type secretApplier struct {
 	rows table[model.Secret]
 }
 
+func (a *secretApplier) commands() []commandHandler {
+	return []commandHandler{
+		withResult(a.setSecret),
+		noResult(a.deleteSecret),
+		noResult(a.reencryptSecret),
+	}
+}
+
 func (a *secretApplier) setSecret(c *command.SetSecret, r *command.Result) *job.Error {
 	next := &model.Secret{Namespace: a.namespace, Name: c.Name, KeyID: c.KeyID, Ciphertext: c.Ciphertext, UpdatedAt: a.now, UpdatedBy: a.actor}
 	old := a.rows.Row(next.Key())

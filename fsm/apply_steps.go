@@ -15,6 +15,10 @@ type durableStepApplier struct {
 	quotas *quotaApplier
 }
 
+func (a *durableStepApplier) commands() []commandHandler {
+	return []commandHandler{noResult(a.saveDurableStep), withResult(a.signalJob)}
+}
+
 // A sleep or wait ends only when a running attempt asks about it, or when the job is promoted. The
 // deadline is stored with the wait. A job can therefore be dispatched early, for example after a
 // retry or an edit, without shortening a sleep. A wait that the handler has abandoned consumes no

@@ -27,6 +27,14 @@ type submissionApplier struct {
 	dispatcher   *dispatchApplier
 }
 
+func (a *submissionApplier) commands() []commandHandler {
+	return []commandHandler{
+		withResult(a.submitJob),
+		withResult(a.submitAll),
+		withResult(a.createBatch),
+	}
+}
+
 // submitJob creates a job, or returns the existing job for a repeated idempotency key.
 func (a *submissionApplier) submitJob(c *command.Submit, r *command.Result) *job.Error {
 	first, err := a.checkSubmission(c, 0)

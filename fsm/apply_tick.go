@@ -28,6 +28,10 @@ type tickApplier struct {
 	schedulesReadyToFire []model.Key // schedules that can fire a queued tick after the current command
 }
 
+func (a *tickApplier) commands() []commandHandler {
+	return []commandHandler{withResult(a.recordTick), withResult(a.triggerScheduleManually)}
+}
+
 // recordTick records the outcome of one tick, or of a range of consecutive ticks. The schedule's
 // cursor only moves forward and leaves no gaps, so each tick is processed exactly once.
 func (a *tickApplier) recordTick(c *command.RecordTick, r *command.Result) *job.Error {

@@ -16,6 +16,10 @@ type twinApplier struct {
 	findAgent lookup[model.Agent]
 }
 
+func (a *twinApplier) commands() []commandHandler {
+	return []commandHandler{withResult(a.changeTwin), noResult(a.deleteTwin)}
+}
+
 // changeTwin patches the desired or reported state of several twins atomically. All changes are
 // computed before any is stored.
 func (a *twinApplier) changeTwin(c *command.ChangeTwin, r *command.Result) *job.Error {

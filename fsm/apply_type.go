@@ -16,6 +16,14 @@ type typeApplier struct {
 	owners *ownerApplier
 }
 
+func (a *typeApplier) commands() []commandHandler {
+	return []commandHandler{
+		withResult(a.setType),
+		noResult(a.deleteType),
+		noResult(a.pauseOrResumeType),
+	}
+}
+
 // typeIfMatch returns the job type with the given name, or nil if the type is not defined. It
 // returns a rejection if the precondition cond is not met.
 func (a *typeApplier) typeIfMatch(name string, cond command.Precondition) (*model.Type, *job.Error) {

@@ -26,6 +26,14 @@ type workflowApplier struct {
 	quotas *quotaApplier
 }
 
+func (a *workflowApplier) commands() []commandHandler {
+	return []commandHandler{
+		withResult(a.setWorkflow),
+		noResult(a.deleteWorkflow),
+		noResult(a.advanceTriggerCursors),
+	}
+}
+
 // ErrNoWorkflow returns the error for a workflow that does not exist.
 func ErrNoWorkflow(name string) *job.Error {
 	return job.Errorf(job.NotFound, "workflow_not_found", "workflow %q not found", name).

@@ -12,9 +12,9 @@
 // # Components
 //
 // Each resource has a component that owns its rules, such as batchApplier or scheduleApplier. Its
-// struct lists the tables and the other components that it may use. All components share only an
-// entryContext: the log index, the time, the actor and the events. They are connected once, when the
-// state is loaded, so applying an entry allocates none of them.
+// struct lists the tables and the other components that it may use, and its commands method lists its
+// handlers. All components share only an entryContext: the log index, the time, the actor and the
+// events. They are connected once, when the state is loaded, so applying an entry allocates none of them.
 //
 // A handler returns a *job.Error to reject its command. Permission checks that depend on stored rows
 // run in the handlers too, so that the state cannot change between a check and its effect. A row that
@@ -51,7 +51,7 @@
 //
 //   - machine.go, config.go: opening and closing; state.go, meta.go: the state and how it is loaded
 //   - entries.go: Apply; apply.go: the steps that every command goes through
-//   - apply_components.go: all components, their dependencies and the commands that they handle
+//   - apply_components.go: all components and their dependencies
 //   - apply_*.go: the commands for one resource or feature, such as apply_submit.go and apply_run.go
 //   - dry_run.go: dry runs of submissions
 //   - flush.go: writing to SQLite
