@@ -175,6 +175,8 @@ func TestResidentQuotaAllowsUrgentAndNeutralChanges(t *testing.T) {
 	}
 	pause, enlarge := &command.PauseJobType{Name: "t", Paused: true}, &command.SetSecret{Name: "S", Ciphertext: tenKilobytes}
 	want(true, pause, enlarge, patch(func(s *model.ScheduleSpec) { s.RunAs = "someone" }))
+	h.mustApply(&command.PauseQueue{Queue: "old", Paused: true})
+	want(true, patch(func(s *model.ScheduleSpec) { s.Template.Queue = "old" }))
 	want(false, &command.Redrive{NewQueue: "new"}, patch(func(s *model.ScheduleSpec) { s.Template.Payload = tenKilobytes }),
 		patch(func(s *model.ScheduleSpec) { s.Template.Queue = "n" }))
 	h.mustApply(&command.SetSecret{Name: "LARGE", Ciphertext: make([]byte, 256<<10)})

@@ -74,8 +74,10 @@ func growsResidentRows(t *tables.Set, it *command.Item) (grows bool) {
 		return old == nil || declaredAgentBytes(&c.Agent) > declaredAgentBytes(old)
 	case *command.SetSchedule:
 		old := t.Schedules.Row(key(c.Name))
-		return old == nil || declaredScheduleBytes(&c.Spec) > declaredScheduleBytes(&old.ScheduleSpec) ||
-			c.Spec.Template.Queue != old.Template.Queue
+		if old == nil || declaredScheduleBytes(&c.Spec) > declaredScheduleBytes(&old.ScheduleSpec) {
+			return true
+		}
+		return c.Spec.Template.Queue != old.Template.Queue && isNewQueue(c.Spec.Template.Queue)
 	case *command.LabelAgents:
 		return len(c.Set) > 0
 	case *command.SetResourceOwner:
