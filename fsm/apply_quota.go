@@ -30,7 +30,7 @@ func (a *quotaApplier) commands() []commandHandler {
 // limit it.
 //
 // The other two quotas depend on a node's memory. See Machine.CheckResidentMemory and
-// httpapi/internal/rest/stream_quota.go.
+// httpapi/internal/rest/long_requests.go.
 
 // setQuotas replaces the quotas of the command's namespace.
 func (a *quotaApplier) setQuotas(c *command.SetQuotas) *job.Error {

@@ -146,8 +146,7 @@ func TestClusterWideCountLimits(t *testing.T) {
 	}
 }
 
-// A deleted row stays in memory until the next flush, and nodes flush at different times.
-func TestSharesEndAsSoonAsTheLastNamespaceIsDeleted(t *testing.T) {
+func TestDeletedNamespaceStopsCountingBeforeTheFlush(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
 	h.mustApply(&command.SetNamespace{Name: "other"})

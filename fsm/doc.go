@@ -54,6 +54,7 @@
 //   - apply_components.go: all components and their dependencies
 //   - apply_*.go: the commands for one resource or feature, such as apply_submit.go and apply_run.go
 //   - dry_run.go: dry runs of submissions
+//   - entry_size.go, resident.go: the size checks that precede a proposal
 //   - flush.go: writing to SQLite
 //   - read.go: reads of single rows and resident tables; events.go: trimming the feed
 //   - snapshot.go: creating and installing snapshots
