@@ -33,13 +33,13 @@ const (
 
 var (
 	shellName       = regexp.MustCompile(`^((a|ba|da|k|z)?sh|su)$`)
-	interpreterName = regexp.MustCompile(`^(python|py|perl|ruby|node|php|lua|[gm]?awk|fish|pwsh|powershell|cmd)[\d.]*$`)
+	interpreterName = regexp.MustCompile(`^(python|py|perl|ruby|node|nodejs|php|lua|rscript|osascript|[gm]?awk|t?csh|fish|pwsh|powershell|cmd)[\d.]*$`)
 	scriptFileName  = regexp.MustCompile(`^\S+\.((ba|k|z)?sh|py|pl|rb|[cm]?js|ts|php|lua|awk|ps1|bat|cmd)$`)
 	shellFile       = regexp.MustCompile(`^(\S+\.|#!.*\b)(a|ba|da|k|z)?sh\b`) // a name or a #! line
 	sshValueOption  = regexp.MustCompile(`^-[a-zA-Z]*[bBcDeEFiIJlLmoOpRSwW]$`)
 	// scriptOptions match the option that precedes an inline script or the name of a module.
 	scriptOptions = map[textKind]*regexp.Regexp{
-		shellScript: regexp.MustCompile(`^-[a-z]*c$`),
+		shellScript: regexp.MustCompile(`^-[a-z]*c[a-z]*$`),
 		otherScript: regexp.MustCompile(`^-[a-z]{0,3}[cem]$`),
 	}
 	// outsideQuotes matches the start of a shell script that leaves no quotation, escape or comment open.
@@ -74,6 +74,7 @@ func findScript(argv []string, i int) (kind textKind, from, to int) {
 	isOption := func(j int) bool { return j < len(argv) && strings.HasPrefix(argv[j], "-") }
 	program, _, _ := strings.Cut(argv[i], " -") // as in ssh HOST "bash -s"
 	name := strings.TrimSuffix(strings.ToLower(path.Base(strings.ReplaceAll(program, `\`, "/"))), ".exe")
+	isProgram := i == 0 || argv[i-1] == "sudo" || argv[i-1] == "env"
 	switch from = i + 1; {
 	case name == "ssh": // the script follows the destination
 		for ; isOption(from); from++ {
@@ -81,23 +82,34 @@ func findScript(argv []string, i int) (kind textKind, from, to int) {
 				from++
 			}
 		}
-		return shellScript, from + 1, len(argv)
+		if from++; from == len(argv) {
+			return shellScript, from, from + 1
+		}
+		return shellScript, from, len(argv)
 	case shellName.MatchString(name):
 		kind = shellScript
-	case interpreterName.MatchString(name) && (i == 0 || isOption(from)): // but not in "kubectl get node NAME"
+	case interpreterName.MatchString(name) && (isProgram || isOption(from)): // but not in "kubectl get node NAME"
 		kind = otherScript
 	default:
 		return plainData, from, from
 	}
-	if i == 0 && !isOption(from) && !slices.Contains([]string{"su", "cmd", "powershell"}, name) { // as in "php artisan"
+	if isProgram && !isOption(from) && !slices.Contains([]string{"su", "cmd", "powershell"}, name) { // as in "php artisan"
 		return kind, from, from + 1
 	}
 	for to = from; to < len(argv); to++ {
-		if !isOption(to) && (scriptOptions[kind].MatchString(argv[to-1]) || scriptFileName.MatchString(argv[to])) {
+		if !isOption(to) && endsScript(name, kind, argv[to-1], argv[to]) {
 			break
 		}
 	}
 	return kind, from, to + 1
+}
+
+// endsScript reports whether a program treats the arguments after arg as data. previous is the argument before arg.
+func endsScript(program string, kind textKind, previous, arg string) bool {
+	if slices.Contains([]string{"cmd", "powershell", "pwsh"}, program) { // these join their arguments into one script
+		return strings.EqualFold(previous, "-File")
+	}
+	return scriptOptions[kind].MatchString(previous) || scriptFileName.MatchString(arg)
 }
 
 // classifyFile returns the kind of an input file.
@@ -151,7 +163,7 @@ func (p *parser) queueShellCheck(n *yaml.Node, path string) (isCommand bool) {
 	queue(mappingValue(with, "stdin"), "stdin", kinds[len(words)])
 	for name, content := range mappingFields(mappingValue(with, "files")) {
 		kind := classifyFile(name.Value, content.Value)
-		if i := slices.Index(words, name.Value); i >= 0 {
+		if i := max(slices.Index(words, name.Value), slices.Index(words, "./"+name.Value)); i >= 0 {
 			kind = max(kind, kinds[i])
 		}
 		queue(content, "files."+name.Value, kind)

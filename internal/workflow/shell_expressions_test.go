@@ -167,3 +167,15 @@ func TestShellExpressionsAreCheckedAtRunTime(t *testing.T) {
 		}
 	}
 }
+
+func TestShellExpressionsInEverydayCommands(t *testing.T) {
+	checkShellCommands(t, true,
+		"powershell,-c,Write-Host,@X", "pwsh,-Command,./a.ps1,@X", "cmd,/c,deploy.bat,@X", "powershell,./a.ps1,@X",
+		"sudo,awk,/@X/,log", "nodejs,-e,@X", "Rscript,-e,@X", "osascript,-e,@X", "tcsh,-c,@X",
+	)
+	checkShellCommands(t, false, `bash,-ce,echo "$1",sh,@X`, "powershell,-NoProfile,-File,a.ps1,@X", "pwsh,a.ps1,@X", "sudo,awk,1,@X")
+	checkShellSteps(t, `{job: exec, with: {argv: [ssh, host], stdin: "echo @X"}}`, true)
+	checkShellSteps(t, `{job: exec, with: {argv: [ssh, host, cat], stdin: "@X"}}`, false)
+	checkShellSteps(t, `{job: exec, with: {argv: [sudo, python3], stdin: "@X"}}`, true)
+	checkShellSteps(t, `{job: exec, with: {argv: [sh, ./run], files: {run: "echo @X"}}}`, true)
+}
