@@ -3,9 +3,11 @@ package runs
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -44,17 +46,25 @@ func (t *leaderTerm) findBlockingRun(ctx context.Context, a *leaderAction) (*mod
 // claimRequest records in the log that the request of a is about to be sent. If it returns false, the request must
 // not be sent, and the action has lost its slots.
 func (t *leaderTerm) claimRequest(ctx context.Context, a *leaderAction) bool {
-	if t.holdForHandover(a) || t.holdIfBlocked(ctx, a, false) {
-		return false
-	}
-	if results, err := t.Propose(ctx, a.claimCommand(false)); err != nil || results[0].Err != nil {
-		if ctx.Err() == nil { // a second claim could not distinguish this claim from that of another leader
-			t.proposeActionResults(ctx, a.unknownOutcomeCommand())
+	for !t.holdForHandover(a) && !t.holdIfBlocked(ctx, a, false) {
+		results, err := t.Propose(ctx, a.claimCommand(false))
+		if err == nil {
+			err = results[0].Error()
 		}
-		t.actions.release(a)
-		return false
+		switch {
+		case err == nil:
+			return !t.holdIfBlocked(ctx, a, true) // a pause or cancellation may have been committed before the claim
+		case job.KindOf(err) == job.Overloaded: // the claim was not recorded, for example because the disk is full
+			ctxutil.Sleep(ctx, time.Second)
+		default:
+			if ctx.Err() == nil { // a second claim could not distinguish this claim from that of another leader
+				t.proposeActionResults(ctx, a.unknownOutcomeCommand())
+			}
+			t.actions.release(a)
+			return false
+		}
 	}
-	return !t.holdIfBlocked(ctx, a, true) // a pause or cancellation may have been committed before the claim
+	return false
 }
 
 func (a *leaderAction) claimCommand(release bool) command.Item {

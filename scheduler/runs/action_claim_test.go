@@ -129,3 +129,18 @@ func TestOlderTransitionDoesNotRevertClaim(t *testing.T) {
 		h.wantRequests(server, 0)
 	})
 }
+
+func TestRequestWaitsWhileItsClaimIsRejectedForOverload(t *testing.T) {
+	runTestInBothModes(t, wideWorkflow(1, ""), func(h *harness) {
+		recovery := time.Now().Add(3 * time.Second)
+		server := h.restartWithSlowServer(1, aroundClaims(func(_ *command.ClaimRequest, propose func() error) error {
+			if time.Now().Before(recovery) {
+				return job.Errorf(job.Overloaded, "overloaded", "try again")
+			}
+			return propose()
+		}))
+		close(server.reply)
+		h.wantStateSoon(h.startRun("{}"), job.RunCompleted)
+		h.wantRequests(server, 1)
+	})
+}
