@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"runtime"
@@ -211,5 +212,25 @@ func TestListsTakeTurns(t *testing.T) {
 		}
 		a.get("/healthz").wantStatus(200)
 		a.get("/v1/jobs/" + a.submitJob().String()).wantStatus(200)
+	})
+}
+
+func TestAuditExportIsAbortedWithoutMemory(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a, inFlight := newLowMemoryTestAPI(t)
+		for range 60 {
+			a.post("/v1/queues/q/pause", "").wantStatus(200)
+		}
+		defer fill(inFlight, memory.Unread)()
+		defer func() {
+			if err, _ := recover().(error); !errors.Is(err, http.ErrAbortHandler) {
+				t.Errorf("got %v, want an aborted response", err)
+			}
+		}()
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/v1/audit", nil)
+		r.Header.Set("Accept", rest.MediaNDJSON)
+		w := httptest.NewRecorder()
+		a.ServeHTTP(w, r)
+		t.Errorf("the export ended normally with status %d and %d bytes", w.Code, w.Body.Len())
 	})
 }

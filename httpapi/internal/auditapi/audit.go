@@ -122,20 +122,16 @@ func (h *Handler) export(x *rest.Exchange, f *query.AuditFilter, before job.ID) 
 		return err
 	}
 	defer stop()
-	s := rest.NewStream(x, rest.MediaNDJSON)
-	if s == nil {
-		return nil
-	}
-	for {
-		rows, err := h.Machine.Query().AuditEntries(ctx, f, before, exportChunkEntries)
-		for i := 0; i < len(rows) && err == nil; i++ {
-			before, err = rows[i].ID, s.WriteEvent("", "", rows[i])
+	x.Stream(ctx, rest.MediaNDJSON, func(s *rest.Stream) error {
+		for {
+			rows, err := h.Machine.Query().AuditEntries(ctx, f, before, exportChunkEntries)
+			for i := 0; i < len(rows) && err == nil; i++ {
+				before, err = rows[i].ID, s.WriteEvent("", "", rows[i])
+			}
+			if err != nil || len(rows) < exportChunkEntries {
+				return err
+			}
 		}
-		if err != nil {
-			panic(http.ErrAbortHandler)
-		}
-		if len(rows) < exportChunkEntries {
-			return s.Flush()
-		}
-	}
+	})
+	return nil
 }

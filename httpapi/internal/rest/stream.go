@@ -56,9 +56,9 @@ type Stream struct {
 var errClusterRestored = job.Errorf(job.NotFound, "events_trimmed", "the cluster was restored while this stream was open, so the data already sent may have been rolled back").
 	WithHint("read the stream again from the start")
 
-// NewStream sends the headers of a streamed response. The format argument is the response's media
-// type. NewStream returns nil for a HEAD request.
-func NewStream(x *Exchange, format string) *Stream {
+// newStream sends the headers of a streamed response. The format argument is the response's media
+// type. newStream returns nil for a HEAD request.
+func newStream(x *Exchange, format string) *Stream {
 	s := &Stream{w: x, rc: http.NewResponseController(x.ResponseWriter), MediaType: format}
 	h := x.Header()
 	h.Set("Content-Type", format)
@@ -208,7 +208,7 @@ func (s *Stream) EndWithError(ctx context.Context, err error) {
 
 // Stream responds with what write writes, and then ends the stream. It does not call write for a HEAD request.
 func (x *Exchange) Stream(ctx context.Context, format string, write func(*Stream) error) {
-	s := NewStream(x, format)
+	s := newStream(x, format)
 	if s == nil {
 		return
 	}

@@ -16,7 +16,7 @@ import (
 func TestStreamReleasesLargeBuffer(t *testing.T) {
 	t.Parallel()
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil)
-	s := NewStream(&Exchange{ResponseWriter: httptest.NewRecorder(), server: new(Server), Request: r}, MediaNDJSON)
+	s := newStream(&Exchange{ResponseWriter: httptest.NewRecorder(), server: new(Server), Request: r}, MediaNDJSON)
 	if err := s.WriteEvent("", "data", strings.Repeat("x", 1<<20)); err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func TestInterruptedStreamIsAborted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	w := &Exchange{ResponseWriter: httptest.NewRecorder(), server: &Server{log: slog.New(slog.DiscardHandler)}}
 	w.Request = httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil)
-	s := NewStream(w, MediaNDJSON)
+	s := newStream(w, MediaNDJSON)
 	defer func() {
 		if err, _ := recover().(error); !errors.Is(err, http.ErrAbortHandler) {
 			t.Errorf("got %v, want the response to be aborted", err)
@@ -57,7 +57,7 @@ func (w *timingOutWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 func TestStreamStuckClient(t *testing.T) {
 	t.Parallel()
 	w := &timingOutWriter{ResponseRecorder: httptest.NewRecorder()}
-	s := NewStream(&Exchange{server: new(Server), ResponseWriter: w, Request: httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody)}, MediaSSE)
+	s := newStream(&Exchange{server: new(Server), ResponseWriter: w, Request: httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", http.NoBody)}, MediaSSE)
 	var err error
 	for n := 0; err == nil; n++ {
 		if err = s.WriteEvent("1.0", "x", strings.Repeat("x", 1000)); n > 1000 {
