@@ -55,14 +55,14 @@ func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag:    "workflows",
 		Doc:    "Manage workflows, which are versioned definitions of steps that run in sequence, in parallel or in loops.",
-		Routes: slices.Concat(h.workflowReadRoutes(), h.workflowPlanRoutes(), []rest.Route{h.workflowDiffRoute()}),
+		Routes: slices.Concat(h.workflowRoutes(), h.workflowPlanRoutes(), []rest.Route{h.workflowDiffRoute()}),
 		SchemaAliases: map[reflect.Type]reflect.Type{
 			reflect.TypeFor[job.RunCounts](): reflect.TypeFor[rest.StateCountsSchema](),
 		},
 	}
 }
 
-func (h *Handler) workflowReadRoutes() []rest.Route {
+func (h *Handler) workflowRoutes() []rest.Route {
 	return []rest.Route{
 		{
 			Pattern: "GET /v1/workflows", OperationID: "listWorkflows", Permission: access.View,
