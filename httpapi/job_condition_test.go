@@ -1,11 +1,14 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 )
 
@@ -59,6 +62,32 @@ func TestPreconditionsOfNamedResources(t *testing.T) {
 			a.put(path, body, "If-None-Match", "*").wantProblem(412, "precondition_failed")
 			current := a.put(path, body, "If-Match", `"999"`).wantStatus(412).header.Get("ETag")
 			a.put(path, body, "If-Match", current).wantStatus(200)
+		}
+	})
+}
+
+// overtakingNode calls before ahead of each proposal.
+type overtakingNode struct {
+	*fakeNode
+	before func()
+}
+
+func (n *overtakingNode) Propose(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+	n.before()
+	return n.fakeNode.Propose(ctx, items...)
+}
+
+func TestTickDoesNotFailConditionalScheduleEdit(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		node := &overtakingNode{before: func() {}}
+		a := newTestAPI(t, func(c *Config) { node.fakeNode, c.Node = c.Node.(*fakeNode), node })
+		etag := a.put("/v1/schedules/s", nightlyScheduleJSON).wantStatus(201).header.Get("ETag")
+		s := a.storedSchedule("s")
+		node.before = sync.OnceFunc(func() {
+			a.propose(&command.RecordTick{Schedule: "s", ScheduleRev: s.Rev, Planned: s.TickCursor + 1, Count: 1, Action: job.TickFired})
+		})
+		for range 2 { // the second request is a replay
+			a.sendRequest("PATCH", "/v1/schedules/s", `{"expressions":"@hourly"}`, "If-Match", etag, rest.RequestIDHeader, "r").wantStatus(200)
 		}
 	})
 }

@@ -77,13 +77,19 @@ func (b *Backend) Update(x *rest.Exchange, build func() (command.Command, error)
 	}
 	for try := range uint32(maxUpdateTries) { // each try is a part of the request, and has its own recorded result
 		c, err := build()
+		// A rejected command does not show that the precondition failed: a tick can overtake the edit of a
+		// schedule without changing its revision.
+		if rev := x.Route.Revision(x); rev != 0 && !x.Precondition.Holds(rev) {
+			err = job.Errorf(job.Conflict, "revision_conflict", "%s has been modified and is now at revision %d", x.Name, rev).
+				WithHint("fetch it again and reapply your change")
+		}
 		res, err := b.ProposeChecked(x, try, c, err)
 		if err == nil {
 			locateCreated(x, &res)
 			return nil
 		}
 		overtaken := res.Err != nil && (rest.IsRevisionConflict(err) || errors.Is(err, job.ErrScheduleNotFound))
-		if !overtaken || x.Precondition.ExpectedRev != 0 {
+		if !overtaken {
 			return err
 		}
 		if err := b.Machine.WaitApplied(x.Context(), res.Index); err != nil {

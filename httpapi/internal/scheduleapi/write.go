@@ -65,12 +65,8 @@ func (h *Handler) putSchedule(x *rest.Exchange, body rest.Body[api.ScheduleDefin
 func (h *Handler) setSchedule(x *rest.Exchange, buildSpec scheduleSpecBuilder) (*api.Schedule, error) {
 	err := h.Update(x, func() (command.Command, error) {
 		old, err := h.Machine.Schedule(x.Key())
-		switch {
-		case old == nil && x.Precondition.MustExist:
+		if old == nil && x.Precondition.MustExist {
 			return nil, err
-		case old != nil && !x.Precondition.Holds(old.Rev):
-			return nil, job.Errorf(job.Conflict, "revision_conflict", "schedule %s has been modified and is now at revision %d", x.Name, old.Rev).
-				WithHint("fetch the schedule again and reapply your change")
 		}
 		return h.admitSchedule(x, x.Name, old, buildSpec)
 	})
