@@ -8,7 +8,7 @@ import "fmt"
 // A change to one of these formats can either be enabled by a new cluster version or take effect
 // unconditionally. If it takes effect unconditionally, increment NodeProtocol. Unconditional
 // changes are allowed only before the first release. See docs/internals/compatibility.md.
-const NodeProtocol = 2
+const NodeProtocol = 1
 
 // incompatibilityReason explains why two nodes cannot be in the same cluster. It returns "" if they can.
 func incompatibilityReason(local, remote hello) string {
