@@ -66,7 +66,7 @@ func TestThrottle(t *testing.T) {
 			{name: "goes down", lag: 2 * maxFollowerLag, down: true},
 			{name: "returns", lag: 2 * maxFollowerLag},
 			{name: "keeps up with a slow leader", queueDelay: 2 * maxQueueDelay, want: errProposalBacklog},
-{name: "has yet to receive a restore", lag: 1 << 40},
+			{name: "has yet to receive a restore", lag: 1 << 40},
 		} {
 			time.Sleep(step.after)
 			f := membership.Follower{Server: api.Server{ID: "n2"}, Alive: !step.down, LagAtLastContact: step.lag}

@@ -59,7 +59,7 @@ func (t *throttle) laggingFollower(followers []membership.Follower) (id string) 
 		switch {
 		case !f.Alive || f.LastReport.Stopping:
 		case f.LagAtLastContact > 8*maxFollowerLag: // it needs a snapshot anyway, as after a restore
-case f.LagAtLastContact <= maxFollowerLag/2:
+		case f.LagAtLastContact <= maxFollowerLag/2:
 			next[f.ID] = time.Time{}
 		case !hadCaughtUp:
 		case f.LagAtLastContact > maxFollowerLag && until.IsZero():

@@ -87,7 +87,7 @@ func (c *conn) run(ctx context.Context) {
 // recorded.
 func (c *conn) closeImmediately(cause error) {
 	c.closeAfterFlush(cause)
-	_ = c.netConn.SetDeadline(time.Unix(1, 0)) // an expired deadline keeps the Close of a TLS connection from blocking on a write
+	_ = c.netConn.SetDeadline(time.Unix(1, 0))
 	_ = c.netConn.Close()
 }
 

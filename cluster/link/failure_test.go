@@ -293,7 +293,6 @@ func TestReconnect(t *testing.T) {
 		if _, err := a.Call(t.Context(), "b", "echo", nil); err != nil {
 			t.Fatal(err)
 		}
-		// A connection that was opened only for a call is closed when it becomes idle.
 	})
 }
 
