@@ -85,7 +85,7 @@ func (m *Mesh) readStream(ctx context.Context, node, method string, body []byte,
 		return unreachableError(node, err)
 	}
 	defer c.cancelStream(id)
-	consumed := 0 // bytes read since the last grant of credit
+	consumed := 0 // bytes read since the last grant of credit; kept small, because it shrinks the window
 	for {
 		select {
 		case <-r.wake:
@@ -100,7 +100,7 @@ func (m *Mesh) readStream(ctx context.Context, node, method string, body []byte,
 			if !yield(b, nil) {
 				return nil
 			}
-			if consumed += len(b) + messageOverheadBytes; consumed >= streamWindowBytes/2 {
+			if consumed += len(b) + messageOverheadBytes; consumed >= streamWindowBytes/8 {
 				c.enqueueBypassingLimit(message{Kind: kindStreamCredit, ID: id, CreditBytes: int64(consumed)})
 				consumed = 0
 			}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -187,6 +188,53 @@ func TestOverload(t *testing.T) {
 		c := b.inboundConns["a"]
 		if n := c.activeRequestBytes + len(c.inboundRequestsByID); n != 0 {
 			t.Errorf("%d bytes and requests are still counted", n)
+		}
+	})
+}
+
+// delayedConn delivers each write after a delay, without blocking the writer.
+type delayedConn struct {
+	net.Conn
+	delay     time.Duration
+	delivered chan struct{} // closed when the latest write has been delivered
+}
+
+func (c *delayedConn) Write(b []byte) (int, error) {
+	b, previous, delivered := bytes.Clone(b), c.delivered, make(chan struct{})
+	c.delivered = delivered
+	time.AfterFunc(c.delay, func() {
+		defer close(delivered)
+		if previous != nil {
+			<-previous
+		}
+		_, _ = c.Conn.Write(b)
+	})
+	return len(b), nil
+}
+
+func TestStreamSendsAboutOneWindowPerRoundTrip(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip, windows = 50 * time.Millisecond, 20
+		n, a, b := newMeshPair(t)
+		n.wrapConns = func(_, _ string, x, y net.Conn) (net.Conn, net.Conn) {
+			return x, &delayedConn{Conn: y, delay: roundTrip}
+		}
+		b.HandleStream("items", func(_ context.Context, _ string, _ []byte, send func([]byte) error) (err error) {
+			for sent := 0; sent < windows*streamWindowBytes && err == nil; sent += 1000 {
+				err = send(make([]byte, 1000))
+			}
+			return err
+		})
+		runMesh(t, a)
+		runMesh(t, b)
+		start := time.Now()
+		for _, err := range a.Stream(t.Context(), "b", "items", nil) {
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		if trips := int(time.Since(start) / roundTrip); trips > windows*3/2 {
+			t.Errorf("%d windows took %d round trips", windows, trips)
 		}
 	})
 }
