@@ -171,7 +171,6 @@ func closeWriteAndDrain(c net.Conn) {
 // recordRejection records a failed inbound connection in the metrics and the log. If the reason
 // needs an operator's attention, it logs a rate-limited warning. Otherwise, it logs at debug level.
 func (p *Port) recordRejection(reason string, err error, from net.Addr) {
-	p.rejectedConns.WithLabelValues(reason).Inc()
 	level := slog.LevelDebug
 	switch reason {
 	case rejectWrongKey, rejectIncompatible, rejectForeignCluster, rejectEvicted:
@@ -180,4 +179,5 @@ func (p *Port) recordRejection(reason string, err error, from net.Addr) {
 		}
 	}
 	p.log.Log(p.ctx, level, "rejected a connection to the cluster port", obs.Addr(from.String()), obs.Reason(reason), obs.Err(err))
+	p.rejectedConns.WithLabelValues(reason).Inc()
 }
