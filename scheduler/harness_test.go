@@ -71,33 +71,8 @@ func runWithWrappedMachine(t *testing.T, cfg Config, wrap func(stateMachine) sta
 		h.mustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.InitCluster{ClusterID: "test"})
 		h.startTerm()
 		f(h)
-		h.checkAgentCounters()
+		h.checkCounters()
 	})
-}
-
-// checkAgentCounters fails the test if the leader has leaked or miscounted a slot.
-func (h *harness) checkAgentCounters() {
-	synctest.Wait()
-	t := h.scheduler.loadedTerm()
-	if t == nil || len(h.logMu) > 0 { // a dispatch that is being committed has a reservation
-		return
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, a := range t.agents.byKey {
-		finishing, started := 0, 0
-		for _, att := range a.attempts {
-			if att.slotFreed {
-				finishing++
-			}
-			if att.startedAt != 0 {
-				started++
-			}
-		}
-		if a.reservedDispatches != 0 || a.finishingAttempts != finishing || a.startedAttempts != started {
-			h.t.Errorf("agent %s has %+v, want 0 reserved, %d finishing and %d started", a.id, a.agentWorkload, finishing, started)
-		}
-	}
 }
 
 func (h *harness) setSetting(name string, value int64) {
@@ -127,6 +102,7 @@ func (h *harness) startTerm() {
 
 // restartTerm ends the term and starts the next one on the same node.
 func (h *harness) restartTerm() {
+	h.checkCounters()
 	h.stopTerm()
 	h.startTerm()
 }
