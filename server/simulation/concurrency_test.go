@@ -330,6 +330,54 @@ func (m *slotModel) checkStartIntervals(rate job.Rate) {
 	}
 }
 
+// TestRateAndSlotsModel keeps a pool busy with plain jobs and with a backlog on a rate key. A second
+// pool has free slots and a backlog on a concurrency key. Jobs that need these keys and the busy pool
+// must not starve. The pools share no rate key, because that wait has no bound.
+func TestRateAndSlotsModel(t *testing.T) {
+	t.Parallel()
+	runSlotModel(t, testSize[uint64](1, 3, 60), func(m *slotModel, seed uint64) {
+		interval := time.Second / time.Duration(1+m.rand.IntN(4))
+		rates := []job.Rate{{Key: "api", N: 1, Per: job.DurationOf(interval)}, {Key: "other", N: 1, Per: job.Second}}
+		m.setLimit("db", 2)
+		m.startAgent("busy", "busy", 1+m.rand.IntN(2))
+		m.startAgents(4)
+		streams := []modelJob{
+			{stream: "plain", queue: "busy", priority: 1, duration: longestModelJob},
+			{stream: "api", queue: "busy", priority: 1, rates: rates[:1], duration: modelTick},
+			{stream: "other", queue: "busy", priority: 1, rates: rates[1:], duration: modelTick},
+			{stream: "db", priority: 1, units: map[string]int{"db": 1}, duration: longestModelJob},
+		}
+		// A job misses up to eight turns, and then takes its own.
+		maxWait := 9 * (longestModelJob + time.Second)
+		for _, j := range []*modelJob{
+			{rates: rates[:1]},
+			{rates: rates},
+			{units: map[string]int{"db": 1}},
+			{units: map[string]int{"db": 2}},
+			{units: map[string]int{"db": 1}, rates: rates[:1]},
+			{units: map[string]int{"db": 2}, rates: rates},
+		} {
+			// The job is as important as its rivals, is more urgent, or belongs to another tenant.
+			j.queue, j.priority, j.tenant, j.duration = "busy", []int{1, 9, 1}[seed%3], []string{"", "", "x"}[seed%3], modelTick
+			for from, waiting := time.Now(), true; waiting; time.Sleep(modelTick) {
+				for _, s := range streams {
+					m.refill(s, 3)
+				}
+				if j.firstSince.IsZero() {
+					j.firstSince = from
+					m.submit(j)
+				} else if time.Since(from) > maxWait {
+					m.failf("a job with the units %v and the rates %v has waited for %s", j.units, j.rates, maxWait)
+					return
+				}
+				m.mu.Lock()
+				waiting = j.startedAt.IsZero()
+				m.mu.Unlock()
+			}
+		}
+	})
+}
+
 // TestFairnessModel lets tenants with different weights and job durations compete for slots, for a
 // concurrency key, or for both.
 func TestFairnessModel(t *testing.T) {
