@@ -16,7 +16,11 @@ func (q *attemptQueue) takeFirst(matches func(*attempt) bool) *attempt {
 		return nil
 	}
 	at := (*q)[i]
-	*q = slices.Delete(*q, i, i+1)
+	if i == 0 && len(*q) > 1 { // do not move thousands of prefetched attempts for each start
+		(*q)[0], *q = nil, (*q)[1:]
+	} else {
+		*q = slices.Delete(*q, i, i+1)
+	}
 	return at
 }
 
