@@ -11,6 +11,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             connected_at: string;
+            /** @description Set while the agent is cordoned and receives no new jobs. */
             cordoned?: components["schemas"]["Paused"];
             /**
              * Format: date-time
@@ -19,11 +20,14 @@ export interface components {
             disconnected_at?: string;
             /**
              * Format: date-time
+             * @description When the agent first connected. All of an agent's times use the leader's clock.
              * @example 2027-01-31T08:00:00.000Z
              */
             first_seen_at: string;
             group?: string;
+            /** @description Chosen by the agent and stays the same when the agent reconnects. */
             id: string;
+            /** @description The identity that owns the agent's ID. It is "" for an agent that uses a token from the token file, or no token. */
             identity?: string;
             labels?: {
                 [key: string]: string;
@@ -31,17 +35,26 @@ export interface components {
             /** @description The agent's current load. Absent while the agent is disconnected or the cluster has no leader. */
             load?: components["schemas"]["AgentLoad"];
             name: string;
+            /** @description The namespace whose jobs the agent runs. It is "" for the default namespace. */
             namespace?: string;
+            /** @description The node that holds the latest connection. */
             node?: string;
             /** @description The job types whose handler is outdated on this agent. A handler is outdated if another connected agent has a newer version. */
             outdated_types?: components["schemas"]["OutdatedType"][];
+            /** @description The stop request that the agent has not carried out yet. */
             pending_stop?: components["schemas"]["PendingStop"];
+            /** @description Lists the queues from which the agent receives jobs. */
             queues: string[];
+            /** @description The labels that operators set, even while the agent is offline. They override the agent's own labels. */
             server_labels?: {
                 [key: string]: string;
             };
+            /** @description Identifies the agent's latest connection. */
             session?: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of jobs that the agent can run concurrently.
+             */
             slots: number;
             /**
              * @description The agent's current state.
@@ -50,6 +63,7 @@ export interface components {
             state: "ready" | "draining" | "cordoned" | "disconnected" | "lost" | "left";
             /** @enum {string} */
             status: "ready" | "draining" | "disconnected" | "lost" | "left";
+            /** @description The version of the agent's program. */
             version?: string;
         };
         AgentActionResult: {
@@ -66,15 +80,23 @@ export interface components {
             offline?: string[];
         };
         AgentBackoff: {
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of consecutive failed dispatches.
+             */
             failures: number;
+            /** @description The outcome of the last failed dispatch: "unacknowledged", "rejected" or "lost". */
             reason: string;
             /**
              * Format: date-time
+             * @description The end of the pause during which the agent receives no jobs.
              * @example 2027-01-31T08:00:00.000Z
              */
             until?: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The maximum number of jobs that the leader assigns to the agent in addition to its running jobs.
+             */
             window: number;
         };
         AgentLoad: {
@@ -176,6 +198,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             finished_at?: string;
+            /** @description Set once the attempt has a log. */
             has_log?: boolean;
             /** @description The node that the agent was connected to. */
             node?: string;
@@ -601,6 +624,7 @@ export interface components {
             detail?: string;
             /** Format: int64 */
             fence?: ID;
+            /** @description The job's previous queue, if the event moved the job. */
             from_queue?: string;
             /**
              * @description The event's position in the feed, which is the same on every node.
@@ -821,6 +845,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             run_at?: string;
+            /** @description The workflow step that the job executes. Omitted if the job is not part of a run. */
             run_step?: components["schemas"]["StepRef"];
             /** @description The schedule that created the job, or that started the job's workflow run. */
             schedule?: string;
@@ -907,19 +932,31 @@ export interface components {
              * @description The number of the attempt that logged the line.
              */
             attempt: number;
+            /** @description True if the text did not end with a newline. The rest follows in the next line with the same level. */
             continued?: boolean;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The approximate size of the dropped lines.
+             */
             dropped_bytes?: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of lines dropped immediately before this one.
+             */
             dropped_lines?: number;
             /** Format: int64 */
             fence: ID;
+            /** @description The severity: debug, info, warn or error. For the output of a process, it is stdout or stderr. */
             level: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The line's number within its attempt, starting at 1. Dropped lines also use up numbers, so the sequence can have gaps.
+             */
             seq: number;
             text: string;
             /**
              * Format: date-time
+             * @description When the line was logged, by the agent's clock.
              * @example 2027-01-31T08:00:00.000Z
              */
             time: string;
@@ -952,7 +989,10 @@ export interface components {
              * @description The total number of items.
              */
             total: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description These fields are used only by a step with an "agents" field. They count the targets whose agent was offline, according to the step's "offline" option.
+             */
             unreachable?: number;
             /** Format: int64 */
             waiting?: number;
@@ -1105,15 +1145,19 @@ export interface components {
             action: string;
             /**
              * Format: date-time
+             * @description When the stop was requested.
              * @example 2027-01-31T08:00:00.000Z
              */
             at: string;
+            /** @description The identity that requested the stop. */
             by?: string;
             /**
              * Format: date-time
+             * @description When the agent stops waiting for its jobs. Zero means that it waits indefinitely.
              * @example 2027-01-31T08:00:00.000Z
              */
             deadline?: string;
+            /** @description Set if the agent stops without waiting for its jobs to finish. The jobs get only the agent's own shutdown grace period. */
             now?: boolean;
             reason?: string;
         };
@@ -1236,6 +1280,7 @@ export interface components {
              */
             failed_last_minute: number;
             name: string;
+            /** @description The queue's namespace. It is "" for the default namespace. */
             namespace?: string;
             /**
              * Format: date-time
@@ -1259,13 +1304,17 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             paused_at?: string;
+            /** @description The identity that paused the queue. */
             paused_by?: string;
             /**
              * Format: date-time
+             * @description When the pause expires. Omitted if it is indefinite.
              * @example 2027-01-31T08:00:00.000Z
              */
             paused_until?: string;
+            /** @description The reason for the pause. */
             reason?: string;
+            /** @description How long the queue's finished jobs are kept. If omitted, the namespace's retention applies. */
             retention?: components["schemas"]["Retention"];
             /** @description Up to 100 tenants of the queue, in the order in which the fair queue will serve them. Omitted in queue lists. */
             tenants?: components["schemas"]["TenantStatus"][];
@@ -1375,7 +1424,7 @@ export interface components {
              * @description The target's job, if the step runs one job per agent.
              */
             job?: ID;
-            /** @description running, restored or failed. Absent unless a rollback has reached the target and had something to undo. */
+            /** @description One of running, restored or failed. Absent unless a rollback has reached the target and had something to undo. */
             rollback?: string;
             /** @description Why the target could not be restored. */
             rollback_error?: components["schemas"]["RunError"];
@@ -1384,7 +1433,7 @@ export interface components {
              * @description The target's child run, if the step runs several steps or a workflow per agent.
              */
             run?: ID;
-            /** @description pending, waiting (for the agent to connect) or running; afterward succeeded, failed, unreachable, skipped or unknown. */
+            /** @description One of pending, waiting (for the agent to connect) or running; afterward succeeded, failed, unreachable, skipped or unknown. */
             state: string;
         };
         RolloutTargets: {
@@ -1394,9 +1443,11 @@ export interface components {
             targets: components["schemas"]["RolloutTarget"][];
         };
         Run: {
+            /** @description Set if the run works on one target of a step with an "agents" field. Its jobs and calls then go to that agent, unless their step has "pin: false". */
             agent?: components["schemas"]["RunAgent"];
             /** @description The trigger that started the run. Omitted if a client started it directly. */
             cause?: components["schemas"]["RunCause"];
+            /** @description Set if the parent run or a user has asked this finished run to roll back, or to repeat the compensations that failed. */
             compensation_requested?: boolean;
             /** @description Runs with the same key share the workflow's concurrency limit. */
             concurrency_key?: string;
@@ -1465,7 +1516,10 @@ export interface components {
              * @example 1h30m
              */
             retention?: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of times that the run was retried from the point of failure.
+             */
             retries?: number;
             /** @description The identity whose permissions the run's steps use. Omitted if the workflow was saved without a token. */
             run_as?: string;
@@ -1510,6 +1564,7 @@ export interface components {
         };
         RunAgent: {
             id: string;
+            /** @description The agent's labels when its work started. */
             labels?: {
                 [key: string]: string;
             };
@@ -1523,6 +1578,7 @@ export interface components {
             name?: string;
         };
         RunError: {
+            /** @description The ID of the target on which the step failed, if it is in a step with an "agents" field. */
             agent?: string;
             /**
              * Format: int64
@@ -1571,7 +1627,7 @@ export interface components {
             finished_at?: string;
             /**
              * Format: int64
-             * @description The item's number, starting at 1.
+             * @description The loop item's number, starting at 1. Omitted if the step is not a loop.
              */
             item?: number;
             /**
@@ -1593,7 +1649,7 @@ export interface components {
              * @enum {string}
              */
             state: "running" | "waiting" | "completed" | "skipped" | "failed" | "cancelled" | "timed_out";
-            /** @description The loop step's ID. */
+            /** @description The step's ID. */
             step: string;
         };
         RunStep: {
@@ -1609,7 +1665,10 @@ export interface components {
             catch?: number;
             /** @description The error that the catch handler handles. */
             caught_error?: components["schemas"]["RunError"];
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of times that the step has failed since it last succeeded.
+             */
             consecutive_failures?: number;
             /** @description The error that prevented the step from completing. */
             error?: components["schemas"]["RunError"];
@@ -1669,7 +1728,10 @@ export interface components {
             state: "running" | "waiting" | "completed" | "skipped" | "failed" | "cancelled" | "timed_out";
             /** @description The durable steps that the job's handler recorded while executing this workflow step. Lists up to about 70 of the most recent steps, without their results. Includes any wait in progress. */
             steps?: components["schemas"]["Steps"];
-            /** @enum {string} */
+            /**
+             * @description The state in which the step will finish after being asked to stop. It is zero if the step was not asked to stop.
+             * @enum {string}
+             */
             stopping?: "running" | "waiting" | "completed" | "skipped" | "failed" | "cancelled" | "timed_out";
             /**
              * Format: date-time
@@ -2039,6 +2101,7 @@ export interface components {
             concurrency?: components["schemas"]["Concurrency"][];
             /** @description An identifier of your choice that links related jobs. */
             correlation_id?: string;
+            /** @description The identity that is responsible for the job: its submitter, or the identity that its schedule or workflow runs as. Omitted on a node without tokens. */
             created_by?: string;
             /** @description Delays the job until submissions with the same debounce key stop arriving. Each submission restarts the delay, which is set by debounce.wait. Only the last submission runs. */
             debounce?: components["schemas"]["DebouncePolicy"];
@@ -2415,9 +2478,11 @@ export interface components {
             source?: string;
             /** @description The step graph. Omitted in workflow lists. */
             steps?: components["schemas"]["WorkflowStep"][];
+            /** @description The most recent error that prevented a trigger from starting a run. */
             trigger_error?: string;
             /**
              * Format: date-time
+             * @description When that error occurred.
              * @example 2027-01-31T08:00:00.000Z
              */
             trigger_error_at?: string;

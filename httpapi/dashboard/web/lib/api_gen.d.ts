@@ -9,6 +9,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             connected_at: string;
+            /** @description Set while the agent is cordoned and receives no new jobs. */
             cordoned?: components["schemas"]["Paused"];
             /**
              * Format: date-time
@@ -17,11 +18,14 @@ export interface components {
             disconnected_at?: string;
             /**
              * Format: date-time
+             * @description When the agent first connected. All of an agent's times use the leader's clock.
              * @example 2027-01-31T08:00:00.000Z
              */
             first_seen_at: string;
             group?: string;
+            /** @description Chosen by the agent and stays the same when the agent reconnects. */
             id: string;
+            /** @description The identity that owns the agent's ID. It is "" for an agent that uses a token from the token file, or no token. */
             identity?: string;
             labels?: {
                 [key: string]: string;
@@ -29,17 +33,26 @@ export interface components {
             /** @description The agent's current load. Absent while the agent is disconnected or the cluster has no leader. */
             load?: components["schemas"]["AgentLoad"];
             name: string;
+            /** @description The namespace whose jobs the agent runs. It is "" for the default namespace. */
             namespace?: string;
+            /** @description The node that holds the latest connection. */
             node?: string;
             /** @description The job types whose handler is outdated on this agent. A handler is outdated if another connected agent has a newer version. */
             outdated_types?: components["schemas"]["OutdatedType"][];
+            /** @description The stop request that the agent has not carried out yet. */
             pending_stop?: components["schemas"]["PendingStop"];
+            /** @description Lists the queues from which the agent receives jobs. */
             queues: string[];
+            /** @description The labels that operators set, even while the agent is offline. They override the agent's own labels. */
             server_labels?: {
                 [key: string]: string;
             };
+            /** @description Identifies the agent's latest connection. */
             session?: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of jobs that the agent can run concurrently.
+             */
             slots: number;
             /**
              * @description The agent's current state.
@@ -48,6 +61,7 @@ export interface components {
             state: "ready" | "draining" | "cordoned" | "disconnected" | "lost" | "left";
             /** @enum {string} */
             status: "ready" | "draining" | "disconnected" | "lost" | "left";
+            /** @description The version of the agent's program. */
             version?: string;
         };
         AgentActionResult: {
@@ -64,15 +78,23 @@ export interface components {
             offline?: string[];
         };
         AgentBackoff: {
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of consecutive failed dispatches.
+             */
             failures: number;
+            /** @description The outcome of the last failed dispatch: "unacknowledged", "rejected" or "lost". */
             reason: string;
             /**
              * Format: date-time
+             * @description The end of the pause during which the agent receives no jobs.
              * @example 2027-01-31T08:00:00.000Z
              */
             until?: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The maximum number of jobs that the leader assigns to the agent in addition to its running jobs.
+             */
             window: number;
         };
         AgentChange: {
@@ -606,6 +628,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             finished_at?: string;
+            /** @description Set once the attempt has a log. */
             has_log?: boolean;
             /** @description The node that the agent was connected to. */
             node?: string;
@@ -1014,6 +1037,7 @@ export interface components {
             /** @description The sender's email address. */
             from?: string;
             name: string;
+            /** @description The name of the namespace. It is empty for the default namespace. */
             namespace?: string;
             /** @description The name of the secret that holds the SMTP password. */
             password_secret?: string;
@@ -1345,18 +1369,29 @@ export interface components {
             description?: string;
             /**
              * Format: date-time
+             * @description When the join token stops working. Enrolled agents are not affected.
              * @example 2027-01-31T08:00:00.000Z
              */
             expires_at: string;
+            /** @description What the enrolled agents may claim. */
             grant: components["schemas"]["AgentGrant"];
+            /** @description The join token's ID, which is not secret. */
             id: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of agents that can enroll.
+             */
             max_uses: number;
+            /** @description The name of the namespace. It is empty for the default namespace. */
             namespace?: string;
+            /** @description Whether an administrator must approve each agent. */
             require_approval?: boolean;
             /** @description The join token itself. The cluster stores only its hash, so you cannot read it again. */
             token: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of agents that have enrolled.
+             */
             uses: number;
         };
         CreatedToken: {
@@ -1369,11 +1404,15 @@ export interface components {
             description?: string;
             /**
              * Format: date-time
+             * @description When the token stops working. Omitted if it does not expire.
              * @example 2027-01-31T08:00:00.000Z
              */
             expires_at?: string;
+            /** @description The token's ID, which is not secret. */
             id: string;
+            /** @description The identity that the token authenticates. */
             identity: string;
+            /** @description The token's purpose, such as api. */
             kind: string;
             /** @description The token itself. The cluster stores only its hash, so you cannot read it again. */
             token: string;
@@ -1593,6 +1632,7 @@ export interface components {
             join_token: string;
             /** @description The token ID of the agent's key. The agent logs it while it waits for approval. */
             key_id: string;
+            /** @description The name of the namespace. It is empty for the default namespace. */
             namespace?: string;
             /** @description The enrollment's state: pending, approved or revoked. */
             state: string;
@@ -1648,6 +1688,7 @@ export interface components {
             detail?: string;
             /** Format: int64 */
             fence?: number;
+            /** @description The job's previous queue, if the event moved the job. */
             from_queue?: string;
             /**
              * @description The event's position in the feed, which is the same on every node.
@@ -1897,8 +1938,12 @@ export interface components {
             description?: string;
             /** @description The groups from the identity's last single sign-on. For each group G, the identity also holds the roles of the identity group:G. */
             groups?: string[];
+            /** @description The identity's name, which is unique in the cluster. */
             name: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The log index of the latest change.
+             */
             revision: number;
             /** @description The identity's own roles. */
             roles?: components["schemas"]["RoleBinding"][];
@@ -2066,6 +2111,7 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             run_at?: string;
+            /** @description The workflow step that the job executes. Omitted if the job is not part of a run. */
             run_step?: components["schemas"]["StepRef"];
             /** @description The schedule that created the job, or that started the job's workflow run. */
             schedule?: string;
@@ -2352,6 +2398,7 @@ export interface components {
              * @description The number of agents that can enroll.
              */
             max_uses: number;
+            /** @description The name of the namespace. It is empty for the default namespace. */
             namespace?: string;
             /** @description Whether an administrator must approve each agent. */
             require_approval?: boolean;
@@ -2503,19 +2550,31 @@ export interface components {
              * @description The number of the attempt that logged the line.
              */
             attempt: number;
+            /** @description True if the text did not end with a newline. The rest follows in the next line with the same level. */
             continued?: boolean;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The approximate size of the dropped lines.
+             */
             dropped_bytes?: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of lines dropped immediately before this one.
+             */
             dropped_lines?: number;
             /** Format: int64 */
             fence: number;
+            /** @description The severity: debug, info, warn or error. For the output of a process, it is stdout or stderr. */
             level: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The line's number within its attempt, starting at 1. Dropped lines also use up numbers, so the sequence can have gaps.
+             */
             seq: number;
             text: string;
             /**
              * Format: date-time
+             * @description When the line was logged, by the agent's clock.
              * @example 2027-01-31T08:00:00.000Z
              */
             time: string;
@@ -2548,7 +2607,10 @@ export interface components {
              * @description The total number of items.
              */
             total: number;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description These fields are used only by a step with an "agents" field. They count the targets whose agent was offline, according to the step's "offline" option.
+             */
             unreachable?: number;
             /** Format: int64 */
             waiting?: number;
@@ -2595,6 +2657,7 @@ export interface components {
              * @description The newest cluster version that the node supports. Omitted if it is unknown.
              */
             max_cluster_version?: number;
+            /** @description The node's memory limit and usage. Omitted if the node has not reported them. */
             memory?: components["schemas"]["Memory"];
             /** @description True if no leader was available, so this entry reflects only the responding node's view. */
             stale?: boolean;
@@ -2614,51 +2677,6 @@ export interface components {
             /** Format: int64 */
             used: number;
         };
-        MultiplexedCall: {
-            /** @description The ID of the agent to call. */
-            agent: string;
-            /** @description Cancel the in-flight call with this ID. Set no other field except id. */
-            cancel?: boolean;
-            /**
-             * Format: int64
-             * @description A positive number that identifies the call and is repeated in its reply. It must be unique among the request's in-flight calls.
-             */
-            id: number;
-            /** @description Any JSON value. */
-            payload?: unknown;
-            /** @description The payload as base64-encoded bytes, instead of the payload field. */
-            payload_bytes?: string;
-            /**
-             * @description The time limit for the handler. The default is 30s and the maximum is 24h.
-             * @example 1h30m
-             */
-            timeout?: string;
-            /** @description The W3C trace context of this call. The traceparent header of the request is not used. */
-            traceparent?: string;
-            /** @description The job type whose handler runs the call. */
-            type: string;
-        };
-        MultiplexedReply: {
-            agent: string;
-            /**
-             * Format: int64
-             * @description The elapsed time in milliseconds.
-             */
-            duration_ms: number;
-            /** @description The error, if the handler did not complete. */
-            error?: components["schemas"]["Failure"];
-            /**
-             * Format: int64
-             * @description The ID of the call, or 0 for an error that ends the whole request.
-             */
-            id: number;
-            /** @description The outcome: completed, failed, timed_out or cancelled. */
-            outcome: string;
-            /** @description The handler's result as JSON. */
-            result?: unknown;
-            /** @description The handler's result as base64-encoded bytes, instead of the result field. */
-            result_bytes?: string;
-        };
         Namespace: {
             /**
              * Format: int64
@@ -2673,6 +2691,7 @@ export interface components {
             created_at?: string;
             /** @description The identity that created the namespace. */
             created_by?: string;
+            /** @description A human-readable description. */
             description?: string;
             /** @description The number of jobs in each state. States with no jobs are omitted. */
             jobs: {
@@ -2955,15 +2974,19 @@ export interface components {
             action: string;
             /**
              * Format: date-time
+             * @description When the stop was requested.
              * @example 2027-01-31T08:00:00.000Z
              */
             at: string;
+            /** @description The identity that requested the stop. */
             by?: string;
             /**
              * Format: date-time
+             * @description When the agent stops waiting for its jobs. Zero means that it waits indefinitely.
              * @example 2027-01-31T08:00:00.000Z
              */
             deadline?: string;
+            /** @description Set if the agent stops without waiting for its jobs to finish. The jobs get only the agent's own shutdown grace period. */
             now?: boolean;
             reason?: string;
         };
@@ -3134,6 +3157,7 @@ export interface components {
              */
             failed_last_minute: number;
             name: string;
+            /** @description The queue's namespace. It is "" for the default namespace. */
             namespace?: string;
             /**
              * Format: date-time
@@ -3157,13 +3181,17 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             paused_at?: string;
+            /** @description The identity that paused the queue. */
             paused_by?: string;
             /**
              * Format: date-time
+             * @description When the pause expires. Omitted if it is indefinite.
              * @example 2027-01-31T08:00:00.000Z
              */
             paused_until?: string;
+            /** @description The reason for the pause. */
             reason?: string;
+            /** @description How long the queue's finished jobs are kept. If omitted, the namespace's retention applies. */
             retention?: components["schemas"]["Retention"];
             /** @description Up to 100 tenants of the queue, in the order in which the fair queue will serve them. Omitted in queue lists. */
             tenants?: components["schemas"]["TenantStatus"][];
@@ -3186,7 +3214,7 @@ export interface components {
             pending_jobs?: number;
             /**
              * Format: int64
-             * @description The maximum size of the rows that stay in memory, such as schedules, job types and queues. It replaces the default share.
+             * @description The maximum size of the rows that stay in memory, such as schedules, job types and queues.
              */
             resident_bytes?: number;
             /**
@@ -3196,7 +3224,7 @@ export interface components {
             stored_bytes?: number;
             /**
              * Format: int64
-             * @description The maximum number of open streams, calls and waiting requests on each node. It replaces the default share.
+             * @description The maximum number of open streams, calls and waiting requests on each node.
              */
             streams?: number;
             /**
@@ -3211,11 +3239,6 @@ export interface components {
             unfinished_runs?: number;
         };
         QuotaStatus: {
-            /**
-             * Format: int64
-             * @description The limit that applies because the quota is not set and the cluster has several namespaces. For streams, it is the number of event streams that fit.
-             */
-            default_share?: number;
             /**
              * Format: int64
              * @description The quota. Omitted if it is not set.
@@ -3524,7 +3547,7 @@ export interface components {
              * @description The target's job, if the step runs one job per agent.
              */
             job?: number;
-            /** @description running, restored or failed. Absent unless a rollback has reached the target and had something to undo. */
+            /** @description One of running, restored or failed. Absent unless a rollback has reached the target and had something to undo. */
             rollback?: string;
             /** @description Why the target could not be restored. */
             rollback_error?: components["schemas"]["RunError"];
@@ -3533,7 +3556,7 @@ export interface components {
              * @description The target's child run, if the step runs several steps or a workflow per agent.
              */
             run?: number;
-            /** @description pending, waiting (for the agent to connect) or running; afterward succeeded, failed, unreachable, skipped or unknown. */
+            /** @description One of pending, waiting (for the agent to connect) or running; afterward succeeded, failed, unreachable, skipped or unknown. */
             state: string;
         };
         RolloutTargets: {
@@ -3543,9 +3566,11 @@ export interface components {
             targets: components["schemas"]["RolloutTarget"][];
         };
         Run: {
+            /** @description Set if the run works on one target of a step with an "agents" field. Its jobs and calls then go to that agent, unless their step has "pin: false". */
             agent?: components["schemas"]["RunAgent"];
             /** @description The trigger that started the run. Omitted if a client started it directly. */
             cause?: components["schemas"]["RunCause"];
+            /** @description Set if the parent run or a user has asked this finished run to roll back, or to repeat the compensations that failed. */
             compensation_requested?: boolean;
             /** @description Runs with the same key share the workflow's concurrency limit. */
             concurrency_key?: string;
@@ -3614,7 +3639,10 @@ export interface components {
              * @example 1h30m
              */
             retention?: string;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of times that the run was retried from the point of failure.
+             */
             retries?: number;
             /** @description The identity whose permissions the run's steps use. Omitted if the workflow was saved without a token. */
             run_as?: string;
@@ -3659,6 +3687,7 @@ export interface components {
         };
         RunAgent: {
             id: string;
+            /** @description The agent's labels when its work started. */
             labels?: {
                 [key: string]: string;
             };
@@ -3672,6 +3701,7 @@ export interface components {
             name?: string;
         };
         RunError: {
+            /** @description The ID of the target on which the step failed, if it is in a step with an "agents" field. */
             agent?: string;
             /**
              * Format: int64
@@ -3720,7 +3750,7 @@ export interface components {
             finished_at?: string;
             /**
              * Format: int64
-             * @description The item's number, starting at 1.
+             * @description The loop item's number, starting at 1. Omitted if the step is not a loop.
              */
             item?: number;
             /**
@@ -3742,7 +3772,7 @@ export interface components {
              * @enum {string}
              */
             state: "running" | "waiting" | "completed" | "skipped" | "failed" | "cancelled" | "timed_out";
-            /** @description The loop step's ID. */
+            /** @description The step's ID. */
             step: string;
         };
         RunItems: {
@@ -3784,7 +3814,10 @@ export interface components {
             catch?: number;
             /** @description The error that the catch handler handles. */
             caught_error?: components["schemas"]["RunError"];
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of times that the step has failed since it last succeeded.
+             */
             consecutive_failures?: number;
             /** @description The error that prevented the step from completing. */
             error?: components["schemas"]["RunError"];
@@ -3844,7 +3877,10 @@ export interface components {
             state: "running" | "waiting" | "completed" | "skipped" | "failed" | "cancelled" | "timed_out";
             /** @description The durable steps that the job's handler recorded while executing this workflow step. Lists up to about 70 of the most recent steps, without their results. Includes any wait in progress. */
             steps?: components["schemas"]["Steps"];
-            /** @enum {string} */
+            /**
+             * @description The state in which the step will finish after being asked to stop. It is zero if the step was not asked to stop.
+             * @enum {string}
+             */
             stopping?: "running" | "waiting" | "completed" | "skipped" | "failed" | "cancelled" | "timed_out";
             /**
              * Format: date-time
@@ -4341,6 +4377,7 @@ export interface components {
             /** @description The ID of the key that the value is encrypted with. */
             key_id: string;
             name: string;
+            /** @description The name of the namespace. It is empty for the default namespace. */
             namespace?: string;
             /**
              * Format: date-time
@@ -4464,7 +4501,7 @@ export interface components {
             depends_on?: components["schemas"]["Dependencies"];
             /**
              * Format: date-time
-             * @description The job would expire if it had not started by this time.
+             * @description The job expires if it has not started by this time.
              * @example 2027-01-31T08:00:00.000Z
              */
             expires_at?: string;
@@ -4486,9 +4523,9 @@ export interface components {
             metadata?: {
                 [key: string]: string;
             };
-            /** @description Any JSON value, up to 1 MiB and 64 levels deep. The handler receives it unchanged. */
+            /** @description The handler's input, exactly as submitted. */
             payload?: unknown;
-            /** @description The payload as base64-encoded bytes, instead of the payload field. */
+            /** @description The handler's binary input, base64-encoded. */
             payload_bytes?: string;
             /** @description How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY. */
             placement?: string;
@@ -4822,6 +4859,7 @@ export interface components {
             concurrency?: components["schemas"]["Concurrency"][];
             /** @description An identifier of your choice that links related jobs. */
             correlation_id?: string;
+            /** @description The identity that is responsible for the job: its submitter, or the identity that its schedule or workflow runs as. Omitted on a node without tokens. */
             created_by?: string;
             /** @description Delays the job until submissions with the same debounce key stop arriving. Each submission restarts the delay, which is set by debounce.wait. Only the last submission runs. */
             debounce?: components["schemas"]["DebouncePolicy"];
@@ -5432,9 +5470,11 @@ export interface components {
             source?: string;
             /** @description The step graph. Omitted in workflow lists. */
             steps?: components["schemas"]["WorkflowStep"][];
+            /** @description The most recent error that prevented a trigger from starting a run. */
             trigger_error?: string;
             /**
              * Format: date-time
+             * @description When that error occurred.
              * @example 2027-01-31T08:00:00.000Z
              */
             trigger_error_at?: string;

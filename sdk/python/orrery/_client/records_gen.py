@@ -62,6 +62,7 @@ class Attempt(Record):
     finished_at: datetime | None
     """When the attempt finished. Omitted while it is in progress."""
     has_log: bool
+    """Set once the attempt has a log."""
     node: str | None
     """The node that the agent was connected to."""
     number: int
@@ -314,6 +315,7 @@ class Event(Record):
     """Human-readable details, such as an error message or a reason."""
     fence: int | None
     from_queue: str | None
+    """The job's previous queue, if the event moved the job."""
     id: str
     """The event's position in the feed, which is the same on every node."""
     job: int | None
@@ -484,6 +486,7 @@ class JobRecord(JobBase):
     run_at: datetime | None
     """The earliest time at which the job may run."""
     run_step: StepRef | None
+    """The workflow step that the job executes. Omitted if the job is not part of a run."""
     schedule: str | None
     """The schedule that created the job, or that started the job's workflow run."""
     secrets: list[str]
@@ -542,13 +545,20 @@ class LogLine(Record):
     attempt: int
     """The number of the attempt that logged the line."""
     continued: bool
+    """True if the text did not end with a newline. The rest follows in the next line with the same level."""
     dropped_bytes: int | None
+    """The approximate size of the dropped lines."""
     dropped_lines: int | None
+    """The number of lines dropped immediately before this one."""
     fence: int
     level: str
+    """The severity: debug, info, warn or error. For the output of a process, it is stdout or stderr."""
     seq: int
+    """The line's number within its attempt, starting at 1. Dropped lines also use up numbers, so the
+    sequence can have gaps."""
     text: str
     time: datetime
+    """When the line was logged, by the agent's clock."""
 
 
 class LoopProgress(Record):
@@ -564,6 +574,8 @@ class LoopProgress(Record):
     total: int
     """The total number of items."""
     unreachable: int | None
+    """These fields are used only by a step with an "agents" field. They count the targets whose agent was
+    offline, according to the step's "offline" option."""
     waiting: int | None
 
 
@@ -716,6 +728,7 @@ class Queue(Record):
     up to ten seconds."""
     name: str
     namespace: str | None
+    """The queue's namespace. It is "" for the default namespace."""
     oldest_waiting_at: datetime | None
     """When the oldest pending job became ready. Absent if no job is pending. It can also be absent in long
     lists, because a request looks up this timestamp for at most 200 entries."""
@@ -726,9 +739,13 @@ class Queue(Record):
     paused: bool
     paused_at: datetime | None
     paused_by: str | None
+    """The identity that paused the queue."""
     paused_until: datetime | None
+    """When the pause expires. Omitted if it is indefinite."""
     reason: str | None
+    """The reason for the pause."""
     retention: Retention | None
+    """How long the queue's finished jobs are kept. If omitted, the namespace's retention applies."""
     tenants: list[TenantStatus]
     """Up to 100 tenants of the queue, in the order in which the fair queue will serve them. Omitted in
     queue lists."""
@@ -809,15 +826,15 @@ class RolloutTarget(Record):
     job: int | None
     """The target's job, if the step runs one job per agent."""
     rollback: str | None
-    """running, restored or failed. Absent unless a rollback has reached the target and had something to
-    undo."""
+    """One of running, restored or failed. Absent unless a rollback has reached the target and had something
+    to undo."""
     rollback_error: RunError | None
     """Why the target could not be restored."""
     run: int | None
     """The target's child run, if the step runs several steps or a workflow per agent."""
     state: str
-    """pending, waiting (for the agent to connect) or running; afterward succeeded, failed, unreachable,
-    skipped or unknown."""
+    """One of pending, waiting (for the agent to connect) or running; afterward succeeded, failed,
+    unreachable, skipped or unknown."""
 
 
 class RolloutTargets(Record):
@@ -829,9 +846,13 @@ class RolloutTargets(Record):
 
 class Run(Waitable):
     agent: RunAgent | None
+    """Set if the run works on one target of a step with an "agents" field. Its jobs and calls then go to
+    that agent, unless their step has "pin: false"."""
     cause: RunCause | None
     """The trigger that started the run. Omitted if a client started it directly."""
     compensation_requested: bool
+    """Set if the parent run or a user has asked this finished run to roll back, or to repeat the
+    compensations that failed."""
     concurrency_key: str | None
     """Runs with the same key share the workflow's concurrency limit."""
     created_at: datetime
@@ -880,6 +901,7 @@ class Run(Waitable):
     """How long the run is retained after it finishes. Defaults to the cluster's retention for completed
     jobs."""
     retries: int | None
+    """The number of times that the run was retried from the point of failure."""
     run_as: str | None
     """The identity whose permissions the run's steps use. Omitted if the workflow was saved without a
     token."""
@@ -919,6 +941,7 @@ class Run(Waitable):
 class RunAgent(Record):
     id: str
     labels: dict[str, str]
+    """The agent's labels when its work started."""
 
 
 class RunCause(Record):
@@ -932,6 +955,7 @@ class RunCause(Record):
 
 class RunError(Record):
     agent: str | None
+    """The ID of the target on which the step failed, if it is in a step with an "agents" field."""
     exit_code: int | None
     """The exit code of the process that failed, if any."""
     http_status: int | None
@@ -961,7 +985,7 @@ class RunItem(Record):
     finished_at: datetime | None
     """The time at which the item finished."""
     item: int | None
-    """The item's number, starting at 1."""
+    """The loop item's number, starting at 1. Omitted if the step is not a loop."""
     job: int | None
     """The ID of the job that processes the item."""
     output: Any
@@ -973,7 +997,7 @@ class RunItem(Record):
     state: Literal["running", "waiting", "completed", "skipped", "failed", "cancelled", "timed_out"]
     """The item's state."""
     step: str
-    """The loop step's ID."""
+    """The step's ID."""
 
 
 class RunStep(Record):
@@ -984,6 +1008,7 @@ class RunStep(Record):
     caught_error: RunError | None
     """The error that the catch handler handles."""
     consecutive_failures: int | None
+    """The number of times that the step has failed since it last succeeded."""
     error: RunError | None
     """The error that prevented the step from completing."""
     finished_at: datetime | None
@@ -1020,6 +1045,8 @@ class RunStep(Record):
     """The durable steps that the job's handler recorded while executing this workflow step. Lists up to
     about 70 of the most recent steps, without their results. Includes any wait in progress."""
     stopping: Literal["running", "waiting", "completed", "skipped", "failed", "cancelled", "timed_out"] | None
+    """The state in which the step will finish after being asked to stop. It is zero if the step was not
+    asked to stop."""
     until: datetime | None
     """The time at which the step stops waiting or times out."""
     votes: list[Vote]
@@ -1269,6 +1296,8 @@ class Template(Record):
     correlation_id: str | None
     """An identifier of your choice that links related jobs."""
     created_by: str | None
+    """The identity that is responsible for the job: its submitter, or the identity that its schedule or
+    workflow runs as. Omitted on a node without tokens."""
     debounce: DebouncePolicy | None
     """Delays the job until submissions with the same debounce key stop arriving. Each submission restarts
     the delay, which is set by debounce.wait. Only the last submission runs."""
@@ -1532,7 +1561,9 @@ class Workflow(Record):
     steps: list[WorkflowStep]
     """The step graph. Omitted in workflow lists."""
     trigger_error: str | None
+    """The most recent error that prevented a trigger from starting a run."""
     trigger_error_at: datetime | None
+    """When that error occurred."""
     updated_at: datetime
     """The time at which the latest version was saved."""
     updated_by: str | None
