@@ -234,8 +234,9 @@ itself, and they are kept while the agent is offline.`,
 
 func newAgentsRmCmd(a *app) *cobra.Command {
 	return &cobra.Command{
-		Use:   "rm ID...",
-		Short: "Delete offline agents",
+		Use:     "rm ID...",
+		Aliases: []string{"delete"},
+		Short:   "Delete offline agents",
 		Long: `Delete the records of offline agents, including their server labels and cordons.
 
 An offline agent is deleted automatically unless an operator has configured it. The

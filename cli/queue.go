@@ -120,7 +120,6 @@ func (a *app) removeQueue(ctx context.Context, name string) error {
 
 // findQueue returns a queue. If there is none, it returns an *exit.Error that suggests a similar name.
 func findQueue(c *client.Client, ctx context.Context, name string) (*api.Queue, error) {
-
 	q, err := c.Queue(ctx, name, false)
 	if !errors.Is(err, job.ErrQueueNotFound) {
 		return q, err

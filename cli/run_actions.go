@@ -59,7 +59,7 @@ func cancelRun(ctx context.Context, c *client.Client, id job.ID, reason string) 
 func (a *app) newRunActionCmd(noun, use, short, done string, do func(ctx context.Context, c *client.Client, id job.ID, reason string) error) *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
-		Use: use, Short: short, Args: oneOrMore("" + noun + " IDs"),
+		Use: use, Short: short, Args: oneOrMore(noun + " IDs"),
 		RunE: a.withEachID(noun, func(ctx context.Context, id job.ID) error {
 			return a.confirmUnless(do(ctx, a.client, id, reason), "%s %d %s\n", noun, id, done)
 		}),
