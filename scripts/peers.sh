@@ -27,6 +27,7 @@ export PATH=$cache/bin:$cache/conda/bin:$PATH PYTHONPATH=$PWD/sdk/python CGO_ENA
 export PEERS_APPS=$cache/apps PEERS_NPM_PACKAGES=${npm_packages[*]}
 export DO_NOT_TRACK=1 SCARF_ANALYTICS=false
 unset ORRERY_NAMESPACE ORRERY_TOKEN ORRERY_TOKEN_FILE
+ulimit -Sn hard # some servers need a connection for each slot
 
 prepare() {
 	local packages="${conda_packages[*]} ${npm_packages[*]}"
