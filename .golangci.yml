@@ -36,7 +36,7 @@ linters:
     depguard:
       rules:
         # The state machine's apply code must be a pure function of the state and the log entry.
-        # This rule restricts the imports of that code. Package internal/layering also checks the
+        # This rule restricts the imports of that code. Package internal/testing/layering also checks the
         # code's statements and the packages that it calls.
         apply:
           list-mode: lax
@@ -44,9 +44,9 @@ linters:
             - "**/fsm/apply*.go"
             - "!$test"
           allow:
-            - github.com/orrery-io/orrery/internal/access # pure permission checks
+            - github.com/orrery-io/orrery/internal/auth/access # pure permission checks
             - github.com/orrery-io/orrery/internal/model
-            - github.com/orrery-io/orrery/internal/textutil # pure string functions
+            - github.com/orrery-io/orrery/internal/text/textutil # pure string functions
           deny:
             - pkg: math/rand
               desc: apply must be deterministic; generate random values on the leader and put them in the command
@@ -106,7 +106,7 @@ linters:
         - pattern: ^print(ln)?$
           msg: use slog or the command's output writer
         - pattern: ^yaml\.(Unmarshal|NewDecoder|Node\.Decode)$
-          msg: read YAML with internal/yamldoc
+          msg: read YAML with internal/text/yamldoc
         # These two rules apply only to fsm/apply*.go. An exclusion below turns them off for other
         # files.
         - pattern: ^time\.(Now|Since|Until|Sleep|After|AfterFunc|Tick|NewTimer|NewTicker|Local|LoadLocation)$
@@ -139,11 +139,11 @@ linters:
       - _gen_test\.go$
     rules:
       - linters: [forbidigo]
-        path: ^(internal/yamldoc/|deploy/.*_test\.go$)
-        text: read YAML with internal/yamldoc
+        path: ^(internal/text/yamldoc/|deploy/.*_test\.go$)
+        text: read YAML with internal/text/yamldoc
       # Span attributes use OpenTelemetry's dotted names.
       - linters: [sloglint]
-        path: ^internal/tracing/|/tracing\.go$
+        path: ^internal/telemetry/tracing/|/tracing\.go$
         text: snake_case
       # Reading the clock is forbidden only in the state machine.
       - path-except: fsm/apply[^/]*\.go$

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/overload/memory"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 

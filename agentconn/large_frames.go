@@ -5,7 +5,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 )
 
 const (

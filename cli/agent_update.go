@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/internal/selector"
-	"github.com/orrery-io/orrery/internal/supervise"
-	"github.com/orrery-io/orrery/internal/updater"
+	"github.com/orrery-io/orrery/internal/lang/selector"
+	"github.com/orrery-io/orrery/internal/sys/supervise"
+	"github.com/orrery-io/orrery/internal/sys/updater"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 )
 

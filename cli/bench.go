@@ -14,8 +14,8 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/bench"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
-	"github.com/orrery-io/orrery/internal/gctune"
-	"github.com/orrery-io/orrery/internal/workload"
+	"github.com/orrery-io/orrery/internal/overload/gctune"
+	"github.com/orrery-io/orrery/internal/testing/workload"
 )
 
 func newBenchCmd(a *app) *cobra.Command {

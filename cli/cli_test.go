@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/internal/nettest"
+	"github.com/orrery-io/orrery/internal/testing/nettest"
 	"github.com/orrery-io/orrery/server"
 	"github.com/orrery-io/orrery/server/simtest"
 )

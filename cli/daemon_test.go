@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/internal/processtest"
+	"github.com/orrery-io/orrery/internal/testing/processtest"
 )
 
 // newTestPipe returns a pipe that is closed when the test ends.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/internal/gctune"
-	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/overload/gctune"
+	"github.com/orrery-io/orrery/internal/overload/memory"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/server"
 )

@@ -9,7 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/internal/expression"
+	"github.com/orrery-io/orrery/internal/lang/expression"
 )
 
 // buildRunInput builds the input of a workflow run from the text of --input and the values of

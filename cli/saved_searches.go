@@ -15,8 +15,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/textutil"
-	"github.com/orrery-io/orrery/internal/yamldoc"
+	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/text/yamldoc"
 )
 
 // A saved search is a named job filter, used by `orrery job ls @NAME` and --filter @NAME. Saved

@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/orrery-io/orrery/internal/processtest"
+	"github.com/orrery-io/orrery/internal/testing/processtest"
 	"github.com/rogpeppe/go-internal/testscript"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/config"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
-	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/overload/memory"
 	"github.com/orrery-io/orrery/server"
 )
 

@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"runtime/debug"
 
-	"github.com/orrery-io/orrery/internal/buildinfo"
+	"github.com/orrery-io/orrery/internal/telemetry/buildinfo"
 	"github.com/spf13/cobra"
 )
 

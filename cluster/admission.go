@@ -7,7 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/overload/disk"
 )
 
 // errMemoryFull rejects commands that create work while the leader is at its memory limit.

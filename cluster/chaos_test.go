@@ -15,7 +15,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // TestRandomFaultsLoseNoAcknowledgedJobs submits jobs to three nodes with real databases while it

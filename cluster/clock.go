@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/ctxutil"
-	"github.com/orrery-io/orrery/internal/wallclock"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/sys/wallclock"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // electionTimeoutWriteFactor sets the minimum election timeout, as a multiple of the time for one

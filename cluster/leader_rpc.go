@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cluster/internal/peers"
-	"github.com/orrery-io/orrery/cluster/proposer"
-	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/cluster/internal/proposer"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 )
 
 // localVisibilityTimeout limits how long awaitChangeVisibleLocally waits.

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/membership"
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // Values of lifecycle.shutdownPhase.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // seedsEnv names the environment variable that selects the seeds for TestRandomMembershipChanges.

@@ -4,7 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/orrery-io/orrery/cluster/logstore"
-	"github.com/orrery-io/orrery/internal/metric"
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
 )
 
 // metrics holds this package's Prometheus metrics.

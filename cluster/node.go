@@ -13,12 +13,12 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/cluster/internal/proposer"
 	"github.com/orrery-io/orrery/cluster/internal/snapshot"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
-	"github.com/orrery-io/orrery/cluster/proposer"
-	"github.com/orrery-io/orrery/internal/disk"
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/overload/disk"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // Node is a member of a Raft cluster. Its methods are safe for concurrent use.

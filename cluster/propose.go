@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cluster/proposer"
+	"github.com/orrery-io/orrery/cluster/internal/proposer"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // Propose commits items in order and returns one result per item. The items go into a single log

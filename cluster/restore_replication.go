@@ -12,10 +12,10 @@ import (
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm/backupfile"
-	"github.com/orrery-io/orrery/internal/ctxutil"
-	"github.com/orrery-io/orrery/internal/disk"
-	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/remedy"
+	"github.com/orrery-io/orrery/internal/overload/disk"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/orrery-io/orrery/internal/text/remedy"
 )
 
 // During a restore, the leader replaces its own state before the followers receive the backup. If a

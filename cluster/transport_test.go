@@ -10,9 +10,9 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster/internal/machinetest"
+	"github.com/orrery-io/orrery/cluster/internal/transporttest"
 	"github.com/orrery-io/orrery/cluster/transport"
-	"github.com/orrery-io/orrery/cluster/transport/transporttest"
-	"github.com/orrery-io/orrery/internal/nettest"
+	"github.com/orrery-io/orrery/internal/testing/nettest"
 )
 
 // newTestTransport creates the transport of node n1, n2 or n3, and closes it when the test ends.

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/tinylib/msgp/msgp"
 )
 

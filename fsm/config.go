@@ -7,8 +7,8 @@ import (
 
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/schema"
-	"github.com/orrery-io/orrery/internal/atomicfs"
-	"github.com/orrery-io/orrery/internal/wallclock"
+	"github.com/orrery-io/orrery/internal/sys/atomicfs"
+	"github.com/orrery-io/orrery/internal/sys/wallclock"
 	"github.com/prometheus/client_golang/prometheus"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/internal/notify"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // flushBatch holds the data for one flush transaction, which covers all changes since the previous

@@ -13,7 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // history runs a query for the range of the given length that ends now.

@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 var maxSizePayload = job.JSON(`"` + strings.Repeat("x", job.MaxPayloadBytes-2) + `"`)

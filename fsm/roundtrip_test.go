@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/fsm/schema"
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // encodable is a pointer to a row or a command.
@@ -161,7 +161,7 @@ func checkRoundTrip(t *testing.T, typ reflect.Type, seed uint64) {
 	}
 	want, withNil := generate(true)
 	if _, withEmpty := generate(false); !bytes.Equal(withEmpty, withNil) {
-		t.Fatalf("seed %d: empty and nil values are encoded differently; generate the code with internal/msgpgen\nempty: %q\nnil:   %q", seed, withEmpty, withNil)
+		t.Fatalf("seed %d: empty and nil values are encoded differently; generate the code with internal/cmd/msgpgen\nempty: %q\nnil:   %q", seed, withEmpty, withNil)
 	}
 	got := reflect.New(typ).Interface().(encodable)
 	if rest, err := got.UnmarshalMsg(withNil); err != nil || len(rest) > 0 {

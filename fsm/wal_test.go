@@ -8,7 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/database"
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // TestWALCheckpointThresholdFollowsLoad checks that the write-ahead log stays small on an idle node

@@ -6,7 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/connlimit"
+	"github.com/orrery-io/orrery/internal/overload/connlimit"
 )
 
 // errTooManyConnections rejects a request whose connection was accepted while the node was already

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/connlimit"
-	"github.com/orrery-io/orrery/internal/memory"
-	"github.com/orrery-io/orrery/internal/nettest"
-	"github.com/orrery-io/orrery/internal/token"
+	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/overload/connlimit"
+	"github.com/orrery-io/orrery/internal/overload/memory"
+	"github.com/orrery-io/orrery/internal/testing/nettest"
 )
 
 const socketBufferBytes = 1024

@@ -32,7 +32,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 	"github.com/orrery-io/orrery/httpapi/internal/typeapi"
 	"github.com/orrery-io/orrery/httpapi/internal/workflowapi"
-	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/overload/memory"
 )
 
 // newHandlersAndResources creates the handler for each area of the API, such as jobs or queues. It

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/auth/access"
 )
 
 // signInAs creates or replaces an identity, and returns the header that authenticates it. Each role

@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 //go:generate go test -run ^TestOpenAPIFile$ -update .

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 

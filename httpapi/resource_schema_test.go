@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/orrery-io/orrery/internal/yamldoc"
+	"github.com/orrery-io/orrery/internal/text/yamldoc"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 

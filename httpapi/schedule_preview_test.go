@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/cron"
+	"github.com/orrery-io/orrery/internal/lang/cron"
 	"github.com/orrery-io/orrery/internal/model"
 )
 

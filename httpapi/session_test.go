@@ -13,7 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/auth"
-	"github.com/orrery-io/orrery/internal/token"
+	"github.com/orrery-io/orrery/internal/auth/token"
 )
 
 const browserAcceptHeader = "text/html,application/xhtml+xml,*/*;q=0.8"

@@ -18,9 +18,9 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/httpapi/internal/auth"
-	"github.com/orrery-io/orrery/internal/nettest"
-	"github.com/orrery-io/orrery/internal/sso"
-	"github.com/orrery-io/orrery/internal/token"
+	"github.com/orrery-io/orrery/internal/auth/sso"
+	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/testing/nettest"
 )
 
 type claims = map[string]any

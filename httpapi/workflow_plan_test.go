@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/internal/schema"
+	"github.com/orrery-io/orrery/internal/lang/schema"
 )
 
 func TestPlanRun(t *testing.T) {

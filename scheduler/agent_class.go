@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/selector"
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 

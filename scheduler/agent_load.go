@@ -7,8 +7,8 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 )
 
 // loadedTerm returns the current term, or nil if this node is not the leader or is still loading

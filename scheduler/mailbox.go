@@ -3,7 +3,7 @@ package scheduler
 import (
 	"sync"
 
-	"github.com/orrery-io/orrery/internal/chanutil"
+	"github.com/orrery-io/orrery/internal/sys/chanutil"
 )
 
 // mailbox is an unbounded FIFO queue with any number of producers and one consumer. Producers must

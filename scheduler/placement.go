@@ -3,8 +3,8 @@ package scheduler
 import (
 	"slices"
 
+	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/selector"
 )
 
 // placement decides which agents may run a group's jobs, and in which order the agents are chosen.

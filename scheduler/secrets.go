@@ -2,8 +2,8 @@ package scheduler
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/auth/secret"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/secret"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/orrery-io/orrery/internal/budget"
-	"github.com/orrery-io/orrery/internal/chanutil"
-	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/lang/selector"
+	"github.com/orrery-io/orrery/internal/sys/chanutil"
 )
 
 // Evaluating selectors can be expensive. Selectors are user input, and the total cost grows with

@@ -136,7 +136,7 @@ step_generated() {
 race_flags=(-race -gcflags=modernc.org/{sqlite/lib,libc}=-race=false)
 
 # These packages start no goroutines, so the race detector has nothing to find in their tests.
-single_threaded='/(api/job|deploy|fsm/(backupfile|command|record)|mutants|workflowtest|internal/(access|apigen|channel|config|crontab|due'
+single_threaded='/(api/job|deploy|fsm/(backupfile|command|record)|mutants|workflowtest|internal/([a-z]+/)?(access|apigen|channel|config|crontab|due'
 single_threaded+='|fdbudget|flagtypes|install|layering|model|pattern|payloads|requestlog|scheduleapi|submission|textutil|window|wire|yamldoc))$'
 
 # race_test FLAG... runs the tests of the concurrent packages under the race detector.

@@ -17,7 +17,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/processtest"
+	"github.com/orrery-io/orrery/internal/testing/processtest"
 )
 
 func main() {

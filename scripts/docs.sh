@@ -19,4 +19,4 @@ if [[ -z ${ORRERY_BINARY-} ]]; then
 	export ORRERY_BINARY=$tmp/orrery
 	go build -trimpath -o "$ORRERY_BINARY" .
 fi
-go run ./internal/docexamples "$@"
+go run ./internal/cmd/docexamples "$@"

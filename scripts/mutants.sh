@@ -2,7 +2,7 @@
 #
 # Checks that the tests detect bugs. Builds variants of the program that each lack one
 # safeguard, and runs the chaos scenario or package test that must fail. Exits with 1 if
-# a mutant survives. server/chaos/mutants/list.go defines the mutants.
+# a mutant survives. server/internal/mutants/list.go defines the mutants.
 #
 #   scripts/mutants.sh            run all mutants
 #   scripts/mutants.sh fence ack  run only these
@@ -19,7 +19,7 @@ root=0
 [[ $(id -u) == 0 ]] && root=1
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
-go build -o "$tmp/mutants" ./server/chaos/mutants
+go build -o "$tmp/mutants" ./server/internal/mutants
 survived=0
 table=
 

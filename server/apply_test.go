@@ -16,8 +16,8 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/internal/yamldoc"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
+	"github.com/orrery-io/orrery/internal/text/yamldoc"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
 	"github.com/orrery-io/orrery/server/simtest"

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sso"
+	"github.com/orrery-io/orrery/internal/auth/sso"
 	"github.com/orrery-io/orrery/server/internal/configerr"
 	"github.com/orrery-io/orrery/server/internal/seam"
 )

@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 
-	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/overload/disk"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/overload/disk"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/ctxutil"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 )
 
 // A call or notify step does not survive its leader, and a call does not survive its agent's

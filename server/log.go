@@ -1,8 +1,8 @@
 package server
 
 import (
-	"github.com/orrery-io/orrery/internal/logqueue"
-	"github.com/orrery-io/orrery/internal/metric"
+	"github.com/orrery-io/orrery/internal/telemetry/logqueue"
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
 )
 
 // installLogQueue puts a bounded queue in front of Config.Log, so that no component blocks on the

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/internal/sockets"
+	"github.com/orrery-io/orrery/internal/sys/sockets"
 	"github.com/orrery-io/orrery/server/internal/seam"
 )
 

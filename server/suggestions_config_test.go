@@ -17,7 +17,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/keyring"
-	"github.com/orrery-io/orrery/internal/processtest"
+	"github.com/orrery-io/orrery/internal/testing/processtest"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 

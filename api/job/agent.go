@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen agent.go
+//go:generate go run ../../internal/cmd/msgpgen agent.go
 
 //msgp:replace Time with:int64
 //msgp:ignore StopAction

@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen batch.go
+//go:generate go run ../../internal/cmd/msgpgen batch.go
 
 //msgp:replace ID with:int64
 //msgp:ignore BatchState

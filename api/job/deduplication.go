@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen deduplication.go
+//go:generate go run ../../internal/cmd/msgpgen deduplication.go
 
 //msgp:ignore OnConflict
 //msgp:ignore DedupOutcome

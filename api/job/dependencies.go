@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen dependencies.go
+//go:generate go run ../../internal/cmd/msgpgen dependencies.go
 
 //msgp:replace DependencyFailurePolicy with:uint8
 //msgp:ignore DependencyFailurePolicy

@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen errors.go
+//go:generate go run ../../internal/cmd/msgpgen errors.go
 
 //msgp:replace ErrorKind with:uint8
 //msgp:ignore ErrorKind

@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen job.go
+//go:generate go run ../../internal/cmd/msgpgen job.go
 
 //msgp:ignore ID
 //msgp:replace Fence with:uint64

@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen job_type.go
+//go:generate go run ../../internal/cmd/msgpgen job_type.go
 
 //msgp:replace ErrorAction with:uint8
 //msgp:ignore ErrorAction

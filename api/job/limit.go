@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen limit.go
+//go:generate go run ../../internal/cmd/msgpgen limit.go
 
 //msgp:replace Duration with:int64
 //msgp:replace WhenFull with:uint8

@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen operation.go
+//go:generate go run ../../internal/cmd/msgpgen operation.go
 
 //msgp:ignore BulkAction
 //msgp:ignore OperationState

@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen pause.go
+//go:generate go run ../../internal/cmd/msgpgen pause.go
 
 //msgp:replace Time with:int64
 

@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen retention.go
+//go:generate go run ../../internal/cmd/msgpgen retention.go
 
 //msgp:replace Duration with:int64
 

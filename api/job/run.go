@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen run.go
+//go:generate go run ../../internal/cmd/msgpgen run.go
 
 //msgp:ignore RunState
 //msgp:ignore RunStepState

@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen schedule.go
+//go:generate go run ../../internal/cmd/msgpgen schedule.go
 
 //msgp:replace CatchUpPolicy with:uint8
 //msgp:ignore CatchUpPolicy

@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen schedule_outcomes.go
+//go:generate go run ../../internal/cmd/msgpgen schedule_outcomes.go
 
 //msgp:replace Time with:int64
 //msgp:replace Duration with:int64

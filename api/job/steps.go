@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen steps.go
+//go:generate go run ../../internal/cmd/msgpgen steps.go
 
 //msgp:replace Time with:int64
 //msgp:replace JSON with:[]byte

@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen twin.go
+//go:generate go run ../../internal/cmd/msgpgen twin.go
 
 //msgp:replace Time with:int64
 //msgp:replace JSON with:[]byte

@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen values.go
+//go:generate go run ../../internal/cmd/msgpgen values.go
 
 //msgp:ignore Time
 //msgp:ignore Duration

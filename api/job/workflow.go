@@ -1,6 +1,6 @@
 package job
 
-//go:generate go run ../../internal/msgpgen workflow.go
+//go:generate go run ../../internal/cmd/msgpgen workflow.go
 
 import "math"
 

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // errNoSpace means that a backup was skipped because the database and the log need the remaining

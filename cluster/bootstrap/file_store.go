@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/sys/atomicfs"
 )
 
 // fileVersion is the current format version of the state file.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // TestPartitions injects random network faults, crashes and restarts under load. ORRERY_TEST_SEEDS

@@ -17,10 +17,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/orrery-io/orrery/cluster/internal/logrepeat"
-	"github.com/orrery-io/orrery/internal/chanutil"
-	"github.com/orrery-io/orrery/internal/ctxutil"
-	"github.com/orrery-io/orrery/internal/metric"
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // Gossip runs the gossip protocol on one node. Its methods are safe for concurrent use.

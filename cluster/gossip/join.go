@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cluster/port"
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // maxJoinRetryInterval is the longest delay between attempts to join other nodes.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/trust"
+	"github.com/orrery-io/orrery/internal/auth/trust"
 )
 
 func httpsFingerprint(t *testing.T, key string) string {

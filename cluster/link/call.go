@@ -5,7 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // pendingCall is a request that is waiting for its response. All fields except reply are guarded by

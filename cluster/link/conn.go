@@ -11,9 +11,9 @@ import (
 
 	"github.com/coder/websocket"
 
-	"github.com/orrery-io/orrery/internal/chanutil"
-	"github.com/orrery-io/orrery/internal/coalesce"
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/sys/coalesce"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // conn is an inbound or outbound connection. It has one reader goroutine and one writer goroutine.

@@ -3,7 +3,7 @@ package link
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/orrery-io/orrery/internal/metric"
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
 )
 
 type metrics struct{ framesOut, bytesOut, droppedSends prometheus.Counter }

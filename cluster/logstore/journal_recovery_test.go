@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 func readJournal(t *testing.T, dir string) (files [2][]byte) {

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // The watchdog is a kernel timer that kills the process unless the timer is reset regularly. It is

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/remedy"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/orrery-io/orrery/internal/text/remedy"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/overload/disk"
 )
 
 // RPC methods for membership. The bodies are JSON, so that a node can ignore unknown fields sent by

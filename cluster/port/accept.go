@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cluster/keyring"
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // acceptConn starts the handshake of an inbound connection, which must finish within

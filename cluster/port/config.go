@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/orrery-io/orrery/cluster/keyring"
-	"github.com/orrery-io/orrery/internal/sockets"
+	"github.com/orrery-io/orrery/internal/sys/sockets"
 )
 
 // ALPN protocol names of the cluster port.

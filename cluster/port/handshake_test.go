@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cluster/keyring"
-	"github.com/orrery-io/orrery/internal/sockets"
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/sys/sockets"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // dialRaw opens a plain TCP connection and sends nothing.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/internal/sockets"
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/sys/sockets"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // TestIncompatibleNodes connects to and from peers that have a different node protocol version.

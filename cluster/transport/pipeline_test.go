@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"github.com/orrery-io/orrery/cluster/transport/transporttest"
+	"github.com/orrery-io/orrery/cluster/internal/transporttest"
 )
 
 // sendEntriesUntilError uses a pipeline as Raft does: one goroutine sends entries, and another

@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/orrery-io/orrery/cluster/internal/raftlog"
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // Config configures a Transport.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/orrery-io/orrery/cluster/transport/transporttest"
-	"github.com/orrery-io/orrery/internal/nettest"
+	"github.com/orrery-io/orrery/cluster/internal/transporttest"
+	"github.com/orrery-io/orrery/internal/testing/nettest"
 )
 
 // network connects transports in memory, and resolves their names. The zero value is ready to use.

@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/integrity"
-	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/overload/disk"
 )
 
 // These statements create and read the table named "backup". That table marks a database file as a

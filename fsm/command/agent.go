@@ -1,6 +1,6 @@
 package command
 
-//go:generate go run ../../internal/msgpgen agent.go
+//go:generate go run ../../internal/cmd/msgpgen agent.go
 
 //msgp:replace job.Time with:int64
 //msgp:replace job.StopAction with:uint8

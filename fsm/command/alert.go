@@ -2,7 +2,7 @@ package command
 
 import "github.com/orrery-io/orrery/internal/model"
 
-//go:generate go run ../../internal/msgpgen alert.go
+//go:generate go run ../../internal/cmd/msgpgen alert.go
 
 // SetAlert creates an alert, or replaces its definition and keeps its state. The proposer must have
 // validated Spec and applied its defaults.

@@ -2,7 +2,7 @@ package command
 
 import "github.com/orrery-io/orrery/api/job"
 
-//go:generate go run ../../internal/msgpgen artifact.go
+//go:generate go run ../../internal/cmd/msgpgen artifact.go
 
 //msgp:replace job.Time with:int64
 //msgp:replace job.Duration with:int64

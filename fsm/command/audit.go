@@ -2,7 +2,7 @@ package command
 
 import "github.com/orrery-io/orrery/internal/model"
 
-//go:generate go run ../../internal/msgpgen audit.go
+//go:generate go run ../../internal/cmd/msgpgen audit.go
 
 // RecordAudit adds an entry to the audit log, for an action that has no command of its own. For an
 // action that has one, use Item.Audit.

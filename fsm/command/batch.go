@@ -1,6 +1,6 @@
 package command
 
-//go:generate go run ../../internal/msgpgen batch.go
+//go:generate go run ../../internal/cmd/msgpgen batch.go
 
 //msgp:limit arrays:100000 maps:100000 marshal:true
 

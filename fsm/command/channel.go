@@ -2,7 +2,7 @@ package command
 
 import "github.com/orrery-io/orrery/internal/model"
 
-//go:generate go run ../../internal/msgpgen channel.go
+//go:generate go run ../../internal/cmd/msgpgen channel.go
 
 // SetChannel creates or replaces a channel.
 type SetChannel struct {

@@ -21,8 +21,8 @@
 //   - full_disk.go: the commands that are allowed while the disk is full
 package command
 
-//go:generate go run ../../internal/msgpgen job.go
-//go:generate go run ../../internal/msgpgen schedule.go
-//go:generate go run ../../internal/msgpgen cluster.go
-//go:generate go run ../../internal/msgpgen settings.go
-//go:generate go run ../../internal/msgpgen result.go
+//go:generate go run ../../internal/cmd/msgpgen job.go
+//go:generate go run ../../internal/cmd/msgpgen schedule.go
+//go:generate go run ../../internal/cmd/msgpgen cluster.go
+//go:generate go run ../../internal/cmd/msgpgen settings.go
+//go:generate go run ../../internal/cmd/msgpgen result.go

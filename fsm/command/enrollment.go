@@ -5,7 +5,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-//go:generate go run ../../internal/msgpgen enrollment.go
+//go:generate go run ../../internal/cmd/msgpgen enrollment.go
 
 //msgp:limit arrays:100000 maps:100000 marshal:true
 //msgp:replace job.Duration with:int64

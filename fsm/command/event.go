@@ -1,6 +1,6 @@
 package command
 
-//go:generate go run ../../internal/msgpgen event.go
+//go:generate go run ../../internal/cmd/msgpgen event.go
 
 import "github.com/orrery-io/orrery/internal/model"
 

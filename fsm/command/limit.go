@@ -1,6 +1,6 @@
 package command
 
-//go:generate go run ../../internal/msgpgen limit.go
+//go:generate go run ../../internal/cmd/msgpgen limit.go
 
 //msgp:replace job.Time with:int64
 

@@ -1,6 +1,6 @@
 package command
 
-//go:generate go run ../../internal/msgpgen namespace.go
+//go:generate go run ../../internal/cmd/msgpgen namespace.go
 
 // SetNamespace creates a namespace or updates its description.
 type SetNamespace struct {

@@ -1,6 +1,6 @@
 package command
 
-//go:generate go run ../../internal/msgpgen owner.go
+//go:generate go run ../../internal/cmd/msgpgen owner.go
 
 // SetResourceOwner records which set manages a resource in the item's namespace. Deleting the
 // resource also deletes the record.

@@ -1,6 +1,6 @@
 package command
 
-//go:generate go run ../../internal/msgpgen placement.go
+//go:generate go run ../../internal/cmd/msgpgen placement.go
 
 //msgp:replace job.Time with:int64
 

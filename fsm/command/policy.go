@@ -1,6 +1,6 @@
 package command
 
-//go:generate go run ../../internal/msgpgen policy.go
+//go:generate go run ../../internal/cmd/msgpgen policy.go
 
 //msgp:replace job.Time with:int64
 //msgp:replace job.ID with:int64

@@ -2,7 +2,7 @@ package command
 
 import "github.com/orrery-io/orrery/internal/model"
 
-//go:generate go run ../../internal/msgpgen quota.go
+//go:generate go run ../../internal/cmd/msgpgen quota.go
 
 // SetQuotas replaces the quotas of the item's namespace.
 type SetQuotas struct {

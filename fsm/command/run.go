@@ -1,6 +1,6 @@
 package command
 
-//go:generate go run ../../internal/msgpgen run.go
+//go:generate go run ../../internal/cmd/msgpgen run.go
 
 //msgp:replace job.ID with:int64
 //msgp:replace job.JSON with:[]byte

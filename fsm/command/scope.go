@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-//go:generate go run ../../internal/msgpgen scope.go
+//go:generate go run ../../internal/cmd/msgpgen scope.go
 
 // Scope is the encoding of the fields of an Item with the same names.
 type Scope struct {

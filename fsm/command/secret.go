@@ -1,6 +1,6 @@
 package command
 
-//go:generate go run ../../internal/msgpgen secret.go
+//go:generate go run ../../internal/cmd/msgpgen secret.go
 
 //msgp:limit arrays:100000 maps:100000 marshal:true
 

@@ -1,6 +1,6 @@
 package command
 
-//go:generate go run ../../internal/msgpgen steps.go
+//go:generate go run ../../internal/cmd/msgpgen steps.go
 
 //msgp:replace job.ID with:int64
 //msgp:replace job.Fence with:uint64

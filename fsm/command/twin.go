@@ -1,6 +1,6 @@
 package command
 
-//go:generate go run ../../internal/msgpgen twin.go
+//go:generate go run ../../internal/cmd/msgpgen twin.go
 
 //msgp:replace model.Key with:string
 //msgp:replace job.JSON with:[]byte

@@ -1,6 +1,6 @@
 package command
 
-//go:generate go run ../../internal/msgpgen type.go
+//go:generate go run ../../internal/cmd/msgpgen type.go
 
 //msgp:replace job.Time with:int64
 

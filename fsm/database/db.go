@@ -19,7 +19,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/schema"
-	"github.com/orrery-io/orrery/internal/remedy"
+	"github.com/orrery-io/orrery/internal/text/remedy"
 )
 
 // DB is an open state database. It has one write connection and two pools of read connections.

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
-	durable "github.com/orrery-io/orrery/internal/atomicfs"
-	"github.com/orrery-io/orrery/internal/remedy"
+	durable "github.com/orrery-io/orrery/internal/sys/atomicfs"
+	"github.com/orrery-io/orrery/internal/text/remedy"
 )
 
 // Generation is one database in the data directory, stored at gen-N/state.db. The file CURRENT

@@ -14,7 +14,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/remedy"
+	"github.com/orrery-io/orrery/internal/text/remedy"
 )
 
 // After an unclean shutdown, part of a database's content is in its write-ahead log (WAL). SQLite

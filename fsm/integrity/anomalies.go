@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // Findings holds the anomalies found in a database, and corrections for its incorrect counters.

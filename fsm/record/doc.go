@@ -16,4 +16,4 @@
 //   - history.go, histogram.go: the history of jobs; error_trend.go: the history of an error group
 package record
 
-//go:generate go run ../../internal/msgpgen rows.go
+//go:generate go run ../../internal/cmd/msgpgen rows.go

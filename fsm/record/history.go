@@ -1,6 +1,6 @@
 package record
 
-//go:generate go run ../../internal/msgpgen history.go
+//go:generate go run ../../internal/cmd/msgpgen history.go
 
 //msgp:replace job.Time with:int64
 //msgp:replace job.Duration with:int64

@@ -1,6 +1,6 @@
 package record
 
-//go:generate go run ../../internal/msgpgen owner.go
+//go:generate go run ../../internal/cmd/msgpgen owner.go
 
 // ResourceOwner records which set of resource files manages a resource.
 type ResourceOwner struct {

@@ -7,7 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-//go:generate go run ../../internal/msgpgen agent.go
+//go:generate go run ../cmd/msgpgen agent.go
 
 //msgp:replace job.Time with:int64
 //msgp:replace job.StopAction with:uint8

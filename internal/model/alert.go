@@ -2,7 +2,7 @@ package model
 
 import "github.com/orrery-io/orrery/api/job"
 
-//go:generate go run ../../internal/msgpgen alert.go
+//go:generate go run ../cmd/msgpgen alert.go
 
 //msgp:replace job.Time with:int64
 //msgp:replace job.Duration with:int64

@@ -2,7 +2,7 @@ package model
 
 import "github.com/orrery-io/orrery/api/job"
 
-//go:generate go run ../../internal/msgpgen artifact.go
+//go:generate go run ../cmd/msgpgen artifact.go
 
 //msgp:replace job.Time with:int64
 //msgp:replace job.Duration with:int64

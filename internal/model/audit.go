@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-//go:generate go run ../../internal/msgpgen audit.go
+//go:generate go run ../cmd/msgpgen audit.go
 
 //msgp:replace job.Time with:int64
 //msgp:replace job.ID with:int64

@@ -6,7 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-//go:generate go run ../../internal/msgpgen channel.go
+//go:generate go run ../cmd/msgpgen channel.go
 
 //msgp:replace job.Time with:int64
 //msgp:limit arrays:100000 maps:100000 marshal:true

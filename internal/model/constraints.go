@@ -6,7 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-//go:generate go run ../../internal/msgpgen constraints.go
+//go:generate go run ../cmd/msgpgen constraints.go
 
 //msgp:ignore ConstraintKey
 

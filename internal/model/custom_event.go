@@ -1,12 +1,12 @@
 package model
 
-//go:generate go run ../../internal/msgpgen custom_event.go
+//go:generate go run ../cmd/msgpgen custom_event.go
 
 //msgp:replace job.JSON with:[]byte
 
 import (
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 // CustomEvent is an event that a client or an "emit" step adds to the event feed.

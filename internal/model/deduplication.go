@@ -2,7 +2,7 @@ package model
 
 import "github.com/orrery-io/orrery/api/job"
 
-//go:generate go run ../../internal/msgpgen deduplication.go
+//go:generate go run ../cmd/msgpgen deduplication.go
 
 //msgp:replace job.Duration with:int64
 //msgp:replace job.StateSet with:uint16

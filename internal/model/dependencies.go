@@ -2,7 +2,7 @@ package model
 
 import "github.com/orrery-io/orrery/api/job"
 
-//go:generate go run ../../internal/msgpgen dependencies.go
+//go:generate go run ../cmd/msgpgen dependencies.go
 
 //msgp:replace job.ID with:int64
 

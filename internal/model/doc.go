@@ -4,7 +4,7 @@
 // Rows are encoded as MessagePack according to their msg tags. Rows are immutable, so copy a row
 // before you change it.
 //
-// A declaration marked //apigen:public is also part of the API. The internal/apigen tool copies
+// A declaration marked //apigen:public is also part of the API. The internal/cmd/apigen tool copies
 // such a declaration to package job. The copy omits the fields tagged json:"-", and keeps only the
 // first paragraph of each comment. A row's Public method converts the row to the copied type. The
 // row and the converted value encode to the same JSON.

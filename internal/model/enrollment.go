@@ -2,7 +2,7 @@ package model
 
 import "github.com/orrery-io/orrery/api/job"
 
-//go:generate go run ../../internal/msgpgen enrollment.go
+//go:generate go run ../cmd/msgpgen enrollment.go
 
 //msgp:replace job.Time with:int64
 

@@ -2,7 +2,7 @@ package model
 
 import "github.com/orrery-io/orrery/api/job"
 
-//go:generate go run ../../internal/msgpgen identity.go
+//go:generate go run ../cmd/msgpgen identity.go
 
 //msgp:replace job.Time with:int64
 

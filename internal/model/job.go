@@ -2,7 +2,7 @@ package model
 
 import "github.com/orrery-io/orrery/api/job"
 
-//go:generate go run ../../internal/msgpgen job.go
+//go:generate go run ../cmd/msgpgen job.go
 
 //msgp:replace job.Time with:int64
 //msgp:replace job.Duration with:int64

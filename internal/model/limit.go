@@ -7,7 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-//go:generate go run ../../internal/msgpgen limit.go
+//go:generate go run ../cmd/msgpgen limit.go
 
 //msgp:replace job.Time with:int64
 

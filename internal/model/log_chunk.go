@@ -2,7 +2,7 @@ package model
 
 import "github.com/orrery-io/orrery/api/job"
 
-//go:generate go run ../../internal/msgpgen log_chunk.go
+//go:generate go run ../cmd/msgpgen log_chunk.go
 
 //msgp:replace job.Fence with:uint64
 

@@ -2,7 +2,7 @@ package model
 
 import "github.com/orrery-io/orrery/api/job"
 
-//go:generate go run ../../internal/msgpgen operation.go
+//go:generate go run ../cmd/msgpgen operation.go
 
 //msgp:replace job.Time with:int64
 //msgp:replace job.ID with:int64

@@ -2,7 +2,7 @@ package model
 
 import "github.com/orrery-io/orrery/api/job"
 
-//go:generate go run ../../internal/apigen
+//go:generate go run ../cmd/apigen
 
 // ToPublicEvents converts events to their public type. A nil slice stays nil.
 func ToPublicEvents(events []Event) []job.Event { return convertSlice(events, (*Event).publicValue) }

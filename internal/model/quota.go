@@ -6,7 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-//go:generate go run ../../internal/msgpgen quota.go
+//go:generate go run ../cmd/msgpgen quota.go
 
 //msgp:replace job.Time with:int64
 

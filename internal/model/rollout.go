@@ -2,7 +2,7 @@ package model
 
 import "github.com/orrery-io/orrery/api/job"
 
-//go:generate go run ../../internal/msgpgen rollout.go
+//go:generate go run ../cmd/msgpgen rollout.go
 
 //msgp:replace job.Duration with:int64
 //msgp:replace RolloutPhase with:uint8

@@ -6,7 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-//go:generate go run ../../internal/msgpgen run_transition.go
+//go:generate go run ../cmd/msgpgen run_transition.go
 
 // RunTransition holds the changes to a run that result from evaluating it once. The jobs and child
 // runs that the transition starts or stops are passed separately.

@@ -7,7 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-//go:generate go run ../../internal/msgpgen schedule.go
+//go:generate go run ../cmd/msgpgen schedule.go
 
 //msgp:replace job.Time with:int64
 //msgp:replace job.Duration with:int64

@@ -7,7 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-//go:generate go run ../../internal/msgpgen secret.go
+//go:generate go run ../cmd/msgpgen secret.go
 
 //msgp:replace job.Time with:int64
 

@@ -6,7 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-//go:generate go run ../../internal/msgpgen settings_row.go
+//go:generate go run ../cmd/msgpgen settings_row.go
 
 //msgp:replace job.Time with:int64
 //msgp:replace job.Duration with:int64

@@ -2,7 +2,7 @@ package model
 
 import "github.com/orrery-io/orrery/api/job"
 
-//go:generate go run ../../internal/msgpgen twin.go
+//go:generate go run ../cmd/msgpgen twin.go
 
 //msgp:ignore TwinSide
 

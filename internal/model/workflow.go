@@ -8,7 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
-//go:generate go run ../../internal/msgpgen workflow.go
+//go:generate go run ../cmd/msgpgen workflow.go
 
 //msgp:replace job.Time with:int64
 //msgp:replace job.ID with:int64

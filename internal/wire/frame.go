@@ -11,7 +11,7 @@ import (
 	"github.com/tinylib/msgp/msgp"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/text/jsonscan"
 )
 
 // MaxFrameSize is the maximum size of a frame in bytes, in both directions. It is large enough for

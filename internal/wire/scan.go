@@ -6,7 +6,7 @@ import (
 
 	"github.com/tinylib/msgp/msgp"
 
-	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/text/jsonscan"
 )
 
 // userFields names the fields that hold user JSON. The limits do not apply to their values, because

@@ -11,8 +11,8 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/lang/schema"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/schema"
 )
 
 // handleVote records a vote on an approval step. It ends the step on a rejection, or once the step

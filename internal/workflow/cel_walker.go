@@ -7,7 +7,7 @@ import (
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
-	expr "github.com/orrery-io/orrery/internal/expression"
+	expr "github.com/orrery-io/orrery/internal/lang/expression"
 )
 
 // celWalker resolves the variables that a CEL expression references and reports invalid references.

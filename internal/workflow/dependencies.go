@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/budget"
-	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 	"go.yaml.in/yaml/v3"
 )
 

@@ -4,8 +4,8 @@ import (
 	"math"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/text/jsonscan"
 )
 
 // A run reads the event feed in order, using a cursor (a position in the feed). The cursor starts

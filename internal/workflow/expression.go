@@ -15,9 +15,9 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/orrery-io/orrery/api/job"
-	expr "github.com/orrery-io/orrery/internal/expression"
-	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/internal/textutil"
+	expr "github.com/orrery-io/orrery/internal/lang/expression"
+	"github.com/orrery-io/orrery/internal/text/jsonscan"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 // expression is the code between ${{ and }}. Most expressions are simple paths, such as

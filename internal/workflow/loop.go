@@ -4,8 +4,8 @@ import (
 	"cmp"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/text/jsonscan"
 )
 
 // LoopCache holds a run's parsed item lists between transitions, so that Advance does not parse

@@ -9,11 +9,11 @@ import (
 	"cel.dev/cel-go/cel"
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/budget"
-	expr "github.com/orrery-io/orrery/internal/expression"
+	"github.com/orrery-io/orrery/internal/lang/budget"
+	expr "github.com/orrery-io/orrery/internal/lang/expression"
+	"github.com/orrery-io/orrery/internal/lang/schema"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/schema"
-	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 	"go.yaml.in/yaml/v3"
 )
 

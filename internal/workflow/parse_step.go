@@ -11,7 +11,7 @@ import (
 
 	"cel.dev/cel-go/cel"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 	"go.yaml.in/yaml/v3"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/selector"
-	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 // chooseTargets evaluates the selectors and options of s. It returns the targets in the order in which

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/internal/schema"
+	"github.com/orrery-io/orrery/internal/lang/schema"
+	"github.com/orrery-io/orrery/internal/text/yamldoc"
 	"github.com/orrery-io/orrery/internal/workflow"
-	"github.com/orrery-io/orrery/internal/yamldoc"
 )
 
 // TestSchema checks that the schema accepts every example, and that both the schema and Parse

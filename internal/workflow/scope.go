@@ -11,10 +11,10 @@ import (
 	"cel.dev/cel-go/cel"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/budget"
-	expr "github.com/orrery-io/orrery/internal/expression"
-	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/lang/budget"
+	expr "github.com/orrery-io/orrery/internal/lang/expression"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/text/jsonscan"
 )
 
 // runView is the current state of a run, including the changes of a transition in progress.

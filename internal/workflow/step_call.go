@@ -7,9 +7,9 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/selector"
-	"github.com/orrery-io/orrery/internal/yamldoc"
+	"github.com/orrery-io/orrery/internal/text/yamldoc"
 )
 
 // defaultCallTimeout applies to call and notify steps that have no timeout field.

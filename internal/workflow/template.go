@@ -9,8 +9,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/jsonscan"
-	"github.com/orrery-io/orrery/internal/yamldoc"
+	"github.com/orrery-io/orrery/internal/text/jsonscan"
+	"github.com/orrery-io/orrery/internal/text/yamldoc"
 )
 
 // template is a JSON value that may contain expressions. Its constant parts are encoded once, at

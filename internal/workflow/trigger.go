@@ -8,9 +8,9 @@ import (
 
 	"cel.dev/cel-go/cel"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/budget"
-	"github.com/orrery-io/orrery/internal/textutil"
-	"github.com/orrery-io/orrery/internal/webhook"
+	"github.com/orrery-io/orrery/internal/auth/webhook"
+	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 	"go.yaml.in/yaml/v3"
 )
 

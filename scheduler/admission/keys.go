@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/budget"
-	"github.com/orrery-io/orrery/internal/expression"
+	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/lang/expression"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 // A limit key can be specified as an expression over the submitted job. The node that receives the

@@ -4,10 +4,10 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/budget"
-	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/lang/schema"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/schema"
+	"github.com/orrery-io/orrery/internal/overload/memory"
 )
 
 // maxPayloadErrors is the maximum number of schema violations reported for one payload.

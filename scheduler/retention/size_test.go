@@ -11,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/internal/workload"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
+	"github.com/orrery-io/orrery/internal/testing/workload"
 )
 
 type sizeTest struct {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 // RouteMessage validates a user's message m for the run r, and returns the ID of the run that

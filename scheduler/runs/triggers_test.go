@@ -13,7 +13,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 const pauseTriggerYAML = "triggers: [{name: paused, event: {type: queue.paused}}], "

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/processtest"
-	"github.com/orrery-io/orrery/internal/workload"
+	"github.com/orrery-io/orrery/internal/testing/processtest"
+	"github.com/orrery-io/orrery/internal/testing/workload"
 )
 
 var (

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/processtest"
+	"github.com/orrery-io/orrery/internal/testing/processtest"
 )
 
 // serverGroup holds the processes of one system and their temporary directory.

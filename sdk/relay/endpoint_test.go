@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/internal/processtest"
+	"github.com/orrery-io/orrery/internal/testing/processtest"
 	"github.com/twmb/franz-go/pkg/kfake"
 )
 

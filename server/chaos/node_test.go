@@ -15,8 +15,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/ctxutil"
-	"github.com/orrery-io/orrery/internal/processtest"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/testing/processtest"
 )
 
 // node is one server of the cluster under test.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/processtest"
+	"github.com/orrery-io/orrery/internal/testing/processtest"
 )
 
 // process is a child process, either a node or an agent.

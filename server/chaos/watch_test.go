@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/ctxutil"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 )
 
 // clusterWatcher polls the cluster status of every node.

@@ -15,7 +15,7 @@ var (
 )
 
 // TestExportLogs saves the logs of two episodes: one with every scenario, and a random one. Package
-// internal/compat freezes them for each release.
+// internal/testing/compat freezes them for each release.
 func TestExportLogs(t *testing.T) {
 	if *flagExportLogs == "" {
 		t.Skip("no -export-logs directory")

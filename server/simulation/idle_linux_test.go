@@ -14,8 +14,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/internal/workload"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
+	"github.com/orrery-io/orrery/internal/testing/workload"
 )
 
 // The tests in this file measure the whole process, so they must not run in parallel with others.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/workload"
+	"github.com/orrery-io/orrery/internal/testing/workload"
 )
 
 // scenarios are generators of fixed sequences of operations. On a healthy cluster, together they
@@ -211,7 +211,7 @@ var scenarios = append([]weightedGenerator{
 	}},
 	{0, func(g *opBuilder) { // a database that exceeds its size limit
 		g.patch("/v1/settings", jsonObject{"retention_size": "1MiB"})
-		for range 60 { // repeating one payload keeps the frozen log in internal/compat small
+		for range 60 { // repeating one payload keeps the frozen log in internal/testing/compat small
 			g.post("/v1/jobs", jsonObject{"type": "orphan", "payload": string(workload.New(0).JSON(20_000))})
 		}
 		g.sleep(12 * time.Second)

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 // Report holds the results of a benchmark. Costs are totals for the nodes whose addresses were given.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/textutil"
-	"github.com/orrery-io/orrery/internal/yamldoc"
+	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/text/yamldoc"
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/orrery-io/orrery/internal/cron"
+	"github.com/orrery-io/orrery/internal/lang/cron"
 )
 
 // Dialect identifies the cron implementation whose behavior is preserved.

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/internal/filetree"
+	"github.com/orrery-io/orrery/internal/sys/filetree"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path"
 
-	"github.com/orrery-io/orrery/internal/filetree"
+	"github.com/orrery-io/orrery/internal/sys/filetree"
 )
 
 // localTree is a directory on this machine. No operation can leave it.

@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/filetree"
+	"github.com/orrery-io/orrery/internal/sys/filetree"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 )
 

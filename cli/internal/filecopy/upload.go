@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/internal/filetree"
+	"github.com/orrery-io/orrery/internal/sys/filetree"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 )
 

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/internal/filetree"
+	"github.com/orrery-io/orrery/internal/sys/filetree"
 )
 
 // defaultMaxFiles is the number of files that a watcher tracks. It ignores further files and logs a

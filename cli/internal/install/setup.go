@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/cluster/keyring"
-	"github.com/orrery-io/orrery/internal/secret"
+	"github.com/orrery-io/orrery/internal/auth/secret"
 )
 
 // The names of the files that the operator keeps.

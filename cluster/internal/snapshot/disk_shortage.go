@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/disk"
+	"github.com/orrery-io/orrery/internal/overload/disk"
 )
 
 // diskShortageTTL is how long a disk shortage is still reported after the last failed attempt to

@@ -1,7 +1,7 @@
 package snapshot
 
 import (
-	"github.com/orrery-io/orrery/internal/metric"
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
 	"github.com/prometheus/client_golang/prometheus"
 )
 

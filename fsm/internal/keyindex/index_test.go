@@ -17,7 +17,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/internal/plantest"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 type fixture struct {

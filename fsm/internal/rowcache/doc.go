@@ -15,7 +15,7 @@
 // # Compile time
 //
 // To keep builds fast, Table has function fields instead of methods. The implementation behind
-// those fields is generic only in the key type. TestGenericCodeIsCompiledOnce in internal/layering
+// those fields is generic only in the key type. TestGenericCodeIsCompiledOnce in internal/testing/layering
 // enforces this design.
 //
 // The Go compiler compiles the methods of a generic type again in every package that can reach an

@@ -8,8 +8,8 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/testenv"
-	"github.com/orrery-io/orrery/internal/yamldoc"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
+	"github.com/orrery-io/orrery/internal/text/yamldoc"
 	"go.yaml.in/yaml/v3"
 )
 

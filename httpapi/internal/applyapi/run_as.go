@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/auth/access"
 	"go.yaml.in/yaml/v3"
 )
 

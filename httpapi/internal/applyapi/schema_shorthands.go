@@ -6,7 +6,7 @@ import (
 	"unicode"
 
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/yamldoc"
+	"github.com/orrery-io/orrery/internal/text/yamldoc"
 	"go.yaml.in/yaml/v3"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/orrery-io/orrery/internal/yamldoc"
+	"github.com/orrery-io/orrery/internal/text/yamldoc"
 	"go.yaml.in/yaml/v3"
 )
 

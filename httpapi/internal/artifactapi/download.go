@@ -9,8 +9,8 @@ import (
 
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/overload/memory"
 )
 
 func (h *Handler) download(x *rest.Exchange) error {

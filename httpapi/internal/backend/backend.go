@@ -8,7 +8,7 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/tracing"
+	"github.com/orrery-io/orrery/internal/telemetry/tracing"
 )
 
 // Backend connects request handlers to the replicated state. It is safe for concurrent use.

@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/auth/access"
 )
 
 // ProposeTimeout limits how long a request waits for its commands to be committed.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/internal/selector"
+	"github.com/orrery-io/orrery/internal/lang/selector"
 )
 
 // upgradeProgress describes an unfinished upgrade. It returns nil if there is none, or if the member

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/memory"
-	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/overload/memory"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 // openAPIDocument holds the parts of an OpenAPI document that appear in the API reference.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 // These constants limit the cost of a search and the size of its response. The limits matter

@@ -13,7 +13,7 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/httpapi/dashboard"
-	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/overload/memory"
 )
 
 //go:embed style.css

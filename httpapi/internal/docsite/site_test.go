@@ -14,7 +14,7 @@ import (
 	"testing/fstest"
 
 	"github.com/orrery-io/orrery/docs"
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 var buildSite = sync.OnceValues(func() (*Site, error) {

@@ -15,9 +15,9 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/access"
-	"github.com/orrery-io/orrery/internal/remedy"
-	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/text/remedy"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 	"github.com/prometheus/client_golang/prometheus"
 )
 

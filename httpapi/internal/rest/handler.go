@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"reflect"
 
-	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/auth/access"
 )
 
 // Handler serves a route. InOut, Out, In and Do adapt a typed handler, which receives a checked body and

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/memory"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/overload/memory"
 )
 
 // A client can announce a large body and send little of it, so memory must be reserved only as data

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/textutil"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 // Query holds the query parameters of a request. Its getters collect validation errors, which Err

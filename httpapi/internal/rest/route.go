@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/access"
+	"github.com/orrery-io/orrery/internal/auth/access"
 )
 
 // Route describes one endpoint. The router, the check for unknown parameters and the OpenAPI document

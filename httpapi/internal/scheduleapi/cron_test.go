@@ -10,7 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/cron"
+	"github.com/orrery-io/orrery/internal/lang/cron"
 	"github.com/orrery-io/orrery/internal/model"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 var (

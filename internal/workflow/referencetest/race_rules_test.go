@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/sdk/go/workflowtest"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/orrery-io/orrery/internal/chanutil"
+	"github.com/orrery-io/orrery/internal/sys/chanutil"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )

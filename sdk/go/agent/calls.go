@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/chanutil"
+	"github.com/orrery-io/orrery/internal/sys/chanutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 

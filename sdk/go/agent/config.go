@@ -19,8 +19,8 @@ import (
 	"unicode"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/auth/trust"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/trust"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 

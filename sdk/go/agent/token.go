@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/blocking"
-	"github.com/orrery-io/orrery/internal/token"
+	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/sys/blocking"
 )
 
 // tokenFileReadTimeout is how long a connection attempt waits to read the token file. The timeout

@@ -16,8 +16,8 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/coalesce"
-	"github.com/orrery-io/orrery/internal/trust"
+	"github.com/orrery-io/orrery/internal/auth/trust"
+	"github.com/orrery-io/orrery/internal/sys/coalesce"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/nettest"
+	"github.com/orrery-io/orrery/internal/testing/nettest"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/internal/atomicfs"
+	"github.com/orrery-io/orrery/internal/sys/atomicfs"
 )
 
 // These timeouts apply to backups and restores:

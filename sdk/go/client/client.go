@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/trust"
+	"github.com/orrery-io/orrery/internal/auth/trust"
 )
 
 // DefaultAddr is the address that a node listens on by default.

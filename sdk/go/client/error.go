@@ -16,7 +16,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/trust"
+	"github.com/orrery-io/orrery/internal/auth/trust"
 )
 
 // These are the error codes that the client generates itself. The codes that nodes return are

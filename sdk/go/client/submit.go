@@ -9,8 +9,8 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/jsonscan"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/text/jsonscan"
 	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
 

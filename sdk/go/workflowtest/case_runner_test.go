@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/yamldoc"
+	"github.com/orrery-io/orrery/internal/text/yamldoc"
 )
 
 func TestOutputsAreComparedExactly(t *testing.T) {

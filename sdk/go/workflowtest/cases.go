@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/yamldoc"
+	"github.com/orrery-io/orrery/internal/text/yamldoc"
 	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 	"go.yaml.in/yaml/v3"
 )

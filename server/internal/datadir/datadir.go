@@ -13,8 +13,8 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/orrery-io/orrery/internal/atomicfs"
-	"github.com/orrery-io/orrery/internal/remedy"
+	"github.com/orrery-io/orrery/internal/sys/atomicfs"
+	"github.com/orrery-io/orrery/internal/text/remedy"
 	"github.com/orrery-io/orrery/server/internal/configerr"
 )
 

@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/atomicfs"
-	"github.com/orrery-io/orrery/internal/remedy"
+	"github.com/orrery-io/orrery/internal/sys/atomicfs"
+	"github.com/orrery-io/orrery/internal/text/remedy"
 )
 
 // rescueNameFormat is the format string for naming a rescue directory. The last two fields are the

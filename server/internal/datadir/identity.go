@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/atomicfs"
-	"github.com/orrery-io/orrery/internal/remedy"
+	"github.com/orrery-io/orrery/internal/sys/atomicfs"
+	"github.com/orrery-io/orrery/internal/text/remedy"
 )
 
 // layoutVersion is the version of the directory layout. A node rejects a directory with a newer

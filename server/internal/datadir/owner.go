@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/orrery-io/orrery/internal/remedy"
+	"github.com/orrery-io/orrery/internal/text/remedy"
 )
 
 // checkNodeUser returns an error if this process runs as root and the node's identity file belongs to

@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"os"
 
-	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/overload/memory"
 	"github.com/orrery-io/orrery/server/internal/notify"
 )
 

@@ -3,7 +3,7 @@ package fdbudget
 import (
 	"testing"
 
-	"github.com/orrery-io/orrery/internal/memory"
+	"github.com/orrery-io/orrery/internal/overload/memory"
 )
 
 func TestSocketLimitsFitTheOpenFileLimit(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/orrery-io/orrery/internal/connlimit"
-	"github.com/orrery-io/orrery/internal/sockets"
-	"github.com/orrery-io/orrery/internal/trust"
+	"github.com/orrery-io/orrery/internal/auth/trust"
+	"github.com/orrery-io/orrery/internal/overload/connlimit"
+	"github.com/orrery-io/orrery/internal/sys/sockets"
 	"github.com/orrery-io/orrery/server/internal/configerr"
 	"github.com/prometheus/client_golang/prometheus"
 )

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orrery-io/orrery/internal/sockets"
+	"github.com/orrery-io/orrery/internal/sys/sockets"
 )
 
 func TestListen(t *testing.T) {

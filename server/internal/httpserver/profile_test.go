@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/connlimit"
+	"github.com/orrery-io/orrery/internal/overload/connlimit"
 )
 
 func TestProfilingPortEvictsIdleConnections(t *testing.T) {

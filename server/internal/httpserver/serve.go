@@ -8,8 +8,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/connlimit"
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/overload/connlimit"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // newServer returns a server for a connlimit.Listener, with a read deadline on every request.

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/channel"
+	"github.com/orrery-io/orrery/internal/auth/secret"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/secret"
+	"github.com/orrery-io/orrery/internal/model/channel"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 

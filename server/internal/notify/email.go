@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/channel"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/model/channel"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/wneessen/go-mail"
 	"github.com/wneessen/go-mail/smtp"

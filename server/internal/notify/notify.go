@@ -20,9 +20,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/secret"
-	"github.com/orrery-io/orrery/internal/sockets"
-	"github.com/orrery-io/orrery/internal/traceparent"
+	"github.com/orrery-io/orrery/internal/auth/secret"
+	"github.com/orrery-io/orrery/internal/sys/sockets"
+	"github.com/orrery-io/orrery/internal/telemetry/traceparent"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 )

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cluster/gossip"
-	"github.com/orrery-io/orrery/internal/chanutil"
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // PeerIDs returns the IDs of the other members in the Raft configuration.

@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/cluster/port"
-	"github.com/orrery-io/orrery/internal/obs"
-	"github.com/orrery-io/orrery/internal/remedy"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/orrery-io/orrery/internal/text/remedy"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 )
 

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/blocking"
-	"github.com/orrery-io/orrery/internal/ctxutil"
-	"github.com/orrery-io/orrery/internal/obs"
+	"github.com/orrery-io/orrery/internal/sys/blocking"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // reloadableSource is a part of the configuration that can be read again.

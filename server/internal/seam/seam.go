@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/internal/sockets"
+	"github.com/orrery-io/orrery/internal/sys/sockets"
 )
 
 // Overrides holds the parts of a node that a test replaces. A nil field selects the real

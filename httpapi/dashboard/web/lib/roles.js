@@ -1,4 +1,4 @@
-// Evaluates role bindings in the same way as the Go package internal/access. The result only decides
+// Evaluates role bindings in the same way as the Go package internal/auth/access. The result only decides
 // what the dashboard shows, because the node checks every request itself.
 
 /**

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/payloads"
-	"github.com/orrery-io/orrery/internal/supervise"
-	"github.com/orrery-io/orrery/internal/traceparent"
+	"github.com/orrery-io/orrery/internal/sys/supervise"
+	"github.com/orrery-io/orrery/internal/telemetry/traceparent"
+	"github.com/orrery-io/orrery/internal/wire/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 

@@ -18,10 +18,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/payloads"
-	"github.com/orrery-io/orrery/internal/supervise"
-	"github.com/orrery-io/orrery/internal/testenv"
+	"github.com/orrery-io/orrery/internal/sys/supervise"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/wire/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 

@@ -9,8 +9,8 @@ import (
 	"path"
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/filetree"
-	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/internal/sys/filetree"
+	"github.com/orrery-io/orrery/internal/wire/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/internal/wire/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/payloads"
-	"github.com/orrery-io/orrery/internal/supervise"
+	"github.com/orrery-io/orrery/internal/sys/supervise"
+	"github.com/orrery-io/orrery/internal/wire/payloads"
 )
 
 // Limits holds the resource limits of a program run by exec. A zero field means no limit.

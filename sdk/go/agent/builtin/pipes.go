@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/supervise"
+	"github.com/orrery-io/orrery/internal/sys/supervise"
 )
 
 // stdioPipes holds the pipes for a program's standard streams.

@@ -9,7 +9,7 @@ import (
 	"testing/iotest"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/supervise"
+	"github.com/orrery-io/orrery/internal/sys/supervise"
 )
 
 func TestBufferedOutputIsReadAfterDeadline(t *testing.T) {

@@ -1,7 +1,7 @@
 package builtin
 
 import (
-	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/internal/wire/payloads"
 )
 
 // Size is a number of bytes, as an int64. In text, it is a number with an optional unit, such as

@@ -16,9 +16,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/filetree"
-	"github.com/orrery-io/orrery/internal/payloads"
-	"github.com/orrery-io/orrery/internal/updater"
+	"github.com/orrery-io/orrery/internal/sys/filetree"
+	"github.com/orrery-io/orrery/internal/sys/updater"
+	"github.com/orrery-io/orrery/internal/wire/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/supervise"
+	"github.com/orrery-io/orrery/internal/sys/supervise"
 )
 
 // processUser is the user that a program runs as.

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/internal/wire/payloads"
 )
 
 // workdir is a program's temporary working directory. It is removed after the program exits.

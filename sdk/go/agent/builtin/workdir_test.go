@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/internal/wire/payloads"
 )
 
 func TestWorkdirWithReadOnlyDirectoriesIsRemoved(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/internal/jsonscan"
+	"github.com/orrery-io/orrery/internal/text/jsonscan"
 )
 
 // cycleDepth is the depth at which a value is assumed to contain itself.

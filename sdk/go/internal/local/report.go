@@ -3,7 +3,7 @@ package local
 import (
 	"time"
 
-	"github.com/orrery-io/orrery/internal/due"
+	"github.com/orrery-io/orrery/internal/lang/due"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 

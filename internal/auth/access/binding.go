@@ -1,0 +1,134 @@
+package access
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/text/textutil"
+)
+
+// AllNamespaces is the namespace of a role binding that applies to every namespace. Only such a
+// binding grants access to cluster-wide resources.
+const AllNamespaces = "*"
+
+// The limits on an identity's role bindings.
+const (
+	MaxBindings           = 100
+	MaxPatternsPerBinding = 100 // in each list
+)
+
+// Target is the resource that an action applies to: a job (Queue and Type), a queue, a job type or a
+// workflow. If only Namespace is set, the target is the whole namespace.
+type Target struct {
+	// Namespace is a namespace's name, "" for the default namespace, or AllNamespaces for the cluster.
+	Namespace             string
+	Queue, Type, Workflow string
+}
+
+// Cluster is the target of actions on cluster-wide resources.
+func Cluster() Target { return Target{Namespace: AllNamespaces} }
+
+// JobTarget returns the target of an action on a job.
+func JobTarget(namespace string, s *model.Spec) Target {
+	return Target{Namespace: namespace, Queue: s.Queue, Type: s.Type}
+}
+
+// String describes the target, as in `queue "mail" in namespace default`.
+func (t Target) String() string {
+	if t.Namespace == AllNamespaces {
+		return "all namespaces (*)"
+	}
+	var b strings.Builder
+	for _, part := range [][2]string{{"workflow", t.Workflow}, {"job type", t.Type}, {"queue", t.Queue}} {
+		if part[1] != "" {
+			fmt.Fprintf(&b, "%s %q in ", part[0], textutil.Excerpt(part[1]))
+		}
+	}
+	return b.String() + "namespace " + cmp.Or(t.Namespace, job.DefaultNamespace)
+}
+
+func isNarrowed(b *model.RoleBinding) bool { return len(b.Queues)+len(b.Types)+len(b.Workflows) > 0 }
+
+func appliesIn(b *model.RoleBinding, namespace string) bool {
+	return b.Namespace == AllNamespaces || b.Namespace == cmp.Or(namespace, job.DefaultNamespace)
+}
+
+// covers reports whether all of the target lies within the binding. For example, a binding that is
+// narrowed to a job type covers no queue, because a queue can also hold jobs of other types.
+func covers(b *model.RoleBinding, t Target) bool {
+	switch {
+	case !appliesIn(b, t.Namespace):
+		return false
+	case !isNarrowed(b):
+		return true
+	case t.Workflow != "":
+		return Matches(b.Workflows, t.Workflow)
+	case len(b.Queues) == 0:
+		return Matches(b.Types, t.Type)
+	}
+	return Matches(b.Queues, t.Queue) && (len(b.Types) == 0 || Matches(b.Types, t.Type))
+}
+
+// Matches reports whether name matches any of the patterns. A pattern is a name, or a prefix that
+// ends with "*". The empty name matches nothing.
+func Matches(patterns []string, name string) bool {
+	return name != "" && slices.ContainsFunc(patterns, func(pattern string) bool {
+		prefix, isPrefix := strings.CutSuffix(pattern, "*")
+		return name == pattern || isPrefix && strings.HasPrefix(name, prefix)
+	})
+}
+
+// privilegedTypes lists the built-in job types that give control over an agent's machine or network.
+var privilegedTypes = []string{"exec", "http", "file.*", "service.*", "system.*", "agent.*"}
+
+// namesType reports whether the binding lists a job type explicitly: by its exact name, or by a
+// matching pattern that contains a dot. For example, "file.*" lists "file.get", but "*" does not.
+func namesType(b *model.RoleBinding, jobType string) bool {
+	return slices.ContainsFunc(b.Types, func(pattern string) bool {
+		return pattern == jobType || strings.Contains(pattern, ".") && Matches([]string{pattern}, jobType)
+	})
+}
+
+// ValidateBinding returns the problems of a role binding. The JSON pointers are relative to the
+// binding.
+func ValidateBinding(b *model.RoleBinding) (problems []job.FieldError) {
+	bad := func(pointer, format string, args ...any) {
+		problems = append(problems, job.FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)})
+	}
+	switch {
+	case rolePermissions[b.Role] == nil:
+		bad("/role", "is %q; use one of %s", textutil.Excerpt(b.Role), strings.Join(Roles(), ", "))
+	case isNarrowed(b) && (b.Role == RoleAdmin || b.Role == RoleMetrics):
+		bad("/role", "is %s, which cannot be narrowed to queues, types or workflows", b.Role)
+	case len(b.Secrets) > 0 && !roleGrants(b.Role, Submit):
+		bad("/secrets", "does not apply to the %s role, which cannot submit jobs", b.Role)
+	case b.Role == RoleAgent && len(b.Workflows) > 0:
+		bad("/workflows", "does not apply to the agent role; narrow the role to queues or types")
+	case b.Role == RoleApprover && isNarrowed(b) && len(b.Workflows) == 0:
+		bad("/workflows", "is required to narrow the approver role, because only workflows have approvals")
+	}
+	if b.Namespace != AllNamespaces {
+		if problem := model.ValidateNamespace(b.Namespace); problem != "" {
+			bad("/namespace", "%s; use a namespace's name, or * for all namespaces", problem)
+		}
+	}
+	return slices.Concat(problems, ValidatePatterns("queues", b.Queues), ValidatePatterns("types", b.Types),
+		ValidatePatterns("workflows", b.Workflows), ValidatePatterns("secrets", b.Secrets))
+}
+
+// ValidatePatterns returns the problems of the patterns in the named field. See Matches for their syntax.
+func ValidatePatterns(field string, patterns []string) (problems []job.FieldError) {
+	for i, pattern := range patterns {
+		if prefix, isPrefix := strings.CutSuffix(pattern, "*"); isPrefix {
+			pattern = prefix + "x"
+		}
+		if problem := job.ValidateName(pattern); problem != "" {
+			problems = append(problems, job.FieldError{Pointer: fmt.Sprintf("/%s/%d", field, i), Detail: problem})
+		}
+	}
+	return problems
+}

@@ -1,0 +1,85 @@
+package secret
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"github.com/orrery-io/orrery/internal/text/textutil"
+)
+
+var (
+	pemBoundary = regexp.MustCompile(`(?m)^[ \t]*-----(BEGIN|END) [A-Z0-9 ]+-----[ \t\r]*$`)
+	// structuralLine matches a line of JSON or YAML that has only punctuation, or a key without a string
+	// or number.
+	structuralLine = regexp.MustCompile(`^([\[\]{},#= -]+|(- )?"?[\w.-]+"?: *([\[\]{}]*|\|-?|true|false|null),?)$`)
+)
+
+// confidentialParts splits a value at the BEGIN and END lines of PEM blocks, which all certificates and
+// keys have in common.
+func confidentialParts(value string) []string {
+	parts := pemBoundary.Split(value, -1)
+	if len(parts) == 1 {
+		return parts
+	}
+	for i := range parts {
+		parts[i] = strings.TrimSpace(parts[i])
+	}
+	return parts
+}
+
+// textForms returns the ways in which programs commonly print a value. Logs are split into lines, so
+// each line of the value is a form too, unless it is only structure.
+func textForms(value string) []string {
+	quoted, htmlSafe := quoteJSON(value, false), quoteJSON(value, true)
+	escaped := string(quoted[1 : len(quoted)-1])
+	list := []string{
+		value, strings.TrimPrefix(value, "Bearer "), decodeLatin1(value),
+		escaped, string(htmlSafe[1 : len(htmlSafe)-1]), textutil.EscapeNonASCII(escaped),
+		url.QueryEscape(value), strings.ReplaceAll(value, " ", "+"), // a query, before and after percent-decoding
+	}
+	multiline := strings.Contains(strings.TrimSpace(value), "\n")
+	for line := range strings.Lines(value) {
+		line = strings.TrimSpace(line)
+		if multiline && structuralLine.MatchString(line) {
+			continue
+		}
+		list = append(list, line, strings.ReplaceAll(line, "'", `'\''`), strings.ReplaceAll(line, "'", `'"'"'`))
+	}
+	for _, form := range list {
+		list = append(list, strings.ReplaceAll(form, `\`, "")) // see decodeBackslashes
+	}
+	return list
+}
+
+// base64Forms returns the base64 encoding of a value, and its encodings at each of the three possible
+// alignments in a longer text. Those omit the characters that also depend on the surrounding text.
+func base64Forms(value string) []string {
+	list := []string{base64.RawStdEncoding.EncodeToString([]byte(value))}
+	for offset := range 3 {
+		encoded := base64.RawStdEncoding.EncodeToString([]byte(strings.Repeat(" ", offset) + value))
+		start, end := (offset*8+5)/6, (offset+len(value))*8/6
+		list = append(list, encoded[min(start, end):end])
+	}
+	return list
+}
+
+// decodeLatin1 returns s as many HTTP servers read it from a header, with one character for each byte.
+func decodeLatin1(s string) string {
+	runes := make([]rune, len(s))
+	for i := range runes {
+		runes[i] = rune(s[i])
+	}
+	return string(runes)
+}
+
+func quoteJSON(s string, escapeHTML bool) []byte {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(escapeHTML)
+	_ = e.Encode(s) // a string is always encodable
+	return bytes.TrimSpace(b.Bytes())
+}

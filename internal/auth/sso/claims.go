@@ -1,0 +1,103 @@
+package sso
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/coreos/go-oidc/v3/oidc"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/text/textutil"
+	"golang.org/x/oauth2"
+)
+
+const emailClaim = "email"
+
+// User is a person whom the provider has authenticated.
+type User struct {
+	// Identity is access.OIDCPrefix followed by the username claim.
+	Identity string
+	// Groups is sorted. It omits groups whose names cannot be part of an identity's name.
+	Groups []string
+}
+
+// claimSets holds the claims of the ID token, followed by those of the UserInfo endpoint if they were
+// needed.
+type claimSets []map[string]any
+
+// readClaims asks the UserInfo endpoint if the ID token lacks a claim, because some providers put
+// only the subject in the ID token.
+func (p *Provider) readClaims(ctx context.Context, provider *oidc.Provider, idToken *oidc.IDToken, tokens *oauth2.Token) (claimSets, error) {
+	var fromToken, fromUserInfo map[string]any
+	if err := idToken.Claims(&fromToken); err != nil {
+		return nil, err
+	}
+	if isComplete(fromToken, p.cfg.UsernameClaim) && isComplete(fromToken, p.cfg.GroupsClaim) || provider.UserInfoEndpoint() == "" {
+		return claimSets{fromToken}, nil
+	}
+	info, err := provider.UserInfo(ctx, oauth2.StaticTokenSource(tokens))
+	if err != nil {
+		return nil, err
+	}
+	if info.Subject != idToken.Subject {
+		return nil, errors.New("the UserInfo response and the ID token have different subjects")
+	}
+	if err := info.Claims(&fromUserInfo); err != nil {
+		return nil, err
+	}
+	return claimSets{fromToken, fromUserInfo}, nil
+}
+
+// isComplete reports whether claims has the named claim. An email address is complete only together
+// with its verification status.
+func isComplete(claims map[string]any, name string) bool {
+	return claims[name] != nil && (name != emailClaim || claims["email_verified"] != nil)
+}
+
+// value returns a claim, or nil if it is missing. It rejects an unverified email address, because
+// many providers let users enter any address.
+func (sets claimSets) value(name string) (any, error) {
+	i := slices.IndexFunc(sets, func(claims map[string]any) bool { return isComplete(claims, name) })
+	isVerified := i >= 0 && (sets[i]["email_verified"] == true || sets[i]["email_verified"] == "true")
+	if name == emailClaim && !isVerified {
+		return nil, Rejected("the identity provider did not report a verified email address for you").
+			WithHint("verify your address at the provider, or ask an administrator to choose another claim with --oidc-username-claim")
+	}
+	if i < 0 {
+		return nil, nil //nolint:nilnil // nil is the value of a missing claim
+	}
+	return sets[i][name], nil
+}
+
+func (sets claimSets) user(usernameClaim, groupsClaim string) (User, error) {
+	value, err := sets.value(usernameClaim)
+	if err != nil {
+		return User{}, err
+	}
+	name, _ := value.(string)
+	u := User{Identity: access.OIDCPrefix + name}
+	switch {
+	case name == "":
+		return User{}, Rejected("the identity provider did not report the claim %q as a string", usernameClaim).
+			WithHint("ask an administrator to check --oidc-username-claim and --oidc-scopes")
+	case len(u.Identity) > access.MaxNameBytes || strings.ContainsFunc(name, func(c rune) bool { return c <= ' ' || c > '~' }):
+		return User{}, Rejected("the username %q is too long, or contains spaces or characters other than printable ASCII", textutil.Excerpt(name)).
+			WithHint("ask an administrator to choose another claim with --oidc-username-claim")
+	}
+	if value, err = sets.value(groupsClaim); err != nil {
+		return User{}, err
+	}
+	list, isList := value.([]any)
+	if !isList {
+		list = []any{value}
+	}
+	for _, item := range list {
+		if group, _ := item.(string); access.ValidateName(access.GroupPrefix+group) == "" {
+			u.Groups = append(u.Groups, group)
+		}
+	}
+	slices.Sort(u.Groups)
+	u.Groups = slices.Compact(u.Groups)
+	return u, nil
+}

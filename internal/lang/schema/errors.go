@@ -1,0 +1,162 @@
+package schema
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/big"
+	"slices"
+	"strings"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+	"github.com/santhosh-tekuri/jsonschema/v6/kind"
+
+	"github.com/orrery-io/orrery/internal/text/textutil"
+)
+
+// describeErrors converts the validator's error tree to a list of readable errors, sorted by JSON
+// pointer.
+func describeErrors(e *jsonschema.ValidationError) []FieldError {
+	list := collectErrors(nil, e)
+	if len(list) == 0 {
+		return []FieldError{{"", "does not match the schema"}}
+	}
+	slices.SortStableFunc(list, func(a, b FieldError) int {
+		return cmp.Or(strings.Compare(a.Pointer, b.Pointer), strings.Compare(a.Detail, b.Detail))
+	})
+	return slices.Compact(list)
+}
+
+func collectErrors(list []FieldError, e *jsonschema.ValidationError) []FieldError {
+	if e == errOmitted || len(list) >= maxErrorWeight { //nolint:errorlint // never wrapped
+		return list
+	}
+	var pointer strings.Builder
+	for _, name := range e.InstanceLocation {
+		pointer.WriteString("/" + escapePointerToken(name))
+	}
+	at := pointer.String()
+	fields := func(names []string, detail string) {
+		for _, name := range names[:min(len(names), maxErrorWeight/(1+len(at)/maxQuotedBytes))] {
+			list = append(list, FieldError{at + "/" + escapePointerToken(name), detail})
+		}
+	}
+	switch k := e.ErrorKind.(type) {
+	case *kind.Schema, *kind.Group, *kind.AllOf, *kind.Reference:
+		for _, cause := range e.Causes {
+			list = collectErrors(list, cause)
+		}
+	case *kind.AnyOf:
+		return append(append(list, FieldError{at, "does not match any of the allowed alternatives"}), closestAlternativeErrors(e.Causes)...)
+	case *kind.OneOf:
+		if k.Subschemas == nil {
+			return append(append(list, FieldError{at, "does not match any of the allowed alternatives"}), closestAlternativeErrors(e.Causes)...)
+		}
+		list = append(list, FieldError{at, "matches more than one oneOf alternative, but must match exactly one"})
+	case *kind.Required:
+		fields(k.Missing, "is required")
+	case *kind.Dependency:
+		fields(k.Missing, "is required together with "+textutil.Truncate(k.Prop, maxQuotedBytes))
+	case *kind.DependentRequired:
+		fields(k.Missing, "is required together with "+textutil.Truncate(k.Prop, maxQuotedBytes))
+	case *kind.AdditionalProperties:
+		fields(k.Properties, "is not a known field")
+	default:
+		list = append(list, FieldError{at, describeViolation(k)})
+	}
+	return list
+}
+
+// describeViolation describes an error that has no causes and concerns the whole value.
+func describeViolation(e jsonschema.ErrorKind) string {
+	number := func(r *big.Rat) string { return strings.TrimSuffix(strings.TrimRight(r.FloatString(6), "0"), ".") }
+	switch k := e.(type) {
+	case nil:
+		return "does not match the schema"
+	case *kind.Type:
+		return fmt.Sprintf("must be %s, not %s", describeTypes(k.Want...), describeTypes(k.Got))
+	case *kind.FalseSchema:
+		return "is not allowed"
+	case *kind.PropertyNames:
+		return fmt.Sprintf("has a field name that is not allowed: %q", textutil.Truncate(k.Property, maxQuotedBytes))
+	case *kind.Format:
+		if err, ok := errors.AsType[valueError](k.Err); ok {
+			return err.Error()
+		}
+		return "must have the format " + k.Want
+	case *kind.Pattern:
+		return "must match the pattern " + textutil.Truncate(k.Want, maxQuotedBytes)
+	case *kind.Minimum:
+		return "must be at least " + number(k.Want)
+	case *kind.Maximum:
+		return "must be at most " + number(k.Want)
+	case *kind.ExclusiveMinimum:
+		return "must be greater than " + number(k.Want)
+	case *kind.ExclusiveMaximum:
+		return "must be less than " + number(k.Want)
+	case *kind.MultipleOf:
+		return "must be a multiple of " + number(k.Want)
+	case *kind.MinLength:
+		return fmt.Sprintf("has %d characters; it must have at least %d", k.Got, k.Want)
+	case *kind.MaxLength:
+		return fmt.Sprintf("has %d characters; it must have at most %d", k.Got, k.Want)
+	case *kind.MinItems:
+		return fmt.Sprintf("has %d items; it must have at least %d", k.Got, k.Want)
+	case *kind.MaxItems:
+		return fmt.Sprintf("has %d items; it must have at most %d", k.Got, k.Want)
+	case *kind.MinProperties:
+		return fmt.Sprintf("has %d fields; it must have at least %d", k.Got, k.Want)
+	case *kind.MaxProperties:
+		return fmt.Sprintf("has %d fields; it must have at most %d", k.Got, k.Want)
+	case *kind.Enum: // occurs only when a schema is validated against the metaschema; validating data against a user's schema produces valueError instead
+		return describeEnum(k.Want)
+	case *kind.Const:
+		return describeEnum([]any{k.Want})
+	case *kind.UniqueItems:
+		return fmt.Sprintf("has duplicate items at indexes %d and %d", k.Duplicates[0], k.Duplicates[1])
+	}
+	return "does not satisfy the schema keyword " + strings.Join(e.KeywordPath(), "/")
+}
+
+// closestAlternativeErrors picks the anyOf or oneOf alternative that has the fewest errors, and
+// returns those errors.
+func closestAlternativeErrors(forms []*jsonschema.ValidationError) (best []FieldError) {
+	for i, form := range forms {
+		if list := collectErrors(nil, form); i == 0 || len(list) > 0 && len(list) < len(best) {
+			best = list
+		}
+	}
+	return best
+}
+
+// describeTypes formats JSON Schema type names for an error message, as in "a string or null".
+func describeTypes(types ...string) string {
+	words := make([]string, len(types))
+	for i, t := range types {
+		switch t {
+		case "null":
+			words[i] = "null"
+		case "integer", "object", "array":
+			words[i] = "an " + t
+		default:
+			words[i] = "a " + t
+		}
+	}
+	return textutil.FormatChoices(words)
+}
+
+// maxListedEnumValues is the size of the largest enum that an error message lists in full.
+const maxListedEnumValues = 10
+
+func describeEnum(list []any) string {
+	var values []string
+	for _, v := range list {
+		text, _ := json.Marshal(v) // the value was decoded from JSON, so this cannot fail
+		values = append(values, fmt.Sprintf("%.40s", text))
+	}
+	if n := len(values); n > maxListedEnumValues {
+		return fmt.Sprintf("must be one of %d values, such as %s", n, strings.Join(values[:3], ", "))
+	}
+	return "must be " + textutil.FormatChoices(values)
+}

@@ -1,0 +1,103 @@
+package selector
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/internal/text/textutil"
+)
+
+// DescribeMismatches explains why agents do not match the selector. It groups agents with the same
+// reason, as in `env is "dev" (web-1, web-2)`.
+//
+// For a CEL selector, it can explain only failed equality tests such as labels.env == "prod" (see
+// IndexKeys). If every agent passes those tests, it returns "".
+func (s *Selector) DescribeMismatches(agents []AgentAttributes) string {
+	by := make(map[string][]string)
+	for _, a := range agents {
+		if s == nil {
+			return ""
+		}
+		if s.celProgram != nil {
+			if text := s.describeIndexKeyMismatch(a); text != "" {
+				by[text] = append(by[text], a.ID)
+			}
+			continue
+		}
+		for i := range s.shortFormTerms {
+			if t := &s.shortFormTerms[i]; !t.matches(a) {
+				text := t.describeAgentValue(a)
+				by[text] = append(by[text], a.ID)
+				break
+			}
+		}
+	}
+	const most = 5
+	texts := slices.SortedFunc(maps.Keys(by), func(x, y string) int {
+		return cmp.Or(cmp.Compare(len(by[y]), len(by[x])), strings.Compare(x, y))
+	})
+	var parts []string
+	for _, text := range texts[:min(most, len(texts))] {
+		ids := by[text]
+		slices.Sort(ids)
+		more := ""
+		if len(ids) > most {
+			more = fmt.Sprintf(" and %d more", len(ids)-most)
+		}
+		parts = append(parts, fmt.Sprintf("%s (%s%s)", text, strings.Join(ids[:min(most, len(ids))], ", "), more))
+	}
+	if len(texts) > most {
+		parts = append(parts, fmt.Sprintf("%d other reasons", len(texts)-most))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// describeAgentValue describes the agent's actual value of the attribute that the term tests.
+func (t *term) describeAgentValue(a AgentAttributes) string {
+	switch t.source {
+	case sourceQueue:
+		return "the agent's queues are " + strings.Join(a.Queues, ", ")
+	case sourceType:
+		return "the agent handles other job types"
+	case sourceGauge:
+		if g, ok := a.Gauges[t.lookupName]; ok {
+			return fmt.Sprintf("%s is %g", t.lookupName, g)
+		}
+		return t.lookupName + " is not set"
+	case sourceCapability:
+		if v, ok := t.agentStringValue(a.Agent); ok {
+			return "the handler for " + t.lookupName + " has version " + cmp.Or(v, "unknown")
+		}
+		return "the agent has no handler for " + t.lookupName
+	default:
+	}
+	name := t.lookupName
+	if name == "" {
+		name = builtinFieldNames[t.source-sourceID]
+	}
+	if v, ok := t.agentStringValue(a.Agent); ok {
+		return fmt.Sprintf("%s is %q", name, textutil.Excerpt(v))
+	}
+	return name + " is not set"
+}
+
+// describeIndexKeyMismatch finds the first attribute in which the agent differs from the selector's
+// index keys. It describes the agent's value, as in `env is "dev"` or `env is not set`. It returns
+// "" if the agent matches all of the keys.
+func (s *Selector) describeIndexKeyMismatch(a AgentAttributes) string {
+	has := make(map[string]string)
+	EachIndexKey(a.Agent, func(k IndexKey) { has[k.Field] = k.Value })
+	for _, k := range s.indexKeys {
+		name := strings.TrimPrefix(k.Field, labelPrefix)
+		switch is, ok := has[k.Field]; {
+		case !ok:
+			return name + " is not set"
+		case is != k.Value:
+			return fmt.Sprintf("%s is %q", name, textutil.Excerpt(is))
+		}
+	}
+	return ""
+}

@@ -1,0 +1,137 @@
+package selector
+
+import (
+	"context"
+	"slices"
+
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/common/types"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// Targets is the result of a selector for an operation that must not omit an agent silently.
+type Targets struct {
+	// Matching holds the registered agents that match.
+	Matching []*model.Agent
+	// Undecided holds the registered agents whose match depends on gauges that are not known.
+	Undecided []*model.Agent
+	// Unregistered holds the IDs that the selector names, and that will match when they register.
+	Unregistered []string
+	// UndecidedUnregistered holds the IDs that the selector names, but whose match depends on
+	// attributes that are not known until they register.
+	UndecidedUnregistered []string
+}
+
+// UndecidedIDs returns the sorted IDs of the agents that may or may not match.
+func (t *Targets) UndecidedIDs() []string {
+	ids := slices.Clone(t.UndecidedUnregistered)
+	for _, a := range t.Undecided {
+		ids = append(ids, a.ID)
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// SelectTargets is like Select, but does not treat missing information as a mismatch. agents must
+// hold all registered agents.
+func (s *Selector) SelectTargets(ctx context.Context, agents []AgentAttributes) (Targets, error) {
+	var t Targets
+	b := budget.New(ctx, maxCostPerSelect)
+	missing := map[string]bool{}
+	for _, id := range s.literalIDs {
+		missing[id] = job.ValidateName(id) == ""
+	}
+	for _, a := range agents {
+		delete(missing, a.ID)
+		if matches, decided := s.decide(a, true, b); !decided {
+			t.Undecided = append(t.Undecided, a.Agent)
+		} else if matches {
+			t.Matching = append(t.Matching, a.Agent)
+		}
+		if b.Err() != nil {
+			return Targets{}, selectError(b, len(agents))
+		}
+	}
+	for _, id := range s.literalIDs {
+		if !missing[id] {
+			continue
+		}
+		delete(missing, id)
+		if matches, decided := s.decide(AgentAttributes{Agent: &model.Agent{ID: id}}, false, b); !decided {
+			t.UndecidedUnregistered = append(t.UndecidedUnregistered, id)
+		} else if matches {
+			t.Unregistered = append(t.Unregistered, id)
+		}
+	}
+	return t, selectError(b, len(agents))
+}
+
+// decide reports whether an agent matches, and whether the known attributes are enough to decide
+// that. If the agent is not registered, only its ID is known.
+func (s *Selector) decide(a AgentAttributes, registered bool, b *budget.Budget) (matches, decided bool) {
+	if registered && (a.Gauges != nil || !s.NeedsGauges()) {
+		return s.MatchesWithin(a, b), true
+	}
+	b, decided = b.Child(maxCostPerAgent), true
+	if s.celProgram != nil {
+		// An unknown variable is an error, which && and || ignore if the other operand decides the result.
+		out, err := s.celProgram.Eval(b, func(name string) (any, bool) {
+			if name == "gauges" || !registered && name != "id" {
+				decided = false
+				return nil, false
+			}
+			return a.celVariable(name, b)
+		})
+		if err == nil {
+			return out == types.True, true
+		}
+		// A missing label is also an error, so check separately whether it excludes the agent.
+		return false, decided || registered && s.describeIndexKeyMismatch(a) != ""
+	}
+	for i := range s.shortFormTerms {
+		t := &s.shortFormTerms[i]
+		switch {
+		case t.source == sourceGauge, !registered && t.source != sourceID:
+			decided = false
+		case !b.Spend(t.cost(a)) || !t.matches(a):
+			return false, true
+		}
+	}
+	return decided, decided
+}
+
+// literalIDs returns the IDs that a term such as id=a|b names.
+func (t *term) literalIDs() (ids []string) {
+	for _, v := range t.operands {
+		if t.source == sourceID && t.op == opEqual && v.isLiteral() {
+			ids = append(ids, v.text)
+		}
+	}
+	return ids
+}
+
+// literalIDsOf returns the IDs that e names if it has the form id == "a" or id in ["a", "b"].
+func literalIDsOf(e ast.Expr) (ids []string) {
+	if e.Kind() != ast.CallKind || !slices.Contains([]string{operators.Equals, operators.In}, e.AsCall().FunctionName()) {
+		return nil
+	}
+	args := e.AsCall().Args()
+	for i, side := range args {
+		if side.AsIdent() != "id" {
+			continue
+		}
+		values := []ast.Expr{args[1-i]}
+		if values[0].Kind() == ast.ListKind {
+			values = values[0].AsList().Elements()
+		}
+		for _, v := range values {
+			if id, ok := stringLiteral(v); ok {
+				ids = append(ids, id)
+			}
+		}
+	}
+	return ids
+}

@@ -1,0 +1,420 @@
+package selector
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/lang/expression"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/text/textutil"
+)
+
+// term is one condition of a short-form selector, such as env=prod.
+type term struct {
+	source     attributeKind
+	lookupName string // the name of the label, gauge or job type
+	op         operator
+	// operands are the values to compare with. For = and != there may be several alternatives, as
+	// in env=dev|prod.
+	operands []globValue
+	// numericOperand is the operand parsed as a number, for comparisons with a gauge.
+	numericOperand float64
+}
+
+// attributeKind identifies which attribute of an agent is tested by a term.
+type attributeKind uint8
+
+const (
+	sourceLabel attributeKind = iota
+	sourceGauge
+	sourceID
+	sourceName
+	sourceGroup
+	sourceNode
+	sourceVersion
+	sourceQueue
+	sourceType
+	// sourceCapability is the version of the agent's handler for a job type.
+	sourceCapability
+)
+
+// builtinFieldNames are the names that refer to agent attributes instead of labels. Their order
+// matches the constants from sourceID to sourceType.
+var builtinFieldNames = []string{"id", "name", "group", "node", "version", "queue", "type"}
+
+// builtinGaugeNames are the gauges that need no prefix in a comparison such as cpu<0.5. Any other bare
+// name is a label, because labels are granted, whereas an agent can report any gauge.
+var builtinGaugeNames = []string{"cpu", "memory", "load"}
+
+type operator uint8
+
+const (
+	opExists operator = iota
+	opNotExists
+	opEqual
+	opNotEqual
+	opLess
+	opLessOrEqual
+	opGreater
+	opGreaterOrEqual
+)
+
+// operatorTokens lists the operators in the order in which the parser tries them. An operator such
+// as "<=" must come before its prefix "<".
+var operatorTokens = []struct {
+	text string
+	op   operator
+}{{"!=", opNotEqual}, {"==", opEqual}, {"=", opEqual}, {"<=", opLessOrEqual}, {">=", opGreaterOrEqual}, {"<", opLess}, {">", opGreater}}
+
+// globValue is an operand that may contain wildcards. In an unquoted operand, * matches any
+// sequence of characters. A quoted operand is matched literally.
+type globValue struct {
+	text   string
+	quoted bool
+}
+
+// isLiteral reports whether v has no wildcards.
+func (v globValue) isLiteral() bool { return v.quoted || !strings.Contains(v.text, "*") }
+
+func (v globValue) matches(s string) bool {
+	first, rest, star := strings.Cut(v.text, "*")
+	if v.isLiteral() {
+		return s == v.text
+	}
+	s, ok := strings.CutPrefix(s, first)
+	for ok && star {
+		first, rest, star = strings.Cut(rest, "*")
+		if !star {
+			return strings.HasSuffix(s, first)
+		}
+		_, s, ok = strings.Cut(s, first)
+	}
+	return false
+}
+
+// cost returns an upper bound on the work units needed to match the term against an agent.
+func (t *term) cost(a AgentAttributes) int {
+	const bytesPerStep = 32
+	strs, size := 1, 0
+	switch t.source {
+	case sourceQueue:
+		strs = len(a.Queues)
+		for _, q := range a.Queues {
+			size += len(q)
+		}
+	case sourceType:
+		strs = len(a.Capabilities)
+		for _, c := range a.Capabilities {
+			size += len(c.Type)
+		}
+	case sourceCapability:
+		strs += len(a.Capabilities) / 10
+		fallthrough
+	default:
+		text, _ := t.agentStringValue(a.Agent)
+		size = len(text)
+	}
+	steps := 1
+	for _, v := range t.operands {
+		if t.op >= opLess { // versions are compared part by part
+			steps += (size + len(v.text)) / 4
+		}
+		steps += strs*(1+len(v.text)/bytesPerStep) + size/bytesPerStep
+	}
+	return max(steps, strs)
+}
+
+func (t *term) matches(a AgentAttributes) bool {
+	switch t.source {
+	case sourceQueue:
+		// For example, queue=a|b is true if any queue is a or b, and queue!=a|b is true if none is.
+		return slices.ContainsFunc(a.Queues, t.hasOperandFor) == (t.op == opEqual)
+	case sourceType:
+		return slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return t.hasOperandFor(c.Type) }) == (t.op == opEqual)
+	case sourceGauge:
+		g, ok := a.Gauges[t.lookupName]
+		return t.matchesGauge(g, ok)
+	default:
+		return t.matchesString(t.agentStringValue(a.Agent))
+	}
+}
+
+// agentStringValue returns the string attribute that the term tests, and whether the agent has it.
+func (t *term) agentStringValue(a *model.Agent) (string, bool) {
+	switch t.source {
+	case sourceID:
+		return a.ID, true
+	case sourceName:
+		return a.Name, true
+	case sourceGroup:
+		return a.Group, a.Group != ""
+	case sourceNode:
+		return a.Node, a.Node != ""
+	case sourceVersion:
+		return a.Version, a.Version != ""
+	case sourceCapability:
+		for _, c := range a.Capabilities {
+			if c.Type == t.lookupName {
+				return c.Version, true
+			}
+		}
+		return "", false
+	default:
+		return a.Label(t.lookupName)
+	}
+}
+
+// hasOperandFor reports whether any of the term's operands matches s.
+func (t *term) hasOperandFor(s string) bool {
+	return slices.ContainsFunc(t.operands, func(v globValue) bool { return v.matches(s) })
+}
+
+// matchesString evaluates the term against a string attribute. The present argument is false if the
+// agent lacks the attribute.
+func (t *term) matchesString(s string, present bool) bool {
+	switch t.op {
+	case opExists, opNotExists:
+		return present == (t.op == opExists)
+	case opEqual, opNotEqual:
+		return (present && t.hasOperandFor(s)) == (t.op == opEqual)
+	default:
+		return present && s != "" && t.opAcceptsOrdering(CompareVersions(s, t.operands[0].text))
+	}
+}
+
+// matchesGauge evaluates the term against a gauge. The present argument is false if the agent lacks
+// the gauge.
+func (t *term) matchesGauge(g float64, present bool) bool {
+	switch {
+	case t.op == opExists, t.op == opNotExists:
+		return present == (t.op == opExists)
+	case !present:
+		return t.op == opNotEqual
+	case g < t.numericOperand:
+		return t.opAcceptsOrdering(-1)
+	case g > t.numericOperand:
+		return t.opAcceptsOrdering(1)
+	}
+	return g == t.numericOperand && t.opAcceptsOrdering(0) // false if either number is NaN
+}
+
+// opAcceptsOrdering reports whether the comparison result c, as returned by cmp.Compare, satisfies
+// the term's operator.
+func (t *term) opAcceptsOrdering(c int) bool {
+	switch t.op {
+	case opEqual:
+		return c == 0
+	case opNotEqual:
+		return c != 0
+	case opLess:
+		return c < 0
+	case opLessOrEqual:
+		return c <= 0
+	case opGreater:
+		return c > 0
+	case opGreaterOrEqual:
+		return c >= 0
+	default:
+		return false
+	}
+}
+
+// termParser parses the short form.
+type termParser struct {
+	text   string
+	offset int // in bytes
+}
+
+// parseShortForm parses s.text as a comma-separated list of terms.
+func (s *Selector) parseShortForm() error {
+	p := termParser{text: s.text}
+	for {
+		t, err := p.parseTerm()
+		if err != nil {
+			return err
+		}
+		switch t.source {
+		case sourceLabel:
+			s.labelNames = append(s.labelNames, t.lookupName)
+		case sourceGauge:
+			s.gaugeNames = append(s.gaugeNames, t.lookupName)
+		default:
+		}
+		s.shortFormTerms = append(s.shortFormTerms, t)
+		s.literalIDs = append(s.literalIDs, t.literalIDs()...)
+		if k, ok := t.indexKey(); ok {
+			s.indexKeys = append(s.indexKeys, k)
+		}
+		if p.skipSpaces(); p.offset == len(p.text) {
+			return nil
+		}
+		if !p.isAt(",") {
+			return p.errorAt(p.offset, "expected a comma before %q", textutil.Excerpt(p.text[p.offset:]))
+		}
+		p.offset++
+	}
+}
+
+func (p *termParser) isAt(text string) bool { return strings.HasPrefix(p.text[p.offset:], text) }
+
+func (p *termParser) skipSpaces() {
+	p.offset = len(p.text) - len(strings.TrimLeft(p.text[p.offset:], " \t\r\n"))
+}
+
+// readUntil consumes and returns the text before the first of the delimiters, without trailing
+// white space.
+func (p *termParser) readUntil(delimiters string) string {
+	n := strings.IndexAny(p.text[p.offset:], delimiters)
+	if n < 0 {
+		n = len(p.text) - p.offset
+	}
+	s := p.text[p.offset : p.offset+n]
+	p.offset += n
+	return strings.TrimRight(s, " \t\r\n")
+}
+
+func (p *termParser) parseTerm() (term, error) {
+	p.skipSpaces()
+	start := p.offset
+	negated := p.isAt("!")
+	if negated {
+		p.offset++
+		p.skipSpaces()
+	}
+	nameAt := p.offset
+	name := p.readUntil("=!<>,")
+	t, err := p.resolveName(name, nameAt)
+	if err != nil {
+		return t, err
+	}
+	t.op = opExists
+	for _, o := range operatorTokens {
+		if p.isAt(o.text) {
+			p.offset += len(o.text)
+			t.op = o.op
+			break
+		}
+	}
+	switch {
+	case t.op == opExists && p.isAt("!"):
+		return t, p.errorAt(p.offset, "expected != after %q", textutil.Excerpt(name))
+	case t.op == opExists && (t.source == sourceQueue || t.source == sourceType):
+		return t, p.errorAt(start, "%s needs a value, as in %[1]s=mail", name)
+	case t.op == opExists && negated:
+		t.op = opNotExists
+		return t, nil
+	case t.op == opExists:
+		return t, nil
+	case negated:
+		return t, p.errorAt(start, "a comparison cannot start with !; use %s!=VALUE", textutil.Excerpt(name))
+	}
+	err = p.parseOperands(&t, name)
+	return t, err
+}
+
+// resolveName returns a term for the attribute with the given name. The second argument is the
+// name's byte offset in the selector, which is used in errors.
+func (p *termParser) resolveName(name string, at int) (t term, err error) {
+	if name == "" {
+		return t, p.errorAt(at, "expected a name, as in env=prod,group!=web")
+	}
+	if strings.ContainsAny(name, "\"' \t\r\n") {
+		return t, p.errorAt(at, "%q is not a valid name, because it contains spaces or quotes; write a selector such as env=prod,group!=web", textutil.Excerpt(name))
+	}
+	if i := slices.Index(builtinFieldNames, name); i >= 0 {
+		t.source = sourceID + attributeKind(i)
+		return t, nil
+	}
+	if typ, ok := strings.CutSuffix(name, "@"); ok && typ != "" {
+		t.source, t.lookupName = sourceCapability, typ
+		return t, nil
+	}
+	group, rest, dot := strings.Cut(name, ".")
+	switch {
+	case dot && rest != "" && group == "labels":
+		t.lookupName = rest
+		return t, nil
+	case dot && rest != "" && group == "gauges":
+		t.source, t.lookupName = sourceGauge, rest
+		return t, nil
+	case dot && textutil.ClosestMatch(group, []string{"labels", "gauges"}) != "":
+		return t, p.errorAt(at, "unknown prefix %q%s", textutil.Excerpt(group), textutil.DidYouMean(group, []string{"labels", "gauges"}))
+	case slices.Contains([]string{"queues", "types", "groups", "names", "ids", "nodes"}, name):
+		return t, p.errorAt(at, "use the singular form of %q%s", name, textutil.DidYouMean(name, builtinFieldNames))
+	}
+	t.lookupName = name
+	return t, nil
+}
+
+// parseOperands parses the values after an operator, which are separated by |.
+func (p *termParser) parseOperands(t *term, name string) error {
+	at := p.offset
+	for {
+		p.skipSpaces()
+		v, err := p.parseValue()
+		if err != nil {
+			return err
+		}
+		t.operands = append(t.operands, v)
+		isLast := !p.isAt("|")
+		isBuiltin := t.source >= sourceID && t.source <= sourceType
+		needsValue := isBuiltin || !isLast || len(t.operands) > 1
+		if needsValue && v == (globValue{}) { // as in "id=a1|", after an unset variable was expanded
+			return p.errorAt(p.offset, `expected a value; to match an empty value, write ""`)
+		}
+		if isLast {
+			break
+		}
+		p.offset++
+	}
+	var notNumber error
+	t.numericOperand, notNumber = strconv.ParseFloat(t.operands[0].text, 64)
+	ordering := t.op != opEqual && t.op != opNotEqual
+	if ordering && slices.Contains(builtinGaugeNames, name) {
+		t.source = sourceGauge
+	}
+	switch {
+	case t.source == sourceGauge && (notNumber != nil || len(t.operands) > 1):
+		return p.errorAt(at, "a gauge must be compared with a single number, not %q", textutil.Excerpt(strings.TrimSpace(p.text[at:p.offset])))
+	case ordering && (t.source == sourceQueue || t.source == sourceType):
+		return p.errorAt(at, "%s supports only the operators = and !=", name)
+	}
+	if ordering && (len(t.operands) > 1 || t.operands[0].text == "") {
+		return p.errorAt(at, "%s must be compared with a single number or version", textutil.Excerpt(name))
+	}
+	return nil
+}
+
+// parseValue parses a quoted value, or an unquoted value that ends at a comma or |.
+func (p *termParser) parseValue() (globValue, error) {
+	if !p.isAt(`"`) && !p.isAt("'") {
+		return globValue{text: p.readUntil(",|")}, nil
+	}
+	start, quote := p.offset, p.text[p.offset:p.offset+1]
+	text, _, ok := strings.Cut(p.text[p.offset+1:], quote)
+	if !ok {
+		return globValue{}, p.errorAt(start, "the closing quotation mark is missing")
+	}
+	p.offset += len(text) + 2
+	p.skipSpaces()
+	return globValue{text: text, quoted: true}, nil
+}
+
+// errorAt returns an error at the given byte offset in the selector.
+func (p *termParser) errorAt(at int, format string, args ...any) error {
+	return errorAt(1+utf8.RuneCountInString(p.text[:at]), format, args...)
+}
+
+// errorAt returns an error at the given 1-based character position. Position zero refers to the
+// whole selector.
+func errorAt(at int, format string, args ...any) *expression.RequestFieldError {
+	f := &expression.RequestFieldError{Detail: fmt.Sprintf(format, args...), Position: at}
+	if at > 0 {
+		f.Detail = fmt.Sprintf("is invalid: character %d: %s", at, f.Detail)
+	}
+	return f
+}

@@ -1,0 +1,146 @@
+package gctune
+
+import (
+	"context"
+	"math"
+	"os"
+	"runtime/debug"
+	"runtime/metrics"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/overload/memory"
+)
+
+// These constants control how far the heap may grow between garbage collections.
+//
+// By default, Go lets the heap grow to twice its live size. With that default, the collector uses a
+// quarter of the CPU under full load. To collect less often, a small heap may instead grow to five
+// times its live size.
+//
+// As the live heap grows, the growth factor is reduced to keep the heap below a target size. The
+// target is targetHeapBytes or half of the heap budget, whichever is smaller. The factor never
+// falls below Go's default of two.
+const (
+	// MaxGCPercent is the GOGC for a small heap.
+	MaxGCPercent    = 400
+	minGCPercent    = 100
+	targetHeapBytes = 240 << 20
+	gcTuneInterval  = 500 * time.Millisecond
+)
+
+// A node that mostly allocates large buffers, for example during an artifact upload, collects more
+// often. Buffers contain no pointers, so they add little to the cost of a collection. With
+// MaxGCPercent, they would add five times their size to the heap.
+const (
+	bufferGCPercent = 150
+	// bufferWindowBytes is how much the process allocates between two decisions.
+	bufferWindowBytes = 8 << 20
+)
+
+// bufferDetector detects whether large buffers account for most of the recently allocated bytes. A
+// buffer is large if it exceeds the runtime's size classes, which end at 32 KiB.
+type bufferDetector struct {
+	totalBytes, smallBytes float64 // allocated as of the last decision
+	mostlyBuffers          bool
+}
+
+// maxGCPercent returns the highest GOGC value that suits the recent allocations. Its arguments
+// describe all allocations since the process started: their total size, and their number by size.
+func (d *bufferDetector) maxGCPercent(allocated uint64, bySize *metrics.Float64Histogram) int {
+	if total := float64(allocated); total-d.totalBytes >= bufferWindowBytes {
+		small := 0.0
+		for i, count := range bySize.Counts[:len(bySize.Counts)-1] {
+			small += float64(count) * (bySize.Buckets[i+1] - 1) // the upper bound is exclusive
+		}
+		*d = bufferDetector{totalBytes: total, smallBytes: small, mostlyBuffers: small-d.smallBytes < (total-d.totalBytes)/3}
+	}
+	if d.mostlyBuffers {
+		return bufferGCPercent
+	}
+	return MaxGCPercent
+}
+
+// Start sets the Go memory limit from b. It also adjusts GOGC in the background until ctx is
+// cancelled. If GOMEMLIMIT or GOGC is set in the environment, Start leaves that setting alone.
+func Start(ctx context.Context, b *memory.Budget) {
+	budget.ResizeSemaphoresForHeap(b.HeapLimit())
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(b.HeapLimit())
+	}
+	if os.Getenv("GOGC") == "" {
+		go tuneGC(ctx, float64(min(targetHeapBytes, b.HeapLimit()/2)))
+	}
+}
+
+// gcPercentForLiveHeap returns the GOGC value that lets the heap grow to about targetBytes before
+// the next collection. Its first argument is the number of bytes that were live after the last
+// collection. The result is clamped between minGCPercent and MaxGCPercent.
+func gcPercentForLiveHeap(live uint64, targetBytes float64) int {
+	if live == 0 {
+		return MaxGCPercent
+	}
+	headroomPercent := (targetBytes - math.Min(float64(live), targetBytes)) / float64(live) * 100
+	return int(math.Min(MaxGCPercent, math.Max(minGCPercent, headroomPercent)))
+}
+
+// These constants control when an idle process returns memory to the operating system after a burst
+// of work. An interval counts as idle if the process allocated less than
+// maxAllocBytesPerIdleInterval during the interval.
+//
+// The required idle time depends on how much the process has allocated since it last released
+// memory:
+//   - More than allocBytesForQuickRelease: memory is released after one idle interval.
+//   - More than allocBytesForDelayedRelease: memory is released after intervalsBeforeDelayedRelease
+//     idle intervals in a row.
+//   - Any smaller amount: memory is not released.
+const (
+	allocBytesForQuickRelease     = 512 << 20
+	allocBytesForDelayedRelease   = 64 << 20
+	maxAllocBytesPerIdleInterval  = 8 << 20
+	intervalsBeforeDelayedRelease = 6
+)
+
+// shouldReleaseMemory reports whether to return memory to the operating system. It decides from the
+// number of bytes allocated since the last release, and the number of consecutive idle intervals.
+func shouldReleaseMemory(allocated uint64, idleIntervals int) bool {
+	if idleIntervals > 0 && allocated > allocBytesForQuickRelease {
+		return true
+	}
+	return idleIntervals >= intervalsBeforeDelayedRelease && allocated > allocBytesForDelayedRelease
+}
+
+// tuneGC periodically adjusts GOGC to the size of the live heap and releases memory when the
+// process is idle. It runs until ctx is done.
+func tuneGC(ctx context.Context, targetBytes float64) {
+	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/allocs-by-size:bytes"}}
+	var buffers bufferDetector
+	var freed, before uint64 // total bytes allocated, as of the last FreeOSMemory call (freed) and as of the previous tick (before)
+	tick := time.NewTicker(gcTuneInterval)
+	defer tick.Stop()
+	last, idleIntervals := 0, 0
+	for {
+		metrics.Read(sample)
+		allocated := sample[1].Value.Uint64()
+		p := min(gcPercentForLiveHeap(sample[0].Value.Uint64(), targetBytes), buffers.maxGCPercent(allocated, sample[2].Value.Float64Histogram()))
+		// Update GOGC only if the value has changed by more than 5%, because SetGCPercent briefly
+		// pauses all goroutines.
+		if p > last+last/20 || p < last-last/20 {
+			debug.SetGCPercent(p)
+			last = p
+		}
+		if idleIntervals++; allocated-before >= maxAllocBytesPerIdleInterval {
+			idleIntervals = 0
+		}
+		if shouldReleaseMemory(allocated-freed, idleIntervals) {
+			debug.FreeOSMemory()
+			freed = allocated
+		}
+		before = allocated
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}

@@ -1,0 +1,87 @@
+package otlp
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/internal/telemetry/tracing"
+)
+
+func TestEnvironment(t *testing.T) {
+	const endpoint = "EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:1 "
+	for env, want := range map[string]string{
+		"":                     "enabled=false <nil>",
+		endpoint:               "enabled=true <nil>",
+		"TRACES_EXPORTER=otlp": "enabled=true <nil>",
+		"EXPORTER_OTLP_TRACES_ENDPOINT=http://127.0.0.1:1/x":           "enabled=true <nil>",
+		endpoint + "EXPORTER_OTLP_PROTOCOL=grpc":                       "enabled=true <nil>",
+		endpoint + "SDK_DISABLED=TRUE":                                 "enabled=false <nil>",
+		endpoint + "TRACES_EXPORTER=none":                              "enabled=false <nil>",
+		"TRACES_EXPORTER=zipkin":                                       "use otlp or none",
+		"EXPORTER_OTLP_ENDPOINT=localhost:4318":                        "must be a URL",
+		endpoint + "EXPORTER_OTLP_PROTOCOL=udp":                        "use http/protobuf or grpc",
+		endpoint + "TRACES_SAMPLER=ratio":                              "use always_on",
+		endpoint + "TRACES_SAMPLER=traceidratio TRACES_SAMPLER_ARG=1%": "a number from 0 to 1",
+	} {
+		t.Run(env, func(t *testing.T) {
+			for pair := range strings.FieldsSeq(env) {
+				name, value, _ := strings.Cut(pair, "=")
+				t.Setenv("OTEL_"+name, value)
+			}
+			p, err := Open(t.Context(), Config{Log: slog.New(slog.DiscardHandler)})
+			if err == nil {
+				defer p.Close()
+			}
+			if got := fmt.Sprintf("enabled=%t %v", p != nil, err); !strings.Contains(got, want) {
+				t.Errorf("got %s, want %s", got, want)
+			}
+		})
+	}
+}
+
+func TestSamplingRatio(t *testing.T) {
+	t.Setenv("OTEL_TRACES_EXPORTER", "otlp")
+	t.Setenv("OTEL_TRACES_SAMPLER", "parentbased_traceidratio")
+	t.Setenv("OTEL_TRACES_SAMPLER_ARG", "0.1")
+	p, err := Open(t.Context(), Config{Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	tracer, sampled := tracing.New(p.Backend(nil, func() {})), 0
+	for range 10_000 {
+		if tracer.Records(tracer.Sample("", "echo")) {
+			sampled++
+		}
+	}
+	if sampled < 700 || sampled > 1300 { // ten standard deviations
+		t.Errorf("sampled %d of 10,000 traces, want about 1,000", sampled)
+	}
+	const parent = "00-ffffffffffffffffffffffffffffffff-b7ad6b7169203331-01"
+	if got := tracer.Sample(parent, "echo"); got != parent {
+		t.Errorf("got %q, want the parent's decision", got)
+	}
+}
+
+func TestUnreachableCollectorIsLoggedOnce(t *testing.T) {
+	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://127.0.0.1:1")
+	t.Setenv("OTEL_BSP_EXPORT_TIMEOUT", "20")
+	var log bytes.Buffer
+	p, err := Open(t.Context(), Config{Log: slog.New(slog.NewTextHandler(&log, nil))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	provider := p.Provider()
+	for range 5 {
+		_, span := provider.Tracer("test").Start(t.Context(), "span")
+		span.End()
+		provider.ForceFlush(t.Context())
+	}
+	if strings.Count(log.String(), "cannot export spans") != 1 || p.ExportedSpans() != 0 {
+		t.Errorf("exported %d spans and logged:\n%s", p.ExportedSpans(), &log)
+	}
+}

@@ -1,0 +1,97 @@
+package tracing
+
+import (
+	"cmp"
+	"log/slog"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/telemetry/traceparent"
+)
+
+func jobSpan(c traceparent.Context, j *model.Job) traceparent.Context {
+	return derive(c, "job", int64(j.ID))
+}
+
+func attemptSpan(c traceparent.Context, j *model.Job, fence job.Fence) traceparent.Context {
+	return derive(c, "attempt", int64(j.ID), int64(fence))
+}
+
+// JobTraceparent returns the traceparent for work that the job caused.
+func (t *Tracer) JobTraceparent(j *model.Job) string {
+	if c, ok := t.sampled(j.Traceparent); ok {
+		return jobSpan(c, j).String()
+	}
+	return j.Traceparent
+}
+
+// AttemptTraceparent returns the traceparent for the handler of the job's current attempt.
+func (t *Tracer) AttemptTraceparent(j *model.Job) string {
+	if c, ok := t.sampled(j.Traceparent); ok {
+		return attemptSpan(c, j, j.Fence).String()
+	}
+	return t.passOn(j.Traceparent)
+}
+
+func attemptIndex(j *model.Job, fence job.Fence) int {
+	return slices.IndexFunc(j.Attempts, func(a job.Attempt) bool { return a.Fence == fence })
+}
+
+// RecordAttempt records an attempt that has ended, and the wait that preceded it. If the handler is not
+// known to have started, the attempt has no duration and no wait.
+func (t *Tracer) RecordAttempt(j *model.Job, fence job.Fence) {
+	c, ok := t.sampled(j.Traceparent)
+	i := attemptIndex(j, fence)
+	if !ok || i < 0 {
+		return
+	}
+	a := &j.Attempts[i]
+	if a.StartedAt != 0 {
+		t.export(j.Namespace, &Span{
+			Name: "queue " + j.Queue, Context: derive(c, "queue", int64(j.ID), int64(fence)), Parent: jobSpan(c, j),
+			Start: a.StartedAt.Add(-a.Wait).Time(), End: a.StartedAt.Time(), Attrs: jobAttrs(j, slog.Int("orrery.job.attempt", a.Number)),
+		})
+	}
+	s := &Span{
+		Name: "attempt " + j.Type, Context: attemptSpan(c, j, fence), Parent: jobSpan(c, j), Start: cmp.Or(a.StartedAt, a.FinishedAt).Time(), End: a.FinishedAt.Time(),
+		Attrs: jobAttrs(j, slog.Int("orrery.job.attempt", a.Number), slog.String("orrery.agent.id", a.Agent), outcomeAttr(a.Outcome.String())),
+	}
+	if a.Outcome == job.OutcomeFailed || a.Outcome == job.OutcomeTimedOut || a.Outcome == job.OutcomeLost {
+		s.ErrorKind = cmp.Or(failureKind(a.Error), a.Outcome.String())
+	}
+	t.export(j.Namespace, s)
+}
+
+// RecordJob records the span of a job, given the event that first ended the job.
+func (t *Tracer) RecordJob(j *model.Job, ended *model.Event) {
+	c, ok := t.sampled(j.Traceparent)
+	if !ok {
+		return
+	}
+	s := &Span{
+		Name: "job " + j.Type, Context: jobSpan(c, j), Parent: c, Start: j.CreatedAt.Time(), End: ended.Time.Time(),
+		Attrs: jobAttrs(j, outcomeAttr(ended.State.String()), slog.String("orrery.schedule.name", j.Schedule), slog.Int64("orrery.batch.id", int64(cmp.Or(j.CallbackOf, j.Batch)))),
+	}
+	if j.RunStep != nil {
+		s.Attrs = append(s.Attrs, slog.Int64("orrery.run.id", int64(j.RunStep.Run)), slog.Int64("orrery.step.item", j.RunStep.Item))
+	}
+	if ended.State != job.Completed && ended.State != job.Cancelled {
+		s.ErrorKind = cmp.Or(failureKind(j.Error), ended.State.String())
+	}
+	t.export(j.Namespace, s)
+}
+
+func jobAttrs(j *model.Job, attrs ...slog.Attr) []slog.Attr {
+	return append(attrs, slog.String("messaging.system", "orrery"), slog.String("messaging.message.id", j.ID.String()),
+		slog.String("messaging.destination.name", j.Queue), slog.String("orrery.job.type", j.Type))
+}
+
+func outcomeAttr(outcome string) slog.Attr { return slog.String("orrery.outcome", outcome) }
+
+func failureKind(f *job.Failure) string {
+	if f == nil {
+		return ""
+	}
+	return f.Kind
+}

@@ -1,0 +1,135 @@
+package tracing
+
+import (
+	"cmp"
+	"log/slog"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/telemetry/traceparent"
+)
+
+// generation is zero until a finished run is retried or rolled back, and changes each time that
+// happens. A span can be recorded only once, so each generation has its own span IDs.
+func generation(r *model.Run) int64 {
+	n := 2 * int64(r.Retries)
+	if r.CompensationRequested {
+		n++
+	}
+	return n
+}
+
+func runSpan(c traceparent.Context, r *model.Run, generation int64) traceparent.Context {
+	return derive(c, "run", int64(r.ID), generation)
+}
+
+func stepSpan(c traceparent.Context, r *model.Run, s *model.RunStep) traceparent.Context {
+	return derive(c, "step "+s.ID, int64(r.ID), generation(r), int64(s.AttemptID))
+}
+
+// RunTraceparent returns the traceparent for work that the run caused.
+func (t *Tracer) RunTraceparent(r *model.Run) string {
+	if c, ok := t.sampled(r.Traceparent); ok {
+		return runSpan(c, r, generation(r)).String()
+	}
+	return r.Traceparent
+}
+
+// StepTraceparent returns the traceparent for the jobs, child runs and requests of a step's current
+// attempt. The run must have its ID.
+func (t *Tracer) StepTraceparent(r *model.Run, step string) string {
+	if c, ok := t.sampled(r.Traceparent); ok {
+		if s := r.Step(step); s != nil {
+			return stepSpan(c, r, s).String()
+		}
+	}
+	return t.RunTraceparent(r)
+}
+
+// RecordTransition records the spans that a committed transition has ended. A run stores only the
+// latest attempt of each step, so the spans cannot be built later from the event feed.
+func (t *Tracer) RecordTransition(before, after *model.Run, now job.Time) {
+	c, ok := t.sampled(after.Traceparent)
+	if !ok {
+		return
+	}
+	wasOpen, reopened := !before.State.Ended() && before.QueuedRetry == nil, generation(before) != generation(after)
+	findOld, findNew := before.StepFinder(len(after.Steps)), after.StepFinder(len(before.Steps))
+	for i := range before.Steps {
+		if old := &before.Steps[i]; wasOpen && old.AttemptID != 0 && !old.State.Ended() {
+			if s := findNew(old.ID); s == nil || s.AttemptID != old.AttemptID || reopened {
+				t.recordStep(c, before, old, now) // a retry or repetition has replaced the attempt
+			}
+		}
+	}
+	for i := range after.Steps {
+		s := &after.Steps[i]
+		neverStarted := s.State == job.StepSkipped && s.AttemptID == 0
+		if neverStarted || !s.State.Ended() && !after.State.Ended() {
+			continue
+		}
+		old := findOld(s.ID)
+		if isNewAttempt := old == nil || old.AttemptID != s.AttemptID; isNewAttempt || wasOpen && !old.State.Ended() {
+			t.recordStep(c, after, s, now)
+		}
+	}
+	if ended := after.State.Ended() || reopened; ended && wasOpen && generation(before) == 0 {
+		t.recordRun(c, after, now)
+	}
+	if reopened && generation(after) != 0 {
+		verb, at := "retry ", cmp.Or(after.RetriedAt, now)
+		if after.CompensationRequested {
+			verb, at = "rollback ", now
+		}
+		t.export(after.Namespace, &Span{
+			Name: verb + cmp.Or(after.LoopStep, after.Workflow), Context: runSpan(c, after, generation(after)), Parent: reopenedBy(c, before),
+			Start: at.Time(), End: at.Time(), Attrs: runAttrs(after),
+		})
+	}
+}
+
+// reopenedBy returns the parent of a retry or rollback span: the step that retried r, or else r itself.
+func reopenedBy(c traceparent.Context, r *model.Run) traceparent.Context {
+	for i := range r.Inbox {
+		if step := traceparent.Parse(r.Inbox[i].Traceparent); step.IsValid() {
+			return step
+		}
+	}
+	return runSpan(c, r, 0)
+}
+
+func (t *Tracer) recordStep(c traceparent.Context, r *model.Run, step *model.RunStep, now job.Time) {
+	start := max(cmp.Or(step.StartedAt, now), r.RetriedAt) // a retried loop keeps its StartedAt
+	s := &Span{
+		Name: "step " + step.ID, Context: stepSpan(c, r, step), Parent: runSpan(c, r, generation(r)), Start: start.Time(), End: now.Time(),
+		Attrs: runAttrs(r, slog.String("orrery.step.id", step.ID), slog.Int("orrery.step.attempt", step.StartCount)),
+	}
+	if step.State.Ended() {
+		s.End, s.Attrs = cmp.Or(step.FinishedAt, now).Time(), append(s.Attrs, outcomeAttr(step.State.String()))
+	}
+	if step.Error != nil && step.State != job.StepCancelled {
+		s.ErrorKind = step.Error.Kind
+	}
+	t.export(r.Namespace, s)
+}
+
+func (t *Tracer) recordRun(c traceparent.Context, r *model.Run, now job.Time) {
+	s := &Span{
+		Name: "run " + r.Workflow, Context: runSpan(c, r, 0), Parent: c, Start: r.CreatedAt.Time(), End: cmp.Or(r.FinishedAt, now).Time(),
+		Attrs: runAttrs(r, outcomeAttr(r.State.String()), slog.String("orrery.schedule.name", r.Schedule)),
+	}
+	if r.LoopStep != "" {
+		s.Name = "iteration " + r.LoopStep
+	}
+	if r.Parent != nil {
+		s.Attrs = append(s.Attrs, slog.Int64("orrery.step.item", r.Parent.Item))
+	}
+	if r.Error != nil && r.State != job.RunCancelled {
+		s.ErrorKind = r.Error.Kind
+	}
+	t.export(r.Namespace, s)
+}
+
+func runAttrs(r *model.Run, attrs ...slog.Attr) []slog.Attr {
+	return append(attrs, slog.Int64("orrery.run.id", int64(r.ID)), slog.String("orrery.workflow.name", r.Workflow), slog.Int("orrery.workflow.version", r.Version))
+}

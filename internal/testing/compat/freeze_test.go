@@ -1,0 +1,207 @@
+package compat
+
+import (
+	"archive/zip"
+	"bytes"
+	"database/sql"
+	"encoding/gob"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/schema"
+	"github.com/orrery-io/orrery/internal/testing/processtest"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+var freezeVersion = flag.String("freeze", "", "`version` for which TestFreeze writes fixtures")
+
+// checkpointInterval is the largest number of log entries between two checkpoints.
+const checkpointInterval = 500
+
+// TestFreeze generates the fixtures of a new release.
+func TestFreeze(t *testing.T) {
+	if *freezeVersion == "" {
+		t.Skip("no -freeze version")
+	}
+	release := filepath.Join(releasesDir, *freezeVersion)
+	if _, err := os.Stat(release); err == nil {
+		t.Fatalf("%s already exists; delete it only if that version has not been released", release)
+	}
+	out := t.TempDir()
+	t.Run("data", func(t *testing.T) { freezeData(t, out) })
+	t.Run("logs", func(t *testing.T) { freezeLogs(t, out) })
+	if !t.Failed() {
+		check(t, os.CopyFS(release, os.DirFS(out)))
+	}
+}
+
+// freezeLogs records logs in the simulation. It fails unless every kind of command changes the state.
+func freezeLogs(t *testing.T, out string) {
+	exported := t.TempDir()
+	simulation := buildTests(t, "./server/simulation")
+	if output, err := exec.Command(simulation, "-test.run", "^TestExportLogs$", "-export-logs", exported).CombinedOutput(); err != nil {
+		t.Fatalf("the simulation failed: %v\n%s", err, output)
+	}
+	// These two commands store nothing themselves. RecordUptime only adds a timestamp to the log.
+	covered := map[command.Kind]bool{command.KindVerifyState: true, command.KindRecordUptime: true}
+	covered[command.KindMigrate] = schema.NewestSupportedVersion == 1 // there is no version to migrate to
+	for _, name := range logNames {
+		var log []logEntry
+		for line := range bytes.Lines(readFile(t, filepath.Join(exported, name+".jsonl"))) {
+			var e logEntry
+			check(t, json.Unmarshal(line, &e))
+			log = append(log, e)
+		}
+		addCheckpoints(t, log, covered)
+		var encoded bytes.Buffer
+		check(t, gob.NewEncoder(&encoded).Encode(log))
+		writeCompressed(t, filepath.Join(out, name+".log.zst"), encoded.Bytes())
+		hashes := slices.Collect(replay(t, log))
+		writeFile(t, filepath.Join(out, name+".hashes"), []byte(strings.Join(hashes, "\n")+"\n"))
+		t.Logf("%s: %d entries, %d checkpoints; %d command kinds covered", name, len(log), len(hashes), len(covered))
+	}
+	for _, kind := range command.Kinds() {
+		if !covered[kind] {
+			t.Errorf("no %s command changed the state; add a scenario to server/simulation/scenarios_test.go", kind)
+		}
+	}
+}
+
+// addCheckpoints turns an entry into a checkpoint if it is the first in which a kind of command
+// changes the state. The change is then hashed before a later entry can overwrite it. The function
+// adds those kinds to covered.
+func addCheckpoints(t *testing.T, log []logEntry, covered map[command.Kind]bool) {
+	dir := t.TempDir()
+	m := openMachine(t, dir)
+	defer m.Close()
+	for i, e := range log {
+		content := e.decode(t)
+		isCheckpoint := i%checkpointInterval == 0 || i == len(log)-1
+		for n, item := range content.Items {
+			if kind := item.Command.Kind(); !covered[kind] {
+				check(t, m.Flush(t.Context()))
+				if changesState(t, dir, e, n) {
+					covered[kind], isCheckpoint = true, true
+				}
+			}
+		}
+		if isCheckpoint {
+			log[i] = newCheckpoint(t, e.Index, e.Term, *content)
+		}
+		log[i].apply(t, m)
+	}
+}
+
+// changesState reports whether command n of an entry changes the database in dir. It applies the
+// entry to two copies of the database, stopping before the command in one and after it in the other.
+func changesState(t *testing.T, dir string, e logEntry, n int) bool {
+	hashAfter := func(items int) string {
+		content := e.decode(t)
+		// A request ID or an audit entry is stored even if the command does nothing, so omit them.
+		item := &content.Items[n]
+		item.Request, item.RequestPart, item.Audit = nil, 0, nil
+		content.Items = content.Items[:items]
+		copied := t.TempDir()
+		defer os.RemoveAll(copied)
+		check(t, os.CopyFS(copied, os.DirFS(dir)))
+		m := openMachine(t, copied)
+		defer m.Close()
+		newCheckpoint(t, e.Index, e.Term, *content).apply(t, m)
+		return stateHash(t, m, e.Index)
+	}
+	return hashAfter(n) != hashAfter(n+1)
+}
+
+// freezeData writes the backup and the data directory of a node that is killed with unfinished work.
+func freezeData(t *testing.T, out string) {
+	program, dir, key := buildOrrery(t), t.TempDir(), filepath.Join(out, secretsKeyFile)
+	generated, err := exec.Command(program, "secret", "keygen").Output()
+	check(t, err)
+	writeFile(t, key, generated)
+	nodes, err := processtest.PrepareCluster(t.Context(), program, dir, 1)
+	check(t, err)
+	node, data := nodes[0], filepath.Join(dir, "n0")
+	node.Args = append(node.Args, "--secrets-key-file", key, "--backup-every", "off")
+	process := startProcess(t, program, node, t.Output())
+	waitReady(t, node.URL)
+	m := createWork(t, node.URL)
+
+	// Hold SQLite's write lock, so that the node cannot flush the last job before it is killed. A later
+	// version must read the Raft log to find that job.
+	generation, err := database.FindCurrentGeneration(filepath.Join(data, "db"))
+	check(t, err)
+	db, err := sql.Open("sqlite", "file:"+generation.DatabasePath()+"?_txlock=immediate&_pragma=busy_timeout(60000)")
+	check(t, err)
+	lock, err := db.Begin()
+	check(t, err)
+	c := newClient(t, node.URL)
+	pending, err := c.Submit(t.Context(), pendingSubmission)
+	check(t, err)
+	process.Kill()
+	var archive bytes.Buffer
+	w := zip.NewWriter(&archive)
+	check(t, w.AddFS(os.DirFS(data)))
+	check(t, w.Close())
+	writeFile(t, filepath.Join(out, dataFile), archive.Bytes())
+	check(t, lock.Rollback())
+	check(t, db.Close())
+
+	startProcess(t, program, node, t.Output())
+	waitReady(t, node.URL)
+	_, err = c.Backup(t.Context(), filepath.Join(out, backupFile), nil)
+	check(t, err)
+
+	m.PendingJob, m.DataHash, m.BackupHash = pending.ID, dataHash(t, out), backupHash(t, out)
+	text, err := json.MarshalIndent(m, "", "  ")
+	check(t, err)
+	writeFile(t, filepath.Join(out, manifestFile), append(text, '\n'))
+}
+
+const fixtureWorkflow = `
+workflow: release
+steps:
+  - {id: first, job: report}
+  - {id: pause, wait: {signal: go}}
+  - {id: last, job: report}
+output: "${{ steps.first.output + ' ' + steps.last.output }}"
+`
+
+// createWork creates the resources that checkWorkResumes uses, and enough finished jobs for a segment.
+func createWork(t *testing.T, url string) manifest {
+	ctx, c := t.Context(), newClient(t, url)
+	defer startAgent(t, fixtureHandlers("old"), url)()
+	check(t, c.SetSecret(ctx, "password", secretValue))
+	_, err := c.PutScheduleBody(ctx, "nightly", map[string]any{"expressions": "0 3 * * *", "overlap": "allow", "template": map[string]any{"type": "report"}}, client.Precondition{})
+	check(t, err)
+	_, err = c.PutWorkflow(ctx, "release", []byte(fixtureWorkflow), client.Precondition{})
+	check(t, err)
+	run, err := c.StartRun(ctx, "release", nil, client.RunOptions{})
+	check(t, err)
+	durable, err := c.Submit(ctx, api.Submission{Type: "durable"})
+	check(t, err)
+	for i := range 150 {
+		_, err := c.SubmitAndWait(ctx, api.Submission{Type: "report", Payload: strings.Repeat("data", 20*i), IdempotencyKey: fmt.Sprint("report-", i)})
+		check(t, err)
+	}
+	waitFor(t, "the job and the run to reach their waits", func() bool {
+		j, err := c.Get(ctx, durable.ID)
+		check(t, err)
+		r, err := c.GetRun(ctx, run.ID)
+		check(t, err)
+		return j.State == job.Scheduled && len(r.Waiting) > 0
+	})
+	_, err = c.Snapshot(ctx)
+	check(t, err)
+	return manifest{WaitingJob: durable.ID, WaitingRun: run.ID}
+}

@@ -1,0 +1,168 @@
+package compat
+
+import (
+	"bytes"
+	"cmp"
+	"io"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/orrery-io/orrery/internal/testing/processtest"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+const (
+	releasesDir = "testdata/releases"
+	waitTimeout = 2 * time.Minute
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// forEachRelease runs a parallel subtest for each directory of fixtures.
+func forEachRelease(t *testing.T, test func(t *testing.T, release string)) {
+	t.Helper()
+	t.Parallel()
+	releases, err := os.ReadDir(releasesDir)
+	check(t, err)
+	for _, release := range releases {
+		t.Run(release.Name(), func(t *testing.T) {
+			t.Parallel()
+			test(t, filepath.Join(releasesDir, release.Name()))
+		})
+	}
+}
+
+func readFile(t *testing.T, path string) []byte {
+	t.Helper()
+	data, err := os.ReadFile(path)
+	check(t, err)
+	return data
+}
+
+func writeFile(t *testing.T, path string, data []byte) string {
+	t.Helper()
+	check(t, os.WriteFile(path, data, 0o600))
+	return path
+}
+
+func readCompressed(t *testing.T, path string) *bytes.Reader {
+	t.Helper()
+	decoder, err := zstd.NewReader(nil)
+	check(t, err)
+	defer decoder.Close()
+	data, err := decoder.DecodeAll(readFile(t, path), nil)
+	check(t, err)
+	return bytes.NewReader(data)
+}
+
+func writeCompressed(t *testing.T, path string, data []byte) {
+	t.Helper()
+	encoder, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedBestCompression))
+	check(t, err)
+	writeFile(t, path, encoder.EncodeAll(data, nil))
+}
+
+func waitFor(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(waitTimeout); !done(); time.Sleep(20 * time.Millisecond) {
+		if t.Failed() || time.Now().After(deadline) {
+			t.Fatalf("gave up waiting for %s", what)
+		}
+	}
+}
+
+// runGo runs the go command in the repository's root.
+func runGo(t *testing.T, args ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "go", args...)
+	cmd.Dir = repoRoot
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", cmd, err, out)
+	}
+}
+
+// buildOrrery builds the program and returns its path.
+func buildOrrery(t *testing.T, flags ...string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "orrery")
+	runGo(t, append([]string{"build", "-ldflags=-w", "-o", path}, flags...)...)
+	return path
+}
+
+// buildTests builds a package's test binary and returns its path.
+func buildTests(t *testing.T, args ...string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "package.test")
+	runGo(t, append([]string{"test", "-c", "-o", path, "-vet=off", "-ldflags=-w"}, args...)...)
+	return path
+}
+
+// startProcess starts a node, which is killed when the test ends.
+func startProcess(t *testing.T, program string, node processtest.NodeConfig, log io.Writer) *processtest.Process {
+	t.Helper()
+	cmd := exec.Command(program, node.Args...)
+	cmd.Stderr = log
+	p, err := processtest.Start(cmd, nil)
+	check(t, err)
+	t.Cleanup(p.Kill)
+	return p
+}
+
+func stopProcess(t *testing.T, p *processtest.Process) {
+	t.Helper()
+	check(t, p.Signal(syscall.SIGTERM))
+	if !p.WaitExit(waitTimeout) {
+		t.Fatal("the node did not stop")
+	}
+	check(t, p.ExitErr)
+}
+
+func waitReady(t *testing.T, url string) {
+	t.Helper()
+	waitFor(t, url+" to be ready", func() bool { return processtest.CheckReady(t.Context(), url) == nil })
+}
+
+func newClient(t *testing.T, urls ...string) *client.Client {
+	t.Helper()
+	c, err := client.New(client.Config{Addrs: urls})
+	check(t, err)
+	return c
+}
+
+// startAgent runs an agent until stop is called.
+func startAgent(t *testing.T, register func(*agent.Agent), urls ...string) (stop func()) {
+	t.Helper()
+	a, err := agent.New(agent.Config{Addrs: urls, ID: "worker", Name: "worker", Slots: 16, Log: slog.New(slog.DiscardHandler)})
+	check(t, err)
+	register(a)
+	done := make(chan error, 1)
+	go func() { done <- a.Run(t.Context()) }()
+	return func() {
+		if err := cmp.Or(a.Close(), <-done); err != nil {
+			t.Errorf("the agent failed: %v", err)
+		}
+	}
+}
+
+// verifyCluster checks that the given number of nodes report the same state hash.
+func verifyCluster(t *testing.T, c *client.Client, nodes int) {
+	t.Helper()
+	v, err := c.Verify(t.Context())
+	check(t, err)
+	if !v.Equal || len(v.Hashes) != nodes || v.Anomalies != nil {
+		t.Fatalf("verification returned %+v, want %d equal hashes and no anomalies", v, nodes)
+	}
+}

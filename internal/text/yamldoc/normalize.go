@@ -1,0 +1,116 @@
+package yamldoc
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/internal/text/jsonscan"
+)
+
+// normalize resolves aliases and merge keys in place, and sets the tag of each scalar. An alias is
+// replaced by its target, not by a copy.
+func normalize(n *yaml.Node) (*yaml.Node, error) {
+	if n.Kind == yaml.AliasNode {
+		return n.Alias, nil // the target comes earlier in the file, so it is already normalized
+	}
+	if n.Kind == yaml.ScalarNode {
+		n.Tag = scalarTag(n)
+		return n, nil
+	}
+	mergeAt := -1
+	for i, child := range n.Content {
+		if n.Kind == yaml.MappingNode && i%2 == 0 && child.Tag == "!!merge" {
+			mergeAt = i
+		}
+		var err error
+		if n.Content[i], err = normalize(child); err != nil {
+			return nil, err
+		}
+	}
+	if n.Kind != yaml.MappingNode {
+		return n, nil
+	}
+	lines, err := keyLines(n)
+	if err != nil || mergeAt < 0 {
+		return n, err
+	}
+	return n, expandMergeKey(n, mergeAt, lines)
+}
+
+// scalarTag returns the type of a scalar. Only JSON's notation makes a number, so 0644 and 0x1F are
+// strings, and so are dates.
+func scalarTag(n *yaml.Node) string {
+	switch tag := n.ShortTag(); {
+	case tag == "!!null",
+		tag == "!!bool" && (strings.EqualFold(n.Value, "true") || strings.EqualFold(n.Value, "false")),
+		(tag == "!!int" || tag == "!!float") && jsonNumberPattern.MatchString(n.Value):
+		return tag
+	}
+	return "!!str"
+}
+
+var jsonNumberPattern = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?$`)
+
+// keyLines returns the line of each key in a mapping. It rejects duplicate and non-scalar keys.
+func keyLines(n *yaml.Node) (map[string]int, error) {
+	lines := make(map[string]int, len(n.Content)/2)
+	for pair := range slices.Chunk(n.Content, 2) {
+		key := pair[0]
+		if key.Kind != yaml.ScalarNode {
+			return nil, fmt.Errorf("line %d: a field name must be a scalar; put quotes around a value that contains braces", key.Line)
+		}
+		if first, ok := lines[key.Value]; ok {
+			return nil, fmt.Errorf("line %d: duplicate field %.100q; it is already set on line %d", key.Line, key.Value, first)
+		}
+		lines[key.Value] = key.Line
+	}
+	return lines, nil
+}
+
+// expandMergeKey replaces the YAML merge key (<<) at n.Content[at] with the fields of the mappings that it
+// refers to. It skips fields that are already present, so n's own fields take precedence, and an
+// earlier mapping takes precedence over a later one. The lines map holds the line number of each
+// field that is already present.
+func expandMergeKey(n *yaml.Node, at int, lines map[string]int) error {
+	key, sources := n.Content[at], []*yaml.Node{n.Content[at+1]}
+	if sources[0].Kind == yaml.SequenceNode {
+		sources = sources[0].Content
+	}
+	n.Content = slices.Delete(n.Content, at, at+2)
+	for _, source := range sources {
+		if source.Kind != yaml.MappingNode {
+			return fmt.Errorf("line %d: the value of << must be a mapping or a list of mappings", key.Line)
+		}
+		for pair := range slices.Chunk(source.Content, 2) {
+			if _, ok := lines[pair[0].Value]; !ok {
+				lines[pair[0].Value] = pair[0].Line
+				n.Content = append(n.Content, pair...)
+			}
+		}
+	}
+	return nil
+}
+
+// surrogateEscapePattern matches an escaped backslash or an escaped UTF-16 surrogate pair.
+var surrogateEscapePattern = regexp.MustCompile(`\\\\|\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}`)
+
+// joinSurrogatePairs replaces the escaped surrogate pairs in a JSON file with the characters that
+// they encode. Some JSON encoders write such pairs, and the YAML parser rejects them. Other files
+// are returned unchanged, because a backslash is an ordinary character in most YAML scalars.
+func joinSurrogatePairs(text []byte) []byte {
+	if !json.Valid(text) {
+		return text
+	}
+	return surrogateEscapePattern.ReplaceAllFunc(text, func(m []byte) []byte {
+		if m[1] != 'u' {
+			return m
+		}
+		character, _ := jsonscan.Unquote(fmt.Appendf(nil, `"%s"`, m)) // the pattern matched a valid pair
+		return []byte(character)
+	})
+}

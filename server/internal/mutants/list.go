@@ -1,0 +1,331 @@
+package main
+
+// mutants lists every mutant. Replacement Go code must behave like the original unless MUTATED is
+// true. It need not be idiomatic.
+var mutants = []mutant{
+	{
+		name: "fence", removedSafeguard: "apply and the scheduler accept a result with a stale fence",
+		detectingInvariants: "3", chaosFaults: "agent-pause,agent-cut", chaosRunDuration: "40s",
+		sourceEdits: []sourceEdit{
+			{"fsm/apply_job_store.go", `(j.Fence != fence || !j.State.Active())`, `(!MUTATED && j.Fence != fence || !j.State.Active())`},
+			{"scheduler/attempt_table.go", `if att == nil || att.fence != fence || att.agent != a {`, `if att == nil || !MUTATED && (att.fence != fence || att.agent != a) {`},
+		},
+	},
+	{
+		name: "request", removedSafeguard: "a repeated request ID is executed again",
+		detectingInvariants: "1 5 9", chaosFaults: "lose-answers,kill-leader", chaosRunDuration: "20s",
+		sourceEdits: []sourceEdit{{"fsm/internal/requestlog/log.go", `if result.coversPart(it.RequestPart) {`, `if !MUTATED && result.coversPart(it.RequestPart) {`}},
+	},
+	{
+		name: "digest", removedSafeguard: "a different request with the same ID gets the stored result",
+		detectingInvariants: "9", chaosFaults: "kill-leader", chaosRunDuration: "15s",
+		sourceEdits: []sourceEdit{{"fsm/internal/requestlog/log.go", `if result.requestDigest != it.Request.Digest {`, `if !MUTATED && result.requestDigest != it.Request.Digest {`}},
+	},
+	{
+		name: "ack", removedSafeguard: "cancel and retry are acknowledged before they are committed",
+		detectingInvariants: "5", chaosFaults: "kill-leader,isolate-leader", chaosRunDuration: "25s",
+		sourceEdits: []sourceEdit{
+			{"cluster/internal/proposer/proposer.go", "		e.future = p.cfg.ApplyToRaft(data)\n", "		e.future = p.cfg.ApplyToRaft(data)\n		if MUTATED { p.acknowledgeEarly(e) }\n"},
+			// Acknowledge cancel and retry commands before they are committed. Leave submissions
+			// alone, because their results cannot be predicted.
+			{"cluster/internal/proposer/proposer.go", "func (p *Proposer) encodeEntry(", `func (p *Proposer) acknowledgeEarly(e *entry) {
+	results := make([]command.Result, len(e.items))
+	for i := range e.items {
+		switch c := e.items[i].Command.(type) {
+		case *command.Cancel:
+			results[i].Job = c.Job
+		case *command.Retry:
+			results[i].Job = c.Job
+		default:
+			return
+		}
+	}
+	e.deliver(results, nil)
+	e.calls = nil
+}
+
+func (p *Proposer) encodeEntry(`},
+		},
+	},
+	{
+		name: "time", removedSafeguard: "apply reads the local clock",
+		detectingInvariants: "4", chaosFaults: "transfer", chaosRunDuration: "8s",
+		sourceEdits: []sourceEdit{
+			{"fsm/entries.go", "	\"fmt\"\n", "	\"fmt\"\n	\"time\"\n\n	\"github.com/orrery-io/orrery/api/job\"\n"},
+			{"fsm/entries.go", "	a.begin(", "	if MUTATED { decoded.LeaderTime = job.TimeOf(time.Now()) }\n	a.begin("},
+		},
+	},
+	{
+		name: "read", removedSafeguard: "a linearizable read does not confirm leadership",
+		detectingInvariants: "5", chaosFaults: "pause-leader", chaosRunDuration: "40s",
+		sourceEdits: []sourceEdit{{"cluster/read_index.go", `		if err := rib.confirmQuorum(ctx, r, term); err != nil {`, `		if MUTATED {} else if err := rib.confirmQuorum(ctx, r, term); err != nil {`}},
+	},
+	{
+		name: "index", removedSafeguard: "a linearizable read waits for the applied index, not the commit index",
+		testPackage: "./cluster", testNamePrefix: "TestThreeNodes",
+		sourceEdits: []sourceEdit{{"cluster/read_index.go", `for i := r.CommitIndex(); i > rib`, `for i := r.CommitIndex(); !MUTATED && i > rib`}},
+	},
+	{
+		name: "stale", removedSafeguard: "a default read does not catch up with the leader",
+		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
+		sourceEdits: []sourceEdit{{"httpapi/internal/backend/read.go", `	if b.tryCatchUp(x.Context()) {`, "	if MUTATED { return nil }\n	if b.tryCatchUp(x.Context()) {"}},
+	},
+	{
+		name: "cursor", removedSafeguard: "apply accepts a tick with a stale cursor or revision",
+		detectingInvariants: "8", chaosFaults: "kill-leader,transfer", chaosRunDuration: "30s",
+		sourceEdits: []sourceEdit{
+			{"fsm/apply_tick.go", "Tick, r *command.Result) *job.Error {\n\told, err := a.schedules.require(c.Schedule, c.ScheduleRev)", "Tick, r *command.Result) *job.Error {\n\told, err := a.schedules.require(c.Schedule, ifElse(MUTATED, 0, c.ScheduleRev))"},
+			{"fsm/apply_tick.go", `if c.Planned <= old.TickCursor {`, `if !MUTATED && c.Planned <= old.TickCursor {`},
+		},
+	},
+	{
+		name: "unique", removedSafeguard: "apply creates a job although its deduplication key is held",
+		detectingInvariants: "13", chaosFaults: "transfer", chaosRunDuration: "8s",
+		sourceEdits: []sourceEdit{{"fsm/apply_dedup_keys.go", "	return owner.ID\n", "	if MUTATED { return 0 }\n	return owner.ID\n"}},
+	},
+	{
+		name: "limit", removedSafeguard: "running jobs do not count against a concurrency limit",
+		testPackage: "./server/simulation", testNamePrefix: "TestConcurrencyModel",
+		sourceEdits: []sourceEdit{{"scheduler/limiters.go", "		c.runningUnits += c.unitsPerJob\n", "		if !MUTATED { c.runningUnits += c.unitsPerJob }\n"}},
+	},
+	{
+		name: "pace", removedSafeguard: "a new leader ignores the stored state of rate limits",
+		detectingInvariants: "15", chaosFaults: "transfer", chaosRunDuration: "20s",
+		sourceEdits: []sourceEdit{{"scheduler/limiters.go", "li.store.RateLimiter(key)", `li.store.RateLimiter(ifElse(MUTATED, "", key))`}},
+	},
+	{
+		name: "callback", removedSafeguard: "a batch fires its callbacks again when it ends a second time",
+		testPackage: "./fsm", testNamePrefix: "TestBatchEndsAgainAfterRetry",
+		sourceEdits: []sourceEdit{{"fsm/apply_batch_completion.go", "	first := !old.State.Ended()\n", "	first := MUTATED || !old.State.Ended()\n"}},
+	},
+	{
+		name: "wake", removedSafeguard: "the leader ignores the events that wake workflow runs",
+		detectingInvariants: "20", chaosFaults: "agent-kill", chaosRunDuration: "8s",
+		sourceEdits: []sourceEdit{{"scheduler/runs/service.go", `if events[i].Type != job.RunEnded {`, `if events[i].Type == job.RunSubmitted || !MUTATED && events[i].Type != job.RunEnded {`}},
+	},
+	{
+		name: "step", removedSafeguard: "the third transition of a run submits its jobs twice",
+		detectingInvariants: "21", chaosFaults: "agent-kill", chaosRunDuration: "8s",
+		sourceEdits: []sourceEdit{{"scheduler/runs/command.go", `for i := range change.RunsToStart {`, `if MUTATED && e.run.TransitionCount == 2 { c.JobsToSubmit = append(c.JobsToSubmit, c.JobsToSubmit...) }; for i := range change.RunsToStart {`}},
+	},
+	{
+		name: "turn", removedSafeguard: "apply accepts a stale transition of a run",
+		testPackage: "./scheduler/runs", testNamePrefix: "TestOnlyOneConcurrentTransitionCommits",
+		sourceEdits: []sourceEdit{{"fsm/apply_run_transition.go", `if old.TransitionCount != c.ExpectedTransitionCount {`, `if !MUTATED && old.TransitionCount != c.ExpectedTransitionCount {`}},
+	},
+	{
+		name: "lines", removedSafeguard: "log lines are acknowledged before they are committed",
+		detectingInvariants: "10", chaosFaults: "kill-leader", chaosRunDuration: "25s",
+		sourceEdits: []sourceEdit{{
+			"scheduler/logs.go", "	att.acceptedLogSeq, att.logResendCount = last, 0\n",
+			"	att.acceptedLogSeq, att.logResendCount = last, 0\n	if MUTATED { fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, AckedThroughSeq: last}}) }\n",
+		}},
+	},
+	{
+		name: "slot", removedSafeguard: "a repeated request leaks its reserved slot",
+		testPackage: "./scheduler", testNamePrefix: "TestPrepareAssignsAgentsAtSubmit",
+		sourceEdits: []sourceEdit{
+			{"scheduler/prepare.go", `&& results[a.itemIndex].Dispatched {`, `&& (MUTATED || results[a.itemIndex].Dispatched) {`},
+		},
+	},
+	{
+		name: "list", removedSafeguard: "a stale heartbeat marks newer attempts as missing",
+		testPackage: "./scheduler", testNamePrefix: "TestSequenceNumbers",
+		sourceEdits: []sourceEdit{{"scheduler/attempt_table.go", `return att.dispatchSeq != 0 && att.dispatchSeq <= seen`, `return MUTATED || att.dispatchSeq != 0 && att.dispatchSeq <= seen`}},
+	},
+	{
+		name: "confirm", removedSafeguard: "a heartbeat is acknowledged without confirming a quorum",
+		testPackage: "./scheduler", testNamePrefix: "TestLeadershipConfirmation",
+		sourceEdits: []sourceEdit{{"scheduler/confirm.go", "			if err == nil {\n", "			if MUTATED || err == nil {\n"}},
+	},
+	{
+		name: "grace", removedSafeguard: "a command gets its grace period after its lease has expired",
+		testPackage: "./sdk/go/agent/builtin", testNamePrefix: "TestExecStopsWithAgentBeforeLeaseExpires",
+		sourceEdits: []sourceEdit{
+			{"sdk/go/agent/builtin/exec.go", "			left, changed := p.job.Lease()\n", "			left, changed := p.job.Lease()\n			if MUTATED { left += h.cfg.Grace }\n"},
+			{"sdk/go/agent/builtin/exec.go", "if errors.Is(cause, agent.ErrLeaseLost) || errors.Is(cause, agent.ErrDropped) {\n		return 0\n", "if !MUTATED && (errors.Is(cause, agent.ErrLeaseLost) || errors.Is(cause, agent.ErrDropped)) {\n		return 0\n"},
+		},
+	},
+	{
+		name: "overdue", removedSafeguard: "an overdue attempt is finished before its agent has stopped it",
+		testPackage: "./scheduler", testNamePrefix: "TestCancel",
+		sourceEdits: []sourceEdit{{"scheduler/cancel.go", "	t.sendDropOrder(att, reason, fx)\n}\n", "	t.sendDropOrder(att, reason, fx)\n	if MUTATED { t.finishIfOverdue(att, fx) }\n}\n"}},
+	},
+	{
+		name: "answer", removedSafeguard: "all calls to an agent have the same ID",
+		detectingInvariants: "17", chaosFaults: "transfer", chaosRunDuration: "10s",
+		sourceEdits: []sourceEdit{{"agentconn/calls.go", "	s.calls.lastCallID++\n", "	if s.calls.lastCallID++; MUTATED { s.calls.lastCallID = 1 }\n"}},
+	},
+	{
+		name: "again", removedSafeguard: "a call is retried after its agent disconnected while handling it",
+		testPackage: "./httpapi", testNamePrefix: "TestCallAgents",
+		sourceEdits: []sourceEdit{{"httpapi/internal/callapi/execute.go", `[]string{"agent_not_connected",`, `[]string{ifElse(MUTATED, "agent_gone", "agent_not_connected"), "agent_not_connected",`}},
+	},
+	{
+		name: "reason", removedSafeguard: "a call that timed out is reported as all_replied",
+		detectingInvariants: "17", chaosFaults: "agent-pause", chaosRunDuration: "10s",
+		sourceEdits: []sourceEdit{{"httpapi/internal/callapi/execute.go", `		end.Reason = "timeout"`, `		if end.Reason = "timeout"; MUTATED { end.Reason = "all_replied" }`}},
+	},
+	{
+		name: "gap", removedSafeguard: "a job stream does not report gaps in the output",
+		detectingInvariants: "18", chaosFaults: "kill-follower,kill-leader", chaosRunDuration: "20s",
+		sourceEdits: []sourceEdit{{"httpapi/internal/outputapi/job_stream.go", "	missing := c.OutputOffset - s.outputOffset\n", "	missing := ifElse(MUTATED, 0, c.OutputOffset-s.outputOffset)\n"}},
+	},
+	{
+		name: "faster", removedSafeguard: "a conditional twin update ignores the version",
+		detectingInvariants: "19", chaosFaults: "transfer", chaosRunDuration: "20s",
+		sourceEdits: []sourceEdit{{"fsm/apply_twin.go", `if !c.Precondition.Holds(side.Version) {`, `if !MUTATED && !c.Precondition.Holds(side.Version) {`}},
+	},
+	{
+		name: "away", removedSafeguard: "a reconnecting agent is not sent its changed twin",
+		detectingInvariants: "19", chaosFaults: "transfer", chaosRunDuration: "5s",
+		sourceEdits: []sourceEdit{{"scheduler/session.go", "	t.sendTwin(a, fx)\n", "	if !MUTATED { t.sendTwin(a, fx) }\n"}},
+	},
+	{
+		name: "nosync", removedSafeguard: "the Raft log is not synced to disk",
+		detectingInvariants: "0 1 7", chaosFaults: "power-all", chaosRunDuration: "20s",
+		needsRootReason: "to simulate a power failure",
+		sourceEdits: []sourceEdit{
+			{"cluster/logstore/file.go", "	return raftboltdb.New(raftboltdb.Options{\n", "	return raftboltdb.New(raftboltdb.Options{\n		NoSync: MUTATED,\n"},
+			{"cluster/logstore/datasync_linux.go", "	for {\n", "	for {\n		if MUTATED {\n			return nil\n		}\n"},
+		},
+	},
+	{
+		name: "python-lease", removedSafeguard: "the Python supervisor does not kill a worker whose lease has expired",
+		detectingInvariants: "23 24", sdkScenarios: "python-sync.native.agent-pause",
+		sourceEdits: []sourceEdit{{"sdk/python/orrery/_agent/supervisor.py", "self._kill(index, expired=True)", "pass"}},
+	},
+	{
+		name: "python-orphans", removedSafeguard: "a daemon survives the Python worker that started it",
+		detectingInvariants: "23 24", sdkScenarios: "python-sync.segfault.crash",
+		sourceEdits: []sourceEdit{{"sdk/python/orrery/_agent/supervisor.py", "processes.children()", "set()"}},
+	},
+	{
+		name: "node-lease", removedSafeguard: "the Node.js watchdog does not kill a worker whose lease has expired",
+		detectingInvariants: "23 24", sdkScenarios: "node-module.block.agent-pause",
+		sourceEdits: []sourceEdit{{"sdk/node/src/agent/worker/watchdog.ts", "now >= killAt", "now >= Infinity"}},
+	},
+	{
+		name: "node-orphans", removedSafeguard: "a daemon survives the Node.js worker that started it",
+		detectingInvariants: "23 24", sdkScenarios: "node-module.segfault.crash",
+		sourceEdits: []sourceEdit{{"sdk/node/src/agent/worker/process-tree.ts", `"environ"`, `"comm"`}},
+	},
+	{
+		name: "export-generated", removedSafeguard: "an export contains the generated workflows of rollouts",
+		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
+		sourceEdits: []sourceEdit{
+			{"httpapi/internal/applyapi/export.go", `n == nil || r.isGenerated()`, `n == nil || !MUTATED && r.isGenerated()`},
+			{"httpapi/internal/applyapi/plan.go", `if !p.mayPrune(d.ref) {`, `if MUTATED && d.isGenerated() || !p.mayPrune(d.ref) {`},
+		},
+	},
+	{
+		name: "schedule-edit", removedSafeguard: "a queued tick ignores an edit of its schedule's target",
+		testPackage: "./server/simulation", testNamePrefix: "TestEveryCommandKind",
+		sourceEdits: []sourceEdit{
+			{"fsm/apply_schedule.go", "	if next.Queued != 0 {\n		next.QueuedRun = c.QueuedRunSpec", "	if !MUTATED && next.Queued != 0 {\n		next.QueuedRun = c.QueuedRunSpec"},
+			{"fsm/apply_tick.go", `if !matchesScheduleTarget(s, run) {`, `if !MUTATED && !matchesScheduleTarget(s, run) {`},
+		},
+	},
+	{
+		name: "empty-checkpoint", removedSafeguard: "an empty checkpoint is encoded differently from a nil checkpoint",
+		testPackage: "./server/simulation", testNamePrefix: "TestEveryCommandKind",
+		sourceEdits: []sourceEdit{
+			{"fsm/command/job_gen.go", `if len(z.Data) == 0 {`, `if z.Data == nil || !MUTATED && len(z.Data) == 0 {`},
+			{"internal/model/checkpoint_gen.go", `if len(z.Data) == 0 {`, `if z.Data == nil || !MUTATED && len(z.Data) == 0 {`},
+		},
+	},
+	{
+		name: "stale-definition", removedSafeguard: "a cached workflow definition survives the deletion of its workflow",
+		testPackage: "./scheduler/runs", testNamePrefix: "TestDefinitionIsNotStaleAfterRecreate",
+		sourceEdits: []sourceEdit{
+			// This edit disables pruning of the cache. Pruning would hide the injected bug, because
+			// it evicts most stale entries before they are used.
+			{"scheduler/runs/definitions.go", "return w == nil || !w.HasVersion(key.version)", "return !MUTATED && (w == nil || !w.HasVersion(key.version))"},
+			// The correct code compares a cached definition's source with the stored source. The
+			// following edits replace that comparison with a weaker check, which only tries to
+			// detect that the workflow was deleted and created again.
+			{"scheduler/runs/definitions.go", "	usesRunID bool\n", "	usesRunID bool\n	since job.ID\n"},
+			{"scheduler/runs/definitions.go", `runIDReferencePattern.Match(row.Source),`, `runIDReferencePattern.Match(row.Source), d.since(name),`},
+			{"scheduler/runs/definitions.go", `known.matchesSource(row)`, `known.matchesSource(row) && (!MUTATED || known.since == d.since(name))`},
+			{
+				"scheduler/runs/definitions.go", "bytes.Equal(d.source, row.Source)\n}\n", `(MUTATED || bytes.Equal(d.source, row.Source))
+}
+
+func (d *DefinitionCache) since(name model.Key) job.ID {
+	if w := d.machine.Workflow(name); w != nil {
+		return w.CreatedAfterID
+	}
+	return 0
+}
+`,
+			},
+		},
+	},
+	{
+		name: "finally-loop", removedSafeguard: "a loop in finally never finishes",
+		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
+		sourceEdits: []sourceEdit{{"internal/workflow/attempts.go", "\tif m.Item > 0 {\n\t\tev.handleItemEnded", "\tif m.Item > 0 && !(MUTATED && s.inFinally && s.loopBody() != nil) {\n\t\tev.handleItemEnded"}},
+	},
+	{
+		name: "loop-signal", removedSafeguard: "a signal does not reach a step inside a loop",
+		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
+		sourceEdits: []sourceEdit{{"internal/workflow/signals.go", "if ev.def.isLoopBody() {\n\t\tev.returnUnusedSignals()", "if !MUTATED && ev.def.isLoopBody() {\n\t\tev.returnUnusedSignals()"}},
+	},
+	{
+		name: "loop-cursor", removedSafeguard: "each repetition of a loop receives the same event",
+		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
+		sourceEdits: []sourceEdit{{"internal/workflow/attempts.go", "if s.loopBody() != nil && m.EventCursor != nil {", "if s.loopBody() != nil && m.EventCursor != nil && (!MUTATED || s.repeat == nil) {"}},
+	},
+	{
+		name: "loop-approval", removedSafeguard: "an approval does not reach a step inside a loop",
+		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
+		sourceEdits: []sourceEdit{{"internal/workflow/approvals.go", "return loop == nil ||", "return MUTATED || loop == nil ||"}},
+	},
+	{
+		name: "approval-reuse", removedSafeguard: "a retry repeats an approved step without a new vote",
+		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
+		sourceEdits: []sourceEdit{{"internal/workflow/retry.go", "if reused {", "if !MUTATED && reused {"}},
+	},
+	{
+		name: "last-repetition", removedSafeguard: "only the last repetition of a step is compensated",
+		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
+		sourceEdits: []sourceEdit{{"internal/workflow/compensation.go", "if !execution.Flags.Has(compensationFlags) {", "if !execution.Flags.Has(compensationFlags) || MUTATED && s.repeat != nil && n < lastExecutionNumber(ev.stepState(s)) {"}},
+	},
+	{
+		name: "loop-output", removedSafeguard: "a group that ends in foreach returns the previous step's output",
+		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
+		sourceEdits: []sourceEdit{{"internal/workflow/outputs.go", "v.outputOf(s); output != nil || evalErr != nil {", "v.outputOf(s); (!MUTATED || s.loop == nil) && (output != nil || evalErr != nil) {"}},
+	},
+	{
+		name: "child-pause", removedSafeguard: "a pause does not reach child runs",
+		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
+		sourceEdits: []sourceEdit{{"internal/workflow/control.go", "ev.transition.MessageForChildRuns = model.RunPause", "if !MUTATED { ev.transition.MessageForChildRuns = model.RunPause }"}},
+	},
+	{
+		name: "finally-rest", removedSafeguard: "a failed finally step skips the remaining cleanup",
+		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
+		sourceEdits: []sourceEdit{{"internal/workflow/lists.go", "blocked && s.skipsAfterFailure() {", "blocked && (MUTATED || s.skipsAfterFailure()) {"}},
+	},
+	{
+		name: "terminate-child", removedSafeguard: "the child of a terminated run executes its cleanup",
+		testPackage: "./internal/workflow/referencetest", testNamePrefix: "TestEngineAgreesWithReference",
+		sourceEdits: []sourceEdit{{"internal/workflow/abort.go", "t.Cancellations[i].Terminate = true", "t.Cancellations[i].Terminate = !MUTATED"}},
+	},
+	{
+		name: "rollout-order", removedSafeguard: "a rollout takes a lock on an agent after a newer rollout has",
+		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
+		sourceEdits: []sourceEdit{{"fsm/apply_run_lock.go", "case n > 0 && isNewer", "case !MUTATED && n > 0 && isNewer"}},
+	},
+	{
+		name: "rollout-budget", removedSafeguard: "a new leader forgets how many targets of a rollout have failed",
+		testPackage: "./server", testNamePrefix: "TestBadReleaseStopsAtItsBudgetAcrossFailovers",
+		sourceEdits: []sourceEdit{
+			{"internal/workflow/rollout.go", "	return l.Failed-r.ExcusedFailed > r.Tolerated || l.Unreachable", `	if FailedBeforeThisLeader < 0 {
+		FailedBeforeThisLeader = l.Failed
+	}
+	return l.Failed-ifElse(MUTATED, FailedBeforeThisLeader, r.ExcusedFailed) > r.Tolerated || l.Unreachable`},
+			{"internal/workflow/rollout.go", "const maxNamedAgents = 10\n", "const maxNamedAgents = 10\n\nvar FailedBeforeThisLeader int64 = -1\n"},
+			{"scheduler/runs/service.go", "	t := &leaderTerm{", "	workflow.FailedBeforeThisLeader = -1\n	t := &leaderTerm{"},
+		},
+	},
+}

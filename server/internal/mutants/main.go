@@ -1,0 +1,145 @@
+// Mutants generates variants of Orrery that each lack one safeguard, to show that the chaos suite
+// or a package test detects the resulting bug. A mutant replaces source fragments, each of which
+// must occur exactly once. The changed files reach the compiler through go build -overlay, so the
+// product contains no mutation code.
+//
+// To compile only once, every overlay contains the Go edits of all mutants ("mutant schemata"). The
+// environment variable CHAOS_MUTANT names the one whose edits take effect.
+//
+//	go run ./server/internal/mutants list            print one line per mutant, with fields separated by |
+//	go run ./server/internal/mutants make NAME DIR   write the changed files to DIR and print the overlay's path
+//
+// list.go defines the mutants, and scripts/mutants.sh runs them.
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// mutant is a variant of the program that lacks one safeguard.
+type mutant struct {
+	name, removedSafeguard string
+	// detectingInvariants lists, by number, the invariants that a chaos run may report as violated
+	// for this mutant. chaosFaults and chaosRunDuration configure that run.
+	//
+	// detectingInvariants is empty if a package test detects the mutant instead of a chaos run.
+	detectingInvariants, chaosFaults, chaosRunDuration string
+	// sdkScenarios selects scenarios of chaos.sh --sdks-full, which then replaces the usual run.
+	sdkScenarios string
+	// testPackage and testNamePrefix select the tests that must fail.
+	testPackage, testNamePrefix string
+	// needsRootReason explains why testing this mutant requires root. It is empty if root is not
+	// required.
+	needsRootReason string
+	sourceEdits     []sourceEdit
+}
+
+// sourceEdit replaces a fragment that must occur exactly once in a file.
+type sourceEdit struct{ file, oldText, newText string }
+
+// support is added to each mutated package.
+const support = `
+import "os"
+
+var activeMutant = os.Getenv("CHAOS_MUTANT")
+
+func ifElse[T any](condition bool, a, b T) T {
+	if condition {
+		return a
+	}
+	return b
+}
+`
+
+// mutatedFiles applies the Go edits of all the mutants, and the other edits of the active mutant.
+// It returns the contents of the changed files, keyed by path relative to root.
+func mutatedFiles(root string, all []mutant, active string) (map[string]string, error) {
+	out := map[string]string{}
+	for _, m := range all {
+		for _, e := range m.sourceEdits {
+			text, ok := out[e.file]
+			if !ok {
+				b, err := os.ReadFile(filepath.Join(root, e.file))
+				if err != nil {
+					return nil, fmt.Errorf("mutant %s: %w", m.name, err)
+				}
+				text = string(b)
+			}
+			if n := strings.Count(text, e.oldText); n != 1 {
+				return nil, fmt.Errorf("mutant %s: %s contains %q %d times, want exactly once; update the edit in server/internal/mutants/list.go", m.name, e.file, e.oldText, n)
+			}
+			if dir := filepath.Dir(e.file); filepath.Ext(e.file) == ".go" {
+				out[filepath.Join(dir, "mutant.go")] = "package " + filepath.Base(dir) + support
+			} else if m.name != active {
+				continue
+			}
+			newText := strings.ReplaceAll(e.newText, "MUTATED", fmt.Sprintf("(activeMutant == %q)", m.name))
+			out[e.file] = strings.Replace(text, e.oldText, newText, 1)
+		}
+	}
+	return out, nil
+}
+
+// writeOverlay writes the changed files to dir and returns the path of the go build overlay file.
+func (m *mutant) writeOverlay(root, dir string) (string, error) {
+	files, err := mutatedFiles(root, mutants, m.name)
+	if err != nil {
+		return "", err
+	}
+	replace := map[string]string{}
+	for name, text := range files {
+		to := filepath.Join(dir, strings.ReplaceAll(name, "/", "_"))
+		if err := os.WriteFile(to, []byte(text), 0o600); err != nil {
+			return "", err
+		}
+		replace[filepath.Join(root, name)] = to
+	}
+	text, err := json.Marshal(map[string]any{"Replace": replace})
+	if err != nil {
+		return "", err
+	}
+	file := filepath.Join(dir, "overlay.json")
+	return file, os.WriteFile(file, text, 0o600)
+}
+
+func run(args []string) error {
+	switch {
+	case len(args) == 1 && args[0] == "list":
+		for i := range mutants {
+			m := &mutants[i]
+			fmt.Println(strings.Join([]string{m.name, m.removedSafeguard, m.detectingInvariants, m.chaosFaults, m.chaosRunDuration, m.testPackage, m.testNamePrefix, m.needsRootReason, m.sdkScenarios}, "|"))
+		}
+		return nil
+	case len(args) == 3 && args[0] == "make":
+		root, err := os.Getwd()
+		if err != nil {
+			return err
+		}
+		dir, err := filepath.Abs(args[2])
+		if err != nil {
+			return err
+		}
+		for i := range mutants {
+			if mutants[i].name == args[1] {
+				file, err := mutants[i].writeOverlay(root, dir)
+				if err == nil {
+					fmt.Println(file)
+				}
+				return err
+			}
+		}
+		return fmt.Errorf("unknown mutant %q; the list command prints the valid names", args[1])
+	}
+	return fmt.Errorf("usage: go run ./server/internal/mutants (list | make NAME DIR), from the repository root")
+}
+
+func main() {
+	if err := run(os.Args[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
