@@ -422,7 +422,6 @@ func TestSlowAgentIsDisconnected(t *testing.T) {
 			t.Errorf("got close code %s, want slow_agent", code)
 		}
 	})
-
 }
 
 // revokedWriter upgrades to a connection whose token is revoked once the flag is set. Its writes

@@ -491,14 +491,14 @@ func (t *leaderTerm) matchSelectorForExplain(ctx context.Context, row *model.Job
 		m.matchedByAgentID[a.ID] = true
 	}
 	if len(selected) == 0 && len(candidates) > 0 {
-		m.mismatchText = ExplainSelectorMismatch(s, candidates)
+		m.mismatchText = explainSelectorMismatch(s, candidates)
 	}
 	return m, nil
 }
 
-// ExplainSelectorMismatch explains why s matches none of the candidates. The candidates are the
+// explainSelectorMismatch explains why s matches none of the candidates. The candidates are the
 // connected agents that could run the job if it had no selector.
-func ExplainSelectorMismatch(s *selector.Selector, candidates []selector.AgentAttributes) string {
+func explainSelectorMismatch(s *selector.Selector, candidates []selector.AgentAttributes) string {
 	text := fmt.Sprintf("the job's selector (%s) matches no connected agent that could run it (%s checked)", s, textutil.FormatCount(len(candidates), "agent"))
 	if detail := s.DescribeUnknownNames(candidates); detail != "" {
 		return text + ": " + detail

@@ -179,8 +179,8 @@ func TestHandshakeRejections(t *testing.T) {
 			}
 		})
 	}
-	if _, err := r.AuthenticatePeer(tls.ConnectionState{}); !errors.Is(err, ErrNoCertificate) {
-		t.Errorf("AuthenticatePeer without a certificate = %v, want ErrNoCertificate", err)
+	if _, err := r.AuthenticatePeer(tls.ConnectionState{}); !errors.Is(err, errNoCertificate) {
+		t.Errorf("AuthenticatePeer without a certificate = %v, want errNoCertificate", err)
 	}
 }
 

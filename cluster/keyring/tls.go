@@ -10,8 +10,8 @@ import (
 var (
 	// ErrWrongKey means that the peer's certificate was not issued with any key in the ring.
 	ErrWrongKey = errors.New("the peer has a different cluster key")
-	// ErrNoCertificate means that the peer did not present a certificate.
-	ErrNoCertificate = errors.New("the peer did not present a certificate")
+	// errNoCertificate means that the peer did not present a certificate.
+	errNoCertificate = errors.New("the peer did not present a certificate")
 )
 
 // Peer is the authenticated identity of the remote end of a connection.
@@ -69,12 +69,12 @@ func (r *Ring) verifyPeer(cs tls.ConnectionState) error {
 	return err
 }
 
-// AuthenticatePeer identifies the peer of a TLS connection, or returns ErrNoCertificate or
+// AuthenticatePeer identifies the peer of a TLS connection, or returns errNoCertificate or
 // ErrWrongKey. It checks the peer's certificate against the ring's current keys. If the peer's key
 // has been removed since the handshake, authentication therefore fails.
 func (r *Ring) AuthenticatePeer(cs tls.ConnectionState) (Peer, error) {
 	if len(cs.PeerCertificates) == 0 {
-		return Peer{}, ErrNoCertificate
+		return Peer{}, errNoCertificate
 	}
 	leaf := cs.PeerCertificates[0]
 	for _, k := range r.currentKeys.Load().keys {

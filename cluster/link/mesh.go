@@ -40,7 +40,6 @@ type Mesh struct {
 	// inboundConns holds the newest inbound connection from each node.
 	inboundConns map[string]*conn
 	runDoneCh    chan struct{} // closed when Run ends
-
 }
 
 // New returns a Mesh. It opens no connections until Run is called.

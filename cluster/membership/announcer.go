@@ -68,7 +68,7 @@ func (an *joinRequester) announceIfNeeded(ctx context.Context) error {
 	// stop it. In a larger cluster, the leader decides which process is the copy. See
 	// checkDuplicateID.
 	if an.manager.cfg.Conflicts.HasOlderClone() && len(RaftServers(an.raft)) == 1 {
-		return cmp.Or(an.manager.markRemovedAndStop(removalReasonDuplicateID), ErrDuplicateID)
+		return cmp.Or(an.manager.markRemovedAndStop(removalReasonDuplicateID), errDuplicateID)
 	}
 	an.reportSecondGroup(ctx)
 	if s, member := FindServer(RaftServers(an.raft), an.manager.cfg.ID); member && !s.Voter && an.manager.storedJoinPendingReason.Load() == nil {
@@ -167,7 +167,7 @@ func (an *joinRequester) requestJoin(ctx context.Context, announceReason string)
 		if id == m.cfg.ID {
 			r, err = m.handleJoin(timeoutCtx, j)
 		} else {
-			r, err = peers.CallJSON[JoinReply](timeoutCtx, m.cfg.Peers, id, MethodJoin, j)
+			r, err = peers.CallJSON[JoinReply](timeoutCtx, m.cfg.Peers, id, methodJoin, j)
 		}
 		cancel()
 		switch {
@@ -266,7 +266,7 @@ func (an *joinRequester) fatalJoinError(j JoinRequest, err error) error {
 		// This process runs on a copy of another node's data directory. Record permanently that the
 		// copy must not run. Otherwise, the copy could be restarted while the original node is
 		// down. It would then take the original's place with a stale log.
-		return cmp.Or(an.manager.markRemovedAndStop(removalReasonDuplicateID), ErrDuplicateID)
+		return cmp.Or(an.manager.markRemovedAndStop(removalReasonDuplicateID), errDuplicateID)
 	case codeSchemaTooNew:
 		if j.NeverJoined {
 			return errors.New(errorWithHint(err))

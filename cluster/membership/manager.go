@@ -178,9 +178,9 @@ func (m *Manager) JoinRejection() string {
 // Handlers returns the handlers for membership requests from other nodes, keyed by method.
 func (m *Manager) Handlers() map[string]peers.Handler {
 	return map[string]peers.Handler{
-		MethodStatus:       peers.JSONHandler(func(context.Context, string, struct{}) (StatusReport, error) { return m.localStatusReport(), nil }),
+		methodStatus:       peers.JSONHandler(func(context.Context, string, struct{}) (StatusReport, error) { return m.localStatusReport(), nil }),
 		MethodMembers:      peers.JSONHandler(func(ctx context.Context, _ string, _ struct{}) ([]api.Member, error) { return m.listMembers(ctx) }),
-		MethodJoin:         peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.node.Join(ctx, j) }),
+		methodJoin:         peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.node.Join(ctx, j) }),
 		MethodJoinOnLeader: peers.JSONHandler(func(ctx context.Context, _ string, j JoinRequest) (JoinReply, error) { return m.handleJoin(ctx, j) }),
 		MethodRemove: peers.JSONHandler(func(ctx context.Context, _ string, r RemoveRequest) (struct{}, error) {
 			return struct{}{}, m.handleRemove(ctx, r)

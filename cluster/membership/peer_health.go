@@ -19,8 +19,8 @@ const (
 	// how long it waits for a response.
 	PollInterval = 250 * time.Millisecond
 	PollTimeout  = time.Second
-	// LivenessTimeout is how long a server counts as alive after its last response.
-	LivenessTimeout = 2 * time.Second
+	// livenessTimeout is how long a server counts as alive after its last response.
+	livenessTimeout = 2 * time.Second
 	// appliedHistoryLen is the number of samples that the leader keeps of its own applied index.
 	// The leader takes one sample per poll, so the oldest is about one second old. A new node has
 	// caught up when its applied index reaches that oldest sample.
@@ -36,7 +36,7 @@ type Follower struct {
 	LastContact time.Time
 	// FirstPolledAt is when the leader started polling the server.
 	FirstPolledAt time.Time
-	// Alive is true if the server's last response is no older than LivenessTimeout.
+	// Alive is true if the server's last response is no older than livenessTimeout.
 	Alive bool
 	// LagEntries is how many entries the follower has yet to apply.
 	LagEntries uint64
@@ -93,10 +93,10 @@ func (h *peerHealth) followers(applied uint64) []Follower {
 }
 
 func (s *peerState) alive() bool {
-	return time.Since(s.LastContact) < LivenessTimeout
+	return time.Since(s.LastContact) < livenessTimeout
 }
 
-// alive reports whether the last response from server id is no older than LivenessTimeout.
+// alive reports whether the last response from server id is no older than livenessTimeout.
 func (h *peerHealth) alive(id string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -230,7 +230,7 @@ func (m *Manager) pollRound(ctx context.Context, r *raft.Raft, h *peerHealth) {
 }
 
 func (m *Manager) fetchStatus(ctx context.Context, id string) (StatusReport, error) {
-	return peers.CallJSONWithin[StatusReport](ctx, PollTimeout, m.cfg.Peers, id, MethodStatus, nil)
+	return peers.CallJSONWithin[StatusReport](ctx, PollTimeout, m.cfg.Peers, id, methodStatus, nil)
 }
 
 // DecodeServers returns the servers in an encoded Raft configuration, which may be nil.

@@ -132,7 +132,7 @@ func (h *peerHealth) promotionBlocker(id, self string, schema int) string {
 		return fmt.Sprintf("it runs version %s, which supports schema versions only up to %d", s.LastReport.Version, s.LastReport.MaxSchemaVersion)
 	case s.LastReport.ClusterID == "" || h.pollCount < appliedHistoryLen || s.LastReport.AppliedIndex < goal:
 		return fmt.Sprintf("it has applied %d%% of the log", s.LastReport.AppliedIndex*100/max(now, s.LastReport.AppliedIndex, 1))
-	case s.LastReport.Leader != self || s.LastReport.SinceLeaderContact > LivenessTimeout:
+	case s.LastReport.Leader != self || s.LastReport.SinceLeaderContact > livenessTimeout:
 		return "it is not in contact with the leader"
 	case s.respondingSince.IsZero() || time.Since(s.respondingSince) < promotionStablePeriod:
 		return "it started responding only recently"

@@ -28,8 +28,8 @@ const (
 // from its cluster.
 var ErrRemoved = errors.New("this node was removed from its cluster; if the other nodes are healthy and have a leader, move this node's data directory aside and start it again with --join")
 
-// ErrDuplicateID is returned by a node that was started while another process was running with its ID.
-var ErrDuplicateID = errors.New("another process was running with the same node ID, so this data directory is a copy, or a copy has replaced this node; " +
+// errDuplicateID is returned by a node that was started while another process was running with its ID.
+var errDuplicateID = errors.New("another process was running with the same node ID, so this data directory is a copy, or a copy has replaced this node; " +
 	"if the other process is a member of a healthy cluster (`orrery cluster status`), leave it running even if it is the copy; then move this directory aside and start this node again with --join, so that it joins as a new node; " +
 	"if this directory has accepted jobs of its own, `orrery cluster recover` turns it into a separate cluster")
 
@@ -179,12 +179,12 @@ func (m *Manager) markRemovedAndStop(mark string) error {
 
 func removalError(mark string) error {
 	if mark == removalReasonDuplicateID {
-		return ErrDuplicateID
+		return errDuplicateID
 	}
 	return ErrRemoved
 }
 
-// CheckRemoved returns ErrRemoved or ErrDuplicateID if the log store records that this node was
+// CheckRemoved returns ErrRemoved or errDuplicateID if the log store records that this node was
 // removed or is a duplicate. Such a node must not start.
 func (m *Manager) CheckRemoved() error {
 	id, err := m.cfg.LogStore.StringOrEmpty(logstore.KeyRemovedFromCluster)

@@ -10,8 +10,8 @@ import (
 // RPC methods for membership. The bodies are JSON, so that a node can ignore unknown fields sent by
 // another version.
 const (
-	MethodStatus             = "cluster.status"   // sent to any node, which returns its StatusReport
-	MethodJoin               = "cluster.join"     // sent to any member, which forwards the JoinRequest to the leader
+	methodStatus             = "cluster.status"   // sent to any node, which returns its StatusReport
+	methodJoin               = "cluster.join"     // sent to any member, which forwards the JoinRequest to the leader
 	MethodJoinOnLeader       = "cluster.admit"    // sent to the leader by a member that forwards a JoinRequest
 	MethodMembers            = "cluster.members"  // sent to the leader
 	MethodRemove             = "cluster.remove"   // sent to the leader

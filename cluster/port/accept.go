@@ -60,7 +60,7 @@ func (p *Port) serverHandshake(tcp net.Conn) (rejectReason string, _ error) {
 func (p *Port) exchangeHellos(c *Conn) (rejectReason string, _ error) {
 	l := p.listeners[c.ConnectionState().NegotiatedProtocol]
 	if l == nil {
-		return rejectHandshake, ErrNoCommonProtocol
+		return rejectHandshake, errNoCommonProtocol
 	}
 	h, err := readHello(c, c.Peer.NodeID)
 	if err != nil {
@@ -100,7 +100,7 @@ func (p *Port) checkHello(local, h hello, l *protocolListener) (rejectReason str
 		return rejectForeignCluster, fmt.Errorf("node %s belongs to cluster %s, but this node belongs to cluster %s", h.NodeID, h.ClusterID, local.ClusterID)
 	case peer.ExpectedNodeID != "":
 		p.cfg.OnPeerMismatch(peer)
-		return rejectWrongNode, ErrWrongNode
+		return rejectWrongNode, errWrongNode
 	case !p.allowsPeer(local, h), l.ctx.Err() != nil:
 		return rejectStopping, net.ErrClosed
 	}

@@ -26,11 +26,11 @@ var (
 	ErrForeignCluster = errors.New("different cluster")
 	// ErrIncompatibleVersion means that the other node has a different NodeProtocol.
 	ErrIncompatibleVersion = errors.New("incompatible version")
-	// ErrWrongNode means that the node at the address has a different ID than the one requested.
-	ErrWrongNode = errors.New("wrong node")
-	// ErrNoCommonProtocol means that the address is not a cluster port, or that the node does not
+	// errWrongNode means that the node at the address has a different ID than the one requested.
+	errWrongNode = errors.New("wrong node")
+	// errNoCommonProtocol means that the address is not a cluster port, or that the node does not
 	// support the requested protocol.
-	ErrNoCommonProtocol = errors.New("no common protocol")
+	errNoCommonProtocol = errors.New("no common protocol")
 )
 
 // DialError describes a failed Dial, with a message written for operators.
@@ -113,7 +113,7 @@ func (p *Port) clientHandshake(ctx context.Context, c net.Conn, proto, addr, wan
 	case err != nil:
 		return nil, p.handshakeError(addr, wantNode, err)
 	case state.NegotiatedProtocol != proto:
-		return nil, dialError(ErrNoCommonProtocol, nil, "node %s at %s does not support the protocol %s; it may be running an older version", identity.NodeID, addr, proto)
+		return nil, dialError(errNoCommonProtocol, nil, "node %s at %s does not support the protocol %s; it may be running an older version", identity.NodeID, addr, proto)
 	}
 	// Send the hello even if the peer's ID is not wantNode. The peer may be the expected machine,
 	// which got a new ID when its disk was replaced. The hello lets that machine find its former
@@ -133,7 +133,7 @@ func (p *Port) clientHandshake(ctx context.Context, c net.Conn, proto, addr, wan
 	}
 	switch {
 	case wantNode != "" && identity.NodeID != wantNode:
-		return nil, dialError(ErrWrongNode, nil, "the node at %s is %s, not %s", addr, identity.NodeID, wantNode)
+		return nil, dialError(errWrongNode, nil, "the node at %s is %s, not %s", addr, identity.NodeID, wantNode)
 	case err != nil:
 		return nil, p.handshakeError(addr, identity.NodeID, err)
 	case incompatibilityReason(local, h) != "":
@@ -156,9 +156,9 @@ func (p *Port) handshakeError(addr, node string, err error) error {
 	case isWrongKey(err):
 		return dialError(ErrWrongKey, err, "%s at %s has a different cluster key; all nodes need the same key file", describeNode(node), addr)
 	case noTLS, tlsErrorContains(err, "first record does not look like"):
-		return dialError(ErrNoCommonProtocol, err, "the server at %s is not the cluster port of an Orrery node", addr)
+		return dialError(errNoCommonProtocol, err, "the server at %s is not the cluster port of an Orrery node", addr)
 	case tlsErrorContains(err, "no application protocol"), tlsErrorContains(err, "protocol version not supported"):
-		return dialError(ErrNoCommonProtocol, err, "%s at %s has no protocol in common with this node; it may be running an older version", describeNode(node), addr)
+		return dialError(errNoCommonProtocol, err, "%s at %s has no protocol in common with this node; it may be running an older version", describeNode(node), addr)
 	}
 	return dialError(ErrUnreachable, err, "%s at %s did not complete the handshake: %s", describeNode(node), addr, netErrorText(err))
 }

@@ -248,15 +248,15 @@ func TestDial_errors(t *testing.T) {
 		{name: "only the server rejects the key", addr: target.Addr(), keys: []string{other, key}, kind: ErrWrongKey, text: "has a different cluster key"},
 		{name: "only the client rejects the key", addr: half.Addr(), kind: ErrWrongKey, text: "has a different cluster key"},
 		{name: "foreign cluster", addr: target.Addr(), change: in("c2"), kind: ErrForeignCluster, text: "belongs to another cluster (c1), not to this node's cluster (c2)"},
-		{name: "wrong node", addr: target.Addr(), node: "n7", kind: ErrWrongNode, text: "is n2, not n7"},
+		{name: "wrong node", addr: target.Addr(), node: "n7", kind: errWrongNode, text: "is n2, not n7"},
 		{name: "unreachable", addr: gone.Addr(), node: "n5", kind: ErrUnreachable, text: "cannot reach node n5 at " + gone.Addr() + ": connection refused"},
 		{name: "no such host", addr: "nowhere.invalid:7701", kind: ErrUnreachable, text: "cannot reach"},
 		{name: "invalid address", addr: "nonsense", kind: ErrUnreachable, text: "missing port"},
-		{name: "unknown protocol", addr: target.Addr(), proto: "orrery-raft/99", kind: ErrNoCommonProtocol, text: "no protocol in common"},
+		{name: "unknown protocol", addr: target.Addr(), proto: "orrery-raft/99", kind: errNoCommonProtocol, text: "no protocol in common"},
 		{name: "the protocol's listener is closed", addr: unresponsive.Addr(), kind: ErrUnreachable, text: "is stopping"},
 		{name: "server sends nothing", addr: startFakeServer(t, nw, nil), change: func(cfg *Config) { cfg.HandshakeTimeout = 20 * time.Millisecond }, kind: ErrUnreachable, text: "timed out"},
 		{name: "server closes the connection", addr: startFakeServer(t, nw, func(c net.Conn) { c.Close() }), kind: ErrUnreachable, text: "closed the connection"},
-		{name: "server does not use TLS", addr: startFakeServer(t, nw, func(c net.Conn) { _, _ = io.WriteString(c, "220 mail.example.org ESMTP\r\n") }), kind: ErrNoCommonProtocol, text: "not the cluster port"},
+		{name: "server does not use TLS", addr: startFakeServer(t, nw, func(c net.Conn) { _, _ = io.WriteString(c, "220 mail.example.org ESMTP\r\n") }), kind: errNoCommonProtocol, text: "not the cluster port"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -15,13 +15,13 @@ const (
 	sqlDueArtifacts  = `SELECT doc FROM artifacts INDEXED BY artifacts_due WHERE due <= ? ORDER BY due LIMIT ?`
 )
 
-// ErrNoArtifact returns the error for an artifact that does not exist.
-func ErrNoArtifact(digest string) *job.Error {
+// errNoArtifact returns the error for an artifact that does not exist.
+func errNoArtifact(digest string) *job.Error {
 	return job.Errorf(job.NotFound, "artifact_not_found", "artifact %s not found", digest).
 		WithHint("it may have expired or belong to another namespace; upload it with `orrery artifact upload`")
 }
 
-// Artifact returns the latest version of an artifact's row, or ErrNoArtifact.
+// Artifact returns the latest version of an artifact's row, or errNoArtifact.
 func (rd *Reader) Artifact(ctx context.Context, namespace, digest string) (*model.Artifact, error) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
@@ -30,13 +30,13 @@ func (rd *Reader) Artifact(ctx context.Context, namespace, digest string) (*mode
 		return nil, rd.live.HandleReadError(err)
 	}
 	if a == nil {
-		return nil, ErrNoArtifact(digest)
+		return nil, errNoArtifact(digest)
 	}
 	return a, nil
 }
 
 // ArtifactChunk returns one chunk of an artifact's content, without caching it. The caller must not
-// modify the result. If the artifact has been deleted, the error is ErrNoArtifact.
+// modify the result. If the artifact has been deleted, the error is errNoArtifact.
 func (rd *Reader) ArtifactChunk(ctx context.Context, a *model.Artifact, seq int64) ([]byte, error) {
 	rd.live.SwapMu.RLock()
 	defer rd.live.SwapMu.RUnlock()
@@ -45,7 +45,7 @@ func (rd *Reader) ArtifactChunk(ctx context.Context, a *model.Artifact, seq int6
 		return nil, rd.live.HandleReadError(err)
 	}
 	if c == nil {
-		return nil, ErrNoArtifact(a.Digest)
+		return nil, errNoArtifact(a.Digest)
 	}
 	return c.Data, nil
 }

@@ -43,8 +43,8 @@ type ReadyCursor struct {
 	ID       job.ID
 }
 
-// ReadyPosOf returns the position of a job in the dispatch order.
-func ReadyPosOf(j *model.Job) ReadyCursor { return ReadyCursor{j.Priority, j.ReadyAt, j.ID} }
+// readyPosOf returns the position of a job in the dispatch order.
+func readyPosOf(j *model.Job) ReadyCursor { return ReadyCursor{j.Priority, j.ReadyAt, j.ID} }
 
 // ReadyGroup identifies the pending jobs with the same queue, type and constraints.
 type ReadyGroup struct {
@@ -141,7 +141,7 @@ type ReadyJob struct {
 
 // ReadyJobOf returns the ReadyJob for a job.
 func ReadyJobOf(j *model.Job) ReadyJob {
-	return ReadyJob{ReadyPosOf(j), record.StartDeadline(j), record.JobSize(j), j.NeedsFreeSlot() || j.WasInterrupted()}
+	return ReadyJob{readyPosOf(j), record.StartDeadline(j), record.JobSize(j), j.NeedsFreeSlot() || j.WasInterrupted()}
 }
 
 // ReadyJobs returns up to limit pending jobs of a group, starting after the given position. The
@@ -162,9 +162,9 @@ func (rd *Reader) ReadyJobs(ctx context.Context, group ReadyGroup, after ReadyCu
 		if err != nil {
 			return false, err
 		}
-		indexed := ReadyPosOf(j)
+		indexed := readyPosOf(j)
 		j = t.CacheIfAbsent(j.ID, j)
-		if pending := j != nil && j.State == job.Pending; pending && ReadyGroupOf(j) == group && ReadyPosOf(j) == indexed {
+		if pending := j != nil && j.State == job.Pending; pending && ReadyGroupOf(j) == group && readyPosOf(j) == indexed {
 			jobs = append(jobs, ReadyJobOf(j))
 		}
 		return len(jobs) < limit, nil

@@ -12,8 +12,8 @@ import (
 // ChecksumSize is the length of a checksum in bytes.
 const ChecksumSize = 4
 
-// ErrBadChecksum is returned when a document does not match its checksum.
-const ErrBadChecksum = DamageError("row checksum mismatch")
+// errBadChecksum is returned when a document does not match its checksum.
+const errBadChecksum = DamageError("row checksum mismatch")
 
 // AppendChecksum appends doc's checksum to doc and returns the extended slice.
 func AppendChecksum(doc []byte) []byte {
@@ -36,7 +36,7 @@ func VerifyChecksum(sealed []byte) ([]byte, error) {
 	}
 	n := len(sealed) - ChecksumSize
 	if n < 0 || crc32.Checksum(sealed[:n], crc32.MakeTable(crc32.Castagnoli)) != binary.BigEndian.Uint32(sealed[n:]) {
-		return nil, ErrBadChecksum
+		return nil, errBadChecksum
 	}
 	return sealed[:n:n], nil
 }

@@ -18,8 +18,8 @@ const (
 	compressionWindow     = 128 << 10
 )
 
-// ErrDamagedFrame is returned when a document cannot be decompressed.
-const ErrDamagedFrame = DamageError("a compressed row is damaged")
+// errDamagedFrame is returned when a document cannot be decompressed.
+const errDamagedFrame = DamageError("a compressed row is damaged")
 
 // The encoder and decoder are safe for concurrent use, and allocate their buffers on first use. The
 // constructors fail only for invalid options.
@@ -65,7 +65,7 @@ func DecompressDoc(doc []byte) ([]byte, error) {
 	const slack = 16 // lets the decoder copy whole words
 	plain, err := frameDecoder.DecodeAll(doc, make([]byte, 0, FrameContentSize(doc)+slack))
 	if err != nil {
-		return nil, ErrDamagedFrame
+		return nil, errDamagedFrame
 	}
 	return plain, nil
 }

@@ -16,8 +16,8 @@ type DocumentPtr[T any] interface {
 	msgp.Sizer
 }
 
-// ErrNoSpec is returned for a stored job that has no spec.
-var ErrNoSpec = errors.New("decode job: missing spec")
+// errNoSpec is returned for a stored job that has no spec.
+var errNoSpec = errors.New("decode job: missing spec")
 
 // DecodeDoc decodes a document whose checksum has been removed. The result does not share memory
 // with doc. The document may be compressed.
@@ -31,7 +31,7 @@ func DecodeDoc[T any, P DocumentPtr[T]](doc []byte) (*T, error) {
 		return nil, fmt.Errorf("decode %T: %w", v, err)
 	}
 	if j, ok := any(v).(*model.Job); ok && j.Spec == nil { // other code assumes that Spec is never nil
-		return nil, ErrNoSpec
+		return nil, errNoSpec
 	}
 	return (*T)(v), nil
 }

@@ -26,8 +26,8 @@ const (
 	UptimeStep job.Duration = 0
 	// UptimeInterval is how often an idle leader writes a log entry to show that the cluster is up.
 	UptimeInterval = 5 * job.Minute
-	// MinHistoryGap is the shortest outage that is recorded. An ordinary failover is shorter.
-	MinHistoryGap = 30 * job.Second
+	// minHistoryGap is the shortest outage that is recorded. An ordinary failover is shorter.
+	minHistoryGap = 30 * job.Second
 	// MaxHistoryClockSkew is the largest backward clock change that the history ignores. After a
 	// smaller change, jobs are still counted in the latest minute.
 	MaxHistoryClockSkew = 2 * job.Minute
@@ -50,7 +50,7 @@ type HistoryPeriod struct {
 // clock jumped.
 func (p *HistoryPeriod) Continues(now job.Time, term uint64) bool {
 	silence := job.Duration(now - p.End)
-	longest := MinHistoryGap
+	longest := minHistoryGap
 	if term == p.Term {
 		longest = UptimeInterval + job.Minute
 	}

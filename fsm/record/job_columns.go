@@ -42,7 +42,7 @@ func BindJobColumns(args []driver.NamedValue, j *model.Job, doc []byte) {
 	args[13].Value = NullIfZero(j.CorrelationID)
 	args[DocColumnIndex].Value = doc
 	args[15].Value = NullIfZero(string(j.ScheduleKey()))
-	args[16].Value = NullIfZero(KeyFlagAndExpiryColumn(j))
+	args[16].Value = NullIfZero(keyFlagAndExpiryColumn(j))
 	args[17].Value = NullIfZero(int64(j.Batch))
 	args[18].Value = nil
 	if j.ErrorGroup != "" {
@@ -75,9 +75,9 @@ func ConstraintKeyColumn(k model.ConstraintKey) any {
 	return []byte(k)
 }
 
-// KeyFlagAndExpiryColumn returns the value of the "keyed" column. Bit 0 is set if the job has an
+// keyFlagAndExpiryColumn returns the value of the "keyed" column. Bit 0 is set if the job has an
 // idempotency key, and the remaining bits hold DedupKeyExpiry.
-func KeyFlagAndExpiryColumn(j *model.Job) (n int64) {
+func keyFlagAndExpiryColumn(j *model.Job) (n int64) {
 	if j.IdempotencyKey != "" {
 		n = 1
 	}

@@ -88,13 +88,13 @@ func (a *Admitter) CompileSelector(text string) (*selector.Selector, error) {
 
 // The values of Rejection.Code.
 const (
-	// CodeInvalidValue means that a field is invalid.
-	CodeInvalidValue = "invalid_value"
+	// codeInvalidValue means that a field is invalid.
+	codeInvalidValue = "invalid_value"
 	// CodeInvalidPayload means that the payload does not match the schema of the job's type, or is
 	// invalid for its built-in handler.
 	CodeInvalidPayload = "invalid_payload"
-	// CodeKeyChanged means that an edit would change a job's uniqueness digest or a computed key.
-	CodeKeyChanged = "key_changed"
+	// codeKeyChanged means that an edit would change a job's uniqueness digest or a computed key.
+	codeKeyChanged = "key_changed"
 )
 
 // Rejection explains why a job was not admitted. Retrying the same job does not help.
@@ -258,7 +258,7 @@ func (a *Admitter) admit(by access.Principal, namespace string, typ *model.Type,
 	if spec.ExpiresAt != 0 && spec.ExpiresAt <= now {
 		fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/expires_at", Detail: "is in the past"})
 	}
-	code := CodeInvalidValue
+	code := codeInvalidValue
 	if len(fieldErrs) == 0 && !a.resubmission {
 		code = CodeInvalidPayload
 		fieldErrs = append(a.validatePayloadSchema(typ, &c.Spec), a.validateBuiltinPayload(typ, &c.Spec)...)
@@ -273,7 +273,7 @@ func (a *Admitter) admit(by access.Principal, namespace string, typ *model.Type,
 }
 
 func workLimitRejection() *Rejection {
-	return newRejection(CodeInvalidValue, []job.FieldError{{Pointer: "/payload", Detail: "was not validated, because the request exceeds its work limit; use a smaller payload, a simpler schema or fewer jobs"}})
+	return newRejection(codeInvalidValue, []job.FieldError{{Pointer: "/payload", Detail: "was not validated, because the request exceeds its work limit; use a smaller payload, a simpler schema or fewer jobs"}})
 }
 
 func (a *Admitter) validateSelector(text string) []job.FieldError {

@@ -172,8 +172,8 @@ func TestEditCannotChangeKeys(t *testing.T) {
 		}
 		for origin, spec := range map[string]model.Spec{"submission": submit.Spec, "template": model.InstantiateTemplate(template, 1, tt.defaults)} {
 			j := &model.Job{Spec: &spec}
-			if r := a.NewEditAdmitter(&tt.rejected).Admit(j); r == nil || r.Code != CodeKeyChanged {
-				t.Errorf("%s, from a %s: got %v, want %s", name, origin, r, CodeKeyChanged)
+			if r := a.NewEditAdmitter(&tt.rejected).Admit(j); r == nil || r.Code != codeKeyChanged {
+				t.Errorf("%s, from a %s: got %v, want %s", name, origin, r, codeKeyChanged)
 			}
 			if r := a.NewEditAdmitter(&tt.admitted).Admit(j); r != nil {
 				t.Errorf("%s, from a %s: %v", name, origin, r)

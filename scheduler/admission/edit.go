@@ -69,7 +69,7 @@ func (e *EditAdmitter) checkKeysUnchanged(stored *model.Spec) *Rejection {
 		after.Payload, after.PayloadBytes, pointer = c.Payload, c.PayloadBytes, "/payload"
 	}
 	changes := func(description string) *Rejection {
-		return newRejection(CodeKeyChanged, []job.FieldError{{Pointer: pointer, Detail: "cannot be set: the edit would change " + description + "; submit a new job instead"}})
+		return newRejection(codeKeyChanged, []job.FieldError{{Pointer: pointer, Detail: "cannot be set: the edit would change " + description + "; submit a new job instead"}})
 	}
 	if stored.Unique != nil {
 		old, _ := uniqueDigest(&before)
@@ -100,7 +100,7 @@ func (e *EditAdmitter) checkKeysUnchanged(stored *model.Spec) *Rejection {
 func (e *EditAdmitter) admit(j *model.Job) *Rejection {
 	c := e.change
 	if fieldErrs := model.ValidateJobEdit(c); len(fieldErrs) > 0 || !c.SetsPayload() {
-		return newRejection(CodeInvalidValue, fieldErrs)
+		return newRejection(codeInvalidValue, fieldErrs)
 	}
 	typ := e.admitter.jobTypes.Type(model.KeyOf(j.Namespace, j.Type))
 	if j.Collect == nil || typ == nil || len(typ.Schema) == 0 {

@@ -30,7 +30,6 @@ type Scan struct {
 	SegmentWhereSQL  string // condition that a segment's columns must satisfy
 	SegmentWhereArgs []any
 	Owners           []any // if set, visit only the segments of these schedules or batches; see FilterOwners
-
 }
 
 // nextSegment returns the ID of the next segment that may match, or -1 if there is none.
