@@ -96,12 +96,12 @@ type commandFilter struct {
 //
 // Disk usage is measured periodically, so it does not show the latest writes. The unmeasured
 // argument is the total size of those writes, including this call.
-func (a *admissionControl) currentCommandFilter(service bool, size, unmeasured int64) (f commandFilter) {
+func (a *admissionControl) currentCommandFilter(isService bool, size, unmeasured int64) (f commandFilter) {
 	allowance := a.unmeasuredWrites.diskAllowance.Load()
 	switch level := a.node.DiskLevel(); {
 	case a.node.activeLeaderTerm.Load() == 0:
 		return f // only the leader filters commands
-	case level == disk.Full, service && unmeasured > allowance.AnyWriteBytes:
+	case level == disk.Full, isService && unmeasured > allowance.AnyWriteBytes:
 		f.newWorkRejection, f.diskFull = command.ErrDiskFull, true
 	case level != disk.OK:
 		f.newWorkRejection, f.limitPayloadSize, f.diskLow = errDiskLow, true, true
@@ -109,7 +109,7 @@ func (a *admissionControl) currentCommandFilter(service bool, size, unmeasured i
 		f.newWorkRejection, f.limitPayloadSize = errRequestExceedsDisk, true
 	case unmeasured > allowance.NewWorkBytes:
 		f.newWorkRejection, f.limitPayloadSize = errWriteBurstExceedsDisk, true
-	case a.cfg.IsMemoryFull():
+	case a.cfg.HeapNearLimit():
 		f.newWorkRejection = errMemoryFull
 	default:
 		f.newWorkRejection = a.throttle.rejection.Load()
@@ -130,7 +130,7 @@ func (f commandFilter) rejectionFor(it *command.Item) *job.Error {
 	case f.olderClusterSchema != 0 && command.MinSchemaVersion(it.Command) > f.olderClusterSchema:
 		return command.ErrTooNew(k)
 	case (f.diskLow || f.diskFull) && f.allowedOnFullDisk(it):
-	case f.diskFull, f.newWorkRejection != nil && k.CreatesRows():
+	case f.diskFull, f.newWorkRejection != nil && k.IsNewWork():
 		return f.newWorkRejection
 	case f.limitPayloadSize && attachedPayloadSize(it.Command) > maxPayloadBytesOnLowDisk:
 		return f.newWorkRejection
@@ -140,17 +140,17 @@ func (f commandFilter) rejectionFor(it *command.Item) *job.Error {
 
 // filterAndReserveDisk returns the items that may be proposed now, and their size in bytes. The
 // caller must pass that size to unmeasuredWrites.addFinished after the proposal has returned. The
-// service argument is true if a leader service generated the items.
+// isService argument is true if a leader service generated the items.
 //
 // If all items are rejected, filterAndReserveDisk returns an error. If only some are rejected, it
 // also returns a mergeResults function. Call mergeResults with the results of the accepted items.
 // It adds the rejections and returns one result for each original item, in the original order.
-func (a *admissionControl) filterAndReserveDisk(service bool, items []command.Item) (accepted []command.Item, size int64, mergeResults func([]command.Result) []command.Result, err error) {
+func (a *admissionControl) filterAndReserveDisk(isService bool, items []command.Item) (accepted []command.Item, size int64, mergeResults func([]command.Result) []command.Result, err error) {
 	if err := a.checkUploadsFit(items); err != nil {
 		return nil, 0, nil, err
 	}
 	size = a.estimateWriteBytes(items)
-	accepted, mergeResults, err = a.applyFilter(a.currentCommandFilter(service, size, a.addAdmitted(size)), items)
+	accepted, mergeResults, err = a.applyFilter(a.currentCommandFilter(isService, size, a.addAdmitted(size)), items)
 	if len(accepted) < len(items) {
 		rejected := size - a.estimateWriteBytes(accepted)
 		a.unmeasuredWrites.subtractRejected(rejected)
@@ -166,7 +166,7 @@ func (a *admissionControl) applyFilter(f commandFilter, items []command.Item) (a
 		return items, nil, nil
 	}
 	var rejections []*job.Error
-	rejected, full := 0, 0
+	rejected, overloaded := 0, 0
 	for i := range items {
 		rejection := f.rejectionFor(&items[i])
 		if rejection == nil {
@@ -178,13 +178,13 @@ func (a *admissionControl) applyFilter(f commandFilter, items []command.Item) (a
 		rejections[i] = rejection
 		rejected++
 		if rejections[i] == f.newWorkRejection {
-			full++
+			overloaded++
 		}
 	}
 	if rejected == 0 {
 		return items, nil, nil
 	}
-	a.metrics.rejectedCommands.Add(float64(full))
+	a.metrics.rejectedCommands.Add(float64(overloaded))
 	if rejected == len(items) {
 		return nil, nil, rejections[0]
 	}

@@ -205,9 +205,9 @@ type Config struct {
 	// The defaults are 65536 and 64 MiB.
 	MaxQueuedItems, MaxQueuedBytes int
 
-	// IsMemoryFull reports whether this node is at its memory limit. While it returns true on the
+	// HeapNearLimit reports whether this node is at its memory limit. While it returns true on the
 	// leader, new jobs and schedules are rejected. It may be nil.
-	IsMemoryFull func() bool
+	HeapNearLimit func() bool
 	// DiskLevel reports how full this node's disk is. If it is nil, the level is always disk.OK.
 	DiskLevel func() disk.SpaceLevel
 	// DiskAllowance returns how many bytes may be written to this node's disk before its level is
@@ -254,8 +254,8 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.OnLeadership == nil {
 		cfg.OnLeadership = func(ctx context.Context, _ uint64) error { <-ctx.Done(); return nil }
 	}
-	if cfg.IsMemoryFull == nil {
-		cfg.IsMemoryFull = func() bool { return false }
+	if cfg.HeapNearLimit == nil {
+		cfg.HeapNearLimit = func() bool { return false }
 	}
 	if cfg.DiskLevel == nil {
 		cfg.DiskLevel = func() disk.SpaceLevel { return disk.OK }

@@ -91,7 +91,7 @@ const (
 func (n *Node) proposeViaLeader(ctx context.Context, items []command.Item) (results []command.Result, err error) {
 	var unknownErr error // the error from the most recent attempt that may or may not have been committed
 	err = n.retryWithLeader(ctx, n.cfg.LeaderWaitTimeout, func(leader string) error {
-		proposer.ClearAgentAssignments(items)
+		proposer.ClearPrepared(items)
 		if leader == n.cfg.ID {
 			results, err = n.proposeLocal(ctx, fromClient, items)
 		} else {

@@ -151,7 +151,7 @@ func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Resu
 	if j.RunStep == nil {
 		return nil
 	}
-	return a.transitions.applyInline(c.NextTransition, j.RunStep.Run, r)
+	return a.transitions.applyPrepared(c.NextTransition, j.RunStep.Run, r)
 }
 
 func (a *attemptApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {

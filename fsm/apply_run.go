@@ -62,7 +62,7 @@ func (a *runApplier) startRun(c *command.StartRun, r *command.Result) *job.Error
 	a.runs.store(nil, run)
 	a.events.emitRun(job.RunSubmitted, run, run.Workflow)
 	r.Job = run.ID
-	return a.transitions.applyInline(c.FirstTransition, run.ID, r)
+	return a.transitions.applyPrepared(c.FirstTransition, run.ID, r)
 }
 
 // claimRunKey stores the idempotency key of a new run, if it has one. A run of a deleted namespace may

@@ -28,10 +28,10 @@ func (a *transitionApplier) commands() []commandHandler {
 	return []commandHandler{noResult(a.claimRequest), withResult(a.advanceRun)}
 }
 
-// applyInline applies a transition that the leader computed in advance and attached to
+// applyPrepared applies a transition that the leader computed in advance and attached to
 // the current command. An outdated transition is skipped. A transition is outdated if the workflow
 // run advanced or received other messages after the leader computed it.
-func (a *transitionApplier) applyInline(c *command.AdvanceRun, id job.ID, r *command.Result) *job.Error {
+func (a *transitionApplier) applyPrepared(c *command.AdvanceRun, id job.ID, r *command.Result) *job.Error {
 	if c == nil {
 		return nil
 	}

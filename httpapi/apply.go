@@ -69,7 +69,7 @@ func (*responseBuffer) WriteHeader(int)     {}
 // request may have changed. The state machine checks the token and the roles again for each command.
 func (a *API) responseAs(ctx context.Context, caller *rest.Exchange, w http.ResponseWriter) *rest.Exchange {
 	// The caller has reserved the memory.
-	r := rest.NewServer(rest.MemoryBudget{NodeMemoryExhausted: caller.MemoryExhausted}, a.log).NewExchange(w, caller.Request)
+	r := rest.NewServer(rest.MemoryBudget{HeapNearLimit: caller.HeapNearLimit}, a.log).NewExchange(w, caller.Request)
 	r.Principal, r.TokenGrant, r.Audit = caller.Principal, caller.TokenGrant, caller.Audit
 	if g := caller.TokenGrant; g != nil && g.Credential != "" {
 		r.Principal = access.Resolve(a.machine, caller.Principal.Name)

@@ -63,7 +63,7 @@ func TestBodyMemoryLimit(t *testing.T) {
 
 func TestExhaustedMemoryRejectsRequests(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		a := newTestAPI(t, func(c *Config) { c.MemoryBudget.NodeMemoryExhausted = func() bool { return true } })
+		a := newTestAPI(t, func(c *Config) { c.MemoryBudget.HeapNearLimit = func() bool { return true } })
 		id := a.submitJob()
 		a.post("/v1/jobs", `{"type":"echo"}`).wantProblem(429, "memory_full")
 		a.post("/v1/jobs/batch", `[{"type":"echo"}]`).wantProblem(429, "memory_full")

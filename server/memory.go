@@ -91,7 +91,7 @@ func withClusterMemoryLimits(b *memory.Budget, cfg cluster.Config) cluster.Confi
 	// its live size between garbage collections.
 	cfg.MaxLogCacheBytes = memoryShareBytes(b, 64, 2, 4)
 	cfg.MaxEntryTouchedRowBytes = memoryShareBytes(b, 64, 2, 32)
-	cfg.IsMemoryFull = b.NearLimit
+	cfg.HeapNearLimit = b.NearLimit
 	cfg.MemoryUsage = func() api.Memory { return api.Memory{Limit: b.Limit(), Used: b.LiveHeap(), Full: b.NearLimit()} }
 	cfg.SnapshotThresholdBytes = b.ClampedShare(8, 16*mib, 64*mib) // keep the log small, because a follower may have to apply all of it
 	return cfg
@@ -144,7 +144,7 @@ func withLinkMemoryLimits(b *memory.Budget, cfg peers.Config) peers.Config {
 func (s *Server) apiMemoryBudget() httpapi.MemoryBudget {
 	conns := s.socketLimits.MaxClientConns
 	return httpapi.MemoryBudget{
-		InFlight: s.memoryBudget.InFlight, NodeMemoryExhausted: s.memoryBudget.NearLimit, MaxRequests: int64(conns), MaxStreams: (conns + 1) / 2,
+		InFlight: s.memoryBudget.InFlight, HeapNearLimit: s.memoryBudget.NearLimit, MaxRequests: int64(conns), MaxStreams: (conns + 1) / 2,
 		MaxPageBuilders: memoryShareBytes(s.memoryBudget, 16, 8, 512) / (4 * mib), // a page's rows and their encodings
 	}
 }

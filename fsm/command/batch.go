@@ -27,10 +27,10 @@ type CreateBatch struct {
 // Kind implements Command.
 func (*CreateBatch) Kind() Kind { return KindCreateBatch }
 
-// Unassign implements Assignable.
-func (c *CreateBatch) Unassign() {
+// ClearPrepared implements Preparable.
+func (c *CreateBatch) ClearPrepared() {
 	for i := range c.Jobs {
-		c.Jobs[i].Unassign()
+		c.Jobs[i].ClearPrepared()
 	}
 }
 

@@ -43,8 +43,8 @@ type Submit struct {
 // Kind implements Command.
 func (*Submit) Kind() Kind { return KindSubmit }
 
-// Unassign implements Assignable.
-func (s *Submit) Unassign() { s.Assign = nil }
+// ClearPrepared implements Preparable.
+func (s *Submit) ClearPrepared() { s.Assign = nil }
 
 // SubmitAll creates several jobs atomically. If any job is rejected, none is created.
 type SubmitAll struct {
@@ -54,10 +54,10 @@ type SubmitAll struct {
 // Kind implements Command.
 func (*SubmitAll) Kind() Kind { return KindSubmitAll }
 
-// Unassign implements Assignable.
-func (a *SubmitAll) Unassign() {
+// ClearPrepared implements Preparable.
+func (a *SubmitAll) ClearPrepared() {
 	for i := range a.Jobs {
-		a.Jobs[i].Unassign()
+		a.Jobs[i].ClearPrepared()
 	}
 }
 
@@ -97,12 +97,12 @@ type RateRefund struct {
 	Micros int64 `msg:"n"`
 }
 
-// Assignable is a command in which the leader may have assigned jobs to agents.
-type Assignable interface {
+// Preparable is a command in which the leader may have assigned jobs to agents.
+type Preparable interface {
 	Command
-	// Unassign removes all agent assignments from the command, so that a new leader can choose the
+	// ClearPrepared removes all agent assignments from the command, so that a new leader can choose the
 	// agents again.
-	Unassign()
+	ClearPrepared()
 }
 
 // MarkPending moves scheduled jobs that are due to the pending state. Jobs that are no longer scheduled
@@ -222,8 +222,8 @@ type FinishAttempt struct {
 // Kind implements Command.
 func (*FinishAttempt) Kind() Kind { return KindFinishAttempt }
 
-// Unassign implements Assignable.
-func (f *FinishAttempt) Unassign() { f.NextTransition = nil }
+// ClearPrepared implements Preparable.
+func (f *FinishAttempt) ClearPrepared() { f.NextTransition = nil }
 
 // Cancel cancels a waiting job. If the job is active, it requests cancellation instead.
 type Cancel struct {

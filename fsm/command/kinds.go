@@ -275,9 +275,9 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind %d", uint8(k))
 }
 
-// CreatesRows reports whether commands of this kind create jobs, uploads or custom events, or add
+// IsNewWork reports whether commands of this kind create jobs, uploads or custom events, or add
 // rows to a table that is kept entirely in memory.
-func (k Kind) CreatesRows() bool { return k.info().class == newWork }
+func (k Kind) IsNewWork() bool { return k.info().class == newWork }
 
 // MinSchemaVersion returns the schema version that introduced the kind, or zero if the kind is
 // unknown.

@@ -42,7 +42,7 @@ func TestKindTable(t *testing.T) {
 		}
 	}
 	for _, k := range []Kind{0, kindEnd, 255} {
-		if New(k) != nil || k.CreatesRows() || k.MinSchemaVersion() != 0 || !strings.HasPrefix(k.String(), "kind ") {
+		if New(k) != nil || k.IsNewWork() || k.MinSchemaVersion() != 0 || !strings.HasPrefix(k.String(), "kind ") {
 			t.Errorf("kind %d is treated as valid, want unknown", k)
 		}
 	}
@@ -72,27 +72,27 @@ func TestSamplesAreComplete(t *testing.T) {
 	}
 }
 
-// TestUnassign checks that every command with optional assignments implements Assignable, and that
-// Unassign removes all of them.
-func TestUnassign(t *testing.T) {
+// TestClearPrepared checks that every command with optional assignments implements Preparable, and that
+// ClearPrepared removes all of them.
+func TestClearPrepared(t *testing.T) {
 	for _, sample := range sampleCommands() {
-		// Unassign a copy, because other tests share the samples.
+		// ClearPrepared a copy, because other tests share the samples.
 		entry, err := Decode(mustEncodeEntry(t, &Entry{Items: []Item{{Command: sample}}}))
 		if err != nil {
 			t.Fatal(err)
 		}
 		c := entry.Items[0].Command
 		set := countAssigned(reflect.ValueOf(c))
-		x, ok := c.(Assignable)
+		x, ok := c.(Preparable)
 		if ok != (set > 0) {
-			t.Errorf("%T has %d assignments, but implements Assignable = %v", c, set, ok)
+			t.Errorf("%T has %d assignments, but implements Preparable = %v", c, set, ok)
 		}
 		if !ok {
 			continue
 		}
-		x.Unassign()
+		x.ClearPrepared()
 		if left := countAssigned(reflect.ValueOf(c)); left > 0 {
-			t.Errorf("%T has %d assignments after Unassign, want 0", c, left)
+			t.Errorf("%T has %d assignments after ClearPrepared, want 0", c, left)
 		}
 	}
 }

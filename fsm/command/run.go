@@ -68,8 +68,8 @@ type StartRun struct {
 // Kind implements Command.
 func (*StartRun) Kind() Kind { return KindStartRun }
 
-// Unassign implements Assignable.
-func (r *StartRun) Unassign() { r.FirstTransition = nil }
+// ClearPrepared implements Preparable.
+func (r *StartRun) ClearPrepared() { r.FirstTransition = nil }
 
 // SendRunMessage sends a message to a run. The sender and time are taken from the log entry.
 type SendRunMessage struct {
@@ -149,10 +149,10 @@ type MessageToRun struct {
 // Kind implements Command.
 func (*AdvanceRun) Kind() Kind { return KindAdvanceRun }
 
-// Unassign implements Assignable.
-func (r *AdvanceRun) Unassign() {
+// ClearPrepared implements Preparable.
+func (r *AdvanceRun) ClearPrepared() {
 	for i := range r.JobsToSubmit {
-		r.JobsToSubmit[i].Unassign()
+		r.JobsToSubmit[i].ClearPrepared()
 	}
 }
 

@@ -11,20 +11,20 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// EngineActions returns the actions that the leader itself must perform for a run's unfinished
+// LeaderActions returns the actions that the leader itself must perform for a run's unfinished
 // steps. An action does one of the following:
 //   - It calls agents.
 //   - It sends an HTTP request.
 //   - It waits for an event.
 //   - It watches the target agents of a rollout.
 //
-// EngineActions evaluates no templates; see RenderAction.
-func (d *Definition) EngineActions(r *model.Run, w Env) []LeaderAction {
-	return newRunView(d, r, w).engineActions()
+// LeaderActions evaluates no templates; see RenderAction.
+func (d *Definition) LeaderActions(r *model.Run, w Env) []LeaderAction {
+	return newRunView(d, r, w).leaderActions()
 }
 
-func (v *runView) engineActions() (actions []LeaderAction) {
-	if !v.def.hasEngineActions || v.status.State.Ended() {
+func (v *runView) leaderActions() (actions []LeaderAction) {
+	if !v.def.hasLeaderActions || v.status.State.Ended() {
 		return nil
 	}
 	for _, s := range v.def.steps {

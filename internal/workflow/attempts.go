@@ -188,7 +188,7 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 		}
 	case m.State != job.StepCompleted:
 		// An unreachable agent ran nothing, so there is nothing to undo unless an earlier try did run.
-		if result.Error = errorFromMessage(s, m); !hasRun(&result) && result.Error.Agent == "" && ev.status.Retries == 0 {
+		if result.Error = errorFromMessage(s, m); !didWork(&result) && result.Error.Agent == "" && ev.status.Retries == 0 {
 			result.Flags &^= model.NeedsCompensation
 		}
 	case m.OutputOmitted || !outputWithinLimits(m.Payload):

@@ -53,8 +53,8 @@ type Definition struct {
 	hasCompensation bool
 	// isRollout is set on the top-level definition if any step runs once per agent.
 	isRollout bool
-	// hasEngineActions is set if any step can produce an Action.
-	hasEngineActions bool
+	// hasLeaderActions is set if any step can produce an Action.
+	hasLeaderActions bool
 	// estimatedHeapBytes estimates the heap bytes of the whole workflow. It is zero for a loop
 	// body.
 	estimatedHeapBytes int

@@ -71,7 +71,7 @@ func (ev *evaluator) finishTransition() *Transition {
 		}
 	}
 	ev.transitionBudget, ev.largeWork = nil, nil // event filters outlive the transition
-	t.Actions = ev.engineActions()
+	t.Actions = ev.leaderActions()
 	t.Status.NeedsLeader = len(t.Actions) > 0
 	return t
 }

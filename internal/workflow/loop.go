@@ -200,12 +200,12 @@ func (ev *evaluator) retryNextItem(s *step, items *jsonArray) {
 	n := l.RetryFromItem
 	l.RetryFromItem++
 	if it := ev.scanItem(s.id, n); it != nil && it.State.Unsuccessful() {
-		ev.restartItem(s, items, n, it)
+		ev.startOrResumeItem(s, items, n, it)
 	}
 }
 
-// restartItem starts item n, or resumes its child run. earlier is the item's row, or nil if it has none.
-func (ev *evaluator) restartItem(s *step, items *jsonArray, n int64, earlier *model.RunItem) {
+// startOrResumeItem starts item n, or resumes its child run. earlier is the item's row, or nil if it has none.
+func (ev *evaluator) startOrResumeItem(s *step, items *jsonArray, n int64, earlier *model.RunItem) {
 	if earlier != nil && earlier.Flags.Has(model.Resumable) && !ev.isOfDeletedWorkflow(earlier.Child) {
 		ev.mutableStep(s).Loop.Running++
 		ev.reopenChild(s, n, earlier.Child, model.RunRetry)

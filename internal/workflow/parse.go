@@ -112,10 +112,10 @@ func ParseContext(ctx context.Context, text []byte, o ParseOptions) (_ *Definiti
 // enclosing definition's fields depend on the body's.
 func (d *Definition) computeDerivedFields() {
 	for _, s := range d.steps {
-		d.hasEngineActions = d.hasEngineActions || s.runsOnLeader() || s.runsPerAgent()
+		d.hasLeaderActions = d.hasLeaderActions || s.runsOnLeader() || s.runsPerAgent()
 		switch a := s.handler.(type) {
 		case *waitStep:
-			d.hasEngineActions, d.waitsForEvents = d.hasEngineActions || a.event != nil, d.waitsForEvents || a.event != nil
+			d.hasLeaderActions, d.waitsForEvents = d.hasLeaderActions || a.event != nil, d.waitsForEvents || a.event != nil
 			d.root.hasSignalWaitsInLoops = d.root.hasSignalWaitsInLoops || a.event == nil && d.isLoopBody()
 		case *loopBodyStep:
 			d.waitsForEvents = d.waitsForEvents || a.body.waitsForEvents

@@ -251,7 +251,7 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 			continue
 		}
 		batch := r.Batch
-		if !s.mayStartTargets(st) || !ev.takePlaceInBatch(s, earlier != nil && hasRun(earlier)) {
+		if !s.mayStartTargets(st) || !ev.takePlaceInBatch(s, earlier != nil && didWork(earlier)) {
 			break
 		}
 		if r.Batch != batch {
@@ -265,7 +265,7 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 		}
 		members = append(members, n)
 		*cursor++
-		ev.restartItem(s, targets, n, earlier)
+		ev.startOrResumeItem(s, targets, n, earlier)
 	}
 	ev.putBatch(s, r.Batch, members)
 	return r.Phase == model.RolloutInGate
@@ -273,10 +273,10 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 
 // takePlaceInBatch finds a place for the next target, in the current batch or in a new one. It returns false if the
 // target must wait for the current batch to end, or for the gate, which it then starts.
-func (ev *evaluator) takePlaceInBatch(s *step, hasRunBefore bool) bool {
+func (ev *evaluator) takePlaceInBatch(s *step, isRerun bool) bool {
 	l := ev.mutableStep(s).Loop
 	r, due := l.Rollout, model.OnBatchDue
-	if hasRunBefore {
+	if isRerun {
 		due = model.OnRerunDue
 	} else if r.Phase == model.RolloutInRerun {
 		r.BatchRoom = 0
@@ -307,8 +307,8 @@ func isDue(row *model.RunItem, r *model.Rollout) bool {
 	return row.Round < r.Round && row.State != job.StepCompleted && row.State != job.StepRunning
 }
 
-// hasRun reports whether a target's latest try did any work.
-func hasRun(row *model.RunItem) bool {
+// didWork reports whether a target's latest try did any work.
+func didWork(row *model.RunItem) bool {
 	return row.State != job.StepSkipped && (row.Error == nil || row.Error.Kind != model.AgentUnreachableErrorKind)
 }
 
@@ -346,7 +346,7 @@ func (ev *evaluator) setAsideTarget(s *step, n int64, id string, a *model.Agent,
 		row.State = job.StepSkipped
 	}
 	switch {
-	case earlier == nil || !hasRun(earlier):
+	case earlier == nil || !didWork(earlier):
 		row.Error = offlineError(id, a)
 		row.Error.Step, row.Error.Item = s.id, n
 	case row.State != job.StepWaiting: // the machine may be half changed, so the earlier failure stands
@@ -360,10 +360,10 @@ func (ev *evaluator) setAsideTarget(s *step, n int64, id string, a *model.Agent,
 		ev.countFailedTarget(s, n, id, row)
 		return
 	}
-	ev.countIdleTarget(s, n, row)
+	ev.countTargetWithoutWork(s, n, row)
 }
 
-func (ev *evaluator) countIdleTarget(s *step, n int64, row model.RunItem) {
+func (ev *evaluator) countTargetWithoutWork(s *step, n int64, row model.RunItem) {
 	l := ev.mutableStep(s).Loop
 	row.Round, row.FinishedAt = l.Rollout.Round, ev.now
 	switch row.State {
@@ -425,7 +425,7 @@ func (ev *evaluator) withdrawTarget(s *step, n int64, result model.RunItem) {
 		r.AdvancePhase(model.OnBatchEmptied)
 	}
 	ev.putBatch(s, r.Batch, members)
-	ev.countIdleTarget(s, n, result)
+	ev.countTargetWithoutWork(s, n, result)
 }
 
 // countFailedTarget stores the result of a target that failed or was stopped. If that becomes the step's

@@ -133,7 +133,7 @@ func targetState(row *model.RunItem, ended bool) api.TargetState {
 		return api.TargetSkipped
 	case row.State == job.StepWaiting && !ended:
 		return api.TargetWaiting
-	case !hasRun(row):
+	case !didWork(row):
 		return api.TargetUnreachable
 	case row.Error != nil && slices.Contains([]string{model.AgentLostErrorKind, "lost", "unknown"}, row.Error.Kind):
 		return api.TargetUnknown

@@ -89,7 +89,7 @@ type Transition struct {
 	// Events are the custom events to add to the feed.
 	Events []model.CustomEvent
 	// Actions lists the work that the leader itself must do for the run after this transition. See
-	// EngineActions.
+	// LeaderActions.
 	Actions []LeaderAction
 }
 

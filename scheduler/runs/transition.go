@@ -51,7 +51,7 @@ func (x *transition) commandItem() command.Item {
 // error, the result is a transition that aborts the run.
 func (t *leaderTerm) plan(e *runEnv) *transition {
 	if change := workflow.Terminate(e.run, e); change != nil {
-		return t.planEnd(e, change)
+		return t.planForcedEnd(e, change)
 	}
 	x, err := t.planAdvance(e)
 	switch err = cmp.Or(e.firstErr, err); {
@@ -128,13 +128,13 @@ func isNoop(r *model.Run, t *workflow.Transition) bool {
 // planAbort returns a transition that fails a run after a permanent error. See [workflow.Abort].
 func (t *leaderTerm) planAbort(ctx context.Context, r *model.Run, cause error) *transition {
 	e := t.newEnv(ctx, r)
-	x := t.planEnd(e, workflow.Abort(r, e, &job.RunError{Kind: abortKind(cause), Message: cause.Error()}))
+	x := t.planForcedEnd(e, workflow.Abort(r, e, &job.RunError{Kind: abortKind(cause), Message: cause.Error()}))
 	x.abortCause = cause
 	return x
 }
 
-// planEnd returns the transition for an abort or a termination, which cannot be made smaller.
-func (t *leaderTerm) planEnd(e *runEnv, change *workflow.Transition) *transition {
+// planForcedEnd returns the transition for an abort or a termination, which cannot be made smaller.
+func (t *leaderTerm) planForcedEnd(e *runEnv, change *workflow.Transition) *transition {
 	x := t.buildTransition(e, change)
 	if x.outcome, x.err = e.outcome(), e.firstErr; x.outcome == ready && !logAccepts(x, e.diskLevel) {
 		x.outcome = awaitsDisk

@@ -41,7 +41,7 @@ func decodeCall(b []byte, version string) ([]command.Item, error) {
 			return nil, leaderOutdatedError("all options of this request, which was forwarded by version %q", e.WriterVersion)
 		}
 	}
-	ClearAgentAssignments(e.Items)
+	ClearPrepared(e.Items)
 	return e.Items, nil
 }
 

@@ -11,13 +11,13 @@ import (
 // MethodPropose is the RPC method that forwards calls to the leader.
 const MethodPropose = "cluster.propose"
 
-// ClearAgentAssignments removes the agent assignments from items, so that the items can be proposed
+// ClearPrepared removes the agent assignments from items, so that the items can be proposed
 // again. Config.PrepareEntry assigns agents before an entry is committed, so a failed proposal can
 // leave assignments behind.
-func ClearAgentAssignments(items []command.Item) {
+func ClearPrepared(items []command.Item) {
 	for i := range items {
-		if c, ok := items[i].Command.(command.Assignable); ok {
-			c.Unassign()
+		if c, ok := items[i].Command.(command.Preparable); ok {
+			c.ClearPrepared()
 		}
 	}
 }

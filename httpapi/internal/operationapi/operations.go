@@ -179,7 +179,7 @@ func (h *Handler) readOperationRequest(x *rest.Exchange, c *command.StartOperati
 	// A request that cancels or deletes jobs may free memory, so it is allowed even when the node
 	// is out of memory. The action is not known until the body is decoded. Therefore, accept any
 	// small body here, and reject the other actions below.
-	limit, full := int64(rest.MaxSubmissionBodyBytes), x.MemoryExhausted()
+	limit, full := int64(rest.MaxSubmissionBodyBytes), x.HeapNearLimit()
 	if full && x.Request.ContentLength <= rest.MaxSmallBodyBytes {
 		limit = rest.MaxSmallBodyBytes
 	}

@@ -36,7 +36,7 @@ func (x *Exchange) ReadBody(limit int64) (*bytes.Buffer, error) {
 	if x.Request.ContentLength > limit {
 		return nil, TooLarge("", fmt.Sprintf("the body is %d bytes; the limit is %d", x.Request.ContentLength, limit))
 	}
-	if limit > MaxSmallBodyBytes && x.MemoryExhausted() {
+	if limit > MaxSmallBodyBytes && x.HeapNearLimit() {
 		return nil, ErrNoMemory
 	}
 	b, err := x.readWithReservation(GetBuffer(), io.LimitReader(x.Request.Body, limit+1), x.Request.ContentLength, limit)

@@ -89,7 +89,7 @@ func (x *Exchange) admitLongRequest(namespace string) error {
 	if err := cmp.Or(x.Query.Err(), x.CheckNotRevoked()); err != nil {
 		return err
 	}
-	s, exhausted := x.server, x.MemoryExhausted()
+	s, exhausted := x.server, x.HeapNearLimit()
 	var quota int64
 	if s.Quotas != nil {
 		quota = s.Quotas(namespace).Streams

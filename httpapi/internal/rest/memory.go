@@ -22,8 +22,8 @@ type MemoryBudget struct {
 	MaxStreams int
 	// MaxPageBuilders limits the reads that load and encode a response concurrently.
 	MaxPageBuilders int
-	// NodeMemoryExhausted reports whether the heap is above its watermark. It may be nil.
-	NodeMemoryExhausted func() bool
+	// HeapNearLimit reports whether the heap is above its watermark. It may be nil.
+	HeapNearLimit func() bool
 }
 
 const (
@@ -41,9 +41,9 @@ var (
 				WithHint("try again later, use another node, or raise --memory")
 )
 
-// MemoryExhausted reports whether the node is too low on memory to accept new work.
-func (x *Exchange) MemoryExhausted() bool {
-	return x.server.MemoryBudget.NodeMemoryExhausted != nil && x.server.MemoryBudget.NodeMemoryExhausted()
+// HeapNearLimit reports whether the node is too low on memory to accept new work.
+func (x *Exchange) HeapNearLimit() bool {
+	return x.server.MemoryBudget.HeapNearLimit != nil && x.server.MemoryBudget.HeapNearLimit()
 }
 
 // NewCharge returns a charge for memory that Exchange.Memory does not cover. The caller must release it.

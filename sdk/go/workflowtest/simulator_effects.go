@@ -261,7 +261,7 @@ func (si *Simulator) PublishEvent(e job.JSON) {
 	si.events = append(si.events, e)
 	for _, id := range slices.Sorted(maps.Keys(si.runs)) {
 		r := si.runs[id]
-		r.performActions(r.definition.EngineActions(r.runRow, r))
+		r.performActions(r.definition.LeaderActions(r.runRow, r))
 	}
 }
 
