@@ -95,7 +95,8 @@ type commandFilter struct {
 // currentCommandFilter returns the current restrictions for a call that writes size bytes.
 //
 // Disk usage is measured periodically, so it does not show the latest writes. The unmeasured
-// argument is the total size of those writes, including this call.
+// argument is the total size of those writes, including this call. isService is true for the
+// commands of a leader service, such as job results.
 func (a *admissionControl) currentCommandFilter(isService bool, size, unmeasured int64) (f commandFilter) {
 	allowance := a.unmeasuredWrites.diskAllowance.Load()
 	switch level := a.node.DiskLevel(); {
@@ -129,7 +130,7 @@ func (f commandFilter) rejectionFor(it *command.Item) *job.Error {
 	switch k := it.Command.Kind(); {
 	case f.olderClusterSchema != 0 && command.MinSchemaVersion(it.Command) > f.olderClusterSchema:
 		return command.ErrTooNew(k)
-	case (f.diskLow || f.diskFull) && f.allowedOnFullDisk(it):
+	case (f.diskLow || f.diskFull) && f.allowedOnFullDisk(it): // exempt from the next two cases
 	case f.diskFull, f.newWorkRejection != nil && k.IsNewWork():
 		return f.newWorkRejection
 	case f.limitPayloadSize && attachedPayloadSize(it.Command) > maxPayloadBytesOnLowDisk:

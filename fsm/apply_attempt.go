@@ -151,6 +151,7 @@ func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Resu
 	if j.RunStep == nil {
 		return nil
 	}
+	// If the job has finished, jobs.store has added its result to the run's inbox (apply_run_job.go).
 	return a.transitions.applyPrepared(c.NextTransition, j.RunStep.Run, r)
 }
 

@@ -56,7 +56,7 @@ type readyGroup struct {
 	// group as empty and dispatch the new job immediately.
 	//
 	// unassignedProposals counts the uncommitted log entries that add a job to this group without
-	// dispatching it. lastSkippedByPrepare is the latest such entry. Prepare resumes assigning
+	// dispatching it. lastSkippedByPrepare is the latest such entry. PrepareEntry resumes assigning
 	// agents to the group's jobs once the count is zero and the event feed has reached
 	// awaitedFeedIndex.
 	unassignedProposals  int

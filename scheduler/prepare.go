@@ -9,10 +9,10 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
-// noopSettle is the callback that Prepare returns when it has reserved nothing.
+// noopSettle is the callback that PrepareEntry returns when it has reserved nothing.
 func noopSettle([]command.Result, error) {}
 
-// preparedDispatches records the assignments that Prepare made for one log entry.
+// preparedDispatches records the assignments that PrepareEntry made for one log entry.
 type preparedDispatches struct {
 	term        *leaderTerm
 	assignments []preparedAssignment

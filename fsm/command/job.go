@@ -97,11 +97,10 @@ type RateRefund struct {
 	Micros int64 `msg:"n"`
 }
 
-// Preparable is a command in which the leader may have assigned jobs to agents.
+// Preparable is a command to which the leader's PrepareEntry may add agent assignments or a workflow transition.
 type Preparable interface {
 	Command
-	// ClearPrepared removes all agent assignments from the command, so that a new leader can choose the
-	// agents again.
+	// ClearPrepared removes those additions, so that the command can be proposed again.
 	ClearPrepared()
 }
 

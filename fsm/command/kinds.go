@@ -276,7 +276,7 @@ func (k Kind) String() string {
 }
 
 // IsNewWork reports whether commands of this kind create jobs, uploads or custom events, or add
-// rows to a table that is kept entirely in memory.
+// rows to a table that is kept entirely in memory. An overloaded leader rejects them.
 func (k Kind) IsNewWork() bool { return k.info().class == newWork }
 
 // MinSchemaVersion returns the schema version that introduced the kind, or zero if the kind is

@@ -56,7 +56,7 @@ func (l *FakeRaftLog) SetRejectHook(f func(items []command.Item) error) {
 }
 
 // SetPrepareHook sets a function that is called before each entry is encoded. The real proposer
-// calls Scheduler.Prepare at that point. Pass nil to remove the hook.
+// calls Scheduler.PrepareEntry at that point. Pass nil to remove the hook.
 func (l *FakeRaftLog) SetPrepareHook(f PrepareFunc) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

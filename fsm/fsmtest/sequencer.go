@@ -36,7 +36,7 @@ func StartMachine(t testing.TB, dir string) (m *fsm.Machine, stop func()) {
 	}
 }
 
-// PrepareFunc is a test's stand-in for Scheduler.Prepare. It receives an entry's items before the
+// PrepareFunc is a test's stand-in for Scheduler.PrepareEntry. It receives an entry's items before the
 // entry is encoded, and returns a callback that later receives the entry's results.
 type PrepareFunc func(items []command.Item) func([]command.Result, error)
 

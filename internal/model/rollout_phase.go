@@ -14,7 +14,8 @@ const (
 	// RolloutRetried means that the run was retried before the gate had checked the latest batch. One batch of
 	// failed targets may run again before the gate, which might never pass otherwise.
 	RolloutRetried
-	// RolloutInRerun means that this batch has begun. Targets that have not run before cannot join it.
+	// RolloutInRerun means that the batch that RolloutRetried allows has begun.
+	// Targets that have not run before cannot join it.
 	RolloutInRerun
 	// RolloutHeld means that no targets are left, but the rollout exceeded a budget and paused its run. It ends
 	// when the run resumes.

@@ -53,7 +53,7 @@ type Definition struct {
 	hasCompensation bool
 	// isRollout is set on the top-level definition if any step runs once per agent.
 	isRollout bool
-	// hasLeaderActions is set if any step can produce an Action.
+	// hasLeaderActions is set if any step can produce a LeaderAction.
 	hasLeaderActions bool
 	// estimatedHeapBytes estimates the heap bytes of the whole workflow. It is zero for a loop
 	// body.

@@ -6,10 +6,10 @@
 // of its own.
 //
 // [Advance] consumes the messages in a run's inbox and returns a [Transition]. The Transition holds
-// the run's new state. It also lists the jobs and child runs to start, stop or compensate. If the
-// run has not changed in the meantime, the caller commits the whole Transition in one log entry.
-// Otherwise, the caller discards the Transition and calls Advance again. Each step therefore starts
-// exactly once.
+// the run's new state. It also lists the jobs and child runs to start, stop or compensate. The
+// caller commits the whole Transition in one log entry. If another transition was committed first,
+// the caller discards this one and calls Advance again. Each step therefore starts exactly once.
+// Messages that arrive in the meantime stay in the inbox for the next transition.
 //
 // docs/reference/workflow-execution.md specifies the behavior.
 //
@@ -25,8 +25,9 @@
 //   - lists.go walks the tree of steps. attempts.go starts, retries, catches and ends one step.
 //   - finally.go runs the finally steps of a step.
 //   - loop.go, compensation.go and retry.go handle loops, rollbacks and retries of runs.
-//   - rollout.go runs a step on many agents in batches. rollout_options.go chooses the agents, and
-//     rollout_targets.go reports their status. rollout_reopen.go rolls back and retries targets.
+//   - rollout.go runs a step on many agents in batches. rollout_select.go selects the agents,
+//     rollout_options.go orders them and sizes the batches, and rollout_targets.go reports their status.
+//     rollout_reopen.go rolls back and retries targets.
 //   - outputs.go and items.go store and read data that does not fit into the run's row.
 //   - signals.go, signal_queue.go, approvals.go and events.go deliver what waiting steps wait for.
 //   - control.go handles pauses and cancellations. timers.go orders timeouts and delays among the messages.

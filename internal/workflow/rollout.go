@@ -28,10 +28,14 @@ import (
 //  4. Once the gate has passed (advanceGate), that target begins the next batch (model.Rollout.BeginBatch).
 //
 // The cycle ends when no target is left or the gate fails. It also ends when a budget is exceeded: the step then waits
-// for its running targets, and fails or pauses the run.
+// for its running targets, and fails or pauses the run. The budgets cover all batches together. If the failed run
+// compensates, it rolls back one batch at a time, newest first (rollout_reopen.go).
 //
-// A target is due if it has no row yet, or if it did not succeed in an earlier round. Each retry
-// begins a new round.
+// A target is due if it has no row yet, if it did not succeed in an earlier round, or if it was waiting and its agent
+// has connected. Each retry of the run begins a new round. If no target had done any work, a retry selects the agents
+// again instead.
+//
+// Between transitions, the leader watches for agents that disconnect or return (scheduler/runs/targets.go).
 
 // maxNamedAgents is the number of agents that an error message names.
 const maxNamedAgents = 10
@@ -119,14 +123,14 @@ func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
 			stop = stop.atLeast(model.StopCancel, "a succeed step ended the run")
 		}
 		ev.stopWork(s, stop)
-	case stop.level == 0 && remaining > 0 && s.mayStartTargets(st):
+	case stop.level == 0 && remaining > 0 && s.mayStartTargets(st): // a later transition starts the rest
 	case stop.level == 0 && !exited && mustPause(st):
 		ev.pauseOverBudget(s)
 	case isOverBudget(st):
 		ev.failStep(s, job.StepFailed, budgetError(s, st))
 	case !exited && remaining+l.Cancelled > 0, l.Rollout.Phase.IsHeld() && stop.level > 0:
 		ev.failStep(s, job.StepCancelled, stoppedError(s, stop.reason))
-	case l.Rollout.Phase.IsHeld() && ev.isPaused():
+	case l.Rollout.Phase.IsHeld() && ev.isPaused(): // the step ends when the run resumes
 	case achievedNothing(l):
 		ev.failStep(s, job.StepFailed, &job.RunError{Step: s.id, Kind: "no_agents", Message: fmt.Sprintf(
 			"the step did not succeed on any of its agents (%d failed, %d unreachable, %d skipped)", l.Failed, l.Unreachable, l.Skipped)})
@@ -162,6 +166,7 @@ func budgetError(s *step, st *model.RunStep) *job.RunError {
 		l.Unreachable-r.ExcusedUnreachable, l.Total, r.ToleratedUnreachable, listAgents(r, l.Unreachable-r.ExcusedUnreachable))}
 }
 
+// nameAgent adds an agent to the list that error messages show.
 func nameAgent(r *model.Rollout, id string) {
 	if len(r.NamedAgents) < maxNamedAgents {
 		r.NamedAgents = append(slices.Clip(r.NamedAgents), id)
@@ -202,7 +207,7 @@ func (ev *evaluator) pauseOverBudget(s *step) {
 // a failure.
 func (ev *evaluator) advanceGate(s *step, stop stopRequest) bool {
 	switch list := ev.advanceLists(s.gate(), stop); {
-	case list.open:
+	case list.open: // the gate is still running
 	case list.failure != nil && isFailedRollback(ev.stepState(s).Error): // no step may handle this error
 		ev.failStep(s, job.StepFailed, ev.stepState(s).Error)
 	case list.failure != nil:
@@ -278,7 +283,7 @@ func (ev *evaluator) takePlaceInBatch(s *step, isRerun bool) bool {
 	r, due := l.Rollout, model.OnBatchDue
 	if isRerun {
 		due = model.OnRerunDue
-	} else if r.Phase == model.RolloutInRerun {
+	} else if r.Phase == model.RolloutInRerun { // this batch skipped the gate, so a new target may not join it
 		r.BatchRoom = 0
 	}
 	if r.BatchRoom == 0 {
@@ -289,7 +294,7 @@ func (ev *evaluator) takePlaceInBatch(s *step, isRerun bool) bool {
 			ev.clearLists(s.gate()) // advanceGate runs the steps afresh
 			return false
 		}
-		r.AdvancePhase(model.OnGatePassed)
+		r.AdvancePhase(model.OnGatePassed) // a step without a gate leaves RolloutInGate immediately
 		r.BeginBatch()
 	}
 	r.BatchRoom--
@@ -363,6 +368,7 @@ func (ev *evaluator) setAsideTarget(s *step, n int64, id string, a *model.Agent,
 	ev.countTargetWithoutWork(s, n, row)
 }
 
+// countTargetWithoutWork stores and counts a target that is skipped, waiting or unreachable.
 func (ev *evaluator) countTargetWithoutWork(s *step, n int64, row model.RunItem) {
 	l := ev.mutableStep(s).Loop
 	row.Round, row.FinishedAt = l.Rollout.Round, ev.now
@@ -455,7 +461,7 @@ func (ev *evaluator) handleTargetOnline(m *model.RunMessage) {
 	if l.UnstartedCount() == l.Total-l.NextItem+1 || m.Item < l.RetryFromItem { // no earlier item is due
 		l.RetryFromItem = m.Item
 	}
-	l.Waiting, row.Round = l.Waiting-1, 0
+	l.Waiting, row.Round = l.Waiting-1, 0 // rounds start at 1, so isDue is now true
 	ev.putItem(s.id, m.Item, row)
 }
 

@@ -9,12 +9,12 @@
 //
 // A transition is computed from a particular state of the run. If another transition has changed
 // that state in the meantime, the state machine rejects the stale transition. Duplicates therefore
-// have no effect.
+// have no effect. A new message does not make a shard's transition stale; it waits for the next one.
 //
 // A new leader first processes the runs that have messages. A run that is only waiting uses no
 // memory, because its wake-up time is stored in its row.
 //
-// Every transition takes the same path:
+// A transition takes this path:
 //
 //  1. A message (service.go) or a timer (wakeups.go) puts the run into the queue of its shard (shard.go).
 //  2. plan (transition.go) runs the engine, which reads through env.go, and builds the command (command.go). Its
@@ -22,8 +22,9 @@
 //     size.go and disk.go hold the limits.
 //  3. commit (commit.go) proposes the command. watchRun then arranges what the run waits for next.
 //
-// To save a commit, PrepareEntry (prepare.go) calls plan early, for the log entry that causes the transition. If the
-// outcome is ready, the command joins that entry. Otherwise nothing happens until step 1.
+// To save a commit, PrepareEntry (prepare.go) calls plan early, for the log entry that causes the transition. This is
+// called inline planning. If the outcome is ready, the command joins that entry, and is applied unless the run has
+// advanced or received another message by then. In all other cases, the run starts at step 1.
 //
 // The other files serve particular features:
 //

@@ -53,6 +53,7 @@ func (e *runEnv) outcome() outcome {
 	return e.obstacle
 }
 
+// isInline reports whether the transition is planned for PrepareEntry rather than for a shard.
 func (e *runEnv) isInline() bool { return e.inlineBudget != nil }
 
 // mayBlock reports whether slow work, such as a database read, is allowed. If not, it leaves the transition to the shard.
@@ -208,7 +209,7 @@ func (e *runEnv) Agent(id string) *model.Agent {
 
 // MatchingAgentIDs implements workflow.Env.
 func (e *runEnv) MatchingAgentIDs(selector string) (ids, undecided []string) {
-	if !e.mayBlock() { // evaluating the selector for every agent is too slow for Prepare
+	if !e.mayBlock() { // evaluating the selector for every agent is too slow for PrepareEntry
 		return nil, nil
 	}
 	if e.term.SelectAgents == nil {

@@ -11,9 +11,8 @@ import (
 // MethodPropose is the RPC method that forwards calls to the leader.
 const MethodPropose = "cluster.propose"
 
-// ClearPrepared removes the agent assignments from items, so that the items can be proposed
-// again. Config.PrepareEntry assigns agents before an entry is committed, so a failed proposal can
-// leave assignments behind.
+// ClearPrepared removes the agent assignments and workflow transitions that Config.PrepareEntry added
+// to items, so that the items can be proposed again.
 func ClearPrepared(items []command.Item) {
 	for i := range items {
 		if c, ok := items[i].Command.(command.Preparable); ok {

@@ -1,5 +1,5 @@
-// Package memory keeps a node within its memory limit. This comment describes the whole overload
-// model; docs/operations/memory.md describes it for operators.
+// Package memory keeps a node within its memory limit. This comment summarizes the overload model.
+// docs/operations/memory.md describes it for operators, and ARCHITECTURE.md lists the checks in order.
 //
 // An overloaded node rejects new work, finishes the work that it has accepted, and recovers by itself.
 // A request passes five kinds of limits:
@@ -19,6 +19,10 @@
 //     Full, it also stops dispatching jobs and storing large results.
 //  5. Quotas, which an administrator sets, bound one namespace (fsm/apply_quota.go). The other limits
 //     do not distinguish namespaces.
+//
+// The leader also rejects new work while a follower lags or proposals wait too long (cluster/throttle.go).
+// Rows that always stay in memory, such as queues, cannot be evicted, so it rejects additions to them
+// at their cap (fsm/resident.go).
 //
 // Raft, heartbeats and job results never use the semaphore, so they never wait for a client.
 //

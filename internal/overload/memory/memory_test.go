@@ -22,7 +22,7 @@ func TestBudget(t *testing.T) {
 		want bool
 	}{{1, false}, {full, false}, {full + 1, true}, {full, true}, {b.HeapLimit()/4*3 + 1, true}, {b.HeapLimit()/4*3 - 1, false}, {full, false}} {
 		if b.observeHeap(step.live); b.NearLimit() != step.want {
-			t.Errorf("with a live heap of %d bytes: Full() = %v, want %v", step.live, b.NearLimit(), step.want)
+			t.Errorf("with a live heap of %d bytes: NearLimit() = %v, want %v", step.live, b.NearLimit(), step.want)
 		}
 	}
 	reg := prometheus.NewRegistry()
