@@ -15,7 +15,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/internal/overload/gctune"
-	"github.com/orrery-io/orrery/internal/testing/workload"
+	"github.com/orrery-io/orrery/internal/workload"
 )
 
 func newBenchCmd(a *app) *cobra.Command {

@@ -19,7 +19,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/overload/disk"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
-	"github.com/orrery-io/orrery/internal/testing/workload"
+	"github.com/orrery-io/orrery/internal/workload"
 )
 
 func (ha *harness) writeBackupFile() string {

@@ -13,7 +13,7 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/overload/disk"
-	"github.com/orrery-io/orrery/internal/testing/workload"
+	"github.com/orrery-io/orrery/internal/workload"
 	"github.com/orrery-io/orrery/server/simtest"
 )
 

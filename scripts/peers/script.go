@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/internal/testing/processtest"
-	"github.com/orrery-io/orrery/internal/testing/workload"
+	"github.com/orrery-io/orrery/internal/workload"
 )
 
 var (

@@ -15,7 +15,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
-	"github.com/orrery-io/orrery/internal/testing/workload"
+	"github.com/orrery-io/orrery/internal/workload"
 )
 
 // The tests in this file measure the whole process, so they must not run in parallel with others.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/testing/workload"
+	"github.com/orrery-io/orrery/internal/workload"
 )
 
 // scenarios are generators of fixed sequences of operations. On a healthy cluster, together they
