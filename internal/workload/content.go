@@ -25,8 +25,8 @@ type Generator struct{ source rand.PCG }
 // New returns a generator with the given seed.
 func New(seed uint64) *Generator { return &Generator{source: *rand.NewPCG(seed, seed)} }
 
-// FillText fills b with random characters that need no escaping in JSON.
-func (g *Generator) FillText(b []byte) {
+// fillText fills b with random characters that need no escaping in JSON.
+func (g *Generator) fillText(b []byte) {
 	const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 	for ; len(b) >= 8; b = b[8:] {
 		n := g.source.Uint64()
@@ -43,7 +43,7 @@ func (g *Generator) FillText(b []byte) {
 // size must be at least 2.
 func (g *Generator) JSON(size int) []byte {
 	b := make([]byte, size)
-	g.FillText(b)
+	g.fillText(b)
 	b[0], b[size-1] = '"', '"'
 	return b
 }
@@ -65,16 +65,10 @@ func Number(payload []byte, digits int) (int64, error) {
 
 // Key returns a random UUID.
 func (g *Generator) Key() string {
-	var b [KeyBytes]byte
-	g.FillKey(b[:])
-	return string(b[:])
-}
-
-// FillKey writes a random UUID to the first KeyBytes of b.
-func (g *Generator) FillKey(b []byte) {
-	g.appendHex(b[:0:KeyBytes], KeyBytes)
+	b := g.appendHex(make([]byte, 0, KeyBytes), KeyBytes)
 	b[8], b[13], b[18], b[23] = '-', '-', '-', '-'
 	b[14], b[19] = '4', "89ab"[b[19]%4]
+	return string(b)
 }
 
 func (g *Generator) appendHex(b []byte, digits int) []byte {

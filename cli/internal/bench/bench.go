@@ -13,7 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/trust"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/workload"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -21,7 +21,6 @@ const (
 	jobType = "bench.noop"
 	// stallTimeout is how long the benchmark waits for an agent to connect or a job to finish.
 	stallTimeout = 30 * time.Second
-	pollInterval = 20 * time.Millisecond
 )
 
 // Config describes a benchmark. Run does not validate it.
@@ -73,21 +72,21 @@ type benchmark struct {
 	// epoch is the origin of the times in payloads.
 	epoch time.Time
 
-	// inFlight holds an element for each batch of unfinished jobs. It is nil if there is no limit.
-	inFlight chan struct{}
-	// claimed counts the jobs that submitters have taken on, and busy the nanoseconds that handlers have slept.
-	claimed, acknowledged, recorded, busy atomic.Int64
-	throttled, lostConnections            atomic.Int64
+	driver *workload.Driver
+	// busy counts the nanoseconds that handlers have slept.
+	recorded, busy             atomic.Int64
+	throttled, lostConnections atomic.Int64
 	// stopped is set when the measured interval has ended.
 	stopped atomic.Bool
 
-	ackLatency, startLatency, resultLatency *histogram
+	ackLatency, startLatency, resultLatency *workload.Histogram
 
 	agents sync.WaitGroup
 }
 
 // Run runs a benchmark. If ctx is cancelled during the measurement, Run still cleans up, and returns
-// the report so far together with the context's cause.
+// the report so far together with the context's cause. A failure of the final check is also returned
+// together with the report.
 func Run(ctx context.Context, cfg Config) (*Report, error) {
 	b, err := newBenchmark(cfg)
 	if err != nil {
@@ -108,14 +107,15 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		return nil, err
 	}
 	first, last, err := b.measure(ctx)
-	if err := cmp.Or(err, b.finish(lifetime)); err != nil {
+	finishErr := b.finish(lifetime)
+	if err != nil {
 		return nil, err
 	}
 	report := b.report(initial, first, last)
 	if b.Connections == 0 && report.LostConnections > 0 {
 		err = fmt.Errorf("lost %d connections of idle agents", report.LostConnections)
 	}
-	return report, cmp.Or(context.Cause(ctx), first.err, last.err, err)
+	return report, cmp.Or(finishErr, context.Cause(ctx), first.err, last.err, err)
 }
 
 func newBenchmark(cfg Config) (*benchmark, error) {
@@ -126,10 +126,13 @@ func newBenchmark(cfg Config) (*benchmark, error) {
 	b := &benchmark{
 		Config: cfg, queue: "bench-" + strings.ToLower(rand.Text()[:8]), epoch: time.Now(),
 		http:       trust.WithoutRedirects(&http.Client{Transport: &http.Transport{DialContext: cfg.Client.Dial, TLSClientConfig: tlsConfig}}),
-		ackLatency: newHistogram("request"), startLatency: newHistogram("start"), resultLatency: newHistogram("recorded"),
+		driver:     workload.NewDriver(workload.Config{Callers: cfg.Connections, Batch: cfg.Batch, Rate: cfg.Rate, Jobs: cfg.Jobs}),
+		ackLatency: workload.NewHistogram("request"), startLatency: workload.NewHistogram("start"), resultLatency: workload.NewHistogram("recorded"),
 	}
 	if cfg.InFlight > 0 && cfg.Rate == 0 {
-		b.inFlight = make(chan struct{}, max(1, cfg.InFlight/cfg.Batch))
+		b.driver.Allow(int64(max(1, cfg.InFlight/cfg.Batch) * cfg.Batch))
+	} else {
+		b.driver.Allow(workload.Unlimited)
 	}
 	b.Client.OnThrottled = func(*client.Error) { b.throttled.Add(1) }
 	b.client, err = client.New(b.Client)
@@ -146,40 +149,20 @@ func (b *benchmark) measure(ctx context.Context) (first, last sample, err error)
 		}
 		return first, b.sample(ctx), err
 	}
-	ctx, stop := context.WithCancel(ctx)
-	var load sync.WaitGroup
-	load.Go(func() {
-		if err = b.submit(ctx); err != nil {
-			stop()
-		}
-	})
-	ctxutil.Sleep(ctx, b.Warmup)
-	first = b.sample(ctx)
-	for _, h := range b.histograms() {
-		h.reset()
-	}
-	ctxutil.Sleep(ctx, b.Duration-time.Since(first.at))
-	last = b.sample(ctx)
-	stop()
-	load.Wait()
-	return first, last, err
+	return workload.Measure(ctx, workload.Window{Warmup: b.Warmup, Duration: b.Duration}, b.submit, b.sample)
 }
 
 // awaitResults waits until every acknowledged job has a result, or the results stop arriving.
 func (b *benchmark) awaitResults(ctx context.Context) {
-	recorded, advanced := int64(0), time.Now()
-	for recorded < b.acknowledged.Load() && time.Since(advanced) < stallTimeout+b.Work && ctxutil.Sleep(ctx, pollInterval) {
-		if n := b.recorded.Load(); n > recorded {
-			recorded, advanced = n, time.Now()
-		}
-	}
+	results := workload.Counter{StallTimeout: stallTimeout + b.Work, Count: func() (int, error) { return int(b.recorded.Load()), nil }}
+	_ = results.Await(ctx, int(b.driver.Acknowledged())) // the cluster's count decides whether jobs are missing
 }
 
 // finish executes the remaining jobs, which is the fastest way to clear a large queue, and checks that
 // the cluster has every job that it acknowledged.
 func (b *benchmark) finish(ctx context.Context) error {
 	switch {
-	case b.acknowledged.Load() == 0:
+	case b.driver.Acknowledged() == 0:
 		return nil
 	case b.Agents == 0 && b.Keep:
 		return b.checkCount(ctx, job.Pending)
@@ -197,27 +180,8 @@ func (b *benchmark) finish(ctx context.Context) error {
 
 func (b *benchmark) checkCount(ctx context.Context, state job.State) error {
 	q, err := b.client.Queue(ctx, b.queue, true)
-	if want := b.acknowledged.Load(); err == nil && q.Counts[state] != want {
+	if want := b.driver.Acknowledged(); err == nil && q.Counts[state] != want {
 		return fmt.Errorf("the cluster acknowledged %d jobs, but queue %s has %d that are %s", want, b.queue, q.Counts[state], state)
 	}
 	return err
-}
-
-// concurrently calls f(0) to f(n-1) on their own goroutines. It returns the first error, which also
-// cancels the other calls.
-func concurrently(ctx context.Context, n int, f func(ctx context.Context, i int) error) (first error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var calls sync.WaitGroup
-	var once sync.Once
-	for i := range n {
-		calls.Go(func() {
-			if err := f(ctx, i); err != nil {
-				once.Do(func() { first = err })
-				cancel()
-			}
-		})
-	}
-	calls.Wait()
-	return first
 }

@@ -2,8 +2,8 @@ package bench
 
 import (
 	"math"
+	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -30,29 +30,28 @@ func TestRate(t *testing.T) {
 	})
 }
 
-func TestLateRequestKeepsItsDueTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b, start := &benchmark{Config: Config{Rate: 2, Batch: 2}}, time.Now()
-		time.Sleep(1500 * time.Millisecond)
-		for i := range 4 {
-			if _, due := b.nextRequest(t.Context(), start); due.Sub(start) != time.Duration(i)*time.Second {
-				t.Errorf("request %d is due after %s", i, due.Sub(start))
-			}
-		}
-	})
-}
-
-func TestLostJobIsReported(t *testing.T) {
+func TestWrongCountIsReturnedWithTheReport(t *testing.T) {
 	simtest.Run(t, func(t *testing.T, cluster *simtest.Cluster) {
-		b := &benchmark{Config: Config{Batch: 2, PayloadBytes: 200, Keep: true}, client: cluster.StartStandalone().Client, queue: "q", epoch: time.Now()}
-		if err := b.send(t.Context(), b.client, 2, b.epoch); err != nil {
-			t.Fatal(err)
-		}
-		for acknowledged, ok := range map[int64]bool{2: true, 3: false} {
-			b.acknowledged.Store(acknowledged)
-			if err := b.finish(t.Context()); (err == nil) != ok {
-				t.Errorf("the cluster has 2 of %d jobs: got error %v", acknowledged, err)
+		c := cluster.StartStandalone().Client
+		time.AfterFunc(500*time.Millisecond, func() {
+			for j, err := range c.List(t.Context(), client.ListOptions{}) {
+				if err == nil {
+					_, err = c.Cancel(t.Context(), j.ID, "")
+				}
+				if err != nil {
+					t.Error(err)
+				}
 			}
+		})
+		r, err := Run(t.Context(), Config{
+			Client:      client.Config{Addrs: cluster.URLs(), Dial: cluster.Host.DialContext},
+			Connections: 1, Batch: 1, Rate: 1, Jobs: 2, PayloadBytes: 200, Keep: true,
+		})
+		if err == nil || !strings.Contains(err.Error(), "acknowledged 2 jobs") {
+			t.Errorf("got error %v, want a wrong count", err)
+		}
+		if r == nil || r.Jobs != 2 {
+			t.Errorf("got %+v, want a report of 2 jobs", r)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -8,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -26,24 +29,20 @@ const (
 	concurrentConnects = 64
 )
 
-// submit sends jobs until ctx is done or Config.Jobs have been sent. It finishes the requests in
-// flight, so that every job is counted.
+// submit sends jobs until ctx is done or Config.Jobs have been sent.
 func (b *benchmark) submit(ctx context.Context) error {
-	start := time.Now()
-	return concurrently(ctx, b.Connections, func(ctx context.Context, i int) error {
+	clients := make([]*client.Client, b.Connections) // a shared client would combine the submitters' requests
+	for i := range clients {
 		cfg := b.Client
 		cfg.Addrs = b.addrsFor(i)
-		c, err := client.New(cfg) // a shared client would combine the submitters' requests
-		for err == nil {
-			n, due := b.nextRequest(ctx, start)
-			if n <= 0 || ctx.Err() != nil {
-				break
-			}
-			if err = b.send(context.WithoutCancel(ctx), c, n, due); err == nil {
-				b.acknowledged.Add(n)
-				b.ackLatency.add(time.Since(due))
-			}
+		var err error
+		if clients[i], err = client.New(cfg); err != nil {
+			return err
 		}
+	}
+	return b.driver.Run(ctx, func(ctx context.Context, r workload.Request) error {
+		err := b.send(ctx, clients[r.Caller], r.Jobs, r.Due)
+		b.ackLatency.Add(time.Since(r.Due))
 		return err
 	})
 }
@@ -53,31 +52,6 @@ func (b *benchmark) addrsFor(i int) []string {
 	addrs := b.client.Addrs()
 	i %= len(addrs)
 	return slices.Concat(addrs[i:], addrs[:i])
-}
-
-// nextRequest waits until the next request may be sent. It returns the number of jobs to send, if any
-// remain, and the time from which their latency is measured.
-func (b *benchmark) nextRequest(ctx context.Context, start time.Time) (n int64, due time.Time) {
-	n = int64(b.Batch)
-	earlier := b.claimed.Add(n) - n
-	if b.Jobs > 0 {
-		n = min(n, b.Jobs-earlier)
-	}
-	switch {
-	case n <= 0:
-	case b.Rate > 0:
-		due = start.Add(time.Duration(float64(earlier) / b.Rate * float64(time.Second)))
-		if time.Now().After(due) {
-			return n, due
-		}
-		ctxutil.Sleep(ctx, time.Until(due)) // the timer's error is not the cluster's latency
-	case b.inFlight != nil:
-		select {
-		case b.inFlight <- struct{}{}:
-		case <-ctx.Done():
-		}
-	}
-	return n, time.Now()
 }
 
 func (b *benchmark) send(ctx context.Context, c *client.Client, n int64, due time.Time) error {
@@ -103,12 +77,12 @@ func (b *benchmark) send(ctx context.Context, c *client.Client, n int64, due tim
 
 // connectAgents starts agents and waits until they are connected. They run until lifetime is done.
 func (b *benchmark) connectAgents(ctx, lifetime context.Context, count, slots int) error {
-	return concurrently(ctx, concurrentConnects, func(ctx context.Context, i int) (err error) {
-		for ; i < count && err == nil; i += concurrentConnects {
-			err = b.connectAgent(ctx, lifetime, i, slots)
-		}
-		return err
-	})
+	connects, connecting := errgroup.WithContext(ctx)
+	connects.SetLimit(concurrentConnects)
+	for i := 0; i < count && connecting.Err() == nil; i++ {
+		connects.Go(func() error { return b.connectAgent(connecting, lifetime, i, slots) })
+	}
+	return cmp.Or(connects.Wait(), context.Cause(ctx))
 }
 
 func (b *benchmark) connectAgent(ctx, lifetime context.Context, i, slots int) error {
@@ -145,7 +119,7 @@ func (b *benchmark) connectAgent(ctx, lifetime context.Context, i, slots int) er
 }
 
 func (b *benchmark) handle(ctx context.Context, j *agent.Job[job.JSON]) (result job.JSON, _ error) {
-	b.startLatency.add(b.age(j.RawJob))
+	b.startLatency.Add(b.age(j.RawJob))
 	content := workload.New(rand.Uint64())
 	for range b.LogLines {
 		j.LogLine("info", content.LogLine())
@@ -165,13 +139,9 @@ func (b *benchmark) handle(ctx context.Context, j *agent.Job[job.JSON]) (result 
 }
 
 func (b *benchmark) countResult(j *agent.RawJob) {
-	b.resultLatency.add(b.age(j))
-	if b.recorded.Add(1)%int64(b.Batch) == 0 {
-		select {
-		case <-b.inFlight:
-		default:
-		}
-	}
+	b.resultLatency.Add(b.age(j))
+	b.recorded.Add(1)
+	b.driver.Allow(1)
 }
 
 // age returns the time since a job was due, or 0 if the benchmark did not submit it.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/workload"
 )
 
 // Report holds the results of a benchmark. Costs are totals for the nodes whose addresses were given.
@@ -23,22 +24,12 @@ type Report struct {
 	// SlotUtilization is the fraction of the time that the average slot spent on Config.Work.
 	SlotUtilization float64 `json:"slot_utilization,omitempty"`
 	// Throttled counts 429 responses.
-	Throttled       int64       `json:"throttled"`
-	LostConnections int64       `json:"lost_connections"`
-	Latency         []Latency   `json:"latency,omitempty"`
-	Nodes           []NodeUsage `json:"nodes"`
-}
-
-// Latency summarizes the milliseconds from submission until the acknowledgment ("request"), the call of
-// the handler ("start") or the recorded result ("recorded").
-type Latency struct {
-	Name  string  `json:"name"`
-	Count int64   `json:"count"`
-	P50   float64 `json:"p50_ms"`
-	P90   float64 `json:"p90_ms"`
-	P99   float64 `json:"p99_ms"`
-	P999  float64 `json:"p99_9_ms"`
-	Max   float64 `json:"max_ms"`
+	Throttled       int64 `json:"throttled"`
+	LostConnections int64 `json:"lost_connections"`
+	// Latency is the time from submission until the acknowledgment ("request"), the call of the
+	// handler ("start") and the recorded result ("recorded").
+	Latency []workload.Latency `json:"latency,omitempty"`
+	Nodes   []NodeUsage        `json:"nodes"`
 }
 
 // NodeUsage holds a node's average CPU usage, and its state at the end of the measured interval.

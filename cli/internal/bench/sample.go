@@ -5,20 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"sync"
 	"time"
 
-	"github.com/HdrHistogram/hdrhistogram-go"
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
+
+	"github.com/orrery-io/orrery/internal/workload"
 )
 
 // sample holds the benchmark's totals and the nodes' metrics at one time.
 type sample struct {
 	at         time.Time
 	jobs, busy int64
-	latency    []Latency
-	nodes      []nodeSample
+	// latency covers the time since the previous sample.
+	latency []workload.Latency
+	nodes   []nodeSample
 	// err is set if the metrics of a node are missing.
 	err error
 }
@@ -46,10 +47,10 @@ func ratio(a, b float64) float64 {
 func (b *benchmark) sample(ctx context.Context) sample {
 	s := sample{at: time.Now(), jobs: b.recorded.Load(), busy: b.busy.Load()}
 	if b.Agents == 0 {
-		s.jobs = b.acknowledged.Load()
+		s.jobs = b.driver.Acknowledged()
 	}
-	for _, h := range b.histograms() {
-		if l := h.summary(); l.Count > 0 {
+	for _, h := range []*workload.Histogram{b.ackLatency, b.startLatency, b.resultLatency} {
+		if l := h.Take(); l.Count > 0 {
 			s.latency = append(s.latency, l)
 		}
 	}
@@ -87,38 +88,4 @@ func (b *benchmark) scrape(ctx context.Context, url string) (map[string]float64,
 		}
 	}
 	return sums, err
-}
-
-// histogram records one kind of latency. It is safe for concurrent use.
-type histogram struct {
-	name   string
-	mu     sync.Mutex
-	micros *hdrhistogram.Histogram
-}
-
-func newHistogram(name string) *histogram {
-	return &histogram{name: name, micros: hdrhistogram.New(1, time.Hour.Microseconds(), 3)}
-}
-
-func (b *benchmark) histograms() []*histogram {
-	return []*histogram{b.ackLatency, b.startLatency, b.resultLatency}
-}
-
-func (h *histogram) add(d time.Duration) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	_ = h.micros.RecordValue(min(d, time.Hour).Microseconds()) // the value is in range
-}
-
-func (h *histogram) reset() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.micros.Reset()
-}
-
-func (h *histogram) summary() Latency {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	millis := func(percentile float64) float64 { return float64(h.micros.ValueAtQuantile(percentile)) / 1000 }
-	return Latency{h.name, h.micros.TotalCount(), millis(50), millis(90), millis(99), millis(99.9), millis(100)}
 }
