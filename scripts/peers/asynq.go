@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/hibiken/asynq"
@@ -76,7 +74,7 @@ func (a *asynqQueue) StartWorker(_ context.Context, handle handler) error {
 	}
 	for range asynqServers {
 		err := asynq.NewServer(a.redis, asynq.Config{
-			Concurrency: concurrency / asynqServers, Logger: asynqLogger{a.env.log}, LogLevel: asynq.WarnLevel,
+			Concurrency: concurrency / asynqServers, LogLevel: asynq.WarnLevel,
 			TaskCheckInterval: 20 * time.Millisecond, // by default, Asynq sleeps for a second when the queue is empty
 		}).Start(asynq.HandlerFunc(func(_ context.Context, t *asynq.Task) error {
 			handle(t.Payload(), nil)
@@ -96,12 +94,3 @@ func (a *asynqQueue) Completed(context.Context) (int, error) {
 	}
 	return info.ProcessedTotal - info.FailedTotal, nil
 }
-
-// asynqLogger adapts a slog.Logger to Asynq's logger interface.
-type asynqLogger struct{ log *slog.Logger }
-
-func (l asynqLogger) Debug(args ...any) { l.log.Debug("asynq", "text", fmt.Sprint(args...)) }
-func (l asynqLogger) Info(args ...any)  { l.log.Info("asynq", "text", fmt.Sprint(args...)) }
-func (l asynqLogger) Warn(args ...any)  { l.log.Warn("asynq", "text", fmt.Sprint(args...)) }
-func (l asynqLogger) Error(args ...any) { l.log.Error("asynq", "text", fmt.Sprint(args...)) }
-func (l asynqLogger) Fatal(args ...any) { l.log.Error("asynq", "text", fmt.Sprint(args...)) }

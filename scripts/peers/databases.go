@@ -2,11 +2,11 @@ package main
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"net"
 	"os"
-	"os/user"
-	"strconv"
+	"os/exec"
+	"path/filepath"
 	"syscall"
 
 	"github.com/jackc/pgx/v5"
@@ -41,19 +41,15 @@ func startRedis(ctx context.Context, env *environment, appendfsync string) (stri
 
 // startPostgres starts PostgreSQL, which syncs every commit, and returns its URL.
 func startPostgres(ctx context.Context, env *environment) (string, error) {
-	owner, err := postgresUser()
-	if err != nil {
+	owner := postgresUser()
+	data := filepath.Join(env.dir, "postgres")
+	if err := os.Chown(env.dir, int(owner.Uid), int(owner.Gid)); err != nil {
 		return "", err
 	}
-	data, err := env.makeDataDir("postgres", owner)
-	if err != nil {
-		return "", err
-	}
-	err = env.runCommand(ctx, command{program: "initdb", user: owner, args: []string{
-		"--pgdata", data, "--username", "bench", "--auth", "trust", "--encoding", "UTF8", "--no-locale", "--no-sync",
-	}})
-	if err != nil {
-		return "", err
+	initdb := exec.CommandContext(ctx, "initdb", "--pgdata", data, "--username", "bench", "--auth", "trust", "--encoding", "UTF8", "--no-locale", "--no-sync")
+	initdb.Dir, initdb.Stderr, initdb.SysProcAttr = env.dir, os.Stderr, &syscall.SysProcAttr{Credential: owner}
+	if err := initdb.Run(); err != nil {
+		return "", fmt.Errorf("initdb: %w", err)
 	}
 	ports, err := processtest.FreePorts(1)
 	if err != nil {
@@ -86,21 +82,11 @@ func (env *environment) postgresPoolSize() int {
 	return 16
 }
 
-// postgresUser returns the user to run PostgreSQL as. PostgreSQL refuses to run as root, so a
-// different user is needed if this process runs as root. Otherwise the result is nil, which means
-// the current user.
-func postgresUser() (*syscall.Credential, error) {
-	if os.Geteuid() != 0 {
-		return nil, nil
+// postgresUser returns the user to run PostgreSQL as, which refuses to run as root.
+func postgresUser() *syscall.Credential {
+	const nobody = 65534
+	if os.Geteuid() == 0 {
+		return &syscall.Credential{Uid: nobody, Gid: nobody}
 	}
-	for _, name := range []string{"postgres", "nobody"} {
-		u, err := user.Lookup(name)
-		if err != nil {
-			continue
-		}
-		uid, err := strconv.ParseUint(u.Uid, 10, 32)
-		gid, err2 := strconv.ParseUint(u.Gid, 10, 32)
-		return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}, errors.Join(err, err2)
-	}
-	return nil, errors.New("PostgreSQL cannot run as root, and the users postgres and nobody do not exist; run this as another user")
+	return &syscall.Credential{Uid: uint32(os.Geteuid()), Gid: uint32(os.Getegid()), NoSetGroups: true}
 }

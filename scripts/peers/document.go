@@ -13,16 +13,7 @@ const (
 	sectionEnd   = "<!-- end:peers -->"
 )
 
-// replaceSection replaces the text between the markers.
-func replaceSection(doc, text string) (string, error) {
-	head, rest, ok := strings.Cut(doc, sectionBegin)
-	_, tail, ok2 := strings.Cut(rest, sectionEnd)
-	if !ok || !ok2 {
-		return "", fmt.Errorf("missing %s followed by %s; add both markers where the table should go", sectionBegin, sectionEnd)
-	}
-	return head + sectionBegin + "\n\n" + strings.TrimSpace(text) + "\n\n" + sectionEnd + tail, nil
-}
-
+// writeSection replaces the text between the markers.
 func writeSection(file, text string) error {
 	doc, err := os.ReadFile(file) // reread, in case the file was edited during the benchmark
 	if errors.Is(err, os.ErrNotExist) {
@@ -30,9 +21,11 @@ func writeSection(file, text string) error {
 	} else if err != nil {
 		return err
 	}
-	changed, err := replaceSection(string(doc), text)
-	if err != nil {
-		return fmt.Errorf("%s: %w", file, err)
+	head, rest, _ := strings.Cut(string(doc), sectionBegin)
+	_, tail, ok := strings.Cut(rest, sectionEnd)
+	if !ok {
+		return fmt.Errorf("%s: missing %s followed by %s; add both markers where the table should go", file, sectionBegin, sectionEnd)
 	}
+	changed := head + sectionBegin + "\n\n" + strings.TrimSpace(text) + "\n\n" + sectionEnd + tail
 	return os.WriteFile(file, []byte(changed), 0o644)
 }

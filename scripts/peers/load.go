@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/workload"
@@ -36,12 +35,9 @@ type queue interface {
 // goApplication is an application that runs in this process.
 type goApplication struct {
 	queue
-	env *environment
-	// batches holds the first job number of each batch that may be submitted. Allow blocks while
-	// it is full.
-	batches   chan int
-	allowed   int
-	submitted atomic.Int64
+	env     *environment
+	driver  *workload.Driver
+	allowed int
 
 	mu         sync.Mutex
 	executions []int
@@ -49,28 +45,21 @@ type goApplication struct {
 
 // startProducer starts the callers, which wait for Allow.
 func startProducer(ctx context.Context, env *environment, q queue) *goApplication {
-	a := &goApplication{queue: q, env: env, batches: make(chan int, maxLead)}
-	for caller := range env.shape.Callers {
-		go a.runCaller(ctx, caller)
-	}
+	a := &goApplication{queue: q, env: env, driver: workload.NewDriver(workload.Config{Callers: env.shape.Callers, Batch: env.shape.Batch})}
+	go func() { env.fail(a.driver.Run(ctx, a.send)) }()
 	return a
 }
 
-func (a *goApplication) runCaller(ctx context.Context, caller int) {
+func (a *goApplication) send(ctx context.Context, r workload.Request) error {
 	sh, random := a.env.shape, workload.New(rand.Uint64())
-	for first := range a.batches {
-		jobs := make([]submission, sh.Batch)
-		for i := range jobs {
-			jobs[i].payload = random.NumberedJSON(sh.Payload, numberDigits, int64(first+i))
-			if sh.Keys {
-				jobs[i].key = random.Key()
-			}
+	jobs := make([]submission, r.Jobs)
+	for i := range r.Jobs {
+		jobs[i].payload = random.NumberedJSON(sh.Payload, numberDigits, r.FirstJob+i)
+		if sh.Keys {
+			jobs[i].key = random.Key()
 		}
-		if err := a.Submit(ctx, caller, jobs); err != nil {
-			a.env.fail(fmt.Errorf("submit job %d: %w", first, err))
-		}
-		a.submitted.Add(int64(len(jobs)))
 	}
+	return a.Submit(ctx, r.Caller, jobs)
 }
 
 func (a *goApplication) handle(payload []byte, log func(string)) []byte {
@@ -103,13 +92,12 @@ func (a *goApplication) Start(ctx context.Context) (time.Duration, error) {
 }
 
 func (a *goApplication) Allow(total int) error {
-	for ; a.allowed < total; a.allowed += a.env.shape.Batch {
-		a.batches <- a.allowed
-	}
+	a.driver.Allow(int64(total - a.allowed))
+	a.allowed = total
 	return nil
 }
 
-func (a *goApplication) Submitted() (int, error) { return int(a.submitted.Load()), nil }
+func (a *goApplication) Submitted() (int, error) { return int(a.driver.Acknowledged()), nil }
 
 func (a *goApplication) Executed() (int, error) {
 	a.mu.Lock()

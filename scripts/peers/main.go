@@ -4,7 +4,7 @@
 //
 //   - plan.go: the shapes, the systems and the tables that combine them
 //   - trial.go: measuring and verifying one system once
-//   - load.go: the producer and handler for systems with a Go client
+//   - load.go: connecting systems with a Go client to the driver in internal/workload
 //   - script.go and apps/: the same for Node.js and Python
 //   - results.go and table.go: the results file and the document
 //
@@ -130,6 +130,7 @@ func spawnTrial(ctx context.Context, cfg trialConfig) (t trial, err error) {
 	}
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	cmd.WaitDelay = stallTimeout // an orphaned process may keep standard error open
 	output, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		fmt.Fprintf(os.Stderr, "%s", exit.Stderr)

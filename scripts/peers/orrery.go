@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 
 	"github.com/orrery-io/orrery/api"
@@ -95,7 +96,7 @@ func (o *orrery) Submit(ctx context.Context, caller int, jobs []submission) erro
 }
 
 func (o *orrery) StartWorker(ctx context.Context, handle handler) error {
-	a, err := agent.New(agent.Config{Addrs: o.urls, Slots: slots, Log: o.env.log})
+	a, err := agent.New(agent.Config{Addrs: o.urls, Slots: slots, Log: slog.Default()})
 	if err != nil {
 		return err
 	}

@@ -42,14 +42,14 @@ func startRiver(ctx context.Context, env *environment) (application, error) {
 	if r.workerPool, err = pgxpool.New(ctx, url+"&pool_max_conns=8"); err != nil {
 		return nil, err
 	}
-	migrator, err := rivermigrate.New(riverpgxv5.New(pool), &rivermigrate.Config{Logger: env.log})
+	migrator, err := rivermigrate.New(riverpgxv5.New(pool), &rivermigrate.Config{Logger: slog.Default()})
 	if err != nil {
 		return nil, err
 	}
 	if _, err := migrator.Migrate(ctx, rivermigrate.DirectionUp, nil); err != nil {
 		return nil, fmt.Errorf("create River's tables: %w", err)
 	}
-	if r.producer, err = river.NewClient(riverpgxv5.New(pool), &river.Config{Logger: env.log}); err != nil {
+	if r.producer, err = river.NewClient(riverpgxv5.New(pool), &river.Config{Logger: slog.Default()}); err != nil {
 		return nil, err
 	}
 	return startProducer(ctx, env, r), nil
@@ -92,7 +92,7 @@ func (r *riverQueue) StartWorker(ctx context.Context, handle handler) error {
 		workers = slots
 	}
 	config := &river.Config{
-		Logger: r.env.log, Workers: river.NewWorkers(),
+		Logger: slog.Default(), Workers: river.NewWorkers(),
 		Queues:        map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: workers}},
 		FetchCooldown: 2 * time.Millisecond, FetchPollInterval: 20 * time.Millisecond,
 	}

@@ -1,30 +1,28 @@
 package main
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"strings"
 	"syscall"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/internal/testing/processtest"
 )
 
-// serverGroup holds the processes of one system and their temporary directory.
-type serverGroup struct {
-	dir string
-	// onExit is called when a process exits.
-	onExit  func(error)
+// environment holds the processes of one trial and their temporary directory. Servers and clients
+// log to standard error, which spawnTrial prints only after a failure.
+type environment struct {
+	dir   string
+	shape shape
+	cloud bool
+	// fail ends the trial with an error. Any goroutine may call it.
+	fail    func(error)
 	running []*process
-	// log is the logger for client libraries. Its output is printed only after a failure.
-	log     *slog.Logger
-	logFile *os.File
 }
 
 // command describes how to start a server.
@@ -59,54 +57,11 @@ const (
 	stopTimeout    = 10 * time.Second
 )
 
-// newServerGroup creates a serverGroup with a new temporary directory. Some servers run as a
-// different user, so the directory's permissions allow other users to enter it.
-func newServerGroup(parent string, onExit func(error)) (*serverGroup, error) {
-	dir, err := os.MkdirTemp(parent, "orrery-peers.")
-	if err != nil {
-		return nil, err
-	}
-	s := &serverGroup{dir: dir, onExit: onExit}
-	if err := os.Chmod(dir, 0o711); err != nil {
-		return nil, errors.Join(err, s.close())
-	}
-	if s.logFile, err = os.Create(filepath.Join(dir, "client.log")); err != nil {
-		return nil, errors.Join(err, s.close())
-	}
-	s.log = slog.New(slog.NewTextHandler(s.logFile, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	return s, nil
-}
-
-// makeDataDir creates a data directory that belongs to owner, or to the current user if owner is
-// nil.
-func (s *serverGroup) makeDataDir(name string, owner *syscall.Credential) (string, error) {
-	dir := filepath.Join(s.dir, name)
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return "", err
-	}
-	if owner == nil {
-		return dir, nil
-	}
-	return dir, os.Chown(dir, int(owner.Uid), int(owner.Gid))
-}
-
 // start starts a server, which runs until close is called.
-func (s *serverGroup) start(c command) error {
-	path, err := exec.LookPath(c.program)
-	if err != nil {
-		return err
-	}
-	name := fmt.Sprintf("%s-%d", filepath.Base(c.program), len(s.running)+1)
-	log, err := os.Create(filepath.Join(s.dir, name+".log"))
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-	if c.stopSignal == 0 {
-		c.stopSignal = syscall.SIGKILL
-	}
-	cmd := exec.Command(path, c.args...) //nolint:noctx // close stops the server with stopSignal
-	cmd.Dir, cmd.Stdout, cmd.Stderr = s.dir, log, log
+func (env *environment) start(c command) error {
+	c.stopSignal = cmp.Or(c.stopSignal, syscall.SIGKILL)
+	cmd := exec.Command(c.program, c.args...) //nolint:noctx // close stops the server with stopSignal
+	cmd.Dir, cmd.Stdout, cmd.Stderr = env.dir, os.Stderr, os.Stderr
 	cmd.Env, cmd.ExtraFiles = append(os.Environ(), c.env...), c.files
 	// Start the server in its own process group, so that Ctrl-C does not reach it directly. The
 	// clients can then be stopped before the server. Pdeathsig stops the server if this process
@@ -114,28 +69,13 @@ func (s *serverGroup) start(c command) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: c.stopSignal, Credential: c.user}
 	p, err := processtest.Start(cmd, nil)
 	if err != nil {
-		return fmt.Errorf("start %s: %w", path, err)
-	}
-	s.running = append(s.running, &process{p, c.isClient, c.stopSignal})
-	go func() {
-		<-p.Exited
-		s.onExit(errors.Join(fmt.Errorf("%s exited", name), p.ExitErr))
-	}()
-	return nil
-}
-
-// runCommand runs a program and waits for it to exit.
-func (s *serverGroup) runCommand(ctx context.Context, c command) error {
-	path, err := exec.LookPath(c.program)
-	if err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, path, c.args...)
-	cmd.Dir = s.dir
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Credential: c.user}
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w: %s", c.program, err, lastLines(out, 3))
-	}
+	env.running = append(env.running, &process{p, c.isClient, c.stopSignal})
+	go func() {
+		<-p.Exited
+		env.fail(errors.Join(fmt.Errorf("%s exited", c.program), p.ExitErr))
+	}()
 	return nil
 }
 
@@ -151,18 +91,16 @@ func retryUntilReady(ctx context.Context, try func(context.Context) error) error
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxutil.Sleep(ctx, 20*time.Millisecond) {
 			return fmt.Errorf("the servers are not ready: %w", errors.Join(context.Cause(ctx), err))
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }
 
 // cpu returns the total CPU time of the servers and their descendants.
-func (s *serverGroup) cpu() (time.Duration, error) {
+func (env *environment) cpu() (time.Duration, error) {
 	var pids []int
-	for _, p := range s.running {
+	for _, p := range env.running {
 		if !p.isClient {
 			pids = append(pids, p.PID())
 		}
@@ -170,38 +108,17 @@ func (s *serverGroup) cpu() (time.Duration, error) {
 	return cpuTime("/proc", pids)
 }
 
-// close stops the group's processes and removes its directory.
-func (s *serverGroup) close() error {
-	for _, p := range s.running {
+// close stops the processes and removes their directory.
+func (env *environment) close() error {
+	for _, p := range env.running {
 		_ = syscall.Kill(-p.PID(), p.stopSignal) // an error means that the process group has already exited
 	}
 	deadline := time.Now().Add(stopTimeout)
-	for _, p := range s.running {
+	for _, p := range env.running {
 		p.WaitExit(time.Until(deadline))
 		p.Kill()
 	}
-	if s.logFile != nil {
-		_ = s.logFile.Close()
-	}
-	return os.RemoveAll(s.dir)
-}
-
-// logTails returns the last lines of the server and client logs, to help diagnose a failure.
-func (s *serverGroup) logTails() string {
-	var b strings.Builder
-	logs, _ := filepath.Glob(filepath.Join(s.dir, "*.log")) // Glob fails only for an invalid pattern
-	for _, name := range logs {
-		text, err := os.ReadFile(name)
-		if err == nil && len(text) > 0 {
-			fmt.Fprintf(&b, "  %s:\n    %s\n", filepath.Base(name), strings.ReplaceAll(lastLines(text, 15), "\n", "\n    "))
-		}
-	}
-	return b.String()
-}
-
-func lastLines(text []byte, n int) string {
-	lines := bytes.Split(bytes.TrimSpace(text), []byte("\n"))
-	return string(bytes.Join(lines[max(0, len(lines)-n):], []byte("\n")))
+	return os.RemoveAll(env.dir)
 }
 
 // rejectRAMDisk returns an error if dir is on an in-memory file system, where fsync does no I/O.

@@ -1,18 +1,22 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"os"
 	"slices"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/workload"
 )
 
 const (
-	pollInterval = 5 * time.Millisecond
 	// stallTimeout is how long a trial waits for a counter to advance.
 	stallTimeout = 30 * time.Second
 	// The producer may be ahead of the worker by leadTime of work, and at most by maxLead jobs.
@@ -25,15 +29,6 @@ type trialConfig struct {
 	Duration time.Duration
 	Backlog  int
 	Dir      string
-}
-
-// environment is the context in which a system starts.
-type environment struct {
-	*serverGroup
-	shape shape
-	cloud bool
-	// fail ends the trial with an error. Any goroutine may call it.
-	fail func(error)
 }
 
 // application is a producer and a worker. Jobs are numbered from zero.
@@ -61,21 +56,18 @@ func trialMain(ctx context.Context, config string) (err error) {
 		return err
 	}
 	ctx, fail := context.WithCancelCause(ctx)
-	servers, err := newServerGroup(cfg.Dir, fail)
+	defer fail(nil)
+	env := &environment{shape: sh, cloud: cfg.Row.Profile == cloudProfile, fail: fail}
+	if env.dir, err = os.MkdirTemp(cfg.Dir, "orrery-peers."); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, env.close()) }()
+	slog.SetLogLoggerLevel(slog.LevelWarn)
+	app, err := sys.start(ctx, env)
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			err = fmt.Errorf("%v: %w\n%s", cfg.Row, err, servers.logTails())
-		}
-		err = errors.Join(err, servers.close())
-	}()
-	app, err := sys.start(ctx, &environment{servers, sh, cfg.Row.Profile == cloudProfile, fail})
-	if err != nil {
-		return err
-	}
-	m := &meter{app: app, shape: sh, cpu: servers.cpu}
+	m := &meter{app: app, shape: sh, cpu: env.cpu}
 	var t trial
 	if local, ok := app.(*goApplication); ok && sh.backlog {
 		t, err = m.measureBacklog(ctx, cfg.Backlog, local.Submitted)
@@ -94,20 +86,24 @@ type meter struct {
 	shape   shape
 	cpu     func() (time.Duration, error)
 	allowed int
-	// started is the start of the warm-up.
-	started time.Time
+	// sampled is the number of executed jobs in the latest sample.
+	sampled int
 }
 
 type sample struct {
 	at   time.Time
 	jobs int
 	cpu  time.Duration
+	err  error
 }
 
-func (m *meter) sample() (sample, error) {
+// sample waits until at least minJobs jobs have run, and takes a sample.
+func (m *meter) sample(ctx context.Context, minJobs int) sample {
+	waitErr := waitForCount(ctx, "executed", minJobs, m.app.Executed)
 	cpu, cpuErr := m.cpu()
 	jobs, err := m.app.Executed()
-	return sample{time.Now(), jobs, cpu}, errors.Join(cpuErr, err)
+	m.sampled = jobs
+	return sample{time.Now(), jobs, cpu, cmp.Or(waitErr, cpuErr, err)}
 }
 
 // measure returns the rate while jobs are submitted and processed concurrently.
@@ -124,12 +120,10 @@ func (m *meter) measure(ctx context.Context, d time.Duration) (trial, error) {
 	if err := errors.Join(m.allow(jobs), waitForCount(ctx, "executed", jobs, m.app.Executed)); err != nil {
 		return trial{}, err
 	}
-	m.started = time.Now()
-	first, err := m.produce(ctx, min(d, max(warmUp, d/3)), 0)
-	if err != nil {
-		return trial{}, err
-	}
-	last, err := m.produce(ctx, d, first.jobs)
+	window := workload.Window{Warmup: min(d, max(warmUp, d/3)), Duration: d}
+	first, last, err := workload.Measure(ctx, window, m.pace, func(ctx context.Context) sample {
+		return m.sample(ctx, m.sampled+1) // a window without jobs would have no cost per job
+	})
 	if err != nil {
 		return trial{}, err
 	}
@@ -141,21 +135,11 @@ func (m *meter) measureBacklog(ctx context.Context, jobs int, submitted func() (
 	if err := errors.Join(m.allow(jobs), waitForCount(ctx, "submitted", jobs, submitted)); err != nil {
 		return trial{}, err
 	}
-	first, err := m.sample()
-	if err != nil {
-		return trial{}, err
-	}
+	first := m.sample(ctx, 0)
 	if _, err := m.app.Start(ctx); err != nil {
 		return trial{}, err
 	}
-	if err := waitForCount(ctx, "executed", jobs, m.app.Executed); err != nil {
-		return trial{}, err
-	}
-	last, err := m.sample()
-	if err != nil {
-		return trial{}, err
-	}
-	return m.finish(ctx, first, last)
+	return m.finish(ctx, first, m.sample(ctx, jobs))
 }
 
 func (m *meter) allow(total int) error {
@@ -167,26 +151,25 @@ func (m *meter) allow(total int) error {
 	return m.app.Allow(total)
 }
 
-// produce keeps the producer ahead of the worker for at least d, and until more than minJobs jobs
-// have run.
-func (m *meter) produce(ctx context.Context, d time.Duration, minJobs int) (sample, error) {
+// pace keeps the producer ahead of the worker until ctx is done.
+func (m *meter) pace(ctx context.Context) error {
+	started := time.Now()
 	minLead := max(16, 2*m.shape.Callers, m.shape.Callers*m.shape.Batch)
-	for end := time.Now().Add(d); time.Now().Before(end) && ctx.Err() == nil; {
-		time.Sleep(pollInterval)
+	for ctxutil.Sleep(ctx, workload.PollInterval) {
 		jobs, err := m.app.Executed()
-		lead := jobs * int(leadTime) / int(max(leadTime/3, time.Since(m.started)))
+		lead := jobs * int(leadTime) / int(max(leadTime/3, time.Since(started)))
 		if err := errors.Join(err, m.allow(jobs+min(maxLead, max(minLead, lead)))); err != nil {
-			return sample{}, err
+			return err
 		}
 	}
-	if err := waitForCount(ctx, "executed", minJobs+1, m.app.Executed); err != nil {
-		return sample{}, err
-	}
-	return m.sample()
+	return nil
 }
 
 // finish waits for the remaining jobs, and checks that each job ran once and was recorded.
 func (m *meter) finish(ctx context.Context, first, last sample) (trial, error) {
+	if err := cmp.Or(first.err, last.err); err != nil {
+		return trial{}, err
+	}
 	if err := waitForCount(ctx, "executed", m.allowed, m.app.Executed); err != nil {
 		return trial{}, err
 	}
@@ -211,18 +194,5 @@ func (m *meter) finish(ctx context.Context, first, last sample) (trial, error) {
 }
 
 func waitForCount(ctx context.Context, state string, want int, count func() (int, error)) error {
-	previous, advanced := 0, time.Now()
-	for ctx.Err() == nil {
-		n, err := count()
-		switch {
-		case err != nil || n >= want:
-			return err
-		case n > previous:
-			previous, advanced = n, time.Now()
-		case time.Since(advanced) > stallTimeout:
-			return fmt.Errorf("only %d of %d jobs were %s", n, want, state)
-		}
-		time.Sleep(pollInterval)
-	}
-	return context.Cause(ctx)
+	return workload.Counter{State: state, Count: count, StallTimeout: stallTimeout}.Await(ctx, want)
 }
