@@ -56,10 +56,10 @@ func (h *Handler) runWriteRoutes() []rest.Route {
 // treated as an empty JSON object. The path p gives the request's location in the HTTP body, for
 // error messages.
 //
-// A well-formed request can still fail, for example if its input does not match the workflow's
-// schema. In that case, decodeStartRun returns both the error and a command without a spec. The
-// caller can pass that command to isRepeatedStart.
-func (h *Handler) decodeStartRun(x *rest.Exchange, name string, p rest.FieldPath, raw []byte) (*command.StartRun, error) {
+// The workflow may have been changed or deleted before a client resends its request. If findExisting is
+// set and a run has the request's idempotency key, that is not an error. The command then has no spec,
+// so it finds the existing run and cannot start a new one.
+func (h *Handler) decodeStartRun(x *rest.Exchange, p rest.FieldPath, raw []byte, findExisting bool) (*command.StartRun, error) {
 	c, version, parent := new(command.StartRun), 0, p.String()
 	var input job.JSON
 	var tags []string
@@ -80,12 +80,15 @@ func (h *Handler) decodeStartRun(x *rest.Exchange, name string, p rest.FieldPath
 		return nil, err
 	}
 	if c.IdempotencyKey != "" {
-		hash := sha256.Sum256(append([]byte(name+"\n"+strconv.Itoa(version)+"\n"), jsonscan.Canonical(input)...))
+		hash := sha256.Sum256(append([]byte(x.Name+"\n"+strconv.Itoa(version)+"\n"), jsonscan.Canonical(input)...))
 		c.BodyHash = hash[:]
 	}
-	spec, err := h.Definitions.NewRunSpecWithin(x.Context(), x.Namespace, name, version, input, x.AdmissionWorkBudget)
+	spec, err := h.Definitions.NewRunSpecWithin(x.Context(), x.Namespace, x.Name, version, input, x.AdmissionWorkBudget)
 	if err != nil {
-		return c, InputError(p, err)
+		if findExisting && h.RunAlreadyStarted(x, c.IdempotencyKey) {
+			return c, nil
+		}
+		return nil, InputError(p, err)
 	}
 	spec.Tags = append(tags, slices.DeleteFunc(spec.Tags, func(tag string) bool { return slices.Contains(tags, tag) })...)
 	c.Spec = *spec
@@ -105,16 +108,6 @@ func CheckIdempotencyKey(parent, key string) error {
 	return nil
 }
 
-// isRepeatedStart reports whether an invalid request to start a run has the idempotency key of an
-// existing run. This happens if the workflow was changed or deleted before the client resent its
-// request. The argument c is the command that decodeStartRun returned along with its error.
-//
-// If the result is true, the caller proposes c anyway to get the existing run. The command has no
-// spec, so it cannot start a new run.
-func (h *Handler) isRepeatedStart(x *rest.Exchange, c *command.StartRun) bool {
-	return c != nil && h.RunAlreadyStarted(x, c.IdempotencyKey)
-}
-
 // prependJSONField returns the JSON object in raw with one more field added at the front. If raw is
 // empty, it is treated as an empty object.
 func prependJSONField(raw []byte, name string, value []byte) []byte {
@@ -131,10 +124,7 @@ func (h *Handler) startRun(x *rest.Exchange, body rest.Body[api.RunRequest]) (*a
 	if err := x.Query.Err(); err != nil {
 		return nil, err
 	}
-	c, err := h.DecodeStartRequest(x, body.RawJSON)
-	if err != nil && h.isRepeatedStart(x, c) {
-		err = nil
-	}
+	c, err := h.DecodeStartRequest(x, body.RawJSON, true)
 	res, err := h.ProposeChecked(x, 0, c, err)
 	if err != nil {
 		return nil, err
@@ -168,7 +158,8 @@ func (h *Handler) deleteRun(x *rest.Exchange) error {
 }
 
 // DecodeStartRequest decodes the body and the idempotency key of a request to start the workflow in the path.
-func (h *Handler) DecodeStartRequest(x *rest.Exchange, raw []byte) (*command.StartRun, error) {
+// See decodeStartRun for findExisting.
+func (h *Handler) DecodeStartRequest(x *rest.Exchange, raw []byte, findExisting bool) (*command.StartRun, error) {
 	if err := h.awaitWorkflow(x); err != nil {
 		return nil, err
 	}
@@ -179,7 +170,7 @@ func (h *Handler) DecodeStartRequest(x *rest.Exchange, raw []byte) (*command.Sta
 		}
 		raw = prependJSONField(raw, "idempotency_key", text)
 	}
-	return h.decodeStartRun(x, x.Name, rest.FieldPath{}, raw)
+	return h.decodeStartRun(x, rest.FieldPath{}, raw, findExisting)
 }
 
 // awaitWorkflow catches up with the leader if this node does not know the workflow in the path, which

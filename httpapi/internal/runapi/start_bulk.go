@@ -49,12 +49,12 @@ func (h *Handler) startRuns(x *rest.Exchange, body rest.Body[[]api.RunRequest]) 
 		}
 		index := len(resp.Runs)
 		resp.Runs = append(resp.Runs, api.StartRunResult{})
-		c, err := h.decodeStartRun(x, x.Name, p, raw)
+		c, err := h.decodeStartRun(x, p, raw, true)
 		if stopErr = budget.ChargeRun(c, err); stopErr != nil {
 			return
 		}
 		part := rest.ItemPartNumber(index)
-		if err == nil || h.isRepeatedStart(x, c) {
+		if err == nil {
 			items = append(items, command.Item{Request: request, RequestPart: part, Command: c})
 			return
 		}

@@ -36,7 +36,7 @@ func (h *Handler) workflowPlanRoutes() []rest.Route {
 }
 
 func (h *Handler) planRun(x *rest.Exchange, body rest.Body[api.RunRequest]) (*api.WorkflowPlan, error) {
-	c, err := h.RunHandler.DecodeStartRequest(x, body.RawJSON)
+	c, err := h.RunHandler.DecodeStartRequest(x, body.RawJSON, false)
 	if err != nil {
 		return nil, err
 	}
