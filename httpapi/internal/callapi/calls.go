@@ -1,6 +1,7 @@
 package callapi
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/http"
@@ -204,10 +205,7 @@ func (h *Handler) callAgent(x *rest.Exchange) error {
 		return err
 	}
 	c, err := h.readCallRequest(x)
-	if err == nil {
-		err = x.Query.Err()
-	}
-	if err != nil {
+	if err := cmp.Or(err, x.Query.Err()); err != nil {
 		return err
 	}
 	agent, err := h.Machine.Agent(x.Key())
@@ -219,9 +217,9 @@ func (h *Handler) callAgent(x *rest.Exchange) error {
 		if c.offline == offlineSkip {
 			c.offline = offlineFail // this response format cannot report a skipped agent
 		}
-		return h.callAndWriteRawReply(x, c)
+		format = rest.MediaBinary
 	}
-	return h.callAndStreamReplies(x, c, format)
+	return h.callAndRespond(x, c, format)
 }
 
 func (h *Handler) callAgents(x *rest.Exchange) error {
@@ -241,10 +239,7 @@ func (h *Handler) callAgents(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
-	if format != rest.MediaJSON {
-		return h.callAndStreamReplies(x, c, format)
-	}
-	return h.callAndCollectReplies(x, c)
+	return h.callAndRespond(x, c, format)
 }
 
 // admitCall authorizes a call and validates its payload. The rules are the same as for a job's payload,

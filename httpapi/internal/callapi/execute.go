@@ -16,13 +16,19 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// Reasons for ending a call before all agents have replied.
-var (
-	errEnoughReplies = errors.New("received the requested number of replies")
-	errSentinelSeen  = errors.New("an agent sent the sentinel value")
-	errCallTimedOut  = errors.New("timed out waiting for agents to reply")
-	errCallStalled   = errors.New("no agent sent anything within the idle timeout")
+// endReason is the outcome of a call that did not fail, as reported in api.CallEnd. It implements error
+// so that it can be the cause with which the call's context ends.
+type endReason string
+
+const (
+	allReplied    endReason = "all_replied"
+	enoughReplies endReason = "max_replies"
+	sentinelSeen  endReason = "sentinel"
+	timedOut      endReason = "timeout"
+	stalled       endReason = "idle_timeout"
 )
+
+func (r endReason) Error() string { return "the call ended: " + string(r) }
 
 // executeCall runs a call and reports how the call ended. It passes every chunk and reply to
 // each().
@@ -34,11 +40,11 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 	endSpan := h.traceCall(c)
 	defer func() { endSpan(&end, err) }()
 	start := time.Now()
-	total := time.AfterFunc(c.timeout+callTimeoutGracePeriod, func() { stop(errCallTimedOut) })
+	total := time.AfterFunc(c.timeout+callTimeoutGracePeriod, func() { stop(timedOut) })
 	defer total.Stop()
 	resetStallTimer := func() {}
 	if c.stallTimeout > 0 {
-		stall := time.AfterFunc(c.stallTimeout, func() { stop(errCallStalled) })
+		stall := time.AfterFunc(c.stallTimeout, func() { stop(stalled) })
 		defer stall.Stop()
 		resetStallTimer = func() { stall.Reset(c.stallTimeout) }
 	}
@@ -53,10 +59,10 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 			return err
 		}
 		if c.stopSentinel.matches(m) {
-			return errSentinelSeen
+			return sentinelSeen
 		}
 		if c.stopAfterReplyCount > 0 && len(report.targets)-len(report.offlineReplies) >= c.stopAfterReplyCount {
-			return errEnoughReplies
+			return enoughReplies
 		}
 		return nil
 	}
@@ -67,17 +73,11 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 	}
 	report.addUndecided()
 	end = report.end()
-	switch {
-	case errors.Is(err, errEnoughReplies):
-		end.Reason = "max_replies"
-	case errors.Is(err, errSentinelSeen):
-		end.Reason = "sentinel"
-	case (errors.Is(err, errCallTimedOut) || errors.Is(err, errCallStalled)) && len(end.UnresponsiveAgents)+len(report.offlineReplies) == 0:
-		// The last reply arrived just as the timer fired.
-	case errors.Is(err, errCallTimedOut):
-		end.Reason = "timeout"
-	case errors.Is(err, errCallStalled):
-		end.Reason = "idle_timeout"
+	switch reason, ended := errors.AsType[endReason](err); {
+	case (reason == timedOut || reason == stalled) && len(end.UnresponsiveAgents)+len(report.offlineReplies) == 0:
+	// The last reply arrived just as the timer fired.
+	case ended:
+		end.Reason = string(reason)
 	case err != nil:
 		return end, err
 	}

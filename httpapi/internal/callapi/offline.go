@@ -2,7 +2,6 @@ package callapi
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -40,8 +39,6 @@ func notConnectedReply(a *model.Agent) *wire.Message {
 // reconnectPollInterval is how often a waiting call checks whether its agents have reconnected.
 const reconnectPollInterval = 250 * time.Millisecond
 
-var errAllReplied = errors.New("all agents replied")
-
 // callWhenConnected calls each target agent as soon as it is ready, until the deadline. A spare
 // agent that is ready replaces a target that is not. Each target that could not be called gets an
 // agent_not_connected reply at the end.
@@ -69,7 +66,7 @@ func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline
 		if err := onMessage(agent, m); err != nil {
 			cancel(err)
 		} else if replyCount == want {
-			cancel(errAllReplied)
+			cancel(allReplied)
 		}
 		return context.Cause(ctx)
 	}
@@ -110,10 +107,7 @@ func (h *Handler) callWhenConnected(ctx context.Context, c *activeCall, deadline
 			_ = onMessage(a.Key(), notConnectedReply(a))
 		}
 	}
-	if err := context.Cause(ctx); !errors.Is(err, errAllReplied) {
-		return err
-	}
-	return nil
+	return context.Cause(ctx)
 }
 
 // readyAgents returns the current records of up to limit candidates that are ready and have not been

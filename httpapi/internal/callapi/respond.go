@@ -1,6 +1,7 @@
 package callapi
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"slices"
@@ -12,10 +13,10 @@ import (
 	"github.com/orrery-io/orrery/internal/overload/memory"
 )
 
-// callAndWriteRawReply calls a single agent and uses the agent's result as the response body, with
-// no wrapper object. If the agent sends data chunks before the result, each chunk is written as it
-// arrives. Each JSON chunk is written on a separate line.
-func (h *Handler) callAndWriteRawReply(x *rest.Exchange, c *activeCall) error {
+// callAndRespond makes a call and writes the response. With rest.MediaBinary, the response is the
+// handler's own result. With rest.MediaJSON, it lists the replies. Any other format streams each chunk
+// and reply as it arrives, followed by an end event.
+func (h *Handler) callAndRespond(x *rest.Exchange, c *activeCall, format string) error {
 	ctx, end, stop, err := x.RegisterCall()
 	if err != nil {
 		return err
@@ -23,6 +24,26 @@ func (h *Handler) callAndWriteRawReply(x *rest.Exchange, c *activeCall) error {
 	defer stop()
 	ctx, stopInput := c.startStreamingInput(ctx, x)
 	defer stopInput()
+	switch format {
+	case rest.MediaBinary:
+		return h.callAndWriteRawReply(ctx, end, x, c)
+	case rest.MediaJSON:
+		return h.callAndCollectReplies(ctx, end, x, c)
+	}
+	x.Stream(ctx, format, func(s *rest.Stream) error {
+		callEnd, err := h.executeCall(ctx, end, c, func(p *api.CallPart) error { return s.Send(p.EventName(), p) })
+		if err != nil {
+			return err
+		}
+		return s.Send("end", &api.CallPart{End: &callEnd})
+	})
+	return nil
+}
+
+// callAndWriteRawReply calls a single agent and uses the agent's result as the response body, with
+// no wrapper object. If the agent sends data chunks before the result, each chunk is written as it
+// arrives. Each JSON chunk is written on a separate line.
+func (h *Handler) callAndWriteRawReply(ctx context.Context, end context.CancelCauseFunc, x *rest.Exchange, c *activeCall) error {
 	var last *api.CallReply
 	rc := http.NewResponseController(x.ResponseWriter)
 	limited := false // true if a write deadline is set and must be cleared on return
@@ -86,14 +107,7 @@ func (h *Handler) callAndWriteRawReply(x *rest.Exchange, c *activeCall) error {
 }
 
 // callAndCollectReplies waits for the call to end and writes all replies as one api.CallResult.
-func (h *Handler) callAndCollectReplies(x *rest.Exchange, c *activeCall) error {
-	ctx, end, stop, err := x.RegisterCall()
-	if err != nil {
-		return err
-	}
-	defer stop()
-	ctx, stopInput := c.startStreamingInput(ctx, x)
-	defer stopInput()
+func (h *Handler) callAndCollectReplies(ctx context.Context, end context.CancelCauseFunc, x *rest.Exchange, c *activeCall) error {
 	res, size := api.CallResult{Replies: []api.CallReply{}}, 0
 	collect := withSentBytes(maxCollectedReplyBytes, func(p *api.CallPart) error {
 		if p.Reply != nil {
@@ -101,6 +115,7 @@ func (h *Handler) callAndCollectReplies(x *rest.Exchange, c *activeCall) error {
 		}
 		return nil
 	})
+	var err error
 	if res.CallEnd, err = h.executeCall(ctx, end, c, func(p *api.CallPart) error {
 		if p.Reply != nil {
 			size += rest.EstimateFailureJSONSize(p.Reply.Error) + len(p.Reply.Result) + len(p.Reply.ResultBytes)
@@ -118,24 +133,4 @@ func (h *Handler) callAndCollectReplies(x *rest.Exchange, c *activeCall) error {
 		return err
 	}
 	return x.WriteJSON(http.StatusOK, &res)
-}
-
-// callAndStreamReplies streams each chunk and reply to the client as it arrives, followed by an end
-// event.
-func (h *Handler) callAndStreamReplies(x *rest.Exchange, c *activeCall, format string) error {
-	ctx, end, stop, err := x.RegisterCall()
-	if err != nil {
-		return err
-	}
-	defer stop()
-	ctx, stopInput := c.startStreamingInput(ctx, x)
-	defer stopInput()
-	x.Stream(ctx, format, func(s *rest.Stream) error {
-		callEnd, err := h.executeCall(ctx, end, c, func(p *api.CallPart) error { return s.Send(p.EventName(), p) })
-		if err != nil {
-			return err
-		}
-		return s.Send("end", &api.CallPart{End: &callEnd})
-	})
-	return nil
 }

@@ -164,7 +164,7 @@ func (p *Proposer) encodeEntry(`},
 	{
 		name: "reason", removedSafeguard: "a call that timed out is reported as all_replied",
 		detectingInvariants: "17", chaosFaults: "agent-pause", chaosRunDuration: "10s",
-		sourceEdits: []sourceEdit{{"httpapi/internal/callapi/execute.go", `		end.Reason = "timeout"`, `		if end.Reason = "timeout"; MUTATED { end.Reason = "all_replied" }`}},
+		sourceEdits: []sourceEdit{{"httpapi/internal/callapi/execute.go", `		end.Reason = string(reason)`, `		if end.Reason = string(reason); MUTATED && reason == timedOut { end.Reason = "all_replied" }`}},
 	},
 	{
 		name: "gap", removedSafeguard: "a job stream does not report gaps in the output",
