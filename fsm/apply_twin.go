@@ -32,7 +32,7 @@ func (a *twinApplier) changeTwin(c *command.ChangeTwin, r *command.Result) *job.
 		if err != nil {
 			return err
 		}
-		if next != nil {
+		if next != a.rows.Row(key) {
 			changed = append(changed, next)
 		}
 	}
@@ -64,7 +64,8 @@ func (a *twinApplier) requireTwinConfirmation(key model.Key) {
 	}
 }
 
-// patchedTwin returns the twin that results from applying c, or nil if c leaves the twin unchanged.
+// patchedTwin returns the twin that results from applying c. If c changes nothing, that is
+// the stored row itself, which may be absent.
 func (a *twinApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model.Twin, *job.Error) {
 	namespace, id := key.Split()
 	if !a.catalog.HasNamespace(namespace) {
@@ -115,7 +116,7 @@ func (a *twinApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model.
 		next.ObservedVersion, next.Error = c.SeenDesiredVersion, failure
 	}
 	if same || next.Desired.Version == 0 && next.Reported.Version == 0 {
-		return nil, nil //nolint:nilnil // nil means that the twin is unchanged
+		return a.rows.Row(key), nil
 	}
 	return next, nil
 }

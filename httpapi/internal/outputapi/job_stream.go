@@ -186,6 +186,17 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 		defer close(parts)
 		s.h.fetchOutput(ctx, recordedCtx, j, attempt, agentconn.OutputOptions{Job: j.ID, Offset: at, Lossy: s.dropOutputWhenSlow}, parts)
 	}(j, s.currentAttempt, s.outputOffset)
+	receive := func(c *wire.Chunk, more bool) error {
+		switch {
+		case !more:
+			parts = nil
+		case c.PrecedingLogSeq > s.lastSentSeq: // hold the chunk until the earlier log lines have been sent
+			s.chunkAwaitingLogLines, s.logPollsWhileChunkWaits = c, 0
+		default:
+			return s.sendChunk(c)
+		}
+		return nil
+	}
 	pollTicker := time.NewTicker(storedLogPollInterval)
 	defer pollTicker.Stop()
 	live := s.liveLogSubscriber.C
@@ -211,7 +222,7 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 			runtime.Gosched() // give fetchOutput a chance to send its next chunk
 			select {          // combine available chunks into one write
 			case c, more := <-parts:
-				parts, err = s.sendOrHoldChunk(parts, c, more)
+				err = receive(c, more)
 				continue
 			default:
 			}
@@ -222,7 +233,7 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 		select {
 		case <-ctx.Done():
 		case c, more := <-from:
-			parts, err = s.sendOrHoldChunk(parts, c, more)
+			err = receive(c, more)
 		case u, ok := <-live:
 			if !ok {
 				live = nil // the hub has closed, so continue with the stored log
@@ -241,22 +252,6 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 		}
 	}
 	return err
-}
-
-// sendOrHoldChunk sends the output chunk c to the client. If earlier log lines have not been sent
-// yet, it holds the chunk back instead.
-//
-// The caller has just received from the channel with "c, more := <-parts", and passes all three
-// values. The result is the channel to receive from next. It is nil once the channel is closed.
-func (s *jobStream) sendOrHoldChunk(parts chan *wire.Chunk, c *wire.Chunk, more bool) (chan *wire.Chunk, error) {
-	if !more {
-		return nil, nil
-	}
-	if c.PrecedingLogSeq <= s.lastSentSeq {
-		return parts, s.sendChunk(c)
-	}
-	s.chunkAwaitingLogLines, s.logPollsWhileChunkWaits = c, 0
-	return parts, nil
 }
 
 // fetchOutput fetches the output of an attempt from the agent's node, and sends each chunk to the
