@@ -28,8 +28,7 @@ type LogUpdate struct {
 	DroppedLines int
 }
 
-// LogUpdateFromMessage converts a log or progress message to a LogUpdate. The message's route must
-// include wire.ToJobSubscribers.
+// LogUpdateFromMessage converts a log or progress message to a LogUpdate.
 func LogUpdateFromMessage(m *wire.Message) LogUpdate {
 	if p := m.Progress; p != nil {
 		return LogUpdate{Job: p.Job, Fence: p.Fence, Progress: &job.Progress{

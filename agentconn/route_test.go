@@ -60,7 +60,7 @@ func TestEveryMessageKindIsRouted(t *testing.T) {
 				t.Errorf("forwarded to the leader: got %t, want %t", forwarded, want)
 			}
 			shown := len(f.C) > 0
-			if want := kind.Route()&wire.ToJobSubscribers != 0; shown != want {
+			if want := kind == wire.KindLog || kind == wire.KindProgress; shown != want {
 				t.Errorf("published to the log subscriber: got %t, want %t", shown, want)
 			}
 			if shown { // converting the update to a wire message and back must not change it

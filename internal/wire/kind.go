@@ -52,8 +52,6 @@ const (
 	// order, with one exception: a heartbeat that lists no attempts may be forwarded after messages
 	// that the agent sent later.
 	ToLeader
-	// ToJobSubscribers marks messages for the job's live log subscribers, on any node.
-	ToJobSubscribers
 	// ToCaller marks messages for the client that made a call, on any node.
 	ToCaller
 	// ToMessageSubscribers marks messages for the clients, on any node, that are listening for
@@ -74,8 +72,8 @@ var kindTable = [...]struct {
 	KindAck:           {"ack", ToLeader},
 	KindReject:        {"reject", ToLeader},
 	KindStart:         {"start", ToLeader},
-	KindProgress:      {"progress", ToLeader | ToJobSubscribers},
-	KindLog:           {"log", ToLeader | ToJobSubscribers},
+	KindProgress:      {"progress", ToLeader},
+	KindLog:           {"log", ToLeader},
 	KindCheckpoint:    {"checkpoint", ToLeader},
 	KindChunk:         {"chunk", ToCaller | ToAgent},
 	KindReply:         {"reply", ToCaller},
