@@ -24,6 +24,11 @@
 // Rows that always stay in memory, such as queues, cannot be evicted, so it rejects additions to them
 // at their cap (fsm/resident.go).
 //
+// Three of the leader's queues serve their users in turn, so that slow work does not delay the rest.
+// They only order work and never reject it: alert deliveries by namespace (scheduler/alerts/send_order.go),
+// call and notify steps by root run (scheduler/runs/action_queue.go), and event matching by workflow
+// (scheduler/runs/event_matcher.go).
+//
 // Raft, heartbeats and job results never use the semaphore, so they never wait for a client.
 //
 // available.go reads the limit of the machine or cgroup. cache.go has a cache with a limit in bytes.
