@@ -22,10 +22,7 @@ type agent struct {
 	nodeID      string
 	connectedAt time.Time
 
-	// connected is set while the session is open. welcomeSent is set once the welcome message has
-	// been sent. No job is dispatched to the agent before then.
-	connected   bool
-	welcomeSent bool
+	session sessionPhase
 	// registrationRejected is set if the registration of the latest session could not be stored.
 	registrationRejected bool
 	// leaseExpired is set once the expiry of the agent's lease has been handled. byeReceived is set
@@ -68,6 +65,15 @@ type agent struct {
 	gauges       map[string]float64
 }
 
+// sessionPhase is the state of an agent's latest session.
+type sessionPhase uint8
+
+const (
+	sessionClosed   sessionPhase = iota
+	sessionOpened                // the hello has arrived
+	sessionWelcomed              // the welcome has been sent; no job is dispatched before then
+)
+
 // agentWorkload counts an agent's attempts and reservations.
 type agentWorkload struct {
 	attempts []*attempt
@@ -102,6 +108,10 @@ type sessionReplacementStats struct {
 	recentReplacements int
 	lastReplacedAt     time.Duration
 }
+
+func (a *agent) connected() bool { return a.session != sessionClosed }
+
+func (a *agent) hasOpenSession(id string) bool { return a.connected() && a.sessionID == id }
 
 // takesJobs reports whether the agent is enabled for more than the jobs that roll it back.
 func (a *agent) takesJobs() bool { return a.class != nil && a.registration.AcceptsJobs() }

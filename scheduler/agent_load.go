@@ -76,7 +76,7 @@ func (s *Scheduler) AgentLoads() (map[model.Key]api.AgentLoad, bool) {
 
 func (t *leaderTerm) agentStatusReport(a *agent) api.AgentLoad {
 	l := api.AgentLoad{
-		Connected: a.connected, Session: a.sessionID, Node: a.nodeID, Since: job.TimeOf(a.connectedAt),
+		Connected: a.connected(), Session: a.sessionID, Node: a.nodeID, Since: job.TimeOf(a.connectedAt),
 		Held: len(a.attempts) - a.finishingAttempts, LastHeartbeat: job.TimeOf(a.lease.renewedAtWall), Gauges: maps.Clone(a.gauges),
 	}
 	l.Credit, l.Backoff = t.credits.availableCredit(a), t.credits.trippedBreakerStatus(a)

@@ -16,7 +16,7 @@ func (t *leaderTerm) checkAgentOwner(env *wire.Envelope) *wire.Error {
 		return nil // the session was checked when it was opened
 	}
 	row, _ := t.scheduler.machine.Agent(key)
-	inUse := a != nil && (a.connected || len(a.attempts) > 0)
+	inUse := a != nil && (a.connected() || len(a.attempts) > 0)
 	if inUse && a.registration.Session != "" {
 		row = &a.registration // it may not be committed yet
 	}

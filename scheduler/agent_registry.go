@@ -29,7 +29,7 @@ func (reg *agentRegistry) add(key model.Key) *agent {
 // removeIfDisconnected removes a disconnected agent and reports whether it did so. If the registry
 // now holds a different agent under the same key, nothing is removed.
 func (reg *agentRegistry) removeIfDisconnected(a *agent) bool {
-	if reg.byKey[a.key] != a || a.connected {
+	if reg.byKey[a.key] != a || a.connected() {
 		return false
 	}
 	delete(reg.byKey, a.key)
@@ -49,7 +49,7 @@ func (reg *agentRegistry) countMatching(f func(*agent) bool) (n int) {
 // serving returns the connected agents that serve a job's queue and type.
 func (reg *agentRegistry) serving(row *model.Job) (agents []*agent) {
 	for _, a := range reg.byKey {
-		if a.connected && a.namespace == row.Namespace && a.registration.Serves(row.Queue, row.Type) {
+		if a.connected() && a.namespace == row.Namespace && a.registration.Serves(row.Queue, row.Type) {
 			agents = append(agents, a)
 		}
 	}

@@ -6,10 +6,10 @@ func TestRegistryRemovesOnlyTheCurrentDisconnectedAgent(t *testing.T) {
 	t.Parallel()
 	reg := newAgentRegistry()
 	old := reg.add("a")
-	if old.connected = true; reg.removeIfDisconnected(old) {
+	if old.session = sessionOpened; reg.removeIfDisconnected(old) {
 		t.Fatal("a connected agent was removed")
 	}
-	if old.connected = false; !reg.removeIfDisconnected(old) {
+	if old.session = sessionClosed; !reg.removeIfDisconnected(old) {
 		t.Fatal("a disconnected agent was kept")
 	}
 	if current := reg.add("a"); reg.removeIfDisconnected(old) || reg.byKey["a"] != current {

@@ -252,7 +252,7 @@ func (t *leaderTerm) resendDispatch(att *attempt, fx *deferredEffects) {
 		}
 		t.withLockThenRunEffects(ctx, func(fx *deferredEffects) {
 			stillLost := att.phase == phaseLostInTransit && att.overdueReason == ""
-			sameSession := att.agent.welcomeSent && att.agent.sessionID == session
+			sameSession := att.agent.session == sessionWelcomed && att.agent.sessionID == session
 			stillCurrent := row.Fence == att.fence && row.State.Active()
 			if stillLost && sameSession && stillCurrent {
 				att.dispatchResent = true
@@ -287,7 +287,7 @@ func (t *leaderTerm) handleAttemptDeadline(att *attempt, now time.Duration, fx *
 	if reached(att.nextProgressCommitAt) {
 		t.proposePendingProgress(att, now, fx)
 	}
-	if att.agent.connected && att.awaitResultUntil <= now {
+	if att.agent.connected() && att.awaitResultUntil <= now {
 		switch {
 		case reached(att.cancelGraceDeadline):
 			t.dropOverdueAttempt(att, "the attempt was cancelled but did not stop within the grace period", fx)
@@ -295,7 +295,7 @@ func (t *leaderTerm) handleAttemptDeadline(att *attempt, now time.Duration, fx *
 			t.dropOverdueAttempt(att, "the attempt exceeded its timeout of "+job.DurationOf(att.attemptTimeout).String()+" and the agent did not stop it", fx)
 		case reached(att.ackDeadline) && att.phase == phaseLostInTransit:
 			att.ackDeadline = now + t.settings.DispatchAckTimeout().Duration()
-			if att.agent.welcomeSent { // if the agent has not been welcomed yet, the dispatch is resent after the welcome
+			if att.agent.session == sessionWelcomed { // if the agent has not been welcomed yet, the dispatch is resent after the welcome
 				t.resendDispatch(att, fx)
 			}
 		case reached(att.ackDeadline) && att.phase == phaseUnlisted:

@@ -157,7 +157,7 @@ func (tb *attemptTable) freeSlot(att *attempt) {
 // armDeadlineTimer sets the attempt's timer to its earliest deadline.
 func (tb *attemptTable) armDeadlineTimer(att *attempt) {
 	earliest := att.nextProgressCommitAt
-	if att.agent.connected {
+	if att.agent.connected() {
 		// The acknowledgment, timeout and cancellation deadlines apply only while the agent is
 		// connected. The attempts of a disconnected agent end when its lease expires.
 		for _, at := range [...]time.Duration{att.ackDeadline, att.timeoutAt, att.cancelGraceDeadline} {

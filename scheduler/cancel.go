@@ -19,7 +19,7 @@ func (t *leaderTerm) handleCancelRequest(att *attempt, reason string, now time.D
 		t.cancelAndDiscardResult(att, fx)
 	case att.phase == phaseUnsent:
 		t.revokeAttempt(att, "the job was cancelled before it was sent to the agent", fx)
-	case att.agent.welcomeSent:
+	case att.agent.session == sessionWelcomed:
 		t.sendCancel(att, now, fx)
 	}
 }

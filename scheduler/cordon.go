@@ -23,7 +23,7 @@ func (t *leaderTerm) handleAgentOperatorChange(key model.Key, fx *deferredEffect
 	}
 	labels, accepted := a.registration.ServerLabels, a.registration.AcceptsJobs()
 	t.loadCordonAndLabels(a)
-	if !a.welcomeSent {
+	if a.session != sessionWelcomed {
 		return
 	}
 	changed := accepted != a.registration.AcceptsJobs() || !slices.Equal(labels, a.registration.ServerLabels)
@@ -61,7 +61,7 @@ func (t *leaderTerm) loadCordonAndLabelsOnConnect(a *agent, env *wire.Envelope, 
 // deadline has passed.
 func (t *leaderTerm) sendStopOrderIfDue(a *agent, fx *deferredEffects) {
 	o := a.registration.PendingStop
-	if o == nil || !a.welcomeSent || a.sentStopOrderIndex == o.LogIndex {
+	if o == nil || a.session != sessionWelcomed || a.sentStopOrderIndex == o.LogIndex {
 		return
 	}
 	if !o.Immediate && a.inflightJobs()+a.finishingAttempts > 0 {

@@ -83,7 +83,7 @@ func (t *leaderTerm) flushOutbox() {
 // sendToAgent queues a message for the agent's current session. It drops the message if the agent
 // is disconnected.
 func (fx *deferredEffects) sendToAgent(a *agent, m wire.Message) {
-	if a.connected {
+	if a.connected() {
 		fx.sendToSession(a.newEnvelope(), m)
 	}
 }

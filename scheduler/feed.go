@@ -254,11 +254,11 @@ func (t *leaderTerm) handleDispatched(row *model.Job, now time.Duration, fx *def
 	}
 	t.scheduler.metrics.observeDispatch(row)
 	switch {
-	case !a.connected:
+	case !a.connected():
 		t.revokeAttempt(att, "the agent disconnected before the job was sent to it", fx)
 	case !a.registration.AcceptsJobs() && row.RestoresAgent != a.id:
 		t.revokeAttempt(att, "the agent was cordoned before the job was sent to it", fx)
-	case a.welcomeSent:
+	case a.session == sessionWelcomed:
 		t.sendDispatch(att, row, now, fx)
 	default: // the dispatch will be sent after the agent's welcome message
 	}

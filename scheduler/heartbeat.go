@@ -20,7 +20,7 @@ const recordStartAfter = time.Second
 // the agent's lease, but only after a quorum has confirmed that this node is still the leader.
 func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now time.Duration, fx *deferredEffects) {
 	a := t.agents.byKey[model.Key(env.Agent)]
-	if a == nil || !a.connected || a.sessionID != env.Session {
+	if a == nil || !a.hasOpenSession(env.Session) {
 		if row := t.agents.unannouncedRows[model.Key(env.Agent)]; row != nil && row.Session == env.Session && !row.Status.Offline() {
 			return // the heartbeat arrived before the session was announced to this new leader
 		}
@@ -63,11 +63,11 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 	}
 	session, seq, seen, arrivedAt := env.Session, hb.Seq, hb.HighestDispatchSeq, max(now, 1)
 	t.leaderConfirmQueue.afterConfirmation(func(now time.Duration, fx *deferredEffects) {
-		if a.connected && a.sessionID == session {
+		if a.hasOpenSession(session) {
 			a.lease.acceptOfferIfSeen(seen)
 			t.leases.renew(a, now)
 			fx.sendToAgent(a, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: seq, RevokedAttempts: drop, DispatchSeq: t.sequencer.nextAwaitingSeen(a, now)}})
-			if a.welcomeSent && seen >= a.seenSeqs.latestWelcomeSeq { // an agent ignores acknowledgments of heartbeats from before a welcome
+			if a.session == sessionWelcomed && seen >= a.seenSeqs.latestWelcomeSeq { // an agent ignores acknowledgments of heartbeats from before a welcome
 				t.recordAckedHeartbeat(a, arrivedAt, now, fx)
 			}
 		}

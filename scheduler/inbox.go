@@ -50,7 +50,7 @@ func (t *leaderTerm) handleEnvelope(env *wire.Envelope, now time.Duration, fx *d
 			t.revokeUndelivered(a, env, fx)
 			t.revokeAfterBye(a, env, fx)
 		}
-		if a != nil && a.connected && a.sessionID == env.Session {
+		if a != nil && a.hasOpenSession(env.Session) {
 			t.recordSessionEnd(a, job.AgentDisconnected, fx)
 		}
 	}
@@ -72,7 +72,7 @@ func (t *leaderTerm) handleMessage(env *wire.Envelope, m *wire.Message, now time
 	if a == nil {
 		return
 	}
-	newest := a.connected && a.sessionID == env.Session
+	newest := a.hasOpenSession(env.Session)
 	switch {
 	case m.Ack != nil:
 		t.handleAck(a, m.Ack)

@@ -124,7 +124,7 @@ func (t *leaderTerm) handleLeaseExpiry(a *agent, now time.Duration, fx *deferred
 	if !a.leaseExpired {
 		a.leaseExpired = true
 		t.log.Warn("agent lost", obs.Agent(a.id), obs.Session(a.sessionID), obs.Count(len(a.attempts)))
-		if a.connected {
+		if a.connected() {
 			fx.closeSession(a.newEnvelope(), &wire.Error{Code: "lease_expired", Message: fmt.Sprintf("the lease expired because no heartbeat was received for %s", lease)})
 			t.markDisconnected(a, fx)
 		}
@@ -168,7 +168,7 @@ func (t *leaderTerm) reloadSettings() {
 	t.setSettings(t.scheduler.machine.Settings())
 	t.leaderConfirmQueue.afterConfirmation(func(_ time.Duration, fx *deferredEffects) {
 		for _, a := range t.agents.byKey {
-			if a.connected && a.welcomeSent && a.lease.offeredDuration != t.settings.Lease.Duration() {
+			if a.session == sessionWelcomed && a.lease.offeredDuration != t.settings.Lease.Duration() {
 				t.sendWelcomeWithLease(a, nil, fx)
 			}
 		}

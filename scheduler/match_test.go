@@ -37,7 +37,7 @@ func addTestAgent(m *dispatchMatcher, id string, slots int, queues, types []stri
 	for _, typ := range types {
 		a.registration.Capabilities = append(a.registration.Capabilities, job.Capability{Type: typ})
 	}
-	a.connected, a.welcomeSent = true, true
+	a.session = sessionWelcomed
 	m.placement.enableAgent(a)
 	return a
 }

@@ -3,11 +3,13 @@ package scheduler
 import (
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
 )
 
 // metrics holds the scheduler's Prometheus metrics. The counters advance only while this node is
@@ -30,10 +32,10 @@ type metrics struct {
 func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 	f := promauto.With(reg)
 	counter := func(name, help string) prometheus.Counter {
-		return f.NewCounter(prometheus.CounterOpts{Name: "orrery_scheduler_" + name, Help: help})
+		return metric.Counter(reg, "orrery_scheduler_"+name, help)
 	}
 	gauge := func(name, help string, value func(*leaderTerm) int) {
-		f.NewGaugeFunc(prometheus.GaugeOpts{Name: "orrery_scheduler_" + name, Help: help}, func() float64 {
+		metric.GaugeFunc(reg, "orrery_scheduler_"+name, help, func() float64 {
 			t := s.loadedTerm()
 			if t == nil {
 				return 0
@@ -63,17 +65,17 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 		m.breakerTrips[failure] = held.WithLabelValues(string(failure))
 	}
 	m.jobTypeMetrics = newTypeMetrics(f, s.cfg.MaxMetricLabels)
-	outcomes := f.NewCounterVec(prometheus.CounterOpts{Name: "orrery_scheduler_attempts_total", Help: "Number of finished attempts, by outcome."}, []string{"outcome"})
+	outcomes := metric.CounterVec(reg, "orrery_scheduler_attempts_total", "Number of finished attempts, by outcome.", []string{"outcome"})
 	for o := job.OutcomeCompleted; o <= job.OutcomeSnoozed; o++ {
 		m.attemptsByOutcome[o] = outcomes.WithLabelValues(o.String())
 	}
 	gauge("active", "1 if this node is the leader and is scheduling jobs, otherwise 0.", func(*leaderTerm) int { return 1 })
 	gauge("agents_connected", "Number of connected agents.", func(t *leaderTerm) int {
-		return t.agents.countMatching(func(a *agent) bool { return a.connected })
+		return t.agents.countMatching(func(a *agent) bool { return a.connected() })
 	})
 	gauge("agents_in_backoff", "Number of connected agents that are limited to fewer jobs than their slot count "+
 		"because they repeatedly failed to accept jobs.", func(t *leaderTerm) int {
-		return t.agents.countMatching(func(a *agent) bool { return a.connected && a.breaker.tripped() })
+		return t.agents.countMatching(func(a *agent) bool { return a.connected() && a.breaker.tripped() })
 	})
 	gauge("credit", "Number of additional jobs that all agents together could receive now. "+
 		"This can exceed the number of free slots, because agents prefetch short jobs.", func(t *leaderTerm) int {

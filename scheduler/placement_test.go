@@ -59,7 +59,7 @@ func TestPlacement(t *testing.T) {
 					a.registration.Labels = job.LabelsOf(map[string]string{"zone": s.zone})
 					a.gauges, a.reservedDispatches = map[string]float64{"gpu": s.gpu}, s.load
 					a.registration.Slots, a.registration.Queues, a.registration.Capabilities = s.slots, []string{"default"}, []job.Capability{{Type: "work"}}
-					a.connected, a.welcomeSent = true, true
+					a.session = sessionWelcomed
 					m.placement.enableAgent(a)
 				}
 			}

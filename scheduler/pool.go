@@ -85,7 +85,7 @@ func (pl *placement) updatePoolMemoryCharge(c *agentClass) {
 	members := len(c.members)
 	if c.closed {
 		members = 0
-	} else if c.evaluationQueued && !c.selectorEvaluated {
+	} else if c.evaluationQueued && c.selectorPhase != selectorEvaluated {
 		members = len(pl.agentsByIndexKey[c.selectorIndexKey])
 	}
 	pl.readyGroups.memoryBudget.charge(c.poolRequirement.queue, poolMemberBytes*members-c.chargedBytes)
@@ -99,7 +99,7 @@ func (pl *placement) initPool(c *agentClass, s *selector.Selector, err error) {
 	r := c.poolRequirement
 	// Parsing can fail if the selector was stored by an older version that had looser limits. The
 	// pool then matches no agent, and Scheduler.Explain reports the error to users.
-	c.selectorIsInvalid, c.selectorCompiled = err != nil, true
+	c.selectorIsInvalid, c.selectorPhase = err != nil, selectorCompiled
 	if s.NeedsGauges() || c.availableAgents.order.usesGauges() {
 		pl.gaugeDependentPools[c] = struct{}{}
 	}

@@ -98,7 +98,7 @@ func (t *leaderTerm) recallPaused(fx *deferredEffects) {
 
 // recall asks an agent that has prefetched jobs to reject the attempt, unless its handler has started.
 func (att *attempt) recall(reason string, fx *deferredEffects) {
-	if a := att.agent; a.welcomeSent && a.jobsBeyondSlots() > 0 && !att.hasStarted() {
+	if a := att.agent; a.session == sessionWelcomed && a.jobsBeyondSlots() > 0 && !att.hasStarted() {
 		att.recalled = true
 		fx.sendToAgent(a, wire.Message{Recall: &wire.Reject{Job: att.jobID, Fence: att.fence, Reason: reason}})
 	}

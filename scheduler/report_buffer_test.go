@@ -33,7 +33,7 @@ func TestReportBufferDropsReportsUntilSpaceIsCommitted(t *testing.T) {
 func TestReportBufferRequestsMissingLogLines(t *testing.T) {
 	t.Parallel()
 	buf, att := &reportProposer{maxBytes: 1000}, testAttempt()
-	att.agent.connected = true
+	att.agent.session = sessionOpened
 	var fx deferredEffects
 	buf.proposeNewLogLines(att, &wire.Log{Lines: []wire.LogLine{{Seq: 1}, {Seq: 3}}}, 0, &fx)
 	if att.acceptedLogSeq != 1 || len(fx.proposals) != 1 || len(fx.envelopes) != 1 || !fx.envelopes[0].Messages[0].LogAck.Resend {

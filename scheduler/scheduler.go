@@ -8,12 +8,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/auth/secret"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/telemetry/tracing"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler/leader"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // Config holds a Scheduler's dependencies and resource limits. Scheduling policies, such as the
@@ -61,7 +63,7 @@ type Config struct {
 }
 
 func (cfg *Config) setDefaults() {
-	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.Log = obs.OrDiscard(cfg.Log)
 	cfg.MaxInflightBytes = cmp.Or(cfg.MaxInflightBytes, 64<<20)
 	cfg.MaxPendingLogBytes = cmp.Or(cfg.MaxPendingLogBytes, 64<<20)
 	cfg.MaxGroupBytes = cmp.Or(cfg.MaxGroupBytes, 1<<30)

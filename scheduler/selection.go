@@ -22,6 +22,15 @@ import (
 // Such evaluations happen when a pool is created, an agent is enabled or a heartbeat arrives.
 const inlineSelectorCostLimit = 2000
 
+// selectorPhase is how far a pool's selector has been processed.
+type selectorPhase uint8
+
+const (
+	selectorNew       selectorPhase = iota
+	selectorCompiled                // parsed, and the pool is in placement.poolsByIndexKey
+	selectorEvaluated               // selectionLoop has evaluated it at least once
+)
+
 // poolMembership holds a pool's members and the state of evaluating its selector.
 type poolMembership struct {
 	members map[*agent]*agentHeapEntry
@@ -34,14 +43,10 @@ type poolMembership struct {
 	// selectorIsSimple is set if the selector is cheap enough to evaluate while holding the
 	// scheduler's mutex. See selector.IsSimple.
 	selectorIsSimple bool
-	// selectorCompiled is set once the selector has been parsed and the pool has been added to
-	// placement.poolsByIndexKey.
-	selectorCompiled bool
+	selectorPhase    selectorPhase
 	// evaluationQueued is set while the pool waits for selectionLoop or is being evaluated by it.
 	evaluationQueued bool
-	// selectorEvaluated is set once selectionLoop has evaluated the selector.
-	selectorEvaluated bool
-	closed            bool
+	closed           bool
 	// soleAgentMismatched applies to a pool that is restricted to one agent. It is set if
 	// selectionLoop found that this agent does not match the pool's selector.
 	soleAgentMismatched bool
@@ -124,7 +129,7 @@ func (pl *placement) selectionLoop(ctx context.Context, mu *sync.Mutex) {
 func (pl *placement) nextSelectionRound() *selectionRound {
 	c := pl.poolsAwaitingSelection[0]
 	pl.poolsAwaitingSelection[0], pl.poolsAwaitingSelection = nil, pl.poolsAwaitingSelection[1:]
-	r := &selectionRound{pool: c, compileOnly: !c.selectorCompiled}
+	r := &selectionRound{pool: c, compileOnly: c.selectorPhase == selectorNew}
 	candidates := c.agentsToEvaluate
 	if c.evaluateAllAgents {
 		candidates = pl.agentsByIndexKey[c.selectorIndexKey]
@@ -157,7 +162,7 @@ func (pl *placement) finishSelectionRound(r *selectionRound) {
 		pl.initPool(c, r.selector, r.compileErr)
 		c.soleAgentMismatched = c.selectorIsInvalid
 	} else {
-		c.selectorEvaluated = true
+		c.selectorPhase = selectorEvaluated
 	}
 	for i, a := range r.agents {
 		// The agent may have changed while the selector was being evaluated. Ignore the result if

@@ -70,26 +70,26 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 		// The agent may have replaced this session, so the announced list of attempts may be out of
 		// date. Report a replacement only if the other session is open. A session that is only
 		// stored can be the older one, for example if it came from a backup.
-		if a.connected {
+		if a.connected() {
 			fx.closeSession(env, sessionReplacedError())
 		} else {
 			fx.closeSession(env, unknownSessionError())
 		}
 		return
 	}
-	if a.connected && a.sessionID != env.Session {
+	if a.connected() && a.sessionID != env.Session {
 		t.replaceSession(a, &env, now, fx)
 	}
 	t.placement.disableAgent(a)
 	stored := t.agents.unannouncedRows[a.key]
 	delete(t.agents.unannouncedRows, a.key)
-	if a.welcomeSent && !a.registrationRejected {
+	if a.session == sessionWelcomed && !a.registrationRejected {
 		stored = new(a.registration)
 	}
 	if a.sessionID != env.Session {
 		a.connectedAt = time.Now()
 	}
-	a.sessionID, a.nodeID, a.connected, a.welcomeSent, a.leaseExpired, a.byeReceived = env.Session, env.Node, true, false, false, false
+	a.sessionID, a.nodeID, a.session, a.leaseExpired, a.byeReceived = env.Session, env.Node, sessionOpened, false, false
 	a.seenSeqs.welcomeSeq, a.seenSeqs.firstUnseenSeq, a.sentStopOrderIndex = 0, 0, 0
 	t.sequencer.skipPastSeenSeq(a, env.OpenSessionHello.HighestDispatchSeq)
 	a.twinSync = newTwinSync(env.OpenSessionHello)
@@ -111,7 +111,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 		// The registration is unchanged, so nothing needs to be written. The session was only
 		// announced again because the leader changed or a link between nodes was lost.
 		t.leaderConfirmQueue.afterConfirmation(func(_ time.Duration, fx *deferredEffects) {
-			if a.connected && a.sessionID == session {
+			if a.hasOpenSession(session) {
 				t.sendWelcome(a, env.Reannounced, drop, fx)
 			}
 		})
@@ -168,7 +168,7 @@ func (t *leaderTerm) proposeAgentRegistration(a *agent, fx *deferredEffects, don
 				fx.queueProposal(&command.EndAgentSession{AgentKey: string(a.key), Session: row.Session, Status: job.AgentDisconnected}, nil)
 			}
 		}
-		if a.sessionID == session && a.connected {
+		if a.hasOpenSession(session) {
 			done(err, fx)
 		}
 	})
@@ -178,7 +178,7 @@ func (t *leaderTerm) proposeAgentRegistration(a *agent, fx *deferredEffects, don
 // full. The agent has been welcomed in the meantime, but it receives no new jobs until the
 // registration is stored.
 func (t *leaderTerm) retryRegistration(a *agent, fx *deferredEffects) {
-	if !a.registrationRejected || !a.welcomeSent {
+	if !a.registrationRejected || a.session != sessionWelcomed {
 		return
 	}
 	t.proposeAgentRegistration(a, fx, func(err error, fx *deferredEffects) {
@@ -266,7 +266,7 @@ func sameRegistration(a, b *model.Agent) bool {
 // sendWelcome confirms the agent's registration and sends the messages that were waiting for the
 // welcome. If the agent is ready, it becomes eligible for dispatch.
 func (t *leaderTerm) sendWelcome(a *agent, reannounced bool, drop []wire.HeldAttempt, fx *deferredEffects) {
-	a.welcomeSent = true
+	a.session = sessionWelcomed
 	number := t.sendWelcomeWithLease(a, drop, fx)
 	a.seenSeqs.latestWelcomeSeq, a.lease.ackedHeartbeatAt = number, 0
 	if !reannounced {
@@ -291,7 +291,7 @@ func (t *leaderTerm) sendWelcome(a *agent, reannounced bool, drop []wire.HeldAtt
 	// send a dispatch ahead of the welcome.
 	fx.afterUnlock = append(fx.afterUnlock, func(ctx context.Context) {
 		t.withLockThenRunEffects(ctx, func(*deferredEffects) {
-			stillReady := a.connected && a.welcomeSent && a.registration.Status == job.AgentReady
+			stillReady := a.session == sessionWelcomed && a.registration.Status == job.AgentReady
 			if stillReady && a.class == nil {
 				t.placement.enableAgent(a)
 			}
@@ -332,7 +332,7 @@ func (t *leaderTerm) handleBye(a *agent, fx *deferredEffects) {
 // never sent. The agent keeps its other attempts until its lease expires or it reconnects.
 func (t *leaderTerm) markDisconnected(a *agent, fx *deferredEffects) {
 	t.placement.disableAgent(a)
-	a.connected, a.welcomeSent = false, false
+	a.session = sessionClosed
 	for _, att := range a.attempts {
 		t.credits.releaseUnackedBytes(att)
 		if att.phase == phaseUnsent {

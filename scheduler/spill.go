@@ -385,7 +385,7 @@ func (gl *groupLoader) evictGroups() {
 		if g.key.constraintKey == "" || gl.budget.queueUsageBelowFreeFraction(g.key.queue, 2) || g.expectsJobs() {
 			continue
 		}
-		if c := gl.placement.pools[g.agentRequirement]; c != nil && c.evaluationQueued && !c.selectorEvaluated {
+		if c := gl.placement.pools[g.agentRequirement]; c != nil && c.evaluationQueued && c.selectorPhase != selectorEvaluated {
 			continue // the pool's members are not known yet
 		}
 		grace := runnableGroupGraceRounds

@@ -33,7 +33,7 @@ func newTwinSync(h *wire.Hello) twinSync {
 // and reported on it. Every new session therefore receives the desired state, which prompts the
 // agent to confirm its twin.
 func (t *leaderTerm) sendTwin(a *agent, fx *deferredEffects) {
-	if !a.twinSync.subscribed || !a.welcomeSent {
+	if !a.twinSync.subscribed || a.session != sessionWelcomed {
 		return
 	}
 	m := wire.Twin{}

@@ -26,6 +26,14 @@ const (
 	eventCompareCost = 10
 )
 
+type matcherState uint8
+
+const (
+	matcherIdle    matcherState = iota // it has no goroutine
+	matcherWoken                       // its goroutine must start another round
+	matcherReading                     // nothing has woken it since the current round started
+)
+
 // eventMatcher compares events with the waiting steps of one workflow. Its goroutine exists only
 // while there is work to do.
 type eventMatcher struct {
@@ -41,8 +49,8 @@ type eventMatcher struct {
 	expiredWaits []expiredWait
 	// feedPosition is the position in the event feed up to which the matcher has compared events
 	// with its waits.
-	feedPosition                    job.EventID
-	goroutineRunning, wakeRequested bool
+	feedPosition job.EventID
+	state        matcherState
 
 	// These fields are owned by the matcher's goroutine.
 	//
@@ -91,7 +99,7 @@ func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 	var horizon job.EventID
 	for ctx.Err() == nil {
 		w.mu.Lock()
-		m.wakeRequested = false
+		m.state = matcherReading
 		m.activateNewWaits()
 		barrier := len(due) == 0 && len(m.expiredWaits) > 0
 		if barrier {
@@ -137,8 +145,8 @@ func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 			}
 			due = nil
 		}
-		if caughtUp && !m.wakeRequested && len(m.expiredWaits) == 0 {
-			m.goroutineRunning = false
+		if caughtUp && m.state == matcherReading && len(m.expiredWaits) == 0 {
+			m.state = matcherIdle
 			w.removeMatcherIfIdle(m)
 			w.mu.Unlock()
 			return

@@ -166,7 +166,7 @@ func (w *eventWaitRegistry) closeWait(wait *eventWait) {
 
 // removeMatcherIfIdle removes a matcher that is idle and has no waits. The caller holds w.mu.
 func (w *eventWaitRegistry) removeMatcherIfIdle(m *eventMatcher) {
-	if m.goroutineRunning || len(m.waitsByEventType) > 0 {
+	if m.state != matcherIdle || len(m.waitsByEventType) > 0 {
 		return
 	}
 	delete(w.matchersByWorkflow, m.workflow)
@@ -177,14 +177,14 @@ func (w *eventWaitRegistry) removeMatcherIfIdle(m *eventMatcher) {
 
 // wakeMatcher makes a matcher read the feed to its end. The caller holds w.mu.
 func (w *eventWaitRegistry) wakeMatcher(m *eventMatcher) {
-	m.wakeRequested = true
-	if m.goroutineRunning {
+	if m.state != matcherIdle {
+		m.state = matcherWoken
 		return
 	}
 	if m.feedPosition.Less(w.feedPosition) {
 		m.feedPosition = w.feedPosition
 	}
-	m.goroutineRunning, w.runnableMatchers = true, append(w.runnableMatchers, m)
+	m.state, w.runnableMatchers = matcherWoken, append(w.runnableMatchers, m)
 	chanutil.Notify(w.runnableWakeup)
 }
 
@@ -225,7 +225,7 @@ func (s *Service) EventWaitIndex() uint64 {
 	seen := uint64(math.MaxUint64)
 	for _, m := range w.matchersByWorkflow {
 		at := w.feedPosition
-		if m.goroutineRunning {
+		if m.state != matcherIdle {
 			at = m.feedPosition
 		}
 		seen = min(seen, max(at.Index, 1)-1) // use the previous index, because this log entry may be only partly processed
