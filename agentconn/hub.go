@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/overload/memory"
 	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -75,9 +76,7 @@ func (c Config) withDefaults() Config {
 	if c.NodeURLs == nil {
 		c.NodeURLs = func() []string { return nil }
 	}
-	if c.Log == nil {
-		c.Log = slog.New(slog.DiscardHandler)
-	}
+	c.Log = obs.OrDiscard(c.Log)
 	if c.LeaderCongested == nil {
 		c.LeaderCongested = func() bool { return false }
 	}

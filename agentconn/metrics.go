@@ -2,7 +2,8 @@ package agentconn
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
 )
 
 type metrics struct {
@@ -25,18 +26,17 @@ type metrics struct {
 }
 
 func newMetrics(reg prometheus.Registerer) *metrics {
-	f := promauto.With(reg)
 	counter := func(name, help string) prometheus.Counter {
-		return f.NewCounter(prometheus.CounterOpts{Name: "orrery_agentconn_" + name, Help: help})
+		return metric.Counter(reg, "orrery_agentconn_"+name, help)
 	}
 	vec := func(name, help, label string) *prometheus.CounterVec {
-		return f.NewCounterVec(prometheus.CounterOpts{Name: "orrery_agentconn_" + name, Help: help}, []string{label})
+		return metric.CounterVec(reg, "orrery_agentconn_"+name, help, []string{label})
 	}
 	frames := vec("frames_total", "WebSocket frames received from agents (in) and sent to agents (out).", "direction")
 	messages := vec("messages_total", "Protocol messages received from agents (in) and sent to agents (out).", "direction")
 	bytes := vec("bytes_total", "Frame bytes received from agents (in) and sent to agents (out).", "direction")
 	return &metrics{
-		openSessions:      f.NewGauge(prometheus.GaugeOpts{Name: "orrery_agentconn_sessions", Help: "Open agent connections, including those that have not sent a hello yet."}),
+		openSessions:      metric.Gauge(reg, "orrery_agentconn_sessions", "Open agent connections, including those that have not sent a hello yet."),
 		connectionsOpened: counter("connections_total", "Agent connections that were upgraded to WebSocket."),
 		upgradesRejected:  vec("rejected_total", "Agent connection requests that were rejected, by reason.", "reason"),
 		connectionsClosed: vec("closed_total", "Agent connections that were closed, by reason.", "reason"),

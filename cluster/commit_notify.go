@@ -77,12 +77,7 @@ func (n *commitNotifier) onCommit() {
 func (n *commitNotifier) run(ctx context.Context, r *raft.Raft) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-n.wake:
-		}
+	for chanutil.Wait(ctx, n.wake) {
 		for range 4 { // give callers a chance to propose another entry, which would carry the commit index and save a notification
 			runtime.Gosched()
 		}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/logstore"
@@ -20,7 +22,7 @@ import (
 	"github.com/orrery-io/orrery/internal/overload/disk"
 	"github.com/orrery-io/orrery/internal/sys/atomicfs"
 	"github.com/orrery-io/orrery/internal/sys/wallclock"
-	"github.com/prometheus/client_golang/prometheus"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // Machine is the part of *fsm.Machine that this package uses; the methods are documented there.
@@ -278,9 +280,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.failpoint == nil {
 		cfg.failpoint = func(string) error { return nil }
 	}
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
+	cfg.Log = obs.OrDiscard(cfg.Log)
 	if cfg.Conflicts == nil {
 		cfg.Conflicts = membership.NewConflictTracker(cfg.Log)
 	}

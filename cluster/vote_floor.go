@@ -1,10 +1,8 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"log/slog"
 	"slices"
 	"strings"
 
@@ -179,7 +177,7 @@ func OpenOrQuarantineMachine(ctx context.Context, cfg fsm.Config, raftDir, id st
 	if failed != nil {
 		return nil, errors.Join(err, failed)
 	}
-	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	log := obs.OrDiscard(cfg.Log)
 	log.WarnContext(ctx, "the database cannot be used and was quarantined", obs.Err(err), obs.Path(quarantined))
 	return fsm.Open(ctx, cfg)
 }

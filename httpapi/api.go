@@ -29,6 +29,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/sso"
 	"github.com/orrery-io/orrery/internal/auth/token"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/telemetry/tracing"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/admission"
@@ -177,9 +178,7 @@ func New(cfg Config) *API {
 func (cfg *Config) setDefaults() {
 	cfg.Admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
 	cfg.WorkflowDefinitions = cmp.Or(cfg.WorkflowDefinitions, runs.NewDefinitionCache(cfg.Machine, workflow.ParseOptions{ParseSubmission: submission.DecodeStepTemplate}, 0))
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
+	cfg.Log = obs.OrDiscard(cfg.Log)
 	if cfg.Draining == nil {
 		cfg.Draining = func() bool { return false }
 	}

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
 )
 
 // metrics holds the API's Prometheus metrics. To keep the number of series bounded, the "route"
@@ -17,33 +19,19 @@ type metrics struct {
 	requestsTotal    *prometheus.CounterVec
 	requestDurations *prometheus.HistogramVec
 	requestsInFlight prometheus.Gauge
-	openStreams      prometheus.GaugeFunc
 }
 
 func newMetrics(reg prometheus.Registerer, streams func() float64) *metrics {
-	m := &metrics{
-		requestsTotal: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "orrery_httpapi_requests_total",
-			Help: "Number of HTTP requests served, by route and status.",
-		}, []string{"route", "status"}),
-		requestDurations: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+	metric.GaugeFunc(reg, "orrery_httpapi_streams_open", "Number of open streams and long-polling requests.", streams)
+	return &metrics{
+		requestsTotal: metric.CounterVec(reg, "orrery_httpapi_requests_total", "Number of HTTP requests served, by route and status.", []string{"route", "status"}),
+		requestDurations: promauto.With(reg).NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "orrery_httpapi_request_duration_seconds",
 			Help:    "Duration of HTTP requests in seconds, excluding streams and other long-running requests.",
 			Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 10},
 		}, []string{"route"}),
-		requestsInFlight: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "orrery_httpapi_requests_in_flight",
-			Help: "Number of HTTP requests in flight, including streams.",
-		}),
-		openStreams: prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "orrery_httpapi_streams_open",
-			Help: "Number of open streams and long-polling requests.",
-		}, streams),
+		requestsInFlight: metric.Gauge(reg, "orrery_httpapi_requests_in_flight", "Number of HTTP requests in flight, including streams."),
 	}
-	if reg != nil {
-		reg.MustRegister(m.requestsTotal, m.requestDurations, m.requestsInFlight, m.openStreams)
-	}
-	return m
 }
 
 // observeRequest records a finished request.

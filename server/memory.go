@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/overload/connlimit"
 	"github.com/orrery-io/orrery/internal/overload/memory"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler"
@@ -66,17 +67,11 @@ func (s *Server) createCaches() {
 
 // pruneCaches periodically releases the cached data of deleted workflows and job types, until ctx ends.
 func (s *Server) pruneCaches(ctx context.Context) error {
-	tick := time.NewTicker(5 * time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-			s.workflowDefinitionCache.Prune()
-			s.admitter.PruneSchemaCache()
-		}
+	for ctxutil.Sleep(ctx, 5*time.Second) {
+		s.workflowDefinitionCache.Prune()
+		s.admitter.PruneSchemaCache()
 	}
+	return nil
 }
 
 // withClusterMemoryLimits sets the memory limits of the Raft node.

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
 )
 
 // registerStorageWrites adds a counter that the standard process collector lacks. It does nothing on
@@ -14,11 +16,10 @@ func registerStorageWrites(r prometheus.Registerer) {
 	if _, err := storageBytesWritten(); err != nil {
 		return
 	}
-	opts := prometheus.CounterOpts{Name: "process_storage_written_bytes_total", Help: "Bytes that the process has written to storage."}
-	r.MustRegister(prometheus.NewCounterFunc(opts, func() float64 {
+	metric.CounterFunc(r, "process_storage_written_bytes_total", "Bytes that the process has written to storage.", func() float64 {
 		n, _ := storageBytesWritten()
 		return n
-	}))
+	})
 }
 
 func storageBytesWritten() (n float64, err error) {

@@ -89,9 +89,7 @@ type Server struct {
 func New(cfg Config) (_ *Server, err error) {
 	cfg.HTTP = cmp.Or(cfg.HTTP, "127.0.0.1:7700")
 	cfg.Version = cmp.Or(cfg.Version, buildinfo.Version())
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
+	cfg.Log = obs.OrDiscard(cfg.Log)
 	s := &Server{cfg: cfg, memoryBudget: memory.New(cfg.Memory), ready: make(chan struct{}), metricsRegistry: prometheus.NewRegistry()}
 	s.clock.Local.Offset = cfg.simulationOverrides.ClockOffset
 	s.installLogQueue()

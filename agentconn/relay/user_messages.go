@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sys/chanutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
@@ -45,10 +46,8 @@ func (r *Relay) streamLocalUserMessages(ctx context.Context, agent model.Key, on
 	l := r.hub.ListenForUserMessages(agent)
 	defer r.hub.StopListening(l)
 	for {
-		select {
-		case <-ctx.Done():
+		if !chanutil.Wait(ctx, l.Ready()) {
 			return context.Cause(ctx)
-		case <-l.Ready():
 		}
 		if messages, dropped := l.Take(); len(messages) > 0 {
 			if err := onItem(messages, dropped); err != nil {

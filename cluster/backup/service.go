@@ -66,9 +66,7 @@ func New(cfg Config) (*Service, error) {
 	}
 	cfg.Interval = cmp.Or(cfg.Interval, 24*time.Hour)
 	cfg.KeepCount = cmp.Or(cfg.KeepCount, 3)
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
+	cfg.Log = obs.OrDiscard(cfg.Log)
 	if cfg.diskFree == nil {
 		cfg.diskFree = disk.FreeBytes
 	}

@@ -46,8 +46,6 @@ type Config struct {
 	// the time since New was called, and returns the reason to keep waiting, or "" to proceed.
 	// While it waits, the node can still join an existing cluster. A nil function means no delay.
 	BootstrapDelayReason func(waited time.Duration) string
-	// RetryInterval is the longest wait between two attempts to make progress. Zero means 500ms.
-	RetryInterval time.Duration
 	// Log receives progress messages. Nil discards them.
 	Log *slog.Logger
 }
@@ -56,6 +54,8 @@ type Config struct {
 // up to maxRPCTimeout. The timeout must grow because a node writes its promise to disk before it
 // replies. On a slow disk, every attempt could exceed a fixed timeout.
 const (
+	// retryInterval is the longest wait between two attempts to make progress.
+	retryInterval                 = 500 * time.Millisecond
 	minRPCTimeout                 = 3 * time.Second
 	maxRPCTimeout                 = 30 * time.Second
 	proposerUnresponsiveWarnAfter = 30 * time.Second
@@ -100,13 +100,10 @@ func newBootstrapper(cfg Config, s stateStore) (*Bootstrapper, error) {
 	if cfg.ClusterID == nil {
 		cfg.ClusterID = func() string { return "" }
 	}
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
+	cfg.Log = obs.OrDiscard(cfg.Log)
 	if cfg.BootstrapDelayReason == nil {
 		cfg.BootstrapDelayReason = func(time.Duration) string { return "" }
 	}
-	cfg.RetryInterval = cmp.Or(cfg.RetryInterval, 500*time.Millisecond)
 	b := &Bootstrapper{cfg: cfg, log: cfg.Log, store: s, createdAt: time.Now(), wakeSignal: make(chan struct{}, 1), rpcTimeout: minRPCTimeout}
 	var err error
 	if b.durableState, err = s.load(); err != nil {
@@ -281,8 +278,8 @@ func (b *Bootstrapper) waitForChange(ctx context.Context) error {
 		return context.Cause(ctx)
 	case <-b.wakeSignal:
 		// Wait briefly so that a burst of changes is handled in one pass.
-		ctxutil.Sleep(ctx, mathrand.N(b.cfg.RetryInterval/10))
-	case <-time.After(b.cfg.RetryInterval/2 + mathrand.N(b.cfg.RetryInterval/2)):
+		ctxutil.Sleep(ctx, mathrand.N(retryInterval/10))
+	case <-time.After(retryInterval/2 + mathrand.N(retryInterval/2)):
 	}
 	return ctx.Err()
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // Config configures gossip on one node.
@@ -52,9 +54,7 @@ type Config struct {
 }
 
 func (cfg Config) withDefaults() Config {
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
+	cfg.Log = obs.OrDiscard(cfg.Log)
 	if cfg.KnownAddresses == nil {
 		cfg.KnownAddresses = func() []string { return nil }
 	}

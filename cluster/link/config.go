@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // Config configures a Mesh. NodeID, Dial, Listener and PeerID are required. Zero sizes
@@ -51,9 +53,7 @@ const (
 )
 
 func (c Config) withDefaults() Config {
-	if c.Log == nil {
-		c.Log = slog.New(slog.DiscardHandler)
-	}
+	c.Log = obs.OrDiscard(c.Log)
 	c.MaxSendQueueBytes = cmp.Or(c.MaxSendQueueBytes, 64<<20)
 	c.MaxActiveRequestsPerPeer = cmp.Or(c.MaxActiveRequestsPerPeer, 16<<10)
 	c.MaxActiveRequestBytes = cmp.Or(c.MaxActiveRequestBytes, 128<<20)

@@ -194,10 +194,8 @@ func (m *Mesh) reconnectLoop(ctx context.Context, p *peer) {
 				p.finishDialAttempt(errConnNotNeeded)
 				return
 			}
-			select {
-			case <-ctx.Done():
+			if !chanutil.Wait(ctx, p.retryNow) {
 				return
-			case <-p.retryNow:
 			}
 		}
 		start := time.Now()

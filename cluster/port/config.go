@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/internal/sys/sockets"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
 // ALPN protocol names of the cluster port.
@@ -97,9 +98,7 @@ func (cfg Config) withDefaults() Config {
 	if cfg.OnPeerMismatch == nil {
 		cfg.OnPeerMismatch = func(PeerMismatch) {}
 	}
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
+	cfg.Log = obs.OrDiscard(cfg.Log)
 	cfg.Network = cmp.Or(cfg.Network, sockets.System)
 	cfg.HandshakeTimeout = cmp.Or(cfg.HandshakeTimeout, 5*time.Second)
 	cfg.MaxPendingHandshakes = cmp.Or(cfg.MaxPendingHandshakes, 512)

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/orrery-io/orrery/cluster/internal/logrepeat"
+	"github.com/orrery-io/orrery/internal/sys/chanutil"
 	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/metric"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
@@ -167,10 +168,8 @@ func (p *Port) closeRevokedConns(ctx context.Context) {
 		if n := p.abortConns(func(c *Conn) bool { return !p.cfg.Keyring.HasKeyID(c.Peer.KeyID) }); n > 0 {
 			p.log.InfoContext(ctx, "closed connections whose cluster key was removed from the key file", obs.Count(n))
 		}
-		select {
-		case <-ctx.Done():
+		if !chanutil.Wait(ctx, changed) {
 			return
-		case <-changed:
 		}
 	}
 }

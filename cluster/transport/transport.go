@@ -85,9 +85,7 @@ func New(cfg Config) *Transport {
 	if cfg.LookupAddress == nil {
 		cfg.LookupAddress = func(string) string { return "" }
 	}
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
+	cfg.Log = obs.OrDiscard(cfg.Log)
 	t := &Transport{cfg: cfg, heartbeatWaiters: map[string]chan struct{}{}}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.outboundCtx, t.cancelOutbound = context.WithCancel(t.ctx)

@@ -116,7 +116,7 @@ func (s *Site) expandIndexTemplate(page []byte) []byte {
 		}
 	}
 	slices.Sort(first)
-	base := strings.TrimPrefix(AssetPrefix, "/") + s.contentHash
+	base := s.AssetDir()
 	var preload strings.Builder
 	for _, name := range first {
 		fmt.Fprintf(&preload, "<link rel=\"modulepreload\" href=\"%s/%s\">\n", base, html.EscapeString(name))

@@ -1,23 +1,23 @@
 package alerts
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/scheduler/health"
 	"github.com/orrery-io/orrery/scheduler/leader"
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
 const (
@@ -55,13 +55,12 @@ type Service struct {
 
 // New returns a Service, which is idle until Lead is called.
 func New(cfg Config) *Service {
-	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.Log = obs.OrDiscard(cfg.Log)
 	cfg.Propose = leader.WithRetryExceptDiskFull(cfg.Propose, cfg.Log)
-	f := promauto.With(cfg.Registerer)
-	attempts := f.NewCounterVec(prometheus.CounterOpts{Name: "orrery_alert_delivery_attempts_total", Help: "Attempts to deliver the messages of alerts, by result."}, []string{"result"})
+	attempts := metric.CounterVec(cfg.Registerer, "orrery_alert_delivery_attempts_total", "Attempts to deliver the messages of alerts, by result.", []string{"result"})
 	return &Service{
 		cfg: cfg, delivered: attempts.WithLabelValues("delivered"), failedAttempts: attempts.WithLabelValues("failed"),
-		pending: f.NewGauge(prometheus.GaugeOpts{Name: "orrery_alert_pending_deliveries", Help: "Alerts that have an undelivered message. Only the leader reports a nonzero value."}),
+		pending: metric.Gauge(cfg.Registerer, "orrery_alert_pending_deliveries", "Alerts that have an undelivered message. Only the leader reports a nonzero value."),
 	}
 }
 

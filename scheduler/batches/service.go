@@ -1,19 +1,18 @@
 package batches
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
@@ -44,12 +43,11 @@ type Service struct {
 
 // New returns a Service, which is idle until Lead is called.
 func New(cfg Config) *Service {
-	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	log := obs.OrDiscard(cfg.Log)
 	return &Service{
 		machine: cfg.Machine, propose: leader.WithRetry(cfg.Propose, log), diskFull: cfg.DiskFull, log: log,
-		cancelledJobsCounter: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
-			Name: "orrery_batches_cancelled_jobs_total", Help: "Jobs that were cancelled, or asked to stop, because their batch was cancelled.",
-		}),
+		cancelledJobsCounter: metric.Counter(cfg.Registerer, "orrery_batches_cancelled_jobs_total",
+			"Jobs that were cancelled, or asked to stop, because their batch was cancelled."),
 	}
 }
 

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/leader"
@@ -46,15 +46,12 @@ type Service struct {
 
 // New returns a Service, which is idle until Lead is called.
 func New(cfg Config) *Service {
-	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	f := promauto.With(cfg.Registerer)
+	log := obs.OrDiscard(cfg.Log)
 	s := &Service{machine: cfg.Machine, admitter: cmp.Or(cfg.Admitter, admission.New(cfg.Machine)), propose: leader.WithRetryExceptDiskFull(cfg.Propose, log), diskLow: cfg.DiskLow, log: log}
-	s.jobOutcomesCounter = f.NewCounterVec(prometheus.CounterOpts{
-		Name: "orrery_scheduler_operation_jobs_total", Help: "Jobs processed by bulk operations, by outcome: done, skipped or failed.",
-	}, []string{"outcome"})
-	f.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "orrery_scheduler_operations", Help: "Running bulk operations, according to this node's state.",
-	}, func() float64 { return float64(len(s.runningOperations())) })
+	s.jobOutcomesCounter = metric.CounterVec(cfg.Registerer, "orrery_scheduler_operation_jobs_total",
+		"Jobs processed by bulk operations, by outcome: done, skipped or failed.", []string{"outcome"})
+	metric.GaugeFunc(cfg.Registerer, "orrery_scheduler_operations",
+		"Running bulk operations, according to this node's state.", func() float64 { return float64(len(s.runningOperations())) })
 	return s
 }
 

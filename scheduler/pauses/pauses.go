@@ -1,7 +1,6 @@
 package pauses
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -37,7 +36,7 @@ type Service struct {
 
 // New returns a Service, which is idle until Lead is called.
 func New(cfg Config) *Service {
-	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	log := obs.OrDiscard(cfg.Log)
 	return &Service{machine: cfg.Machine, propose: leader.WithRetry(cfg.Propose, log), log: log}
 }
 

@@ -1,16 +1,16 @@
 package retention
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"math"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
@@ -51,21 +51,18 @@ type Service struct {
 
 // New returns a Service, which is idle until Lead is called.
 func New(cfg Config) *Service {
-	log := cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	log := obs.OrDiscard(cfg.Log)
 	if cfg.EventWaitIndex == nil {
 		cfg.EventWaitIndex = func() uint64 { return math.MaxUint64 }
 	}
-	promauto.With(cfg.Registerer).NewCounterFunc(prometheus.CounterOpts{
-		Name: "orrery_scheduler_audit_evictions_total", Help: "Audit entries that the cluster deleted because the audit log was full.",
-	}, func() float64 { return float64(cfg.Machine.AuditEvictions()) })
+	metric.CounterFunc(cfg.Registerer, "orrery_scheduler_audit_evictions_total",
+		"Audit entries that the cluster deleted because the audit log was full.", func() float64 { return float64(cfg.Machine.AuditEvictions()) })
 	return &Service{
 		machine: cfg.Machine, propose: leader.WithRetry(cfg.Propose, log), schedulerFeedIndex: cfg.SchedulerFeedIndex, eventWaitIndex: cfg.EventWaitIndex, log: log,
-		evictionsCounter: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
-			Name: "orrery_scheduler_size_evictions_total", Help: "Finished jobs, runs and batches that were deleted or trimmed because the database reached its size limit.",
-		}),
-		deletedJobsCounter: promauto.With(cfg.Registerer).NewCounter(prometheus.CounterOpts{
-			Name: "orrery_scheduler_deleted_jobs_total", Help: "Finished jobs deleted because their retention period expired.",
-		}),
+		evictionsCounter: metric.Counter(cfg.Registerer, "orrery_scheduler_size_evictions_total",
+			"Finished jobs, runs and batches that were deleted or trimmed because the database reached its size limit."),
+		deletedJobsCounter: metric.Counter(cfg.Registerer, "orrery_scheduler_deleted_jobs_total",
+			"Finished jobs deleted because their retention period expired."),
 	}
 }
 

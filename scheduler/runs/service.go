@@ -83,7 +83,7 @@ type Service struct {
 
 // New returns a Service, which is idle until Lead is called.
 func New(cfg Config) *Service {
-	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.Log = obs.OrDiscard(cfg.Log)
 	cfg.Admitter = cmp.Or(cfg.Admitter, admission.New(cfg.Machine))
 	cfg.ConditionCacheBytes = cmp.Or(cfg.ConditionCacheBytes, defaultCacheBytes)
 	cfg.LoopListCacheBytes = cmp.Or(cfg.LoopListCacheBytes, defaultCacheBytes)

@@ -1,9 +1,11 @@
 package schedules
 
 import (
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
 )
 
 // metrics holds the Prometheus metrics of this package. The counters advance only while this node
@@ -17,19 +19,18 @@ type metrics struct {
 func newMetrics(s *Service, reg prometheus.Registerer) *metrics {
 	f := promauto.With(reg)
 	m := &metrics{
-		rejectedTicks: f.NewCounter(prometheus.CounterOpts{
-			Name: "orrery_scheduler_rejected_ticks_total", Help: "Ticks that the state machine rejected, usually because the schedule or its jobs had changed. The leader then reevaluates those ticks.",
-		}),
+		rejectedTicks: metric.Counter(reg, "orrery_scheduler_rejected_ticks_total",
+			"Ticks that the state machine rejected, usually because the schedule or its jobs had changed. The leader then reevaluates those ticks."),
 		tickLag: f.NewHistogram(prometheus.HistogramOpts{
 			Name: "orrery_scheduler_tick_lag_seconds", Help: "Delay between the time a tick should fire, including jitter, and the commit of its job. Caught-up ticks are excluded.",
 			Buckets: []float64{.001, .002, .005, .01, .02, .03, .05, .075, .1, .2, .5, 1, 2, 5, 10, 30, 60},
 		}),
 	}
-	ticks := f.NewCounterVec(prometheus.CounterOpts{Name: "orrery_scheduler_ticks_total", Help: "Schedule ticks, by action. A tick that had to wait is counted as queued."}, []string{"action"})
+	ticks := metric.CounterVec(reg, "orrery_scheduler_ticks_total", "Schedule ticks, by action. A tick that had to wait is counted as queued.", []string{"action"})
 	for a := job.TickFired; a <= job.TickPaused; a++ {
 		m.ticksByAction[a] = ticks.WithLabelValues(a.String())
 	}
-	f.NewGaugeFunc(prometheus.GaugeOpts{Name: "orrery_scheduler_schedules", Help: "Number of schedules, including paused schedules. Only the leader reports a nonzero value."}, func() float64 { return float64(s.scheduleCount()) })
+	metric.GaugeFunc(reg, "orrery_scheduler_schedules", "Number of schedules, including paused schedules. Only the leader reports a nonzero value.", func() float64 { return float64(s.scheduleCount()) })
 	return m
 }
 

@@ -36,11 +36,8 @@ type scheduleEntry struct {
 	ruleRev      uint64
 }
 
-// maxTime is later than every time, and maxDuration is longer than every duration.
-const (
-	maxTime     = job.Time(1<<63 - 1)
-	maxDuration = time.Duration(1<<63 - 1)
-)
+// maxTime is later than every time.
+const maxTime = job.Time(1<<63 - 1)
 
 // scheduleQueue orders the schedules by due time. It uses the wall clock instead of monotonic
 // timers, because ticks are planned in wall-clock time.
@@ -117,7 +114,7 @@ func (q *scheduleQueue) popDue(now job.Time) (e *scheduleEntry, wait time.Durati
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.heap) == 0 || q.heap[0].dueAt == maxTime {
-		return nil, maxDuration
+		return nil, maxTickLoopSleep
 	}
 	if e = q.heap[0]; e.dueAt > now {
 		return nil, e.dueAt.Sub(now).Duration()

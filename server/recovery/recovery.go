@@ -18,6 +18,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/sys/atomicfs"
 	"github.com/orrery-io/orrery/internal/telemetry/buildinfo"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/text/remedy"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 )
@@ -75,9 +76,7 @@ type Recovery struct {
 // belong to another user.
 func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 	cfg.Version = cmp.Or(cfg.Version, buildinfo.Version())
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
+	cfg.Log = obs.OrDiscard(cfg.Log)
 	r := &Recovery{cfg: cfg}
 	defer func() {
 		if err != nil {

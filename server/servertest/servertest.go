@@ -1,13 +1,13 @@
 package servertest
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
@@ -67,7 +67,7 @@ func (n *Node) AgentWith(cfg agent.Config, register func(*agent.Agent)) *agent.A
 	if len(cfg.Addrs) == 0 {
 		cfg.Addrs = []string{n.URL}
 	}
-	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.Log = obs.OrDiscard(cfg.Log)
 	connected := make(chan struct{}, 1)
 	onConnected := cfg.Hooks.Connected
 	cfg.Hooks.Connected = func(addr string) {

@@ -2,10 +2,10 @@ package simtest
 
 import (
 	"cmp"
-	"log/slog"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -28,7 +28,7 @@ func (c *Cluster) StartAgent(cfg agent.Config, register func(*agent.Agent)) *Age
 		cfg.Token = cmp.Or(cfg.Token, c.Nodes[0].token())
 	}
 	cfg.Dial = host.DialContext
-	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.Log = obs.OrDiscard(cfg.Log)
 	connected, onConnected := make(chan struct{}, 1), cfg.Hooks.Connected
 	cfg.Hooks.Connected = func(addr string) {
 		chanutil.Notify(connected)

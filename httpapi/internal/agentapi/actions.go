@@ -286,10 +286,8 @@ func (h *Handler) changeAgents(x *rest.Exchange, read agentActionDecoder, perCom
 		partial := *e
 		partial.Message = fmt.Sprintf("only %d of %d agents were changed: %s", result.Changed, len(keys), e.Message)
 		return nil, &partial
-	} else if err != nil {
-		return nil, err
 	}
-	return result, nil
+	return result, err
 }
 
 // agentCommand returns the command that applies an action to the agents with the given keys.

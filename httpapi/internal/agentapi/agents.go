@@ -139,11 +139,8 @@ func (h *Handler) listAgents(x *rest.Exchange) error {
 		return err
 	}
 	selected = slices.DeleteFunc(selected, func(a *model.Agent) bool { return a.ID <= after })
-	more := limit > 0 && len(selected) > limit
-	if more {
+	if limit > 0 && len(selected) > limit {
 		selected = selected[:limit]
-	}
-	if more {
 		list.NextCursor = x.LinkNextNamePage(selected[limit-1].ID, scope)
 	}
 	size := 0

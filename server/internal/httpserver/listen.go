@@ -10,11 +10,13 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/orrery-io/orrery/internal/auth/trust"
 	"github.com/orrery-io/orrery/internal/overload/connlimit"
 	"github.com/orrery-io/orrery/internal/sys/sockets"
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
 	"github.com/orrery-io/orrery/server/internal/configerr"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // Security describes how a listener is protected.
@@ -62,20 +64,18 @@ func Listen(ctx context.Context, network sockets.Network, addr string, s Securit
 // amount of unauthenticated traffic is also limited.
 func LimitConnections(inner net.Listener, cfg connlimit.Config, r prometheus.Registerer) *connlimit.Listener {
 	l := connlimit.NewListener(inner, cfg)
-	r.MustRegister(
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "orrery_server_connections", Help: "Open connections of clients and agents.",
-		}, func() float64 { return float64(l.Stats().OpenConns) }),
-		prometheus.NewCounterFunc(prometheus.CounterOpts{
-			Name: "orrery_server_connections_rejected_total", Help: "Connections rejected because the connection limit was reached.",
-		}, func() float64 { return float64(l.Stats().RejectedConns) }),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "orrery_server_unauthenticated_connections", Help: "Open connections that have not authenticated.",
-		}, func() float64 { return float64(l.Stats().AnonymousConns) }),
-		prometheus.NewCounterFunc(prometheus.CounterOpts{
-			Name: "orrery_server_connections_evicted_total", Help: "Unauthenticated connections closed to make room for others.",
-		}, func() float64 { return float64(l.Stats().EvictedConns) }),
-	)
+	metric.GaugeFunc(r, "orrery_server_connections",
+		"Open connections of clients and agents.",
+		func() float64 { return float64(l.Stats().OpenConns) })
+	metric.CounterFunc(r, "orrery_server_connections_rejected_total",
+		"Connections rejected because the connection limit was reached.",
+		func() float64 { return float64(l.Stats().RejectedConns) })
+	metric.GaugeFunc(r, "orrery_server_unauthenticated_connections",
+		"Open connections that have not authenticated.",
+		func() float64 { return float64(l.Stats().AnonymousConns) })
+	metric.CounterFunc(r, "orrery_server_connections_evicted_total",
+		"Unauthenticated connections closed to make room for others.",
+		func() float64 { return float64(l.Stats().EvictedConns) })
 	return l
 }
 

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
 )
 
 // Certificate is the reloadable TLS certificate of the HTTP API. It is safe for concurrent use.
@@ -25,17 +27,16 @@ type Certificate struct {
 
 // NewCertificate registers the certificate's metrics. It does not read the files.
 func NewCertificate(certFile, keyFile string, reg prometheus.Registerer) *Certificate {
-	c := &Certificate{certFile: certFile, keyFile: keyFile, reloadFailures: prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "orrery_server_certificate_reload_failures_total", Help: "Failed attempts to reload the TLS certificate. The previous certificate stays in use.",
-	})}
-	reg.MustRegister(c.reloadFailures, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "orrery_server_certificate_expiry_timestamp_seconds", Help: "Expiry time of the API's TLS certificate, in seconds since the Unix epoch.",
-	}, func() float64 {
-		if p := c.keyPair.Load(); p != nil {
-			return float64(p.Leaf.NotAfter.Unix())
-		}
-		return 0
-	}))
+	c := &Certificate{certFile: certFile, keyFile: keyFile}
+	c.reloadFailures = metric.Counter(reg, "orrery_server_certificate_reload_failures_total",
+		"Failed attempts to reload the TLS certificate. The previous certificate stays in use.")
+	metric.GaugeFunc(reg, "orrery_server_certificate_expiry_timestamp_seconds",
+		"Expiry time of the API's TLS certificate, in seconds since the Unix epoch.", func() float64 {
+			if p := c.keyPair.Load(); p != nil {
+				return float64(p.Leaf.NotAfter.Unix())
+			}
+			return 0
+		})
 	return c
 }
 
