@@ -46,6 +46,10 @@ var (
 	outsideQuotes = regexp.MustCompile(`(?s)^([^'"\x60\\#]|[\w${]#+|#[^\n]*\n|\\.|'[^']*'|"([^"\\]|\\.)*"|\x60[^\x60]*\x60)*$`)
 	// insideExpansion matches one that has a here-document, or ends within arithmetic or an expansion.
 	insideExpansion = regexp.MustCompile(`<<|\(\([^)]*$|\$\{[^}]*$`)
+	// insideNestedQuotes matches one that ends like "$(basename ", where the second quote does not close the first.
+	insideNestedQuotes = regexp.MustCompile(`(?s)\$\(([^)'"\\]|\\.|'[^']*'|"([^"\\]|\\.)*"|\([^()]*\))*"([^"\\]|\\.)*$`)
+	// enclosedText matches text whose punctuation does not end a command: a comment, an escape, a quotation, $(...) or >&.
+	enclosedText = regexp.MustCompile(`(?m)(^|[ \t])#.*|\\\W|'[^']*'|"([^"\\]|\\.)*"|\$\([^()]*\)|>&`)
 )
 
 // classifyCommand returns the kind of each argument of a command, followed by the kind of its stdin.
@@ -206,11 +210,11 @@ func (p *parser) isSafeInScript(e *expression, kind textKind, before string) boo
 		return true
 	case kind != shellScript, !e.isQuoteCall():
 		return false
-	case !outsideQuotes.MatchString(before), insideExpansion.MatchString(before):
+	case !outsideQuotes.MatchString(before), insideExpansion.MatchString(before), insideNestedQuotes.MatchString(before):
 		return false
 	}
 	// The shell removes the quotes, so the value must not be in the script of an inner command.
-	before = strings.ReplaceAll(before, "\\\n", "")
+	before = enclosedText.ReplaceAllString(strings.ReplaceAll(before, "\\\n", ""), "_")
 	words := strings.Fields(before[strings.LastIndexAny(before, "\n;&|(")+1:] + "_")
 	last := len(words) - 1
 	splitsWord := e.program.quotesList && words[last] != "_"

@@ -179,3 +179,15 @@ func TestShellExpressionsInEverydayCommands(t *testing.T) {
 	checkShellSteps(t, `{job: exec, with: {argv: [sudo, python3], stdin: "@X"}}`, true)
 	checkShellSteps(t, `{job: exec, with: {argv: [sh, ./run], files: {run: "echo @X"}}}`, true)
 }
+
+func TestShellExpressionsAfterNestedSyntax(t *testing.T) {
+	checkShellCommands(t, true,
+		`sh,-c,name="$(basename "@Q")"`, `sh,-c,echo "$(cp $(pwd) "a" "/srv/@Q")"`,
+		`sh,-c,ssh $(cat host) deploy @Q`, `sh,-c,ssh h "cd /srv && deploy" @Q`, `sh,-c,ssh h 2>&1 deploy @Q`,
+		`sh,-c,ssh h cd /srv \; deploy @Q`,
+	)
+	checkShellCommands(t, false,
+		`sh,-c,dir="$(cd "$(dirname "$0")" && pwd)"; name=$(basename "$dir" @Q)`, `sh,-c,a=$(tr -d '"'); echo @Q`,
+		`sh,-c,echo $(ssh h uptime) @Q`, "sh,-c,ssh h true # don't\necho 'a' @Q",
+	)
+}
