@@ -93,7 +93,10 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		return nil, err
 	}
 	defer b.http.CloseIdleConnections()
-	if _, err := b.client.Cluster(ctx); err != nil { // the client explains a wrong address or token
+	if _, err := b.client.Queues(ctx); err != nil { // the client explains a wrong address, token or namespace
+		return nil, err
+	}
+	if _, err := b.client.Cluster(ctx); err != nil { // without access to the cluster, /metrics omits the nodes' usage
 		return nil, err
 	}
 	initial := b.sample(ctx)
@@ -149,7 +152,11 @@ func (b *benchmark) measure(ctx context.Context) (first, last sample, err error)
 		}
 		return first, b.sample(ctx), err
 	}
-	return workload.Measure(ctx, workload.Window{Warmup: b.Warmup, Duration: b.Duration}, b.submit, b.sample)
+	discardWarmup := sync.OnceFunc(func() { b.takeLatencies() })
+	return workload.Measure(ctx, workload.Window{Warmup: b.Warmup, Duration: b.Duration}, b.submit, func(ctx context.Context) sample {
+		discardWarmup()
+		return b.sample(ctx)
+	})
 }
 
 // awaitResults waits until every acknowledged job has a result, or the results stop arriving.

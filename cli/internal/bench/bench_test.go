@@ -55,3 +55,27 @@ func TestWrongCountIsReturnedWithTheReport(t *testing.T) {
 		}
 	})
 }
+
+func TestLatencyIncludesJobsThatFinishLate(t *testing.T) {
+	simtest.Run(t, func(t *testing.T, cluster *simtest.Cluster) {
+		cluster.StartStandalone()
+		r, err := Run(t.Context(), Config{
+			Client:      client.Config{Addrs: cluster.URLs(), Dial: cluster.Host.DialContext},
+			Connections: 1, Batch: 1, InFlight: 1, Agents: 1, Slots: 1, PayloadBytes: 200,
+			Duration: time.Second, Work: 3 * time.Second,
+		})
+		if err != nil || len(r.Latency) != 3 || r.Latency[2].Max < 3000 {
+			t.Errorf("got %+v and error %v, want a result latency of 3 seconds", r, err)
+		}
+	})
+}
+
+func TestUnknownNamespaceIsReported(t *testing.T) {
+	simtest.Run(t, func(t *testing.T, cluster *simtest.Cluster) {
+		cluster.StartStandalone()
+		cfg := client.Config{Addrs: cluster.URLs(), Dial: cluster.Host.DialContext, Namespace: "typo"}
+		if _, err := Run(t.Context(), Config{Client: cfg, Agents: 1, Slots: 1}); err == nil || !strings.Contains(err.Error(), "typo") {
+			t.Errorf("got error %v, want it to name the namespace", err)
+		}
+	})
+}

@@ -42,12 +42,13 @@ type NodeUsage struct {
 	Sessions      int64   `json:"sessions"`
 }
 
-// report compares the samples. The initial one is from before the agents connected.
+// report compares the samples. The initial one is from before the agents connected. The latencies include
+// the jobs that finished after the last sample, which can be the slowest ones.
 func (b *benchmark) report(initial, first, last sample) *Report {
 	const rss = "process_resident_memory_bytes"
 	elapsed := last.at.Sub(first.at)
 	r := &Report{
-		Queue: b.queue, Jobs: last.jobs - first.jobs, Seconds: elapsed.Seconds(), Latency: last.latency,
+		Queue: b.queue, Jobs: last.jobs - first.jobs, Seconds: elapsed.Seconds(), Latency: b.takeLatencies(),
 		SlotUtilization: ratio(float64(last.busy-first.busy), float64(elapsed)*float64(b.Agents*b.Slots)),
 		Throttled:       b.throttled.Load(), LostConnections: b.lostConnections.Load(),
 	}

@@ -17,9 +17,7 @@ import (
 type sample struct {
 	at         time.Time
 	jobs, busy int64
-	// latency covers the time since the previous sample.
-	latency []workload.Latency
-	nodes   []nodeSample
+	nodes      []nodeSample
 	// err is set if the metrics of a node are missing.
 	err error
 }
@@ -49,16 +47,25 @@ func (b *benchmark) sample(ctx context.Context) sample {
 	if b.Agents == 0 {
 		s.jobs = b.driver.Acknowledged()
 	}
-	for _, h := range []*workload.Histogram{b.ackLatency, b.startLatency, b.resultLatency} {
-		if l := h.Take(); l.Count > 0 {
-			s.latency = append(s.latency, l)
-		}
-	}
 	for _, addr := range b.client.Addrs() {
 		metrics, err := b.scrape(context.WithoutCancel(ctx), addr+"/metrics")
 		s.nodes, s.err = append(s.nodes, nodeSample{time.Now(), metrics}), errors.Join(s.err, err)
 	}
 	return s
+}
+
+// takeLatencies returns the latencies since the previous call.
+func (b *benchmark) takeLatencies() (latencies []workload.Latency) {
+	histograms := []*workload.Histogram{b.ackLatency}
+	if b.Agents > 0 { // agents that only clean up are not measured
+		histograms = append(histograms, b.startLatency, b.resultLatency)
+	}
+	for _, h := range histograms {
+		if l := h.Take(); l.Count > 0 {
+			latencies = append(latencies, l)
+		}
+	}
+	return latencies
 }
 
 func (b *benchmark) scrape(ctx context.Context, url string) (map[string]float64, error) {
