@@ -198,14 +198,12 @@ A metric without a unit is a count.
 At most ` + "`--metrics-label-limit`" + ` queues and job types (100 by default) get their own series. The
 rest are summed as ` + "`_other`" + `. Each node selects these queues and job types independently:
 
-- **Queues** with the most unfinished jobs get a series. Namespaces take turns, so one cannot use up the limit. A queue loses its series when it is
-  deleted, or when a queue with more than twice as many jobs or from a namespace with fewer series replaces it. The age of waiting jobs is reported only
+- **Queues** with the most unfinished jobs get a series. A queue loses its series when it is
+  deleted, or when a queue with more than twice as many jobs replaces it. The age of waiting jobs is reported only
   for queues with their own series.
-- **Job types** get a series in the order in which they first run. A type that has been idle for an
-  hour loses its series if another type needs one. Its values restart from 0 if it gets a series again.
+- **Job types** get a series in the order in which they first run. A type keeps its series until the node restarts.
 
-The same number of active **schedules** get series. Namespaces share that limit equally, and each namespace's schedules are
-selected in alphabetical order. The remaining schedules are omitted, but the health checks still cover them.
+The same number of active **schedules** get series. The remaining schedules are omitted, but the health checks still cover them.
 `)
 	done := 0
 	for _, w := range metricSections {
