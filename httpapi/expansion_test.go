@@ -69,6 +69,16 @@ func TestRunBatchChargesDefaultsToRequestMemory(t *testing.T) {
 	})
 }
 
+func TestTinyJobsAreChargedToRequestMemory(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a, budget := newLowMemoryTestAPI(t)
+		defer fill(budget, memory.Input)()
+		jobs := repeatedJSONArray(`{"type":"a"}`, 20)
+		a.post("/v1/jobs/batch", jobs).wantProblem(429, "memory_full")
+		a.post("/v1/batches", `{"jobs":`+jobs+`}`).wantProblem(429, "memory_full")
+	})
+}
+
 func TestBatchesStopWhenTheClientDisconnects(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		a.put("/v1/workflows/w", `{"workflow":"w","steps":[{"log":"x"}]}`).wantStatus(201)

@@ -132,6 +132,9 @@ func (h *Handler) decodeBulk(x *rest.Exchange, body bulkBody, to BatchTarget) (*
 	if len(raw) == 0 {
 		return nil, rest.BadRequest("empty_batch", "the request contains no jobs")
 	}
+	if !x.TryReserveBodyMemory(int64(len(raw)) * itemOverheadBytes) {
+		return nil, rest.ErrNoMemory
+	}
 	b := &bulkSubmission{batchTarget: to, itemsNeedJSONCheck: body.isNDJSON, admittedSubmits: make([]*command.Submit, 0, len(raw)), responseIndexBySubmit: make([]int, 0, len(raw))}
 	b.atomic, b.dependencyStates = body.atomic, map[job.ID]job.State{}
 	b.response.Items = make([]api.BatchItem, len(raw))

@@ -16,6 +16,10 @@ import (
 // maximum size of the expanded request is this factor multiplied by the maximum body size.
 const maxBodyExpansionFactor = 2
 
+// itemOverheadBytes is the memory that even an empty job or run holds during a bulk request: its
+// command, its result and its part of the response.
+const itemOverheadBytes = 1 << 10
+
 // emptySubmitSize is what Submit.Msgsize estimates for an empty command. The real encoding omits
 // most of those bytes, so ChargeJob subtracts this amount from its estimate.
 var emptySubmitSize = new(command.Submit).Msgsize()
@@ -133,7 +137,7 @@ func (e *BulkRequestBudget) chargeItem(size int, rejection error) error {
 		return e.tooLargeError(fmt.Sprintf("%d selector checks (agents times distinct selectors) for one request", MaxSelectorMatches), "use fewer distinct selectors")
 	case e.usedBytes > e.maxBytes:
 		return e.tooLargeError(fmt.Sprintf("%d MiB for one request, including their defaults and validation errors", e.maxBytes>>20), "make the defaults smaller")
-	case !e.response.TryReserveBodyMemory(e.usedBytes):
+	case !e.response.TryReserveBodyMemory(e.usedBytes + int64(e.itemCount)*itemOverheadBytes):
 		return rest.ErrNoMemory
 	}
 	return nil
