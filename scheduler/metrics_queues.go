@@ -134,7 +134,9 @@ func (m *jobCountSeries) collect(c chan<- prometheus.Metric, all []record.QueueI
 			c <- prometheus.MustNewConstMetric(m.jobs, prometheus.GaugeValue, float64(x.CountsByState[s]), string(x.Key()), s.String())
 		}
 	}
-	slices.SortFunc(all, func(a, b record.QueueInfo) int { return cmp.Compare(m.weight(&b), m.weight(&a)) })
+	slices.SortFunc(all, func(a, b record.QueueInfo) int {
+		return cmp.Or(cmp.Compare(m.weight(&b), m.weight(&a)), cmp.Compare(a.Key(), b.Key()))
+	})
 	m.labeled = make(map[model.Key]bool)
 	rest := record.QueueInfo{Queue: model.Queue{Name: overflowMetricLabel}}
 	for _, x := range all {
