@@ -87,7 +87,7 @@ func (a *operationApplier) advanceOperation(c *command.AdvanceOperation, r *comm
 		o.Error, r.Job = record.TruncateEventDetail(denied.Message), o.ID
 		a.markOperationEnded(o, job.OperationFailed)
 		a.rows.Put(o.Key(), o)
-		return nil // the operation fails, but the command succeeds
+		return nil //nolint:nilerr // the operation fails, but the command succeeds
 	}
 	a.actor = o.CreatedBy
 	o.Position, o.JobsToRevisit = min(max(old.Position, c.ScannedThroughID), old.MaxJobID), nil

@@ -45,7 +45,6 @@ func TestPollingAWaitWritesNothing(t *testing.T) {
 
 // singleJobStore is a reportStore that contains one job.
 type singleJobStore struct {
-	reportStore
 	row *model.Job
 }
 

@@ -57,7 +57,7 @@ func TestOneNamespaceCannotExhaustTheNode(t *testing.T) {
 		mustSend(http.MethodPut, "/v1/namespaces/greedy", "{}")
 
 		const events = "/v1/events?after=latest&namespace="
-		succeeds(n.Client.SetNamespaceQuotas(ctx, "greedy", api.QuotaLimits{Streams: 20}))(t)
+		succeeds(n.Client.SetNamespaceQuotas(ctx, "greedy", api.QuotaLimits{ResidentBytes: 16 << 20, Streams: 20}))(t)
 		fill(job.QuotaStreams, 61, http.MethodGet, events+"greedy", "")
 		mustSend(http.MethodGet, events+"default", "")
 

@@ -57,7 +57,7 @@ func listRegularFiles(dir, excludeDir string, limit int) (*fileScanResult, error
 		switch {
 		case err != nil:
 			found.skipped++
-			return nil
+			return nil //nolint:nilerr // an unreadable file is skipped
 		case e.IsDir() && path != root && slices.Contains([]string{".git", excludeDir}, e.Name()):
 			return fs.SkipDir
 		case !e.Type().IsRegular():

@@ -69,7 +69,7 @@ func (b *Backend) ProposeItems(ctx context.Context, x *rest.Exchange, items ...c
 		}
 	}
 	if err := b.CheckRelatedJobsSize(items...); err != nil {
-		return b.replayItems(ctx, x, items, err)
+		return b.replayItems(x, items, err)
 	}
 	if !x.TryReserveBodyMemory(b.startedRunAndJobBytes(items)) {
 		return nil, rest.ErrNoMemory

@@ -1,8 +1,6 @@
 package backend
 
 import (
-	"context"
-
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
@@ -51,10 +49,10 @@ func (b *Backend) RecordedResult(x *rest.Exchange, part uint32) (_ command.Resul
 	if err != nil {
 		return command.Result{}, false, err
 	}
-	return b.recordedResult(x.Context(), x, request, part)
+	return b.recordedResult(x, request, part)
 }
 
-func (b *Backend) recordedResult(ctx context.Context, x *rest.Exchange, request *command.IdempotentRequest, part uint32) (command.Result, bool, error) {
+func (b *Backend) recordedResult(x *rest.Exchange, request *command.IdempotentRequest, part uint32) (command.Result, bool, error) {
 	if request == nil {
 		return command.Result{}, false, nil
 	}
@@ -68,10 +66,10 @@ func (b *Backend) recordedResult(ctx context.Context, x *rest.Exchange, request 
 
 // replayItems returns the results that were recorded when the items were first applied. If any item
 // has no recorded result, it returns the error that the caller passed in.
-func (b *Backend) replayItems(ctx context.Context, x *rest.Exchange, items []command.Item, rejection error) ([]command.Result, error) {
+func (b *Backend) replayItems(x *rest.Exchange, items []command.Item, rejection error) ([]command.Result, error) {
 	results := make([]command.Result, len(items))
 	for i := range items {
-		res, found, err := b.recordedResult(ctx, x, items[i].Request, items[i].RequestPart)
+		res, found, err := b.recordedResult(x, items[i].Request, items[i].RequestPart)
 		if err != nil {
 			return nil, err
 		}
