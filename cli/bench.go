@@ -133,6 +133,9 @@ func (a *app) runBench(ctx context.Context, cfg bench.Config) error {
 		return err
 	}
 	cfg.Client = a.clientConfig(secret)
+	if !a.out.JSONMode {
+		cfg.OnStatus = func(line string) { a.out.StderrPrintf("%s\n", line) }
+	}
 	if a.ownsProcess && a.getenv("GOGC") == "" {
 		debug.SetGCPercent(gctune.MaxGCPercent) // collect less often, to leave CPU for a node on this machine
 	}

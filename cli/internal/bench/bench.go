@@ -13,6 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/trust"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/internal/workload"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -21,6 +22,9 @@ const (
 	jobType = "bench.noop"
 	// stallTimeout is how long the benchmark waits for an agent to connect or a job to finish.
 	stallTimeout = 30 * time.Second
+	// interruptGrace is how long the requests in flight may take after an interrupt.
+	interruptGrace = 2 * time.Second
+	statusInterval = 5 * time.Second
 )
 
 // Config describes a benchmark. Run does not validate it.
@@ -51,6 +55,9 @@ type Config struct {
 
 	// Keep leaves pending jobs in the queue, and gives finished jobs the cluster's default retention.
 	Keep bool
+
+	// OnStatus, if not nil, periodically receives a line that says how far the benchmark is.
+	OnStatus func(line string)
 }
 
 // retention returns how long the cluster keeps the finished jobs, or 0 for its default.
@@ -76,12 +83,14 @@ type benchmark struct {
 	// busy counts the nanoseconds that handlers have slept.
 	recorded, busy             atomic.Int64
 	throttled, lostConnections atomic.Int64
+	connectedAgents            atomic.Int64
 	// stopped is set when the measured interval has ended.
 	stopped atomic.Bool
 
 	ackLatency, startLatency, resultLatency *workload.Histogram
 
-	agents sync.WaitGroup
+	// background holds the agents and the status loop.
+	background sync.WaitGroup
 }
 
 // Run runs a benchmark. If ctx is cancelled during the measurement, Run still cleans up, and returns
@@ -103,18 +112,24 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if initial.err != nil {
 		return nil, initial.err
 	}
-	lifetime, stopAgents := context.WithCancel(context.WithoutCancel(ctx))
-	defer b.agents.Wait()
-	defer stopAgents()
+	lifetime, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer b.background.Wait()
+	defer stop()
+	if b.OnStatus != nil {
+		b.background.Go(func() { b.reportStatus(lifetime) })
+	}
 	if err := b.connectAgents(ctx, lifetime, b.Agents, b.Slots); err != nil {
 		return nil, err
 	}
 	first, last, err := b.measure(ctx)
 	finishErr := b.finish(lifetime)
-	if err != nil {
+	if err != nil && ctx.Err() == nil {
 		return nil, err
 	}
 	report := b.report(initial, first, last)
+	if err != nil { // an abandoned request may have created jobs, so the final check proves nothing
+		return report, context.Cause(ctx)
+	}
 	if b.Connections == 0 && report.LostConnections > 0 {
 		err = fmt.Errorf("lost %d connections of idle agents", report.LostConnections)
 	}
@@ -137,23 +152,43 @@ func newBenchmark(cfg Config) (*benchmark, error) {
 	} else {
 		b.driver.Allow(workload.Unlimited)
 	}
-	b.Client.OnThrottled = func(*client.Error) { b.throttled.Add(1) }
+	b.Client.OnThrottled = func(e *client.Error) {
+		b.throttled.Add(1)
+		if cfg.Client.OnThrottled != nil {
+			cfg.Client.OnThrottled(e)
+		}
+	}
 	b.client, err = client.New(b.Client)
 	return b, err
+}
+
+// reportStatus calls OnStatus until ctx is done.
+func (b *benchmark) reportStatus(ctx context.Context) {
+	for ctxutil.Sleep(ctx, statusInterval) {
+		line := fmt.Sprintf("%d jobs submitted, %d finished, %d requests throttled", b.driver.Acknowledged(), b.recorded.Load(), b.throttled.Load())
+		if b.Connections == 0 {
+			line = fmt.Sprintf("%d of %d agents connected", b.connectedAgents.Load(), b.Agents)
+		}
+		b.OnStatus(fmt.Sprintf("%s: %s", time.Since(b.epoch).Round(time.Second), line))
+	}
 }
 
 // measure applies the load, and returns a sample from each end of the measured interval.
 func (b *benchmark) measure(ctx context.Context) (first, last sample, err error) {
 	defer b.stopped.Store(true)
+	requests, abandon := context.WithCancel(context.WithoutCancel(ctx))
+	defer abandon()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, abandon) })()
+	submit := func(ctx context.Context) error { return b.submit(ctx, requests) }
 	if b.Jobs > 0 {
 		first = b.sample(ctx)
-		if err = b.submit(ctx); err == nil && b.Agents > 0 {
+		if err = submit(ctx); err == nil && b.Agents > 0 {
 			b.awaitResults(ctx)
 		}
 		return first, b.sample(ctx), err
 	}
 	discardWarmup := sync.OnceFunc(func() { b.takeLatencies() })
-	return workload.Measure(ctx, workload.Window{Warmup: b.Warmup, Duration: b.Duration}, b.submit, func(ctx context.Context) sample {
+	return workload.Measure(ctx, workload.Window{Warmup: b.Warmup, Duration: b.Duration}, submit, func(ctx context.Context) sample {
 		discardWarmup()
 		return b.sample(ctx)
 	})

@@ -1,11 +1,15 @@
 package bench
 
 import (
+	"context"
+	"errors"
 	"math"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/simtest"
 )
@@ -76,6 +80,28 @@ func TestUnknownNamespaceIsReported(t *testing.T) {
 		cfg := client.Config{Addrs: cluster.URLs(), Dial: cluster.Host.DialContext, Namespace: "typo"}
 		if _, err := Run(t.Context(), Config{Client: cfg, Agents: 1, Slots: 1}); err == nil || !strings.Contains(err.Error(), "typo") {
 			t.Errorf("got error %v, want it to name the namespace", err)
+		}
+	})
+}
+
+func TestInterruptAtAQuota(t *testing.T) {
+	simtest.Run(t, func(t *testing.T, cluster *simtest.Cluster) {
+		if _, err := cluster.StartStandalone().Client.SetNamespaceQuotas(t.Context(), "default", api.QuotaLimits{PendingJobs: 3}); err != nil {
+			t.Fatal(err)
+		}
+		ctx, interrupt := context.WithCancel(t.Context())
+		time.AfterFunc(6*time.Second, interrupt)
+		var throttled atomic.Bool
+		status, start := "", time.Now()
+		r, err := Run(ctx, Config{
+			Client:      client.Config{Addrs: cluster.URLs(), Dial: cluster.Host.DialContext, OnThrottled: func(*client.Error) { throttled.Store(true) }},
+			Connections: 1, Batch: 1, Jobs: 10, PayloadBytes: 200, OnStatus: func(line string) { status = line },
+		})
+		if elapsed := time.Since(start); r == nil || !errors.Is(err, context.Canceled) || elapsed > 9*time.Second {
+			t.Errorf("got %+v and error %v after %s, want a report soon after the interrupt", r, err, elapsed)
+		}
+		if !throttled.Load() || !strings.HasPrefix(status, "5s: 3 jobs submitted") {
+			t.Errorf("got status %q and throttled=%t, want both to be reported", status, throttled.Load())
 		}
 	})
 }

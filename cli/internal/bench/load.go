@@ -29,8 +29,9 @@ const (
 	concurrentConnects = 64
 )
 
-// submit sends jobs until ctx is done or Config.Jobs have been sent.
-func (b *benchmark) submit(ctx context.Context) error {
+// submit sends jobs until ctx is done or Config.Jobs have been sent. It then waits for the requests
+// in flight, until requests is done.
+func (b *benchmark) submit(ctx, requests context.Context) error {
 	clients := make([]*client.Client, b.Connections) // a shared client would combine the submitters' requests
 	for i := range clients {
 		cfg := b.Client
@@ -40,8 +41,8 @@ func (b *benchmark) submit(ctx context.Context) error {
 			return err
 		}
 	}
-	return b.driver.Run(ctx, func(ctx context.Context, r workload.Request) error {
-		err := b.send(ctx, clients[r.Caller], r.Jobs, r.Due)
+	return b.driver.Run(ctx, func(_ context.Context, r workload.Request) error {
+		err := b.send(requests, clients[r.Caller], r.Jobs, r.Due)
 		b.ackLatency.Add(time.Since(r.Due))
 		return err
 	})
@@ -87,7 +88,10 @@ func (b *benchmark) connectAgents(ctx, lifetime context.Context, count, slots in
 
 func (b *benchmark) connectAgent(ctx, lifetime context.Context, i, slots int) error {
 	id, outcome := fmt.Sprintf("%s-%05d", b.queue, i+1), make(chan error, 2)
-	connected := sync.OnceFunc(func() { outcome <- nil })
+	connected := sync.OnceFunc(func() {
+		b.connectedAgents.Add(1)
+		outcome <- nil
+	})
 	a, err := agent.New(agent.Config{
 		Addrs: b.addrsFor(i)[:1], Token: b.Client.Token, Insecure: b.Client.Insecure, HTTP: b.http, Namespace: b.Client.Namespace,
 		ID: id, Name: id, Group: b.queue, Queues: []string{b.queue}, Slots: slots,
@@ -107,7 +111,7 @@ func (b *benchmark) connectAgent(ctx, lifetime context.Context, i, slots int) er
 		return err
 	}
 	agent.Handle(a, jobType, b.handle)
-	b.agents.Go(func() { outcome <- a.Run(lifetime) })
+	b.background.Go(func() { outcome <- a.Run(lifetime) })
 	select {
 	case err := <-outcome:
 		return err
