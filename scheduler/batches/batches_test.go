@@ -166,13 +166,13 @@ func TestCancelSurvivesFeedTrim(t *testing.T) {
 
 func TestCancelWaitsWhileTheDiskIsFull(t *testing.T) {
 	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
-		freedAt := time.Now().Add(time.Minute)
+		freedAt := time.Now().Add(5 * time.Second) // before the next scan
 		diskFull := func() bool { return time.Now().Before(freedAt) }
 		defer l.StartLeaderService(New(Config{Machine: l.Machine, Propose: l.Propose, DiskFull: diskFull}).Lead)()
 		id := createBatchWithJobs(l, 2, 0).Job
 		l.MustApply(&command.CancelBatch{Batch: id})
 		for _, want := range []job.BatchState{job.BatchCancelling, job.BatchCancelled} {
-			time.Sleep(45 * time.Second)
+			time.Sleep(3 * time.Second)
 			if b := getBatch(t, l, id); b.State != want {
 				t.Errorf("batch is %s, want %s", b.State, want)
 			}

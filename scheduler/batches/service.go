@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/metric"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/scheduler/leader"
@@ -72,6 +73,9 @@ func (s *Service) Lead(ctx context.Context, _ uint64) error {
 
 // rescanInterval is how often the leader scans for batches that are still cancelling.
 const rescanInterval = 10 * time.Second
+
+// diskPollInterval is short because the jobs of a cancelled batch can be dispatched as soon as there is space.
+const diskPollInterval = 100 * time.Millisecond
 
 // cancelPageSize is the maximum number of rows in one query, and the maximum number of commands in
 // one proposal.
@@ -149,8 +153,10 @@ func (s *Service) proposeAndCountApplied(ctx context.Context, items []command.It
 	if len(items) == 0 {
 		return 0, nil
 	}
-	if s.diskFull != nil && s.diskFull() {
-		return 0, command.ErrDiskFull // the next scan tries again
+	for s.diskFull != nil && s.diskFull() {
+		if !ctxutil.Sleep(ctx, diskPollInterval) {
+			return 0, ctx.Err()
+		}
 	}
 	results, err := s.propose(ctx, items...)
 	for i := range results {
