@@ -42,15 +42,34 @@ var (
 		shellScript: regexp.MustCompile(`^-[a-z]*c[a-z]*$`),
 		otherScript: regexp.MustCompile(`^-[a-z]{0,3}[cem]$`),
 	}
-	// outsideQuotes matches the start of a shell script that leaves no quotation, escape or comment open.
-	outsideQuotes = regexp.MustCompile(`(?s)^([^'"\x60\\#]|[\w${]#+|#[^\n]*\n|\\.|'[^']*'|"([^"\\]|\\.)*"|\x60[^\x60]*\x60)*$`)
-	// insideExpansion matches one that has a here-document, or ends within arithmetic or an expansion.
-	insideExpansion = regexp.MustCompile(`<<|\(\([^)]*$|\$\{[^}]*$`)
-	// insideNestedQuotes matches one that ends like "$(basename ", where the second quote does not close the first.
-	insideNestedQuotes = regexp.MustCompile(`(?s)\$\(([^)'"\\]|\\.|'[^']*'|"([^"\\]|\\.)*"|\([^()]*\))*"([^"\\]|\\.)*$`)
-	// enclosedText matches text whose punctuation does not end a command: a comment, an escape, a quotation, $(...) or >&.
-	enclosedText = regexp.MustCompile(`(?m)(^|[ \t])#.*|\\\W|'[^']*'|"([^"\\]|\\.)*"|\$\([^()]*\)|>&`)
 )
+
+// These are the only forms of quotation and expansion that may precede quote(). Anything else is rejected, so
+// do not add a form to make a script pass: the script can read the value from env.
+const (
+	shellLiteral      = `\\(?s:.)|'[^']*'`
+	shellExpansion    = `\$\{[^{}'"\\]*\}|\$\(\(?([^()'"\x60\\#]|` + shellLiteral + `|"[^"\\(]*")*\)` // not nested
+	shellDoubleQuoted = `"([^"\x60\\$]|\\(?s:.)|\$[^({"\x60\\]|` + shellExpansion + `)*\$?"`
+	shellComment      = `(?m:^|[ \t])#.*\n`
+)
+
+var (
+	// simpleSyntax matches one complete form, or >&, which does not end a command.
+	simpleSyntax = regexp.MustCompile(shellLiteral + "|" + shellExpansion + "|" + shellDoubleQuoted + "|" + shellComment + "|>&")
+	// otherSyntax matches what an unfinished or unknown form leaves behind when simpleSyntax has been masked.
+	otherSyntax = regexp.MustCompile(`['"\x60\\]|(^|[^\w$])#|\$\{|\(\(|\$\([^)]*\)`)
+)
+
+// maskSyntax returns the plain text that stands for a match of simpleSyntax.
+func maskSyntax(match string) string {
+	switch {
+	case match == "\\\n":
+		return ""
+	case strings.HasSuffix(match, "\n"): // a comment
+		return "\n"
+	}
+	return "_"
+}
 
 // classifyCommand returns the kind of each argument of a command, followed by the kind of its stdin.
 func (p *parser) classifyCommand(argv []string) []textKind {
@@ -79,14 +98,16 @@ func findScript(argv []string, i int) (kind textKind, from, to int) {
 	program, _, _ := strings.Cut(argv[i], " -") // as in ssh HOST "bash -s"
 	name := strings.TrimSuffix(strings.ToLower(path.Base(strings.ReplaceAll(program, `\`, "/"))), ".exe")
 	isProgram := i == 0 || argv[i-1] == "sudo" || argv[i-1] == "env"
-	switch from = i + 1; {
+	from = i + 1
+	switch {
 	case name == "ssh": // the script follows the destination
 		for ; isOption(from); from++ {
 			if sshValueOption.MatchString(argv[from]) {
 				from++
 			}
 		}
-		if from++; from == len(argv) {
+		from++
+		if from == len(argv) {
 			return shellScript, from, from + 1
 		}
 		return shellScript, from, len(argv)
@@ -184,7 +205,8 @@ func (p *parser) checkScripts() {
 	for _, script := range p.pendingScripts {
 		before := ""
 		for _, piece := range p.splitAtExpressions(script.node, script.path) {
-			if p.spendOrAbort(len(before)); !piece.isExpression {
+			p.spendOrAbort(len(before))
+			if !piece.isExpression {
 				before += piece.text
 				continue
 			}
@@ -198,7 +220,7 @@ func (p *parser) checkScripts() {
 }
 
 const injectionMessage = `the value of %s could be executed as code, which allows command injection: ` +
-	`pass it in env and read it as data, as in echo "$NAME"; in a shell script, you can also use quote() outside quotes and here-documents; ` +
+	`pass it in env and read it as data, as in echo "$NAME"; in a shell script, you can also use quote() outside quotes, before any here-document, backtick or nested expansion; ` +
 	`for a remote command, make ssh the program in argv and quote() its arguments; ` +
 	`in eval or arithmetic, neither quote() nor a variable is safe, so declare the input as an integer; ` +
 	`if you trust the value, for example because a pattern restricts it, set ` + allowShellField + `: true on the step`
@@ -208,13 +230,14 @@ func (p *parser) isSafeInScript(e *expression, kind textKind, before string) boo
 	switch {
 	case e.resultType == nil, isNumberOrBool(e.resultType): // an invalid expression has already been reported
 		return true
-	case kind != shellScript, !e.isQuoteCall():
+	case kind != shellScript, !e.isQuoteCall(), strings.Contains(before, "<<"):
 		return false
-	case !outsideQuotes.MatchString(before), insideExpansion.MatchString(before), insideNestedQuotes.MatchString(before):
+	}
+	before = simpleSyntax.ReplaceAllStringFunc(before, maskSyntax)
+	if otherSyntax.MatchString(before) {
 		return false
 	}
 	// The shell removes the quotes, so the value must not be in the script of an inner command.
-	before = enclosedText.ReplaceAllString(strings.ReplaceAll(before, "\\\n", ""), "_")
 	words := strings.Fields(before[strings.LastIndexAny(before, "\n;&|(")+1:] + "_")
 	last := len(words) - 1
 	splitsWord := e.program.quotesList && words[last] != "_"

@@ -184,10 +184,13 @@ func TestShellExpressionsAfterNestedSyntax(t *testing.T) {
 	checkShellCommands(t, true,
 		`sh,-c,name="$(basename "@Q")"`, `sh,-c,echo "$(cp $(pwd) "a" "/srv/@Q")"`,
 		`sh,-c,ssh $(cat host) deploy @Q`, `sh,-c,ssh h "cd /srv && deploy" @Q`, `sh,-c,ssh h 2>&1 deploy @Q`,
-		`sh,-c,ssh h cd /srv \; deploy @Q`,
+		`sh,-c,ssh h cd /srv \; deploy @Q`, `sh,-c,ssh $(cat $(ls)) deploy @Q`, `sh,-c,echo $(( (1+2) * @Q ))`,
+		`sh,-c,echo ${a:-${b}@Q}`, `sh,-c,echo "${a:-"@Q"}"`, `sh,-c,echo $(echo ")" "@Q")`, "sh,-c,sh -c \\\n @Q",
+		// These are safe, but the rule does not know their syntax.
+		`sh,-c,dir="$(cd "$(dirname "$0")" && pwd)"; ls @Q`, "sh,-c,a=`pwd`; ls @Q",
 	)
 	checkShellCommands(t, false,
-		`sh,-c,dir="$(cd "$(dirname "$0")" && pwd)"; name=$(basename "$dir" @Q)`, `sh,-c,a=$(tr -d '"'); echo @Q`,
+		`sh,-c,dir="$(dirname "$0")"; name=$(basename "$dir" @Q)`, `sh,-c,a=$(tr -d '"'); echo @Q`,
 		`sh,-c,echo $(ssh h uptime) @Q`, "sh,-c,ssh h true # don't\necho 'a' @Q",
 	)
 }
