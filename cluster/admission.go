@@ -87,7 +87,7 @@ type commandFilter struct {
 	// olderClusterSchema is the cluster's schema version if it is older than this node's, and zero
 	// otherwise.
 	olderClusterSchema int
-	diskLow, diskFull  bool
+	diskLevel          disk.SpaceLevel
 	// limitPayloadSize is true if large payloads for existing jobs and runs must be rejected.
 	limitPayloadSize bool
 }
@@ -103,9 +103,9 @@ func (a *admissionControl) currentCommandFilter(isService bool, size, unmeasured
 	case a.node.activeLeaderTerm.Load() == 0:
 		return f // only the leader filters commands
 	case level == disk.Full, isService && unmeasured > allowance.AnyWriteBytes:
-		f.newWorkRejection, f.diskFull = command.ErrDiskFull, true
+		f.newWorkRejection, f.diskLevel = command.ErrDiskFull, disk.Full
 	case level != disk.OK:
-		f.newWorkRejection, f.limitPayloadSize, f.diskLow = errDiskLow, true, true
+		f.newWorkRejection, f.limitPayloadSize, f.diskLevel = errDiskLow, true, disk.Low
 	case size > allowance.NewWorkBytes:
 		f.newWorkRejection, f.limitPayloadSize = errRequestExceedsDisk, true
 	case unmeasured > allowance.NewWorkBytes:
@@ -130,8 +130,8 @@ func (f commandFilter) rejectionFor(it *command.Item) *job.Error {
 	switch k := it.Command.Kind(); {
 	case f.olderClusterSchema != 0 && command.MinSchemaVersion(it.Command) > f.olderClusterSchema:
 		return command.ErrTooNew(k)
-	case (f.diskLow || f.diskFull) && f.allowedOnFullDisk(it): // exempt from the next two cases
-	case f.diskFull, f.newWorkRejection != nil && k.IsNewWork():
+	case f.diskLevel != disk.OK && f.allowedOnFullDisk(it): // exempt from the next two cases
+	case f.diskLevel == disk.Full, f.newWorkRejection != nil && k.IsNewWork():
 		return f.newWorkRejection
 	case f.limitPayloadSize && attachedPayloadSize(it.Command) > maxPayloadBytesOnLowDisk:
 		return f.newWorkRejection
@@ -167,7 +167,7 @@ func (a *admissionControl) applyFilter(f commandFilter, items []command.Item) (a
 		return items, nil, nil
 	}
 	var rejections []*job.Error
-	rejected, overloaded := 0, 0
+	rejected := 0
 	for i := range items {
 		rejection := f.rejectionFor(&items[i])
 		if rejection == nil {
@@ -178,14 +178,13 @@ func (a *admissionControl) applyFilter(f commandFilter, items []command.Item) (a
 		}
 		rejections[i] = rejection
 		rejected++
-		if rejections[i] == f.newWorkRejection {
-			overloaded++
+		if rejection == f.newWorkRejection {
+			a.metrics.rejectedCommands.Inc()
 		}
 	}
 	if rejected == 0 {
 		return items, nil, nil
 	}
-	a.metrics.rejectedCommands.Add(float64(overloaded))
 	if rejected == len(items) {
 		return nil, nil, rejections[0]
 	}
