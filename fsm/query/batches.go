@@ -29,7 +29,7 @@ func (f *BatchFilter) matches(b *model.Batch) bool {
 }
 
 // These queries read batches. To list batches, append sqlNewestFirst to sqlBatchesOfParent or
-// sqlBatchesInState. The leader uses sqlCancellingBatches and sqlBatchesAfterID.
+// sqlBatchesInState. The leader uses sqlCancellingBatches.
 const (
 	sqlBatchesOfParent   = "SELECT id FROM batches INDEXED BY batches_parent WHERE parent = ?"
 	sqlBatchesInState    = "SELECT id FROM batches INDEXED BY batches_state WHERE state = ? AND namespace = ?"

@@ -89,7 +89,7 @@ func seqBeforeTail(ctx context.Context, head *record.LogManifest, getChunk logCh
 			return 0, err
 		}
 		if chunk == nil {
-			continue // the chunk was dropped after the LogHead was read, because the log grew too long
+			continue // the chunk was dropped after the manifest was read, because the log grew too long
 		}
 		for _, line := range slices.Backward(chunk.Lines) {
 			if q.BeforeSeq > 0 && line.Seq >= q.BeforeSeq {
@@ -122,7 +122,7 @@ func (rd *Reader) appendAttemptLog(ctx context.Context, rows []JobLogLine, j *mo
 			return nil, err
 		}
 		if chunk == nil {
-			continue // this chunk was dropped to make room for newer lines after the LogHead was read
+			continue // this chunk was dropped to make room for newer lines after the manifest was read
 		}
 		for n, line := range chunk.Lines {
 			if line.Seq <= q.AfterSeq || q.BeforeSeq > 0 && line.Seq >= q.BeforeSeq {

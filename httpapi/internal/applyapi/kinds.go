@@ -30,7 +30,7 @@ const (
 )
 
 // kinds maps each kind to the IDs of its API operations. The names are stored with each resource's
-// owner, and must match those that package fsm passes to removeOwner.
+// owner, and must match those that package fsm uses when it deletes a resource.
 var kinds = [...]struct {
 	name, file  string
 	put, delete string

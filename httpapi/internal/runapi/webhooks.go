@@ -97,8 +97,7 @@ func (h *Handler) startDelivery(x *rest.Exchange, owner string, trigger *workflo
 	switch {
 	case err != nil:
 		// The sender may be repeating a delivery that already started a run, and the workflow may
-		// have changed since then. In that case, ignore the error and return the existing run. See
-		// isRepeatedStart.
+		// have changed since then. In that case, ignore the error and return the existing run.
 		if !h.RunAlreadyStarted(x, c.IdempotencyKey) {
 			return err
 		}
