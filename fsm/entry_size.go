@@ -79,7 +79,8 @@ type rowTotals struct {
 func (r *rowTotals) fit(count, maxOwnBytes, maxShared int, add func(int)) (n, bytes int) {
 	for ; n < count; n++ {
 		add(n)
-		if full := r.own > maxOwnBytes || r.related > MaxRelatedBytes || len(r.shared) > maxShared; full && n > 0 {
+		full := r.own > maxOwnBytes || r.related > MaxRelatedBytes || len(r.shared) > maxShared
+		if full && n > 0 {
 			break
 		}
 		bytes = r.own + r.related

@@ -34,7 +34,7 @@ func (m *Machine) CheckResidentMemory(it *command.Item) *job.Error {
 		limit, subjectToQuota = limit+limit/4, false
 	case *command.SetNamespace, *command.PauseJobType, *command.PauseLimit, *command.AdvanceRun:
 		subjectToQuota = false
-	case *command.StartRun: // in place of its steps
+	case *command.StartRun: // the quota rejects a new run, so that it never blocks the steps of an accepted one
 		subjectToQuota = true
 	case *command.ChangeTwin: // an agent's report names its namespace only in the key
 		if len(c.Agents) > 0 {

@@ -33,7 +33,8 @@ func (q *actionQueue) mayUseSlot(chain job.ID) bool {
 
 // charge adds n, which may be negative, to the slots that a uses.
 func (q *actionQueue) charge(a *leaderAction, n int) {
-	a.slots, q.used = a.slots+n, q.used+n
+	a.slots += n
+	q.used += n
 	if q.usedByChain[a.chainRoot] += n; q.usedByChain[a.chainRoot] == 0 {
 		delete(q.usedByChain, a.chainRoot)
 	}
@@ -56,8 +57,10 @@ func (q *actionQueue) pop() (a *leaderAction) {
 		if q.mayUseSlot(chain) {
 			a, waiting = waiting[0], waiting[1:]
 		}
-		if q.turns = q.turns[1:]; len(waiting) > 0 {
-			q.turns, q.waiting[chain] = append(q.turns, chain), waiting
+		q.turns = q.turns[1:]
+		if len(waiting) > 0 {
+			q.turns = append(q.turns, chain)
+			q.waiting[chain] = waiting
 		} else {
 			delete(q.waiting, chain)
 		}

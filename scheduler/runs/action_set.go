@@ -89,10 +89,12 @@ func (s *leaderActionSet) reconcile(r *model.Run, want []workflow.LeaderAction) 
 			continue
 		}
 		a := unwanted[spec.Attempt]
-		if delete(unwanted, spec.Attempt); a == nil {
+		delete(unwanted, spec.Attempt)
+		if a == nil {
 			a = s.add(r, spec)
 		}
-		if a.stopping = spec.Stopping; a.stopping && a.phase == actionWaiting {
+		a.stopping = spec.Stopping
+		if a.stopping && a.phase == actionWaiting {
 			s.endUnsent(a, a.cancelledCommand())
 		}
 		if s.byRun[r.ID] == nil {
@@ -125,7 +127,8 @@ func (s *leaderActionSet) add(r *model.Run, spec workflow.LeaderAction) *leaderA
 
 // endUnsent ends an action without sending its request. The caller holds s.mu.
 func (s *leaderActionSet) endUnsent(a *leaderAction, result command.Item) {
-	a.phase, s.results = actionEnded, append(s.results, result)
+	a.phase = actionEnded
+	s.results = append(s.results, result)
 	chanutil.Notify(s.hasResults)
 }
 
@@ -173,12 +176,14 @@ func (s *leaderActionSet) hold(a *leaderAction, key job.ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.queues[a.kind].charge(a, -a.slots)
-	switch a.cancel(); {
+	a.cancel()
+	switch {
 	case a.phase == actionEnded:
 	case a.stopping:
 		s.endUnsent(a, a.cancelledCommand())
 	default:
-		a.phase, s.held[key] = actionWaiting, append(s.held[key], a)
+		a.phase = actionWaiting
+		s.held[key] = append(s.held[key], a)
 	}
 }
 

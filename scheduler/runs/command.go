@@ -27,11 +27,12 @@ func (t *leaderTerm) buildTransition(e *runEnv, change *workflow.Transition) *tr
 		of := &job.StepRef{Run: r.ID, Step: reopen.Step, Item: reopen.Item}
 		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: reopen.Run, Message: t.reopenMessage(x.runAfter, reopen.Step, reopen.MessageKind), NewParentStep: of})
 	}
-	for i := range change.Messages {
-		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: change.Messages[i].Run, Message: change.Messages[i].Message})
+	for _, m := range change.Messages {
+		c.MessagesToRuns = append(c.MessagesToRuns, command.MessageToRun{Run: m.Run, Message: m.Message})
 	}
 	t.addControlMessages(c, change, e)
-	if x.outcome = e.outcome(); x.outcome == ready && (!fits || c.Msgsize() > maxTransitionBytes) {
+	x.outcome = e.outcome()
+	if x.outcome == ready && (!fits || c.Msgsize() > maxTransitionBytes) {
 		x.outcome = oversized
 	}
 	return x
@@ -58,7 +59,8 @@ func (t *leaderTerm) addStarts(e *runEnv, x *transition, change *workflow.Transi
 		} else {
 			submit.RunStep = &job.StepRef{Run: c.Run, Step: j.Step, Item: j.Item}
 			submit.Spec.RestoresAgent, submit.Spec.Traceparent = j.RestoresAgent, t.stepJobTraceparent(x.runAfter, j.Step, &submit.Spec)
-			c.JobsToSubmit, size = append(c.JobsToSubmit, *submit), size+submit.Msgsize()
+			c.JobsToSubmit = append(c.JobsToSubmit, *submit)
+			size += submit.Msgsize()
 		}
 		if isOverBudget() {
 			return false
@@ -75,7 +77,8 @@ func (t *leaderTerm) addStarts(e *runEnv, x *transition, change *workflow.Transi
 		}
 		if failure == nil {
 			spec.Traceparent = t.Tracer.StepTraceparent(x.runAfter, child.Step)
-			c.RunsToStart, size = append(c.RunsToStart, *spec), size+spec.Msgsize()
+			c.RunsToStart = append(c.RunsToStart, *spec)
+			size += spec.Msgsize()
 		}
 		if failure != nil || child.Detached {
 			endStep(child.Step, child.Item, failure)

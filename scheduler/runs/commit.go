@@ -22,7 +22,8 @@ func (t *leaderTerm) commit(ctx context.Context, batch []*transition) bool {
 	}
 	items := make([]command.Item, len(batch))
 	for i, x := range batch {
-		if items[i] = x.commandItem(); !t.proposeLargeStops(ctx, x) {
+		items[i] = x.commandItem()
+		if !t.proposeLargeStops(ctx, x) {
 			return false
 		}
 	}
@@ -40,9 +41,9 @@ func (t *leaderTerm) commit(ctx context.Context, batch []*transition) bool {
 		case leader.IsPermanent(e) && x.abortCause == nil:
 			if abort := t.planAbort(ctx, r, e); abort.outcome == ready {
 				aborts = append(aborts, abort)
-				break
+			} else {
+				t.retryLater(ctx, r.ID, e)
 			}
-			fallthrough
 		default:
 			t.retryLater(ctx, r.ID, e)
 		}
@@ -59,7 +60,8 @@ func (t *leaderTerm) afterCommit(ctx context.Context, x *transition) {
 	t.Tracer.RecordTransition(x.runBefore, x.runAfter, t.wallNow())
 	t.reportTransitionFailures(ctx, x)
 	r := x.runAfter
-	if t.watchRun(ctx, r, r.WakeAt); len(r.Inbox) > 0 {
+	t.watchRun(ctx, r, r.WakeAt)
+	if len(r.Inbox) > 0 {
 		t.enqueue(r.ID)
 	}
 }

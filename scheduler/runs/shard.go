@@ -42,7 +42,9 @@ func (t *leaderTerm) planBatch(ctx context.Context, q *runQueue) (batch []*trans
 		}
 		taken = append(taken, run)
 		if x := t.visit(ctx, run); x != nil {
-			batch, size, runBytes = append(batch, x), size+x.command.Msgsize(), runBytes+x.runBefore.Msgsize()
+			batch = append(batch, x)
+			size += x.command.Msgsize()
+			runBytes += x.runBefore.Msgsize()
 		}
 		if size > maxBatchBytes || runBytes > maxBatchRunRowBytes {
 			break

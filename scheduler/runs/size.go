@@ -128,7 +128,8 @@ func (t *leaderTerm) stopRequestChunks(ctx context.Context, x *transition) (chun
 			chunks, chunk, chunkBytes = append(chunks, chunk), nil, 0
 		}
 		chunk = append(chunk, command.Item{Namespace: x.runBefore.Namespace, Command: c})
-		chunkBytes, totalBytes = chunkBytes+rowBytes, totalBytes+rowBytes
+		chunkBytes += rowBytes
+		totalBytes += rowBytes
 	}
 	for _, id := range x.command.JobsToCancel {
 		j, _ := t.Machine.Job(ctx, id) // a row that cannot be read counts as empty

@@ -90,11 +90,12 @@ func (w *targetWatch) agentOf(target *model.RunItem) string {
 // updateOfflineTimes reads the agents' status. It reports whether any agent is unreachable.
 func (w *targetWatch) updateOfflineTimes(e *runEnv) (anyUnreachable bool) {
 	for i, id := range w.agents {
-		switch a := e.Agent(id); {
-		case (a != nil && a.Status == job.AgentReady && a.Cordoned == nil) == w.offlineSince[i].IsZero():
-		case w.offlineSince[i].IsZero():
+		a := e.Agent(id)
+		online := a != nil && a.Status == job.AgentReady && a.Cordoned == nil
+		switch wasOnline := w.offlineSince[i].IsZero(); {
+		case wasOnline && !online:
 			w.offlineSince[i] = time.Now()
-		default:
+		case online && !wasOnline:
 			w.offlineSince[i], w.searchedAt = time.Time{}, 0
 		}
 		anyUnreachable = anyUnreachable || w.isUnreachable(int64(i+1))
@@ -112,15 +113,16 @@ func (w *targetWatch) isUnreachable(item int64) bool {
 func (w *targetWatch) cancelUnreachable(e *runEnv) (items []command.Item) {
 	reason := "the agent has been offline or cordoned for " + w.unreachableAfter.String()
 	for _, target := range e.runningItems(w.action.step) {
-		if len(items) >= maxTargetCommands || w.agentOf(target) == "" || !w.isUnreachable(target.Item) {
+		agent := w.agentOf(target)
+		if len(items) >= maxTargetCommands || agent == "" || !w.isUnreachable(target.Item) {
 			continue
 		}
-		a := e.Agent(w.agents[target.Item-1])
+		a := e.Agent(agent)
 		e.eachOpenJob(target.Job, target.Child, func(j *model.Job) {
 			if a != nil && a.Status == job.AgentReady && j.RestoresAgent == a.ID {
 				return // a cordon does not stop a rollback
 			}
-			if j.State == job.Pending && selector.IsRestrictedToAgent(j.Requires, w.agents[target.Item-1]) {
+			if j.State == job.Pending && selector.IsRestrictedToAgent(j.Requires, agent) {
 				items = append(items, command.Item{Namespace: j.Namespace, Command: &command.Cancel{Job: j.ID, Reason: reason, ExpectedRev: j.Rev, AgentUnreachable: true}})
 			}
 		})

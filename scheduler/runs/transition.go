@@ -110,8 +110,11 @@ func isDue(r *model.Run, now job.Time) bool {
 // advance runs the workflow engine once. r is e.run with the part of its inbox that fits into one transition.
 func (t *leaderTerm) advance(e *runEnv, d *workflow.Definition, r *model.Run, maxStarts int) *transition {
 	change := workflow.AdvanceUpTo(d, r, e, maxStarts)
-	if e.outcome() != ready || isNoop(r, change) {
-		return &transition{outcome: cmp.Or(e.outcome(), unchanged)}
+	if e.outcome() != ready {
+		return &transition{outcome: e.outcome()}
+	}
+	if isNoop(r, change) {
+		return &transition{outcome: unchanged}
 	}
 	if change.Status.Retries != r.Retries && t.Tracer.Records(r.Traceparent) {
 		change.Status.RetriedAt = e.now
@@ -136,7 +139,8 @@ func (t *leaderTerm) planAbort(ctx context.Context, r *model.Run, cause error) *
 // planForcedEnd returns the transition for an abort or a termination, which cannot be made smaller.
 func (t *leaderTerm) planForcedEnd(e *runEnv, change *workflow.Transition) *transition {
 	x := t.buildTransition(e, change)
-	if x.outcome, x.err = e.outcome(), e.firstErr; x.outcome == ready && !logAccepts(x, e.diskLevel) {
+	x.outcome, x.err = e.outcome(), e.firstErr
+	if x.outcome == ready && !logAccepts(x, e.diskLevel) {
 		x.outcome = awaitsDisk
 	}
 	return x

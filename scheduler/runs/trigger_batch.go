@@ -26,7 +26,8 @@ type triggerBatch struct {
 
 func (b *triggerBatch) addStart(namespace string, c *command.StartRun) {
 	b.startRunItems = append(b.startRunItems, command.Item{Namespace: namespace, Command: c})
-	b.sizeBytes, b.cursorNeedsSave = b.sizeBytes+c.Msgsize(), true
+	b.sizeBytes += c.Msgsize()
+	b.cursorNeedsSave = true
 }
 
 // addStartError reports that the run c could not be started.
@@ -52,7 +53,8 @@ func (b *triggerBatch) handleRejectedStart(ctx context.Context, namespace string
 
 func (b *triggerBatch) addError(x command.TriggerError) {
 	b.triggerErrors = append(b.triggerErrors, x)
-	b.sizeBytes, b.cursorNeedsSave = b.sizeBytes+x.Msgsize(), true
+	b.sizeBytes += x.Msgsize()
+	b.cursorNeedsSave = true
 }
 
 // reportFeedGap reports that the events in the range (from, to] were deleted before the triggers

@@ -106,12 +106,9 @@ func (t *leaderTerm) loadWakeupsLoop(ctx context.Context, _ uint64) error {
 	after := query.DueRun{}
 	for {
 		horizon := t.wallNow() + job.Time(wakeupLookahead)
-		err := t.loadWakeups(ctx, &after, horizon)
-		if err != nil && ctx.Err() == nil {
-			t.log.ErrorContext(ctx, "failed to load the wake-up times of runs", obs.Err(err))
-		}
 		wait := wakeupLoadInterval
-		if err != nil {
+		if err := t.loadWakeups(ctx, &after, horizon); err != nil && ctx.Err() == nil {
+			t.log.ErrorContext(ctx, "failed to load the wake-up times of runs", obs.Err(err))
 			wait = time.Second
 		}
 		if !ctxutil.Sleep(ctx, wait) {

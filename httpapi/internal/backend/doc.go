@@ -9,5 +9,6 @@
 //   - read.go: catching up before a read; follow.go: ending waits and streams on a stale node
 //   - jobs.go: finds, awaits and responds with a job
 //   - watch.go: wakes requests that wait for a job, batch or run
+//   - audit.go: records requests in the audit log
 //   - restore.go: invalidates stream positions after a restore
 package backend

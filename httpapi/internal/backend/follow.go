@@ -56,7 +56,8 @@ func (m *stalenessMonitor) add(x *rest.Exchange, cancel context.CancelFunc) {
 func (m *stalenessMonitor) remove(x *rest.Exchange) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if delete(m.requests, x); len(m.requests) == 0 {
+	delete(m.requests, x)
+	if len(m.requests) == 0 {
 		m.stop()
 	}
 }

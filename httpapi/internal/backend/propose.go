@@ -71,7 +71,7 @@ func (b *Backend) ProposeItems(ctx context.Context, x *rest.Exchange, items ...c
 	if err := b.CheckRelatedJobsSize(items...); err != nil {
 		return b.replayItems(x, items, err)
 	}
-	if !x.TryReserveBodyMemory(b.startedRunAndJobBytes(items)) {
+	if !x.TryReserveBodyMemory(startedRunAndJobBytes(items)) {
 		return nil, rest.ErrNoMemory
 	}
 	for i := range items {
@@ -131,7 +131,7 @@ func (b *Backend) CheckRelatedJobsSize(items ...command.Item) error {
 //
 // A request with such items can create megabytes of data even if its body is empty. The caller
 // therefore charges this estimate to the memory budget for request bodies.
-func (b *Backend) startedRunAndJobBytes(items []command.Item) (size int64) {
+func startedRunAndJobBytes(items []command.Item) (size int64) {
 	for i := range items {
 		switch c := items[i].Command.(type) {
 		case *command.StartRun, *command.TriggerSchedule:

@@ -42,7 +42,7 @@ func (x *Exchange) ReadBody(limit int64) (*bytes.Buffer, error) {
 	b, err := x.readWithReservation(GetBuffer(), io.LimitReader(x.Request.Body, limit+1), x.Request.ContentLength, limit)
 	switch n := int64(b.Len()); {
 	case errors.Is(err, ErrNoMemory):
-	case err != nil && errors.Is(err, os.ErrDeadlineExceeded):
+	case errors.Is(err, os.ErrDeadlineExceeded):
 		timeout := BodyTimeout
 		if x.AuthError != nil {
 			timeout = AnonymousBodyTimeout

@@ -59,7 +59,8 @@ func (x *Exchange) register(revokedCause func() error) (_ context.Context, end c
 	if s.Closed() {
 		end(job.ErrClosed)
 	}
-	stopCloseWatch, stopRevokeWatch := context.AfterFunc(s.open, func() { end(job.ErrClosed) }), func() bool { return true }
+	stopCloseWatch := context.AfterFunc(s.open, func() { end(job.ErrClosed) })
+	stopRevokeWatch := func() bool { return true }
 	if x.TokenGrant != nil {
 		stopRevokeWatch = context.AfterFunc(x.TokenGrant.RevocationCtx, func() { end(revokedCause()) })
 	}

@@ -110,7 +110,9 @@ func List[Row interface{ Msgsize() int }, View any](x *Exchange, list string, ro
 		if len(page) == p.Limit || size >= MaxPageBytes {
 			return page, x.LinkNextNamePage(last, p.CursorScope)
 		}
-		page, last, size = append(page, view(row)), n, size+row.Msgsize()
+		page = append(page, view(row))
+		last = n
+		size += row.Msgsize()
 	}
 	return page, ""
 }

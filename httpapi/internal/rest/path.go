@@ -92,9 +92,10 @@ func (x *Exchange) ParsePath() error {
 		text := x.Request.PathValue(p.name)
 		if p.checkName == nil {
 			id, err := strconv.ParseUint(text, 10, 63)
-			if x.ID = job.ID(id); err != nil || id == 0 {
+			if err != nil || id == 0 {
 				return BadRequest("invalid_id", "%q is not %s ID; IDs are positive integers such as 42", textutil.Excerpt(text), p.noun)
 			}
+			x.ID = job.ID(id)
 			continue
 		}
 		switch problem := p.checkName(text); {
@@ -129,7 +130,8 @@ func (x *Exchange) describeNotFound(e *job.Error) *job.Error {
 		if p.notFound != nil && e.Code == p.notFound.Code {
 			_, noun, _ := strings.Cut(p.noun, " ")
 			e = new(*e)
-			if e.Message = fmt.Sprintf("%s %q not found", noun, x.Name); p.checkName == nil {
+			e.Message = fmt.Sprintf("%s %q not found", noun, x.Name)
+			if p.checkName == nil {
 				e.Message = fmt.Sprintf("%s %d not found", noun, x.ID)
 			}
 		}

@@ -155,7 +155,8 @@ func (s *Stream) Flush() error {
 		return nil
 	}
 	err := s.writeToClient(s.Buf.Bytes())
-	if s.Buf.Reset(); s.Buf.Cap() > memory.FreeBytes {
+	s.Buf.Reset()
+	if s.Buf.Cap() > memory.FreeBytes {
 		s.Buf = bytes.Buffer{}
 	}
 	return err

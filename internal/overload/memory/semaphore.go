@@ -115,7 +115,8 @@ func (c *Charge) Shrink(n int64) {
 	s := c.semaphore
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.used, c.bytes = s.used-c.bytes+n, n
+	s.used -= c.bytes - n
+	c.bytes = n
 	if s.released != nil {
 		close(s.released)
 		s.released = nil
