@@ -85,7 +85,8 @@ func logAccepts(x *transition, level disk.SpaceLevel) bool {
 func (t *leaderTerm) planMinimalStop(e *runEnv, d *workflow.Definition, r *model.Run) *transition {
 	if isStoppingOrCancelled(e.run) && !e.isInline() {
 		if x := t.advance(e, d, r, 0); x.outcome == ready {
-			if replaceOutputsWithInboxRefs(x.command, r.Inbox); logAccepts(x, e.diskLevel) {
+			replaceOutputsWithInboxRefs(x.command, r.Inbox)
+			if logAccepts(x, e.diskLevel) {
 				return x
 			}
 		}

@@ -30,6 +30,8 @@
 //
 //   - concurrency.go admits runs that share a concurrency key.
 //   - actions.go executes call and notify steps. targets.go handles unreachable agents.
+//   - action_claim.go and handover.go keep a change of leader from repeating or losing a request.
+//   - pending_stops.go gives cancellations and pauses priority over new work.
 //   - event_waits.go and event_matcher.go deliver events to waiting steps.
 //   - triggers.go starts runs in response to events.
 //   - authorize.go checks the permissions of definitions, steps, triggers and votes.

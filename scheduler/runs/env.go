@@ -93,8 +93,7 @@ func (e *runEnv) IsOfDeletedWorkflow(id job.ID) bool {
 
 // PendingJobsQuota implements workflow.ClusterEnv.
 func (e *runEnv) PendingJobsQuota() int64 {
-	limits := e.term.Machine.Quotas(e.run.Namespace)
-	return limits.PendingJobs
+	return e.term.Machine.Quotas(e.run.Namespace).PendingJobs
 }
 
 // CheckStorage implements workflow.ClusterEnv.
@@ -141,7 +140,7 @@ func (e *runEnv) envFor(r *model.Run) *runEnv {
 }
 
 func (e *runEnv) recordFirstErr(err error) {
-	if err != nil && e.firstErr == nil {
+	if e.firstErr == nil {
 		e.firstErr = err
 	}
 	if e.forwardErrorsTo != nil {
@@ -169,7 +168,8 @@ func (e *runEnv) EachItem(step string, state job.RunStepState, f func(*model.Run
 		list, more, err := e.term.Machine.Query().RunItems(e.ctx, e.run.ID, step, states, from, itemPageSize)
 		e.recordFirstErr(err)
 		for _, i := range list {
-			if from = i.Item; !f(i) {
+			from = i.Item
+			if !f(i) {
 				return
 			}
 		}
@@ -209,10 +209,7 @@ func (e *runEnv) Agent(id string) *model.Agent {
 
 // MatchingAgentIDs implements workflow.Env.
 func (e *runEnv) MatchingAgentIDs(selector string) (ids, undecided []string) {
-	if !e.mayBlock() { // evaluating the selector for every agent is too slow for PrepareEntry
-		return nil, nil
-	}
-	if e.term.SelectAgents == nil {
+	if !e.mayBlock() || e.term.SelectAgents == nil { // evaluating the selector for every agent is too slow for PrepareEntry
 		return nil, nil
 	}
 	ids, undecided = e.term.SelectAgents(e.run.Namespace, selector)

@@ -132,7 +132,8 @@ func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 		caughtUp := at == from
 		m.hasReachedFeedEnd = m.hasReachedFeedEnd || caughtUp
 		if !at.Less(m.furthestFeedPosition) {
-			m.furthestFeedPosition, m.completedReadRounds = at, m.completedReadRounds+1
+			m.furthestFeedPosition = at
+			m.completedReadRounds++
 		}
 		w.mu.Lock()
 		m.feedPosition = at
@@ -233,7 +234,8 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *model.E
 			continue
 		}
 		if text == nil {
-			if m.sliceCostUsed += eventEncodeCost; t.isItemRunEvent(ctx, e) {
+			m.sliceCostUsed += eventEncodeCost
+			if t.isItemRunEvent(ctx, e) {
 				return append(rest, list[i:]...), nil
 			}
 			text, _ = json.Marshal(e) //nolint:errchkjson // nothing in an event can fail

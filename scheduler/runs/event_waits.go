@@ -145,7 +145,8 @@ func (w *eventWaitRegistry) add(wait *eventWait) {
 		m = &eventMatcher{workflow: key, namespace: cmp.Or(wait.run.Namespace, job.DefaultNamespace), waitsByEventType: make(map[job.EventType]map[*eventWait]struct{})}
 		w.matchersByWorkflow[key] = m
 	}
-	wait.matcher, m.newWaits = m, append(m.newWaits, wait)
+	wait.matcher = m
+	m.newWaits = append(m.newWaits, wait)
 	w.wakeMatcher(m)
 }
 
@@ -184,7 +185,8 @@ func (w *eventWaitRegistry) wakeMatcher(m *eventMatcher) {
 	if m.feedPosition.Less(w.feedPosition) {
 		m.feedPosition = w.feedPosition
 	}
-	m.state, w.runnableMatchers = matcherWoken, append(w.runnableMatchers, m)
+	m.state = matcherWoken
+	w.runnableMatchers = append(w.runnableMatchers, m)
 	chanutil.Notify(w.runnableWakeup)
 }
 
@@ -202,7 +204,8 @@ func (w *eventWaitRegistry) mayTimeOut(run job.ID, st *model.RunStep, deadline j
 		return false
 	}
 	if !wait.closed && wait.lastReachedDeadline < deadline {
-		wait.lastReachedDeadline, wait.matcher.expiredWaits = deadline, append(wait.matcher.expiredWaits, expiredWait{wait, deadline})
+		wait.lastReachedDeadline = deadline
+		wait.matcher.expiredWaits = append(wait.matcher.expiredWaits, expiredWait{wait, deadline})
 		w.wakeMatcher(wait.matcher)
 	}
 	if wait.matchedAtStart && st.Until > 0 && deadline >= st.Until {

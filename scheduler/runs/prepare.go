@@ -58,14 +58,18 @@ func (s *Service) PrepareEntry(items []command.Item) func([]command.Result, erro
 		default:
 			continue
 		}
+		*attached = nil
 		// A log entry holds at most one transition per run.
-		if *attached = nil; r == nil || preparedRuns[r.ID] || size >= maxSize {
+		if r == nil || preparedRuns[r.ID] || size >= maxSize {
 			continue
 		}
 		if x := t.planInline(r, b); x.outcome == ready {
 			// A transition is applied in its item's namespace, which the scheduler leaves empty.
-			*attached, items[i].Namespace, preparedRuns[r.ID] = x.command, r.Namespace, r.ID != 0
-			prepared, size = append(prepared, preparedTransition{i, x}), size+x.command.Msgsize()
+			items[i].Namespace = r.Namespace
+			*attached = x.command
+			preparedRuns[r.ID] = r.ID != 0 // new runs have no ID yet
+			prepared = append(prepared, preparedTransition{i, x})
+			size += x.command.Msgsize()
 		}
 	}
 	return func(results []command.Result, err error) {

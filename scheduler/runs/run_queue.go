@@ -34,7 +34,8 @@ func (q *runQueue) enqueue(id job.ID) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if _, queued := q.queuedIDs[id]; !queued {
-		q.queuedIDs[id], q.ids = struct{}{}, append(q.ids, id)
+		q.queuedIDs[id] = struct{}{}
+		q.ids = append(q.ids, id)
 		chanutil.Notify(q.wakeup)
 	}
 }

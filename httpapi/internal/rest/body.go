@@ -93,8 +93,8 @@ func (x *Exchange) ReadBytes(limit int64, mediaTypes ...string) (body []byte, me
 		return nil, "", err
 	}
 	if b.Cap() > maxLargeBufferBytes {
-		return b.Bytes(), media, nil
-	} // no pool would keep the buffer
+		return b.Bytes(), media, nil // no pool would keep the buffer
+	}
 	defer PutBuffer(b)
 	return bytes.Clone(b.Bytes()), media, nil
 }

@@ -10,7 +10,7 @@
 //   - route.go: Route and Resource, from which the router and the OpenAPI document are derived
 //   - handler.go: the adapters between typed handlers and HTTP
 //   - exchange.go, server.go: state of one request and of all requests
-//   - body.go, decode.go: reading and decoding request bodies
+//   - body.go, decode.go, fields.go: reading and decoding request bodies
 //   - query.go, path.go, media.go, prefer.go: parameters and headers
 //   - errors.go: problem responses (RFC 9457)
 //   - paging.go, cursor.go: pagination

@@ -98,7 +98,8 @@ func (x *Exchange) ParsePrecondition() (c command.Precondition, hasRevision bool
 
 func (x *Exchange) readPrecondition() error {
 	c, hasRevision, err := x.ParsePrecondition()
-	if x.Precondition = c; hasRevision && c.ExpectedRev == 0 {
+	x.Precondition = c
+	if hasRevision && c.ExpectedRev == 0 {
 		return errInvalidIfMatch
 	}
 	return err

@@ -249,7 +249,8 @@ func (x *Exchange) Key() model.Key { return x.NamespacedKey(x.Name) }
 // Locate reports the path of the resource that the request has created, or has found to exist already.
 func (x *Exchange) Locate(path string, existing bool) {
 	header := "Content-Location"
-	if x.Created = !existing; x.Created {
+	x.Created = !existing
+	if x.Created {
 		header = "Location"
 	}
 	x.Header().Set(header, x.NamespacedURL(path))
