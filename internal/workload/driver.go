@@ -67,7 +67,7 @@ func (d *Driver) Run(ctx context.Context, send func(context.Context, Request) er
 				}
 				due := d.awaitDueTime(ctx, start, first)
 				if ctx.Err() != nil {
-					return nil
+					return nil //nolint:nilerr // the load has ended
 				}
 				if err := send(context.WithoutCancel(ctx), Request{caller, first, n, due}); err != nil {
 					return err
