@@ -30,7 +30,7 @@ func TestClosedLoopSendsOnlyAllowedJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := NewDriver(Config{Callers: 8, Batch: 2, Jobs: 6})
 		// The test deadlocks unless every caller returns after the last job.
-		go d.Run(t.Context(), func(context.Context, Request) error { return nil })
+		go d.Run(context.WithoutCancel(t.Context()), func(context.Context, Request) error { return nil })
 		for _, want := range []int64{2, 6} {
 			d.Allow(3)
 			synctest.Wait()
