@@ -164,8 +164,8 @@ func describeDurableStepError(m *wire.Step) string {
 	case m.Wait != nil && m.Wait.Signal != "" && job.ValidateName(m.Wait.Signal) != "":
 		return "step.wait.signal " + job.ValidateName(m.Wait.Signal)
 	case m.Result == nil:
-	case len(m.Result) > job.MaxStepsSize:
-		return fmt.Sprintf("step.result has %d bytes; the limit is %d", len(m.Result), job.MaxStepsSize)
+	case len(m.Result) > job.MaxStepResultBytes:
+		return fmt.Sprintf("step.result has %d bytes; the limit is %d", len(m.Result), job.MaxStepResultBytes)
 	case !m.Result.Valid() || m.Result.Depth() > job.MaxJSONDepth:
 		return fmt.Sprintf("step.result must be valid JSON and nested at most %d levels deep", job.MaxJSONDepth)
 	}

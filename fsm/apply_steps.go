@@ -96,8 +96,8 @@ func checkDurableStepLimits(s *job.Steps) *job.Error {
 	switch size := model.DurableStepsSize(s); {
 	case model.DurableStepCount(s) > job.MaxSteps:
 		return job.Errorf(job.TooLarge, "too_many_steps", "a job can have at most %d steps, including sleeps and waits", job.MaxSteps)
-	case size > job.MaxStepsSize:
-		return job.Errorf(job.TooLarge, "steps_too_large", "the job's step results and stored signals would total %d bytes, but the limit is %d", size, job.MaxStepsSize)
+	case size > job.MaxSignalBytes:
+		return job.Errorf(job.TooLarge, "steps_too_large", "the job's step results and stored signals would total %d bytes, but the limit is %d", size, job.MaxSignalBytes)
 	}
 	return nil
 }

@@ -68,7 +68,7 @@ func TestStepIsRecordedOnce(t *testing.T) {
 		t.Errorf("got steps %+v, want the first result and the failure", done)
 	}
 	f.mustReject(&command.SaveStep{Job: f.id, Fence: fence - 1, Name: "late", Result: job.JSON(`1`)}, "stale_fence")
-	f.mustReject(&command.SaveStep{Job: f.id, Fence: fence, Name: "large", Result: make(job.JSON, job.MaxStepsSize)}, "steps_too_large")
+	f.mustReject(&command.SaveStep{Job: f.id, Fence: fence, Name: "large", Result: make(job.JSON, job.MaxSignalBytes)}, "steps_too_large")
 	f.mustApply(&command.FinishAttempt{Job: f.id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	if s := f.job(f.id).Steps; len(s.Done) != 2 || model.DurableStepsSize(s) != len("chargeshipk") {
 		t.Errorf("the completed job has steps %+v, want names without results", s)

@@ -31,6 +31,8 @@ func (s AgentStatus) Offline() bool {
 type Capability struct {
 	Type    string `json:"type" msg:"t"`
 	Version string `json:"version,omitempty" msg:"v,omitempty"`
+	// Pin reports whether a job that this handler has started can continue only on the same version.
+	Pin bool `json:"pin,omitempty" msg:"p,omitempty"`
 }
 
 // StopAction is the way in which an agent is asked to stop.

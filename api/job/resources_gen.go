@@ -700,6 +700,8 @@ type Job struct {
 	Tick Time `json:"tick,omitempty,omitzero"`
 	// RunStep is the workflow step that the job executes. Omitted if the job is not part of a run.
 	RunStep *StepRef `json:"run_step,omitempty"`
+	// Parent is the durable step that created the job and waits for it. Omitted if there is none.
+	Parent *Parent `json:"parent,omitempty"`
 	// CallbackOf is the batch that created this job as a callback.
 	CallbackOf ID `json:"callback_of,omitempty"`
 
@@ -918,6 +920,8 @@ type Run struct {
 	// CreatedBy is the identity that started the run. A run that a step starts inherits it. For an event
 	// trigger or a signed webhook, it is the workflow's identity.
 	CreatedBy string `json:"created_by,omitempty"`
+	// ParentJob is the durable step that started the run and waits for it. Omitted if there is none.
+	ParentJob *Parent `json:"parent_job,omitempty"`
 	// Initiators holds the identities other than created_by that caused the run or chose its input. They
 	// cannot approve a step unless it has allow_self.
 	Initiators []string `json:"initiators,omitempty"`

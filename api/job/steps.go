@@ -9,21 +9,43 @@ import "slices"
 
 // Limits on a job's durable steps.
 const (
-	// MaxSteps is the maximum number of steps, sleeps and waits in a job. MaxStepsSize is the maximum
-	// combined size, in bytes, of the step results and the job's buffered signals.
-	MaxSteps     = 1000
-	MaxStepsSize = 256 << 10
+	// MaxSteps is the maximum number of steps of all kinds in a job. A map is one step.
+	MaxSteps = 10_000
+	// MaxPendingSteps is the maximum number of unfinished sleeps, waits and child steps in a job.
+	MaxPendingSteps = 1000
+	// MaxStepResultBytes is the maximum size of one step's result.
+	MaxStepResultBytes = MaxPayloadBytes
+	// MaxHistoryBytes is the maximum combined size of the results of a job's steps and children.
+	MaxHistoryBytes = 64 << 20
+	// MaxSignalBytes is the maximum combined size of a job's buffered signals.
+	MaxSignalBytes = 256 << 10
 	// MaxSignals is the maximum number of buffered signals per job, not counting those that
 	// the job is waiting for. A signal is buffered until a step consumes it.
 	MaxSignals = 100
 )
 
+// StepKind is what a durable step does. A recorded step satisfies only a step of the same kind.
+type StepKind string
+
+// The kinds of durable steps.
+const (
+	StepFunction StepKind = "step"   // calls a function
+	StepSleep    StepKind = "sleep"  // waits for a duration
+	StepSignal   StepKind = "wait"   // waits for a signal
+	StepInvoke   StepKind = "invoke" // waits for one child
+	StepMap      StepKind = "map"    // waits for all its children
+	StepRace     StepKind = "race"   // waits for the first child that succeeds
+	StepDetach   StepKind = "detach" // starts an independent job or run
+)
+
 // Steps records the progress of a job whose handler uses durable steps. It must not be modified.
 type Steps struct {
-	// Done holds the finished steps, in order.
-	//
-	// When the job completes, the step results are discarded.
+	// Done holds the first finished steps, in order, up to about 32 KiB. GET /v1/jobs/{id}/steps lists all.
 	Done []Step `json:"done,omitempty" msg:"d,omitempty"`
+	// More is the number of finished steps that follow those in `done`.
+	More int `json:"more,omitempty" msg:"m,omitempty"`
+	// ChildSteps holds the invoke, map and race steps that have no final outcome yet.
+	ChildSteps []ChildStep `json:"child_steps,omitempty" msg:"cs,omitempty"`
 	// Waits holds the sleeps and waits that have started and not yet ended.
 	Waits []StepWait `json:"waits,omitempty" msg:"ws,omitempty"`
 	// Unfinished sleeps and waits that the handler was not waiting for when the job was last suspended. They
@@ -44,12 +66,24 @@ type Steps struct {
 type Step struct {
 	// Name is the name of the step.
 	Name string `json:"name" msg:"n"`
-	// Result is the value that the step returned, or the payload of its signal. Omitted for a sleep, for a
-	// failure and once the job has completed.
+	// Kind is step, sleep, wait, invoke, map, race or detach.
+	Kind StepKind `json:"kind" msg:"k"`
+	// Number is the step's position in the order of finishing, starting at 1.
+	Number int `json:"number" msg:"i"`
+	// Signal is the name of the signal that a wait was for.
+	Signal string `json:"signal,omitempty" msg:"s,omitempty"`
+	// Children counts the children of an invoke, map or race.
+	Children *Children `json:"children,omitempty" msg:"c,omitempty"`
+	// Result is the value that the step or its child returned, the payload of its signal, or the ID of its
+	// detached job or run. Omitted for a sleep, a map and a failure.
 	Result JSON `json:"result,omitempty" msg:"r,omitempty"`
+	// Binary reports whether the child returned bytes, in which case result is a base64 string.
+	Binary bool `json:"binary,omitempty" msg:"b,omitempty"`
 	// Error is the failure that the handler recorded for the step. For a wait that received no signal, the
 	// kind is `timeout`.
 	Error *Failure `json:"error,omitempty" msg:"e,omitempty"`
+	// StartedAt is when the step began.
+	StartedAt Time `json:"started_at" msg:"sa"`
 	// At is when the step finished.
 	At Time `json:"at" msg:"a"`
 }
@@ -60,8 +94,18 @@ type StepWait struct {
 	Step string `json:"step" msg:"n"`
 	// Signal is the name of the awaited signal. Omitted if the step is only sleeping.
 	Signal string `json:"signal,omitempty" msg:"s,omitempty"`
+	// StartedAt is when the sleep or wait began.
+	StartedAt Time `json:"started_at" msg:"sa"`
 	// Until is when the sleep ends or the wait for the signal times out. Omitted if there is no deadline.
 	Until Time `json:"until,omitempty,omitzero" msg:"u,omitempty"`
+}
+
+// Kind returns StepSleep or StepSignal.
+func (w StepWait) Kind() StepKind {
+	if w.Signal == "" {
+		return StepSleep
+	}
+	return StepSignal
 }
 
 // Signal is a named message that was sent to a job or a workflow run.
@@ -76,7 +120,7 @@ type Signal struct {
 	By string `json:"by,omitempty" msg:"b,omitempty"`
 }
 
-// Finished returns the finished step with the given name, or nil.
+// Finished returns the step in s.Done with the given name, or nil.
 func (s *Steps) Finished(name string) *Step {
 	if i := slices.IndexFunc(s.Done, func(step Step) bool { return step.Name == name }); i >= 0 {
 		return &s.Done[i]
@@ -90,6 +134,16 @@ func (s *Steps) PendingWait(name string) (StepWait, bool) {
 		return s.Waits[i], true
 	}
 	return StepWait{}, false
+}
+
+// ChildStep returns the entry of s.ChildSteps with the given name, or nil. The receiver may be nil.
+func (s *Steps) ChildStep(name string) *ChildStep {
+	for i := 0; s != nil && i < len(s.ChildSteps); i++ {
+		if s.ChildSteps[i].Name == name {
+			return &s.ChildSteps[i]
+		}
+	}
+	return nil
 }
 
 // IsSuspended returns s.Suspended, or false if s is nil.

@@ -112,16 +112,28 @@ func (z *Signal) Msgsize() (s int) {
 func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
+	if z.Signal == "" {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	if z.Children == nil {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
 	if len(z.Result) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x2
+		zb0001Mask |= 0x20
+	}
+	if z.Binary == false {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	if z.Error == nil {
 		zb0001Len--
-		zb0001Mask |= 0x4
+		zb0001Mask |= 0x80
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -131,12 +143,41 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "n"
 		o = append(o, 0xa1, 0x6e)
 		o = msgp.AppendString(o, z.Name)
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
+		// string "k"
+		o = append(o, 0xa1, 0x6b)
+		o = msgp.AppendString(o, string(z.Kind))
+		// string "i"
+		o = append(o, 0xa1, 0x69)
+		o = msgp.AppendInt(o, z.Number)
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendString(o, z.Signal)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "c"
+			o = append(o, 0xa1, 0x63)
+			if z.Children == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Children.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Children")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendBytes(o, []byte(z.Result))
 		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "b"
+			o = append(o, 0xa1, 0x62)
+			o = msgp.AppendBool(o, z.Binary)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			if z.Error == nil {
@@ -149,6 +190,9 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
+		// string "sa"
+		o = append(o, 0xa2, 0x73, 0x61)
+		o = msgp.AppendInt64(o, int64(z.StartedAt))
 		// string "a"
 		o = append(o, 0xa1, 0x61)
 		o = msgp.AppendInt64(o, int64(z.At))
@@ -180,15 +224,60 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Name")
 				return
 			}
+		case "k":
+			{
+				var zb0002 string
+				zb0002, bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Kind")
+					return
+				}
+				z.Kind = StepKind(zb0002)
+			}
+		case "i":
+			z.Number, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Number")
+				return
+			}
+		case "s":
+			z.Signal, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Signal")
+				return
+			}
+		case "c":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Children = nil
+			} else {
+				if z.Children == nil {
+					z.Children = new(Children)
+				}
+				bts, err = z.Children.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Children")
+					return
+				}
+			}
 		case "r":
 			{
-				var zb0002 []byte
-				zb0002, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Result))
+				var zb0003 []byte
+				zb0003, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Result))
 				if err != nil {
 					err = msgp.WrapError(err, "Result")
 					return
 				}
-				z.Result = JSON(zb0002)
+				z.Result = JSON(zb0003)
+			}
+		case "b":
+			z.Binary, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Binary")
+				return
 			}
 		case "e":
 			if msgp.IsNil(bts) {
@@ -207,15 +296,25 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "sa":
+			{
+				var zb0004 int64
+				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "StartedAt")
+					return
+				}
+				z.StartedAt = Time(zb0004)
+			}
 		case "a":
 			{
-				var zb0003 int64
-				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0005 int64
+				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "At")
 					return
 				}
-				z.At = Time(zb0003)
+				z.At = Time(zb0005)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -231,22 +330,56 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Step) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 2
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(string(z.Kind)) + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Signal) + 2
+	if z.Children == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Children.Msgsize()
+	}
+	s += 2 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 2 + msgp.BoolSize + 2
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 2 + msgp.Int64Size
+	s += 3 + msgp.Int64Size + 2 + msgp.Int64Size
 	return
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z StepWait) MarshalMsg(b []byte) (o []byte, err error) {
+func (z StepKind) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	o = msgp.AppendString(o, string(z))
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *StepKind) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	{
+		var zb0001 string
+		zb0001, bts, err = msgp.ReadStringBytes(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		(*z) = StepKind(zb0001)
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z StepKind) Msgsize() (s int) {
+	s = msgp.StringPrefixSize + len(string(z))
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *StepWait) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
 	if z.Signal == "" {
 		zb0001Len--
@@ -254,7 +387,7 @@ func (z StepWait) MarshalMsg(b []byte) (o []byte, err error) {
 	}
 	if z.Until == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x4
+		zb0001Mask |= 0x8
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -269,7 +402,10 @@ func (z StepWait) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa1, 0x73)
 			o = msgp.AppendString(o, z.Signal)
 		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
+		// string "sa"
+		o = append(o, 0xa2, 0x73, 0x61)
+		o = msgp.AppendInt64(o, int64(z.StartedAt))
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
 			o = msgp.AppendInt64(o, int64(z.Until))
@@ -308,15 +444,25 @@ func (z *StepWait) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Signal")
 				return
 			}
-		case "u":
+		case "sa":
 			{
 				var zb0002 int64
 				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
+					err = msgp.WrapError(err, "StartedAt")
+					return
+				}
+				z.StartedAt = Time(zb0002)
+			}
+		case "u":
+			{
+				var zb0003 int64
+				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
 					err = msgp.WrapError(err, "Until")
 					return
 				}
-				z.Until = Time(zb0002)
+				z.Until = Time(zb0003)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -331,8 +477,8 @@ func (z *StepWait) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z StepWait) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.StringPrefixSize + len(z.Signal) + 2 + msgp.Int64Size
+func (z *StepWait) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.StringPrefixSize + len(z.Signal) + 3 + msgp.Int64Size + 2 + msgp.Int64Size
 	return
 }
 
@@ -340,28 +486,36 @@ func (z StepWait) Msgsize() (s int) {
 func (z *Steps) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(5)
-	var zb0001Mask uint8 /* 5 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
 	if len(z.Done) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if len(z.Waits) == 0 {
+	if z.More == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if len(z.AbandonedWaits) == 0 {
+	if len(z.ChildSteps) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Suspended == false {
+	if len(z.Waits) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if len(z.Signals) == 0 {
+	if len(z.AbandonedWaits) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
+	}
+	if z.Suspended == false {
+		zb0001Len--
+		zb0001Mask |= 0x20
+	}
+	if len(z.Signals) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -381,42 +535,59 @@ func (z *Steps) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "ws"
-			o = append(o, 0xa2, 0x77, 0x73)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Waits)))
-			for za0002 := range z.Waits {
-				o, err = z.Waits[za0002].MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "Waits", za0002)
-					return
-				}
-			}
+			// string "m"
+			o = append(o, 0xa1, 0x6d)
+			o = msgp.AppendInt(o, z.More)
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "aw"
-			o = append(o, 0xa2, 0x61, 0x77)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.AbandonedWaits)))
-			for za0003 := range z.AbandonedWaits {
-				o, err = z.AbandonedWaits[za0003].MarshalMsg(o)
+			// string "cs"
+			o = append(o, 0xa2, 0x63, 0x73)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.ChildSteps)))
+			for za0002 := range z.ChildSteps {
+				o, err = z.ChildSteps[za0002].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "AbandonedWaits", za0003)
+					err = msgp.WrapError(err, "ChildSteps", za0002)
 					return
 				}
 			}
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "ws"
+			o = append(o, 0xa2, 0x77, 0x73)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Waits)))
+			for za0003 := range z.Waits {
+				o, err = z.Waits[za0003].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Waits", za0003)
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "aw"
+			o = append(o, 0xa2, 0x61, 0x77)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.AbandonedWaits)))
+			for za0004 := range z.AbandonedWaits {
+				o, err = z.AbandonedWaits[za0004].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "AbandonedWaits", za0004)
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "su"
 			o = append(o, 0xa2, 0x73, 0x75)
 			o = msgp.AppendBool(o, z.Suspended)
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Signals)))
-			for za0004 := range z.Signals {
-				o, err = z.Signals[za0004].MarshalMsg(o)
+			for za0005 := range z.Signals {
+				o, err = z.Signals[za0005].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Signals", za0004)
+					err = msgp.WrapError(err, "Signals", za0005)
 					return
 				}
 			}
@@ -462,41 +633,66 @@ func (z *Steps) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
-		case "ws":
+		case "m":
+			z.More, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "More")
+				return
+			}
+		case "cs":
 			var zb0003 uint32
 			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ChildSteps")
+				return
+			}
+			if cap(z.ChildSteps) >= int(zb0003) {
+				z.ChildSteps = (z.ChildSteps)[:zb0003]
+			} else {
+				z.ChildSteps = make([]ChildStep, zb0003)
+			}
+			for za0002 := range z.ChildSteps {
+				bts, err = z.ChildSteps[za0002].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "ChildSteps", za0002)
+					return
+				}
+			}
+		case "ws":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Waits")
 				return
 			}
-			if cap(z.Waits) >= int(zb0003) {
-				z.Waits = (z.Waits)[:zb0003]
+			if cap(z.Waits) >= int(zb0004) {
+				z.Waits = (z.Waits)[:zb0004]
 			} else {
-				z.Waits = make([]StepWait, zb0003)
+				z.Waits = make([]StepWait, zb0004)
 			}
-			for za0002 := range z.Waits {
-				bts, err = z.Waits[za0002].UnmarshalMsg(bts)
+			for za0003 := range z.Waits {
+				bts, err = z.Waits[za0003].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Waits", za0002)
+					err = msgp.WrapError(err, "Waits", za0003)
 					return
 				}
 			}
 		case "aw":
-			var zb0004 uint32
-			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "AbandonedWaits")
 				return
 			}
-			if cap(z.AbandonedWaits) >= int(zb0004) {
-				z.AbandonedWaits = (z.AbandonedWaits)[:zb0004]
+			if cap(z.AbandonedWaits) >= int(zb0005) {
+				z.AbandonedWaits = (z.AbandonedWaits)[:zb0005]
 			} else {
-				z.AbandonedWaits = make([]StepWait, zb0004)
+				z.AbandonedWaits = make([]StepWait, zb0005)
 			}
-			for za0003 := range z.AbandonedWaits {
-				bts, err = z.AbandonedWaits[za0003].UnmarshalMsg(bts)
+			for za0004 := range z.AbandonedWaits {
+				bts, err = z.AbandonedWaits[za0004].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "AbandonedWaits", za0003)
+					err = msgp.WrapError(err, "AbandonedWaits", za0004)
 					return
 				}
 			}
@@ -507,21 +703,21 @@ func (z *Steps) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "s":
-			var zb0005 uint32
-			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0006 uint32
+			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Signals")
 				return
 			}
-			if cap(z.Signals) >= int(zb0005) {
-				z.Signals = (z.Signals)[:zb0005]
+			if cap(z.Signals) >= int(zb0006) {
+				z.Signals = (z.Signals)[:zb0006]
 			} else {
-				z.Signals = make([]Signal, zb0005)
+				z.Signals = make([]Signal, zb0006)
 			}
-			for za0004 := range z.Signals {
-				bts, err = z.Signals[za0004].UnmarshalMsg(bts)
+			for za0005 := range z.Signals {
+				bts, err = z.Signals[za0005].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Signals", za0004)
+					err = msgp.WrapError(err, "Signals", za0005)
 					return
 				}
 			}
@@ -543,17 +739,21 @@ func (z *Steps) Msgsize() (s int) {
 	for za0001 := range z.Done {
 		s += z.Done[za0001].Msgsize()
 	}
-	s += 3 + msgp.ArrayHeaderSize
-	for za0002 := range z.Waits {
-		s += z.Waits[za0002].Msgsize()
+	s += 2 + msgp.IntSize + 3 + msgp.ArrayHeaderSize
+	for za0002 := range z.ChildSteps {
+		s += z.ChildSteps[za0002].Msgsize()
 	}
 	s += 3 + msgp.ArrayHeaderSize
-	for za0003 := range z.AbandonedWaits {
-		s += z.AbandonedWaits[za0003].Msgsize()
+	for za0003 := range z.Waits {
+		s += z.Waits[za0003].Msgsize()
+	}
+	s += 3 + msgp.ArrayHeaderSize
+	for za0004 := range z.AbandonedWaits {
+		s += z.AbandonedWaits[za0004].Msgsize()
 	}
 	s += 3 + msgp.BoolSize + 2 + msgp.ArrayHeaderSize
-	for za0004 := range z.Signals {
-		s += z.Signals[za0004].Msgsize()
+	for za0005 := range z.Signals {
+		s += z.Signals[za0005].Msgsize()
 	}
 	return
 }

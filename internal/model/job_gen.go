@@ -11,8 +11,8 @@ import (
 func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(41)
-	var zb0001Mask uint64 /* 41 bits */
+	zb0001Len := uint32(42)
+	var zb0001Mask uint64 /* 42 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -106,57 +106,61 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.CallbackOf == 0 {
+	if z.Parent == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.Checkpoint == nil {
+	if z.CallbackOf == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.Steps == nil {
+	if z.Checkpoint == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if len(z.WaitingFor) == 0 {
+	if z.Steps == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.Collected == nil {
+	if len(z.WaitingFor) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.Relations == nil {
+	if z.Collected == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
 	}
-	if z.QueueChanged == false {
+	if z.Relations == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
 	}
-	if z.ResumedAt == 0 {
+	if z.QueueChanged == false {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
 	}
-	if z.DroppedRunTime == 0 {
+	if z.ResumedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000000
 	}
-	if z.ExcludedFromTypeCounts == false {
+	if z.DroppedRunTime == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000000
 	}
-	if z.UnvalidatedInput == false {
+	if z.ExcludedFromTypeCounts == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000000000
 	}
-	if len(z.InlineLogs) == 0 {
+	if z.UnvalidatedInput == false {
 		zb0001Len--
 		zb0001Mask |= 0x8000000000
 	}
-	if len(z.EventIndexes) == 0 {
+	if len(z.InlineLogs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000000000
+	}
+	if len(z.EventIndexes) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x20000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -341,11 +345,24 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+			// string "pa"
+			o = append(o, 0xa2, 0x70, 0x61)
+			if z.Parent == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Parent.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Parent")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
 			o = msgp.AppendInt64(o, int64(z.CallbackOf))
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "ck"
 			o = append(o, 0xa2, 0x63, 0x6b)
 			if z.Checkpoint == nil {
@@ -358,7 +375,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "sp"
 			o = append(o, 0xa2, 0x73, 0x70)
 			if z.Steps == nil {
@@ -371,7 +388,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "wf"
 			o = append(o, 0xa2, 0x77, 0x66)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.WaitingFor)))
@@ -379,7 +396,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.WaitingFor[za0002]))
 			}
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "cl"
 			o = append(o, 0xa2, 0x63, 0x6c)
 			if z.Collected == nil {
@@ -392,7 +409,7 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "ti"
 			o = append(o, 0xa2, 0x74, 0x69)
 			if z.Relations == nil {
@@ -405,37 +422,37 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "mv"
 			o = append(o, 0xa2, 0x6d, 0x76)
 			o = msgp.AppendBool(o, z.QueueChanged)
 		}
-		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
 			// string "rsa"
 			o = append(o, 0xa3, 0x72, 0x73, 0x61)
 			o = msgp.AppendInt64(o, int64(z.ResumedAt))
 		}
-		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
 			// string "drt"
 			o = append(o, 0xa3, 0x64, 0x72, 0x74)
 			o = msgp.AppendInt64(o, int64(z.DroppedRunTime))
 		}
-		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
 			// string "uc"
 			o = append(o, 0xa2, 0x75, 0x63)
 			o = msgp.AppendBool(o, z.ExcludedFromTypeCounts)
 		}
-		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
 			// string "ua"
 			o = append(o, 0xa2, 0x75, 0x61)
 			o = msgp.AppendBool(o, z.UnvalidatedInput)
 		}
-		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
 			// string "il"
 			o = append(o, 0xa2, 0x69, 0x6c)
 			o = msgp.AppendBytes(o, z.InlineLogs)
 		}
-		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000000) == 0 { // if not omitted
 			// string "tr"
 			o = append(o, 0xa2, 0x74, 0x72)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.EventIndexes)))
@@ -737,6 +754,23 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "pa":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Parent = nil
+			} else {
+				if z.Parent == nil {
+					z.Parent = new(job.Parent)
+				}
+				bts, err = z.Parent.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Parent")
+					return
+				}
+			}
 		case "cb":
 			{
 				var zb0012 int64
@@ -948,6 +982,12 @@ func (z *Job) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += z.RunStep.Msgsize()
+	}
+	s += 3
+	if z.Parent == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Parent.Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3
 	if z.Checkpoint == nil {

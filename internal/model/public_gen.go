@@ -561,6 +561,7 @@ func (r *Job) publicValue() job.Job {
 		Schedule:        r.Schedule,
 		Tick:            r.Tick,
 		RunStep:         r.RunStep,
+		Parent:          r.Parent,
 		CallbackOf:      r.CallbackOf,
 		Checkpoint:      r.Checkpoint.Public(),
 		Steps:           r.Steps,
@@ -722,6 +723,7 @@ func (r *Run) publicValue() job.Run {
 		Steps:          convertSlice(r.Steps, (*RunStep).publicValue),
 		CreatedAt:      r.CreatedAt,
 		CreatedBy:      r.CreatedBy,
+		ParentJob:      r.ParentJob,
 		Initiators:     r.Initiators,
 		IdempotencyKey: r.IdempotencyKey,
 	}

@@ -99,6 +99,8 @@ type Run struct {
 	// CreatedBy is the identity that started the run. A run that a step starts inherits it. For an event
 	// trigger or a signed webhook, it is the workflow's identity.
 	CreatedBy string `json:"created_by,omitempty" msg:"cb,omitempty"`
+	// ParentJob is the durable step that started the run and waits for it. Omitted if there is none.
+	ParentJob *job.Parent `json:"parent_job,omitempty" msg:"pj,omitempty"`
 	// Initiators holds the identities other than created_by that caused the run or chose its input. They
 	// cannot approve a step unless it has allow_self.
 	Initiators []string `json:"initiators,omitempty" msg:"it,omitempty"`

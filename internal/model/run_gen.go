@@ -749,8 +749,8 @@ func (z RollbackRecovery) Msgsize() (s int) {
 func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(20)
-	var zb0001Mask uint32 /* 20 bits */
+	zb0001Len := uint32(21)
+	var zb0001Mask uint32 /* 21 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -804,17 +804,21 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if len(z.Initiators) == 0 {
+	if z.ParentJob == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.ReopenedBy == "" {
+	if len(z.Initiators) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.IdempotencyKey == "" {
+	if z.ReopenedBy == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80000
+	}
+	if z.IdempotencyKey == "" {
+		zb0001Len--
+		zb0001Mask |= 0x100000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -946,6 +950,19 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.CreatedBy)
 		}
 		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+			// string "pj"
+			o = append(o, 0xa2, 0x70, 0x6a)
+			if z.ParentJob == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.ParentJob.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "ParentJob")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "it"
 			o = append(o, 0xa2, 0x69, 0x74)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Initiators)))
@@ -953,12 +970,12 @@ func (z *Run) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Initiators[za0004])
 			}
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "ro"
 			o = append(o, 0xa2, 0x72, 0x6f)
 			o = msgp.AppendString(o, z.ReopenedBy)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "ik"
 			o = append(o, 0xa2, 0x69, 0x6b)
 			o = msgp.AppendString(o, z.IdempotencyKey)
@@ -1193,6 +1210,23 @@ func (z *Run) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "CreatedBy")
 				return
 			}
+		case "pj":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.ParentJob = nil
+			} else {
+				if z.ParentJob == nil {
+					z.ParentJob = new(job.Parent)
+				}
+				bts, err = z.ParentJob.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "ParentJob")
+					return
+				}
+			}
 		case "it":
 			var zb0010 uint32
 			zb0010, bts, err = msgp.ReadArrayHeaderBytes(bts)
@@ -1262,7 +1296,13 @@ func (z *Run) Msgsize() (s int) {
 	} else {
 		s += z.ChainTotals.Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.ArrayHeaderSize
+	s += 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3
+	if z.ParentJob == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.ParentJob.Msgsize()
+	}
+	s += 3 + msgp.ArrayHeaderSize
 	for za0004 := range z.Initiators {
 		s += msgp.StringPrefixSize + len(z.Initiators[za0004])
 	}

@@ -65,7 +65,7 @@ func SystemLimits() []job.SystemLimit {
 		size("operation_filter", job.MaxFilterBytes, "The maximum length of a bulk operation's filter."),
 		size("short_reason", job.MaxShortReasonBytes, "The maximum length of the reason that a bulk or batch cancellation stores in each job."),
 		count("steps", job.MaxSteps, "The maximum number of durable steps in a job."),
-		size("steps_size", job.MaxStepsSize, "The maximum total size of a job's step results and buffered signals."),
+		size("steps_size", job.MaxSignalBytes, "The maximum total size of a job's step results and buffered signals."),
 		count("signals", job.MaxSignals, "The maximum number of buffered signals per job."),
 		size("placement", job.MaxPlacementBytes, "The maximum length of a job's placement field."),
 		count("workflows", job.MaxWorkflows, "The maximum number of workflows across all namespaces."),

@@ -6,4 +6,5 @@ package wire
 type capability struct {
 	Type    string `msg:"type"`
 	Version string `msg:"version,omitempty"`
+	Pin     bool   `msg:"pin,omitempty"`
 }

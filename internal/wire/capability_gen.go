@@ -10,12 +10,16 @@ import (
 func (z capability) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(2)
-	var zb0001Mask uint8 /* 2 bits */
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
 	if z.Version == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2
+	}
+	if z.Pin == false {
+		zb0001Len--
+		zb0001Mask |= 0x4
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -29,6 +33,11 @@ func (z capability) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "version"
 			o = append(o, 0xa7, 0x76, 0x65, 0x72, 0x73, 0x69, 0x6f, 0x6e)
 			o = msgp.AppendString(o, z.Version)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "pin"
+			o = append(o, 0xa3, 0x70, 0x69, 0x6e)
+			o = msgp.AppendBool(o, z.Pin)
 		}
 	}
 	return
@@ -64,6 +73,12 @@ func (z *capability) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Version")
 				return
 			}
+		case "pin":
+			z.Pin, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Pin")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -78,6 +93,6 @@ func (z *capability) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z capability) Msgsize() (s int) {
-	s = 1 + 5 + msgp.StringPrefixSize + len(z.Type) + 8 + msgp.StringPrefixSize + len(z.Version)
+	s = 1 + 5 + msgp.StringPrefixSize + len(z.Type) + 8 + msgp.StringPrefixSize + len(z.Version) + 4 + msgp.BoolSize
 	return
 }

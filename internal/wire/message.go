@@ -192,7 +192,12 @@ type Dispatch struct {
 	Checkpoint []byte `json:"checkpoint,omitempty" msg:"checkpoint,omitempty"`
 	// CompletedSteps are the durable steps that earlier attempts completed.
 	CompletedSteps []CompletedStep `json:"steps,omitempty" msg:"steps,omitempty"`
-	// PendingWaits names the sleeps and waits that earlier attempts were still waiting for.
+	// MoreSteps is the number of finished steps that follow CompletedSteps. The agent must read them
+	// with StepRead before it runs any step.
+	MoreSteps int `json:"more_steps,omitempty" msg:"more_steps,omitempty"`
+	// Parent is the ID of the job whose step waits for this job, or zero.
+	Parent job.ID `json:"parent,omitempty" msg:"parent,omitempty"`
+	// PendingWaits names the sleeps, waits and child steps that earlier attempts were still waiting for.
 	PendingWaits []string `json:"waits,omitempty" msg:"waits,omitempty"`
 	// DispatchSeq increases with each dispatch to an agent, even across connections and leaders. It
 	// lets the leader distinguish a lost attempt from a dispatch that is still in transit.
@@ -279,56 +284,6 @@ type CheckpointAck struct {
 	Fence           job.Fence `json:"fence" msg:"fence"`
 	Seq             int64     `json:"seq" msg:"seq"`
 	RejectionReason string    `json:"reason,omitempty" msg:"reason,omitempty"`
-}
-
-// CompletedStep is a durable step and its recorded outcome. Error is set if the step failed, or if it
-// waited for a signal and received none. An empty Result means null.
-type CompletedStep struct {
-	Name   string   `json:"name" msg:"name"`
-	Result job.JSON `json:"result,omitempty" msg:"result,omitempty"`
-	Error  *Failure `json:"error,omitempty" msg:"error,omitempty"`
-}
-
-// Step records the outcome of a durable step, so that later attempts do not repeat the step. If Wait
-// is set, it instead starts a sleep or wait, or asks whether that has ended. The agent resends this
-// message until a StepAck arrives.
-type Step struct {
-	Job   job.ID    `json:"job" msg:"job"`
-	Fence job.Fence `json:"fence" msg:"fence"`
-	Name  string    `json:"name" msg:"name"`
-	// Seq is an optional number that the StepAck repeats. It lets an agent that sends several
-	// messages for one step recognize the response to the latest one.
-	Seq uint64 `json:"seq,omitempty" msg:"seq,omitempty"`
-	// Wait takes precedence over Error, and Error over Result.
-	Result job.JSON  `json:"result,omitempty" msg:"result,omitempty"`
-	Error  *Failure  `json:"error,omitempty" msg:"error,omitempty"`
-	Wait   *StepWait `json:"wait,omitempty" msg:"wait,omitempty"`
-}
-
-// StepWait describes a sleep or a wait for a signal.
-type StepWait struct {
-	// Signal is the name of the signal to wait for. If it is empty, the step only sleeps.
-	Signal string `json:"signal,omitempty" msg:"signal,omitempty"`
-	// TimeoutMillis is the length of the sleep, or the longest time to wait for the signal. With a
-	// signal, zero means no limit. It counts from the first Step message with this name.
-	TimeoutMillis int64 `json:"timeout_ms,omitempty" msg:"timeout_ms,omitempty"`
-}
-
-// StepAck is the response to a Step. If RejectionReason is set, the step was permanently rejected.
-// Otherwise the step was stored.
-type StepAck struct {
-	Job             job.ID    `json:"job" msg:"job"`
-	Fence           job.Fence `json:"fence" msg:"fence"`
-	Name            string    `json:"name" msg:"name"`
-	Seq             uint64    `json:"seq,omitempty" msg:"seq,omitempty"`
-	RejectionReason string    `json:"reason,omitempty" msg:"reason,omitempty"`
-	// Pending is set if the step is a wait that has not ended. RemainingMillis is then the time until
-	// its deadline, or zero if it has none.
-	Pending         bool  `json:"pending,omitempty" msg:"pending,omitempty"`
-	RemainingMillis int64 `json:"remaining_ms,omitempty" msg:"remaining_ms,omitempty"`
-	// Result and Error are the stored outcome of a wait or a failed step, as in CompletedStep.
-	Result job.JSON `json:"result,omitempty" msg:"result,omitempty"`
-	Error  *Failure `json:"error,omitempty" msg:"error,omitempty"`
 }
 
 // Call asks the agent to run its handler for the given Type while a client waits for the result.

@@ -1178,125 +1178,6 @@ func (z *Chunk) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *CompletedStep) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
-	_ = zb0001Mask
-	if z.Result == nil {
-		zb0001Len--
-		zb0001Mask |= 0x2
-	}
-	if z.Error == nil {
-		zb0001Len--
-		zb0001Mask |= 0x4
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		// string "name"
-		o = append(o, 0xa4, 0x6e, 0x61, 0x6d, 0x65)
-		o = msgp.AppendString(o, z.Name)
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "result"
-			o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74)
-			o = msgp.AppendBytes(o, []byte(z.Result))
-		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "error"
-			o = append(o, 0xa5, 0x65, 0x72, 0x72, 0x6f, 0x72)
-			if z.Error == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				o, err = z.Error.MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "Error")
-					return
-				}
-			}
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *CompletedStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "name":
-			z.Name, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Name")
-				return
-			}
-		case "result":
-			{
-				var zb0002 []byte
-				zb0002, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Result))
-				if err != nil {
-					err = msgp.WrapError(err, "Result")
-					return
-				}
-				z.Result = job.JSON(zb0002)
-			}
-		case "error":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.Error = nil
-			} else {
-				if z.Error == nil {
-					z.Error = new(Failure)
-				}
-				bts, err = z.Error.UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Error")
-					return
-				}
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *CompletedStep) Msgsize() (s int) {
-	s = 1 + 5 + msgp.StringPrefixSize + len(z.Name) + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 6
-	if z.Error == nil {
-		s += msgp.NilSize
-	} else {
-		s += z.Error.Msgsize()
-	}
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
 func (z *Credit) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -1414,8 +1295,8 @@ func (z *Credit) Msgsize() (s int) {
 func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(27)
-	var zb0001Mask uint32 /* 27 bits */
+	zb0001Len := uint32(29)
+	var zb0001Mask uint32 /* 29 bits */
 	_ = zb0001Mask
 	if z.Priority == 0 {
 		zb0001Len--
@@ -1489,13 +1370,21 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.PendingWaits == nil {
+	if z.MoreSteps == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.DispatchSeq == 0 {
+	if z.Parent == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
+	}
+	if z.PendingWaits == nil {
+		zb0001Len--
+		zb0001Mask |= 0x8000000
+	}
+	if z.DispatchSeq == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1632,6 +1521,16 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+			// string "more_steps"
+			o = append(o, 0xaa, 0x6d, 0x6f, 0x72, 0x65, 0x5f, 0x73, 0x74, 0x65, 0x70, 0x73)
+			o = msgp.AppendInt(o, z.MoreSteps)
+		}
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+			// string "parent"
+			o = append(o, 0xa6, 0x70, 0x61, 0x72, 0x65, 0x6e, 0x74)
+			o = msgp.AppendInt64(o, int64(z.Parent))
+		}
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "waits"
 			o = append(o, 0xa5, 0x77, 0x61, 0x69, 0x74, 0x73)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.PendingWaits)))
@@ -1639,7 +1538,7 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.PendingWaits[za0007])
 			}
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "dispatch_seq"
 			o = append(o, 0xac, 0x64, 0x69, 0x73, 0x70, 0x61, 0x74, 0x63, 0x68, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendUint64(o, z.DispatchSeq)
@@ -1906,17 +1805,33 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "more_steps":
+			z.MoreSteps, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "MoreSteps")
+				return
+			}
+		case "parent":
+			{
+				var zb0011 int64
+				zb0011, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Parent")
+					return
+				}
+				z.Parent = job.ID(zb0011)
+			}
 		case "waits":
-			var zb0011 uint32
-			zb0011, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0012 uint32
+			zb0012, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "PendingWaits")
 				return
 			}
-			if cap(z.PendingWaits) >= int(zb0011) {
-				z.PendingWaits = (z.PendingWaits)[:zb0011]
+			if cap(z.PendingWaits) >= int(zb0012) {
+				z.PendingWaits = (z.PendingWaits)[:zb0012]
 			} else {
-				z.PendingWaits = make([]string, zb0011)
+				z.PendingWaits = make([]string, zb0012)
 			}
 			for za0007 := range z.PendingWaits {
 				z.PendingWaits[za0007], bts, err = msgp.ReadStringBytes(bts)
@@ -1967,7 +1882,7 @@ func (z *Dispatch) Msgsize() (s int) {
 	for za0006 := range z.CompletedSteps {
 		s += z.CompletedSteps[za0006].Msgsize()
 	}
-	s += 6 + msgp.ArrayHeaderSize
+	s += 11 + msgp.IntSize + 7 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize
 	for za0007 := range z.PendingWaits {
 		s += msgp.StringPrefixSize + len(z.PendingWaits[za0007])
 	}
@@ -6587,545 +6502,6 @@ func (z *ResultAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *ResultAck) Msgsize() (s int) {
 	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 9 + msgp.BoolSize + 7 + msgp.StringPrefixSize + len(z.Reason)
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
-	_ = zb0001Mask
-	if z.Seq == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x8
-	}
-	if z.Result == nil {
-		zb0001Len--
-		zb0001Mask |= 0x10
-	}
-	if z.Error == nil {
-		zb0001Len--
-		zb0001Mask |= 0x20
-	}
-	if z.Wait == nil {
-		zb0001Len--
-		zb0001Mask |= 0x40
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		// string "job"
-		o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
-		o = msgp.AppendInt64(o, int64(z.Job))
-		// string "fence"
-		o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
-		o = msgp.AppendUint64(o, uint64(z.Fence))
-		// string "name"
-		o = append(o, 0xa4, 0x6e, 0x61, 0x6d, 0x65)
-		o = msgp.AppendString(o, z.Name)
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
-			// string "seq"
-			o = append(o, 0xa3, 0x73, 0x65, 0x71)
-			o = msgp.AppendUint64(o, z.Seq)
-		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
-			// string "result"
-			o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74)
-			o = msgp.AppendBytes(o, []byte(z.Result))
-		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
-			// string "error"
-			o = append(o, 0xa5, 0x65, 0x72, 0x72, 0x6f, 0x72)
-			if z.Error == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				o, err = z.Error.MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "Error")
-					return
-				}
-			}
-		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
-			// string "wait"
-			o = append(o, 0xa4, 0x77, 0x61, 0x69, 0x74)
-			if z.Wait == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				// check for omitted fields
-				zb0002Len := uint32(2)
-				var zb0002Mask uint8 /* 2 bits */
-				_ = zb0002Mask
-				if z.Wait.Signal == "" {
-					zb0002Len--
-					zb0002Mask |= 0x1
-				}
-				if z.Wait.TimeoutMillis == 0 {
-					zb0002Len--
-					zb0002Mask |= 0x2
-				}
-				// variable map header, size zb0002Len
-				o = append(o, 0x80|uint8(zb0002Len))
-
-				// skip if no fields are to be emitted
-				if zb0002Len != 0 {
-					if (zb0002Mask & 0x1) == 0 { // if not omitted
-						// string "signal"
-						o = append(o, 0xa6, 0x73, 0x69, 0x67, 0x6e, 0x61, 0x6c)
-						o = msgp.AppendString(o, z.Wait.Signal)
-					}
-					if (zb0002Mask & 0x2) == 0 { // if not omitted
-						// string "timeout_ms"
-						o = append(o, 0xaa, 0x74, 0x69, 0x6d, 0x65, 0x6f, 0x75, 0x74, 0x5f, 0x6d, 0x73)
-						o = msgp.AppendInt64(o, z.Wait.TimeoutMillis)
-					}
-				}
-			}
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "job":
-			{
-				var zb0002 int64
-				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Job")
-					return
-				}
-				z.Job = job.ID(zb0002)
-			}
-		case "fence":
-			{
-				var zb0003 uint64
-				zb0003, bts, err = msgp.ReadUint64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Fence")
-					return
-				}
-				z.Fence = job.Fence(zb0003)
-			}
-		case "name":
-			z.Name, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Name")
-				return
-			}
-		case "seq":
-			z.Seq, bts, err = msgp.ReadUint64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Seq")
-				return
-			}
-		case "result":
-			{
-				var zb0004 []byte
-				zb0004, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Result))
-				if err != nil {
-					err = msgp.WrapError(err, "Result")
-					return
-				}
-				z.Result = job.JSON(zb0004)
-			}
-		case "error":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.Error = nil
-			} else {
-				if z.Error == nil {
-					z.Error = new(Failure)
-				}
-				bts, err = z.Error.UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Error")
-					return
-				}
-			}
-		case "wait":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.Wait = nil
-			} else {
-				if z.Wait == nil {
-					z.Wait = new(StepWait)
-				}
-				var zb0005 uint32
-				zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Wait")
-					return
-				}
-				for zb0005 > 0 {
-					zb0005--
-					field, bts, err = msgp.ReadMapKeyZC(bts)
-					if err != nil {
-						err = msgp.WrapError(err, "Wait")
-						return
-					}
-					switch msgp.UnsafeString(field) {
-					case "signal":
-						z.Wait.Signal, bts, err = msgp.ReadStringBytes(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Wait", "Signal")
-							return
-						}
-					case "timeout_ms":
-						z.Wait.TimeoutMillis, bts, err = msgp.ReadInt64Bytes(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Wait", "TimeoutMillis")
-							return
-						}
-					default:
-						bts, err = msgp.Skip(bts)
-						if err != nil {
-							err = msgp.WrapError(err, "Wait")
-							return
-						}
-					}
-				}
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Step) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 4 + msgp.Uint64Size + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 6
-	if z.Error == nil {
-		s += msgp.NilSize
-	} else {
-		s += z.Error.Msgsize()
-	}
-	s += 5
-	if z.Wait == nil {
-		s += msgp.NilSize
-	} else {
-		s += 1 + 7 + msgp.StringPrefixSize + len(z.Wait.Signal) + 11 + msgp.Int64Size
-	}
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z *StepAck) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(9)
-	var zb0001Mask uint16 /* 9 bits */
-	_ = zb0001Mask
-	if z.Seq == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x8
-	}
-	if z.RejectionReason == "" {
-		zb0001Len--
-		zb0001Mask |= 0x10
-	}
-	if z.Pending == false {
-		zb0001Len--
-		zb0001Mask |= 0x20
-	}
-	if z.RemainingMillis == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x40
-	}
-	if z.Result == nil {
-		zb0001Len--
-		zb0001Mask |= 0x80
-	}
-	if z.Error == nil {
-		zb0001Len--
-		zb0001Mask |= 0x100
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		// string "job"
-		o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
-		o = msgp.AppendInt64(o, int64(z.Job))
-		// string "fence"
-		o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
-		o = msgp.AppendUint64(o, uint64(z.Fence))
-		// string "name"
-		o = append(o, 0xa4, 0x6e, 0x61, 0x6d, 0x65)
-		o = msgp.AppendString(o, z.Name)
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
-			// string "seq"
-			o = append(o, 0xa3, 0x73, 0x65, 0x71)
-			o = msgp.AppendUint64(o, z.Seq)
-		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
-			// string "reason"
-			o = append(o, 0xa6, 0x72, 0x65, 0x61, 0x73, 0x6f, 0x6e)
-			o = msgp.AppendString(o, z.RejectionReason)
-		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
-			// string "pending"
-			o = append(o, 0xa7, 0x70, 0x65, 0x6e, 0x64, 0x69, 0x6e, 0x67)
-			o = msgp.AppendBool(o, z.Pending)
-		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
-			// string "remaining_ms"
-			o = append(o, 0xac, 0x72, 0x65, 0x6d, 0x61, 0x69, 0x6e, 0x69, 0x6e, 0x67, 0x5f, 0x6d, 0x73)
-			o = msgp.AppendInt64(o, z.RemainingMillis)
-		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
-			// string "result"
-			o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74)
-			o = msgp.AppendBytes(o, []byte(z.Result))
-		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
-			// string "error"
-			o = append(o, 0xa5, 0x65, 0x72, 0x72, 0x6f, 0x72)
-			if z.Error == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				o, err = z.Error.MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "Error")
-					return
-				}
-			}
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *StepAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "job":
-			{
-				var zb0002 int64
-				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Job")
-					return
-				}
-				z.Job = job.ID(zb0002)
-			}
-		case "fence":
-			{
-				var zb0003 uint64
-				zb0003, bts, err = msgp.ReadUint64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Fence")
-					return
-				}
-				z.Fence = job.Fence(zb0003)
-			}
-		case "name":
-			z.Name, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Name")
-				return
-			}
-		case "seq":
-			z.Seq, bts, err = msgp.ReadUint64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Seq")
-				return
-			}
-		case "reason":
-			z.RejectionReason, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "RejectionReason")
-				return
-			}
-		case "pending":
-			z.Pending, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Pending")
-				return
-			}
-		case "remaining_ms":
-			z.RemainingMillis, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "RemainingMillis")
-				return
-			}
-		case "result":
-			{
-				var zb0004 []byte
-				zb0004, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Result))
-				if err != nil {
-					err = msgp.WrapError(err, "Result")
-					return
-				}
-				z.Result = job.JSON(zb0004)
-			}
-		case "error":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.Error = nil
-			} else {
-				if z.Error == nil {
-					z.Error = new(Failure)
-				}
-				bts, err = z.Error.UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Error")
-					return
-				}
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *StepAck) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 4 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.RejectionReason) + 8 + msgp.BoolSize + 13 + msgp.Int64Size + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 6
-	if z.Error == nil {
-		s += msgp.NilSize
-	} else {
-		s += z.Error.Msgsize()
-	}
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z StepWait) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(2)
-	var zb0001Mask uint8 /* 2 bits */
-	_ = zb0001Mask
-	if z.Signal == "" {
-		zb0001Len--
-		zb0001Mask |= 0x1
-	}
-	if z.TimeoutMillis == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x2
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		if (zb0001Mask & 0x1) == 0 { // if not omitted
-			// string "signal"
-			o = append(o, 0xa6, 0x73, 0x69, 0x67, 0x6e, 0x61, 0x6c)
-			o = msgp.AppendString(o, z.Signal)
-		}
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "timeout_ms"
-			o = append(o, 0xaa, 0x74, 0x69, 0x6d, 0x65, 0x6f, 0x75, 0x74, 0x5f, 0x6d, 0x73)
-			o = msgp.AppendInt64(o, z.TimeoutMillis)
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *StepWait) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "signal":
-			z.Signal, bts, err = msgp.ReadStringBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "Signal")
-				return
-			}
-		case "timeout_ms":
-			z.TimeoutMillis, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "TimeoutMillis")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z StepWait) Msgsize() (s int) {
-	s = 1 + 7 + msgp.StringPrefixSize + len(z.Signal) + 11 + msgp.Int64Size
 	return
 }
 

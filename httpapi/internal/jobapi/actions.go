@@ -56,7 +56,7 @@ func (h *Handler) signalRoutes() []rest.Route {
 		Summary: "Send a signal to a job",
 		Description: "The request body is delivered to the first step of the job that waits for a signal with this name. " +
 			"If no step is waiting yet, the signal is stored until one does.",
-		MaxBodyBytes: job.MaxStepsSize,
+		MaxBodyBytes: job.MaxSignalBytes,
 		Revision:     h.revision, BodyOptional: true,
 		Returns:       "The updated job.",
 		ErrorStatuses: []int{http.StatusConflict},

@@ -445,6 +445,8 @@ var fieldDocs = map[string]string{
 
 	"job.Job.run_step": "The workflow step that the job executes. Omitted if the job is not part of a run.",
 
+	"job.Job.parent": "The durable step that created the job and waits for it. Omitted if there is none.",
+
 	"job.Job.callback_of": "The batch that created this job as a callback.",
 
 	"job.Job.checkpoint": "The checkpoint that an attempt saved for the next attempt. GET /v1/jobs/{id}/checkpoint returns its data.",
@@ -568,6 +570,8 @@ var fieldDocs = map[string]string{
 	"job.Run.created_at": "The time at which the run was created.",
 
 	"job.Run.created_by": "The identity that started the run. A run that a step starts inherits it. For an event trigger or a signed webhook, it is the workflow's identity.",
+
+	"job.Run.parent_job": "The durable step that started the run and waits for it. Omitted if there is none.",
 
 	"job.Run.initiators": "The identities other than created_by that caused the run or chose its input. They cannot approve a step unless it has allow_self.",
 
@@ -2195,6 +2199,8 @@ var fieldDocs = map[string]string{
 
 	"api.PlannedStep.targets": "For an agents step, the targets and batches that it would have if it started now. Absent if they depend on other steps.",
 
+	"job.Capability.pin": "Whether a job that this handler has started can continue only on the same version.",
+
 	"job.AgentChange.at": "The time of the change, according to the leader's clock.",
 
 	"job.AgentChange.event": "The kind of change. Connection events are connected, moved (from another node), upgraded, draining, disconnected, lost and left. Operator actions are cordoned, uncordoned, changed (labels) and stop_requested (drain, shutdown or restart).",
@@ -2220,6 +2226,72 @@ var fieldDocs = map[string]string{
 	"job.Callbacks.failure": "The ID of the job created from on_failure.",
 
 	"job.Callbacks.complete": "The ID of the job created from on_complete.",
+
+	"job.Parent.job": "The ID of the parent job.",
+
+	"job.Parent.step": "The name of the parent's step.",
+
+	"job.Parent.index": "The child's position in the step, starting at 0.",
+
+	"job.Parent.root": "The ID of the job at the top of the tree.",
+
+	"job.Parent.depth": "The number of jobs above the child.",
+
+	"job.Children.count": "The number of children that the handler asked for.",
+
+	"job.Children.created": "The number of children that have been created.",
+
+	"job.Children.completed": "The number of children that succeeded.",
+
+	"job.Children.failed": "The number of children that finished in any other state.",
+
+	"job.Children.child": "The ID of the job or run that produced the step's result, or else of the first that failed.",
+
+	"job.Children.index": "The position of that child in the step.",
+
+	"job.Children.digest": "Identifies the inputs of a map.",
+
+	"job.ChildStep.name": "The name of the step.",
+
+	"job.ChildStep.kind": "Invoke, map or race.",
+
+	"job.ChildStep.state": "Waiting, failed or cancelled.",
+
+	"job.ChildStep.children": "Counts the step's children.",
+
+	"job.ChildStep.started_at": "When the step began.",
+
+	"job.ChildStep.until": "When the step times out. Omitted if it has no timeout.",
+
+	"job.ChildStep.at": "When the step failed or was cancelled.",
+
+	"job.ChildStep.error": "The error of the first child that failed, or why the step itself failed.",
+
+	"job.ChildStep.blocked": "Why the remaining children cannot be created yet, such as a quota.",
+
+	"job.ChildStep.awaited": "Whether the job was waiting for this step when it was last suspended.",
+
+	"job.ChildStep.stored": "The number of children on record. After a retry of the job, it can exceed children.created.",
+
+	"job.Child.index": "The child's position in its step, starting at 0.",
+
+	"job.Child.id": "The ID of the job or run.",
+
+	"job.Child.type": "The job's type. Omitted for a run.",
+
+	"job.Child.workflow": "The run's workflow. Omitted for a job.",
+
+	"job.Child.state": "The state in which the child finished. It is pending until then.",
+
+	"job.Child.created_at": "When the child was created.",
+
+	"job.Child.finished_at": "When the child finished.",
+
+	"job.Child.result": "The child's result. Omitted if it has become the result of the step.",
+
+	"job.Child.binary": "Whether the child returned bytes, in which case result is a base64 string.",
+
+	"job.Child.error": "Why the child did not succeed, or why its result was not stored. A long message is truncated.",
 
 	"job.Debounce.wait": "How long the job waits after the latest submission.",
 
@@ -2511,7 +2583,11 @@ var fieldDocs = map[string]string{
 
 	"job.FieldError.position": "The 1-based character position of the error in the field's value. Omitted if the error applies to the whole field.",
 
-	"job.Steps.done": "The finished steps, in order.",
+	"job.Steps.done": "The first finished steps, in order, up to about 32 KiB. GET /v1/jobs/{id}/steps lists all.",
+
+	"job.Steps.more": "The number of finished steps that follow those in `done`.",
+
+	"job.Steps.child_steps": "The invoke, map and race steps that have no final outcome yet.",
 
 	"job.Steps.waits": "The sleeps and waits that have started and not yet ended.",
 
@@ -2523,15 +2599,29 @@ var fieldDocs = map[string]string{
 
 	"job.Step.name": "The name of the step.",
 
-	"job.Step.result": "The value that the step returned, or the payload of its signal. Omitted for a sleep, for a failure and once the job has completed.",
+	"job.Step.kind": "Step, sleep, wait, invoke, map, race or detach.",
+
+	"job.Step.number": "The step's position in the order of finishing, starting at 1.",
+
+	"job.Step.signal": "The name of the signal that a wait was for.",
+
+	"job.Step.children": "Counts the children of an invoke, map or race.",
+
+	"job.Step.result": "The value that the step or its child returned, the payload of its signal, or the ID of its detached job or run. Omitted for a sleep, a map and a failure.",
+
+	"job.Step.binary": "Whether the child returned bytes, in which case result is a base64 string.",
 
 	"job.Step.error": "The failure that the handler recorded for the step. For a wait that received no signal, the kind is `timeout`.",
+
+	"job.Step.started_at": "When the step began.",
 
 	"job.Step.at": "When the step finished.",
 
 	"job.StepWait.step": "The name of the waiting step.",
 
 	"job.StepWait.signal": "The name of the awaited signal. Omitted if the step is only sleeping.",
+
+	"job.StepWait.started_at": "When the sleep or wait began.",
 
 	"job.StepWait.until": "When the sleep ends or the wait for the signal times out. Omitted if there is no deadline.",
 

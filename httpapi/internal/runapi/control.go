@@ -100,7 +100,7 @@ func (h *Handler) runControlRoutes() []rest.Route {
 			Description: "Delivers the request body to the step that has waited longest for a signal with this name, including steps inside loops. " +
 				"If no step is waiting yet, the run stores the signal until one does. A child workflow is a separate run and has its own signals. " +
 				"You need the operate permission, unless you started the run and have submit for the whole namespace. " + loopIterationDoc,
-			MaxBodyBytes:  job.MaxStepsSize,
+			MaxBodyBytes:  job.MaxSignalBytes,
 			BodyOptional:  true,
 			Returns:       "The run.",
 			ErrorStatuses: []int{http.StatusConflict},

@@ -235,8 +235,8 @@ func (at *attempt) recordCancellation(ctx context.Context, name string, cause *S
 func encodeStepResult(v any) (result job.JSON, err error) {
 	result, err = jsonvalue.Encode(v)
 	switch {
-	case len(result) > job.MaxStepsSize:
-		return nil, fmt.Errorf("is too large: the limit is %d bytes; store it elsewhere and return a reference", job.MaxStepsSize)
+	case len(result) > job.MaxStepResultBytes:
+		return nil, fmt.Errorf("is too large: the limit is %d bytes; store it elsewhere and return a reference", job.MaxStepResultBytes)
 	case err != nil:
 		return nil, fmt.Errorf("cannot be encoded as JSON: %w", err)
 	case !result.Valid() || result.Depth() > job.MaxJSONDepth:

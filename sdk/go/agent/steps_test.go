@@ -56,7 +56,7 @@ func TestStepMistakeFailsJobEvenIfIgnored(t *testing.T) {
 		},
 		"cannot be encoded": func(ctx context.Context) error { return constantStep(ctx, "a", make(chan int)) },
 		"cannot be decoded": func(ctx context.Context) error { return constantStep[fmt.Stringer](ctx, "a", time.Second) },
-		"the limit is":      returning(`"` + strings.Repeat("x", job.MaxStepsSize) + `"`),
+		"the limit is":      returning(`"` + strings.Repeat("x", job.MaxStepResultBytes) + `"`),
 		"levels deep":       returning(strings.Repeat("[", job.MaxJSONDepth+1) + strings.Repeat("]", job.MaxJSONDepth+1)),
 		"UTF-8":             returning("\"\xff\""),
 	} {

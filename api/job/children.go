@@ -1,0 +1,121 @@
+package job
+
+//go:generate go run ../../internal/cmd/msgpgen children.go
+//msgp:replace Time with:int64
+//msgp:replace ID with:int64
+//msgp:replace State with:uint8
+//msgp:replace JSON with:[]byte
+//msgp:replace StepKind with:string
+
+// Limits on child jobs. Workflow runs that a step starts count as children.
+const (
+	// MaxChildren is the maximum number of children of one job, over all its steps.
+	MaxChildren = 100_000
+	// MaxDescendants is the maximum number of descendants of a job that has no parent.
+	MaxDescendants = 1_000_000
+	// MaxChildDepth is the maximum number of ancestors of a job.
+	MaxChildDepth = 16
+)
+
+// Parent identifies the durable step that created a job or run and waits for it.
+type Parent struct {
+	// Job is the ID of the parent job.
+	Job ID `json:"job" msg:"j"`
+	// Step is the name of the parent's step.
+	Step string `json:"step" msg:"s"`
+	// Index is the child's position in the step, starting at 0.
+	Index int `json:"index" msg:"i,omitempty"`
+	// Root is the ID of the job at the top of the tree.
+	Root ID `json:"root" msg:"r"`
+	// Depth is the number of jobs above the child.
+	Depth int `json:"depth" msg:"d"`
+}
+
+// Children summarizes the children of a step. The counts stop changing when the step ends.
+type Children struct {
+	// Count is the number of children that the handler asked for.
+	Count int `json:"count" msg:"n,omitempty"`
+	// Created is the number of children that have been created.
+	Created int `json:"created" msg:"cr,omitempty"`
+	// Completed is the number of children that succeeded.
+	Completed int `json:"completed" msg:"co,omitempty"`
+	// Failed is the number of children that finished in any other state.
+	Failed int `json:"failed" msg:"f,omitempty"`
+	// Child is the ID of the job or run that produced the step's result, or else of the first that failed.
+	Child ID `json:"child,omitempty" msg:"c,omitempty"`
+	// Index is the position of that child in the step.
+	Index int `json:"index,omitempty" msg:"i,omitempty"`
+	// Digest identifies the inputs of a map.
+	Digest string `json:"digest,omitempty" msg:"d,omitempty"`
+}
+
+// ChildStepState is the state of a ChildStep.
+type ChildStepState string
+
+// The states of a ChildStep. Retrying the finished job makes its child steps wait again.
+const (
+	// ChildStepWaiting means that the step creates its children or waits for them.
+	ChildStepWaiting ChildStepState = "waiting"
+	// ChildStepFailed means that the step failed or timed out. The failure becomes final, and the step
+	// moves to Steps.Done, if the handler starts another step after receiving it.
+	ChildStepFailed ChildStepState = "failed"
+	// ChildStepCancelled means that the job finished before the step did.
+	ChildStepCancelled ChildStepState = "cancelled"
+)
+
+// ChildStep is an invoke, map or race step that has no final outcome yet.
+type ChildStep struct {
+	// Name is the name of the step.
+	Name string `json:"name" msg:"n"`
+	// Kind is invoke, map or race.
+	Kind StepKind `json:"kind" msg:"k"`
+	// State is waiting, failed or cancelled.
+	State ChildStepState `json:"state" msg:"st"`
+	// Children counts the step's children.
+	Children Children `json:"children" msg:"c"`
+	// StartedAt is when the step began.
+	StartedAt Time `json:"started_at" msg:"sa"`
+	// Until is when the step times out. Omitted if it has no timeout.
+	Until Time `json:"until,omitempty,omitzero" msg:"u,omitempty"`
+	// At is when the step failed or was cancelled.
+	At Time `json:"at,omitempty,omitzero" msg:"a,omitempty"`
+	// Error is the error of the first child that failed, or why the step itself failed.
+	Error *Failure `json:"error,omitempty" msg:"e,omitempty"`
+	// Blocked is why the remaining children cannot be created yet, such as a quota.
+	Blocked string `json:"blocked,omitempty" msg:"b,omitempty"`
+	// Awaited reports whether the job was waiting for this step when it was last suspended.
+	Awaited bool `json:"awaited,omitempty" msg:"aw,omitempty"`
+	// Stored is the number of children on record. After a retry of the job, it can exceed children.created.
+	Stored int `json:"stored" msg:"so,omitempty"`
+}
+
+// AsStep returns the record of s without a result.
+func (s *ChildStep) AsStep() Step {
+	return Step{Name: s.Name, Kind: s.Kind, Children: new(s.Children), Error: s.Error, StartedAt: s.StartedAt, At: s.At}
+}
+
+// Child is a parent's record of one child. It is kept as long as the parent, even if the child is deleted.
+type Child struct {
+	// Index is the child's position in its step, starting at 0.
+	Index int `json:"index" msg:"i,omitempty"`
+	// ID is the ID of the job or run.
+	ID ID `json:"id" msg:"id"`
+	// Type is the job's type. Omitted for a run.
+	Type string `json:"type,omitempty" msg:"t,omitempty"`
+	// Workflow is the run's workflow. Omitted for a job.
+	Workflow string `json:"workflow,omitempty" msg:"w,omitempty"`
+	// State is the state in which the child finished. It is pending until then.
+	State State `json:"state" msg:"st"`
+	// CreatedAt is when the child was created.
+	CreatedAt Time `json:"created_at" msg:"ca"`
+	// FinishedAt is when the child finished.
+	FinishedAt Time `json:"finished_at,omitempty,omitzero" msg:"fa,omitempty"`
+	// Result is the child's result. Omitted if it has become the result of the step.
+	Result JSON `json:"result,omitempty" msg:"r,omitempty"`
+	// Binary reports whether the child returned bytes, in which case result is a base64 string.
+	Binary bool `json:"binary,omitempty" msg:"b,omitempty"`
+	// Error is why the child did not succeed, or why its result was not stored. A long message is truncated.
+	Error *Failure `json:"error,omitempty" msg:"e,omitempty"`
+	// InputHash is a checksum of the child's type and payload.
+	InputHash uint32 `json:"-" msg:"h,omitempty"`
+}
