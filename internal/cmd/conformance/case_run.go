@@ -42,8 +42,10 @@ type caseRun struct {
 	unmatchedMessages []*agentMessage
 	forbiddenPatterns []scriptMessage
 	// lastMatchedSeq is the seq field of the message that the script matched last. It is the default
-	// seq of a step_ack or twin_ack.
-	lastMatchedSeq any
+	// seq of a step_ack or twin_ack. previousSeq is that of the message before it.
+	lastMatchedSeq, previousSeq any
+	// digest is the digest of the map that the script matched last.
+	digest string
 	// welcomeLeaseFields holds the lease_ms, margin_ms and heartbeat_ms values of the latest
 	// welcome message. They are the defaults for the next welcome message in the script.
 	welcomeLeaseFields map[string]any
@@ -113,7 +115,8 @@ func (s *caseRun) runStep(ctx context.Context, step scriptStep) error {
 		}
 		return event(ctx, s, args)
 	}
-	script, err := parseScriptMessages(step.text)
+	variables := strings.NewReplacer(`"$digest"`, formatTruncatedJSON(s.digest), `"$previous_seq"`, formatTruncatedJSON(s.previousSeq))
+	script, err := parseScriptMessages(variables.Replace(step.text))
 	if err != nil {
 		return err
 	}
@@ -358,7 +361,10 @@ func (s *caseRun) expectMessage(ctx context.Context, want scriptMessage, timeout
 				continue
 			case m.kind == want.kind && matchObject(want.body, m.jsonFields):
 				s.unmatchedMessages = slices.Delete(s.unmatchedMessages, i, i+1)
-				s.lastMatchedSeq = m.jsonFields["seq"]
+				s.previousSeq, s.lastMatchedSeq = s.lastMatchedSeq, m.jsonFields["seq"]
+				if step := m.decoded.Step; step != nil && step.Children != nil {
+					s.digest = step.Children.Digest
+				}
 				return true, nil
 			case slices.Contains(skippableMessageKinds, m.kind):
 				s.unmatchedMessages = slices.Delete(s.unmatchedMessages, i, i+1)

@@ -30,7 +30,7 @@ func TestGoAgent(t *testing.T) {
 		t.Run(c.Name, func(t *testing.T) {
 			t.Parallel()
 			requirePass(t, runSimulated(t, &c, wire.JSON, nil))
-			if c.Name == "messagepack" || c.Name == "log" || testenv.IsLongRun() && strings.HasPrefix(c.Name, "hostile-") {
+			if strings.HasSuffix(c.Name, "messagepack") || c.Name == "log" || testenv.IsLongRun() && strings.HasPrefix(c.Name, "hostile-") {
 				requirePass(t, runSimulated(t, &c, wire.Msgpack, nil))
 			}
 		})
@@ -39,7 +39,7 @@ func TestGoAgent(t *testing.T) {
 
 func requirePass(t *testing.T, r Result) {
 	t.Helper()
-	if r.SkipReason != "" && r.Case != "messagepack" {
+	if r.SkipReason != "" && !strings.HasSuffix(r.Case, "messagepack") {
 		t.Errorf("%s was skipped: %s", r.Case, r.SkipReason)
 	}
 	if !r.Passed {

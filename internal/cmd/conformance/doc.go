@@ -15,6 +15,9 @@
 //	!  from here on, the agent must not send a matching message
 //	-- a directive from the table in directives.go
 //
+// In a pattern, "*" matches any non-empty value. "$digest" stands for the digest of the map that was
+// matched last, and "$previous_seq" for the seq of the last matched message but one.
+//
 // The agent is started and welcomed before the first step, unless the script does that itself.
 // Heartbeats are acknowledged unless the script removes the leader.
 //

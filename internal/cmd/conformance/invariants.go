@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"time"
 
@@ -255,6 +256,9 @@ func (i *invariantChecker) checkAgentMessage(m *agentMessage, now time.Time) *Vi
 	case w.Checkpoint != nil:
 		return i.checkHandlerMessage(m, attemptID{w.Checkpoint.Job, w.Checkpoint.Fence})
 	case w.Step != nil:
+		if c := w.Step.Children; c != nil && !isValidPage(c) {
+			return m.violates("a page of at most 500 children and 512 KiB that ends at or before count")
+		}
 		return i.checkHandlerMessage(m, attemptID{w.Step.Job, w.Step.Fence})
 	case w.Log != nil:
 		return i.checkLog(m, w.Log)
@@ -442,4 +446,13 @@ func (i *invariantChecker) checkReply(m *agentMessage, w *wire.Reply) *Violation
 // mustBeHeld reports whether the agent is still responsible for the attempt.
 func (at *trackedAttempt) mustBeHeld() bool {
 	return !at.rejectedByAgent && !at.possiblyLost && at.ackOrRevokeMessageNumber == 0
+}
+
+func isValidPage(c *wire.StepChildren) bool {
+	var jobs []json.RawMessage
+	if len(c.Jobs) > 0 && json.Unmarshal(c.Jobs, &jobs) != nil {
+		return false
+	}
+	fits := len(jobs) == 1 || len(c.Jobs) <= wire.MaxChildPageBytes
+	return fits && len(jobs) <= min(wire.MaxChildrenPerPage, c.Count-c.Offset)
 }
