@@ -1,0 +1,125 @@
+package treetest
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// Check returns an error unless an uninterrupted run of the trees could have produced exactly these
+// jobs, which must have their payloads and results. It reports jobs that are missing, duplicated,
+// unfinished or attached to the wrong parent, and wrong states and results.
+func Check(jobs []*job.Job, trees ...Program) error {
+	c := checker{jobs: map[string]*job.Job{}, visited: map[job.ID]bool{}}
+	for _, j := range jobs {
+		var p Program
+		if json.Unmarshal(j.Payload, &p) != nil || len(p.Steps) == 0 {
+			return fmt.Errorf("the payload of job %d is not a program: %s", j.ID, j.Payload)
+		}
+		if other := c.jobs[p.Name()]; other != nil {
+			return fmt.Errorf("%s is duplicated as jobs %d and %d", p.Name(), other.ID, j.ID)
+		}
+		c.jobs[p.Name()] = j
+	}
+	for _, p := range trees {
+		c.checkJob(p, position{})
+	}
+	for _, j := range jobs {
+		if !c.visited[j.ID] {
+			c.errorf("job %d belongs to no tree", j.ID)
+		}
+	}
+	return errors.Join(c.errs...)
+}
+
+type checker struct {
+	jobs    map[string]*job.Job // by Program.Name
+	visited map[job.ID]bool
+	errs    []error
+}
+
+// position is a job's place in its tree. The parent is nil for a root or a detached job.
+type position struct {
+	parent *job.Parent
+	// optional is set if the step may have ended before the job finished, or even before it was created.
+	optional bool
+}
+
+func (c *checker) errorf(format string, args ...any) {
+	c.errs = append(c.errs, fmt.Errorf(format, args...))
+}
+
+func (c *checker) checkJob(p Program, at position) {
+	j := c.jobs[p.Name()]
+	if j == nil {
+		if !at.optional {
+			c.errorf("%s is missing", p.Name())
+		}
+		return
+	}
+	c.visited[j.ID] = true
+	want := [...]job.State{succeeds: job.Completed, fails: job.Failed, hangs: job.Cancelled}[p.ending()]
+	switch {
+	case !reflect.DeepEqual(j.Parent, at.parent):
+		c.errorf("%s: job %d has the parent %+v, want %+v", p.Name(), j.ID, j.Parent, at.parent)
+	case j.State == job.Cancelled && at.optional && at.parent != nil:
+	case j.State != want:
+		c.errorf("%s: job %d is %s, want %s", p.Name(), j.ID, j.State, want)
+	case j.State == job.Completed:
+		if got, _ := c.result(p).([]any); !slices.EqualFunc(p.Steps, got, c.isPossible) {
+			c.errorf("%s: job %d has the impossible result %s", p.Name(), j.ID, j.Result)
+		}
+	}
+	for _, s := range p.Steps {
+		c.checkChildren(j, &s)
+	}
+}
+
+func (c *checker) checkChildren(j *job.Job, s *Step) {
+	above := cmp.Or(j.Parent, &job.Parent{Root: j.ID})
+	endsEarly := s.TimeoutMS > 0 || s.Race != nil && s.ending() == succeeds
+	for i, child := range s.Children() {
+		at := position{optional: endsEarly || j.State == job.Cancelled}
+		if s.Detach == nil {
+			at.parent = &job.Parent{Job: j.ID, Step: s.Name, Index: i, Root: above.Root, Depth: above.Depth + 1}
+		}
+		c.checkJob(child.Payload, at)
+	}
+}
+
+// result returns the decoded result of p's job, or "failed" if there is none.
+func (c *checker) result(p Program) (v any) {
+	if j := c.jobs[p.Name()]; j == nil || j.State != job.Completed || json.Unmarshal(j.Result, &v) != nil {
+		return "failed"
+	}
+	return v
+}
+
+// isPossible reports whether s can have the outcome, given the results of its children.
+func (c *checker) isPossible(s Step, outcome any) bool {
+	equals := func(v any) bool { return reflect.DeepEqual(v, outcome) }
+	results := []any{}
+	for _, child := range s.Children() {
+		results = append(results, c.result(child.Payload))
+	}
+	switch {
+	case s.ending() == fails:
+		return equals("failed")
+	case s.Detach != nil:
+		return equals("detached")
+	case s.Map != nil:
+		return equals(results)
+	case len(results) > 0:
+		return !equals("failed") && slices.ContainsFunc(results, equals)
+	case s.Signal == Never:
+		return equals("no signal")
+	case s.MS > 0:
+		return equals(nil)
+	}
+	return equals(cmp.Or(s.Signal, s.Value))
+}

@@ -1,0 +1,93 @@
+package treetest
+
+import (
+	"fmt"
+	"math/rand/v2"
+)
+
+// Generate returns a random tree that finishes, with at most depth levels below its root. Its step
+// names start with name. Each child gets one of the queues, if there are any.
+func Generate(r *rand.Rand, name string, depth int, queues ...string) Program {
+	g := generator{r, queues}
+	for {
+		if p := g.program(name, depth); p.ending() != hangs {
+			return p
+		}
+	}
+}
+
+type generator struct {
+	*rand.Rand
+	queues []string
+}
+
+func (g generator) oneIn(n int) bool { return g.IntN(n) == 0 }
+
+// millis returns a duration that an agent waits out, or one for which it suspends the job.
+func (g generator) millis() int { return []int{20, 1500}[g.IntN(2)] }
+
+// program ends with a step that returns its own name, so that no two programs have the same result.
+func (g generator) program(name string, depth int) (p Program) {
+	for i := range 1 + g.IntN(2) {
+		s := Step{Name: fmt.Sprintf("%s.%c", name, 'a'+i)}
+		if depth > 0 && (i == 0 || g.oneIn(2)) {
+			g.addChildren(&s, depth)
+		} else {
+			g.addAction(&s)
+		}
+		if p.Steps = append(p.Steps, s); p.ending() != succeeds {
+			return p
+		}
+	}
+	p.Steps = append(p.Steps, Step{Name: name, Value: name})
+	return p
+}
+
+func (g generator) addAction(s *Step) {
+	switch g.IntN(10) {
+	case 0:
+		s.Abort = s.Name
+	case 1:
+		s.Signal = Never
+	case 2:
+		s.Signal, s.MS = Never, g.millis()
+	case 3, 4:
+		s.Signal = s.Name
+	case 5, 6:
+		s.MS = g.millis()
+	default:
+		s.Value = s.Name
+	}
+}
+
+func (g generator) addChildren(s *Step, depth int) {
+	switch g.IntN(7) {
+	case 0:
+		for s.Detach == nil || s.Detach.Payload.ending() == hangs {
+			s.Detach = &g.children(s.Name, 1, depth)[0]
+		}
+		return
+	case 1, 2:
+		s.Invoke = &g.children(s.Name, 1, depth)[0]
+	case 3, 4:
+		s.Map, s.Settled = g.children(s.Name, g.IntN(5), depth), g.oneIn(2)
+	default:
+		s.Race = g.children(s.Name, 2+g.IntN(2), depth)
+	}
+	if s.ending() == hangs && g.oneIn(2) {
+		s.TimeoutMS = g.millis()
+	}
+	s.Catch = !g.oneIn(3)
+}
+
+func (g generator) children(step string, n, depth int) []Child {
+	children := make([]Child, n)
+	for i := range children {
+		p := g.program(fmt.Sprint(step, i), min(depth-1, g.IntN(depth+1)))
+		children[i] = Child{Type: JobType, Payload: p, MaxAttempts: MaxAttempts}
+		if len(g.queues) > 0 {
+			children[i].Queue = g.queues[g.IntN(len(g.queues))]
+		}
+	}
+	return children
+}
