@@ -31,6 +31,7 @@ func agentConfig(env []string, format wire.Format) agent.Config {
 // newAgent returns a Go agent with the handlers that the cases require. The handler that ignores
 // cancellation runs for as long as alive returns true.
 func newAgent(cfg agent.Config, alive func() bool) (*agent.Agent, error) {
+	cfg.Versions, cfg.Pinned = map[string]string{"conformance.pinned": "1"}, []string{"conformance.pinned"}
 	a, err := agent.New(cfg)
 	if err != nil {
 		return nil, err

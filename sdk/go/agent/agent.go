@@ -159,7 +159,7 @@ func (a *Agent) setUp(function string, change func()) {
 // permanently, Run returns a [*RejectedError]. Run also returns an error in these cases:
 //
 //   - Run or Close has already been called.
-//   - Config.Versions lists a job type that has no handler.
+//   - Config.Versions lists a job type that has no handler, or Config.Pinned one that has no version.
 //   - The Config.Outbox directory is unusable.
 //   - A job's handler is still running 10 seconds after it was cancelled; see [ErrHandlerStuck].
 func (a *Agent) Run(ctx context.Context) error {
@@ -266,11 +266,16 @@ func (a *Agent) finalizeHandlers(ctx context.Context) error {
 			h = mw(h)
 		}
 		handlers[typ] = h
-		a.capabilities = append(a.capabilities, job.Capability{Type: typ, Version: a.cfg.Versions[typ]})
+		a.capabilities = append(a.capabilities, job.Capability{Type: typ, Version: a.cfg.Versions[typ], Pin: slices.Contains(a.cfg.Pinned, typ)})
 	}
 	for typ := range a.cfg.Versions {
 		if _, ok := handlers[typ]; !ok {
 			return fmt.Errorf("agent: Versions lists job type %q, which has no handler", typ)
+		}
+	}
+	for _, typ := range a.cfg.Pinned {
+		if a.cfg.Versions[typ] == "" {
+			return fmt.Errorf("agent: Pinned lists job type %q, which has no version; add it to Versions", typ)
 		}
 	}
 	slices.SortFunc(a.capabilities, func(x, y job.Capability) int { return strings.Compare(x.Type, y.Type) })

@@ -82,6 +82,8 @@ func newAttempt(d *wire.Dispatch, e *executor) *attempt {
 	at := &attempt{executor: e, sendQueue: e.sendQueue, leaseDuration: durationFromMillis(d.LeaseMillis), dispatchAck: wire.Ack{Job: d.Job, Fence: d.Fence}}
 	at.clusterEpoch = e.sendQueue.clusterEpoch.Load()
 	at.steps.completedEarlier, at.steps.pendingEarlier = d.CompletedSteps, d.PendingWaits
+	at.steps.unreadSteps = d.MoreSteps
+	at.steps.holdsOnlySlot = e.slotCount == 1
 	at.rawJob = newRawJob(d, at)
 	return at
 }
@@ -112,6 +114,9 @@ func (at *attempt) execute(h HandlerFunc) {
 	at.steps.deadline, _ = at.ctx.Deadline()
 	var waits []string
 	runHandler(at.ctx, func() (any, error) {
+		if err := at.readHistory(); err != nil {
+			return nil, err
+		}
 		out, err := h(&at.handlerCtx, &at.rawJob)
 		waits, err = at.steps.outcome(err)
 		return out, err

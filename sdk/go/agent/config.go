@@ -93,6 +93,10 @@ type Config struct {
 	// A job can require a handler version, as in "email.send@>=2.1". The cluster also uses the
 	// versions to flag agents whose handlers are outdated.
 	Versions map[string]string
+	// Pinned lists the job types whose jobs stay on the handler version that first saved their progress,
+	// so that a deployment can change their steps. Each type must be in Versions. A pinned job waits
+	// while no agent has its version.
+	Pinned []string
 
 	// Format is the encoding of messages: [FormatMsgpack] (the default) or [FormatJSON].
 	Format Format

@@ -55,7 +55,8 @@
 // # Long-running jobs
 //
 // [RawJob.Checkpoint] and [Step] save progress, so that a retry can resume where the previous
-// attempt stopped. [Sleep] and [WaitFor] suspend a job without occupying a slot.
+// attempt stopped. [Sleep] and [WaitFor] suspend a job without occupying a slot. [Invoke], [Map],
+// [Race] and [Detach] run child jobs, which you define with [Task].
 //
 // # Middleware
 //

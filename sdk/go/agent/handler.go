@@ -65,6 +65,9 @@ func Handle[In, Out any](a *Agent, typ string, fn func(ctx context.Context, j *J
 		if err := decodePayload(raw, &j.Args); err != nil {
 			return nil, Permanent(&Error{Kind: "bad_payload", Message: "the payload " + err.Error(), Err: err})
 		}
+		if raw.hasAttempt() && raw.Traceparent != raw.attempt.rawJob.Traceparent {
+			ctx = context.WithValue(ctx, traceparentKey{}, raw.Traceparent)
+		}
 		return fn(ctx, j)
 	})
 }

@@ -71,6 +71,8 @@ type RawJob struct {
 	// CallbackOf is nonzero only for a batch callback, which is a job that is created when a batch
 	// completes. CallbackOf is the ID of the completed batch.
 	Batch, CallbackOf job.ID
+	// Parent is the ID of the job whose step waits for this job, or zero. See [Invoke].
+	Parent job.ID
 
 	// secrets is a pointer, so that printing the job shows only an address.
 	secrets *map[string]string
@@ -101,7 +103,7 @@ func newRawJob(d *wire.Dispatch, at *attempt) RawJob {
 		CreatedAt: job.Time(d.CreatedUnixMillis).Time(), Timeout: durationFromMillis(d.TimeoutMillis),
 		Metadata: d.Metadata, Tags: d.Tags, CorrelationID: d.CorrelationID, Traceparent: d.Traceparent,
 		Schedule: d.Schedule, Tick: job.Time(d.PlannedTickMillis).Time(), Batch: d.Batch, CallbackOf: d.CallbackOfBatch,
-		secrets: secrets, attempt: at, sink: at,
+		Parent: d.Parent, secrets: secrets, attempt: at, sink: at,
 	}
 }
 

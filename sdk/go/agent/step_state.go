@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -24,6 +25,11 @@ const (
 	sequentialGracePeriod = 50 * time.Millisecond
 	// concurrentGracePeriod leaves time for the code between the steps of other goroutines.
 	concurrentGracePeriod = 2 * time.Second
+	// Children may need their parent's slot, and wake the parent when they finish. If a job waits only
+	// for children, childrenGracePeriod replaces concurrentGracePeriod. On an agent with one slot,
+	// onlySlotGracePeriod also replaces sequentialGracePeriod.
+	childrenGracePeriod = 200 * time.Millisecond
+	onlySlotGracePeriod = 5 * time.Millisecond
 	// replayGracePeriod applies while the handler has not reached a wait that an earlier attempt was
 	// waiting for. That wait may be the reason why the job woke up.
 	replayGracePeriod = 30 * time.Second
@@ -40,7 +46,9 @@ type enclosingStepKey struct{}
 type stepState struct {
 	// These fields are set before the handler is called.
 	completedEarlier []wire.CompletedStep
+	unreadSteps      int // the number of finished steps that the dispatch omitted
 	pendingEarlier   []string
+	holdsOnlySlot    bool
 	cancelHandler    context.CancelCauseFunc
 	deadline         time.Time // when the attempt times out, or zero
 
@@ -57,6 +65,9 @@ type stepState struct {
 	suspendTimer *time.Timer
 	// stepErrors holds the unrecorded errors that the functions of steps have returned.
 	stepErrors []error
+	// childFailures names the child steps whose failures the handler has received, until a later step
+	// has reported them as handled.
+	childFailures []string
 	// endErr, once set, is the attempt's outcome, and no further step begins. If it is
 	// ErrSuspended, suspendedWaits holds the names of the waits that can wake the job.
 	endErr         error
@@ -64,14 +75,6 @@ type stepState struct {
 	// runningFuncs counts the running functions of steps. None starts once handlerReturned is set.
 	runningFuncs    sync.WaitGroup
 	handlerReturned bool
-}
-
-// stepAcks receives the acknowledgments of one step or wait.
-type stepAcks struct {
-	latest chan *wire.StepAck
-	// These fields are the highest sequence numbers that were sent and acknowledged. The cluster
-	// handles messages in order, so an acknowledgment also covers the messages that were lost.
-	sentSeq, ackedSeq uint64
 }
 
 // pendingWait is a sleep or wait that the cluster has stored.
@@ -83,8 +86,8 @@ type pendingWait struct {
 }
 
 // begin claims a name for a step or wait, and returns the outcome that an earlier attempt recorded
-// for it. If begin returns neither an outcome nor an error, the caller must later call finish.
-func (s *stepState) begin(ctx context.Context, name string) (*wire.CompletedStep, error) {
+// for it, or nil. Unless begin returns an error, the caller must later call finish.
+func (s *stepState) begin(ctx context.Context, name string, kind job.StepKind, signal string) (*wire.CompletedStep, error) {
 	if problem := model.ValidateStepName(name); problem != "" {
 		return nil, s.failJob("the step name %.100q %s", name, problem)
 	}
@@ -104,11 +107,34 @@ func (s *stepState) begin(ctx context.Context, name string) (*wire.CompletedStep
 		s.initialize()
 	}
 	s.usedNames[name], s.isConcurrent = true, s.isConcurrent || isConcurrent
-	if s.recorded[name] == nil {
-		s.acks[name] = &stepAcks{latest: make(chan *wire.StepAck, 1)}
+	defer s.restartGracePeriod()
+	recorded := s.recorded[name]
+	if err := s.recordedCancellation(recorded); err != nil {
+		return nil, err
 	}
-	s.restartGracePeriod()
-	return s.recorded[name], s.recordedCancellation(s.recorded[name])
+	if err := checkKind(recorded, kind, signal); err != nil {
+		s.endAttemptLocked(err)
+		return nil, err
+	}
+	handled := s.childFailures
+	if recorded != nil || slices.Contains(s.pendingEarlier, name) {
+		handled = nil // the step is not new, so it is no reaction to those failures
+	}
+	s.acks[name] = newStepAcks(handled)
+	return recorded, nil
+}
+
+// checkKind returns a permanent error if the record, which may be nil, is of another kind of step.
+func checkKind(recorded *wire.CompletedStep, kind job.StepKind, signal string) error {
+	const advice = "give the step a new name, or pin jobs to the handler's version with Config.Pinned"
+	switch {
+	case recorded == nil || recorded.Kind == "":
+	case recorded.Kind != kind:
+		return Permanent(fmt.Errorf("agent: step %q was recorded with the kind %q, but now has the kind %q; %s", recorded.Name, recorded.Kind, kind, advice))
+	case recorded.Signal != signal:
+		return Permanent(fmt.Errorf("agent: step %q was recorded as a wait for the signal %q, but now waits for %q; %s", recorded.Name, recorded.Signal, signal, advice))
+	}
+	return nil
 }
 
 // initialize creates the maps. The caller holds s.mu.
@@ -196,6 +222,23 @@ func (s *stepState) markWaiting(ctx context.Context, name string, wakeAt time.Ti
 	}
 }
 
+// markActive undoes markWaiting, because a child step has pages to send or read.
+func (s *stepState) markActive(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.pendingWaits, name)
+	s.restartGracePeriod()
+}
+
+// noteChildOutcome records that the handler is about to receive the outcome of a child step.
+func (s *stepState) noteChildOutcome(name string, outcome *wire.CompletedStep) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if outcome.Error != nil {
+		s.childFailures = append(s.childFailures, name)
+	}
+}
+
 // restartGracePeriod stops the suspension timer. It starts a new one if only pending waits are in
 // progress. The caller holds s.mu.
 func (s *stepState) restartGracePeriod() {
@@ -223,10 +266,24 @@ func (s *stepState) gracePeriod() time.Duration {
 	switch {
 	case slices.ContainsFunc(s.pendingEarlier, func(name string) bool { return !s.usedNames[name] }):
 		grace = replayGracePeriod
+	case s.isConcurrent && s.waitsOnlyForChildren():
+		grace = childrenGracePeriod
 	case s.isConcurrent:
 		grace = concurrentGracePeriod
+	case s.holdsOnlySlot && s.waitsOnlyForChildren():
+		grace = onlySlotGracePeriod
 	}
 	return s.limitByTimeout(grace)
+}
+
+// waitsOnlyForChildren reports whether every step in progress is a child step. The caller holds s.mu.
+func (s *stepState) waitsOnlyForChildren() bool {
+	for _, acks := range s.acks {
+		if acks.sent.Children == nil {
+			return false
+		}
+	}
+	return true
 }
 
 // suspendUnlessWakingSoon suspends the job, unless a wait is about to end or has been cancelled. The
@@ -293,46 +350,6 @@ func (s *stepState) outcome(handlerErr error) (waits []string, err error) {
 		}
 	}
 	return waits, err
-}
-
-// expectAck returns the sequence number for the next message of a step or wait in progress, and the
-// channel that receives the acknowledgments.
-func (s *stepState) expectAck(name string) (uint64, <-chan *wire.StepAck) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	acks := s.acks[name]
-	acks.sentSeq++
-	return acks.sentSeq, acks.latest
-}
-
-// outstandingAcks returns the channel that receives the acknowledgments of a step or wait in progress.
-// It returns nil if the latest message was acknowledged and the acknowledgments have been read.
-func (s *stepState) outstandingAcks(name string) <-chan *wire.StepAck {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if acks := s.acks[name]; acks.ackedSeq < acks.sentSeq || len(acks.latest) > 0 {
-		return acks.latest
-	}
-	return nil
-}
-
-// handleAck delivers an acknowledgement to its step or wait, if that is still in progress.
-func (s *stepState) handleAck(ack *wire.StepAck) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	acks := s.acks[ack.Name]
-	if acks == nil {
-		return
-	}
-	acks.ackedSeq = max(acks.ackedSeq, ack.Seq)
-	select {
-	case unread := <-acks.latest:
-		if !unread.Pending { // never replace an outcome
-			ack = unread
-		}
-	default:
-	}
-	acks.latest <- ack
 }
 
 // onHandlerGoroutine reports whether the caller runs on the goroutine that called the handler.

@@ -13,10 +13,10 @@ import (
 )
 
 var (
-	// ErrSuspended is returned by [Sleep] and [WaitFor] when the job is suspended. It is also the
-	// cancellation cause of the handler's context. The handler must return that error, and
+	// ErrSuspended is returned by [Sleep], [WaitFor] and child steps when the job is suspended. It is
+	// also the cancellation cause of the handler's context. The handler must return that error, and
 	// may wrap it. A later attempt continues the job.
-	ErrSuspended = errors.New("the job is suspended until a sleep or wait ends")
+	ErrSuspended = errors.New("the job is suspended until a sleep, wait or child step ends")
 	// ErrNoSignal is returned by [WaitForTimeout] if no signal arrives in time. Both [WaitFor] and
 	// WaitForTimeout also return it if someone promotes the suspended job.
 	ErrNoSignal = errors.New("no signal was received")
@@ -42,7 +42,11 @@ func (e *StepError) Error() string {
 func (e *StepError) Unwrap() error { return Permanent(&e.Failure) }
 
 func newStepError(name string, f *wire.Failure) error {
-	return &StepError{Step: name, Failure: Error{Kind: f.Kind, Message: f.Message, ExitCode: f.ExitCode, HTTPStatus: f.HTTPStatus}}
+	return &StepError{Step: name, Failure: fromWireFailure(f)}
+}
+
+func fromWireFailure(f *wire.Failure) Error {
+	return Error{Kind: f.Kind, Message: f.Message, ExitCode: f.ExitCode, HTTPStatus: f.HTTPStatus}
 }
 
 // attemptContext is a handler's context. It lets Step, Sleep and WaitFor find the attempt.
@@ -74,8 +78,8 @@ func attemptFromContext(ctx context.Context) *attempt {
 //
 // The name must be 1 to 200 bytes long, and unique among the job's steps, sleeps and waits. In a
 // loop, include an index in the name. The result is encoded with encoding/json. Step returns the
-// decoded copy even in the first attempt, so that all attempts get the same value. The results of
-// all steps of a job can total at most 256 KiB.
+// decoded copy even in the first attempt, so that all attempts get the same value. A result can be
+// at most 1 MiB. A job can have 10,000 steps, and the results of its steps and children can total 64 MiB.
 //
 // If fn returns an error, Step returns that error and records nothing, so the next attempt calls fn
 // again. To handle the error in the handler instead, use [TryStep]. The next attempt also calls fn
@@ -107,7 +111,8 @@ func Step[T any](ctx context.Context, name string, fn func(ctx context.Context) 
 //	}
 //
 // If ctx reaches a deadline that you set, TryStep records that as a failure too. If ctx is cancelled
-// with another step's StepError as the cause, the step returns that error in every attempt. If ctx
+// with another step's StepError as the cause, the step returns that error in every attempt. If the
+// cause is a [ChildError], the step returns it and records nothing. If ctx
 // ends for any other reason, or fn returns [Snooze], the attempt ends, so that no fallback can run. Once
 // fn has returned, TryStep waits for the cluster for up to five seconds after ctx has ended. A panic in
 // fn is not recorded.
@@ -128,27 +133,32 @@ func runStep[T any](ctx context.Context, name string, recordsFailure bool, fn fu
 		}
 		return out, err
 	}
-	recorded, err := at.steps.begin(ctx, name)
+	recorded, err := at.steps.begin(ctx, name, job.StepFunction, "")
 	if err != nil {
 		return zero, err
 	}
+	defer at.steps.finish(name)
 	if recorded != nil {
 		return decodeOutcome[T](&at.steps, name, recorded.Result, recorded.Error)
 	}
-	defer at.steps.finish(name)
 	out, err := executeStep(ctx, at, name, recordsFailure, fn)
-	// A StepError is either this step's recorded failure, or the recorded failure that cancelled ctx.
-	// Later attempts get the same error in both cases.
-	if err != nil && recordsFailure && !errors.As(usableError(err), new(*StepError)) {
+	if err != nil && recordsFailure && !isRecordedFailure(usableError(err)) {
 		err = at.steps.endAttempt(fmt.Errorf("agent: step %q ended before its outcome was recorded: %w", name, err))
 	}
 	return out, err
+}
+
+// isRecordedFailure reports whether err is a step's own recorded failure, or the failure of another step
+// that cancelled it. Later attempts get the same error in both cases.
+func isRecordedFailure(err error) bool {
+	return errors.As(err, new(*StepError)) || errors.As(err, new(*ChildError))
 }
 
 // executeStep calls fn and records its outcome.
 func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFailure bool, fn func(ctx context.Context) (T, error)) (T, error) {
 	var zero, out T
 	var err error
+	start := time.Now()
 	if ctx.Err() != nil {
 		err = fmt.Errorf("agent: the context has ended: %w", context.Cause(ctx))
 	} else {
@@ -157,7 +167,7 @@ func executeStep[T any](ctx context.Context, at *attempt, name string, recordsFa
 			return err
 		})
 	}
-	m := wire.Step{Name: name}
+	m := wire.Step{Name: name, RunMillis: time.Since(start).Milliseconds()}
 	switch err = usableError(err); {
 	case err == nil:
 		if m.Result, err = encodeStepResult(out); err != nil {
@@ -279,8 +289,8 @@ func orJSONNull(v job.JSON) job.JSON {
 //	}
 //
 // Several goroutines may sleep, wait and run steps concurrently. Such a handler is suspended once it
-// has been sleeping or waiting for two seconds without running a step. A suspension interrupts all
-// its goroutines, so they must do slow work inside steps.
+// has been sleeping or waiting for two seconds without running a step, or for 200 ms if it waits only
+// for children. A suspension interrupts all its goroutines, so they must do slow work inside steps.
 //
 // In the handler of a call and in the job of a local schedule, Sleep just blocks.
 func Sleep(ctx context.Context, name string, d time.Duration) error {
@@ -338,14 +348,14 @@ func ceilMillis(d time.Duration) int64 {
 
 // wait implements Sleep and WaitFor.
 func (at *attempt) wait(ctx context.Context, name string, w wire.StepWait) (job.JSON, error) {
-	recorded, err := at.steps.begin(ctx, name)
+	recorded, err := at.steps.begin(ctx, name, job.StepWait{Signal: w.Signal}.Kind(), w.Signal)
 	if err != nil {
 		return nil, err
 	}
+	defer at.steps.finish(name)
 	if recorded != nil {
 		return waitOutcome(w, recorded.Result, recorded.Error)
 	}
-	defer at.steps.finish(name)
 	result, err := at.pollWait(ctx, name, w)
 	if err == nil || errors.Is(err, ErrNoSignal) {
 		return result, err
@@ -422,30 +432,6 @@ func waitOutcome(w wire.StepWait, result job.JSON, failure *wire.Failure) (job.J
 		return nil, ErrNoSignal
 	}
 	return orJSONNull(result), nil
-}
-
-// sendStep sends m to the cluster, and resends it until it is acknowledged.
-func (at *attempt) sendStep(ctx context.Context, m wire.Step) (*wire.StepAck, error) {
-	m.Job, m.Fence = at.id(), at.fence()
-	resend := time.NewTicker(ackResendInterval)
-	defer resend.Stop()
-	for {
-		var acks <-chan *wire.StepAck
-		m.Seq, acks = at.steps.expectAck(m.Name)
-		at.queueUnlessAbandoned(wire.Message{Step: new(m)})
-		select {
-		case ack := <-acks:
-			if ack.RejectionReason != "" {
-				return nil, at.steps.failJob("step %q was not recorded: %s", m.Name, ack.RejectionReason)
-			}
-			return ack, nil
-		case <-ctx.Done():
-			return nil, at.contextError(ctx)
-		case <-at.ctx.Done():
-			return nil, at.contextError(ctx)
-		case <-resend.C:
-		}
-	}
 }
 
 // contextError returns the reason why the attempt's context has ended, or else why ctx has.
