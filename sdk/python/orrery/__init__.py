@@ -2,6 +2,7 @@
 
 from . import outbox, records
 from ._call_failed import CallFailed
+from ._client.submission import workflow
 from ._submission_gen import (
     CollectPolicy,
     Concurrency,
@@ -36,7 +37,7 @@ from .errors import (
     Unavailable,
 )
 from .job import BlockingJob, Job, LogHandler, current_job
-from .outcomes import Failure, NoSignal, Snooze, StepError, Stopped, StopReason
+from .outcomes import ChildError, Failure, NoSignal, Snooze, StepError, Stopped, StopReason
 from .records import Batch, CallPart, JobRecord, Submission
 
 __version__ = "0.1.0"
@@ -50,6 +51,7 @@ __all__ = [
     "BlockingJob",
     "CallFailed",
     "CallPart",
+    "ChildError",
     "Client",
     "CollectPolicy",
     "Concurrency",
@@ -93,4 +95,5 @@ __all__ = [
     "current_job",
     "outbox",
     "records",
+    "workflow",
 ]

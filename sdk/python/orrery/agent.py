@@ -183,6 +183,7 @@ class Agent:
                 raise ValueError(f"worker_{option}_timeout must be a positive number of seconds, not {seconds!r}")
         if isinstance(queues, str):
             raise ValueError(f"queues must be a list of names, not a string; use queues={queues.split(',')!r}")
+        self._capabilities: list[dict[str, Any]] = []
         hello: dict[str, Any] = {
             "protocol": 1,
             "id": self.id,
@@ -192,6 +193,7 @@ class Agent:
             "queues": list(queues),
             "slots": slots,
             "version": version,
+            "capabilities": self._capabilities,
             "sdk": _SDK,
         }
         self._runtime = RuntimeThread(RuntimeConfig(connect, hello, drain_timeout, gauges))
@@ -210,7 +212,7 @@ class Agent:
         self._twin_handler: Callable[..., Any] | None = None
         self._pid: int | None = None  # the main process, once the agent has started
 
-    def handler(self, type: str) -> Callable[[F], F]:
+    def handler(self, type: str, *, version: str = "", pin: bool = False) -> Callable[[F], F]:
         """Returns a decorator that registers a handler for the jobs and calls of a type.
 
         An async function receives a Job and shares an event loop with other async handlers. A
@@ -221,16 +223,22 @@ class Agent:
         bytes are stored as binary data, and other values are encoded as JSON. An exception
         fails the attempt.
 
+        Args:
+            version: The handler's version, which selectors can match.
+            pin: Whether a job that has saved progress can continue only on the same version.
+
         Raises:
             RuntimeError: The agent has already started.
-            ValueError: The type already has a handler.
+            ValueError: The type already has a handler, or pin is set without a version.
         """
+        check_version(type, version, pin)
 
         def register(function: F) -> F:
             self._check_not_started()
             if type in self._functions:
                 raise ValueError(f"job type {type} already has a handler")
             self._functions[type] = function
+            self._capabilities.append({"type": type, "version": version, "pin": bool(pin)})
             return function
 
         return register
@@ -441,6 +449,13 @@ class Agent:
         if self._pid not in (None, os.getpid()):
             raise RuntimeError("in a worker process, this method can be called only from a handler")
         return None
+
+
+def check_version(type: str, version: str, pin: bool) -> None:
+    if not isinstance(version, str):
+        raise TypeError(f'the version of {type} must be a string; use version="{version}"')
+    if pin and not version:
+        raise ValueError(f'{type} sets pin=True without a version; add one, such as version="1"')
 
 
 def _connect_config(settings: Settings, enrollment: Enrollment) -> ConnectConfig:

@@ -8,18 +8,21 @@ import contextvars
 import inspect
 import logging
 import math
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
-from typing import Any, ParamSpec, TypeVar, cast, overload
+from typing import Any, Literal, ParamSpec, TypeVar, cast, overload
 
 from . import _text
 from ._agent.chunks import EncodedChunk
 from ._agent.log_buffer import MAX_PROGRESS_BYTES
 from ._agent.worker.backend import Backend
+from ._agent.worker.children import Children
 from ._agent.worker.offline import OfflineBackend
 from ._agent.worker.steps import Steps, describe_failure
-from .outcomes import Failure, StepError, Stopped, StopReason
+from ._client.submission import Submission
+from ._submission_gen import Duration
+from .outcomes import ChildError, Failure, StepError, Stopped, StopReason
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -70,6 +73,8 @@ class Attempt:
     # For a job created by a schedule, the schedule's name and the scheduled time of the tick.
     schedule: str = ""
     tick: datetime | None = None
+    # The ID of the job whose invoke, map or race waits for this job, or 0.
+    parent: int = 0
     # `batch` is the ID of the batch that contains the job. If this is a batch's callback job, such
     # as its on_success job, `callback_of` is the ID of that batch. Each field is 0 if it does not
     # apply.
@@ -170,6 +175,14 @@ class Attempt:
             raise Failure("a call cannot wait for a signal; submit a job instead", permanent=True)
         return await self._steps.wait_for(self._call, name, signal, None if timeout is None else _wait_seconds(timeout))
 
+    async def _children(
+        self, name: str, kind: str, children: Iterable[Submission], timeout: Duration | None, settled: bool = False
+    ) -> Any:
+        if self.is_call:
+            raise Failure("a call cannot have children; submit a job instead", permanent=True)
+        seconds = None if timeout is None else _wait_seconds(timeout)
+        return await self._steps.run_children(self._call, name, kind, Children(name, children), seconds, settled)
+
 
 class Job(Attempt):
     """The argument of an async handler.
@@ -245,7 +258,7 @@ class Job(Attempt):
             name: 1 to 200 bytes, unique among the job's steps, sleeps and waits.
             function: A function that runs on the event loop and may be async. It must return a
                 JSON value. Every attempt gets the decoded copy, so a tuple becomes a list. The
-                results of a job's steps may total 256 KiB.
+                result may have 1 MiB. A job may have 10,000 steps with 64 MiB of results.
 
         Raises:
             Failure: The name or result is invalid, or the step is nested in another step. The job
@@ -294,6 +307,63 @@ class Job(Attempt):
             Failure: The handler is serving a call, or a name is invalid.
         """
         return await self._wait_for(name, signal, timeout)
+
+    async def invoke(self, name: str, child: Submission[T], *, timeout: Duration | None = None) -> T:
+        """Runs a child job as a durable step, and returns its result.
+
+        The child is created exactly once, has its own retries, and is cancelled if this job finishes
+        first. Meanwhile, this job is suspended as in durable_sleep().
+
+        Args:
+            name: The step's name, which follows the rules of step().
+            child: task.submission(...), whose result has the task's return type, or
+                orrery.Submission(type, payload) or orrery.workflow(name, input).
+            timeout: Seconds or a timedelta after which the child is cancelled, including queue time and retries.
+
+        Raises:
+            ChildError: The child did not succeed, or the timeout has passed.
+            Failure: The child is invalid or not permitted, or the handler is serving a call.
+        """
+        return cast(T, await self._children(name, "invoke", [child], timeout))
+
+    @overload
+    async def map(
+        self,
+        name: str,
+        children: Iterable[Submission[T]],
+        *,
+        settled: Literal[False] = False,
+        timeout: Duration | None = None,
+    ) -> list[T]: ...
+
+    @overload
+    async def map(
+        self, name: str, children: Iterable[Submission[T]], *, settled: bool, timeout: Duration | None = None
+    ) -> list[T | ChildError]: ...
+
+    async def map(
+        self, name: str, children: Iterable[Submission[T]], *, settled: bool = False, timeout: Duration | None = None
+    ) -> Any:
+        """Like invoke(), but runs up to 100,000 children concurrently, and returns their results in order.
+
+        It waits for all children, and then raises the first failure. With `settled`, the list holds a
+        ChildError for each failed child instead, and only the timeout raises.
+
+        Every attempt must pass the same types and payloads in the same order, or the job fails
+        permanently. If the inputs can change, compute them in a step.
+        """
+        return await self._children(name, "map", children, timeout, settled)
+
+    async def race(self, name: str, children: Iterable[Submission[T]], *, timeout: Duration | None = None) -> T:
+        """Like invoke(), but returns the result of the first child that succeeds, and cancels the others.
+
+        It needs at least one child, and raises ChildError if all fail.
+        """
+        return cast(T, await self._children(name, "race", children, timeout))
+
+    async def detach(self, name: str, child: Submission) -> int:
+        """Starts an independent job or workflow run exactly once, and returns its ID without waiting."""
+        return cast(int, await self._children(name, "detach", [child], None))
 
     async def desired_state(self) -> dict[str, Any] | None:
         """Returns the twin's last known desired state, or None. It requires Agent.on_desired_state."""
@@ -376,6 +446,39 @@ class BlockingJob(Attempt):
     def wait_for(self, name: str, signal: str, timeout: float | timedelta | None = None) -> Any:
         """Waits for a signal like Job.wait_for. It raises Stopped when the job is suspended."""
         return _complete(self._wait_for(name, signal, timeout))
+
+    def invoke(self, name: str, child: Submission[T], *, timeout: Duration | None = None) -> T:
+        """Runs a child job and returns its result. This is the blocking version of Job.invoke."""
+        return cast(T, _complete(self._children(name, "invoke", [child], timeout)))
+
+    @overload
+    def map(
+        self,
+        name: str,
+        children: Iterable[Submission[T]],
+        *,
+        settled: Literal[False] = False,
+        timeout: Duration | None = None,
+    ) -> list[T]: ...
+
+    @overload
+    def map(
+        self, name: str, children: Iterable[Submission[T]], *, settled: bool, timeout: Duration | None = None
+    ) -> list[T | ChildError]: ...
+
+    def map(
+        self, name: str, children: Iterable[Submission[T]], *, settled: bool = False, timeout: Duration | None = None
+    ) -> Any:
+        """Runs children and returns their results in order. This is the blocking version of Job.map."""
+        return _complete(self._children(name, "map", children, timeout, settled))
+
+    def race(self, name: str, children: Iterable[Submission[T]], *, timeout: Duration | None = None) -> T:
+        """Returns the result of the first child that succeeds. This is the blocking version of Job.race."""
+        return cast(T, _complete(self._children(name, "race", children, timeout)))
+
+    def detach(self, name: str, child: Submission) -> int:
+        """Starts an independent job and returns its ID. This is the blocking version of Job.detach."""
+        return cast(int, _complete(self._children(name, "detach", [child], None)))
 
     def desired_state(self) -> dict[str, Any] | None:
         """Returns the twin's desired state. This is the blocking version of Job.desired_state."""

@@ -18,7 +18,7 @@ class StopReason(enum.Enum):
     LEASE_LOST = "the agent lost contact with the cluster for longer than its lease"
     DROPPED = "the job no longer belongs to this agent"
     SHUTDOWN = "the agent is stopping"  # or is replacing the handler's worker process
-    SUSPENDED = "the job is suspended until a sleep or wait ends"
+    SUSPENDED = "the job is suspended until a sleep, wait or child step ends"
     STEP_FAILED = "a durable step was invalid or could not be recorded"
 
 
@@ -94,6 +94,26 @@ class StepError(Failure):
             exit_code=error.get("exit_code"),
             http_status=error.get("http_status"),
         )
+
+
+class ChildError(Failure):
+    """A child finished without succeeding, after any retries, or its step timed out.
+
+    If it propagates out of the handler, the job fails permanently with the error kind "child_failed".
+
+    Attributes:
+        step: The name of the step.
+        child: The ID of the job or workflow run, or 0 if the step timed out.
+        index: The child's position in a map or race.
+        kind: The kind of the child's error, such as an exception's class name, or "timeout".
+        message: The message of the child's error.
+    """
+
+    def __init__(self, step: str, error: Mapping[str, Any], child: int = 0, index: int = 0) -> None:
+        self.step, self.child, self.index = step, child, index
+        self.message: str = error.get("message", "")
+        cause = f"child job {child} failed: {self.message}" if child else self.message
+        super().__init__(f'step "{step}": {cause}', kind=error.get("kind", "error"), permanent=True)
 
 
 class NoSignal(Exception):

@@ -85,9 +85,28 @@ def block(job: orrery.BlockingJob) -> None:
             time.sleep(0.02)
 
 
+@agent.handler("conformance.pinned", version="1", pin=True)
 @agent.handler("conformance.steps")
 async def steps(job: orrery.Job) -> list[Any]:
     return [await run_step(job, step) for step in job.payload["steps"]]
+
+
+def child(c: dict[str, Any]) -> orrery.Submission:
+    return orrery.workflow(c["workflow"], c.get("input")) if "workflow" in c else orrery.Submission(**c)
+
+
+async def run_children(job: orrery.Job, step: dict[str, Any]) -> Any:
+    name, timeout = step["name"], step.get("timeout_ms", 0) / 1000 or None
+    if "invoke" in step:
+        return await job.invoke(name, child(step["invoke"]), timeout=timeout)
+    if "race" in step:
+        return await job.race(name, map(child, step["race"]), timeout=timeout)
+    if "map" in step:
+        children = map(child, step["map"] * step.get("repeat", 1))
+        results = await job.map(name, children, settled=step.get("settled", False), timeout=timeout)
+        return ["failed" if isinstance(result, orrery.ChildError) else result for result in results]
+    await job.detach(name, child(step["detach"]))
+    return "detached"
 
 
 async def run_step(job: orrery.Job, step: dict[str, Any]) -> Any:
@@ -96,6 +115,10 @@ async def run_step(job: orrery.Job, step: dict[str, Any]) -> Any:
 
     name, seconds = step["name"], step.get("ms", 0) / 1000
     try:
+        if step.keys() & {"invoke", "map", "race", "detach"}:
+            return await run_children(job, step)
+        if "abort" in step:
+            raise orrery.Failure(step["abort"], permanent=True)
         if "signal" in step:
             return await job.wait_for(name, step["signal"], seconds or None)
         if "ms" in step:
@@ -107,6 +130,10 @@ async def run_step(job: orrery.Job, step: dict[str, Any]) -> Any:
         return "no signal"
     except orrery.StepError:
         return "failed"
+    except orrery.ChildError:
+        if step.get("catch"):
+            return "failed"
+        raise
 
 
 @agent.handler("conformance.middleware")

@@ -53,10 +53,14 @@ def test_jobs_work_without_an_agent() -> None:
         (lambda job: job.step("a", dataclasses.make_dataclass("Receipt", [])), "Receipt.*asdict"),
         (lambda job: job.try_step("a", lambda: [pydantic.create_model("Receipt")()]), "Receipt.*model_dump"),
         (lambda job: job.step("a", asyncio.sleep, 0), "never awaited.*async def"),
-        (lambda job: job.step("a", lambda: "x" * 300_000), "the limit is"),
+        (lambda job: job.step("a", lambda: "x" * 2_000_000), "1048576.*store it elsewhere"),
         (lambda job: job.step("", int), "1 to 200 bytes"),
         (lambda job: job.try_step("a", job.step, "b", int), "nested"),
         (lambda job: job.wait_for("a", "b c"), "signal name"),
+        (lambda job: job.race("a", []), "no children"),
+        (lambda job: job.invoke("a", "resize"), "task.submission"),
+        (lambda job: job.invoke("a", orrery.Submission("t", "x" * 2_000_000)), "limited to 1048576 bytes"),
+        (lambda job: job.invoke("a", orrery.workflow("review")), "no handler for 'review'.*children"),
     ],
 )
 def test_mistakes_fail_permanently(handler: Any, message: str) -> None:
@@ -159,15 +163,6 @@ def test_failure_with_a_numeric_kind_stays_permanent() -> None:
     outcome = result.build_outcome(None, orrery.Failure("gone", kind=kind, permanent=True), None, "")
     assert outcome is not None
     assert outcome.fields["error"] == {"kind": "404", "message": "gone", "permanent": True}
-
-
-@pytest.mark.parametrize("size", [500_000, 2_000_000])
-def test_large_step_result_reports_the_step_limit(size: int) -> None:
-    def handler(job: orrery.BlockingJob) -> None:
-        job.step("fetch", lambda: "x" * size)
-
-    with pytest.raises(orrery.Failure, match="262144.*store it elsewhere"):
-        _ = run_handler(handler, None).result
 
 
 def test_secrets_are_available_but_not_printed() -> None:

@@ -6,11 +6,12 @@ import asyncio
 import base64
 import contextlib
 import math
+import sys
 from dataclasses import dataclass
 from typing import Any
 
 from .. import _text
-from ..outcomes import Failure, Snooze, Stopped, StopReason
+from ..outcomes import ChildError, Failure, Snooze, Stopped, StopReason
 from . import describe
 
 # The maximum size of an error's kind, in bytes.
@@ -142,8 +143,16 @@ def seconds_to_ms(seconds: float) -> int:
     return math.ceil(min(max(seconds, 0), _MAX_DELAY_SECONDS) * 1000) if seconds == seconds else 0
 
 
+def _find_child_error(error: BaseException) -> ChildError | None:
+    if sys.version_info >= (3, 11) and isinstance(error, BaseExceptionGroup):  # from an asyncio.TaskGroup
+        return next(filter(None, map(_find_child_error, error.exceptions)), None)
+    return error if isinstance(error, ChildError) else None
+
+
 def _encode_error(error: BaseException) -> dict[str, Any]:
     """Converts an exception to the protocol's error object."""
+    if child_error := _find_child_error(error):
+        return {"kind": "child_failed", "message": describe.message(child_error), "permanent": True}
     message = describe.message(error)
     if isinstance(error, Snooze):
         return {"kind": "snoozed", "message": message}

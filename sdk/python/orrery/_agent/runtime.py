@@ -17,7 +17,6 @@ from .gauges import Gauges
 from .heartbeats import Heartbeats
 from .log import log
 from .pool import Pool
-from .run import TWIN_TYPE
 from .twin import Twin
 
 # Seconds allowed at shutdown for delivering results, and again for sending the bye message.
@@ -98,7 +97,6 @@ class Runtime:
             **self.executor.attempt_lists(),
             **self.twin.hello_fields(),
             "cluster": self.executor.cluster_id,
-            "capabilities": [{"type": type} for type in sorted(self._pool.is_async) if type != TWIN_TYPE],
             "draining": self.executor.draining,
         }
 

@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import Any
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any, Generic
+
+from typing_extensions import TypeVar
 
 from .._submission_gen import DURATION_FIELDS, SubmissionOptions
-from .values import format_duration, payload_fields, to_json_value
+from .values import format_duration, json_object, payload_fields, to_json_value
+
+R = TypeVar("R", covariant=True, default=Any)
 
 
 @dataclass
-class Submission(SubmissionOptions):
-    """A request to create a job.
+class Submission(SubmissionOptions, Generic[R]):
+    """A request to create a job whose result has the type R.
 
     Only `type` is required. Every other field of the API is a keyword argument (see
     SubmissionOptions). If an option is None, the node uses its default. The options are
@@ -21,6 +26,7 @@ class Submission(SubmissionOptions):
     type: str
     # Any JSON value, or bytes.
     payload: Any = None
+    _decode_result: Callable[[Any], R] | None = field(default=None, kw_only=True, repr=False, compare=False)
 
     def body(self) -> dict[str, Any]:
         """Returns the submission as a JSON-compatible request body."""
@@ -30,9 +36,22 @@ class Submission(SubmissionOptions):
                 continue
             if name == "payload":
                 body.update(payload_fields(value))
-            else:
+            elif not name.startswith("_"):
                 body[name] = format_duration(value) if name in DURATION_FIELDS else to_json_value(value)
         return body
+
+
+class _WorkflowSubmission(Submission[Any]):
+    def body(self) -> dict[str, Any]:
+        return json_object({"workflow": self.type, "input": self.payload})
+
+
+def workflow(name: str, input: Any = None) -> Submission[Any]:
+    """Describes a run of a stored workflow, for use only with a job's invoke, map, race and detach.
+
+    `input` is a JSON value. The child's result is the run's output.
+    """
+    return _WorkflowSubmission(name, input)
 
 
 def as_submission(job: Submission | str, payload: Any) -> Submission:

@@ -9,7 +9,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, overload
 
 from .._submission_gen import JobOptions
-from ..agent import Agent
+from ..agent import Agent, check_version
 from ..client import AsyncClient, Client
 from .clients import Clients
 from .definition import Definition
@@ -118,9 +118,20 @@ class App:
     @overload
     def task(self, function: Callable[P, R], /) -> SyncTask[P, R]: ...
     @overload
-    def task(self, /, *, name: str | None = None, **options: Unpack[JobOptions]) -> TaskDecorator: ...
+    def task(
+        self, /, *, name: str | None = None, version: str = "", pin: bool = False, **options: Unpack[JobOptions]
+    ) -> TaskDecorator: ...
 
-    def task(self, function: Any = None, /, *, name: str | None = None, **options: Unpack[JobOptions]) -> Any:
+    def task(
+        self,
+        function: Any = None,
+        /,
+        *,
+        name: str | None = None,
+        version: str = "",
+        pin: bool = False,
+        **options: Unpack[JobOptions],
+    ) -> Any:
         """Registers a regular or async function as a task. Use it as @app.task or @app.task(...).
 
         The job's payload is a JSON object keyed by parameter name. Pydantic converts the
@@ -128,15 +139,18 @@ class App:
 
         Args:
             name: The job type. Defaults to the module and function name, as in "shop.tasks.charge".
+            version: The version of the task's code, which selectors can match.
+            pin: Whether a job that has saved progress can continue only on the same version.
             **options: Options for every job of the task. See Submission.
 
         Raises:
-            ValueError: The name is invalid or already registered.
+            ValueError: The name is invalid or already registered, or pin is set without a version.
             TypeError: An option is unknown, or the function is a generator.
         """
 
         def register(function: Callable[..., Any]) -> Task[..., Any]:
-            definition = Definition(function, name)
+            definition = Definition(function, name, version, pin)
+            check_version(definition.name, version, pin)
             definition.adapter = self._async_to_sync if definition.is_async else self._sync_to_async
             if existing := self._tasks.get(definition.name):
                 raise ValueError(
@@ -145,6 +159,7 @@ class App:
                 )
             task_class = AsyncTask if definition.is_async else SyncTask
             task = self._tasks[definition.name] = task_class(definition, self._clients, options)
+            task._app_tasks = self._tasks
             return task
 
         return register if function is None else register(function)
@@ -168,7 +183,7 @@ class App:
         """
         agent = Agent(**{**self._clients.settings, **self._agent_options, "queues": self.queues, **options})
         for task in self.tasks.values():
-            agent.handler(task.name)(self._handler(task))
+            agent.handler(task.name, version=task._definition.version, pin=task._definition.pin)(self._handler(task))
         for hook in self._agent_hooks:
             hook(agent)
         return agent

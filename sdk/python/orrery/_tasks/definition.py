@@ -25,10 +25,11 @@ class Definition:
     # The app's adapter for calling this function from the other kind of code, such as async_to_sync.
     adapter: Callable[..., Any] | None = None
 
-    def __init__(self, function: Callable[..., Any], name: str | None) -> None:
+    def __init__(self, function: Callable[..., Any], name: str | None, version: str = "", pin: bool = False) -> None:
         if not inspect.isroutine(function):
             raise TypeError(f'a task must be a function, not {function!r}; to set a name, use @app.task(name="...")')
-        self.function = function
+        self.function: Callable[..., Any] = function
+        self.version, self.pin = version, pin
         self.name = _default_name(function) if name is None else name
         self.is_async = inspect.iscoroutinefunction(function)
         if not _VALID_NAME.fullmatch(self.name):

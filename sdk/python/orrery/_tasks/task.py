@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 import functools
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, cast
 
 from .._submission_gen import JobOptions
@@ -40,6 +40,8 @@ class Task(Generic[P, R]):
         self._clients = clients
         self._options = _check_options(options)
         self._overrides: JobOptions = {}  # the options that were set with options()
+        self._original = self  # the task that the decorator returned, which can be pickled
+        self._app_tasks: Mapping[str, Task[..., Any]] = {}
 
     def __repr__(self) -> str:
         return f"<Task {self.name}>"
@@ -64,10 +66,11 @@ class Task(Generic[P, R]):
         """
         task = type(self)(self._definition, self._clients, {**self._options, **options})
         task._overrides = {**self._overrides, **options}
+        task._original = self._original
         return task
 
-    def submission(self, /, *args: P.args, **kwargs: P.kwargs) -> Submission:
-        """Serializes a call without enqueuing it, for use in a batch, a schedule or the outbox.
+    def submission(self, /, *args: P.args, **kwargs: P.kwargs) -> Submission[R]:
+        """Serializes a call without enqueuing it, for use as a child job or in a batch, a schedule or the outbox.
 
         Later changes to the arguments do not affect the submission.
 
@@ -79,7 +82,7 @@ class Task(Generic[P, R]):
             payload = codec.encode_arguments(args, kwargs)
         except TypeError as exc:
             raise TypeError(f"invalid arguments for {self.name}: {exc}") from None
-        return Submission(self.name, payload, **copy.deepcopy(self._options))
+        return Submission(self.name, payload, _decode_result=self._original._decode, **copy.deepcopy(self._options))
 
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobHandle[R]:
         """Creates a job that calls the function, and returns once the job is stored durably.
@@ -115,6 +118,9 @@ class Task(Generic[P, R]):
     def handle(self, id: int) -> JobHandle[R]:
         """Returns a handle for an existing job of this task. It sends no request."""
         return JobHandle(id, self.name, self._clients, self._definition.codec.decode_result)
+
+    def _decode(self, result: Any) -> R:
+        return cast(R, self._definition.codec.decode_result(result))
 
     def _check_jobs(self, submissions: Iterable[Submission]) -> list[Submission]:
         jobs = list(submissions)

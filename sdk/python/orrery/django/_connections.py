@@ -72,7 +72,7 @@ def check_step() -> str | None:
         if any(not getattr(block, "_from_testcase", False) for block in connection.atomic_blocks):
             return (
                 "is inside transaction.atomic(), so it would stay recorded after a rollback; "
-                "open the transaction inside the step's function"
+                "end the transaction first, or open it inside a step's function"
             )
     return None
 

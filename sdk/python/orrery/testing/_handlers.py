@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import logging
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -13,10 +14,10 @@ from .. import _text
 from .._agent import result
 from .._agent.worker.handlers import build_handler, is_async
 from .._agent.worker.log_capture import capture_logging
-from .._agent.worker.offline import OfflineBackend
 from .._tasks.task import Task
 from ..job import BlockingJob, Job, _current_job
 from ..outcomes import Snooze, StepError, Stopped
+from ._children import Fakes, ParentBackend, child_handlers, encode_outcome
 
 
 class LogLine(NamedTuple):
@@ -35,8 +36,9 @@ class HandlerResult:
         progress: Each update, as a dict with "percent" and "message", and possibly "step" and "steps".
         output: The values that the handler sent or yielded.
         checkpoint: The last checkpoint that the handler saved.
-        steps: The result or StepError of each recorded step, sleep and wait, by name. Pass it as
-            the `steps` argument to test the next attempt.
+        steps: The result, StepError or ChildError of each recorded step, by name. Pass it as the
+            `steps` argument to test the next attempt.
+        children: What the children of each invoke, map, race and detach did, by step name.
         sleeps: The duration of each skipped durable sleep in seconds, by name.
         awaited_signal: The signal for which the job was suspended.
         reported: The twin's state that the handler reported.
@@ -49,6 +51,7 @@ class HandlerResult:
     output: list[Any]
     checkpoint: bytes | None
     steps: dict[str, Any]
+    children: dict[str, list[HandlerResult]]
     sleeps: dict[str, float]
     awaited_signal: str | None
     reported: dict[str, Any]
@@ -72,12 +75,17 @@ def run_handler(handler: Callable[..., Any] | Task[..., Any], payload: Any = Non
     The job's sleeps end immediately. A wait that finds no signal raises NoSignal if it has a
     timeout, and otherwise suspends the job. Timeouts are not enforced.
 
+    Children, including detached ones, run in the same way: once each, in order, and with the same
+    signals, middleware and fakes. A race stops at its first success.
+
     Args:
         handler: A handler or a task. To run an async one inside an event loop, use run_handler_async.
         payload: A JSON value or bytes. For a task, pass task.submission(...).payload.
         **options: Any field of Job, such as attempt=2, and the following.
             signals: The payloads of the stored signals, as {"approved": [{"by": "ann"}]}.
             steps: The outcomes of steps from earlier attempts, as in HandlerResult.steps.
+            children: Replacements for children. Map a task to a function with the same signature, or
+                a job type or workflow name to a handler. By default, the tasks of the parent's app run.
             middleware: Functions that wrap the handler, outermost first.
             input: The values that job.input() yields.
             desired_state: The value that job.desired_state() returns.
@@ -121,19 +129,29 @@ class _TestAttempt:
         *,
         signals: Mapping[str, list[Any]] | None = None,
         steps: Mapping[str, Any] | None = None,
+        children: Fakes | None = None,
         middleware: Sequence[Callable[..., Any]] = (),
         input: Iterable[Any] = (),
         desired_state: dict[str, Any] | None = None,
         **fields: Any,
     ) -> None:
-        self._backend = backend = OfflineBackend()
+        handlers = child_handlers(handler, children or {})
+        inherited: dict[str, Any] = {
+            "children": handlers,
+            "signals": signals,
+            "middleware": middleware,
+            "parent": fields.get("id", 1),
+        }
+        self._backend = backend = ParentBackend(
+            handlers, functools.partial(run_handler, **inherited), functools.partial(run_handler_async, **inherited)
+        )
         backend.signals, backend.desired = _round_trip(dict(signals or {})), _round_trip(desired_state)
         backend.input = [_round_trip(part) for part in input]
         for name, payloads in backend.signals.items():
             if not isinstance(payloads, list):
                 raise TypeError(f"signals[{name!r}] must be a list of payloads, such as [{payloads!r}]")
-        backend.steps = {name: _encode_step(value) for name, value in (steps or {}).items()}
-        backend.recorded_steps = _round_trip([{"name": name, **outcome} for name, outcome in backend.steps.items()])
+        backend.values = dict(steps or {})
+        backend.recorded_steps = [{"name": name, **encode_outcome(value)} for name, value in backend.values.items()]
         if isinstance(handler, Task):
             fields.setdefault("type", handler.name)
             handler = handler._definition.handler()
@@ -174,7 +192,9 @@ class _TestAttempt:
             progress=backend.progress,
             output=backend.output,
             checkpoint=backend.checkpoint,
-            steps={
+            children=backend.children,
+            steps=backend.values
+            | {
                 name: StepError(name, step["error"]) if "error" in step else step.get("result")
                 for name, step in backend.steps.items()
             },
@@ -183,12 +203,6 @@ class _TestAttempt:
             reported=backend.reported,
             _value=self.value,
         )
-
-
-def _encode_step(value: Any) -> dict[str, Any]:
-    if not isinstance(value, StepError):
-        return {"result": value}
-    return {"error": {name: getattr(value, name) for name in ("kind", "message", "exit_code", "http_status")}}
 
 
 def _round_trip(value: Any) -> Any:

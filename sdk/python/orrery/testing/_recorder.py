@@ -5,19 +5,17 @@ from __future__ import annotations
 import copy
 import threading
 import traceback
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from .. import _text
+from .._agent.worker.steps import describe_failure
 from .._tasks.app import App
 from .._tasks.task import Task
 from ..errors import Invalid, NotFound, TooLarge
-from ..outcomes import Failure
 from ..records import JobRecord, Submission
+from ._children import JOB_FIELDS
 from ._handlers import HandlerResult, run_handler, run_handler_async
-
-# The fields of a submission that a handler can read from its job.
-_JOB_FIELDS = ("id", "type", "payload", "queue", "priority", "max_attempts", "metadata", "tags", "correlation_id")
 
 
 class JobRecorder:
@@ -25,12 +23,16 @@ class JobRecorder:
 
     Jobs run when you call run() or wait for their handles. Each job runs once, as in run_handler,
     without the agent's middleware. Options such as delays, retries and uniqueness have no effect.
-    A job that snoozes or waits for a signal stays unfinished.
+    A job that snoozes or waits for a signal stays unfinished. Children run as part of their parent.
+
+    Attributes:
+        children: A dict to which you can add replacements for children, as in run_handler.
     """
 
     def __init__(self, app: App) -> None:
         self._clients = app._clients
         self._store = _JobStore(app)
+        self.children = self._store.fakes
 
     def __enter__(self) -> JobRecorder:
         self._previous = self._clients.substitutes
@@ -71,6 +73,7 @@ class _JobStore:
     def __init__(self, app: App) -> None:
         self.submissions: list[Submission] = []
         self._jobs: list[dict[str, Any]] = []  # in the API's format, at index ID - 1
+        self.fakes: dict[Any, Callable[..., Any]] = {}
         self._app = app
         self._lock = threading.Lock()
 
@@ -127,14 +130,13 @@ class _JobStore:
         if not (task := self._app.tasks.get(job["type"])):
             raise LookupError(f"cannot run job {id}: the app has no task named {job['type']}")
         job["state"] = "running"
-        return task, {name: job[name] for name in _JOB_FIELDS if name in job}
+        return task, {name: job[name] for name in JOB_FIELDS if name in job} | {"children": self.fakes}
 
     def _finish(self, id: int, attempt: HandlerResult) -> BaseException | None:
         job, error = self._job(id), attempt.error
-        if attempt.outcome == "failed":
-            kind = error.kind if isinstance(error, Failure) else type(error).__name__
-            stack = "".join(traceback.format_exception(error)) if error else ""
-            job.update(state="failed", error={"kind": kind, "message": str(error), "stack": stack})
+        if error is not None and attempt.outcome == "failed":
+            stack = "".join(traceback.format_exception(error))
+            job.update(state="failed", error={**describe_failure(error), "stack": stack})
             return error
         if attempt.outcome == "completed":
             job.update(state="completed", result=attempt.result)

@@ -44,6 +44,7 @@ def build_job(cls: type[J], d: dict[str, Any], backend: Backend) -> J:
         traceparent=d.get("traceparent", ""),
         schedule=d.get("schedule", ""),
         tick=_datetime_from_ms(d.get("tick_ms")),
+        parent=d.get("parent", 0),
         batch=d.get("batch", 0),
         callback_of=d.get("callback_of", 0),
         is_call="job" not in d,

@@ -67,7 +67,8 @@ class Invocation(Backend):
 
     def __init__(self, worker: _Worker, id: int, handler: Handler, message: Any, start_deadline: float | None) -> None:
         self.id, self.handler, self.message = id, handler, message
-        self.recorded_steps = message.get("steps") or ()
+        self.recorded_steps: list[dict[str, Any]] = message.get("steps") or []
+        self._history_length = len(self.recorded_steps) + message.get("more_steps", 0)
         # Whether Stopped or CancelledError may be raised in the handler. It is false after the first
         # such exception, so that a second one cannot interrupt the handler's cleanup.
         self.interruptible = False
@@ -105,7 +106,10 @@ class Invocation(Backend):
         value = error = None
         try:
             try:
-                value = self.handler.function(self._begin())
+                job = self._begin()
+                while (offset := len(self.recorded_steps)) < self._history_length:
+                    self.recorded_steps += self.call("steps.read_history", offset)
+                value = self.handler.function(job)
             finally:
                 self.interruptible = False
         except BaseException as exc:
@@ -118,7 +122,10 @@ class Invocation(Backend):
         value = error = None
         try:
             try:
-                value = await self.handler.function(self._begin())
+                job = self._begin()
+                while (offset := len(self.recorded_steps)) < self._history_length:
+                    self.recorded_steps += await self.call_async("steps.read_history", offset)
+                value = await self.handler.function(job)
             finally:
                 self.interruptible = False
         except BaseException as exc:

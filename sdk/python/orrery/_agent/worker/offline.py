@@ -59,6 +59,8 @@ class OfflineBackend(Backend):
                 return {}
             case "steps.wait", name, wait:
                 return self._wait(name, wait)
+            case "steps.create_children", *_:
+                return {"reason": "to test a handler that has children, use orrery.testing.run_handler"}
             case "steps.settle", name:
                 return self.steps.get(name)
             case "steps.fail", message, permanent:

@@ -16,12 +16,13 @@ from collections.abc import Awaitable, Callable, Iterator
 from typing import Any
 
 from ... import _text
-from ...outcomes import Failure, NoSignal, Snooze, StepError
+from ...outcomes import ChildError, Failure, NoSignal, Snooze, StepError
 from .. import result
 from .backend import Backend, current_branch, current_task
+from .children import Children
+from .idle import IdleDetector
 
 _MAX_NAME_BYTES = 200
-_MAX_RESULT_BYTES = 256 << 10
 _JOIN_POLL_INTERVAL = 0.01  # seconds
 # Seconds that a replayed step waits to be cancelled again. It is below the agent's suspension delay.
 _CANCELLATION_TIMEOUT = 1.0
@@ -44,7 +45,7 @@ step_checks: list[Callable[[], str | None]] = []
 
 
 class Steps:
-    """The steps, sleeps and waits of one attempt."""
+    """The steps, sleeps, waits and child steps of one attempt."""
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
@@ -54,6 +55,7 @@ class Steps:
         self._failed_tasks: list[StepError] = []  # recorded failures that have ended a task
         self._step_tasks: dict[str, asyncio.Task[Any]] = {}  # by step name
         self._running: set[str] = set()
+        self._idle = IdleDetector(backend)
 
     async def join(self) -> None:
         """Waits for the steps that an async handler left running, and raises an error that it ignored."""
@@ -72,15 +74,11 @@ class Steps:
         return next((task for task in list(self._step_tasks.values()) if getattr(task, "_log_traceback", False)), None)
 
     async def run(self, call: Call, name: str, function: Callable[[], Awaitable[Any]], records_failure: bool) -> Any:
-        with self._claim(name) as name:
-            if (task := current_task()) and task is not self._backend.main_branch:
-                self._step_tasks[name] = task
-                self._running.add(name)
+        with self._claim(name, "step") as name:
+            self._watch_task(name, join=True)
             if name in self._recorded:
                 return self._unwrap(name, await self._replay(name))
-            for check in step_checks:
-                if problem := check():
-                    raise self._fail(f"step {name!r} {problem}")
+            self._run_checks(name)
             failures, encoded = len(self._failed_tasks), None
             try:
                 await call("steps.confirm")
@@ -95,6 +93,17 @@ class Steps:
                     self._fail(f"step {name!r} was cancelled before its outcome was recorded", permanent=False)
                 raise
             return self._unwrap(name, _text.decode_json(encoded))
+
+    def _watch_task(self, name: str, join: bool) -> None:
+        if (task := current_task()) and task is not self._backend.main_branch:
+            self._step_tasks[name] = task
+            if join:
+                self._running.add(name)
+
+    def _run_checks(self, name: str) -> None:
+        for check in step_checks:
+            if problem := check():
+                raise self._fail(f"step {name!r} {problem}")
 
     async def _execute(self, name: str, function: Callable[[], Awaitable[Any]], records_failure: bool) -> bytes:
         """Calls a step's function and returns its encoded outcome."""
@@ -116,18 +125,10 @@ class Steps:
         try:
             encoded = result.encode_result(value)
         except Failure as exc:
-            if exc.kind == "result_too_large":  # its message has the higher limit of a job's result
-                raise self._fail(
-                    f"the result of step {name!r} is larger than the limit of {_MAX_RESULT_BYTES} bytes; "
-                    "store it elsewhere and return a reference"
-                ) from None
             hint = _CONVERSION_HINT if isinstance(exc.__cause__, TypeError) else ""
+            if exc.kind == "result_too_large":
+                hint = "; store it elsewhere and return a reference"
             raise self._fail(f"step {name!r}: {exc}{hint}") from exc
-        if len(encoded) > _MAX_RESULT_BYTES:
-            raise self._fail(
-                f"the result of step {name!r} is {len(encoded)} bytes, but the limit is {_MAX_RESULT_BYTES}; "
-                "store it elsewhere and return a reference"
-            )
         return b'{"result":%s}' % encoded
 
     async def sleep(self, call: Call, name: str, seconds: float) -> None:
@@ -145,7 +146,7 @@ class Steps:
         return outcome.get("result")
 
     async def _wait(self, call: Call, name: str, wait: dict[str, Any]) -> StepOutcome:
-        with self._claim(name) as name:
+        with self._claim(name, "wait" if "signal" in wait else "sleep", wait.get("signal", "")) as name:
             if name in self._recorded:
                 return await self._replay(name)
             failures = len(self._failed_tasks)
@@ -160,29 +161,90 @@ class Steps:
                     return self._accepted(name, outcome)  # the signal is consumed, so it must not be lost
                 raise
 
+    async def run_children(
+        self, call: Call, name: str, kind: str, children: Children, timeout: float | None, settled: bool
+    ) -> Any:
+        """Runs a step of the kind invoke, map, race or detach."""
+        request: dict[str, Any] = {"kind": kind, "count": len(children)}
+        if timeout is not None:
+            request["timeout_ms"] = max(1, result.seconds_to_ms(timeout))
+        if kind == "map":
+            request["digest"] = children.digest
+        elif not children:
+            raise self._fail(f"the race {name!r} has no children; pass at least one")
+        self._idle.enabled = True
+        with self._claim(name, kind) as name:
+            self._watch_task(name, join=kind == "detach")
+            outcome = await self._await_children(call, name, request, children)
+            if kind == "map":
+                return await self._read_map(call, name, outcome, children, settled)
+            if kind == "detach" and not outcome.get("error"):
+                return outcome.get("result")
+            return _raise_if_failed(children.decode(outcome.get("index", 0), outcome))
+
+    async def _await_children(self, call: Call, name: str, request: dict[str, Any], children: Children) -> StepOutcome:
+        if name in self._recorded:
+            return await self._replay(name)
+        self._run_checks(name)
+        ack: dict[str, Any] = {"created": 0}
+        while "outcome" not in ack:
+            offset = ack["created"]
+            ack = self._accepted(
+                name, await call("steps.create_children", name, request, offset, children.page(offset))
+            )
+        outcome: StepOutcome = ack["outcome"]
+        self._check_kind(name, outcome, request["kind"])
+        return outcome
+
+    async def _read_map(self, call: Call, name: str, outcome: StepOutcome, children: Children, settled: bool) -> Any:
+        if outcome.get("digest", children.digest) != children.digest:
+            raise self._fail(
+                f"the inputs of the map {name!r} differ from those of an earlier attempt; compute the inputs in a step"
+            )
+        if outcome.get("error") and not (settled and outcome.get("child")):
+            raise children.decode(outcome.get("index", 0), outcome)
+        values: list[Any] = []
+        while len(values) < len(children):
+            for child in await call("steps.read", name, len(values)):
+                value = children.decode(len(values), child)
+                values.append(value if settled else _raise_if_failed(value))
+        return values
+
     async def _replay(self, name: str) -> StepOutcome:
         """Returns a recorded outcome. For a cancelled step, it raises CancelledError or StepError."""
         recorded = self._recorded[name]
-        if (error := recorded.get("error")) and error.get("kind") == _CANCELLED_KIND:
+        if _was_cancelled(recorded):
             if current_task():  # the handler expects CancelledError, as in the original attempt
                 await asyncio.sleep(_CANCELLATION_TIMEOUT)
-            cause = next((other for other in self._recorded if _cancelled_by(other) == error.get("message")), name)
+            message = recorded["error"].get("message")
+            cause = next((other for other in self._recorded if _cancelled_by(other) == message), name)
             self._unwrap(cause, self._recorded[cause])
         return recorded
 
     @contextlib.contextmanager
-    def _claim(self, name: str) -> Iterator[str]:
+    def _claim(self, name: str, kind: str, signal: str = "") -> Iterator[str]:
         """Registers a step for the duration of the block, and yields its name as a plain str."""
         name = self._validate(name)
         self._used.add(name)
-        recorded = self._recorded.get(name)
-        self._backend.notify("steps.reach", name, current_branch() != self._backend.main_branch, bool(recorded))
+        if recorded := self._recorded.get(name):
+            self._check_kind(name, recorded, kind, signal)
+        active = not recorded or kind == "map"  # a recorded map still reads its results
+        self._backend.notify("steps.reach", name, current_branch() != self._backend.main_branch, active)
         try:
-            yield name
+            with self._idle.in_step() if active else contextlib.nullcontext():
+                yield name
         finally:
             self._running.discard(name)
-            if not recorded:
+            if active:
                 self._backend.notify("steps.finish", name)
+
+    def _check_kind(self, name: str, recorded: StepOutcome, kind: str, signal: str = "") -> None:
+        old = _describe_kind(recorded.get("kind", kind), recorded.get("signal", signal))
+        if old != (new := _describe_kind(kind, signal)) and not _was_cancelled(recorded):
+            raise self._fail(
+                f"step {name!r} was recorded with the kind {old}, but now has the kind {new}; "
+                "give the changed step a new name, or pin jobs to the handler's version"
+            )
 
     def _validate(self, name: str) -> str:
         if self._failure is not None:
@@ -231,6 +293,20 @@ class Steps:
         return _text.encode_json({"error": {"kind": _CANCELLED_KIND, "message": message}})
 
 
+def _describe_kind(kind: str, signal: str) -> str:
+    return f"wait (for the signal {signal!r})" if kind == "wait" else kind
+
+
+def _was_cancelled(recorded: StepOutcome) -> bool:
+    return (recorded.get("error") or {}).get("kind") == _CANCELLED_KIND and not recorded.get("child")
+
+
+def _raise_if_failed(value: Any) -> Any:
+    if isinstance(value, ChildError):
+        raise value
+    return value
+
+
 def _is_active(task: asyncio.Future[Any]) -> bool:
     return not task.done() and not getattr(task, "cancelling", bool)()  # Python 3.10 has no Task.cancelling
 
@@ -239,7 +315,7 @@ def _cancelled_by(step: str) -> str:
     return f"cancelled because step {json.dumps(step, ensure_ascii=False)} failed"
 
 
-def describe_failure(error: Exception) -> dict[str, Any]:
+def describe_failure(error: BaseException) -> dict[str, Any]:
     outcome = result.build_outcome(None, error, None, "")
     assert outcome is not None
     return {name: value for name, value in outcome.fields["error"].items() if name != "stack"}
