@@ -21,6 +21,7 @@ export type { BatchFilter, CallOptions, EventOptions, JobFilter, ListOptions, Lo
 export { CallError, JobEndedError, OrreryError, type ErrorKind } from "./errors.js";
 export type { AnyID, Duration, ID, Time } from "./scalars.js";
 export { defineTask, type JobOptions, type Task, type TaskDefaults } from "./task.js";
+export { child, workflow, type Child, type ChildTarget, type WorkflowRef } from "./child.js";
 export { PayloadError, type PayloadIssue, type Schema, type Serialized } from "./payload.js";
 export { hasEnded } from "./types.js";
 export type * from "./types.js";
@@ -28,6 +29,7 @@ export { Agent, type HandlerOptions, type ModuleLocation, type RunOptions } from
 export { JobError, Snooze, StopError, type StopReason } from "./agent/outcomes.js";
 export { RunningJob, type JobDetails, type Level } from "./agent/host/job.js";
 export type { Handler, HandlerOf, Middleware } from "./agent/host/handlers.js";
+export { ChildError, type ChildResult, type ChildStepOptions, type MapOptions, type Settled } from "./agent/host/children.js";
 export { NoSignalError, StepError, type SleepOptions, type WaitOptions } from "./agent/host/steps.js";
 export type { AgentHooks, AgentOptions } from "./agent/options.js";
 export type { Logger } from "./agent/logger.js";

@@ -28,6 +28,9 @@ export type Serialized<T> = unknown extends T
 				? never
 				: { [Key in keyof T]: Serialized<T[Key]> };
 
+/** A payload and options. The payload is optional if its type includes undefined. */
+export type PayloadArguments<Input, Options> = undefined extends Input ? [payload?: Input, options?: Options] : [payload: Input, options?: Options];
+
 /** One validation error. `path` is a dotted path such as "items.0.price", or "" for the whole payload. */
 export interface PayloadIssue {
 	path: string;

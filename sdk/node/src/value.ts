@@ -11,12 +11,12 @@ export class TooLargeError extends Error {}
 /**
  * Like JSON.stringify, but with only the conversions that docs/guides/handlers.md lists.
  *
- * @throws TooLargeError if the JSON has more than `limit` characters.
+ * @throws TooLargeError if the JSON has more than `limit` bytes.
  * @throws TypeError if the value is nested too deeply, or if JSON would lose its content.
  */
 export function toJSON(value: unknown, limit: number, maxDepth = 64): string | undefined {
 	const json = new Encoder(maxDepth).encode(value);
-	if (json !== undefined && json.length > limit) {
+	if (json !== undefined && limit < Infinity && Buffer.byteLength(json) > limit) {
 		throw new TooLargeError(`is larger than the limit of ${limit} bytes`);
 	}
 	return json;

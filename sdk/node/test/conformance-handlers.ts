@@ -2,7 +2,7 @@
 import { appendFileSync, existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { JobError, NoSignalError, Snooze, StepError, type Handler, type RunningJob } from "orrery";
+import { child, ChildError, JobError, NoSignalError, Snooze, StepError, workflow, type Handler, type RunningJob } from "orrery";
 
 export const handlers = new Map<string, Handler<never>>();
 
@@ -73,10 +73,13 @@ handle<{ activity: string; until: string }>("block", ({ payload }) => {
 handle<{ steps: Step[] }>("steps", async (job) => {
 	const outcomes = [];
 	for (const step of job.payload.steps) {
-		outcomes.push(await runStep(job, step));
+		outcomes.push(await (runChildStep(job, step)?.catch((error) => (step.catch && error instanceof ChildError ? "failed" : Promise.reject(error))) ?? runStep(job, step)));
 	}
 	return outcomes;
 });
+handlers.set("conformance.pinned", handlers.get("conformance.steps")!);
+
+type ChildSpec = { type: string; payload?: unknown; queue?: string; max_attempts?: number } | { workflow: string; input?: unknown };
 
 interface Step {
 	name: string;
@@ -84,9 +87,37 @@ interface Step {
 	ms?: number;
 	fail?: string;
 	value?: unknown;
+	abort?: string;
+	invoke?: ChildSpec;
+	map?: ChildSpec[];
+	race?: ChildSpec[];
+	detach?: ChildSpec;
+	repeat?: number;
+	settled?: boolean;
+	timeout_ms?: number;
+	catch?: boolean;
 }
 
-function runStep(job: RunningJob, { name, signal, ms, fail, value }: Step): Promise<unknown> {
+const toChild = (c: ChildSpec) => ("workflow" in c ? child(workflow(c.workflow), c.input) : child(c.type, c.payload, { queue: c.queue, max_attempts: c.max_attempts }));
+
+/** Returns undefined if the step has no children. */
+function runChildStep(job: RunningJob, { name, invoke, map, race, detach, repeat = 1, settled, timeout_ms }: Step): Promise<unknown> | undefined {
+	const timeout = timeout_ms || undefined;
+	if (map) {
+		const children = Array.from({ length: repeat }, () => map.map(toChild)).flat();
+		return settled ? job.map(name, children, { timeout, settled }).then((all) => all.map((c) => (c.ok ? c.value : "failed"))) : job.map(name, children, { timeout });
+	}
+	if (invoke ?? detach) {
+		const { target, payload, options } = toChild(invoke ?? detach!);
+		return invoke ? job.invoke(name, target, payload, { timeout, job: options }) : job.detach(name, target, payload, options).then(() => "detached");
+	}
+	return race && job.race(name, race.map(toChild), { timeout });
+}
+
+function runStep(job: RunningJob, { name, signal, ms, fail, value, abort }: Step): Promise<unknown> {
+	if (abort) {
+		throw new JobError(abort, { permanent: true });
+	}
 	if (signal) {
 		return job.waitFor(name, signal, { timeout: ms }).catch((error) => (error instanceof NoSignalError ? "no signal" : Promise.reject(error)));
 	}

@@ -100,7 +100,8 @@ describe("runHandler", () => {
 			progress: [{ percent: 50 }],
 			output: ["part"],
 			checkpoint: Buffer.from("saved"),
-			steps: [{ name: "trial" }, { name: "approval", result: 3 }],
+			steps: [{ name: "trial", kind: "sleep" }, { name: "approval", kind: "wait", signal: "approved", result: 3 }],
+			children: [],
 			sleeps: [{ name: "trial", duration: 86_400_000 }],
 		});
 	});
@@ -151,10 +152,18 @@ describe("runHandler", () => {
 			[/signal name/, (job) => job.waitFor("a", "a b")],
 			[/invalid duration/, (job) => job.sleep("a", "3 days")],
 			[/cannot be recorded/, (job) => job.step("a", () => 1n)],
-			[/"a" is larger than the limit of 262144 bytes; store it elsewhere/, (job) => job.step("a", () => "x".repeat(300_000))],
+			[/"a" is larger than the limit of 1048576 bytes; store it elsewhere/, (job) => job.step("a", () => "€".repeat(400_000))],
+			[/recorded as "sleep", but is now "wait" for the signal "go"/, (job) => job.waitFor("slept", "go")],
+			[/signal "go", but is now "wait" for the signal "stop"/, (job) => job.waitFor("waited", "stop")],
+			[/compute the inputs in a step/, (job) => job.map("mapped", "t", [1])],
+			[/at least one child/, (job) => job.race("a", [])],
+			[/child 1 is invalid/, (job) => job.map("a", "t", [1, 2n])],
+			[/too large/, (job) => job.invoke("a", "t", "x".repeat(2 << 20))],
+			[/t has no handler/, (job) => job.invoke("a", "t")],
 		];
+		const steps = [{ name: "slept", kind: "sleep" }, { name: "waited", kind: "wait", signal: "go" }, { name: "mapped", kind: "map", digest: "00" }] as const;
 		for (const [message, mistake] of mistakes) {
-			const { error } = await runHandler((job) => mistake(job).catch(() => {}));
+			const { error } = await runHandler((job) => mistake(job).catch(() => {}), null, { steps });
 			assert.match(error!.message, message);
 			assert(error!.permanent);
 		}

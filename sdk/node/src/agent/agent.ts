@@ -30,6 +30,8 @@ export interface HandlerOptions<Payload> {
 	parse?: Parser<Payload>;
 	/** The handler's version, which is shown with the agent's capabilities. */
 	version?: string;
+	/** If true, a job that has recorded a step continues only on agents with the same `version`, which is then required. Defaults to false. */
+	pin?: boolean;
 }
 
 /** Options for {@link Agent.run}. */
@@ -55,6 +57,7 @@ interface Registration {
 	handler: Handler | string;
 	parse: Parser | undefined;
 	version: string | undefined;
+	pin: boolean | undefined;
 }
 
 /**
@@ -109,13 +112,16 @@ export class Agent {
 		handler: Handler<Payload, Result> | ModuleLocation,
 		options: HandlerOptions<Payload> = {},
 	): this {
-		checkOptions(options, ["parse", "version"]);
-		const { parse, version } = options;
+		checkOptions(options, ["parse", "version", "pin"]);
+		const { parse, version, pin } = options;
 		this.#checkNotStarted("handle");
 		const { type, parse: taskParse } = typeof task === "string" ? { type: task, parse: undefined } : task;
 		checkName("job type", type);
 		if (this.#handlers.some((other) => other.type === type)) {
 			throw new Error(`job type ${type} already has a handler`);
+		}
+		if (pin && !version) {
+			throw new TypeError(`the pin option of ${type} requires a version, such as { version: "1", pin: true }`);
 		}
 		if (parse && typeof parse !== "function") {
 			throw new TypeError(`the parse option of ${type} must be a function, such as (payload) => schema.parse(payload)`);
@@ -128,7 +134,7 @@ export class Agent {
 			checkName("queue name", queue);
 			this.#settings.queues = [...new Set([...this.#settings.queues, queue])];
 		}
-		this.#handlers.push({ type, handler: functionOrPath(handler as Handler | ModuleLocation), parse: parse ?? taskParse, version });
+		this.#handlers.push({ type, handler: functionOrPath(handler as Handler | ModuleLocation), parse: parse ?? taskParse, version, pin });
 		return this;
 	}
 
@@ -292,7 +298,7 @@ export class Agent {
 		const { port1: port, port2: hostPort } = new MessageChannel();
 		const config: CoreConfig = {
 			settings: this.#settings,
-			capabilities: this.#handlers.map(({ type, version }) => ({ type, version })),
+			capabilities: this.#handlers.map(({ type, version, pin }) => ({ type, version, pin })),
 			modules,
 			callbacks: this.#callbacks.present,
 			clockOrigin: clock.origin,

@@ -43,7 +43,8 @@ export interface Reporter {
 	send(chunk: Chunk): Promise<void>;
 	/** Resolves with the next part of a call's input, or with null at the end. */
 	readInput(): Promise<InputChunk | null>;
-	step(step: Step): Promise<StepAck>;
+	/** With `poll`, repeats a pending child step until it has finished or its number of children has changed. */
+	step(step: Step, poll: boolean): Promise<StepAck>;
 }
 
 /** Describes how a host finished an assignment. */
@@ -129,7 +130,7 @@ export interface WorkerConfig {
 /** The startup data of the core thread. */
 export interface CoreConfig {
 	settings: Settings;
-	capabilities: { type: string; version?: string }[];
+	capabilities: { type: string; version?: string; pin?: boolean }[];
 	modules: Modules;
 	/** The optional callbacks that the application has set. */
 	callbacks: { recorded: boolean; gauges: boolean; twin: boolean };

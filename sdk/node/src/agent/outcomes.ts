@@ -59,7 +59,7 @@ export class Snooze extends Error {
  * - "lease_lost": the agent lost contact with the cluster for longer than its lease.
  * - "dropped": the cluster reassigned or finished the job.
  * - "stopped": the agent is shutting down.
- * - "suspended": the job continues in a later attempt, when a durable sleep or wait ends.
+ * - "suspended": the job continues in a later attempt, when a sleep, wait or child step ends.
  *
  * After "lease_lost" or "dropped", stop immediately, because another agent may be running the job.
  */
@@ -71,7 +71,7 @@ const stopMessages: Record<StopReason, string> = {
 	lease_lost: "the agent lost contact with the cluster for longer than its lease",
 	dropped: "the job no longer belongs to this agent",
 	stopped: "the agent is stopping",
-	suspended: "the job is suspended until a sleep or wait ends",
+	suspended: "the job is suspended until a sleep, wait or child step ends",
 };
 
 /** The value of `job.signal.reason` after a handler is aborted. */
@@ -103,7 +103,7 @@ export interface Outcome {
 	result_bytes?: string;
 	error?: Failure;
 	snooze_ms?: number;
-	/** The sleeps and waits that can wake a suspended job. */
+	/** The steps that can wake a suspended job. */
 	waits?: string[];
 }
 
@@ -146,11 +146,7 @@ export function encodeResult(value: unknown): { result?: string; result_bytes?: 
 		}
 		throw new JobError(`the result cannot be encoded as JSON: ${describe(cause)}`, { kind: "bad_result", permanent: true, cause });
 	}
-	if (text === undefined || text === "null") {
-		return {};
-	}
-	checkResultSize(Buffer.byteLength(text));
-	return { result: text };
+	return text === undefined || text === "null" ? {} : { result: text };
 }
 
 /** A piece of streamed output. `field` is a member of a chunk message, and `size` is the size of its value in bytes. */

@@ -49,7 +49,9 @@ export interface Dispatch {
 	snoozed?: number;
 	start_within_ms?: number;
 	checkpoint?: string;
-	steps?: Step[];
+	parent?: number | string;
+	steps?: StepOutcome[];
+	more_steps?: number;
 	waits?: string[];
 	dispatch_seq?: number | string;
 }
@@ -71,17 +73,49 @@ export interface InputChunk {
 	bytes?: string;
 }
 
+export type ChildStepKind = "invoke" | "map" | "race" | "detach";
+export type StepKind = "step" | "sleep" | "wait" | ChildStepKind;
+
+/** The outcome of a step, or of one child of a map. */
 export interface StepOutcome {
+	name?: string;
+	kind?: StepKind;
+	signal?: string;
+	digest?: string;
 	result?: unknown;
+	binary?: boolean;
 	error?: Failure;
+	child?: number | string;
+	index?: number;
 }
 
-export interface Step extends StepOutcome {
+export interface StepChildren {
+	kind: ChildStepKind;
+	count: number;
+	digest?: string;
+	timeout_ms?: number;
+	offset: number;
+	/** An array that is already encoded as JSON. */
+	jobs?: string;
+}
+
+export interface Step extends Pick<StepOutcome, "result" | "error"> {
 	name: string;
+	run_ms?: number;
+	handled?: string[];
 	wait?: { signal?: string; timeout_ms?: number };
+	children?: StepChildren;
+	read?: { offset: number };
 }
 
-export interface StepAck extends StepOutcome {
+/** How often a pending step is polled, in milliseconds. */
+export const pollInterval = 500;
+
+export interface StepAck extends Pick<StepOutcome, "result" | "error"> {
+	seq?: number;
+	created?: number;
+	outcome?: StepOutcome;
+	page?: { offset?: number; outcomes?: StepOutcome[] };
 	pending?: boolean;
 	remaining_ms?: number;
 	/** Why the step was rejected. */
@@ -108,7 +142,7 @@ export interface Message {
 	result_ack?: AttemptRef & { accepted?: boolean; reason?: string };
 	log_ack?: AttemptRef & { seq?: number; resend?: boolean };
 	checkpoint_ack?: AttemptRef & { seq: number; reason?: string };
-	step_ack?: AttemptRef & StepAck & { name: string; seq?: number };
+	step_ack?: AttemptRef & StepAck & { name: string };
 	twin?: { version?: number | string; desired?: unknown };
 	twin_ack?: { seq?: number; reason?: string };
 	cancel?: AttemptRef & { reason?: string; grace_ms?: number; drop?: boolean };
@@ -152,6 +186,11 @@ function stringifyIDs(part: AttemptRef): void {
 export function encodeAttemptMessage(kind: string, { job, fence }: AttemptRef, fields?: object): string {
 	const more = fields ? JSON.stringify(fields) : "{}";
 	return `{"${kind}":{"job":${job},"fence":${fence}${more === "{}" ? "" : `,${more.slice(1, -1)}`}}}`;
+}
+
+export function encodeStep(attempt: AttemptRef, { children, ...step }: Step, seq: number): string {
+	const text = encodeAttemptMessage("step", attempt, { ...step, seq, children: children && { ...children, jobs: undefined } });
+	return children?.jobs ? `${text.slice(0, -3)},"jobs":${children.jobs}}}}` : text;
 }
 
 /** Encodes a list of attempts for a heartbeat or hello message. */

@@ -3,7 +3,7 @@ import { checkIsData, submissionBody, submissionsBody, toMilliseconds } from "..
 import { withEnvironment } from "../environment.js";
 import { CallError, OrreryError } from "../errors.js";
 import { rawID } from "../json.js";
-import type { Serialized } from "../payload.js";
+import type { PayloadArguments, Serialized } from "../payload.js";
 import type { AnyID } from "../scalars.js";
 import type { JobOptions, Task } from "../task.js";
 import { tracing } from "../tracing.js";
@@ -27,9 +27,6 @@ import { Workflows } from "./workflows.js";
 
 /** Matches the endpoints that do not deduplicate by request ID. Writes to them must not be resent. */
 const ignoresRequestID = /^\/v1\/(calls?|channels\/[^/]+\/test|cluster|hooks|agents\/[^/]+\/(call|messages))([/?]|$)/;
-
-/** The arguments of `enqueue` after the task. The payload is optional if its type includes undefined. */
-type EnqueueArguments<Input> = undefined extends Input ? [payload?: Input, options?: JobOptions & Abortable] : [payload: Input, options?: JobOptions & Abortable];
 
 const jobPath = (id: AnyID) => `/v1/jobs/${rawID(id)}`;
 
@@ -130,7 +127,7 @@ export class Client {
 	 *
 	 * @throws {@link PayloadError} if the payload is invalid. Nothing is sent in that case.
 	 */
-	async enqueue<P, R, Input>(task: Task<P, R, Input>, ...[payload, options]: EnqueueArguments<NoInfer<Input>>): Promise<JobHandle<R, Serialized<Input>>> {
+	async enqueue<P, R, Input>(task: Task<P, R, Input>, ...[payload, options]: PayloadArguments<NoInfer<Input>, JobOptions & Abortable>): Promise<JobHandle<R, Serialized<Input>>> {
 		const { signal, ...jobOptions } = options ?? {};
 		const job = await this.submit(await checkTask(task).submission(payload as Input, jobOptions), { signal });
 		return new JobHandle(this, task.type, job.id, job.type === task.type);

@@ -1,7 +1,7 @@
 import type { Progress } from "../../types.js";
 import type { Reporter } from "../messages.js";
 import type { Chunk } from "../outcomes.js";
-import { encodeAttemptMessage, type AttemptRef, type Dispatch, type Message, type Step, type StepAck } from "../protocol.js";
+import { encodeAttemptMessage, encodeStep, pollInterval, type AttemptRef, type Dispatch, type Message, type Step, type StepAck } from "../protocol.js";
 import { Invocation } from "./invocation.js";
 import { LogBuffer, type LogUsage } from "./log-buffer.js";
 import { JobOutput } from "./streams.js";
@@ -11,8 +11,7 @@ import { JobOutput } from "./streams.js";
  * message can be lost in a disconnect or leader change.
  */
 const resendInterval = 1000;
-/** The key of the pending checkpoint. No step has this name. */
-const checkpointKey = "";
+const checkpointKey = Symbol("checkpoint");
 
 /** The parts of the executor that an attempt uses. */
 export interface AttemptOwner {
@@ -58,7 +57,9 @@ export class Attempt implements AttemptRef, Reporter {
 	sentAt = 0;
 	outboxSeq = 0;
 	/** The checkpoint and steps that are waiting for an acknowledgment. */
-	#unacked: Map<string, { seq: number; settle(ack?: StepAck): void }> | undefined;
+	#unacked: Map<string | symbol, { accepts(ack: StepAck): boolean; settle(ack?: StepAck): void }> | undefined;
+	/** The unfinished child steps, each with its outcome if the leader pushed it between two requests. */
+	#childSteps: Map<string, StepAck | undefined> | undefined;
 	#lastCheckpoint: Promise<unknown> | undefined;
 	#checkpointSeq = 0;
 	#stepSeq = 0;
@@ -114,32 +115,56 @@ export class Attempt implements AttemptRef, Reporter {
 
 	async checkpoint(data: string): Promise<void> {
 		// Chain the saves so that only one checkpoint is in flight.
-		const save = () => this.#sendUntilAcked("checkpoint", checkpointKey, { seq: ++this.#checkpointSeq, data });
+		const save = () => {
+			const seq = ++this.#checkpointSeq;
+			return this.#sendUntilAcked(checkpointKey, encodeAttemptMessage("checkpoint", this, { seq, data }), (ack) => ack.seq === seq);
+		};
 		const { reason } = await (this.#lastCheckpoint = this.#lastCheckpoint?.then(save, save) ?? save());
 		if (reason) {
 			throw new Error(`the checkpoint was rejected: ${reason}`);
 		}
 	}
 
-	step(step: Step): Promise<StepAck> {
-		return this.#sendUntilAcked("step", step.name, { ...step, seq: ++this.#stepSeq });
+	async step(step: Step, poll: boolean): Promise<StepAck> {
+		const { name, children, read } = step;
+		const seq = ++this.#stepSeq;
+		const send = (accepts: (ack: StepAck) => boolean) => this.#sendUntilAcked(name, encodeStep(this, step, seq), accepts, poll);
+		if (read) {
+			return send(({ page, reason }) => (page ? (page.offset ?? 0) === read.offset : Boolean(reason)));
+		}
+		if (!children) {
+			return send((ack) => ack.seq === seq);
+		}
+		const isUnchanged = (ack: StepAck) => poll && ack.pending && (ack.created ?? 0) === children.offset;
+		const open = (this.#childSteps ??= new Map());
+		const pushed = open.get(name);
+		open.set(name, undefined);
+		const ack = pushed ?? (await send((ack) => ack.outcome !== undefined || (ack.seq === seq && !isUnchanged(ack))));
+		if (!ack.pending) {
+			open.delete(name);
+		}
+		return ack;
 	}
 
 	/** Handles the acknowledgment of a checkpoint or step. */
 	handleAck(ack: NonNullable<Message["checkpoint_ack" | "step_ack"]>): void {
+		if ("outcome" in ack && this.#childSteps?.has(ack.name)) {
+			this.#childSteps.set(ack.name, ack);
+		}
 		const pending = this.#unacked?.get("name" in ack ? ack.name : checkpointKey);
-		if (pending && pending.seq === ack.seq) {
+		if (pending?.accepts(ack)) {
 			pending.settle(ack);
 		}
 	}
 
-	async #sendUntilAcked<Fields extends { seq: number }>(kind: string, key: string, fields: Fields): Promise<StepAck> {
+	async #sendUntilAcked(key: string | symbol, message: string, accepts: (ack: StepAck) => boolean, poll = false): Promise<StepAck> {
 		this.invocation.checkActive();
-		const message = encodeAttemptMessage(kind, this, fields);
-		this.#owner.send(message);
-		const timer = setInterval(() => this.#owner.send(message), resendInterval);
+		if (!poll) {
+			this.#owner.send(message);
+		}
+		const timer = setInterval(() => this.#owner.send(message), poll ? pollInterval : resendInterval);
 		const unacked = (this.#unacked ??= new Map());
-		const ack = await new Promise<StepAck | undefined>((settle) => unacked.set(key, { seq: fields.seq, settle }));
+		const ack = await new Promise<StepAck | undefined>((settle) => unacked.set(key, { accepts, settle }));
 		clearInterval(timer);
 		unacked.delete(key);
 		this.invocation.checkActive();

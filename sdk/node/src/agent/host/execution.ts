@@ -46,6 +46,9 @@ export class Execution implements HandlerSink {
 		let outcome: Outcome | undefined;
 		let thrown: unknown;
 		try {
+			if (this.assignment.dispatch?.more_steps) {
+				await this.steps.readHistory();
+			}
 			outcome = await RunningJob.callHandler(handler, new RunningJob(jobDetails(this.assignment), this));
 		} catch (error) {
 			thrown = error;
@@ -139,8 +142,8 @@ export class Execution implements HandlerSink {
 		}
 	}
 
-	sendStep(step: Step): Promise<StepAck> {
-		return this.#request(() => this.reporter.step(step));
+	sendStep(step: Step, poll: boolean): Promise<StepAck> {
+		return this.#request(() => this.reporter.step(step, poll));
 	}
 
 	/** Sends a request to the core. If it fails because the handler was aborted, the error is the signal's reason. */
@@ -183,6 +186,7 @@ function jobDetails({ dispatch, call }: Assignment): JobDetails<unknown> {
 		traceparent: d.traceparent,
 		schedule: d.schedule,
 		tick: d.tick_ms ? new Date(d.tick_ms) : undefined,
+		parent: optionalID(d.parent),
 		batch: optionalID(d.batch),
 		callbackOf: optionalID(d.callback_of),
 		isCall: call !== undefined,

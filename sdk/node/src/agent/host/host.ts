@@ -124,7 +124,7 @@ export class Host implements ToHost, Environment {
 			checkpoint: (data) => request("checkpoint", data),
 			send: (chunk) => request("send", chunk),
 			readInput: () => request("readInput"),
-			step: (step) => request("step", step),
+			step: (step, poll) => request("step", step, poll),
 		};
 	}
 }

@@ -1,11 +1,15 @@
 import type { Writable } from "node:stream";
 
-import type { Serialized } from "../../payload.js";
+import type { Child, ChildTarget } from "../../child.js";
+import type { StoredResult } from "../../client/job-handle.js";
+import type { PayloadArguments, Serialized } from "../../payload.js";
 import { mayIgnore, toText, trackUnawaited } from "../../promises.js";
 import type { Duration, ID } from "../../scalars.js";
+import type { JobOptions } from "../../task.js";
 import type { Progress } from "../../types.js";
 import { JobError, outcomeFromValue, toWireInteger, truncate, type Outcome } from "../outcomes.js";
 import { BacklogFullError } from "./backlog.js";
+import type { ChildResult, ChildStepOptions, MapOptions } from "./children.js";
 import { abridge, splitLines } from "./log-text.js";
 import { LogLineWriter, maxWaitingWrites } from "./log-writer.js";
 import type { SleepOptions, Steps, WaitOptions } from "./steps.js";
@@ -72,6 +76,8 @@ export interface JobDetails<Payload> {
 	schedule: string | undefined;
 	/** The scheduled time of the tick that created the job. */
 	tick: Date | undefined;
+	/** The ID of the job that waits for this child job. */
+	parent: ID | undefined;
 	/** The ID of the batch that contains the job. */
 	batch: ID | undefined;
 	/** If this is a batch's callback job, such as its `on_success` job, the ID of that batch. */
@@ -156,6 +162,11 @@ export class RunningJob<Payload = unknown> {
 		});
 	}
 
+	/** Performs a step that `callHandler` awaits if the handler does not. */
+	#track<T>(operation: (steps: Steps) => Promise<unknown>): Promise<T> {
+		return trackUnawaited(this.#perform(() => operation(this.#sink.steps)), this.#unawaitedSteps) as Promise<T>;
+	}
+
 	/**
 	 * A signal that is aborted when the handler must stop. Its `reason` is then a {@link
 	 * StopError}. Pass the signal to the asynchronous operations that the handler awaits.
@@ -236,7 +247,8 @@ export class RunningJob<Payload = unknown> {
 	 * result is recorded, the next attempt calls `fn` again, so make it idempotent.
 	 *
 	 * Every attempt, including the first, gets a JSON copy of the result: a Date becomes a string, and
-	 * undefined becomes null. A job's results may total 256 KiB. In a call, nothing is recorded.
+	 * undefined becomes null. A result may have 1 MiB, and a job 10,000 steps with 64 MiB of results.
+	 * In a call, nothing is recorded.
 	 *
 	 * An invalid or repeated name, a step inside a step, or a result that cannot be recorded fails the
 	 * job permanently, even if the handler catches the error.
@@ -245,7 +257,7 @@ export class RunningJob<Payload = unknown> {
 	 * @throws {@link StopError} if the handler is aborted.
 	 */
 	step<T>(name: string, fn: () => T | PromiseLike<T>): Promise<Serialized<T>> {
-		return trackUnawaited(this.#perform(() => this.#sink.steps.run(name, fn, false)), this.#unawaitedSteps) as Promise<Serialized<T>>;
+		return this.#track((steps) => steps.run(name, fn, false));
 	}
 
 	/**
@@ -254,7 +266,7 @@ export class RunningJob<Payload = unknown> {
 	 * @throws {@link StepError} if `fn` throws, in this attempt and in all later ones.
 	 */
 	tryStep<T>(name: string, fn: () => T | PromiseLike<T>): Promise<Serialized<T>> {
-		return trackUnawaited(this.#perform(() => this.#sink.steps.run(name, fn, true)), this.#unawaitedSteps) as Promise<Serialized<T>>;
+		return this.#track((steps) => steps.run(name, fn, true));
 	}
 
 	/**
@@ -279,6 +291,55 @@ export class RunningJob<Payload = unknown> {
 	 */
 	waitFor<T = unknown>(name: string, signalName: string, options: WaitOptions = {}): Promise<T> {
 		return this.#perform(() => this.#sink.steps.waitFor(name, signalName, options)) as Promise<T>;
+	}
+
+	/**
+	 * Runs a child job or workflow, and resolves with its result. The child is created exactly once, and is
+	 * cancelled if this job finishes first. While it runs, this job is suspended as by {@link sleep}.
+	 *
+	 * The rules of {@link step} for names and nesting apply. An invalid child fails this job permanently,
+	 * even if the handler catches the error. Calls cannot have children.
+	 *
+	 * @throws {@link ChildError} if the child fails or the step times out.
+	 * @throws {@link StopError} if the job is suspended or the handler is aborted. Let it propagate.
+	 */
+	invoke<Result, Input = unknown>(name: string, target: ChildTarget<Input, Result>, ...[payload, options]: PayloadArguments<NoInfer<Input>, ChildStepOptions>): Promise<StoredResult<Result>> {
+		return this.#track((steps) => steps.runChildren(name, "invoke", [{ target, payload }], options));
+	}
+
+	/**
+	 * Like {@link invoke}, but runs one child per payload concurrently, and resolves with the results in
+	 * input order. A job can have 100,000 children. If a later attempt passes different payloads, the job
+	 * fails permanently.
+	 *
+	 * @throws {@link ChildError} if the step times out. Without `settled`, it also throws the first failure
+	 * of a child, after all children have finished.
+	 */
+	map<Result, Input = unknown, IsSettled extends boolean = false>(name: string, target: ChildTarget<Input, Result>, payloads: Iterable<NoInfer<Input>>, options?: MapOptions<IsSettled>): Promise<ChildResult<Child<Result>, IsSettled>[]>;
+	/** Runs children with different tasks or options, as in `job.map("both", [child(resize, url), child(scan, url)])`. */
+	map<Children extends readonly Child[] | [], IsSettled extends boolean = false>(name: string, children: Children, options?: MapOptions<IsSettled>): Promise<{ -readonly [I in keyof Children]: ChildResult<Children[I], IsSettled> }>;
+	map(name: string, target: ChildTarget | Child[], payloads?: Iterable<unknown> | MapOptions, options?: MapOptions): Promise<unknown> {
+		return this.#track((steps) => {
+			if (Array.isArray(target)) {
+				return steps.map(name, [...target], payloads as MapOptions);
+			}
+			return steps.map(name, [...(payloads as Iterable<unknown>)].map((payload) => ({ target, payload })), options);
+		});
+	}
+
+	/**
+	 * Like {@link invoke}, but runs one or more children concurrently, resolves with the result of the
+	 * first that succeeds, and cancels the others.
+	 *
+	 * @throws {@link ChildError} if all children fail or the step times out.
+	 */
+	race<Children extends readonly Child[]>(name: string, children: Children, options?: ChildStepOptions): Promise<ChildResult<Children[number]>> {
+		return this.#track((steps) => steps.runChildren(name, "race", [...children], options));
+	}
+
+	/** Starts an independent job or run exactly once, and resolves with its ID. `options` override the task's defaults. */
+	detach<Result, Input = unknown>(name: string, target: ChildTarget<Input, Result>, ...[payload, options]: PayloadArguments<NoInfer<Input>, JobOptions>): Promise<ID> {
+		return this.#track((steps) => steps.runChildren(name, "detach", [{ target, payload, options }]));
 	}
 
 	/**

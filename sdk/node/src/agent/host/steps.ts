@@ -1,13 +1,16 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 
 import { checkOptions } from "../../check-options.js";
+import type { Child } from "../../child.js";
 import { toMilliseconds } from "../../encode.js";
 import type { Duration } from "../../scalars.js";
 import { sleep } from "../../timers.js";
 import { toJSON, TooLargeError } from "../../value.js";
 import { checkName } from "../options.js";
-import { describe, findCause, JobError, outcomeFromError, Snooze, StopError, toWireInteger, truncate, type Failure, type Outcome } from "../outcomes.js";
-import type { Dispatch, Step, StepAck, StepOutcome } from "../protocol.js";
+import { describe, findCause, JobError, maxResultBytes, outcomeFromError, Snooze, StopError, toWireInteger, truncate, type Failure, type Outcome } from "../outcomes.js";
+import { pollInterval, type ChildStepKind, type Dispatch, type Step, type StepAck, type StepChildren, type StepKind, type StepOutcome } from "../protocol.js";
+import { ChildError, encodeChildren, pageAt, settle, unwrap, type ChildStepOptions, type MapOptions } from "./children.js";
+import { History } from "./history.js";
 import { SuspensionTimer } from "./suspension.js";
 
 /**
@@ -54,22 +57,29 @@ interface StepContext {
 	readonly signal: AbortSignal;
 	abort(reason: unknown): void;
 	checkStopped(): void;
-	sendStep(step: Step): Promise<StepAck>;
+	sendStep(step: Step, poll: boolean): Promise<StepAck>;
 }
 
-const maxResultBytes = 256 << 10;
-/** How often a pending wait is polled, in milliseconds. */
-const pollInterval = 500;
+/** The fields in which a step must match its record. */
+interface StepIdentity {
+	name: string;
+	kind: StepKind;
+	signal?: string;
+}
+
+const describeKind = ({ kind, signal }: StepOutcome) => (signal ? `"${kind}" for the signal "${signal}"` : `"${kind}"`);
+
 const cancelled: Failure = { kind: "step_cancelled", message: "cancelled by the handler" };
 
 /** The step whose function is running. */
 const enclosingStep = new AsyncLocalStorage<{ steps: Steps; name: string; running: boolean }>();
 
-/** Runs the durable steps, sleeps and waits of one attempt. In a call, nothing is recorded. */
+/** Runs the durable steps, sleeps, waits and child steps of one attempt. In a call, nothing is recorded. */
 export class Steps {
-	readonly #recorded: Map<string, StepOutcome & { order: number }>;
+	readonly #history = new History();
 	readonly #usedNames = new Set<string>();
-	readonly #replays: { order: number; resume(): void }[] = [];
+	/** The child steps whose failures the handler has received. The next step that begins makes them final. */
+	readonly #failures = new Set<string>();
 	readonly #suspension: SuspensionTimer;
 	/** Settles when the corresponding step's function has returned and its outcome is recorded. */
 	readonly #running: Promise<void>[] = [];
@@ -84,16 +94,22 @@ export class Steps {
 		timeoutAt: number,
 		private readonly context: StepContext,
 	) {
-		this.#recorded = new Map(dispatch?.steps?.map((step, order) => [step.name, { ...step, order }]));
+		this.#history.add(dispatch?.steps ?? []);
 		this.#suspension = new SuspensionTimer(dispatch?.waits ?? [], timeoutAt, (waits) => this.#endAttempt(new StopError("suspended"), { outcome: "snoozed", waits }));
 		context.signal.addEventListener("abort", () => this.#wakers.forEach((wake) => wake()));
 	}
 
+	/** Reads the finished steps that did not fit in the dispatch. */
+	async readHistory(): Promise<void> {
+		const { steps = [], more_steps = 0 } = this.dispatch!;
+		this.#history.add(await this.#read("", steps.length, more_steps));
+	}
+
 	async run(name: string, fn: () => unknown, recordsFailure: boolean): Promise<unknown> {
-		const { result, error } = await this.#once(name, () => {
+		const { result, error } = await this.#once({ name, kind: "step" }, (step) => {
 			let done = () => {};
 			this.#running.push(new Promise((resolve) => (done = resolve)));
-			return this.#execute(name, fn, recordsFailure).finally(done);
+			return this.#execute(step, fn, recordsFailure).finally(done);
 		});
 		if (error) {
 			throw new StepError(name, error);
@@ -104,7 +120,7 @@ export class Steps {
 	async sleep(name: string, duration: Duration, options: SleepOptions): Promise<void> {
 		checkOptions(options, ["signal"]);
 		const timeout_ms = this.#milliseconds(duration);
-		const { error } = await this.#once(name, () => this.#poll(name, { timeout_ms }, options.signal));
+		const { error } = await this.#once({ name, kind: "sleep" }, (step) => this.#poll(step, { timeout_ms }, options.signal));
 		if (error?.kind === cancelled.kind) {
 			throw new StepError(name, error);
 		}
@@ -121,12 +137,44 @@ export class Steps {
 			this.#failJob(describe(error));
 		}
 		const { timeout, signal } = options;
-		const timeout_ms = timeout === undefined ? undefined : Math.max(1, this.#milliseconds(timeout));
-		const { result, error } = await this.#once(name, () => this.#poll(name, { signal: signalName, timeout_ms }, signal));
+		const timeout_ms = this.#timeout(timeout);
+		const { result, error } = await this.#once({ name, kind: "wait", signal: signalName }, (step) => this.#poll(step, { signal: signalName, timeout_ms }, signal));
 		if (error) {
 			throw error.kind === cancelled.kind ? new StepError(name, error) : new NoSignalError(signalName);
 		}
 		return result ?? null;
+	}
+
+	/** Runs a child step that has a single result. */
+	async runChildren(name: string, kind: Exclude<ChildStepKind, "map">, children: Child[], options: ChildStepOptions = {}): Promise<unknown> {
+		checkOptions(options, ["timeout", "job"]);
+		if (children.length === 0) {
+			this.#failJob(`the race "${name}" needs at least one child`);
+		}
+		const outcome = await this.#once({ name, kind }, async (step) => {
+			const { bodies } = await this.#encode(name, children, options);
+			return this.#awaitChildren(step, { kind, timeout_ms: this.#timeout(options.timeout) }, bodies);
+		});
+		const result = unwrap(name, outcome);
+		return kind === "detach" ? String(outcome.child ?? result) : result;
+	}
+
+	async map(name: string, children: Child[], options: MapOptions = {}): Promise<unknown[]> {
+		checkOptions(options, ["timeout", "job", "settled"]);
+		const run = async (step: Step, recorded?: StepOutcome) => {
+			const { bodies, digest } = await this.#encode(name, children, options);
+			const outcome = recorded ?? (await this.#awaitChildren(step, { kind: "map", digest, timeout_ms: this.#timeout(options.timeout) }, bodies));
+			if (outcome.digest && outcome.digest !== digest) {
+				this.#failJob(`the inputs of the map "${name}" differ from those of an earlier attempt; compute the inputs in a step`);
+			}
+			const throws = outcome.error && !(options.settled && outcome.child);
+			return { ...outcome, result: throws ? undefined : await this.#read(name, 0, bodies.length) };
+		};
+		const outcome = await this.#once({ name, kind: "map" }, run, (recorded) => run({ name }, recorded));
+		if (!outcome.result) {
+			throw new ChildError(name, outcome);
+		}
+		return (outcome.result as StepOutcome[]).map((child) => (options.settled ? settle : unwrap)(name, child));
 	}
 
 	/**
@@ -142,14 +190,25 @@ export class Steps {
 		return branchFailed ? undefined : this.#outcome;
 	}
 
-	/** Returns the outcome that is recorded under `name`, or else calls `produce`. */
-	async #once(name: string, produce: () => Promise<StepOutcome>): Promise<StepOutcome> {
+	/** Returns the step's record as completed by `load`, or else calls `produce` with the fields that all the step's messages share. */
+	async #once(identity: StepIdentity, produce: (step: Step) => Promise<StepOutcome>, load = async (recorded: StepOutcome) => recorded): Promise<StepOutcome> {
+		const { name } = identity;
 		this.#checkActive();
 		this.#claim(name);
 		this.#suspension.begin(name);
 		try {
-			const recorded = this.#recorded.get(name);
-			return await (recorded ? this.#replay(recorded.order).then(() => recorded) : produce());
+			const recorded = this.#history.get(name);
+			if (recorded) {
+				this.#checkKind(identity, recorded);
+				return await this.#history.replay(name, () => load(recorded));
+			}
+			const handled = this.#failures.size > 0 ? [...this.#failures] : undefined;
+			const outcome = await produce({ name, handled });
+			handled?.forEach((failed) => this.#failures.delete(failed));
+			if (outcome.error && ["invoke", "map", "race"].includes(identity.kind)) {
+				this.#failures.add(name);
+			}
+			return outcome;
 		} finally {
 			this.#suspension.end(name);
 		}
@@ -177,15 +236,17 @@ export class Steps {
 		this.#usedNames.add(name);
 	}
 
-	/** Releases concurrent replays in their recorded order, so that a race between steps keeps its winner. */
-	#replay(order: number): Promise<void> {
-		setImmediate(() => this.#replays.sort((a, b) => b.order - a.order).pop()!.resume());
-		return new Promise((resume) => this.#replays.push({ order, resume }));
+	#checkKind(step: StepIdentity, recorded: StepOutcome): void {
+		const [was, is] = [describeKind(recorded), describeKind(step)];
+		if (recorded.kind && was !== is && recorded.error?.kind !== cancelled.kind) {
+			this.#failJob(`step "${step.name}" was recorded as ${was}, but is now ${is}; give the step a new name, or pin jobs to the handler's version`);
+		}
 	}
 
-	async #execute(name: string, fn: () => unknown, recordsFailure: boolean): Promise<StepOutcome> {
+	async #execute(step: Step, fn: () => unknown, recordsFailure: boolean): Promise<StepOutcome> {
+		const { name } = step;
 		const scope = { steps: this, name, running: true };
-		const step: Step = { name };
+		const startedAt = performance.now();
 		try {
 			step.result = this.#copyResult(name, await enclosingStep.run(scope, fn));
 		} catch (error) {
@@ -202,7 +263,7 @@ export class Steps {
 			scope.running = false;
 		}
 		if (this.dispatch) {
-			await this.#send(step);
+			await this.#send({ ...step, run_ms: Math.round(performance.now() - startedAt) });
 		}
 		return step;
 	}
@@ -220,20 +281,69 @@ export class Steps {
 	}
 
 	/** Asks the cluster about a sleep or wait until it has ended. */
-	async #poll(name: string, wait: NonNullable<Step["wait"]>, cancel: AbortSignal | undefined): Promise<StepOutcome> {
+	async #poll(step: Step, wait: NonNullable<Step["wait"]>, cancel: AbortSignal | undefined): Promise<StepOutcome> {
 		if (!this.dispatch) {
 			return this.#sleepLocally(wait.timeout_ms!, cancel);
 		}
 		for (;;) {
 			this.#checkActive();
-			const step = cancel?.aborted ? { name, error: cancelled } : { name, wait };
-			const ack = await this.#send(step);
+			const ack = await this.#send(cancel?.aborted ? { ...step, error: cancelled } : { ...step, wait });
 			if (!ack.pending) {
 				return ack;
 			}
-			this.#suspension.markWaiting(name, ack.remaining_ms || Infinity, cancel);
+			this.#suspension.markWaiting(step.name, ack.remaining_ms || Infinity, cancel);
 			await this.#pause(ack.remaining_ms || Infinity, cancel);
 		}
+	}
+
+	#encode(name: string, children: Child[], options: ChildStepOptions): ReturnType<typeof encodeChildren> {
+		if (!this.dispatch) {
+			throw new Error("a call cannot have children; submit a job instead");
+		}
+		return encodeChildren(children, options.job).catch((error) => this.#failJob(`step "${name}": ${describe(error)}`));
+	}
+
+	/** Creates a step's children page by page, and waits for the step's outcome. */
+	async #awaitChildren(step: Step, fields: Omit<StepChildren, "count" | "offset">, bodies: string[]): Promise<StepOutcome> {
+		const count = bodies.length;
+		for (let offset = 0, waiting = false; ; ) {
+			this.#checkActive();
+			const page = { ...step, children: { ...fields, count, offset, jobs: pageAt(bodies, offset) } };
+			const { outcome, created = 0 }: StepAck = await this.#whileActive(this.#send(page, waiting));
+			this.#suspension.markBusy(step.name);
+			if (outcome) {
+				this.#checkKind({ name: step.name, kind: fields.kind }, outcome);
+				return outcome;
+			}
+			waiting = created === count || created === offset; // a quota can block the remaining children
+			offset = created;
+			if (waiting) {
+				this.#suspension.markWaiting(step.name, Infinity, undefined, true);
+			}
+		}
+	}
+
+	/** Settles like `request`, but rejects as soon as the attempt is ending. */
+	async #whileActive(request: Promise<StepAck>): Promise<StepAck> {
+		let wake = () => {};
+		const ending = new Promise<void>((resolve) => this.#wakers.add((wake = resolve)));
+		const ack = await Promise.race([request, ending]).finally(() => this.#wakers.delete(wake));
+		this.#checkActive();
+		return ack!;
+	}
+
+	/** Reads the outcomes of a map's children or, if `name` is empty, of the job's steps. */
+	async #read(name: string, offset: number, count: number): Promise<StepOutcome[]> {
+		const outcomes: StepOutcome[] = [];
+		while (outcomes.length < count) {
+			const { page } = await this.#send({ name, read: { offset: offset + outcomes.length } });
+			if (!page?.outcomes?.length) {
+				this.#endAttempt(new Snooze(1000, "a restore has removed some of the job's steps"));
+				throw this.context.signal.reason;
+			}
+			page.outcomes.forEach((outcome) => outcomes.push(outcome));
+		}
+		return outcomes;
 	}
 
 	async #sleepLocally(ms: number, cancel: AbortSignal | undefined): Promise<StepOutcome> {
@@ -257,12 +367,16 @@ export class Steps {
 		this.#wakers.delete(wake);
 	}
 
-	async #send(step: Step): Promise<StepAck> {
-		const ack = await this.context.sendStep(step);
+	async #send(step: Step, poll = false): Promise<StepAck> {
+		const ack = await this.context.sendStep(step, poll);
 		if (ack.reason) {
 			this.#failJob(`step "${step.name}" was not recorded: ${ack.reason}`);
 		}
 		return ack;
+	}
+
+	#timeout(timeout: Duration | undefined): number | undefined {
+		return timeout === undefined ? undefined : Math.max(1, this.#milliseconds(timeout));
 	}
 
 	#milliseconds(duration: Duration): number {

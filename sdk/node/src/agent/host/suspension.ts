@@ -1,6 +1,6 @@
 // All durations in this file are in milliseconds, and match those of the Go SDK.
 
-/** The grace period of a handler that awaits one step at a time. */
+/** The grace period of a handler that awaits one step at a time, or only children, which may need its slot. */
 const sequentialGracePeriod = 50;
 /** The grace period that leaves time for the code between the steps of other branches. */
 const concurrentGracePeriod = 2000;
@@ -17,7 +17,7 @@ export class SuspensionTimer {
 	/** Whether the handler may have several branches. */
 	concurrent = false;
 	#inProgress = 0;
-	readonly #waits = new Map<string, { wakeAt: number; cancel: AbortSignal | undefined }>();
+	readonly #waits = new Map<string, { wakeAt: number; cancel: AbortSignal | undefined; isAwaitedChild: boolean }>();
 	readonly #unreached: Set<string>;
 	#timer: NodeJS.Timeout | undefined;
 	#stopped = false;
@@ -42,20 +42,26 @@ export class SuspensionTimer {
 	 * Records that the cluster has stored a pending wait. This method inspects the async stack trace
 	 * to detect concurrent branches, so call it from the async function that the handler awaits.
 	 */
-	markWaiting(name: string, remaining: number, cancel: AbortSignal | undefined): void {
+	markWaiting(name: string, remaining: number, cancel: AbortSignal | undefined, isChild = false): void {
 		const known = this.#waits.get(name);
 		// After a restore, the cluster can remove the deadline so that the job is suspended.
 		if (!known || (remaining === Infinity && known.wakeAt !== Infinity)) {
-			this.concurrent ||= !isAwaitedByHandler();
-			this.#waits.set(name, { wakeAt: performance.now() + remaining, cancel });
+			const { awaited, combined } = inspectAsyncStack();
+			this.concurrent ||= combined || !awaited;
+			this.#waits.set(name, { wakeAt: performance.now() + remaining, cancel, isAwaitedChild: isChild && awaited });
 			this.#restart();
 		}
 	}
 
-	end(name: string): void {
-		this.#inProgress--;
+	/** Reverts `markWaiting`. */
+	markBusy(name: string): void {
 		this.#waits.delete(name);
 		this.#restart();
+	}
+
+	end(name: string): void {
+		this.#inProgress--;
+		this.markBusy(name);
 	}
 
 	stop(): void {
@@ -66,9 +72,15 @@ export class SuspensionTimer {
 	#restart(): void {
 		clearTimeout(this.#timer);
 		if (!this.#stopped && this.#waits.size > 0 && this.#waits.size === this.#inProgress) {
-			const grace = this.#unreached.size > 0 ? replayGracePeriod : this.concurrent ? concurrentGracePeriod : sequentialGracePeriod;
-			this.#timer = setTimeout(() => this.#suspendUnlessWakingSoon(), this.#limitByTimeout(grace));
+			this.#timer = setTimeout(() => this.#suspendUnlessWakingSoon(), this.#limitByTimeout(this.#gracePeriod()));
 		}
+	}
+
+	#gracePeriod(): number {
+		if (this.#unreached.size > 0) {
+			return replayGracePeriod;
+		}
+		return this.concurrent && [...this.#waits.values()].some((wait) => !wait.isAwaitedChild) ? concurrentGracePeriod : sequentialGracePeriod;
 	}
 
 	/** If a wait is about to end, its end restarts the grace period. */
@@ -85,14 +97,13 @@ export class SuspensionTimer {
 }
 
 /**
- * Reports whether the async stack trace leads to `RunningJob.callHandler` without passing through
- * Promise.all or a similar method. If the trace is incomplete, the result is false, which only
- * delays a suspension.
+ * Reports whether the async stack trace leads to `RunningJob.callHandler`, and whether it passes
+ * through Promise.all or a similar method. An incomplete trace only delays a suspension.
  */
-function isAwaitedByHandler(): boolean {
+function inspectAsyncStack(): { awaited: boolean; combined: boolean } {
 	const limit = Error.stackTraceLimit;
 	Reflect.set(Error, "stackTraceLimit", 64);
-	const stack = String(new Error().stack);
+	const [stack = "", callers] = String(new Error().stack).split("callHandler");
 	Reflect.set(Error, "stackTraceLimit", limit);
-	return stack.includes("callHandler") && !/\bPromise\.(all|any)/.test(stack);
+	return { awaited: callers !== undefined, combined: /\bPromise\.(all|any)/.test(stack) };
 }
