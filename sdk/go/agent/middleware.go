@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"time"
 
@@ -14,7 +15,7 @@ type Middleware func(next HandlerFunc) HandlerFunc
 
 // HandlerOutcome describes how a handler finished. See [Observe].
 type HandlerOutcome struct {
-	// Outcome is "completed", "failed", "timed_out", "cancelled" or "snoozed".
+	// Outcome is "completed", "failed", "timed_out", "cancelled" or "snoozed". A suspension is "snoozed".
 	//
 	// Outcome is empty if the handler returned an error that the agent does not report to the
 	// cluster. This happens when the agent has lost the attempt or is stopping.
@@ -42,6 +43,9 @@ func Observe(fn func(ctx context.Context, j *RawJob, o HandlerOutcome)) Middlewa
 				if r := new(wire.Result); err != nil {
 					setErrorOutcome(r, context.Cause(ctx), err)
 					o.Outcome = r.Outcome
+				}
+				if o.Outcome == "failed" && errors.Is(o.Err, ErrSuspended) {
+					o.Outcome = "snoozed"
 				}
 				fn(ctx, j, o)
 			}()
