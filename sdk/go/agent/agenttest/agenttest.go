@@ -42,6 +42,13 @@ type Job struct {
 	// finds no signal times out immediately. If it has no timeout, it suspends the job, and
 	// Outcome.State is "snoozed".
 	Signals map[string][]any
+	// Children registers real or fake handlers for the job's descendants. To fake a workflow, register a
+	// handler under its name. Descendants share Signals and Secrets with the job.
+	//
+	// The children of a step run in input order, with one attempt each, so the first that succeeds wins a
+	// race. Detached children do not run. If a child snoozes or is suspended, its step times out, or
+	// suspends the parent if it has no timeout.
+	Children func(*agent.Agent)
 	// Attempt defaults to 1, and MaxAttempts defaults to 5.
 	Attempt, MaxAttempts int
 	// Snoozed is the number of earlier attempts that snoozed the job.
@@ -67,6 +74,7 @@ type Job struct {
 	// Set CallbackOf to the ID of a batch to simulate that batch's callback job, which the cluster
 	// creates when the batch completes.
 	Batch, CallbackOf job.ID
+	Parent            job.ID
 	// IsCall invokes the handler as a call instead of a job. Values that the handler passes to Send
 	// appear in Outcome.Parts. A call uses only the fields Type, Payload, PayloadBytes, Timeout and
 	// Traceparent.
@@ -97,10 +105,21 @@ type Outcome struct {
 	Progress []job.Progress
 	// Steps lists the names of the durable steps, sleeps and waits that ended, in order.
 	Steps []string
+	// Children lists the jobs and runs that the handler started, including detached ones, in order.
+	Children []Child
 	// Checkpoint is the last checkpoint that the handler saved.
 	Checkpoint []byte
 	// Parts holds the values that the handler of a call sent with [agent.RawJob.Send].
 	Parts []Part
+}
+
+// Child is a job or workflow run that the handler started.
+type Child struct {
+	// Step is the name of the step, and Type is the job type or the workflow's name.
+	Step, Type string
+	// Payload is the JSON payload or the run's input. A binary payload is in PayloadBytes instead.
+	Payload      job.JSON
+	PayloadBytes []byte
 }
 
 // Part is one value in the streamed response to a call. Either Data (JSON) or Bytes (binary) is
@@ -188,8 +207,8 @@ func Start[In, Out any](t testing.TB, fn func(context.Context, *agent.Job[In]) (
 }
 
 // StartAgent is like [Start], but calls register to set up the agent's handlers and middleware. One
-// of the handlers must be for j.Type. StartAgent ignores cfg.Addrs and cfg.HTTP. If cfg.Log is nil,
-// the agent's log is discarded.
+// of the handlers must be for j.Type. StartAgent ignores cfg.Addrs, cfg.HTTP and cfg.Slots. If
+// cfg.Log is nil, the agent's log is discarded.
 func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j Job) *Attempt {
 	t.Helper()
 	d, err := j.toDispatch()
@@ -206,10 +225,11 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 			if err != nil {
 				t.Fatalf("agenttest: encode signal %s: %v", name, err)
 			}
-			at.node.signals = append(at.node.signals, job.Signal{Name: name, Payload: encoded})
+			at.node.steps.signals = append(at.node.steps.signals, job.Signal{Name: name, Payload: encoded})
 		}
 	}
 	cfg.Addrs = []string{"http://agenttest"}
+	cfg.Slots = 10_000 // parents keep their slots
 	cfg.ID = cmp.Or(cfg.ID, "agenttest")
 	cfg.HTTP = &http.Client{Transport: at.node}
 	if cfg.Log == nil {
@@ -220,6 +240,9 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 	}
 	at.agent.Use(at.trackHandler)
 	register(at.agent)
+	if j.Children != nil {
+		j.Children(at.agent)
+	}
 	ctx, cancel := context.WithCancel(t.Context())
 	at.requestDrain = cancel
 	go func() {
@@ -237,9 +260,22 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 	return at
 }
 
-// trackHandler is the outermost middleware. It signals when the handler starts and returns.
+// trackHandler is the outermost middleware. It signals when the handler starts and returns, and
+// then cancels the descendants.
 func (at *Attempt) trackHandler(next agent.HandlerFunc) agent.HandlerFunc {
 	return func(ctx context.Context, j *agent.RawJob) (any, error) {
+		if j.ID > at.node.jobDispatch.Job {
+			ctx, cancel := context.WithCancelCause(ctx)
+			defer cancel(nil)
+			go func() {
+				select {
+				case <-at.handlerReturned:
+					cancel(agent.ErrCancelled)
+				case <-ctx.Done():
+				}
+			}()
+			return next(ctx, j)
+		}
 		at.startedOnce.Do(func() { close(at.handlerStarted) })
 		defer at.returnedOnce.Do(func() { close(at.handlerReturned) })
 		return next(ctx, j)
@@ -326,7 +362,7 @@ func (j *Job) toDispatch() (*wire.Dispatch, error) {
 		Queue: cmp.Or(j.Queue, job.DefaultQueue), Attempt: cmp.Or(j.Attempt, 1), MaxAttempts: cmp.Or(j.MaxAttempts, 5),
 		SnoozeCount: j.Snoozed, Checkpoint: j.LastCheckpoint, Priority: j.Priority, PayloadBytes: j.PayloadBytes, CreatedUnixMillis: int64(job.TimeOf(time.Now())),
 		TimeoutMillis: int64(job.DurationOf(j.Timeout)), Metadata: j.Metadata, Tags: j.Tags, Secrets: j.Secrets,
-		CorrelationID: j.CorrelationID, Traceparent: j.Traceparent, Schedule: j.Schedule, Batch: j.Batch, CallbackOfBatch: j.CallbackOf,
+		Parent: j.Parent, CorrelationID: j.CorrelationID, Traceparent: j.Traceparent, Schedule: j.Schedule, Batch: j.Batch, CallbackOfBatch: j.CallbackOf,
 	}
 	if !j.Tick.IsZero() {
 		d.PlannedTickMillis = int64(job.TimeOf(j.Tick))

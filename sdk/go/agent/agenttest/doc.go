@@ -15,6 +15,8 @@
 // let its lease expire or stop the agent. Use [StartAgent] to test middleware, several handlers or
 // the handlers of package builtin.
 //
+// Set Job.Children to run a parent with real or fake children. Durable sleeps end immediately.
+//
 // Set Job.IsCall to invoke the handler as a call. Outcome.Parts then holds the values that it
 // streamed.
 //

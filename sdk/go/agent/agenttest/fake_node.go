@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"sync"
 	"time"
 
@@ -17,7 +16,7 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// fakeNode implements the cluster's side of the agent protocol for a single job. It serves as the
+// fakeNode implements the cluster's side of the agent protocol for a job and its children. It is the
 // transport of the agent's HTTP client.
 type fakeNode struct {
 	jobDispatch   *wire.Dispatch
@@ -47,14 +46,12 @@ type fakeNode struct {
 	rejectReason             string
 	lastLogSeq               int64
 	recordedOutcome          Outcome
-	// signals are the signals that no wait has consumed. stepAcks holds the response for each step
-	// that has ended.
-	signals  []job.Signal
-	stepAcks []*wire.StepAck
+	steps                    *stepRunner
 }
 
 func newFakeNode(d *wire.Dispatch, isCall bool, lease time.Duration) *fakeNode {
 	n := &fakeNode{jobDispatch: d, isCall: isCall, resultReady: make(chan struct{}), leaseDuration: lease, jobRejectedCh: make(chan struct{}), sessionReadyCh: make(chan struct{})}
+	n.steps = newStepRunner(d)
 	n.ctx, n.cancelCtx = context.WithCancel(context.Background())
 	return n
 }
@@ -109,8 +106,8 @@ func (n *fakeNode) serve(ws *websocket.Conn) {
 		for i := range msgs {
 			replies = n.handleMessage(replies, &msgs[i])
 		}
-		if len(replies) > 0 {
-			n.send(ws, replies...)
+		for _, reply := range replies {
+			n.send(ws, reply)
 		}
 		for i := range msgs {
 			if msgs[i].Hello != nil {
@@ -137,6 +134,9 @@ func (n *fakeNode) send(ws *websocket.Conn, msgs ...wire.Message) {
 func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire.Message {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if responses, ok := n.steps.handleMessage(m); ok {
+		return append(replies, responses...)
+	}
 	switch {
 	case m.Hello != nil:
 		ms := n.leaseDuration.Milliseconds()
@@ -156,8 +156,6 @@ func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire
 	case m.Checkpoint != nil:
 		n.recordedOutcome.Checkpoint = m.Checkpoint.Data
 		replies = append(replies, wire.Message{CheckpointAck: &wire.CheckpointAck{Job: m.Checkpoint.Job, Fence: m.Checkpoint.Fence, Seq: m.Checkpoint.Seq}})
-	case m.Step != nil:
-		replies = append(replies, wire.Message{StepAck: n.recordStep(m.Step)})
 	case m.Progress != nil:
 		n.recordProgress(m.Progress)
 	case m.Result != nil:
@@ -219,30 +217,6 @@ func (n *fakeNode) recordLogLines(lines []wire.LogLine) {
 			Seq: l.Seq, Time: job.Time(l.UnixMillis), Level: l.Level, Text: l.Text, Continued: l.Continued, DroppedLines: l.DroppedLinesBefore, DroppedBytes: l.DroppedBytesBefore,
 		})
 	}
-}
-
-// recordStep ends a step, unless it waits without a timeout for a signal that the test did not supply.
-func (n *fakeNode) recordStep(m *wire.Step) *wire.StepAck {
-	if i := slices.Index(n.recordedOutcome.Steps, m.Name); i >= 0 {
-		ack := *n.stepAcks[i]
-		ack.Seq = m.Seq
-		return &ack
-	}
-	ack := &wire.StepAck{Job: m.Job, Fence: m.Fence, Name: m.Name, Seq: m.Seq, Error: m.Error}
-	if w := m.Wait; w != nil && w.Signal != "" {
-		switch i := slices.IndexFunc(n.signals, func(s job.Signal) bool { return s.Name == w.Signal }); {
-		case i >= 0:
-			ack.Result = n.signals[i].Payload
-			n.signals = slices.Delete(n.signals, i, i+1)
-		case w.TimeoutMillis > 0:
-			ack.Error = &wire.Failure{Kind: "timeout"}
-		default:
-			ack.Pending = true
-			return ack
-		}
-	}
-	n.recordedOutcome.Steps, n.stepAcks = append(n.recordedOutcome.Steps, m.Name), append(n.stepAcks, ack)
-	return ack
 }
 
 // recordResult records the first result and ignores later ones.
@@ -347,6 +321,7 @@ func (n *fakeNode) getRejectReason() string {
 func (n *fakeNode) outcome() Outcome {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.recordedOutcome.Steps, n.recordedOutcome.Children = n.steps.rootSteps, n.steps.rootChildren
 	return n.recordedOutcome
 }
 

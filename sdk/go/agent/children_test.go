@@ -1,0 +1,140 @@
+package agent_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/agent/agenttest"
+)
+
+var (
+	// factorial invokes itself, fails for -1, and waits forever for -2.
+	factorial = agent.Task[int, int]{Type: "factorial", Timeout: time.Minute}
+	echoBytes = agent.Task[[]byte, []byte]{Type: "bytes"}
+	describe  = agent.Task[any, string]{Type: "describe", Queue: "gpu", Timeout: time.Hour}
+)
+
+func registerChildren(a *agent.Agent) {
+	factorial.Handle(a, func(ctx context.Context, j *agent.Job[int]) (int, error) {
+		switch j.Args {
+		case -2:
+			_, err := agent.WaitFor(ctx, "forever", "never")
+			return 0, err
+		case -1:
+			time.Sleep(time.Second)
+			return 0, errors.New("negative")
+		case 0:
+			return 1, agent.Sleep(ctx, "nap", 24*time.Hour)
+		}
+		n, err := agent.Invoke(ctx, "rest", factorial.With(j.Args-1))
+		return n * j.Args, err
+	})
+	echoBytes.Handle(a, func(_ context.Context, j *agent.Job[[]byte]) ([]byte, error) { return j.Args, nil })
+	describe.Handle(a, func(_ context.Context, j *agent.Job[any]) (string, error) {
+		return fmt.Sprintf("%v %d %s %s", j.Args, j.Parent, j.Queue, j.Timeout), nil
+	})
+}
+
+func TestChildSteps(t *testing.T) {
+	t.Parallel()
+	numbers := func(n ...int) []agent.Child[int] { return factorial.Each(n) }
+	for want, parent := range map[string]func(context.Context) (any, error){
+		`completed "x 1 gpu 1h0m0s"`: func(ctx context.Context) (any, error) { return agent.Invoke(ctx, "s", describe.With("x")) },
+		`completed "y 1 default 0s"`: func(ctx context.Context) (any, error) {
+			return agent.Invoke(ctx, "s", agent.Workflow[string]("describe", "y"))
+		},
+		"completed [6,1,24]": func(ctx context.Context) (any, error) { return agent.Map(ctx, "s", numbers(3, 0, 4)) },
+		"completed []":       func(ctx context.Context) (any, error) { return agent.Map(ctx, "s", numbers()) },
+		"completed 120":      func(ctx context.Context) (any, error) { return agent.Race(ctx, "s", numbers(-1, -2, 5)) },
+		"completed 2":        func(ctx context.Context) (any, error) { return agent.Detach(ctx, "s", factorial.With(-1)) },
+		"completed true": func(ctx context.Context) (any, error) { // several pages, by count and by size
+			inputs := append(slices.Repeat([][]byte{{255}}, 501), make([]byte, job.MaxPayloadBytes), make([]byte, job.MaxPayloadBytes))
+			results, err := agent.Map(ctx, "s", echoBytes.Each(inputs))
+			return slices.EqualFunc(results, inputs, slices.Equal), err
+		},
+		`job 2 failed: negative} {6 <nil>}]`: func(ctx context.Context) (any, error) {
+			settled, err := agent.MapSettled(ctx, "s", numbers(-1, 3))
+			return fmt.Sprint(settled), err
+		},
+		`child_failed: step "s": child job 3 failed: negative`: func(ctx context.Context) (any, error) {
+			return agent.Map(ctx, "s", numbers(0, -1, -1))
+		},
+		`child_failed: step "s": the step timed out`: func(ctx context.Context) (any, error) {
+			return agent.MapSettled(ctx, "s", numbers(0, -2), agent.StepTimeout(time.Hour))
+		},
+		"snoozed":                   func(ctx context.Context) (any, error) { return agent.Map(ctx, "s", numbers(0, -2)) },
+		"has no children":           func(ctx context.Context) (any, error) { return agent.Race(ctx, "s", numbers()) },
+		"child 0 cannot be encoded": func(ctx context.Context) (any, error) { return agent.Invoke(ctx, "s", describe.With("\xff")) },
+		"child 0 is too large": func(ctx context.Context) (any, error) {
+			return agent.Invoke(ctx, "s", echoBytes.With(make([]byte, 2<<20)))
+		},
+		"declare it as []byte": func(ctx context.Context) (any, error) {
+			return agent.Invoke(ctx, "s", agent.Task[int, string]{Type: "bytes"}.With(1))
+		},
+		`no handler for the type "absent"`: func(ctx context.Context) (any, error) {
+			return agent.Invoke(ctx, "s", agent.Workflow[int]("absent", nil))
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			o := agenttest.Run(t, func(ctx context.Context, _ *agent.Job[any]) (any, error) { return parent(ctx) }, agenttest.Job{Children: registerChildren})
+			got := o.State + " " + string(o.Result)
+			if f := o.Failure; f != nil && f.Permanent {
+				got = f.Kind + ": " + f.Message
+			}
+			if !strings.Contains(got, want) {
+				t.Errorf("got %s (%+v), want %s", got, o.Failure, want)
+			}
+		})
+	}
+}
+
+func TestChildErrorCancelsErrgroupWithoutRecording(t *testing.T) {
+	t.Parallel()
+	runSteps(t, agenttest.Job{Children: registerChildren}, func(ctx context.Context) error {
+		g, group := errgroup.WithContext(ctx)
+		g.Go(func() error { _, err := agent.Invoke(group, "fails", factorial.With(-1)); return err })
+		g.Go(func() error { _, err := agent.Invoke(group, "waits", factorial.With(-2)); return err })
+		g.Go(func() error {
+			_, err := agent.TryStep(group, "runs", func(ctx context.Context) (int, error) { <-ctx.Done(); return 0, ctx.Err() })
+			return err
+		})
+		if err := g.Wait(); !errors.As(err, new(*agent.ChildError)) {
+			return err
+		}
+		_, _ = agent.Invoke(group, "too late", factorial.With(0))
+		return constantStep(ctx, "refund", 1)
+	}, func(t *testing.T, o agenttest.Outcome) {
+		if o.State != "completed" || !slices.Equal(o.Steps, []string{"fails", "refund"}) || len(o.Children) != 2 {
+			t.Errorf("got %+v, %+v; want two children, the failure and the refund", o, o.Failure)
+		}
+	})
+}
+
+func TestChildStopsWithTheTestedJob(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		o := agenttest.Run(t, func(ctx context.Context, j *agent.Job[any]) (any, error) {
+			j.Logf("job %d", j.ID)
+			if j.Parent == 0 {
+				return agent.Invoke(ctx, "s", agent.Task[any, any]{Type: j.Type}.With(nil))
+			}
+			j.Logf("waiting")
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}, agenttest.Job{Timeout: 3 * time.Second})
+		if o.State != "timed_out" || len(o.Logs) != 1 || time.Since(start) > 4*time.Second {
+			t.Errorf("got %+v after %s, want a prompt timeout with only the parent's log", o, time.Since(start))
+		}
+	})
+}
