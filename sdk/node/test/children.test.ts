@@ -15,19 +15,17 @@ const where: Handler = (job) => [job.parent, job.queue];
 const range = (length: number) => Array.from({ length }, (_, i) => i);
 const caught = (error: unknown) => (error instanceof ChildError ? [error.kind, error.index] : Promise.reject(error));
 
-/** Checks the results and types of every kind of child step. */
+/** Checks the results of every kind of child step. */
 async function useEveryStep(job: RunningJob): Promise<string> {
-	assert.equal((await job.invoke("one", double, 1)) satisfies number, 2);
+	assert.equal(await job.invoke("one", double, 1), 2);
 	assert.deepEqual(await job.invoke("options", "where", null, { job: { queue: "math" } }), [job.id, "math"]);
 	assert.deepEqual(await Promise.all(range(3).map((i) => job.invoke(`all ${i}`, double, i))), [0, 2, 4]);
 	assert.deepEqual(await job.map("none", double, []), []);
-	assert.deepEqual((await job.map("mixed", [child(double, 2), child(year, new Date(0))])) satisfies [number, Buffer], [4, Buffer.from("1970")]);
+	assert.deepEqual(await job.map("mixed", [child(double, 2), child(year, new Date(0))]), [4, Buffer.from("1970")]);
 	assert.deepEqual((await job.map("settled", double, [1, -1], { settled: true })).map((c) => (c.ok ? c.value : c.error.kind)), [2, "negative"]);
 	assert.deepEqual(await job.map("failed", double, [1, -1]).catch(caught), ["negative", 1]);
-	assert.equal((await job.race("race", [child(double, -1), child(double, 4)])) satisfies number, 8);
-	assert.deepEqual((await job.map("pages", double, range(501))) satisfies number[], range(501).map((i) => 2 * i));
-	// @ts-expect-error The payload must match the task.
-	void (() => job.invoke("wrong", double, "1"));
+	assert.equal(await job.race("race", [child(double, -1), child(double, 4)]), 8);
+	assert.deepEqual(await job.map("pages", double, range(501)), range(501).map((i) => 2 * i));
 	return job.detach("detached", double, 5);
 }
 

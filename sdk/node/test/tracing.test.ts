@@ -6,7 +6,7 @@ import { after, it } from "node:test";
 
 import { trace } from "@opentelemetry/api";
 import { Agent, Client, outbox } from "orrery";
-import { startTestNode } from "orrery/testing";
+import { runHandler, startTestNode } from "orrery/testing";
 
 import { binary } from "./cluster.js";
 import failOnce, { provider } from "./traced-handler.js";
@@ -54,7 +54,8 @@ it("adds each of several concurrent submissions to its caller's trace", async ()
 	const submit = () =>
 		trace.getTracer("test").startActiveSpan("request", async (span) => {
 			const [job, { items }] = await Promise.all([client.submit({ type: "t" }), client.submitBatch([{ type: "t" }])]);
-			for (const text of [job.traceparent, (await client.get(items[0]!.id!)).traceparent, outbox.encode({ type: "t" })]) {
+			const { children } = await runHandler((parent) => parent.detach("child", "t"));
+			for (const text of [job.traceparent, children[0]!.traceparent, (await client.get(items[0]!.id!)).traceparent, outbox.encode({ type: "t" })]) {
 				assert.match(text ?? "", new RegExp(span.spanContext().traceId));
 			}
 		});

@@ -1,6 +1,6 @@
 // check.sh compiles this file, but never runs it, as both an ES module and a CommonJS module.
 
-import { Agent, Client, defineTask, outbox, type Handler, type HandlerOf, type JobHandle } from "orrery";
+import { Agent, child, Client, defineTask, outbox, workflow, type Handler, type HandlerOf, type JobHandle, type Settled } from "orrery";
 import { assertEnqueued, runHandler } from "orrery/testing";
 import { z } from "zod";
 
@@ -34,6 +34,11 @@ export async function accepted(tree: Tree) {
 	agent.handle(ping, async (job) => {
 		typeOf(await job.step("now", () => new Date())).is<string>(true);
 		typeOf(await job.tryStep("send", async () => ({ at: new Date() }))).is<{ at: string }>(true);
+		typeOf(await job.invoke("a", remind, { to: "a" })).is<{ sent: string }>(true);
+		typeOf(await job.invoke<number>("b", "python.task", 1)).is<number>(true);
+		typeOf(await job.map("c", count, ["a"], { settled: true })).is<Settled<number>[]>(true);
+		typeOf(await job.map("d", [child(count, "a"), child(ping), child("t")])).is<[number, null, unknown]>(true);
+		typeOf(await job.race("e", [child(render, tree), child(workflow<number, string>("w"), 1)])).is<Buffer | string>(true);
 	});
 	agent.handle(render, ({ payload }) => Buffer.from((payload satisfies Tree).name));
 	const handler: HandlerOf<typeof count> = ({ payload }) => payload;
@@ -63,6 +68,8 @@ export async function rejected() {
 	agent.handle(remind, async () => ({}));
 	// @ts-expect-error: the handler receives the schema's output
 	agent.handle(count, ({ payload }) => payload.length);
+	// @ts-expect-error: a child's payload has the wrong type
+	agent.handle("t", (job) => job.map("a", count, [1]));
 	// @ts-expect-error: every job would have the same key
 	defineTask("t", { idempotency_key: "k" });
 	// @ts-expect-error: await is missing
