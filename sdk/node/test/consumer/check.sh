@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 #
-# Installs a packed SDK into a copy of examples/express, runs the example's tests, and checks the
+# Installs a packed SDK into a copy of examples/express, runs the examples' tests, and checks the
 # package's types as a consumer sees them. scripts/sdk-node.sh calls it.
 #
 #   check.sh TARBALL DIRECTORY    both are absolute paths, and DIRECTORY is outside the repository
@@ -16,6 +16,8 @@ npm install --ignore-scripts --prefer-offline --no-audit --no-fund "orrery@file:
 test ! -e node_modules/@types/ws
 node exports.cjs
 npm test --silent
+cp "$sdk"/../../examples/llm-tool-loop/*.mjs .
+node --test assistant.test.mjs
 
 cp "$here/types.ts" types.mts
 cp "$here/types.ts" types.cts
