@@ -15,7 +15,7 @@ import (
 const (
 	maxCapabilities   = 1000
 	maxQueuesPerAgent = 100
-	maxVersionBytes   = 100
+	maxVersionBytes   = job.MaxVersionBytes
 	// maxHelloIdentityBytes limits the total size of the strings that describe an agent. The limit
 	// is needed because every node stores these strings.
 	maxHelloIdentityBytes = 64 << 10
@@ -66,6 +66,9 @@ func describeHelloError(h *wire.Hello) string {
 		}
 		if !isValidVersion(c.Version) {
 			return fmt.Sprintf("capabilities[%d].version must be at most %d printable bytes", i, maxVersionBytes)
+		}
+		if c.Pin && (c.Version == "" || c.Version == job.Unpinned) {
+			return fmt.Sprintf("capabilities[%d].pin requires a version other than %q", i, c.Version)
 		}
 	}
 	if n := len(h.Queues); n > maxQueuesPerAgent {

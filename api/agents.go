@@ -82,6 +82,19 @@ type AgentHistory struct {
 	Changes []job.AgentChange `json:"changes"`
 }
 
+// CordonRequest is the body of a request to cordon agents.
+type CordonRequest struct {
+	// Reason is the reason for the cordon.
+	Reason string `json:"reason,omitempty" maxLength:"500"`
+	// Until is when the cordon expires. By default, it does not expire.
+	Until time.Time `json:"until,omitzero"`
+	// For is how long the cordon lasts, counted from now. Use it instead of the until field.
+	For time.Duration `json:"for,omitzero"`
+	// PinnedOnly lets the agent continue the jobs that are pinned to its handler versions. Such a cordon ends when
+	// the agent reconnects with another version of a handler that pins. It never replaces a full cordon.
+	PinnedOnly bool `json:"pinned_only,omitempty"`
+}
+
 // AgentStopRequest is the body of a request to shut down, restart or drain agents.
 type AgentStopRequest struct {
 	// Reason is the reason for the request.

@@ -29,6 +29,7 @@ const (
 	ConditionBackupStale         = "backup_stale"
 	ConditionCertificateExpiring = "certificate_expiring"
 	ConditionNoAgent             = "no_agent"
+	ConditionVersionGone         = "version_gone"
 	ConditionBacklogOld          = "backlog_old"
 	ConditionDeadLetters         = "dead_letters"
 	ConditionJobsExpired         = "jobs_expired"
@@ -99,8 +100,10 @@ type Condition struct {
 	// Since is when the problem started, if known.
 	Since job.Time `json:"since,omitempty,omitzero"`
 
-	// For dead_letters and jobs_expired: more jobs may be affected than the check counted.
+	// For dead_letters, jobs_expired and version_gone: more jobs may be affected than the check counted.
 	CountIsLowerBound bool `json:"count_is_lower_bound,omitempty"`
+	// For version_gone: the handler version that the jobs are pinned to.
+	PinnedVersion string `json:"pinned_version,omitempty"`
 	// For disk_low: the node's free disk space.
 	DiskFreeBytes int64 `json:"disk_free_bytes,omitempty"`
 	// For certificate_expiring: when the certificate expires.

@@ -46,6 +46,9 @@ type JobPatch struct {
 	Payload any `json:"payload,omitzero"`
 	// PayloadBytes is the payload as base64-encoded bytes, instead of the payload field.
 	PayloadBytes []byte `json:"payload_bytes,omitempty"`
+	// PinnedVersion is the handler version that must continue the job, or "none" to let any version continue
+	// it. Only a job that has saved durable steps or a checkpoint can be pinned.
+	PinnedVersion string `json:"pinned_version,omitempty" maxLength:"100"`
 }
 
 // ReasonRequest is the body of an action that takes only a reason, such as a cancellation.
@@ -54,8 +57,7 @@ type ReasonRequest struct {
 	Reason string `json:"reason,omitempty" maxLength:"500"`
 }
 
-// PauseRequest is the body of a request to pause a job, queue, type, schedule or limit, or to
-// cordon an agent.
+// PauseRequest is the body of a request to pause a job, queue, type, schedule or limit.
 type PauseRequest struct {
 	// Reason is the reason for the pause.
 	Reason string `json:"reason,omitempty" maxLength:"500"`

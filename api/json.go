@@ -203,6 +203,12 @@ func (r PauseRequest) MarshalJSON() ([]byte, error) {
 }
 
 // MarshalJSON implements json.Marshaler.
+func (r CordonRequest) MarshalJSON() ([]byte, error) {
+	type plain CordonRequest
+	return jsonv2.Marshal((*plain)(&r), requestJSONOptions)
+}
+
+// MarshalJSON implements json.Marshaler.
 func (r AgentStopRequest) MarshalJSON() ([]byte, error) {
 	type plain AgentStopRequest
 	return jsonv2.Marshal((*plain)(&r), requestJSONOptions)

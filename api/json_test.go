@@ -203,7 +203,7 @@ func TestPayloadDurationsKeepTheirEncoding(t *testing.T) {
 func TestRequestDurationsAreStrings(t *testing.T) {
 	for _, request := range []any{
 		new(api.Submission), new(api.ScheduleDefinition), new(api.SchedulePreviewRequest), new(api.BatchDefinition), new(api.JobTypeDefinition),
-		new(api.RetentionPolicy), new(api.JobPatch), new(api.OperationRequest), new(api.PauseRequest), new(api.AgentStopRequest),
+		new(api.RetentionPolicy), new(api.JobPatch), new(api.OperationRequest), new(api.PauseRequest), new(api.CordonRequest), new(api.AgentStopRequest),
 	} {
 		v := reflect.ValueOf(request).Elem()
 		fillEveryField(v)

@@ -161,6 +161,8 @@ func agentStatusText(ag api.Agent) string {
 		return job.AgentDraining.String() + ", " + ag.PendingStop.Action.String()
 	case ag.PendingStop != nil:
 		return ag.Status.String() + ", " + ag.PendingStop.Action.String()
+	case ag.PinnedOnly:
+		return ag.Status.String() + ", pinned jobs only"
 	case ag.Cordoned != nil:
 		return ag.Status.String() + ", cordoned"
 	}

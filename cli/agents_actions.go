@@ -111,23 +111,38 @@ func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgent
 
 func newAgentsCordonCmd(a *app) *cobra.Command {
 	var f pauseFlags
+	var pinnedOnly bool
+	request := func() api.CordonRequest {
+		return api.CordonRequest{Reason: f.reason, Until: f.until, PinnedOnly: pinnedOnly}
+	}
 	return newAgentActionCmd(a, agentActionCmdSpec{
 		use: "cordon [ID...]", shortHelp: "Stop dispatching jobs to agents",
 		longHelp: `Stop dispatching jobs to agents. Jobs that are already running continue. The cordon
-lasts until you run "orrery agents uncordon", or until the time set by --for or --until.`,
+lasts until you run "orrery agents uncordon", or until the time set by --for or --until.
+
+With --pinned-only, the agents still continue the jobs that are pinned to their handler
+versions. List those jobs with "orrery job ls --pinned-version". Such a cordon also ends
+when an agent reconnects with a new version, and it never replaces a full cordon.`,
 		example: `  orrery agents cordon web-1 --reason "new disk" --for 2h
-  orrery agents cordon --selector 'version<2.1'`,
-		addFlags: func(cmd *cobra.Command) { f.register(cmd, "agent") },
+  orrery agents cordon --selector 'version<2.1'
+  orrery agents cordon --selector 'order.fulfill@=1' --pinned-only`,
+		addFlags: func(cmd *cobra.Command) {
+			f.register(cmd, "agent")
+			cmd.Flags().BoolVar(&pinnedOnly, "pinned-only", false, "keep dispatching the jobs that are pinned to the agent's handler versions")
+		},
 		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
-			return c.CordonAgent(ctx, id, f.reason, f.until)
+			return c.CordonAgent(ctx, id, request())
 		},
 		applyToSelected: func(ctx context.Context, s *client.SelectedAgents) (*api.AgentActionResult, error) {
-			return s.Cordon(ctx, f.reason, f.until)
+			return s.Cordon(ctx, request())
 		},
 		resultText: func(ag *api.Agent) string {
 			text := "is cordoned"
 			if ag.Cordoned != nil {
 				text += untilSuffix(ag.Cordoned.Until)
+			}
+			if ag.PinnedOnly {
+				return text + ", except for pinned jobs"
 			}
 			if ag.Load != nil && ag.Load.Held > 0 {
 				text += "; it has " + textutil.FormatCount(ag.Load.Held, "job") + " left"

@@ -17,6 +17,7 @@ var requestToCommandRules = []struct {
 	{regexp.MustCompile(`GET /v1/jobs/(\d+)`), "orrery job show $1"},
 	{regexp.MustCompile(`POST /v1/jobs/(\d+)/signals/(\S+)`), "orrery job signal $1 $2"},
 	{regexp.MustCompile(`POST /v1/jobs/(\d+)/(retry|promote|resume|cancel)`), "orrery job $2 $1"},
+	{regexp.MustCompile(`PATCH /v1/jobs/(\d+) \{"pinned_version":"VERSION"\}`), "orrery job set $1 --pinned-version VERSION"},
 	{regexp.MustCompile(`GET /v1/jobs\?batch=(\d+)&state=([a-z_,]+)`), "orrery job ls --batch $1 --state $2"},
 	{regexp.MustCompile(`GET /v1/jobs\?state=([a-z_,]+)`), "orrery job ls --state $1"},
 	{regexp.MustCompile(`GET /v1/batches\?parent=(\d+)&state=([a-z_,]+)`), "orrery batch ls --parent $1 --state $2"},

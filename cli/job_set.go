@@ -18,12 +18,14 @@ func newJobSetCmd(a *app) *cobra.Command {
 	var rev uint64
 	cmd := &cobra.Command{
 		Use:   "set [ID...]",
-		Short: "Change the priority, queue, run time or payload of waiting jobs",
-		Long: `Change the priority, queue, run time or payload of waiting jobs. A job cannot be changed
-while it is dispatched or running.` + bulkFilterHelp,
+		Short: "Change the priority, queue, run time, payload or pin of waiting jobs",
+		Long: `Change the priority, queue, run time, payload or pinned version of waiting jobs. A job cannot
+be changed while it is dispatched or running. You can also change the pinned version of a
+dead letter or a cancelled job; a filter selects those only if it lists their states.` + bulkFilterHelp,
 		Example: `  orrery job set 42 --priority 9 --run-at 0s
   orrery job set 42 --payload @fixed.json --if-revision 3
-  orrery job set --filter "type=report&state=pending" --queue slow --dry-run`,
+  orrery job set --filter "type=report&state=pending" --queue slow --dry-run
+  orrery job set --filter "type=report&pinned_version=1" --pinned-version 2`,
 		PreRunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if cmd.Flags().Changed("filter") && cmd.Flags().Changed("if-revision") {
 				return exit.Usagef("--if-revision cannot be combined with --filter")
@@ -32,7 +34,7 @@ while it is dispatched or running.` + bulkFilterHelp,
 				return err
 			}
 			if reflect.ValueOf(bulk.Set).IsZero() {
-				return exit.Usagef("no changes specified; use --priority, --queue, --run-at or --payload")
+				return exit.Usagef("no changes specified; use --priority, --queue, --run-at, --payload or --pinned-version")
 			}
 			return nil
 		},
@@ -48,6 +50,7 @@ while it is dispatched or running.` + bulkFilterHelp,
 	flags.Var(flagtypes.OptionalInt(&bulk.Set.Priority), "priority", "new priority from 0 to 9; higher priorities run first")
 	flags.StringVar(&bulk.Set.Queue, "queue", "", "move the job to this `queue`")
 	flags.Var(flagtypes.FutureTime(&bulk.Set.RunAt), "run-at", "earliest `time` to run the job, in RFC 3339 format or as a duration from now; 0s means now")
+	flags.StringVar(&bulk.Set.PinnedVersion, "pinned-version", "", "handler `version` that must continue the job, or \"none\" for any; renamed steps run again")
 	registerPayloadFlag(cmd, &payload)
 	flags.Uint64Var(&rev, "if-revision", 0, "change the job only if it still has this `revision`, as shown by \"orrery job show --json\"")
 	return a.allowFilter(cmd, &bulk, "changed")

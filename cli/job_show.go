@@ -79,6 +79,7 @@ func (a *app) showJob(j *job.Job, now time.Time, reasons []string) error {
 		"started", output.FormatTimestampWithAge(j.StartedAt, now),
 		"finished", output.FormatTimestampWithAge(j.FinishedAt, now),
 		"agent", j.Agent,
+		"pinned version", j.PinnedVersion,
 		"timeout", output.DurationOrEmpty(j.Timeout),
 		"lease", output.DurationOrEmpty(j.Lease),
 		"expires", output.FormatTimestampWithAge(j.ExpiresAt, now),

@@ -72,6 +72,9 @@ func (a *agentApplier) setAgent(c *command.SetAgent) *job.Error {
 	if old == nil || old.Session != next.Session {
 		a.twins.requireTwinConfirmation(next.Key())
 	}
+	if next.PinnedOnly {
+		a.uncordonIfUpgraded(old)
+	}
 	return nil
 }
 

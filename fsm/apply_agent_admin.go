@@ -90,7 +90,8 @@ func (a *agentApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 				return "", false
 			}
 			changed := next.Cordoned != nil || c.Until == 0 && next.PendingStop != nil
-			if next.Cordoned = nil; c.Until == 0 {
+			next.Cordoned, next.PinnedOnly = nil, false
+			if c.Until == 0 {
 				next.PendingStop = nil
 			}
 			return "", changed
@@ -99,13 +100,24 @@ func (a *agentApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *comman
 	}
 	a.updateAgents(c.IDs, r, job.AgentCordoned, func(next *model.Agent) (string, bool) {
 		p := a.newPause(next.Cordoned, c.Reason, c.Until)
-		if next.Cordoned != nil && *p == *next.Cordoned {
+		same := next.Cordoned != nil && *p == *next.Cordoned && next.PinnedOnly == c.PinnedOnly
+		if same || c.PinnedOnly && next.CordonBlocks(true) {
 			return "", false
 		}
-		next.Cordoned = p
+		next.Cordoned, next.PinnedOnly = p, c.PinnedOnly
 		return record.TruncateEventDetail(c.Reason), true
 	})
 	return nil
+}
+
+// uncordonIfUpgraded ends the pinned-only cordon of an agent that no longer has a version that it was
+// draining. Otherwise, an agent that is upgraded in place would never receive a job again.
+func (a *agentApplier) uncordonIfUpgraded(old *model.Agent) {
+	a.updateAgents([]string{string(old.Key())}, new(command.Result), job.AgentUncordoned, func(next *model.Agent) (string, bool) {
+		next.Cordoned, next.PinnedOnly = nil, false
+		isGone := func(c job.Capability) bool { return c.Pin && !slices.Contains(next.Capabilities, c) }
+		return "a handler's version changed", slices.ContainsFunc(old.Capabilities, isGone)
+	})
 }
 
 // setOrClearAgentOrders sets or clears the pending stop request of each listed agent. If c.Action
@@ -130,9 +142,10 @@ func (a *agentApplier) setOrClearAgentOrders(c *command.RequestAgentAction, r *c
 	}
 	detail = record.TruncateEventDetail(detail)
 	a.updateAgents(c.IDs, r, job.AgentStopRequested, func(next *model.Agent) (string, bool) {
-		changed := c.Action == job.StopDrain && next.Cordoned == nil
+		changed := c.Action == job.StopDrain && !next.CordonBlocks(true)
 		if changed {
 			next.Cordoned = &job.Pause{At: a.now, By: a.actor, Reason: cmp.Or(c.Reason, "drained")}
+			next.PinnedOnly = false
 		}
 		if next.Status == job.AgentLeft {
 			return detail, changed // the agent has already exited, so no stop request is needed

@@ -141,6 +141,7 @@ func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Resu
 		}
 	}
 	setResultOrError(j, c)
+	j.PinnedVersion = j.RequiredVersion()
 	a.jobs.assignErrorGroup(j, c.ErrorPattern)
 	a.jobs.store(old, j)
 	e := a.events.emitAttempt(finishEventType(c.Outcome, next), j)

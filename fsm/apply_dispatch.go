@@ -47,6 +47,9 @@ func (a *dispatchApplier) dispatchJob(c *command.Dispatch, r *command.Result) *j
 	if movedToOtherQueue(old, c) {
 		return job.Errorf(job.Conflict, "job_moved", "job %d has been moved to queue %s", old.ID, old.Queue)
 	}
+	if old.PinnedVersion != c.ExpectedPin {
+		return job.Errorf(job.Conflict, "job_moved", "the pinned version of job %d has changed", old.ID)
+	}
 	if err := a.checkRunNotStopping(old); err != nil {
 		return err
 	}
@@ -136,6 +139,7 @@ func (a *dispatchApplier) openAttempt(j *model.Job, to *command.Assignment) {
 	j.State = job.Dispatched
 	j.Fence = job.Fence(a.index)
 	j.Agent = to.Agent
+	j.PinnedVersion = cmp.Or(j.PinnedVersion, to.PinVersion)
 	j.StartedAt = 0
 	j.Progress = nil
 	endSuspension(j)

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -11,17 +12,14 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// editWaitingJob changes a scheduled or pending job. It leaves r.AffectedCount at 0 if nothing
-// changed.
+// editWaitingJob changes a scheduled or pending job, or the pin of a job that can be retried. It leaves
+// r.AffectedCount at 0 if nothing changed.
 func (a *jobController) editWaitingJob(c *command.EditJob, r *command.Result) *job.Error {
 	old, err := a.jobs.requireAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
 		return err
 	}
-	if !model.ActionAllowed(old.State, model.ActChange) {
-		return model.WrongStateError(c.Job, old.State, model.ActChange).WithHint("only scheduled or pending jobs can be edited; cancel the job or wait for it to finish")
-	}
-	if err := checkStepJobEdit(old, &c.Change); err != nil {
+	if err := cmp.Or(checkEditable(old, &c.Change), checkStepJobEdit(old, &c.Change)); err != nil {
 		return err
 	}
 	if old.Collected != nil && c.Change.SetsPayload() {
@@ -63,6 +61,22 @@ func (a *jobController) editWaitingJob(c *command.EditJob, r *command.Result) *j
 	return nil
 }
 
+// checkEditable rejects a change that j's state or progress does not allow.
+func checkEditable(j *model.Job, c *job.JobChange) *job.Error {
+	action := model.ActChange
+	if c.SetsOnlyPin() {
+		action = model.ActRepin
+	}
+	if err := checkAction(j, action); err != nil {
+		return err.WithHint("only scheduled or pending jobs can be edited; cancel the job or wait for it to finish")
+	}
+	if c.PinnedVersion != "" && c.PinnedVersion != job.Unpinned && !j.HasSavedProgress() {
+		return job.Errorf(job.Conflict, "job_has_no_progress", "cannot pin job %d because it has no saved steps or checkpoint", j.ID).
+			WithHint("any version can start the job; to choose a version, cordon the agents of the other versions")
+	}
+	return nil
+}
+
 // checkStepJobEdit rejects a change to the payload or queue of a job that executes a workflow step.
 // Otherwise the job could execute something other than what the run computed and an approver saw.
 func checkStepJobEdit(j *model.Job, c *job.JobChange) *job.Error {
@@ -77,10 +91,10 @@ func checkStepJobEdit(j *model.Job, c *job.JobChange) *job.Error {
 		field = "queue"
 	}
 	return job.Errorf(job.Conflict, "job_owned_by_run", "cannot change the %s of job %d because it executes %s of run %d", field, j.ID, model.DescribeStep(j.RunStep.Step), j.RunStep.Run).
-		WithHint("you can change only the priority and start time of a job that executes a step; for other changes, cancel the run and start a new run")
+		WithHint("you can change only the priority, start time and pinned version of a job that executes a step; for other changes, cancel the run and start a new run")
 }
 
-// applyJobChange applies c to j, which must be a copy of a waiting job. It returns a description of
+// applyJobChange applies c to j, which must be a copy. It returns a description of
 // each field that changed.
 func (a *jobController) applyJobChange(j *model.Job, c *job.JobChange) (changes []string) {
 	addChange := func(format string, args ...any) { changes = append(changes, fmt.Sprintf(format, args...)) }
@@ -96,6 +110,13 @@ func (a *jobController) applyJobChange(j *model.Job, c *job.JobChange) (changes 
 		addChange("payload replaced")
 		own := j.MutableSpec()
 		own.Payload, own.PayloadBytes = c.Payload, c.PayloadBytes
+	}
+	if was := cmp.Or(j.PinnedVersion, job.Unpinned); c.PinnedVersion != "" && c.PinnedVersion != was {
+		addChange("pinned version %s (was %s)", c.PinnedVersion, was)
+		j.PinnedVersion = c.PinnedVersion
+		if c.PinnedVersion == job.Unpinned {
+			j.PinnedVersion = ""
+		}
 	}
 	at := c.RunAt
 	if c.Delay > 0 {

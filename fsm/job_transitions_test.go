@@ -96,6 +96,8 @@ func commandForAction(h *harness, a model.JobAction, j *model.Job, next job.Stat
 		return &command.Delete{Jobs: []job.ID{j.ID}}
 	case model.ActPause, model.ActResume:
 		return &command.PauseJob{Job: j.ID, Paused: a == model.ActPause}
+	case model.ActRepin:
+		return &command.EditJob{Job: j.ID, Change: job.JobChange{PinnedVersion: job.Unpinned}}
 	case model.ActChange:
 		return &command.EditJob{Job: j.ID, Change: job.JobChange{Priority: new(9)}}
 	default:
@@ -183,7 +185,7 @@ func (ha *harness) checkTransition(s job.State, a model.JobAction, next job.Stat
 		}
 		return
 	}
-	if after.Rev != j.Rev+1 {
+	if after.Rev != j.Rev+1 && a != model.ActRepin { // the job has no pin to remove
 		ha.t.Errorf("got revision %d, want one more than %d", after.Rev, j.Rev)
 	}
 	if !model.TransitionAllowed(s, a, after.State) || next != 0 && after.State != next {

@@ -17,6 +17,8 @@ type agent struct {
 	namespace, id string
 	// registration is the agent's latest registration. It may not have been committed yet.
 	registration model.Agent
+	// pinVersions is the result of pinVersionsOf for the latest session.
+	pinVersions map[string]string
 	// sessionID and nodeID identify the latest session.
 	sessionID   string
 	nodeID      string
@@ -114,7 +116,7 @@ func (a *agent) connected() bool { return a.session != sessionClosed }
 func (a *agent) hasOpenSession(id string) bool { return a.connected() && a.sessionID == id }
 
 // takesJobs reports whether the agent is enabled for more than the jobs that roll it back.
-func (a *agent) takesJobs() bool { return a.class != nil && a.registration.AcceptsJobs() }
+func (a *agent) takesJobs() bool { return a.class != nil && a.registration.AcceptsJobs(true) }
 
 // inflightJobs returns the number of jobs that the agent holds or that are being dispatched to it.
 func (a *agent) inflightJobs() int {

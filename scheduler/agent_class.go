@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
-// agentClass is a set of agents that serve the same queues and job types. There are few classes
+// agentClass is a set of agents that serve the same queues, job types and versions. There are few classes
 // even when there are many agents.
 //
 // The same struct also represents a pool. A pool is the set of agents that meet one
@@ -18,7 +18,7 @@ import (
 type agentClass struct {
 	queuesAndTypesKey string
 	servedQueues      map[model.Key]struct{}
-	servedJobTypes    map[string]struct{}
+	servedHandlers    map[handlerKey]struct{}
 	// enabledAgentCount is the number of enabled agents.
 	//
 	// availableAgents holds the agents that have credit, meaning that they can receive another job.
@@ -45,26 +45,25 @@ type agentClass struct {
 	queuedForMatching bool
 }
 
-func (c *agentClass) servesGroup(k groupKey) bool {
-	if _, ok := c.servedQueues[k.queue]; !ok {
+func (c *agentClass) serves(r agentRequirement) bool {
+	if _, ok := c.servedQueues[r.queue]; !ok {
 		return false
 	}
-	_, ok := c.servedJobTypes[k.jobType]
+	_, ok := c.servedHandlers[handlerKey{r.jobType, r.pinnedVersion}]
 	return ok
 }
 
 // queuesAndTypesKeyOf returns a key that is equal for agents with the same namespace, queues and
-// job types. The key separates names with spaces, which is safe because a name cannot contain a
-// space.
+// handler keys. Its separators are safe because a name cannot contain a space, and a version is printable.
 func queuesAndTypesKeyOf(a *model.Agent) string {
 	queues := slices.Clone(a.Queues)
 	slices.Sort(queues)
 	types := make([]string, 0, len(a.Capabilities))
-	for _, c := range a.Capabilities {
-		types = append(types, c.Type)
+	for _, k := range handlerKeysOf(a) {
+		types = append(types, k.jobType+" "+k.pinnedVersion)
 	}
 	slices.Sort(types)
-	return a.Namespace + "\n" + strings.Join(slices.Compact(queues), " ") + "\n" + strings.Join(slices.Compact(types), " ")
+	return a.Namespace + "\n" + strings.Join(slices.Compact(queues), " ") + "\n" + strings.Join(slices.Compact(types), "\n")
 }
 
 // fairQueueLink returns the link to the class's fairQueue for a job queue, and creates it on first

@@ -46,10 +46,10 @@ func (reg *agentRegistry) countMatching(f func(*agent) bool) (n int) {
 	return n
 }
 
-// serving returns the connected agents that serve a job's queue and type.
+// serving returns the connected agents that serve a job's queue, type and pinned version.
 func (reg *agentRegistry) serving(row *model.Job) (agents []*agent) {
 	for _, a := range reg.byKey {
-		if a.connected() && a.namespace == row.Namespace && a.registration.Serves(row.Queue, row.Type) {
+		if a.connected() && a.namespace == row.Namespace && a.registration.ServesVersion(row.Queue, row.Type, row.PinnedVersion) {
 			agents = append(agents, a)
 		}
 	}

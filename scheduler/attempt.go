@@ -177,6 +177,10 @@ func (t *leaderTerm) removeAttempt(att *attempt) {
 // its phase, and is sent later, if no heartbeat has been acknowledged since the welcome.
 func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duration, fx *deferredEffects) {
 	a := att.agent
+	if !a.agreesWithPin(row) {
+		t.revokeAttempt(att, "the agent restarted with another handler version before the job was sent to it", fx)
+		return
+	}
 	var startWithinMillis int64
 	if att.constraints.isRateLimited() {
 		if a.lease.ackedHeartbeatAt == 0 {

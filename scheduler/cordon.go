@@ -21,16 +21,16 @@ func (t *leaderTerm) handleAgentOperatorChange(key model.Key, fx *deferredEffect
 	if a == nil {
 		return
 	}
-	labels, accepted := a.registration.ServerLabels, a.registration.AcceptsJobs()
+	labels, accepted := a.registration.ServerLabels, handlerKeysOf(&a.registration)
 	t.loadCordonAndLabels(a)
 	if a.session != sessionWelcomed {
 		return
 	}
-	changed := accepted != a.registration.AcceptsJobs() || !slices.Equal(labels, a.registration.ServerLabels)
+	changed := !slices.Equal(accepted, handlerKeysOf(&a.registration)) || !slices.Equal(labels, a.registration.ServerLabels)
 	if a.registration.Status == job.AgentReady && (a.class == nil || changed) {
 		t.placement.enableAgent(a)
 	}
-	if !a.registration.AcceptsJobs() {
+	if !a.registration.AcceptsJobs(false) {
 		for _, att := range a.attempts {
 			att.recall("the agent was cordoned or asked to stop", fx)
 		}

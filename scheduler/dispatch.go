@@ -30,7 +30,7 @@ func (t *leaderTerm) dispatchLoop(ctx context.Context) {
 		items = items[:0]
 		commands := make([]command.Dispatch, len(decisions))
 		for i, d := range decisions {
-			commands[i] = command.Dispatch{Job: d.job.ID, Assign: d.assignment(), ExpectedQueue: d.group.key.queueNameUnlessDefault()}
+			commands[i] = command.Dispatch{Job: d.job.ID, Assign: d.assignment(), ExpectedQueue: d.group.key.queueNameUnlessDefault(), ExpectedPin: d.group.agentRequirement.pinnedVersion}
 			items = append(items, command.Item{Command: &commands[i]})
 		}
 		t.mu.Unlock()
@@ -68,7 +68,7 @@ func (k groupKey) queueNameUnlessDefault() string {
 
 // assignment directs the job to the current session of the chosen agent.
 func (d *dispatchDecision) assignment() command.Assignment {
-	return command.Assignment{Agent: d.agent.id, Session: d.agent.sessionID, Node: d.agent.nodeID, RateCharges: d.rateCharges}
+	return command.Assignment{Agent: d.agent.id, Session: d.agent.sessionID, Node: d.agent.nodeID, PinVersion: d.agent.pinVersions[d.group.key.jobType], RateCharges: d.rateCharges}
 }
 
 // settleDispatches handles the results of proposed dispatches. If a dispatch was not committed, the

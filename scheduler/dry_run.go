@@ -57,7 +57,7 @@ func (ex *waitExplainer) explainNewGroup(k groupKey) []WaitReason {
 	reasons := ex.explainGates(g)
 	for _, c := range ex.readyGroups.classesByKey {
 		queueLink := c.fairQueueLinks[k.queue]
-		if queueLink == nil || !c.servesGroup(k) {
+		if queueLink == nil || !c.serves(requirementOf(k)) {
 			continue
 		}
 		if fairnessReasons := ex.readyGroups.explainFairness(g, queueLink.fairQueue); len(fairnessReasons) > 0 {

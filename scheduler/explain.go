@@ -43,6 +43,8 @@ const (
 	FairnessWait WaitReasonKind = "others_turn"
 	// NoAgent means that no connected agent matches the job's type, queue and selector.
 	NoAgent WaitReasonKind = "no_agent"
+	// VersionGone means that no connected agent has the handler version that the job is pinned to.
+	VersionGone WaitReasonKind = "version_gone"
 	// InvalidSelector means that the job was stored with a selector that this version of Orrery
 	// rejects. The condition is permanent.
 	InvalidSelector WaitReasonKind = "invalid_selector"
@@ -76,7 +78,7 @@ func (r *WaitReason) IsPersistent() bool {
 	switch r.Kind {
 	case QueuePaused, TypePaused, KeyPaused:
 		return r.Until == 0
-	case NoAgent, InvalidSelector:
+	case NoAgent, VersionGone, InvalidSelector:
 		return true
 	default:
 		return false
@@ -317,6 +319,9 @@ func (ex *waitExplainer) findAgentOrReasons(row *model.Job, matches selectorMatc
 		return []WaitReason{{Kind: InvalidSelector, Text: "no agent can run the job because its selector (requires) " + matches.parseErr.Error()}}, nil
 	}
 	candidates := ex.agents.serving(row)
+	if len(candidates) == 0 && row.PinnedVersion != "" {
+		return []WaitReason{VersionGoneReason(row)}, nil
+	}
 	holder := ex.placement.stickyAgentID(row)
 	if len(candidates) > 0 && row.Requires != "" {
 		if fits, evaluated := matches.matchedByAgentID[holder]; evaluated && !fits {
@@ -374,7 +379,7 @@ func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (r Wa
 	switch av := ex.rejectBackoffs.byJob[row.ID]; {
 	case a.registration.PendingStop != nil && row.RestoresAgent != a.id:
 		return WaitReason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s is not accepting new jobs because a %s was requested", a.id, a.registration.PendingStop.Action)}, false
-	case a.registration.Cordoned != nil && row.RestoresAgent != a.id:
+	case a.registration.CordonBlocks(row.PinnedVersion != "") && row.RestoresAgent != a.id:
 		return WaitReason{Kind: AgentCordoned, Agent: a.id, Text: "agent " + a.id + " has been cordoned" + describePause(a.registration.Cordoned), Until: a.registration.Cordoned.Until}, false
 	case a.registration.Status == job.AgentDraining:
 		return WaitReason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s is draining and does not accept new jobs", a.id)}, false

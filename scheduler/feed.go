@@ -138,6 +138,9 @@ func (t *leaderTerm) handleFeedEvent(events []model.Event, i int, now time.Durat
 		k := groupKeyOfEvent(e)
 		k.queue = e.Subject.KeyFor(cmp.Or(e.FromQueue, e.Queue))
 		t.readyGroups.removeJob(k, e.Job)
+		if e.Row != nil && e.Row.HasSavedProgress() {
+			t.readyGroups.removeRepinnedJob(k.queue, e.Row)
+		}
 	}
 	switch {
 	case e.State == job.Pending:
@@ -256,7 +259,7 @@ func (t *leaderTerm) handleDispatched(row *model.Job, now time.Duration, fx *def
 	switch {
 	case !a.connected():
 		t.revokeAttempt(att, "the agent disconnected before the job was sent to it", fx)
-	case !a.registration.AcceptsJobs() && row.RestoresAgent != a.id:
+	case !a.registration.AcceptsJobs(row.RequiredVersion() != "") && row.RestoresAgent != a.id:
 		t.revokeAttempt(att, "the agent was cordoned before the job was sent to it", fx)
 	case a.session == sessionWelcomed:
 		t.sendDispatch(att, row, now, fx)

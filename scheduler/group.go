@@ -101,6 +101,8 @@ type agentRequirement struct {
 	queue                   model.Key
 	jobType                 string
 	selectorText, placement string
+	// pinnedVersion, if set, is the version that an agent's handler must have.
+	pinnedVersion string
 	// onlyAgentID, if set, is the ID of the only eligible agent.
 	onlyAgentID string
 	// restoredAgentID, if set, is the ID of an agent that is eligible even if it accepts no other jobs.

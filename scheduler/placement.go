@@ -55,14 +55,10 @@ func newPlacement(cfg *matcherConfig, ready *readyGroups, credits *creditTracker
 }
 
 // enableAgent makes an agent eligible for jobs, according to its current registration. An agent that accepts
-// no jobs gets a class without queues, so it joins only the pools of the jobs that roll it back.
+// no jobs gets a class without handlers, so it joins only the pools of the jobs that roll it back.
 func (pl *placement) enableAgent(a *agent) {
 	pl.disableAgent(a)
-	served := &a.registration
-	if !served.AcceptsJobs() {
-		served = &model.Agent{Namespace: a.namespace}
-	}
-	a.class = pl.readyGroups.getOrAddClass(served)
+	a.class = pl.readyGroups.getOrAddClass(&a.registration)
 	pl.readyGroups.addClassMember(a.class)
 	pl.joinPools(a)
 	pl.recheckStickyGroups(a) // the agent's types, queues or labels may have changed

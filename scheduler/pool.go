@@ -33,7 +33,7 @@ func requirementOf(k groupKey) agentRequirement {
 	r := agentRequirement{queue: k.queue, jobType: k.jobType}
 	if k.constraintKey != "" {
 		c, _ := k.constraintKey.Constraints() // keys from ConstraintKeyOf are always valid
-		r.selectorText, r.restoredAgentID = c.AgentSelector, c.RestoresAgent
+		r.selectorText, r.restoredAgentID, r.pinnedVersion = c.AgentSelector, c.RestoresAgent, c.PinnedVersion
 		if p, _ := model.ParsePlacement(c.Placement); placementOrderOf(p) != nil {
 			r.placement = c.Placement
 		}
@@ -61,7 +61,7 @@ func (pl *placement) getOrAddPool(r agentRequirement) *agentClass {
 		return c
 	}
 	pl.closeIdlePools()
-	c := &agentClass{poolRequirement: &r, servedQueues: map[model.Key]struct{}{r.queue: {}}, servedJobTypes: map[string]struct{}{r.jobType: {}}}
+	c := &agentClass{poolRequirement: &r}
 	strategy, _ := model.ParsePlacement(r.placement)
 	c.availableAgents.order, c.spreadZones = placementOrderOf(strategy), newSpreadZonesIfSpread(c, strategy)
 	pl.pools[r] = c
@@ -163,9 +163,9 @@ func (c *agentClass) isPoolCandidate(a *agent) bool {
 	}
 	if r.restoredAgentID == a.id { // the class of a cordoned agent serves nothing
 		namespace, queue := r.queue.Split()
-		return namespace == a.namespace && a.registration.Serves(queue, r.jobType)
+		return namespace == a.namespace && a.registration.ServesVersion(queue, r.jobType, r.pinnedVersion)
 	}
-	return a.class.servesGroup(groupKey{queue: r.queue, jobType: r.jobType})
+	return a.class.serves(*r)
 }
 
 // agentIDIndexKey returns the index key for an agent ID. Only the agent with that ID is indexed

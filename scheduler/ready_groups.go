@@ -17,6 +17,8 @@ type readyGroups struct {
 	groups map[groupKey]*readyGroup
 	// byRequirement indexes the groups by their agent requirement.
 	byRequirement map[agentRequirement][]*readyGroup
+	// groupsByPin counts the groups of each pinned version, including "".
+	groupsByPin map[string]int
 	// classesByKey holds the agent classes, keyed by queuesAndTypesKey. It excludes the classes
 	// that are pools, which the placement component stores.
 	classesByKey map[string]*agentClass
@@ -41,7 +43,7 @@ type readyGroups struct {
 func newReadyGroups(cfg *matcherConfig, lim *limiters, dispatchKick chan struct{}) *readyGroups {
 	return &readyGroups{
 		groups: make(map[groupKey]*readyGroup), byRequirement: make(map[agentRequirement][]*readyGroup), classesByKey: make(map[string]*agentClass),
-		windowUsage: new(window.SharedUsage), memoryBudget: newGroupBudget(cfg.maxGroupBytes),
+		groupsByPin: make(map[string]int), windowUsage: new(window.SharedUsage), memoryBudget: newGroupBudget(cfg.maxGroupBytes),
 		limiters: lim, feedCursor: cfg.feedCursor, dispatchWakeup: dispatchKick, refillWakeup: newWakeChannel(),
 	}
 }
@@ -140,6 +142,7 @@ func (rg *readyGroups) addGroup(g *readyGroup) {
 func (rg *readyGroups) indexAndLinkGroup(g *readyGroup, r agentRequirement) {
 	g.agentRequirement, g.indexInRequirementList = r, len(rg.byRequirement[r])
 	rg.byRequirement[r] = append(rg.byRequirement[r], g)
+	rg.groupsByPin[r.pinnedVersion]++
 	if r.needsPool() {
 		if c := rg.placement.pools[r]; c == nil {
 			rg.placement.getOrAddPool(r) // the group is linked once the new pool has members
@@ -149,7 +152,7 @@ func (rg *readyGroups) indexAndLinkGroup(g *readyGroup, r agentRequirement) {
 		return
 	}
 	for _, c := range rg.classesByKey {
-		if c.servesGroup(g.key) {
+		if c.serves(r) {
 			rg.linkGroupToClass(g, c)
 		}
 	}
@@ -165,6 +168,10 @@ func (rg *readyGroups) unindexGroup(g *readyGroup) {
 	list[last] = nil
 	if rg.byRequirement[r] = list[:last]; last == 0 {
 		delete(rg.byRequirement, r)
+	}
+	rg.groupsByPin[r.pinnedVersion]--
+	if rg.groupsByPin[r.pinnedVersion] == 0 {
+		delete(rg.groupsByPin, r.pinnedVersion)
 	}
 }
 
@@ -234,12 +241,12 @@ func (rg *readyGroups) getOrAddClass(a *model.Agent) *agentClass {
 	if c := rg.classesByKey[sig]; c != nil {
 		return c
 	}
-	c := &agentClass{queuesAndTypesKey: sig, servedQueues: make(map[model.Key]struct{}), servedJobTypes: make(map[string]struct{})}
+	c := &agentClass{queuesAndTypesKey: sig, servedQueues: make(map[model.Key]struct{}), servedHandlers: make(map[handlerKey]struct{})}
 	for _, q := range a.Queues {
 		c.servedQueues[model.KeyOf(a.Namespace, q)] = struct{}{}
 	}
-	for _, x := range a.Capabilities {
-		c.servedJobTypes[x.Type] = struct{}{}
+	for _, k := range handlerKeysOf(a) {
+		c.servedHandlers[k] = struct{}{}
 	}
 	rg.classesByKey[sig] = c
 	if rg.memoryBudget.unservedGroupsSpilled {
@@ -293,8 +300,8 @@ func (rg *readyGroups) forEachGroupOfClass(c *agentClass, f func(*readyGroup)) {
 		return
 	}
 	for q := range c.servedQueues {
-		for typ := range c.servedJobTypes {
-			for _, g := range slices.Clone(rg.byRequirement[agentRequirement{queue: q, jobType: typ}]) {
+		for k := range c.servedHandlers {
+			for _, g := range slices.Clone(rg.byRequirement[agentRequirement{queue: q, jobType: k.jobType, pinnedVersion: k.pinnedVersion}]) {
 				f(g)
 			}
 		}

@@ -98,7 +98,7 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	t.leases.renew(a, now)
 	first := a.registration.FirstSeenAt
 	draining := a.registration.Session == env.Session && a.registration.Status == job.AgentDraining
-	a.registration = row
+	a.registration, a.pinVersions = row, pinVersionsOf(&row)
 	if draining {
 		a.registration.Status = job.AgentDraining // the agent started draining after it sent this hello, so keep that status
 	}

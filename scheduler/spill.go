@@ -157,7 +157,7 @@ func (rg *readyGroups) exemptFromBudget(k groupKey) bool {
 		return false
 	}
 	for _, c := range rg.classesByKey {
-		if c.servesGroup(k) {
+		if c.serves(requirementOf(k)) {
 			return true
 		}
 	}

@@ -44,10 +44,11 @@ func (pl *placement) retainStickyKey(key model.Key) *stickyKeyState {
 	return s
 }
 
-// isGoneOrLeaving reports whether the agent gives up its sticky keys. A brief disconnection does not count.
-func (a *agent) isGoneOrLeaving() bool {
+// isGoneOrLeaving reports whether the agent gives up the sticky keys of pinned jobs, or of unpinned jobs.
+// A brief disconnection does not count.
+func (a *agent) isGoneOrLeaving(pinned bool) bool {
 	gone := a.leaseExpired || a.byeReceived
-	return gone || !a.registration.AcceptsJobs() || a.registration.Status == job.AgentDraining
+	return gone || !a.registration.AcceptsJobs(pinned) || a.registration.Status == job.AgentDraining
 }
 
 // stickyAgentEligible reports whether the agent that is assigned to a sticky key may run jobs with
@@ -55,11 +56,11 @@ func (a *agent) isGoneOrLeaving() bool {
 func (pl *placement) stickyAgentEligible(s *stickyKeyState, r agentRequirement) bool {
 	namespace, _ := s.key.Split()
 	a := pl.agents.byKey[model.KeyOf(namespace, s.agentID)]
-	if a == nil || a.isGoneOrLeaving() {
+	if a == nil || a.isGoneOrLeaving(r.pinnedVersion != "") {
 		return false
 	}
 	_, queue := r.queue.Split()
-	if !a.registration.Serves(queue, r.jobType) {
+	if !a.registration.ServesVersion(queue, r.jobType, r.pinnedVersion) {
 		return false
 	}
 	if selector.IsSimple(r.selectorText) {

@@ -135,7 +135,7 @@ func TestHealthOfAgentsAndBacklogs(t *testing.T) {
 		p.reported(noAgent, "20 jobs of type hold in queue default cannot start because no connected agent handles")
 		worker := startWorker()
 		p.reported(noAgent, `matches the selector "zone=us"`)
-		p.must(p.CordonAgent(ctx, "worker", "", time.Time{}))
+		p.must(p.CordonAgent(ctx, "worker", api.CordonRequest{}))
 		p.must(p.LabelAgent(ctx, "worker", map[string]*string{"zone": new("us")}))
 		if fix := p.reported(noAgent, "cordoned").Fix; strings.Contains(fix, "worker") {
 			t.Errorf("a fix that narrowed roles can read names an agent: %s", fix)

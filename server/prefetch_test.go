@@ -96,7 +96,7 @@ func TestPauseStopsPrefetchedJobs(t *testing.T) {
 		"queue":  func(t *testing.T, b *backlog) { mustSucceed(t, b.PauseQueue(t.Context(), "default", "")) },
 		"type":   func(t *testing.T, b *backlog) { succeeds(b.PauseType(t.Context(), "work", "", forever))(t) },
 		"limit":  func(t *testing.T, b *backlog) { succeeds(b.PauseLimit(t.Context(), "tenant", "", forever))(t) },
-		"cordon": func(t *testing.T, b *backlog) { succeeds(b.CordonAgent(t.Context(), "a", "", forever))(t) },
+		"cordon": func(t *testing.T, b *backlog) { succeeds(b.CordonAgent(t.Context(), "a", api.CordonRequest{}))(t) },
 		"drain": func(t *testing.T, b *backlog) {
 			succeeds(b.StopAgent(t.Context(), "a", job.StopRestart, api.AgentStopRequest{}))(t)
 		},

@@ -216,8 +216,8 @@ func TestCordonedTargetIsRolledBack(t *testing.T) {
 				f.define("undo", `steps: [{foreach: [1], steps: [{job: do, with: undo}]}]`)
 				id := f.start("w", `steps: [{agents: {unreachable_after: 1ms}, `+work+`}]`)
 				f.want(id, job.RunCompleted, "a1:1:succeeded a2:1:succeeded", "x@a1 x@a2")
-				succeeds(f.CordonAgent(t.Context(), "a1", "", time.Time{}))(t)
-				succeeds(f.CordonAgent(t.Context(), "a2", "", time.Time{}))(t)
+				succeeds(f.CordonAgent(t.Context(), "a1", api.CordonRequest{}))(t)
+				succeeds(f.CordonAgent(t.Context(), "a2", api.CordonRequest{}))(t)
 				f.disconnect("a2") // as after a drain
 				f.connect("a2")
 				f.start("other", `steps: [{job: do, with: other}, {job: do, with: other, requires: id=a1, needs: []}]`)

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -398,7 +397,7 @@ func TestRetryKeepsTheFailureOfAnOfflineTarget(t *testing.T) {
 
 func TestCordonedAgentCountsAsOffline(t *testing.T) {
 	withFleet(t, "a1 a2", func(t *testing.T, f *fleet) {
-		succeeds(f.CordonAgent(t.Context(), "a2", "", time.Time{}))(t)
+		succeeds(f.CordonAgent(t.Context(), "a2", api.CordonRequest{}))(t)
 		id := f.start("wait", `steps: [{agents: {offline: wait}, job: do, with: y}]`)
 		f.await("the other agent has finished", func() bool { return f.targets(id) == "a2:0:waiting a1:1:succeeded" })
 		succeeds(f.UncordonAgent(t.Context(), "a2"))(t)

@@ -35,6 +35,12 @@ type Capability struct {
 	Pin bool `json:"pin,omitempty" msg:"p,omitempty"`
 }
 
+// MaxVersionBytes is the maximum length of an agent's or a handler's version.
+const MaxVersionBytes = 100
+
+// Unpinned is the pinned version that removes a job's pin in an edit. No handler can pin jobs to it.
+const Unpinned = "none"
+
 // StopAction is the way in which an agent is asked to stop.
 type StopAction uint8
 

@@ -59,10 +59,17 @@ type JobChange struct {
 	Payload JSON `json:"payload,omitempty" msg:"pl,omitempty"`
 	// PayloadBytes is the new binary payload, encoded in base64.
 	PayloadBytes []byte `json:"payload_bytes,omitempty" msg:"pb,omitempty"`
+	// PinnedVersion is the handler version to pin the job to, or "none" to remove its pin.
+	PinnedVersion string `json:"pinned_version,omitempty" msg:"v,omitempty"`
 }
 
 // IsZero reports whether c changes nothing.
-func (c *JobChange) IsZero() bool {
+func (c *JobChange) IsZero() bool { return c.PinnedVersion == "" && c.keepsSpec() }
+
+// SetsOnlyPin reports whether c changes the pinned version and nothing else.
+func (c *JobChange) SetsOnlyPin() bool { return c.PinnedVersion != "" && c.keepsSpec() }
+
+func (c *JobChange) keepsSpec() bool {
 	keepsOrder := c.Priority == nil && c.RunAt == 0 && c.Delay == 0
 	return keepsOrder && c.Queue == "" && !c.SetsPayload()
 }

@@ -10,8 +10,8 @@ import (
 func (z *JobChange) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
 	if z.Priority == nil {
 		zb0001Len--
@@ -36,6 +36,10 @@ func (z *JobChange) MarshalMsg(b []byte) (o []byte, err error) {
 	if len(z.PayloadBytes) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.PinnedVersion == "" {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -75,6 +79,11 @@ func (z *JobChange) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "pb"
 			o = append(o, 0xa2, 0x70, 0x62)
 			o = msgp.AppendBytes(o, z.PayloadBytes)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "v"
+			o = append(o, 0xa1, 0x76)
+			o = msgp.AppendString(o, z.PinnedVersion)
 		}
 	}
 	return
@@ -157,6 +166,12 @@ func (z *JobChange) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "PayloadBytes")
 				return
 			}
+		case "v":
+			z.PinnedVersion, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PinnedVersion")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -177,7 +192,7 @@ func (z *JobChange) Msgsize() (s int) {
 	} else {
 		s += msgp.IntSize
 	}
-	s += 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 3 + msgp.BytesPrefixSize + len(z.PayloadBytes)
+	s += 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 3 + msgp.BytesPrefixSize + len(z.PayloadBytes) + 2 + msgp.StringPrefixSize + len(z.PinnedVersion)
 	return
 }
 

@@ -40,6 +40,8 @@ type Agent struct {
 	ServerLabels Labels `json:"server_labels,omitempty"`
 	// Cordoned is set while the agent is cordoned and receives no new jobs.
 	Cordoned *Pause `json:"cordoned,omitempty"`
+	// PinnedOnly is set if the cordon lets the agent continue the jobs that are pinned to its handler versions.
+	PinnedOnly bool `json:"pinned_only,omitempty"`
 	// PendingStop is the stop request that the agent has not carried out yet.
 	PendingStop *PendingStop `json:"pending_stop,omitempty"`
 
@@ -711,6 +713,10 @@ type Job struct {
 
 	// Steps is the state of the handler's steps. Omitted if the handler does not use steps.
 	Steps *Steps `json:"steps,omitempty"`
+
+	// PinnedVersion is the only handler version that may continue the job. It is set when the job is dispatched
+	// to a handler that pins, and removed when the job completes or an attempt ends before any progress was saved.
+	PinnedVersion string `json:"pinned_version,omitempty"`
 
 	// WaitingFor holds the dependencies that the job is still waiting for, or was waiting for when it
 	// finished.

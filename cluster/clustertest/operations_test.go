@@ -45,7 +45,7 @@ func testBulkOperationSurvivesFailovers(t *testing.T) {
 	ids := createDeadLetters(t, x, n)
 	x.Net.SetAllLinkFaults(LinkFaults{Delay: 5 * time.Millisecond}) // makes each step of the operation take time
 	f := model.JobFilter{}
-	if err := model.RestrictFilterStates(job.BulkRedrive, &f); err != nil {
+	if err := model.RestrictFilterStates(job.BulkRedrive, new(job.JobChange), &f); err != nil {
 		t.Fatal(err)
 	}
 	id := x.MustProposeWithRetry(x.AwaitLeader(), command.Item{

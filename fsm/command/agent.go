@@ -30,6 +30,8 @@ type CordonAgents struct {
 	IDs      []string `msg:"i"`
 	Cordoned bool     `msg:"c,omitempty"`
 	Reason   string   `msg:"r,omitempty"`
+	// PinnedOnly exempts pinned jobs from the cordon. Agents that have a full cordon are skipped.
+	PinnedOnly bool `msg:"p,omitempty"`
 	// Until is when the cordon expires, or zero if it does not expire.
 	//
 	// If Cordoned is false, a nonzero Until makes the command conditional. The command then

@@ -73,6 +73,8 @@ type Assignment struct {
 	Agent   string `msg:"a"`
 	Session string `msg:"s"`
 	Node    string `msg:"n"`
+	// PinVersion is the version of the agent's handler, or "" if that handler does not pin its jobs.
+	PinVersion string `msg:"v,omitempty"`
 	// RateCharges holds the updates that this dispatch makes to the rate limiters that the job
 	// uses.
 	RateCharges []RateLimitUpdate `msg:"r,omitempty"`
@@ -121,6 +123,8 @@ type Dispatch struct {
 	// ExpectedQueue is the queue for which the agent was chosen; "" means "default". The job is not
 	// dispatched if it has since moved to another queue.
 	ExpectedQueue string `msg:"q,omitempty"`
+	// ExpectedPin is like ExpectedQueue for the job's pinned version; "" means none.
+	ExpectedPin string `msg:"v,omitempty"`
 }
 
 // Kind implements Command.

@@ -155,12 +155,16 @@ func (z *AppendLog) Msgsize() (s int) {
 func (z *Assignment) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
-	if len(z.RateCharges) == 0 {
+	if z.PinVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if len(z.RateCharges) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -177,6 +181,11 @@ func (z *Assignment) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x6e)
 		o = msgp.AppendString(o, z.Node)
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "v"
+			o = append(o, 0xa1, 0x76)
+			o = msgp.AppendString(o, z.PinVersion)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.RateCharges)))
@@ -253,6 +262,12 @@ func (z *Assignment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Node, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Node")
+				return
+			}
+		case "v":
+			z.PinVersion, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PinVersion")
 				return
 			}
 		case "r":
@@ -335,7 +350,7 @@ func (z *Assignment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Assignment) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + msgp.StringPrefixSize + len(z.Session) + 2 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.ArrayHeaderSize
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + msgp.StringPrefixSize + len(z.Session) + 2 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.StringPrefixSize + len(z.PinVersion) + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.RateCharges {
 		s += 1 + 2 + msgp.StringPrefixSize + len(string(z.RateCharges[za0001].Key)) + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 	}
@@ -745,12 +760,16 @@ func (z DeleteQueue) Msgsize() (s int) {
 func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
 	if z.ExpectedQueue == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4
+	}
+	if z.ExpectedPin == "" {
+		zb0001Len--
+		zb0001Mask |= 0x8
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -771,6 +790,11 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "q"
 			o = append(o, 0xa1, 0x71)
 			o = msgp.AppendString(o, z.ExpectedQueue)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "v"
+			o = append(o, 0xa1, 0x76)
+			o = msgp.AppendString(o, z.ExpectedPin)
 		}
 	}
 	return
@@ -820,6 +844,12 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ExpectedQueue")
 				return
 			}
+		case "v":
+			z.ExpectedPin, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ExpectedPin")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -834,7 +864,7 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Dispatch) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + z.Assign.Msgsize() + 2 + msgp.StringPrefixSize + len(z.ExpectedQueue)
+	s = 1 + 2 + msgp.Int64Size + 2 + z.Assign.Msgsize() + 2 + msgp.StringPrefixSize + len(z.ExpectedQueue) + 2 + msgp.StringPrefixSize + len(z.ExpectedPin)
 	return
 }
 

@@ -49,16 +49,16 @@ func (rd *Reader) PendingTypes(ctx context.Context, queue model.Key) iter.Seq2[s
 	}
 }
 
-// PendingGroup describes pending jobs that have the same agent selector.
+// PendingGroup describes pending jobs that have the same agent selector and pinned version.
 type PendingGroup struct {
-	Selector string
-	Count    int64
+	Selector, PinnedVersion string
+	Count                   int64
 	// Job is the job that has waited longest, and ReadyAt is when it became ready or was resumed.
 	Job     job.ID
 	ReadyAt job.Time
 }
 
-// FirstPendingJobs groups the 100 earliest submitted pending jobs of a queue and type by their selector.
+// FirstPendingJobs groups the 100 earliest submitted pending jobs of a queue and type by their selector and pin.
 // The group that has waited longest comes first.
 func (rd *Reader) FirstPendingJobs(ctx context.Context, queue model.Key, jobType string) (groups []PendingGroup, err error) {
 	candidates, err := rd.sample(ctx, sqlFirstPendingJobs, queue, jobType, job.Pending)
@@ -68,9 +68,11 @@ func (rd *Reader) FirstPendingJobs(ctx context.Context, queue model.Key, jobType
 		if err != nil {
 			return nil, err
 		}
-		i := slices.IndexFunc(groups, func(g PendingGroup) bool { return g.Selector == constraints.AgentSelector })
+		i := slices.IndexFunc(groups, func(g PendingGroup) bool {
+			return g.Selector == constraints.AgentSelector && g.PinnedVersion == constraints.PinnedVersion
+		})
 		if i < 0 {
-			i, groups = len(groups), append(groups, PendingGroup{Selector: constraints.AgentSelector, ReadyAt: record.NeverReadyTime})
+			i, groups = len(groups), append(groups, PendingGroup{Selector: constraints.AgentSelector, PinnedVersion: constraints.PinnedVersion, ReadyAt: record.NeverReadyTime})
 		}
 		g := &groups[i]
 		if g.Count++; c.at >= g.ReadyAt {

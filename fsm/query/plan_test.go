@@ -36,6 +36,7 @@ func TestQueryPlans(t *testing.T) {
 	queueType, placeParts := list(func(f *model.JobFilter) {
 		f.States, f.Queues, f.Types = []job.State{job.Pending}, []string{"b"}, []string{"email.send"}
 	}, false)
+	pinned, _ := list(func(f *model.JobFilter) { f.States, f.PinnedVersion = []job.State{job.Pending}, "1" }, false)
 	schedule, _ := list(func(f *model.JobFilter) { f.Schedules = []string{"s"} }, false)
 	batch, _ := list(func(f *model.JobFilter) { f.Batches = []job.ID{1} }, false)
 	correlation, _ := list(func(f *model.JobFilter) { f.CorrelationID = "c" }, false)
@@ -53,6 +54,9 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "oldest ready job of a lower priority", SQL: sqlOldestReady},
 		{Name: "first pending jobs of a type", SQL: sqlFirstPendingJobs},
 		{Name: "newest dead letters of a type", SQL: sqlNewestFinished},
+		{Name: "next pin of a queue", SQL: sqlNextPin},
+		{Name: "waiting jobs with a pin", SQL: sqlWaitingPinnedJobs},
+		{Name: "jobs by pinned version", SQL: pinned},
 		{Name: "due jobs", SQL: sqlDueJobs},
 		{Name: "artifacts of a namespace", SQL: sqlListArtifacts},
 		{Name: "audit log", SQL: sqlAudit},

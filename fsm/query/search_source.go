@@ -20,6 +20,7 @@ const (
 	sqlFromTable       = " FROM jobs NOT INDEXED WHERE state > 0"
 	sqlFromState       = " FROM jobs INDEXED BY jobs_open WHERE state <> 2 AND state <> 5 AND state = "
 	sqlFromQueueType   = " FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state = "
+	sqlFromPin         = " FROM jobs INDEXED BY jobs_pinned WHERE place = ? AND pinned_version = ? AND state = "
 	sqlFromSchedule    = " FROM jobs INDEXED BY jobs_schedule WHERE schedule = ?"
 	sqlFromBatch       = " FROM jobs INDEXED BY jobs_batch WHERE batch = ?"
 	sqlFromCorrelation = " FROM jobs INDEXED BY jobs_correlation WHERE correlation_id = ?"
@@ -83,12 +84,12 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) (list []candidateSo
 		}}, nil
 	case f.CorrelationID != "":
 		list = []candidateSource{{fromWhereSQL: sqlFromCorrelation, args: []any{f.CorrelationID}, covered: func(f *model.JobFilter) { f.CorrelationID = "" }}}
-	case len(f.Queues)+len(f.Types) > 0, f.Namespace != "", !js.singleNamespace, slices.Contains(f.States, job.Pending), slices.Contains(f.States, job.Completed):
+	case len(f.Queues)+len(f.Types) > 0, f.PinnedVersion != "", f.Namespace != "", !js.singleNamespace, slices.Contains(f.States, job.Pending), slices.Contains(f.States, job.Completed):
 		list, err = js.queueTypeSources(ctx)
 	default:
 		list = js.stateSources()
 	}
-	if emptyOrContains(js.filter.States, job.Completed) {
+	if emptyOrContains(js.filter.States, job.Completed) && js.filter.PinnedVersion == "" { // completed jobs are not pinned
 		list = append(list, candidateSource{isSegments: true})
 	}
 	return list, err
@@ -126,10 +127,7 @@ func (js *jobSearch) queueTypeSources(ctx context.Context) (list []candidateSour
 	for place = js.nextPlace(""); seek(sqlNextQueueType, maxQueueTypeColumn); place = js.nextPlace(place + " ") {
 		for more := js.nextPlace(place) == place; more; more = seek(sqlNextStateOfQueueType, state) {
 			if emptyOrContains(f.States, state) {
-				list = append(list, candidateSource{
-					fromWhereSQL: sqlFromQueueType + strconv.Itoa(int(state)), args: []any{place},
-					inNamespace: true, covered: func(f *model.JobFilter) { f.Queues, f.Types, f.States = nil, nil, nil },
-				})
+				list = append(list, placeSource(place, state, f.PinnedVersion))
 			}
 		}
 	}
@@ -205,6 +203,7 @@ func (js *jobSearch) remainingConditionsSQL(s *candidateSource) (text string, ar
 	}
 	c.addIf(f.ErrorGroup != "", "error_group = ?", model.KeyOf(f.Namespace, f.ErrorGroup))
 	c.addIf(f.CorrelationID != "", "correlation_id = ?", f.CorrelationID)
+	c.addIf(f.PinnedVersion != "", "pinned_version = ?", f.PinnedVersion)
 	c.addIf(f.FinishedAfter != 0, "finished_at >= ?", f.FinishedAfter)
 	c.addIf(f.FinishedBefore != 0, "finished_at < ?", f.FinishedBefore)
 	return c.sql, c.args
@@ -238,6 +237,18 @@ func nextOrEnd[T ~string](names []T, after T) T {
 		}
 	}
 	return next
+}
+
+// placeSource returns the source for one queue, type and state, and for one pinned version unless that is "".
+func placeSource(place string, s job.State, pinnedVersion string) candidateSource {
+	from, args := sqlFromQueueType, []any{place}
+	if pinnedVersion != "" {
+		from, args = sqlFromPin, append(args, pinnedVersion)
+	}
+	return candidateSource{
+		fromWhereSQL: from + strconv.Itoa(int(s)), args: args, inNamespace: true,
+		covered: func(f *model.JobFilter) { f.Queues, f.Types, f.States, f.PinnedVersion = nil, nil, nil, "" },
+	}
 }
 
 func stateSource(s job.State) candidateSource {

@@ -10,7 +10,7 @@ import (
 
 // JobColumnsSQL lists the columns of the jobs table, in the order that BindJobColumns uses.
 const JobColumnsSQL = "id, state, place, type, priority, ready_at, created_at, finished_at, expires_at, retention, " +
-	"agent, error_kind, tags, correlation_id, doc, schedule, keyed, batch, error_group, claims"
+	"agent, error_kind, tags, correlation_id, doc, schedule, keyed, batch, error_group, claims, pinned_version"
 
 // DocColumnIndex is the position of the document among the values of BindJobColumns.
 const DocColumnIndex = 14
@@ -49,6 +49,7 @@ func BindJobColumns(args []driver.NamedValue, j *model.Job, doc []byte) {
 		args[18].Value = string(model.KeyOf(j.Namespace, j.ErrorGroup))
 	}
 	args[19].Value = ConstraintKeyColumn(j.ConstraintKey())
+	args[20].Value = NullIfZero(j.PinnedVersion)
 }
 
 // QueueTypeColumn returns the value of the "place" column, which indexes jobs by queue and type.

@@ -52,6 +52,8 @@ type Agent struct {
 	ServerLabels job.Labels `json:"server_labels,omitempty" msg:"sl,omitempty"`
 	// Cordoned is set while the agent is cordoned and receives no new jobs.
 	Cordoned *job.Pause `json:"cordoned,omitempty" msg:"co,omitempty"`
+	// PinnedOnly is set if the cordon lets the agent continue the jobs that are pinned to its handler versions.
+	PinnedOnly bool `json:"pinned_only,omitempty" msg:"po,omitempty"`
 	// PendingStop is the stop request that the agent has not carried out yet.
 	PendingStop *PendingStop `json:"pending_stop,omitempty" msg:"or,omitempty"`
 
@@ -88,12 +90,18 @@ func (a *Agent) Available() bool {
 	return a.Status == job.AgentReady || a.Status == job.AgentDisconnected
 }
 
-// HasOperatorSettings reports whether the agent has server labels or is cordoned.
-func (a *Agent) HasOperatorSettings() bool { return len(a.ServerLabels) > 0 || a.Cordoned != nil }
+// HasOperatorSettings reports whether the agent has server labels or a full cordon. A pinned-only cordon
+// does not count, because every deployment leaves such agents behind.
+func (a *Agent) HasOperatorSettings() bool { return len(a.ServerLabels) > 0 || a.CordonBlocks(true) }
 
-// AcceptsJobs reports whether the agent may be given new jobs. It returns false if the agent is
-// cordoned or has been asked to stop. It ignores the connection status.
-func (a *Agent) AcceptsJobs() bool { return a.Cordoned == nil && a.PendingStop == nil }
+// AcceptsJobs reports whether the agent may be given pinned jobs, or unpinned jobs. It considers the
+// cordon and any stop request, but not the connection status.
+func (a *Agent) AcceptsJobs(pinned bool) bool { return !a.CordonBlocks(pinned) && a.PendingStop == nil }
+
+// CordonBlocks reports whether the agent has a cordon that applies to pinned jobs, or to unpinned jobs.
+func (a *Agent) CordonBlocks(pinned bool) bool {
+	return a.Cordoned != nil && (!pinned || !a.PinnedOnly)
+}
 
 // AllLabels returns the labels that selectors match against. It merges Labels and ServerLabels. If
 // a key appears in both, the value from ServerLabels is used.
@@ -139,8 +147,18 @@ type PendingStop struct {
 }
 
 // Serves reports whether the agent takes jobs from a queue and has a handler for a job type.
-func (a *Agent) Serves(queue, jobType string) bool {
-	return slices.Contains(a.Queues, queue) && slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return c.Type == jobType })
+func (a *Agent) Serves(queue, jobType string) bool { return a.ServesVersion(queue, jobType, "") }
+
+// ServesVersion is like Serves, but the handler must have exactly the given version, unless that is "".
+func (a *Agent) ServesVersion(queue, jobType, version string) bool {
+	return slices.Contains(a.Queues, queue) && slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool {
+		return c.Type == jobType && (version == "" || c.Version == version)
+	})
+}
+
+// CanContinue reports whether the agent is connected and serves j's queue, type and pinned version.
+func (a *Agent) CanContinue(j *Job) bool {
+	return a.Namespace == j.Namespace && !a.Status.Offline() && a.ServesVersion(j.Queue, j.Type, j.PinnedVersion)
 }
 
 // Unreachable reports whether the agent has disconnected without shutting down.

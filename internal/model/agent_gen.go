@@ -11,8 +11,8 @@ import (
 func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(21)
-	var zb0001Mask uint32 /* 21 bits */
+	zb0001Len := uint32(22)
+	var zb0001Mask uint32 /* 22 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -46,17 +46,21 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.PendingStop == nil {
+	if z.PinnedOnly == false {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if len(z.History) == 0 {
+	if z.PendingStop == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
+	if len(z.History) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40000
+	}
 	if z.DisconnectedAt == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x100000
+		zb0001Mask |= 0x200000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -154,6 +158,11 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+			// string "po"
+			o = append(o, 0xa2, 0x70, 0x6f)
+			o = msgp.AppendBool(o, z.PinnedOnly)
+		}
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "or"
 			o = append(o, 0xa2, 0x6f, 0x72)
 			if z.PendingStop == nil {
@@ -166,7 +175,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "hi"
 			o = append(o, 0xa2, 0x68, 0x69)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.History)))
@@ -184,7 +193,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "ca"
 		o = append(o, 0xa2, 0x63, 0x61)
 		o = msgp.AppendInt64(o, int64(z.ConnectedAt))
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "da"
 			o = append(o, 0xa2, 0x64, 0x61)
 			o = msgp.AppendInt64(o, int64(z.DisconnectedAt))
@@ -348,6 +357,12 @@ func (z *Agent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "po":
+			z.PinnedOnly, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PinnedOnly")
+				return
+			}
 		case "or":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -442,7 +457,7 @@ func (z *Agent) Msgsize() (s int) {
 	} else {
 		s += z.Cordoned.Msgsize()
 	}
-	s += 3
+	s += 3 + msgp.BoolSize + 3
 	if z.PendingStop == nil {
 		s += msgp.NilSize
 	} else {

@@ -25,6 +25,8 @@ type Constraints struct {
 	DisplacementScope string `msg:"d,omitempty"`
 	// RestoresAgent is a copy of Spec.RestoresAgent.
 	RestoresAgent string `msg:"ra,omitempty"`
+	// PinnedVersion is the result of Job.RequiredVersion.
+	PinnedVersion string `msg:"v,omitempty"`
 }
 
 // ConstraintKey is the encoded form of Constraints. Pending jobs with the same ConstraintKey, queue
@@ -33,11 +35,14 @@ type ConstraintKey string
 
 // ConstraintKeyOf returns the encoded scheduling constraints of a submission, or "" if it has none.
 // For a stored job, use Job.ConstraintKey.
-func ConstraintKeyOf(s *Spec) ConstraintKey {
-	if !s.HasLimitKeys() && s.Requires == "" && s.Placement == "" {
+func ConstraintKeyOf(s *Spec) ConstraintKey { return constraintKey(s, "") }
+
+func constraintKey(s *Spec, pinnedVersion string) ConstraintKey {
+	anyAgent := s.Requires == "" && s.Placement == "" && pinnedVersion == ""
+	if anyAgent && !s.HasLimitKeys() {
 		return ""
 	}
-	c := Constraints{s.Concurrency, s.Rate, s.FairnessKey, s.Requires, s.Placement, s.DisplacementScope, s.RestoresAgent}
+	c := Constraints{s.Concurrency, s.Rate, s.FairnessKey, s.Requires, s.Placement, s.DisplacementScope, s.RestoresAgent, pinnedVersion}
 	b, _ := c.MarshalMsg(make([]byte, 0, 64)) // encoding Constraints cannot fail
 	return ConstraintKey(b)
 }
@@ -51,7 +56,8 @@ func (s *Spec) HasLimitKeys() bool { return len(s.Concurrency)+len(s.Rate) > 0 |
 // cancel a job that has already run. For such a job, they are replaced with job.QueueWhenFull. A rate
 // limit's policy is also replaced after a revoked attempt, which may have used up the limit itself.
 //
-// Only finished attempts count, so that a dispatch does not change the job's key.
+// Only finished attempts count, so that a dispatch does not change the job's key, unless it pins a job
+// that already has saved progress.
 func (j *Job) ConstraintKey() ConstraintKey {
 	hasRun := j.AttemptsDropped > 0 || j.HasSavedProgress() ||
 		slices.ContainsFunc(j.Attempts, func(a job.Attempt) bool { return a.Outcome != 0 && a.Outcome != job.OutcomeRevoked })
@@ -68,7 +74,7 @@ func (j *Job) ConstraintKey() ConstraintKey {
 	for i := range s.Rate {
 		s.Rate[i].WhenFull = job.QueueWhenFull
 	}
-	return ConstraintKeyOf(&s)
+	return constraintKey(&s, j.RequiredVersion())
 }
 
 // Constraints decodes a result of ConstraintKeyOf.

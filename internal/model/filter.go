@@ -25,6 +25,7 @@ type JobFilter struct {
 	Agents        []string
 	Metadata      job.Labels // a job must have all of these metadata entries
 	CorrelationID string
+	PinnedVersion string
 	// The time bounds are half-open: after <= t < before. Zero means no bound.
 	CreatedAfter, CreatedBefore   job.Time
 	FinishedAfter, FinishedBefore job.Time
@@ -65,6 +66,7 @@ func (f *JobFilter) queryFields() []filterField {
 		{"error_kind", &f.ErrorKinds},
 		{"error_group", &f.ErrorGroup},
 		{"correlation_id", &f.CorrelationID},
+		{"pinned_version", &f.PinnedVersion},
 		{"created_after", &f.CreatedAfter},
 		{"created_before", &f.CreatedBefore},
 		{"finished_after", &f.FinishedAfter},
@@ -195,6 +197,8 @@ func (f *JobFilter) Matches(j *Job) bool {
 	case excludes(f.Agents, j.Agent), excludes(f.Schedules, j.OwningSchedule()), excludes(f.Batches, j.Batch):
 		return false
 	case excludes(f.ErrorKinds, kind), len(f.ErrorKinds) > 0 && kind == "", f.ErrorGroup != "" && f.ErrorGroup != j.ErrorGroup:
+		return false
+	case f.PinnedVersion != "" && f.PinnedVersion != j.PinnedVersion:
 		return false
 	case !inTimeRange(j.CreatedAt, f.CreatedAfter, f.CreatedBefore), !inTimeRange(j.FinishedAt, f.FinishedAfter, f.FinishedBefore):
 		return false

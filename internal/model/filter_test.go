@@ -12,7 +12,7 @@ import (
 func fullFilter() JobFilter {
 	return JobFilter{
 		States: []job.State{job.Failed, job.TimedOut}, Queues: []string{"a", "b/c"}, Types: []string{"mail.send"}, Tags: []string{"red", "blue & green"},
-		Agents: []string{"x@y"}, Metadata: job.Labels{{Key: "a.b", Value: "1 + 1 = 2"}, {Key: "env", Value: ""}}, CorrelationID: "a,b",
+		Agents: []string{"x@y"}, Metadata: job.Labels{{Key: "a.b", Value: "1 + 1 = 2"}, {Key: "env", Value: ""}}, PinnedVersion: "1+a", CorrelationID: "a,b",
 		CreatedAfter: 1_700_000_000_000, CreatedBefore: 1_700_000_000_001, FinishedAfter: 1_700_000_000_002, FinishedBefore: 1_700_000_000_003,
 		ErrorKinds: []string{"exit"}, ErrorGroup: "0123456789ab", Schedules: []string{"nightly"}, Batches: []job.ID{7, 8}, Text: "50 % off, now",
 	}
@@ -98,12 +98,12 @@ func TestFilter_Matches(t *testing.T) {
 func TestRestrictFilter(t *testing.T) {
 	for a := job.BulkCancel; a <= job.BulkSet; a++ {
 		var f JobFilter
-		if err := RestrictFilterStates(a, &f); err != nil || len(f.States) == 0 {
+		if err := RestrictFilterStates(a, new(job.JobChange), &f); err != nil || len(f.States) == 0 {
 			t.Errorf("%s: got states %v, %v; want default states", a, f.States, err)
 		}
 	}
 	f := JobFilter{States: []job.State{job.Failed, job.Running}}
-	if err := RestrictFilterStates(job.BulkRetry, &f); err == nil || err.Error() != "a job that is running cannot be retried" {
+	if err := RestrictFilterStates(job.BulkRetry, new(job.JobChange), &f); err == nil || err.Error() != "a job that is running cannot be retried" {
 		t.Errorf("got %v, want an error that running jobs cannot be retried", err)
 	}
 }

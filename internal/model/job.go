@@ -206,6 +206,10 @@ type Job struct {
 	// Steps is the state of the handler's steps. Omitted if the handler does not use steps.
 	Steps *job.Steps `json:"steps,omitempty" msg:"sp,omitempty"`
 
+	// PinnedVersion is the only handler version that may continue the job. It is set when the job is dispatched
+	// to a handler that pins, and removed when the job completes or an attempt ends before any progress was saved.
+	PinnedVersion string `json:"pinned_version,omitempty" msg:"pv,omitempty"`
+
 	// WaitingFor holds the dependencies that the job is still waiting for, or was waiting for when it
 	// finished.
 	WaitingFor []job.ID `json:"waiting_for,omitempty" msg:"wf,omitempty"`
@@ -280,6 +284,15 @@ func (j *Job) LatestAttemptNumber() int {
 // saved progress like a running job.
 func (j *Job) HasSavedProgress() bool {
 	return j.State != job.Completed && (j.Checkpoint != nil || DurableStepCount(j.Steps) > 0)
+}
+
+// RequiredVersion returns the handler version that the job's saved progress is pinned to, or "". It differs
+// from PinnedVersion only during an attempt that has yet to save the job's first progress.
+func (j *Job) RequiredVersion() string {
+	if j.PinnedVersion == "" || !j.HasSavedProgress() {
+		return ""
+	}
+	return j.PinnedVersion
 }
 
 // CheckPayloadChange returns an error if the job's saved progress prevents a change to its payload.

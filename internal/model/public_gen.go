@@ -29,6 +29,7 @@ func (r *Agent) publicValue() job.Agent {
 		Node:           r.Node,
 		ServerLabels:   r.ServerLabels,
 		Cordoned:       r.Cordoned,
+		PinnedOnly:     r.PinnedOnly,
 		PendingStop:    r.PendingStop.Public(),
 		FirstSeenAt:    r.FirstSeenAt,
 		ConnectedAt:    r.ConnectedAt,
@@ -565,6 +566,7 @@ func (r *Job) publicValue() job.Job {
 		CallbackOf:      r.CallbackOf,
 		Checkpoint:      r.Checkpoint.Public(),
 		Steps:           r.Steps,
+		PinnedVersion:   r.PinnedVersion,
 		WaitingFor:      r.WaitingFor,
 		Collected:       r.Collected.Public(),
 	}

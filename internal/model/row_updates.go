@@ -26,7 +26,7 @@ func SetRelations(j *Job, r Relations) {
 // CopyAgentOperatorSettings copies an agent's server labels, cordon and pending stop between two
 // versions of the agent's row. The first argument is the destination, and the second is the source.
 func CopyAgentOperatorSettings(a *Agent, by *Agent) {
-	a.ServerLabels, a.Cordoned, a.PendingStop = by.ServerLabels, by.Cordoned, by.PendingStop
+	a.ServerLabels, a.Cordoned, a.PinnedOnly, a.PendingStop = by.ServerLabels, by.Cordoned, by.PinnedOnly, by.PendingStop
 }
 
 // AdvanceWorkflowVersion sets w.Version to max(w.Version+1, base). If this skips any version

@@ -82,6 +82,7 @@ func SystemLimits() []job.SystemLimit {
 		count("run_chain_runs", job.MaxChainRuns, "The maximum number of runs that one root run can cause, directly or indirectly."),
 		size("event_data", job.MaxEventDataBytes, "The maximum size of the data of a custom event."),
 		count("agent_history", job.MaxAgentHistory, "The number of entries kept in an agent's history. Older entries are dropped."),
+		size("version", job.MaxVersionBytes, "The maximum length of an agent's or a handler's version."),
 		size("twin", job.MaxTwinStateBytes, "The maximum size of an agent's desired state. The same maximum applies separately to its reported state."),
 		size("twin_error", job.MaxTwinErrorBytes, "The maximum length of the error that an agent reports when it cannot apply its desired state."),
 		size("secret_name", job.MaxSecretNameBytes, "The maximum length of a secret's name."),

@@ -59,19 +59,21 @@ const (
 	ActSnooze
 	// ActChange changes a waiting job's priority, queue, run time or payload.
 	ActChange
+	// ActRepin changes only the pinned version of a job that is waiting or can be retried.
+	ActRepin
 )
 
 // JobActions lists every action in order.
 var JobActions = []JobAction{
 	ActMakeReady, ActDispatch, ActStart, ActReport, ActComplete, ActFail, ActTimeOut, ActMarkLost,
 	ActRevoke, ActCancel, ActConfirmCancel, ActExpire, ActRetry, ActPromote, ActRedrive, ActDelete,
-	ActReplace, ActAbandon, ActPause, ActResume, ActSnooze, ActChange,
+	ActReplace, ActAbandon, ActPause, ActResume, ActSnooze, ActChange, ActRepin,
 }
 
 var actionNames = [...]string{
 	"", "made ready", "dispatched", "started", "reported on", "completed", "failed", "timed out", "lost",
 	"revoked", "cancelled", "confirmed as cancelled", "expired", "retried", "promoted", "redriven", "deleted",
-	"replaced", "abandoned", "paused", "resumed", "snoozed", "changed",
+	"replaced", "abandoned", "paused", "resumed", "snoozed", "changed", "repinned",
 }
 
 // String returns the action as a past participle, for use in error messages such as "job 7 cannot
@@ -94,6 +96,7 @@ const stateDeleted job.State = 0
 // are not listed are rejected.
 var stateTransitions = map[job.State]map[JobAction]job.StateSet{
 	job.Scheduled: {
+		ActRepin:     job.StatesOf(job.Scheduled),
 		ActMakeReady: job.StatesOf(job.Pending),
 		ActCancel:    job.StatesOf(job.Cancelled),
 		ActExpire:    job.StatesOf(job.Expired),
@@ -106,6 +109,7 @@ var stateTransitions = map[job.State]map[JobAction]job.StateSet{
 		ActChange:    job.StatesOf(job.Scheduled, job.Pending),
 	},
 	job.Pending: {
+		ActRepin:    job.StatesOf(job.Pending),
 		ActDispatch: job.StatesOf(job.Dispatched),
 		ActCancel:   job.StatesOf(job.Cancelled),
 		ActExpire:   job.StatesOf(job.Expired),
@@ -140,16 +144,19 @@ var stateTransitions = map[job.State]map[JobAction]job.StateSet{
 		ActDelete: job.StatesOf(stateDeleted),
 	},
 	job.Failed: {
+		ActRepin:   job.StatesOf(job.Failed),
 		ActRetry:   scheduledOrPending,
 		ActRedrive: scheduledOrPending,
 		ActDelete:  job.StatesOf(stateDeleted),
 	},
 	job.TimedOut: {
+		ActRepin:   job.StatesOf(job.TimedOut),
 		ActRetry:   scheduledOrPending,
 		ActRedrive: scheduledOrPending,
 		ActDelete:  job.StatesOf(stateDeleted),
 	},
 	job.Cancelled: {
+		ActRepin:  job.StatesOf(job.Cancelled),
 		ActRetry:  scheduledOrPending,
 		ActDelete: job.StatesOf(stateDeleted),
 	},
@@ -190,8 +197,11 @@ var bulkActionRules = [...]struct {
 // RestrictFilterStates makes sure that f selects only job states that allow the bulk action. If f
 // lists no states, RestrictFilterStates sets f.States to the action's default states. It returns an
 // error if f lists a state that does not allow the action.
-func RestrictFilterStates(a job.BulkAction, f *JobFilter) error {
+func RestrictFilterStates(a job.BulkAction, change *job.JobChange, f *JobFilter) error {
 	b := bulkActionRules[a]
+	if change.SetsOnlyPin() {
+		b.action = ActRepin
+	}
 	if len(f.States) == 0 {
 		f.States = slices.Clone(b.states)
 	}

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -9,7 +10,7 @@ import (
 
 func TestStateTable(t *testing.T) {
 	t.Parallel()
-	t.Run("every state has an exit, and terminal states allow only retry, redrive and delete", func(t *testing.T) {
+	t.Run("every state has an exit, and terminal states allow only retry, redrive, repin and delete", func(t *testing.T) {
 		t.Parallel()
 		for _, s := range job.States {
 			if len(stateTransitions[s]) == 0 {
@@ -19,7 +20,7 @@ func TestStateTable(t *testing.T) {
 				if !s.Terminal() || !ActionAllowed(s, a) {
 					continue
 				}
-				if a != ActRetry && a != ActRedrive && a != ActDelete {
+				if !slices.Contains([]JobAction{ActRetry, ActRedrive, ActRepin, ActDelete}, a) {
 					t.Errorf("a job in terminal state %s can still be %s", s, a)
 				}
 			}
@@ -56,8 +57,8 @@ func TestStates(t *testing.T) {
 		want string
 	}{
 		{job.Scheduled, "made ready→pending cancelled→cancelled expired→expired retried→pending promoted→pending " +
-			"replaced→scheduled|pending abandoned→failed paused→scheduled resumed→scheduled|pending changed→scheduled|pending"},
-		{job.Pending, "dispatched→dispatched cancelled→cancelled expired→expired replaced→scheduled|pending paused→scheduled changed→scheduled|pending"},
+			"replaced→scheduled|pending abandoned→failed paused→scheduled resumed→scheduled|pending changed→scheduled|pending repinned→scheduled"},
+		{job.Pending, "dispatched→dispatched cancelled→cancelled expired→expired replaced→scheduled|pending paused→scheduled changed→scheduled|pending repinned→pending"},
 		{job.Dispatched, "started→running reported on→dispatched completed→completed failed→scheduled|pending|failed " +
 			"timed out→scheduled|pending|timed_out lost→scheduled|pending|failed|cancelled revoked→pending|cancelled " +
 			"cancelled→dispatched confirmed as cancelled→cancelled snoozed→scheduled"},
@@ -65,9 +66,9 @@ func TestStates(t *testing.T) {
 			"timed out→scheduled|pending|timed_out lost→scheduled|pending|failed|cancelled revoked→pending|cancelled " +
 			"cancelled→running confirmed as cancelled→cancelled snoozed→scheduled"},
 		{job.Completed, "deleted→gone"},
-		{job.Failed, "retried→scheduled|pending redriven→scheduled|pending deleted→gone"},
-		{job.TimedOut, "retried→scheduled|pending redriven→scheduled|pending deleted→gone"},
-		{job.Cancelled, "retried→scheduled|pending deleted→gone"},
+		{job.Failed, "retried→scheduled|pending redriven→scheduled|pending deleted→gone repinned→failed"},
+		{job.TimedOut, "retried→scheduled|pending redriven→scheduled|pending deleted→gone repinned→timed_out"},
+		{job.Cancelled, "retried→scheduled|pending deleted→gone repinned→cancelled"},
 		{job.Expired, "retried→scheduled|pending deleted→gone"},
 	}
 	for _, tt := range tests {

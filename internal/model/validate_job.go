@@ -273,6 +273,9 @@ func ValidateJobEdit(c *job.JobChange) []job.FieldError {
 		errs.add("/delay", "cannot be combined with run_at; set only one of them")
 	}
 	errs.checkDuration("/delay", c.Delay)
+	if len(c.PinnedVersion) > job.MaxVersionBytes || !isPrintable(c.PinnedVersion) {
+		errs.add("/pinned_version", "must be at most %d printable bytes", job.MaxVersionBytes)
+	}
 	return errs
 }
 

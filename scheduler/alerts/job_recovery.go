@@ -204,6 +204,18 @@ func (r *recoveryCheck) waitingJobsEndReason(ctx context.Context, p *model.Alert
 	return reason
 }
 
+// pinnedJobsEndReason handles the condition about jobs whose version was gone.
+func (r *recoveryCheck) pinnedJobsEndReason(ctx context.Context, p *model.AlertProblem) string {
+	j, err := r.machine.Job(ctx, p.Job)
+	switch {
+	case err != nil:
+		return unreadableJobReason(p.Job, err)
+	case j.State.Terminal():
+		return jobEndReason(j, p)
+	}
+	return reasonUnless(slices.ContainsFunc(r.machine.Agents(), func(a *model.Agent) bool { return a.CanContinue(j) }), unconfirmed)
+}
+
 // serves reports whether an agent accepts jobs of p's queue and type. Unlike the health check, it has no grace period.
 func serves(a *model.Agent, p *model.AlertProblem) bool {
 	available := a.Status == job.AgentReady && a.Cordoned == nil

@@ -106,6 +106,8 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 		return reasonUnless(r.workflowWasRestored(p), scheduleEndReason(r.schedule(p), p))
 	case api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionJobsExpired:
 		return r.waitingJobsEndReason(ctx, p)
+	case api.ConditionVersionGone:
+		return r.pinnedJobsEndReason(ctx, p)
 	case api.ConditionDeadLetters:
 		return r.deadLettersEndReason(ctx, p)
 	case api.ConditionAgentsOffline:

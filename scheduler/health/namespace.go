@@ -27,6 +27,7 @@ var namespaceChecks = []struct {
 	{[]string{api.ConditionJobsExpired}, (*Checker).checkExpiredJobs},
 	{[]string{api.ConditionDeliveryFailing}, (*Checker).checkDeliveries},
 	{[]string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionQueuePaused, api.ConditionTypePaused}, (*Checker).checkPendingJobs},
+	{[]string{api.ConditionVersionGone}, (*Checker).checkPinnedJobs},
 	{[]string{api.ConditionApprovalsPending}, (*Checker).checkApprovals},
 }
 

@@ -97,7 +97,7 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog) err
 		}
 	}
 	if reason != "" {
-		if !slices.ContainsFunc(n.agents, func(a *model.Agent) bool { return n.serves(a, b) }) {
+		if !n.isServed(b, "") {
 			noAgent.Count, examined = b.count, b.count
 		}
 		noAgent.Cause = fmt.Sprintf("%s of type %s in queue %s cannot start because %s.", formatJobCount(noAgent.Count, examined < b.count), b.jobType, b.queue, reason)
@@ -113,10 +113,14 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog) err
 	return nil
 }
 
-// serves reports whether an agent handles a backlog's queue and type. An agent that has only just
-// disconnected still counts, because it may be restarting.
-func (n *namespace) serves(a *model.Agent, b backlog) bool {
-	return (!a.Status.Offline() || n.now.Sub(a.DisconnectedAt) < n.settings.HealthGrace) && a.Serves(b.queue, b.jobType)
+// serves reports whether an agent handles a backlog's queue and type, with a version unless that is "". An
+// agent that has only just disconnected still counts, because it may be restarting.
+func (n *namespace) serves(a *model.Agent, b backlog, version string) bool {
+	return (!a.Status.Offline() || n.now.Sub(a.DisconnectedAt) < n.settings.HealthGrace) && a.ServesVersion(b.queue, b.jobType, version)
+}
+
+func (n *namespace) isServed(b backlog, version string) bool {
+	return slices.ContainsFunc(n.agents, func(a *model.Agent) bool { return n.serves(a, b, version) })
 }
 
 // explainNoAgent returns the reason why no agent can take a group's jobs, and the fix. Both are "" if an
@@ -129,7 +133,7 @@ func (c *Checker) explainNoAgent(n *namespace, b backlog, g *query.PendingGroup,
 	}
 	served, cordoned := false, false
 	for _, a := range n.agents {
-		if !n.serves(a, b) {
+		if !n.serves(a, b, g.PinnedVersion) {
 			continue
 		}
 		served = true
@@ -137,7 +141,7 @@ func (c *Checker) explainNoAgent(n *namespace, b backlog, g *query.PendingGroup,
 		if !s.NeedsGauges() && !s.MatchesWithin(selector.AgentAttributes{Agent: a}, work) {
 			continue
 		}
-		if a.Cordoned == nil || n.now.Sub(a.Cordoned.At) < n.settings.HealthGrace {
+		if !a.CordonBlocks(g.PinnedVersion != "") || n.now.Sub(a.Cordoned.At) < n.settings.HealthGrace {
 			return "", ""
 		}
 		cordoned = true
@@ -147,6 +151,8 @@ func (c *Checker) explainNoAgent(n *namespace, b backlog, g *query.PendingGroup,
 		return "every suitable agent is cordoned", "Start or uncordon an agent." + details
 	case served:
 		return fmt.Sprintf("no connected agent matches the selector %.100q", g.Selector), "Start or label a matching agent." + details
+	case g.PinnedVersion != "": // reported as version_gone
+		return "", ""
 	}
 	return "no connected agent handles that type and queue", "Start an agent that handles them." + details
 }

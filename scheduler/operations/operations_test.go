@@ -74,7 +74,7 @@ func createDeadLetters(l *fsmtest.FakeRaftLog, n int) []job.ID {
 // operation's ID.
 func startOperation(t *testing.T, l *fsmtest.FakeRaftLog, c command.StartOperation, f model.JobFilter) job.ID {
 	t.Helper()
-	if err := model.RestrictFilterStates(c.Action, &f); err != nil {
+	if err := model.RestrictFilterStates(c.Action, &c.JobChange, &f); err != nil {
 		t.Fatal(err)
 	}
 	c.Filter = f.String()

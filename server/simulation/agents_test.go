@@ -136,7 +136,10 @@ func (e *episode) startScriptAgent(name string) {
 	cfg := agent.Config{ID: name, Slots: 8, Queues: []string{"default", "bulk"}, Labels: map[string]string{"zone": "a"}}
 	types := []string{"work", "mail", "alarm"}
 	switch name {
+	case mainAgent:
+		cfg.Versions, cfg.Pinned = map[string]string{"work": "1"}, []string{"work"}
 	case jsonAgent:
+		cfg.Versions, cfg.Pinned = map[string]string{"work": "2"}, []string{"work"}
 		cfg.Format, cfg.Labels["zone"], cfg.Slots = wire.JSON, "b", 3
 	case edgeAgent:
 		cfg.Outbox, types = filepath.Join(e.dir, name), []string{"local"}
@@ -272,7 +275,7 @@ func (s *rawSession) run(ctx context.Context) {
 		}
 	}()
 	s.pendingMessages = append(s.pendingMessages, jsonObject{"hello": jsonObject{
-		"protocol": 1, "id": rawAgent, "capabilities": []jsonObject{{"type": "raw", "version": ""}}, "slots": 16,
+		"protocol": 1, "id": rawAgent, "capabilities": []jsonObject{{"type": "raw", "version": "1", "pin": true}}, "slots": 16,
 		"queues": []string{"default", "bulk"}, "labels": jsonObject{}, "held": []jsonObject{}, "group": nil,
 	}})
 	for {

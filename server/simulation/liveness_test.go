@@ -89,6 +89,7 @@ type unfinishedWorkView struct {
 
 type agentSummary struct {
 	ID, State    string
+	PinnedOnly   bool `json:"pinned_only"`
 	Queues       []string
 	Capabilities []job.Capability
 }
@@ -286,8 +287,11 @@ func (v *unfinishedWorkView) pendingJobWaitCauses(j *model.Job) (causes []string
 		v.agentsBySelector[j.Requires] = listAll[agentSummary](v.episode, v.namespace, "/v1/agents"+query, "agents")
 	}
 	if !slices.ContainsFunc(v.agentsBySelector[j.Requires], func(a agentSummary) bool {
-		return a.State == "ready" && slices.Contains(a.Queues, j.Queue) &&
-			slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool { return c.Type == j.Type })
+		accepts := a.State == "ready" || a.PinnedOnly && j.PinnedVersion != ""
+		return accepts && slices.Contains(a.Queues, j.Queue) &&
+			slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool {
+				return c.Type == j.Type && c.Version == cmp.Or(j.PinnedVersion, c.Version)
+			})
 	}) {
 		causes = append(causes, "agent")
 	}

@@ -163,12 +163,15 @@ func (b *opBuilder) randomSubmission() jsonObject {
 }
 
 func (b *opBuilder) randomJobChange() jsonObject {
+	if b.chance(25) {
+		return jsonObject{"pinned_version": pick(b, "1", "2", "gone", "none")}
+	}
 	return withFields(pick(b, jsonObject{"priority": b.IntN(10)}, jsonObject{"queue": b.randomQueue()}, jsonObject{"payload": b.randomPayload("work")}),
 		pick(b, jsonObject{}, jsonObject{}, jsonObject{"delay": b.randomDuration()}, jsonObject{"run_at": nil}))
 }
 
 func (b *opBuilder) randomFilter() jsonObject {
-	return pick(b, jsonObject{"type": b.randomJobType()}, jsonObject{"queue": b.randomQueue()}, jsonObject{"tag": "t1"})
+	return pick(b, jsonObject{"type": b.randomJobType()}, jsonObject{"queue": b.randomQueue()}, jsonObject{"tag": "t1"}, jsonObject{"pinned_version": "1"})
 }
 
 var jobRequests = []weightedGenerator{
@@ -305,7 +308,9 @@ var agentRequests = []weightedGenerator{
 	{4, func(g *opBuilder) {
 		g.patch(pick(g, g.agentPath(), "/v1/agents?selector="+g.randomSelector()), jsonObject{"server_labels": jsonObject{pick(g, "gpu", "zone"): pick[any](g, "yes", "", nil, nil)}})
 	}},
-	{2, func(g *opBuilder) { g.post(g.agentPath()+"/cordon", g.randomPauseBody()) }},
+	{2, func(g *opBuilder) {
+		g.post(g.agentPath()+"/cordon", withFields(g.randomPauseBody(), jsonObject{"pinned_only": g.chance(50)}))
+	}},
 	{6, func(g *opBuilder) {
 		g.post(pick(g, g.agentPath()+"/uncordon", "/v1/agents/uncordon?selector=id=*"), nil)
 	}},

@@ -96,6 +96,7 @@ CREATE TABLE jobs (
 	error_group TEXT,
 	-- The job's model.ConstraintKey, by which pending jobs are grouped.
 	claims BLOB,
+	pinned_version TEXT,
 	-- The payload's offset in doc, if the payload is stored in job_payloads.
 	payload_at INTEGER,
 	doc BLOB NOT NULL
@@ -107,6 +108,7 @@ CREATE INDEX jobs_due ON jobs (ready_at) WHERE state = 1;
 CREATE INDEX jobs_ready ON jobs (place, claims, priority DESC, ready_at) WHERE state = 2;
 CREATE INDEX jobs_open ON jobs (state) WHERE state <> 2 AND state <> 5;
 CREATE INDEX jobs_place ON jobs (place, state) WHERE state NOT IN (3, 4);
+CREATE INDEX jobs_pinned ON jobs (place, pinned_version, state) WHERE pinned_version IS NOT NULL;
 CREATE INDEX jobs_expiring ON jobs (expires_at) WHERE expires_at > 0;
 CREATE INDEX jobs_schedule ON jobs (schedule) WHERE schedule IS NOT NULL;
 CREATE INDEX jobs_batch ON jobs (batch) WHERE batch IS NOT NULL;

@@ -63,7 +63,7 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 		CurlExample: ` -X PATCH --json '{"server_labels":{"env":"prod"}}'`,
 	}, "", "Update an agent's server labels", "Update the server labels of multiple agents", h.decodeLabelPatch)
 	add(rest.Route{
-		OperationID: "cordonAgent", RequestBodyType: reflect.TypeFor[api.PauseRequest](), BodyOptional: true,
+		OperationID: "cordonAgent", RequestBodyType: reflect.TypeFor[api.CordonRequest](), BodyOptional: true,
 		Description: "A cordoned agent starts no new jobs until it is uncordoned or the cordon expires. " +
 			"Its running jobs continue, and it still receives calls. " +
 			"Cordoning an agent again replaces the reason and the expiration time.",
@@ -298,9 +298,10 @@ func (h *Handler) decodeCordon(x *rest.Exchange) (agentCommand, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := h.DecodePause(x, body)
+	var pinnedOnly bool
+	p, err := h.DecodePause(x, body, rest.BoolField("pinned_only", &pinnedOnly))
 	return func(ids []string) command.Command {
-		return &command.CordonAgents{IDs: ids, Cordoned: true, Reason: p.Reason, Until: p.Until}
+		return &command.CordonAgents{IDs: ids, Cordoned: true, PinnedOnly: pinnedOnly, Reason: p.Reason, Until: p.Until}
 	}, err
 }
 

@@ -31,10 +31,10 @@ func Resume[View any](set func(*rest.Exchange, PauseRequest) (*View, error)) res
 
 // DecodePause decodes the body of a pause request. It rejects an end time in the past, unless the cluster
 // has already recorded the request, so that a retry gets the original result.
-func (b *Backend) DecodePause(x *rest.Exchange, body rest.RawJSON) (PauseRequest, error) {
+func (b *Backend) DecodePause(x *rest.Exchange, body rest.RawJSON, extra ...rest.Field) (PauseRequest, error) {
 	p, now := PauseRequest{Paused: true}, b.Machine.Now()
 	var length job.Duration
-	err := body.Decode(rest.Fields{rest.ReasonField(&p.Reason), rest.TimeField("until", &p.Until), rest.DurationField("for", &length)})
+	err := body.Decode(append(rest.Fields{rest.ReasonField(&p.Reason), rest.TimeField("until", &p.Until), rest.DurationField("for", &length)}, extra...))
 	switch {
 	case err != nil:
 	case length != 0 && p.Until != 0:

@@ -18,8 +18,8 @@ func (h *Handler) jobEditRoutes() []rest.Route {
 		{
 			Pattern: "PATCH /v1/jobs/{id}", OperationID: "patchJob", Permission: access.Submit,
 			Summary: "Update a waiting job",
-			Description: "Changes the priority, queue, start time or payload of a job. Omitted fields are unchanged, and changes take effect immediately. " +
-				"You cannot update a job that has been dispatched or has finished (409, wrong_state). " +
+			Description: "Changes the priority, queue, start time, payload or pinned version of a job. Omitted fields are unchanged, and changes take effect immediately. " +
+				"You cannot update a job that has been dispatched or has finished (409, wrong_state), except for the pinned version of a job that can be retried. " +
 				"You cannot change the payload or queue of a job that executes a workflow step (409, job_owned_by_run). " +
 				"You cannot change the payload of a job that has saved durable steps or a checkpoint (409, job_has_progress). " +
 				"To change the payload or queue of a job in the dead-letter queue, redrive it. A job that moves to another queue keeps its age, so it does not go to the back of the new queue. " +
@@ -52,11 +52,8 @@ func DecodeJobPatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.JobCha
 		rest.FuncField("priority", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			c.Priority = new(int(d.Integer(p, value, 0, job.MaxPriority)))
 		}),
-		rest.FuncField("queue", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
-			if c.Queue = d.String(p, value); c.Queue == "" && value[0] == '"' {
-				d.AddErrorf("invalid_value", p, "is empty")
-			}
-		}),
+		rest.ValueField("queue", &c.Queue, decodeNonEmptyString),
+		rest.ValueField("pinned_version", &c.PinnedVersion, decodeNonEmptyString),
 		rest.TimeField("run_at", &c.RunAt),
 		rest.FuncField("delay", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			if c.Delay = d.Duration(p, value, true); c.Delay == 0 {
@@ -85,6 +82,14 @@ func DecodeJobPatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.JobCha
 	}
 	d.AddInvalid(p, model.ValidateJobEdit(&c))
 	return c
+}
+
+func decodeNonEmptyString(d *rest.Decoder, p rest.FieldPath, value []byte) string {
+	s := d.String(p, value)
+	if s == "" && value[0] == '"' {
+		d.AddErrorf("invalid_value", p, "is empty")
+	}
+	return s
 }
 
 // runImmediatelyTime is a timestamp that is in the past on every node, regardless of clock skew.

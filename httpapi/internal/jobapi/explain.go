@@ -140,6 +140,23 @@ func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Ex
 		reasons, err := h.Scheduler.Explain(ctx, j.ID)
 		e.ExplainPending(j, VisibleReasons(p, j, reasons), err)
 	}
+	if j.PinnedVersion != "" && j.State != job.Pending && !j.State.Active() {
+		e.explainPin(j, h.AgentsInNamespace(j.Namespace))
+	}
+}
+
+// explainPin reports a missing version before the job is ready, and so before the scheduler would.
+func (e *Explainer) explainPin(j *model.Job, agents []*model.Agent) {
+	if !slices.ContainsFunc(agents, func(a *model.Agent) bool { return a.CanContinue(j) }) {
+		e.AddReason("%s", scheduler.VersionGoneReason(j).Text)
+		e.suggestVersion(j)
+	}
+}
+
+func (e *Explainer) suggestVersion(j *model.Job) {
+	e.Stuck = j.State.Waiting()
+	e.addNextStep("start an agent that has version %s of %s and serves queue %s", j.PinnedVersion, j.Type, j.Queue)
+	e.addNextStep(`PATCH /v1/jobs/%d {"pinned_version":"VERSION"} moves the job to another version, which runs any renamed step again`, j.ID)
 }
 
 // concealedAgentReasons replaces the reasons that describe agents, for a client that may not view them.
@@ -276,6 +293,8 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 		case scheduler.DiskFull:
 			wait = true
 			e.addNextStep("free or add disk space on the nodes; dispatching then resumes automatically")
+		case scheduler.VersionGone:
+			e.suggestVersion(j)
 		case scheduler.InvalidSelector:
 			e.Stuck = true
 			e.suggestJobAction(j, "cancel", "cancels the job; its selector cannot be edited, so submit it again with a valid selector")
@@ -286,6 +305,8 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 		}
 	}
 	switch {
+	case start && !wait && j.PinnedVersion != "":
+		e.suggestVersion(j)
 	case start && !wait:
 		e.Stuck = true
 		if j.Requires == "" {

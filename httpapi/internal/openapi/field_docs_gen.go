@@ -23,6 +23,8 @@ var fieldDocs = map[string]string{
 
 	"job.Agent.cordoned": "Set while the agent is cordoned and receives no new jobs.",
 
+	"job.Agent.pinned_only": "Set if the cordon lets the agent continue the jobs that are pinned to its handler versions.",
+
 	"job.Agent.pending_stop": "The stop request that the agent has not carried out yet.",
 
 	"job.Agent.first_seen_at": "When the agent first connected. All of an agent's times use the leader's clock.",
@@ -452,6 +454,8 @@ var fieldDocs = map[string]string{
 	"job.Job.checkpoint": "The checkpoint that an attempt saved for the next attempt. GET /v1/jobs/{id}/checkpoint returns its data.",
 
 	"job.Job.steps": "The state of the handler's steps. Omitted if the handler does not use steps.",
+
+	"job.Job.pinned_version": "The only handler version that may continue the job. It is set when the job is dispatched to a handler that pins, and removed when the job completes or an attempt ends before any progress was saved.",
 
 	"job.Job.waiting_for": "The dependencies that the job is still waiting for, or was waiting for when it finished.",
 
@@ -932,6 +936,14 @@ var fieldDocs = map[string]string{
 	"api.AgentList.next_cursor": "Pass this value as the cursor parameter to get the next page. Absent on the last page.",
 
 	"api.AgentHistory.changes": "The 32 most recent changes, oldest first.",
+
+	"api.CordonRequest.reason": "The reason for the cordon.",
+
+	"api.CordonRequest.until": "When the cordon expires. By default, it does not expire.",
+
+	"api.CordonRequest.for": "How long the cordon lasts, counted from now. Use it instead of the until field.",
+
+	"api.CordonRequest.pinned_only": "Lets the agent continue the jobs that are pinned to its handler versions. Such a cordon ends when the agent reconnects with another version of a handler that pins. It never replaces a full cordon.",
 
 	"api.AgentStopRequest.reason": "The reason for the request.",
 
@@ -1447,7 +1459,9 @@ var fieldDocs = map[string]string{
 
 	"api.Condition.since": "When the problem started, if known.",
 
-	"api.Condition.count_is_lower_bound": "For dead_letters and jobs_expired: more jobs may be affected than the check counted.",
+	"api.Condition.count_is_lower_bound": "For dead_letters, jobs_expired and version_gone: more jobs may be affected than the check counted.",
+
+	"api.Condition.pinned_version": "For version_gone: the handler version that the jobs are pinned to.",
 
 	"api.Condition.disk_free_bytes": "For disk_low: the node's free disk space.",
 
@@ -1538,6 +1552,8 @@ var fieldDocs = map[string]string{
 	"api.JobPatch.payload": "The new payload.",
 
 	"api.JobPatch.payload_bytes": "The payload as base64-encoded bytes, instead of the payload field.",
+
+	"api.JobPatch.pinned_version": "The handler version that must continue the job, or \"none\" to let any version continue it. Only a job that has saved durable steps or a checkpoint can be pinned.",
 
 	"api.ReasonRequest.reason": "The reason for the action.",
 
@@ -2466,6 +2482,8 @@ var fieldDocs = map[string]string{
 	"job.JobChange.payload": "The new JSON payload.",
 
 	"job.JobChange.payload_bytes": "The new binary payload, encoded in base64.",
+
+	"job.JobChange.pinned_version": "The handler version to pin the job to, or \"none\" to remove its pin.",
 
 	"job.JobError.job": "The job's ID.",
 

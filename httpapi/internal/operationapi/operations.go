@@ -231,7 +231,7 @@ func validateAndRestrictOperation(c *command.StartOperation, f *model.JobFilter,
 		return bad("/set", "is not allowed with the %s action", c.Action)
 	}
 	f.Namespace = namespace
-	if err := model.RestrictFilterStates(c.Action, f); err != nil {
+	if err := model.RestrictFilterStates(c.Action, &c.JobChange, f); err != nil {
 		return bad("/filter/state", "is incompatible with the %s action: %v", c.Action, err)
 	}
 	return nil

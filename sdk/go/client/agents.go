@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"net/url"
-	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -45,10 +44,9 @@ func labelsBody(labels map[string]*string) any {
 }
 
 // CordonAgent prevents an agent from starting new jobs. Running jobs are not affected, and the
-// cordon remains in effect if the agent disconnects. The reason is optional. If until is nonzero,
-// the cordon expires at that time.
-func (c *Client) CordonAgent(ctx context.Context, id, reason string, until time.Time) (*api.Agent, error) {
-	return c.changeAgent(ctx, http.MethodPost, id, "/cordon", api.PauseRequest{Reason: reason, Until: until})
+// cordon remains in effect if the agent disconnects. All fields of r are optional.
+func (c *Client) CordonAgent(ctx context.Context, id string, r api.CordonRequest) (*api.Agent, error) {
+	return c.changeAgent(ctx, http.MethodPost, id, "/cordon", r)
 }
 
 // UncordonAgent lets a cordoned agent start jobs again. It also cancels a pending stop request made
@@ -89,8 +87,8 @@ func (s *SelectedAgents) Label(ctx context.Context, labels map[string]*string) (
 }
 
 // Cordon prevents all matching agents from starting new jobs. See [Client.CordonAgent].
-func (s *SelectedAgents) Cordon(ctx context.Context, reason string, until time.Time) (*api.AgentActionResult, error) {
-	return s.applyAction(ctx, http.MethodPost, "/cordon", api.PauseRequest{Reason: reason, Until: until})
+func (s *SelectedAgents) Cordon(ctx context.Context, r api.CordonRequest) (*api.AgentActionResult, error) {
+	return s.applyAction(ctx, http.MethodPost, "/cordon", r)
 }
 
 // Uncordon lets all matching agents start jobs again. See [Client.UncordonAgent].

@@ -30,6 +30,8 @@ type Filter struct {
 	// ErrorGroup selects one group of dead letters with similar errors. [Client.DeadLetters] lists
 	// the groups.
 	ErrorGroup string
+	// PinnedVersion selects the jobs that are pinned to this handler version.
+	PinnedVersion string
 	// Text selects jobs that contain this string in their type, queue, tags, metadata, correlation
 	// ID, error or payload. The search ignores case.
 	Text string
@@ -73,6 +75,7 @@ func (f Filter) query() (url.Values, error) {
 		q.Add("meta."+k, v)
 	}
 	set("correlation_id", f.CorrelationID)
+	set("pinned_version", f.PinnedVersion)
 	set("text", f.Text)
 	set("created_after", job.TimeOf(f.CreatedAfter).String())
 	set("created_before", job.TimeOf(f.CreatedBefore).String())

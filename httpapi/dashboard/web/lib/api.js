@@ -183,7 +183,9 @@ export function cliCommand(...words) {
 export const cliFlags = (values) =>
   Object.entries(values).flatMap(([name, v]) => {
     if (v === undefined || v === "") return [];
-    return ["--" + name.replaceAll("_", "-"), typeof v === "string" && name !== "payload" ? v : JSON.stringify(v)];
+    const flag = "--" + name.replaceAll("_", "-");
+    if (typeof v === "boolean" && name !== "payload" && name !== "input") return [v ? flag : flag + "=false"];
+    return [flag, typeof v === "string" && name !== "payload" ? v : JSON.stringify(v)];
   });
 
 /**

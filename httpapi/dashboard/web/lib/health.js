@@ -90,6 +90,7 @@ function pageOf(c) {
   if (c.kind === "agents_offline") return link("agents");
   if (c.kind === "dead_letters") return link("dead-letters", { filter });
   if (c.kind === "jobs_expired") return link("jobs", { filter: "state=expired " + filter });
+  if (c.pinned_version) return link("jobs", { filter: `${filter} pinned_version="${c.pinned_version}"` });
   if (c.kind === "queue_paused") return link(["queues", c.queue ?? ""]);
   return filter ? link("jobs", { filter: "state=pending " + filter }) : link("");
 }

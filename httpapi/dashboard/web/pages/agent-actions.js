@@ -20,6 +20,11 @@ const agentCommands = [
 ];
 
 const reasonField = { type: "string", title: "Reason" };
+const pinnedOnlyField = {
+  type: "boolean",
+  title: "Pinned jobs only",
+  description: "Keep dispatching the jobs that are pinned to the agent's handler versions.",
+};
 const timeoutField = {
   type: "string",
   title: "Timeout",
@@ -38,10 +43,11 @@ const timeoutField = {
 async function confirmAndSend({ verb, label, will, waits }, target, call, cli) {
   const text = `${target} will ${will}.`;
   if (verb === "uncordon") return void performAction({ label, confirm: text, call, done: text });
+  const options = waits ? { timeout: timeoutField } : { pinned_only: pinnedOnlyField };
   const response = await openFormDialog({
     title: label,
     text,
-    schema: { properties: { reason: reasonField, ...(waits && { timeout: timeoutField }) } },
+    schema: { properties: { reason: reasonField, ...options } },
     yes: label,
     call: (body) => ({ ...call, body }),
     cli: (body) => [...cli, ...cliFlags(body)],

@@ -3,6 +3,7 @@
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
+import { withTerm } from "../lib/filter-syntax.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
@@ -27,6 +28,7 @@ function AgentDetails({ agent: a }) {
   const gone = !isConnected(a);
   const note = html`<${StateBadge} of=${a.state} />
     ${a.cordoned && html` cordoned <${Time} at=${a.cordoned.at} ago />${a.cordoned.by && ` by ${a.cordoned.by}`}${a.cordoned.reason && `: ${a.cordoned.reason}`}`}
+    ${a.pinned_only && " · pinned jobs only"}
     ${a.pending_stop && ` · ${a.pending_stop.action} requested, ${formatCount(a.load?.held ?? 0, "job")} remaining`}
     ${a.pending_stop?.deadline && html`, deadline <${Time} at=${a.pending_stop.deadline} />`}`;
   return html`<${PageHeader} title=${a.id} note=${note}><${Actions} of=${agentActions(a)} /></>
@@ -57,6 +59,7 @@ function AgentDetails({ agent: a }) {
               "Job types",
               a.capabilities.map((/** @type {any} */ c) => c.type + (c.version ? "@" + c.version : "")).join(", "),
             ],
+            ...a.capabilities.filter((c) => c.pin).map(pinnedJobsRow),
             ["Queues", a.queues.join(", ")],
             ["Version", a.version],
             ["Connected", html`<${Time} at=${a.connected_at} ago />`],
@@ -69,6 +72,12 @@ function AgentDetails({ agent: a }) {
     <${Twin} id=${a.id} />
     <${History} id=${a.id} />
     ${!gone && html`<${CallForm} types=${a.capabilities.map((/** @type {any} */ c) => c.type).sort()} total=${1} first=${a.id} selector=${"id=" + (/[,|*"]/.test(a.id) ? JSON.stringify(a.id) : a.id)} />`}`;
+}
+
+/** @param {Api<"Capability">} handler */
+function pinnedJobsRow({ type, version = "" }) {
+  const filter = withTerm("type=" + type, "pinned_version", version);
+  return [`${type}@${version}`, html`<a href=${link("jobs", { filter })}>Pinned jobs</a>`];
 }
 
 /**

@@ -23,6 +23,12 @@ export const jobAllows = {
   delete: (job) => !!job.finished_at,
 };
 
+export const pinnedVersionField = {
+  type: "string",
+  title: "Pinned version",
+  description: "The handler version that must continue the job, or none for any. Renamed steps run again.",
+};
+
 /** The editable fields of a waiting job. See PATCH /v1/jobs/{id}. */
 const jobPatchSchema = {
   type: "object",
@@ -72,6 +78,19 @@ async function editJob(job) {
     cli: ({ delay, ...value }) => ["job", "set", job.id, ...cliFlags({ ...changed(value), run_at: delay })],
   });
   if (response) toast({ text: `Job ${job.id} updated` });
+}
+
+/** @param {Api<"Job">} job */
+async function repinJob({ id, pinned_version }) {
+  const response = await openFormDialog({
+    title: `Change the version of job ${id}`,
+    schema: { properties: { pinned_version: pinnedVersionField }, required: ["pinned_version"] },
+    value: { pinned_version },
+    yes: "Save",
+    call: (body) => ({ method: "PATCH", path: path`/v1/jobs/${id}`, body }),
+    cli: (body) => ["job", "set", id, ...cliFlags(body)],
+  });
+  if (response) toast({ text: `Job ${id} updated` });
 }
 
 /**
@@ -130,6 +149,15 @@ export function jobActions(job) {
       call: { method: "PATCH", path: path`/v1/jobs/${id}`, body: { priority: 9 } },
       cli: ["job", "set", id, "--priority", 9],
     },
+    !!job.pinned_version &&
+      (waits || jobAllows.retry(job)) && {
+        label: "Change version",
+        needs: "submit",
+        on: executionTarget(job),
+        run: () => void repinJob(job),
+        call: { method: "PATCH", path: path`/v1/jobs/${id}`, body: { pinned_version: "VERSION" } },
+        cli: ["job", "set", id, "--pinned-version", "VERSION"],
+      },
     jobAllows.cancel(job) && {
       label: "Cancel",
       needs: "submit",

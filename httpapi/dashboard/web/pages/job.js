@@ -187,6 +187,7 @@ function Details({ job }) {
         ["Tenant", job.fairness_key],
         ["Idempotency key", job.idempotency_key],
         ...Object.entries(job.metadata ?? {}).map(([k, v]) => [k, jobs("meta." + k, String(v))]),
+        ["Pinned version", job.pinned_version && jobs("pinned_version", job.pinned_version)],
         ["Checkpoint", job.checkpoint && formatBytes(job.checkpoint.bytes)],
         ["Revision", job.revision],
       ]}

@@ -11,7 +11,7 @@ import { Icon } from "../lib/icons.js";
 import { hasPermission, executionTarget, jobTarget } from "../lib/access.js";
 import { toastError, toast } from "../lib/toast.js";
 import { formatCount, formatNumber } from "../lib/format.js";
-import { jobAllows } from "./job-actions.js";
+import { jobAllows, pinnedVersionField } from "./job-actions.js";
 
 /**
  * @typedef {"cancel" | "retry" | "delete" | "set"} Verb
@@ -55,6 +55,7 @@ const bulkEditSchema = {
     },
     queue: { type: "string", title: "Queue" },
     delay: { type: "string", title: "Delay", description: "A duration such as 10m. Use 0s to run now." },
+    pinned_version: pinnedVersionField,
   },
 };
 

@@ -1,0 +1,49 @@
+package health
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/query"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// checkPinnedJobs reports the waiting jobs whose pinned version no agent has. It includes suspended jobs,
+// which may not become pending until long after the version was removed.
+func (c *Checker) checkPinnedJobs(ctx context.Context, n *namespace) error {
+	for i := range n.queues {
+		q := &n.queues[i]
+		if q.CountsByState[job.Scheduled]+q.CountsByState[job.Pending] == 0 {
+			continue
+		}
+		pins, err := c.cfg.Machine.Query().Pins(ctx, q.Key())
+		if err != nil {
+			return err
+		}
+		for _, p := range pins {
+			if err := c.checkPin(ctx, n, q.Name, p); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (c *Checker) checkPin(ctx context.Context, n *namespace, queue string, p query.Pin) error {
+	if n.isServed(backlog{queue: queue, jobType: p.Type}, p.Version) {
+		return nil
+	}
+	ids, more, err := c.cfg.Machine.Query().WaitingPinnedJobs(ctx, model.KeyOf(n.storedName, queue), p)
+	if err != nil || len(ids) == 0 {
+		return err
+	}
+	count, filter := int64(len(ids)), &model.JobFilter{Queues: []string{queue}, Types: []string{p.Type}, PinnedVersion: p.Version}
+	n.add(api.Condition{
+		Kind: api.ConditionVersionGone, Severity: api.SeverityWarning, Queue: queue, Type: p.Type, PinnedVersion: p.Version, Job: ids[0], Count: count, CountIsLowerBound: more,
+		Cause: fmt.Sprintf("%s of type %s in queue %s cannot continue because no connected agent has the pinned version %s.", formatJobCount(count, more), p.Type, queue, p.Version),
+		Fix:   "Start an agent with that version. If another version has compatible steps, move the jobs with " + n.command("job set --filter '%s' --pinned-version VERSION", filter) + ".",
+	})
+	return nil
+}
