@@ -1,6 +1,8 @@
 package agentconn
 
 import (
+	"context"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -12,6 +14,9 @@ type Authorization struct {
 	// AdmitHello returns an error unless the agent may make the claims in a valid hello. It may
 	// modify the hello. If AdmitHello is nil, the agent may claim anything.
 	AdmitHello func(*wire.Hello) *job.Error
+	// ServeStep answers a step that has Children or Read set, with the rights of the identity. It returns
+	// nil if the agent should send the step again. Calls can be concurrent.
+	ServeStep func(context.Context, *wire.Step) *wire.StepAck
 }
 
 // authorizeHello returns the reason for closing the session if the hello is not allowed.

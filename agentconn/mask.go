@@ -147,10 +147,10 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 	case m.Chunk != nil:
 		k.maskChunk(m.Chunk)
 	case m.Step != nil:
-		if k.masker == nil && len(m.Step.Result) > 0 {
-			k.rejectedProgress = true
-			name := m.Step.Name[:min(len(m.Step.Name), maxRejectedNameBytes)]
-			return &wire.Message{StepAck: &wire.StepAck{Job: m.Step.Job, Fence: m.Step.Fence, Name: name, Seq: m.Step.Seq, RejectionReason: "step.result is " + withheldText}}
+		if problem := k.describeUnsafeStep(m.Step); problem != "" {
+			ack := m.Step.Ack()
+			ack.Name, ack.RejectionReason = ack.Name[:min(len(ack.Name), maxRejectedNameBytes)], problem
+			return &wire.Message{StepAck: ack}
 		}
 		m.Step.Result = k.maskJSON(m.Step.Result)
 		k.maskFailure(m.Step.Error)
@@ -166,6 +166,19 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 		return &wire.Message{CheckpointAck: ack}
 	}
 	return nil
+}
+
+// describeUnsafeStep returns why a step cannot be stored without revealing a secret, or "".
+func (k *attemptMask) describeUnsafeStep(m *wire.Step) string {
+	hasChildren := m.Children != nil && len(m.Children.Jobs) > 0
+	switch {
+	case k.masker == nil && (hasChildren || len(m.Result) > 0):
+		k.rejectedProgress = true
+		return "step.result is " + withheldText
+	case hasChildren && k.masker.Contains(m.Children.Jobs):
+		return "a child contains the value of a secret; list the secret's name in the child's secrets option instead"
+	}
+	return ""
 }
 
 // maskLog masks log lines. An SDK replaces the middle of an oversized text with a line that starts with

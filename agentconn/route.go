@@ -1,6 +1,8 @@
 package agentconn
 
 import (
+	"context"
+
 	"github.com/coder/websocket"
 
 	"github.com/orrery-io/orrery/internal/wire"
@@ -8,8 +10,8 @@ import (
 
 // handleMessages routes the agent's messages according to wire.Kind.Route. It returns a non-nil
 // closeReason if the session must end.
-func (s *session) handleMessages(msgs []wire.Message) *closeReason {
-	forLeader, r := s.routeMessages(msgs)
+func (s *session) handleMessages(ctx context.Context, msgs []wire.Message) *closeReason {
+	forLeader, r := s.routeMessages(ctx, msgs)
 	if len(forLeader) == 0 {
 		return r
 	}
@@ -23,7 +25,7 @@ func (s *session) handleMessages(msgs []wire.Message) *closeReason {
 
 // routeMessages validates msgs and returns those that must be sent to the leader, in order. It
 // delivers call messages and user messages directly, without involving the leader.
-func (s *session) routeMessages(msgs []wire.Message) (forLeader []wire.Message, r *closeReason) {
+func (s *session) routeMessages(ctx context.Context, msgs []wire.Message) (forLeader []wire.Message, r *closeReason) {
 	n := 0
 	for i := range msgs {
 		m := &msgs[i]
@@ -49,6 +51,10 @@ func (s *session) routeMessages(msgs []wire.Message) (forLeader []wire.Message, 
 		}
 		if r := s.validateAndSanitizeMessage(kind, m); r != nil {
 			return msgs[:n], r
+		}
+		if isServedByNode(m.Step) {
+			s.serveStep(ctx, m.Step)
+			continue
 		}
 		if kind == wire.KindResult {
 			s.endOutput(attemptKey{m.Result.Job, m.Result.Fence})

@@ -47,7 +47,7 @@ func TestEveryMessageKindIsRouted(t *testing.T) {
 			f := s.hub.SubscribeLog(1)
 			defer f.Close()
 
-			r := s.handleMessages([]wire.Message{m, m})
+			r := s.handleMessages(t.Context(), []wire.Message{m, m})
 			s.upstreamMu.Lock()
 			s.sendBufferedLogs()
 			s.upstreamMu.Unlock()

@@ -44,6 +44,8 @@ type session struct {
 	currentFrameReservation frameReservation // owned by the reader
 	droppedLogBytes         int              // since the last pause; owned by the reader
 
+	stepsInProgress sync.Map // by stepKey; see serveStep
+
 	// upstreamMu is held while sending to the leader, so that envelopes stay in order.
 	upstreamMu        sync.Mutex
 	announcedHello    *wire.Hello // nil until the hello arrives; replaced, never modified in place
@@ -151,6 +153,8 @@ func (s *session) extendReadDeadline() {
 // readLoop reads and handles frames, starting with the hello, until the session ends.
 func (s *session) readLoop(ctx context.Context) {
 	defer s.cleanUp(ctx)
+	requestCtx, cancelRequests := context.WithCancel(ctx)
+	defer cancelRequests()
 	for {
 		msgs, r := s.readFrame(ctx)
 		if r == nil && s.announcedHello == nil && len(msgs) > 0 {
@@ -161,7 +165,7 @@ func (s *session) readLoop(ctx context.Context) {
 			msgs, r = s.maskSecrets(ctx, msgs)
 		}
 		if r == nil {
-			r = s.handleMessages(msgs)
+			r = s.handleMessages(requestCtx, msgs)
 		}
 		s.throttleAndReleaseFrame(ctx)
 		if r != nil {

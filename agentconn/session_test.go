@@ -67,7 +67,7 @@ func TestLogBatching(t *testing.T) {
 	t.Parallel()
 	relay := func(t *testing.T, s *session, msgs ...wire.Message) {
 		t.Helper()
-		if r := s.handleMessages(msgs); r != nil {
+		if r := s.handleMessages(t.Context(), msgs); r != nil {
 			t.Fatal(r.reason)
 		}
 	}
@@ -341,7 +341,7 @@ func TestTooManyAttempts(t *testing.T) {
 	for i := range maxTrackedAttempts {
 		s.trackAttempts([]wire.Message{{Ack: &wire.Ack{Job: job.ID(i + 1), Fence: 1}}})
 	}
-	if r := s.handleMessages([]wire.Message{{Ack: &wire.Ack{Job: maxTrackedAttempts + 1, Fence: 1}}}); r == nil || r.code != "too_many_attempts" {
+	if r := s.handleMessages(t.Context(), []wire.Message{{Ack: &wire.Ack{Job: maxTrackedAttempts + 1, Fence: 1}}}); r == nil || r.code != "too_many_attempts" {
 		t.Errorf("got %v, want too_many_attempts", r)
 	}
 }
@@ -427,7 +427,7 @@ func TestMessageSanitizing(t *testing.T) {
 		t.Run("result/"+strings.ReplaceAll(tt.name, " ", "_"), func(t *testing.T) {
 			s, l := newDetachedSession(wire.Msgpack)
 			tt.in.Job, tt.in.Fence, tt.want.Job, tt.want.Fence = 1, 2, 1, 2
-			if r := s.handleMessages([]wire.Message{{Result: &tt.in}}); r != nil {
+			if r := s.handleMessages(t.Context(), []wire.Message{{Result: &tt.in}}); r != nil {
 				t.Fatal(r.reason)
 			}
 			assertJSONEqual(t, "result", l.nextEnvelope(t).Messages[0].Result, tt.want)

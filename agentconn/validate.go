@@ -146,9 +146,15 @@ func (s *session) markDraining() {
 }
 
 // describeDurableStepError describes the problem with a step message, or returns "" if it is valid.
-// It leaves exactly one of the fields Wait, Error and Result set.
+// It leaves exactly one of the fields Read, Children, Wait, Error and Result set.
 func describeDurableStepError(m *wire.Step) string {
+	m.RunMillis = min(max(m.RunMillis, 0), int64(job.MaxDuration))
+	m.Handled = m.Handled[max(0, len(m.Handled)-job.MaxPendingSteps):]
 	switch {
+	case m.Read != nil:
+		*m = wire.Step{Job: m.Job, Fence: m.Fence, Name: m.Name, Seq: m.Seq, Read: &wire.StepRead{Offset: min(max(m.Read.Offset, 0), job.MaxChildren)}}
+	case m.Children != nil:
+		m.Wait, m.Result, m.Error = nil, nil, nil
 	case m.Wait != nil:
 		m.Result, m.Error = nil, nil
 		m.Wait.TimeoutMillis = min(max(m.Wait.TimeoutMillis, 0), int64(job.MaxDuration))
@@ -159,10 +165,13 @@ func describeDurableStepError(m *wire.Step) string {
 		m.Result = job.JSON("null") // decoding turns a JSON null into an empty value; restore the null
 	}
 	switch {
+	case m.Read != nil && m.Name == "":
 	case model.ValidateStepName(m.Name) != "":
 		return "step.name " + model.ValidateStepName(m.Name)
 	case m.Wait != nil && m.Wait.Signal != "" && job.ValidateName(m.Wait.Signal) != "":
 		return "step.wait.signal " + job.ValidateName(m.Wait.Signal)
+	case m.Children != nil:
+		return describeChildrenError(m.Children)
 	case m.Result == nil:
 	case len(m.Result) > job.MaxStepResultBytes:
 		return fmt.Sprintf("step.result has %d bytes; the limit is %d", len(m.Result), job.MaxStepResultBytes)
@@ -189,9 +198,9 @@ func (s *session) recordTwinVersion(version uint64) {
 // failure. It returns the error kind of that failure, or "" if the result was valid.
 func sanitizeResult(r *wire.Result) string {
 	isInvalidName := func(name string) bool { return model.ValidateStepName(name) != "" }
-	hasValidNames := len(r.Waits) <= job.MaxSteps && !slices.ContainsFunc(r.Waits, isInvalidName)
+	hasValidNames := len(r.Waits) <= job.MaxPendingSteps && !slices.ContainsFunc(r.Waits, isInvalidName)
 	if !hasValidNames || len(r.Waits) > 0 && r.Outcome != job.OutcomeSnoozed.String() {
-		return replaceWithPermanentFailure(r, errorKindResultInvalid, "the result has an invalid waits field; the field requires the outcome snoozed, and may list at most %d step names", job.MaxSteps)
+		return replaceWithPermanentFailure(r, errorKindResultInvalid, "the result has an invalid waits field; the field requires the outcome snoozed, and may list at most %d step names", job.MaxPendingSteps)
 	}
 	r.LastLogSeq, r.SnoozeMillis = min(max(r.LastLogSeq, 0), maxLogSeq), min(max(r.SnoozeMillis, 0), int64(job.MaxDuration))
 	r.RunMicros = min(max(r.RunMicros, 0), job.MaxDuration.Duration().Microseconds())

@@ -18,6 +18,7 @@ type entryApplier struct {
 	limits       *limitApplier
 	batches      *batchApplier
 	dependencies *dependencyApplier
+	children     *childTracker
 	submissions  *submissionApplier
 	schedules    *scheduleApplier
 	ticks        *tickApplier
@@ -41,6 +42,7 @@ func (a *entryApplier) end() {
 	a.events = eventBuffer{events: a.events.events[:0]}
 	a.accessChanged, a.verifyRequested, a.validCredential = false, false, ""
 	a.dependencies.dependencyWork, a.batches.notifyCost = dependencyWork{}, 0
+	a.children.childWork = childWork{}
 }
 
 // advanceClock moves the state to the time of the entry, which has the given Raft term.
@@ -97,9 +99,12 @@ func (a *entryApplier) applyItem(it *command.Item, r *command.Result) {
 }
 
 // applyCommandSideEffects applies the consequences of jobs that finished during a command. In
-// order, it updates related jobs, fires queued schedule ticks and ends finished batches.
+// order, it updates related jobs, fires queued schedule ticks, ends finished batches, and updates
+// parents and children, which can finish more jobs.
 func (a *entryApplier) applyCommandSideEffects() {
-	a.dependencies.drainRelationUpdates()
-	a.ticks.fireQueuedTicks()
-	a.batches.endFinished()
+	for more := true; more; more = a.children.drain() {
+		a.dependencies.drainRelationUpdates()
+		a.ticks.fireQueuedTicks()
+		a.batches.endFinished()
+	}
 }

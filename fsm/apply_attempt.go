@@ -137,7 +137,8 @@ func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Resu
 	default:
 		j.FinishedAt = a.now
 		if next == job.Completed {
-			j.Checkpoint, j.Steps = nil, model.StepsWithoutResults(j.Steps)
+			j.Checkpoint = nil
+			dropWaitsAndSignals(j)
 		}
 	}
 	setResultOrError(j, c)

@@ -30,7 +30,8 @@ func newEntryApplier(s *state) *entryApplier {
 	dedup := &deduplicator{entryContext: ctx, keys: t.IdempotencyAndDedupKeys, audit: audit, jobs: jobs}
 	batches := &batchApplier{entryContext: ctx, rows: t.Batches, storedBytes: t.StoredBytes, audit: audit, jobs: jobs}
 	dependencies := &dependencyApplier{entryContext: ctx, jobs: jobs, dedup: dedup, batches: batches}
-	steps := &durableStepApplier{ctx, jobs, quotas}
+	stepRows := &stepHistory{t.JobSteps, t.JobChildren, t.FinishedStep}
+	steps := &durableStepApplier{ctx, jobs, quotas, stepRows}
 	dispatcher := &dispatchApplier{ctx, t.Queues, t.StickyKeys, t.TypePaused, jobs, runs, limits, logs}
 	submissions := &submissionApplier{ctx, t.IdempotencyAndDedupKeys, t.Queues, audit, jobs, quotas, dedup, batches, dependencies, dispatcher}
 	control := &jobController{ctx, t.IdempotencyAndDedupKeys, audit, jobs, quotas, logs, dedup, dependencies, steps}
@@ -44,6 +45,10 @@ func newEntryApplier(s *state) *entryApplier {
 	transitions := &transitionApplier{ctx, runs, quotas, submissions, control, workflows, locks, chains, inbox}
 	runCommands := &runApplier{ctx, t.RunItems, t.IdempotencyAndDedupKeys, runs, quotas, workflows, locks, chains, inbox, transitions}
 	attempts := &attemptApplier{ctx, history, jobs, limits, logs, steps, transitions}
+
+	// Child jobs and runs.
+	children := &childTracker{entryContext: ctx, jobs: jobs, runs: runs, history: stepRows, control: control, inbox: inbox}
+	childStarts := &childStarter{children, audit, quotas, submissions, workflows}
 
 	// Schedules.
 	outcomes := &outcomeRecorder{ctx, t.Ticks}
@@ -69,17 +74,17 @@ func newEntryApplier(s *state) *entryApplier {
 	queues := &queueApplier{ctx, t.Queues, owners, namespaces}
 	cluster := &clusterApplier{ctx, t.Settings, t.SettingsRow, schedules, twins, &s.metaRow}
 
-	jobs.observers = append(jobs.observers, ticks.trackJob, batches.countJob, inbox.notifyStepEnded, dedup.trackJob, dependencies.trackJob)
-	runs.observers = append(runs.observers, workflows.countRun, ticks.trackRun, chains.countRun, history.recordRun)
+	jobs.observers = append(jobs.observers, ticks.trackJob, batches.countJob, inbox.notifyStepEnded, dedup.trackJob, dependencies.trackJob, children.trackJob)
+	runs.observers = append(runs.observers, workflows.countRun, ticks.trackRun, chains.countRun, history.recordRun, children.trackRun)
 
 	a := &entryApplier{
 		entryContext: ctx, history: history, audit: audit, subjects: subjects, limits: limits, batches: batches,
-		dependencies: dependencies, submissions: submissions, schedules: schedules, ticks: ticks, cluster: cluster, state: s,
+		dependencies: dependencies, children: children, submissions: submissions, schedules: schedules, ticks: ticks, cluster: cluster, state: s,
 	}
 	a.register(
 		owners, history, audit, quotas,
 		limits, types, logs, batches, dependencies, steps, dispatcher, submissions, control, operations,
-		workflows, inbox, transitions, runCommands, attempts,
+		workflows, inbox, transitions, runCommands, attempts, children, childStarts,
 		schedules, ticks, localTicks,
 		twins, agents, identities, enrollments,
 		secrets, artifacts, alerts, channels, namespaces, queues, cluster,

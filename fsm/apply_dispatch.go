@@ -31,7 +31,7 @@ func (a *dispatchApplier) commands() []commandHandler {
 // type or limit is paused. The job remains pending.
 const CodeDispatchPaused = "held"
 
-// CodeRunStopping is the error code for a dispatch that is rejected because a workflow run is about
+// CodeRunStopping is the error code for a dispatch that is rejected because a run or parent is about
 // to cancel the job. The job remains pending until then.
 const CodeRunStopping = "run_stopping"
 
@@ -50,7 +50,7 @@ func (a *dispatchApplier) dispatchJob(c *command.Dispatch, r *command.Result) *j
 	if old.PinnedVersion != c.ExpectedPin {
 		return job.Errorf(job.Conflict, "job_moved", "the pinned version of job %d has changed", old.ID)
 	}
-	if err := a.checkRunNotStopping(old); err != nil {
+	if err := cmp.Or(a.checkRunNotStopping(old), a.checkAncestorsWait(old)); err != nil {
 		return err
 	}
 	if len(old.Attempts) >= job.MaxAttemptsKept {
@@ -109,6 +109,18 @@ func (a *dispatchApplier) checkRunNotStopping(j *model.Job) *job.Error {
 		return nil
 	}
 	return job.Errorf(job.Conflict, CodeRunStopping, "job %d cannot start because run %d is cancelling it", j.ID, blocker.ID)
+}
+
+// checkAncestorsWait returns a rejection if a cancellation is on its way from one of j's ancestors.
+func (a *dispatchApplier) checkAncestorsWait(j *model.Job) *job.Error {
+	for ref := j.Parent; ref != nil; {
+		parent := a.jobs.find(ref.Job)
+		if parent.AwaitingStep(ref) == nil || parent.CancelRequested {
+			return job.Errorf(job.Conflict, CodeRunStopping, "job %d cannot start because job %d is cancelling it", j.ID, ref.Job)
+		}
+		ref = parent.Parent
+	}
+	return nil
 }
 
 // findStoppingRun returns the run that is about to cancel j, or nil. The run argument is the run

@@ -69,6 +69,10 @@ func (a *jobController) cancelJob(c *command.Cancel, r *command.Result) *job.Err
 		return err
 	}
 	r.Job = old.ID
+	return a.cancel(old, c)
+}
+
+func (a *jobController) cancel(old *model.Job, c *command.Cancel) *job.Error {
 	j := new(*old)
 	j.CancelReason = c.Reason
 	switch {
@@ -87,7 +91,7 @@ func (a *jobController) cancelJob(c *command.Cancel, r *command.Result) *job.Err
 		a.jobs.store(old, j)
 		a.events.emitAttempt(job.JobCancelRequested, j).Detail = record.TruncateEventDetail(c.Reason)
 	default:
-		return model.WrongStateError(c.Job, old.State, model.ActCancel)
+		return model.WrongStateError(old.ID, old.State, model.ActCancel)
 	}
 	return nil
 }
@@ -123,6 +127,9 @@ func (a *jobController) retryJob(c *command.Retry, r *command.Result) *job.Error
 	}
 	if old.RunStep != nil && old.State.Terminal() {
 		return errCannotRetryStepJob(old)
+	}
+	if old.Parent != nil && old.State.Terminal() {
+		return errCannotRetryChild(old)
 	}
 	if old.UnvalidatedInput {
 		return errCannotRetryUnvalidatedJob(old)
@@ -177,7 +184,7 @@ func (a *jobController) promoteJob(c *command.Promote, r *command.Result) *job.E
 }
 
 // redriveJobs retries jobs in the dead-letter queue. It skips jobs that cannot be retried:
-//   - Jobs that execute a workflow step (see errCannotRetryStepJob).
+//   - Jobs that execute a workflow step (see errCannotRetryStepJob), and child jobs.
 //   - Jobs whose input was not validated (see errCannotRetryUnvalidatedJob).
 //   - Unique jobs whose key is now held by another job.
 //
@@ -214,7 +221,8 @@ func (a *jobController) canRedrive(j *model.Job) bool {
 	if j == nil || j.Namespace != a.namespace {
 		return false
 	}
-	return j.RunStep == nil && !j.UnvalidatedInput && model.TransitionAllowed(j.State, model.ActRedrive, job.Pending)
+	isIndependent := j.RunStep == nil && j.Parent == nil
+	return isIndependent && !j.UnvalidatedInput && model.TransitionAllowed(j.State, model.ActRedrive, job.Pending)
 }
 
 // applyRedriveChanges sets the new payload and queue of a redrive in j, which must be a copy.
@@ -265,6 +273,8 @@ func (a *jobController) canDelete(j *model.Job, c *command.Delete) bool {
 	switch {
 	case j.HasDependents():
 		return false // a dependent has not been notified yet, or is waiting for j to be retried
+	case j.CancellingChildren():
+		return false
 	case c.OnlyDeadLetters && (j.Namespace != a.namespace || !j.State.DeadLetter()):
 		return false
 	case c.FinishedBy != 0 && j.FinishedAt > c.FinishedBy:
@@ -300,7 +310,8 @@ func (a *jobController) trimJob(old *model.Job) {
 	j.Trimmed, j.Rev = true, a.nextRev(old.ID, old.Rev)
 	spec := j.MutableSpec()
 	spec.Payload, spec.PayloadBytes = nil, nil
-	j.Result, j.ResultBytes, j.InlineLogs, j.Progress, j.Checkpoint, j.Steps = nil, nil, nil, nil, nil, nil
+	j.Result, j.ResultBytes, j.InlineLogs, j.Progress, j.Checkpoint = nil, nil, nil, nil, nil
+	j.Steps, j.Ledger = nil, nil
 	for i := range j.Attempts {
 		j.Attempts[i].HasLog = false
 	}

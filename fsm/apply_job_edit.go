@@ -80,6 +80,9 @@ func checkEditable(j *model.Job, c *job.JobChange) *job.Error {
 // checkStepJobEdit rejects a change to the payload or queue of a job that executes a workflow step.
 // Otherwise the job could execute something other than what the run computed and an approver saw.
 func checkStepJobEdit(j *model.Job, c *job.JobChange) *job.Error {
+	if j.Parent != nil && c.SetsPayload() {
+		return job.Errorf(job.Conflict, "job_owned_by_parent", "cannot change the payload of job %d because its parent, job %d, waits for the result", j.ID, j.Parent.Job)
+	}
 	if j.RunStep == nil {
 		return nil
 	}

@@ -2,12 +2,12 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/model"
 )
 
 // stepsFixture is a job that has been dispatched.
@@ -33,7 +33,7 @@ func (f stepsFixture) dispatch() {
 // wait starts or polls a wait, and returns its outcome: "pending", "timeout" or the result.
 func (f stepsFixture) wait(name, signal string, timeout job.Duration) string {
 	f.mustApply(&command.SaveStep{Job: f.id, Fence: f.job(f.id).Fence, Name: name, IsWait: true, Signal: signal, Timeout: timeout})
-	switch done := f.job(f.id).Steps.Finished(name); {
+	switch done := must(f.machine.JobStep(f.t.Context(), f.job(f.id), name)); {
 	case done == nil:
 		return "pending"
 	case done.Error != nil:
@@ -68,11 +68,7 @@ func TestStepIsRecordedOnce(t *testing.T) {
 		t.Errorf("got steps %+v, want the first result and the failure", done)
 	}
 	f.mustReject(&command.SaveStep{Job: f.id, Fence: fence - 1, Name: "late", Result: job.JSON(`1`)}, "stale_fence")
-	f.mustReject(&command.SaveStep{Job: f.id, Fence: fence, Name: "large", Result: make(job.JSON, job.MaxSignalBytes)}, "steps_too_large")
 	f.mustApply(&command.FinishAttempt{Job: f.id, Fence: fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
-	if s := f.job(f.id).Steps; len(s.Done) != 2 || model.DurableStepsSize(s) != len("chargeshipk") {
-		t.Errorf("the completed job has steps %+v, want names without results", s)
-	}
 	f.mustReject(&command.SignalJob{Job: f.id, Name: "go", Payload: job.JSON(`1`)}, "wrong_state")
 }
 
@@ -158,8 +154,12 @@ func TestStepAndSignalLimits(t *testing.T) {
 	f.mustReject(&command.SignalJob{Job: f.id, Name: "junk", Payload: job.JSON(`0`)}, "too_many_signals")
 	f.signal("go", "1") // an awaited signal is accepted anyway
 	fence := f.job(f.id).Fence
+	var steps []command.Command
 	for i := range job.MaxSteps - 1 {
-		f.mustApply(&command.SaveStep{Job: f.id, Fence: fence, Name: fmt.Sprint(i), Result: job.JSON(`1`)})
+		steps = append(steps, &command.SaveStep{Job: f.id, Fence: fence, Name: fmt.Sprint(i), Result: job.JSON(`1`)})
+	}
+	for entry := range slices.Chunk(steps, 500) {
+		f.apply(entry...)
 	}
 	f.mustReject(&command.SaveStep{Job: f.id, Fence: fence, Name: "one more", IsWait: true}, "too_many_steps")
 	f.wantWait("w", "go", 0, "1")

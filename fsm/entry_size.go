@@ -126,6 +126,9 @@ func (r *rowTotals) addJob(id job.ID) {
 	}
 	r.own += record.JobSize(j)
 	r.addRelatedJobs(j.WaitingFor...)
+	if j.Parent != nil {
+		r.addRelatedJobs(j.Parent.Job)
+	}
 	if j.RunStep != nil {
 		r.addRun(j.RunStep.Run)
 	}

@@ -271,7 +271,18 @@ func (a *logGenerator) randomCommand() command.Command {
 			return &command.SignalJob{Job: id, Name: a.randomKey(), Payload: a.randomPayload()}
 		}
 		return &command.SetProgress{Job: id, Fence: a.randomFence(id), Progress: job.Progress{Percent: a.rng.Float64(), Message: "on the way"}}
-	case 12, 13:
+	case 12:
+		id = a.jobInState(job.Dispatched, job.Running)
+		if a.oneIn(5) {
+			return &command.StopChildren{Job: id}
+		}
+		kind := []job.StepKind{job.StepMap, job.StepRace, job.StepDetach}[a.rng.IntN(3)]
+		child := command.Child{Job: submitCommand(nil)}
+		return &command.StartChildren{
+			Job: id, Fence: a.randomFence(id), Name: string(kind), StepKind: kind, Count: 2 + a.rng.IntN(2),
+			Timeout: job.Duration(a.rng.IntN(3)), Children: []command.Child{child, child},
+		}
+	case 13:
 		return &command.AppendLog{Job: id, Fence: a.randomFence(id), Lines: logLines(1+a.rng.IntN(50), a.rng.IntN(30), a.rng.IntN(400))}
 	case 14, 15, 16, 17, 18:
 		return a.randomFinish(a.jobInState(job.Dispatched, job.Running))

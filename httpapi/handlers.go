@@ -29,6 +29,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/scheduleapi"
 	"github.com/orrery-io/orrery/httpapi/internal/secretapi"
 	"github.com/orrery-io/orrery/httpapi/internal/settingsapi"
+	"github.com/orrery-io/orrery/httpapi/internal/stepapi"
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 	"github.com/orrery-io/orrery/httpapi/internal/typeapi"
 	"github.com/orrery-io/orrery/httpapi/internal/workflowapi"
@@ -60,7 +61,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		Backend: b, Admitter: cfg.Admitter, Definitions: cfg.WorkflowDefinitions, SubmitHandler: submissions, RunHandler: runs,
 	}
 
-	a.agentHandler = &agentapi.Handler{Backend: b, Scheduler: cfg.Scheduler, WebSocketHandler: cfg.Hub}
+	a.agentHandler = &agentapi.Handler{Backend: b, Scheduler: cfg.Scheduler, WebSocketHandler: cfg.Hub, Steps: stepapi.New(b, cfg.Admitter, cfg.WorkflowDefinitions)}
 	a.callHandler = &callapi.Handler{Backend: b, Admitter: cfg.Admitter, AgentHandler: a.agentHandler, Hub: cfg.Hub, Caller: cfg.Caller}
 	rollouts := &rolloutapi.Handler{Backend: b, Definitions: cfg.WorkflowDefinitions, RunHandler: runs, AgentHandler: a.agentHandler}
 

@@ -200,16 +200,18 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 	}
 	att.ackDeadline = now + t.settings.DispatchAckTimeout().Duration()
 	t.attempts.armDeadlineTimer(att)
-	fx.sendToAgent(a, wire.Message{Dispatch: &wire.Dispatch{
+	d := &wire.Dispatch{
 		Job: row.ID, Fence: row.Fence, Type: row.Type, Queue: row.Queue,
 		Attempt: row.LatestAttemptNumber(), MaxAttempts: row.FinalAttempt(row.LatestAttemptNumber(), row.Failures), Priority: row.Priority,
 		Payload: row.Payload, PayloadBytes: row.PayloadBytes, CreatedUnixMillis: int64(row.CreatedAt),
 		TimeoutMillis: int64(row.Timeout), LeaseMillis: int64(row.Lease), Metadata: row.Metadata.Map(), Tags: row.Tags,
 		CorrelationID: row.CorrelationID, Traceparent: t.scheduler.cfg.Tracer.AttemptTraceparent(row), Schedule: row.Schedule, PlannedTickMillis: int64(row.Tick),
 		Batch: row.Batch, CallbackOfBatch: row.CallbackOf,
-		SnoozeCount: row.Snoozed, Checkpoint: row.CheckpointData(), CompletedSteps: completedStepsToWire(row), PendingWaits: pendingWaitNames(row),
+		SnoozeCount: row.Snoozed, Checkpoint: row.CheckpointData(),
 		DispatchSeq: att.dispatchSeq, StartWithinMillis: startWithinMillis, Secrets: secrets,
-	}})
+	}
+	addSteps(d, row)
+	fx.sendToAgent(a, wire.Message{Dispatch: d})
 	if att.cancelRequested {
 		t.sendCancel(att, now, fx)
 	}

@@ -147,8 +147,8 @@ func (p *dueJobProcessor) findDueJobs(ctx context.Context, now job.Time) (items 
 	return items, next, err
 }
 
-// findExpiredJobs returns the commands that expire jobs whose start deadline has passed, and that release
-// the remaining dependents of finished jobs.
+// findExpiredJobs returns the commands that expire jobs whose start deadline has passed, that release
+// the remaining dependents of finished jobs, and that stop children.
 func (p *dueJobProcessor) findExpiredJobs(ctx context.Context, now job.Time) (items []command.Item, next job.Time, err error) {
 	ids, next, err := p.machine.JobIDsDueForCheck(ctx, now, maxProposalItems)
 	for _, id := range ids {
@@ -157,6 +157,8 @@ func (p *dueJobProcessor) findExpiredJobs(ctx context.Context, now job.Time) (it
 			p.log.WarnContext(ctx, "cannot read job to check its expiry", obs.JobID(id), obs.Err(err))
 		case row.NotifyingDependents():
 			items = append(items, command.Item{Command: &command.NotifyDependents{Job: id}})
+		case row.CancellingChildren(), row.ChildDeadline() != 0:
+			items = append(items, command.Item{Command: &command.StopChildren{Job: id}})
 		case row.State.Waiting() && hasStartDeadline(row) && row.ExpiresAt <= now:
 			items = append(items, command.Item{Command: &command.Expire{Job: id}})
 		}

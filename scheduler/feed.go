@@ -114,6 +114,9 @@ func (t *leaderTerm) handleFeedEvent(events []model.Event, i int, now time.Durat
 	case job.AgentCordoned, job.AgentUncordoned, job.AgentStopRequested, job.AgentChanged:
 		t.handleAgentOperatorChange(e.Subject.Key(), fx)
 		return
+	case job.JobChildrenChanged:
+		t.handleChildrenChanged(e, fx)
+		return
 	case job.JobSignaled:
 		if e.State != job.Scheduled {
 			return // the signal is stored for later and does not affect scheduling

@@ -23,6 +23,7 @@ type stateMachineReader interface {
 	LastEvent() job.EventID
 	pendingJobStore
 	Job(ctx context.Context, id job.ID) (*model.Job, error)
+	JobStep(ctx context.Context, j *model.Job, name string) (*job.Step, error)
 	EachActiveJob(ctx context.Context, f func(*model.Job) error) error
 	LastLogLineSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error)
 	Queues() []record.QueueInfo

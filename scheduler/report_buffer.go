@@ -29,6 +29,7 @@ type reportProposer struct {
 // reportStore is the part of the state machine that reportProposer reads.
 type reportStore interface {
 	Job(ctx context.Context, id job.ID) (*model.Job, error)
+	JobStep(ctx context.Context, j *model.Job, name string) (*job.Step, error)
 	Now() job.Time
 }
 

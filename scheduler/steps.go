@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -20,10 +21,10 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, fx *deferredEffect
 		// The restore may have discarded steps that this attempt recorded earlier. Storing a later
 		// step would leave a gap: a replay would repeat the earlier step, and skip this one, which
 		// used the earlier step's first result. So let the attempt continue without storing the step.
-		fx.sendToAgent(a, wire.Message{StepAck: &wire.StepAck{Job: m.Job, Fence: m.Fence, Name: m.Name, Seq: m.Seq}})
+		fx.sendToAgent(a, wire.Message{StepAck: m.Ack()})
 		return
 	}
-	c := &command.SaveStep{Job: m.Job, Fence: m.Fence, Name: m.Name, Result: m.Result}
+	c := &command.SaveStep{Job: m.Job, Fence: m.Fence, Name: m.Name, Result: m.Result, RunTime: job.Duration(m.RunMillis), Handled: m.Handled}
 	c.Error, _ = failureFromWire(m.Error)
 	if m.Wait != nil {
 		// Polling a wait does not write to the log. The exception is a poll that follows a proposal in
@@ -53,7 +54,7 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, fx *deferredEffect
 		case err != nil:
 			return
 		case r.Err != nil:
-			ack.RejectionReason = r.Err.Message
+			ack.Reject(r.Err)
 		case c.IsWait || c.Error != nil: // a failure can cancel a wait, unless that wait has already ended
 			ack, _ = buf.storedWaitAck(&wire.Step{Job: c.Job, Fence: c.Fence, Name: c.Name, Seq: seq, Wait: &wire.StepWait{Signal: c.Signal}})
 		}
@@ -70,14 +71,15 @@ func (buf *reportProposer) storedWaitAck(m *wire.Step) (ack *wire.StepAck, mayEn
 	if err != nil || row.Steps == nil || !row.State.Active() {
 		return nil, false
 	}
-	ack = &wire.StepAck{Job: m.Job, Fence: m.Fence, Name: m.Name, Seq: m.Seq}
-	if done := row.Steps.Finished(m.Name); done != nil {
-		ack.Result, ack.Error = done.Result, wire.FailureOf(done.Error)
-		return ack, false
-	}
+	ack = m.Ack()
 	w, isPending := row.Steps.PendingWait(m.Name)
 	if !isPending {
-		return nil, false
+		done, _ := buf.store.JobStep(context.Background(), row, m.Name)
+		if done == nil || done.Children != nil {
+			return nil, false
+		}
+		ack.Result, ack.Error = done.Result, wire.FailureOf(done.Error)
+		return ack, done.Signal != m.Wait.Signal // the state machine rejects a step that has changed
 	}
 	now := buf.store.Now()
 	ack.Pending = true
@@ -92,23 +94,44 @@ func (buf *reportProposer) storedWaitAck(m *wire.Step) (ack *wire.StepAck, mayEn
 	return ack, w.Signal != m.Wait.Signal || model.IsWaitOver(row.Steps, w, now)
 }
 
-// completedStepsToWire returns the job's completed steps, which the next attempt can skip.
-func completedStepsToWire(row *model.Job) []wire.CompletedStep {
-	if row.Steps == nil {
-		return nil
+// handleChildrenChanged watches a job's child steps for timeouts and cancellations. It also tells a running
+// attempt that a step has ended, so that a parent whose children are quick is not suspended.
+func (t *leaderTerm) handleChildrenChanged(e *model.Event, fx *deferredEffects) {
+	if e.Row == nil {
+		t.dueJobProcessor.expiryAlarm.wakeNoLaterThan(e.Time)
+		return
 	}
-	done := make([]wire.CompletedStep, len(row.Steps.Done))
-	for i, s := range row.Steps.Done {
-		done[i] = wire.CompletedStep{Name: s.Name, Result: s.Result, Error: wire.FailureOf(s.Error)}
+	t.dueJobProcessor.expiryAlarm.wakeNoLaterThan(record.ExpiryOrNotifyTime(e.Row))
+	att := t.attempts.byJobID[e.Job]
+	if att == nil || att.fence != e.Row.Fence || t.reportProposer.predatesRestore(att.fence) {
+		return
 	}
-	return done
+	if step, _ := t.reportProposer.store.JobStep(context.Background(), e.Row, e.Detail); step != nil && step.At != 0 && e.State.Active() {
+		ack := &wire.StepAck{Job: e.Job, Fence: att.fence, Name: step.Name}
+		ack.ReportChildStep(step)
+		fx.sendToAgent(att.agent, wire.Message{StepAck: ack})
+	}
 }
 
-func pendingWaitNames(row *model.Job) (names []string) {
-	if row.Steps != nil {
-		for _, w := range row.Steps.Waits {
-			names = append(names, w.Step)
+// addSteps adds a job's parent and the progress of its earlier attempts to a dispatch.
+func addSteps(d *wire.Dispatch, row *model.Job) {
+	if row.Parent != nil {
+		d.Parent = row.Parent.Job
+	}
+	s := row.Steps
+	if s == nil {
+		return
+	}
+	d.MoreSteps = s.More
+	for i := range s.Done {
+		d.CompletedSteps = append(d.CompletedSteps, wire.CompletedStepOf(&s.Done[i]))
+	}
+	for _, w := range s.Waits {
+		d.PendingWaits = append(d.PendingWaits, w.Step)
+	}
+	for i := range s.ChildSteps {
+		if s.ChildSteps[i].Awaited {
+			d.PendingWaits = append(d.PendingWaits, s.ChildSteps[i].Name)
 		}
 	}
-	return names
 }

@@ -68,3 +68,7 @@ func TestWaitWhoseSignalIsWithheldAfterRestoreHasNoDeadline(t *testing.T) {
 }
 
 func (singleJobStore) Now() job.Time { return job.TimeOf(time.Now()) }
+
+func (singleJobStore) JobStep(_ context.Context, j *model.Job, name string) (*job.Step, error) {
+	return j.Steps.Finished(name), nil
+}

@@ -161,6 +161,9 @@ const (
 	TwinDeleted     EventType = "twin.deleted"
 	// JobSignaled reports that a job received a signal. Detail has the signal's name.
 	JobSignaled EventType = "job.signaled"
+	// JobChildrenChanged reports that a step with children began or ended, or is cancelling them in groups.
+	// Detail has the step's name.
+	JobChildrenChanged EventType = "job.children_changed"
 	// WorkflowSet reports that a new version of a workflow was stored.
 	WorkflowSet     EventType = "workflow.set"
 	WorkflowDeleted EventType = "workflow.deleted"
@@ -191,7 +194,7 @@ var builtinEventTypes = [...]EventType{
 	BatchDeleted, QueueSet, TypeSet, TypeDeleted, TypePaused, TypeResumed, JobPaused, JobResumed,
 	JobSnoozed, JobChanged, OperationStarted, OperationEnded, LimitPaused, LimitResumed,
 	AgentCordoned, AgentUncordoned, AgentStopRequested, TwinDesiredSet, TwinReportedSet,
-	TwinDeleted, JobSignaled, WorkflowSet, WorkflowDeleted, WorkflowTriggerFailed, RunSubmitted,
+	TwinDeleted, JobSignaled, JobChildrenChanged, WorkflowSet, WorkflowDeleted, WorkflowTriggerFailed, RunSubmitted,
 	RunNotified, RunAdvanced, RunEnded, RunDeleted,
 }
 

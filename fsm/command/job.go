@@ -38,6 +38,9 @@ type Submit struct {
 	CallerAttempt *AttemptRef `msg:"f,omitempty"`
 	// RunStep is the workflow step that the job executes, or nil if the job is not part of a run.
 	RunStep *job.StepRef `msg:"of,omitempty"`
+	// The state machine sets Parent and Initiators for the children in a StartChildren.
+	Parent     *job.Parent `msg:"pa,omitempty"`
+	Initiators []string    `msg:"in,omitempty"`
 }
 
 // Kind implements Command.

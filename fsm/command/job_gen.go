@@ -2446,8 +2446,8 @@ func (z StartAttempt) Msgsize() (s int) {
 func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
 	if z.Delay == 0 {
 		zb0001Len--
@@ -2476,6 +2476,14 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.RunStep == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if z.Parent == nil {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if len(z.Initiators) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -2569,6 +2577,30 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "RunStep")
 					return
 				}
+			}
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "pa"
+			o = append(o, 0xa2, 0x70, 0x61)
+			if z.Parent == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Parent.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Parent")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "in"
+			o = append(o, 0xa2, 0x69, 0x6e)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Initiators)))
+			if uint32(len(z.Initiators)) > zbb7e218elimitArrays {
+				return nil, msgp.ErrLimitExceeded
+			}
+			for za0002 := range z.Initiators {
+				o = msgp.AppendString(o, z.Initiators[za0002])
 			}
 		}
 	}
@@ -2764,6 +2796,46 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "pa":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Parent = nil
+			} else {
+				if z.Parent == nil {
+					z.Parent = new(job.Parent)
+				}
+				bts, err = z.Parent.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Parent")
+					return
+				}
+			}
+		case "in":
+			var zb0010 uint32
+			zb0010, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Initiators")
+				return
+			}
+			if zb0010 > zbb7e218elimitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Initiators) >= int(zb0010) {
+				z.Initiators = (z.Initiators)[:zb0010]
+			} else {
+				z.Initiators = make([]string, zb0010)
+			}
+			for za0002 := range z.Initiators {
+				z.Initiators[za0002], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Initiators", za0002)
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2795,6 +2867,16 @@ func (z *Submit) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += z.RunStep.Msgsize()
+	}
+	s += 3
+	if z.Parent == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Parent.Msgsize()
+	}
+	s += 3 + msgp.ArrayHeaderSize
+	for za0002 := range z.Initiators {
+		s += msgp.StringPrefixSize + len(z.Initiators[za0002])
 	}
 	return
 }

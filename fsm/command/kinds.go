@@ -108,6 +108,8 @@ const (
 	KindDeleteAlert
 	KindAdvanceAlert
 	KindSetResourceOwner
+	KindStartChildren
+	KindStopChildren
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -194,6 +196,8 @@ var kindTable = [kindEnd]kindInfo{
 	KindChangeTwin:           {"change_twin", newCommand[ChangeTwin], newWork, 1},
 	KindDeleteTwin:           {"delete_twin", newCommand[DeleteTwin], essential, 1},
 	KindSaveStep:             {"save_step", newCommand[SaveStep], ordinary, 1},
+	KindStartChildren:        {"start_children", newCommand[StartChildren], newWork, 1},
+	KindStopChildren:         {"stop_children", newCommand[StopChildren], ordinary, 1},
 	KindSignalJob:            {"signal_job", newCommand[SignalJob], ordinary, 1},
 	KindSetWorkflow:          {"set_workflow", newCommand[SetWorkflow], newWork, 1},
 	KindDeleteWorkflow:       {"delete_workflow", newCommand[DeleteWorkflow], essential, 1},

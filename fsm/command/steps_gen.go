@@ -4,15 +4,147 @@ package command
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/tinylib/msgp/msgp"
 )
+
+// MarshalMsg implements msgp.Marshaler
+func (z *Child) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	if z.Job == nil {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.Run == nil {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "j"
+			o = append(o, 0xa1, 0x6a)
+			if z.Job == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Job.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Job")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			if z.Run == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Run.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Run")
+					return
+				}
+			}
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *Child) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "j":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Job = nil
+			} else {
+				if z.Job == nil {
+					z.Job = new(Submit)
+				}
+				bts, err = z.Job.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Job")
+					return
+				}
+			}
+		case "r":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Run = nil
+			} else {
+				if z.Run == nil {
+					z.Run = new(model.RunSpec)
+				}
+				bts, err = z.Run.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Run")
+					return
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *Child) Msgsize() (s int) {
+	s = 1 + 2
+	if z.Job == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Job.Msgsize()
+	}
+	s += 2
+	if z.Run == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Run.Msgsize()
+	}
+	return
+}
 
 // MarshalMsg implements msgp.Marshaler
 func (z *SaveStep) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
 	if len(z.Result) == 0 {
 		zb0001Len--
@@ -22,17 +154,25 @@ func (z *SaveStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.IsWait == false {
+	if z.RunTime == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Signal == "" {
+	if len(z.Handled) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Timeout == 0 {
+	if z.IsWait == false {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if z.Signal == "" {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if z.Timeout == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -67,16 +207,29 @@ func (z *SaveStep) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "d"
+			o = append(o, 0xa1, 0x64)
+			o = msgp.AppendInt64(o, int64(z.RunTime))
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "h"
+			o = append(o, 0xa1, 0x68)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Handled)))
+			for za0001 := range z.Handled {
+				o = msgp.AppendString(o, z.Handled[za0001])
+			}
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "w"
 			o = append(o, 0xa1, 0x77)
 			o = msgp.AppendBool(o, z.IsWait)
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
 			o = msgp.AppendString(o, z.Signal)
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
 			o = msgp.AppendInt64(o, int64(z.Timeout))
@@ -156,6 +309,35 @@ func (z *SaveStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "d":
+			{
+				var zb0005 int64
+				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "RunTime")
+					return
+				}
+				z.RunTime = job.Duration(zb0005)
+			}
+		case "h":
+			var zb0006 uint32
+			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Handled")
+				return
+			}
+			if cap(z.Handled) >= int(zb0006) {
+				z.Handled = (z.Handled)[:zb0006]
+			} else {
+				z.Handled = make([]string, zb0006)
+			}
+			for za0001 := range z.Handled {
+				z.Handled[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Handled", za0001)
+					return
+				}
+			}
 		case "w":
 			z.IsWait, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -170,13 +352,13 @@ func (z *SaveStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "t":
 			{
-				var zb0005 int64
-				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0007 int64
+				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Timeout")
 					return
 				}
-				z.Timeout = job.Duration(zb0005)
+				z.Timeout = job.Duration(zb0007)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -197,6 +379,10 @@ func (z *SaveStep) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += z.Error.Msgsize()
+	}
+	s += 2 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.Handled {
+		s += msgp.StringPrefixSize + len(z.Handled[za0001])
 	}
 	s += 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Signal) + 2 + msgp.Int64Size
 	return
@@ -301,5 +487,298 @@ func (z *SignalJob) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *SignalJob) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 2 + msgp.Uint64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *StartChildren) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
+	_ = zb0001Mask
+	if z.Count == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	if z.Digest == "" {
+		zb0001Len--
+		zb0001Mask |= 0x20
+	}
+	if z.Timeout == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40
+	}
+	if len(z.Handled) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80
+	}
+	if z.Offset == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if len(z.Children) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "j"
+		o = append(o, 0xa1, 0x6a)
+		o = msgp.AppendInt64(o, int64(z.Job))
+		// string "f"
+		o = append(o, 0xa1, 0x66)
+		o = msgp.AppendUint64(o, uint64(z.Fence))
+		// string "n"
+		o = append(o, 0xa1, 0x6e)
+		o = msgp.AppendString(o, z.Name)
+		// string "k"
+		o = append(o, 0xa1, 0x6b)
+		o = msgp.AppendString(o, string(z.StepKind))
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "c"
+			o = append(o, 0xa1, 0x63)
+			o = msgp.AppendInt(o, z.Count)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "d"
+			o = append(o, 0xa1, 0x64)
+			o = msgp.AppendString(o, z.Digest)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "t"
+			o = append(o, 0xa1, 0x74)
+			o = msgp.AppendInt64(o, int64(z.Timeout))
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "h"
+			o = append(o, 0xa1, 0x68)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Handled)))
+			for za0001 := range z.Handled {
+				o = msgp.AppendString(o, z.Handled[za0001])
+			}
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "o"
+			o = append(o, 0xa1, 0x6f)
+			o = msgp.AppendInt(o, z.Offset)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "ch"
+			o = append(o, 0xa2, 0x63, 0x68)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Children)))
+			for za0002 := range z.Children {
+				o, err = z.Children[za0002].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Children", za0002)
+					return
+				}
+			}
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *StartChildren) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "j":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Job")
+					return
+				}
+				z.Job = job.ID(zb0002)
+			}
+		case "f":
+			{
+				var zb0003 uint64
+				zb0003, bts, err = msgp.ReadUint64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Fence")
+					return
+				}
+				z.Fence = job.Fence(zb0003)
+			}
+		case "n":
+			z.Name, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Name")
+				return
+			}
+		case "k":
+			{
+				var zb0004 string
+				zb0004, bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "StepKind")
+					return
+				}
+				z.StepKind = job.StepKind(zb0004)
+			}
+		case "c":
+			z.Count, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Count")
+				return
+			}
+		case "d":
+			z.Digest, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Digest")
+				return
+			}
+		case "t":
+			{
+				var zb0005 int64
+				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Timeout")
+					return
+				}
+				z.Timeout = job.Duration(zb0005)
+			}
+		case "h":
+			var zb0006 uint32
+			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Handled")
+				return
+			}
+			if cap(z.Handled) >= int(zb0006) {
+				z.Handled = (z.Handled)[:zb0006]
+			} else {
+				z.Handled = make([]string, zb0006)
+			}
+			for za0001 := range z.Handled {
+				z.Handled[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Handled", za0001)
+					return
+				}
+			}
+		case "o":
+			z.Offset, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Offset")
+				return
+			}
+		case "ch":
+			var zb0007 uint32
+			zb0007, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Children")
+				return
+			}
+			if cap(z.Children) >= int(zb0007) {
+				z.Children = (z.Children)[:zb0007]
+			} else {
+				z.Children = make([]Child, zb0007)
+			}
+			for za0002 := range z.Children {
+				bts, err = z.Children[za0002].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Children", za0002)
+					return
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *StartChildren) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(string(z.StepKind)) + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Digest) + 2 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.Handled {
+		s += msgp.StringPrefixSize + len(z.Handled[za0001])
+	}
+	s += 2 + msgp.IntSize + 3 + msgp.ArrayHeaderSize
+	for za0002 := range z.Children {
+		s += z.Children[za0002].Msgsize()
+	}
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z StopChildren) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 1
+	// string "j"
+	o = append(o, 0x81, 0xa1, 0x6a)
+	o = msgp.AppendInt64(o, int64(z.Job))
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *StopChildren) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "j":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Job")
+					return
+				}
+				z.Job = job.ID(zb0002)
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z StopChildren) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size
 	return
 }

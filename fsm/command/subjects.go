@@ -16,6 +16,10 @@ func ChangedJobs(c Command) []job.ID {
 		id = c.Job
 	case *SaveStep:
 		id = c.Job
+	case *StartChildren:
+		id = c.Job
+	case *StopChildren:
+		id = c.Job
 	case *SignalJob:
 		id = c.Job
 	case *FinishAttempt:
@@ -58,6 +62,12 @@ func EachSubmission(c Command, f func(*Submit)) {
 		jobs = c.Jobs
 	case *AdvanceRun:
 		jobs = c.JobsToSubmit
+	case *StartChildren:
+		for _, child := range c.Children {
+			if child.Job != nil {
+				f(child.Job)
+			}
+		}
 	}
 	for i := range jobs {
 		f(&jobs[i])

@@ -113,6 +113,9 @@ func (c *checker) checkJobs(ctx context.Context, s *dbView) error {
 			addToHash(&c.jobKeyBalance, keyOwnedBy(model.KeyOf(j.Namespace, j.IdempotencyKey), j.ID))
 		}
 		c.addRelationsToBalances(j)
+		if j.Ledger != nil && j.Ledger.RowBytes != 0 {
+			addToHash(&c.stepRowBalance, stepRowTotal{j.ID, j.Ledger.RowBytes})
+		}
 		for i := range j.Attempts {
 			if j.Attempts[i].HasLog && !record.HasInlineLog(j, i) {
 				addToHash(&c.logHeadBalance, record.AttemptKey{Job: j.ID, Fence: j.Attempts[i].Fence})

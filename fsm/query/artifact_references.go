@@ -19,6 +19,8 @@ const (
 	sqlOpenJobDocs     = `SELECT doc FROM jobs INDEXED BY jobs_open WHERE state <> 2 AND state <> 5 AND state < 5`
 	sqlOpenRunDocs     = `SELECT doc FROM runs INDEXED BY runs_state WHERE state <> 7 AND state < 7`
 	sqlRunItemDocs     = `SELECT doc FROM run_items WHERE run = ?`
+	sqlJobStepDocs     = `SELECT doc FROM job_steps WHERE job = ?`
+	sqlJobChildDocs    = `SELECT doc FROM job_children WHERE job = ?`
 	sqlWorkflowVersion = `SELECT doc FROM workflow_versions WHERE name = ?`
 	sqlScheduleDocs    = `SELECT doc FROM schedules`
 	sqlWorkflowDocs    = `SELECT doc FROM workflows`
@@ -112,7 +114,7 @@ func (s *referenceScan) scanReferrer(ctx context.Context, kind expiry.Kind, id j
 		if err != nil || j == nil {
 			return err
 		}
-		return s.markJobReferences(j)
+		return s.inReadTx(ctx, func() error { return s.markJobReferences(ctx, j) })
 	}
 	query, scan := sqlRunDoc, s.scanRun
 	if kind == expiry.Batch {
@@ -134,7 +136,7 @@ func (s *referenceScan) eachDoc(ctx context.Context, f docScanner, query string,
 	})
 }
 
-func (s *referenceScan) scanJob(_ context.Context, doc []byte) error {
+func (s *referenceScan) scanJob(ctx context.Context, doc []byte) error {
 	doc, err := record.DecompressDoc(doc)
 	if err != nil || !expiry.MayHaveDigests(doc) {
 		return err
@@ -143,15 +145,18 @@ func (s *referenceScan) scanJob(_ context.Context, doc []byte) error {
 	if err != nil {
 		return err
 	}
-	return s.markJobReferences(j)
+	return s.markJobReferences(ctx, j)
 }
 
-func (s *referenceScan) markJobReferences(j *model.Job) error {
+func (s *referenceScan) markJobReferences(ctx context.Context, j *model.Job) error {
 	withoutLogs := *j
 	withoutLogs.InlineLogs = nil // a digest in a log is not a reference
 	doc, err := withoutLogs.MarshalMsg(nil)
 	s.markReferences(j.Namespace, doc)
-	return err
+	if j.Ledger == nil || len(j.Ledger.Digests) <= expiry.MaxIndexedDigests {
+		return err
+	}
+	return errors.Join(err, s.scanDocs(ctx, j.Namespace, sqlJobStepDocs, j.ID), s.scanDocs(ctx, j.Namespace, sqlJobChildDocs, j.ID))
 }
 
 func (s *referenceScan) scanWorkflow(ctx context.Context, doc []byte) error {

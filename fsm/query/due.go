@@ -41,6 +41,7 @@ func (rd *Reader) DueJobIDs(ctx context.Context, until job.Time, limit int) (due
 // JobIDsDueForCheck returns up to "limit" IDs of these jobs:
 //   - Waiting jobs whose start deadline is at or before the time "until".
 //   - Finished jobs that still have dependents to notify.
+//   - Jobs that have children to cancel, or a child step that times out by then.
 //
 // It also returns the next deadline, or 0 if there is none.
 func (rd *Reader) JobIDsDueForCheck(ctx context.Context, until job.Time, limit int) (ids []job.ID, next job.Time, err error) {
@@ -73,7 +74,7 @@ func (rd *Reader) scanTimeIndex(ctx context.Context, query string, until job.Tim
 			ids = append(ids, job.ID(id))
 			return true, nil
 		}
-		next = when
+		next = min(when, job.Time(t)) // a job that was postponed since the flush must not hide those after it
 		return false, nil
 	})
 	if err != nil {

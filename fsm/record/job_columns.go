@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"database/sql/driver"
 	"strings"
 
@@ -104,13 +105,14 @@ func IndexedReadyAt(j *model.Job) job.Time {
 }
 
 // ExpiryOrNotifyTime returns the value of the expires_at column, which is the time when the leader
-// must next check the job. If the job still has dependents to notify, the value is 1, which means
-// immediately. Otherwise, the value is the job's start deadline, or 0 if there is none.
+// must next check the job. If the job still has dependents to notify or children to cancel, the value is
+// 1, which means immediately. Otherwise, it is the deadline for the job's start or for one of its child
+// steps, or 0 if there is none.
 func ExpiryOrNotifyTime(j *model.Job) job.Time {
-	if j.NotifyingDependents() {
+	if j.NotifyingDependents() || j.CancellingChildren() {
 		return 1
 	}
-	return StartDeadline(j)
+	return cmp.Or(StartDeadline(j), j.ChildDeadline())
 }
 
 // StartDeadline returns the time at which a waiting job expires, or 0 if no deadline applies.

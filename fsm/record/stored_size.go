@@ -1,6 +1,9 @@
 package record
 
-import "github.com/orrery-io/orrery/internal/model"
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
 
 // These functions define the sizes that count toward the stored_bytes quota. They return zero for
 // nil. The totals are stored, so changing the size of an existing row makes them wrong.
@@ -18,16 +21,31 @@ func (r *StoredBytesRow) Add(bytes int64, live bool) {
 	}
 }
 
-// StoredJobSize returns the size of a job with its inline logs, but without log chunks.
+// StoredJobSize returns the size of a job with its steps, the records of its children and its inline logs, but without log chunks.
 func StoredJobSize(j *model.Job) int64 {
 	if j == nil {
 		return 0
 	}
 	n := storedRowOverhead + model.SpecSize(j.Spec) + model.JobHistorySize(j) + len(j.InlineLogs)
+	if j.Ledger != nil {
+		n += j.Ledger.RowBytes
+	}
 	if j.Checkpoint != nil {
 		n += len(j.Checkpoint.Data)
 	}
 	return int64(n)
+}
+
+// StoredChildSize returns the size of a parent's record of a child.
+func StoredChildSize(step string, c *job.Child) int {
+	if c == nil {
+		return 0
+	}
+	n := 2*storedStepOverhead + len(step) + len(c.Type) + len(c.Workflow) + len(c.Result)
+	if c.Error != nil {
+		n += len(c.Error.Kind) + len(c.Error.Message)
+	}
+	return n
 }
 
 // StoredLogSize returns the size of the lines that an attempt's log keeps.

@@ -24,7 +24,7 @@ func DurableStepCount(s *job.Steps) int {
 	if s == nil {
 		return 0
 	}
-	return len(s.Done) + len(s.Waits) + len(s.AbandonedWaits)
+	return len(s.Done) + s.More + len(s.ChildSteps) + len(s.Waits) + len(s.AbandonedWaits)
 }
 
 // SignalForWait returns the index of the stored signal that w would consume, or -1. A signal that
@@ -41,9 +41,9 @@ func IsWaitOver(s *job.Steps, w job.StepWait, now job.Time) bool {
 	return w.Until != 0 && w.Until <= now || SignalForWait(s, w, now) >= 0
 }
 
-// StepsWithoutResults returns a copy of the finished steps without their results and error messages,
+// stepsWithoutResults returns a copy of the finished steps without their results and error messages,
 // or nil if there are no finished steps.
-func StepsWithoutResults(s *job.Steps) *job.Steps {
+func stepsWithoutResults(s *job.Steps) *job.Steps {
 	if s == nil || len(s.Done) == 0 {
 		return nil
 	}
@@ -65,20 +65,22 @@ const (
 	maxSummaryWaits = 4
 	// stepOverheadBytes is the approximate size of a step in JSON, apart from its name and outcome.
 	stepOverheadBytes = 48
+	// childCountsBytes is the approximate size of a job.Children.
+	childCountsBytes = 128
 )
 
 // SummarizeSteps returns a copy of the first waits and the most recent steps, without results and
 // signals. It keeps as many steps as fit in maxStepSummaryBytes, which is typically about 70. It
 // returns nil if there are no steps or waits.
 func SummarizeSteps(s *job.Steps) *job.Steps {
-	all := StepsWithoutResults(s)
+	all := stepsWithoutResults(s)
 	if s == nil || all == nil && len(s.Waits) == 0 {
 		return nil
 	}
 	summary := &job.Steps{Waits: slices.Clone(s.Waits[:min(len(s.Waits), maxSummaryWaits)]), Suspended: s.Suspended}
 	from := len(s.Done)
 	for size := stepSummarySize(summary); from > 0; from-- {
-		if size += stepOverheadBytes + finishedStepSize(&all.Done[from-1]); size > maxStepSummaryBytes {
+		if size += StepSize(&all.Done[from-1]); size > maxStepSummaryBytes {
 			break
 		}
 	}
@@ -102,6 +104,9 @@ func DurableStepsSize(s *job.Steps) (n int) {
 			n += len(w.Step) + len(w.Signal)
 		}
 	}
+	for i := range s.ChildSteps {
+		n += childCountsBytes + len(s.ChildSteps[i].Name) + failureSize(s.ChildSteps[i].Error)
+	}
 	for i := range s.Signals {
 		n += len(s.Signals[i].Name) + len(s.Signals[i].Payload)
 	}
@@ -109,11 +114,15 @@ func DurableStepsSize(s *job.Steps) (n int) {
 }
 
 func finishedStepSize(s *job.Step) int {
-	if s.Error != nil {
-		return len(s.Name) + len(s.Error.Kind) + len(s.Error.Message)
+	n := len(s.Name) + len(s.Signal) + len(s.Result) + failureSize(s.Error)
+	if s.Children != nil {
+		n += childCountsBytes
 	}
-	return len(s.Name) + len(s.Result)
+	return n
 }
+
+// StepSize returns the approximate size of a finished step, in bytes.
+func StepSize(s *job.Step) int { return stepOverheadBytes + finishedStepSize(s) }
 
 // stepSummarySize returns the size in bytes of a result of SummarizeSteps.
 func stepSummarySize(s *job.Steps) int {

@@ -219,6 +219,10 @@ type Job struct {
 	// Relations holds the job's deduplication key and dependents, or is nil if it has neither.
 	Relations *Relations `json:"-" msg:"ti,omitempty"`
 
+	// Ledger is nil until the job has a durable step.
+	Ledger *StepLedger `json:"-" msg:"sl,omitempty"`
+	// Initiators lists the identities, besides CreatedBy, whose jobs led to this job. See Run.Initiators.
+	Initiators []string `json:"-" msg:"in,omitempty"`
 	// QueueChanged is set when a waiting job is moved to another queue, and cleared when the job is
 	// dispatched. The leader may have picked an agent just before the move, and that agent might
 	// not serve the new queue. The state machine uses this flag to detect such an outdated

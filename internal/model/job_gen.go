@@ -11,8 +11,8 @@ import (
 func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(43)
-	var zb0001Mask uint64 /* 43 bits */
+	zb0001Len := uint32(45)
+	var zb0001Mask uint64 /* 45 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -138,33 +138,41 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
 	}
-	if z.QueueChanged == false {
+	if z.Ledger == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000000000
 	}
-	if z.ResumedAt == 0 {
+	if len(z.Initiators) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000000
 	}
-	if z.DroppedRunTime == 0 {
+	if z.QueueChanged == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000000000
 	}
-	if z.ExcludedFromTypeCounts == false {
+	if z.ResumedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000000000
 	}
-	if z.UnvalidatedInput == false {
+	if z.DroppedRunTime == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000000000
 	}
-	if len(z.InlineLogs) == 0 {
+	if z.ExcludedFromTypeCounts == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000000000
 	}
-	if len(z.EventIndexes) == 0 {
+	if z.UnvalidatedInput == false {
 		zb0001Len--
 		zb0001Mask |= 0x40000000000
+	}
+	if len(z.InlineLogs) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80000000000
+	}
+	if len(z.EventIndexes) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -432,41 +440,62 @@ func (z *Job) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x1000000000) == 0 { // if not omitted
+			// string "sl"
+			o = append(o, 0xa2, 0x73, 0x6c)
+			if z.Ledger == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Ledger.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Ledger")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
+			// string "in"
+			o = append(o, 0xa2, 0x69, 0x6e)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Initiators)))
+			for za0003 := range z.Initiators {
+				o = msgp.AppendString(o, z.Initiators[za0003])
+			}
+		}
+		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
 			// string "mv"
 			o = append(o, 0xa2, 0x6d, 0x76)
 			o = msgp.AppendBool(o, z.QueueChanged)
 		}
-		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
 			// string "rsa"
 			o = append(o, 0xa3, 0x72, 0x73, 0x61)
 			o = msgp.AppendInt64(o, int64(z.ResumedAt))
 		}
-		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
 			// string "drt"
 			o = append(o, 0xa3, 0x64, 0x72, 0x74)
 			o = msgp.AppendInt64(o, int64(z.DroppedRunTime))
 		}
-		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000000) == 0 { // if not omitted
 			// string "uc"
 			o = append(o, 0xa2, 0x75, 0x63)
 			o = msgp.AppendBool(o, z.ExcludedFromTypeCounts)
 		}
-		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
 			// string "ua"
 			o = append(o, 0xa2, 0x75, 0x61)
 			o = msgp.AppendBool(o, z.UnvalidatedInput)
 		}
-		if (zb0001Mask & 0x20000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000000) == 0 { // if not omitted
 			// string "il"
 			o = append(o, 0xa2, 0x69, 0x6c)
 			o = msgp.AppendBytes(o, z.InlineLogs)
 		}
-		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000000) == 0 { // if not omitted
 			// string "tr"
 			o = append(o, 0xa2, 0x74, 0x72)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.EventIndexes)))
-			for za0003 := range z.EventIndexes {
-				o = msgp.AppendUint64(o, z.EventIndexes[za0003])
+			for za0004 := range z.EventIndexes {
+				o = msgp.AppendUint64(o, z.EventIndexes[za0004])
 			}
 		}
 	}
@@ -887,6 +916,42 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "sl":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Ledger = nil
+			} else {
+				if z.Ledger == nil {
+					z.Ledger = new(StepLedger)
+				}
+				bts, err = z.Ledger.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Ledger")
+					return
+				}
+			}
+		case "in":
+			var zb0015 uint32
+			zb0015, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Initiators")
+				return
+			}
+			if cap(z.Initiators) >= int(zb0015) {
+				z.Initiators = (z.Initiators)[:zb0015]
+			} else {
+				z.Initiators = make([]string, zb0015)
+			}
+			for za0003 := range z.Initiators {
+				z.Initiators[za0003], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Initiators", za0003)
+					return
+				}
+			}
 		case "mv":
 			z.QueueChanged, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -895,23 +960,23 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "rsa":
 			{
-				var zb0015 int64
-				zb0015, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0016 int64
+				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "ResumedAt")
 					return
 				}
-				z.ResumedAt = job.Time(zb0015)
+				z.ResumedAt = job.Time(zb0016)
 			}
 		case "drt":
 			{
-				var zb0016 int64
-				zb0016, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0017 int64
+				zb0017, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "DroppedRunTime")
 					return
 				}
-				z.DroppedRunTime = job.Duration(zb0016)
+				z.DroppedRunTime = job.Duration(zb0017)
 			}
 		case "uc":
 			z.ExcludedFromTypeCounts, bts, err = msgp.ReadBoolBytes(bts)
@@ -932,21 +997,21 @@ func (z *Job) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "tr":
-			var zb0017 uint32
-			zb0017, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0018 uint32
+			zb0018, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "EventIndexes")
 				return
 			}
-			if cap(z.EventIndexes) >= int(zb0017) {
-				z.EventIndexes = (z.EventIndexes)[:zb0017]
+			if cap(z.EventIndexes) >= int(zb0018) {
+				z.EventIndexes = (z.EventIndexes)[:zb0018]
 			} else {
-				z.EventIndexes = make([]uint64, zb0017)
+				z.EventIndexes = make([]uint64, zb0018)
 			}
-			for za0003 := range z.EventIndexes {
-				z.EventIndexes[za0003], bts, err = msgp.ReadUint64Bytes(bts)
+			for za0004 := range z.EventIndexes {
+				z.EventIndexes[za0004], bts, err = msgp.ReadUint64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "EventIndexes", za0003)
+					err = msgp.WrapError(err, "EventIndexes", za0004)
 					return
 				}
 			}
@@ -1027,6 +1092,16 @@ func (z *Job) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += z.Relations.Msgsize()
+	}
+	s += 3
+	if z.Ledger == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Ledger.Msgsize()
+	}
+	s += 3 + msgp.ArrayHeaderSize
+	for za0003 := range z.Initiators {
+		s += msgp.StringPrefixSize + len(z.Initiators[za0003])
 	}
 	s += 3 + msgp.BoolSize + 4 + msgp.Int64Size + 4 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BytesPrefixSize + len(z.InlineLogs) + 3 + msgp.ArrayHeaderSize + (len(z.EventIndexes) * (msgp.Uint64Size))
 	return

@@ -26,7 +26,7 @@ func AppendJobRows(b []byte, jobs []*Job) (_ []byte, err error) {
 // withoutInternalFields returns a copy of the job with the fields that JSON omits set to zero.
 func (j *Job) withoutInternalFields() Job {
 	c := *j
-	c.ResumedAt, c.DroppedRunTime, c.InlineLogs = 0, 0, nil
+	c.ResumedAt, c.DroppedRunTime, c.InlineLogs, c.Ledger, c.Initiators = 0, 0, nil, nil, nil
 	c.Relations, c.QueueChanged, c.ExcludedFromTypeCounts, c.UnvalidatedInput, c.EventIndexes = nil, false, false, false, nil
 	if c.Checkpoint != nil {
 		c.Checkpoint = new(*c.Checkpoint)

@@ -54,7 +54,10 @@ func JobHistorySize(j *Job) int {
 		n += len(j.Paused.Reason)
 	}
 	if j.Steps != nil {
-		n += 200 + 80*(DurableStepCount(j.Steps)+len(j.Steps.Signals)) + DurableStepsSize(j.Steps)
+		n += 200 + 80*(DurableStepCount(j.Steps)-j.Steps.More+len(j.Steps.Signals)) + DurableStepsSize(j.Steps)
+	}
+	if j.Parent != nil {
+		n += 64 + len(j.Parent.Step)
 	}
 	if j.Collected != nil {
 		n += j.Collected.Bytes + 24*len(j.Collected.Payloads)

@@ -131,3 +131,22 @@ func CompletedStepOf(s *job.Step) CompletedStep {
 	}
 	return done
 }
+
+// Reject turns a into the permanent rejection of its step.
+func (a *StepAck) Reject(cause *job.Error) {
+	if a.RejectionReason = cause.Message; cause.Hint != "" {
+		a.RejectionReason += "; " + cause.Hint
+	}
+}
+
+// ReportChildStep describes the state of a child step, whose At is zero while it waits.
+func (a *StepAck) ReportChildStep(s *job.Step) {
+	switch a.Pending = s.At == 0; {
+	case a.Pending:
+		a.Created = s.Children.Created
+	case s.Error != nil && s.Children.Child == 0 && s.Error.Kind != "timeout": // a limit, which the handler cannot catch
+		a.RejectionReason = s.Error.Message
+	default:
+		a.Outcome = new(CompletedStepOf(s))
+	}
+}

@@ -12,9 +12,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 )
 
-// maxIndexedDigests limits the index entries of one document. A document with more digests is
+// MaxIndexedDigests limits the index entries of one document. A document with more digests is
 // indexed once, under AnyDigest.
-const maxIndexedDigests = 32
+const MaxIndexedDigests = 32
 
 // AnyDigest is the index key of documents that may refer to any artifact in their namespace.
 const AnyDigest = "*"
@@ -47,13 +47,21 @@ func ReferenceHash(namespace, digest string) int64 {
 }
 
 // IndexedDigests returns the digests under which a document is indexed.
-func IndexedDigests(doc []byte) (digests []string) {
+func IndexedDigests(doc []byte) []string {
+	if digests := AppendDigests(nil, doc); len(digests) <= MaxIndexedDigests {
+		return digests
+	}
+	return []string{AnyDigest}
+}
+
+// AppendDigests appends the new digests in a document, until the list has more than MaxIndexedDigests.
+func AppendDigests(digests []string, doc []byte) []string {
 	for digest := range Digests(doc) {
+		if len(digests) > MaxIndexedDigests {
+			break
+		}
 		if !slices.Contains(digests, digest) {
 			digests = append(digests, digest)
-		}
-		if len(digests) > maxIndexedDigests {
-			return []string{AnyDigest}
 		}
 	}
 	return digests

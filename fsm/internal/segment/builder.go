@@ -39,7 +39,9 @@ const (
 func RangeStart(id job.ID) job.ID { return id &^ (1<<idRangeBits - 1) }
 
 // IsPackable reports whether a job may be stored in a segment.
-func IsPackable(j *model.Job) bool { return j.State == job.Completed && !j.NotifyingDependents() }
+func IsPackable(j *model.Job) bool {
+	return j.State == job.Completed && !j.NotifyingDependents() && !j.CancellingChildren()
+}
 
 // segmentBuilder collects the jobs of one segment. The zero value is empty.
 type segmentBuilder struct {

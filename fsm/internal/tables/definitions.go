@@ -15,6 +15,7 @@ func newSet(db *database.DB, cfg Config) *Set {
 	s.addLogTables(cfg)
 	s.addBatchTable(cfg)
 	s.addRunTables(cfg)
+	s.addStepTables(cfg)
 	s.addArtifactTables()
 	s.addQueueTable()
 	s.addTypeCountTable()

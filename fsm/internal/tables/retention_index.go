@@ -39,11 +39,15 @@ func indexJobs(tx *database.Tx, changes []jobChange) (err error) {
 			for i+1 < len(changes) && changes[i+1].Row == nil && changes[i+1].Key == changes[i].Key+1 {
 				i++
 			}
-			err = errors.Join(expiry.DeleteReferences(tx, expiry.Job, c.Key, changes[i].Key), tx.Exec(sqlDeleteDependencies, int64(c.Key), int64(changes[i].Key)))
+			err = errors.Join(expiry.DeleteReferences(tx, expiry.Job, c.Key, changes[i].Key), tx.Exec(sqlDeleteDependencies, int64(c.Key), int64(changes[i].Key)),
+				deleteStepRows(tx, c.Key, changes[i].Key))
 		case c.Row.State.Terminal():
 			*withoutLogs = *c.Row
 			withoutLogs.InlineLogs = nil // a digest in a log is not a reference
 			err = errors.Join(replaceJobReferences(tx, withoutLogs, c.MayExistOnDisk), indexDependencies(tx, c.Row))
+			if err == nil && c.Row.Trimmed {
+				err = deleteStepRows(tx, c.Key, c.Key)
+			}
 		default:
 			err = indexDependencies(tx, c.Row)
 		}

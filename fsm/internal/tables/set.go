@@ -17,6 +17,8 @@ import (
 type Set struct {
 	Jobs                    *JobTable
 	IdempotencyAndDedupKeys *KeyTable
+	JobSteps                *rowcache.Table[StepKey, job.Step] // holds only unflushed steps
+	JobChildren             *rowcache.Table[StepKey, job.Child]
 	LogHeads                *rowcache.Table[record.AttemptKey, record.LogManifest]
 	LogChunks               *rowcache.Table[int64, model.LogChunk]
 	Queues                  *QueueTable

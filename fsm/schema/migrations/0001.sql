@@ -78,7 +78,7 @@ CREATE TABLE jobs (
 	ready_at INTEGER NOT NULL,
 	created_at INTEGER NOT NULL,
 	finished_at INTEGER,
-	-- The deadline for the first start, or NULL if it does not apply.
+	-- When the leader must next check the job (record.ExpiryOrNotifyTime), or NULL.
 	expires_at INTEGER,
 	retention INTEGER,
 	agent TEXT,
@@ -117,6 +117,24 @@ CREATE INDEX jobs_error_group ON jobs (error_group) WHERE error_group IS NOT NUL
 
 -- A large payload is stored outside its job's document, so that it is written only once.
 CREATE TABLE job_payloads (job INTEGER PRIMARY KEY, payload BLOB NOT NULL);
+
+-- The finished steps that do not fit into their job's document, and a job's records of its children.
+CREATE TABLE job_steps (
+	job INTEGER NOT NULL,
+	step TEXT NOT NULL,
+	number INTEGER NOT NULL,
+	doc BLOB NOT NULL,
+	PRIMARY KEY (job, step)
+);
+CREATE INDEX job_steps_number ON job_steps (job, number);
+CREATE TABLE job_children (
+	job INTEGER NOT NULL,
+	step TEXT NOT NULL,
+	item INTEGER NOT NULL,
+	state INTEGER NOT NULL,
+	doc BLOB NOT NULL,
+	PRIMARY KEY (job, step, item)
+);
 
 -- The logs that are too large for their job's document. A head lists the chunks of one attempt.
 CREATE TABLE log_heads (

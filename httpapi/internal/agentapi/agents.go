@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/stepapi"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
@@ -29,6 +30,7 @@ type Handler struct {
 	*backend.Backend
 	Scheduler        Scheduler
 	WebSocketHandler Hub
+	Steps            *stepapi.Handler
 }
 
 // Resource returns the routes and documentation for agents.
@@ -216,7 +218,8 @@ func (h *Handler) connectAgent(x *rest.Exchange) error {
 	x.Request.Header.Set(job.NamespaceHeader, x.Namespace)
 	principal, namespace := x.Principal, x.Namespace
 	accept := h.WebSocketHandler.Handler(agentconn.Authorization{
-		Identity: principal.AgentOwner(),
+		Identity:  principal.AgentOwner(),
+		ServeStep: h.Steps.NewSession(x).Serve,
 		AdmitHello: func(hello *wire.Hello) *job.Error {
 			err := h.admitHello(principal, namespace, hello)
 			if err != nil {

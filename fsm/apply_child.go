@@ -1,0 +1,307 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/text/textutil"
+)
+
+// childTracker passes outcomes from children up to their parents, and cancellations down.
+//
+// The entry that finishes a child copies its outcome into the parent's record of it, so retention may
+// delete the child at any time. A step that stops waiting adds a model.Cancellation to its job. One entry
+// cancels a limited number of children, and the leader proposes command.StopChildren for the rest.
+type childTracker struct {
+	*entryContext
+	jobs    *jobStore
+	runs    *runStore
+	history *stepHistory
+	control *jobController
+	inbox   *runInbox
+
+	childWork
+}
+
+// childWork is the state of childTracker during one log entry. The work is queued because a command may
+// be editing the rows that it affects.
+type childWork struct {
+	finished   []finishedChild
+	cancelling []job.ID // parents with cancellations
+	cancelCost int      // limited by maxNotifyCostPerEntry
+}
+
+type finishedChild struct {
+	parent  *job.Parent
+	outcome *job.Child
+}
+
+// maxChildErrorBytes limits the error message in the record of a child.
+const maxChildErrorBytes = 1 << 10
+
+func (a *childTracker) commands() []commandHandler {
+	return []commandHandler{noResult(a.stopChildren)}
+}
+
+// trackJob reacts to a job that finishes or is retried. next must not have been stored yet.
+func (a *childTracker) trackJob(old, next *model.Job) {
+	finishes := next.State.Terminal()
+	if finishes == old.State.Terminal() {
+		return
+	}
+	if finishes && next.Parent != nil {
+		a.finished = append(a.finished, finishedChild{next.Parent, childOfJob(next)})
+	}
+	if next.Steps == nil || len(next.Steps.ChildSteps) == 0 {
+		return
+	}
+	for i := range next.EditSteps().Steps.ChildSteps {
+		switch s := &next.Steps.ChildSteps[i]; {
+		case !finishes: // the handler sends the children again; see addPage
+			*s = job.ChildStep{Name: s.Name, Kind: s.Kind, State: job.ChildStepWaiting, StartedAt: s.StartedAt, Stored: s.Stored}
+		case s.State == job.ChildStepWaiting:
+			s.State = job.ChildStepCancelled
+			a.stopWaiting(next, s, fmt.Sprintf("its parent, job %d, finished (state: %s)", next.ID, next.State))
+		}
+	}
+}
+
+// trackRun reacts to a run that finishes.
+func (a *childTracker) trackRun(old, next *model.Run) {
+	if finishes := isOpenRun(old) && next != nil && next.State.Ended(); finishes && next.ParentJob != nil {
+		a.finished = append(a.finished, finishedChild{next.ParentJob, childOfRun(next)})
+	}
+}
+
+// childOfJob returns the record of a child job in its current state.
+func childOfJob(j *model.Job) *job.Child {
+	c := &job.Child{
+		Index: j.Parent.Index, ID: j.ID, Type: j.Type, State: j.State, CreatedAt: j.CreatedAt, FinishedAt: j.FinishedAt,
+		InputHash: inputHash(j.Type, j.Payload, j.PayloadBytes),
+	}
+	switch {
+	case !j.State.Terminal():
+		c.State = job.Pending
+	case j.State == job.Completed:
+		c.Result, c.Binary = stepOutput(j), len(j.ResultBytes) > 0
+	case j.State.DeadLetter() && j.Error != nil:
+		c.Error = childFailure(j.Error.Kind, j.Error.Message)
+		c.Error.ExitCode, c.Error.HTTPStatus = j.Error.ExitCode, j.Error.HTTPStatus
+	default:
+		c.Error = childFailure(j.State.String(), cmp.Or(j.CancelReason, "the job finished with the state "+j.State.String()))
+	}
+	return c
+}
+
+// childOfRun returns the record of a child run in its current state.
+func childOfRun(r *model.Run) *job.Child {
+	c := &job.Child{
+		Index: r.ParentJob.Index, ID: r.ID, Workflow: r.Workflow, State: job.Failed, CreatedAt: r.CreatedAt, FinishedAt: r.FinishedAt,
+		InputHash: inputHash(r.Workflow, r.Input, nil),
+	}
+	switch {
+	case !r.State.Ended():
+		c.State = job.Pending
+	case r.State == job.RunCompleted && r.OutputOmitted:
+		c.State, c.Error = job.Completed, childFailure("result_too_large", "the run completed, but its output was too large to store")
+	case r.State == job.RunCompleted:
+		c.State, c.Result = job.Completed, r.Output
+	case r.State == job.RunCancelled:
+		c.State, c.Error = job.Cancelled, childFailure(r.State.String(), "the run was cancelled")
+	default:
+		e := copyOrZero(r.Error)
+		c.Error = childFailure(cmp.Or(e.Kind, r.State.String()), e.Message)
+	}
+	return c
+}
+
+func childFailure(kind, message string) *job.Failure {
+	if len(message) > maxChildErrorBytes {
+		message = textutil.ValidUTF8Prefix(message, maxChildErrorBytes) + "…"
+	}
+	return &job.Failure{Kind: kind, Message: message}
+}
+
+// drain does the queued work and the work that it causes. It reports whether there was any.
+func (a *childTracker) drain() (worked bool) {
+	for ; len(a.finished)+len(a.cancelling) > 0; worked = true {
+		for _, f := range a.finished {
+			a.notifyParent(f.parent, f.outcome)
+		}
+		a.finished = a.finished[:0]
+		parents := a.cancelling
+		a.cancelling = nil
+		for _, id := range parents {
+			a.cancelChildren(id)
+		}
+	}
+	return worked
+}
+
+// notifyParent records the outcome of a child, and wakes its parent if the step can continue.
+func (a *childTracker) notifyParent(ref *job.Parent, outcome *job.Child) {
+	old := a.jobs.find(ref.Job)
+	if old == nil || old.Trimmed {
+		return
+	}
+	// A job finishes only while its record is pending, so the record need not be read. A run can also be
+	// retried on its own, which must not change an outcome that the parent may have seen.
+	pending := &job.Child{Type: outcome.Type}
+	if outcome.Workflow != "" {
+		if pending = a.history.child(ref.Job, ref.Step, ref.Index); pending.ID != outcome.ID || pending.State.Terminal() {
+			return
+		}
+	}
+	j := new(*old).EditSteps()
+	if j.Steps.ChildStep(ref.Step) == nil {
+		outcome.Result = nil // the step has its final outcome
+	}
+	outcome = a.recordOutcome(j, ref.Step, pending, outcome)
+	s := j.AwaitingStep(ref)
+	// If all children have finished and the step has not ended, the handler has more children to send.
+	if s == nil || !a.countChild(j, s, outcome) && s.Children.Created > s.Children.Completed+s.Children.Failed {
+		a.jobs.put(old, j)
+		return
+	}
+	a.storeAndWake(old, j, s)
+}
+
+// recordOutcome replaces the record of a child, and returns the new record. It omits a result that does not fit.
+func (a *childTracker) recordOutcome(j *model.Job, step string, old, next *job.Child) *job.Child {
+	if len(next.Result) > 0 && !resultFits(j, next.Result) {
+		next.Result, next.Error = nil, childFailure(errHistoryTooLarge.Code, errHistoryTooLarge.Message)
+	}
+	a.history.putChild(j, step, old, next)
+	return next
+}
+
+// countChild counts a finished child of the waiting step s, and reports whether that has ended the step.
+func (a *childTracker) countChild(j *model.Job, s *job.ChildStep, c *job.Child) (ended bool) {
+	switch {
+	case c.Error == nil && s.Kind == job.StepMap:
+		s.Children.Completed++
+	case c.Error == nil: // move the result to the step, so that a replay need not read the child's record
+		s.Children.Completed++
+		s.Children.Child, s.Children.Index, s.Error = c.ID, c.Index, nil
+		a.stopWaiting(j, s, fmt.Sprintf("another child won step %q of job %d", s.Name, j.ID))
+		step, emptied := s.AsStep(), *c
+		step.Result, step.Binary, emptied.Result = c.Result, c.Binary, nil
+		a.history.putChild(j, s.Name, c, &emptied)
+		a.history.finalize(j, step)
+		return true
+	case c.State == job.Completed && c.Error.Kind == model.HistoryLimitErrorKind:
+		a.failStep(j, s, c.Error)
+		return true
+	default:
+		if s.Children.Failed++; s.Error == nil {
+			s.Children.Child, s.Children.Index, s.Error = c.ID, c.Index, c.Error
+		}
+	}
+	return a.endIfAllFinished(j, s)
+}
+
+// endIfAllFinished ends s if all its children have finished, and reports whether it did.
+func (a *childTracker) endIfAllFinished(j *model.Job, s *job.ChildStep) bool {
+	if s.Children.Completed+s.Children.Failed < s.Children.Count {
+		return false
+	}
+	if s.At, s.Blocked = a.now, ""; s.Error != nil {
+		s.State = job.ChildStepFailed
+	} else {
+		a.history.finalize(j, s.AsStep())
+	}
+	return true
+}
+
+// failStep ends s for a reason other than the failure of a child.
+func (a *childTracker) failStep(j *model.Job, s *job.ChildStep, cause *job.Failure) {
+	s.State, s.Error, s.Children.Child, s.Children.Index = job.ChildStepFailed, cause, 0, 0
+	a.stopWaiting(j, s, fmt.Sprintf("step %q of its parent, job %d, ended (%s)", s.Name, j.ID, cause.Kind))
+}
+
+// stopWaiting records the end of s, and queues the cancellation of its unfinished children.
+func (a *childTracker) stopWaiting(j *model.Job, s *job.ChildStep, reason string) {
+	if s.At, s.Blocked = a.now, ""; s.Children.Completed+s.Children.Failed == s.Children.Created {
+		return
+	}
+	j.Ledger.Cancellations = append(j.Ledger.Cancellations, model.Cancellation{Step: s.Name, End: s.Children.Created, Reason: reason})
+	if !slices.Contains(a.cancelling, j.ID) {
+		a.cancelling = append(a.cancelling, j.ID)
+	}
+}
+
+// storeAndWake stores j after its step s has changed. If j was suspended for s, it becomes ready.
+func (a *childTracker) storeAndWake(old, j *model.Job, s *job.ChildStep) {
+	if s.Awaited && j.Steps.Suspended && j.State == job.Scheduled {
+		a.jobs.makeReadyUnlessPaused(j)
+	}
+	a.jobs.store(old, j)
+	if j.State != old.State {
+		a.events.emitJob(job.JobReady, j)
+	}
+	a.events.emitJob(job.JobChildrenChanged, j).Detail = s.Name
+}
+
+func (a *childTracker) stopChildren(c *command.StopChildren) *job.Error {
+	old, err := a.jobs.require(c.Job)
+	if err != nil || old.Steps == nil {
+		return err
+	}
+	a.cancelling = append(a.cancelling, c.Job)
+	for i, due := range old.Steps.ChildSteps {
+		if due.State == job.ChildStepWaiting && due.Until != 0 && due.Until <= a.leaderClock {
+			j := new(*old).EditSteps()
+			s := &j.Steps.ChildSteps[i]
+			unfinished := s.Children.Count - s.Children.Completed - s.Children.Failed
+			a.failStep(j, s, childFailure("timeout", fmt.Sprintf("%d of %d children had not finished by the step's deadline", unfinished, s.Children.Count)))
+			a.storeAndWake(old, j, s)
+			old = j
+		}
+	}
+	return nil
+}
+
+// cancelChildren works on a job's cancellations until the entry has reached its limit.
+func (a *childTracker) cancelChildren(parent job.ID) {
+	old := a.jobs.find(parent)
+	if old == nil || !old.CancellingChildren() {
+		return
+	}
+	j := new(*old).EditSteps()
+	for ; j.CancellingChildren() && a.cancelCost < maxNotifyCostPerEntry; a.cancelCost++ {
+		x := &j.Ledger.Cancellations[0]
+		a.cancelChild(a.history.child(parent, x.Step, x.Next), x.Reason)
+		if x.Next++; x.Next == x.End {
+			j.Ledger.Cancellations = withoutElement(j.Ledger.Cancellations, 0)
+		}
+	}
+	if j.CancellingChildren() {
+		j.EventIndexes = appendEventIndex(j.EventIndexes, a.index)
+		a.events.emitJob(job.JobChildrenChanged, j).Detail = j.Ledger.Cancellations[0].Step
+	}
+	a.jobs.put(old, j)
+}
+
+func (a *childTracker) cancelChild(c *job.Child, reason string) {
+	switch {
+	case c.State.Terminal():
+	case c.Workflow != "":
+		a.inbox.append(c.ID, &model.RunMessage{Kind: model.RunCancel, Text: reason}, model.RunCancel.String())
+	default:
+		if j := a.jobs.find(c.ID); j != nil {
+			a.cancelCost += record.JobSize(j) / bytesPerNotifyCost
+			_ = a.control.cancel(j, &command.Cancel{Reason: model.TruncateReason(reason)}) // it may have just finished
+		}
+	}
+}
+
+// errCannotRetryChild rejects a retry of a finished child, whose parent has already recorded its outcome.
+func errCannotRetryChild(j *model.Job) *job.Error {
+	return job.Errorf(job.Conflict, "job_owned_by_parent", "job %d cannot be retried on its own because it is a child of job %d", j.ID, j.Parent.Job).
+		WithHint("if job %d failed, `orrery job retry %[1]d` reruns its failed descendants and keeps those that succeeded; otherwise, submit a new job", j.Parent.Root)
+}

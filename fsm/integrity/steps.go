@@ -1,0 +1,57 @@
+package integrity
+
+import (
+	"context"
+	"errors"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// stepRowTotal is the size of a job's rows in job_steps and job_children. The checker adds the total in
+// each job's ledger to stepRowBalance, and subtracts the total of the rows.
+type stepRowTotal struct {
+	job   job.ID
+	bytes int
+}
+
+const sqlStepRows = "SELECT job, step, 0, doc FROM job_steps UNION ALL SELECT job, step, 1, doc FROM job_children ORDER BY 1"
+
+// checkStepRows must run after checkJobs.
+func (c *checker) checkStepRows(ctx context.Context, v *dbView) error {
+	var total stepRowTotal
+	startJob := func(id job.ID) {
+		if total.bytes > 0 {
+			subtractFromHash(&c.stepRowBalance, total)
+		}
+		total = stepRowTotal{job: id}
+	}
+	err := v.forEachRow(ctx, sqlStepRows, func(r database.RowScanner) error {
+		var id job.ID
+		var step string
+		var isChild bool
+		doc, err := r.ScanDoc(&id, &step, &isChild)
+		if err != nil {
+			return err
+		}
+		if id != total.job {
+			startJob(id)
+		}
+		if isChild {
+			child, err := record.DecodeDoc[job.Child](doc)
+			total.bytes += record.StoredChildSize(step, child)
+			return err
+		}
+		s, err := record.DecodeDoc[job.Step](doc)
+		if err == nil {
+			total.bytes += model.StepSize(s)
+		}
+		return err
+	})
+	if startJob(0); err == nil && c.stepRowBalance != (multisetHash{}) {
+		return errors.New("the stored steps and children do not match their jobs")
+	}
+	return err
+}

@@ -1,0 +1,115 @@
+package fsm
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// maxStepPageBytes limits a page of steps or children, unless it has only one entry.
+const maxStepPageBytes = 512 << 10
+
+const (
+	sqlJobSteps    = "SELECT doc FROM job_steps WHERE job = ? AND number > ? ORDER BY number LIMIT ?"
+	sqlJobChildren = "SELECT doc FROM job_children WHERE job = ? AND step = ? AND item >= ? ORDER BY item LIMIT ?"
+	// The order is failed, timed out or expired; pending; cancelled; completed.
+	sqlNotableChildren = `SELECT step, doc FROM job_children WHERE rowid IN (SELECT rowid FROM job_children WHERE job = ?
+		ORDER BY state = 5, state = 8, state = 2, item LIMIT ?) ORDER BY state = 5, state = 8, state = 2, item`
+)
+
+// JobStep returns the finished step of j with the given name. It also returns a child step that has no
+// final outcome, whose At is zero while it waits. Otherwise, the result is nil.
+func (m *Machine) JobStep(ctx context.Context, j *model.Job, name string) (*job.Step, error) {
+	if s := j.Steps.ChildStep(name); s != nil {
+		return new(s.AsStep()), nil
+	}
+	m.liveStore.SwapMu.RLock()
+	defer m.liveStore.SwapMu.RUnlock()
+	step, err := m.liveStore.Tables.FinishedStep(ctx, j, name)
+	return step, m.liveStore.HandleReadError(err)
+}
+
+// JobSteps returns a page of at most limit finished steps of j, after skipping offset steps. The page can
+// be shorter even if there are more steps.
+func (m *Machine) JobSteps(ctx context.Context, j *model.Job, offset, limit int) ([]job.Step, error) {
+	s := copyOrZero(j.Steps)
+	if offset < len(s.Done) {
+		return slices.Clone(s.Done[offset:min(offset+limit, len(s.Done))]), nil
+	}
+	if limit = min(limit, len(s.Done)+s.More-offset); limit <= 0 {
+		return nil, nil
+	}
+	page, err := readStepPage[job.Step](ctx, m, sqlJobSteps, j.ID, offset, limit)
+	if err == nil && len(page) == 0 {
+		if err = m.Flush(ctx); err == nil {
+			return readStepPage[job.Step](ctx, m, sqlJobSteps, j.ID, offset, limit)
+		}
+	}
+	return page, err
+}
+
+// JobChildren is like JobSteps for the children of a step, in input order.
+func (m *Machine) JobChildren(ctx context.Context, parent job.ID, step string, offset, limit int) (page []job.Child, err error) {
+	// Look in memory first. A row that is not there has been flushed, so the query finds it.
+	rows, table := make([]*job.Child, limit), m.memory().JobChildren
+	for i := range rows {
+		rows[i] = table.Row(tables.StepKey{Job: parent, Step: step, Index: offset + i})
+	}
+	if first := slices.Index(rows, nil); first >= 0 {
+		stored, err := readStepPage[job.Child](ctx, m, sqlJobChildren, parent, step, offset+first, limit-first)
+		if err != nil {
+			return nil, err
+		}
+		for i := range stored {
+			rows[first+i] = cmp.Or(rows[first+i], &stored[i])
+		}
+	}
+	size := 0
+	for _, c := range rows {
+		if c == nil {
+			break
+		}
+		if size += c.Msgsize(); size > maxStepPageBytes && len(page) > 0 {
+			break
+		}
+		page = append(page, *c)
+	}
+	return page, nil
+}
+
+func readStepPage[T any, P record.DocumentPtr[T]](ctx context.Context, m *Machine, query string, args ...any) (page []T, err error) {
+	size := 0
+	err = m.liveStore.QueryRows(ctx, query, args, func(r database.RowScanner) (bool, error) {
+		row, err := database.DecodeRow[T, P](r)
+		if err != nil {
+			return false, err
+		}
+		if size += P(row).Msgsize(); size > maxStepPageBytes && len(page) > 0 {
+			return false, nil
+		}
+		page = append(page, *row)
+		return true, nil
+	})
+	return page, err
+}
+
+// NotableChildren returns at most limit children of a job by step, as of the last flush and without their
+// results. It prefers failed children, and then unfinished ones.
+func (m *Machine) NotableChildren(ctx context.Context, parent job.ID, limit int) (map[string][]job.Child, error) {
+	byStep := map[string][]job.Child{}
+	return byStep, m.liveStore.QueryRows(ctx, sqlNotableChildren, []any{parent, limit}, func(r database.RowScanner) (bool, error) {
+		var step string
+		c, err := database.DecodeRow[job.Child](r, &step)
+		if err == nil {
+			c.Result = nil
+			byStep[step] = append(byStep[step], *c)
+		}
+		return true, err
+	})
+}

@@ -1,0 +1,138 @@
+package stepapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/runapi"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/telemetry/traceparent"
+	"github.com/orrery-io/orrery/internal/text/jsonscan"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/scheduler/admission"
+)
+
+// maxAdmittedBytes limits a page after the defaults of its job types have been applied.
+const maxAdmittedBytes = 2 << 20
+
+// admitPage admits as many of a page's children as fit into one command and one work budget.
+func (s *Session) admitPage(ctx context.Context, by access.Principal, parent *model.Job, page *wire.StepChildren) (children []command.Child, _ error) {
+	if page.Count == 0 {
+		return children, nil
+	}
+	work, size := budget.New(ctx, admission.MaxRequestCost), 0
+	for i, raw := range jsonscan.Elements(jsonscan.Trim(page.Jobs)) {
+		if i >= min(wire.MaxChildrenPerPage, page.Count-page.Offset) || size > maxAdmittedBytes {
+			break
+		}
+		child, err := s.admitChild(ctx, by, work, parent, raw)
+		if err == nil && child.Job != nil && page.Kind != job.StepDetach {
+			err = checkAwaitable(&child.Job.Spec)
+		}
+		if ctx.Err() != nil || work.Err() != nil && i > 0 {
+			return children, ctx.Err()
+		}
+		if err != nil {
+			return nil, s.childError(ctx, page.Offset+i, err)
+		}
+		children, size = append(children, child), size+child.Msgsize()
+	}
+	return children, nil
+}
+
+// childError adds a child's position to its rejection.
+func (s *Session) childError(ctx context.Context, index int, err error) error {
+	cause, ok := errors.AsType[*job.Error](err)
+	if !ok {
+		return err
+	}
+	e := *cause
+	e.Message = fmt.Sprintf("child %d: %s", index, e.Message)
+	if e.Code == access.CodeDenied {
+		s.RecordDenial(ctx, new(*s.client), e.Code)
+		e.Hint = "an agent submits children as its own identity; " + e.Hint
+	}
+	return &e
+}
+
+func (s *Session) admitChild(ctx context.Context, by access.Principal, work *budget.Budget, parent *model.Job, raw []byte) (c command.Child, _ error) {
+	sub, err := submission.Decode(rest.FieldPath{}, raw)
+	if err != nil {
+		var run childRun
+		if json.Unmarshal(raw, &run) == nil && run.Workflow != "" {
+			c.Run, err = s.admitRun(ctx, by, work, parent, &run)
+		}
+		return c, err
+	}
+	t := sub.Template()
+	t.CorrelationID = cmp.Or(t.CorrelationID, parent.CorrelationID)
+	submit, rejection := s.Admitter.WithBudget(work).AdmitJob(by, s.namespace, &t, s.Machine.Now())
+	if rejection != nil {
+		return c, submission.RejectionError(rest.FieldPath{}, rejection)
+	}
+	submit.Spec.Traceparent = cmp.Or(t.Traceparent, parent.Traceparent)
+	if t.IdempotencyKey != "" {
+		submit.BodyHash = sub.IdempotencyHash()
+	}
+	if t.Batch != 0 {
+		submit.CallerAttempt = &command.AttemptRef{Job: parent.ID, Fence: parent.Fence}
+	}
+	return command.Child{Job: submit}, nil
+}
+
+// childRun is a child that runs a workflow.
+type childRun struct {
+	Workflow    string   `json:"workflow"`
+	Input       job.JSON `json:"input"`
+	Traceparent string   `json:"traceparent"`
+}
+
+func (s *Session) admitRun(ctx context.Context, by access.Principal, work *budget.Budget, parent *model.Job, run *childRun) (*model.RunSpec, error) {
+	if problem := job.ValidateName(run.Workflow); problem != "" {
+		return nil, rest.InvalidField("invalid_value", "/workflow", problem)
+	}
+	if err := by.Check(access.Submit, access.Target{Namespace: s.namespace, Workflow: run.Workflow}); err != nil {
+		return nil, err
+	}
+	spec, err := s.Definitions.NewRunSpecWithin(ctx, s.namespace, run.Workflow, 0, run.Input, work)
+	if err != nil {
+		return nil, runapi.InputError(rest.FieldPath{}, err)
+	}
+	if spec.Traceparent = parent.Traceparent; traceparent.Parse(run.Traceparent).IsValid() {
+		spec.Traceparent = run.Traceparent
+	}
+	return spec, nil
+}
+
+// checkAwaitable rejects the options with which a child could be merged into another job, or could wait
+// for its own parent.
+func checkAwaitable(s *model.Spec) error {
+	var field string
+	switch {
+	case s.Unique != nil:
+		field = "unique"
+	case s.Debounce != nil:
+		field = "debounce"
+	case s.Collect != nil:
+		field = "collect"
+	case s.IdempotencyKey != "":
+		field = "idempotency_key"
+	case s.DependsOn != nil:
+		field = "depends_on"
+	case s.Batch != 0:
+		field = "batch"
+	default:
+		return nil
+	}
+	return job.Errorf(job.Invalid, "invalid_child", "%s has the option %s, which only a detached job can have", s.Type, field).
+		WithHint("remove the option, because a step already creates each child once, or start the job with detach")
+}
