@@ -3,7 +3,7 @@
 //
 // A tree is a [Program] for the handler that docs/reference/agent-conformance.md specifies. A test
 // submits it as a job of type [JobType], delivers each job's [Signals] until all jobs have finished,
-// and calls [Check].
+// and calls [Check]. Package server/stepstest has the Go handler.
 package treetest
 
 import (
