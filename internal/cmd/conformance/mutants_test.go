@@ -5,10 +5,12 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
 	"github.com/coder/websocket"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -105,6 +107,18 @@ var mutants = map[string]*mutant{
 	"repeats completed steps": {detectingCase: "steps-replay", mutateToAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
 		if m.Dispatch != nil {
 			m.Dispatch.CompletedSteps = nil
+		}
+		return forwardUnchanged(m)
+	}},
+	"overlooks a changed input": {detectingCase: "children-digest", mutateToAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+		if m.Dispatch != nil {
+			m.Dispatch.Payload = bytes.ReplaceAll(m.Dispatch.Payload, []byte("2"), []byte("1"))
+		}
+		return forwardUnchanged(m)
+	}},
+	"sends too many children": {detectingCase: "children-pages", mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
+		if m.Step != nil && m.Step.Children.Offset == 500 {
+			m.Step.Children.Jobs = []byte("[{}" + strings.Repeat(",{}", 500) + "]")
 		}
 		return forwardUnchanged(m)
 	}},
