@@ -11,6 +11,7 @@
 #   scripts/chaos.sh --schedules 10000 measure the tick lag of 10,000 schedules, without faults
 #   scripts/chaos.sh --sdks            test Python and Node.js handlers that block, fork and crash
 #   scripts/chaos.sh --sdks-full       test every such handler with every fault (several minutes)
+#   scripts/chaos.sh --trees           interrupt random trees of child jobs on all three SDKs
 #
 #   --seed N          repeat the fault plan of an earlier run (every run prints its seed)
 #   --faults A,B      inject only these faults
@@ -34,7 +35,7 @@ while (($# > 0)); do
 	case "$1" in
 	--quick) mode=quick ;;
 	--single) mode=single ;;
-	--sdks | --sdks-full) mode=${1#--} ;;
+	--sdks | --sdks-full | --trees) mode=${1#--} ;;
 	--scenarios) scenarios=$2 && shift ;;
 	--sdk-dir) sdk_dir=$(cd "$2" && pwd) && shift ;;
 	--soak) mode=soak duration=$2 && shift ;;
@@ -67,7 +68,7 @@ install_sdk_agents() {
 	export PYTHONPATH=$1/sdk/python
 	mkdir -p "$1/sdk" "$1/node_modules"
 	cp server/chaos/testdata/*.{py,mjs} "$1"
-	tar -C "$sdk_dir" --exclude node_modules --exclude dist --exclude __pycache__ -c python/orrery node | tar -C "$1/sdk" -x
+	tar -C "$sdk_dir" --exclude node_modules --exclude dist --exclude __pycache__ -c python/{orrery,tests} node | tar -C "$1/sdk" -x
 	[[ -z $overlay ]] || python - "$overlay" "$1" <<-'EOF'
 		import json, os, shutil, sys
 		for original, replacement in json.load(open(sys.argv[1]))["Replace"].items():
@@ -79,6 +80,7 @@ install_sdk_agents() {
 	ln -s "$sdk_dir/node/node_modules" "$1/sdk/node"
 	(cd "$1/sdk/node" && npm run --silent build)
 	ln -s ../sdk/node "$1/node_modules/orrery"
+	[[ $mode != trees ]] || (cd "$1/sdk/node" && node_modules/.bin/tsc -p test --noCheck)
 	ulimit -c 0 # some handlers crash on purpose
 }
 
@@ -91,7 +93,7 @@ if [[ -z $program ]]; then
 fi
 # Build the test binary. The test also starts copies of the test binary to act as agents.
 go test -c ${overlay:+-overlay "$overlay"} -o "$tmp/chaos.test" ./server/chaos
-if [[ $mode == sdks* ]]; then install_sdk_agents "$tmp/agents"; fi
+if [[ $mode == sdks* || $mode == trees ]]; then install_sdk_agents "$tmp/agents"; fi
 mkdir -p "$tmp/cluster" "$keep"
 keep=$(cd "$keep" && pwd)
 

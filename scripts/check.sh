@@ -170,7 +170,7 @@ step_long_release() { scripts/release/reproduce.sh && scripts/module.sh; }
 step_long_install() { use_binary && scripts/install-guide.sh; }
 step_long_systemd() { use_binary && scripts/release/systemd.sh "$ORRERY_BINARY"; }
 step_long_node() { use_binary && ORRERY_TEST_LONG=1 scripts/sdk-node.sh; }
-step_long_chaos() { scripts/chaos.sh --quick && scripts/chaos.sh --sdks-full; }
+step_long_chaos() { scripts/chaos.sh --quick && scripts/chaos.sh --sdks-full && scripts/chaos.sh --trees; }
 step_long_python() {
 	use_binary
 	ORRERY_TEST_LONG=1 scripts/sdk-python.sh

@@ -1,5 +1,5 @@
 // Package chaos tests Orrery's guarantees with real processes. It starts nodes and agents, injects
-// process, network, disk and clock faults while clients use the cluster, and then checks 25
+// process, network, disk and clock faults while clients use the cluster, and then checks the
 // invariants from the outside.
 //
 // The package contains only tests. scripts/chaos.sh runs the suite; a plain go test runs only the
@@ -32,6 +32,7 @@
 //	check_*_test.go   the checkers; checkers*_test.go has their unit tests
 //	agent_test.go     the agent processes
 //	sdk_*_test.go     a separate run for the Python and Node.js agents in testdata
+//	trees_test.go     a separate run for child jobs, with agents in all three languages
 //	proxy_test.go     the network, with netns_test.go
 //
 // Most other files contain one workload each, such as jobs_test.go and schedules_test.go.

@@ -57,6 +57,7 @@ var invariantDescriptions = [...]string{
 	24: "no attempt is recorded as finished while its handler or a child process still runs",
 	25: "each fault ends a misbehaving attempt with the expected outcome, and the job runs again",
 	26: "no node rejects a valid token or denies a request that its roles allow",
+	27: "each tree of child jobs ends as an uninterrupted run could, with no duplicated or orphaned child",
 }
 
 // maxReportedViolations is the maximum number of messages kept for each invariant.

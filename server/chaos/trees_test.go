@@ -1,0 +1,216 @@
+//go:build linux
+
+package chaos
+
+import (
+	"context"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/keyring"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/testing/treetest"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/stepstest"
+)
+
+const (
+	treeAgentRole = "tree-agent"
+	treesPerFault = 5
+	treeDepth     = 3
+)
+
+// treeRun runs random trees of child jobs on the conformance agents of all SDKs. The agents share a
+// queue, so they serve each other's children and resume each other's jobs.
+type treeRun struct {
+	*harness
+	rand     *rand.Rand
+	client   *client.Client
+	agentEnv []string
+	running  map[string]*process // by agent ID
+	trees    []treetest.Program
+}
+
+// treeAgentCommands returns the command of each agent, by ID.
+func treeAgentCommands() map[string][]string {
+	return map[string][]string{
+		"go":     {os.Args[0]},
+		"python": {"python", filepath.Join(*flagSDKAgents, "sdk/python/tests/conformance_agent.py")},
+		"node":   {"node", filepath.Join(*flagSDKAgents, "sdk/node/test/dist/conformance-agent.js")},
+	}
+}
+
+// runTreeAgent is the main function of the Go agent.
+func runTreeAgent(ctx context.Context) error {
+	a, err := agent.New(agent.Config{
+		Addrs: strings.Split(os.Getenv("ORRERY_ADDR"), ","), Token: os.Getenv("ORRERY_TOKEN"), CAFile: os.Getenv("ORRERY_CA_FILE"),
+		ID: "go", Slots: 2, Log: slog.Default(),
+	})
+	if err != nil {
+		return err
+	}
+	agent.Handle(a, treetest.JobType, stepstest.Run)
+	return a.Run(ctx)
+}
+
+func runTreeMode(t *testing.T, o runOptions) {
+	h := newSDKHarness(t, o)
+	h.logf("mode %s, seed %d, directory: %s", o.mode, o.seed, h.workDir)
+	r := &treeRun{harness: h, rand: rand.New(rand.NewPCG(o.seed, 9002)), running: map[string]*process{}}
+	r.client = newClient(client.Config{Addrs: h.shuffledAddrs(r.rand)})
+	defer h.reportViolations(t)
+	defer h.tearDown()
+	defer func() {
+		for _, p := range r.running {
+			p.kill()
+		}
+	}()
+	for _, phase := range []func(context.Context) error{h.setUp, r.startAgents, r.interruptTrees, r.checkTrees} {
+		if err := phase(t.Context()); err != nil {
+			h.violations.add(27, "%v", err)
+			return
+		}
+	}
+	h.verifyReplicas(t.Context())
+}
+
+func (r *treeRun) startAgents(ctx context.Context) error {
+	roles := []job.RoleBinding{{Role: "agent", Namespace: job.DefaultNamespace}, {Role: "submitter", Namespace: job.DefaultNamespace}}
+	if _, err := r.client.SetIdentity(ctx, "trees", api.IdentityRequest{Roles: roles}); err != nil {
+		return err
+	}
+	token, err := r.client.CreateToken(ctx, api.TokenRequest{Identity: "trees"})
+	if err != nil {
+		return err
+	}
+	ring, err := keyring.New(clusterKey)
+	if err != nil {
+		return err
+	}
+	caFile := filepath.Join(r.workDir, "ca.pem")
+	err = os.WriteFile(caFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ring.HTTPSCAs()[0]}), 0o600)
+	r.agentEnv = []string{roleEnv + "=" + treeAgentRole, "ORRERY_TOKEN=" + token.Secret, "ORRERY_CA_FILE=" + caFile, "ORRERY_AGENT_SLOTS=2"}
+	for id := range treeAgentCommands() {
+		err = errors.Join(err, r.restartAgent(id))
+	}
+	return err
+}
+
+func (r *treeRun) restartAgent(id string) (err error) {
+	log := filepath.Join(r.workDir, id+".log")
+	if p := r.running[id]; p != nil && !p.alive() {
+		return fmt.Errorf("the %s agent exited; its log ends with: %s", id, lastLines(log, 5))
+	}
+	r.running[id].kill()
+	env := append([]string{"ORRERY_AGENT_ID=" + id, "ORRERY_ADDR=" + strings.Join(r.shuffledAddrs(r.rand), ",")}, r.agentEnv...)
+	r.running[id], err = spawn(nil, id, log, env, treeAgentCommands()[id]...)
+	return err
+}
+
+// interruptTrees injects each fault shortly after it has submitted new trees.
+func (r *treeRun) interruptTrees(ctx context.Context) error {
+	faults := append(slices.Repeat([]string{"go", "python", "node", "leader"}, 2), "restore")
+	for start := time.Now(); time.Since(start) < r.faultPhaseDuration; {
+		for _, i := range r.rand.Perm(len(faults)) {
+			if err := r.submitTrees(ctx); err != nil {
+				return err
+			}
+			r.faultCounts[faults[i]]++
+			r.debugLog.write("fault", faults[i])
+			if err := r.inject(ctx, faults[i]); err != nil {
+				return fmt.Errorf("fault %s: %w", faults[i], err)
+			}
+		}
+	}
+	return nil
+}
+
+// submitTrees returns soon after the first new tree has started, so that faults do not hit a cluster
+// that is still idle after the previous one.
+func (r *treeRun) submitTrees(ctx context.Context) error {
+	var ids []job.ID
+	for range treesPerFault {
+		tree := treetest.Generate(r.rand, fmt.Sprint("t", len(r.trees)), treeDepth)
+		root, err := r.client.Submit(ctx, api.Submission{Type: treetest.JobType, Payload: tree, MaxAttempts: treetest.MaxAttempts})
+		if err != nil {
+			return err
+		}
+		r.trees, ids = append(r.trees, tree), append(ids, root.ID)
+	}
+	r.sendSignalsWhile(ctx, func(j *job.Job) bool { return j.ID == ids[0] && j.Steps == nil })
+	ctxutil.Sleep(ctx, time.Duration(r.rand.IntN(200))*time.Millisecond)
+	return nil
+}
+
+// inject restores a backup, or kills the leader or the named agent.
+func (r *treeRun) inject(ctx context.Context, fault string) error {
+	switch fault {
+	case "restore":
+		path := filepath.Join(r.workDir, "backup")
+		if _, err := r.client.Backup(ctx, path, nil); err != nil {
+			return err
+		}
+		_, err := r.client.Restore(ctx, path, client.RestoreOptions{})
+		return err
+	case "leader":
+		leader, err := r.waitForLeader(ctx)
+		if err != nil {
+			return err
+		}
+		r.killNode(leader)
+		return r.healAndCheckRecovery(ctx, "a leader kill")
+	}
+	return r.restartAgent(fault)
+}
+
+// sendSignalsWhile sends the signals that jobs wait for, as long as an unfinished job matches. It
+// gives up after sdkWaitTimeout, and leaves it to checkTrees to report the job.
+func (r *treeRun) sendSignalsWhile(ctx context.Context, match func(*job.Job) bool) {
+	ctx, cancel := context.WithTimeout(ctx, sdkWaitTimeout)
+	defer cancel()
+	unfinished := slices.DeleteFunc(slices.Clone(job.States), job.State.Terminal)
+	for {
+		jobs, err := r.listJobs(ctx, r.nodes[0], client.Filter{Types: []string{treetest.JobType}, States: unfinished})
+		for _, j := range jobs {
+			for _, name := range treetest.Signals(j) {
+				_, _ = r.client.Signal(ctx, j.ID, name, name) // the next pass repeats a failed request
+			}
+		}
+		if err == nil && !slices.ContainsFunc(jobs, match) || !ctxutil.Sleep(ctx, 200*time.Millisecond) {
+			return
+		}
+	}
+}
+
+func (r *treeRun) checkTrees(ctx context.Context) error {
+	r.sendSignalsWhile(ctx, func(*job.Job) bool { return true })
+	jobs, err := r.listJobs(ctx, r.nodes[0], client.Filter{Types: []string{treetest.JobType}})
+	if err != nil {
+		return err
+	}
+	byAgent, byOutcome := map[string]int{}, map[job.Outcome]int{}
+	for _, j := range jobs {
+		r.debugLog.write("job", j)
+		for _, a := range j.Attempts {
+			byAgent[a.Agent]++
+			byOutcome[a.Outcome]++
+		}
+	}
+	r.logf("%d trees, %d jobs; faults: %v; attempts: %v, %v", len(r.trees), len(jobs), r.faultCounts, byAgent, byOutcome)
+	if len(byAgent) < len(r.running) {
+		return fmt.Errorf("not every agent ran a job: %v", byAgent)
+	}
+	return treetest.Check(jobs, r.trees...)
+}
