@@ -84,5 +84,11 @@ class InferenceDemoTest(unittest.TestCase):
         self.assertEqual(output, "gpu-2: Why is the sky blue?\n")
 
 
+def test_media_pipeline() -> None:
+    command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-p", "orrery.pytest_plugin"]
+    env = {**os.environ, "ORRERY_BINARY": binary(), "PYTHONPATH": os.pathsep.join(sys.path)}
+    subprocess.run(command, cwd=ROOT / "examples" / "media-pipeline", env=env, check=True)
+
+
 if __name__ == "__main__":
     unittest.main()
