@@ -13,6 +13,7 @@ from opentelemetry.sdk.trace import TracerProvider
 import orrery
 from nodes import SDK, TIMEOUT, binary
 from orrery import _tracing, outbox
+from orrery._agent.worker.children import Children
 from orrery.opentelemetry import instrument
 from orrery.testing import temporary_node, temporary_worker
 
@@ -57,8 +58,10 @@ def test_every_submission_joins_the_current_trace(orrery_client: orrery.Client) 
     with TracerProvider().get_tracer("test").start_as_current_span("request") as span:
         records = [orrery_client.submit(job), *orrery_client.submit_many([job])]
         row = outbox._encode(job)
+        traced = Children("step", [job])
     trace_id = f"{span.get_span_context().trace_id:032x}"
-    assert trace_id in row
+    assert trace_id in row and trace_id in traced.page(0).decode()
+    assert traced.digest == Children("step", [job]).digest
     for record in records:
         assert isinstance(record, orrery.JobRecord) and trace_id in str(record.traceparent)
     assert not orrery_client.submit(job).traceparent
