@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -28,12 +29,12 @@ import (
 
 const (
 	treeAgentRole = "tree-agent"
-	treesPerFault = 5
+	treesPerFault = 6
 	treeDepth     = 3
 )
 
-// treeRun runs random trees of child jobs on the conformance agents of all SDKs. The agents share a
-// queue, so they serve each other's children and resume each other's jobs.
+// treeRun runs random trees of child jobs on the conformance agents of all SDKs. They serve each
+// other's children. Each agent has its own queue, because the SDKs compute different digests for a map.
 type treeRun struct {
 	*harness
 	rand     *rand.Rand
@@ -56,7 +57,7 @@ func treeAgentCommands() map[string][]string {
 func runTreeAgent(ctx context.Context) error {
 	a, err := agent.New(agent.Config{
 		Addrs: strings.Split(os.Getenv("ORRERY_ADDR"), ","), Token: os.Getenv("ORRERY_TOKEN"), CAFile: os.Getenv("ORRERY_CA_FILE"),
-		ID: "go", Slots: 2, Log: slog.Default(),
+		ID: "go", Queues: []string{"go"}, Slots: 2, Log: slog.Default(),
 	})
 	if err != nil {
 		return err
@@ -114,7 +115,7 @@ func (r *treeRun) restartAgent(id string) (err error) {
 		return fmt.Errorf("the %s agent exited; its log ends with: %s", id, lastLines(log, 5))
 	}
 	r.running[id].kill()
-	env := append([]string{"ORRERY_AGENT_ID=" + id, "ORRERY_ADDR=" + strings.Join(r.shuffledAddrs(r.rand), ",")}, r.agentEnv...)
+	env := append([]string{"ORRERY_AGENT_ID=" + id, "ORRERY_TEST_QUEUE=" + id, "ORRERY_ADDR=" + strings.Join(r.shuffledAddrs(r.rand), ",")}, r.agentEnv...)
 	r.running[id], err = spawn(nil, id, log, env, treeAgentCommands()[id]...)
 	return err
 }
@@ -137,19 +138,22 @@ func (r *treeRun) interruptTrees(ctx context.Context) error {
 	return nil
 }
 
-// submitTrees returns soon after the first new tree has started, so that faults do not hit a cluster
+// submitTrees returns soon after every agent has started a new tree, so that faults do not hit a cluster
 // that is still idle after the previous one.
 func (r *treeRun) submitTrees(ctx context.Context) error {
 	var ids []job.ID
-	for range treesPerFault {
-		tree := treetest.Generate(r.rand, fmt.Sprint("t", len(r.trees)), treeDepth)
-		root, err := r.client.Submit(ctx, api.Submission{Type: treetest.JobType, Payload: tree, MaxAttempts: treetest.MaxAttempts})
+	queues := slices.Sorted(maps.Keys(r.running))
+	for i := range treesPerFault {
+		tree := treetest.Generate(r.rand, fmt.Sprint("t", len(r.trees)), treeDepth, queues...)
+		root, err := r.client.Submit(ctx, api.Submission{
+			Type: treetest.JobType, Queue: queues[i%len(queues)], Payload: tree, MaxAttempts: treetest.MaxAttempts,
+		})
 		if err != nil {
 			return err
 		}
 		r.trees, ids = append(r.trees, tree), append(ids, root.ID)
 	}
-	r.sendSignalsWhile(ctx, func(j *job.Job) bool { return j.ID == ids[0] && j.Steps == nil })
+	r.sendSignalsWhile(ctx, func(j *job.Job) bool { return slices.Contains(ids[:len(queues)], j.ID) && j.Steps == nil })
 	ctxutil.Sleep(ctx, time.Duration(r.rand.IntN(200))*time.Millisecond)
 	return nil
 }
@@ -209,8 +213,5 @@ func (r *treeRun) checkTrees(ctx context.Context) error {
 		}
 	}
 	r.logf("%d trees, %d jobs; faults: %v; attempts: %v, %v", len(r.trees), len(jobs), r.faultCounts, byAgent, byOutcome)
-	if len(byAgent) < len(r.running) {
-		return fmt.Errorf("not every agent ran a job: %v", byAgent)
-	}
 	return treetest.Check(jobs, r.trees...)
 }

@@ -8,6 +8,7 @@ const agent = new Agent({
 	addrs: process.env["ORRERY_ADDR"],
 	id: process.env["ORRERY_AGENT_ID"],
 	slots: Number(process.env["ORRERY_AGENT_SLOTS"] ?? 1),
+	queues: [process.env["ORRERY_TEST_QUEUE"] ?? "default"],
 	logger: { info: console.error, warn: console.error },
 });
 
