@@ -40,7 +40,8 @@ class ConformanceTest(unittest.TestCase):
             with self.subTest(result["case"]):
                 self.assertTrue(result["passed"], json.dumps(result, indent=1))
         if not cases:  # the SDK must support every optional feature except MessagePack
-            self.assertEqual([result["case"] for result in results if result.get("skipped")], ["messagepack"])
+            skipped = {result["case"] for result in results if result.get("skipped")}
+            self.assertEqual(skipped, {"children-messagepack", "messagepack"})
         self.assertEqual(process.returncode, 0, process.stderr)
         self.assertGreaterEqual(len(results), len(cases) or 30)
 
