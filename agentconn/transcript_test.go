@@ -148,7 +148,7 @@ func (r *transcriptReplay) replayAgentFrame(t *testing.T, msgs []wire.Message) {
 		assertJSONEqual(t, "outbox", r.openSessionEnvelope.OpenSessionHello.UnackedResults, h.UnackedResults)
 		return
 	}
-	msgs = slices.DeleteFunc(msgs, func(m wire.Message) bool { return m.Kind().Route()&wire.ToLeader == 0 })
+	msgs = slices.DeleteFunc(msgs, func(m wire.Message) bool { return m.Kind().Route()&wire.ToLeader == 0 || isServedByNode(m.Step) })
 	r.sentByAgent = append(r.sentByAgent, msgs...)
 	waits := 0 // counts the log and progress messages, which the hub may hold back instead of forwarding immediately
 	for _, m := range msgs {

@@ -27,7 +27,7 @@ func TestStepWithNullResult(t *testing.T) {
 // A message with an invalid value is rejected by itself. The rest of its frame reaches the leader.
 func TestInvalidValueDoesNotCloseSession(t *testing.T) {
 	t.Parallel()
-	large := job.JSON(`"` + strings.Repeat("x", 300_000) + `"`)
+	large := job.JSON(`"` + strings.Repeat("x", 1_100_000) + `"`)
 	deep := job.JSON(`{"a":` + strings.Repeat("[", 100) + strings.Repeat("]", 100) + "}")
 	step := func(m wire.Step) wire.Message {
 		m.Job, m.Fence = 1, 2
@@ -41,15 +41,15 @@ func TestInvalidValueDoesNotCloseSession(t *testing.T) {
 			send wire.Message
 			want string // a prefix of the response
 		}{
-			{step(wire.Step{Name: "s", Result: large}), stepAck + `"s","reason":"step.result has 300002 bytes; the limit is 262144"`},
+			{step(wire.Step{Name: "s", Result: large}), stepAck + `"s","reason":"step.result has 1100002 bytes; the limit is 1048576"`},
 			{step(wire.Step{Name: "s", Result: deep}), stepAck + `"s","reason":"step.result must be valid JSON and nested at most 64 levels deep"`},
 			{step(wire.Step{}), stepAck + `"","reason":"step.name`},
 			{step(wire.Step{Name: "s", Wait: &wire.StepWait{Signal: "a b"}}), stepAck + `"s","reason":"step.wait.signal`},
 			{
 				wire.Message{Checkpoint: &wire.Checkpoint{Job: 1, Fence: 2, Seq: 3, Data: large}},
-				`[{"checkpoint_ack":{"job":1,"fence":2,"seq":3,"reason":"checkpoint has 300002 bytes; the limit is 262144"`,
+				`[{"checkpoint_ack":{"job":1,"fence":2,"seq":3,"reason":"checkpoint has 1100002 bytes; the limit is 262144"`,
 			},
-			{wire.Message{Twin: &wire.Twin{ReportSeq: 4, Reported: large}}, `[{"twin_ack":{"seq":4,"reason":"twin.reported has 300002 bytes; the limit is 32768"`},
+			{wire.Message{Twin: &wire.Twin{ReportSeq: 4, Reported: large}}, `[{"twin_ack":{"seq":4,"reason":"twin.reported has 1100002 bytes; the limit is 32768"`},
 			{wire.Message{Twin: &wire.Twin{ReportSeq: 5, Reported: deep}}, `[{"twin_ack":{"seq":5,"reason":"twin.reported is nested`},
 			{wire.Message{Ticks: &wire.TickReport{ReportSeq: 6}}, `[{"ticks_ack":{"seq":6,"reason":"ticks must have`},
 		} {

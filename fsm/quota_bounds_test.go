@@ -20,13 +20,13 @@ var commandsByBound = map[string]string{
 	"limited by the maximum size of an admitted job": "append_log save_checkpoint save_step finish_attempt",
 	"checked against resident_bytes": `pause_queue set_agent set_schedule set_job_type pause_job_type set_retention set_limit
 		pause_limit label_agents change_twin set_secret set_channel set_alert set_resource_owner create_join_token enroll_agent`,
-	"checked against both":           "submit submit_all create_batch edit_job redrive advance_operation set_workflow start_run advance_run",
+	"checked against both":           "submit submit_all create_batch edit_job redrive advance_operation set_workflow start_run advance_run start_children",
 	"checked against artifact_quota": "start_upload append_upload",
 	"evicts older rows":              "start_operation stop_operation emit_event record_audit",
 	"adds only what an admitted job or batch declared, and at most MaxAttemptsKept attempts": "dispatch close_batch cancel_batch",
 	"overwrites fields of limited size": `mark_pending start_attempt set_progress cancel expire retry promote end_agent_session
 		pause_schedule notify_dependents pause_job cordon_agents request_agent_action advance_trigger_cursor claim_request
-		approve_enrollment advance_alert revoke_join_token`,
+		approve_enrollment advance_alert revoke_join_token stop_children`,
 	"only removes data": `delete prune_agents trim_feed delete_schedule delete_queue delete_batches delete_job_type prune_operations
 		delete_limit prune_rate_limiters delete_twin delete_workflow delete_runs prune_sticky_keys delete_artifact expire_artifact
 		delete_secret delete_channel delete_alert prune_enrollments`,
@@ -37,7 +37,7 @@ var commandsByBound = map[string]string{
 
 // tablesByBound says what limits a namespace's part of each table.
 var tablesByBound = map[string]string{
-	"stored_bytes":                     "jobs keys log_heads log_chunks batches workflow_versions runs run_items",
+	"stored_bytes":                     "jobs job_steps job_children keys log_heads log_chunks batches workflow_versions runs run_items",
 	"resident_bytes":                   "queues agents schedules limits rates types workflows twins sticky rollout_locks secrets channels alerts resource_owners join_tokens enrollments",
 	"artifact_quota":                   "artifacts artifact_chunks",
 	"a maximum row count":              "ticks operations type_counts error_groups history history_periods identities tokens audit audit_streams revoked_keys",

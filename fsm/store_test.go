@@ -257,10 +257,10 @@ func TestApplyStopsInsteadOfDiverging(t *testing.T) {
 	t.Run("an unknown command kind", func(t *testing.T) {
 		m := open(t)
 		e := entry(t, 1, 1, &command.VerifyState{})
-		e.Data[len(e.Data)-3] = 99 // the command kind is the third byte from the end, before an empty request ID and an empty map
+		e.Data[len(e.Data)-3] = 127 // the command kind is the third byte from the end, before an empty request ID and an empty map
 		_, err := m.Apply([]Entry{e})
-		if unknown, ok := errors.AsType[*command.UnknownKindError](err); !ok || unknown.Kind != 99 || unknown.WriterVersion != "v9" {
-			t.Errorf("got error %v, want an UnknownKindError", err)
+		if unknown, ok := errors.AsType[*command.UnknownKindError](err); !ok || unknown.Kind != 127 || unknown.WriterVersion != "v9" {
+			t.Fatalf("got error %v, want an UnknownKindError", err)
 		}
 		if _, again := m.Apply([]Entry{entry(t, 2, 1, &command.VerifyState{})}); !errors.Is(again, err) {
 			t.Errorf("the next Apply returned %v, want the original error", again)

@@ -51,6 +51,7 @@ func (o *owningAgent) rules(marker string) []agentMessageRule {
 		{wire.Message{Log: &wire.Log{Job: id, Fence: fence, Lines: []wire.LogLine{{Seq: 1, Text: marker}}}}, "logs", marker},
 		{wire.Message{Checkpoint: &wire.Checkpoint{Job: id, Fence: fence, Seq: 1, Data: data}}, "checkpoint", marker},
 		{wire.Message{Step: &wire.Step{Job: id, Fence: fence, Seq: 1, Name: marker + "-step", Result: data}}, "job", marker + "-step"},
+		{wire.Message{Step: &wire.Step{Job: id, Fence: fence, Name: marker + "-map", Children: &wire.StepChildren{Kind: job.StepMap}}}, "job", marker + "-map"},
 		{wire.Message{Chunk: &wire.Chunk{Job: id, Fence: fence, Data: data}}, "output", string(data)},
 		{wire.Message{Chunk: &wire.Chunk{CallID: o.callID, Data: data}}, "call", `"data":` + string(data)},
 		{wire.Message{Credit: &wire.Credit{CallID: o.callID, Bytes: 1}}, "", ""},

@@ -40,6 +40,7 @@ func sampleCommands() []Command {
 	}
 	assign := Assignment{Agent: "a", Session: "s", Node: "n", RateCharges: []RateLimitUpdate{{Key: "k", DelayMicros: 1, Units: 2}}}
 	submit := Submit{Spec: spec, Delay: 12, ExpiresIn: 13, BodyHash: []byte{9}, Assign: &assign, CompletedDeps: []job.ID{1}, CallerAttempt: &AttemptRef{Job: 1, Fence: 2}, RunStep: &job.StepRef{Run: 1, Step: "s", Item: 2}}
+	submit.Parent, submit.Initiators = &job.Parent{Job: 1, Step: "s"}, []string{"ann"}
 	return append(registeredSamples, []Command{
 		&submit,
 		&SubmitAll{Jobs: []Submit{submit, {Spec: model.Spec{Type: "x", Queue: "q", Metadata: job.Labels{{Key: "k", Value: "v"}}}}}},
@@ -50,7 +51,7 @@ func sampleCommands() []Command {
 			Events:         []model.CustomEvent{{Type: "a.b", Subject: "s", Data: job.JSON(`1`)}}, OutputRefs: []InboxOutputRef{{InboxIndex: 1, TargetIndex: 2, TargetIsItem: true}},
 		},
 		&MarkPending{Jobs: []job.ID{1, 2}},
-		&Dispatch{Job: 1, Assign: assign, ExpectedQueue: "q"},
+		&Dispatch{Job: 1, Assign: assign, ExpectedQueue: "q", ExpectedPin: "1"},
 		&StartAttempt{Job: 1, Fence: 2, Elapsed: 3},
 		&SetProgress{Job: 1, Fence: 2, Progress: job.Progress{Percent: 50.5, Step: 1, Steps: 2, Message: "m", At: 5}},
 		&SaveCheckpoint{Job: 1, Fence: 2, Seq: 3, Data: []byte{4}},
@@ -70,7 +71,7 @@ func sampleCommands() []Command {
 		&EndAgentSession{AgentKey: "a", Session: "s", Status: job.AgentLost},
 		&PruneAgents{IDs: []string{"a"}},
 		&LabelAgents{IDs: []string{"a"}, Set: job.Labels{{Key: "k", Value: "v"}}, RemoveKeys: []string{"b"}},
-		&CordonAgents{IDs: []string{"a"}, Cordoned: true, Reason: "r", Until: 1},
+		&CordonAgents{IDs: []string{"a"}, Cordoned: true, PinnedOnly: true, Reason: "r", Until: 1},
 		&RequestAgentAction{IDs: []string{"a"}, Action: job.StopRestart, Immediate: true, Deadline: 2, Reason: "r", CompletedOrderIndex: 1},
 		&InitCluster{ClusterID: "c", PreviousClusterID: "before", AfterRecovery: true, DefaultRetentionBytes: 1 << 30},
 		&Migrate{ToVersion: 2},

@@ -40,6 +40,7 @@ var admissionTestByEntryPoint = map[string]string{
 	"operations.proposeStep":             "TestAdmissionOfBulkEdit",
 	"schedules.decide":                   "TestRejectedTickIsSkipped",
 	"schedules.applyOverlapPolicy":       "TestRejectedTickIsSkipped",
+	"stepapi.propose":                    "TestAdmissionOfChildren",
 	"runs.buildTransition":               "TestRejectedStepFailsAlone",
 
 	"scheduler.handleTicks":   "records jobs that an agent has already run; see TestReportedJobMustMatchScheduleToRunAgain",
