@@ -6,11 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -98,17 +97,19 @@ func TestChildSteps(t *testing.T) {
 	}
 }
 
-func TestChildErrorCancelsErrgroupWithoutRecording(t *testing.T) {
+func TestChildErrorCancelsSiblingsWithoutRecording(t *testing.T) {
 	t.Parallel()
 	runSteps(t, agenttest.Job{Children: registerChildren}, func(ctx context.Context) error {
-		g, group := errgroup.WithContext(ctx)
-		g.Go(func() error { _, err := agent.Invoke(group, "fails", factorial.With(-1)); return err })
-		g.Go(func() error { _, err := agent.Invoke(group, "waits", factorial.With(-2)); return err })
-		g.Go(func() error {
+		var g sync.WaitGroup
+		group, cancel := context.WithCancelCause(ctx) // as errgroup does
+		g.Go(func() { _, err := agent.Invoke(group, "fails", factorial.With(-1)); cancel(err) })
+		g.Go(func() { _, err := agent.Invoke(group, "waits", factorial.With(-2)); cancel(err) })
+		g.Go(func() {
 			_, err := agent.TryStep(group, "runs", func(ctx context.Context) (int, error) { <-ctx.Done(); return 0, ctx.Err() })
-			return err
+			cancel(err)
 		})
-		if err := g.Wait(); !errors.As(err, new(*agent.ChildError)) {
+		g.Wait()
+		if err := context.Cause(group); !errors.As(err, new(*agent.ChildError)) {
 			return err
 		}
 		_, _ = agent.Invoke(group, "too late", factorial.With(0))
