@@ -32,6 +32,8 @@ type shape struct {
 	Payload, Result int
 	LogLines, Steps int
 	Keys            bool
+	// FanOut makes each batch the children of one parent, whose result the caller waits for.
+	FanOut bool
 	// ownConnections gives each caller a connection, so that no client can combine requests.
 	ownConnections bool
 	// backlog submits all jobs before the worker starts.
@@ -53,6 +55,8 @@ var shapes = []shape{
 	{name: "shared-16k", title: "Single 16 KB jobs, 64 callers share a client", Callers: 64, Batch: 1, Payload: 16 << 10},
 	{name: "sequential", title: "Single jobs, one caller", Callers: 1, Batch: 1, Payload: 200},
 	{name: "steps", title: "Three steps, 64 callers", Callers: 64, Batch: 1, Payload: 200, Steps: 3},
+	{name: "fanout", title: "100 children, four parents at a time", Callers: 4, Batch: 100, Payload: 200, FanOut: true},
+	{name: "fanout-1", title: "100 children, one parent at a time", Callers: 1, Batch: 100, Payload: 200, FanOut: true},
 }
 
 // system is a job system in one configuration.
@@ -106,7 +110,7 @@ var groups = []group{
 	},
 	{
 		title:   "Node.js, one node",
-		systems: []system{orreryNode, bullMQSystem("bullmq", "everysec"), bullMQSystem("bullmq-sync", "always")},
+		systems: []system{orreryNode, bullMQ, bullMQSync},
 		shapes:  "batch log keys realistic shared shared-16k sequential", local: "realistic shared sequential", cloud: "shared",
 	},
 	{
@@ -118,6 +122,16 @@ var groups = []group{
 		title:   "Durable steps in Node.js, one node",
 		systems: []system{orreryNode, restate, dbos},
 		shapes:  "steps", local: "steps", cloud: "steps",
+	},
+	{
+		title:   "Fan-out in Node.js, one node",
+		systems: []system{orreryNode, restate, dbos, bullMQ, bullMQSync},
+		shapes:  "fanout fanout-1", local: "fanout fanout-1", cloud: "fanout",
+	},
+	{
+		title:   "Fan-out in Python, one node",
+		systems: []system{orreryPython, celery},
+		shapes:  "fanout fanout-1", local: "fanout fanout-1", cloud: "fanout",
 	},
 }
 

@@ -19,6 +19,8 @@ import (
 var (
 	orreryNode   = system{name: "orrery-node", title: "Orrery", durability: synced, note: orreryNote, start: withScript("node", "orrery-app.mjs", startOneNode)}
 	orreryPython = system{name: "orrery-python", title: "Orrery", durability: synced, note: orreryNote, start: withScript("python", "orrery_app.py", startOneNode)}
+	bullMQ       = bullMQSystem("bullmq", "everysec")
+	bullMQSync   = bullMQSystem("bullmq-sync", "always")
 	celery       = system{name: "celery", title: "Celery", durability: redisDurability["everysec"], start: withScript("python", "celery_app.py", redisServer("everysec"))}
 	restate      = system{name: "restate", title: "Restate", durability: synced, start: withScript("node", "restate-app.mjs", startRestate)}
 	dbos         = system{

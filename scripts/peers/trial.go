@@ -112,7 +112,7 @@ func (m *meter) measure(ctx context.Context, d time.Duration) (trial, error) {
 	if err != nil {
 		return trial{}, err
 	}
-	if m.shape.Steps > 0 { // these jobs are slow, so they need more time for a stable rate
+	if m.shape.Steps > 0 || m.shape.FanOut { // these jobs are slow, so they need more time for a stable rate
 		warmUp, d = 2*warmUp, 2*d
 	}
 	// Start the clock only after the clients have loaded their code and opened their connections.
@@ -121,6 +121,10 @@ func (m *meter) measure(ctx context.Context, d time.Duration) (trial, error) {
 		return trial{}, err
 	}
 	window := workload.Window{Warmup: min(d, max(warmUp, d/3)), Duration: d}
+	if m.shape.FanOut {
+		first := m.runParents(ctx, window.Warmup)
+		return m.finish(ctx, first, m.runParents(ctx, d))
+	}
 	first, last, err := workload.Measure(ctx, window, m.pace, func(ctx context.Context) sample {
 		return m.sample(ctx, m.sampled+1) // a window without jobs would have no cost per job
 	})
@@ -128,6 +132,21 @@ func (m *meter) measure(ctx context.Context, d time.Duration) (trial, error) {
 		return trial{}, err
 	}
 	return m.finish(ctx, first, last)
+}
+
+// runParents starts parents for d, and takes a sample when all have finished. Children run in bursts,
+// so a sample at a fixed time would count children without the work of their parents.
+func (m *meter) runParents(ctx context.Context, d time.Duration) sample {
+	pacing, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	if err := errors.Join(m.pace(pacing), m.awaitCompletions(ctx)); err != nil {
+		return sample{err: err}
+	}
+	return m.sample(ctx, m.allowed)
+}
+
+func (m *meter) awaitCompletions(ctx context.Context) error {
+	return waitForCount(ctx, "recorded as completed", m.allowed, func() (int, error) { return m.app.Completed(ctx) })
 }
 
 // measureBacklog returns the rate from the start of the worker until its last job.
@@ -173,7 +192,7 @@ func (m *meter) finish(ctx context.Context, first, last sample) (trial, error) {
 	if err := waitForCount(ctx, "executed", m.allowed, m.app.Executed); err != nil {
 		return trial{}, err
 	}
-	if err := waitForCount(ctx, "recorded as completed", m.allowed, func() (int, error) { return m.app.Completed(ctx) }); err != nil {
+	if err := m.awaitCompletions(ctx); err != nil {
 		return trial{}, err
 	}
 	numbers, err := m.app.Executions()

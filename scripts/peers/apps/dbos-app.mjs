@@ -1,10 +1,13 @@
-import { addr, isWorker, poolSize, produceRuns, runSteps } from "./workload.mjs";
+import { addr, isWorker, poolSize, produceRuns, runChild, runSteps, shape, verify } from "./workload.mjs";
 
 if (isWorker) {
 	setInterval(() => {}, 60_000); // DBOS runs a workflow in the process that calls it
 } else {
 	const { DBOS } = await import("@dbos-inc/dbos-sdk");
-	const run = DBOS.registerWorkflow((payload) => runSteps(payload, (name, fn) => DBOS.runStep(fn, { name })), { name: "steps" });
+	const steps = DBOS.registerWorkflow((payload) => runSteps(payload, (name, fn) => DBOS.runStep(fn, { name })), { name: "steps" });
+	const child = DBOS.registerWorkflow(runChild, { name: "child" });
+	const runParent = async (payloads) => verify(payloads[0], await Promise.all(payloads.map((payload) => child(payload))));
+	const parent = DBOS.registerWorkflow(runParent, { name: "parent" });
 	DBOS.setConfig({
 		name: "bench",
 		applicationVersion: "1",
@@ -16,5 +19,5 @@ if (isWorker) {
 		runAdminServer: false,
 	});
 	await DBOS.launch();
-	await produceRuns(run);
+	await produceRuns(shape.FanOut ? parent : steps);
 }

@@ -1,17 +1,19 @@
 import { Agent, Client } from "orrery";
 
-import { addr, handle, isWorker, produce, produceRuns, runSteps, shape, slots } from "./workload.mjs";
+import { addr, entryPoint, handle, isWorker, produce, produceRuns, runChild, runSteps, shape, slots, verify } from "./workload.mjs";
 
 if (isWorker) {
 	const agent = new Agent({ addrs: addr, slots });
 	agent.handle("bench", (job) => handle(job.payload, (line) => job.log(line), (percent) => job.progress(percent)));
 	agent.handle("steps", (job) => runSteps(job.payload, (name, fn) => job.step(name, fn)));
+	agent.handle("child", (job) => runChild(job.payload));
+	agent.handle("parent", async (job) => verify(job.payload[0], await job.map("children", "child", job.payload)));
 	await agent.run();
 } else {
 	const client = new Client({ addrs: addr });
 	const submission = ({ payload, key }) => ({ type: "bench", payload, idempotency_key: key });
-	if (shape.Steps) {
-		await produceRuns(async (payload) => (await client.submitAndWait({ type: "steps", payload })).result);
+	if (shape.Steps || shape.FanOut) {
+		await produceRuns(async (payload) => (await client.submitAndWait({ type: entryPoint, payload })).result);
 	} else {
 		await produce(
 			(jobs) => (jobs.length === 1 ? client.submit(submission(jobs[0])) : client.submitBatch(jobs.map(submission))),

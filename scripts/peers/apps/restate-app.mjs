@@ -4,7 +4,7 @@ import { createServer } from "node:http2";
 import { json } from "node:stream/consumers";
 import { setTimeout } from "node:timers/promises";
 
-import { addr, isWorker, produceRuns, runSteps } from "./workload.mjs";
+import { addr, entryPoint, isWorker, produceRuns, runChild, runSteps, verify } from "./workload.mjs";
 
 const [ingressPort, adminPort, servicePort] = addr.split(",").map(Number);
 
@@ -25,10 +25,18 @@ async function postWhenReady(...args) {
 if (isWorker) {
 	process.env.RESTATE_LOGGING = "WARN"; // by default, the SDK logs every invocation
 	const restate = await import("@restatedev/restate-sdk");
-	const handlers = { ready: async () => true, steps: (ctx, payload) => runSteps(payload, (name, fn) => ctx.run(name, fn)) };
+	const handlers = {
+		ready: async () => true,
+		steps: (ctx, payload) => runSteps(payload, (name, fn) => ctx.run(name, fn)),
+		child: (_, payload) => runChild(payload),
+		async parent(ctx, payloads) {
+			const bench = ctx.serviceClient({ name: "bench" });
+			return verify(payloads[0], await restate.RestatePromise.all(payloads.map((payload) => bench.child(payload))));
+		},
+	};
 	createServer(restate.createEndpointHandler({ services: [restate.service({ name: "bench", handlers })] })).listen(servicePort, "127.0.0.1");
 } else {
 	await postWhenReady(adminPort, "/deployments", { uri: `http://127.0.0.1:${servicePort}` });
 	await Promise.all(Array.from({ length: 64 }, () => postWhenReady(ingressPort, "/bench/ready", {})));
-	await produceRuns((payload) => post(ingressPort, "/bench/steps", payload));
+	await produceRuns((payload) => post(ingressPort, `/bench/${entryPoint}`, payload));
 }

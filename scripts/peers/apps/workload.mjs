@@ -5,10 +5,12 @@ import { Socket } from "node:net";
 import { createInterface } from "node:readline";
 
 export const { shape, addr, slots, poolSize, logLines } = JSON.parse(readFileSync("config.json", "utf8"));
+export const entryPoint = shape.FanOut ? "parent" : "steps";
 export const isWorker = process.argv[2] === "work";
 
 const executions = openSync("executions", "a");
 const record = (payload) => writeSync(executions, `${payload.slice(0, 8)}\n`);
+const numberOf = (payload) => Number(payload.slice(0, 8));
 const randomText = (size) => randomBytes(Math.ceil(size * 0.75)).toString("base64url").slice(0, size);
 let nextLine = 0;
 
@@ -31,6 +33,14 @@ export async function runSteps(payload, step) {
 	return true;
 }
 
+export async function runChild(payload) {
+	record(payload);
+	return numberOf(payload);
+}
+
+// Reports whether a parent has the result of every child, in input order. first is the first child's payload.
+export const verify = (first, results) => results.length === shape.Batch && results.every((n, i) => n === numberOf(first) + i);
+
 export async function produce(submit, countCompleted) {
 	let [next, allowed, callers] = [0, 0, 0];
 	const newJob = () => ({
@@ -52,14 +62,14 @@ export async function produce(submit, countCompleted) {
 	}
 }
 
-// Like produce, but each caller waits for the result of runSteps, which confirms the completion.
+// Like produce, but each caller waits for the result of runSteps or verify, which confirms the completion.
 export function produceRuns(run) {
 	let completed = 0;
 	return produce(
-		async ([{ payload }]) => {
-			const result = await run(payload);
+		async (jobs) => {
+			const result = await run(shape.FanOut ? jobs.map((job) => job.payload) : jobs[0].payload);
 			if (result !== true) throw new Error(`unexpected result ${JSON.stringify(result)}`);
-			completed++;
+			completed += jobs.length;
 		},
 		() => completed,
 	);
