@@ -79,7 +79,7 @@ func (s *Session) admitChild(ctx context.Context, by access.Principal, work *bud
 	if rejection != nil {
 		return c, submission.RejectionError(rest.FieldPath{}, rejection)
 	}
-	submit.Spec.Traceparent = cmp.Or(t.Traceparent, parent.Traceparent)
+	submit.Spec.Traceparent = cmp.Or(t.Traceparent, s.Tracer.ChildTraceparent(parent))
 	if t.IdempotencyKey != "" {
 		submit.BodyHash = sub.IdempotencyHash()
 	}
@@ -107,7 +107,7 @@ func (s *Session) admitRun(ctx context.Context, by access.Principal, work *budge
 	if err != nil {
 		return nil, runapi.InputError(rest.FieldPath{}, err)
 	}
-	if spec.Traceparent = parent.Traceparent; traceparent.Parse(run.Traceparent).IsValid() {
+	if spec.Traceparent = s.Tracer.ChildTraceparent(parent); traceparent.Parse(run.Traceparent).IsValid() {
 		spec.Traceparent = run.Traceparent
 	}
 	return spec, nil

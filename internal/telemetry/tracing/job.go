@@ -34,6 +34,14 @@ func (t *Tracer) AttemptTraceparent(j *model.Job) string {
 	return t.passOn(j.Traceparent)
 }
 
+// ChildTraceparent returns the traceparent for a child that the job's current attempt creates.
+func (t *Tracer) ChildTraceparent(j *model.Job) string {
+	if t.Records(j.Traceparent) {
+		return t.AttemptTraceparent(j)
+	}
+	return j.Traceparent
+}
+
 func attemptIndex(j *model.Job, fence job.Fence) int {
 	return slices.IndexFunc(j.Attempts, func(a job.Attempt) bool { return a.Fence == fence })
 }
@@ -76,6 +84,7 @@ func (t *Tracer) RecordJob(j *model.Job, ended *model.Event) {
 	if j.RunStep != nil {
 		s.Attrs = append(s.Attrs, slog.Int64("orrery.run.id", int64(j.RunStep.Run)), slog.Int64("orrery.step.item", j.RunStep.Item))
 	}
+	s.Attrs = append(s.Attrs, parentAttrs(j.Parent)...)
 	if ended.State != job.Completed && ended.State != job.Cancelled {
 		s.ErrorKind = cmp.Or(failureKind(j.Error), ended.State.String())
 	}
@@ -85,6 +94,14 @@ func (t *Tracer) RecordJob(j *model.Job, ended *model.Event) {
 func jobAttrs(j *model.Job, attrs ...slog.Attr) []slog.Attr {
 	return append(attrs, slog.String("messaging.system", "orrery"), slog.String("messaging.message.id", j.ID.String()),
 		slog.String("messaging.destination.name", j.Queue), slog.String("orrery.job.type", j.Type))
+}
+
+// parentAttrs identifies the durable step that created a job or run, if there is one.
+func parentAttrs(p *job.Parent) []slog.Attr {
+	if p == nil {
+		return nil
+	}
+	return []slog.Attr{slog.Int64("orrery.parent.id", int64(p.Job)), slog.String("orrery.parent.step", p.Step)}
 }
 
 func outcomeAttr(outcome string) slog.Attr { return slog.String("orrery.outcome", outcome) }

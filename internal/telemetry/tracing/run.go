@@ -124,6 +124,7 @@ func (t *Tracer) recordRun(c traceparent.Context, r *model.Run, now job.Time) {
 	if r.Parent != nil {
 		s.Attrs = append(s.Attrs, slog.Int64("orrery.step.item", r.Parent.Item))
 	}
+	s.Attrs = append(s.Attrs, parentAttrs(r.ParentJob)...)
 	if r.Error != nil && r.State != job.RunCancelled {
 		s.ErrorKind = r.Error.Kind
 	}

@@ -63,9 +63,10 @@ const maxChildBytes = job.MaxPayloadBytes * 3 / 2
 func (c Child[Out]) encode(traceparent string) ([]byte, error) {
 	if c.options == nil {
 		return jsonvalue.Encode(struct {
-			Workflow string `json:"workflow"`
-			Input    any    `json:"input,omitempty"`
-		}{c.name, c.input})
+			Workflow    string `json:"workflow"`
+			Input       any    `json:"input,omitempty"`
+			Traceparent string `json:"traceparent,omitempty"`
+		}{c.name, c.input, traceparent})
 	}
 	s := *c.options
 	s.Payload, s.Traceparent = c.input, cmp.Or(s.Traceparent, traceparent)

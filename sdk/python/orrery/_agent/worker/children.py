@@ -41,8 +41,7 @@ class Children:
                 "use task.submission(...) or orrery.Submission(type, payload)"
             )
         body = submission.body()
-        if "type" in body:
-            _tracing.hooks.inject(body)
+        _tracing.hooks.inject(body)
         encoded = _text.encode_json(body)
         if len(encoded) > _MAX_CHILD_BYTES or _text.too_deep(encoded[1:-1]):
             raise ValueError(f"a payload is limited to {_text.MAX_PAYLOAD} bytes and {_text.MAX_DEPTH} levels")
