@@ -16,11 +16,10 @@ import (
 const maxStepPageBytes = 512 << 10
 
 const (
-	sqlJobSteps    = "SELECT doc FROM job_steps WHERE job = ? AND number > ? ORDER BY number LIMIT ?"
-	sqlJobChildren = "SELECT doc FROM job_children WHERE job = ? AND step = ? AND item >= ? ORDER BY item LIMIT ?"
-	// The order is failed, timed out or expired; pending; cancelled; completed.
-	sqlNotableChildren = `SELECT step, doc FROM job_children WHERE rowid IN (SELECT rowid FROM job_children WHERE job = ?
-		ORDER BY state = 5, state = 8, state = 2, item LIMIT ?) ORDER BY state = 5, state = 8, state = 2, item`
+	sqlJobSteps        = "SELECT doc FROM job_steps WHERE job = ? AND number > ? ORDER BY number LIMIT ?"
+	sqlJobChildren     = "SELECT doc FROM job_children WHERE job = ? AND step = ? AND item >= ? ORDER BY item LIMIT ?"
+	sqlNotableChildren = `SELECT doc FROM job_children INDEXED BY job_children_notable WHERE job = ? AND step = ? AND state <> 5
+		ORDER BY state = 8, state = 2, item LIMIT ?`
 )
 
 // JobStep returns the finished step of j with the given name. It also returns a child step that has no
@@ -99,17 +98,8 @@ func readStepPage[T any, P record.DocumentPtr[T]](ctx context.Context, m *Machin
 	return page, err
 }
 
-// NotableChildren returns at most limit children of a job by step, as of the last flush and without their
-// results. It prefers failed children, and then unfinished ones.
-func (m *Machine) NotableChildren(ctx context.Context, parent job.ID, limit int) (map[string][]job.Child, error) {
-	byStep := map[string][]job.Child{}
-	return byStep, m.liveStore.QueryRows(ctx, sqlNotableChildren, []any{parent, limit}, func(r database.RowScanner) (bool, error) {
-		var step string
-		c, err := database.DecodeRow[job.Child](r, &step)
-		if err == nil {
-			c.Result = nil
-			byStep[step] = append(byStep[step], *c)
-		}
-		return true, err
-	})
+// NotableChildren returns at most limit children of a step that have not completed: first those that
+// failed, then the unfinished ones, and then the cancelled ones. It reads the state as of the last flush.
+func (m *Machine) NotableChildren(ctx context.Context, parent job.ID, step string, limit int) ([]job.Child, error) {
+	return readStepPage[job.Child](ctx, m, sqlNotableChildren, parent, step, limit)
 }

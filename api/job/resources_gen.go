@@ -1067,7 +1067,7 @@ type RunStep struct {
 	// Loop is the progress of a loop step.
 	Loop *LoopProgress `json:"items,omitempty"`
 	// JobSteps is the durable steps that the job's handler recorded while executing this workflow step. Lists
-	// up to about 70 of the most recent steps, without their results. Includes any wait in progress.
+	// up to about 70 steps, without their results. Includes any wait in progress.
 	JobSteps *Steps `json:"steps,omitempty"`
 	// Votes holds the votes cast on an approval step.
 	Votes []Vote `json:"votes,omitempty"`

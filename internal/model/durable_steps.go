@@ -69,15 +69,21 @@ const (
 	childCountsBytes = 128
 )
 
-// SummarizeSteps returns a copy of the first waits and the most recent steps, without results and
+// SummarizeSteps returns a copy of the first waits and the last steps of s.Done, without results and
 // signals. It keeps as many steps as fit in maxStepSummaryBytes, which is typically about 70. It
 // returns nil if there are no steps or waits.
 func SummarizeSteps(s *job.Steps) *job.Steps {
 	all := stepsWithoutResults(s)
-	if s == nil || all == nil && len(s.Waits) == 0 {
+	awaited := AwaitedChildSteps(s)
+	if s == nil || len(s.Done)+s.More+len(s.Waits)+len(awaited) == 0 {
 		return nil
 	}
-	summary := &job.Steps{Waits: slices.Clone(s.Waits[:min(len(s.Waits), maxSummaryWaits)]), Suspended: s.Suspended}
+	summary := &job.Steps{Waits: slices.Clone(s.Waits[:min(len(s.Waits), maxSummaryWaits)]), More: s.More, Suspended: s.Suspended}
+	for _, step := range awaited[:min(len(awaited), maxSummaryWaits)] {
+		short := *step
+		short.Error = nil
+		summary.ChildSteps = append(summary.ChildSteps, short)
+	}
 	from := len(s.Done)
 	for size := stepSummarySize(summary); from > 0; from-- {
 		if size += StepSize(&all.Done[from-1]); size > maxStepSummaryBytes {

@@ -360,7 +360,7 @@ var readRequests = []weightedGenerator{
 		g.get("/v1/runs?limit=3&state=" + pick(g, "pending", "running", "paused", "failed,cancelled"))
 	}},
 	{10, func(g *opBuilder) {
-		g.get("/v1/jobs/" + g.idPlaceholder("job") + pick(g, "", "/explain", "/logs", "/events", "/checkpoint", "/result"))
+		g.get("/v1/jobs/" + g.idPlaceholder("job") + pick(g, "", "/explain", "/logs", "/events", "/checkpoint", "/result", "/steps", "/tree"))
 	}},
 	{6, func(g *opBuilder) {
 		g.get("/v1/runs/" + g.idPlaceholder("run") + pick(g, "", "/explain", "/targets", "/timeline"))

@@ -135,6 +135,8 @@ CREATE TABLE job_children (
 	doc BLOB NOT NULL,
 	PRIMARY KEY (job, step, item)
 );
+-- The children that have not completed, in the order failed, pending, cancelled.
+CREATE INDEX job_children_notable ON job_children (job, step, state = 8, state = 2, item) WHERE state <> 5;
 
 -- The logs that are too large for their job's document. A head lists the chunks of one attempt.
 CREATE TABLE log_heads (

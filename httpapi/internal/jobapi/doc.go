@@ -8,4 +8,5 @@
 //   - actions.go: cancel, retry, promote, pause and signal
 //   - edit.go: patch and delete
 //   - explain.go: why a job is not running
+//   - steps.go and tree.go: durable steps and descendants
 package jobapi

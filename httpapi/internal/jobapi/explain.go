@@ -73,10 +73,13 @@ func (e *Explainer) explainSuspension(j *model.Job, now job.Time) {
 	if more := len(j.Steps.Waits) - maxExplainedWaits; more > 0 {
 		e.AddReason("%d more steps are sleeping or waiting", more)
 	}
-	if j.ReadyAt > now && j.ReadyAt != earliest {
+	isTimeout := slices.ContainsFunc(j.Steps.ChildSteps, func(s job.ChildStep) bool { return s.Until == j.ReadyAt })
+	if j.ReadyAt > now && j.ReadyAt != earliest && !isTimeout {
 		e.AddReason("the job was rescheduled; it will be ready at %s (in %s)", j.ReadyAt, j.ReadyAt.Sub(now).Short())
 	}
-	e.suggestJobAction(j, "promote", "ends the sleeps and waits, and runs the job now")
+	if len(j.Steps.Waits) > 0 {
+		e.suggestJobAction(j, "promote", "ends the sleeps and waits, and runs the job now")
+	}
 }
 
 // explainRetryFilters explains why j failed even though it had attempts left. It adds a reason only
@@ -112,7 +115,7 @@ func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Ex
 		e.AddReason("the job finished with state %s", j.State) // keep this reason first, because the dashboard relies on its position to hide it
 		if j.State.DeadLetter() {
 			e.explainRetryFilters(j)
-			e.suggestJobAction(j, "retry", "runs the job again")
+			h.suggestRetry(ctx, p, e, j)
 		}
 	case j.State.Active():
 		h.explainActiveJob(ctx, e, j, now)
@@ -120,6 +123,7 @@ func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Ex
 		e.explainPausedJob(j)
 	case j.State == job.Scheduled && j.Steps.IsSuspended():
 		e.explainSuspension(j, now)
+		h.explainChildSteps(ctx, p, e, j, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:
 		h.explainDependencies(ctx, p, e, j)
 	case delayed && awaitsSubmissions(j) && j.LatestAttemptNumber() == 0:

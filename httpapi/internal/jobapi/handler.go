@@ -35,7 +35,7 @@ type Handler struct {
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "jobs", Doc: "Submit, watch and control jobs. " + builtinHandlersDoc,
-		Routes: slices.Concat(h.jobRoutes(), h.jobEditRoutes(), h.jobPauseRoutes(), h.explainRoutes(), h.signalRoutes()),
+		Routes: slices.Concat(h.jobRoutes(), h.jobEditRoutes(), h.jobPauseRoutes(), h.explainRoutes(), h.signalRoutes(), h.stepRoutes()),
 		SchemaAliases: map[reflect.Type]reflect.Type{
 			reflect.TypeFor[api.JobFilter](): reflect.TypeFor[jobFilterSchema](),
 			reflect.TypeFor[job.Retry]():     reflect.TypeFor[api.RetryPolicy](),
@@ -84,7 +84,7 @@ func (h *Handler) jobRoutes() []rest.Route {
 			Pattern: "POST /v1/jobs/{id}/cancel", OperationID: "cancelJob", Permission: access.Submit,
 			Summary: "Cancel a job",
 			Description: "A waiting job is cancelled immediately. For a running job, cancel_requested is set and the agent is asked to stop it. " +
-				"The job becomes cancelled when the agent has stopped it or the grace period has expired.",
+				"The job becomes cancelled when the agent has stopped it or the grace period has expired. Its unfinished descendants are then cancelled too.",
 			Revision: h.revision, BodyOptional: true,
 			Returns:       "The job.",
 			ErrorStatuses: []int{http.StatusConflict},
@@ -96,6 +96,7 @@ func (h *Handler) jobRoutes() []rest.Route {
 			Summary: "Retry a job",
 			Description: "Runs a finished job again, or starts the next attempt of a job that is in backoff. " +
 				"A job that has exhausted its attempts gets its full number of attempts again. " +
+				"A finished child job can be retried only through its root job (409, job_owned_by_parent). " +
 				"Returns 409 (schedule_mismatch) if the job belongs to a local schedule and the job's type or payload differs from that schedule's template.",
 			Revision:      h.revision,
 			Returns:       "The job.",

@@ -38,6 +38,9 @@ func scheduledReason(j *model.Job) string {
 				return "waiting for signal " + w.Signal
 			}
 		}
+		if steps := model.AwaitedChildSteps(j.Steps); len(steps) > 0 {
+			return model.DescribeChildWait(steps[0])
+		}
 		return "sleeping"
 	case len(j.WaitingFor) == 1:
 		return fmt.Sprintf("waiting for job %d", j.WaitingFor[0])

@@ -685,7 +685,7 @@ var fieldDocs = map[string]string{
 
 	"job.RunStep.items": "The progress of a loop step.",
 
-	"job.RunStep.steps": "The durable steps that the job's handler recorded while executing this workflow step. Lists up to about 70 of the most recent steps, without their results. Includes any wait in progress.",
+	"job.RunStep.steps": "The durable steps that the job's handler recorded while executing this workflow step. Lists up to about 70 steps, without their results. Includes any wait in progress.",
 
 	"job.RunStep.votes": "The votes cast on an approval step.",
 
@@ -1510,6 +1510,36 @@ var fieldDocs = map[string]string{
 	"api.HistoryStats.run": "The run time, summed across suspensions and snoozes, of the attempts that completed, failed or timed out. Absent if there were none.",
 
 	"api.DurationStats.count": "The number of samples.",
+
+	"api.JobSteps.next_offset": "Pass this value as the offset parameter to get the next page. Absent on the last page.",
+
+	"api.JobChildren.next_offset": "Pass this value as the offset parameter to get the next page. Absent on the last page.",
+
+	"api.TreeNode.kind": "Job, run, or the kind of a step: step, sleep, wait, invoke, map, race or detach.",
+
+	"api.TreeNode.name": "The job's type, the run's workflow or the step's name.",
+
+	"api.TreeNode.id": "The ID of the job or run. Omitted for a step.",
+
+	"api.TreeNode.deleted": "True if only the parent's record of the job or run remains.",
+
+	"api.TreeNode.number": "A finished step's position in GET /v1/jobs/{id}/steps, starting at 1.",
+
+	"api.TreeNode.state": "The state of the job or run, or waiting for a suspended job. A step is waiting, completed, failed or cancelled.",
+
+	"api.TreeNode.detail": "A short text for people: an error, the reason for a wait, or the start of a result.",
+
+	"api.TreeNode.started_at": "When the job or run was created, or when the step began.",
+
+	"api.TreeNode.finished_at": "When the job, run or step finished. Omitted if it has not.",
+
+	"api.TreeNode.run_time_ms": "The duration of a job's stored attempts or of a step's function, in milliseconds.",
+
+	"api.TreeNode.periods": "The last 20 attempts of a job, or the call of a step's function.",
+
+	"api.TreeNode.nodes": "The steps of a job, or the children of a step. Failed branches come first.",
+
+	"api.TreeNode.omitted": "The number of steps or children that are not in `nodes`.",
 
 	"api.JobTypeDefinition.description": "A human-readable description.",
 

@@ -40,7 +40,7 @@ func (r *deadLetterRequest) selectsAfter(id, last job.ID) bool {
 
 // admitEdit checks that the request's new payload or queue is acceptable for j.
 func (r *deadLetterRequest) admitEdit(edit *admission.EditAdmitter, j *model.Job) error {
-	if !model.MayChangeKeys(&r.change) || j.RunStep != nil || j.UnvalidatedInput { // either there is no edit to check, or the redrive will skip this job
+	if skipped := j.RunStep != nil || j.Parent != nil || j.UnvalidatedInput; skipped || !model.MayChangeKeys(&r.change) {
 		return nil
 	}
 	if len(r.change.Payload) > 0 {

@@ -1,13 +1,13 @@
 package runapi
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -15,7 +15,6 @@ import (
 const (
 	maxTimelineRows  = 20_000
 	maxTimelineBytes = 64 << 20
-	maxSpanPeriods   = 20
 )
 
 // timelineReader converts steps, jobs and child runs to spans for one request. It counts the rows
@@ -121,7 +120,7 @@ func (t *timelineReader) stepSpan(ctx context.Context, run *model.Run, st *model
 		span.Group = span.StartedAt == 0 // the wait and run times are unknown
 	case !isWait(kind):
 		span.Attempts = st.StartCount
-		t.setPeriods(&span, []api.TimelinePeriod{latestAttempt(st)})
+		span.Periods, span.RunTimeMS = backend.SummarizePeriods([]api.TimelinePeriod{latestAttempt(st)}, t.now)
 	}
 	span.Step, span.State, span.StartedAt, span.FinishedAt = st.ID, st.State.String(), t.firstStart(ctx, run, st), st.FinishedAt
 	return span
@@ -143,17 +142,8 @@ func (t *timelineReader) jobSpan(j *model.Job) api.TimelineSpan {
 	if n := len(j.Attempts); n > 0 {
 		span.Agent = j.Attempts[n-1].Agent
 	}
-	t.setPeriods(&span, attemptPeriods(j))
+	span.Periods, span.RunTimeMS = backend.SummarizePeriods(backend.AttemptPeriods(j), t.now)
 	return span
-}
-
-func attemptPeriods(j *model.Job) []api.TimelinePeriod {
-	periods := make([]api.TimelinePeriod, len(j.Attempts))
-	for i := range j.Attempts {
-		a := &j.Attempts[i]
-		periods[i] = api.TimelinePeriod{StartedAt: cmp.Or(a.StartedAt, a.FinishedAt, a.DispatchedAt), FinishedAt: a.FinishedAt, Failed: a.Error != nil && a.Outcome != job.OutcomeSnoozed}
-	}
-	return periods
 }
 
 // runSpan returns the span of a child run. It reads the run's jobs, but not its items or child runs.
@@ -173,27 +163,14 @@ func (t *timelineReader) runSpan(ctx context.Context, run *model.Run) api.Timeli
 			periods = append(periods, whole)
 		case !isGroup(kind):
 			if j := readRow(ctx, t, st.Job, t.h.Machine.Job); j != nil {
-				periods = append(periods, attemptPeriods(j)...)
+				periods = append(periods, backend.AttemptPeriods(j)...)
 			} else {
 				periods = append(periods, latestAttempt(st))
 			}
 		}
 	}
-	t.setPeriods(&span, periods)
+	span.Periods, span.RunTimeMS = backend.SummarizePeriods(periods, t.now)
 	return span
-}
-
-// setPeriods sets a span's periods and run time. Time in which periods overlap counts once.
-func (t *timelineReader) setPeriods(span *api.TimelineSpan, periods []api.TimelinePeriod) {
-	slices.SortStableFunc(periods, func(a, b api.TimelinePeriod) int { return cmp.Compare(a.StartedAt, b.StartedAt) })
-	var counted job.Time
-	for _, p := range periods {
-		if from, to := max(p.StartedAt, counted), cmp.Or(p.FinishedAt, t.now); to > from {
-			span.RunTimeMS += to.Sub(from).Duration().Milliseconds()
-			counted = to
-		}
-	}
-	span.Periods = slices.Clone(periods[max(0, len(periods)-maxSpanPeriods):])
 }
 
 // readRow returns nil if the row is unavailable. It reads beyond the limits, so that the span in

@@ -196,6 +196,8 @@ export interface components {
                 metadata?: {
                     [key: string]: string;
                 };
+                /** @description Only jobs that are pinned to this handler version. Completed jobs are not pinned. */
+                pinned_version?: string;
                 /** @description Only jobs in one of these queues. */
                 queue?: string | string[];
                 /** @description Only jobs created by one of these schedules. */

@@ -43,6 +43,8 @@ export interface components {
             outdated_types?: components["schemas"]["OutdatedType"][];
             /** @description The stop request that the agent has not carried out yet. */
             pending_stop?: components["schemas"]["PendingStop"];
+            /** @description Set if the cordon lets the agent continue the jobs that are pinned to its handler versions. */
+            pinned_only?: boolean;
             /** @description Lists the queues from which the agent receives jobs. */
             queues: string[];
             /** @description The labels that operators set, even while the agent is offline. They override the agent's own labels. */
@@ -369,6 +371,8 @@ export interface components {
             success?: ID;
         };
         Capability: {
+            /** @description Whether a job that this handler has started can continue only on the same version. */
+            pin?: boolean;
             type: string;
             version?: string;
         };
@@ -406,6 +410,79 @@ export interface components {
              * @description The fencing token of the attempt that saved the checkpoint.
              */
             fence: ID;
+        };
+        ChildStep: {
+            /**
+             * Format: date-time
+             * @description When the step failed or was cancelled.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            at?: string;
+            /** @description Whether the job was waiting for this step when it was last suspended. */
+            awaited?: boolean;
+            /** @description Why the remaining children cannot be created yet, such as a quota. */
+            blocked?: string;
+            /** @description Counts the step's children. */
+            children: components["schemas"]["Children"];
+            /** @description The error of the first child that failed, or why the step itself failed. */
+            error?: components["schemas"]["Failure"];
+            /** @description Invoke, map or race. */
+            kind: string;
+            /** @description The name of the step. */
+            name: string;
+            /**
+             * Format: date-time
+             * @description When the step began.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            started_at: string;
+            /** @description Waiting, failed or cancelled. */
+            state: string;
+            /**
+             * Format: int64
+             * @description The number of children on record. After a retry of the job, it can exceed children.created.
+             */
+            stored: number;
+            /**
+             * Format: date-time
+             * @description When the step times out. Omitted if it has no timeout.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            until?: string;
+        };
+        Children: {
+            /**
+             * Format: int64
+             * @description The ID of the job or run that produced the step's result, or else of the first that failed.
+             */
+            child?: ID;
+            /**
+             * Format: int64
+             * @description The number of children that succeeded.
+             */
+            completed: number;
+            /**
+             * Format: int64
+             * @description The number of children that the handler asked for.
+             */
+            count: number;
+            /**
+             * Format: int64
+             * @description The number of children that have been created.
+             */
+            created: number;
+            /** @description Identifies the inputs of a map. */
+            digest?: string;
+            /**
+             * Format: int64
+             * @description The number of children that finished in any other state.
+             */
+            failed: number;
+            /**
+             * Format: int64
+             * @description The position of that child in the step.
+             */
+            index?: number;
         };
         CollectPolicy: {
             /** @description Submissions with the same type, queue and key are merged into one job. */
@@ -796,12 +873,16 @@ export interface components {
             };
             /** @description The namespace of the job and of its queue, agent and schedule. Omitted for the default namespace. */
             namespace?: string;
+            /** @description The durable step that created the job and waits for it. Omitted if there is none. */
+            parent?: components["schemas"]["Parent"];
             /** @description Details of the pause. Omitted if the job is not paused. */
             paused?: components["schemas"]["Paused"];
             /** @description The handler's input, exactly as submitted. */
             payload?: unknown;
             /** @description The handler's binary input, base64-encoded. */
             payload_bytes?: Buffer;
+            /** @description The only handler version that may continue the job. It is set when the job is dispatched to a handler that pins, and removed when the job completes or an attempt ends before any progress was saved. */
+            pinned_version?: string;
             /** @description How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY. */
             placement?: string;
             /**
@@ -903,6 +984,8 @@ export interface components {
             payload?: unknown;
             /** @description The new binary payload, encoded in base64. */
             payload_bytes?: Buffer;
+            /** @description The handler version to pin the job to, or "none" to remove its pin. */
+            pinned_version?: string;
             /**
              * Format: int64
              * @description The new priority. Jobs with a higher priority run first.
@@ -1122,6 +1205,30 @@ export interface components {
             type: string;
             /** @description The handler version on this agent. Absent if the agent reports no version. */
             version?: string;
+        };
+        Parent: {
+            /**
+             * Format: int64
+             * @description The number of jobs above the child.
+             */
+            depth: number;
+            /**
+             * Format: int64
+             * @description The child's position in the step, starting at 0.
+             */
+            index: number;
+            /**
+             * Format: int64
+             * @description The ID of the parent job.
+             */
+            job: ID;
+            /**
+             * Format: int64
+             * @description The ID of the job at the top of the tree.
+             */
+            root: number;
+            /** @description The name of the parent's step. */
+            step: string;
         };
         Paused: {
             /**
@@ -1501,6 +1608,8 @@ export interface components {
             output_omitted?: boolean;
             /** @description The step of the parent run that started this run. Omitted if the run has no parent. */
             parent?: components["schemas"]["StepRef"];
+            /** @description The durable step that started the run and waits for it. Omitted if there is none. */
+            parent_job?: components["schemas"]["Parent"];
             /**
              * Format: date-time
              * @description The time at which the run was paused. Omitted unless it is paused. A pending run that is paused keeps the state pending until it gets its concurrency slot.
@@ -1726,7 +1835,7 @@ export interface components {
              * @enum {string}
              */
             state: "running" | "waiting" | "completed" | "skipped" | "failed" | "cancelled" | "timed_out";
-            /** @description The durable steps that the job's handler recorded while executing this workflow step. Lists up to about 70 of the most recent steps, without their results. Includes any wait in progress. */
+            /** @description The durable steps that the job's handler recorded while executing this workflow step. Lists up to about 70 steps, without their results. Includes any wait in progress. */
             steps?: components["schemas"]["Steps"];
             /**
              * @description The state in which the step will finish after being asked to stop. It is zero if the step was not asked to stop.
@@ -2031,12 +2140,31 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             at: string;
+            /** @description Whether the child returned bytes, in which case result is a base64 string. */
+            binary?: boolean;
+            /** @description Counts the children of an invoke, map or race. */
+            children?: components["schemas"]["Children"];
             /** @description The failure that the handler recorded for the step. For a wait that received no signal, the kind is `timeout`. */
             error?: components["schemas"]["Failure"];
+            /** @description Step, sleep, wait, invoke, map, race or detach. */
+            kind: string;
             /** @description The name of the step. */
             name: string;
-            /** @description The value that the step returned, or the payload of its signal. Omitted for a sleep, for a failure and once the job has completed. */
+            /**
+             * Format: int64
+             * @description The step's position in the order of finishing, starting at 1.
+             */
+            number: number;
+            /** @description The value that the step or its child returned, the payload of its signal, or the ID of its detached job or run. Omitted for a sleep, a map and a failure. */
             result?: unknown;
+            /** @description The name of the signal that a wait was for. */
+            signal?: string;
+            /**
+             * Format: date-time
+             * @description When the step began.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            started_at: string;
         };
         StepRef: {
             /**
@@ -2055,6 +2183,12 @@ export interface components {
         StepWait: {
             /** @description The name of the awaited signal. Omitted if the step is only sleeping. */
             signal?: string;
+            /**
+             * Format: date-time
+             * @description When the sleep or wait began.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            started_at: string;
             /** @description The name of the waiting step. */
             step: string;
             /**
@@ -2067,8 +2201,15 @@ export interface components {
         Steps: {
             /** @description Unfinished sleeps and waits that the handler was not waiting for when the job was last suspended. They keep their deadlines, but do not wake the job. */
             abandoned_waits?: components["schemas"]["StepWait"][];
-            /** @description The finished steps, in order. */
+            /** @description The invoke, map and race steps that have no final outcome yet. */
+            child_steps?: components["schemas"]["ChildStep"][];
+            /** @description The first finished steps, in order, up to about 32 KiB. GET /v1/jobs/{id}/steps lists all. */
             done?: components["schemas"]["Step"][];
+            /**
+             * Format: int64
+             * @description The number of finished steps that follow those in `done`.
+             */
+            more?: number;
             /** @description Signals that have been received but not yet consumed by a step. */
             signals?: components["schemas"]["Signal"][];
             /** @description True from the time an attempt ends because of `waits` until the next attempt begins. */

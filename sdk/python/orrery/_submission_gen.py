@@ -293,6 +293,8 @@ class JobFilter(TypedDict, total=False):
     """Only jobs that finished before this time. This filter is not indexed, so it requires a scan. See the
     scanned field of the response."""
     metadata: Mapping[str, str]
+    pinned_version: str
+    """Only jobs that are pinned to this handler version. Completed jobs are not pinned."""
     queue: str | Sequence[str]
     """Only jobs in one of these queues."""
     schedule: str | Sequence[str]

@@ -198,6 +198,48 @@ class Checkpoint(Record):
     """The fencing token of the attempt that saved the checkpoint."""
 
 
+class ChildStep(Record):
+    at: datetime | None
+    """When the step failed or was cancelled."""
+    awaited: bool
+    """Whether the job was waiting for this step when it was last suspended."""
+    blocked: str | None
+    """Why the remaining children cannot be created yet, such as a quota."""
+    children: Children
+    """Counts the step's children."""
+    error: FailureRecord | None
+    """The error of the first child that failed, or why the step itself failed."""
+    kind: str
+    """Invoke, map or race."""
+    name: str
+    """The name of the step."""
+    started_at: datetime
+    """When the step began."""
+    state: str
+    """Waiting, failed or cancelled."""
+    stored: int
+    """The number of children on record. After a retry of the job, it can exceed children.created."""
+    until: datetime | None
+    """When the step times out. Omitted if it has no timeout."""
+
+
+class Children(Record):
+    child: int | None
+    """The ID of the job or run that produced the step's result, or else of the first that failed."""
+    completed: int
+    """The number of children that succeeded."""
+    count: int
+    """The number of children that the handler asked for."""
+    created: int
+    """The number of children that have been created."""
+    digest: str | None
+    """Identifies the inputs of a map."""
+    failed: int
+    """The number of children that finished in any other state."""
+    index: int | None
+    """The position of that child in the step."""
+
+
 class CollectPolicy(Record):
     key: str | None
     """Submissions with the same type, queue and key are merged into one job."""
@@ -455,10 +497,15 @@ class JobRecord(JobBase):
     """Up to 64 key-value pairs for finding the job. The handler also receives them."""
     namespace: str | None
     """The namespace of the job and of its queue, agent and schedule. Omitted for the default namespace."""
+    parent: Parent | None
+    """The durable step that created the job and waits for it. Omitted if there is none."""
     paused: Paused | None
     """Details of the pause. Omitted if the job is not paused."""
     payload: Any
     """The handler's input, exactly as submitted."""
+    pinned_version: str | None
+    """The only handler version that may continue the job. It is set when the job is dispatched to a handler
+    that pins, and removed when the job completes or an attempt ends before any progress was saved."""
     placement: str | None
     """How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest
     GAUGE, spread LABEL or sticky KEY."""
@@ -526,6 +573,8 @@ class JobChange(Record):
     """The new start delay, measured from the time at which each job is changed."""
     payload: Any
     """The new JSON payload."""
+    pinned_version: str | None
+    """The handler version to pin the job to, or "none" to remove its pin."""
     priority: int | None
     """The new priority. Jobs with a higher priority run first."""
     queue: str | None
@@ -644,6 +693,19 @@ class Operation(Record):
     """The number of jobs that matched the filter when the operation started."""
     total_is_lower_bound: bool
     """True if counting stopped early, so more jobs may have matched than the total field reports."""
+
+
+class Parent(Record):
+    depth: int
+    """The number of jobs above the child."""
+    index: int
+    """The child's position in the step, starting at 0."""
+    job: int
+    """The ID of the parent job."""
+    root: int
+    """The ID of the job at the top of the tree."""
+    step: str
+    """The name of the parent's step."""
 
 
 class Paused(Record):
@@ -890,6 +952,8 @@ class Run(Waitable):
     """True if the output was discarded because it is too large."""
     parent: StepRef | None
     """The step of the parent run that started this run. Omitted if the run has no parent."""
+    parent_job: Parent | None
+    """The durable step that started the run and waits for it. Omitted if there is none."""
     paused_at: datetime | None
     """The time at which the run was paused. Omitted unless it is paused. A pending run that is paused keeps
     the state pending until it gets its concurrency slot."""
@@ -1043,7 +1107,7 @@ class RunStep(Record):
     """The step's state. A waiting step is waiting for a timer, a signal, an event or an approval."""
     steps: Steps | None
     """The durable steps that the job's handler recorded while executing this workflow step. Lists up to
-    about 70 of the most recent steps, without their results. Includes any wait in progress."""
+    about 70 steps, without their results. Includes any wait in progress."""
     stopping: Literal["running", "waiting", "completed", "skipped", "failed", "cancelled", "timed_out"] | None
     """The state in which the step will finish after being asked to stop. It is zero if the step was not
     asked to stop."""
@@ -1231,14 +1295,26 @@ class StartRunResult(Record):
 class Step(Record):
     at: datetime
     """When the step finished."""
+    binary: bool
+    """Whether the child returned bytes, in which case result is a base64 string."""
+    children: Children | None
+    """Counts the children of an invoke, map or race."""
     error: FailureRecord | None
     """The failure that the handler recorded for the step. For a wait that received no signal, the kind is
     `timeout`."""
+    kind: str
+    """Step, sleep, wait, invoke, map, race or detach."""
     name: str
     """The name of the step."""
+    number: int
+    """The step's position in the order of finishing, starting at 1."""
     result: Any
-    """The value that the step returned, or the payload of its signal. Omitted for a sleep, for a failure
-    and once the job has completed."""
+    """The value that the step or its child returned, the payload of its signal, or the ID of its detached
+    job or run. Omitted for a sleep, a map and a failure."""
+    signal: str | None
+    """The name of the signal that a wait was for."""
+    started_at: datetime
+    """When the step began."""
 
 
 class StepRef(Record):
@@ -1253,6 +1329,8 @@ class StepRef(Record):
 class StepWait(Record):
     signal: str | None
     """The name of the awaited signal. Omitted if the step is only sleeping."""
+    started_at: datetime
+    """When the sleep or wait began."""
     step: str
     """The name of the waiting step."""
     until: datetime | None
@@ -1263,8 +1341,12 @@ class Steps(Record):
     abandoned_waits: list[StepWait]
     """Unfinished sleeps and waits that the handler was not waiting for when the job was last suspended.
     They keep their deadlines, but do not wake the job."""
+    child_steps: list[ChildStep]
+    """The invoke, map and race steps that have no final outcome yet."""
     done: list[Step]
-    """The finished steps, in order."""
+    """The first finished steps, in order, up to about 32 KiB. GET /v1/jobs/{id}/steps lists all."""
+    more: int | None
+    """The number of finished steps that follow those in `done`."""
     signals: list[Signal]
     """Signals that have been received but not yet consumed by a step."""
     suspended: bool

@@ -1,0 +1,92 @@
+package jobapi
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// explainChildSteps explains the steps of a suspended job that wait for children, and one descendant that
+// holds them up.
+func (h *Handler) explainChildSteps(ctx context.Context, p access.Principal, e *Explainer, j *model.Job, now job.Time) {
+	steps := model.AwaitedChildSteps(j.Steps)
+	if len(steps) == 0 {
+		return
+	}
+	for _, s := range steps[:min(len(steps), maxExplainedWaits)] {
+		timeout := ""
+		if s.Until != 0 {
+			timeout = fmt.Sprintf("; the step times out at %s (in %s)", s.Until, max(0, s.Until.Sub(now)).Short())
+		}
+		e.AddReason("the job is %s%s", model.DescribeChildWait(s), timeout)
+	}
+	if more := len(steps) - maxExplainedWaits; more > 0 {
+		e.AddReason("%d more steps are waiting for children", more)
+	}
+	switch d := h.newTreeReader(p, j).awaitedDescendant(ctx, j); {
+	case d.run != nil:
+		e.AddReason("run %d of workflow %s has not finished", d.run.ID, d.run.Workflow)
+		e.addNextStep("GET /v1/runs/%d/explain explains the state of that run", d.run.ID)
+	case d.job != j:
+		var inner Explainer
+		h.ExplainJobState(ctx, p, &inner, d.job, now)
+		for _, reason := range inner.Reasons {
+			e.AddReason("job %d (%s): %s", d.job.ID, d.job.Type, reason)
+		}
+		e.Suggestions = append(e.Suggestions, inner.Suggestions...)
+		e.addNextStep("GET /v1/jobs/%d shows the descendant that the job is waiting for", d.job.ID)
+		e.Stuck, e.Warnings = inner.Stuck && !d.optional, inner.Warnings
+	}
+}
+
+// descendant is the end of a chain of jobs that each wait for the next.
+type descendant struct {
+	job      *model.Job
+	run      *job.Child // the run that job waits for, if any
+	optional bool       // a race or a timeout can end the wait without it
+}
+
+// awaitedDescendant follows unfinished children down from j, as far as the viewer may view them.
+func (r *treeReader) awaitedDescendant(ctx context.Context, j *model.Job) descendant {
+	steps := model.AwaitedChildSteps(j.Steps)
+	if len(steps) == 0 || j.State != job.Scheduled || j.Paused != nil {
+		return descendant{job: j}
+	}
+	s := steps[0]
+	children := r.selectChildren(ctx, j.ID, s.Name, &s.Children, min(s.Children.Failed+2, rest.MaxPageItems)) // failures come first
+	if i := slices.IndexFunc(children, func(c job.Child) bool { return !c.State.Terminal() }); i >= 0 {
+		c := &children[i]
+		if c.Workflow != "" && r.mayViewRecord(c) {
+			return descendant{job: j, run: c}
+		}
+		if child := r.visibleJob(ctx, c); child != nil {
+			d := r.awaitedDescendant(ctx, child)
+			d.optional = d.optional || s.Kind == job.StepRace || s.Until != 0
+			return d
+		}
+	}
+	return descendant{job: j}
+}
+
+// suggestRetry suggests how to run a dead job again.
+func (h *Handler) suggestRetry(ctx context.Context, p access.Principal, e *Explainer, j *model.Job) {
+	switch {
+	case j.Parent != nil:
+		e.AddReason("a child job can be retried only through its root, job %d", j.Parent.Root)
+		root, err := h.Machine.Job(ctx, j.Parent.Root)
+		if err == nil && root.State.DeadLetter() && p.Can(access.View, access.JobTarget(root.Namespace, root.Spec)) {
+			h.suggestRetry(ctx, p, e, root)
+		}
+	case j.RunStep != nil:
+		e.addNextStep("GET /v1/runs/%d/explain explains the run, through which you can retry the job", j.RunStep.Run)
+	case j.Steps != nil && len(j.Steps.ChildSteps) > 0:
+		e.suggestJobAction(j, "retry", "retries the failed children, and keeps those that completed")
+	default:
+		e.suggestJobAction(j, "retry", "runs the job again")
+	}
+}

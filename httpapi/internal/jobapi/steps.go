@@ -1,0 +1,111 @@
+package jobapi
+
+import (
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/auth/access"
+)
+
+func (h *Handler) stepRoutes() []rest.Route {
+	offset := rest.Param{Name: "offset", Kind: "integer", Doc: "The number of items to skip."}
+	limit := rest.Param{Name: "limit", Kind: "integer", DefaultValue: defaultStepPage, Doc: "The maximum number of items to return, from 1 to 500. A page can have fewer items even if it is not the last page."}
+	return []rest.Route{
+		{
+			Pattern: "GET /v1/jobs/{id}/steps", OperationID: "listJobSteps", Permission: access.View,
+			Summary:     "List a job's finished durable steps",
+			Description: "Steps that have no final outcome yet are in the job's steps field.",
+			Params:      []rest.Param{offset, limit},
+			Returns:     "A page of steps, with their results.",
+			CurlExample: `$ORRERY/v1/jobs/42/steps`,
+			Handler:     rest.Out(h.listSteps),
+		},
+		{
+			Pattern: "GET /v1/jobs/{id}/children", OperationID: "listJobChildren", Permission: access.View,
+			Summary:     "List the children of a durable step",
+			Description: "Children that you may not view are left out. The list is empty if the step has not started.",
+			Params:      []rest.Param{{Name: "step", Doc: "The name of an invoke, map or race step. Required."}, offset, limit},
+			Returns:     "A page of children, with their outcomes.",
+			CurlExample: `"$ORRERY/v1/jobs/42/children?step=encode"`,
+			Handler:     rest.Out(h.listChildren),
+		},
+		{
+			Pattern: "GET /v1/jobs/{id}/tree", OperationID: "getJobTree", Permission: access.View,
+			Summary: "Get a job's steps and descendants",
+			Description: "Returns a few hundred nodes at most, plus those that the parameters ask for. It prefers failed branches, then unfinished ones, then the latest steps. " +
+				"Each node counts the steps or children that it omits, including children that you may not view. To see more of a descendant, request its own tree.",
+			Params: []rest.Param{
+				{Name: "steps", Kind: "integer", DefaultValue: rootLimits.steps, Doc: "The maximum number of the job's own steps, from 1 to 500."},
+				{Name: "children", Kind: "integer", DefaultValue: rootLimits.children, Doc: "The maximum number of children of each of those steps, from 1 to 500."},
+			},
+			Returns:     "The job's node.",
+			CurlExample: `$ORRERY/v1/jobs/42/tree`,
+			Handler:     rest.Out(h.getTree),
+		},
+	}
+}
+
+const defaultStepPage = 50
+
+// countParam parses a parameter that limits the length of a list.
+func countParam(x *rest.Exchange, name string, byDefault int) int {
+	return int(x.Query.Integer(name, int64(byDefault), 1, rest.MaxPageItems))
+}
+
+func (h *Handler) listSteps(x *rest.Exchange) (*api.JobSteps, error) {
+	offset, limit := int(x.Query.Integer("offset", 0, 0, job.MaxSteps)), countParam(x, "limit", defaultStepPage)
+	j, err := h.FindJob(x, x.ID)
+	if err != nil {
+		return nil, err
+	}
+	steps, err := h.Machine.JobSteps(x.Context(), j, offset, limit)
+	page := &api.JobSteps{Steps: append([]job.Step{}, steps...)}
+	if next := offset + len(steps); len(steps) > 0 && next < finishedStepCount(j.Steps) {
+		page.NextOffset = next
+	}
+	return page, err
+}
+
+func finishedStepCount(s *job.Steps) int { return len(s.Done) + s.More }
+
+func (h *Handler) listChildren(x *rest.Exchange) (*api.JobChildren, error) {
+	offset, limit := int(x.Query.Integer("offset", 0, 0, job.MaxChildren)), countParam(x, "limit", defaultStepPage)
+	step, _ := x.Query.String("step")
+	if step == "" {
+		x.Query.AddErrorf("invalid_value", "step", "is required; GET /v1/jobs/%d shows the job's steps", x.ID)
+	}
+	j, err := h.FindJob(x, x.ID)
+	if err != nil {
+		return nil, err
+	}
+	ctx, r := x.Context(), h.newTreeReader(x.Principal, j)
+	page := &api.JobChildren{Children: []job.Child{}}
+	for _, c := range r.children(ctx, j.ID, step, offset, limit) {
+		if r.bytes >= maxTreeBytes {
+			break
+		}
+		if offset++; r.mayViewRecord(&c) || r.visibleJob(ctx, &c) != nil {
+			page.Children = append(page.Children, c)
+		}
+	}
+	if len(r.children(ctx, j.ID, step, offset, 1)) > 0 {
+		page.NextOffset = offset
+	}
+	return page, r.err
+}
+
+func (h *Handler) getTree(x *rest.Exchange) (*api.TreeNode, error) {
+	limits := treeLimits{steps: countParam(x, "steps", rootLimits.steps), children: countParam(x, "children", rootLimits.children)}
+	j, err := h.FindJob(x, x.ID)
+	if err != nil {
+		return nil, err
+	}
+	start, r := time.Now(), h.newTreeReader(x.Principal, j)
+	r.nodesLeft = maxTreeNodes + limits.steps + limits.children
+	root := jobNode(j, r.now)
+	r.addSteps(x.Context(), root, j, limits)
+	rest.SetSearchTiming(x, start)
+	return root, r.err
+}

@@ -1,0 +1,192 @@
+package jobapi
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+const (
+	// A request reads no further children after this many nodes or bytes.
+	maxTreeNodes = 150
+	maxTreeBytes = 32 << 20
+	// maxStepBytes limits the finished steps that are read for one job.
+	maxStepBytes = 4 << 20
+	// maxExpandedChildren is the size of the largest step in which all children show their own steps. In a
+	// larger step, only the first child does.
+	maxExpandedChildren = 3
+)
+
+// treeLimits are the maximum numbers of a job's steps, and of the children of each step.
+type treeLimits struct{ steps, children int }
+
+var (
+	rootLimits       = treeLimits{steps: 30, children: 5}
+	descendantLimits = treeLimits{steps: 8, children: 5}
+)
+
+// treeReader reads a job's descendants for one request, and records the first error. It goes depth first
+// and starts with the failed branch, so the limits cut off what matters least.
+type treeReader struct {
+	machine          *fsm.Machine
+	viewer           access.Principal
+	namespace        string
+	now              job.Time
+	flushed          bool
+	nodesLeft, bytes int
+	err              error
+}
+
+func (h *Handler) newTreeReader(viewer access.Principal, root *model.Job) *treeReader {
+	return &treeReader{machine: h.Machine, viewer: viewer, namespace: root.Namespace, now: h.Machine.Now()}
+}
+
+func (r *treeReader) exhausted() bool {
+	return r.err != nil || r.nodesLeft <= 0 || r.bytes >= maxTreeBytes
+}
+
+// check reports whether a read succeeded. A deleted row does not fail the request.
+func (r *treeReader) check(err error) bool {
+	if err != nil && job.KindOf(err) != job.NotFound {
+		r.err = cmp.Or(r.err, err)
+	}
+	return err == nil
+}
+
+func (r *treeReader) add(parent, n *api.TreeNode) {
+	parent.Nodes = append(parent.Nodes, n)
+	parent.Omitted = max(0, parent.Omitted-1)
+	r.nodesLeft--
+}
+
+// addSteps adds the steps of j to its node: those with failed children, and then the others by start time.
+func (r *treeReader) addSteps(ctx context.Context, n *api.TreeNode, j *model.Job, limits treeLimits) {
+	if j.Steps == nil {
+		return
+	}
+	steps := append(openSteps(j), r.latestSteps(ctx, j, limits.steps)...)
+	slices.SortStableFunc(steps, func(a, b treeStep) int { return a.rank(j) - b.rank(j) })
+	steps = steps[:min(len(steps), limits.steps)]
+	for _, s := range steps {
+		if s.children != nil && !r.exhausted() {
+			r.addChildren(ctx, j.ID, s, limits.children)
+		}
+	}
+	slices.SortStableFunc(steps, func(a, b treeStep) int {
+		return cmp.Or(a.rank(j)-b.rank(j), cmp.Compare(a.StartedAt, b.StartedAt), cmp.Or(a.Number, job.MaxSteps)-cmp.Or(b.Number, job.MaxSteps))
+	})
+	for _, s := range steps {
+		r.add(n, s.TreeNode)
+	}
+}
+
+// latestSteps returns the last finished steps, newest first. It reads one at a time, because results can be large.
+func (r *treeReader) latestSteps(ctx context.Context, j *model.Job, limit int) (steps []treeStep) {
+	count, byteLimit := finishedStepCount(j.Steps), r.bytes+maxStepBytes
+	for len(steps) < min(limit, count) && r.bytes < byteLimit {
+		page, err := r.machine.JobSteps(ctx, j, count-len(steps)-1, 1)
+		if !r.check(err) || len(page) == 0 {
+			break
+		}
+		r.bytes += page[0].Msgsize()
+		steps = append(steps, finishedStep(&page[0]))
+	}
+	return steps
+}
+
+func (r *treeReader) addChildren(ctx context.Context, parent job.ID, s treeStep, limit int) {
+	for _, c := range r.selectChildren(ctx, parent, s.Name, s.children, limit) {
+		if r.exhausted() {
+			return
+		}
+		if j := r.visibleJob(ctx, &c); j != nil {
+			n := jobNode(j, r.now)
+			r.add(s.TreeNode, n)
+			if len(s.Nodes) == 1 || s.children.Count <= maxExpandedChildren {
+				r.addSteps(ctx, n, j, descendantLimits)
+			}
+		} else if r.mayViewRecord(&c) {
+			r.add(s.TreeNode, r.recordNode(ctx, &c))
+		}
+	}
+}
+
+// selectChildren returns the most relevant children of a step, starting with the one that decided it.
+func (r *treeReader) selectChildren(ctx context.Context, parent job.ID, step string, counts *job.Children, limit int) []job.Child {
+	found := r.children(ctx, parent, step, 0, limit)
+	if len(found) < counts.Created && counts.Completed < counts.Created {
+		found = slices.Concat(found, r.children(ctx, parent, step, counts.Index, 1), r.notableChildren(ctx, parent, step, limit))
+	}
+	slices.SortStableFunc(found, func(a, b job.Child) int { return a.Index - b.Index })
+	found = slices.CompactFunc(found, func(a, b job.Child) bool { return a.Index == b.Index })
+	slices.SortStableFunc(found, func(a, b job.Child) int { return childRank(&a, counts) - childRank(&b, counts) })
+	return found[:min(len(found), limit)]
+}
+
+func childRank(c *job.Child, of *job.Children) int {
+	if c.ID == of.Child {
+		return -2
+	}
+	return slices.Index([]job.State{job.Pending, job.Cancelled, job.Completed}, c.State) // -1 for a failure
+}
+
+func (r *treeReader) children(ctx context.Context, parent job.ID, step string, offset, limit int) []job.Child {
+	children, err := r.machine.JobChildren(ctx, parent, step, offset, limit)
+	r.check(err)
+	for i := range children {
+		r.bytes += children[i].Msgsize()
+	}
+	return children
+}
+
+func (r *treeReader) notableChildren(ctx context.Context, parent job.ID, step string, limit int) []job.Child {
+	if !r.flushed {
+		r.flushed = r.check(r.machine.Flush(ctx))
+	}
+	children, err := r.machine.NotableChildren(ctx, parent, step, limit)
+	r.check(err)
+	return children
+}
+
+// mayViewRecord reports whether the viewer may view a child in any queue. A parent does not record the queue.
+func (r *treeReader) mayViewRecord(c *job.Child) bool {
+	return r.viewer.Can(access.View, access.Target{Namespace: r.namespace, Type: c.Type, Workflow: c.Workflow})
+}
+
+// visibleJob returns nil if the child is a run, was deleted or may not be viewed.
+func (r *treeReader) visibleJob(ctx context.Context, c *job.Child) *model.Job {
+	if c.Workflow != "" {
+		return nil
+	}
+	j, err := r.machine.Job(ctx, c.ID)
+	if !r.check(err) {
+		return nil
+	}
+	r.bytes += j.Msgsize()
+	if !r.viewer.Can(access.View, access.JobTarget(j.Namespace, j.Spec)) {
+		return nil
+	}
+	return j
+}
+
+// recordNode returns the node of a run or a deleted job.
+func (r *treeReader) recordNode(ctx context.Context, c *job.Child) *api.TreeNode {
+	n := &api.TreeNode{
+		Kind: api.TreeJob, Name: c.Type, ID: c.ID, Deleted: true, State: c.State.String(),
+		Detail: outcomeDetail(c.Result, c.Error), StartedAt: c.CreatedAt, FinishedAt: c.FinishedAt,
+	}
+	if c.Workflow != "" {
+		n.Kind, n.Name = api.TreeRun, c.Workflow
+		if run, err := r.machine.WorkflowRun(ctx, c.ID); r.check(err) {
+			r.bytes += run.Msgsize()
+			n.Deleted, n.State, n.FinishedAt = false, run.State.String(), run.FinishedAt
+		}
+	}
+	return n
+}

@@ -1,0 +1,38 @@
+package model
+
+import (
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// AwaitedChildSteps returns the steps that wait for children. If the job is suspended, it leaves out
+// those that the handler has stopped waiting for. The argument may be nil.
+func AwaitedChildSteps(s *job.Steps) (awaited []*job.ChildStep) {
+	for i := 0; s != nil && i < len(s.ChildSteps); i++ {
+		if c := &s.ChildSteps[i]; c.State == job.ChildStepWaiting && (c.Awaited || !s.Suspended) {
+			awaited = append(awaited, c)
+		}
+	}
+	return awaited
+}
+
+// DescribeChildWait describes a waiting step, as in "waiting for 37 of 100 children of encode".
+func DescribeChildWait(s *job.ChildStep) string {
+	c := &s.Children
+	left := c.Count - c.Completed - c.Failed
+	text := fmt.Sprintf("waiting for %d of %d children of %s", left, c.Count, s.Name)
+	switch {
+	case c.Count == 1:
+		text = "waiting for the child of " + s.Name
+	case s.Kind == job.StepRace:
+		text = fmt.Sprintf("waiting for one of %d children of %s", c.Count, s.Name)
+	}
+	if c.Failed > 0 {
+		text += fmt.Sprintf(" (%d failed)", c.Failed)
+	}
+	if s.Blocked != "" {
+		text += fmt.Sprintf("; %d cannot be created yet: %s", c.Count-c.Created, s.Blocked)
+	}
+	return text
+}
