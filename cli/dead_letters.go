@@ -212,7 +212,7 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 		}
 		question := fmt.Sprintf("%s will be %s. Continue?", textutil.FormatCount(r.Matched, "dead letter"), all)
 		if done == "redriven" {
-			question = "Jobs of workflow steps are skipped. Up to " + question
+			question = "Child jobs and jobs of workflow steps are skipped. Up to " + question
 		}
 		if err := a.requireConfirmation(cmd.Context(), question); err != nil {
 			return err
@@ -238,7 +238,7 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 		}
 		explain := explainUnpurgedJob
 		if cmd.Name() == "redrive" {
-			explain = explainStepJob
+			explain = explainOwnedJob
 		}
 		if err := explain(cmd.Context(), a.client, ids); err != nil {
 			return err
@@ -248,11 +248,15 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 	return nil
 }
 
-// explainStepJob returns an error for the first of the jobs that executed a workflow step. A
-// redrive skips such jobs. It returns nil if it finds none.
-func explainStepJob(ctx context.Context, c *client.Client, ids []job.ID) error {
+// explainOwnedJob returns an error for the first of the jobs that has a parent or executed a workflow
+// step. A redrive skips such jobs. It returns nil if it finds none.
+func explainOwnedJob(ctx context.Context, c *client.Client, ids []job.ID) error {
 	for _, id := range ids {
-		if j, err := c.Get(ctx, id); err == nil && j.RunStep != nil && j.State.Terminal() {
+		switch j, err := c.Get(ctx, id); {
+		case err != nil || !j.State.Terminal():
+		case j.Parent != nil:
+			return exit.Failuref(childRetryHint(j.Parent), "job %d cannot be redriven because it is a child of job %d", id, j.Parent.Job)
+		case j.RunStep != nil:
 			hint := fmt.Sprintf("retry the step with `orrery run retry %d`; if that run was terminated, start a new run instead", j.RunStep.Run)
 			return exit.Failuref(hint, "job %d cannot be redriven because it executed a step of run %d", id, j.RunStep.Run)
 		}

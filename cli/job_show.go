@@ -14,17 +14,29 @@ import (
 )
 
 func newJobShowCmd(a *app) *cobra.Command {
-	var events bool
+	var events, steps bool
+	var childrenOf string
 	cmd := &cobra.Command{
 		Use:   "show ID",
-		Short: "Show a job with its attempts, payload and result",
+		Short: "Show a job with its attempts, steps, payload and result",
+		Long: `Show a job with its attempts, payload and result.
+
+Durable steps and child jobs appear on a timeline, with failed branches first. A block is
+time spent running, and a line is time spent waiting. A large tree is shortened; use --steps
+and --children for complete lists.`,
 		Example: `  orrery job show 42
   orrery job show 42 --events
+  orrery job show 42 --children encode
   orrery job show 42 --json | jq .attempts`,
 		Args: oneArg("a job ID"),
 		RunE: withID("job", func(ctx context.Context, id job.ID) error {
-			if events {
+			switch {
+			case events:
 				return a.showJobEvents(ctx, id)
+			case steps:
+				return a.showJobSteps(ctx, id)
+			case childrenOf != "":
+				return a.showJobChildren(ctx, id, childrenOf)
 			}
 			j, err := a.client.Get(ctx, id)
 			if err != nil {
@@ -41,10 +53,13 @@ func newJobShowCmd(a *app) *cobra.Command {
 				}
 				reasons = e.Reasons
 			}
-			return a.showJob(j, time.Now(), reasons)
+			return a.showJob(ctx, j, time.Now(), reasons)
 		}),
 	}
 	cmd.Flags().BoolVar(&events, "events", false, "show the job's event history instead")
+	cmd.Flags().BoolVar(&steps, "steps", false, "list all finished durable steps instead")
+	cmd.Flags().StringVar(&childrenOf, "children", "", "list all children of this `step` instead")
+	cmd.MarkFlagsMutuallyExclusive("events", "steps", "children")
 	return cmd
 }
 
@@ -59,7 +74,7 @@ func (a *app) showJobEvents(ctx context.Context, id job.ID) error {
 
 // showJob prints a job. It also prints the strings in reasons, which explain why the job is
 // waiting.
-func (a *app) showJob(j *job.Job, now time.Time, reasons []string) error {
+func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []string) error {
 	err := a.out.PrintFields(
 		"job", j.ID,
 		"type", j.Type,
@@ -69,6 +84,7 @@ func (a *app) showJob(j *job.Job, now time.Time, reasons []string) error {
 		"waiting", strings.Join(reasons, "; "),
 		"schedule", jobScheduleText(j),
 		"step", stepRefText(j.RunStep),
+		"parent", parentText(j.Parent),
 		"batch", output.NumberOrEmpty(int(j.Batch)),
 		"callback of batch", output.NumberOrEmpty(int(j.CallbackOf)),
 		"priority", j.Priority,
@@ -107,8 +123,11 @@ func (a *app) showJob(j *job.Job, now time.Time, reasons []string) error {
 			return err
 		}
 	}
-	if err := a.showDurableSteps(j.Steps, now); err != nil {
-		return err
+	if j.Steps != nil {
+		if err := a.showJobTree(ctx, j.ID, now); err != nil {
+			return err
+		}
+		a.out.PrintSection("pending signals", pendingSignalsText(j.Steps, now))
 	}
 	a.out.PrintSection("payload", jobPayloadText(j))
 	a.out.PrintSection("result", jobResultText(j))

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -48,13 +48,11 @@ func (a *app) signalCommand(kind string, send func(context.Context, *client.Clie
 
 // suspensionText describes the first wait of a suspended job, and counts the others.
 func suspensionText(s *job.Steps, now time.Time) string {
-	switch len(s.Waits) {
-	case 0:
-		return ""
-	case 1:
-		return stepWaitText(s.Waits[0], now)
+	waits := waitTexts(s, now)
+	if len(waits) > 1 {
+		return fmt.Sprintf("%s, and %d more", waits[0], len(waits)-1)
 	}
-	return fmt.Sprintf("%s, and %d more", stepWaitText(s.Waits[0], now), len(s.Waits)-1)
+	return strings.Join(waits, "")
 }
 
 // stepWaitText describes what a step is waiting for: either the end of a sleep or a signal.
@@ -69,33 +67,22 @@ func stepWaitText(w job.StepWait, now time.Time) string {
 	return text
 }
 
-// showDurableSteps prints a job's finished durable steps, its pending waits and its unconsumed signals.
-func (a *app) showDurableSteps(s *job.Steps, now time.Time) error {
-	if s == nil {
-		return nil
-	}
-	if len(s.Done) > 0 {
-		a.out.Printf("\n")
-		t := a.out.NewTable("STEP", "FINISHED", "RESULT")
-		for _, x := range s.Done {
-			outcome := string(x.Result)
-			if x.Error != nil {
-				outcome = "failed: " + cmp.Or(x.Error.Message, x.Error.Kind)
-			}
-			t.AddRow(x.Name, output.FormatAge(x.At, now), output.CollapseAndTruncate(outcome, 60))
-		}
-		if err := t.Flush(); err != nil {
-			return err
-		}
-	}
-	var waits, names []string
+// waitTexts describes each step that waits for a time, a signal or children.
+func waitTexts(s *job.Steps, now time.Time) (texts []string) {
 	for _, w := range s.Waits {
-		waits = append(waits, output.CollapseAndTruncate(w.Step, job.MaxNameBytes)+": "+stepWaitText(w, now))
+		texts = append(texts, stepWaitText(w, now))
 	}
-	a.out.PrintSection("unfinished steps", strings.Join(waits, "\n"))
+	for _, step := range model.AwaitedChildSteps(s) {
+		texts = append(texts, model.DescribeChildWait(step))
+	}
+	return texts
+}
+
+// pendingSignalsText returns a line for each signal that no step has consumed.
+func pendingSignalsText(s *job.Steps, now time.Time) string {
+	var lines []string
 	for _, x := range s.Signals {
-		names = append(names, fmt.Sprintf("%s, %s", x.Name, output.FormatAge(x.At, now)))
+		lines = append(lines, x.Name+", "+output.FormatAge(x.At, now))
 	}
-	a.out.PrintSection("pending signals", strings.Join(names, "\n"))
-	return nil
+	return strings.Join(lines, "\n")
 }

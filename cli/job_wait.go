@@ -66,7 +66,11 @@ func (a *app) reportJobOutcome(j *job.Job, shown bool) error {
 	if j.State.DeadLetter() {
 		e.Hint = fmt.Sprintf("view its log with `orrery job logs %d`, or retry it with `orrery job retry %d`", j.ID, j.ID)
 		switch {
+		case j.Parent != nil:
+			e.Hint = childRetryHint(j.Parent)
 		case j.Error == nil:
+		case j.Error.Kind == "child_failed":
+			e.Hint = fmt.Sprintf("find the failed child with `orrery job show %d`, or retry the failed children with `orrery job retry %d`", j.ID, j.ID)
 		case j.Error.Kind == "bad_payload":
 			e.Hint = fmt.Sprintf("retry it with a corrected payload: `orrery dead redrive %d --payload JSON`", j.ID)
 		case j.Error.Stack != "":

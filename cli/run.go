@@ -120,6 +120,7 @@ func (a *app) showRun(r *api.Run, reasons []string, now time.Time) error {
 		"reason", reason,
 		"waiting", strings.Join(reasons, "\n"),
 		"started by", cause,
+		"parent", parentText(r.ParentJob),
 		"tick", output.FormatTimestampWithAge(r.Tick, now),
 		"concurrency key", r.ConcurrencyKey,
 		"created", output.FormatTimestampWithAge(r.CreatedAt, now),
@@ -239,6 +240,9 @@ func (a *app) reportRunOutcome(r *api.Run) error {
 	}
 	if r.Parent != nil {
 		return e.WithHint(fmt.Sprintf("this run is a child run; see its parent with `orrery run show %d`", r.Parent.Run))
+	}
+	if r.ParentJob != nil {
+		return e.WithHint(childRetryHint(r.ParentJob))
 	}
 	if isTerminated(r) {
 		return e.WithHint("a terminated run cannot be retried; start a new run")

@@ -83,8 +83,7 @@ func formatWorkflowGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) st
 	return b.String()
 }
 
-// durableStepLines returns one line for each completed durable step of a job. If the job is
-// sleeping or waiting for a signal, a final line describes that wait.
+// durableStepLines returns one line for each step in the summary of a job's durable steps.
 func durableStepLines(s *job.Steps, now time.Time) (lines []string) {
 	if s == nil {
 		return nil
@@ -92,8 +91,11 @@ func durableStepLines(s *job.Steps, now time.Time) (lines []string) {
 	for i := range s.Done {
 		lines = append(lines, stepStateSymbols[job.StepCompleted]+" "+s.Done[i].Name)
 	}
-	for _, w := range s.Waits {
-		lines = append(lines, stepStateSymbols[job.StepWaiting]+" "+stepWaitText(w, now))
+	if s.More > 0 {
+		lines = append(lines, "… "+textutil.FormatCount(s.More, "more step"))
+	}
+	for _, text := range waitTexts(s, now) {
+		lines = append(lines, stepStateSymbols[job.StepWaiting]+" "+text)
 	}
 	return lines
 }

@@ -181,23 +181,34 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace) error {
 	}
 	for _, d := range list {
 		filter := fmt.Sprintf("--type %s --queue %s", d.Type, d.Queue)
-		// The same type and queue can hold both ordinary jobs and the jobs of steps, which cannot be redriven.
-		retry := n.command("dead redrive %s", filter) + ". For jobs of workflow steps, retry each affected run in " + n.command("run ls --state failed,timed_out")
-		if j, err := c.cfg.Machine.Job(ctx, d.Job); err == nil && j.RunStep != nil {
-			root := c.rootRun(ctx, j.RunStep.Run)
-			if r, err := c.cfg.Machine.WorkflowRun(ctx, root); err != nil || r.State != job.RunCompleted {
-				retry += ", as in " + n.command("run retry %s", root)
-			} else {
-				retry += ". Then wait for this warning to expire, or purge them by ID, as in " + n.command("dead purge %s", d.Job)
-			}
-		}
 		n.add(api.Condition{
 			Kind: api.ConditionDeadLetters, Severity: api.SeverityWarning, Queue: d.Queue, Type: d.Type, Job: d.Job, Count: d.Count, CountIsLowerBound: d.CountIsLowerBound, Since: d.FirstFailedAt,
 			Cause: fmt.Sprintf("%s of type %s in queue %s failed permanently in the last %s.", formatJobCount(d.Count, d.CountIsLowerBound), d.Type, d.Queue, n.settings.HealthWindow),
-			Fix:   fmt.Sprintf("See the errors with %s. After you fix the cause, run %s.", n.command("dead ls %s", filter), retry),
+			Fix:   fmt.Sprintf("See the errors with %s. After you fix the cause, run %s. %s.", n.command("dead ls %s", filter), n.command("dead redrive %s", filter), c.ownedJobAdvice(ctx, n, d.Job)),
 		})
 	}
 	return err
+}
+
+// ownedJobAdvice explains how to retry the dead letters that a redrive skips. They can share a type and
+// queue with ordinary jobs.
+func (c *Checker) ownedJobAdvice(ctx context.Context, n *namespace, example job.ID) string {
+	advice := "For jobs of workflow steps, retry each affected run in " + n.command("run ls --state failed,timed_out")
+	switch j, err := c.cfg.Machine.Job(ctx, example); {
+	case err == nil && j.Parent != nil:
+		advice = "For child jobs, retry each root job that failed"
+		if root, err := c.cfg.Machine.Job(ctx, j.Parent.Root); err == nil && root.State.DeadLetter() {
+			return advice + ", as in " + n.command("job retry %s", root.ID)
+		}
+	case err == nil && j.RunStep != nil:
+		root := c.rootRun(ctx, j.RunStep.Run)
+		if r, err := c.cfg.Machine.WorkflowRun(ctx, root); err != nil || r.State != job.RunCompleted {
+			return advice + ", as in " + n.command("run retry %s", root)
+		}
+	default:
+		return advice
+	}
+	return advice + ". Then wait for this warning to expire, or purge them by ID, as in " + n.command("dead purge %s", example)
 }
 
 // rootRun returns the top-level run that contains a run.

@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/text/textutil"
+)
+
+// showJobTree prints a job's steps and descendants on a timeline.
+func (a *app) showJobTree(ctx context.Context, id job.ID, now time.Time) error {
+	root, err := a.client.JobTree(ctx, id)
+	if err != nil || len(root.Nodes) == 0 {
+		return err
+	}
+	a.out.Printf("\n")
+	t := treeTable{a.out.NewTable("STEP", "STATE", "TIMELINE", "TIME", "DETAIL"), root.StartedAt, cmp.Or(root.FinishedAt, job.TimeOf(now))}
+	t.addNodes(root, "")
+	return t.Flush()
+}
+
+// treeTable is a table whose timeline runs from begin to end.
+type treeTable struct {
+	*output.Table
+	begin, end job.Time
+}
+
+// addNodes adds the rows below parent.
+func (t treeTable) addNodes(parent *api.TreeNode, indent string) {
+	for _, n := range parent.Nodes {
+		name := output.CollapseAndTruncate(n.Name, 32)
+		switch {
+		case n.ID != 0:
+			name = fmt.Sprintf("%s %d %s", n.Kind, n.ID, name)
+		case n.Kind != string(job.StepFunction):
+			name += " (" + n.Kind + ")"
+		}
+		if n.ID != 0 && len(n.Nodes) == 0 && n.Omitted > 0 {
+			name += " +" + textutil.FormatCount(n.Omitted, "step")
+		}
+		elapsed := cmp.Or(n.FinishedAt, t.end).Sub(n.StartedAt).Duration()
+		t.AddRow(indent+name, n.State, t.bar(n), output.FormatElapsed(elapsed), output.CollapseAndTruncate(n.Detail, 80))
+		t.addNodes(n, indent+"│ ")
+	}
+	switch {
+	case parent.Omitted <= 0:
+	case parent.ID == 0:
+		t.AddRow(fmt.Sprintf("%s… %d more", indent, parent.Omitted))
+	case len(parent.Nodes) > 0:
+		t.AddRow(indent + "… " + textutil.FormatCount(parent.Omitted, "other step"))
+	}
+}
+
+// bar draws a thin line while n exists, and a block while its code runs.
+func (t treeTable) bar(n *api.TreeNode) string {
+	width := 20
+	if t.MaxWidth > 0 {
+		width = max(8, t.MaxWidth/4-10) // leave room for the details on a narrow terminal
+	}
+	cells := slices.Repeat([]rune{'·'}, width)
+	cell := func(at job.Time) int {
+		return min(max(0, int(job.Duration(width)*at.Sub(t.begin)/max(1, t.end.Sub(t.begin)))), width-1)
+	}
+	fill := func(from, to job.Time, symbol rune) {
+		for i := cell(from); i <= cell(cmp.Or(to, t.end)); i++ {
+			cells[i] = symbol
+		}
+	}
+	fill(n.StartedAt, n.FinishedAt, '─')
+	for _, p := range n.Periods {
+		fill(p.StartedAt, p.FinishedAt, '█')
+	}
+	return string(cells)
+}
+
+func (a *app) showJobSteps(ctx context.Context, id job.ID) error {
+	return output.ListFormat[job.Step]{
+		Header:   []string{"STEP", "KIND", "FINISHED", "RESULT"},
+		RowCells: func(s job.Step) []any { return []any{s.Name, s.Kind, s.At, stepOutcomeText(s.Result, s.Error)} },
+	}.Print(a.out, a.client.JobSteps(ctx, id))
+}
+
+func (a *app) showJobChildren(ctx context.Context, id job.ID, step string) error {
+	return output.ListFormat[job.Child]{
+		Header: []string{"INDEX", "ID", "TYPE", "STATE", "RESULT"},
+		RowCells: func(c job.Child) []any {
+			state := "unfinished"
+			if c.State.Terminal() {
+				state = c.State.String()
+			}
+			return []any{c.Index, c.ID, cmp.Or(c.Type, "workflow "+c.Workflow), state, stepOutcomeText(c.Result, c.Error)}
+		},
+	}.Print(a.out, a.client.JobChildren(ctx, id, step))
+}
+
+func stepOutcomeText(result job.JSON, f *job.Failure) string {
+	return output.CollapseAndTruncate(cmp.Or(failureText(f), string(result)), 80)
+}
+
+// parentText describes the step that created a child job or run. It returns "" for nil.
+func parentText(p *job.Parent) string {
+	if p == nil {
+		return ""
+	}
+	text := fmt.Sprintf("job %d, step %s[%d]", p.Job, p.Step, p.Index)
+	if p.Root != p.Job {
+		text += fmt.Sprintf(" (root: job %d)", p.Root)
+	}
+	return text
+}
+
+func childRetryHint(p *job.Parent) string {
+	return fmt.Sprintf("a child is retried through its root job; if `orrery job show %d` shows that it failed, run `orrery job retry %d`", p.Root, p.Root)
+}
