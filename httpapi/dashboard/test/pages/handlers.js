@@ -1,5 +1,4 @@
-// Tests of features that need an SDK handler: streamed output, and durable steps that wait for a
-// signal.
+// Tests of features that need an SDK handler: streamed output, durable steps and child jobs.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -9,43 +8,94 @@ import { token } from "../harness.js";
 /** @typedef {import("../pages.test.js").Tools} Tools */
 
 /**
- * Connects a fake agent that handles jobs of type "order" (see docs/reference/agent-protocol.md).
- * Returns a function that disconnects it.
+ * Connects a fake agent (see docs/reference/agent-protocol.md) that passes each dispatch and step
+ * acknowledgment to handle. Returns a function that disconnects it.
  * @param {Tools} t
+ * @param {string} type
+ * @param {(message: any, reply: (kind: string, fields: object) => void) => void} handle
  */
-async function takeOrders({ url, namespace }) {
+async function connectAgent({ url, namespace }, type, handle) {
   const headers = { Authorization: "Bearer " + token, "Orrery-Namespace": namespace };
   const socket = new WebSocket(url + "/v1/agents/connect", "orrery.v1.json", { headers });
-  const send = (/** @type {object[]} */ ...messages) => socket.send(JSON.stringify(messages));
+  const send = (/** @type {object} */ message) => socket.send(JSON.stringify([message]));
   socket.on("message", (frame) => {
-    for (const { dispatch, step_ack } of JSON.parse(String(frame))) {
-      const { job, fence, steps = [] } = dispatch ?? step_ack ?? {};
-      const attempt = { job, fence };
-      if (dispatch) send({ ack: attempt });
-      if (dispatch && steps.length === 0) {
-        send({ step: { ...attempt, name: "charge", result: "ch_7" } });
-      } else if (step_ack?.pending) {
-        send({ result: { ...attempt, outcome: "snoozed", waits: ["approval"] } });
-      } else if (step_ack?.name === "approval") {
-        send({ chunk: { ...attempt, data: "<b>packed</b>" } });
-        send({ result: { ...attempt, outcome: "completed", result: step_ack.result } });
-      } else if (job) {
-        send({ step: { ...attempt, name: "approval", wait: { signal: "approved", timeout_ms: 3_600_000 } } });
-      }
+    for (const message of JSON.parse(String(frame))) {
+      const { job, fence } = message.dispatch ?? message.step_ack ?? {};
+      if (message.dispatch) send({ ack: { job, fence } });
+      if (job) handle(message, (kind, fields) => send({ [kind]: { job, fence, ...fields } }));
     }
   });
   await once(socket, "open");
-  send({ hello: { protocol: 1, id: "shop", capabilities: [{ type: "order" }], slots: 1 } });
+  send({ hello: { protocol: 1, id: "shop", capabilities: [{ type }], slots: 1 } });
   return () => socket.close();
 }
 
 /** @param {Tools} t */
+const takeOrders = (t) =>
+  connectAgent(t, "order", ({ dispatch, step_ack }, reply) => {
+    if (dispatch && !dispatch.steps) {
+      reply("step", { name: "charge", result: "ch_7" });
+    } else if (step_ack?.pending) {
+      reply("result", { outcome: "snoozed", waits: ["approval"] });
+    } else if (step_ack?.name === "approval") {
+      reply("chunk", { data: "<b>packed</b>" });
+      reply("result", { outcome: "completed", result: step_ack.result });
+    } else {
+      reply("step", { name: "approval", wait: { signal: "approved", timeout_ms: 3_600_000 } });
+    }
+  });
+
+/**
+ * Handles jobs of type "group", whose payload is a list of children.
+ * @param {Tools} t
+ */
+const takeGroups = (t) =>
+  connectAgent(t, "group", ({ dispatch, step_ack }, reply) => {
+    const jobs = dispatch?.payload;
+    const error = step_ack?.outcome?.error && { kind: "child_failed", message: 'step "all": a child failed' };
+    if (jobs) reply("step", { name: "all", children: { kind: "map", count: jobs.length, digest: "00", jobs } });
+    else if (step_ack.pending) reply("result", { outcome: "snoozed", waits: ["all"] });
+    else reply("result", { outcome: error ? "failed" : "completed", error });
+  });
+
+/** @param {Tools} t */
+export async function the_tree_leads_to_the_failed_child(t) {
+  const { page, api, visit, expectText, button } = t;
+  const group = (/** @type {object[]} */ ...payload) => ({ type: "group", payload, max_attempts: 1 });
+  const broken = { type: "fail", payload: { message: "<b>bad frame</b>", permanent: true } };
+  await api("PUT", "/v1/workflows/review", { workflow: "review", steps: [{ id: "check", job: "echo" }] });
+  const leave = await takeGroups(t);
+  const echoes = Array(20).fill({ type: "echo" });
+  const { id } = await api("POST", "/v1/jobs?wait=50s", group(...echoes, group({ workflow: "review" }), group(broken)));
+  leave();
+  await visit(`jobs/${id}`);
+  const links = page.locator(".timeline a");
+  await expectText("17 more children");
+  assert.match((await links.allInnerTexts()).join(), /^group #\d+,fail #\d+(,echo #\d+){4}$/);
+  assert.deepEqual(await page.locator(".timeline .wrong").allInnerTexts(), ["<b>bad frame</b>"]);
+
+  await button("Show more").click();
+  await button(/details of group/)
+    .nth(1)
+    .click();
+  await button(/details of review/).click();
+  await links.getByText("check").waitFor();
+
+  await links.getByText("fail #").click();
+  await page.locator(".page-head").getByText("root:").waitFor();
+  assert.equal(await button("Retry").count(), 0);
+  await page.locator(".page-head a").last().click();
+  await button("Retry").waitFor();
+}
+
+/** @param {Tools} t */
 export async function steps_a_signal_and_output(t) {
-  const { page, api, visit, expectText, button, confirm, state } = t;
+  const { page, api, visit, button, confirm, state } = t;
   const { id } = await api("POST", "/v1/jobs", { type: "order" });
   await visit(`jobs/${id}`);
   let leave = await takeOrders(t);
-  await expectText("ch_7");
+  await button("Show details of charge").click();
+  await page.locator(".span-detail").getByText("ch_7").waitFor();
   await button("Send signal").click();
   leave(); // the fake agent sends no heartbeats, so disconnect it before it times out
   await confirm({ Input: '{"by": "ann"}' });

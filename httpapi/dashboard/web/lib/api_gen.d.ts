@@ -41,6 +41,8 @@ export interface components {
             outdated_types?: components["schemas"]["OutdatedType"][];
             /** @description The stop request that the agent has not carried out yet. */
             pending_stop?: components["schemas"]["PendingStop"];
+            /** @description Set if the cordon lets the agent continue the jobs that are pinned to its handler versions. */
+            pinned_only?: boolean;
             /** @description Lists the queues from which the agent receives jobs. */
             queues: string[];
             /** @description The labels that operators set, even while the agent is offline. They override the agent's own labels. */
@@ -967,6 +969,8 @@ export interface components {
             success?: number;
         };
         Capability: {
+            /** @description Whether a job that this handler has started can continue only on the same version. */
+            pin?: boolean;
             type: string;
             version?: string;
         };
@@ -1114,6 +1118,118 @@ export interface components {
              */
             fence: number;
         };
+        Child: {
+            /** @description Whether the child returned bytes, in which case result is a base64 string. */
+            binary?: boolean;
+            /**
+             * Format: date-time
+             * @description When the child was created.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            created_at: string;
+            /** @description Why the child did not succeed, or why its result was not stored. A long message is truncated. */
+            error?: components["schemas"]["Failure"];
+            /**
+             * Format: date-time
+             * @description When the child finished.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            finished_at?: string;
+            /**
+             * Format: int64
+             * @description The ID of the job or run.
+             */
+            id: number;
+            /**
+             * Format: int64
+             * @description The child's position in its step, starting at 0.
+             */
+            index: number;
+            /** @description The child's result. Omitted if it has become the result of the step. */
+            result?: unknown;
+            /**
+             * @description The state in which the child finished. It is pending until then.
+             * @enum {string}
+             */
+            state: "scheduled" | "pending" | "dispatched" | "running" | "completed" | "failed" | "timed_out" | "cancelled" | "expired";
+            /** @description The job's type. Omitted for a run. */
+            type?: string;
+            /** @description The run's workflow. Omitted for a job. */
+            workflow?: string;
+        };
+        ChildStep: {
+            /**
+             * Format: date-time
+             * @description When the step failed or was cancelled.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            at?: string;
+            /** @description Whether the job was waiting for this step when it was last suspended. */
+            awaited?: boolean;
+            /** @description Why the remaining children cannot be created yet, such as a quota. */
+            blocked?: string;
+            /** @description Counts the step's children. */
+            children: components["schemas"]["Children"];
+            /** @description The error of the first child that failed, or why the step itself failed. */
+            error?: components["schemas"]["Failure"];
+            /** @description Invoke, map or race. */
+            kind: string;
+            /** @description The name of the step. */
+            name: string;
+            /**
+             * Format: date-time
+             * @description When the step began.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            started_at: string;
+            /** @description Waiting, failed or cancelled. */
+            state: string;
+            /**
+             * Format: int64
+             * @description The number of children on record. After a retry of the job, it can exceed children.created.
+             */
+            stored: number;
+            /**
+             * Format: date-time
+             * @description When the step times out. Omitted if it has no timeout.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            until?: string;
+        };
+        Children: {
+            /**
+             * Format: int64
+             * @description The ID of the job or run that produced the step's result, or else of the first that failed.
+             */
+            child?: number;
+            /**
+             * Format: int64
+             * @description The number of children that succeeded.
+             */
+            completed: number;
+            /**
+             * Format: int64
+             * @description The number of children that the handler asked for.
+             */
+            count: number;
+            /**
+             * Format: int64
+             * @description The number of children that have been created.
+             */
+            created: number;
+            /** @description Identifies the inputs of a map. */
+            digest?: string;
+            /**
+             * Format: int64
+             * @description The number of children that finished in any other state.
+             */
+            failed: number;
+            /**
+             * Format: int64
+             * @description The position of that child in the step.
+             */
+            index?: number;
+        };
         ClusterInfo: {
             /**
              * Format: int64
@@ -1244,7 +1360,7 @@ export interface components {
              * @description The number of affected jobs, runs, ticks or agents.
              */
             count?: number;
-            /** @description For dead_letters and jobs_expired: more jobs may be affected than the check counted. */
+            /** @description For dead_letters, jobs_expired and version_gone: more jobs may be affected than the check counted. */
             count_is_lower_bound?: boolean;
             /** @description For schedule_failing: the schedule's workflow, if it no longer exists. */
             deleted_workflow?: string;
@@ -1270,6 +1386,8 @@ export interface components {
             node?: string;
             /** @description For agents_offline: the sorted agent IDs. Absent if there are more than five. */
             offline_agents?: string[];
+            /** @description For version_gone: the handler version that the jobs are pinned to. */
+            pinned_version?: string;
             /** @description The affected queue. */
             queue?: string;
             /**
@@ -1291,6 +1409,23 @@ export interface components {
             type?: string;
             /** @description The affected workflow. */
             workflow?: string;
+        };
+        CordonRequest: {
+            /**
+             * @description How long the cordon lasts, counted from now. Use it instead of the until field.
+             * @example 1h30m
+             */
+            for?: string;
+            /** @description Lets the agent continue the jobs that are pinned to its handler versions. Such a cordon ends when the agent reconnects with another version of a handler that pins. It never replaces a full cordon. */
+            pinned_only?: boolean;
+            /** @description The reason for the cordon. */
+            reason?: string;
+            /**
+             * Format: date-time
+             * @description When the cordon expires. By default, it does not expire.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            until?: string;
         };
         CreatedBatch: {
             /** @description The number of nested batches, by outcome. */
@@ -2062,12 +2197,16 @@ export interface components {
             };
             /** @description The namespace of the job and of its queue, agent and schedule. Omitted for the default namespace. */
             namespace?: string;
+            /** @description The durable step that created the job and waits for it. Omitted if there is none. */
+            parent?: components["schemas"]["Parent"];
             /** @description Details of the pause. Omitted if the job is not paused. */
             paused?: components["schemas"]["Paused"];
             /** @description The handler's input, exactly as submitted. */
             payload?: unknown;
             /** @description The handler's binary input, base64-encoded. */
             payload_bytes?: string;
+            /** @description The only handler version that may continue the job. It is set when the job is dispatched to a handler that pins, and removed when the job completes or an attempt ends before any progress was saved. */
+            pinned_version?: string;
             /** @description How to choose among the eligible agents: least_loaded, round_robin, pack, lowest GAUGE, highest GAUGE, spread LABEL or sticky KEY. */
             placement?: string;
             /**
@@ -2169,6 +2308,8 @@ export interface components {
             payload?: unknown;
             /** @description The new binary payload, encoded in base64. */
             payload_bytes?: string;
+            /** @description The handler version to pin the job to, or "none" to remove its pin. */
+            pinned_version?: string;
             /**
              * Format: int64
              * @description The new priority. Jobs with a higher priority run first.
@@ -2182,6 +2323,14 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             run_at?: string;
+        };
+        JobChildren: {
+            children: components["schemas"]["Child"][];
+            /**
+             * Format: int64
+             * @description Pass this value as the offset parameter to get the next page. Absent on the last page.
+             */
+            next_offset?: number;
         };
         JobError: {
             /**
@@ -2241,6 +2390,8 @@ export interface components {
             payload?: unknown;
             /** @description The payload as base64-encoded bytes, instead of the payload field. */
             payload_bytes?: string;
+            /** @description The handler version that must continue the job, or "none" to let any version continue it. Only a job that has saved durable steps or a checkpoint can be pinned. */
+            pinned_version?: string;
             /**
              * Format: int64
              * @description The new priority. Jobs with a higher priority run first.
@@ -2260,6 +2411,14 @@ export interface components {
             payload?: string;
             /** @description A short description of what a pending or scheduled job is waiting for. Omitted if the job itself is paused. */
             waiting?: string;
+        };
+        JobSteps: {
+            /**
+             * Format: int64
+             * @description Pass this value as the offset parameter to get the next page. Absent on the last page.
+             */
+            next_offset?: number;
+            steps: components["schemas"]["Step"][];
         };
         JobType: {
             /**
@@ -2904,6 +3063,8 @@ export interface components {
                 metadata?: {
                     [key: string]: string;
                 };
+                /** @description Only jobs that are pinned to this handler version. Completed jobs are not pinned. */
+                pinned_version?: string;
                 /** @description Only jobs in one of these queues. */
                 queue?: string | string[];
                 /** @description Only jobs created by one of these schedules. */
@@ -2936,6 +3097,30 @@ export interface components {
         };
         Overview: {
             agents: components["schemas"]["AgentTotals"];
+        };
+        Parent: {
+            /**
+             * Format: int64
+             * @description The number of jobs above the child.
+             */
+            depth: number;
+            /**
+             * Format: int64
+             * @description The child's position in the step, starting at 0.
+             */
+            index: number;
+            /**
+             * Format: int64
+             * @description The ID of the parent job.
+             */
+            job: number;
+            /**
+             * Format: int64
+             * @description The ID of the job at the top of the tree.
+             */
+            root: number;
+            /** @description The name of the parent's step. */
+            step: string;
         };
         PauseRequest: {
             /**
@@ -3125,6 +3310,8 @@ export interface components {
                 metadata?: {
                     [key: string]: string;
                 };
+                /** @description Only jobs that are pinned to this handler version. Completed jobs are not pinned. */
+                pinned_version?: string;
                 /** @description Only jobs in one of these queues. */
                 queue?: string | string[];
                 /** @description Only jobs created by one of these schedules. */
@@ -3330,6 +3517,8 @@ export interface components {
                 metadata?: {
                     [key: string]: string;
                 };
+                /** @description Only jobs that are pinned to this handler version. Completed jobs are not pinned. */
+                pinned_version?: string;
                 /** @description Only jobs in one of these queues. */
                 queue?: string | string[];
                 /** @description Only jobs created by one of these schedules. */
@@ -3624,6 +3813,8 @@ export interface components {
             output_omitted?: boolean;
             /** @description The step of the parent run that started this run. Omitted if the run has no parent. */
             parent?: components["schemas"]["StepRef"];
+            /** @description The durable step that started the run and waits for it. Omitted if there is none. */
+            parent_job?: components["schemas"]["Parent"];
             /**
              * Format: date-time
              * @description The time at which the run was paused. Omitted unless it is paused. A pending run that is paused keeps the state pending until it gets its concurrency slot.
@@ -3875,7 +4066,7 @@ export interface components {
              * @enum {string}
              */
             state: "running" | "waiting" | "completed" | "skipped" | "failed" | "cancelled" | "timed_out";
-            /** @description The durable steps that the job's handler recorded while executing this workflow step. Lists up to about 70 of the most recent steps, without their results. Includes any wait in progress. */
+            /** @description The durable steps that the job's handler recorded while executing this workflow step. Lists up to about 70 steps, without their results. Includes any wait in progress. */
             steps?: components["schemas"]["Steps"];
             /**
              * @description The state in which the step will finish after being asked to stop. It is zero if the step was not asked to stop.
@@ -4630,12 +4821,31 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             at: string;
+            /** @description Whether the child returned bytes, in which case result is a base64 string. */
+            binary?: boolean;
+            /** @description Counts the children of an invoke, map or race. */
+            children?: components["schemas"]["Children"];
             /** @description The failure that the handler recorded for the step. For a wait that received no signal, the kind is `timeout`. */
             error?: components["schemas"]["Failure"];
+            /** @description Step, sleep, wait, invoke, map, race or detach. */
+            kind: string;
             /** @description The name of the step. */
             name: string;
-            /** @description The value that the step returned, or the payload of its signal. Omitted for a sleep, for a failure and once the job has completed. */
+            /**
+             * Format: int64
+             * @description The step's position in the order of finishing, starting at 1.
+             */
+            number: number;
+            /** @description The value that the step or its child returned, the payload of its signal, or the ID of its detached job or run. Omitted for a sleep, a map and a failure. */
             result?: unknown;
+            /** @description The name of the signal that a wait was for. */
+            signal?: string;
+            /**
+             * Format: date-time
+             * @description When the step began.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            started_at: string;
         };
         StepRef: {
             /**
@@ -4654,6 +4864,12 @@ export interface components {
         StepWait: {
             /** @description The name of the awaited signal. Omitted if the step is only sleeping. */
             signal?: string;
+            /**
+             * Format: date-time
+             * @description When the sleep or wait began.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            started_at: string;
             /** @description The name of the waiting step. */
             step: string;
             /**
@@ -4666,8 +4882,15 @@ export interface components {
         Steps: {
             /** @description Unfinished sleeps and waits that the handler was not waiting for when the job was last suspended. They keep their deadlines, but do not wake the job. */
             abandoned_waits?: components["schemas"]["StepWait"][];
-            /** @description The finished steps, in order. */
+            /** @description The invoke, map and race steps that have no final outcome yet. */
+            child_steps?: components["schemas"]["ChildStep"][];
+            /** @description The first finished steps, in order, up to about 32 KiB. GET /v1/jobs/{id}/steps lists all. */
             done?: components["schemas"]["Step"][];
+            /**
+             * Format: int64
+             * @description The number of finished steps that follow those in `done`.
+             */
+            more?: number;
             /** @description Signals that have been received but not yet consumed by a step. */
             signals?: components["schemas"]["Signal"][];
             /** @description True from the time an attempt ends because of `waits` until the next attempt begins. */
@@ -5186,6 +5409,54 @@ export interface components {
         TransferResult: {
             /** @description The ID of the new leader. */
             leader: string;
+        };
+        TreeNode: {
+            /** @description True if only the parent's record of the job or run remains. */
+            deleted?: boolean;
+            /** @description A short text for people: an error, the reason for a wait, or the start of a result. */
+            detail?: string;
+            /**
+             * Format: date-time
+             * @description When the job, run or step finished. Omitted if it has not.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            finished_at?: string;
+            /**
+             * Format: int64
+             * @description The ID of the job or run. Omitted for a step.
+             */
+            id?: number;
+            /** @description Job, run, or the kind of a step: step, sleep, wait, invoke, map, race or detach. */
+            kind: string;
+            /** @description The job's type, the run's workflow or the step's name. */
+            name: string;
+            /** @description The steps of a job, or the children of a step. Failed branches come first. */
+            nodes?: components["schemas"]["TreeNode"][];
+            /**
+             * Format: int64
+             * @description A finished step's position in GET /v1/jobs/{id}/steps, starting at 1.
+             */
+            number?: number;
+            /**
+             * Format: int64
+             * @description The number of steps or children that are not in `nodes`.
+             */
+            omitted?: number;
+            /** @description The last 20 attempts of a job, or the call of a step's function. */
+            periods?: components["schemas"]["TimelinePeriod"][];
+            /**
+             * Format: int64
+             * @description The duration of a job's stored attempts or of a step's function, in milliseconds.
+             */
+            run_time_ms: number;
+            /**
+             * Format: date-time
+             * @description When the job or run was created, or when the step began.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            started_at: string;
+            /** @description The state of the job or run, or waiting for a suspended job. A step is waiting, completed, failed or cancelled. */
+            state: string;
         };
         Twin: {
             /** @description The agent's ID. */

@@ -18,19 +18,21 @@ import { Time, formatCount, formatNumber } from "../lib/format.js";
 import { hasPermission } from "../lib/access.js";
 import { Sparkline } from "../lib/chart.js";
 import { CountedNotice } from "./history-notice.js";
+import { isOwned } from "./job-actions.js";
 
 /** @typedef {Record<string, string>} Query */
 /** @typedef {import("../lib/api_gen.js").Api<"DeadLetterGroup">} ErrorGroup */
 /** @typedef {import("../lib/api_gen.js").Api<"Job">} Job */
 
-const stepAdvice = "The job of a workflow step can be retried only through its run.";
+const ownerAdvice =
+  "The job of a workflow step can be retried only through its run, and a child job through its root job.";
 
 /**
- * Reports whether all jobs of a set are known to have executed workflow steps.
+ * Reports whether all jobs of a set are known to belong to runs or parents.
  * @param {Job[]} loaded  The jobs of the set that the page has loaded.
  * @param {number} total  The size of the set.
  */
-const onlySteps = (loaded, total) => loaded.length >= Math.max(total, 1) && loaded.every((j) => j.run_step);
+const onlyOwned = (loaded, total) => loaded.length >= Math.max(total, 1) && loaded.every(isOwned);
 
 /**
  * Returns the orrery flags that select the same jobs as a filter.
@@ -55,7 +57,7 @@ function toastResult(response, verb) {
     toast({
       kind: response.changed ? "done" : "error",
       text: `${formatNumber(response.changed)} of ${formatCount(response.matched, "job")} retried`,
-      detail: `${stepAdvice} A job is also skipped if another job has its unique key.`,
+      detail: `${ownerAdvice} A job is also skipped if another job has its unique key.`,
     });
   else toast({ text: `${formatCount(response.changed, "job")} ${verb}` });
 }
@@ -143,7 +145,7 @@ export default function DeadLetters({ query }) {
   const setFilter = (/** @type {string} */ t) => setQuery({ filter: t, counted: undefined });
   const groups = useGroupLifetimes(all.data?.groups, filter);
   const list = useDeadLetters(filter);
-  const unavailable = !all.data?.total_is_lower_bound && onlySteps(list.rows, total) && stepAdvice;
+  const unavailable = !all.data?.total_is_lower_bound && onlyOwned(list.rows, total) && ownerAdvice;
   const which = filterFlags(filter);
   const redrive = { method: "POST", path: "/v1/dead-letters/redrive", body: { filter } };
   return html`<${PageHeader} title="Dead-letter queue" note=${all.data && `${formatCount(total, "job")}${all.data.total_is_lower_bound ? " or more" : ""} failed with no attempts left`}>
@@ -156,7 +158,7 @@ export default function DeadLetters({ query }) {
               unavailable,
               needs: "operate",
               primary: true,
-              confirm: `${formatCount(total, "job")} will be retried without changes.${list.rows.some((j) => j.run_step) ? " Workflow steps will be skipped." : ""}`,
+              confirm: `${formatCount(total, "job")} will be retried without changes.${list.rows.some(isOwned) ? " Workflow steps and child jobs will be skipped." : ""}`,
               call: redrive,
               cli: ["dead", "redrive", ...which],
               then: (/** @type {any} */ a) => toastResult(a, "retried"),
@@ -206,7 +208,7 @@ export default function DeadLetters({ query }) {
 const retryGroup = (group, filter) =>
   performAction({
     label: `Retry up to ${formatCount(group.count, "job")}`,
-    confirm: `This retries the matching ${group.type} jobs that failed with an error like "${group.message ?? group.error_kind}". Workflow steps will be skipped.`,
+    confirm: `This retries the matching ${group.type} jobs that failed with an error like "${group.message ?? group.error_kind}". Workflow steps and child jobs will be skipped.`,
     call: {
       method: "POST",
       path: "/v1/dead-letters/redrive",
@@ -274,8 +276,10 @@ export function ErrorGroups({ title, groups, jobs, omitted, filter, onOpen }) {
       end: true,
       cell: (g) => {
         const members = jobs.filter((j) => j.error_group === g.error_group);
-        if (onlySteps(members, g.count))
-          return html`<a href=${link(["runs", members[0]?.run_step?.run ?? ""])} title=${stepAdvice}>View run</a>`;
+        const { parent, run_step } = members[0] ?? {};
+        const owner = link(parent ? ["jobs", parent.root] : ["runs", run_step?.run ?? ""]);
+        if (onlyOwned(members, g.count))
+          return html`<a href=${owner} title=${ownerAdvice}>View ${parent ? "root" : "run"}</a>`;
         return (
           g.error_group &&
           html`<button type="button" class="small" aria-label="Retry group" onClick=${() => retryGroup(g, filter)}>

@@ -11,13 +11,18 @@ import { submitCommand } from "../lib/submit-command.js";
 /** @import { Api } from "../lib/api_gen.js" */
 
 /**
+ * Reports whether a finished job can be retried only through its run or its root job.
+ * @param {Api<"Job">} job
+ */
+export const isOwned = (job) => !!(job.run_step ?? job.parent);
+
+/**
  * Reports, for each action that also exists in bulk, whether a job's state allows it.
  * @satisfies {Record<string, (job: Api<"Job">) => boolean>}
  */
 export const jobAllows = {
-  // The finished job of a workflow step can be retried only through its run.
   retry: (job) =>
-    job.finished_at ? job.state !== "completed" && !job.run_step : job.state === "scheduled" && !job.paused,
+    job.finished_at ? job.state !== "completed" && !isOwned(job) : job.state === "scheduled" && !job.paused,
   set: (job) => job.state === "pending" || job.state === "scheduled",
   cancel: (job) => !job.finished_at && !job.cancel_requested,
   delete: (job) => !!job.finished_at,
@@ -57,7 +62,8 @@ const jobPatchSchema = {
  * @param {object} fields
  */
 function editableFields(job, fields) {
-  const keepsPayload = job.collected || job.checkpoint || job.steps?.done?.length || job.steps?.waits?.length;
+  const { done, more, waits, child_steps } = job.steps ?? {};
+  const keepsPayload = [job.parent, job.collected, job.checkpoint, done, more, waits, child_steps].some(Boolean);
   const fixed = job.run_step ? ["queue", "payload"] : keepsPayload ? ["payload"] : [];
   return Object.fromEntries(Object.entries(fields).filter(([name]) => !fixed.includes(name)));
 }
@@ -100,6 +106,13 @@ async function repinJob({ id, pinned_version }) {
 export function jobActions(job) {
   const { id, state } = job;
   const waits = jobAllows.set(job);
+  const hasChildren = job.steps?.child_steps?.some((s) => s.state === "waiting");
+  const waitsOnlyForChildren = job.steps?.suspended && !job.steps.waits;
+  const cancelEffects = [
+    !waits && "The agent will be asked to stop the job, and has a grace period to do so.",
+    hasChildren && "The job's unfinished descendants will be cancelled too.",
+    job.parent && `Its parent, job ${job.parent.job}, will see it as a failed child.`,
+  ];
   const post = (/** @type {string} */ verb) => ({ method: "POST", path: path`/v1/jobs/${id}` + "/" + verb });
   return [
     !!job.finished_at &&
@@ -113,6 +126,7 @@ export function jobActions(job) {
         done: `Job ${id} will be retried`,
       },
     state === "scheduled" &&
+      !waitsOnlyForChildren &&
       jobAllows.retry(job) && {
         label: "Run now",
         needs: "submit",
@@ -163,7 +177,7 @@ export function jobActions(job) {
       needs: "submit",
       danger: true,
       reason: true,
-      confirm: waits ? "" : "The agent will be asked to stop the job, and has a grace period to do so.",
+      confirm: cancelEffects.filter(Boolean).join(" "),
       call: post("cancel"),
       cli: ["job", "cancel", id],
       done: waits ? `Job ${id} cancelled` : `Cancellation requested for job ${id}`,

@@ -20,7 +20,7 @@ export function Attempts({ job }) {
   const place = (/** @type {any} */ a) => {
     const start = Date.parse(a.started_at ?? a.finished_at ?? a.dispatched_at) - begin;
     const stop = (a.finished_at ? Date.parse(a.finished_at) : end) - begin;
-    return { insetInlineStart: `${(100 * start) / span}%`, width: `${(100 * Math.max(0, stop - start)) / span}%` };
+    return { insetInlineStart: `${(99 * start) / span}%`, width: `${(99 * Math.max(0, stop - start)) / span}%` };
   };
   const hidden = attempts.length - shown.length + (job.attempts_dropped ?? 0);
   return html`<${Card}

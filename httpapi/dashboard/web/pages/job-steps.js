@@ -1,54 +1,163 @@
-// Shows the durable steps that a job has finished, and its pending sleeps and waits.
+// The timeline of a job's durable steps and descendants. Whatever the server omits loads on demand.
 
-import { html } from "../lib/ui.js";
+import { html, useEffect, useState } from "../lib/ui.js";
 import { cliFlags, path } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { JsonView } from "../lib/json-view.js";
 import { hasPermission, jobTarget } from "../lib/access.js";
-import { Card } from "../lib/components.js";
-import { Time } from "../lib/format.js";
+import { Loaded } from "../lib/components.js";
+import { formatCount, TextWithTimes } from "../lib/format.js";
+import { Link } from "../lib/link.js";
+import { useResource } from "../lib/resource.js";
+import { link } from "../lib/router.js";
+import { ChildRun } from "./run-timeline.js";
+import { axisOf, Row, TimelineCard, usePolled } from "./timeline.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
+/**
+ * @typedef {Api<"TreeNode">} Node
+ *
+ * @typedef {object} Owner  The job that the rows of a list belong to.
+ * @property {number} id
+ * @property {(() => void) | false} [showMore]
+ * @property {Api<"Job">} [job]  Set only for the page's own job.
+ *
+ * @typedef {{node: Node, owner: Owner, axis: import("./timeline.js").Axis}} NodeProps
+ */
+
+/** The sizes of a tree, first by default and then after each click on "Show more". */
+const treeSizes = [{}, { steps: 100, children: 50 }, { steps: 500, children: 500 }];
+
+const hasFailed = (/** @type {Node} */ n) => ["failed", "timed_out", "expired"].includes(n.state);
+/** @type {(n: Node) => boolean} */
+const isOngoing = (n) => !n.finished_at || !!n.nodes?.some(isOngoing);
+
 /** @param {{job: Api<"Job">}} props */
 export function Steps({ job }) {
-  const steps = job.steps;
-  if (!steps) return null;
-  const { done = [], waits = [], signals = [] } = steps;
-  const send = (/** @type {string} */ signal) =>
+  if (!job.steps) return null;
+  const axis = axisOf(job);
+  const signals = job.steps.signals?.map((s) => s.name).join(", ");
+  return html`<${TimelineCard} axis=${axis}>
+    <${Tree} owner=${{ id: job.id, job }} finishedAt=${job.finished_at} axis=${axis} />
+    ${signals && html`<p class="dim">Signals received but not yet consumed: ${signals}</p>`}
+  </>`;
+}
+
+/**
+ * Links to the parent and the root of a child job or run.
+ * @param {{of: Api<"Parent">}} props
+ */
+export function Ancestors({ of: { job, step, root } }) {
+  const to = (/** @type {number} */ id) => html`<${Link} href=${link(["jobs", id])}>job ${id}</>`;
+  return html`${to(job)}, step ${step}${root !== job && html` (root: ${to(root)})`}`;
+}
+
+/**
+ * Loads and renders the steps of a job.
+ * @param {Omit<NodeProps, "node"> & {finishedAt?: string, initialSize?: number}} props
+ */
+function Tree({ owner, axis, finishedAt, initialSize = 0 }) {
+  const [size, setSize] = useState(initialSize);
+  const [last, setLast] = useState(/** @type {Node | undefined} */ (undefined));
+  const settledAt = last && isOngoing(last) ? undefined : finishedAt; // descendants stop after their parent
+  const tree = usePolled(path`/v1/jobs/${owner.id}/tree`, settledAt, {
+    query: treeSizes[size],
+    watch: ["job:" + owner.id],
+  });
+  useEffect(() => tree.data && setLast(tree.data), [tree.data]);
+  const showMore = size < treeSizes.length - 1 && (() => setSize(size + 1));
+  return html`<${Loaded} of=${tree.loading ? { ...tree, data: last } : tree}>
+    ${(/** @type {Node} */ node) => html`<${Nodes} node=${node} owner=${{ ...owner, showMore }} axis=${axis} />`}
+  </>`;
+}
+
+/**
+ * Renders the steps of a child job. It uses those in the parent's tree until more are needed.
+ * @param {NodeProps} props
+ */
+function ChildJob({ node, axis }) {
+  const [size, setSize] = useState(0);
+  const owner = { id: node.id, showMore: () => setSize(1) };
+  return node.nodes && !size
+    ? html`<${Nodes} node=${node} owner=${owner} axis=${axis} />`
+    : html`<${Tree} owner=${owner} axis=${axis} finishedAt=${node.finished_at} initialSize=${size} />`;
+}
+
+/**
+ * Renders the steps of a job, or the children of a step.
+ * @param {NodeProps} props
+ */
+function Nodes({ node: { id, nodes = [], omitted = 0 }, owner, axis }) {
+  const rest = html`<li class="bar span-name" style=${{ "--depth": axis.depth + 1 }}>
+    <small>${id ? formatCount(omitted, "other step") : formatCount(omitted, "more child", "more children")}</small>
+    ${owner.showMore && html`<button type="button" onClick=${owner.showMore}>Show more</button>`}
+  </li>`;
+  return html`<ul class="tree">
+    ${nodes.map((n) => html`<${NodeRow} key=${n.kind + (n.id ?? n.name)} node=${n} owner=${owner} axis=${axis} />`)}
+    ${omitted > 0 && rest}
+  </ul>`;
+}
+
+/** @param {NodeProps} props */
+function NodeRow({ node: n, owner, axis }) {
+  const isGroup = ["invoke", "map", "race"].includes(n.kind);
+  // An error is spelled out only where it began, because each ancestor repeats it.
+  const isCause =
+    hasFailed(n) && !n.nodes?.some((below) => hasFailed(below) && (!n.id || n.detail?.includes(below.name)));
+  const isWait = n.state === "waiting" && !n.id && !isGroup;
+  const detail = isCause || isWait || (n.id && hasFailed(n)) ? "" : n.detail;
+  const note = [n.deleted && "deleted", !["job", "step"].includes(n.kind) && n.kind, detail]
+    .filter(Boolean)
+    .join(" · ");
+  const message = isWait
+    ? html`<${Wait} node=${n} owner=${owner} />`
+    : isCause && n.detail && html`<span class="wrong">${n.detail}</span>`;
+  return html`<${Row}
+    name=${n.id ? `${n.name} #${n.id}` : n.name}
+    href=${n.id && !n.deleted && link([n.kind + "s", n.id])}
+    note=${html`<span title=${note}>${note}</span>`}
+    message=${message}
+    span=${{ ...n, group: isGroup || n.deleted || n.kind === "run" }}
+    axis=${axis}
+    expanded=${!!n.nodes && (n.state !== "completed" || !n.id)}
+  >
+    ${contents({ node: n, owner, axis: { ...axis, depth: axis.depth + 1 } })}
+  </>`;
+}
+
+/**
+ * Returns what a row expands to, or null.
+ * @param {NodeProps} props
+ */
+function contents(props) {
+  const { node: n, axis } = props;
+  if (n.kind === "run" && !n.deleted)
+    return html`<${ChildRun} span=${{ ...n, run: n.id }} scope=${{ ...axis, order: "run_time" }} />`;
+  if (n.nodes || n.omitted) return html`<${n.id ? ChildJob : Nodes} ...${props} />`;
+  return n.number && n.detail ? html`<${Outcome} ...${props} />` : null;
+}
+
+/** @param {NodeProps} props */
+function Outcome({ node, owner }) {
+  const page = useResource(path`/v1/jobs/${owner.id}/steps`, { query: { offset: (node.number ?? 1) - 1, limit: 1 } });
+  return html`<div class="span-detail">
+    <${Loaded} of=${page}>${(/** @type {Api<"JobSteps">} */ { steps: [s] }) => html`<${JsonView} value=${s?.error ?? s?.result ?? null} />`}</>
+  </div>`;
+}
+
+/** @param {NodeProps} props */
+function Wait({ node, owner: { id, job } }) {
+  const signal = job?.steps?.waits?.find((w) => w.step === node.name)?.signal ?? "";
+  const send = () =>
     openFormDialog({
       title: `Send signal ${signal}`,
       schema: null,
       yes: "Send",
-      call: (payload) => ({
-        method: "POST",
-        path: path`/v1/jobs/${job.id}/signals/${signal}`,
-        body: payload ?? null,
-      }),
-      cli: (payload) => ["job", "signal", job.id, signal, ...cliFlags({ payload })],
+      call: (payload) => ({ method: "POST", path: path`/v1/jobs/${id}/signals/${signal}`, body: payload ?? null }),
+      cli: (payload) => ["job", "signal", id, signal, ...cliFlags({ payload })],
     });
-  return html`<${Card} title="Steps">
-    <ol class="steps">
-      ${done.map(
-        (/** @type {any} */ s) =>
-          html`<li>
-            <b>${s.name}</b>
-            <small><${Time} at=${s.at} /></small> ${s.result !== undefined && html`<${JsonView} value=${s.result} />`}
-            ${s.error && html`<span class="dim">failed: ${s.error.message || s.error.kind}</span>`}
-          </li>`,
-      )}
-      ${
-        !job.finished_at &&
-        waits.map(
-          (wait) =>
-            html`<li class="waits">
-              <b>${wait.step}</b> is waiting
-              ${wait.signal && html` for signal <b>${wait.signal}</b>`}${wait.until && html` until <${Time} at=${wait.until} />`}${" "}
-              ${wait.signal && hasPermission("submit", jobTarget(job)) && html`<button type="button" onClick=${() => send(wait.signal ?? "")}>Send signal</button>`}
-            </li>`,
-        )
-      }
-    </ol>
-    ${signals.length > 0 && html`<p class="dim">Signals received but not yet consumed: ${signals.map((/** @type {any} */ s) => s.name).join(", ")}</p>`}
-  </>`;
+  const maySend = job && signal && hasPermission("submit", jobTarget(job));
+  return html`<span class="dim"><${TextWithTimes} text=${node.detail ?? ""} /> </span>
+    ${maySend && html`<button type="button" class="small" onClick=${send}>Send signal</button>`}`;
 }

@@ -15,7 +15,7 @@ import { Attempts } from "./job-attempts.js";
 import { useJobStream } from "./job-stream.js";
 import { Log } from "./job-log.js";
 import { Output } from "./job-output.js";
-import { Steps } from "./job-steps.js";
+import { Ancestors, Steps } from "./job-steps.js";
 import { Suggestions } from "./suggestions.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -43,14 +43,14 @@ function JobPage({ job }) {
         <${Time}
           at=${job.created_at}
           ago
-        />${job.created_by && ` by ${job.created_by}`}${job.finished_at && html`, finished <${Time} at=${job.finished_at} ago />`}`}
+        />${job.created_by && ` by ${job.created_by}`}${job.finished_at && html`, finished <${Time} at=${job.finished_at} ago />`}${job.parent && html`<br />Child of <${Ancestors} of=${job.parent} />`}`}
     >
       <${Actions} of=${jobActions(job)} on=${jobTarget(job)} />
     </>
     <${Progress} job=${job} />
     <${Explanation} job=${job} />
+    <${Steps} key=${job.id} job=${job} />
     <${Attempts} job=${job} />
-    <${Steps} job=${job} />
     ${job.trimmed ? html`<${TrimmedNotice} />` : html`<${Log} job=${job} feed=${feed} attempt=${attempt} onAttempt=${setAttempt} />`}
     <div class="cards">
       ${!job.trimmed && html`<${Payload} title="Payload" job=${job} part="payload" />`}
@@ -94,6 +94,7 @@ function Explanation({ job }) {
   const { data } = why;
   const bad = ["failed", "timed_out"].includes(job.state);
   const e = job.error;
+  const delay = job.ready_at && !job.finished_at && !job.steps?.suspended ? Date.parse(job.ready_at) - now.value : 0;
   // The first reason for a failed job only repeats the job's state.
   const reasons = data?.reasons.slice(bad && data.state === job.state ? 1 : 0) ?? [];
   return html`<section
@@ -103,7 +104,7 @@ function Explanation({ job }) {
     ${bad && e && html`<p class="error-text"><b>${e.kind}</b> ${e.message}</p>`}
     ${reasons.map((/** @type {string} */ r) => html`<p><${Sentence} text=${r} /></p>`)}
     <${Suggestions} of=${data?.suggestions ?? []} subject=${job.id} />
-    ${job.ready_at && Date.parse(job.ready_at) > now.value && !job.finished_at && html`<p>The job is eligible to run in ${formatDuration(Date.parse(job.ready_at) - now.value)}.</p>`}
+    ${delay > 0 && html`<p>The job is eligible to run in ${formatDuration(delay)}.</p>`}
     ${
       e?.stack &&
       html`<details>

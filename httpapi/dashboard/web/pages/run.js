@@ -17,6 +17,7 @@ import { startRun, isGenerated } from "./run-start.js";
 import { StepDetails, errorCodes, runAllows } from "./run-step.js";
 import { Targets } from "./run-targets.js";
 import { nestedStates } from "./run-nested.js";
+import { Ancestors } from "./job-steps.js";
 import { Timeline, useTimeline } from "./run-timeline.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -128,6 +129,7 @@ function RunDetails({ run, step, reload }) {
             ],
             ["Duration", html`<${Elapsed} from=${run.started_at} to=${run.finished_at} />`],
             run.deadline && open && ["Times out", html`<${Time} at=${run.deadline} ago />`],
+            run.parent_job && ["Parent", html`<${Ancestors} of=${run.parent_job} />`],
             run.parent && ["Parent", html`<${ParentLink} parent=${run.parent} />`],
             run.cause?.kind && ["Started by", `${run.cause.kind} ${run.cause.name ?? ""}`],
             run.tick && ["Tick", html`<${Time} at=${run.tick} />`],

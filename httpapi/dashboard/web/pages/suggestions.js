@@ -67,6 +67,7 @@ export function Suggestions({ of, subject }) {
       links.set(link(collection, { filter: query.replaceAll("&", " ") }), effect.replace(/^lists/, "View"));
     else if (collection === "jobs" && name && name !== String(subject))
       links.set(link(["jobs", name]), `View job ${name}`);
+    else if (collection === "runs") links.set(link(["runs", name]), `View run ${name}`);
     else if (collection === "limits" && name !== "KEY") links.set(link(["limits", name]), `View limit ${name}`);
     else if (collection === "agents") links.set(link("agents"), "View agents");
   }
