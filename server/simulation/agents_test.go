@@ -150,6 +150,9 @@ func (e *episode) startScriptAgent(name string) {
 		for _, typ := range types {
 			agent.Handle(a, typ, runJobScript)
 		}
+		if name != edgeAgent {
+			handleTrees(a)
+		}
 		if e.addHandlers != nil {
 			e.addHandlers(a)
 		}

@@ -21,7 +21,7 @@ import (
 
 // statement is one statement of a random handler.
 type statement struct {
-	// kind is step, flaky, fallback, sleep, wait, shared wait, timeout, loop or goroutines.
+	// kind is step, flaky, fallback, sleep, wait, shared wait, timeout, invoke, loop or goroutines.
 	kind     string
 	duration time.Duration
 	// lists holds the body of a loop, which runs twice, or one list for each goroutine.
@@ -31,7 +31,7 @@ type statement struct {
 }
 
 func randomStatements(r *rand.Rand, depth int) (list []statement) {
-	kinds := []string{"step", "flaky", "fallback", "sleep", "sleep", "wait", "shared wait", "timeout"}
+	kinds := []string{"step", "flaky", "fallback", "sleep", "sleep", "wait", "shared wait", "timeout", "invoke"}
 	if depth > 0 {
 		kinds = append(kinds, "loop", "goroutines", "goroutines", "goroutines")
 	}
@@ -154,6 +154,9 @@ func (j *randomJob) runStatement(ctx context.Context, s statement, name, ownSign
 			return j.runStep(ctx, agent.Step, name+" fallback", 0, false)
 		}
 		return value, err
+	case "invoke":
+		script := jobScript{Action: "result", OutputBytes: len(name), RunMillis: int(s.duration.Milliseconds())}
+		return agent.Invoke(ctx, name, agent.Task[jobScript, string]{Type: "work"}.With(script))
 	case "sleep":
 		return "", j.checkWakeTime(name, s.duration, func() error { return agent.Sleep(ctx, name, s.duration) })
 	case "timeout":
@@ -303,7 +306,7 @@ func (j *randomJob) interrupt(agentName, kind, path string, reply chan<- string)
 	}
 }
 
-// TestRandomDurableHandlers generates handlers from steps, sleeps, waits, loops and goroutines, and
+// TestRandomDurableHandlers generates handlers from steps, sleeps, waits, children, loops and goroutines, and
 // interrupts each at every boundary. The result must equal that of an uninterrupted job, which also
 // shows that each signal was consumed once. No recorded step may run again, and no sleep may end early.
 func TestRandomDurableHandlers(t *testing.T) {

@@ -121,7 +121,7 @@ func newEpisode(t *testing.T, seed uint64) *episode {
 		t: t, dir: t.TempDir(), cluster: simtest.New(t, seed), suspensions: make(chan chan struct{}), agents: map[string]*simulatedAgent{},
 		definitionCheckedRuns: map[job.ID]bool{}, seenIDs: map[seenIDsKey][]job.ID{}, credentials: map[string][]string{},
 	}
-	e.log = &recordedLog{dir: e.dir, failTest: e.failf, highestRevisionByJob: map[job.ID]uint64{}, terminations: newTerminationChecker(), approvals: approvalUses{}, outcomes: outcomeCounts{}}
+	e.log = &recordedLog{dir: e.dir, failTest: e.failf, highestRevisionByJob: map[job.ID]uint64{}, terminations: newTerminationChecker(), children: newChildChecker(), approvals: approvalUses{}, outcomes: outcomeCounts{}}
 	transport := e.cluster.Host.Transport()
 	transport.DisableCompression = true
 	transport.IdleConnTimeout = time.Second // otherwise, a node could close an idle connection just as a request is sent

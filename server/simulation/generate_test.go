@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/testing/treetest"
 )
 
 // jsonObject is a JSON object.
@@ -146,6 +148,7 @@ func (b *opBuilder) emitSetupOps() {
 		builder.put("/v1/namespaces/"+configNamespace, nil)
 		builder.setUpFleet()
 		builder.startAgents()
+		builder.put("/v1/workflows/"+treetest.Workflow, json.RawMessage(treetest.WorkflowSource))
 		for i := range slices.Backward(workflowNames) {
 			builder.put("/v1/workflows/"+workflowNames[i], builder.workflowWithMarkerStep(workflowNames[i], jsonObject{"job": "work"}))
 		}

@@ -20,12 +20,13 @@ const settleTimeout = time.Hour
 // reports that reason. The test derives the valid reasons from the recorded state, without asking
 // the scheduler. The steps are:
 //
-//  1. Delete the schedules, which would keep creating work.
+//  1. Delete the schedules, which would keep creating work, and the quotas.
 //  2. Advance time until all remaining work has a valid reason to wait. Check that the
 //     API reports such a reason.
 //  3. Resume everything that is paused, and repeat step 2. A pause can hide stuck work.
 //  4. Cancel or terminate all work, and check that it ends.
 func (e *episode) checkLiveness() {
+	e.send(operation{MethodOrAction: http.MethodPut, Path: "/v1/namespaces/default/quotas", Body: "{}", MustSucceed: true})
 	for _, ns := range e.fetchNamespaces() {
 		for _, s := range listAll[*job.Schedule](e, ns.Name, "/v1/schedules?limit=500", "schedules") {
 			e.checkScheduleOutcomes(s)
@@ -230,7 +231,7 @@ func (v *unfinishedWorkView) waitCausesByPath(yield func(path string, causes []s
 
 func (v *unfinishedWorkView) jobWaitCauses(j *model.Job) (causes []string) {
 	switch {
-	case j.State.Active():
+	case j.State.Active(), v.isOrphan(j):
 		return nil
 	case j.ExpiresAt != 0 && j.ExpiresAt < v.now && !j.EverStarted():
 		return nil
@@ -239,7 +240,10 @@ func (v *unfinishedWorkView) jobWaitCauses(j *model.Job) (causes []string) {
 	case j.State == job.Pending:
 		return v.pendingJobWaitCauses(j)
 	case j.Steps.IsSuspended() && j.ReadyAt == 0:
-		return []string{j.Steps.Waits[0].Signal}
+		for _, w := range j.Steps.Waits {
+			causes = append(causes, w.Signal)
+		}
+		return append(causes, v.childWaitCauses(j)...)
 	case j.ReadyAt > v.now:
 		return []string{j.ReadyAt.String()}
 	}

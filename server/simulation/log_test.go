@@ -136,8 +136,20 @@ type recordedLog struct {
 	highestIssuedID      job.ID
 	highestRevisionByJob map[job.ID]uint64
 	terminations         *terminationChecker
+	children             *childChecker
 	approvals            approvalUses
 	outcomes             outcomeCounts
+	// alarm receives a value when the log reaches the length alarmAt.
+	alarm   chan struct{}
+	alarmAt int
+}
+
+// after returns a channel that receives a value when the nth entry from now has been applied.
+func (l *recordedLog) after(n int) <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.alarm, l.alarmAt = make(chan struct{}, 1), len(l.records)+n
+	return l.alarm
 }
 
 // findRecord returns the position of the first record with at least the given log index.
@@ -157,7 +169,9 @@ func (l *recordedLog) observe(m *fsm.Machine, r *logRecord) {
 		}
 		return
 	}
-	l.records = append(l.records, r)
+	if l.records = append(l.records, r); len(l.records) == l.alarmAt {
+		l.alarm <- struct{}{}
+	}
 	events, err := m.Feed().Subscribe(job.EventID{Index: r.Index - 1, N: math.MaxUint32}).Poll(context.Background())
 	if err != nil {
 		l.failTest("read the events of entry %d: %v", r.Index, err)
@@ -169,7 +183,7 @@ func (l *recordedLog) observe(m *fsm.Machine, r *logRecord) {
 	}
 	l.outcomes.addEvents(events)
 	l.checkNoIDOrRevisionReuse(m, r.Index, events)
-	if err := cmp.Or(l.terminations.checkEntry(m, events), l.approvals.checkEntry(m, events)); err != nil {
+	if err := cmp.Or(l.terminations.checkEntry(m, events), l.children.checkEntry(m, events), l.approvals.checkEntry(m, events)); err != nil {
 		l.failTest("entry %d: %v", r.Index, err)
 	}
 	if *flagTraceOps {
@@ -211,6 +225,7 @@ func (l *recordedLog) observeRestore(ctx context.Context, m *fsm.Machine, at fsm
 	l.records = append(l.records, &logRecord{Index: at.Index, Term: at.Term, SnapshotPath: path})
 	l.outcomes = l.outcomesInHistory(m)
 	l.terminations.noteRestore()
+	l.children = newChildChecker()
 	clear(l.approvals)
 	return nil
 }

@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testing/treetest"
 )
 
 // generatorFamilies holds the operation generators, grouped by resource. They draw from a small set
 // of resource names, so that most edits and deletions affect a resource that is in use.
 var generatorFamilies = [][]weightedGenerator{
-	jobRequests, queueRequests, typeRequests, limitRequests, batchRequests, bulkRequests, scheduleRequests,
+	jobRequests, childRequests, queueRequests, typeRequests, limitRequests, batchRequests, bulkRequests, scheduleRequests,
 	workflowRequests, agentRequests, artifactRequests, alertRequests, rolloutOperations, applyOperations,
 	clusterRequests, readRequests, faultOperations, randomScenarios(),
 }
@@ -171,7 +172,7 @@ func (b *opBuilder) randomJobChange() jsonObject {
 }
 
 func (b *opBuilder) randomFilter() jsonObject {
-	return pick(b, jsonObject{"type": b.randomJobType()}, jsonObject{"queue": b.randomQueue()}, jsonObject{"tag": "t1"}, jsonObject{"pinned_version": "1"})
+	return pick(b, jsonObject{"type": b.randomJobType()}, jsonObject{"queue": b.randomQueue()}, jsonObject{"tag": "t1"}, jsonObject{"type": treetest.JobType}, jsonObject{"pinned_version": "1"})
 }
 
 var jobRequests = []weightedGenerator{

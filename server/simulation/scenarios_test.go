@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/testing/treetest"
 	"github.com/orrery-io/orrery/internal/workload"
 )
 
@@ -36,6 +37,11 @@ var scenarios = append([]weightedGenerator{
 		g.sleep(time.Second)
 		g.add(operation{MethodOrAction: doRestart})
 		g.sleep(10 * time.Second)
+	}},
+	{1, func(g *opBuilder) { // a child step that times out
+		step := jsonObject{"name": "all", "map": []jsonObject{{"type": "work"}, {"type": "orphan"}}, "timeout_ms": 500}
+		g.post("/v1/jobs", jsonObject{"type": treetest.JobType, "payload": jsonObject{"steps": []jsonObject{step}}})
+		g.sleep(2 * time.Second)
 	}},
 	{1, func(g *opBuilder) { // a waiting job
 		g.post("/v1/jobs/batch?atomic=true", []jsonObject{{"type": "orphan", "expires_in": "1s"}, {"type": "work", "delay": "1h"}})

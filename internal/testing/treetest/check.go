@@ -48,6 +48,8 @@ type position struct {
 	parent *job.Parent
 	// optional is set if the step may have ended before the job finished, or even before it was created.
 	optional bool
+	// inWorkflow is set if the parent started a run, which started the job.
+	inWorkflow bool
 }
 
 func (c *checker) errorf(format string, args ...any) {
@@ -65,7 +67,9 @@ func (c *checker) checkJob(p Program, at position) {
 	c.visited[j.ID] = true
 	want := [...]job.State{succeeds: job.Completed, fails: job.Failed, hangs: job.Cancelled}[p.ending()]
 	switch {
-	case !reflect.DeepEqual(j.Parent, at.parent):
+	case at.inWorkflow != (j.RunStep != nil):
+		c.errorf("%s: job %d has the run step %+v", p.Name(), j.ID, j.RunStep)
+	case !at.inWorkflow && !reflect.DeepEqual(j.Parent, at.parent):
 		c.errorf("%s: job %d has the parent %+v, want %+v", p.Name(), j.ID, j.Parent, at.parent)
 	case j.State == job.Cancelled && at.optional && at.parent != nil:
 	case j.State != want:
@@ -76,15 +80,14 @@ func (c *checker) checkJob(p Program, at position) {
 		}
 	}
 	for _, s := range p.Steps {
-		c.checkChildren(j, &s)
+		c.checkChildren(j, cmp.Or(at.parent, &job.Parent{Root: j.ID}), &s)
 	}
 }
 
-func (c *checker) checkChildren(j *job.Job, s *Step) {
-	above := cmp.Or(j.Parent, &job.Parent{Root: j.ID})
+func (c *checker) checkChildren(j *job.Job, above *job.Parent, s *Step) {
 	endsEarly := s.TimeoutMS > 0 || s.Race != nil && s.ending() == succeeds
 	for i, child := range s.Children() {
-		at := position{optional: endsEarly || j.State == job.Cancelled}
+		at := position{optional: endsEarly || j.State == job.Cancelled, inWorkflow: child.InWorkflow}
 		if s.Detach == nil {
 			at.parent = &job.Parent{Job: j.ID, Step: s.Name, Index: i, Root: above.Root, Depth: above.Depth + 1}
 		}

@@ -1,6 +1,7 @@
 package treetest
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 )
@@ -14,6 +15,28 @@ func Generate(r *rand.Rand, name string, depth int, queues ...string) Program {
 			return p
 		}
 	}
+}
+
+// UseWorkflows changes about a quarter of p's descendants to runs of [Workflow], and reports whether p
+// detaches a job. It skips the descendants that do, because a retry starts a new run, which would detach again.
+func UseWorkflows(r *rand.Rand, p Program) (detaches bool) {
+	visit := func(c *Child) {
+		if c != nil {
+			childDetaches := UseWorkflows(r, c.Payload)
+			c.InWorkflow, detaches = !childDetaches && r.IntN(4) == 0, detaches || childDetaches
+		}
+	}
+	for _, s := range p.Steps {
+		detaches = detaches || s.Detach != nil
+		visit(cmp.Or(s.Invoke, s.Detach))
+		for i := range s.Map {
+			visit(&s.Map[i])
+		}
+		for i := range s.Race {
+			visit(&s.Race[i])
+		}
+	}
+	return detaches
 }
 
 type generator struct {

@@ -8,6 +8,7 @@ package treetest
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -20,6 +21,9 @@ const (
 	MaxAttempts = 100
 	// Never is the name of a signal that is never sent.
 	Never = "never"
+	// Workflow is the name of WorkflowSource, which runs its input as a job and returns the job's result.
+	Workflow       = "tree"
+	WorkflowSource = `{"workflow": "tree", "steps": [{"id": "job", "job": "conformance.steps", "with": "${{ input }}", "max_attempts": 100}], "output": "${{ steps.job.output }}"}`
 )
 
 // Program is the payload of a job. It has at least one step, and step names are unique across trees.
@@ -53,6 +57,17 @@ type Child struct {
 	Payload     Program `json:"payload"`
 	Queue       string  `json:"queue,omitempty"`
 	MaxAttempts int     `json:"max_attempts,omitempty"`
+	// InWorkflow makes the child a run of Workflow, with Payload as its input.
+	InWorkflow bool `json:"-"`
+}
+
+// MarshalJSON implements json.Marshaler.
+func (c Child) MarshalJSON() ([]byte, error) {
+	if c.InWorkflow {
+		return json.Marshal(map[string]any{"workflow": Workflow, "input": c.Payload})
+	}
+	type plain Child
+	return json.Marshal(plain(c))
 }
 
 // Children returns the step's children in input order.

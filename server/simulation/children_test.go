@@ -1,0 +1,174 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/testing/treetest"
+)
+
+// childChecker checks these rules after every log entry:
+//
+//   - A child that has completed never runs again, and is never replaced.
+//   - Any other child is rerun or replaced only after it has finished, and its parent has been retried.
+type childChecker struct {
+	positions map[job.Parent]trackedChild
+	retries   map[job.ID]int
+	// owners maps each job or run to the job or run that waits for it.
+	owners       map[job.ID]job.ID
+	replacedRuns map[job.ID]bool
+}
+
+type trackedChild struct {
+	id            job.ID
+	state         job.State
+	parentRetries int // when the child last started
+}
+
+func newChildChecker() *childChecker {
+	return &childChecker{positions: map[job.Parent]trackedChild{}, retries: map[job.ID]int{}, owners: map[job.ID]job.ID{}, replacedRuns: map[job.ID]bool{}}
+}
+
+func (c *childChecker) checkEntry(m *fsm.Machine, events []model.Event) (err error) {
+	for _, e := range events {
+		if e.Row != nil {
+			err = errors.Join(err, c.checkJobEvent(&e))
+		} else if e.Subject.Kind == job.KindRun {
+			err = errors.Join(err, c.checkRunEvent(m, &e))
+		}
+	}
+	return err
+}
+
+func (c *childChecker) checkJobEvent(e *model.Event) error {
+	if e.Type == job.JobRetried || e.Type == job.JobRedriven {
+		c.retries[e.Job]++
+	}
+	switch at := e.Row.Parent; {
+	case e.Row.RunStep != nil:
+		c.owners[e.Job] = e.Row.RunStep.Run
+	case at == nil:
+	case e.EndsJob():
+		c.noteEnd(at, e.Job, e.State)
+	case e.Type == job.JobSubmitted, e.Type == job.JobRetried && c.hasEnded(at):
+		return c.checkStart(at, e.Job)
+	}
+	return nil
+}
+
+func (c *childChecker) checkRunEvent(m *fsm.Machine, e *model.Event) error {
+	switch r, _ := m.WorkflowRun(context.Background(), e.Subject.ID); {
+	case r == nil || r.ParentJob == nil:
+	case e.Type == job.RunSubmitted:
+		c.replacedRuns[c.positions[*r.ParentJob].id] = true
+		return c.checkStart(r.ParentJob, r.ID)
+	case !r.State.Ended() || c.hasEnded(r.ParentJob): // the parent gets only the first outcome
+	case r.State == job.RunCompleted:
+		c.noteEnd(r.ParentJob, r.ID, job.Completed)
+	default:
+		c.noteEnd(r.ParentJob, r.ID, job.Failed)
+	}
+	return nil
+}
+
+func (c *childChecker) hasEnded(at *job.Parent) bool { return c.positions[*at].state.Terminal() }
+
+func (c *childChecker) noteEnd(at *job.Parent, id job.ID, state job.State) {
+	if child := c.positions[*at]; child.id == id {
+		child.state = state
+		c.positions[*at] = child
+	}
+}
+
+func (c *childChecker) checkStart(at *job.Parent, id job.ID) error {
+	old, exists := c.positions[*at]
+	c.positions[*at], c.owners[id] = trackedChild{id, job.Pending, c.retries[at.Job]}, at.Job
+	switch {
+	case !exists:
+	case old.state == job.Completed || !old.state.Terminal():
+		return fmt.Errorf("%d starts as the child %+v, although %d is %s", id, *at, old.id, old.state)
+	case old.parentRetries == c.retries[at.Job]:
+		return fmt.Errorf("%d starts as the child %+v after %d, although the parent was not retried", id, *at, old.id)
+	}
+	return nil
+}
+
+// isInReplacedRun reports whether a job descends from a run that a retry has replaced.
+func (c *childChecker) isInReplacedRun(id job.ID) bool {
+	return id != 0 && (c.replacedRuns[id] || c.isInReplacedRun(c.owners[id]))
+}
+
+// childWaitCauses returns the steps in which j waits for an unfinished child.
+func (v *unfinishedWorkView) childWaitCauses(j *model.Job) (causes []string) {
+	add := func(at *job.Parent) {
+		if at == nil || at.Job != j.ID {
+			return
+		}
+		if s := j.Steps.ChildStep(at.Step); s != nil && (s.Until == 0 || s.Until > v.now) {
+			causes = append(causes, at.Step)
+		}
+	}
+	for _, child := range v.unfinishedJobs {
+		add(child.Parent)
+	}
+	for _, child := range v.unfinishedRuns {
+		add(child.ParentJob)
+	}
+	return causes
+}
+
+// isOrphan reports whether j is a child for which no job waits.
+func (v *unfinishedWorkView) isOrphan(j *model.Job) bool {
+	return j.Parent != nil && !slices.ContainsFunc(v.unfinishedJobs, func(p *model.Job) bool {
+		return p.ID == j.Parent.Job && p.AwaitingStep(j.Parent) != nil
+	})
+}
+
+// randomChildStep returns a step message for rawAgent. Unlike those of a tree, its children have random options.
+func (b *opBuilder) randomChildStep() jsonObject {
+	children := b.randomList(3, func() jsonObject {
+		if b.chance(25) {
+			return jsonObject{"workflow": b.randomWorkflowName(), "input": b.randomRunInput()}
+		}
+		return b.randomSubmission()
+	})
+	page := jsonObject{"kind": pick(b, "invoke", "map", "race", "detach"), "count": len(children), "jobs": children, "timeout_ms": pick(b, 0, 0, 1, 2000)}
+	return jsonObject{"step": jsonObject{"name": pick(b, "w", "w", "a"), "children": page, "handled": []string{"a", "w"}}}
+}
+
+func (b *opBuilder) submitTree() {
+	b.post("/v1/jobs", withFields(b.randomPolicies(), jsonObject{"type": treetest.JobType, "payload": randomTree(b.Rand)}))
+	b.sleep(pick(b, 3*commitLatency, 20*commitLatency, 300*time.Millisecond))
+}
+
+// childRequests start parents, and list their descendants so that the other requests affect them too.
+var childRequests = []weightedGenerator{
+	{3, func(g *opBuilder) {
+		g.submitTree()
+		g.get("/v1/jobs?limit=8")
+		g.maybeInterrupt()
+	}},
+	{3, func(g *opBuilder) {
+		g.submitTree()
+		g.post("/v1/jobs/@job:0/cancel", nil)
+		g.sleep(pick(g, 5*commitLatency, 2*time.Second))
+		g.post("/v1/jobs/@job:0/retry", nil)
+	}},
+	{8, func(g *opBuilder) {
+		result := pick(g, jsonObject{"outcome": "snoozed", "waits": []string{"w"}}, g.randomAgentResult())
+		g.post("/v1/jobs", jsonObject{"type": "raw", "payload": jsonObject{"ms": pick(g, 5, 200, 4000), "send": g.randomList(2, g.randomChildStep), "result": result}})
+		g.sleep(10 * commitLatency)
+		g.get(pick(g, "/v1/jobs?limit=4", "/v1/runs?limit=2"))
+	}},
+	{1, func(g *opBuilder) { // checkLiveness lifts the quota if the second request fails
+		g.put("/v1/namespaces/default/quotas", jsonObject{"submissions_per_minute": 2})
+		g.submitTree()
+		g.put("/v1/namespaces/default/quotas", jsonObject{})
+	}},
+}
