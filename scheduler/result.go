@@ -62,6 +62,10 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 		t.proposePendingProgress(att, now, fx)
 	}
 	fin := t.outcomePolicy.finishFromResult(att, res)
+	if res.HasChildren && len(res.Waits) == 0 && t.reportProposer.predatesRestore(res.Fence) {
+		cause := &job.Failure{Kind: "snoozed", Message: "a restore may have discarded the attempt's children"}
+		fin = t.outcomePolicy.finishAsSnoozed(att, job.OutcomeFailed, cause, 0)
+	}
 	fin.LastLogLineSeq, fin.OutputBytes, fin.RunMicros = res.LastLogSeq, res.TotalOutputBytes, res.RunMicros
 	t.proposeFinish(att, fin, fx, func(accepted bool, reason string, fx *deferredEffects) {
 		if !accepted {

@@ -418,6 +418,9 @@ type Result struct {
 	// Waits suspends a snoozed job until one of the named sleeps or waits can end. SnoozeMillis is then
 	// ignored.
 	Waits []string `json:"waits,omitempty" msg:"waits,omitempty"`
+	// HasChildren is set if the attempt has sent a Step with Children. If a restore may have discarded those
+	// children, the leader runs the job again instead of recording the result.
+	HasChildren bool `json:"has_children,omitempty" msg:"has_children,omitempty"`
 	// LastLogSeq is the Seq of the attempt's last log line. The leader does not record the result
 	// until it has that line. Zero means that there is no line to wait for.
 	LastLogSeq int64 `json:"log_seq,omitempty" msg:"log_seq,omitempty"`

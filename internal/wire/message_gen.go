@@ -6151,8 +6151,8 @@ func (z *Reply) Msgsize() (s int) {
 func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(11)
-	var zb0001Mask uint16 /* 11 bits */
+	zb0001Len := uint32(12)
+	var zb0001Mask uint16 /* 12 bits */
 	_ = zb0001Mask
 	if z.Result == nil {
 		zb0001Len--
@@ -6178,13 +6178,17 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.LastLogSeq == 0 {
+	if z.HasChildren == false {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.TotalOutputBytes == 0 {
+	if z.LastLogSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
+	}
+	if z.TotalOutputBytes == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x800
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -6242,11 +6246,16 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "has_children"
+			o = append(o, 0xac, 0x68, 0x61, 0x73, 0x5f, 0x63, 0x68, 0x69, 0x6c, 0x64, 0x72, 0x65, 0x6e)
+			o = msgp.AppendBool(o, z.HasChildren)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "log_seq"
 			o = append(o, 0xa7, 0x6c, 0x6f, 0x67, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendInt64(o, z.LastLogSeq)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "output_size"
 			o = append(o, 0xab, 0x6f, 0x75, 0x74, 0x70, 0x75, 0x74, 0x5f, 0x73, 0x69, 0x7a, 0x65)
 			o = msgp.AppendInt64(o, z.TotalOutputBytes)
@@ -6363,6 +6372,12 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "has_children":
+			z.HasChildren, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "HasChildren")
+				return
+			}
 		case "log_seq":
 			z.LastLogSeq, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -6399,7 +6414,7 @@ func (z *Result) Msgsize() (s int) {
 	for za0001 := range z.Waits {
 		s += msgp.StringPrefixSize + len(z.Waits[za0001])
 	}
-	s += 8 + msgp.Int64Size + 12 + msgp.Int64Size
+	s += 13 + msgp.BoolSize + 8 + msgp.Int64Size + 12 + msgp.Int64Size
 	return
 }
 

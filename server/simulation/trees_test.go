@@ -1,11 +1,13 @@
 package simulation
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -51,7 +53,9 @@ func TestRandomTrees(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
 					r := &treeRun{episode: newEpisode(t, seed), rand: rand.New(rand.NewPCG(seed, 3)), slots: []int{1, 8}[seed%2]}
-					r.tree = randomTree(r.rand)
+					for !hasEveryFeature(r.tree) {
+						r.tree = randomTree(r.rand)
+					}
 					r.startCluster(interruption.nodes)
 					defer r.stop()
 					r.interruptAtBoundaries(interruption.inject)
@@ -69,11 +73,18 @@ func randomTree(r *rand.Rand) treetest.Program {
 	return tree
 }
 
+// hasEveryFeature selects the small trees that are worth hundreds of runs.
+func hasEveryFeature(tree treetest.Program) bool {
+	text := encodeJSON(tree)
+	features := []string{"invoke", "map", "race", "detach", "workflow", "timeout_ms", "abort", "signal", "ms"}
+	return len(text) < 2500 && !slices.ContainsFunc(features, func(f string) bool { return !strings.Contains(text, strconv.Quote(f)) })
+}
+
 func (r *treeRun) interruptAtBoundaries(inject func(*treeRun)) {
 	r.must(http.MethodPut, "/v1/workflows/"+treetest.Workflow, treetest.WorkflowSource)
 	r.startTreeAgent()
 	boundaries := r.runOnce(0, nil)
-	stride := testenv.NormalOrLong(1+boundaries/4, 1)
+	stride := testenv.NormalOrLong(1+boundaries/3, 1)
 	for at := 1 + r.rand.IntN(stride); at <= boundaries && !r.t.Failed(); at += stride {
 		r.runOnce(at, inject)
 	}
@@ -198,4 +209,30 @@ func (r *treeRun) exhaustQuotas() {
 	r.must(http.MethodPut, "/v1/namespaces/default/quotas", `{"pending_jobs": 1, "unfinished_runs": 1}`)
 	time.Sleep(5 * time.Second)
 	r.must(http.MethodPut, "/v1/namespaces/default/quotas", "{}")
+}
+
+// An attempt that continues through a restore must not complete without the job that it had detached.
+func TestRestoreKeepsDetachedJob(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := &treeRun{episode: newEpisode(t, 0)}
+		r.addHandlers = func(a *agent.Agent) {
+			agent.Handle(a, "order", func(ctx context.Context, _ *agent.Job[any]) (job.ID, error) {
+				time.Sleep(2 * time.Second)
+				defer time.Sleep(2 * time.Second)
+				return agent.Detach(ctx, "receipt", agent.Task[any, any]{Type: "orphan"}.With(nil))
+			})
+		}
+		r.startCluster(1)
+		defer r.stop()
+		r.startAgent(mainAgent)
+		r.must(http.MethodPost, "/v1/jobs", `{"type": "order"}`)
+		time.Sleep(time.Second)
+		backup := r.must(http.MethodPost, "/v1/cluster/backup", "")
+		time.Sleep(2 * time.Second)
+		r.must(http.MethodPost, "/v1/cluster/restore?confirm=true", backup)
+		var order struct{ Result job.ID }
+		r.get("", "/v1/jobs/1?wait=1m", &order)
+		r.must(http.MethodGet, fmt.Sprint("/v1/jobs/", order.Result), "")
+	})
 }

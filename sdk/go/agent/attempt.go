@@ -122,7 +122,7 @@ func (at *attempt) execute(h HandlerFunc) {
 		return out, err
 	}, func(r *wire.Result) {
 		if r != nil {
-			r.Job, r.Fence = at.id(), at.fence()
+			r.Job, r.Fence, r.HasChildren = at.id(), at.fence(), at.steps.sentChildren.Load()
 			if waits != nil && r.Outcome == "failed" {
 				r.Outcome, r.Error, r.Waits = "snoozed", nil, waits
 			}

@@ -243,6 +243,7 @@ func (s *childStep) sendPage(ctx context.Context, offset int) (*wire.StepAck, er
 	if err != nil {
 		return nil, s.at.steps.failJob("step %q: %w", s.name, err)
 	}
+	s.at.steps.sentChildren.Store(true)
 	request := s.request
 	request.Offset, request.Jobs = offset, jobs
 	return s.at.sendStep(ctx, wire.Step{Name: s.name, Children: &request})

@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -51,6 +52,8 @@ type stepState struct {
 	holdsOnlySlot    bool
 	cancelHandler    context.CancelCauseFunc
 	deadline         time.Time // when the attempt times out, or zero
+
+	sentChildren atomic.Bool
 
 	mu sync.Mutex // guards the fields below
 	// recorded indexes completedEarlier by name. Each map is nil until it is needed.

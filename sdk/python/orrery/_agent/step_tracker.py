@@ -59,7 +59,7 @@ class StepTracker:
         self._deadline: float = (run.started_at or 0) + timeout_ms / 1000
         self._unreached = set(run.message.get("waits") or ())
         self._active: dict[str, _Step] = {}
-        self._concurrent = self._idle = False
+        self._concurrent = self._idle = self._has_children = False
         self._handled: set[str] = set()  # child steps whose failures the handler has seen, and are not final
         self._timer: asyncio.TimerHandle | None = None
         self._ending: result.Outcome | None = None
@@ -69,9 +69,12 @@ class StepTracker:
         if self._timer is not None:
             self._timer.cancel()
         failed = outcome is not None and outcome.fields["outcome"] == "failed"
-        if self._run.stop_cause is StopReason.SUSPENDED and self._concurrent and failed:
-            return outcome  # one branch failed while another was waiting
-        return self._ending or outcome
+        branch_failed = self._run.stop_cause is StopReason.SUSPENDED and self._concurrent and failed
+        if not branch_failed:  # a failure takes precedence over another branch's wait
+            outcome = self._ending or outcome
+        if outcome is not None and self._has_children:
+            outcome.fields["has_children"] = True
+        return outcome
 
     def handle_ack(self, ack: dict[str, Any]) -> None:
         step = self._active.get(ack.get("name", ""))
@@ -139,7 +142,7 @@ class StepTracker:
     async def create_children(self, name: str, children: dict[str, Any], offset: int, page: bytes) -> dict[str, Any]:
         """Sends a page of children. Returns the final acknowledgment, or the next page's offset as "created"."""
         step = self._resume(name)
-        step.expected = "children"
+        step.expected, self._has_children = "children", True
         request = {**children, "offset": offset, "jobs": _text.decode_json(page)}
         while step.outcome is None:
             if self._run.stop_cause is not None:

@@ -146,6 +146,11 @@ export class Attempt implements AttemptRef, Reporter {
 		return ack;
 	}
 
+	/** True if the attempt has sent a child step. */
+	get hasChildren(): true | undefined {
+		return this.#childSteps && true;
+	}
+
 	/** Handles the acknowledgment of a checkpoint or step. */
 	handleAck(ack: NonNullable<Message["checkpoint_ack" | "step_ack"]>): void {
 		if ("outcome" in ack && this.#childSteps?.has(ack.name)) {

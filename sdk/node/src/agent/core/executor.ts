@@ -430,7 +430,8 @@ export class Executor implements AttemptOwner {
 function encodeResultMessage(attempt: Attempt, outcome: Outcome): string {
 	const { startedAt } = attempt.invocation;
 	const micros = startedAt === undefined ? undefined : Math.max(1, Math.round((performance.now() - startedAt) * 1000));
-	const fields = { running_us: micros, log_seq: attempt.logBuffer.seq || undefined, output_size: attempt.output.length || undefined, ...outcome };
+	const logSeq = attempt.logBuffer.seq || undefined;
+	const fields = { running_us: micros, log_seq: logSeq, output_size: attempt.output.length || undefined, has_children: attempt.hasChildren, ...outcome };
 	const { result } = outcome;
 	fields.result = undefined;
 	const text = encodeAttemptMessage("result", attempt, fields);
