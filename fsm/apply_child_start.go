@@ -166,6 +166,7 @@ func inputHashOf(c command.Child) uint32 {
 // a retry of j, the step already has records, and keeps the children that completed.
 func (a *childStarter) addPage(j *model.Job, c *command.StartChildren, from lineage) (ended bool) {
 	s := j.Steps.ChildStep(c.Name)
+	s.Blocked = ""
 	for _, child := range c.Children {
 		ref := &job.Parent{Job: j.ID, Step: s.Name, Index: s.Children.Created, Root: from.root, Depth: from.depth}
 		var old *job.Child
@@ -284,17 +285,20 @@ func (a *childStarter) detach(c *command.StartChildren, from lineage) *job.Error
 		return nil
 	}
 	var r command.Result
-	var err *job.Error
-	if child := c.Children[0]; child.Job != nil {
-		child.Job.Initiators = from.initiators
-		err = a.submissions.submitJob(child.Job, &r)
-	} else if err = a.checkQuotas(child); err == nil {
-		a.quotas.countSubmissions(a.namespace, 1)
-		r.Job = a.startRun(child.Run, nil, from).ID
+	child, err := c.Children[0], a.quotas.checkDetachStep()
+	if err == nil && child.Job != nil {
+		r.Job, err = a.submissions.checkSubmission(child.Job, 0)
 	}
-	if err != nil {
+	switch {
+	case err != nil:
 		return err
+	case child.Run != nil:
+		r.Job = a.startRun(child.Run, nil, from).ID
+	case r.Job == 0: // no job has its idempotency key
+		child.Job.Initiators = from.initiators
+		a.submissions.recordSubmission(child.Job, &r)
 	}
+	a.quotas.countSubmissions(a.namespace, 1)
 	old := a.jobs.find(c.Job) // a submission that depends on the job has changed its row
 	j := new(*old).EditSteps()
 	a.history.finalizeHandled(j, c.Handled)

@@ -172,6 +172,17 @@ func TestQuotaThrottlesChildren(t *testing.T) {
 	f.wantJobState(f.id, job.Pending)
 }
 
+// Waiting ancestors count as pending jobs, so a detach that waited for that quota would wait forever.
+func TestDetachWaitsOnlyForSubmissionRate(t *testing.T) {
+	f := newStepsFixture(t)
+	ids := f.spawn(f.childPage(job.StepMap, 2))
+	first, second := f.child(ids[0]), f.child(ids[1])
+	f.suspend("s")
+	f.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{PendingJobs: 1, SubmissionsPerMinute: 1}})
+	f.mustApply(first.childPage(job.StepDetach, 1))
+	f.mustReject(second.childPage(job.StepDetach, 1), "quota_exceeded")
+}
+
 func TestChildLimitsAndKinds(t *testing.T) {
 	f := newStepsFixture(t)
 	for range job.MaxChildDepth {

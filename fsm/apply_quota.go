@@ -80,6 +80,17 @@ func (a *quotaApplier) check(namespace string, jobs, runs int) *job.Error {
 	)
 }
 
+// checkDetachStep returns an error if a job must wait before it detaches a job or run. The quotas on pending
+// jobs and unfinished runs do not apply, because the waiting jobs and their ancestors could fill them forever.
+func (a *quotaApplier) checkDetachStep() *job.Error {
+	if q := a.catalog.Quota(a.namespace); q != nil {
+		if used, limit := q.RecentSubmissions(a.now), q.Limits.SubmissionsPerMinute; limit > 0 && used >= limit {
+			return model.ErrQuotaExceeded(a.namespace, job.QuotaSubmissionsPerMinute, used, limit, "submit more slowly")
+		}
+	}
+	return a.checkStoredBytes(a.namespace, storageAcceptedWork)
+}
+
 // admitRunMessage rejects a client's message that exceeds a quota. A retry counts as a new run,
 // unless it finishes a rollback. It must be the command's last check.
 func (a *quotaApplier) admitRunMessage(r *model.Run, m *model.RunMessage) *job.Error {
