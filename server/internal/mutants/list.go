@@ -312,6 +312,29 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 		sourceEdits: []sourceEdit{{"internal/workflow/abort.go", "t.Cancellations[i].Terminate = true", "t.Cancellations[i].Terminate = !MUTATED"}},
 	},
 	{
+		name: "child-page", removedSafeguard: "a resent page creates its children again",
+		testPackage: "./server/simulation", testNamePrefix: "TestRandomTrees",
+		sourceEdits: []sourceEdit{
+			{"fsm/apply_child_start.go", "c.Offset != s.Children.Created", "!MUTATED && c.Offset != s.Children.Created"},
+			{"httpapi/internal/stepapi/session.go", "m.Children.Offset == ack.Created", "(MUTATED || m.Children.Offset == ack.Created)"},
+		},
+	},
+	{
+		name: "child-rerun", removedSafeguard: "a retry of a parent reruns the children that completed",
+		testPackage: "./server/simulation", testNamePrefix: "TestRandomTrees",
+		sourceEdits: []sourceEdit{{"fsm/apply_child_start.go", "old != nil && old.State == job.Completed", "!MUTATED && old != nil && old.State == job.Completed"}},
+	},
+	{
+		name: "child-orphan", removedSafeguard: "a parent that finishes leaves its children running",
+		testPackage: "./server/simulation", testNamePrefix: "TestRandomTrees",
+		sourceEdits: []sourceEdit{{"fsm/apply_child.go", "case s.State == job.ChildStepWaiting:", "case !MUTATED && s.State == job.ChildStepWaiting:"}},
+	},
+	{
+		name: "child-restore", removedSafeguard: "a job completes although a restore has discarded its children",
+		testPackage: "./server/simulation", testNamePrefix: "TestRestoreKeepsDetachedJob",
+		sourceEdits: []sourceEdit{{"scheduler/result.go", "if res.HasChildren", "if !MUTATED && res.HasChildren"}},
+	},
+	{
 		name: "rollout-order", removedSafeguard: "a rollout takes a lock on an agent after a newer rollout has",
 		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
 		sourceEdits: []sourceEdit{{"fsm/apply_run_lock.go", "case n > 0 && isNewer", "case !MUTATED && n > 0 && isNewer"}},
