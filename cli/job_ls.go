@@ -98,7 +98,11 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 // attemptsOfMaxText formats the latest attempt number and max_attempts, such as "2/5". The attempt
 // number can exceed max_attempts, because only failed attempts count toward the maximum.
 func attemptsOfMaxText(j *job.Job) string {
-	return fmt.Sprintf("%d/%d", j.LatestAttemptNumber(), j.MaxAttempts)
+	n := j.LatestAttemptNumber()
+	if j.Steps != nil { // suspensions do not count toward the limit
+		n = min(n, j.Failures+1, j.MaxAttempts)
+	}
+	return fmt.Sprintf("%d/%d", n, j.MaxAttempts)
 }
 
 func lastAttemptDurationText(j *job.Job, now time.Time) string {

@@ -33,7 +33,7 @@ func (f stepsFixture) spawn(c *command.StartChildren) (ids []job.ID) {
 
 func (f stepsFixture) children() (all []job.Child) {
 	for {
-		page, err := f.machine.JobChildren(f.t.Context(), f.id, "s", len(all), 100)
+		page, err := f.machine.Query().JobChildren(f.t.Context(), f.id, "s", len(all), 100)
 		if err != nil {
 			f.t.Fatal(err)
 		}

@@ -33,7 +33,7 @@ func (f stepsFixture) dispatch() {
 // wait starts or polls a wait, and returns its outcome: "pending", "timeout" or the result.
 func (f stepsFixture) wait(name, signal string, timeout job.Duration) string {
 	f.mustApply(&command.SaveStep{Job: f.id, Fence: f.job(f.id).Fence, Name: name, IsWait: true, Signal: signal, Timeout: timeout})
-	switch done := must(f.machine.JobStep(f.t.Context(), f.job(f.id), name)); {
+	switch done := must(f.machine.Query().JobStep(f.t.Context(), f.job(f.id), name)); {
 	case done == nil:
 		return "pending"
 	case done.Error != nil:

@@ -44,6 +44,9 @@ func TestQueryPlans(t *testing.T) {
 	history := historyScan{query: &HistoryQuery{Types: []string{"t"}, Queues: []string{"q"}}}
 	history.buildSQL()
 	plantest.CheckQueryPlans(t, []plantest.Query{
+		{Name: "steps of a job", SQL: sqlJobSteps},
+		{Name: "children of a step", SQL: sqlJobChildren},
+		{Name: "notable children of a step", SQL: sqlNotableChildren},
 		{Name: "history periods", SQL: sqlHistoryPeriods},
 		{Name: "history of a type and queue", SQL: history.selectSQL + "doc" + history.whereSQL},
 		{Name: "ready jobs, same ready time", SQL: sqlReadyAtSameTime},

@@ -60,7 +60,7 @@ func (h *Handler) listSteps(x *rest.Exchange) (*api.JobSteps, error) {
 	if err != nil {
 		return nil, err
 	}
-	steps, err := h.Machine.JobSteps(x.Context(), j, offset, limit)
+	steps, err := h.Machine.Query().JobSteps(x.Context(), j, offset, limit)
 	page := &api.JobSteps{Steps: append([]job.Step{}, steps...)}
 	if next := offset + len(steps); len(steps) > 0 && next < finishedStepCount(j.Steps) {
 		page.NextOffset = next

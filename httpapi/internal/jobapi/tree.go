@@ -90,7 +90,7 @@ func (r *treeReader) addSteps(ctx context.Context, n *api.TreeNode, j *model.Job
 func (r *treeReader) latestSteps(ctx context.Context, j *model.Job, limit int) (steps []treeStep) {
 	count, byteLimit := finishedStepCount(j.Steps), r.bytes+maxStepBytes
 	for len(steps) < min(limit, count) && r.bytes < byteLimit {
-		page, err := r.machine.JobSteps(ctx, j, count-len(steps)-1, 1)
+		page, err := r.machine.Query().JobSteps(ctx, j, count-len(steps)-1, 1)
 		if !r.check(err) || len(page) == 0 {
 			break
 		}
@@ -137,7 +137,7 @@ func childRank(c *job.Child, of *job.Children) int {
 }
 
 func (r *treeReader) children(ctx context.Context, parent job.ID, step string, offset, limit int) []job.Child {
-	children, err := r.machine.JobChildren(ctx, parent, step, offset, limit)
+	children, err := r.machine.Query().JobChildren(ctx, parent, step, offset, limit)
 	r.check(err)
 	for i := range children {
 		r.bytes += children[i].Msgsize()
@@ -149,7 +149,7 @@ func (r *treeReader) notableChildren(ctx context.Context, parent job.ID, step st
 	if !r.flushed {
 		r.flushed = r.check(r.machine.Flush(ctx))
 	}
-	children, err := r.machine.NotableChildren(ctx, parent, step, limit)
+	children, err := r.machine.Query().NotableChildren(ctx, parent, step, limit)
 	r.check(err)
 	return children
 }

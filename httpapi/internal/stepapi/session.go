@@ -90,7 +90,7 @@ func (s *Session) load(ctx context.Context, m *wire.Step) (*model.Job, *job.Step
 	if j.Namespace != s.namespace || j.Fence != m.Fence || !j.State.Active() {
 		return nil, nil, job.ErrStaleFence
 	}
-	step, err := s.Machine.JobStep(ctx, j, m.Name)
+	step, err := s.Machine.Query().JobStep(ctx, j, m.Name)
 	return j, step, err
 }
 
@@ -187,7 +187,7 @@ func (s *Session) fillPage(ctx context.Context, j *model.Job, step *job.Step, pa
 		return ctx.Err()
 	}
 	if step == nil {
-		steps, err := s.Machine.JobSteps(ctx, j, page.Offset, maxPageEntries)
+		steps, err := s.Machine.Query().JobSteps(ctx, j, page.Offset, maxPageEntries)
 		for i := range steps {
 			page.Outcomes = append(page.Outcomes, wire.CompletedStepOf(&steps[i]))
 		}
@@ -197,7 +197,7 @@ func (s *Session) fillPage(ctx context.Context, j *model.Job, step *job.Step, pa
 		return job.Errorf(job.Invalid, "invalid_step", "step %q is not a map whose children have all finished", step.Name)
 	}
 	limit := min(maxPageEntries, max(0, step.Children.Count-page.Offset))
-	children, err := s.Machine.JobChildren(ctx, j.ID, step.Name, page.Offset, limit)
+	children, err := s.Machine.Query().JobChildren(ctx, j.ID, step.Name, page.Offset, limit)
 	for _, c := range children {
 		page.Outcomes = append(page.Outcomes, wire.CompletedStep{Child: c.ID, Index: c.Index, Result: c.Result, Binary: c.Binary, Error: wire.FailureOf(c.Error)})
 	}

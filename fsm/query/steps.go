@@ -1,4 +1,4 @@
-package fsm
+package query
 
 import (
 	"cmp"
@@ -24,44 +24,43 @@ const (
 
 // JobStep returns the finished step of j with the given name. It also returns a child step that has no
 // final outcome, whose At is zero while it waits. Otherwise, the result is nil.
-func (m *Machine) JobStep(ctx context.Context, j *model.Job, name string) (*job.Step, error) {
+func (rd *Reader) JobStep(ctx context.Context, j *model.Job, name string) (*job.Step, error) {
 	if s := j.Steps.ChildStep(name); s != nil {
 		return new(s.AsStep()), nil
 	}
-	m.liveStore.SwapMu.RLock()
-	defer m.liveStore.SwapMu.RUnlock()
-	step, err := m.liveStore.Tables.FinishedStep(ctx, j, name)
-	return step, m.liveStore.HandleReadError(err)
+	return readLocked(rd, func() (*job.Step, error) { return rd.live.Tables.FinishedStep(ctx, j, name) })
 }
 
 // JobSteps returns a page of at most limit finished steps of j, after skipping offset steps. The page can
 // be shorter even if there are more steps.
-func (m *Machine) JobSteps(ctx context.Context, j *model.Job, offset, limit int) ([]job.Step, error) {
-	s := copyOrZero(j.Steps)
+func (rd *Reader) JobSteps(ctx context.Context, j *model.Job, offset, limit int) ([]job.Step, error) {
+	s := cmp.Or(j.Steps, new(job.Steps))
 	if offset < len(s.Done) {
 		return slices.Clone(s.Done[offset:min(offset+limit, len(s.Done))]), nil
 	}
 	if limit = min(limit, len(s.Done)+s.More-offset); limit <= 0 {
 		return nil, nil
 	}
-	page, err := readStepPage[job.Step](ctx, m, sqlJobSteps, j.ID, offset, limit)
+	page, err := readStepPage[job.Step](ctx, rd, sqlJobSteps, j.ID, offset, limit)
 	if err == nil && len(page) == 0 {
-		if err = m.Flush(ctx); err == nil {
-			return readStepPage[job.Step](ctx, m, sqlJobSteps, j.ID, offset, limit)
+		if err = rd.flush(ctx); err == nil {
+			return readStepPage[job.Step](ctx, rd, sqlJobSteps, j.ID, offset, limit)
 		}
 	}
 	return page, err
 }
 
 // JobChildren is like JobSteps for the children of a step, in input order.
-func (m *Machine) JobChildren(ctx context.Context, parent job.ID, step string, offset, limit int) (page []job.Child, err error) {
+func (rd *Reader) JobChildren(ctx context.Context, parent job.ID, step string, offset, limit int) (page []job.Child, err error) {
 	// Look in memory first. A row that is not there has been flushed, so the query finds it.
-	rows, table := make([]*job.Child, limit), m.memory().JobChildren
+	rd.live.SwapMu.RLock()
+	rows, table := make([]*job.Child, limit), rd.live.Tables.JobChildren
+	rd.live.SwapMu.RUnlock()
 	for i := range rows {
 		rows[i] = table.Row(tables.StepKey{Job: parent, Step: step, Index: offset + i})
 	}
 	if first := slices.Index(rows, nil); first >= 0 {
-		stored, err := readStepPage[job.Child](ctx, m, sqlJobChildren, parent, step, offset+first, limit-first)
+		stored, err := readStepPage[job.Child](ctx, rd, sqlJobChildren, parent, step, offset+first, limit-first)
 		if err != nil {
 			return nil, err
 		}
@@ -82,9 +81,9 @@ func (m *Machine) JobChildren(ctx context.Context, parent job.ID, step string, o
 	return page, nil
 }
 
-func readStepPage[T any, P record.DocumentPtr[T]](ctx context.Context, m *Machine, query string, args ...any) (page []T, err error) {
+func readStepPage[T any, P record.DocumentPtr[T]](ctx context.Context, rd *Reader, query string, args ...any) (page []T, err error) {
 	size := 0
-	err = m.liveStore.QueryRows(ctx, query, args, func(r database.RowScanner) (bool, error) {
+	err = rd.live.QueryRows(ctx, query, args, func(r database.RowScanner) (bool, error) {
 		row, err := database.DecodeRow[T, P](r)
 		if err != nil {
 			return false, err
@@ -100,6 +99,6 @@ func readStepPage[T any, P record.DocumentPtr[T]](ctx context.Context, m *Machin
 
 // NotableChildren returns at most limit children of a step that have not completed: first those that
 // failed, then the unfinished ones, and then the cancelled ones. It reads the state as of the last flush.
-func (m *Machine) NotableChildren(ctx context.Context, parent job.ID, step string, limit int) ([]job.Child, error) {
-	return readStepPage[job.Child](ctx, m, sqlNotableChildren, parent, step, limit)
+func (rd *Reader) NotableChildren(ctx context.Context, parent job.ID, step string, limit int) ([]job.Child, error) {
+	return readStepPage[job.Child](ctx, rd, sqlNotableChildren, parent, step, limit)
 }
