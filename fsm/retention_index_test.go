@@ -140,3 +140,30 @@ func TestWrongRetentionIndexesAreReported(t *testing.T) {
 		}
 	}
 }
+
+func TestRetentionKeepsProgressThatARetryOfTheRootNeeds(t *testing.T) {
+	f := newStepsFixture(t)
+	middle := f.child(f.spawn(f.childPage(job.StepInvoke, 1))[0])
+	leaf := f.child(middle.spawn(middle.childPage(job.StepInvoke, 1))[0])
+	wantExpired := func(want ...job.ID) {
+		t.Helper()
+		f.flush()
+		var got []job.ID
+		err := f.machine.Query().EachExpiredJob(t.Context(), &query.Sweep{Now: f.now.Add(job.Day), Rules: oneHourRules{}}, func(ids ...job.ID) error {
+			got = append(got, ids...)
+			return nil
+		})
+		if slices.Sort(got); err != nil || !slices.Equal(got, want) {
+			t.Errorf("expired jobs = %v, %v; want %v", got, err, want)
+		}
+	}
+	leaf.complete("1")
+	middle.fail()
+	f.fail()
+	wantExpired(f.id, leaf.id)
+	f.retry()
+	f.complete("1")
+	wantExpired(f.id, middle.id, leaf.id)
+	f.mustApply(&command.Delete{Jobs: []job.ID{f.id}})
+	wantExpired(middle.id, leaf.id)
+}

@@ -68,9 +68,16 @@ func (s *Sweep) expired(kind expiry.Kind, e expiry.Entry) bool {
 
 // EachExpiredJob calls f with the finished jobs whose retention period, idempotency key and
 // uniqueness period have all expired. Jobs that are stored together are passed in one call. A job
-// that moves during the search may be reported twice, or be left for the next search.
+// that moves during the search may be reported twice, or be left for the next search. It omits the
+// children that are neededByRoot.
 func (rd *Reader) EachExpiredJob(ctx context.Context, s *Sweep, f func(...job.ID) error) error {
-	if err := rd.eachExpired(ctx, s, expiry.Job, func(id job.ID) error { return f(id) }); err != nil {
+	err := rd.eachExpired(ctx, s, expiry.Job, func(id job.ID) error {
+		if needed, err := rd.neededByRoot(ctx, id); needed || err != nil {
+			return err
+		}
+		return f(id)
+	})
+	if err != nil {
 		return err
 	}
 	const maxVisited = 1 << 16
@@ -96,6 +103,17 @@ func (rd *Reader) EachExpiredJob(ctx context.Context, s *Sweep, f func(...job.ID
 		}
 		return f(ids...)
 	})
+}
+
+// neededByRoot reports whether a job is an unsuccessful child with saved progress, which a retry of
+// its root could still resume. Such a job is never in a segment.
+func (rd *Reader) neededByRoot(ctx context.Context, id job.ID) (bool, error) {
+	j, err := rd.job(ctx, id)
+	if j == nil || j.Parent == nil || !j.HasSavedProgress() {
+		return false, err
+	}
+	root, err := rd.job(ctx, j.Parent.Root)
+	return root != nil && root.State != job.Completed, err
 }
 
 // EachExpiredRun calls f for the finished runs whose retention period has expired. It omits the child
