@@ -221,7 +221,7 @@ func (a *childTracker) endIfAllFinished(j *model.Job, s *job.ChildStep) bool {
 // failStep ends s for a reason other than the failure of a child.
 func (a *childTracker) failStep(j *model.Job, s *job.ChildStep, cause *job.Failure) {
 	s.State, s.Error, s.Children.Child, s.Children.Index = job.ChildStepFailed, cause, 0, 0
-	a.stopWaiting(j, s, fmt.Sprintf("step %q of its parent, job %d, ended (%s)", s.Name, j.ID, cause.Kind))
+	a.stopWaiting(j, s, fmt.Sprintf("%s in parent job %d, step %q", cause.Kind, j.ID, s.Name))
 }
 
 // stopWaiting records the end of s, and queues the cancellation of its unfinished children.
