@@ -161,6 +161,14 @@ func TestRetentionKeepsProgressThatARetryOfTheRootNeeds(t *testing.T) {
 	middle.fail()
 	f.fail()
 	wantExpired(f.id, leaf.id)
+	needed := 0
+	err := f.machine.Query().EachFinished(t.Context(), &query.FinishedScan{Failed: true}, f.now.Add(job.Day), func(work *query.Finished) bool {
+		needed += work.NeededJobs
+		return true
+	})
+	if err != nil || needed != 1 {
+		t.Errorf("the size limit would keep %d jobs, want 1; error: %v", needed, err)
+	}
 	f.retry()
 	f.complete("1")
 	wantExpired(f.id, middle.id, leaf.id)

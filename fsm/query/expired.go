@@ -72,7 +72,11 @@ func (s *Sweep) expired(kind expiry.Kind, e expiry.Entry) bool {
 // children that are neededByRoot.
 func (rd *Reader) EachExpiredJob(ctx context.Context, s *Sweep, f func(...job.ID) error) error {
 	err := rd.eachExpired(ctx, s, expiry.Job, func(id job.ID) error {
-		if needed, err := rd.neededByRoot(ctx, id); needed || err != nil {
+		j, err := rd.job(ctx, id)
+		if j == nil {
+			return err
+		}
+		if needed, err := readLocked(rd, func() (bool, error) { return rd.neededByRoot(ctx, j) }); needed || err != nil {
 			return err
 		}
 		return f(id)
@@ -106,13 +110,12 @@ func (rd *Reader) EachExpiredJob(ctx context.Context, s *Sweep, f func(...job.ID
 }
 
 // neededByRoot reports whether a job is an unsuccessful child with saved progress, which a retry of
-// its root could still resume. Such a job is never in a segment.
-func (rd *Reader) neededByRoot(ctx context.Context, id job.ID) (bool, error) {
-	j, err := rd.job(ctx, id)
-	if j == nil || j.Parent == nil || !j.HasSavedProgress() {
-		return false, err
+// its root could still resume. Such a job is never in a segment. SwapMu must be held.
+func (rd *Reader) neededByRoot(ctx context.Context, j *model.Job) (bool, error) {
+	if j.Parent == nil || !j.HasSavedProgress() {
+		return false, nil
 	}
-	root, err := rd.job(ctx, j.Parent.Root)
+	root, err := rd.live.Tables.Jobs.Get(ctx, j.Parent.Root)
 	return root != nil && root.State != job.Completed, err
 }
 

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -45,8 +46,8 @@ type finishedEntry struct {
 // Finished is one result of EachFinished: a run, a batch, or the jobs of one row or segment. It is
 // empty if the row has changed since it was indexed.
 type Finished struct {
-	// Jobs omits trimmed jobs. It also omits the dependencies of jobs that have not completed, which
-	// NeededJobs counts.
+	// Jobs omits trimmed jobs. It also omits the dependencies of jobs that have not completed, and the
+	// children that are neededByRoot. NeededJobs counts both.
 	Jobs       []FinishedJob
 	NeededJobs int
 	Run        *model.Run
@@ -120,7 +121,8 @@ func (rd *Reader) readFinished(ctx context.Context, e finishedEntry, by job.Time
 func (rd *Reader) describeFinishedJobs(ctx context.Context, jobs []*model.Job) (f Finished, err error) {
 	needed, err := database.Collect(ctx, rd.live.DB.ScanPool, database.Column[job.ID], sqlOpenDependencies, jobs[0].ID, jobs[len(jobs)-1].ID)
 	for _, j := range jobs {
-		if slices.Contains(needed, j.ID) || j.HasDependents() {
+		resumable, rootErr := rd.neededByRoot(ctx, j)
+		if err = cmp.Or(err, rootErr); resumable || slices.Contains(needed, j.ID) || j.HasDependents() {
 			f.NeededJobs++
 			continue
 		}
