@@ -94,11 +94,25 @@ def test_children_can_be_faked_and_replayed() -> None:
     assert (second.result, second.children) == (first.result, {})
 
 
+@pytest.mark.parametrize("refund, outcome", [(False, "completed"), (True, "failed")])
+def test_next_run_repeats_a_failed_child_unless_a_step_followed(refund: bool, outcome: str) -> None:
+    def parent(job: orrery.BlockingJob) -> None:
+        try:
+            job.invoke("ship", orrery.Submission("ship"))
+        except orrery.ChildError:
+            if refund:
+                job.step("refund", int)
+            raise
+
+    first = run_handler(parent, children={"ship": lambda job: 1 / 0})
+    assert run_handler(parent, steps=first.steps, children={"ship": lambda job: 1}).outcome == outcome
+
+
 def test_waiting_child_suspends_its_parent_or_times_out() -> None:
     def parent(job: orrery.BlockingJob) -> Any:
         return job.invoke("review", orrery.workflow("review", "approved"), timeout=job.payload)
 
     children = {"review": lambda job: job.wait_for("approval", job.payload).encode()}
     assert run_handler(parent, children=children).awaited_signal == "approved"
-    assert run_handler(parent, 60, children=children).steps["review"].kind == "timeout"
+    assert run_handler(parent, 60, children=children).error.kind == "timeout"  # type: ignore[union-attr]
     assert run_handler(parent, children=children, signals={"approved": ["yes"]}).result == b"yes"

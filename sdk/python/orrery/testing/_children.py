@@ -64,6 +64,12 @@ class ParentBackend(OfflineBackend):
         self.children: dict[str, list[Any]] = {}  # HandlerResults by step name
         self._handlers, self._run, self._run_async = handlers, run, run_async
         self._jobs: dict[str, list[dict[str, Any]]] = {}
+        self._last_step = ""
+
+    def kept_values(self, error: BaseException | None) -> dict[str, Any]:
+        """Returns `values` without the step that a retry after `error` would run again."""
+        repeated = error.step if isinstance(error, ChildError) and error.step == self._last_step else None
+        return {name: value for name, value in self.values.items() if name != repeated}
 
     def _perform(self, *operation: Any) -> Any:
         async def run(handler: Any, **fields: Any) -> Any:
@@ -75,6 +81,8 @@ class ParentBackend(OfflineBackend):
             case "steps.read", name, offset:
                 assert not offset and self.values[name], f"steps[{name!r}] needs a result for each child of the map"
                 return [encode_outcome(value) for value in self.values[name]]
+            case "steps.record" | "steps.wait", name, _:
+                self._last_step = name
         return super()._perform(*operation)
 
     async def call_async(self, method: str, *args: Any) -> Any:
@@ -117,7 +125,7 @@ class ParentBackend(OfflineBackend):
         return self._finish(name, values if request["kind"] == "map" else values[0])
 
     def _finish(self, name: str, value: Any, index: int = 0) -> dict[str, Any]:
-        self.values[name] = value
+        self.values[name], self._last_step = value, name
         return {"outcome": {"index": index, **encode_outcome(value)}}
 
 

@@ -37,7 +37,8 @@ class HandlerResult:
         output: The values that the handler sent or yielded.
         checkpoint: The last checkpoint that the handler saved.
         steps: The result, StepError or ChildError of each recorded step, by name. Pass it as the
-            `steps` argument to test the next attempt.
+            `steps` argument to test the next attempt. It omits a last step whose ChildError
+            failed the job, so all of that step's children run again.
         children: What the children of each invoke, map, race and detach did, by step name.
         sleeps: The duration of each skipped durable sleep in seconds, by name.
         awaited_signal: The signal for which the job was suspended.
@@ -193,7 +194,7 @@ class _TestAttempt:
             output=backend.output,
             checkpoint=backend.checkpoint,
             children=backend.children,
-            steps=backend.values
+            steps=backend.kept_values(error)
             | {
                 name: StepError(name, step["error"]) if "error" in step else step.get("result")
                 for name, step in backend.steps.items()
