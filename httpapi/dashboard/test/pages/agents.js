@@ -14,6 +14,12 @@ export async function cordon_and_drain_one_agent({ page, api, visit, expectText,
   await runAction("Uncordon", {});
   await state("ready");
   await page.locator(".items").getByText("new disks").waitFor();
+  await page.getByRole("button", { name: "Cordon", exact: true }).click();
+  await page.getByLabel("Pinned jobs only").check();
+  await page.getByRole("dialog").getByRole("button", { name: "Cordon", exact: true }).click();
+  await expectText("· pinned jobs only");
+  await runAction("Uncordon", {});
+  await state("ready");
   await runAction("Set desired state", { Input: '{"fan": 3}' });
   await expectText("Difference");
   const job = await api("POST", "/v1/jobs", { type: "sleep", payload: { for: "1h" } });
