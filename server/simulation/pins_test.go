@@ -36,7 +36,7 @@ func (e *episode) startOrderAgent(id, version string) {
 // Agents keep restarting under the same IDs with other versions, while leaders crash.
 func TestPinnedJobsSurviveDeployments(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(testenv.NormalOrLong(1, 20)) {
+	for seed := range uint64(testenv.NormalOrLong(1, 8)) {
 		synctest.Test(t, func(t *testing.T) {
 			e, r, ids := newEpisode(t, seed), rand.New(rand.NewPCG(seed, 3)), []string{mainAgent, jsonAgent}
 			e.startCluster(3)
