@@ -62,6 +62,18 @@ describe("child jobs on one slot", { timeout: 120_000 }, () => {
 		assert.deepEqual([await node.client.result(id), calls], [[["error", 0], null], ["handled", "fatal", "fatal"]]);
 	});
 
+	it("keeps an uncaught failure retryable if a sibling is about to begin a step", async () => {
+		let calls = 0;
+		const failOnce = handlers.push(() => assert(++calls > 1, new JobError("down", { permanent: true }))) - 1;
+		const id = await submit((job) => {
+			const failing = job.invoke("a", "parent", failOnce);
+			return Promise.all([failing, Promise.allSettled([failing]).then(() => job.step("b", () => 1))]);
+		});
+		assert.equal((await node.client.wait(id)).state, "failed");
+		await node.client.retry(id);
+		assert.deepEqual(await node.client.result(id), [null, 1]);
+	});
+
 	it("replays a long history after a suspension", async () => {
 		let calls = 0;
 		const suspensions = await result(async (job) => {

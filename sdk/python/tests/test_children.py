@@ -10,7 +10,7 @@ import orrery
 import pytest
 from nodes import TIMEOUT, binary
 from orrery.testing import JobRecorder, run_handler, temporary_node, temporary_worker
-from parent_tasks import app, branches, changing, chat, day, days, total, tour
+from parent_tasks import app, branches, changing, chat, day, days, overtaken, total, tour
 
 
 @pytest.fixture(scope="module")
@@ -61,6 +61,16 @@ def test_retry_keeps_the_children_that_succeeded(node: orrery.Client, tmp_path: 
     (tmp_path / "a").rename(tmp_path / "b")
     node.retry(job.id)
     assert job.wait(TIMEOUT) == 6
+
+
+@pytest.mark.parametrize("sibling", ["sleep", "invoke"])
+def test_sibling_leaves_uncaught_failure_retryable(node: orrery.Client, tmp_path: Path, sibling: str) -> None:
+    job = overtaken.enqueue(str(tmp_path / "a"), sibling)
+    with pytest.raises(orrery.JobFailed, match="No such file"):
+        job.wait(TIMEOUT)
+    (tmp_path / "a").write_text("abc")
+    node.retry(job.id)
+    assert job.wait(TIMEOUT) == 3
 
 
 def test_step_times_out(node: orrery.Client) -> None:

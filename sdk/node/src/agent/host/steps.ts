@@ -203,6 +203,9 @@ export class Steps {
 				return await this.#history.replay(name, () => load(recorded));
 			}
 			const handled = this.#failures.size > 0 ? [...this.#failures] : undefined;
+			if (handled) {
+				await this.#letFailuresPropagate();
+			}
 			const outcome = await produce({ name, handled });
 			handled?.forEach((failed) => this.#failures.delete(failed));
 			if (outcome.error && ["invoke", "map", "race"].includes(identity.kind)) {
@@ -212,6 +215,13 @@ export class Steps {
 		} finally {
 			this.#suspension.end(name);
 		}
+	}
+
+	/** Rejects if an uncaught ChildError is about to end the handler, so that another branch does not make it final. */
+	async #letFailuresPropagate(): Promise<void> {
+		await new Promise(setImmediate); // RunningJob may yield once before it throws the error
+		await new Promise(setImmediate);
+		this.#checkActive();
 	}
 
 	#checkActive(): void {

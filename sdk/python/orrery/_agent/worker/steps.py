@@ -26,6 +26,8 @@ _MAX_NAME_BYTES = 200
 _JOIN_POLL_INTERVAL = 0.01  # seconds
 # Seconds that a replayed step waits to be cancelled again. It is below the agent's suspension delay.
 _CANCELLATION_TIMEOUT = 1.0
+# Iterations of the event loop for an exception to end the handler. Each nested gather takes two.
+_PROPAGATION_ITERATIONS = 20
 _SIGNAL_NAME = re.compile(r"[A-Za-z0-9._:/@-]{1,200}")
 # The error kind of a step that was cancelled by the recorded failure of another step.
 _CANCELLED_KIND = "step_cancelled"
@@ -56,6 +58,7 @@ class Steps:
         self._step_tasks: dict[str, asyncio.Task[Any]] = {}  # by step name
         self._running: set[str] = set()
         self._idle = IdleDetector(backend)
+        self._child_failed = False
 
     async def join(self) -> None:
         """Waits for the steps that an async handler left running, and raises an error that it ignored."""
@@ -79,6 +82,7 @@ class Steps:
             if name in self._recorded:
                 return self._unwrap(name, await self._replay(name))
             self._run_checks(name)
+            await self._let_failures_propagate()
             failures, encoded = len(self._failed_tasks), None
             try:
                 await call("steps.confirm")
@@ -149,6 +153,7 @@ class Steps:
         with self._claim(name, "wait" if "signal" in wait else "sleep", wait.get("signal", "")) as name:
             if name in self._recorded:
                 return await self._replay(name)
+            await self._let_failures_propagate()
             failures = len(self._failed_tasks)
             try:
                 return self._accepted(name, await call("steps.wait", name, wait))
@@ -186,6 +191,7 @@ class Steps:
         if name in self._recorded:
             return await self._replay(name)
         self._run_checks(name)
+        await self._let_failures_propagate()
         ack: dict[str, Any] = {"created": 0}
         while "outcome" not in ack:
             offset = ack["created"]
@@ -194,7 +200,16 @@ class Steps:
             )
         outcome: StepOutcome = ack["outcome"]
         self._check_kind(name, outcome, request["kind"])
+        self._child_failed |= bool(outcome.get("error"))
         return outcome
+
+    async def _let_failures_propagate(self) -> None:
+        """Lets an uncaught ChildError cancel this task, whose new step would make the failure final."""
+        main = self._backend.main_branch
+        task = current_task() if self._child_failed else None
+        if task and isinstance(main, asyncio.Task) and task.get_loop() is main.get_loop():
+            for _ in range(_PROPAGATION_ITERATIONS):
+                await asyncio.sleep(0)
 
     async def _read_map(self, call: Call, name: str, outcome: StepOutcome, children: Children, settled: bool) -> Any:
         if outcome.get("digest", children.digest) != children.digest:
