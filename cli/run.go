@@ -241,8 +241,11 @@ func (a *app) reportRunOutcome(r *api.Run) error {
 	if r.Parent != nil {
 		return e.WithHint(fmt.Sprintf("this run is a child run; see its parent with `orrery run show %d`", r.Parent.Run))
 	}
-	if r.ParentJob != nil {
+	if r.ParentJob != nil && (isTerminated(r) || isRolledBack(r)) {
 		return e.WithHint(childRetryHint(r.ParentJob))
+	}
+	if r.ParentJob != nil {
+		return e.WithHint(fmt.Sprintf("`orrery job retry %d` on the failed root job starts a new run; to keep this run's completed steps, first run `orrery run retry %d`", r.ParentJob.Root, r.ID))
 	}
 	if isTerminated(r) {
 		return e.WithHint("a terminated run cannot be retried; start a new run")
