@@ -116,6 +116,6 @@ type Child struct {
 	Binary bool `json:"binary,omitempty" msg:"b,omitempty"`
 	// Error is why the child did not succeed, or why its result was not stored. A long message is truncated.
 	Error *Failure `json:"error,omitempty" msg:"e,omitempty"`
-	// InputHash is a checksum of the child's type and payload.
-	InputHash uint32 `json:"-" msg:"h,omitempty"`
+	// InputHash is a checksum of the child's type and payload. A retry of the parent compares it.
+	InputHash uint32 `json:"input_hash" msg:"h,omitempty"`
 }
