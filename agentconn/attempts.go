@@ -112,11 +112,15 @@ func (t *attemptTracker) markResultsPending(list []wire.HeldAttempt) {
 // markUnverifiedIfUnknown marks an attempt as unverified if it is not tracked yet.
 func (t *attemptTracker) markUnverifiedIfUnknown(a attemptKey) {
 	if t.states[a] == 0 {
-		if t.unverifiedClaims == nil {
-			t.unverifiedClaims = make(map[attemptKey]struct{})
-		}
-		t.unverifiedClaims[a] = struct{}{}
+		t.markUnverified(a)
 	}
+}
+
+func (t *attemptTracker) markUnverified(a attemptKey) {
+	if t.unverifiedClaims == nil {
+		t.unverifiedClaims = make(map[attemptKey]struct{})
+	}
+	t.unverifiedClaims[a] = struct{}{}
 }
 
 // isAssigned reports whether the attempt belongs to the agent. An attempt is assigned in two cases:
@@ -184,6 +188,9 @@ func (s *session) snapshotAttempts() (all attemptSnapshot) {
 		switch h {
 		case attemptResultPending:
 			all.pendingResults = append(all.pendingResults, x)
+			if !s.welcomeSent { // the hello may also list it as held, but the leader will not check that claim
+				s.attempts.markUnverified(a)
+			}
 		case attemptDispatched, attemptUnlisted:
 			all.unackedDispatches = append(all.unackedDispatches, x)
 		default:
