@@ -52,8 +52,8 @@ func (s *session) serveStep(ctx context.Context, m *wire.Step) {
 	}
 	s.hub.readLoopWG.Go(func() {
 		ctx, cancel := context.WithTimeout(ctx, stepRequestTimeout)
-		defer cancel()
 		ack := s.authorization.ServeStep(ctx, m)
+		cancel() // sendPayload must not wait for memory, because the response would be held without a charge
 		s.stepsInProgress.Delete(key)
 		charge.Release()
 		if ack != nil {
