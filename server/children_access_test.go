@@ -36,6 +36,7 @@ func TestAdmissionOfChildren(t *testing.T) {
 			return a.await(wire.KindStepAck).StepAck.RejectionReason
 		}
 		for child, want := range map[string]string{
+			`{"workflow":"review","delay":"1h"}`:                "delay is not a known field",
 			`{"type":"exec"}`:                                   "worker lacks",
 			`{"type":"other"}`:                                  "worker lacks",
 			`{"workflow":"deploy"}`:                             "worker lacks",

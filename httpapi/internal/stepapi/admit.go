@@ -67,9 +67,9 @@ func (s *Session) childError(ctx context.Context, index int, err error) error {
 func (s *Session) admitChild(ctx context.Context, by access.Principal, work *budget.Budget, parent *model.Job, raw []byte) (c command.Child, _ error) {
 	sub, err := submission.Decode(rest.FieldPath{}, raw)
 	if err != nil {
-		var run childRun
+		var run struct{ Workflow string }
 		if json.Unmarshal(raw, &run) == nil && run.Workflow != "" {
-			c.Run, err = s.admitRun(ctx, by, work, parent, &run)
+			c.Run, err = s.admitRun(ctx, by, work, parent, raw)
 		}
 		return c, err
 	}
@@ -89,16 +89,11 @@ func (s *Session) admitChild(ctx context.Context, by access.Principal, work *bud
 	return command.Child{Job: submit}, nil
 }
 
-// childRun is a child that runs a workflow.
-type childRun struct {
-	Workflow    string   `json:"workflow"`
-	Input       job.JSON `json:"input"`
-	Traceparent string   `json:"traceparent"`
-}
-
-func (s *Session) admitRun(ctx context.Context, by access.Principal, work *budget.Budget, parent *model.Job, run *childRun) (*model.RunSpec, error) {
-	if problem := job.ValidateName(run.Workflow); problem != "" {
-		return nil, rest.InvalidField("invalid_value", "/workflow", problem)
+func (s *Session) admitRun(ctx context.Context, by access.Principal, work *budget.Budget, parent *model.Job, body rest.RawJSON) (*model.RunSpec, error) {
+	var run model.RunSpec
+	fields := rest.Fields{rest.NameField("workflow", &run.Workflow), rest.RawJSONField("input", &run.Input), rest.StringField("traceparent", &run.Traceparent)}
+	if err := body.Decode(fields); err != nil {
+		return nil, err
 	}
 	if err := by.Check(access.Submit, access.Target{Namespace: s.namespace, Workflow: run.Workflow}); err != nil {
 		return nil, err
