@@ -25,7 +25,7 @@ type stepHistory struct {
 const maxInlineStepBytes = 32 << 10
 
 var errHistoryTooLarge = job.Errorf(job.TooLarge, model.HistoryLimitErrorKind,
-	"the results of the job's steps and children would exceed the history_size limit of %d MiB; store large results elsewhere and return references", job.MaxHistoryBytes>>20)
+	"the results of the job's steps and children would exceed the history_size limit of %d MiB; store large results elsewhere, return references, and submit a new job", job.MaxHistoryBytes>>20)
 
 // finished returns the finished step with the given name, or nil.
 func (h *stepHistory) finished(j *model.Job, name string) *job.Step {
