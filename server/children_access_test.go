@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/auth/secret"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/simtest"
@@ -16,16 +17,16 @@ import (
 func TestAdmissionOfChildren(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
-		sim.Start(2, withToken)
+		sim.Start(2, withToken, withSecretsKey(tempFile(t, secret.GenerateKey())))
 		ctx, admin := t.Context(), sim.Leader().Client
 		_, err := admin.PutTypeBody(ctx, "app.typed", map[string]any{"schema": map[string]string{"type": "integer"}}, client.Precondition{})
 		mustSucceed(t, err)
 		mustSucceed(t, admin.SetSecret(ctx, "key", "a-confidential-value"))
-		_, err = admin.PutWorkflow(ctx, "review", []byte("name: review\nsteps: [{id: a, job: {type: echo}}]"), client.Precondition{})
+		_, err = admin.PutWorkflow(ctx, "review", []byte("workflow: review\nsteps: [{id: a, job: echo}]"), client.Precondition{})
 		mustSucceed(t, err)
-		secret := createToken(t, admin, "worker", job.RoleBinding{Role: "agent", Namespace: "default"},
+		token := createToken(t, admin, "worker", job.RoleBinding{Role: "agent", Namespace: "default"},
 			job.RoleBinding{Role: "submitter", Namespace: "default", Types: []string{"app.*"}, Workflows: []string{"review"}}).Secret
-		a := dialRawAgent(t, sim, "worker", sim.Leader().Others()[0], secret, "default")
+		a := dialRawAgent(t, sim, "worker", sim.Leader().Others()[0], token, "default")
 		a.send(wire.Message{Hello: &wire.Hello{ProtocolVersion: wire.ProtocolVersion, ID: "worker", Slots: 1, Capabilities: []job.Capability{{Type: "parent"}}}})
 		parent, err := admin.Submit(ctx, api.Submission{Type: "parent", Secrets: []string{"key"}, Concurrency: []job.Concurrency{{Key: "k", Limit: 1}}})
 		mustSucceed(t, err)
