@@ -171,7 +171,11 @@ func (a *childStarter) addPage(j *model.Job, c *command.StartChildren, from line
 		ref := &job.Parent{Job: j.ID, Step: s.Name, Index: s.Children.Created, Root: from.root, Depth: from.depth}
 		var old *job.Child
 		if ref.Index < s.Stored {
-			old = a.refreshChild(j, ref)
+			var resumed bool
+			if old, resumed = a.refreshChild(j, ref); resumed {
+				s.Children.Created++
+				continue
+			}
 		}
 		if old != nil && old.State == job.Completed {
 			if s.Children.Created++; a.countChild(j, s, old) {
@@ -193,16 +197,16 @@ func (a *childStarter) addPage(j *model.Job, c *command.StartChildren, from line
 }
 
 // refreshChild returns the record of a child from before its parent's retry. A run may have been retried on
-// its own since then, so its record is brought up to date.
-func (a *childStarter) refreshChild(j *model.Job, ref *job.Parent) *job.Child {
+// its own since then, so its record is brought up to date. resumed is set if that retry is still running.
+func (a *childStarter) refreshChild(j *model.Job, ref *job.Parent) (_ *job.Child, resumed bool) {
 	old := a.history.child(j.ID, ref.Step, ref.Index)
 	if old.Workflow == "" || old.State == job.Completed {
-		return old
+		return old, false
 	}
 	if run := a.runs.find(old.ID); run != nil {
-		return a.recordOutcome(j, ref.Step, old, childOfRun(run))
+		return a.recordOutcome(j, ref.Step, old, childOfRun(run)), old.State.Terminal() && !run.State.Ended()
 	}
-	return old
+	return old, false
 }
 
 // blocker returns why the next child of s cannot be created now, or "". A step may always have one

@@ -211,6 +211,28 @@ func (r *treeRun) exhaustQuotas() {
 	r.must(http.MethodPut, "/v1/namespaces/default/quotas", "{}")
 }
 
+// A retried parent waits for a run that an operator has resumed, and cancels it like any other child.
+func TestRetryAdoptsResumedRun(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := &treeRun{episode: newEpisode(t, 0)}
+		r.startCluster(1)
+		defer r.stop()
+		r.startTreeAgent()
+		r.must(http.MethodPut, "/v1/workflows/review", `{"workflow": "review", "steps": [{"wait": {"signal": "go"}}]}`)
+		r.must(http.MethodPost, "/v1/jobs", `{"type": "conformance.steps", "payload": {"steps": [{"name": "s", "invoke": {"workflow": "review"}}]}}`)
+		for _, action := range []string{"jobs/1/cancel", "runs/2/retry", "jobs/1/retry", "jobs/1/cancel"} {
+			time.Sleep(time.Second)
+			r.must(http.MethodPost, "/v1/"+action, "")
+		}
+		time.Sleep(time.Second)
+		if runs := listAll[runSummary](r.episode, "", "/v1/runs?", "runs"); len(runs) != 1 || runs[0].State != "cancelled" {
+			t.Errorf("got %+v, want one cancelled run", runs)
+		}
+		r.checkState()
+	})
+}
+
 // An attempt that continues through a restore must not complete without the job that it had detached.
 func TestRestoreKeepsDetachedJob(t *testing.T) {
 	t.Parallel()
