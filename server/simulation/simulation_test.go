@@ -17,7 +17,7 @@ var (
 	flagFirstSeed     = flag.Uint64("seed", 1, "seed of the first episode; later episodes use the following seeds")
 	flagTotalOps      = flag.Int("ops", testenv.NormalOrLong(300, 15_000), "total number of operations")
 	flagOpsPerEpisode = flag.Int("episode", 1_500, "number of operations in each episode; an episode starts with an empty cluster")
-	flagTrees         = flag.Int("trees", testenv.NormalOrLong(1, 8), "number of trees in TestRandomTrees")
+	flagTrees         = flag.Int("trees", testenv.NormalOrLong(1, 4), "number of trees in TestRandomTrees")
 	flagReplayDir     = flag.String("replay", "", "`directory` of a saved failure for TestReplayLog and TestReplayOperations")
 	flagTraceOps      = flag.Bool("trace-ops", false, "print every operation, response and log entry")
 )

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/internal/testing/treetest"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/server/simtest"
@@ -84,7 +83,7 @@ func (r *treeRun) interruptAtBoundaries(inject func(*treeRun)) {
 	r.must(http.MethodPut, "/v1/workflows/"+treetest.Workflow, treetest.WorkflowSource)
 	r.startTreeAgent()
 	boundaries := r.runOnce(0, nil)
-	stride := testenv.NormalOrLong(1+boundaries/3, 1)
+	stride := testSize(boundaries, 1+boundaries/3, 1)
 	for at := 1 + r.rand.IntN(stride); at <= boundaries && !r.t.Failed(); at += stride {
 		r.runOnce(at, inject)
 	}
