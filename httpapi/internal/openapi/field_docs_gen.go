@@ -2339,6 +2339,8 @@ var fieldDocs = map[string]string{
 
 	"job.Child.error": "Why the child did not succeed, or why its result was not stored. A long message is truncated.",
 
+	"job.Child.input_hash": "A checksum of the child's type and payload. A retry of the parent compares it.",
+
 	"job.Debounce.wait": "How long the job waits after the latest submission.",
 
 	"job.Debounce.max_wait": "The longest delay, counted from the first submission. Zero means no limit.",

@@ -1145,6 +1145,11 @@ export interface components {
              * @description The child's position in its step, starting at 0.
              */
             index: number;
+            /**
+             * Format: int32
+             * @description A checksum of the child's type and payload. A retry of the parent compares it.
+             */
+            input_hash: number;
             /** @description The child's result. Omitted if it has become the result of the step. */
             result?: unknown;
             /**
