@@ -139,3 +139,23 @@ func (r *Run) Root(load func(job.ID) (*Run, error)) (*Run, error) {
 	}
 	return parent.Root(load)
 }
+
+// HasFailedCompensation reports whether the run has a compensation that a retry would repeat. The
+// compensation either failed, or was interrupted because the leader aborted the run.
+func (r *Run) HasFailedCompensation() bool {
+	if r.Error == nil || r.Error.Kind == TerminatedErrorKind {
+		return false
+	}
+	return r.Error.Kind == CompensationFailedErrorKind || r.Flags.Has(RollbackIncomplete)
+}
+
+// UndeletableWorkflows returns the workflows that must not be deleted, because r may need them for
+// a rollback. A run may need them while it is unfinished. It may also need them after a
+// compensation has failed, because a retry would repeat that compensation. In all other cases, or
+// if r is nil, the result is nil.
+func (r *Run) UndeletableWorkflows() []RetainedWorkflow {
+	if r == nil || r.State.Ended() && !r.HasFailedCompensation() {
+		return nil
+	}
+	return r.RetainedWorkflows
+}
