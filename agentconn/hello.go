@@ -15,7 +15,6 @@ import (
 const (
 	maxCapabilities   = 1000
 	maxQueuesPerAgent = 100
-	maxVersionBytes   = job.MaxVersionBytes
 	// maxHelloIdentityBytes limits the total size of the strings that describe an agent. The limit
 	// is needed because every node stores these strings.
 	maxHelloIdentityBytes = 64 << 10
@@ -65,7 +64,7 @@ func describeHelloError(h *wire.Hello) string {
 			return fmt.Sprintf("capabilities[%d].type %s", i, problem)
 		}
 		if !isValidVersion(c.Version) {
-			return fmt.Sprintf("capabilities[%d].version must be at most %d printable bytes", i, maxVersionBytes)
+			return fmt.Sprintf("capabilities[%d].version must be at most %d printable bytes", i, job.MaxVersionBytes)
 		}
 		if c.Pin && (c.Version == "" || c.Version == job.Unpinned) {
 			return fmt.Sprintf("capabilities[%d].pin requires a version other than %q", i, c.Version)
@@ -84,10 +83,10 @@ func describeHelloError(h *wire.Hello) string {
 			"use fewer or shorter values", n, maxHelloIdentityBytes)
 	}
 	if !isValidVersion(h.AgentVersion) || !isValidVersion(h.SDKVersion) {
-		return fmt.Sprintf("version and sdk must be at most %d printable bytes", maxVersionBytes)
+		return fmt.Sprintf("version and sdk must be at most %d printable bytes", job.MaxVersionBytes)
 	}
 	if !isValidVersion(h.ClusterID) {
-		return fmt.Sprintf("cluster must be at most %d printable bytes", maxVersionBytes)
+		return fmt.Sprintf("cluster must be at most %d printable bytes", job.MaxVersionBytes)
 	}
 	if !areValidAttempts(h.HeldAttempts) || !areValidAttempts(h.UnackedResults) {
 		return "held and hello.outbox must include a job ID and a fencing token in each entry"
@@ -111,7 +110,7 @@ func helloIdentityBytes(h *wire.Hello) int {
 }
 
 func isValidVersion(s string) bool {
-	return len(s) <= maxVersionBytes && strings.IndexFunc(s, func(r rune) bool {
+	return len(s) <= job.MaxVersionBytes && strings.IndexFunc(s, func(r rune) bool {
 		return r == unicode.ReplacementChar || !unicode.IsPrint(r)
 	}) < 0
 }

@@ -19,7 +19,7 @@ func TestOversizedHelloIsRejected(t *testing.T) {
 		t.Fatalf("hello within the size limit was rejected: %+v", r)
 	}
 	for i := range h.Capabilities {
-		h.Capabilities[i].Version = strings.Repeat("v", maxVersionBytes)
+		h.Capabilities[i].Version = strings.Repeat("v", job.MaxVersionBytes)
 	}
 	if r := validateHello(h); r == nil || !strings.Contains(r.reason, "the limit is 65536") {
 		t.Fatalf("hello of %d bytes: got %+v, want a size limit error", helloIdentityBytes(h), r)

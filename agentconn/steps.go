@@ -68,7 +68,8 @@ func describeChildrenError(c *wire.StepChildren) string {
 	switch c.Kind {
 	case job.StepMap:
 	case job.StepRace:
-		if c.Digest = ""; c.Count == 0 {
+		c.Digest = ""
+		if c.Count == 0 {
 			return "a race needs at least one child"
 		}
 	case job.StepInvoke, job.StepDetach:

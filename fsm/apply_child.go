@@ -163,12 +163,17 @@ func (a *childTracker) notifyParent(ref *job.Parent, outcome *job.Child) {
 	}
 	outcome = a.recordOutcome(j, ref.Step, pending, outcome)
 	s := j.AwaitingStep(ref)
-	// If all children have finished and the step has not ended, the handler has more children to send.
-	if s == nil || !a.countChild(j, s, outcome) && s.Children.Created > s.Children.Completed+s.Children.Failed {
+	// A step that continues without unfinished children needs the handler to send more.
+	if s != nil && (a.countChild(j, s, outcome) || !hasUnfinishedChildren(s)) {
+		a.storeAndWake(old, j, s)
+	} else {
 		a.jobs.put(old, j)
-		return
 	}
-	a.storeAndWake(old, j, s)
+}
+
+// hasUnfinishedChildren ignores the children that s has yet to create.
+func hasUnfinishedChildren(s *job.ChildStep) bool {
+	return s.Children.Created > s.Children.Completed+s.Children.Failed
 }
 
 // recordOutcome replaces the record of a child, and returns the new record. It omits a result that does not fit.
@@ -198,7 +203,8 @@ func (a *childTracker) countChild(j *model.Job, s *job.ChildStep, c *job.Child) 
 		a.failStep(j, s, c.Error)
 		return true
 	default:
-		if s.Children.Failed++; s.Error == nil {
+		s.Children.Failed++
+		if s.Error == nil {
 			s.Children.Child, s.Children.Index, s.Error = c.ID, c.Index, c.Error
 		}
 	}
@@ -210,7 +216,8 @@ func (a *childTracker) endIfAllFinished(j *model.Job, s *job.ChildStep) bool {
 	if s.Children.Completed+s.Children.Failed < s.Children.Count {
 		return false
 	}
-	if s.At, s.Blocked = a.now, ""; s.Error != nil {
+	s.At, s.Blocked = a.now, ""
+	if s.Error != nil {
 		s.State = job.ChildStepFailed
 	} else {
 		a.history.finalize(j, s.AsStep())
@@ -226,7 +233,8 @@ func (a *childTracker) failStep(j *model.Job, s *job.ChildStep, cause *job.Failu
 
 // stopWaiting records the end of s, and queues the cancellation of its unfinished children.
 func (a *childTracker) stopWaiting(j *model.Job, s *job.ChildStep, reason string) {
-	if s.At, s.Blocked = a.now, ""; s.Children.Completed+s.Children.Failed == s.Children.Created {
+	s.At, s.Blocked = a.now, ""
+	if !hasUnfinishedChildren(s) {
 		return
 	}
 	j.Ledger.Cancellations = append(j.Ledger.Cancellations, model.Cancellation{Step: s.Name, End: s.Children.Created, Reason: reason})

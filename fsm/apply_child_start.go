@@ -78,7 +78,8 @@ func (a *childStarter) startChildren(c *command.StartChildren) *job.Error {
 		return err
 	}
 	begins := s.Children.Count == 0
-	if s.Children.Count, s.Children.Digest = c.Count, c.Digest; begins && c.Timeout > 0 {
+	s.Children.Count, s.Children.Digest = c.Count, c.Digest
+	if begins && c.Timeout > 0 {
 		s.Until = a.leaderClock.Add(c.Timeout)
 	}
 	a.history.finalizeHandled(j, c.Handled)
@@ -178,7 +179,8 @@ func (a *childStarter) addPage(j *model.Job, c *command.StartChildren, from line
 			}
 		}
 		if old != nil && old.State == job.Completed {
-			if s.Children.Created++; a.countChild(j, s, old) {
+			s.Children.Created++
+			if a.countChild(j, s, old) {
 				return true
 			}
 			continue
@@ -186,7 +188,8 @@ func (a *childStarter) addPage(j *model.Job, c *command.StartChildren, from line
 		if s.Blocked = a.blocker(j, s, old, child); s.Blocked != "" {
 			return false
 		}
-		if s.Children.Created++; old == nil {
+		s.Children.Created++
+		if old == nil {
 			s.Stored++
 			j.Ledger.Children++
 		}
@@ -217,7 +220,7 @@ func (a *childStarter) blocker(j *model.Job, s *job.ChildStep, old *job.Child, c
 		return "the children from before the retry are still stopping"
 	}
 	err := a.quotas.checkStoredBytes(a.namespace, storageAcceptedWork)
-	if err == nil && s.Children.Created > s.Children.Completed+s.Children.Failed {
+	if err == nil && hasUnfinishedChildren(s) {
 		err = a.checkQuotas(c)
 	}
 	if err != nil {
@@ -253,7 +256,8 @@ func (a *childStarter) startChild(c command.Child, old *job.Child, ref *job.Pare
 func (a *childStarter) retryChild(old *model.Job, c *command.Submit) *model.Job {
 	a.jobs.resolveDelays(c)
 	j := a.control.resetForRetry(old)
-	if j.Spec = new(c.Spec); !old.EverStarted() && j.RunAt > a.leaderClock {
+	j.Spec = new(c.Spec)
+	if !old.EverStarted() && j.RunAt > a.leaderClock {
 		j.State, j.ReadyAt = job.Scheduled, j.RunAt
 	}
 	a.jobs.store(old, j)

@@ -140,7 +140,8 @@ func (a *durableStepApplier) suspendJob(j *model.Job, names []string) {
 	j.ReadyAt = 0
 	isNamed := make(map[string]bool, len(names))
 	for _, name := range names {
-		isNamed[name], j.ReadyAt = true, model.EarlierDeadline(j.ReadyAt, a.wakeTime(j, name))
+		isNamed[name] = true
+		j.ReadyAt = model.EarlierDeadline(j.ReadyAt, a.wakeTime(j, name))
 	}
 	waits := steps.Waits
 	steps.Waits = nil

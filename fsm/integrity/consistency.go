@@ -24,16 +24,17 @@ type checker struct {
 	lastLogIndex uint64 // the newest log index that rows may refer to
 	lastID       job.ID
 
-	jobCountsByQueue                  map[model.Key]*[10]int64 // each queue's number of jobs in each state
-	openJobsBySchedule                map[model.Key]*scheduleOpenJobs
-	unmatchedBatchCounts              map[job.ID]*job.StateCounts      // each batch's stored job counts; the check subtracts each job that it finds
-	workflowsToReconcile              map[model.Key]*model.Workflow    // each workflow's stored run counts; the check subtracts each run that it finds
-	jobKeyBalance                     multisetHash                     // compares the idempotency and deduplication keys in use with the key index
-	stepRowBalance, dependencyBalance multisetHash                     // checks that whenever job A lists B as a dependent, B lists A as a dependency, and vice versa
-	logHeadBalance                    multisetHash                     // compares the attempts that have logs with the log_heads table
-	logChunkBalance                   multisetHash                     // compares the chunks listed in log heads with the log_chunks table
-	unmatchedBytes                    map[string]record.StoredBytesRow // each namespace's usage of the stored_bytes quota; the check subtracts each row that it finds
-	retention                         retentionIndexCheck
+	jobCountsByQueue     map[model.Key]*[10]int64 // each queue's number of jobs in each state
+	openJobsBySchedule   map[model.Key]*scheduleOpenJobs
+	unmatchedBatchCounts map[job.ID]*job.StateCounts      // each batch's stored job counts; the check subtracts each job that it finds
+	workflowsToReconcile map[model.Key]*model.Workflow    // each workflow's stored run counts; the check subtracts each run that it finds
+	jobKeyBalance        multisetHash                     // compares the idempotency and deduplication keys in use with the key index
+	stepRowBalance       multisetHash                     // compares each job's ledger with its rows in job_steps and job_children
+	dependencyBalance    multisetHash                     // checks that whenever job A lists B as a dependent, B lists A as a dependency, and vice versa
+	logHeadBalance       multisetHash                     // compares the attempts that have logs with the log_heads table
+	logChunkBalance      multisetHash                     // compares the chunks listed in log heads with the log_chunks table
+	unmatchedBytes       map[string]record.StoredBytesRow // each namespace's usage of the stored_bytes quota; the check subtracts each row that it finds
+	retention            retentionIndexCheck
 	counterCheck
 	Findings
 }

@@ -50,7 +50,8 @@ func (c *checker) checkStepRows(ctx context.Context, v *dbView) error {
 		}
 		return err
 	})
-	if startJob(0); err == nil && c.stepRowBalance != (multisetHash{}) {
+	startJob(0) // subtracts the last job
+	if err == nil && c.stepRowBalance != (multisetHash{}) {
 		return errors.New("the stored steps and children do not match their jobs")
 	}
 	return err

@@ -41,22 +41,6 @@ func IsWaitOver(s *job.Steps, w job.StepWait, now job.Time) bool {
 	return w.Until != 0 && w.Until <= now || SignalForWait(s, w, now) >= 0
 }
 
-// stepsWithoutResults returns a copy of the finished steps without their results and error messages,
-// or nil if there are no finished steps.
-func stepsWithoutResults(s *job.Steps) *job.Steps {
-	if s == nil || len(s.Done) == 0 {
-		return nil
-	}
-	shown := &job.Steps{Done: slices.Clone(s.Done)}
-	for i := range shown.Done {
-		step := &shown.Done[i]
-		if step.Result = nil; step.Error != nil {
-			step.Error = &job.Failure{Kind: step.Error.Kind}
-		}
-	}
-	return shown
-}
-
 const (
 	// maxStepSummaryBytes is the maximum size of a result of SummarizeSteps. A run stores a summary
 	// for each of its jobs.
@@ -73,7 +57,6 @@ const (
 // signals. It keeps as many steps as fit in maxStepSummaryBytes, which is typically about 70. It
 // returns nil if there are no steps or waits.
 func SummarizeSteps(s *job.Steps) *job.Steps {
-	all := stepsWithoutResults(s)
 	awaited := AwaitedChildSteps(s)
 	if s == nil || len(s.Done)+s.More+len(s.Waits)+len(awaited) == 0 {
 		return nil
@@ -84,15 +67,18 @@ func SummarizeSteps(s *job.Steps) *job.Steps {
 		short.Error = nil
 		summary.ChildSteps = append(summary.ChildSteps, short)
 	}
-	from := len(s.Done)
-	for size := stepSummarySize(summary); from > 0; from-- {
-		if size += StepSize(&all.Done[from-1]); size > maxStepSummaryBytes {
+	size := stepSummarySize(summary)
+	for _, step := range slices.Backward(s.Done) {
+		step.Result = nil
+		if step.Error != nil {
+			step.Error = &job.Failure{Kind: step.Error.Kind}
+		}
+		if size += StepSize(&step); size > maxStepSummaryBytes {
 			break
 		}
+		summary.Done = append(summary.Done, step)
 	}
-	if from < len(s.Done) {
-		summary.Done = slices.Clone(all.Done[from:])
-	}
+	slices.Reverse(summary.Done)
 	return summary
 }
 

@@ -102,7 +102,8 @@ func (s *Session) admitRun(ctx context.Context, by access.Principal, work *budge
 	if err != nil {
 		return nil, runapi.InputError(rest.FieldPath{}, err)
 	}
-	if spec.Traceparent = s.Tracer.ChildTraceparent(parent); traceparent.Parse(run.Traceparent).IsValid() {
+	spec.Traceparent = s.Tracer.ChildTraceparent(parent)
+	if traceparent.Parse(run.Traceparent).IsValid() {
 		spec.Traceparent = run.Traceparent
 	}
 	return spec, nil

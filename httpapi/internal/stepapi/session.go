@@ -121,7 +121,8 @@ func (s *Session) startChildren(ctx context.Context, m *wire.Step, ack *wire.Ste
 // report describes the stored state of a child step in ack.
 func (s *Session) report(ctx context.Context, m *wire.Step, ack *wire.StepAck) (*model.Job, error) {
 	j, step, err := s.load(ctx, m)
-	if ack.Pending = true; err != nil || step == nil {
+	ack.Pending = true
+	if err != nil || step == nil {
 		return j, err
 	}
 	if err := model.CheckChildStep(step, m.Children.Kind, m.Children.Count, m.Children.Digest); err != nil {

@@ -141,11 +141,8 @@ type Config struct {
 
 const defaultDrainTimeout = 30 * time.Second
 
-// Nodes enforce these limits on an agent's hello message.
-const (
-	maxQueues       = 100
-	maxVersionBytes = 100
-)
+// Nodes enforce this limit on an agent's hello message.
+const maxQueues = 100
 
 // validateWithDefaults returns the configuration with defaults applied, and an error that lists
 // every invalid field.
@@ -207,8 +204,8 @@ func (c Config) validateWithDefaults() (Config, error) {
 	if n := len(c.Queues); n > maxQueues {
 		bad("Queues has %d entries; the limit is %d", n, maxQueues)
 	}
-	if len(c.Version) > maxVersionBytes || strings.ContainsFunc(c.Version, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		bad("Version must be at most %d bytes of printable characters", maxVersionBytes)
+	if len(c.Version) > job.MaxVersionBytes || strings.ContainsFunc(c.Version, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		bad("Version must be at most %d bytes of printable characters", job.MaxVersionBytes)
 	}
 	if c.Format != FormatMsgpack && c.Format != FormatJSON {
 		bad("Format %d is unknown; use FormatMsgpack or FormatJSON", c.Format)
