@@ -42,8 +42,9 @@ func (h *Hub) sessionOf(agent model.Key) (*session, error) {
 	return nil, errAgentNotConnected(agent)
 }
 
-// sendPayload queues a call, a user message or the response to a step. Each session encodes its own copy, so sendPayload first
-// waits for that much memory. A broadcast therefore proceeds only as fast as the agents read.
+// sendPayload queues a call, a user message or the response to a step. Each session encodes its own
+// copy, so sendPayload first waits for that much memory. A broadcast therefore proceeds only as fast as
+// the agents read.
 func (s *session) sendPayload(ctx context.Context, m wire.Message) error {
 	charge, size := s.hub.cfg.Memory.NewCharge(), m.Msgsize()
 	if !charge.Grow(memory.Output, int64(size)) {

@@ -19,7 +19,7 @@ func (a *jobController) editWaitingJob(c *command.EditJob, r *command.Result) *j
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(checkEditable(old, &c.Change), checkStepJobEdit(old, &c.Change)); err != nil {
+	if err := cmp.Or(checkEditable(old, &c.Change), checkOwnedJobEdit(old, &c.Change)); err != nil {
 		return err
 	}
 	if old.Collected != nil && c.Change.SetsPayload() {
@@ -77,9 +77,10 @@ func checkEditable(j *model.Job, c *job.JobChange) *job.Error {
 	return nil
 }
 
-// checkStepJobEdit rejects a change to the payload or queue of a job that executes a workflow step.
+// checkOwnedJobEdit rejects a change to the payload or queue of a job that executes a workflow step.
 // Otherwise the job could execute something other than what the run computed and an approver saw.
-func checkStepJobEdit(j *model.Job, c *job.JobChange) *job.Error {
+// It also protects the payload of a child job.
+func checkOwnedJobEdit(j *model.Job, c *job.JobChange) *job.Error {
 	if j.Parent != nil && c.SetsPayload() {
 		return job.Errorf(job.Conflict, "job_owned_by_parent", "cannot change the payload of job %d because its parent, job %d, waits for the result", j.ID, j.Parent.Job)
 	}

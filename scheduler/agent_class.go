@@ -16,9 +16,9 @@ import (
 // The same struct also represents a pool. A pool is the set of agents that meet one
 // agentRequirement.
 type agentClass struct {
-	queuesAndTypesKey string
-	servedQueues      map[model.Key]struct{}
-	servedHandlers    map[handlerKey]struct{}
+	classKey       string
+	servedQueues   map[model.Key]struct{}
+	servedHandlers map[handlerKey]struct{}
 	// enabledAgentCount is the number of enabled agents.
 	//
 	// availableAgents holds the agents that have credit, meaning that they can receive another job.
@@ -53,9 +53,9 @@ func (c *agentClass) serves(r agentRequirement) bool {
 	return ok
 }
 
-// queuesAndTypesKeyOf returns a key that is equal for agents with the same namespace, queues and
+// classKeyOf returns a key that is equal for agents with the same namespace, queues and
 // handler keys. Its separators are safe because a name cannot contain a space, and a version is printable.
-func queuesAndTypesKeyOf(a *model.Agent) string {
+func classKeyOf(a *model.Agent) string {
 	queues := slices.Clone(a.Queues)
 	slices.Sort(queues)
 	types := make([]string, 0, len(a.Capabilities))

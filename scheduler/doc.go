@@ -18,7 +18,7 @@
 // declares its dependencies. They share the term's mutex but do not refer to the term.
 //
 //   - dispatchMatcher (match.go) pairs ready jobs with agents, using the next six components.
-//   - readyGroups (ready_groups.go, group.go, agent_class.go) groups pending jobs by queue, type
+//   - readyGroups (ready_groups.go, group.go, agent_class.go, pins.go) groups pending jobs by queue, type
 //     and constraints, and links the groups to the classes of agents that serve them. Each group
 //     keeps only its first jobs in memory, in a window (internal/window).
 //   - dispatchGates (gate.go) blocks groups during pauses, after a restore and on a full disk.
@@ -37,7 +37,7 @@
 //     other reports.
 //   - outcomePolicy (retry.go) decides whether to retry a job, and whenFullEnforcer (when_full.go)
 //     cancels jobs when a limit is full.
-//   - dueJobProcessor (due.go) makes delayed jobs ready and expires jobs.
+//   - dueJobProcessor (due.go) makes delayed jobs ready, expires jobs and stops children.
 //   - waitExplainer (explain.go, dry_run.go) reports why a job is waiting.
 //
 // The term itself handles feed events (feed.go), timers (timers.go) and agent messages (inbox.go,

@@ -19,7 +19,7 @@ type readyGroups struct {
 	byRequirement map[agentRequirement][]*readyGroup
 	// groupsByPin counts the groups of each pinned version, including "".
 	groupsByPin map[string]int
-	// classesByKey holds the agent classes, keyed by queuesAndTypesKey. It excludes the classes
+	// classesByKey holds the agent classes, keyed by classKey. It excludes the classes
 	// that are pools, which the placement component stores.
 	classesByKey map[string]*agentClass
 	// classesToMatch lists the agent classes for which a dispatch may be possible: they may have
@@ -237,11 +237,11 @@ func (rg *readyGroups) removeGroup(g *readyGroup) {
 
 // getOrAddClass returns the class for agent a's queues and job types, creating the class if needed.
 func (rg *readyGroups) getOrAddClass(a *model.Agent) *agentClass {
-	sig := queuesAndTypesKeyOf(a)
+	sig := classKeyOf(a)
 	if c := rg.classesByKey[sig]; c != nil {
 		return c
 	}
-	c := &agentClass{queuesAndTypesKey: sig, servedQueues: make(map[model.Key]struct{}), servedHandlers: make(map[handlerKey]struct{})}
+	c := &agentClass{classKey: sig, servedQueues: make(map[model.Key]struct{}), servedHandlers: make(map[handlerKey]struct{})}
 	for _, q := range a.Queues {
 		c.servedQueues[model.KeyOf(a.Namespace, q)] = struct{}{}
 	}
@@ -277,7 +277,7 @@ func (rg *readyGroups) removeClassMember(c *agentClass) {
 		return
 	}
 	if c.poolRequirement == nil {
-		delete(rg.classesByKey, c.queuesAndTypesKey)
+		delete(rg.classesByKey, c.classKey)
 	}
 	rg.forEachGroupOfClass(c, func(g *readyGroup) {
 		i := slices.IndexFunc(g.classLinks, func(l *groupClassLink) bool { return l.class == c })

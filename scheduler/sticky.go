@@ -44,8 +44,8 @@ func (pl *placement) retainStickyKey(key model.Key) *stickyKeyState {
 	return s
 }
 
-// isGoneOrLeaving reports whether the agent gives up the sticky keys of pinned jobs, or of unpinned jobs.
-// A brief disconnection does not count.
+// isGoneOrLeaving reports whether the agent gives up a job's sticky key, depending on whether that job
+// is pinned. A brief disconnection does not count.
 func (a *agent) isGoneOrLeaving(pinned bool) bool {
 	gone := a.leaseExpired || a.byeReceived
 	return gone || !a.registration.AcceptsJobs(pinned) || a.registration.Status == job.AgentDraining

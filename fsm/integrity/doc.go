@@ -20,7 +20,7 @@
 // The files are:
 //
 //   - check.go: entry points; consistency.go: the order of the checks
-//   - jobs.go, logs.go, batches.go, schedules.go, runs.go, counters.go, resources.go: the checks
+//   - jobs.go, steps.go, logs.go, batches.go, schedules.go, runs.go, counters.go, resources.go: the checks
 //   - anomalies.go: reporting anomalies and correcting counters
 //   - hash.go: the hash that replicas compare; verifier.go: running it in the background
 package integrity

@@ -16,5 +16,5 @@
 //   - artifacts.go, artifact_references.go: artifacts, and the rows that keep them from expiring
 //   - listing.go: paging through batches and runs
 //   - batches.go, runs.go, run_tree.go, ticks.go: batches, runs and schedule history
-//   - steps.go: the steps and children of a job
+//   - steps.go: the steps and children of a job; pins.go: the versions that jobs are pinned to
 package query

@@ -94,11 +94,12 @@ func (a *Agent) Available() bool {
 // does not count, because every deployment leaves such agents behind.
 func (a *Agent) HasOperatorSettings() bool { return len(a.ServerLabels) > 0 || a.CordonBlocks(true) }
 
-// AcceptsJobs reports whether the agent may be given pinned jobs, or unpinned jobs. It considers the
-// cordon and any stop request, but not the connection status.
+// AcceptsJobs reports whether the agent may be given a job, depending on whether that job is pinned. It
+// considers the cordon and any stop request, but not the connection status.
 func (a *Agent) AcceptsJobs(pinned bool) bool { return !a.CordonBlocks(pinned) && a.PendingStop == nil }
 
-// CordonBlocks reports whether the agent has a cordon that applies to pinned jobs, or to unpinned jobs.
+// CordonBlocks reports whether the agent has a cordon that applies to a job. Only a full cordon
+// blocks a pinned job.
 func (a *Agent) CordonBlocks(pinned bool) bool {
 	return a.Cordoned != nil && (!pinned || !a.PinnedOnly)
 }

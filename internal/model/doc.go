@@ -19,6 +19,7 @@
 //   - filter.go: the filter that selects jobs in lists and bulk operations
 //   - settings.go and system_limit_table.go: configurable settings and fixed limits
 //   - constraints.go, paused_keys.go and placement.go: inputs of the scheduler
+//   - durable_steps.go, step_ledger.go and child_waits.go: a job's steps and children
 //   - run_transition.go: one recorded change to a workflow run
 //   - row_updates.go and size.go: helpers that edit stored rows and estimate their size
 //   - error_group.go: grouping dead letters by error message

@@ -12,7 +12,7 @@
 //
 // The main files are:
 //
-//	message.go   the messages; local.go has those for schedules that run on an agent
+//	message.go   the messages; steps.go and local.go have those for durable steps and local schedules
 //	kind.go      the name and destination of each kind
 //	frame.go     encoding and decoding; scan.go enforces the limits before anything is allocated
 //	envelope.go  the envelope between a node and the leader

@@ -7,7 +7,7 @@
 //   - propose.go: proposes commands
 //   - replay.go: gives a resent request its original result
 //   - read.go: catching up before a read; follow.go: ending waits and streams on a stale node
-//   - jobs.go: finds, awaits and responds with a job
+//   - jobs.go: finds, awaits and responds with a job; periods.go: its attempts on a timeline
 //   - watch.go: wakes requests that wait for a job, batch or run
 //   - audit.go: records requests in the audit log
 //   - restore.go: invalidates stream positions after a restore

@@ -7,6 +7,6 @@
 //   - filter.go: the job filter, which bulk operations also use
 //   - actions.go: cancel, retry, promote, pause and signal
 //   - edit.go: patch and delete
-//   - explain.go: why a job is not running
-//   - steps.go and tree.go: durable steps and descendants
+//   - explain.go, explain_children.go: why a job is not running
+//   - steps.go, tree.go, tree_nodes.go: durable steps and descendants
 package jobapi

@@ -30,7 +30,7 @@ export interface HandlerOptions<Payload> {
 	parse?: Parser<Payload>;
 	/** The handler's version, which is shown with the agent's capabilities. */
 	version?: string;
-	/** If true, a job that has recorded a step continues only on agents with the same `version`, which is then required. Defaults to false. */
+	/** If true, a job that has saved a step or checkpoint continues only on agents with the same `version`, which is then required. Defaults to false. */
 	pin?: boolean;
 }
 

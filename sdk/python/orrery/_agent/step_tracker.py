@@ -16,7 +16,7 @@ from .pool import Pool
 from .run import RESEND_INTERVAL, Run
 
 # A job is suspended once it has had pending waits, and no running step, for a grace period. The
-# durations are in seconds and match the Go SDK.
+# durations are in seconds.
 _SEQUENTIAL_GRACE = 0.05  # only the handler's own task or thread has used steps, or all its tasks are idle
 _CONCURRENT_GRACE = 2.0  # leaves time for the code between the steps of other tasks or threads
 _REPLAY_GRACE = 30.0  # the handler is still replaying its steps, and has not reached all its earlier waits

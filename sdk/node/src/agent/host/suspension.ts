@@ -1,4 +1,4 @@
-// All durations in this file are in milliseconds, and match those of the Go SDK.
+// All durations in this file are in milliseconds.
 
 /** The grace period of a handler that awaits one step at a time, or only children, which may need its slot. */
 const sequentialGracePeriod = 50;
