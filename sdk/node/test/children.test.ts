@@ -51,6 +51,10 @@ describe("child jobs on one slot", { timeout: 120_000 }, () => {
 		assert.deepEqual(await result((job) => job.map("late", "unhandled", [1], { settled: true, timeout: 10 }).catch(caught)), ["timeout", null]);
 	});
 
+	it("rejects job options for a workflow", async () => {
+		await assert.rejects(result((job) => job.invoke("late", workflow("review"), null, { job: { priority: 1 } })), /priority/);
+	});
+
 	it("repeats only the unhandled failure when a dead parent is retried", async () => {
 		const calls: string[] = [];
 		const failOnce = (name: string) => handlers.push(() => assert(calls.push(name) > 2, new JobError("down", { permanent: true }))) - 1;

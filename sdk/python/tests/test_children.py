@@ -126,3 +126,10 @@ def test_waiting_child_suspends_its_parent_or_times_out() -> None:
     assert run_handler(parent, children=children).awaited_signal == "approved"
     assert run_handler(parent, 60, children=children).error.kind == "timeout"  # type: ignore[union-attr]
     assert run_handler(parent, children=children, signals={"approved": ["yes"]}).result == b"yes"
+
+
+def test_workflow_rejects_job_options() -> None:
+    review = orrery.workflow("review")
+    review.delay = 3600
+    run = run_handler(lambda job: job.detach("later", review))
+    assert "a workflow takes no options; remove delay" in str(run.error)

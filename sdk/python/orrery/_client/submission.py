@@ -43,6 +43,8 @@ class Submission(SubmissionOptions, Generic[R]):
 
 class _WorkflowSubmission(Submission[Any]):
     def body(self) -> dict[str, Any]:
+        if options := super().body().keys() - {"type", "payload", "payload_bytes"}:
+            raise ValueError(f"a workflow takes no options; remove {', '.join(sorted(options))}")
         return json_object({"workflow": self.type, "input": self.payload})
 
 

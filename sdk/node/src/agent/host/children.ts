@@ -17,7 +17,7 @@ export interface ChildStepOptions {
 	 * When it passes, the children are cancelled. The default is no limit.
 	 */
 	timeout?: Duration;
-	/** Options for every child job, such as `priority` or the `timeout` of one attempt. They override the task's defaults. */
+	/** Options for every child job, such as `priority` or the `timeout` of one attempt. They override the task's defaults. A workflow rejects them. */
 	job?: JobOptions;
 }
 
@@ -105,7 +105,7 @@ async function encodeChild({ target, payload, options }: Child, shared: JobOptio
 		throw new TypeError("it has no task; in a list of children, use child(task, payload)");
 	}
 	if ("workflow" in task) {
-		return { body: encodeData(withTraceparent({ ...options, workflow: task.workflow, input: payload }))!, type: `workflow ${task.workflow}`, payload };
+		return { body: encodeData(withTraceparent({ ...shared, ...options, workflow: task.workflow, input: payload }))!, type: `workflow ${task.workflow}`, payload };
 	}
 	const submission = await task.submission(payload, { ...shared, ...options });
 	return { body: submissionBody(withTraceparent(submission)), type: task.type, payload: submission.payload };
