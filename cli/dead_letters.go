@@ -229,6 +229,9 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 	if err := a.out.PrintResult(r, "%s %s\n", textutil.FormatCount(r.Changed, "dead letter"), done); err != nil {
 		return err
 	}
+	if sel.Filter != nil && cmd.Name() == "redrive" && r.Matched > r.Changed {
+		a.out.StderrPrintf("%d skipped: %s\n", r.Matched-r.Changed, redriveSkips)
+	}
 	if missed := int64(len(ids)) - r.Changed; missed > 0 {
 		subject := fmt.Sprintf("%d of the %d jobs were", missed, len(ids))
 		if len(ids) == 1 {
@@ -247,6 +250,10 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 	}
 	return nil
 }
+
+// redriveSkips gives the usual reasons why a redrive changes fewer jobs than its filter matches.
+const redriveSkips = "a child job runs again only with the job at the top of its tree, and the job of a workflow step only with `orrery run retry`; " +
+	"duplicates of unique jobs are also skipped"
 
 // explainOwnedJob returns an error for the first of the jobs that has a parent or executed a workflow
 // step. A redrive skips such jobs. It returns nil if it finds none.

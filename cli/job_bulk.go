@@ -144,7 +144,9 @@ func (a *app) followOperation(ctx context.Context, o *api.Operation, done string
 }
 
 func skippedAndFailedSuffix(o *api.Operation) (text string) {
-	if o.Skipped > 0 {
+	if o.Skipped > 0 && o.Action == job.BulkRedrive {
+		text += fmt.Sprintf(", %d skipped (%s)", o.Skipped, redriveSkips)
+	} else if o.Skipped > 0 {
 		text += fmt.Sprintf(", %d skipped because they changed in the meantime", o.Skipped)
 	}
 	if o.Failed > 0 {
