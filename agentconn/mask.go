@@ -174,7 +174,7 @@ func (k *attemptMask) describeUnsafeStep(m *wire.Step) string {
 	switch {
 	case k.masker == nil && (hasChildren || len(m.Result) > 0):
 		k.rejectedProgress = true
-		return "step.result is " + withheldText
+		return "the step is " + withheldText
 	case hasChildren && k.masker.Contains(m.Children.Jobs):
 		return "a child contains the value of a secret; list the secret's name in the child's secrets option instead"
 	}

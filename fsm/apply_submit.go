@@ -230,7 +230,8 @@ func (a *submissionApplier) insertJob(c *command.Submit, predecessor job.ID, run
 	if c.Spec.Deduplicates() || c.Spec.WaitsBeforeDispatch() {
 		a.linkNewJob(j, predecessor, c.CompletedDeps)
 	}
-	j.RunStep, j.Parent, j.Initiators = c.RunStep, c.Parent, c.Initiators
+	j.RunStep = c.RunStep
+	j.Parent, j.Initiators = c.Parent, c.Initiators
 	if run != nil {
 		j.Schedule, j.Tick = run.Schedule, run.Tick
 	}

@@ -194,8 +194,8 @@ var builtinEventTypes = [...]EventType{
 	BatchDeleted, QueueSet, TypeSet, TypeDeleted, TypePaused, TypeResumed, JobPaused, JobResumed,
 	JobSnoozed, JobChanged, OperationStarted, OperationEnded, LimitPaused, LimitResumed,
 	AgentCordoned, AgentUncordoned, AgentStopRequested, TwinDesiredSet, TwinReportedSet,
-	TwinDeleted, JobSignaled, JobChildrenChanged, WorkflowSet, WorkflowDeleted, WorkflowTriggerFailed, RunSubmitted,
-	RunNotified, RunAdvanced, RunEnded, RunDeleted,
+	TwinDeleted, JobSignaled, WorkflowSet, WorkflowDeleted, WorkflowTriggerFailed, RunSubmitted,
+	RunNotified, RunAdvanced, RunEnded, RunDeleted, JobChildrenChanged,
 }
 
 // builtinEventKinds maps each built-in type to its kind.
