@@ -32,6 +32,9 @@ const (
 	ConditionVersionGone         = "version_gone"
 	ConditionBacklogOld          = "backlog_old"
 	ConditionDeadLetters         = "dead_letters"
+	ConditionFailureRate         = "failure_rate"
+	ConditionRunsFailing         = "runs_failing"
+	ConditionCircuitOpen         = "circuit_open"
 	ConditionJobsExpired         = "jobs_expired"
 	ConditionAgentsOffline       = "agents_offline"
 	ConditionScheduleFailing     = "schedule_failing"
@@ -79,6 +82,14 @@ type Condition struct {
 	Cause string `json:"cause"`
 	// Fix is what to do about it.
 	Fix string `json:"fix"`
+	// Error is the text of the error behind the problem, on one line.
+	Error string `json:"error,omitempty"`
+	// ErrorGroup is the dead-letter queue's group for that error.
+	ErrorGroup string `json:"error_group,omitempty"`
+	// Page is the dashboard page that shows the problem and can act on it, as a URL without scheme and host.
+	Page string `json:"page,omitempty"`
+	// Merged is the number of conditions with the same cause that this one summarizes. Absent if it is not a summary.
+	Merged int `json:"merged,omitempty"`
 	// Namespace is the affected namespace. Absent for a problem with the cluster or a node.
 	Namespace string `json:"namespace,omitempty"`
 	// Node is the affected node.
