@@ -38,9 +38,9 @@ function AgentDetails({ agent: a }) {
         <${DetailList}
           of=${[
             [
-              "Jobs",
+              "Busy slots",
               html`<a href=${link("jobs", { filter: `agent=${a.id} state=running,dispatched` })}
-                >${formatNumber(a.load ? a.load.held - a.load.waiting : 0)} of ${formatNumber(a.slots)}</a
+                >${formatNumber(a.load && a.load.held - a.load.waiting)} of ${formatNumber(a.slots)}</a
               >`,
             ],
             ...Object.entries(a.load?.gauges ?? {}).map(([k, v]) => [

@@ -124,12 +124,12 @@ function AgentTable({ selector }) {
         cell: (/** @type {any} */ a) => html`<${StateBadge} of=${a.state} />`,
       },
       {
-        title: "Jobs",
-        sort: (/** @type {any} */ a) => a.load?.held ?? 0,
+        title: "Busy",
+        sort: (/** @type {any} */ a) => a.load && a.load.held - a.load.waiting,
         width: "4.5rem",
         end: true,
         cell: (/** @type {any} */ a) =>
-          `${formatNumber(a.load ? a.load.held - a.load.waiting : 0)}/${formatNumber(a.slots)}`,
+          `${formatNumber(a.load && a.load.held - a.load.waiting)}/${formatNumber(a.slots)}`,
       },
       {
         title: "Group",

@@ -25,8 +25,9 @@ import { SavedSearchesButton } from "./jobs-saved-searches.js";
  */
 const stateTabs = [
   ["All", ""],
-  ["Waiting", "pending,scheduled"],
-  ["Running", "dispatched,running"],
+  ["Scheduled", "scheduled"],
+  ["Pending", "pending"],
+  ["Active", "dispatched,running"],
   ["Completed", "completed"],
   ["Failed", "failed,timed_out"],
   ["Cancelled", "cancelled,expired"],

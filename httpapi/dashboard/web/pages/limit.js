@@ -78,7 +78,7 @@ function LimitDetails({ limit: l }) {
       ${!!most && html`<div class="parts-bar" role="img" aria-label=${`${usage.running ?? 0} of ${most} in use`}>${!!usage.running && html`<i class="busy" style=${{ flexGrow: usage.running }}></i>`}<i style=${{ flexGrow: Math.max(0, most - (usage.running ?? 0)) }}></i></div>`}
       <${DetailList}
         of=${[
-          ["Running", `${formatNumber(usage.running ?? 0)} of ${most ?? "unlimited"}`],
+          ["In use", `${formatNumber(usage.running ?? 0)} of ${most ?? "unlimited"}`],
           ["Waiting", formatNumber(usage.waiting ?? 0) + (usage.waiting_is_lower_bound ? " or more" : "")],
           ["Rate limit", formatRate(l.rate ?? usage.rate)],
           usage.starts_in && ["Next start in", usage.starts_in],
@@ -90,7 +90,7 @@ function LimitDetails({ limit: l }) {
     ${
       !!usage.tenant_usage?.length &&
       html`<${Card} title="Tenant usage by queue">
-        <${DetailList} of=${usage.tenant_usage.map((/** @type {any} */ t) => [t.queue, `${formatNumber(t.running)} running, weight ${formatNumber(t.weight)}`])} />
+        <${DetailList} of=${usage.tenant_usage.map((/** @type {any} */ t) => [t.queue, `${formatNumber(t.running)} active, weight ${formatNumber(t.weight)}`])} />
       </>`
     }`;
 }

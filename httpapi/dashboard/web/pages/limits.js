@@ -88,7 +88,7 @@ export default function Limits() {
                   ${l.paused && html`<${StateBadge} of="paused" />`}`,
             },
             {
-              title: "Running",
+              title: "In use",
               sort: (/** @type {any} */ l) => l.usage?.running ?? 0,
               width: "6rem",
               end: true,
@@ -100,7 +100,7 @@ export default function Limits() {
               sort: (/** @type {any} */ l) => l.usage?.waiting ?? 0,
               width: "5rem",
               end: true,
-              cell: (/** @type {any} */ l) => formatNumber(l.usage?.waiting ?? 0),
+              cell: (/** @type {any} */ l) => formatNumber(l.usage?.waiting ?? 0) + (l.usage?.waiting_is_lower_bound ? "+" : ""),
             },
             {
               title: "Rate",

@@ -32,10 +32,8 @@ export default function Overview() {
 function OverviewContent({ stats, overview }) {
   const { agents } = overview;
   const counts = stats.counts;
-  const waiting = counts.pending ?? 0;
-  // A dispatched job may be waiting for a slot. The two responses can be of different ages.
-  const started = counts.running ?? 0;
-  const running = Math.min(started + (counts.dispatched ?? 0), Math.max(started, agents.busy_slots));
+  const pending = counts.pending ?? 0;
+  const active = (counts.dispatched ?? 0) + (counts.running ?? 0);
   const none = !Object.keys(counts).length;
   return html`<${Quickstart} empty=${none} />
     <div class="figures">
@@ -48,16 +46,16 @@ function OverviewContent({ stats, overview }) {
         look=${stats.failed_last_minute > 0 ? "bad" : ""}
       />
       <${StatCard}
-        name="Waiting"
+        name="Pending"
         href=${link("jobs", { filter: "state=pending" })}
-        value=${formatCompact(waiting)}
+        value=${formatCompact(pending)}
         note=${stats.oldest_waiting_at ? html`oldest: ${formatDuration(now.value - Date.parse(stats.oldest_waiting_at))}` : "no backlog"}
       />
       <${StatCard}
-        name="Running"
+        name="Active"
         href=${link("jobs", { filter: "state=dispatched,running" })}
-        value=${formatCompact(running)}
-        note=${`of ${formatCount(agents.slots, "slot")}`}
+        value=${formatCompact(active)}
+        note=${`${formatNumber(agents.busy_slots)} of ${formatCount(agents.slots, "slot")} busy`}
       />
     </div>
     <${Card} title="Needs attention"><${HealthConditions} /></>
@@ -91,7 +89,7 @@ function Backlog({ stats }) {
       (a.oldest_waiting_at ?? "9999").localeCompare(b.oldest_waiting_at ?? "9999"),
     );
   return html`<${Card} title="Backlog">
-    ${types.length === 0 && html`<p class="dim">No jobs are waiting.</p>`}
+    ${types.length === 0 && html`<p class="dim">No jobs are pending.</p>`}
     <ul class="ranks">
       ${types.slice(0, 6).map(
         (/** @type {any} */ t) =>

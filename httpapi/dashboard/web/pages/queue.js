@@ -69,8 +69,8 @@ function QueueDetails({ queue: q }) {
       <${StateCountsBar} counts=${q.counts} />
       <${DetailList}
         of=${[
-          ["Waiting", html`<a href=${jobs("pending")}>${formatNumber(sumStates(q.counts, "pending"))}</a>`],
-          ["Oldest waiting", html`<${Time} at=${q.oldest_waiting_at} ago />`],
+          ["Pending", html`<a href=${jobs("pending")}>${formatNumber(sumStates(q.counts, "pending"))}</a>`],
+          ["Oldest pending", html`<${Time} at=${q.oldest_waiting_at} ago />`],
           [
             "Active",
             html`<a href=${jobs("running,dispatched")}
@@ -78,8 +78,8 @@ function QueueDetails({ queue: q }) {
             >`,
           ],
           ["Scheduled", html`<a href=${jobs("scheduled")}>${formatNumber(sumStates(q.counts, "scheduled"))}</a>`],
-          ["Completed last minute", formatNumber(q.completed_last_minute)],
-          ["Failed last minute", formatNumber(q.failed_last_minute)],
+          ["Completed/min", formatNumber(q.completed_last_minute)],
+          ["Errors/min", formatNumber(q.failed_last_minute)],
           [
             "Dead letters",
             html`<${Link} href=${link("dead-letters", { filter: "queue=" + q.name })}
@@ -105,7 +105,7 @@ function QueueDetails({ queue: q }) {
               cell: (/** @type {any} */ t) => t.type,
             },
             {
-              title: "Waiting",
+              title: "Pending",
               sort: (/** @type {any} */ t) => sumStates(t.counts, "pending"),
               width: "5rem",
               end: true,
@@ -127,7 +127,7 @@ function QueueDetails({ queue: q }) {
               cell: (/** @type {any} */ t) => formatNumber(t.completed_last_minute),
             },
             {
-              title: "Failed/min",
+              title: "Errors/min",
               sort: (/** @type {any} */ t) => t.failed_last_minute,
               width: "5rem",
               wide: true,
@@ -153,12 +153,12 @@ function QueueDetails({ queue: q }) {
               cell: (/** @type {any} */ t) => t.tenant || html`<span class="dim">(no tenant)</span>`,
             },
             {
-              title: "Waiting",
+              title: "Pending",
               width: "5rem",
               end: true,
               cell: (/** @type {any} */ t) => formatNumber(t.waiting) + (t.waiting_is_lower_bound ? "+" : ""),
             },
-            { title: "Running", width: "5rem", end: true, cell: (/** @type {any} */ t) => formatNumber(t.running) },
+            { title: "Active", width: "5rem", end: true, cell: (/** @type {any} */ t) => formatNumber(t.running) },
             { title: "Weight", width: "5rem", end: true, cell: (/** @type {any} */ t) => formatNumber(t.weight) },
           ]}
         />

@@ -36,16 +36,16 @@ export default function Queues() {
                   ${q.paused && html`<${StateBadge} of="paused" />`}`,
             },
             {
-              title: "Waiting",
+              title: "Pending",
               sort: (/** @type {any} */ q) => sumStates(q.counts, "pending"),
               width: "5rem",
               end: true,
               cell: (/** @type {any} */ q) => formatNumber(sumStates(q.counts, "pending")),
             },
             {
-              title: "Oldest waiting",
+              title: "Oldest pending",
               sort: (/** @type {any} */ q) => elapsed(q.oldest_waiting_at),
-              width: "7rem",
+              width: "7.5rem",
               end: true,
               cell: (/** @type {any} */ q) => html`<${Time} at=${q.oldest_waiting_at} ago />`,
             },
@@ -74,7 +74,7 @@ export default function Queues() {
               cell: (/** @type {any} */ q) => formatNumber(q.completed_last_minute),
             },
             {
-              title: "Failed/min",
+              title: "Errors/min",
               sort: (/** @type {any} */ q) => q.failed_last_minute,
               width: "5rem",
               wide: true,
