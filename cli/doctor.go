@@ -21,8 +21,8 @@ func newDoctorCmd(a *app) *cobra.Command {
 		SuggestFor: []string{"health"},
 		Short:      "Check for problems and show how to fix them",
 		Long: `Check the cluster and every namespace that you can view, and show the cause and the fix of
-each problem. With --namespace, other namespaces are omitted. This command works even if the
-cluster has no leader.
+each problem, the largest first. With --namespace, other namespaces are omitted. This command
+works even if the cluster has no leader.
 
 Exit codes:
   0  There is no warning or critical problem
@@ -77,7 +77,11 @@ func (a *app) showHealth(r *api.HealthReport) {
 		if c.Namespace != "" {
 			heading += " in namespace " + c.Namespace
 		}
-		a.out.Printf("%s\n  %s\n  Fix: %s\n\n", output.Sanitize(heading), output.Sanitize(c.Cause), output.Sanitize(c.Fix))
+		a.out.Printf("%s\n  %s\n", output.Sanitize(heading), output.Sanitize(c.Cause))
+		if !strings.Contains(c.Cause, c.Error) {
+			a.out.Printf("  Error: %s\n", output.Sanitize(c.Error))
+		}
+		a.out.Printf("  Fix: %s\n\n", output.Sanitize(c.Fix))
 	}
 	var unchecked []string
 	for _, kind := range r.Unchecked {

@@ -140,7 +140,7 @@ func LatestScheduleFailure(m *fsm.Machine, s *model.Schedule) (api.Condition, bo
 		c.Queue = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, t.Defaults).Queue
 	}
 	c.Since, c.Job, c.Run = last.FinishedAt, last.Job, last.Run
-	c.Cause = "Schedule " + s.Name + " failed" + failureDetail(s.Outcomes) + "."
+	c.Cause, c.Error = "Schedule "+s.Name+" failed"+failureDetail(s.Outcomes)+".", singleLine(s.Outcomes.LastError)
 	c.Fix = "See its results with " + scheduleCommand("show", s) + "."
 	return c, true
 }

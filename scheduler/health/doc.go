@@ -8,6 +8,7 @@
 //
 //   - checker.go: runs the checks and caches their results
 //   - findings.go: collects conditions, and limits their number
+//   - summary.go: merges the conditions that share a cause
 //   - cluster.go: quorum and the state of each member
 //   - node.go: disk space, backups and certificates
 //   - namespace.go: the list of checks for each namespace; dead letters, expired jobs and offline agents

@@ -44,7 +44,7 @@ func (f *findings) add(c api.Condition) {
 		parts := []string{c.Kind, c.Node, c.Namespace, c.Queue, c.Type, c.PinnedVersion, c.Schedule, c.Workflow}
 		c.ID = strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "/")
 	}
-	c.Cause = singleLine(c.Cause)
+	c.Cause, c.Page = singleLine(c.Cause), cmp.Or(c.Page, Page(&c))
 	f.conditions = append(f.conditions, c)
 }
 

@@ -58,7 +58,11 @@ func (n *namespace) add(c api.Condition) {
 // command formats a command line for a condition's fix. It always names the namespace, because the
 // reader's context may select a different one.
 func (n *namespace) command(format string, args ...any) string {
-	return "`orrery " + fmt.Sprintf(format, args...) + " --namespace " + n.name + "`"
+	return commandIn(n.name, fmt.Sprintf(format, args...))
+}
+
+func commandIn(namespace, args string) string {
+	return "`orrery " + args + " --namespace " + namespace + "`"
 }
 
 // Command formats a command line whose arguments are names, which may look like flags.

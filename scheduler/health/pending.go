@@ -17,6 +17,9 @@ import (
 // selectorBudget limits the steps spent on the selectors of one queue and job type.
 const selectorBudget = 4_000_000
 
+// reasonOffline links a backlog to the agents_offline condition that explains it.
+const reasonOffline = "their agents are offline"
+
 // backlog is the pending jobs of one type in one queue.
 type backlog struct {
 	queue, jobType string

@@ -137,7 +137,7 @@ func scheduleFailing(s *model.Schedule) api.Condition {
 	if c.Count > 1 {
 		c.Cause += fmt.Sprintf(" %d times in a row", c.Count)
 	}
-	c.Cause += failureDetail(o) + "."
+	c.Cause, c.Error = c.Cause+failureDetail(o)+".", singleLine(o.LastError)
 	c.Fix = fmt.Sprintf("See its results with %s. After you fix the cause, run %s", scheduleCommand("show", s), scheduleCommand("run", s))
 	if s.Active() {
 		c.Fix += " or wait for the next tick"
@@ -244,6 +244,7 @@ func newScheduleCondition(kind string, s *model.Schedule) api.Condition {
 	if s.Workflow == "" {
 		c.Queue, c.Type = s.Template.Queue, s.Template.Type
 	}
+	c.Page = Page(&c)
 	return c
 }
 

@@ -29,7 +29,7 @@ func (h *Handler) Resource() rest.Resource {
 		Routes: []rest.Route{{
 			Pattern: "GET /v1/health", OperationID: "getHealth", Permission: access.Authenticated, ServedWithoutCluster: true,
 			Summary: "Get the health report",
-			Description: "Returns the conditions that your roles allow you to view. The report can be a few seconds old. " +
+			Description: "Returns the conditions that your roles allow you to view, merged by cause and ordered by impact. The report can be a few seconds old. " +
 				"This endpoint works without a leader, and returns 200 even if there are problems.",
 			Params:        []rest.Param{{Name: "namespace", Doc: "Omit the conditions of other namespaces. By default, the report covers every namespace that you can view."}},
 			Returns:       "The report.",
@@ -87,29 +87,9 @@ func (h *Handler) filter(all *api.HealthReport, p access.Principal, only string)
 		}
 		out.Unchecked = append(out.Unchecked, kind)
 	}
-	truncate(out)
+	out.Conditions = health.Summarize(out.Conditions)
 	out.Status = health.Status(out)
 	return out
-}
-
-// maxListedPerKind limits the conditions of one kind and namespace in a response.
-const maxListedPerKind = 50
-
-// truncate removes the conditions beyond maxListedPerKind, and marks their kinds as unchecked.
-func truncate(r *api.HealthReport) {
-	counts := map[[2]string]int{}
-	kept := r.Conditions[:0]
-	for _, c := range r.Conditions {
-		key := [2]string{c.Kind, c.Namespace}
-		if counts[key]++; counts[key] <= maxListedPerKind || c.Namespace == "" {
-			kept = append(kept, c)
-		} else if r.Checked(c.Kind, c.Namespace) {
-			r.Unchecked, r.UncheckedIn[c.Kind] = append(r.Unchecked, c.Kind), append(r.UncheckedIn[c.Kind], c.Namespace)
-			slices.Sort(r.UncheckedIn[c.Kind])
-		}
-	}
-	slices.Sort(r.Unchecked)
-	r.Conditions, r.Unchecked = kept, slices.Compact(r.Unchecked)
 }
 
 func redact(c *api.Condition) api.Condition {

@@ -1,0 +1,72 @@
+package health
+
+import (
+	"cmp"
+	"net/url"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// Page returns the dashboard page on which an operator can act on a condition.
+func Page(c *api.Condition) string {
+	jobs := term("type", c.Type) + term("queue", c.Queue)
+	switch c.Kind {
+	case api.ConditionNoAgent, api.ConditionBacklogOld:
+		return listPage(c, "jobs", "state=pending"+jobs)
+	case api.ConditionVersionGone:
+		return listPage(c, "jobs", "state=scheduled,pending"+jobs+term("pinned_version", c.PinnedVersion))
+	case api.ConditionJobsExpired:
+		return listPage(c, "jobs", "state=expired"+jobs)
+	case api.ConditionFailureRate:
+		return listPage(c, "jobs", "retrying=true"+jobs)
+	case api.ConditionDeadLetters:
+		return listPage(c, "dead-letters", jobs+term("error_group", c.ErrorGroup))
+	case api.ConditionRunsFailing:
+		return listPage(c, "runs", "state=failed,timed_out"+term("workflow", c.Workflow))
+	case api.ConditionApprovalsPending:
+		if c.Run == 0 {
+			return listPage(c, "runs", "state=running")
+		}
+		return itemPage(c, "runs", c.Run.String())
+	case api.ConditionCircuitOpen, api.ConditionTypePaused:
+		return itemPage(c, "types", c.Type)
+	case api.ConditionQueuePaused:
+		return itemPage(c, "queues", c.Queue)
+	case api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning:
+		return itemPage(c, "schedules", c.Schedule)
+	case api.ConditionAgentsOffline:
+		return listPage(c, "agents", "")
+	case api.ConditionDeliveryFailing:
+		return listPage(c, "alerts", "")
+	}
+	return "/#/cluster"
+}
+
+// term formats a term of a dashboard filter, with a leading space. It returns "" if there is no value.
+func term(name, value string) string {
+	if value == "" {
+		return ""
+	}
+	if strings.Contains(value, " ") {
+		value = `"` + value + `"`
+	}
+	return " " + name + "=" + value
+}
+
+func listPage(c *api.Condition, path, filter string) string {
+	query := url.Values{"namespace": {cmp.Or(c.Namespace, job.DefaultNamespace)}}
+	if filter != "" {
+		query.Set("filter", strings.TrimSpace(filter))
+	}
+	return "/#/" + path + "?" + query.Encode()
+}
+
+// itemPage returns the page of a list's item, or of the list if name is "".
+func itemPage(c *api.Condition, list, name string) string {
+	if name = url.PathEscape(name); name == "new" {
+		name = "%6Eew" // otherwise the dashboard opens a form
+	}
+	return listPage(c, strings.TrimSuffix(list+"/"+name, "/"), "")
+}
