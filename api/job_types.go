@@ -17,6 +17,9 @@ type JobTypeDefinition struct {
 	Defaults *TypeDefaults `json:"defaults,omitzero"`
 	// Rules that select how particular failures are handled. The first matching rule applies.
 	ErrorRules []ErrorRule `json:"error_rules,omitempty" maxItems:"50"`
+	// CircuitBreaker stops dispatch while most jobs of this type fail, and resumes it when a probe job succeeds.
+	// The default is false.
+	CircuitBreaker bool `json:"circuit_breaker,omitempty"`
 	// Retention is how long finished jobs of this type are kept.
 	Retention *RetentionPolicy `json:"retention,omitzero"`
 }

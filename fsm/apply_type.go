@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -21,6 +22,7 @@ func (a *typeApplier) commands() []commandHandler {
 		withResult(a.setType),
 		noResult(a.deleteType),
 		noResult(a.pauseOrResumeType),
+		noResult(a.setCircuit),
 	}
 }
 
@@ -65,6 +67,9 @@ func (a *typeApplier) setType(c *command.SetJobType, r *command.Result) *job.Err
 	next.TypeSpec, next.UpdatedBy = c.Spec, a.actor
 	a.rows.Put(next.Key(), next)
 	a.events.emit(job.TypeSet, next.Key(), detail)
+	if !next.CircuitBreaker {
+		a.storeCircuit(next, false, "the circuit breaker was turned off")
+	}
 	return nil
 }
 
@@ -119,4 +124,28 @@ func (a *typeApplier) pauseOrResumeType(c *command.PauseJobType) *job.Error {
 	a.rows.Put(next.Key(), next)
 	a.events.emit(event, next.Key(), c.Reason)
 	return nil
+}
+
+func (a *typeApplier) setCircuit(c *command.SetCircuit) *job.Error {
+	if t := a.catalog.JobTypeByKey(a.namespacedKey(c.Name)); t != nil && t.CircuitBreaker {
+		a.storeCircuit(t, c.Open, record.TruncateEventDetail(c.Reason))
+	}
+	return nil
+}
+
+// storeCircuit opens or closes a type's circuit. It keeps the revision, so that an outage does not
+// conflict with an operator's edit.
+func (a *typeApplier) storeCircuit(old *model.Type, open bool, reason string) {
+	if open == (old.CircuitOpenedAt != 0) {
+		return
+	}
+	next := new(*old)
+	if open {
+		next.CircuitOpenedAt, next.CircuitError = a.now, reason
+		a.events.emit(job.TypeCircuitOpened, next.Key(), "")
+	} else {
+		next.CircuitOpenedAt, next.CircuitError = 0, ""
+		a.events.emit(job.TypeCircuitClosed, next.Key(), reason)
+	}
+	a.rows.Put(next.Key(), next)
 }

@@ -131,6 +131,9 @@ const (
 	TypeDeleted EventType = "type.deleted"
 	TypePaused  EventType = "type.paused"
 	TypeResumed EventType = "type.resumed"
+	// TypeCircuitOpened reports that a job type's circuit breaker stopped dispatch.
+	TypeCircuitOpened EventType = "type.circuit_opened"
+	TypeCircuitClosed EventType = "type.circuit_closed"
 	// JobPaused reports that a waiting job was paused. The job is not dispatched until it is
 	// resumed.
 	JobPaused  EventType = "job.paused"
@@ -191,7 +194,7 @@ var builtinEventTypes = [...]EventType{
 	ScheduleFired, ScheduleSkipped, ScheduleQueued, SettingsChanged, QueueDeleted, NamespaceSet,
 	NamespaceDeleted, LimitSet, LimitDeleted, JobMerged, JobDependenciesChanged,
 	JobReleasingDependents, BatchSubmitted, BatchClosed, BatchCancelRequested, BatchEnded,
-	BatchDeleted, QueueSet, TypeSet, TypeDeleted, TypePaused, TypeResumed, JobPaused, JobResumed,
+	BatchDeleted, QueueSet, TypeSet, TypeDeleted, TypePaused, TypeResumed, TypeCircuitOpened, TypeCircuitClosed, JobPaused, JobResumed,
 	JobSnoozed, JobChanged, OperationStarted, OperationEnded, LimitPaused, LimitResumed,
 	AgentCordoned, AgentUncordoned, AgentStopRequested, TwinDesiredSet, TwinReportedSet,
 	TwinDeleted, JobSignaled, WorkflowSet, WorkflowDeleted, WorkflowTriggerFailed, RunSubmitted,

@@ -19,6 +19,9 @@ type TypeSpec struct {
 	//
 	// The first matching rule applies.
 	ErrorRules []ErrorPolicy `json:"error_rules,omitempty" msg:"er,omitempty"`
+	// CircuitBreaker stops dispatch while most jobs of this type fail, and resumes it when a probe job succeeds.
+	// The default is false.
+	CircuitBreaker bool `json:"circuit_breaker,omitempty" msg:"cb,omitempty"`
 	// Retention is how long to keep finished jobs of this type. Omitted states use the queue's retention
 	// policy.
 	Retention *Retention `json:"retention,omitempty" msg:"re,omitempty"`

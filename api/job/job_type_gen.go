@@ -472,8 +472,8 @@ func (z ErrorPolicy) Msgsize() (s int) {
 func (z *TypeSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(5)
-	var zb0001Mask uint8 /* 5 bits */
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
@@ -491,9 +491,13 @@ func (z *TypeSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Retention == nil {
+	if z.CircuitBreaker == false {
 		zb0001Len--
 		zb0001Mask |= 0x10
+	}
+	if z.Retention == nil {
+		zb0001Len--
+		zb0001Mask |= 0x20
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -536,6 +540,11 @@ func (z *TypeSpec) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "cb"
+			o = append(o, 0xa2, 0x63, 0x62)
+			o = msgp.AppendBool(o, z.CircuitBreaker)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "re"
 			o = append(o, 0xa2, 0x72, 0x65)
 			if z.Retention == nil {
@@ -622,6 +631,12 @@ func (z *TypeSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "cb":
+			z.CircuitBreaker, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CircuitBreaker")
+				return
+			}
 		case "re":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -663,7 +678,7 @@ func (z *TypeSpec) Msgsize() (s int) {
 	for za0001 := range z.ErrorRules {
 		s += z.ErrorRules[za0001].Msgsize()
 	}
-	s += 3
+	s += 3 + msgp.BoolSize + 3
 	if z.Retention == nil {
 		s += msgp.NilSize
 	} else {

@@ -761,7 +761,7 @@ type Type struct {
 	Name string `json:"name"`
 	TypeSpec
 
-	// Rev is a number that increases with every change. It is the first part of the ETag.
+	// Rev is a number that increases with every change to the definition or the pause. It is the first part of the ETag.
 	Rev uint64 `json:"revision"`
 	// CreatedAt is when the type was first defined or paused.
 	CreatedAt Time `json:"created_at"`
@@ -780,6 +780,9 @@ type Type struct {
 	PausedBy string `json:"paused_by,omitempty"`
 	// PausedUntil is when the pause expires. Omitted if it is indefinite.
 	PausedUntil Time `json:"paused_until,omitempty,omitzero"`
+
+	// CircuitOpenedAt is when the circuit breaker stopped dispatch. Omitted while the circuit is closed.
+	CircuitOpenedAt Time `json:"circuit_opened_at,omitempty,omitzero"`
 }
 
 // Limit is a limit declared for one key or for all keys that match a pattern. A declared limit

@@ -110,6 +110,7 @@ const (
 	KindSetResourceOwner
 	KindStartChildren
 	KindStopChildren
+	KindSetCircuit
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -177,6 +178,7 @@ var kindTable = [kindEnd]kindInfo{
 	KindDeleteBatches:        {"delete_batches", newCommand[DeleteBatches], essential, 1},
 	KindSetJobType:           {"set_job_type", newCommand[SetJobType], newWork, 1},
 	KindDeleteJobType:        {"delete_job_type", newCommand[DeleteJobType], essential, 1},
+	KindSetCircuit:           {"set_circuit", newCommand[SetCircuit], essential, 1},
 	KindPauseJobType:         {"pause_job_type", newCommand[PauseJobType], ordinary, 1},
 	KindPauseJob:             {"pause_job", newCommand[PauseJob], ordinary, 1},
 	KindSetRetention:         {"set_retention", newCommand[SetRetention], essential, 1},

@@ -56,3 +56,15 @@ type PauseJobType struct {
 
 // Kind implements Command.
 func (*PauseJobType) Kind() Kind { return KindPauseJobType }
+
+// SetCircuit records that the leader opened or closed a job type's circuit. It has no effect on a type
+// without a circuit breaker.
+type SetCircuit struct {
+	Name string `msg:"n"`
+	Open bool   `msg:"o,omitempty"`
+	// Reason is the error message that opened the circuit, or the reason why it closed.
+	Reason string `msg:"r,omitempty"`
+}
+
+// Kind implements Command.
+func (*SetCircuit) Kind() Kind { return KindSetCircuit }

@@ -22,6 +22,7 @@ var (
 			Precondition: Precondition{MustExist: true, ExpectedRev: 9},
 		},
 		&DeleteJobType{Name: "email.send", Precondition: Precondition{MustExist: true}},
+		&SetCircuit{Name: "email.send", Open: true, Reason: "r"},
 		&PauseJobType{Name: "email.send", Paused: true, Reason: "r", Until: 10, Precondition: Precondition{MustNotExist: true}},
 		&PauseJob{Job: 11, Paused: true, Reason: "r", Until: 12, ExpectedRev: 13},
 		&SetRetention{Queue: "mail", Retention: sampleRetention},

@@ -17,7 +17,7 @@ type Type struct {
 	Name         string `json:"name" msg:"n"`
 	job.TypeSpec `msg:"s"`
 
-	// Rev is a number that increases with every change. It is the first part of the ETag.
+	// Rev is a number that increases with every change to the definition or the pause. It is the first part of the ETag.
 	Rev uint64 `json:"revision" msg:"rv"`
 	// CreatedAt is when the type was first defined or paused.
 	CreatedAt job.Time `json:"created_at" msg:"ca"`
@@ -36,6 +36,12 @@ type Type struct {
 	PausedBy string `json:"paused_by,omitempty" msg:"pb,omitempty"`
 	// PausedUntil is when the pause expires. Omitted if it is indefinite.
 	PausedUntil job.Time `json:"paused_until,omitempty,omitzero" msg:"pu,omitempty"`
+
+	// CircuitOpenedAt is when the circuit breaker stopped dispatch. Omitted while the circuit is closed.
+	CircuitOpenedAt job.Time `json:"circuit_opened_at,omitempty,omitzero" msg:"co,omitempty"`
+	// CircuitError is the start of the error message that opened the circuit. It is job data, which not
+	// every reader of the type may see.
+	CircuitError string `json:"-" msg:"ce,omitempty"`
 }
 
 // Key returns the type's storage key.

@@ -39,8 +39,8 @@ func (z FieldSet) Msgsize() (s int) {
 func (z *Type) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(12)
-	var zb0001Mask uint16 /* 12 bits */
+	zb0001Len := uint32(14)
+	var zb0001Mask uint16 /* 14 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -69,6 +69,14 @@ func (z *Type) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.PausedUntil == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
+	}
+	if z.CircuitOpenedAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000
+	}
+	if z.CircuitError == "" {
+		zb0001Len--
+		zb0001Mask |= 0x2000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -128,6 +136,16 @@ func (z *Type) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "pu"
 			o = append(o, 0xa2, 0x70, 0x75)
 			o = msgp.AppendInt64(o, int64(z.PausedUntil))
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "co"
+			o = append(o, 0xa2, 0x63, 0x6f)
+			o = msgp.AppendInt64(o, int64(z.CircuitOpenedAt))
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "ce"
+			o = append(o, 0xa2, 0x63, 0x65)
+			o = msgp.AppendString(o, z.CircuitError)
 		}
 	}
 	return
@@ -239,6 +257,22 @@ func (z *Type) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.PausedUntil = job.Time(zb0005)
 			}
+		case "co":
+			{
+				var zb0006 int64
+				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "CircuitOpenedAt")
+					return
+				}
+				z.CircuitOpenedAt = job.Time(zb0006)
+			}
+		case "ce":
+			z.CircuitError, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CircuitError")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -253,6 +287,6 @@ func (z *Type) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Type) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.TypeSpec.Msgsize() + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.PauseReason) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.TypeSpec.Msgsize() + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.PauseReason) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.PausedBy) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CircuitError)
 	return
 }

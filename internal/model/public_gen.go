@@ -603,18 +603,19 @@ func (r *Type) Public() *job.Type {
 
 func (r *Type) publicValue() job.Type {
 	return job.Type{
-		Namespace:   r.Namespace,
-		Name:        r.Name,
-		TypeSpec:    r.TypeSpec,
-		Rev:         r.Rev,
-		CreatedAt:   r.CreatedAt,
-		UpdatedAt:   r.UpdatedAt,
-		UpdatedBy:   r.UpdatedBy,
-		Paused:      r.Paused,
-		PauseReason: r.PauseReason,
-		PausedAt:    r.PausedAt,
-		PausedBy:    r.PausedBy,
-		PausedUntil: r.PausedUntil,
+		Namespace:       r.Namespace,
+		Name:            r.Name,
+		TypeSpec:        r.TypeSpec,
+		Rev:             r.Rev,
+		CreatedAt:       r.CreatedAt,
+		UpdatedAt:       r.UpdatedAt,
+		UpdatedBy:       r.UpdatedBy,
+		Paused:          r.Paused,
+		PauseReason:     r.PauseReason,
+		PausedAt:        r.PausedAt,
+		PausedBy:        r.PausedBy,
+		PausedUntil:     r.PausedUntil,
+		CircuitOpenedAt: r.CircuitOpenedAt,
 	}
 }
 

@@ -475,7 +475,7 @@ var fieldDocs = map[string]string{
 
 	"job.Type.name": "The name that jobs use in their type field.",
 
-	"job.Type.revision": "A number that increases with every change. It is the first part of the ETag.",
+	"job.Type.revision": "A number that increases with every change to the definition or the pause. It is the first part of the ETag.",
 
 	"job.Type.created_at": "When the type was first defined or paused.",
 
@@ -492,6 +492,8 @@ var fieldDocs = map[string]string{
 	"job.Type.paused_by": "The identity that paused the type. Omitted if no token was used.",
 
 	"job.Type.paused_until": "When the pause expires. Omitted if it is indefinite.",
+
+	"job.Type.circuit_opened_at": "When the circuit breaker stopped dispatch. Omitted while the circuit is closed.",
 
 	"job.Limit.namespace": "The limit's namespace. Omitted for the default namespace.",
 
@@ -1439,6 +1441,14 @@ var fieldDocs = map[string]string{
 
 	"api.Condition.fix": "What to do about it.",
 
+	"api.Condition.error": "The text of the error behind the problem, on one line.",
+
+	"api.Condition.error_group": "The dead-letter queue's group for that error.",
+
+	"api.Condition.page": "The dashboard page that shows the problem and can act on it, as a URL without scheme and host.",
+
+	"api.Condition.merged": "The number of conditions with the same cause that this one summarizes. Absent if it is not a summary.",
+
 	"api.Condition.namespace": "The affected namespace. Absent for a problem with the cluster or a node.",
 
 	"api.Condition.node": "The affected node.",
@@ -1548,6 +1558,8 @@ var fieldDocs = map[string]string{
 	"api.JobTypeDefinition.defaults": "Default values for jobs of this type. A default applies when a submission omits the field.",
 
 	"api.JobTypeDefinition.error_rules": "Rules that select how particular failures are handled. The first matching rule applies.",
+
+	"api.JobTypeDefinition.circuit_breaker": "Stops dispatch while most jobs of this type fail, and resumes it when a probe job succeeds. The default is false.",
 
 	"api.JobTypeDefinition.retention": "How long finished jobs of this type are kept.",
 
@@ -2438,6 +2450,8 @@ var fieldDocs = map[string]string{
 	"job.TypeSpec.defaults": "Default values for fields that a submission omits.",
 
 	"job.TypeSpec.error_rules": "Rules that specify how to handle matching failures.",
+
+	"job.TypeSpec.circuit_breaker": "Stops dispatch while most jobs of this type fail, and resumes it when a probe job succeeds. The default is false.",
 
 	"job.TypeSpec.retention": "How long to keep finished jobs of this type. Omitted states use the queue's retention policy.",
 

@@ -25,6 +25,7 @@ func jobTypeFields(s *job.TypeSpec) rest.Fields {
 		rest.RawJSONField("schema", &s.Schema),
 		rest.ValueField("defaults", &s.Defaults, submission.DecodeTypeDefaults),
 		rest.ValueField("error_rules", &s.ErrorRules, decodeErrorPolicies),
+		rest.BoolField("circuit_breaker", &s.CircuitBreaker),
 		rest.ValueField("retention", &s.Retention, rest.DecodeRetention),
 	}
 }
@@ -37,7 +38,7 @@ func WritableJobTypeFields() []string { return jobTypeFields(new(job.TypeSpec)).
 // a similar list for schedules.
 func readOnlyTypeFields() []string {
 	return []string{
-		"namespace", "name", "revision", "created_at", "updated_at", "updated_by", "paused", "pause_reason", "paused_at", "paused_by", "paused_until", "agents",
+		"namespace", "name", "revision", "created_at", "updated_at", "updated_by", "paused", "pause_reason", "paused_at", "paused_by", "paused_until", "circuit_opened_at", "agents",
 	}
 }
 
