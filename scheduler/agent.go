@@ -55,7 +55,7 @@ type agent struct {
 	lastDispatchSeq uint64
 
 	agentWorkload
-	breaker  circuitBreaker
+	backoff  agentBackoff
 	lease    agentLease
 	seenSeqs agentSeenSeqs
 	// lastHeldListID identifies the latest list of held attempts that the agent has sent. See

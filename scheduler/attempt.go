@@ -275,7 +275,7 @@ func (t *leaderTerm) markHandlerStarted(att *attempt, since, now time.Duration) 
 	if att.startedAt == 0 {
 		att.startedAt = max(since, 1)
 		att.agent.startedAttempts++
-		t.credits.recordBreakerSuccess(att.agent)
+		t.credits.recordDeliverySuccess(att.agent)
 		t.credits.observeRunning(att, now-att.startedAt)
 		if att.attemptTimeout > 0 {
 			att.timeoutAt = max(att.startedAt+att.attemptTimeout, now) + t.settings.CancelGrace.Duration()

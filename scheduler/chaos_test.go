@@ -201,8 +201,8 @@ func TestChaosKeepsGuarantees(t *testing.T) {
 				}
 				for _, a := range c.agents {
 					l, ok := h.scheduler.AgentLoad(model.Key(a.id))
-					// An agent whose circuit breaker has tripped may receive only as many jobs as
-					// the breaker's window allows, even if it has more slots.
+					// An agent whose backoff has tripped may receive only as many jobs as
+					// the backoff's window allows, even if it has more slots.
 					full := a.hello.Slots
 					if l.Backoff != nil {
 						full = min(full, max(1, l.Backoff.Window))

@@ -17,7 +17,7 @@ import (
 // Three things limit an agent's credit:
 //
 //   - its slots, plus the jobs that it may prefetch
-//   - its circuit breaker
+//   - its backoff
 //   - the total size of the dispatches in flight, of which one agent may use up to a quarter
 //
 // A dispatch is in flight from the moment the leader chooses the agent until the agent acknowledges
@@ -41,26 +41,26 @@ type creditTracker struct {
 	timers              *timerq.Queue
 	readyGroups         *readyGroups
 	log                 *slog.Logger
-	breakerTripCounters map[deliveryFailure]prometheus.Counter
+	backoffTripCounters map[deliveryFailure]prometheus.Counter
 	dispatchWakeup      chan struct{}
 }
 
 // initAgent initializes the dispatch state of a new agent. The agent is treated as if it had just
-// received a job, so equally loaded agents are served before it. Its circuit breaker starts with a
+// received a job, so equally loaded agents are served before it. Its backoff starts with a
 // limit of initialMaxUnstartedJobs.
 func (cr *creditTracker) initAgent(a *agent) {
 	cr.dispatchSeq++
 	a.lastDispatchSeq = cr.dispatchSeq
-	a.breaker.agent, a.breaker.maxUnstartedJobs, a.breaker.pauseTimer.Owner = a, initialMaxUnstartedJobs, &a.breaker
+	a.backoff.agent, a.backoff.maxUnstartedJobs, a.backoff.pauseTimer.Owner = a, initialMaxUnstartedJobs, &a.backoff
 }
 
 // availableCredit returns how many more jobs the agent may receive now.
 func (cr *creditTracker) availableCredit(a *agent) int {
 	switch {
-	case !a.takesJobs() || !cr.breakerAllows(a):
+	case !a.takesJobs() || !cr.backoffAllows(a):
 		return 0
-	case a.breaker.maxUnstartedJobs > 0:
-		return min(a.startedAttempts+a.breaker.maxUnstartedJobs, a.maxInflightJobs()) - a.inflightJobs()
+	case a.backoff.maxUnstartedJobs > 0:
+		return min(a.startedAttempts+a.backoff.maxUnstartedJobs, a.maxInflightJobs()) - a.inflightJobs()
 	}
 	return max(0, a.maxInflightJobs()-a.inflightJobs())
 }
@@ -79,7 +79,7 @@ func (cr *creditTracker) updateAvailability(a *agent) {
 	if c == nil {
 		return
 	}
-	if a.inflightJobs() >= a.maxInflightJobs() || !cr.breakerAllows(a) || cr.agentInflightBytesFull(a) {
+	if a.inflightJobs() >= a.maxInflightJobs() || !cr.backoffAllows(a) || cr.agentInflightBytesFull(a) {
 		c.availableAgents.remove(&a.classHeapEntry)
 		for _, e := range a.poolHeapEntries {
 			e.class.markUnavailable(e)

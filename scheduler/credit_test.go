@@ -44,9 +44,9 @@ func TestBytesInFlightLimitOneAgentThenAll(t *testing.T) {
 	}
 }
 
-func TestBreakerPauseAndWindowDouble(t *testing.T) {
+func TestBackoffPauseAndWindowDouble(t *testing.T) {
 	t.Parallel()
-	var b circuitBreaker
+	var b agentBackoff
 	var pauses []time.Duration
 	for _, now := range []time.Duration{0, 0, 0, time.Second - 1, time.Second} {
 		pauses = append(pauses, b.recordFailure(failureLost, now))

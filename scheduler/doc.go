@@ -27,7 +27,7 @@
 //     the fair queues (tenant.go, fair_queue.go).
 //   - placement (placement.go, pool.go, selection.go, spread.go, sticky.go) applies selectors and
 //     placement strategies.
-//   - creditTracker (credit.go, circuit_breaker.go) limits how many jobs each agent receives.
+//   - creditTracker (credit.go, agent_backoff.go) limits how many jobs each agent receives.
 //   - rejectBackoffs (reject.go) keeps a job away from agents that failed to accept it.
 //   - groupLoader (refill.go, spill.go) reads pending jobs from the database, and evicts groups
 //     that exceed the memory budget.

@@ -388,7 +388,7 @@ func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (r Wa
 		return WaitReason{Kind: AgentRejected, Text: fmt.Sprintf("agent %s did not accept the job%s; the job can be offered to this agent again in %s", a.id, reasonSuffix(lastErrorOnAgent(row, a.id)), max(retryIn, time.Second))}, false
 	case ex.credits.availableCredit(a) > 0 && ex.credits.mayDispatchNow(a, row.Type, constraints, row.NeedsFreeSlot() || row.WasInterrupted()):
 		return WaitReason{}, true
-	case ex.credits.trippedBreakerStatus(a) != nil:
+	case ex.credits.backoffStatus(a) != nil:
 		return WaitReason{Kind: AgentHeldBack, Text: fmt.Sprintf("dispatch to agent %s is throttled because the agent repeatedly failed to accept jobs", a.id)}, false
 	}
 	text := fmt.Sprintf("agent %s is busy: it has %s and %s", a.id, textutil.FormatCount(a.inflightJobs(), "job"), textutil.FormatCount(a.registration.Slots, "slot"))

@@ -35,7 +35,7 @@ type matcherConfig struct {
 	timers              *timerq.Queue
 	agents              *agentRegistry
 	log                 *slog.Logger
-	breakerTripCounters map[deliveryFailure]prometheus.Counter
+	backoffTripCounters map[deliveryFailure]prometheus.Counter
 	// These limits are copies of the corresponding Config fields.
 	maxGroupBytes, maxInflightBytes int
 }
@@ -55,7 +55,7 @@ func newMatcher(cfg matcherConfig) *dispatchMatcher {
 	mt.readyGroups.gates = mt.gates
 	mt.credits = &creditTracker{
 		avgJobDurations: make(avgDurationsByJobType), maxInflightBytes: cfg.maxInflightBytes,
-		clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups, log: cfg.log, breakerTripCounters: cfg.breakerTripCounters, dispatchWakeup: mt.dispatchWakeup,
+		clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups, log: cfg.log, backoffTripCounters: cfg.backoffTripCounters, dispatchWakeup: mt.dispatchWakeup,
 	}
 	mt.rejectBackoffs = &rejectBackoffs{byJob: make(map[job.ID]*rejectBackoff), clock: cfg.clock, timers: cfg.timers, readyGroups: mt.readyGroups}
 	mt.placement = newPlacement(&cfg, mt.readyGroups, mt.credits)

@@ -25,7 +25,7 @@ type metrics struct {
 	rejectedResults    prometheus.Counter
 	droppedLogLines    prometheus.Counter
 	windowRefills      prometheus.Counter
-	breakerTrips       map[deliveryFailure]prometheus.Counter
+	backoffTrips       map[deliveryFailure]prometheus.Counter
 	jobTypeMetrics     *typeMetrics
 }
 
@@ -60,9 +60,9 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 	}
 	held := f.NewCounterVec(prometheus.CounterOpts{Name: "orrery_scheduler_agent_backoffs_total", Help: "Number of times that dispatch to an agent was paused because it repeatedly failed to accept jobs, " +
 		"by the kind of the last failure."}, []string{"reason"})
-	m.breakerTrips = map[deliveryFailure]prometheus.Counter{}
+	m.backoffTrips = map[deliveryFailure]prometheus.Counter{}
 	for _, failure := range []deliveryFailure{failureUnacked, failureRejected, failureLost} {
-		m.breakerTrips[failure] = held.WithLabelValues(string(failure))
+		m.backoffTrips[failure] = held.WithLabelValues(string(failure))
 	}
 	m.jobTypeMetrics = newTypeMetrics(f, s.cfg.MaxMetricLabels)
 	outcomes := metric.CounterVec(reg, "orrery_scheduler_attempts_total", "Number of finished attempts, by outcome.", []string{"outcome"})
@@ -75,7 +75,7 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 	})
 	gauge("agents_in_backoff", "Number of connected agents that are limited to fewer jobs than their slot count "+
 		"because they repeatedly failed to accept jobs.", func(t *leaderTerm) int {
-		return t.agents.countMatching(func(a *agent) bool { return a.connected() && a.breaker.tripped() })
+		return t.agents.countMatching(func(a *agent) bool { return a.connected() && a.backoff.tripped() })
 	})
 	gauge("credit", "Number of additional jobs that all agents together could receive now. "+
 		"This can exceed the number of free slots, because agents prefetch short jobs.", func(t *leaderTerm) int {

@@ -185,7 +185,7 @@ func BenchmarkPlacement(b *testing.B) {
 				m := matcherWithAgents(agents)
 				for i := range agents {
 					a := m.placement.agents.byKey[model.Key(fmt.Sprint("agent-", i))]
-					a.registration.Slots, a.gauges, a.breaker.maxUnstartedJobs = 1000, map[string]float64{"gpu": float64(i)}, 0
+					a.registration.Slots, a.gauges, a.backoff.maxUnstartedJobs = 1000, map[string]float64{"gpu": float64(i)}, 0
 					m.credits.updateAvailability(a)
 				}
 				g := m.readyGroups.getOrAddGroup(groupKeyOf(&model.Job{Spec: &model.Spec{Type: "work", Queue: "default", Placement: placement}}))

@@ -31,7 +31,7 @@ func (t *leaderTerm) handleReject(a *agent, m *wire.Reject, now time.Duration, f
 	if !att.recalled {
 		t.rejectBackoffs.add(att, now)
 		if !att.phase.acknowledged() || a.startedAttempts == 0 {
-			t.credits.recordBreakerFailure(att, failureRejected, now) // not counted if a busy agent merely returns a job that it had queued
+			t.credits.recordDeliveryFailure(att, failureRejected, now) // not counted if a busy agent merely returns a job that it had queued
 		}
 	}
 	reason := textutil.ValidUTF8Prefix(m.Reason, maxFailureMessageBytes)

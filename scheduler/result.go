@@ -57,7 +57,7 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 	if att.dispatchSentAt > 0 && !att.slotFreed && res.RunMicros > 0 {
 		t.credits.observeResult(att, now)
 	}
-	t.credits.recordBreakerSuccess(a)
+	t.credits.recordDeliverySuccess(a)
 	if att.pendingProgress != nil {
 		t.proposePendingProgress(att, now, fx)
 	}

@@ -93,7 +93,7 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 	}
 
 	m := newMatcher(matcherConfig{
-		store: store, clock: t.clock, feedCursor: t.feedCursor, timers: t.timers, agents: t.agents, log: t.log, breakerTripCounters: s.metrics.breakerTrips,
+		store: store, clock: t.clock, feedCursor: t.feedCursor, timers: t.timers, agents: t.agents, log: t.log, backoffTripCounters: s.metrics.backoffTrips,
 		maxGroupBytes: cfg.MaxGroupBytes, maxInflightBytes: cfg.MaxInflightBytes,
 	})
 	t.matcher, t.readyGroups, t.gates, t.limiters = m, m.readyGroups, m.gates, m.limiters

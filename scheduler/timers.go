@@ -47,7 +47,7 @@ func (t *leaderTerm) handleTimer(owner any, now time.Duration, fx *deferredEffec
 		t.handleLeaseExpiry(o, now, fx)
 	case *drainTimerOwner:
 		t.sendStopOrderIfDue((*agent)(o), fx)
-	case *circuitBreaker:
+	case *agentBackoff:
 		t.credits.updateAvailability(o.agent)
 	case *rateLimiter:
 		t.limiters.queueRecheck(&o.dispatchBlocker)

@@ -19,8 +19,8 @@ func (f *fakeAgent) completeAllDispatches() {
 	}
 }
 
-// TestCircuitBreaker covers agents that send heartbeats but do not accept their jobs.
-func TestCircuitBreaker(t *testing.T) {
+// TestAgentBackoff covers agents that send heartbeats but do not accept their jobs.
+func TestAgentBackoff(t *testing.T) {
 	t.Parallel()
 	const jobs, slots = 200, 1000
 	for _, tt := range []struct {
@@ -67,14 +67,14 @@ func TestCircuitBreaker(t *testing.T) {
 				if h.Backoff == nil || h.Backoff.Reason != tt.reason || h.Credit > 1 {
 					t.Errorf("unexpected backoff %+v in load %+v", h.Backoff, h)
 				}
-				before := b.scheduler.activeTerm.Load().agents.byKey["bad"].breaker.consecutiveFailures
+				before := b.scheduler.activeTerm.Load().agents.byKey["bad"].backoff.consecutiveFailures
 				for range 3 * 60 {
 					b.submitJob(model.Spec{})
 					tt.live(b, bad)
 					good.completeAllDispatches()
 					b.advanceClock(time.Second)
 				}
-				if n := b.scheduler.activeTerm.Load().agents.byKey["bad"].breaker.consecutiveFailures - before; n > 12 {
+				if n := b.scheduler.activeTerm.Load().agents.byKey["bad"].backoff.consecutiveFailures - before; n > 12 {
 					t.Errorf("got %d more delivery failures in three minutes, want at most 12", n)
 				}
 			})
@@ -153,7 +153,7 @@ func TestCircuitBreaker(t *testing.T) {
 		})
 	})
 
-	t.Run("a busy agent can return queued jobs without tripping the breaker", func(t *testing.T) {
+	t.Run("a busy agent can return queued jobs without a backoff", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(b *harness) {
 			a := b.connectAgent("x", 4)
 			b.submitJob(model.Spec{})

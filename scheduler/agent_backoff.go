@@ -9,8 +9,8 @@ import (
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
 
-// The circuit breaker stops sending jobs to an agent that sends heartbeats but never accepts its
-// jobs. After several consecutive delivery failures, the breaker trips. The agent then receives no
+// Agent backoff stops sending jobs to an agent that sends heartbeats but never accepts its
+// jobs. After several consecutive delivery failures, the backoff starts. The agent then receives no
 // jobs during a pause, which doubles with each trip.
 //
 // After the pause, the agent may hold only a limited number of unstarted jobs. This limit is called
@@ -21,16 +21,16 @@ import (
 // an at-most-once job fails when its dispatch is never acknowledged.
 
 const (
-	// breakerFailureThreshold is the number of consecutive failures that are tolerated. The next
-	// failure trips the breaker.
-	breakerFailureThreshold = 2
+	// backoffFailureThreshold is the number of consecutive failures that are tolerated. The next
+	// failure starts the backoff.
+	backoffFailureThreshold = 2
 	// initialMaxUnstartedJobs limits how many jobs a new agent may have received but not yet
 	// started. The limit doubles with each job that starts, so it only briefly slows a healthy
 	// agent that has more slots.
 	initialMaxUnstartedJobs = 64
-	// The pause starts at minBreakerPause and doubles with each trip, up to maxBreakerPause.
-	minBreakerPause = time.Second
-	maxBreakerPause = time.Minute
+	// The pause starts at minBackoffPause and doubles with each trip, up to maxBackoffPause.
+	minBackoffPause = time.Second
+	maxBackoffPause = time.Minute
 )
 
 // deliveryFailure describes how an agent failed to accept a job.
@@ -42,8 +42,8 @@ const (
 	failureLost     deliveryFailure = "lost"
 )
 
-// circuitBreaker limits dispatches to an agent that repeatedly fails to accept jobs.
-type circuitBreaker struct {
+// agentBackoff limits dispatches to an agent that repeatedly fails to accept jobs.
+type agentBackoff struct {
 	agent *agent
 	// consecutiveFailures counts the delivery failures since the last success, and lastFailure is the latest one.
 	consecutiveFailures int
@@ -51,7 +51,7 @@ type circuitBreaker struct {
 	// maxUnstartedJobs is the window: the number of jobs that the agent may hold in addition to its
 	// running jobs. Zero means no limit.
 	//
-	// After the breaker trips, the agent receives no jobs until pausedUntil. The pause gets longer
+	// After the backoff starts, the agent receives no jobs until pausedUntil. The pause gets longer
 	// as consecutiveTrips grows.
 	maxUnstartedJobs int
 	pausedUntil      time.Duration
@@ -60,17 +60,17 @@ type circuitBreaker struct {
 }
 
 // tripped reports whether dispatches to the agent are limited because of failures.
-func (b *circuitBreaker) tripped() bool { return b.consecutiveTrips > 0 }
+func (b *agentBackoff) tripped() bool { return b.consecutiveTrips > 0 }
 
-// recordFailure records a failure. If the breaker trips, it returns how long dispatches are paused.
+// recordFailure records a failure. If the backoff starts, it returns how long dispatches are paused.
 // Otherwise, it returns zero.
-func (b *circuitBreaker) recordFailure(failure deliveryFailure, now time.Duration) (pause time.Duration) {
+func (b *agentBackoff) recordFailure(failure deliveryFailure, now time.Duration) (pause time.Duration) {
 	b.consecutiveFailures++
 	b.lastFailure = failure
-	if b.consecutiveFailures <= breakerFailureThreshold || now < b.pausedUntil {
+	if b.consecutiveFailures <= backoffFailureThreshold || now < b.pausedUntil {
 		return 0
 	}
-	pause = min(minBreakerPause<<min(b.consecutiveTrips, 10), maxBreakerPause)
+	pause = min(minBackoffPause<<min(b.consecutiveTrips, 10), maxBackoffPause)
 	b.consecutiveTrips++
 	b.maxUnstartedJobs, b.pausedUntil = 1, now+pause
 	return pause
@@ -78,7 +78,7 @@ func (b *circuitBreaker) recordFailure(failure deliveryFailure, now time.Duratio
 
 // recordSuccess resets the failure count and doubles the limit on unstarted jobs. Once that limit
 // reaches the agent's number of slots, the limit is removed.
-func (b *circuitBreaker) recordSuccess(slots int) {
+func (b *agentBackoff) recordSuccess(slots int) {
 	b.consecutiveFailures = 0
 	if b.maxUnstartedJobs *= 2; b.maxUnstartedJobs >= slots {
 		b.maxUnstartedJobs, b.consecutiveTrips, b.pausedUntil = 0, 0, 0
@@ -93,32 +93,32 @@ func (b *circuitBreaker) recordSuccess(slots int) {
 func (t *leaderTerm) backOffAfterDeliveryFailure(att *attempt, failure deliveryFailure, now time.Duration) {
 	if !att.phase.finishingOrFinished() && att.dispatchSessionID == att.agent.sessionID {
 		t.rejectBackoffs.add(att, now)
-		t.credits.recordBreakerFailure(att, failure, now)
+		t.credits.recordDeliveryFailure(att, failure, now)
 	}
 }
 
-// recordBreakerFailure counts a delivery failure and pauses dispatches to the agent if its breaker
+// recordDeliveryFailure counts a delivery failure and pauses dispatches to the agent if its backoff
 // trips.
-func (cr *creditTracker) recordBreakerFailure(att *attempt, failure deliveryFailure, now time.Duration) {
+func (cr *creditTracker) recordDeliveryFailure(att *attempt, failure deliveryFailure, now time.Duration) {
 	a := att.agent
 	if att.dispatchSessionID != a.sessionID || a.registration.Status != job.AgentReady {
 		return
 	}
-	b := &a.breaker
+	b := &a.backoff
 	pause := b.recordFailure(failure, now)
 	if pause == 0 {
 		return
 	}
 	cr.timers.Set(&b.pauseTimer, b.pausedUntil)
-	cr.breakerTripCounters[failure].Inc()
+	cr.backoffTripCounters[failure].Inc()
 	cr.log.Warn("pausing dispatch to agent after repeated delivery failures",
 		obs.Agent(a.id), obs.Session(a.sessionID), obs.Reason(string(failure)), obs.Count(b.consecutiveFailures), obs.Elapsed(pause))
 	cr.updateAvailability(a)
 }
 
-// recordBreakerSuccess records that an agent has started or finished a job.
-func (cr *creditTracker) recordBreakerSuccess(a *agent) {
-	b := &a.breaker
+// recordDeliverySuccess records that an agent has started or finished a job.
+func (cr *creditTracker) recordDeliverySuccess(a *agent) {
+	b := &a.backoff
 	limited, tripped := b.maxUnstartedJobs > 0, b.tripped()
 	b.recordSuccess(a.registration.Slots)
 	if !limited {
@@ -133,15 +133,15 @@ func (cr *creditTracker) recordBreakerSuccess(a *agent) {
 	cr.updateAvailability(a)
 }
 
-// breakerAllows reports whether the agent's breaker permits another job.
-func (cr *creditTracker) breakerAllows(a *agent) bool {
-	b := &a.breaker
+// backoffAllows reports whether the agent's backoff permits another job.
+func (cr *creditTracker) backoffAllows(a *agent) bool {
+	b := &a.backoff
 	return b.maxUnstartedJobs == 0 || cr.clock.now() >= b.pausedUntil && a.inflightJobs() < a.startedAttempts+b.maxUnstartedJobs
 }
 
-// trippedBreakerStatus returns the status of the agent's breaker, or nil if it has not tripped.
-func (cr *creditTracker) trippedBreakerStatus(a *agent) *api.AgentBackoff {
-	b := &a.breaker
+// backoffStatus returns the status of the agent's backoff, or nil if it has not tripped.
+func (cr *creditTracker) backoffStatus(a *agent) *api.AgentBackoff {
+	b := &a.backoff
 	if !b.tripped() {
 		return nil
 	}
