@@ -7,8 +7,8 @@ type EventList struct {
 	Events []job.Event `json:"events"`
 	// Pass this value as the after parameter to get the next page.
 	NextAfter string `json:"next_after" example:"1234.0"`
-	// More is true if the page is full, so more events may follow. A page is full when it contains the maximum
-	// number of events (the limit parameter) or 1 MiB of custom event data.
+	// More is true if more events may follow, even if this page is empty. A page ends at the limit, at 1 MiB
+	// of custom event data, or after half a second of searching.
 	More bool `json:"more,omitempty"`
 }
 

@@ -16,7 +16,7 @@ func (ha *harness) auditActions(identity string) (actions []string) {
 	if err := ha.machine.Flush(ha.t.Context()); err != nil {
 		ha.t.Fatal(err)
 	}
-	entries, err := ha.machine.Query().AuditEntries(ha.t.Context(), &query.AuditFilter{Identity: identity}, 0, 1000)
+	entries, _, err := ha.machine.Query().AuditEntries(ha.t.Context(), &query.AuditFilter{Identity: identity}, 0, 1000)
 	if err != nil {
 		ha.t.Fatal(err)
 	}

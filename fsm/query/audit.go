@@ -17,9 +17,6 @@ const (
 	sqlAuditOfNamespace = `SELECT doc FROM audit INDEXED BY audit_namespace WHERE id < ? AND namespace = ? ORDER BY id DESC LIMIT ?`
 )
 
-// auditScanRows limits the rows that one query reads, because a query blocks snapshot installation.
-const auditScanRows = 2000
-
 // AuditFilter selects audit entries. A field with the zero value does not filter.
 type AuditFilter struct {
 	Namespace, Identity, Action, Result, Category, TargetPrefix string
@@ -36,29 +33,27 @@ func (f *AuditFilter) matches(e *model.AuditEntry) bool {
 }
 
 // AuditEntries returns up to limit matching entries as of the last flush, newest first. If before is
-// not zero, it returns only entries with lower IDs.
-func (rd *Reader) AuditEntries(ctx context.Context, f *AuditFilter, before job.ID, limit int) (list []*model.AuditEntry, err error) {
+// not zero, it returns only entries with lower IDs. next is the value of before for the next page, or 0
+// after the last one. If few entries match, a page may be short or empty.
+func (rd *Reader) AuditEntries(ctx context.Context, f *AuditFilter, before job.ID, limit int) (list []*model.AuditEntry, next job.ID, err error) {
 	before = cmp.Or(before, math.MaxInt64)
-	for more := true; more; {
-		query, args := sqlAudit, []any{before, auditScanRows}
-		if f.Namespace != "" {
-			query, args = sqlAuditOfNamespace, []any{before, f.Namespace, auditScanRows}
-		}
-		more = false
-		err := rd.live.QueryRows(ctx, query, args, func(r database.RowScanner) (bool, error) {
-			e, err := database.DecodeRow[model.AuditEntry](r)
-			if err != nil {
-				return false, err
-			}
-			if f.matches(e) {
-				list = append(list, e)
-			}
-			before, more = e.ID, len(list) < limit && e.Time >= f.Since
-			return more, nil
-		})
-		if err != nil {
-			return nil, err
-		}
+	query, args := sqlAudit, []any{before, maxScannedRows + 1}
+	if f.Namespace != "" {
+		query, args = sqlAuditOfNamespace, []any{before, f.Namespace, maxScannedRows + 1}
 	}
-	return list, nil
+	scanned := 0
+	err = rd.live.QueryRows(ctx, query, args, func(r database.RowScanner) (bool, error) {
+		e, err := database.DecodeRow[model.AuditEntry](r)
+		switch {
+		case err != nil || e.Time < f.Since:
+			return false, err
+		case scanned == maxScannedRows, len(list) == limit && f.matches(e):
+			next = before
+		case f.matches(e):
+			list = append(list, e)
+		}
+		before, scanned = e.ID, scanned+1
+		return next == 0, nil
+	})
+	return list, next, err
 }

@@ -2,7 +2,6 @@ package query
 
 import (
 	"context"
-	"math"
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -55,8 +54,8 @@ func (f *BatchFilter) candidateQueries() (queries []idQuery) {
 // it reaches this size, so it can exceed the limit by one batch.
 const maxBatchPageBytes = 1 << 20
 
-// Batches returns a page of matching batches, newest first. If the batches are large, the page may
-// be shorter than the limit. The result may miss changes since the last flush.
+// Batches returns a page of matching batches, newest first. If the batches are large or few match, the
+// page may be shorter than the limit. The result may miss changes since the last flush.
 //
 // The parameter "after" is the cursor. Pass 0 for the first page, and for each later page the ID
 // that the previous call returned. On the last page, the returned ID is 0.
@@ -68,7 +67,6 @@ func (rd *Reader) Batches(ctx context.Context, f BatchFilter, after job.ID, limi
 		matches:    f.matches,
 		size:       record.BatchSize,
 		maxBytes:   maxBatchPageBytes,
-		maxScanned: math.MaxInt,
 	})
 }
 

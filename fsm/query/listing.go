@@ -18,6 +18,9 @@ type idQuery struct {
 // sqlNewestFirst is appended to each query of a listing.
 const sqlNewestFirst = " AND id < ? ORDER BY id DESC LIMIT ?"
 
+// maxScannedRows limits the rows that are examined for one page of batches, runs or audit entries.
+const maxScannedRows = 10_000
+
 // listSpec describes a filtered list of batches or workflow runs. SQLite selects the IDs of the
 // candidates, and the filter is applied to the current version of each row.
 type listSpec[T any] struct {
@@ -26,8 +29,8 @@ type listSpec[T any] struct {
 	get        func(context.Context, job.ID) (*T, error) // returns nil for a deleted row
 	matches    func(*T) bool
 	size       func(*T) int
-	// A page ends when its size reaches maxBytes, or when maxScanned rows have been examined.
-	maxBytes, maxScanned int
+	// A page ends when its size reaches maxBytes, or when maxScannedRows rows have been examined.
+	maxBytes int
 }
 
 // listPage returns up to limit matching rows, newest first, and the cursor of the next page. The
@@ -37,7 +40,7 @@ func listPage[T any](ctx context.Context, rd *Reader, after job.ID, limit int, l
 	if next = after; next <= 0 {
 		next = math.MaxInt64
 	}
-	for size, scanned := 0, 0; len(list) < limit && size < l.maxBytes && scanned < l.maxScanned; {
+	for size, scanned := 0, 0; len(list) < limit && size < l.maxBytes && scanned < maxScannedRows; {
 		var ids []job.ID
 		for _, q := range l.candidates {
 			found, err := rd.ids(ctx, q.sql+sqlNewestFirst, append(q.args, next, chunk)...)

@@ -87,7 +87,6 @@ func (rd *Reader) Runs(ctx context.Context, f RunFilter, after job.ID, limit int
 		matches:    f.matches,
 		size:       record.RunSize,
 		maxBytes:   maxRunPageBytes,
-		maxScanned: 10_000,
 	})
 }
 

@@ -101,16 +101,11 @@ func (h *Handler) listEntries(x *rest.Exchange) error {
 	if format == rest.MediaNDJSON {
 		return h.export(x, f, page.AfterID)
 	}
-	rows, err := h.Machine.Query().AuditEntries(x.Context(), f, page.AfterID, page.Limit+1)
+	rows, next, err := h.Machine.Query().AuditEntries(x.Context(), f, page.AfterID, page.Limit)
 	if err != nil {
 		return err
 	}
-	var list api.AuditList
-	if len(rows) > page.Limit {
-		rows = rows[:page.Limit]
-		list.NextCursor = x.LinkNextPage(rows[len(rows)-1].ID, page.CursorScope)
-	}
-	list.Entries = rest.Views(rows, (*model.AuditEntry).Public)
+	list := api.AuditList{Entries: rest.Views(rows, (*model.AuditEntry).Public), NextCursor: x.LinkNextPage(next, page.CursorScope)}
 	return x.WriteJSON(http.StatusOK, &list)
 }
 
@@ -124,11 +119,11 @@ func (h *Handler) export(x *rest.Exchange, f *query.AuditFilter, before job.ID) 
 	defer stop()
 	x.Stream(ctx, rest.MediaNDJSON, func(s *rest.Stream) error {
 		for {
-			rows, err := h.Machine.Query().AuditEntries(ctx, f, before, exportChunkEntries)
+			rows, next, err := h.Machine.Query().AuditEntries(ctx, f, before, exportChunkEntries)
 			for i := 0; i < len(rows) && err == nil; i++ {
-				before, err = rows[i].ID, s.WriteEvent("", "", rows[i])
+				err = s.WriteEvent("", "", rows[i])
 			}
-			if err != nil || len(rows) < exportChunkEntries {
+			if before = next; err != nil || next == 0 {
 				return err
 			}
 		}
