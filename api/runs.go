@@ -37,6 +37,11 @@ type StartRunResult struct {
 // Run is one execution of a workflow.
 type Run struct {
 	job.Run
+	// Title is the name to display: the workflow's name, or what an ad hoc rollout does, such as
+	// "rollout: uptime".
+	Title string `json:"title,omitempty"`
+	// AwaitingApproval reports whether a step of the run, or of one of its loops, is waiting for approval.
+	AwaitingApproval bool `json:"awaiting_approval,omitempty"`
 	// All steps of the workflow definition. Present only if the graph parameter was set.
 	Graph []WorkflowStep `json:"graph,omitempty"`
 	// Waiting holds the steps that are waiting for an approval or a signal, including steps inside loops.

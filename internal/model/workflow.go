@@ -1,11 +1,15 @@
 package model
 
 import (
+	"cmp"
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 //go:generate go run ../cmd/msgpgen workflow.go
@@ -141,3 +145,20 @@ var generatedWorkflowName = regexp.MustCompile(`^rollout-[0-9a-f]{12}$`)
 // IsGeneratedWorkflow reports whether name belongs to a workflow that is generated for rollouts. Such
 // a workflow is not listed, counted or exported.
 func IsGeneratedWorkflow(name string) bool { return generatedWorkflowName.MatchString(name) }
+
+// Title returns the name to display for a run. The name of a generated workflow is only a hash, so a
+// rollout is named after the command or workflow in its input.
+func (r *Run) Title() string {
+	if !IsGeneratedWorkflow(r.Workflow) {
+		return r.Workflow
+	}
+	var input struct {
+		Command  []string
+		Workflow string
+	}
+	if json.Unmarshal(r.Input, &input) != nil || len(input.Command)+len(input.Workflow) == 0 {
+		return "rollout"
+	}
+	words := strings.Fields(cmp.Or(input.Workflow, strings.Join(input.Command, " ")))
+	return "rollout: " + textutil.Truncate(strings.Join(words, " "), 60)
+}
