@@ -8,6 +8,8 @@ type DeadLetters struct {
 	Total int64 `json:"total"`
 	// TotalIsLowerBound is true if counting stopped after half a second, so the actual total is higher.
 	TotalIsLowerBound bool `json:"total_is_lower_bound,omitempty"`
+	// Owned is how many of the total can be retried only through their run or root job.
+	Owned int64 `json:"owned,omitempty"`
 	// Groups holds the matching jobs grouped by type and error, largest group first. At most 200 groups are
 	// listed.
 	Groups []DeadLetterGroup `json:"groups"`
@@ -32,6 +34,8 @@ type DeadLetterGroup struct {
 	// Message is the error message of the newest job in the group.
 	Message string `json:"message,omitempty"`
 	Count   int64  `json:"count"`
+	// Owned is how many of the jobs can be retried only through their run or root job.
+	Owned int64 `json:"owned,omitempty"`
 	// Oldest is when the error was first seen: the earliest finish time of any job in the group. Jobs that
 	// have since been redriven or deleted still count.
 	Oldest job.Time `json:"oldest"`
@@ -70,6 +74,9 @@ type DeadLetterResult struct {
 	DryRun bool `json:"dry_run"`
 	// Matched is the number of dead letters that matched.
 	Matched int64 `json:"matched"`
+	// Owned is the number of jobs that the dry run of a redrive left out of matched, because they can be
+	// retried only through their run or root job.
+	Owned int64 `json:"owned,omitempty"`
 	// Changed is the number of jobs that were redriven or purged. It is 0 in a dry run.
 	Changed int64 `json:"changed"`
 	// IDs holds the IDs of the first 100 matching jobs.

@@ -44,6 +44,9 @@ type OperationPreview struct {
 	Filter string `json:"filter"`
 	// Matched is the number of jobs that currently match.
 	Matched int64 `json:"matched"`
+	// Owned is the number of jobs that a retry or redrive leaves out of matched, because they can be retried
+	// only through their run or root job.
+	Owned int64 `json:"owned,omitempty"`
 	// MatchedIsLowerBound is true if counting stopped after 2 seconds, so more jobs match than reported.
 	MatchedIsLowerBound bool `json:"matched_is_lower_bound"`
 }

@@ -47,6 +47,7 @@ func newJobLsCmd(a *app) *cobra.Command {
 	flags := cmd.Flags()
 	flags.Var(flagtypes.States(&opts.States), "state", "filter by comma-separated `states`")
 	flagtypes.CompleteChoices(cmd, "state", job.States[:]...)
+	flags.BoolVar(&opts.Retrying, "retrying", false, "include only jobs that wait for another attempt after a failure")
 	registerFilterFlags(cmd, &opts.Filter)
 	flags.StringSliceVar(&opts.Schedules, "schedule", nil, "filter by the `schedules` that created the jobs")
 	flags.Var(flagtypes.IDs(&opts.Batches), "batch", "filter by comma-separated batch `ids`")

@@ -22,6 +22,8 @@ type DeadLetterGroup struct {
 	// NewestMessage is the error message of the newest job.
 	NewestMessage string
 	Count         int64
+	// Owned counts the jobs for which model.Job.Owned is true.
+	Owned int64
 	// FirstFailedAt and LastFailedAt are the times of the group's first and last failure. If the
 	// group has an ID, these times may come from jobs that have since left the dead-letter queue.
 	FirstFailedAt, LastFailedAt job.Time
@@ -33,8 +35,8 @@ type DeadLetterGroup struct {
 
 // DeadLetterSummary lists groups of dead letters, largest first.
 type DeadLetterSummary struct {
-	Groups []DeadLetterGroup
-	Total  int64
+	Groups       []DeadLetterGroup
+	Total, Owned int64
 	// TotalIsLowerBound is true if the scan timed out before counting all dead letters.
 	TotalIsLowerBound bool
 	// ScannedJobCount is the number of jobs that were read one by one. It is 0 if the summary was
@@ -84,6 +86,7 @@ type deadLetterGrouper struct {
 // add adds a group to the summary, merging it with any existing group that has the same key.
 func (g *deadLetterGrouper) add(group DeadLetterGroup) {
 	g.Total += group.Count
+	g.Owned += group.Owned
 	key := deadLetterKey{group.ID, group.Type, group.ErrorKind}
 	old := g.groupsByKey[key]
 	if old == nil {
@@ -91,6 +94,7 @@ func (g *deadLetterGrouper) add(group DeadLetterGroup) {
 		return
 	}
 	old.Count += group.Count
+	old.Owned += group.Owned
 	last := max(old.LastFailedAt, group.LastFailedAt)
 	old.Trend = record.ShiftTrend(old.Trend[:], old.LastFailedAt, last)
 	for i, n := range record.ShiftTrend(group.Trend[:], group.LastFailedAt, last) {
@@ -125,7 +129,7 @@ func (rd *Reader) tryGroupFromCounters(f *model.JobFilter, g *deadLetterGrouper)
 		if listed && zeroOrEqual(f.ErrorGroup, group.ID) {
 			g.add(DeadLetterGroup{
 				ID: group.ID, Type: group.Type, ErrorKind: group.ErrorKind, NewestMessage: group.NewestMessage, Count: group.Count, FirstFailedAt: group.FirstFailedAt, LastFailedAt: group.LastFailedAt, NewestJob: group.NewestJob,
-				Trend: record.ShiftTrend(group.Trend, group.LastFailedAt, group.LastFailedAt),
+				Owned: group.Owned, Trend: record.ShiftTrend(group.Trend, group.LastFailedAt, group.LastFailedAt),
 			})
 		}
 	})
@@ -152,6 +156,9 @@ func (rd *Reader) groupDeadLettersByScan(ctx context.Context, f *model.JobFilter
 				one := DeadLetterGroup{ID: j.ErrorGroup, Type: j.Type, Count: 1, FirstFailedAt: j.FinishedAt, LastFailedAt: j.FinishedAt, NewestJob: j.ID, Trend: record.ErrorTrend{1}}
 				if j.Error != nil {
 					one.ErrorKind, one.NewestMessage = j.Error.Kind, record.TruncateEventDetail(j.Error.Message)
+				}
+				if j.Owned() {
+					one.Owned = 1
 				}
 				g.add(one)
 			}

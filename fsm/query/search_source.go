@@ -24,6 +24,8 @@ const (
 	sqlFromSchedule    = " FROM jobs INDEXED BY jobs_schedule WHERE schedule = ?"
 	sqlFromBatch       = " FROM jobs INDEXED BY jobs_batch WHERE batch = ?"
 	sqlFromCorrelation = " FROM jobs INDEXED BY jobs_correlation WHERE correlation_id = ?"
+	sqlFromRetrying    = " FROM jobs INDEXED BY jobs_retry WHERE retry = 1"
+	sqlFromOwned       = " FROM jobs INDEXED BY jobs_retry WHERE retry = 2"
 	sqlFromErrorGroup  = " FROM jobs INDEXED BY jobs_error_group WHERE error_group = ?"
 
 	// These queries enumerate the combinations of queue, type and state that have jobs. Finding
@@ -73,6 +75,10 @@ func (js *jobSearch) chooseIndexSources(ctx context.Context) (list []candidateSo
 		for _, key := range distinct(model.KeysOf(f.Namespace, f.Schedules)) {
 			list = append(list, candidateSource{fromWhereSQL: sqlFromSchedule, args: []any{key}, inNamespace: true})
 		}
+	case f.Retrying:
+		return []candidateSource{{fromWhereSQL: sqlFromRetrying, covered: func(f *model.JobFilter) { f.Retrying = false }}}, nil
+	case f.Owned:
+		return []candidateSource{{fromWhereSQL: sqlFromOwned, covered: func(f *model.JobFilter) { f.Owned = false }}}, nil
 	case len(f.Batches) > 0:
 		for _, id := range distinct(f.Batches) {
 			list = append(list, candidateSource{fromWhereSQL: sqlFromBatch, args: []any{id}, covered: func(f *model.JobFilter) { f.Batches = nil }})
@@ -201,6 +207,8 @@ func (js *jobSearch) remainingConditionsSQL(s *candidateSource) (text string, ar
 	for _, t := range f.Tags {
 		c.addIf(true, "instr(tags, ?) > 0", "|"+t+"|")
 	}
+	c.addIf(f.Retrying, "retry = 1")
+	c.addIf(f.Owned, "retry = 2")
 	c.addIf(f.ErrorGroup != "", "error_group = ?", model.KeyOf(f.Namespace, f.ErrorGroup))
 	c.addIf(f.CorrelationID != "", "correlation_id = ?", f.CorrelationID)
 	c.addIf(f.PinnedVersion != "", "pinned_version = ?", f.PinnedVersion)

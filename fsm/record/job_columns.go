@@ -11,7 +11,7 @@ import (
 
 // JobColumnsSQL lists the columns of the jobs table, in the order that BindJobColumns uses.
 const JobColumnsSQL = "id, state, place, type, priority, ready_at, created_at, finished_at, expires_at, retention, " +
-	"agent, error_kind, tags, correlation_id, doc, schedule, keyed, batch, error_group, claims, pinned_version"
+	"agent, error_kind, tags, correlation_id, doc, schedule, keyed, batch, error_group, claims, pinned_version, retry"
 
 // DocColumnIndex is the position of the document among the values of BindJobColumns.
 const DocColumnIndex = 14
@@ -51,6 +51,14 @@ func BindJobColumns(args []driver.NamedValue, j *model.Job, doc []byte) {
 	}
 	args[19].Value = ConstraintKeyColumn(j.ConstraintKey())
 	args[20].Value = NullIfZero(j.PinnedVersion)
+	switch {
+	case j.Retrying():
+		args[21].Value = int64(1)
+	case j.Owned():
+		args[21].Value = int64(2)
+	default:
+		args[21].Value = nil
+	}
 }
 
 // QueueTypeColumn returns the value of the "place" column, which indexes jobs by queue and type.

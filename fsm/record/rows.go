@@ -97,6 +97,8 @@ type DeadLetterGroup struct {
 	// NewestMessage is the error message of the newest job.
 	NewestMessage string `msg:"m,omitempty"`
 	Count         int64  `msg:"c"`
+	// Owned counts the jobs for which model.Job.Owned is true.
+	Owned int64 `msg:"ow,omitempty"`
 	// FirstFailedAt and LastFailedAt are the times of the group's first and latest failure. These
 	// times may come from jobs that have since left the dead-letter queue. NewestJob is the job
 	// that failed most recently.

@@ -32,6 +32,8 @@ type JobFilter struct {
 	ErrorKinds                    []string
 	// ErrorGroup selects a group of dead letters. See Job.ErrorGroup.
 	ErrorGroup string
+	// Retrying and Owned select the jobs for which Job.Retrying and Job.Owned are true.
+	Retrying, Owned bool
 	// Schedules selects jobs by the name of the schedule that submitted them. Batches selects jobs
 	// by the batch that they belong to.
 	Schedules []string
@@ -45,7 +47,7 @@ type JobFilter struct {
 const MetadataParamPrefix = "meta."
 
 // filterField pairs a query parameter with a pointer to the Filter field that it sets. The pointer
-// is a *[]job.State, *[]job.ID, *[]string, *string or *job.Time.
+// is a *[]job.State, *[]job.ID, *[]string, *string, *bool or *job.Time.
 type filterField struct {
 	name         string
 	fieldPointer any
@@ -57,6 +59,8 @@ type filterField struct {
 func (f *JobFilter) queryFields() []filterField {
 	return []filterField{
 		{"state", &f.States},
+		{"retrying", &f.Retrying},
+		{"owned", &f.Owned},
 		{"queue", &f.Queues},
 		{"type", &f.Types},
 		{"tag", &f.Tags},
@@ -110,6 +114,10 @@ func (f *JobFilter) String() string {
 			value = strings.Join(*at, ",")
 		case *string:
 			value = *at
+		case *bool:
+			if *at {
+				value = "true"
+			}
 		case *job.Time:
 			value = at.String()
 		}
@@ -157,7 +165,7 @@ func ParseJobFilter(text string) (JobFilter, error) {
 	return f, nil
 }
 
-func (f *filterField) set(value string) error {
+func (f *filterField) set(value string) (err error) {
 	switch at := f.fieldPointer.(type) {
 	case *[]job.State:
 		for name := range strings.SplitSeq(value, ",") {
@@ -179,10 +187,12 @@ func (f *filterField) set(value string) error {
 		*at = strings.Split(value, ",")
 	case *string:
 		*at = value
+	case *bool:
+		*at, err = strconv.ParseBool(value)
 	case *job.Time:
 		return at.UnmarshalText([]byte(value))
 	}
-	return nil
+	return err
 }
 
 // Matches reports whether the filter selects j.
@@ -198,7 +208,7 @@ func (f *JobFilter) Matches(j *Job) bool {
 		return false
 	case excludes(f.ErrorKinds, kind), len(f.ErrorKinds) > 0 && kind == "", f.ErrorGroup != "" && f.ErrorGroup != j.ErrorGroup:
 		return false
-	case f.PinnedVersion != "" && f.PinnedVersion != j.PinnedVersion:
+	case f.PinnedVersion != "" && f.PinnedVersion != j.PinnedVersion, f.Retrying && !j.Retrying(), f.Owned && !j.Owned():
 		return false
 	case !inTimeRange(j.CreatedAt, f.CreatedAfter, f.CreatedBefore), !inTimeRange(j.FinishedAt, f.FinishedAfter, f.FinishedBefore):
 		return false
@@ -206,6 +216,26 @@ func (f *JobFilter) Matches(j *Job) bool {
 		return false
 	}
 	return f.Text == "" || jobContainsText(j, strings.ToLower(f.Text))
+}
+
+// Retrying reports whether j waits for another attempt because its last one failed, timed out or was
+// lost. A paused job is not retrying, and a redriven job starts afresh.
+func (j *Job) Retrying() bool {
+	if j.Failures+j.Lost == 0 || !j.State.Waiting() || j.Paused != nil {
+		return false
+	}
+	for i := range slices.Backward(j.Attempts) {
+		if outcome := j.Attempts[i].Outcome; outcome != job.OutcomeRevoked {
+			return outcome != job.OutcomeSnoozed
+		}
+	}
+	return true
+}
+
+// Owned reports whether j finished unsuccessfully and can be retried only through its run or root job.
+func (j *Job) Owned() bool {
+	hasOwner := j.RunStep != nil || j.Parent != nil
+	return hasOwner && j.State.Terminal() && j.State != job.Completed
 }
 
 // excludes reports whether a list of accepted values rejects x. An empty list accepts everything.

@@ -202,6 +202,9 @@ func RestrictFilterStates(a job.BulkAction, change *job.JobChange, f *JobFilter)
 	if change.SetsOnlyPin() {
 		b.action = ActRepin
 	}
+	if a == job.BulkRetry && f.Retrying {
+		b.states = []job.State{job.Scheduled} // a pending job has no backoff left to skip
+	}
 	if len(f.States) == 0 {
 		f.States = slices.Clone(b.states)
 	}

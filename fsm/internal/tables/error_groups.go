@@ -80,6 +80,9 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 		if row, _ := t.Peek(key); row != nil && row.Count > 1 {
 			g := new(*row)
 			g.Count--
+			if old.Owned() {
+				g.Owned--
+			}
 			t.Put(key, g)
 		} else if row != nil && row.Count == 1 {
 			if next != nil {
@@ -98,6 +101,9 @@ func (t *ErrorGroupTable) UpdateForJobChange(old, next *model.Job, now job.Time)
 		g = new(*row)
 	}
 	g.Count++
+	if next.Owned() {
+		g.Owned++
+	}
 	trend := record.ShiftTrend(g.Trend, g.LastFailedAt, now)
 	trend[0]++
 	g.Trend = trend[:]
@@ -116,7 +122,7 @@ func (t *ErrorGroupTable) RemoveNamespace(namespace string) {
 // keepEmpty stores g as an empty group. If there are then too many, it removes the one that failed
 // least recently.
 func (t *ErrorGroupTable) keepEmpty(key model.Key, g record.DeadLetterGroup) {
-	g.Count, g.NewestMessage = 0, ""
+	g.Count, g.Owned, g.NewestMessage = 0, 0, ""
 	t.Put(key, &g)
 	if len(t.empty) > maxEmptyGroups {
 		t.Remove(slices.MinFunc(t.empty, func(a, b *record.DeadLetterGroup) int {

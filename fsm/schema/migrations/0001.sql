@@ -97,6 +97,8 @@ CREATE TABLE jobs (
 	-- The job's model.ConstraintKey, by which pending jobs are grouped.
 	claims BLOB,
 	pinned_version TEXT,
+	-- 1 if the job waits for a retry, and 2 if only its run or root job can retry it.
+	retry INTEGER,
 	-- The payload's offset in doc, if the payload is stored in job_payloads.
 	payload_at INTEGER,
 	doc BLOB NOT NULL
@@ -113,6 +115,7 @@ CREATE INDEX jobs_expiring ON jobs (expires_at) WHERE expires_at > 0;
 CREATE INDEX jobs_schedule ON jobs (schedule) WHERE schedule IS NOT NULL;
 CREATE INDEX jobs_batch ON jobs (batch) WHERE batch IS NOT NULL;
 CREATE INDEX jobs_correlation ON jobs (correlation_id) WHERE correlation_id IS NOT NULL;
+CREATE INDEX jobs_retry ON jobs (retry) WHERE retry IS NOT NULL;
 CREATE INDEX jobs_error_group ON jobs (error_group) WHERE error_group IS NOT NULL;
 
 -- A large payload is stored outside its job's document, so that it is written only once.

@@ -40,6 +40,8 @@ const unindexedFilterDoc = " This filter is not indexed, so it requires a scan. 
 func FilterParams() []rest.Param {
 	return []rest.Param{
 		{Name: "state", Kind: "list", Doc: "Only jobs in one of these states.", Enum: rest.EnumNames[job.State](), Example: "failed,timed_out"},
+		{Name: "retrying", Enum: []string{"true"}, Doc: "Only jobs that wait for another attempt after a failure. Paused jobs are excluded."},
+		{Name: "owned", Enum: []string{"true"}, Doc: "Only unsuccessful jobs that can be retried only through their run or root job."},
 		{Name: "queue", Kind: "list", Doc: "Only jobs in one of these queues."},
 		{Name: "type", Kind: "list", Doc: "Only jobs of one of these types."},
 		{Name: "tag", Kind: "list", Doc: "Only jobs with all of these tags." + unindexedFilterDoc},
@@ -62,6 +64,7 @@ func FilterParams() []rest.Param {
 // ParseFilter parses the job filter in a query.
 func ParseFilter(q *rest.Query, now job.Time) (f model.JobFilter) {
 	f.States = rest.ParseEnumListParam[job.State](q, "state")
+	f.Retrying, f.Owned = q.Choice("retrying", "true") != "", q.Choice("owned", "true") != ""
 	f.Queues = q.ValidatedNames("queue")
 	f.Types = q.ValidatedNames("type")
 	f.Agents = q.ValidatedNames("agent")
@@ -150,6 +153,8 @@ func filterObjectToQuery(d *rest.Decoder, p rest.FieldPath, raw []byte) *rest.Qu
 			for _, l := range d.Labels(at, value) {
 				values[metadataParamPrefix+l.Key] = []string{l.Value}
 			}
+		case string(value) == "true" && (name == "retrying" || name == "owned"):
+			values.Set(name, "true")
 		case value[0] == '[':
 			d.ForEachElement(at, value, "strings", rest.MaxValuesPerParam, func(p rest.FieldPath, raw []byte) {
 				values[name] = append(values[name], d.String(p, raw))

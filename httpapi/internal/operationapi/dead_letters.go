@@ -95,7 +95,7 @@ func (h *Handler) listDeadLetters(x *rest.Exchange) (*api.DeadLetters, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := api.DeadLetters{Total: groups.Total, TotalIsLowerBound: groups.TotalIsLowerBound, Groups: []api.DeadLetterGroup{}, Scanned: groups.ScannedJobCount}
+	list := api.DeadLetters{Total: groups.Total, Owned: groups.Owned, TotalIsLowerBound: groups.TotalIsLowerBound, Groups: []api.DeadLetterGroup{}, Scanned: groups.ScannedJobCount}
 	shown := groups.Groups[:min(len(groups.Groups), maxDeadLetterGroups)]
 	list.OmittedGroupCount = len(groups.Groups) - len(shown)
 	hour := record.StartOfStep(h.Machine.Now(), job.Hour)
@@ -105,7 +105,7 @@ func (h *Handler) listDeadLetters(x *rest.Exchange) (*api.DeadLetters, error) {
 		slices.Reverse(trend[:])
 		list.Groups = append(list.Groups, api.DeadLetterGroup{
 			ErrorGroup: g.ID, Type: g.Type, ErrorKind: g.ErrorKind, Message: g.NewestMessage, Count: g.Count, Oldest: g.FirstFailedAt, Newest: g.LastFailedAt,
-			Trend: trend[:],
+			Owned: g.Owned, Trend: trend[:],
 		})
 	}
 	found, err := h.Machine.Query().ListJobs(x.Context(), f, p.AfterID, p.Limit, rest.MaxUnindexedScanTime)

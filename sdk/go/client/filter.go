@@ -19,6 +19,8 @@ type Filter struct {
 	Types  []string
 	Tags   []string
 	Agents []string
+	// Retrying selects jobs that wait for another attempt after a failure.
+	Retrying bool
 	// Schedules selects jobs that were created by the schedules with these names.
 	Schedules []string
 	// Batches selects jobs that belong to these batches.
@@ -70,6 +72,9 @@ func (f Filter) query() (url.Values, error) {
 	setList("schedule", f.Schedules)
 	setList("batch", stringsOf(f.Batches))
 	setList("error_kind", f.ErrorKinds)
+	if f.Retrying {
+		set("retrying", "true")
+	}
 	set("error_group", f.ErrorGroup)
 	for k, v := range f.Metadata {
 		q.Add("meta."+k, v)

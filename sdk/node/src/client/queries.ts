@@ -24,6 +24,8 @@ export interface JobFilter {
 	correlation_id?: string;
 	error_kind?: OneOrMany<string>;
 	error_group?: string;
+	/** Selects jobs that wait for another attempt after a failure. */
+	retrying?: true;
 	pinned_version?: string;
 	/** Text to search for in the type, queue, tags, metadata, correlation ID, error and payload. It is not indexed. */
 	text?: string;
