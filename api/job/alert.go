@@ -3,7 +3,7 @@ package job
 // Defaults of an [AlertSpec].
 const (
 	DefaultAlertGroupWait    = 10 * Second
-	DefaultAlertInterval     = 5 * Minute
+	DefaultAlertInterval     = Minute
 	DefaultAlertResolveAfter = 15 * Minute
 )
 

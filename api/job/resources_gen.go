@@ -128,7 +128,7 @@ type AlertSpec struct {
 	AllNamespaces bool `json:"all_namespaces,omitempty"`
 	// GroupWait is how long to collect further changes before sending a message. The default is 10s.
 	GroupWait Duration `json:"group_wait,omitempty"`
-	// Interval is the minimum time between two messages. The default is 5m.
+	// Interval is the minimum time between two messages. The default is 1m.
 	Interval Duration `json:"interval,omitempty"`
 	// ResolveAfter is how long a group of events must be quiet before it is resolved. The default is 15m.
 	ResolveAfter Duration `json:"resolve_after,omitempty"`
