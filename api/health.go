@@ -113,6 +113,8 @@ type Condition struct {
 
 	// For dead_letters, jobs_expired and version_gone: more jobs may be affected than the check counted.
 	CountIsLowerBound bool `json:"count_is_lower_bound,omitempty"`
+	// For failure_rate, dead_letters and runs_failing: when the error first occurred, if it is a new kind.
+	NewErrorAt job.Time `json:"new_error_at,omitempty,omitzero"`
 	// For version_gone: the handler version that the jobs are pinned to.
 	PinnedVersion string `json:"pinned_version,omitempty"`
 	// For disk_low: the node's free disk space.

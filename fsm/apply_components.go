@@ -18,7 +18,7 @@ func newEntryApplier(s *state) *entryApplier {
 	subjects := &auditDescriber{ctx, t}
 	jobs := &jobStore{
 		entryContext: ctx, rows: t.Jobs, errorGroups: t.ErrorGroups, queueRows: t.Queues, storedBytes: t.StoredBytes,
-		typeCounts: t.TypeCounts, history: history,
+		typeCounts: t.TypeCounts, history: history, failures: &failureRecorder{ctx, t.FailureStats},
 	}
 	runs := &runStore{entryContext: ctx, rows: t.Runs, items: t.RunItems, storedBytes: t.StoredBytes}
 	quotas := &quotaApplier{ctx, t.Quotas, t.StoredBytes, t.Usage, runs}
@@ -75,7 +75,7 @@ func newEntryApplier(s *state) *entryApplier {
 	cluster := &clusterApplier{ctx, t.Settings, t.SettingsRow, schedules, twins, &s.metaRow}
 
 	jobs.observers = append(jobs.observers, ticks.trackJob, batches.countJob, inbox.notifyStepEnded, dedup.trackJob, dependencies.trackJob, children.trackJob)
-	runs.observers = append(runs.observers, workflows.countRun, ticks.trackRun, chains.countRun, history.recordRun, children.trackRun)
+	runs.observers = append(runs.observers, workflows.countRun, ticks.trackRun, chains.countRun, history.recordRun, jobs.failures.recordRun, children.trackRun)
 
 	a := &entryApplier{
 		entryContext: ctx, history: history, audit: audit, subjects: subjects, limits: limits, batches: batches,

@@ -21,7 +21,8 @@ type jobStore struct {
 	storedBytes *tables.StoredBytesTable
 	typeCounts  *tables.TypeCountTable
 
-	history *historyRecorder
+	history  *historyRecorder
+	failures *failureRecorder
 
 	// observers are called in order when a job changes its state. They may modify next, which has not
 	// been stored yet.
@@ -206,6 +207,7 @@ func (a *jobStore) updateCounters(old, next *model.Job) {
 	a.typeCounts.UpdateJobCounts(old, next, a.now)
 	if next != nil {
 		a.history.recordJob(old, next)
+		a.failures.recordJob(old, next)
 	}
 	if hasErrorGroup(old) || hasErrorGroup(next) {
 		a.errorGroups.UpdateForJobChange(old, next, a.now)

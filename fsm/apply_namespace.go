@@ -128,6 +128,7 @@ func (a *namespaceApplier) deleteNamespace(c *command.DeleteNamespace) *job.Erro
 	a.identities.removeRolesInNamespace(c.Name)
 	a.tables.History.RemoveNamespace(c.Name)
 	a.tables.ErrorGroups.RemoveNamespace(c.Name)
+	a.tables.FailureStats.RemoveNamespace(c.Name)
 	a.quotas.removeQuotas(c.Name)
 	tables.RemoveInNamespace(a.tables.ResourceOwners, c.Name)
 	a.tables.Namespaces.Remove(key)

@@ -40,7 +40,7 @@ var tablesByBound = map[string]string{
 	"stored_bytes":                     "jobs job_steps job_children keys log_heads log_chunks batches workflow_versions runs run_items",
 	"resident_bytes":                   "queues agents schedules limits rates types workflows twins sticky rollout_locks secrets channels alerts resource_owners join_tokens enrollments",
 	"artifact_quota":                   "artifacts artifact_chunks",
-	"a maximum row count":              "ticks operations type_counts error_groups history history_periods identities tokens audit audit_streams revoked_keys",
+	"a maximum row count":              "ticks operations type_counts error_groups failure_stats history history_periods identities tokens audit audit_streams revoked_keys",
 	"one row per namespace or cluster": "namespaces settings artifact_usage quotas access_state stored_bytes",
 }
 

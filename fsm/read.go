@@ -336,3 +336,8 @@ func (m *Machine) LastID() job.ID {
 	defer m.liveStore.ApplyMu.Unlock()
 	return m.state.lastIssuedID
 }
+
+// FailureStats returns the failure statistics of a namespace's job types and workflows, in no particular order.
+func (m *Machine) FailureStats(namespace string) []record.FailureStats {
+	return m.memory().FailureStats.InNamespace(namespace)
+}

@@ -328,7 +328,7 @@ func (t *leaderTerm) proposeFinish(att *attempt, fin *command.FinishAttempt, fx 
 	att.applyCancelRequest(fin)
 	before := att.phase
 	att.advancePhase(onFinishProposed)
-	if fin.NextState.DeadLetter() && fin.Error != nil {
+	if fin.Error != nil {
 		fin.ErrorPattern = model.NormalizeErrorMessage(fin.Error.Message)
 	}
 	took := time.Duration(-1)

@@ -13,6 +13,7 @@
 //   - job.go: values that both the state machine and its readers derive from a job
 //   - size.go: estimates of memory use
 //   - recent.go: counts of the last minute
+//   - failures.go, failure_rules.go: the detection of unusual failures
 //   - history.go, histogram.go: the history of jobs; error_trend.go: the history of an error group
 package record
 

@@ -38,7 +38,7 @@ type AlertSpec struct {
 	AllNamespaces bool `json:"all_namespaces,omitempty" msg:"a,omitempty"`
 	// GroupWait is how long to collect further changes before sending a message. The default is 10s.
 	GroupWait job.Duration `json:"group_wait,omitempty" msg:"g,omitempty"`
-	// Interval is the minimum time between two messages. The default is 5m.
+	// Interval is the minimum time between two messages. The default is 1m.
 	Interval job.Duration `json:"interval,omitempty" msg:"i,omitempty"`
 	// ResolveAfter is how long a group of events must be quiet before it is resolved. The default is 15m.
 	ResolveAfter job.Duration `json:"resolve_after,omitempty" msg:"r,omitempty"`
@@ -142,6 +142,8 @@ type AlertProblem struct {
 	EndReason string `json:"end_reason,omitempty" msg:"er,omitempty"`
 	// Announced is set if a message has included the problem, and the problem has not become worse since.
 	Announced bool `json:"-" msg:"a,omitempty"`
+	// NewErrorAt is the highest api.Condition.NewErrorAt that the problem has had.
+	NewErrorAt job.Time `json:"-" msg:"ne,omitempty"`
 	// JobCount is the exact number of dead letters or expired jobs, or zero if it is unknown.
 	JobCount int64 `json:"-" msg:"jc,omitempty"`
 	// The following fields are copied from api.Condition. Like JobCount, they are used to confirm a recovery.

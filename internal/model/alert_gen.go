@@ -400,8 +400,8 @@ func (z *AlertDelivery) Msgsize() (s int) {
 func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(25)
-	var zb0001Mask uint32 /* 25 bits */
+	zb0001Len := uint32(26)
+	var zb0001Mask uint32 /* 26 bits */
 	_ = zb0001Mask
 	if z.Severity == "" {
 		zb0001Len--
@@ -471,25 +471,29 @@ func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.JobCount == 0 {
+	if z.NewErrorAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.DiskFreeBytes == 0 {
+	if z.JobCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.CertificateExpiry == 0 {
+	if z.DiskFreeBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if len(z.OfflineAgents) == 0 {
+	if z.CertificateExpiry == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.DeletedWorkflow == "" {
+	if len(z.OfflineAgents) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
+	}
+	if z.DeletedWorkflow == "" {
+		zb0001Len--
+		zb0001Mask |= 0x2000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -591,21 +595,26 @@ func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.Announced)
 		}
 		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+			// string "ne"
+			o = append(o, 0xa2, 0x6e, 0x65)
+			o = msgp.AppendInt64(o, int64(z.NewErrorAt))
+		}
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "jc"
 			o = append(o, 0xa2, 0x6a, 0x63)
 			o = msgp.AppendInt64(o, z.JobCount)
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "df"
 			o = append(o, 0xa2, 0x64, 0x66)
 			o = msgp.AppendInt64(o, z.DiskFreeBytes)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "ce"
 			o = append(o, 0xa2, 0x63, 0x65)
 			o = msgp.AppendInt64(o, int64(z.CertificateExpiry))
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "oa"
 			o = append(o, 0xa2, 0x6f, 0x61)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.OfflineAgents)))
@@ -613,7 +622,7 @@ func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.OfflineAgents[za0001])
 			}
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "dw"
 			o = append(o, 0xa2, 0x64, 0x77)
 			o = msgp.AppendString(o, z.DeletedWorkflow)
@@ -780,6 +789,16 @@ func (z *AlertProblem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Announced")
 				return
 			}
+		case "ne":
+			{
+				var zb0007 int64
+				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "NewErrorAt")
+					return
+				}
+				z.NewErrorAt = job.Time(zb0007)
+			}
 		case "jc":
 			z.JobCount, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -794,25 +813,25 @@ func (z *AlertProblem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "ce":
 			{
-				var zb0007 int64
-				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0008 int64
+				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "CertificateExpiry")
 					return
 				}
-				z.CertificateExpiry = job.Time(zb0007)
+				z.CertificateExpiry = job.Time(zb0008)
 			}
 		case "oa":
-			var zb0008 uint32
-			zb0008, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0009 uint32
+			zb0009, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "OfflineAgents")
 				return
 			}
-			if cap(z.OfflineAgents) >= int(zb0008) {
-				z.OfflineAgents = (z.OfflineAgents)[:zb0008]
+			if cap(z.OfflineAgents) >= int(zb0009) {
+				z.OfflineAgents = (z.OfflineAgents)[:zb0009]
 			} else {
-				z.OfflineAgents = make([]string, zb0008)
+				z.OfflineAgents = make([]string, zb0009)
 			}
 			for za0001 := range z.OfflineAgents {
 				z.OfflineAgents[za0001], bts, err = msgp.ReadStringBytes(bts)
@@ -841,7 +860,7 @@ func (z *AlertProblem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *AlertProblem) Msgsize() (s int) {
-	s = 3 + 3 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Severity) + 2 + msgp.StringPrefixSize + len(z.Cause) + 2 + msgp.StringPrefixSize + len(z.Fix) + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.StringPrefixSize + len(z.Workflow) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.EndReason) + 2 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	s = 3 + 3 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Severity) + 2 + msgp.StringPrefixSize + len(z.Cause) + 2 + msgp.StringPrefixSize + len(z.Fix) + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.StringPrefixSize + len(z.Workflow) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.EndReason) + 2 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.OfflineAgents {
 		s += msgp.StringPrefixSize + len(z.OfflineAgents[za0001])
 	}

@@ -20,6 +20,7 @@ func newSet(db *database.DB, cfg Config) *Set {
 	s.addQueueTable()
 	s.addTypeCountTable()
 	s.addErrorGroupTable()
+	s.addFailureStatsTable()
 	s.addHistoryTable()
 	s.addHistoryPeriodTable()
 	s.addResidentTables()

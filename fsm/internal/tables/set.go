@@ -41,6 +41,7 @@ type Set struct {
 	Operations              *rowcache.Table[model.Key, model.Operation]
 	TypeCounts              *TypeCountTable
 	ErrorGroups             *ErrorGroupTable
+	FailureStats            *FailureStatsTable
 	History                 *HistoryTable
 	HistoryPeriods          *HistoryPeriodTable
 	Batches                 *BatchTable

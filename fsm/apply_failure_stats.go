@@ -1,0 +1,86 @@
+package fsm
+
+import (
+	"cmp"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// failureRecorder adds the results of attempts, jobs and runs to the failure statistics.
+type failureRecorder struct {
+	*entryContext
+	rows *tables.FailureStatsTable
+}
+
+func subjectOf(j *model.Job) record.FailureSubject {
+	return record.FailureSubject{Namespace: j.Namespace, Queue: j.Queue, Type: j.Type}
+}
+
+func (a *failureRecorder) addSuccess(subject record.FailureSubject) {
+	a.rows.Update(subject, a.leaderClock, func(s *record.FailureStats) { s.AddSuccess(a.leaderClock, a.settings) })
+}
+
+func (a *failureRecorder) addFailure(subject record.FailureSubject, f record.Failure) {
+	a.rows.Update(subject, a.leaderClock, func(s *record.FailureStats) { s.AddFailure(f, a.leaderClock, a.settings) })
+}
+
+func exampleOf(j *model.Job, pattern string) record.FailureExample {
+	err := cmp.Or(j.Error, &job.Failure{})
+	group := cmp.Or(j.ErrorGroup, model.ErrorGroupOf(j.Type, err.Kind, pattern))
+	return record.FailureExample{ID: j.ID, Error: record.TruncateEventDetail(err.Message), Group: group, Final: j.State.Terminal()}
+}
+
+// countFailedAttempts includes the attempts before a redrive, which resets j.Failures.
+func countFailedAttempts(j *model.Job) (n int) {
+	for i := range j.Attempts {
+		if o := j.Attempts[i].Outcome; o == job.OutcomeFailed || o == job.OutcomeTimedOut {
+			n++
+		}
+	}
+	return n
+}
+
+// recordAttempt counts the attempt that changed a job from old to j, if it failed or was lost. It ignores
+// a redriven job, because old dead letters that fail again are not a new problem.
+func (a *failureRecorder) recordAttempt(old, j *model.Job, pattern string) {
+	switch {
+	case j.Lost > old.Lost:
+		a.addFailure(subjectOf(j), record.Failure{FailureExample: exampleOf(j, pattern), Class: record.LostAttempts, Repeated: old.Lost > 0})
+	case j.Failures > old.Failures && countFailedAttempts(j) <= j.Failures:
+		a.addFailure(subjectOf(j), record.Failure{FailureExample: exampleOf(j, pattern), Class: record.FailedAttempts, Repeated: old.Failures > 0})
+	}
+}
+
+// recordJob counts a job that has finished. old is nil for a new job.
+func (a *failureRecorder) recordJob(old, j *model.Job) {
+	switch {
+	case old != nil && old.State == j.State:
+	case j.State == job.Completed:
+		a.addSuccess(subjectOf(j))
+	case j.State == job.Expired:
+		a.addFailure(subjectOf(j), record.Failure{FailureExample: record.FailureExample{ID: j.ID}, Class: record.ExpiredJobs})
+	case j.State.DeadLetter():
+		a.addFailure(subjectOf(j), record.Failure{FailureExample: exampleOf(j, ""), Class: record.DeadLetters, Repeated: countFailedAttempts(j) > j.Failures})
+	}
+}
+
+// recordRun counts a run that has finished, unless it is an iteration of a loop.
+func (a *failureRecorder) recordRun(old, r *model.Run) {
+	wasOpen := old == nil || isOpenRun(old)
+	if r == nil || !wasOpen || isOpenRun(r) {
+		return
+	}
+	subject := record.FailureSubject{Namespace: r.Namespace, Workflow: r.Workflow}
+	switch {
+	case r.LoopStep != "", r.State == job.RunCancelled, r.CompensationRequested, a.catalog.InDeletedNamespace(r.Namespace, r.ID):
+	case r.State == job.RunCompleted:
+		a.addSuccess(subject)
+	default:
+		err := cmp.Or(r.Error, &job.RunError{})
+		example := record.FailureExample{ID: r.ID, Error: record.TruncateEventDetail(err.Message), Group: model.ErrorGroupOf("", err.Kind, ""), Final: true}
+		a.addFailure(subject, record.Failure{FailureExample: example, Class: record.FailedRuns, Repeated: r.Retries > 0})
+	}
+}

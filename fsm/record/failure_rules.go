@@ -1,0 +1,198 @@
+package record
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// FailureClass selects a meter of FailureStats.
+type FailureClass int
+
+// The classes of failures.
+const (
+	FailedAttempts FailureClass = iota // includes timeouts
+	LostAttempts
+	DeadLetters
+	ExpiredJobs
+	FailedRuns
+)
+
+// failureRule defines when an episode becomes an incident. At a steady failure rate of 1%, chance meets
+// a rule about once in a million failures.
+type failureRule struct {
+	margin int64        // the tolerated rate is twice the usual rate plus this margin
+	limit  int64        // the excess that is too high
+	graces job.Duration // how long the episode must last, in multiples of health_grace
+}
+
+var failureRules = [...]failureRule{
+	FailedAttempts: {4 * percent, 5 * oneFailure, 1},
+	LostAttempts:   {4 * percent, 5 * oneFailure, 3}, // outlasts a restart of the agents
+	DeadLetters:    {1 * percent, 9 * oneFailure, 0},
+	ExpiredJobs:    {1 * percent, 9 * oneFailure, 0},
+	FailedRuns:     {5 * percent, 5 * oneFailure, 0},
+}
+
+// Rates are fixed-point numbers, so that every node computes the same row.
+const (
+	percent    = 100
+	oneFailure = 100 * percent
+)
+
+const (
+	maxUsualTotal  = 20_000 // older results lose half of their weight at this count
+	maxKnownErrors = 32
+	// minRecovery is how long results must be normal before an incident ends.
+	minRecovery = 10 * job.Minute
+	// After rareSuccess without a success, as for a nightly job, one final failure is an incident.
+	rareSuccess = 6 * job.Hour
+)
+
+// Failure is a failed attempt, job or run.
+type Failure struct {
+	FailureExample
+	Class FailureClass
+	// Repeated is set if the job has been counted before. It can then prolong an episode, but adds no
+	// excess, so the retries of one bad job are not an incident.
+	Repeated bool
+}
+
+// AddSuccess counts a completed job or run.
+func (s *FailureStats) AddSuccess(now job.Time, settings *model.Settings) {
+	s.Results++
+	s.SucceededAt = now
+	for class := range s.Meters {
+		m := &s.Meters[class]
+		m.closeIfOver(now, settings.HealthWindow)
+		m.Passed++
+		m.Streak, m.Excess = 0, max(m.Excess-2*m.usualRate()-failureRules[class].margin, 0)
+	}
+	s.NewError.Passed++
+}
+
+// AddFailure counts a failure.
+func (s *FailureStats) AddFailure(f Failure, now job.Time, settings *model.Settings) {
+	if f.Class == FailedAttempts || f.Class == FailedRuns {
+		s.addError(f, now, settings.HealthWindow)
+		s.Results++
+	}
+	m, rule := &s.Meters[f.Class], failureRules[f.Class]
+	m.closeIfOver(now, settings.HealthWindow)
+	unbroken := m.Streak >= 3 && m.usualRate() < 3*percent
+	rare := rule.graces == 0 && now.Sub(s.SucceededAt) > rareSuccess
+	if !f.Repeated {
+		m.Streak++
+		m.Excess = min(m.Excess+oneFailure, rule.limit+2*oneFailure)
+	}
+	high := m.Excess >= rule.limit || unbroken || rare
+	if !high && (f.Repeated || m.RaisedAt != 0) {
+		return
+	}
+	m.extend(f, now)
+	m.vote(f.FailureExample)
+	if high && now.Sub(m.Since) >= rule.graces*settings.HealthGrace {
+		m.RaisedAt, m.Excess = cmp.Or(m.RaisedAt, now), rule.limit+2*oneFailure
+	}
+}
+
+// usualRate starts at 1% and approaches the observed rate.
+func (m *FailureMeter) usualRate() int64 {
+	return (m.UsualFailed + 3) * oneFailure / (m.UsualTotal + 300)
+}
+
+// closeIfOver clears an episode that has ended. Unless it was an incident or a burst, its results become
+// part of the usual rate.
+func (m *FailureMeter) closeIfOver(now job.Time, window job.Duration) {
+	switch {
+	case m.IsIncident(now, window):
+		return
+	case m.RaisedAt != 0:
+	case m.Excess > 0 && !m.hasRecovered(now):
+		return
+	case m.Failed < 5 || m.Total > 5*m.Failed:
+		m.UsualFailed += m.Failed
+		m.UsualTotal += m.Total + m.Passed
+	}
+	if m.UsualTotal >= maxUsualTotal {
+		m.UsualFailed, m.UsualTotal = m.UsualFailed/2, m.UsualTotal/2
+	}
+	*m = FailureMeter{UsualFailed: m.UsualFailed, UsualTotal: m.UsualTotal, Streak: m.Streak}
+}
+
+func (m *FailureMeter) vote(x FailureExample) {
+	if m.Lead == 0 || x.Group == m.Example.Group {
+		m.Example, m.Lead = x, min(m.Lead+1, 10)
+	} else {
+		m.Lead--
+	}
+}
+
+func (e *Episode) extend(f Failure, now job.Time) {
+	if !f.Repeated || e.Failed == 0 {
+		e.Failed++
+		e.Total++
+	}
+	e.Since, e.LastAt, e.Total, e.Passed = cmp.Or(e.Since, now), now, e.Total+e.Passed, 0
+}
+
+// hasRecovered reports whether there have been enough successes that the episode's rate would have caused
+// several more failures.
+func (e *Episode) hasRecovered(now job.Time) bool {
+	return now.Sub(e.LastAt) >= minRecovery && e.Passed*e.Failed >= min(e.Failed, 8)*e.Total
+}
+
+// IsIncident reports whether the episode is an incident that has not ended. Without a recovery, an incident
+// ends when its next failure is overdue by window.
+func (e *Episode) IsIncident(now job.Time, window job.Duration) bool {
+	if e.RaisedAt == 0 || e.hasRecovered(now) {
+		return false
+	}
+	gap := e.LastAt.Sub(e.Since) / job.Duration(max(e.Failed, 1))
+	return max(now.Sub(e.LastAt), e.LastAt.Sub(now)) < window+3*gap // the clock may have been set back
+}
+
+// addError counts an error, and raises an incident if it is new. An error is new for at most a day.
+func (s *FailureStats) addError(f Failure, now job.Time, window job.Duration) {
+	e, k := &s.NewError, s.knownError(f.Group, now)
+	if k == nil {
+		return
+	}
+	if k.LastAt = now; !f.Repeated {
+		k.Count++
+	}
+	results := s.Results + 1 - k.ResultsBefore
+	// An ordinary error also has a first occurrence, but it then recurs about as slowly as it appeared.
+	sudden := k.Count >= 3 && k.ResultsBefore >= 20*results
+	prevailing := k.Count >= 10 && 2*k.Count > results
+	isRecent := k.FirstAt > e.RaisedAt && now.Sub(k.FirstAt) < job.Hour
+	switch {
+	case f.Group == e.Example.Group:
+		if e.IsIncident(now, window) && now.Sub(e.Since) < job.Day {
+			e.extend(f, now)
+			f.Final = f.Final || e.Example.Final
+			e.Example = f.FailureExample
+		}
+	case isRecent && (sudden || prevailing):
+		*e = Episode{Since: k.FirstAt, RaisedAt: now, LastAt: now, Failed: k.Count, Total: results, Example: f.FailureExample}
+	}
+}
+
+// knownError returns a group's entry for editing. It returns nil if the subject had so many kinds of error
+// in the last day that another one means nothing.
+func (s *FailureStats) knownError(group string, now job.Time) *KnownError {
+	s.KnownErrors = slices.Clone(s.KnownErrors)
+	if i := slices.IndexFunc(s.KnownErrors, func(k KnownError) bool { return k.Group == group }); i >= 0 {
+		return &s.KnownErrors[i]
+	}
+	if len(s.KnownErrors) >= maxKnownErrors {
+		s.KnownErrors = slices.DeleteFunc(s.KnownErrors, func(k KnownError) bool { return now.Sub(k.LastAt) > job.Day })
+	}
+	if len(s.KnownErrors) >= maxKnownErrors {
+		return nil
+	}
+	s.KnownErrors = append(s.KnownErrors, KnownError{Group: group, FirstAt: now, ResultsBefore: s.Results})
+	return &s.KnownErrors[len(s.KnownErrors)-1]
+}

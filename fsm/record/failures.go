@@ -1,0 +1,80 @@
+package record
+
+//go:generate go run ../../internal/cmd/msgpgen failures.go
+
+//msgp:replace job.ID with:int64
+//msgp:replace job.Time with:int64
+
+import "github.com/orrery-io/orrery/api/job"
+
+// FailureStats compares the recent failures of a job type in one queue, or of a workflow, with its usual
+// failures. Deleting or redriving jobs does not change it. failure_rules.go updates it.
+type FailureStats struct {
+	FailureSubject `msg:"s"`
+	// Results counts all attempts or runs.
+	Results     int64    `msg:"n,omitempty"`
+	UpdatedAt   job.Time `msg:"u,omitempty"`
+	SucceededAt job.Time `msg:"ok,omitempty"`
+	// Meters is indexed by FailureClass.
+	Meters [5]FailureMeter `msg:"m"`
+	// KnownErrors is shared between copies of the row, so it is never modified in place.
+	KnownErrors []KnownError `msg:"k,omitempty"`
+	// NewError counts the failures with the latest new kind of error.
+	NewError Episode `msg:"e"`
+}
+
+// FailureSubject names either a queue and a job type, or a workflow.
+type FailureSubject struct {
+	Namespace string `msg:"ns,omitempty"`
+	Queue     string `msg:"q,omitempty"`
+	Type      string `msg:"t,omitempty"`
+	Workflow  string `msg:"w,omitempty"`
+}
+
+// FailureMeter detects a rise in one class of failures with a cumulative sum (CUSUM). It counts results
+// instead of time, so it suits any volume of traffic.
+type FailureMeter struct {
+	Episode `msg:"e"`
+	// UsualFailed and UsualTotal count the results before the episode, except for those of incidents.
+	UsualFailed int64 `msg:"f,omitempty"`
+	UsualTotal  int64 `msg:"t,omitempty"`
+	// Excess is the number of failures beyond the tolerated rate, in units of 1/10,000.
+	Excess int64 `msg:"x,omitempty"`
+	// Streak counts the failures since the last success.
+	Streak int64 `msg:"s,omitempty"`
+	// Lead is the majority-vote counter that makes Example show the prevailing error.
+	Lead int64 `msg:"l,omitempty"`
+}
+
+// Episode is a period with failures. It becomes an incident when it meets a rule.
+type Episode struct {
+	Since job.Time `msg:"s,omitempty"`
+	// RaisedAt is when the episode became an incident, or zero.
+	RaisedAt job.Time `msg:"r,omitempty"`
+	// LastAt is the time of the latest failure. An incident ignores failures within the tolerated rate.
+	LastAt job.Time `msg:"l,omitempty"`
+	// Failed and Total count the jobs or runs through LastAt, and Passed counts the later ones.
+	Failed  int64          `msg:"f,omitempty"`
+	Total   int64          `msg:"t,omitempty"`
+	Passed  int64          `msg:"p,omitempty"`
+	Example FailureExample `msg:"e"`
+}
+
+// FailureExample is a job or run with its error message and error group.
+type FailureExample struct {
+	ID    job.ID `msg:"i,omitempty"`
+	Error string `msg:"e,omitempty"`
+	Group string `msg:"g,omitempty"`
+	// Final is set if the job or run will not be retried.
+	Final bool `msg:"f,omitempty"`
+}
+
+// KnownError records the occurrences of one error group.
+type KnownError struct {
+	Group   string   `msg:"g"`
+	FirstAt job.Time `msg:"f"`
+	LastAt  job.Time `msg:"l"`
+	Count   int64    `msg:"c"`
+	// ResultsBefore is FailureStats.Results before the first occurrence.
+	ResultsBefore int64 `msg:"b"`
+}
