@@ -66,8 +66,10 @@ type HistoryStats struct {
 	Submitted int64 `json:"submitted"`
 	// Completed is the number of jobs that completed.
 	Completed int64 `json:"completed"`
-	// Failed is the number of jobs that expired or entered the dead-letter queue.
+	// Failed is the number of jobs that entered the dead-letter queue.
 	Failed int64 `json:"failed"`
+	// Expired is the number of jobs that expired. Absent if there were none.
+	Expired int64 `json:"expired,omitempty"`
 	// FailedAttempts is the number of attempts that failed or timed out, including those that were retried.
 	FailedAttempts int64 `json:"failed_attempts"`
 	// Wait is the time from when a job was ready until its handler started, for each attempt. Absent if there

@@ -28,7 +28,7 @@ func newHistoryCmd(a *app) *cobra.Command {
 job type in the last 24 hours. Each duration is followed by its change from the preceding
 range of the same length, if both ranges have samples.
 
-With --step, there is one row for each step instead. FAILED counts jobs that expired or entered the
+With --step, there is one row for each step instead. FAILED counts jobs that entered the
 dead-letter queue, and ERRORS counts failed attempts, including those that were retried.`,
 		Example: `  orrery history
   orrery history --type report.build --since 7d
@@ -86,7 +86,7 @@ func (a *app) showHistory(h *api.History, opts *client.HistoryOptions) error {
 	if !opts.TotalsOnly {
 		head = append(head, "TIME")
 	}
-	t := a.out.NewTable(append(head, "SUBMITTED", "COMPLETED", "FAILED", "ERRORS", "WAIT P95", "RUN P50", "RUN P95")...)
+	t := a.out.NewTable(append(head, "SUBMITTED", "COMPLETED", "FAILED", "ERRORS", "EXPIRED", "WAIT P95", "RUN P50", "RUN P95")...)
 	for _, s := range h.Series {
 		var name []any
 		if opts.GroupBy != "" {
@@ -98,7 +98,7 @@ func (a *app) showHistory(h *api.History, opts *client.HistoryOptions) error {
 		for _, p := range s.Points {
 			cells := historyCells(&p.HistoryStats, nil)
 			if p.NoData {
-				copy(cells, []any{"no data", "", "", ""})
+				copy(cells, []any{"no data", "", "", "", ""})
 			}
 			t.AddRow(append(append(name, formatHistoryTime(p.At)), cells...)...)
 		}
@@ -112,7 +112,7 @@ func historyCells(s, previous *api.HistoryStats) []any {
 	p50 := func(d *api.DurationStats) job.Duration { return d.P50 }
 	p95 := func(d *api.DurationStats) job.Duration { return d.P95 }
 	return []any{
-		s.Submitted, s.Completed, s.Failed, s.FailedAttempts,
+		s.Submitted, s.Completed, s.Failed, s.FailedAttempts, s.Expired,
 		percentileWithChange(s.Wait, previous.Wait, p95), percentileWithChange(s.Run, previous.Run, p50), percentileWithChange(s.Run, previous.Run, p95),
 	}
 }

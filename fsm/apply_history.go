@@ -48,8 +48,10 @@ func (a *historyRecorder) recordJob(old, next *model.Job) {
 	switch {
 	case next.State == job.Completed:
 		a.statsOf(next).Completed++
-	case next.State.DeadLetter(), next.State == job.Expired:
+	case next.State.DeadLetter():
 		a.statsOf(next).Failed++
+	case next.State == job.Expired:
+		a.statsOf(next).Expired++
 	}
 }
 

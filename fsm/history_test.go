@@ -303,14 +303,14 @@ func TestLostAttemptIsNotWaitTime(t *testing.T) {
 	}
 }
 
-func TestHistoryCountsExpiredJobsAsFailed(t *testing.T) {
+func TestHistoryCountsExpiredJobs(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
 	id := h.mustApply(submitCommand(func(s *model.Spec) { s.ExpiresAt = h.now + 10 })).Job
 	h.now += 20
 	h.mustApply(&command.Expire{Job: id})
-	if got := h.history(job.Hour, query.HistoryQuery{}).Series[0].Total; got.Failed != 1 {
-		t.Errorf("got %+v, want one failure", got)
+	if got := h.history(job.Hour, query.HistoryQuery{}).Series[0].Total; got.Expired != 1 || got.Failed != 0 {
+		t.Errorf("got %+v, want one expired job and no failures", got)
 	}
 }
 

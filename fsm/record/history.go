@@ -65,6 +65,7 @@ type HistoryStats struct {
 	Submitted      int64     `msg:"s,omitempty"`
 	Completed      int64     `msg:"c,omitempty"`
 	Failed         int64     `msg:"f,omitempty"`
+	Expired        int64     `msg:"e,omitempty"`
 	FailedAttempts int64     `msg:"a,omitempty"`
 	Wait           Histogram `msg:"w"`
 	Run            Histogram `msg:"r"`
@@ -86,6 +87,7 @@ func (s *HistoryStats) Merge(other *HistoryStats) {
 	s.Submitted += other.Submitted
 	s.Completed += other.Completed
 	s.Failed += other.Failed
+	s.Expired += other.Expired
 	s.FailedAttempts += other.FailedAttempts
 	s.Wait.Merge(&other.Wait)
 	s.Run.Merge(&other.Run)
@@ -99,7 +101,7 @@ func (s *HistoryStats) Compact() bool {
 
 // Activity returns the number of recorded events. It is zero only if s is empty.
 func (s *HistoryStats) Activity() int64 {
-	return s.Submitted + s.Completed + s.Failed + s.FailedAttempts + s.Wait.Count + s.Run.Count
+	return s.Submitted + s.Completed + s.Failed + s.Expired + s.FailedAttempts + s.Wait.Count + s.Run.Count
 }
 
 // StartOfStep rounds t down to a multiple of step.

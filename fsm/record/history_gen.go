@@ -280,8 +280,8 @@ func (z *HistoryPeriod) Msgsize() (s int) {
 func (z *HistoryStats) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
 	if z.Submitted == 0 {
 		zb0001Len--
@@ -295,9 +295,13 @@ func (z *HistoryStats) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.FailedAttempts == 0 {
+	if z.Expired == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if z.FailedAttempts == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -320,6 +324,11 @@ func (z *HistoryStats) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.Failed)
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "e"
+			o = append(o, 0xa1, 0x65)
+			o = msgp.AppendInt64(o, z.Expired)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
 			o = msgp.AppendInt64(o, z.FailedAttempts)
@@ -378,6 +387,12 @@ func (z *HistoryStats) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Failed")
 				return
 			}
+		case "e":
+			z.Expired, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Expired")
+				return
+			}
 		case "a":
 			z.FailedAttempts, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -410,6 +425,6 @@ func (z *HistoryStats) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *HistoryStats) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + z.Wait.Msgsize() + 2 + z.Run.Msgsize()
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + z.Wait.Msgsize() + 2 + z.Run.Msgsize()
 	return
 }

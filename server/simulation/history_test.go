@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// outcomeCounts counts job events. A timeout or expiry counts as a failure.
+// outcomeCounts counts job events. A timeout counts as a failure.
 type outcomeCounts map[outcomeKey]int64
 
 type outcomeKey struct {
@@ -27,9 +27,9 @@ func (c outcomeCounts) addEvents(events []model.Event) {
 			c[outcomeKey{key.namespace, key.jobType, job.JobDispatched}]--
 		}
 		switch e.Type {
-		case job.JobSubmitted, job.JobDispatched, job.JobCompleted, job.JobFailed:
+		case job.JobSubmitted, job.JobDispatched, job.JobCompleted, job.JobFailed, job.JobExpired:
 			c[key]++
-		case job.JobTimedOut, job.JobExpired:
+		case job.JobTimedOut:
 			key.event = job.JobFailed
 			c[key]++
 		case job.NamespaceDeleted:
@@ -63,6 +63,7 @@ func (l *recordedLog) outcomesInHistory(m *fsm.Machine) outcomeCounts {
 			counts[outcomeKey{ns.Name, s.Name, job.JobDispatched}] = s.Total.Wait.Count
 			counts[outcomeKey{ns.Name, s.Name, job.JobCompleted}] = s.Total.Completed
 			counts[outcomeKey{ns.Name, s.Name, job.JobFailed}] = s.Total.Failed
+			counts[outcomeKey{ns.Name, s.Name, job.JobExpired}] = s.Total.Expired
 		}
 		for _, c := range m.JobCountsByQueueAndType(q.Namespace) { // their wait times are not known yet
 			counts[outcomeKey{ns.Name, c.Type, job.JobDispatched}] += c.CountsByState[job.Dispatched]

@@ -104,7 +104,7 @@ func toResponse(h *query.History, grouped bool) *api.History {
 
 func toStats(s *record.HistoryStats) api.HistoryStats {
 	return api.HistoryStats{
-		Submitted: s.Submitted, Completed: s.Completed, Failed: s.Failed, FailedAttempts: s.FailedAttempts,
+		Submitted: s.Submitted, Completed: s.Completed, Failed: s.Failed, Expired: s.Expired, FailedAttempts: s.FailedAttempts,
 		Wait: toDurationStats(&s.Wait), Run: toDurationStats(&s.Run),
 	}
 }

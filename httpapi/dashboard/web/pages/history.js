@@ -68,7 +68,8 @@ const duration = (field, percentile) => ({
 export const measures = {
   completed: { of: (s) => s.completed, format: formatCompact, neutral: true },
   failed: { of: (s) => s.failed, format: formatCompact },
-  // This is a lower bound, because a job can fail without a failed attempt, for example by expiring.
+  expired: { of: (s) => s.expired ?? 0, format: formatCompact },
+  // This is a lower bound, because a job can fail without a failed attempt, if its attempts are lost.
   retried: { of: (s) => Math.max(0, s.failed_attempts - s.failed), format: formatCompact },
   run: duration("run", "p95"),
   wait: duration("wait", "p95"),
@@ -191,6 +192,7 @@ function Charts({ history, scope, runs }) {
   /** @type {[string, string, Measure][]} */
   const failures = [["failed", "bad", measures.failed]];
   if (!runs) failures.push(["retried (at least)", "waiting", measures.retried]);
+  if (all.total.expired) failures.push(["expired", "accent", measures.expired]);
   const charts = [
     chart("Completed " + noun, "counts", [["completed", "good", measures.completed]], (i, count) =>
       link("jobs", { filter: "state=completed " + finishedIn(i), ...countedQuery(count) }),
