@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/orrery-io/orrery/cluster/logstore"
@@ -17,7 +19,7 @@ type metrics struct {
 func newMetrics(n *Node, reg prometheus.Registerer) *metrics {
 	m := &metrics{
 		logWriteSeconds: metric.Histogram(reg, "orrery_cluster_log_write_seconds", "Time to write entries to the Raft log, including fsync.",
-			prometheus.ExponentialBuckets(0.0001, 2, 16)),
+			metric.DurationBuckets(100*time.Microsecond, 30*time.Second)),
 		leaderTermsStarted: metric.Counter(reg, "orrery_cluster_terms_total", "Terms in which this node became the leader."),
 		rejectedCommands: metric.Counter(reg, "orrery_cluster_rejected_submissions_total",
 			"Commands that this node rejected as the leader because of overload, low memory or low disk space."),

@@ -53,6 +53,8 @@ type attempt struct {
 	// dispatchSentAt is when the dispatch was last sent. If the dispatch was sent in an earlier
 	// term, the field is zero until startAckTimeout sets it to the current time.
 	dispatchSentAt time.Duration
+	// earlierRunTime is the run time of the suspended or snoozed attempts that this one continues.
+	earlierRunTime time.Duration
 	// agentJobsAtDispatch is the number of jobs that the agent held when the dispatch was sent,
 	// including this job.
 	agentJobsAtDispatch int
@@ -333,9 +335,9 @@ func (t *leaderTerm) proposeFinish(att *attempt, fin *command.FinishAttempt, fx 
 	}
 	took := time.Duration(-1)
 	if fin.RunMicros > 0 {
-		took = time.Duration(fin.RunMicros) * time.Microsecond
+		took = att.earlierRunTime + time.Duration(fin.RunMicros)*time.Microsecond
 	} else if att.dispatchSentAt > 0 && att.startsAfterReturns == 0 {
-		took = t.clock.now() - att.dispatchSentAt
+		took = att.earlierRunTime + t.clock.now() - att.dispatchSentAt
 	}
 	t.attempts.armDeadlineTimer(att)
 	t.attempts.freeSlot(att)

@@ -36,7 +36,7 @@ func newAttemptTable(timers *timerq.Queue, m *dispatchMatcher) *attemptTable {
 func (tb *attemptTable) add(a *agent, row *model.Job) *attempt {
 	att := &attempt{
 		jobID: row.ID, fence: row.Fence, jobType: row.Type, queue: row.QueueKey(), agent: a, indexInAgentAttempts: len(a.attempts),
-		refundableDispatchAt: row.DispatchedAt(),
+		refundableDispatchAt: row.DispatchedAt(), earlierRunTime: row.RunTimeBefore(len(row.Attempts) - 1).Duration(),
 		attemptRetryState: attemptRetryState{
 			maxAttempts: row.MaxAttempts, failureCount: row.Failures, lostAttemptCount: row.Lost, snoozeCount: row.Snoozed, retryPolicy: row.Retry,
 			attemptTimeout: row.Timeout.Duration(), jobLeaseDuration: row.Lease.Duration(),

@@ -50,7 +50,7 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 		rejectedDispatches: counter("rejected_dispatches_total", "Number of dispatches that the state machine rejected because the job was no longer pending."),
 		dispatchLatency: f.NewHistogram(prometheus.HistogramOpts{
 			Name: "orrery_scheduler_dispatch_latency_seconds", Help: "Time from when a job becomes ready until it is dispatched.",
-			Buckets: []float64{.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 30, 60, 300, 1800},
+			Buckets: metric.DurationBuckets(time.Millisecond, 24*time.Hour),
 		}),
 		retries:          counter("retries_total", "Number of attempts that failed or timed out and whose job will be retried."),
 		jobsFailedAsLost: counter("poison_total", "Number of jobs that failed because their attempts were lost."),
@@ -104,8 +104,8 @@ func (m *metrics) observeDispatch(row *model.Job) {
 	m.dispatchLatency.Observe((time.Duration(max(0, row.DispatchedAt().Sub(row.WaitingSince()))) * time.Millisecond).Seconds())
 }
 
-// observeOutcome records a finished attempt of a job type. The took argument is the handler's run
-// time, or negative if that time is unknown.
+// observeOutcome records a finished attempt of a job type. The took argument is the attempt's run
+// time as model.Job.RunTime defines it, or negative if that time is unknown.
 func (m *metrics) observeOutcome(typ string, fin *command.FinishAttempt, took time.Duration) {
 	m.attemptsByOutcome[fin.Outcome].Inc()
 	m.jobTypeMetrics.observeAttempt(typ, fin, took)

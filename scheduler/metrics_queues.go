@@ -20,7 +20,7 @@ import (
 // maxSeeksPerJobAgeQuery index seeks per queue.
 const (
 	oldestJobAgeRefreshInterval = 10 * time.Second
-	maxSeeksPerJobAgeQuery      = 64
+	maxSeeksPerJobAgeQuery      = 100
 	oldestJobAgeQueryTimeout    = 2 * time.Second
 )
 
@@ -43,7 +43,7 @@ func newQueueMetrics(s *Scheduler) *queueMetrics {
 		scheduler: s,
 		byQueue:   newJobCountSeries("queue"), byType: newJobCountSeries("type"),
 		oldestAgeDesc: prometheus.NewDesc("orrery_scheduler_queue_oldest_waiting_seconds", "Wait time of the oldest pending job in each queue that has its own series, or 0 if no job is pending. "+
-			"Updated at most every 10 seconds. Only about the first 20 combinations of type and priority in a queue are examined.", []string{"queue"}, nil),
+			"Updated at most every 10 seconds. Only about the first 30 combinations of type and priority in a queue are examined.", []string{"queue"}, nil),
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 )
 
 // metricValues maps a metric's name and label values to its value. The value of a histogram is its
-// sample count.
+// sample count, and the key of each bucket ends in its bound, such as "<=5".
 type metricValues map[string]float64
 
 func scrapeMetrics(t *testing.T, reg *prometheus.Registry) metricValues {
@@ -39,6 +39,9 @@ func scrapeMetrics(t *testing.T, reg *prometheus.Registry) metricValues {
 			values[key.String()] = m.GetGauge().GetValue() + m.GetCounter().GetValue()
 			if f.GetType() == dto.MetricType_HISTOGRAM {
 				values[key.String()] = float64(m.GetHistogram().GetSampleCount())
+				for _, b := range m.GetHistogram().GetBucket() {
+					values[fmt.Sprint(key.String(), " <=", b.GetUpperBound())] = float64(b.GetCumulativeCount())
+				}
 			}
 		}
 	}
@@ -170,6 +173,8 @@ func TestMetrics_types(t *testing.T) {
 		end("a", job.OutcomeCompleted, "")
 		end("b", job.OutcomeFailed, "disk")
 		end("c", job.OutcomeFailed, "disk")
+		end("a", job.OutcomeSnoozed, "")
+		end("a", job.OutcomeCancelled, "cancelled")
 		end("_other", job.OutcomeLost, "lost")
 		for i := range 20 {
 			end("a", job.OutcomeFailed, fmt.Sprintf("kind%d", i))
@@ -177,7 +182,7 @@ func TestMetrics_types(t *testing.T) {
 		scrapeMetrics(t, reg).assertValues(t, metricValues{
 			"type_attempts_total completed a": 1, "type_attempts_total failed a": 20, "type_attempts_total failed b": 1, "type_attempts_total failed _other": 1,
 			"type_attempts_total failed c": -1, "type_failures_total disk b": 1, "type_failures_total disk _other": 1, "type_failures_total kind9 a": 1,
-			"type_failures_total kind10 a": -1, "type_failures_total _other a": 10,
+			"type_failures_total kind10 a": -1, "type_failures_total _other a": 10, "type_failures_total lost _other": -1,
 			"attempt_duration_seconds a": 21, "attempt_duration_seconds _other": 1,
 		})
 	})
@@ -190,12 +195,17 @@ func TestTypeMetricsCountAttempts(t *testing.T) {
 		a := h.connectAgent("a1", 1)
 		h.submitJob(model.Spec{})
 		d := a.acceptOnlyDispatch()
-		h.advanceClock(2 * time.Second)
+		h.advanceClock(3 * time.Second)
+		a.sendResult(d, "snoozed", nil)
+		h.advanceClock(time.Second)
+		d = a.acceptOnlyDispatch()
+		h.advanceClock(2500 * time.Millisecond)
 		a.completeAttempt(d)
 		h.submitJob(model.Spec{MaxAttempts: 1})
 		a.sendResult(a.acceptOnlyDispatch(), "failed", &wire.Failure{Kind: "disk", Message: "full"})
 		scrapeMetrics(t, reg).assertValues(t, metricValues{
 			"type_attempts_total completed work": 1, "type_attempts_total failed work": 1, "type_failures_total disk work": 1, "attempt_duration_seconds work": 2,
+			"attempt_duration_seconds work <=5": 1, "attempt_duration_seconds work <=7": 2,
 		})
 	})
 }

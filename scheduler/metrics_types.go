@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
 )
 
 // overflowMetricLabel is the label value of the overflow series. That series counts the queues, job
@@ -43,12 +44,12 @@ func newTypeMetrics(f promauto.Factory, limit int) *typeMetrics {
 			Name: "orrery_scheduler_type_attempts_total", Help: "Number of finished attempts, by job type and outcome.",
 		}, []string{"type", "outcome"}),
 		failures: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "orrery_scheduler_type_failures_total", Help: "Number of attempts that finished with an error, by job type and error kind. " +
+			Name: "orrery_scheduler_type_failures_total", Help: "Number of attempts that failed or timed out, by job type and error kind. " +
 				"The first ten kinds of each type have their own series. The others are summed as _other.",
 		}, []string{"type", "kind"}),
 		durations: f.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "orrery_scheduler_attempt_duration_seconds", Help: "Run time of an attempt's handler, by job type. Lost and revoked attempts are excluded.",
-			Buckets: []float64{.001, .01, .1, .5, 1, 5, 30, 120, 600, 3600},
+			Name: "orrery_scheduler_attempt_duration_seconds", Help: "Run time of the attempts that completed, failed or timed out, by job type. It is summed across suspensions and snoozes.",
+			Buckets: metric.DurationBuckets(time.Millisecond, 24*time.Hour),
 		}, []string{"type"}),
 		maxLabeledTypes: limit,
 		seriesByType:    make(map[string]*jobTypeSeries),
@@ -76,10 +77,11 @@ func (m *typeMetrics) observeAttempt(typ string, fin *command.FinishAttempt, too
 		s.attemptsByOutcome[fin.Outcome] = n
 	}
 	n.Inc()
-	if took >= 0 && fin.Outcome != job.OutcomeLost && fin.Outcome != job.OutcomeRevoked {
+	failed := fin.Outcome == job.OutcomeFailed || fin.Outcome == job.OutcomeTimedOut
+	if took >= 0 && (failed || fin.Outcome == job.OutcomeCompleted) {
 		s.attemptDuration.Observe(took.Seconds())
 	}
-	if fin.Error != nil {
+	if failed && fin.Error != nil {
 		kind := fin.Error.Kind
 		if !s.errorKinds[kind] && len(s.errorKinds) >= maxErrorKindsPerType {
 			kind = overflowMetricLabel

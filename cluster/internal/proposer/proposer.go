@@ -81,7 +81,7 @@ func New(cfg Config) *Proposer {
 		}),
 		background: &backgroundBudget{limit: maxEntry.plus(maxEntry), turn: make(chan struct{}, 1), released: make(chan struct{}, 1)},
 		commitSeconds: metric.Histogram(cfg.Registerer, "orrery_cluster_commit_seconds", "Time from proposing a log entry until it is applied.",
-			prometheus.ExponentialBuckets(0.0002, 2, 16)),
+			metric.DurationBuckets(100*time.Microsecond, 30*time.Second)),
 	}
 	p.StopAccepting(job.ErrNotLeader)
 	return p
