@@ -147,7 +147,8 @@ type AgentGroup struct {
 	Name string `json:"name"`
 	// Count is the number of agents in the group.
 	Count int `json:"count"`
-	// OfflineCount is the number of agents in the group that are not connected.
+	// OfflineCount is the number of agents in the group that are disconnected or lost. Agents that shut
+	// down cleanly are not counted.
 	OfflineCount int `json:"offline"`
 	// Mean is the mean gauge reading of the group's agents, or their mean slot utilization if no gauge was
 	// requested. Agents with no value are ignored.
@@ -163,7 +164,7 @@ type AgentValue struct {
 	// State is the agent's current state.
 	State string `json:"state" enum:"ready,draining,cordoned,disconnected,lost,left"`
 	// Value is the agent's reading for the requested gauge. If no gauge was requested, this is the agent's
-	// slot utilization (jobs divided by slots). Absent if unknown.
+	// slot utilization (busy slots divided by slots). Absent if unknown.
 	Value *float64 `json:"value,omitempty"`
 }
 

@@ -56,7 +56,7 @@ type AgentTotals struct {
 	// Offline is the number of agents that are disconnected or lost. Agents that shut down cleanly are not
 	// counted.
 	Offline int `json:"offline"`
-	// Slots is the total number of jobs that the ready agents can run concurrently.
+	// Slots is the total number of jobs that the connected agents can run concurrently.
 	Slots int `json:"slots"`
 	// BusySlots is the number of jobs that agents are running. It is 0 while the cluster has no leader.
 	BusySlots int `json:"busy_slots"`

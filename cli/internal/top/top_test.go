@@ -55,7 +55,7 @@ func setupTop(t *testing.T) (*http.ServeMux, *client.Client, *view) {
 func TestTopWithoutTerminal(t *testing.T) {
 	_, c, _ := setupTop(t)
 	want := `nodes      3, leader n1, n2 is unreachable
-agents     2 ready with 8 slots, 0 cordoned, 0 draining, 0 offline
+agents     2 ready, 0 cordoned, 0 draining, 0 offline, 0 of 8 slots busy
 jobs       3 active, 7 pending, 0 scheduled
 
 completed  1,200/min      ·▁█

@@ -96,7 +96,8 @@ func (v *view) summaryLines(width, maxItems int, now time.Time) (all []styledLin
 	agents, jobs := v.Overview.Agents, v.Stats.Counts
 	nodes, textColor := nodeSummaryText(v.Cluster)
 	add(textColor, "nodes      %s", nodes)
-	add(color.Default, "agents     %d ready with %s, %d cordoned, %d draining, %d offline", agents.Ready, textutil.FormatCount(agents.Slots, "slot"), agents.Cordoned, agents.Draining, agents.Offline)
+	add(color.Default, "agents     %d ready, %d cordoned, %d draining, %d offline, %d of %s busy",
+		agents.Ready, agents.Cordoned, agents.Draining, agents.Offline, agents.BusySlots, textutil.FormatCount(agents.Slots, "slot"))
 	add(color.Default, "jobs       %s active, %s pending, %s scheduled",
 		output.FormatThousands(jobs[job.Dispatched]+jobs[job.Running]), output.FormatThousands(jobs[job.Pending]), output.FormatThousands(jobs[job.Scheduled]))
 	all = append(all, styledLine{})

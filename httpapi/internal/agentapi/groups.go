@@ -26,7 +26,7 @@ func (h *Handler) agentGroupsRoute() rest.Route {
 		Params: []rest.Param{
 			SelectorParam,
 			{Name: "by", DefaultValue: "group", Doc: "The attribute to group by: group, node, version, status or a label key."},
-			{Name: "gauge", Doc: "The gauge to report as each agent's value. By default, the value is the agent's slot utilization (assigned jobs divided by slots)."},
+			{Name: "gauge", Doc: "The gauge to report as each agent's value. By default, the value is the agent's slot utilization (busy slots divided by slots)."},
 		},
 		Returns:     "The 50 largest groups, sorted by name.",
 		CurlExample: `"$ORRERY/v1/agent-groups?by=region&gauge=cpu"`,
@@ -82,7 +82,7 @@ type agentGroupBuilder struct {
 
 func (g *agentGroupBuilder) addAgent(a *model.Agent, value *float64) {
 	g.Count++
-	if a.Status.Offline() {
+	if isMissing(a) {
 		g.OfflineCount++
 	}
 	if value != nil { // use a running mean, because a sum of huge gauges could overflow to infinity
@@ -125,7 +125,7 @@ func agentGroupNameBy(a *model.Agent, by string) string {
 	case "version":
 		return a.Version
 	case "status":
-		return a.Status.String()
+		return a.State()
 	}
 	value, _ := a.Label(by)
 	return value

@@ -28,23 +28,26 @@ func (h *Handler) getOverview(x *rest.Exchange) (*api.Overview, error) {
 
 func (h *Handler) agentTotals(agents []*model.Agent) (t api.AgentTotals) {
 	for _, a := range agents {
-		if load, ok := h.Scheduler.AgentLoad(a.Key()); ok && !a.Status.Offline() {
-			t.BusySlots += load.BusySlots()
-		}
-		switch a.Status {
-		case job.AgentReady:
-			if a.Cordoned != nil {
-				t.Cordoned++
-				continue
+		if a.Status.Offline() {
+			if isMissing(a) {
+				t.Offline++
 			}
+			continue
+		}
+		load, _ := h.Scheduler.AgentLoad(a.Key())
+		t.BusySlots += load.BusySlots()
+		t.Slots += a.Slots
+		switch a.State() {
+		case job.AgentReady.String():
 			t.Ready++
-			t.Slots += a.Slots
-		case job.AgentDraining:
+		case job.AgentDraining.String():
 			t.Draining++
-		case job.AgentDisconnected, job.AgentLost:
-			t.Offline++
-		case job.AgentLeft:
+		default:
+			t.Cordoned++
 		}
 	}
 	return t
 }
+
+// isMissing reports whether a is offline without having shut down cleanly.
+func isMissing(a *model.Agent) bool { return a.Status.Offline() && a.Status != job.AgentLeft }
