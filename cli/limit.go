@@ -68,7 +68,7 @@ func newLimitLsCmd(a *app) *cobra.Command {
 		RunE: withArgs(func(ctx context.Context, args []string) error {
 			limits, more, err := a.client.Limits(ctx, strings.Join(args, ""))
 			err = output.ListFormat[api.Limit]{
-				Header: []string{"KEY", "CONCURRENCY", "RATE", "WEIGHT", "RUNNING", "WAITING", "DECLARED", "DESCRIPTION"},
+				Header: []string{"KEY", "CONCURRENCY", "RATE", "WEIGHT", "IN USE", "WAITING", "DECLARED", "DESCRIPTION"},
 				RowCells: func(l api.Limit) []any {
 					running, waiting, declared := "", "", "no"
 					if l.Usage != nil {
@@ -181,7 +181,7 @@ func (a *app) printLimitDetails(l *api.Limit, now time.Time) error {
 	if u := l.Usage; u != nil {
 		running, waiting, next = limitRunningText(u), limitWaitingText(u), output.DurationOrEmpty(u.StartsIn)
 		for _, usage := range u.TenantUsageByQueue {
-			queues = append(queues, fmt.Sprintf("%s: %s running, weight %d", usage.Queue, textutil.FormatCount(usage.RunningJobs, "job"), usage.Weight))
+			queues = append(queues, fmt.Sprintf("%s: %s active, weight %d", usage.Queue, textutil.FormatCount(usage.RunningJobs, "job"), usage.Weight))
 		}
 	}
 	return a.out.PrintFields(
@@ -190,7 +190,7 @@ func (a *app) printLimitDetails(l *api.Limit, now time.Time) error {
 		"declared", declared,
 		"concurrency", concurrency,
 		"rate", rate,
-		"running", running,
+		"in use", running,
 		"waiting", waiting,
 		"next start in", next,
 		"queues", strings.Join(queues, "; "),

@@ -38,26 +38,18 @@ A namespace's secrets are deleted with it.`,
 
 func newNamespaceLsCmd(a *app) *cobra.Command {
 	return newListCmd(a, "List namespaces with their resource counts", fromSlice((*client.Client).Namespaces), output.ListFormat[api.Namespace]{
-		Header: []string{"NAMESPACE", "WAITING", "ACTIVE", "FINISHED", "SCHEDULES", "AGENTS", "DESCRIPTION"},
+		Header: []string{"NAMESPACE", "SCHEDULED", "PENDING", "ACTIVE", "FINISHED", "SCHEDULES", "AGENTS", "DESCRIPTION"},
 		RowCells: func(n api.Namespace) []any {
-			waiting, active, ended := namespaceJobTotals(&n)
-			return []any{n.Name, waiting, active, ended, n.Schedules, n.Agents, n.Description}
+			var finished int64
+			for state, count := range n.Jobs {
+				if state.Terminal() {
+					finished += count
+				}
+			}
+			active := n.Jobs[job.Dispatched] + n.Jobs[job.Running]
+			return []any{n.Name, n.Jobs[job.Scheduled], n.Jobs[job.Pending], active, finished, n.Schedules, n.Agents, n.Description}
 		},
 	})
-}
-
-func namespaceJobTotals(n *api.Namespace) (waiting, active, ended int64) {
-	for state, count := range n.Jobs {
-		switch {
-		case state.Terminal():
-			ended += count
-		case state.Active():
-			active += count
-		default:
-			waiting += count
-		}
-	}
-	return waiting, active, ended
 }
 
 func newNamespaceCreateCmd(a *app) *cobra.Command {

@@ -25,7 +25,7 @@ func newQueueCmd(a *app) *cobra.Command {
 
 func newQueueLsCmd(a *app) *cobra.Command {
 	return newListCmd(a, "List queues with their job counts", fromSlice((*client.Client).Queues), output.ListFormat[api.Queue]{
-		Header: []string{"QUEUE", "SCHEDULED", "PENDING", "ACTIVE", "COMPLETED", "DEAD", "OTHER", "OLDEST", "DONE/MIN", "PAUSED"},
+		Header: []string{"QUEUE", "SCHEDULED", "PENDING", "ACTIVE", "COMPLETED", "DEAD", "CANCELLED", "OLDEST", "DONE/MIN", "ERRORS/MIN", "PAUSED"},
 		RowCells: func(q api.Queue) []any {
 			now := time.Now()
 			n := q.Counts
@@ -36,7 +36,7 @@ func newQueueLsCmd(a *app) *cobra.Command {
 			return []any{
 				q.Name, n[job.Scheduled], n[job.Pending], n[job.Dispatched] + n[job.Running], n[job.Completed],
 				n[job.Failed] + n[job.TimedOut], n[job.Cancelled] + n[job.Expired],
-				output.FormatAge(q.OldestWaitingAt, now), q.CompletedLastMinute, paused,
+				output.FormatAge(q.OldestWaitingAt, now), q.CompletedLastMinute, q.FailedLastMinute, paused,
 			}
 		},
 		EmptyMessage: "no queues yet; a queue is created when the first job is submitted to it",

@@ -40,8 +40,8 @@ func (a *app) showQueue(q *api.Queue, now time.Time) error {
 		"queue", q.Name,
 		"paused", paused,
 		"jobs", stateCountsText(&counts),
-		"oldest waiting", oldest,
-		"last minute", fmt.Sprintf("%d completed, %d failed", q.CompletedLastMinute, q.FailedLastMinute),
+		"oldest pending", oldest,
+		"last minute", fmt.Sprintf("%d completed, %s", q.CompletedLastMinute, textutil.FormatCount(q.FailedLastMinute, "error")),
 		"retention", retentionText(q.Retention),
 	)
 	if err != nil {

@@ -27,7 +27,7 @@ func newScheduleLsCmd(a *app) *cobra.Command {
 				empty = "no schedules" + suffix
 			}
 			return output.ListFormat[*api.Schedule]{
-				Header: []string{"NAME", "SCHEDULE", "TIMEZONE", "NEXT", "LAST", "RESULT", "SUCCEEDED", "ACTIVE", "STATE"},
+				Header: []string{"NAME", "SCHEDULE", "TIMEZONE", "NEXT", "LAST", "RESULT", "SUCCEEDED", "UNFINISHED", "STATE"},
 				RowCells: func(s *api.Schedule) []any {
 					now := time.Now()
 					return []any{

@@ -121,7 +121,7 @@ field or several documents, use "orrery diff -f PATH".`,
 
 func newWorkflowLsCmd(a *app) *cobra.Command {
 	return newListCmd(a, "List workflows", (*client.Client).Workflows, output.ListFormat[*api.Workflow]{
-		Header: []string{"NAME", "VERSION", "ACTIVE", "COMPLETED", "FAILED", "UPDATED", "DESCRIPTION"},
+		Header: []string{"NAME", "VERSION", "UNFINISHED", "COMPLETED", "FAILED", "UPDATED", "DESCRIPTION"},
 		RowCells: func(w *api.Workflow) []any {
 			return []any{w.Name, w.Version, w.Runs.Open(), w.Runs[job.RunCompleted], w.Runs[job.RunFailed] + w.Runs[job.RunTimedOut], output.FormatAge(w.UpdatedAt, time.Now()), w.Description}
 		},

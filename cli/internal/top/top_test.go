@@ -59,13 +59,13 @@ agents     2 ready, 0 cordoned, 0 draining, 0 offline, 0 of 8 slots busy
 jobs       3 active, 7 pending, 0 scheduled
 
 completed  1,200/min      ·▁█
-failed     0/min          ··█
+errors     0/min          ··█
 max wait   250ms          ··█
 
 health     warning (` + "`orrery doctor`" + ` shows details and fixes)
 ! 2 jobs failed.
 
-TYPE    SCHEDULED  PENDING  OLDEST  ACTIVE  DONE/MIN  FAILED/MIN  DEAD
+TYPE    SCHEDULED  PENDING  OLDEST  ACTIVE  DONE/MIN  ERRORS/MIN  DEAD
 report  0          5        -       0       0         0           0
 scan    0          2        -       0       0         0           0
 mail    0          0        -       3       0         0           0

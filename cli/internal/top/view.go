@@ -45,7 +45,7 @@ var typeSortOrders = []struct {
 	{"pending", func(t api.TypeStats) int64 { return t.Counts[job.Pending] }},
 	{"active", func(t api.TypeStats) int64 { return t.Counts[job.Dispatched] + t.Counts[job.Running] }},
 	{"done", func(t api.TypeStats) int64 { return t.CompletedLastMinute }},
-	{"failed", func(t api.TypeStats) int64 { return t.FailedLastMinute }},
+	{"errors", func(t api.TypeStats) int64 { return t.FailedLastMinute }},
 }
 
 // render returns the lines to display. It also adjusts scrollOffset, so that the user cannot scroll
@@ -120,7 +120,7 @@ func (v *view) summaryLines(width, maxItems int, now time.Time) (all []styledLin
 		done, failed, waits = append(done, m.Completed), append(failed, m.FailedAttempts), append(waits, longest)
 	}
 	add(color.Green, "completed  %-14s %s", output.FormatThousands(v.Stats.CompletedLastMinute)+"/min", output.Sparkline(done))
-	add(color.Red, "failed     %-14s %s", output.FormatThousands(v.Stats.FailedLastMinute)+"/min", output.Sparkline(failed))
+	add(color.Red, "errors     %-14s %s", output.FormatThousands(v.Stats.FailedLastMinute)+"/min", output.Sparkline(failed))
 	add(color.Teal, "max wait   %-14s %s", output.FormatElapsed(wait.Duration()), output.Sparkline(waits))
 	all = append(all, styledLine{})
 
@@ -160,7 +160,7 @@ func (v *view) typeTableLines(width int) (all []styledLine) {
 	})
 	var text strings.Builder
 	t := TypeStatsTable(&text, sorted, v.FetchedAt)
-	t.MaxWidth, t.DroppableHeaders = width, []string{"SCHEDULED", "DEAD", "OLDEST", "FAILED/MIN"}
+	t.MaxWidth, t.DroppableHeaders = width, []string{"SCHEDULED", "DEAD", "OLDEST", "ERRORS/MIN"}
 	_ = t.Flush() // writing to a strings.Builder cannot fail
 	for line := range strings.Lines(text.String()) {
 		all = append(all, styledLine{text: strings.TrimSuffix(line, "\n")})
@@ -191,7 +191,7 @@ func nodeSummaryText(c *api.ClusterInfo) (string, color.Color) {
 // TypeStatsTable returns a table of job counts and rates by type. `orrery stats` and `orrery queue
 // show` use it too.
 func TypeStatsTable(w io.Writer, types []api.TypeStats, now time.Time) *output.Table {
-	t := output.NewTable(w, "TYPE", "SCHEDULED", "PENDING", "OLDEST", "ACTIVE", "DONE/MIN", "FAILED/MIN", "DEAD")
+	t := output.NewTable(w, "TYPE", "SCHEDULED", "PENDING", "OLDEST", "ACTIVE", "DONE/MIN", "ERRORS/MIN", "DEAD")
 	for _, s := range types {
 		n := s.Counts
 		t.AddRow(s.Type, n[job.Scheduled], n[job.Pending], output.FormatAge(s.OldestWaitingAt, now), n[job.Dispatched]+n[job.Running],

@@ -75,7 +75,7 @@ function ScheduleDetails({ schedule: s }) {
             ["Fired", formatNumber(s.ticks.fired)],
             ["Missed", formatNumber(s.ticks.missed)],
             ["Skipped", formatNumber(s.ticks.skipped)],
-            [s.workflow ? "Active runs" : "Active jobs", formatNumber(s.open)],
+            [s.workflow ? "Unfinished runs" : "Unfinished jobs", formatNumber(s.open)],
           ]}
         />
         ${

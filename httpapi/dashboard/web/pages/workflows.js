@@ -40,9 +40,9 @@ export default function Workflows() {
         },
         { title: "Description", width: "3fr", wide: true, cell: (/** @type {Workflow} */ w) => w.description },
         {
-          title: "Active",
+          title: "Unfinished",
           sort: (/** @type {Workflow} */ w) => countRuns(w, ...openStates),
-          width: "4.5rem",
+          width: "6rem",
           end: true,
           cell: (/** @type {Workflow} */ w) => formatNumber(countRuns(w, ...openStates)),
         },
