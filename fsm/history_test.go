@@ -277,7 +277,7 @@ func TestPausedTimeIsNotWaitTime(t *testing.T) {
 	h.now = h.now.Add(job.Hour)
 	h.mustApply(&command.PauseJob{Job: id})
 	h.flush()
-	groups, err := h.machine.Query().FirstPendingJobs(t.Context(), h.job(id).QueueKey(), "email.send")
+	groups, err := h.machine.Query().FirstPendingJobs(t.Context(), h.job(id).QueueKey(), "email.send", 100)
 	if err != nil || len(groups) != 1 || groups[0].Job != other {
 		t.Errorf("got %+v, %v; want job %d to have waited longest", groups, err, other)
 	}
@@ -297,7 +297,7 @@ func TestLostAttemptIsNotWaitTime(t *testing.T) {
 	lostAt := h.now
 	h.mustApply(&command.FinishAttempt{Job: id, Fence: h.job(id).Fence, Outcome: job.OutcomeLost, NextState: job.Pending})
 	h.flush()
-	groups, err := h.machine.Query().FirstPendingJobs(t.Context(), h.job(id).QueueKey(), "email.send")
+	groups, err := h.machine.Query().FirstPendingJobs(t.Context(), h.job(id).QueueKey(), "email.send", 100)
 	if err != nil || len(groups) != 1 || groups[0].ReadyAt < lostAt {
 		t.Errorf("got %+v, %v; want a wait since %s", groups, err, lostAt)
 	}

@@ -128,13 +128,13 @@ func TestHealthOfAgentsAndBacklogs(t *testing.T) {
 				})
 			})
 		}
-		for range 20 {
+		for range 1000 {
 			p.submit(api.Submission{Type: "hold", Requires: "zone=us"})
 		}
 		const noAgent = "no_agent/default/default/hold"
-		p.reported(noAgent, "20 jobs of type hold in queue default cannot start because no connected agent handles")
+		p.reported(noAgent, "critical: 1000 jobs of type hold in queue default cannot start because no connected agent handles")
 		worker := startWorker()
-		p.reported(noAgent, `matches the selector "zone=us"`)
+		p.reported(noAgent, `critical: 1000 jobs of type hold in queue default cannot start because no connected agent matches the selector "zone=us"`)
 		p.must(p.CordonAgent(ctx, "worker", api.CordonRequest{}))
 		p.must(p.LabelAgent(ctx, "worker", map[string]*string{"zone": new("us")}))
 		if fix := p.reported(noAgent, "cordoned").Fix; strings.Contains(fix, "worker") {
@@ -153,11 +153,10 @@ func TestHealthOfAgentsAndBacklogs(t *testing.T) {
 		if r := p.next(); findCondition(r, noAgent) != nil || findCondition(r, "agents_offline") != nil {
 			t.Errorf("the agent was reported during its grace period: %+v", r)
 		}
-		p.reported("agents_offline/default", "1 agent went offline unexpectedly: worker")
+		p.reported(noAgent, "agents are offline. 1 agent went offline unexpectedly: worker")
 		p.set("health_window", "1s")
 		p.cleared("agents_offline")
 		p.reported(noAgent, "no connected agent")
-		p.reported("backlog_old", "the oldest has waited")
 		p.set("health_window", "1h")
 		close(release)
 		startWorker()
@@ -268,10 +267,10 @@ func TestHealthIsolatesNamespacesAndRoles(t *testing.T) {
 		for i := range 60 {
 			noisy.submit(api.Submission{Type: fmt.Sprint("t", i)})
 		}
-		noisy.await("a truncated report", func(r *api.HealthReport) bool { return len(r.Conditions) == 50 && !r.Checked("no_agent", "noisy") })
-		admin.await("a complete default namespace", func(r *api.HealthReport) bool { return len(r.Conditions) >= 52 && r.Checked("no_agent", "default") })
+		noisy.await("a merged report", func(r *api.HealthReport) bool { return len(r.Conditions) == 1 && r.Conditions[0].Merged == 60 })
+		admin.await("a summary for each namespace", func(r *api.HealthReport) bool { return len(r.Conditions) == 2 && r.Conditions[1].Merged == 2 })
 		as("last", job.RoleBinding{Role: "viewer", Namespace: "noisy", Types: []string{"t9"}}).
-			await("a condition beyond the limit", func(r *api.HealthReport) bool { return len(r.Conditions) == 1 && r.Checked("no_agent", "noisy") })
+			await("one member of the summary", func(r *api.HealthReport) bool { return len(r.Conditions) == 1 && r.Conditions[0].Type == "t9" })
 		mail := as("mail", job.RoleBinding{Role: "viewer", Namespace: "default", Types: []string{"mail"}})
 		mail.await("only the role's type", func(r *api.HealthReport) bool {
 			return len(r.Conditions) == 1 && r.Conditions[0].Type == "mail" && len(r.Unchecked)+len(r.UncheckedIn) == 0

@@ -19,6 +19,9 @@ const (
 
 	sqlFirstPendingJobs = `SELECT id, ready_at, claims FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state = ? ORDER BY id LIMIT ?`
 	sqlNewestFinished   = `SELECT id, coalesce(finished_at, 0), NULL FROM jobs INDEXED BY jobs_place WHERE state NOT IN (3, 4) AND place = ? AND state = ? ORDER BY id DESC LIMIT ?`
+
+	sqlOrderedConstraints = `SELECT claims FROM jobs INDEXED BY jobs_ready WHERE state = 2 AND place = ? ORDER BY claims`
+	sqlSameConstraints    = `SELECT (` + sqlOrderedConstraints + ` LIMIT 1) IS (` + sqlOrderedConstraints + ` DESC LIMIT 1)`
 )
 
 // sampledJob is a row of the queries above.
@@ -28,9 +31,9 @@ type sampledJob struct {
 	constraintKey []byte
 }
 
-func (rd *Reader) sample(ctx context.Context, query string, queue model.Key, jobType string, state job.State) ([]sampledJob, error) {
+func (rd *Reader) sample(ctx context.Context, query string, queue model.Key, jobType string, state job.State, size int) ([]sampledJob, error) {
 	scan := func(r database.RowScanner, j *sampledJob) error { return r.Scan(&j.id, &j.at, &j.constraintKey) }
-	return collect(ctx, rd, scan, query, record.QueueTypeColumn(queue, jobType), state, healthSampleSize)
+	return collect(ctx, rd, scan, query, record.QueueTypeColumn(queue, jobType), state, size)
 }
 
 // PendingTypes iterates over the types of a queue's pending jobs.
@@ -58,10 +61,10 @@ type PendingGroup struct {
 	ReadyAt job.Time
 }
 
-// FirstPendingJobs groups the 100 earliest submitted pending jobs of a queue and type by their selector and pin.
+// FirstPendingJobs groups the sampleSize earliest submitted pending jobs of a queue and type by their selector and pin.
 // The group that has waited longest comes first.
-func (rd *Reader) FirstPendingJobs(ctx context.Context, queue model.Key, jobType string) (groups []PendingGroup, err error) {
-	candidates, err := rd.sample(ctx, sqlFirstPendingJobs, queue, jobType, job.Pending)
+func (rd *Reader) FirstPendingJobs(ctx context.Context, queue model.Key, jobType string, sampleSize int) (groups []PendingGroup, err error) {
+	candidates, err := rd.sample(ctx, sqlFirstPendingJobs, queue, jobType, job.Pending, sampleSize)
 	slices.SortStableFunc(candidates, func(a, b sampledJob) int { return cmp.Compare(a.at, b.at) })
 	for _, c := range candidates {
 		constraints, err := model.ConstraintKey(c.constraintKey).Constraints()
@@ -165,7 +168,7 @@ func (rd *Reader) countRecentDeadLetters(ctx context.Context, namespace string, 
 	d := DeadLetterCount{Queue: t.queue, Type: t.jobType}
 	var examined int64
 	for _, state := range []job.State{job.Failed, job.TimedOut} {
-		jobs, err := rd.sample(ctx, sqlNewestFinished, model.KeyOf(namespace, t.queue), t.jobType, state)
+		jobs, err := rd.sample(ctx, sqlNewestFinished, model.KeyOf(namespace, t.queue), t.jobType, state, healthSampleSize)
 		for _, j := range jobs {
 			if examined++; j.at >= since {
 				d.Count, d.Job, d.FirstFailedAt = d.Count+1, max(d.Job, j.id), min(cmp.Or(d.FirstFailedAt, j.at), j.at)
@@ -199,11 +202,17 @@ type ExpiredCount struct {
 	NewestJob         job.ID
 }
 
-// RecentlyExpired counts the jobs that have expired since the given time, among the 100 newest expired
-// jobs of a queue and type.
-func (rd *Reader) RecentlyExpired(ctx context.Context, queue model.Key, jobType string, since job.Time) (e ExpiredCount, err error) {
-	ids, err := rd.RecentlyFinished(ctx, queue, jobType, job.Expired, since)
-	return ExpiredCount{Count: int64(len(ids)), CountIsLowerBound: len(ids) == healthSampleSize, NewestJob: cmp.Or(ids...)}, err
+// RecentlyExpired counts the jobs that have expired since the given time, among the sampleSize newest
+// expired jobs of a queue and type.
+func (rd *Reader) RecentlyExpired(ctx context.Context, queue model.Key, jobType string, since job.Time, sampleSize int) (e ExpiredCount, err error) {
+	jobs, err := rd.sample(ctx, sqlNewestFinished, queue, jobType, job.Expired, sampleSize)
+	for _, j := range jobs {
+		if j.at >= since {
+			e.Count, e.NewestJob = e.Count+1, max(e.NewestJob, j.id)
+		}
+	}
+	e.CountIsLowerBound = e.Count == int64(sampleSize)
+	return e, err
 }
 
 // RecentlyFinished returns the jobs that have finished since the given time, among the 100 newest jobs
@@ -212,7 +221,7 @@ func (rd *Reader) RecentlyFinished(ctx context.Context, queue model.Key, jobType
 	if state == job.Completed {
 		return rd.recentlyCompleted(ctx, queue, jobType, since)
 	}
-	jobs, err := rd.sample(ctx, sqlNewestFinished, queue, jobType, state)
+	jobs, err := rd.sample(ctx, sqlNewestFinished, queue, jobType, state, healthSampleSize)
 	for _, j := range jobs {
 		if j.at >= since {
 			ids = append(ids, j.id)
@@ -246,4 +255,15 @@ func (rd *Reader) recentlyCompleted(ctx context.Context, queue model.Key, jobTyp
 		return nil
 	})
 	return ids, err
+}
+
+// SampleSize returns how many jobs to examine of each of n combinations of queue and type. The
+// combinations share a budget, so that a check stays cheap if there are many.
+func SampleSize(n int) int { return min(max(2000/max(n, 1), 3), healthSampleSize) }
+
+// PendingJobsAreAlike reports whether all pending jobs of a queue and type have the same constraints.
+func (rd *Reader) PendingJobsAreAlike(ctx context.Context, queue model.Key, jobType string) (bool, error) {
+	place := record.QueueTypeColumn(queue, jobType)
+	alike, err := collect(ctx, rd, database.Column[int64], sqlSameConstraints, place, place)
+	return slices.Contains(alike, 1), err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
@@ -174,7 +175,7 @@ func (r *recoveryCheck) waitingJobsEndReason(ctx context.Context, p *model.Alert
 	if j.QueueChanged && j.Queue != p.Queue {
 		return fmt.Sprintf("job %d was moved to another queue", j.ID)
 	}
-	pending, err := r.machine.Query().FirstPendingJobs(ctx, queueKey(p), p.Type)
+	pending, err := r.machine.Query().FirstPendingJobs(ctx, queueKey(p), p.Type, query.SampleSize(1))
 	if err != nil {
 		return unconfirmed
 	}

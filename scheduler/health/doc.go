@@ -13,6 +13,7 @@
 //   - node.go: disk space, backups and certificates
 //   - namespace.go: the list of checks for each namespace; dead letters, expired jobs and offline agents
 //   - pending.go: pending jobs that are paused, have no agent or have waited too long
+//   - fleet.go: finds the agents that can take a job
 //   - pins.go: jobs that are pinned to a version that no agent has
 //   - schedules.go: schedules that fail, miss ticks or overrun
 //   - approvals.go: runs that wait for an approval

@@ -13,7 +13,7 @@ import (
 
 // maxConditionsPerKind limits the conditions of one kind in one namespace. It only bounds memory. A
 // reader that needs a short list must apply its filters first.
-const maxConditionsPerKind = 1000
+const maxConditionsPerKind = 10_000
 
 // Kinds returns every kind of condition.
 func Kinds() []string { return append(ClusterKinds(), namespaceKinds()...) }

@@ -10,7 +10,7 @@ import (
 // MaxSeverity returns the highest severity that a kind of condition can have.
 func MaxSeverity(kind string) string {
 	switch kind {
-	case api.ConditionQuorumLost, api.ConditionNodeDiverged, api.ConditionDiskLow, api.ConditionCertificateExpiring:
+	case api.ConditionQuorumLost, api.ConditionNodeDiverged, api.ConditionDiskLow, api.ConditionCertificateExpiring, api.ConditionNoAgent:
 		return api.SeverityCritical
 	case api.ConditionQueuePaused, api.ConditionTypePaused, api.ConditionApprovalsPending:
 		return api.SeverityInfo

@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/text/textutil"
@@ -45,6 +46,7 @@ type namespace struct {
 	jobCounts        [10]int64 // by job.State
 	queues           []record.QueueInfo
 	agents           []*model.Agent
+	fleet            fleet
 	schedules        []*model.Schedule
 	alerts           []*model.Alert
 }
@@ -145,15 +147,11 @@ func groupBy[T any](list []T, key func(T) string) map[string][]T {
 	return groups
 }
 
-// checkOfflineAgents reports the agents that recently disconnected without shutting down. Cordoned
-// agents are already out of service.
 func (c *Checker) checkOfflineAgents(_ context.Context, n *namespace) error {
 	var ids []string
 	since := n.now
 	for _, a := range n.agents {
-		overdue := n.now.Sub(a.DisconnectedAt) - n.settings.HealthGrace
-		inWindow := overdue >= 0 && overdue < n.settings.HealthWindow
-		if a.Unreachable() && a.Cordoned == nil && inWindow {
+		if n.wentOffline(a) {
 			ids, since = append(ids, a.ID), min(since, a.DisconnectedAt)
 		}
 	}
@@ -232,11 +230,9 @@ func (c *Checker) checkExpiredJobs(ctx context.Context, n *namespace) error {
 	if n.jobCounts[job.Expired] == 0 {
 		return nil
 	}
-	for _, row := range c.cfg.Machine.JobCountsByQueueAndType(n.storedName) {
-		if row.CountsByState[job.Expired] == 0 {
-			continue
-		}
-		e, err := c.cfg.Machine.Query().RecentlyExpired(ctx, model.KeyOf(n.storedName, row.Queue), row.Type, n.now.Add(-n.settings.HealthWindow))
+	rows := slices.DeleteFunc(c.cfg.Machine.JobCountsByQueueAndType(n.storedName), func(row record.JobTypeCounts) bool { return row.CountsByState[job.Expired] == 0 })
+	for _, row := range rows {
+		e, err := c.cfg.Machine.Query().RecentlyExpired(ctx, model.KeyOf(n.storedName, row.Queue), row.Type, n.now.Add(-n.settings.HealthWindow), query.SampleSize(len(rows)))
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}

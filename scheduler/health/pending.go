@@ -1,15 +1,14 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/lang/budget"
-	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/text/textutil"
 )
@@ -18,7 +17,7 @@ import (
 const selectorBudget = 4_000_000
 
 // reasonOffline links a backlog to the agents_offline condition that explains it.
-const reasonOffline = "their agents are offline"
+const reasonOffline = "suitable agents are offline"
 
 // backlog is the pending jobs of one type in one queue.
 type backlog struct {
@@ -31,10 +30,11 @@ func (c *Checker) checkPendingJobs(ctx context.Context, n *namespace) error {
 		return nil
 	}
 	m := c.cfg.Machine
-	counts := map[[2]string]int64{}
-	for _, row := range m.JobCountsByQueueAndType(n.storedName) {
-		counts[[2]string{row.Queue, row.Type}] = row.CountsByState[job.Pending]
+	backlogs, count, err := c.listBacklogs(ctx, n)
+	if err != nil {
+		return err
 	}
+	defer n.escalateNoAgent()
 	pausedTypes := map[*model.Type]int64{}
 	for i := range n.queues {
 		q := &n.queues[i]
@@ -44,15 +44,11 @@ func (c *Checker) checkPendingJobs(ctx context.Context, n *namespace) error {
 		if q.Paused {
 			n.addPause(api.Condition{Kind: api.ConditionQueuePaused, Queue: q.Name, Count: q.PendingCount(), Since: q.PausedAt}, "queue", q.Name)
 		}
-		for jobType, err := range m.Query().PendingTypes(ctx, q.Key()) {
-			if err != nil {
-				return err
-			}
-			b := backlog{q.Name, jobType, max(counts[[2]string{q.Name, jobType}], 1)} // some types have no counters
-			if t := m.Type(model.KeyOf(n.storedName, jobType)); t != nil && t.Paused {
+		for _, b := range backlogs[q.Name] {
+			if t := m.Type(model.KeyOf(n.storedName, b.jobType)); t != nil && t.Paused {
 				pausedTypes[t] += b.count
 			} else if !q.Paused {
-				if err := c.checkBacklog(ctx, n, b); err != nil {
+				if err := cmp.Or(c.checkBacklog(ctx, n, b, query.SampleSize(count)), ctx.Err()); err != nil {
 					return err
 				}
 			}
@@ -73,8 +69,8 @@ func (n *namespace) addPause(c api.Condition, noun, name string) {
 
 // checkBacklog examines the first jobs of a backlog. A job that cannot start becomes one of those as
 // the jobs before it finish. If they do not finish, the backlog is reported as old.
-func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog) error {
-	groups, err := c.cfg.Machine.Query().FirstPendingJobs(ctx, model.KeyOf(n.storedName, b.queue), b.jobType)
+func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog, sampleSize int) error {
+	groups, err := c.cfg.Machine.Query().FirstPendingJobs(ctx, model.KeyOf(n.storedName, b.queue), b.jobType, sampleSize)
 	if err != nil || len(groups) == 0 {
 		return err
 	}
@@ -85,77 +81,114 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog) err
 	for i := range groups {
 		g := &groups[i]
 		examined += g.Count
-		var problem, fix string
-		if n.now.Sub(g.ReadyAt) >= n.settings.HealthGrace/3 {
-			problem, fix = c.explainNoAgent(n, b, g, work)
-		}
+		s, invalid := c.supplyFor(n, b.queue, handler{b.jobType, g.PinnedVersion}, g.Selector, work)
 		if work.Err() != nil {
 			n.skip(api.ConditionNoAgent, api.ConditionBacklogOld)
 			return ctx.Err()
 		}
-		if problem != "" {
+		if i == 0 {
+			n.checkBacklogAge(b, g, s)
+		}
+		if problem, fix := explainNoAgent(g, s, invalid); problem != "" && n.now.Sub(g.ReadyAt) >= n.settings.HealthGrace/3 {
 			if noAgent.Count += g.Count; reason == "" {
-				reason, noAgent.Fix, noAgent.Job, noAgent.Since = problem, fix, g.Job, g.ReadyAt
+				reason, noAgent.Job, noAgent.Since = problem, g.Job, g.ReadyAt
+				noAgent.Fix = fix + " For details, run " + n.command("job explain %s", g.Job) + "."
 			}
 		}
 	}
-	if reason != "" {
-		if !n.isServed(b, "") {
-			noAgent.Count, examined = b.count, b.count
-		}
-		noAgent.Cause = fmt.Sprintf("%s of type %s in queue %s cannot start because %s.", formatJobCount(noAgent.Count, examined < b.count), b.jobType, b.queue, reason)
-		n.add(noAgent)
+	if reason == "" {
+		return nil
 	}
-	if oldest, limit := &groups[0], n.settings.HealthBacklogAge; limit != model.SettingOff && n.now.Sub(oldest.ReadyAt) >= limit {
-		n.add(api.Condition{
-			Kind: api.ConditionBacklogOld, Severity: api.SeverityWarning, Queue: b.queue, Type: b.jobType, Job: oldest.Job, Count: b.count, Since: oldest.ReadyAt.Add(limit),
-			Cause: fmt.Sprintf("Queue %s has %s of type %s, and the oldest has waited %s.", b.queue, textutil.FormatCount(b.count, "pending job"), b.jobType, n.age(oldest.ReadyAt)),
-			Fix:   "Find out why with " + n.command("job explain %s", oldest.Job) + ", and then add agents or raise the limit that it names.",
-		})
+	allStuck := !c.isServed(ctx, n, b.queue, handler{jobType: b.jobType})
+	if !allStuck && examined < b.count {
+		allStuck, err = c.cfg.Machine.Query().PendingJobsAreAlike(ctx, model.KeyOf(n.storedName, b.queue), b.jobType)
+		noAgent.CountIsLowerBound = !allStuck
 	}
-	return nil
+	if allStuck {
+		noAgent.Count = max(noAgent.Count, b.count)
+	}
+	noAgent.Cause = fmt.Sprintf("%s of type %s in queue %s cannot start because %s.", formatJobCount(noAgent.Count, noAgent.CountIsLowerBound), b.jobType, b.queue, reason)
+	n.add(noAgent)
+	return err
 }
 
-// serves reports whether an agent handles a backlog's queue and type, with a version unless that is "". An
-// agent that has only just disconnected still counts, because it may be restarting.
-func (n *namespace) serves(a *model.Agent, b backlog, version string) bool {
-	return (!a.Status.Offline() || n.now.Sub(a.DisconnectedAt) < n.settings.HealthGrace) && a.ServesVersion(b.queue, b.jobType, version)
-}
-
-func (n *namespace) isServed(b backlog, version string) bool {
-	return slices.ContainsFunc(n.agents, func(a *model.Agent) bool { return n.serves(a, b, version) })
+func (n *namespace) checkBacklogAge(b backlog, oldest *query.PendingGroup, s supply) {
+	limit := n.settings.HealthBacklogAge
+	if limit == model.SettingOff || n.now.Sub(oldest.ReadyAt) < limit {
+		return
+	}
+	cause := fmt.Sprintf("Queue %s has %s of type %s, and the oldest has waited %s", b.queue, textutil.FormatCount(b.count, "pending job"), b.jobType, n.age(oldest.ReadyAt))
+	if s.offline >= max(s.usable, 1) {
+		cause += " because " + reasonOffline
+	}
+	n.add(api.Condition{
+		Kind: api.ConditionBacklogOld, Severity: api.SeverityWarning, Queue: b.queue, Type: b.jobType, Job: oldest.Job, Count: b.count, Since: oldest.ReadyAt.Add(limit),
+		Cause: cause + ".", Fix: "Find out why with " + n.command("job explain %s", oldest.Job) + ", and then add agents or raise the limit that it names.",
+	})
 }
 
 // explainNoAgent returns the reason why no agent can take a group's jobs, and the fix. Both are "" if an
-// agent can take them. Ignore the results if the budget is exhausted.
-func (c *Checker) explainNoAgent(n *namespace, b backlog, g *query.PendingGroup, work *budget.Budget) (reason, fix string) {
-	details := " For details, run " + n.command("job explain %s", g.Job) + "."
-	s, err := c.selectors.ParseWithin(g.Selector, work)
-	if err != nil {
-		return "the selector in requires is invalid", "Change the selector." + details
-	}
-	served, cordoned := false, false
-	for _, a := range n.agents {
-		if !n.serves(a, b, g.PinnedVersion) {
-			continue
-		}
-		served = true
-		// Waiting for a gauge, such as the load, is normal. If it takes too long, the backlog is old.
-		if !s.NeedsGauges() && !s.MatchesWithin(selector.AgentAttributes{Agent: a}, work) {
-			continue
-		}
-		if !a.CordonBlocks(g.PinnedVersion != "") || n.now.Sub(a.Cordoned.At) < n.settings.HealthGrace {
-			return "", ""
-		}
-		cordoned = true
-	}
+// agent can take them. They name no agent, because a narrowed role can read them.
+func explainNoAgent(g *query.PendingGroup, s supply, selectorErr error) (reason, fix string) {
 	switch {
-	case cordoned: // name no agent, because a narrowed role can read the condition
-		return "every suitable agent is cordoned", "Start or uncordon an agent." + details
-	case served:
-		return fmt.Sprintf("no connected agent matches the selector %.100q", g.Selector), "Start or label a matching agent." + details
-	case g.PinnedVersion != "": // reported as version_gone
+	case selectorErr != nil:
+		return "the selector in requires is invalid", "Change the selector."
+	case s.usable > 0, s.connected() == 0 && g.PinnedVersion != "": // the latter is version_gone
 		return "", ""
+	case s.offline > 0:
+		return reasonOffline, "Restart the agents, or start others."
+	case s.cordoned > 0:
+		return "every suitable agent is cordoned", "Start or uncordon an agent."
+	case s.mismatched > 0:
+		return fmt.Sprintf("no connected agent matches the selector %.100q", g.Selector), "Start or label a matching agent."
 	}
-	return "no connected agent handles that type and queue", "Start an agent that handles them." + details
+	return "no connected agent handles the type and queue", "Start an agent that handles them."
+}
+
+// listBacklogs returns the backlogs of a namespace by queue, and their number.
+func (c *Checker) listBacklogs(ctx context.Context, n *namespace) (byQueue map[string][]backlog, count int, err error) {
+	byQueue = map[string][]backlog{}
+	counted, known := map[string]int64{}, map[[2]string]bool{}
+	for _, row := range c.cfg.Machine.JobCountsByQueueAndType(n.storedName) {
+		if pending := row.CountsByState[job.Pending]; pending > 0 {
+			byQueue[row.Queue], known[[2]string{row.Queue, row.Type}] = append(byQueue[row.Queue], backlog{row.Queue, row.Type, pending}), true
+			counted[row.Queue] += pending
+		}
+	}
+	count = len(known)
+	for i := range n.queues {
+		q := &n.queues[i]
+		if counted[q.Name] == q.PendingCount() {
+			continue
+		}
+		for jobType, err := range c.cfg.Machine.Query().PendingTypes(ctx, q.Key()) { // some types have no counters
+			if err != nil {
+				return nil, 0, err
+			}
+			if !known[[2]string{q.Name, jobType}] {
+				byQueue[q.Name], count = append(byQueue[q.Name], backlog{q.Name, jobType, 1}), count+1
+			}
+		}
+	}
+	return byQueue, count, nil
+}
+
+// criticalBacklog is the number of jobs without an agent at which a namespace has an outage.
+const criticalBacklog = 1000
+
+// escalateNoAgent makes the no_agent conditions critical if their reason stops criticalBacklog jobs in all.
+func (n *namespace) escalateNoAgent() {
+	byReason := map[string][]*api.Condition{}
+	for i := range n.conditions {
+		if c := &n.conditions[i]; c.Kind == api.ConditionNoAgent {
+			byReason[reason(c)] = append(byReason[reason(c)], c)
+		}
+	}
+	for _, list := range byReason {
+		if total(list) >= criticalBacklog {
+			for _, c := range list {
+				c.Severity = api.SeverityCritical
+			}
+		}
+	}
 }

@@ -32,7 +32,7 @@ func (c *Checker) checkPinnedJobs(ctx context.Context, n *namespace) error {
 }
 
 func (c *Checker) checkPin(ctx context.Context, n *namespace, queue string, p query.Pin) error {
-	if n.isServed(backlog{queue: queue, jobType: p.Type}, p.Version) {
+	if c.isServed(ctx, n, queue, handler{p.Type, p.Version}) {
 		return nil
 	}
 	ids, more, err := c.cfg.Machine.Query().WaitingPinnedJobs(ctx, model.KeyOf(n.storedName, queue), p)

@@ -14,9 +14,6 @@ import (
 // maxCausesPerKind limits the conditions of one kind and severity that Summarize returns for a namespace.
 const maxCausesPerKind = 3
 
-// manyJobs is the number of jobs at which the checks that sample a backlog stop counting.
-const manyJobs = 100
-
 // problem is a set of conditions that are reported as one.
 type problem struct {
 	// members have the same kind and namespace. The one with the most impact is first.
@@ -65,7 +62,7 @@ func findProblems(list []api.Condition) (problems []*problem) {
 	byCause, byMember, bySubject := map[[3]string]*problem{}, map[*api.Condition]*problem{}, map[string][]*api.Condition{}
 	for i := range list {
 		c := &list[i]
-		related := bySubject[subject(c)]
+		related := slices.Concat(bySubject[subject(c, "")], bySubject[subject(c, c.Queue)])
 		if k := slices.IndexFunc(related, func(cause *api.Condition) bool { return accountsFor(cause, c) }); k >= 0 {
 			p := byMember[related[k]]
 			p.effects = append(p.effects, c)
@@ -79,7 +76,7 @@ func findProblems(list []api.Condition) (problems []*problem) {
 		}
 		p.members, byMember[c] = append(p.members, c), p
 		if c.Severity != api.SeverityInfo {
-			bySubject[subject(c)] = append(related, c)
+			bySubject[subject(c, c.Queue)] = append(bySubject[subject(c, c.Queue)], c)
 		}
 		if reason(c) == reasonOffline {
 			bySubject[reasonOffline] = append(bySubject[reasonOffline], c)
@@ -88,12 +85,12 @@ func findProblems(list []api.Condition) (problems []*problem) {
 	return problems
 }
 
-// subject returns a key that a condition shares with all those that could account for it.
-func subject(c *api.Condition) string {
+// subject returns a key that a condition shares with those of a queue that could account for it.
+func subject(c *api.Condition, queue string) string {
 	if c.Kind == api.ConditionAgentsOffline {
 		return reasonOffline
 	}
-	return c.Type + " " + c.Workflow
+	return queue + " " + c.Type + " " + c.Workflow
 }
 
 // accountsFor reports whether effect is part of the problem that cause reports. They have the same subject.
@@ -101,15 +98,12 @@ func accountsFor(cause, effect *api.Condition) bool {
 	if effect.Kind == api.ConditionAgentsOffline {
 		return true
 	}
-	if cause.Queue != "" && cause.Queue != effect.Queue {
-		return false
-	}
 	is := func(kinds ...string) bool { return slices.Contains(kinds, effect.Kind) }
 	switch cause.Kind {
 	case api.ConditionCircuitOpen, api.ConditionFailureRate:
 		return is(api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionBacklogOld, api.ConditionJobsExpired)
 	case api.ConditionNoAgent, api.ConditionVersionGone: // a few stuck jobs do not explain a large backlog
-		return is(api.ConditionBacklogOld, api.ConditionJobsExpired) && cause.Count >= min(effect.Count, manyJobs)
+		return is(api.ConditionJobsExpired) || is(api.ConditionBacklogOld) && cause.Count >= effect.Count/2
 	case api.ConditionScheduleFailing:
 		return is(api.ConditionDeadLetters, api.ConditionRunsFailing) && cause.Count >= effect.Count
 	}

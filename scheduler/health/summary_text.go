@@ -20,7 +20,7 @@ var summaryTexts = map[string]struct{ cause, list string }{
 	api.ConditionBacklogOld:          {"$jobs of $type in $queue are delayed", "job ls --state pending"},
 	api.ConditionJobsExpired:         {"$jobs of $type in $queue expired without starting", "job ls --state expired"},
 	api.ConditionDeadLetters:         {"$jobs of $type in $queue failed permanently", "dead ls"},
-	api.ConditionFailureRate:         {"Many attempts of $type are failing", "job ls --retrying"},
+	api.ConditionFailureRate:         {"Many attempts of $type are failing", "job ls --filter retrying=true"},
 	api.ConditionCircuitOpen:         {"Circuit breakers have stopped $type", "type ls"},
 	api.ConditionRunsFailing:         {"Runs of $workflow are failing", "run ls --state failed,timed_out"},
 	api.ConditionScheduleFailing:     {"$schedule are failing", "schedule ls"},

@@ -1,0 +1,140 @@
+package health
+
+import (
+	"context"
+	"hash/maphash"
+	"slices"
+
+	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/lang/selector"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// fleet indexes a namespace's agents on demand, so that a check does not visit every agent for every job type.
+type fleet struct {
+	agentsByQueue map[string][]*model.Agent
+	poolsByQueue  map[string]map[handler][]*pool
+}
+
+// handler is a job type and a version of its handler. The version "" matches every version.
+type handler struct{ jobType, version string }
+
+// pool is the agents of a queue that have the same handlers.
+type pool struct {
+	agents   []*model.Agent
+	supplies map[demand]supply
+}
+
+// demand is what a job requires of an agent, other than a queue and a handler.
+type demand struct {
+	selector string
+	pinned   bool
+}
+
+// supply counts the agents that have a job's queue and handler, by whether they can take the job.
+type supply struct{ usable, cordoned, offline, mismatched int }
+
+func (s supply) connected() int { return s.usable + s.cordoned + s.mismatched }
+
+// pools returns the pools of the agents that have a queue and a handler.
+func (n *namespace) pools(queue string, h handler) []*pool {
+	f := &n.fleet
+	if f.agentsByQueue == nil {
+		*f = fleet{map[string][]*model.Agent{}, map[string]map[handler][]*pool{}}
+		for _, a := range n.agents {
+			for _, q := range a.Queues {
+				f.agentsByQueue[q] = append(f.agentsByQueue[q], a)
+			}
+		}
+	}
+	if f.poolsByQueue[queue] == nil {
+		f.poolsByQueue[queue] = newPools(f.agentsByQueue[queue])
+	}
+	return f.poolsByQueue[queue][h]
+}
+
+func newPools(agents []*model.Agent) map[handler][]*pool {
+	seed, byHash, byHandler := maphash.MakeSeed(), map[uint64]*pool{}, map[handler][]*pool{}
+	for _, a := range agents {
+		var hash uint64
+		for i := range a.Capabilities {
+			hash += maphash.Comparable(seed, handler{a.Capabilities[i].Type, a.Capabilities[i].Version})
+		}
+		p := byHash[hash]
+		if p == nil {
+			p = &pool{supplies: map[demand]supply{}}
+			byHash[hash] = p
+			for _, c := range a.Capabilities {
+				for _, h := range slices.Compact([]handler{{c.Type, ""}, {c.Type, c.Version}}) {
+					byHandler[h] = append(byHandler[h], p)
+				}
+			}
+		}
+		p.agents = append(p.agents, a)
+	}
+	return byHandler
+}
+
+// supplyFor counts the agents for the jobs that have a queue, a handler and a selector. It returns an
+// error if the selector is invalid. Ignore the results if the budget is exhausted.
+func (c *Checker) supplyFor(n *namespace, queue string, h handler, requires string, work *budget.Budget) (sum supply, err error) {
+	parsed, err := c.selectors.ParseWithin(requires, work)
+	if err != nil {
+		return sum, err
+	}
+	// Waiting for a gauge, such as the load, is normal. If it takes too long, the backlog is old.
+	matches := func(a *model.Agent) bool {
+		return requires == "" || parsed.NeedsGauges() || parsed.MatchesWithin(selector.AgentAttributes{Agent: a}, work)
+	}
+	d := demand{requires, h.version != ""}
+	for _, p := range n.pools(queue, h) {
+		s, ok := p.supplies[d]
+		if !ok {
+			if s = n.countSupply(p.agents, d.pinned, matches); work.Err() == nil {
+				p.supplies[d] = s
+			}
+		}
+		sum = supply{sum.usable + s.usable, sum.cordoned + s.cordoned, sum.offline + s.offline, sum.mismatched + s.mismatched}
+		if sum.usable >= enoughAgents {
+			break
+		}
+	}
+	return sum, nil
+}
+
+// enoughAgents is the number of usable agents at which counting stops.
+const enoughAgents = 100
+
+// countSupply classifies agents. One that was only just disconnected or cordoned is usable, because it may be restarting.
+func (n *namespace) countSupply(agents []*model.Agent, pinned bool, matches func(*model.Agent) bool) (s supply) {
+	for _, a := range agents {
+		switch grace := n.settings.HealthGrace; {
+		case s.usable == enoughAgents:
+			return s
+		case n.wentOffline(a) && matches(a):
+			s.offline++
+		case a.Status.Offline() && n.now.Sub(a.DisconnectedAt) >= grace:
+		case !matches(a):
+			s.mismatched++
+		case a.CordonBlocks(pinned) && n.now.Sub(a.Cordoned.At) >= grace:
+			s.cordoned++
+		default:
+			s.usable++
+		}
+	}
+	return s
+}
+
+// wentOffline reports whether an agent recently disconnected without shutting down. Cordoned agents are
+// already out of service.
+func (n *namespace) wentOffline(a *model.Agent) bool {
+	overdue := n.now.Sub(a.DisconnectedAt) - n.settings.HealthGrace
+	inWindow := overdue >= 0 && overdue < n.settings.HealthWindow
+	return a.Unreachable() && a.Cordoned == nil && inWindow
+}
+
+// isServed reports whether a connected agent has a queue and a handler.
+func (c *Checker) isServed(ctx context.Context, n *namespace, queue string, h handler) bool {
+	s, err := c.supplyFor(n, queue, h, "", budget.New(ctx, selectorBudget))
+	return err != nil || s.connected() > 0 // the empty selector fails only if ctx has ended
+}

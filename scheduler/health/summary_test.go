@@ -1,0 +1,92 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+func TestSummarize(t *testing.T) {
+	// each returns n conditions. An @ in the type or text stands for a different word in each.
+	each := func(n int, kind, jobType string, count int64, text string) []api.Condition {
+		in := &namespace{name: "ns"}
+		for i := range n {
+			vary := strings.NewReplacer("@", string(rune('a'+i/26))+string(rune('a'+i%26))).Replace
+			c := api.Condition{Kind: kind, Severity: api.SeverityWarning, Type: vary(jobType), Queue: "q", Count: count, Cause: "It broke.", Error: vary(text)}
+			if strings.HasPrefix(text, "because") {
+				c.Cause, c.Error = "It broke "+text+".", ""
+			}
+			if kind == api.ConditionScheduleFailing {
+				c.Schedule = c.Type
+			}
+			in.add(c)
+		}
+		return in.conditions
+	}
+	type lists = [][]api.Condition
+	for name, tt := range map[string]struct {
+		in   lists
+		want []string // a pattern for "kind merged cause fix page" of each summary
+	}{
+		"impact": {
+			lists{each(23, "dead_letters", "d@", 1, "no @ here"), each(500, "no_agent", "t@", 400, "because of x"), each(500, "backlog_old", "t@", 400, "")},
+			[]string{`no_agent 1000 200000 jobs of 500 types \(taa, tab, tac, ...\) in queue q cannot start because of x\..*state%3Dpending\+queue%3Dq&`, "21 21 jobs.*various errors", "dead_letters 0", "dead_letters 0"},
+		},
+		"one error": {lists{each(9, "dead_letters", "t@", 2, "dial 10.0.0.1: connection refused")}, []string{`18 jobs.*same error.*redrive --filter text=connection\+refused `}},
+		"tree": {
+			lists{each(1, "dead_letters", "leaf", 9, "bad row 7"), each(1, "dead_letters", "root", 1, `step "a": child job 5 failed: error: bad row 8`)},
+			[]string{"10 jobs.*redrive --type leaf,root "},
+		},
+		"offline":   {lists{each(1, "agents_offline", "", 9, ""), each(2, "no_agent", "t@", 1, "because "+reasonOffline)}, []string{"no_agent 3"}},
+		"schedules": {lists{each(40, "schedule_failing", "s@", 1, "boom"), each(40, "dead_letters", "s@", 1, "boom")}, []string{`80 40 schedules.*/#/schedules\?`}},
+		"breaker": {
+			lists{each(1, "dead_letters", "t", 7, "x"), each(1, "failure_rate", "t", 90, "x"), each(1, "circuit_open", "t", 1, "")},
+			[]string{"circuit_open 3 .*7 jobs failed permanently.*/#/types/t"},
+		},
+		"unrelated": {
+			lists{each(1, "no_agent", "t", 1, "because of x"), each(1, "backlog_old", "t", 900, ""), each(1, "agents_offline", "", 2, "")},
+			[]string{"backlog_old 0", "agents_offline 0", "no_agent 0"},
+		},
+	} {
+		var got []string
+		for _, c := range Summarize(slices.Concat(tt.in...)) {
+			got = append(got, fmt.Sprintln(c.Kind, c.Merged, c.Cause, c.Fix, c.Page))
+		}
+		if !slices.EqualFunc(got, tt.want, func(s, pattern string) bool { return regexp.MustCompile(pattern).MatchString(s) }) {
+			t.Errorf("%s: got %s, want %q", name, got, tt.want)
+		}
+	}
+}
+
+func TestEveryNamespaceKindHasPageAndSummary(t *testing.T) {
+	for _, kind := range namespaceKinds() {
+		_, ok := summaryTexts[kind]
+		if !ok && kind != api.ConditionAgentsOffline || Page(&api.Condition{Kind: kind}) == "/#/cluster" {
+			t.Errorf("%s lacks a page or a summary", kind)
+		}
+	}
+}
+
+func TestSelectorIsEvaluatedOncePerAgent(t *testing.T) {
+	c, n := New(Config{}), &namespace{findings: findings{settings: &model.Settings{}}}
+	a := &model.Agent{}
+	a.Status, a.Queues = job.AgentReady, []string{"q"}
+	for i := range 500 {
+		a.Capabilities = append(a.Capabilities, job.Capability{Type: fmt.Sprint("t", i)})
+	}
+	n.agents = slices.Repeat([]*model.Agent{a}, 10_000)
+	work := budget.New(t.Context(), selectorBudget) // less than one step for each agent and type
+	for _, h := range a.Capabilities {
+		if s, err := c.supplyFor(n, "q", handler{jobType: h.Type}, "zone=us", work); cmp.Or(err, work.Err()) != nil || s != (supply{mismatched: 10_000}) {
+			t.Fatalf("%s: got %+v, %v, %v", h.Type, s, err, work.Err())
+		}
+	}
+}
