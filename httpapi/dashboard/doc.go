@@ -4,9 +4,9 @@
 //
 // # How to add a page
 //
-// Add a file to web/pages and an entry to the table in web/pages.js. The entry gives the path and title and, for the
-// menu, an icon (web/lib/icons.js), a group, a keyboard shortcut and the required permission. The file's default export
-// is the page component:
+// Add a file to web/pages and an entry to the table in web/pages.js. The entry gives the path, title, keyboard
+// shortcut and required permission. To make the page a tab, add its path to a section in the same file. The page's
+// default export is its component:
 //
 //	import { html } from "../lib/ui.js";
 //	import { path } from "../lib/api.js";

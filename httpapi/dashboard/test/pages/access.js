@@ -72,7 +72,7 @@ export async function an_administrator_a_submitter_and_a_viewer(t) {
 
   await t.signIn(await issueToken(t, "vic", { role: "viewer", types: ["report"] }));
   await page.getByRole("row", { name: "report" }).first().waitFor();
-  assert.deepEqual(await menu(), ["Jobs", "Tokens"]);
+  assert.deepEqual(await menu(), ["Jobs", "System"]);
   await api("PUT", "/v1/identities/vic", { roles: [{ namespace, role: "viewer" }] });
   await until(async () => (await menu()).includes("Queues"));
   await visit(`jobs/${foreign.id}`);

@@ -83,7 +83,10 @@ export async function open_by_their_keys_within_the_size_budget({ page, visit })
   await page.evaluate(() => performance.setResourceTimingBufferSize(5000));
   // Test the job form's shortcut last. That form focuses a text input, so any later shortcut would
   // be typed into the input.
-  for (const { keys, title } of [...pages.filter((p) => p.icon), ...pages.filter((p) => p.keys && !p.icon)]) {
+  for (const { keys, title } of [
+    ...pages.filter((p) => p.keys?.startsWith("g")),
+    ...pages.filter((p) => p.keys === "n"),
+  ]) {
     for (const key of keys?.split(" ") ?? []) await page.keyboard.press(key);
     await page.getByRole("heading", { level: 1, name: title }).waitFor();
   }

@@ -9,7 +9,7 @@ import { until } from "../harness.js";
 
 /** Matches the labels of the buttons that only read data or change the view. */
 const readOnly =
-  /^(\d.*|All( runs)?|Scheduled|Pending|Active|Completed|Failed|Cancelled|Map|List|Graph|Definition|Versions|Workflows|View workflow|Previous|Next|Load older|Download|Export|Switch|Show .*|Sort by .*|Custom|Choose columns|Saved searches|Edit as JSON|Wrap|Follow|Zoom .*|Clear filter|Refresh)( \d+)?$/;
+  /^(\d.*|All( runs)?|Scheduled|Pending|Active|Completed|Failed|Cancelled|Map|List|Graph|Definition|Versions|Workflows|View( workflow)?|Previous|Next|Load older|Download|Export|Switch|Show .*|Sort by .*|Custom|Choose columns|Saved searches|Edit as JSON|Wrap|Follow|Zoom .*|Clear filter|Refresh)( \d+)?$/;
 
 /**
  * Signs in as a new identity whose roles are in the test's namespace, and returns its name.
@@ -118,8 +118,8 @@ export async function only_administrators_manage_access(t) {
   })) {
     await become(t, role, { role });
     const found = [];
-    for (const link of await t.page.locator('nav h2:text("Access") + ul a').all()) {
-      await t.visit((await link.getAttribute("href"))?.slice(2) ?? "");
+    for (const path of ["tokens", "quotas", "secrets", ...(role === "admin" ? ["audit", "enrollment"] : [])]) {
+      await t.visit(path);
       found.push(...(await actions(t)));
     }
     assert.deepEqual([...new Set(found)], expected, role);

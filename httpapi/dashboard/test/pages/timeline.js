@@ -27,7 +27,7 @@ export async function the_slowest_of_600_items_is_three_clicks_away({ page, api,
   await api("GET", `/v1/runs/${id}?wait=30s`);
 
   await visit("");
-  await page.locator("nav.menu").getByRole("link", { name: "Runs" }).click();
+  for (const name of ["Workflows", "Runs"]) await page.getByRole("navigation").getByRole("link", { name }).click();
   const requested = new Set();
   page.on("request", (r) => r.url().includes("/v1/") && requested.add(r.url()));
   await page.getByRole("row", { name: "import" }).click();

@@ -1,7 +1,7 @@
 // The layout around every page: the menu, the namespace picker and the connection status.
 
 import { cx, html, signal, useEffect, useErrorBoundary, useState } from "./ui.js";
-import { pages } from "../pages.js";
+import { pages, sections } from "../pages.js";
 import { hasPermission, principal, principalError } from "./access.js";
 import { namespace, stale } from "./api.js";
 import { Dialogs, openDialog } from "./dialog.js";
@@ -58,12 +58,17 @@ export function App() {
 
 function Shell() {
   const allowed = pages.filter((p) => mayOpen(p));
+  const menu = sections
+    .map((s) => ({ ...s, tabs: s.paths.flatMap((path) => allowed.filter((p) => p.path === path)) }))
+    .filter((s) => s.tabs.length);
   // A user who may not see the overview starts on the first page of the menu.
-  const found = matchPage(pages, currentRoute.value.path || (allowed.find((p) => p.icon)?.path ?? ""));
+  const found = matchPage(pages, currentRoute.value.path || (menu[0]?.tabs[0]?.path ?? ""));
+  const tab = found?.page.path.split("/")[0];
+  const section = menu.find((s) => s.paths.some((path) => path === tab));
   useCommands(
     [
       ...allowed
-        .filter((p) => p.icon || p.keys)
+        .filter((p) => p.keys)
         .map((p) => ({ group: "Go to", label: p.title, keys: p.keys ?? "", run: () => navigate(link(p.path)) })),
       { label: "Open command palette", keys: "mod+k", run: openPalette },
       { label: "Show keyboard shortcuts", keys: "?", run: showShortcuts },
@@ -77,9 +82,10 @@ function Shell() {
     menuOpen.value = false;
   }, [found?.page]);
   return html`<a class="skip" href="#main" onClick=${skipToContent}>Skip to content</a>
-    <${Menu} current=${found?.page.path.split("/")[0]} />
+    <${Menu} entries=${menu} current=${section} />
     <${TopBar} />
     <main id="main" tabindex="-1">
+      ${section && section.tabs.length > 1 && html`<${SectionTabs} section=${section} current=${tab} />`}
       ${hasPermission("view", { part: true }) && html`<${HealthBanner} />`}
       ${stale.value && html`<p class="stale" role="status">This node is out of sync, so this page may be stale.</p>`}
       ${found ? html`<${PageView} key=${currentRoute.value.path + namespace.value} page=${found.page} params=${found.params} />` : html`<${NotFoundPage} />`}
@@ -128,30 +134,36 @@ function PageView({ page, params }) {
   return view.show ? html`<${view.show} params=${params} query=${currentRoute.value.query} />` : html`<${Loading} />`;
 }
 
-/** @param {{current: string | undefined}} props */
-function Menu({ current }) {
-  const items = pages.filter((p) => p.icon && mayOpen(p));
-  const groups = [...new Set(items.map((p) => p.group ?? ""))];
+/** @typedef {(typeof sections)[0] & {tabs: typeof pages}} Section  A section with the pages that the user may open. */
+
+/** @param {{section: Section, current: string}} props */
+function SectionTabs({ section, current }) {
+  useEffect(() => {
+    document.querySelector(".section-tabs [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
+  }, [current]);
+  return html`<nav class="section-tabs" aria-label=${section.title}>
+    ${section.tabs.map(
+      (p) => html`<a href=${link(p.path)} aria-current=${p.path === current ? "page" : undefined}>${p.title}</a>`,
+    )}
+  </nav>`;
+}
+
+/** @param {{entries: Section[], current: Section | undefined}} props */
+function Menu({ entries, current }) {
   return html`<nav class=${cx("menu", menuOpen.value && "open")} aria-label="Pages">
     <a class="brand" href=${link("")}
       ><img src=${new URL("../icon.svg", import.meta.url).href} alt="" width="24" height="24" />Orrery</a
     >
-    ${groups.map(
-      (g) =>
-        html`${g && html`<h2>${g}</h2>`}
-          <ul>
-            ${items
-              .filter((p) => (p.group ?? "") === g)
-              .map(
-                (p) =>
-                  html`<li>
-                    <a href=${link(p.path)} aria-current=${p.path === current ? "page" : undefined}
-                      ><${Icon} name=${p.icon} />${p.title}</a
-                    >
-                  </li>`,
-              )}
-          </ul>`,
-    )}
+    <ul>
+      ${entries.map(
+        (s) =>
+          html`<li>
+            <a href=${link(s.tabs[0]?.path ?? "")} aria-current=${s === current ? "true" : undefined}
+              ><${Icon} name=${s.icon} />${s.title}</a
+            >
+          </li>`,
+      )}
+    </ul>
     <ul class="last">
       <li>
         <a href="docs" target="_blank" rel="noopener"><${Icon} name="docs" />Documentation</a>

@@ -19,7 +19,6 @@ export default function Runs({ query }) {
   return html`<${PageHeader} title="Runs">
       <div class="actions">
         ${workflow && html`<${Link} optional class="button" href=${link(["workflows", workflow])}>View workflow</>`}
-        <${Link} optional class="button" href=${link("workflows")}>Workflows</>
       </div>
     </>
     <div class="bar">
