@@ -50,7 +50,7 @@ export async function openHistoryTab(browser, cluster) {
   // The health report can change at any time, which would move a chart away from the pointer.
   await tab.page.addInitScript(() => {
     const sheet = new CSSStyleSheet();
-    sheet.replaceSync(".health, .attention { display: none }");
+    sheet.replaceSync(".health, .figures + .card { display: none }");
     document.adoptedStyleSheets = [sheet];
   });
   tab.page.on("response", (r) => r.url().includes("compare=true") && (latestHistory = r));
@@ -122,7 +122,7 @@ async function what_failed_around_three_and_since_when(t) {
 async function whether_a_type_slowed_down_this_week(t) {
   const { page, button } = t;
   const inputs = await startCounting(t);
-  await page.getByRole("link", { name: "Types", exact: true }).click();
+  for (const name of ["Jobs", "Types"]) await page.getByRole("link", { name, exact: true }).click();
   await page.getByRole("heading", { name: "Types" }).waitFor();
   await button("7d").click();
   const change = (/** @type {string} */ name) => page.getByRole("row", { name }).getByRole("gridcell").nth(6);
@@ -133,7 +133,7 @@ async function whether_a_type_slowed_down_this_week(t) {
   await page.locator(".card", { hasText: "Run time" }).getByText(aboutTriple).waitFor();
   assert.match(await pointAt(t, "Run time", incident - 108 * hour), /median [12]\.\d s/);
   assert.match(await pointAt(t, "Run time", incident - 84 * hour), /median [4-7]\.\d s/);
-  assert.deepEqual(await inputs(), { click: 3, keydown: 0 });
+  assert.deepEqual(await inputs(), { click: 4, keydown: 0 });
 }
 
 /** @param {Tab} t */

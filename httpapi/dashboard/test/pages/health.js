@@ -1,18 +1,46 @@
-// Tests of the health banner. cluster.js tests it while nodes are down.
+// Tests of the paths from a health condition to its fix. cluster.js tests the banner while nodes are down.
+
+import assert from "node:assert/strict";
+import { until } from "../harness.js";
 
 /** @param {import("../pages.test.js").Tools} t */
-export async function the_banner_leads_to_a_problem_and_clears({ page, api, visit, expectText }) {
-  const banner = page.locator(".health");
-  const job = await api("POST", "/v1/jobs", { type: "fail", payload: { message: "out of ink", permanent: true } });
-  await visit("queues");
-  await banner.getByText("Warning").click();
-  await banner.getByText(/^orrery dead redrive --type fail --queue default --namespace test-/).waitFor();
-  await banner.getByRole("link", { name: "1 job of type fail in queue default failed permanently" }).click();
-  await expectText("out of ink");
-  await api("DELETE", "/v1/jobs/" + job.id);
-  await banner.waitFor({ state: "detached" });
+export async function an_alert_leads_to_the_error_and_a_retry_in_three_clicks(t) {
+  const { page, url, api, button, dialog, expectText } = t;
+  const retry = { backoff: "list", delays: ["1h"], no_jitter: true };
+  for (const { kind, message, permanent } of [
+    { kind: "dead_letters", message: "out of ink", permanent: true },
+    { kind: "failure_rate", message: "paper jam", permanent: false },
+  ]) {
+    await api("POST", "/v1/jobs/batch", Array(30).fill({ type: "fail", payload: { message, permanent }, retry }));
+    await until(async () => !(await api("GET", "/v1/jobs?state=pending,dispatched,running")).jobs.length);
+    const condition = await until(async () =>
+      (await api("GET", "/v1/health")).conditions.find((/** @type {any} */ c) => c.kind === kind),
+    );
+    await page.goto(url + condition.page); // the first click
+    await expectText(message);
+    await button(/^Retry( all)?$/).click();
+    await button(/^Retry/, dialog).click();
+    await expectText("30 jobs retried");
+    await page.goto("about:blank");
+  }
+}
+
+/** @param {import("../pages.test.js").Tools} t */
+export async function problems_are_fixed_from_the_overview({ page, api, visit, button, confirm, expectText }) {
+  await api("POST", "/v1/jobs?wait=30s", { type: "fail", payload: { permanent: true } });
+  await api("POST", "/v1/queues/default/pause");
   await visit("");
-  await expectText("No problems found");
+  await button("Retry").click();
+  await confirm();
+  await expectText("1 job retried");
+  const paused = page.locator(".attention li", { hasText: "orrery queue resume" });
+  await paused.waitFor();
+  assert.doesNotMatch(await paused.innerText(), /orrery/);
+  await paused.locator("summary").click();
+  await expectText("orrery queue resume");
+  await button("Resume").click();
+  await confirm();
+  await paused.waitFor({ state: "detached" });
 }
 
 /** @param {import("../pages.test.js").Tools} t */

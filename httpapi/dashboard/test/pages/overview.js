@@ -8,6 +8,7 @@ import { until } from "../harness.js";
 /** @param {Tools} t */
 export async function first_steps_and_what_needs_attention({ page, api, visit, expectText, runAction, state }) {
   await visit("");
+  await page.getByRole("button", { name: "1h", pressed: true }).waitFor();
   await runAction("Submit a job");
   await state("completed");
   await visit("");
@@ -22,7 +23,7 @@ export async function first_steps_and_what_needs_attention({ page, api, visit, e
   await api("POST", "/v1/jobs", { type: "video.encode" });
   await api("POST", "/v1/jobs", { type: "fail", payload: { message: "out of paper", permanent: true } });
   await expectText("1 job of type video.encode in queue default cannot start");
-  await expectText("fail: out of paper");
+  await page.locator(".top-errors").getByText("out of paper").waitFor();
   const live = page.getByRole("slider", { name: "Jobs per second" });
   // Step back through the seconds since the page opened.
   await until(async () => {
@@ -37,12 +38,23 @@ export async function first_steps_and_what_needs_attention({ page, api, visit, e
 }
 
 /** @param {Tools} t */
-export async function four_problems_fit_and_tiles_catch_up({ page, api, visit }) {
+export async function problems_charts_and_errors_fit_the_first_screen({ page, api, visit }) {
+  await api("POST", "/v1/jobs", { type: "fail", payload: { message: "out of ink", permanent: true } });
+  await api("POST", "/v1/jobs", {
+    type: "fail",
+    payload: { message: "paper jam" },
+    retry: { backoff: "list", delays: ["1h"], no_jitter: true },
+  });
+  const { conditions, ...report } = await api("GET", "/v1/health");
+  for (const id of "abcdefghi") conditions.push({ id, severity: "warning", cause: "Long. ".repeat(50), fix: "" });
+  await page.route("**/v1/health*", (r) => r.fulfill({ json: { ...report, status: "warning", conditions } }));
   await visit("");
-  await api("POST", "/v1/jobs", { type: "fail", payload: { permanent: true } });
-  for (const type of ["a", "b", "c"]) await api("POST", "/v1/jobs", { type });
-  await page.locator(".card .attention li").nth(3).waitFor();
-  assert.ok(await page.locator(".card .attention").evaluate((e) => e.scrollHeight <= e.clientHeight));
+  await page.getByRole("button", { name: "Show all" }).waitFor();
+  for (const hasText of ["Completed jobs", "Failed jobs", /paper jam.*1 retrying.*out of ink.*1 failed/]) {
+    const box = await page.locator(".history .card, .top-errors").filter({ hasText }).boundingBox();
+    assert.ok(box && box.y + box.height <= 800, String(hasText));
+  }
+  assert.equal(await page.locator(".health").count(), 0, "a warning has no banner");
   await page.locator(".figure.bad", { hasText: "Failed attempts" }).waitFor({ timeout: 19_000 });
 }
 

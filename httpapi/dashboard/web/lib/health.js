@@ -1,11 +1,10 @@
-// The health report: the banner above every page, and the list of conditions.
+// The health report: the banner above every page, and the row that shows a condition.
 
-import { html, signal, useEffect, useState } from "./ui.js";
+import { html, signal, useEffect } from "./ui.js";
 import { get, namespace } from "./api.js";
 import { autoRefresh } from "./auto-refresh.js";
-import { now } from "./format.js";
+import { now, Time } from "./format.js";
 import { Link } from "./link.js";
-import { link } from "./router.js";
 
 /** @typedef {import("./api_gen.js").Api<"Condition">} Condition */
 /** @typedef {{status: string, conditions: Condition[], unchecked?: string[], error?: string}} Report */
@@ -19,7 +18,7 @@ const maxAge = 30_000;
 const latest = signal(/** @type {{report: Report, namespace: string, at: number} | null} */ (null));
 
 /** Returns the report for the selected namespace, or null while it is loading. */
-function currentReport() {
+export function currentReport() {
   const found = latest.value;
   return found?.namespace === namespace.value && now.value - found.at < maxAge ? found.report : null;
 }
@@ -42,7 +41,7 @@ function reportOfError(error) {
   };
 }
 
-/** Keeps the report up to date, and shows it unless the status is ok. */
+/** Keeps the report up to date, and shows critical problems, including a node that does not respond. */
 export function HealthBanner() {
   const selected = namespace.value;
   useEffect(() => {
@@ -56,61 +55,38 @@ export function HealthBanner() {
     return autoRefresh(load, (changes) => !!changes.all, pollInterval).end;
   }, [selected]);
   const report = currentReport();
-  return report && report.status !== "ok" && html`<${Banner} report=${report} />`;
-}
-
-/** @type {Record<string, string>} */
-const statusLabels = { critical: "Critical", warning: "Warning", unknown: "Health unknown" };
-
-/** @param {{report: Report}} props */
-function Banner({ report }) {
-  const [open, setOpen] = useState(false);
-  const [first, ...others] = report.conditions.filter((c) => c.severity !== "info");
-  return html`<details class=${"health " + report.status} onToggle=${(/** @type {any} */ e) => setOpen(e.target.open)}>
-    <summary>
-      <strong aria-live="polite"
-        >${statusLabels[report.status]}${others.length > 0 && ` (${others.length + 1} problems)`}:</strong
-      >
-      ${" " + (first?.cause ?? report.error ?? "Some checks could not run. A node may be restarting or unreachable.")}
-    </summary>
-    ${open && html`<${HealthConditions} />`}
-  </details>`;
+  if (report?.error) return html`<p class="health unknown" role="status"><b>Health unknown:</b> ${report.error}</p>`;
+  const critical = report?.conditions.filter((c) => c.severity === "critical");
+  if (!critical?.length) return null;
+  return html`<ul class="health critical attention" aria-label="Critical problems">
+    ${critical.map((c) => html`<${ConditionRow} key=${c.id} of=${c} />`)}
+  </ul>`;
 }
 
 /**
- * Returns the page on which the user can act on a condition.
+ * Returns the link to the page that shows a condition, or "" if it has none.
  * @param {Condition} c
  */
-function pageOf(c) {
-  const filter = [c.type && `type=${c.type}`, c.queue && `queue=${c.queue}`].filter(Boolean).join(" ");
-  if (!c.namespace) return link("cluster");
-  if (c.schedule) return link(["schedules", c.schedule]);
-  if (c.kind === "delivery_failing") return link("alerts");
-  if (c.run) return link(["runs", c.run]);
-  if (c.kind === "agents_offline") return link("agents");
-  if (c.kind === "dead_letters") return link("dead-letters", { filter });
-  if (c.kind === "jobs_expired") return link("jobs", { filter: "state=expired " + filter });
-  if (c.pinned_version) return link("jobs", { filter: `${filter} pinned_version="${c.pinned_version}"` });
-  if (c.kind === "queue_paused") return link(["queues", c.queue ?? ""]);
-  return filter ? link("jobs", { filter: "state=pending " + filter }) : link("");
-}
+export const pageOf = (c) => c.page?.replace(/^[^#]*/, "") ?? "";
 
 /** @param {string} text  Text with commands in backticks. */
 export const withCode = (text) => text.split("`").map((part, i) => (i % 2 ? html`<code>${part}</code>` : part));
 
-/** Lists the conditions of the cluster and the selected namespace. */
-export function HealthConditions() {
-  const report = currentReport();
-  if (!report) return html`<p class="dim">Checking…</p>`;
-  return html`${report.status === "ok" && !report.conditions.length && html`<p class="dim">No problems found.</p>`}
-    ${report.error && html`<p>The health is unknown. ${report.error}</p>`}
-    <ul class="attention">
-      ${report.conditions.map(
-        (c) => html`<li key=${c.id} class=${c.severity}>
-          <${Link} href=${pageOf(c)}>${withCode(c.cause)}</>
-          <small>${withCode(c.fix)}${" "}<a href=${"docs/operations/health#" + c.kind} target="_blank" rel="noopener">Runbook</a></small>
-        </li>`,
-      )}
-    </ul>
-    ${report.unchecked && html`<p class="dim">Not fully checked: ${report.unchecked.join(", ").replaceAll("_", " ")}.</p>`}`;
-}
+/**
+ * Renders a condition on one line, which expands to show the fix and its commands.
+ * @param {{of: Condition, action?: any}} props
+ */
+export const ConditionRow = ({ of: c, action }) =>
+  html`<li class=${c.severity}>
+    <details>
+      <summary>
+        <span class="hidden">${c.severity}: </span>${withCode(c.cause)}
+        ${c.error && !c.cause.includes(c.error) && html` <code class="wrong">${c.error}</code>`}
+      </summary>
+      <p>
+        ${withCode(c.fix)}${" "}<a href=${"docs/operations/health#" + c.kind} target="_blank" rel="noopener">Runbook</a>
+      </p>
+    </details>
+    ${c.since && html`<small><${Time} at=${c.since} ago /></small>`} ${action}
+    ${c.page && html`<${Link} optional class="button" href=${pageOf(c)}>View</>`}
+  </li>`;

@@ -1,6 +1,6 @@
 // The time range of a page's charts. It is kept in the URL, as ?since=7d or ?since=TIME&until=TIME.
 
-import { html, useState } from "./ui.js";
+import { html, signal, useState } from "./ui.js";
 import { openDialog } from "./dialog.js";
 import { formatPeriod, parseDuration } from "./format.js";
 import { currentRoute, setQuery } from "./router.js";
@@ -8,17 +8,21 @@ import { currentRoute, setQuery } from "./router.js";
 const presets = { "1h": "1 hour", "6h": "6 hours", "24h": "24 hours", "7d": "7 days", "30d": "30 days" };
 const maxRangeDuration = parseDuration("30d");
 
+/** When the cluster's history starts, in Unix milliseconds, or 0 unless it is known to be within the last day. */
+export const historyStart = signal(0);
+
 /**
  * Returns the selected range, as query parameters and in Unix milliseconds. If the URL has no valid
- * range, it is the last 24 hours.
+ * range, it is the last 24 hours, or a shorter range that covers the whole history of a new cluster.
  * @returns {{query: {since: string, until?: string}, from: number, to: number}}
  */
 export function timeRange() {
   const { since = "", until = "" } = currentRoute.value.query;
   const [from, to] = [Date.parse(since), Date.parse(until)];
   if (from < to) return { query: { since, until }, from, to };
-  const preset = Object.hasOwn(presets, since) ? since : "24h";
   const now = Date.now();
+  const fitting = ["1h", "6h"].find((p) => now - parseDuration(p) <= historyStart.value) ?? "24h";
+  const preset = Object.hasOwn(presets, since) ? since : fitting;
   return { query: { since: preset }, from: now - parseDuration(preset), to: now };
 }
 

@@ -1,13 +1,13 @@
 // The history charts of the overview, queue, type and schedule pages.
 
-import { html, useRef } from "../lib/ui.js";
+import { html, useLayoutEffect, useRef } from "../lib/ui.js";
 import { hasPermission } from "../lib/access.js";
 import { TimeChart } from "../lib/chart.js";
 import { Card, Loaded } from "../lib/components.js";
 import { formatCompact, formatDuration, formatNumber, parseDuration } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
-import { setTimeRange, TimePicker, timeRange, toTimestamp } from "../lib/time-range.js";
+import { historyStart, setTimeRange, TimePicker, timeRange, toTimestamp } from "../lib/time-range.js";
 import { countedQuery } from "./history-notice.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -28,6 +28,10 @@ export function useHistory(query) {
   const step = steps.find((s) => parseDuration(s) * maxSteps >= range.to - range.from) ?? "1d";
   const every = step === "1m" ? 10_000 : 30_000;
   const history = useResource("/v1/history", { query: { ...query, ...range.query, step }, every });
+  useLayoutEffect(() => {
+    const gap = range.query.since === "24h" && history.data?.gaps[0];
+    if (gap && gap.since === history.data.since) historyStart.value = Date.parse(gap.until);
+  }, [history.data]);
   const shown = useRef(/** @type {Api<"History"> | undefined} */ (undefined));
   if (!history.loading) shown.current = history.data;
   return { ...history, data: shown.current };
@@ -136,7 +140,7 @@ export function HistoryCharts({ scope = {}, runs = false }) {
   return html`<section class="history" aria-busy=${history.loading}>
     <header>
       <${TimePicker} />
-      <small>${!runs && "Click a chart to see its jobs. "}Drag to zoom. Changes compare with the previous period.</small>
+      <small>${!runs && "Click a chart to see its jobs. "}Drag to zoom.</small>
     </header>
     <${IncompleteNotice} history=${history.data} />
     <${Loaded} of=${history}>${(/** @type {Api<"History">} */ h) => html`<${Charts} history=${h} scope=${scope} runs=${runs} />`}</>

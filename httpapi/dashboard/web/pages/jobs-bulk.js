@@ -19,9 +19,12 @@ import { jobAllows, pinnedVersionField } from "./job-actions.js";
  * @typedef {{matched: number, matched_is_lower_bound: boolean}} MatchCount
  */
 
+/** @type {BulkAction} */
+const retry = { verb: "retry", label: "Retry", done: "retried", method: "POST", end: "/retry" };
+
 /** @type {BulkAction[]} */
 const bulkActions = [
-  { verb: "retry", label: "Retry", done: "retried", method: "POST", end: "/retry" },
+  retry,
   { verb: "set", label: "Edit", done: "updated", method: "PATCH", end: "" },
   { verb: "cancel", label: "Cancel", done: "cancelled", danger: true, method: "POST", end: "/cancel" },
   { verb: "delete", label: "Delete", done: "deleted", danger: true, method: "DELETE", end: "" },
@@ -113,6 +116,23 @@ function watchOperation(op, way) {
   };
   const unsubscribe = onChanges(() => void look());
   void look();
+}
+
+/**
+ * Counts the jobs that match a filter and can be retried, asks for confirmation and retries them.
+ * @param {string} filter
+ */
+export async function retryMatching(filter) {
+  try {
+    const count = await send(operationRequest("retry", filter, { dry_run: true }));
+    if (!count.matched) throw new Error("No matching job can be retried here. Open one of the jobs to see why.");
+    const title = `Retry ${formatCount(count.matched, "job")}${count.matched_is_lower_bound ? " or more" : ""}`;
+    const text = html`The jobs that match <code>${filter}</code> will run again now.`;
+    if ((await confirmDialog({ title, text, yes: title })) === null) return;
+    watchOperation(await mutate(operationRequest("retry", filter)), retry);
+  } catch (err) {
+    toastError(err, "Retry");
+  }
 }
 
 /**

@@ -15,7 +15,8 @@ import { sortsBy } from "../lib/table-sort.js";
 import { formatCompact, formatNumber } from "../lib/format.js";
 import { mayList, narrowFilter, ScopeNotice } from "../lib/list-scope.js";
 import { CountedNotice } from "./history-notice.js";
-import { BulkActionBar } from "./jobs-bulk.js";
+import { jobAllows } from "./job-actions.js";
+import { BulkActionBar, retryMatching } from "./jobs-bulk.js";
 import { chooseColumns, columns, defaultColumns } from "./jobs-columns.js";
 import { SavedSearchesButton } from "./jobs-saved-searches.js";
 
@@ -57,7 +58,9 @@ export default function Jobs({ query }) {
     savePreference("jobs.columns", next);
     setShown(next);
   };
+  const retryable = /\b(retrying=true|state=(failed|expired))/.test(filter) && list.rows.some(jobAllows.retry);
   return html`<${PageHeader} title="Jobs">
+      ${retryable && hasPermission("operate") && html`<button type="button" class="end" onClick=${() => retryMatching(filter)}>Retry all</button>`}
       ${hasPermission("submit", { part: "jobs" }) && html`<a class="button primary" href=${link("jobs/new")}><${Icon} name="plus" />Submit</a>`}
     </>
     <div class="tabs">

@@ -1,8 +1,8 @@
 // The getting-started card that the overview shows when there are no jobs.
 
 import { html, loadPreference, savePreference, useEffect, useState } from "../lib/ui.js";
-import { Actions } from "../lib/action.js";
-import { namespace } from "../lib/api.js";
+import { Actions, CopyableCommand } from "../lib/action.js";
+import { cliCommand, namespace } from "../lib/api.js";
 import { link, navigate } from "../lib/router.js";
 import { hasPermission } from "../lib/access.js";
 import { Card } from "../lib/components.js";
@@ -71,5 +71,7 @@ export function Quickstart({ empty }) {
           </li>`,
       )}
     </ol>
+    <p class="dim">Or submit your first job from a terminal, and follow the <a href="docs/getting-started/quickstart" target="_blank" rel="noopener">quickstart</a>:</p>
+    <${CopyableCommand} text=${cliCommand("job", "submit", "echo", "--payload", '{"hello":"world"}', "--wait")} />
   </>`;
 }

@@ -7,9 +7,10 @@ import { link } from "../lib/router.js";
 import { hasPermission } from "../lib/access.js";
 import { Card, PageHeader, Loaded, StateBadge } from "../lib/components.js";
 import { formatCompact, formatCount, formatDuration, now, formatNumber } from "../lib/format.js";
-import { HealthConditions } from "../lib/health.js";
 import { HistoryCharts } from "./history.js";
 import { ThroughputChart } from "./overview-live.js";
+import { TopErrors } from "./overview-errors.js";
+import { Problems } from "./overview-problems.js";
 import { Quickstart } from "./overview-quickstart.js";
 import { cliCommand } from "../lib/api.js";
 
@@ -58,12 +59,13 @@ function OverviewContent({ stats, overview }) {
         note=${`${formatNumber(agents.busy_slots)} of ${formatCount(agents.slots, "slot")} busy`}
       />
     </div>
-    <${Card} title="Needs attention"><${HealthConditions} /></>
-    <${Card} title="Jobs per second" actions=${html`<small>live, since you opened this page</small>`}><${ThroughputChart} /></>
-    <${HistoryCharts} />
-    <div class="beside even">
-      <${Backlog} stats=${stats} />
-      <${TopErrors} />
+    <${Problems} />
+    <div class="overview">
+      <div class="side"><${TopErrors} /><${Backlog} stats=${stats} /></div>
+      <${HistoryCharts} />
+    </div>
+    <div class="cards narrow">
+      <${Card} title="Jobs per second" actions=${html`<small>live</small>`}><${ThroughputChart} /></>
       <${AgentSummary} agents=${agents} />
       ${hasPermission("view", { cluster: true }) && html`<${NodeSummary} />`}
     </div>`;
@@ -102,29 +104,6 @@ function Backlog({ stats }) {
           </li>`,
       )}
     </ul>
-  </>`;
-}
-
-/** Renders the most common errors in the dead-letter queue. */
-function TopErrors() {
-  const dead = useResource("/v1/dead-letters", { query: { limit: 1 }, watch: ["job"], every: 60_000 });
-  return html`<${Card} title="Top errors">
-    <${Loaded} of=${dead}>
-      ${(/** @type {any} */ d) =>
-        d.groups.length
-          ? html`<ul class="ranks">
-              ${d.groups.slice(0, 6).map(
-                (/** @type {any} */ g) =>
-                  html`<li>
-                    <a href=${link("dead-letters", { filter: `error_group=${g.error_group}` })} title=${g.message}
-                      >${g.type}: ${g.message}</a
-                    >
-                    <span class="num">${formatCompact(g.count)}</span>
-                  </li>`,
-              )}
-            </ul>`
-          : html`<p class="dim">The dead-letter queue is empty.</p>`}
-    </>
   </>`;
 }
 

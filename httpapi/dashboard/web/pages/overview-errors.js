@@ -1,0 +1,69 @@
+// The most common errors of retrying jobs and of dead letters.
+
+import { html } from "../lib/ui.js";
+import { Card, Loaded } from "../lib/components.js";
+import { withTerm } from "../lib/filter-syntax.js";
+import { formatCompact, Time } from "../lib/format.js";
+import { useResource } from "../lib/resource.js";
+import { link } from "../lib/router.js";
+
+/** @import { Api } from "../lib/api_gen.js" */
+
+const maxRows = 5;
+
+/** Retrying jobs come first, because they are failing now, but they leave room for dead letters. */
+const maxRetryingRows = 3;
+
+/**
+ * Groups a page of retrying jobs by type and error kind. Only dead letters have stored error groups.
+ * @param {{jobs: Api<"Job">[], next_cursor?: string}} page
+ */
+function retryingRows({ jobs, next_cursor }) {
+  /** @type {Map<string, {job: Api<"Job">, count: number}>} */
+  const groups = new Map();
+  for (const job of jobs) {
+    const filter = withTerm(`retrying=true type=${job.type}`, "error_kind", job.error?.kind ?? "");
+    const group = groups.get(filter) ?? { job, count: 0 };
+    group.count++;
+    groups.set(filter, group);
+  }
+  return [...groups]
+    .sort(([, a], [, b]) => b.count - a.count)
+    .slice(0, maxRetryingRows)
+    .map(
+      ([filter, { job, count }]) =>
+        html`<li>
+          <a href=${link("jobs", { filter })} title=${job.error?.message}
+            >${job.error?.message || "No error message"}</a
+          >
+          <small>${job.type}</small>
+          <span class="state waiting">${count}${next_cursor && "+"} retrying</span>
+        </li>`,
+    );
+}
+
+/** @param {Api<"DeadLetterGroup">} g */
+function deadLetterRow(g) {
+  const filter = withTerm(`type=${g.type}`, "error_group", g.error_group ?? "");
+  return html`<li>
+    <a href=${link("dead-letters", { filter })} title=${g.message}>${g.message || g.error_kind}</a>
+    <small>${g.type} · <${Time} at=${g.newest} ago /></small>
+    <span class="state bad">${formatCompact(g.count)} failed</span>
+  </li>`;
+}
+
+export function TopErrors() {
+  const dead = useResource("/v1/dead-letters", { query: { limit: 1 }, watch: ["job"], every: 60_000 });
+  const retrying = useResource("/v1/jobs", { query: { retrying: true, brief: true, limit: 200 }, watch: ["job"] });
+  const list = () => {
+    const rows = [...retryingRows(retrying.data ?? { jobs: [] }), ...dead.data.groups.map(deadLetterRow)];
+    if (rows.length)
+      return html`<ul class="top-errors">
+        ${rows.slice(0, maxRows)}
+      </ul>`;
+    return html`<${Loaded} of=${retrying}>${() => html`<p class="dim">No failed or retrying jobs found.</p>`}</>`;
+  };
+  return html`<${Card} title="Top errors" actions=${html`<a href=${link("dead-letters")}>Dead-letter queue</a>`}>
+    <${Loaded} of=${dead}>${list}</>
+  </>`;
+}

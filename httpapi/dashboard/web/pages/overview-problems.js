@@ -1,0 +1,62 @@
+// The overview's list of health conditions, and the buttons that act on them.
+
+import { html, useState } from "../lib/ui.js";
+import { hasPermission } from "../lib/access.js";
+import { performAction } from "../lib/action.js";
+import { path } from "../lib/api.js";
+import { Card } from "../lib/components.js";
+import { ConditionRow, currentReport, pageOf } from "../lib/health.js";
+import { parseRoute } from "../lib/router.js";
+import { retryMatching } from "./jobs-bulk.js";
+
+/** More rows than this would push the charts off the first screen. */
+const maxRows = 4;
+
+/**
+ * @param {"queues" | "types"} collection
+ * @param {string} name
+ */
+const resume = (collection, name) =>
+  performAction({
+    label: "Resume",
+    confirm: `The waiting jobs of ${name} will start.`,
+    call: { method: "POST", path: path`/v1/${collection}/${name}/resume` },
+    done: `${name} resumed`,
+  });
+
+/**
+ * Returns the button that fixes a condition, or null if a single request cannot fix it.
+ * @param {import("../lib/health.js").Condition} c
+ */
+function fixButton(c) {
+  const button = (/** @type {string} */ label, /** @type {() => unknown} */ run) =>
+    html`<button type="button" onClick=${run}>${label}</button>`;
+  const { kind, queue, type } = c;
+  if (kind === "queue_paused" && queue) return button("Resume", () => resume("queues", queue));
+  if (kind === "type_paused" && type) return button("Resume", () => resume("types", type));
+  const page = parseRoute(pageOf(c));
+  const filter = page.query["filter"] ?? "";
+  if (page.path === "dead-letters") return button("Retry", () => retryMatching("state=failed,timed_out " + filter));
+  if (filter.includes("retrying=true")) return button("Retry", () => retryMatching(filter));
+  return null;
+}
+
+export function Problems() {
+  const [all, showAll] = useState(false);
+  const report = currentReport();
+  if (!report) return html`<p class="card why dim">Checking…</p>`;
+  const { status, conditions, unchecked, error } = report;
+  if (status === "ok" && !conditions.length) return html`<p class="card why good">No problems found.</p>`;
+  const toggle = html`<button type="button" class="plain small" onClick=${() => showAll(!all)}>
+    ${all ? "Show fewer" : `Show all ${conditions.length}`}
+  </button>`;
+  return html`<${Card} title="Needs attention" actions=${conditions.length > maxRows && toggle}>
+    ${error && html`<p>The health is unknown. ${error}</p>`}
+    <ul class="attention">
+      ${(all ? conditions : conditions.slice(0, maxRows)).map(
+        (c) => html`<${ConditionRow} key=${c.id} of=${c} action=${hasPermission("operate") && fixButton(c)} />`,
+      )}
+    </ul>
+    ${unchecked && html`<p class="dim">Not fully checked: ${unchecked.join(", ").replaceAll("_", " ")}.</p>`}
+  </>`;
+}
