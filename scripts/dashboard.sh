@@ -5,7 +5,8 @@
 #
 #   scripts/dashboard.sh                     run all checks and tests
 #   scripts/dashboard.sh --run RE            run only the browser tests whose names match RE
-#   scripts/dashboard.sh --screenshots DIR   save a screenshot of each page in both themes
+#   scripts/dashboard.sh --screenshots DIR   save a screenshot of each page in both themes and at two
+#                                            widths; with docs/images, refresh the images there
 #   scripts/dashboard.sh --simulated [SEED]  visit every page on a state from server/simulation (on
 #                                            four states with ORRERY_TEST_LONG=1)
 #   scripts/dashboard.sh --static            run only the checks that need no browser

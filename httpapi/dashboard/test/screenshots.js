@@ -1,10 +1,26 @@
-// Saves a screenshot of every page in both themes to a directory. The sample data models a small
-// online store.
+// Saves a screenshot of every page, in both themes and at two widths, to a directory. If that is
+// docs/images, it refreshes only the documentation's images. The sample data models a small online store.
 
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { pages } from "../web/pages.js";
 import { openBrowser, openTab } from "./browser.js";
-import { startCluster, uploadArtifact } from "./harness.js";
+import { apiClient, startCluster, uploadArtifact } from "./harness.js";
+
+const directory = resolve(process.argv[2] ?? "");
+
+/** The names of the documentation's images, by page. */
+const documented = {
+  "": "overview",
+  jobs: "jobs",
+  "jobs/:id": "job",
+  "types/:name": "type",
+  "runs/:id": "run",
+  "workflows/:name/edit": "editor",
+  "schedules/:name": "schedule",
+};
 
 const release = `workflow: release
 description: Build, test and ship a version
@@ -28,7 +44,11 @@ steps:
 
 const [cluster, browser] = await Promise.all([startCluster(), openBrowser()]);
 try {
-  const { page, api, visit } = await openTab(browser, cluster.nodes[0]?.url ?? "", "default");
+  const [url, source] = [cluster.nodes[0]?.url ?? "", mkdtempSync(join(cluster.data, "history-"))];
+  const incident = new Date(Date.now() - 6 * 3_600_000).toISOString().replace(/:.*/, ":00:00Z");
+  execFileSync("go", ["run", "scripts/history-backup.go", source, incident]);
+  await apiClient(url)("POST", "/v1/cluster/restore?confirm=true", readFileSync(join(source, "backup.db")));
+  const { page, context, api, visit } = await openTab(browser, url, "default");
   for (const id of ["web-1", "web-2", "web-3", "build-1", "build-2"])
     await cluster.startAgent(
       "--id",
@@ -41,7 +61,7 @@ try {
       "node screenshots-worker.js",
     );
   await api("PUT", "/v1/channels/ops", { type: "webhook", url: "http://127.0.0.1:1/alerts" });
-  await api("PUT", "/v1/alerts/failures", { channel: "ops", events: ["job.failed"], group_wait: "1s" });
+  await api("PUT", "/v1/alerts/failures", { channel: "ops", events: ["run.failed"], group_wait: "1s" });
   await api("PUT", "/v1/workflows/release", release);
   const run = await api("POST", "/v1/workflows/release/runs", {});
   const job = await api("POST", "/v1/jobs", {
@@ -59,19 +79,17 @@ try {
   await api("POST", "/v1/rollouts", { match: "group=web", batch: ["1"], command: ["echo", "installed"] });
   const batch = await api("POST", "/v1/batches", {
     description: "Product catalog",
-    jobs: [...Array(9).fill({ type: "image.resize" }), { type: "video.encode" }],
+    jobs: [...Array(2).fill({ type: "image.resize" }), { type: "video.encode" }],
   });
 
-  // The throughput chart shows only events that arrive while the page is open, so open it before
-  // generating load.
-  await visit("");
-  const bounce = { type: "email.send", max_attempts: 1, payload: { fails: 1, error: "550 mailbox unavailable" } };
-  const usual = ["email.send", "invoice.render", "image.resize"];
-  for (let second = 0; second < 60; second++) {
-    const length = Math.round(25 + 10 * Math.sin(second / 6) + 8 * Math.random());
-    const jobs = Array.from({ length }, (_, i) => (Math.random() < 0.03 ? bounce : { type: usual[i % 3] }));
-    await Promise.all([api("POST", "/v1/jobs/batch", jobs), delay(1000)]);
-  }
+  const bounce = { type: "email.send", max_attempts: 1, payload: { fails: 1, error: "421 too many connections" } };
+  const stuck = {
+    type: "image.resize",
+    payload: { fails: 1, error: "cdn: connection refused" },
+    retry: { backoff: "list", delays: ["1h"], no_jitter: true },
+  };
+  await api("POST", "/v1/jobs/batch", [bounce, stuck, { type: "email.send" }, stuck, bounce, stuck]);
+  await delay(30_000); // wait for the run's approval step and for the health checks
 
   /** @type {Record<string, string>} */
   const examples = {
@@ -80,21 +98,31 @@ try {
     runs: run.id,
     schedules: "invoices",
     queues: "default",
-    types: "email.send",
+    types: "invoice.render?since=7d",
     limits: "smtp",
     alerts: "failures",
     batches: batch.id,
     agents: "web-1",
     artifacts: await uploadArtifact(api, "release-notes.txt", "Version 1.4.2"),
   };
-  for (const { path } of pages) {
+  const open = async (/** @type {string} */ path) => {
     await visit(path.replace(/(\w+)\/:\w+/, (_, kind) => `${kind}/${examples[kind]}`));
-    await delay(600); // wait for debounced previews to load
-    for (const colorScheme of /** @type {const} */ (["light", "dark"])) {
-      await page.emulateMedia({ colorScheme });
-      await page.screenshot({
-        path: `${process.argv[2]}/${path.replace(/\W+/g, "-") || "overview"}-${colorScheme}.png`,
-      });
+    await delay(1500); // wait for debounced previews to load
+  };
+  const devTools = await context.newCDPSession(page);
+  const save = async (/** @type {string} */ name) => {
+    const { data } = await devTools.send("Page.captureScreenshot", { format: "webp", quality: 90 });
+    writeFileSync(join(directory, name + ".webp"), data, "base64");
+  };
+  for (const [path, name] of Object.entries(documented)) await open(path).then(() => save("dashboard-" + name));
+  for (const { path } of directory === resolve("docs/images") ? [] : pages) {
+    await open(path);
+    for (const width of [390, 1280]) {
+      await page.setViewportSize({ width, height: 800 });
+      for (const colorScheme of /** @type {const} */ (["light", "dark"])) {
+        await page.emulateMedia({ colorScheme });
+        await save(`${path.replace(/\W+/g, "-") || "overview"}-${width}-${colorScheme}`);
+      }
     }
   }
 } finally {
