@@ -6,6 +6,7 @@ import "github.com/orrery-io/orrery/api/job"
 const (
 	AlertOK       = "ok"
 	AlertFiring   = "firing"
+	AlertMuted    = "muted"
 	AlertResolved = "resolved"
 )
 
@@ -13,8 +14,12 @@ const (
 type Alert struct {
 	Name string `json:"name"`
 	job.AlertSpec
-	// The status is firing while the alert has an unresolved problem.
-	Status string `json:"status" enum:"ok,firing"`
+	// The status is muted during a mute, and otherwise firing while the alert has an unresolved problem.
+	Status string `json:"status" enum:"ok,firing,muted"`
+	// MutedFrom is the start of the current or upcoming mute.
+	MutedFrom job.Time `json:"muted_from,omitempty,omitzero"`
+	// MutedUntil is the end of the current or upcoming mute.
+	MutedUntil job.Time `json:"muted_until,omitempty,omitzero"`
 	// Problems holds the unresolved problems that you may view. Their details can be 30 seconds old.
 	Problems []*job.AlertProblem `json:"problems"`
 	// LastDelivery is the newest delivery.
@@ -25,6 +30,16 @@ type Alert struct {
 	UpdatedAt job.Time `json:"updated_at"`
 	// UpdatedBy is the identity that saved the alert.
 	UpdatedBy string `json:"updated_by,omitempty"`
+}
+
+// AlertMute is the body of POST /v1/alerts/{name}/mute. It requires either Until or For.
+type AlertMute struct {
+	// From is when the mute starts. The default is now.
+	From job.Time `json:"from,omitempty,omitzero"`
+	// Until is when the mute ends.
+	Until job.Time `json:"until,omitempty,omitzero"`
+	// For is how long the mute lasts.
+	For job.Duration `json:"for,omitempty"`
 }
 
 // AlertList is the response to GET /v1/alerts.

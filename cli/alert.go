@@ -33,6 +33,12 @@ when the problem is resolved. Create the channel first, with "orrery channel set
 			Args:  oneArg("an alert name"),
 			RunE:  runEShowByName(a, (*client.Client).Alert, a.showAlert),
 		},
+		newAlertMuteCmd(a), &cobra.Command{
+			Use:   "unmute NAME...",
+			Short: "Remove the current or upcoming mute of alerts",
+			Args:  oneOrMore("alert names"),
+			RunE:  a.runEForEachName("alert %s unmuted\n", (*client.Client).UnmuteAlert),
+		},
 		newAlertDeliveriesCmd(a), &cobra.Command{
 			Use:   "rm NAME...",
 			Short: "Delete alerts",
@@ -97,6 +103,35 @@ flags are reset to their defaults.`,
 	duration(&spec.Interval, "interval", "minimum `duration` between messages (default: "+job.DefaultAlertInterval.String()+")")
 	duration(&spec.ResolveAfter, "resolve-after", "resolve a group of events after it has been quiet for this `duration` (default: "+job.DefaultAlertResolveAfter.String()+")")
 	duration(&spec.RemindEvery, "remind-every", "repeat unresolved problems after this `duration` without a message")
+	return cmd
+}
+
+func newAlertMuteCmd(a *app) *cobra.Command {
+	var from, until time.Time
+	var length job.Duration
+	cmd := &cobra.Command{
+		Use:   "mute NAME",
+		Short: "Mute an alert for a time or a maintenance window",
+		Long: `Mute an alert, and replace its previous mute. A muted alert sends only the resolutions of
+problems that it has already announced. When the mute ends, it reports the problems that remain.`,
+		Example: `  orrery alert mute health --for 2h
+  orrery alert mute health --from 2040-03-03T22:00:00Z --until 2040-03-04T02:00:00Z`,
+		Args: oneArg("an alert name"),
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			if until.IsZero() == (length == 0) {
+				return exit.Usagef("specify either --for or --until, as in --for 2h")
+			}
+			alert, err := a.client.MuteAlert(ctx, args[0], api.AlertMute{From: job.TimeOf(from), Until: job.TimeOf(until), For: length})
+			if err != nil {
+				return err
+			}
+			return a.out.PrintResult(alert, "alert %s is muted from %s until %s\n", alert.Name, alert.MutedFrom, alert.MutedUntil)
+		}),
+	}
+	f := cmd.Flags()
+	f.Var(flagtypes.FutureTime(&from), "from", "start at this `time`, in RFC 3339 format or as a duration from now (default: now)")
+	f.Var(flagtypes.FutureTime(&until), "until", "end at this `time`")
+	f.Var(flagtypes.Text(positiveDuration{&length}), "for", "end after this `duration`")
 	return cmd
 }
 
@@ -166,6 +201,8 @@ func (a *app) showAlert(x *api.Alert, now time.Time) error {
 	err := a.out.PrintFields(
 		"alert", x.Name,
 		"status", x.Status,
+		"muted from", output.FormatTimestampWithAge(x.MutedFrom, now),
+		"muted until", output.FormatTimestampWithAge(x.MutedUntil, now),
 		"reports", alertSelectionText(&x.AlertSpec),
 		"channel", x.Channel,
 		"run as", x.RunAs,

@@ -17,9 +17,9 @@ func newChannelCmd(a *app) *cobra.Command {
 	return asCommandGroup(&cobra.Command{
 		Use:     "channel",
 		Aliases: []string{"channels"},
-		Short:   "Manage webhook, Slack, Teams and email destinations",
+		Short:   "Manage webhook, Slack, Teams, PagerDuty and email destinations",
 		Long: `Manage notification channels. A channel is a named destination for the messages of alerts
-and notify steps: a webhook, Slack, Microsoft Teams or email.`,
+and notify steps: a webhook, Slack, Microsoft Teams, PagerDuty or email.`,
 	}, newChannelSetCmd(a), newChannelLsCmd(a),
 		&cobra.Command{
 			Use:   "show NAME",
@@ -27,6 +27,7 @@ and notify steps: a webhook, Slack, Microsoft Teams or email.`,
 			Args:  oneArg("a channel name"),
 			RunE: runEShowByName(a, (*client.Client).Channel, func(ch *job.Channel, now time.Time) error {
 				return a.out.PrintFields("channel", ch.Name, "type", ch.Type, "url", ch.URL, "url secret", ch.URLSecret, "signing secret", ch.SigningSecret,
+					"routing key secret", ch.RoutingKeySecret,
 					"mail server", ch.SMTP, "tls", ch.TLS, "username", ch.Username, "password secret", ch.PasswordSecret, "from", ch.From, "to", strings.Join(ch.To, ", "),
 					"updated", output.FormatTimestampWithAge(ch.UpdatedAt, now), "updated by", ch.UpdatedBy)
 			}),
@@ -71,5 +72,8 @@ func newChannelTestCmd(a *app) *cobra.Command {
 }
 
 func channelDestination(ch *job.Channel) string {
+	if ch.Type == job.ChannelPagerDuty {
+		return cmp.Or(ch.URL, "routing key in secret "+ch.RoutingKeySecret)
+	}
 	return cmp.Or(ch.URL, strings.Join(ch.To, ", "), "URL in secret "+ch.URLSecret)
 }

@@ -20,9 +20,9 @@ import (
 
 // channelFlags holds the flags of "orrery channel set".
 type channelFlags struct {
-	spec                  job.ChannelSpec
-	urlFile, passwordFile string
-	generateKey           bool
+	spec                                  job.ChannelSpec
+	urlFile, passwordFile, routingKeyFile string
+	generateKey                           bool
 }
 
 func newChannelSetCmd(a *app) *cobra.Command {
@@ -36,7 +36,8 @@ func newChannelSetCmd(a *app) *cobra.Command {
 Credentials are stored as secrets with names such as CHANNEL_OPS_URL, which requires the
 admin role. An operator can refer to existing secrets with the flags that end in -secret.`,
 		Example: `  orrery channel set ops --type slack --url-file slack-url.txt
-  orrery channel set pager --type webhook --url https://example.com/hook --generate-signing-key
+  orrery channel set pager --type pagerduty --routing-key-file key.txt
+  orrery channel set hook --type webhook --url https://example.com/hook --generate-signing-key
   orrery channel set team --type email --smtp smtp.example.com:587 --username orrery \
     --password-file password.txt --from orrery@example.com --to ops@example.com`,
 		Args: func(_ *cobra.Command, args []string) error {
@@ -53,13 +54,15 @@ admin role. An operator can refer to existing secrets with the flags that end in
 		}),
 	}
 	flags := cmd.Flags()
-	flagtypes.RegisterEnum(cmd, &f.spec.Type, "type", "a channel type", []string{job.ChannelWebhook, job.ChannelSlack, job.ChannelTeams, job.ChannelEmail},
-		"the channel's `type`: webhook, slack, teams or email")
-	flags.StringVar(&f.spec.URL, "url", "", "`URL` to post to; stored as a secret for Slack and Teams, but visible to viewers for a webhook")
+	flagtypes.RegisterEnum(cmd, &f.spec.Type, "type", "a channel type", []string{job.ChannelWebhook, job.ChannelSlack, job.ChannelTeams, job.ChannelPagerDuty, job.ChannelEmail},
+		"the channel's `type`: webhook, slack, teams, pagerduty or email")
+	flags.StringVar(&f.spec.URL, "url", "", "`URL` to post to; stored as a secret for Slack and Teams, and otherwise visible to viewers")
 	flags.StringVar(&f.urlFile, "url-file", "", "`file` with a URL to store as a secret, or - for standard input")
 	flags.StringVar(&f.spec.URLSecret, "url-secret", "", "`name` of an existing secret that holds the URL")
 	flags.BoolVar(&f.generateKey, "generate-signing-key", false, "sign webhooks with a new key, and print the key once")
 	flags.StringVar(&f.spec.SigningSecret, "signing-secret", "", "`name` of an existing secret that holds the signing key")
+	flags.StringVar(&f.routingKeyFile, "routing-key-file", "", "`file` with a PagerDuty integration key to store as a secret, or - for standard input")
+	flags.StringVar(&f.spec.RoutingKeySecret, "routing-key-secret", "", "`name` of an existing secret that holds the PagerDuty integration key")
 	flags.StringVar(&f.spec.SMTP, "smtp", "", "the mail server's `host:port`")
 	flags.StringVar(&f.spec.TLS, "tls", "", "SMTP encryption `mode`: starttls, implicit or none (default: implicit for port 465, otherwise starttls)")
 	flags.StringVar(&f.spec.Username, "username", "", "SMTP user `name`")
@@ -71,6 +74,7 @@ admin role. An operator can refer to existing secrets with the flags that end in
 	cmd.MarkFlagsMutuallyExclusive("url", "url-file", "url-secret")
 	cmd.MarkFlagsMutuallyExclusive("generate-signing-key", "signing-secret")
 	cmd.MarkFlagsMutuallyExclusive("password-file", "password-secret")
+	cmd.MarkFlagsMutuallyExclusive("routing-key-file", "routing-key-secret")
 	return cmd
 }
 
@@ -122,6 +126,7 @@ func (a *app) setChannel(ctx context.Context, name string, f *channelFlags) erro
 }
 
 var channelErrorToFlags = strings.NewReplacer(
+	"is required for PagerDuty", "or --routing-key-file is required",
 	"url_secret", "--url-secret", "store the URL in a secret", "use --url-file", "is required, because", "or --url-file is required, because")
 
 // readChannelCredentials returns the secrets to store, by name, and adds their names to f.spec.
@@ -158,6 +163,13 @@ func (a *app) readChannelCredentials(channelName string, f *channelFlags) (_ map
 			return nil, err
 		}
 		s.PasswordSecret = add("PASSWORD", password)
+	}
+	if f.routingKeyFile != "" {
+		key, err := read(f.routingKeyFile)
+		if err != nil {
+			return nil, err
+		}
+		s.RoutingKeySecret = add("ROUTING_KEY", key)
 	}
 	if f.generateKey {
 		key := make([]byte, 32)

@@ -27,6 +27,7 @@ func (a *alertApplier) commands() []commandHandler {
 	return []commandHandler{
 		withResult(a.setAlert),
 		noResult(a.deleteAlert),
+		noResult(a.muteAlert),
 		noResult(a.advanceAlert),
 	}
 }
@@ -51,6 +52,7 @@ func (a *alertApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Err
 	}
 	if r.Existing = old != nil; r.Existing {
 		next.State, next.Version = old.State, max(old.Version+1, a.index)
+		next.MutedFrom, next.MutedUntil = old.MutedFrom, old.MutedUntil
 	} else if countInNamespace(a.rows, a.namespace) >= job.MaxAlertsPerNamespace {
 		return errTooMany("alert", job.MaxAlertsPerNamespace).
 			WithHint("delete an alert that you no longer need; one alert without filters covers all schedules and queues")
@@ -136,6 +138,20 @@ func (a *alertApplier) deleteAlert(c *command.DeleteAlert) *job.Error {
 	}
 	a.rows.Remove(old.Key())
 	a.owners.remove("alert", a.namespace, c.Name)
+	return nil
+}
+
+func (a *alertApplier) muteAlert(c *command.MuteAlert) *job.Error {
+	old := a.rows.Row(a.namespacedKey(c.Name))
+	if old == nil {
+		return ErrNoAlert(c.Name)
+	}
+	if err := a.checkMayChangeAlerts(old); err != nil {
+		return err
+	}
+	next := new(*old)
+	next.MutedFrom, next.MutedUntil, next.Version = c.From, c.Until, max(old.Version+1, a.index)
+	a.rows.Put(next.Key(), next)
 	return nil
 }
 

@@ -178,6 +178,11 @@ func auditDetail(c command.Command, r *command.Result) string {
 		l := &c.Limits
 		return strings.ReplaceAll(fmt.Sprintf("pending_jobs=%d unfinished_runs=%d submissions_per_minute=%d stored_bytes=%d resident_bytes=%d agents=%d streams=%d",
 			l.PendingJobs, l.UnfinishedRuns, l.SubmissionsPerMinute, l.StoredBytes, l.ResidentBytes, l.Agents, l.Streams), "=0", "=none")
+	case *command.MuteAlert:
+		if c.Until == 0 {
+			return ""
+		}
+		return fmt.Sprintf("from=%s until=%s", c.From, c.Until)
 	case *command.SetAlert:
 		return fmt.Sprintf("channel=%s run_as=%s all_namespaces=%t", c.Spec.Channel, c.Spec.RunAs, c.Spec.AllNamespaces)
 	case *command.CreateJoinToken:

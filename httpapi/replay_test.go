@@ -131,6 +131,8 @@ func configReplayCases() []replayCase {
 		{operation: "putChannel", request: `PUT /v1/channels/c {"type":"webhook","url":"http://127.0.0.1:1"}`, between: `DELETE /v1/channels/c`},
 		{operation: "deleteChannel", before: `PUT /v1/channels/c {"type":"webhook","url":"http://127.0.0.1:1"}`, request: `DELETE /v1/channels/c`},
 		{operation: "putAlert", before: `PUT /v1/channels/c {"type":"webhook","url":"http://127.0.0.1:1"}`, request: `PUT /v1/alerts/a {"channel":"c"}`, between: `DELETE /v1/alerts/a`},
+		{operation: "muteAlert", before: `PUT /v1/channels/c {"type":"webhook","url":"http://127.0.0.1:1"} ; PUT /v1/alerts/a {"channel":"c"}`, request: `POST /v1/alerts/a/mute {"for":"1h"}`, between: `POST /v1/alerts/a/unmute`},
+		{operation: "unmuteAlert", before: `PUT /v1/channels/c {"type":"webhook","url":"http://127.0.0.1:1"} ; PUT /v1/alerts/a {"channel":"c"}`, request: `POST /v1/alerts/a/unmute`, between: `POST /v1/alerts/a/mute {"for":"1h"}`},
 		{operation: "deleteAlert", before: `PUT /v1/channels/c {"type":"webhook","url":"http://127.0.0.1:1"} ; PUT /v1/alerts/a {"channel":"c"}`, request: `DELETE /v1/alerts/a`},
 		{operation: "putSecret", request: `PUT /v1/secrets/S {"value":"hunter2"}`, between: `DELETE /v1/secrets/S`},
 		{operation: "deleteSecret", before: `PUT /v1/secrets/S {"value":"hunter2"}`, request: `DELETE /v1/secrets/S`},

@@ -22,6 +22,7 @@ func (s *Server) newAlertService() *alerts.Service {
 	return alerts.New(alerts.Config{
 		Machine: s.stateMachine, Propose: s.proposeBackground, Send: s.sendAlertMessage, Log: s.cfg.Log, Registerer: s.metricsRegistry,
 		CheckHealth:  func(ctx context.Context) api.HealthReport { return s.healthChecker.Check(ctx) }, // the checker does not exist yet
+		BaseURL:      func() string { return s.advertisedURL },
 		NodeStatuses: func() map[string]*health.NodeStatus { return s.healthChecker.NodeStatuses() },
 	})
 }
@@ -55,7 +56,7 @@ func (s *Server) sendAlertMessage(ctx context.Context, alert *model.Alert, m *al
 	}
 	return s.notifySender.SendMessage(ctx, &workflow.NotifyRequest{
 		Timeout: alertSendTimeout, SecretValues: secrets,
-		Message: &workflow.ChannelMessage{ID: m.ID, Channel: channel, Title: m.Title, Text: text, Data: data},
+		Message: &workflow.ChannelMessage{ID: m.ID, Channel: channel, Title: m.Title, Text: text, Data: data, Link: m.Link, Incidents: m.Incidents},
 	})
 }
 

@@ -203,6 +203,8 @@ func TestAlertForAllNamespacesIsHiddenFromTenant(t *testing.T) {
 		mustSucceed(t, setPromptAlert(t, admin, job.AlertSpec{}))
 		wantDenied(setPromptAlert(t, tenant, job.AlertSpec{})) // would drop the cluster's conditions
 		wantDenied(tenant.DeleteAlert(ctx, "a"))
+		_, err = tenant.MuteAlert(ctx, "a", api.AlertMute{For: job.Hour})
+		wantDenied(err)
 		mustSucceed(t, setPromptAlert(t, tenant, job.AlertSpec{Conditions: []string{api.ConditionDeadLetters}}))
 		wantDenied(setPromptAlert(t, tenant, job.AlertSpec{MinSeverity: api.SeverityCritical})) // would never fire
 		mustSucceed(t, setPromptAlert(t, admin, job.AlertSpec{Conditions: []string{api.ConditionDiskLow}}))

@@ -7,10 +7,11 @@ import (
 
 // The types of channels.
 const (
-	ChannelWebhook = "webhook"
-	ChannelSlack   = "slack"
-	ChannelTeams   = "teams"
-	ChannelEmail   = "email"
+	ChannelWebhook   = "webhook"
+	ChannelSlack     = "slack"
+	ChannelTeams     = "teams"
+	ChannelPagerDuty = "pagerduty"
+	ChannelEmail     = "email"
 )
 
 // The ways to encrypt the connection of an email channel.

@@ -109,7 +109,8 @@ type AlertSpec struct {
 	Conditions []string `json:"conditions,omitempty"`
 	// MinSeverity is the lowest severity to report. The default is warning, or info if conditions is set.
 	MinSeverity string `json:"min_severity,omitempty" enum:"info,warning,critical"`
-	// Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule.
+	// Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule, and must be
+	// longer than the longest gap between its ticks.
 	NoSuccessFor Duration `json:"no_success_for,omitempty"`
 	// Events holds the built-in event types to report instead of health conditions. The additional types
 	// run.failed and batch.failed select runs and batches that failed.
@@ -155,6 +156,10 @@ type AlertProblem struct {
 	Cause string `json:"cause"`
 	// Fix is what to do about it.
 	Fix string `json:"fix,omitempty"`
+	// Error is the text of the error behind the problem, on one line.
+	Error string `json:"error,omitempty"`
+	// Page is the dashboard page that shows the problem, as a URL without scheme and host.
+	Page string `json:"page,omitempty"`
 	// Namespace is the affected namespace. Absent for a problem with the cluster or a node.
 	Namespace string `json:"namespace,omitempty"`
 	// Queue is the affected queue.
@@ -307,14 +312,17 @@ func (b *Batch) Unfinished() int64 { return b.Jobs.Unfinished() + b.Batches.Unfi
 // ChannelSpec specifies where a channel sends its messages. It holds no credentials, only the names of
 // secrets.
 type ChannelSpec struct {
-	// Type is the kind of destination: webhook, slack, teams or email.
+	// Type is the kind of destination: webhook, slack, teams, pagerduty or email.
 	Type string `json:"type"`
-	// URL is the URL of a webhook. Viewers can read it, so use url_secret if it contains a credential.
+	// URL is the URL of a webhook. Viewers can read it, so use url_secret if it contains a credential. For PagerDuty,
+	// it replaces the default endpoint, https://events.pagerduty.com/v2/enqueue.
 	URL string `json:"url,omitempty"`
 	// URLSecret is the name of the secret that holds the URL. Slack and Teams channels require it.
 	URLSecret string `json:"url_secret,omitempty"`
 	// SigningSecret is the name of the secret that holds a webhook's Standard Webhooks signing key.
 	SigningSecret string `json:"signing_secret,omitempty"`
+	// RoutingKeySecret is the name of the secret that holds a PagerDuty integration key.
+	RoutingKeySecret string `json:"routing_key_secret,omitempty"`
 	// SMTP is the mail server's host and port.
 	SMTP string `json:"smtp,omitempty"`
 	// TLS is how to encrypt the SMTP connection: starttls, implicit or none. Defaults to implicit for port

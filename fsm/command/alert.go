@@ -1,8 +1,13 @@
 package command
 
-import "github.com/orrery-io/orrery/internal/model"
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
 
 //go:generate go run ../../internal/cmd/msgpgen alert.go
+
+//msgp:replace job.Time with:int64
 
 // SetAlert creates an alert, or replaces its definition and keeps its state. The proposer must have
 // validated Spec and applied its defaults.
@@ -21,6 +26,16 @@ type DeleteAlert struct {
 
 // Kind implements Command.
 func (*DeleteAlert) Kind() Kind { return KindDeleteAlert }
+
+// MuteAlert replaces the mute of an alert. Zero times remove it.
+type MuteAlert struct {
+	Name  string   `msg:"n"`
+	From  job.Time `msg:"f,omitempty"`
+	Until job.Time `msg:"u,omitempty"`
+}
+
+// Kind implements Command.
+func (*MuteAlert) Kind() Kind { return KindMuteAlert }
 
 // AdvanceAlert replaces the state of an alert. It is rejected unless the alert has ExpectedVersion.
 type AdvanceAlert struct {

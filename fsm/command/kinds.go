@@ -111,6 +111,7 @@ const (
 	KindStartChildren
 	KindStopChildren
 	KindSetCircuit
+	KindMuteAlert
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -223,6 +224,7 @@ var kindTable = [kindEnd]kindInfo{
 	KindDeleteChannel:        {"delete_channel", newCommand[DeleteChannel], essential, 1},
 	KindSetAlert:             {"set_alert", newCommand[SetAlert], essential, 1},
 	KindDeleteAlert:          {"delete_alert", newCommand[DeleteAlert], essential, 1},
+	KindMuteAlert:            {"mute_alert", newCommand[MuteAlert], essential, 1},
 	KindAdvanceAlert:         {"advance_alert", newCommand[AdvanceAlert], essential, 1},
 	KindSetIdentity:          {"set_identity", newCommand[SetIdentity], essential, 1},
 	KindDeleteIdentity:       {"delete_identity", newCommand[DeleteIdentity], essential, 1},

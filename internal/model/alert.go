@@ -19,7 +19,8 @@ type AlertSpec struct {
 	Conditions []string `json:"conditions,omitempty" msg:"k,omitempty"`
 	// MinSeverity is the lowest severity to report. The default is warning, or info if conditions is set.
 	MinSeverity string `json:"min_severity,omitempty" msg:"s,omitempty" enum:"info,warning,critical"`
-	// Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule.
+	// Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule, and must be
+	// longer than the longest gap between its ticks.
 	NoSuccessFor job.Duration `json:"no_success_for,omitempty" msg:"ns,omitempty"`
 	// Events holds the built-in event types to report instead of health conditions. The additional types
 	// run.failed and batch.failed select runs and batches that failed.
@@ -67,10 +68,16 @@ type Alert struct {
 	// Version increases with every change to the row. It is not reused after a deletion.
 	Version uint64     `msg:"v"`
 	State   AlertState `msg:"st"`
+	// MutedFrom and MutedUntil bound the latest mute. Both are zero if there is none.
+	MutedFrom  job.Time `msg:"mf,omitempty"`
+	MutedUntil job.Time `msg:"mu,omitempty"`
 }
 
 // Key returns the alert's storage key.
 func (a *Alert) Key() Key { return KeyOf(a.Namespace, a.Name) }
+
+// IsMuted reports whether the alert is muted at the given time.
+func (a *Alert) IsMuted(now job.Time) bool { return a.MutedFrom <= now && now < a.MutedUntil }
 
 // AlertState is the part of an alert that the leader maintains.
 type AlertState struct {
@@ -111,6 +118,10 @@ type AlertProblem struct {
 	Cause string `json:"cause" msg:"c,omitempty"`
 	// Fix is what to do about it.
 	Fix string `json:"fix,omitempty" msg:"f,omitempty"`
+	// Error is the text of the error behind the problem, on one line.
+	Error string `json:"error,omitempty" msg:"e,omitempty"`
+	// Page is the dashboard page that shows the problem, as a URL without scheme and host.
+	Page string `json:"page,omitempty" msg:"pg,omitempty"`
 	// Namespace is the affected namespace. Absent for a problem with the cluster or a node.
 	Namespace string `json:"namespace,omitempty" msg:"ns,omitempty"`
 	// Queue is the affected queue.
@@ -144,12 +155,18 @@ type AlertProblem struct {
 	Announced bool `json:"-" msg:"a,omitempty"`
 	// NewErrorAt is the highest api.Condition.NewErrorAt that the problem has had.
 	NewErrorAt job.Time `json:"-" msg:"ne,omitempty"`
+	// Incident is shared by the problems that a message announced as one. It is empty until then.
+	Incident string `json:"-" msg:"in,omitempty"`
+	// Affected is the count of a condition, by which messages merge and order problems.
+	Affected             int64 `json:"-" msg:"af,omitempty"`
+	AffectedIsLowerBound bool  `json:"-" msg:"al,omitempty"`
 	// JobCount is the exact number of dead letters or expired jobs, or zero if it is unknown.
 	JobCount int64 `json:"-" msg:"jc,omitempty"`
 	// The following fields are copied from api.Condition. Like JobCount, they are used to confirm a recovery.
 	DiskFreeBytes     int64    `json:"-" msg:"df,omitempty"`
 	CertificateExpiry job.Time `json:"-" msg:"ce,omitempty"`
 	OfflineAgents     []string `json:"-" msg:"oa,omitempty"`
+	ErrorGroup        string   `json:"-" msg:"eg,omitempty"`
 	DeletedWorkflow   string   `json:"-" msg:"dw,omitempty"`
 }
 
@@ -180,4 +197,6 @@ type AlertDelivery struct {
 	// delivery is pending.
 	Problems    []AlertProblem `json:"-" msg:"p,omitempty"`
 	StillFiring int            `json:"-" msg:"sf,omitempty"`
+	// EndedIncidents lists the incidents that have no problem left after this message.
+	EndedIncidents []string `json:"-" msg:"ei,omitempty"`
 }

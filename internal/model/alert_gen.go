@@ -11,8 +11,8 @@ import (
 func (z *Alert) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -25,6 +25,14 @@ func (z *Alert) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.AuthorViewsCluster == false {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.MutedFrom == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if z.MutedUntil == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -68,6 +76,16 @@ func (z *Alert) MarshalMsg(b []byte) (o []byte, err error) {
 		if err != nil {
 			err = msgp.WrapError(err, "State")
 			return
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "mf"
+			o = append(o, 0xa2, 0x6d, 0x66)
+			o = msgp.AppendInt64(o, int64(z.MutedFrom))
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "mu"
+			o = append(o, 0xa2, 0x6d, 0x75)
+			o = msgp.AppendInt64(o, int64(z.MutedUntil))
 		}
 	}
 	return
@@ -143,6 +161,26 @@ func (z *Alert) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "State")
 				return
 			}
+		case "mf":
+			{
+				var zb0003 int64
+				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "MutedFrom")
+					return
+				}
+				z.MutedFrom = job.Time(zb0003)
+			}
+		case "mu":
+			{
+				var zb0004 int64
+				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "MutedUntil")
+					return
+				}
+				z.MutedUntil = job.Time(zb0004)
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -157,7 +195,7 @@ func (z *Alert) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Alert) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.AlertSpec.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 2 + msgp.Uint64Size + 3 + z.State.Msgsize()
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + z.AlertSpec.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.BoolSize + 2 + msgp.Uint64Size + 3 + z.State.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size
 	return
 }
 
@@ -165,8 +203,8 @@ func (z *Alert) Msgsize() (s int) {
 func (z *AlertDelivery) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(11)
-	var zb0001Mask uint16 /* 11 bits */
+	zb0001Len := uint32(12)
+	var zb0001Mask uint16 /* 12 bits */
 	_ = zb0001Mask
 	if z.Title == "" {
 		zb0001Len--
@@ -199,6 +237,10 @@ func (z *AlertDelivery) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.StillFiring == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
+	}
+	if len(z.EndedIncidents) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x800
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -260,6 +302,14 @@ func (z *AlertDelivery) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "sf"
 			o = append(o, 0xa2, 0x73, 0x66)
 			o = msgp.AppendInt(o, z.StillFiring)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "ei"
+			o = append(o, 0xa2, 0x65, 0x69)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.EndedIncidents)))
+			for za0002 := range z.EndedIncidents {
+				o = msgp.AppendString(o, z.EndedIncidents[za0002])
+			}
 		}
 	}
 	return
@@ -374,6 +424,25 @@ func (z *AlertDelivery) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "StillFiring")
 				return
 			}
+		case "ei":
+			var zb0006 uint32
+			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "EndedIncidents")
+				return
+			}
+			if cap(z.EndedIncidents) >= int(zb0006) {
+				z.EndedIncidents = (z.EndedIncidents)[:zb0006]
+			} else {
+				z.EndedIncidents = make([]string, zb0006)
+			}
+			for za0002 := range z.EndedIncidents {
+				z.EndedIncidents[za0002], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "EndedIncidents", za0002)
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -392,7 +461,10 @@ func (z *AlertDelivery) Msgsize() (s int) {
 	for za0001 := range z.Problems {
 		s += z.Problems[za0001].Msgsize()
 	}
-	s += 3 + msgp.IntSize
+	s += 3 + msgp.IntSize + 3 + msgp.ArrayHeaderSize
+	for za0002 := range z.EndedIncidents {
+		s += msgp.StringPrefixSize + len(z.EndedIncidents[za0002])
+	}
 	return
 }
 
@@ -400,8 +472,8 @@ func (z *AlertDelivery) Msgsize() (s int) {
 func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(26)
-	var zb0001Mask uint32 /* 26 bits */
+	zb0001Len := uint32(32)
+	var zb0001Mask uint32 /* 32 bits */
 	_ = zb0001Mask
 	if z.Severity == "" {
 		zb0001Len--
@@ -415,85 +487,109 @@ func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Namespace == "" {
+	if z.Error == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Queue == "" {
+	if z.Page == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Type == "" {
+	if z.Namespace == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Schedule == "" {
+	if z.Queue == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Workflow == "" {
+	if z.Type == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Job == 0 {
+	if z.Schedule == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Run == 0 {
+	if z.Workflow == "" {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Overflow == false {
+	if z.Job == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.Count == 0 {
+	if z.Run == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Total == 0 {
+	if z.Overflow == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.LastEvent == 0 {
+	if z.Count == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
+	if z.Total == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.ResolvedAt == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x20000
-	}
-	if z.EndReason == "" {
+	if z.LastEvent == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.Announced == false {
+	if z.ResolvedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if z.NewErrorAt == 0 {
+	if z.EndReason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.JobCount == 0 {
+	if z.Announced == false {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.DiskFreeBytes == 0 {
+	if z.NewErrorAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.CertificateExpiry == 0 {
+	if z.Incident == "" {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if len(z.OfflineAgents) == 0 {
+	if z.Affected == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.DeletedWorkflow == "" {
+	if z.AffectedIsLowerBound == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
+	}
+	if z.JobCount == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4000000
+	}
+	if z.DiskFreeBytes == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000000
+	}
+	if z.CertificateExpiry == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10000000
+	}
+	if len(z.OfflineAgents) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x20000000
+	}
+	if z.ErrorGroup == "" {
+		zb0001Len--
+		zb0001Mask |= 0x40000000
+	}
+	if z.DeletedWorkflow == "" {
+		zb0001Len--
+		zb0001Mask |= 0x80000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -522,51 +618,61 @@ func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.Fix)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "e"
+			o = append(o, 0xa1, 0x65)
+			o = msgp.AppendString(o, z.Error)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "pg"
+			o = append(o, 0xa2, 0x70, 0x67)
+			o = msgp.AppendString(o, z.Page)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "ns"
 			o = append(o, 0xa2, 0x6e, 0x73)
 			o = msgp.AppendString(o, z.Namespace)
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "q"
 			o = append(o, 0xa1, 0x71)
 			o = msgp.AppendString(o, z.Queue)
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
 			o = msgp.AppendString(o, z.Type)
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "sn"
 			o = append(o, 0xa2, 0x73, 0x6e)
 			o = msgp.AppendString(o, z.Schedule)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "w"
 			o = append(o, 0xa1, 0x77)
 			o = msgp.AppendString(o, z.Workflow)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "j"
 			o = append(o, 0xa1, 0x6a)
 			o = msgp.AppendInt64(o, int64(z.Job))
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendInt64(o, int64(z.Run))
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
 			o = msgp.AppendBool(o, z.Overflow)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
 			o = msgp.AppendInt64(o, z.Count)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "to"
 			o = append(o, 0xa2, 0x74, 0x6f)
 			o = msgp.AppendInt64(o, z.Total)
@@ -574,47 +680,62 @@ func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "si"
 		o = append(o, 0xa2, 0x73, 0x69)
 		o = msgp.AppendInt64(o, int64(z.Since))
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "le"
 			o = append(o, 0xa2, 0x6c, 0x65)
 			o = msgp.AppendInt64(o, int64(z.LastEvent))
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "ra"
 			o = append(o, 0xa2, 0x72, 0x61)
 			o = msgp.AppendInt64(o, int64(z.ResolvedAt))
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "er"
 			o = append(o, 0xa2, 0x65, 0x72)
 			o = msgp.AppendString(o, z.EndReason)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "a"
 			o = append(o, 0xa1, 0x61)
 			o = msgp.AppendBool(o, z.Announced)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "ne"
 			o = append(o, 0xa2, 0x6e, 0x65)
 			o = msgp.AppendInt64(o, int64(z.NewErrorAt))
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+			// string "in"
+			o = append(o, 0xa2, 0x69, 0x6e)
+			o = msgp.AppendString(o, z.Incident)
+		}
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+			// string "af"
+			o = append(o, 0xa2, 0x61, 0x66)
+			o = msgp.AppendInt64(o, z.Affected)
+		}
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+			// string "al"
+			o = append(o, 0xa2, 0x61, 0x6c)
+			o = msgp.AppendBool(o, z.AffectedIsLowerBound)
+		}
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "jc"
 			o = append(o, 0xa2, 0x6a, 0x63)
 			o = msgp.AppendInt64(o, z.JobCount)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "df"
 			o = append(o, 0xa2, 0x64, 0x66)
 			o = msgp.AppendInt64(o, z.DiskFreeBytes)
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "ce"
 			o = append(o, 0xa2, 0x63, 0x65)
 			o = msgp.AppendInt64(o, int64(z.CertificateExpiry))
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "oa"
 			o = append(o, 0xa2, 0x6f, 0x61)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.OfflineAgents)))
@@ -622,7 +743,12 @@ func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.OfflineAgents[za0001])
 			}
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+			// string "eg"
+			o = append(o, 0xa2, 0x65, 0x67)
+			o = msgp.AppendString(o, z.ErrorGroup)
+		}
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "dw"
 			o = append(o, 0xa2, 0x64, 0x77)
 			o = msgp.AppendString(o, z.DeletedWorkflow)
@@ -677,6 +803,18 @@ func (z *AlertProblem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Fix, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Fix")
+				return
+			}
+		case "e":
+			z.Error, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Error")
+				return
+			}
+		case "pg":
+			z.Page, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Page")
 				return
 			}
 		case "ns":
@@ -799,6 +937,24 @@ func (z *AlertProblem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.NewErrorAt = job.Time(zb0007)
 			}
+		case "in":
+			z.Incident, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Incident")
+				return
+			}
+		case "af":
+			z.Affected, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Affected")
+				return
+			}
+		case "al":
+			z.AffectedIsLowerBound, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "AffectedIsLowerBound")
+				return
+			}
 		case "jc":
 			z.JobCount, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -840,6 +996,12 @@ func (z *AlertProblem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "eg":
+			z.ErrorGroup, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ErrorGroup")
+				return
+			}
 		case "dw":
 			z.DeletedWorkflow, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -860,11 +1022,11 @@ func (z *AlertProblem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *AlertProblem) Msgsize() (s int) {
-	s = 3 + 3 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Severity) + 2 + msgp.StringPrefixSize + len(z.Cause) + 2 + msgp.StringPrefixSize + len(z.Fix) + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.StringPrefixSize + len(z.Workflow) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.EndReason) + 2 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	s = 3 + 3 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Severity) + 2 + msgp.StringPrefixSize + len(z.Cause) + 2 + msgp.StringPrefixSize + len(z.Fix) + 2 + msgp.StringPrefixSize + len(z.Error) + 3 + msgp.StringPrefixSize + len(z.Page) + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.StringPrefixSize + len(z.Workflow) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.EndReason) + 2 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Incident) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.OfflineAgents {
 		s += msgp.StringPrefixSize + len(z.OfflineAgents[za0001])
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.DeletedWorkflow)
+	s += 3 + msgp.StringPrefixSize + len(z.ErrorGroup) + 3 + msgp.StringPrefixSize + len(z.DeletedWorkflow)
 	return
 }
 

@@ -16,14 +16,17 @@ import (
 //
 //apigen:public
 type ChannelSpec struct {
-	// Type is the kind of destination: webhook, slack, teams or email.
+	// Type is the kind of destination: webhook, slack, teams, pagerduty or email.
 	Type string `json:"type" msg:"t"`
-	// URL is the URL of a webhook. Viewers can read it, so use url_secret if it contains a credential.
+	// URL is the URL of a webhook. Viewers can read it, so use url_secret if it contains a credential. For PagerDuty,
+	// it replaces the default endpoint, https://events.pagerduty.com/v2/enqueue.
 	URL string `json:"url,omitempty" msg:"u,omitempty"`
 	// URLSecret is the name of the secret that holds the URL. Slack and Teams channels require it.
 	URLSecret string `json:"url_secret,omitempty" msg:"us,omitempty"`
 	// SigningSecret is the name of the secret that holds a webhook's Standard Webhooks signing key.
 	SigningSecret string `json:"signing_secret,omitempty" msg:"ss,omitempty"`
+	// RoutingKeySecret is the name of the secret that holds a PagerDuty integration key.
+	RoutingKeySecret string `json:"routing_key_secret,omitempty" msg:"rs,omitempty"`
 	// SMTP is the mail server's host and port.
 	SMTP string `json:"smtp,omitempty" msg:"h,omitempty"`
 	// TLS is how to encrypt the SMTP connection: starttls, implicit or none. Defaults to implicit for port
@@ -41,7 +44,7 @@ type ChannelSpec struct {
 
 // SecretNames returns the names of the secrets that the channel uses.
 func (s *ChannelSpec) SecretNames() []string {
-	return slices.DeleteFunc([]string{s.URLSecret, s.SigningSecret, s.PasswordSecret}, func(name string) bool { return name == "" })
+	return slices.DeleteFunc([]string{s.URLSecret, s.SigningSecret, s.RoutingKeySecret, s.PasswordSecret}, func(name string) bool { return name == "" })
 }
 
 // Channel is a named destination for the messages of alerts and notify steps.

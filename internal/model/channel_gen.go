@@ -138,8 +138,8 @@ func (z *Channel) Msgsize() (s int) {
 func (z *ChannelSpec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(11)
+	var zb0001Mask uint16 /* 11 bits */
 	_ = zb0001Mask
 	if z.URL == "" {
 		zb0001Len--
@@ -153,29 +153,33 @@ func (z *ChannelSpec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.SMTP == "" {
+	if z.RoutingKeySecret == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.TLS == "" {
+	if z.SMTP == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Username == "" {
+	if z.TLS == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.PasswordSecret == "" {
+	if z.Username == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.From == "" {
+	if z.PasswordSecret == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if len(z.To) == 0 {
+	if z.From == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200
+	}
+	if len(z.To) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -201,31 +205,36 @@ func (z *ChannelSpec) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.SigningSecret)
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "rs"
+			o = append(o, 0xa2, 0x72, 0x73)
+			o = msgp.AppendString(o, z.RoutingKeySecret)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "h"
 			o = append(o, 0xa1, 0x68)
 			o = msgp.AppendString(o, z.SMTP)
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "tl"
 			o = append(o, 0xa2, 0x74, 0x6c)
 			o = msgp.AppendString(o, z.TLS)
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "un"
 			o = append(o, 0xa2, 0x75, 0x6e)
 			o = msgp.AppendString(o, z.Username)
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "ps"
 			o = append(o, 0xa2, 0x70, 0x73)
 			o = msgp.AppendString(o, z.PasswordSecret)
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendString(o, z.From)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "to"
 			o = append(o, 0xa2, 0x74, 0x6f)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.To)))
@@ -284,6 +293,12 @@ func (z *ChannelSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.SigningSecret, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "SigningSecret")
+				return
+			}
+		case "rs":
+			z.RoutingKeySecret, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RoutingKeySecret")
 				return
 			}
 		case "h":
@@ -353,7 +368,7 @@ func (z *ChannelSpec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *ChannelSpec) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.StringPrefixSize + len(z.URL) + 3 + msgp.StringPrefixSize + len(z.URLSecret) + 3 + msgp.StringPrefixSize + len(z.SigningSecret) + 2 + msgp.StringPrefixSize + len(z.SMTP) + 3 + msgp.StringPrefixSize + len(z.TLS) + 3 + msgp.StringPrefixSize + len(z.Username) + 3 + msgp.StringPrefixSize + len(z.PasswordSecret) + 2 + msgp.StringPrefixSize + len(z.From) + 3 + msgp.ArrayHeaderSize
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.StringPrefixSize + len(z.URL) + 3 + msgp.StringPrefixSize + len(z.URLSecret) + 3 + msgp.StringPrefixSize + len(z.SigningSecret) + 3 + msgp.StringPrefixSize + len(z.RoutingKeySecret) + 2 + msgp.StringPrefixSize + len(z.SMTP) + 3 + msgp.StringPrefixSize + len(z.TLS) + 3 + msgp.StringPrefixSize + len(z.Username) + 3 + msgp.StringPrefixSize + len(z.PasswordSecret) + 2 + msgp.StringPrefixSize + len(z.From) + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.To {
 		s += msgp.StringPrefixSize + len(z.To[za0001])
 	}

@@ -100,6 +100,8 @@ func (r *AlertProblem) publicValue() job.AlertProblem {
 		Severity:   r.Severity,
 		Cause:      r.Cause,
 		Fix:        r.Fix,
+		Error:      r.Error,
+		Page:       r.Page,
 		Namespace:  r.Namespace,
 		Queue:      r.Queue,
 		Type:       r.Type,
@@ -235,16 +237,17 @@ func (r *ChannelSpec) Public() *job.ChannelSpec {
 
 func (r *ChannelSpec) publicValue() job.ChannelSpec {
 	return job.ChannelSpec{
-		Type:           r.Type,
-		URL:            r.URL,
-		URLSecret:      r.URLSecret,
-		SigningSecret:  r.SigningSecret,
-		SMTP:           r.SMTP,
-		TLS:            r.TLS,
-		Username:       r.Username,
-		PasswordSecret: r.PasswordSecret,
-		From:           r.From,
-		To:             r.To,
+		Type:             r.Type,
+		URL:              r.URL,
+		URLSecret:        r.URLSecret,
+		SigningSecret:    r.SigningSecret,
+		RoutingKeySecret: r.RoutingKeySecret,
+		SMTP:             r.SMTP,
+		TLS:              r.TLS,
+		Username:         r.Username,
+		PasswordSecret:   r.PasswordSecret,
+		From:             r.From,
+		To:               r.To,
 	}
 }
 

@@ -29,8 +29,22 @@ type ChannelMessage struct {
 	// Title and Text are plain text. Only webhooks receive Data.
 	Title, Text string
 	Data        job.JSON
+	// Link is the dashboard URL for an alert's most urgent problem.
+	Link string
+	// Incidents is what PagerDuty receives. If it is nil, the message opens one incident.
+	Incidents []Incident
 	// Channel is the destination. The leader looks it up for each attempt.
 	Channel *model.Channel
+}
+
+// Incident opens, updates or resolves an incident in a paging service.
+type Incident struct {
+	// Key identifies the incident. If Resolved is set, the remaining fields are unused.
+	Key      string
+	Resolved bool
+	// Severity is that of a health condition, or empty.
+	Severity               string
+	Summary, Details, Link string
 }
 
 // messageTemplate holds the fields of a notify step that sends to a channel.

@@ -491,7 +491,7 @@ func TestChatTextNamesEveryProblem(t *testing.T) {
 	d, long := &model.AlertDelivery{}, strings.Repeat("é", maxTextBytes/2)
 	for i := range maxEntries + 2*job.MaxAlertEventTypes + 1 {
 		d.Problems = append(d.Problems, model.AlertProblem{Kind: "job.failed", Namespace: fmt.Sprint("n", i), LastEvent: 1, Count: 1, Cause: fmt.Sprint("problem-", i, long), Fix: long})
-		text := newMessage(&model.Alert{Name: "a"}, d).ChatText
+		text := newMessage(&model.Alert{Name: "a"}, d, "").ChatText
 		if n := strings.Count(text, "problem-"); len(text) > workflow.MaxChatTextBytes || n != i+1 {
 			t.Fatalf("%d bytes name %d of %d problems", len(text), n, i+1)
 		}

@@ -37,6 +37,7 @@ func (x problemIndex) add(c *api.Condition, now job.Time) {
 	if (c.Kind == api.ConditionDeadLetters || c.Kind == api.ConditionJobsExpired) && !c.CountIsLowerBound {
 		p.JobCount = c.Count
 	}
+	p.Error, p.ErrorGroup, p.Page, p.Affected, p.AffectedIsLowerBound = plainCause(c.Error), c.ErrorGroup, c.Page, c.Count, c.CountIsLowerBound
 	x[p.Namespace], x[anyNamespace] = append(x[p.Namespace], p), append(x[anyNamespace], p)
 }
 
@@ -151,12 +152,12 @@ func (k *tracker) noSuccessProblem(s *model.Schedule, now job.Time) *model.Alert
 	return p
 }
 
-// lastSuccessTime returns when s last succeeded, or when it was created. A tick that started more than
+// lastSuccessTime returns when s last succeeded, or else when it starts. A tick that started more than
 // maxDelay late, such as a backfill, counts as of its planned time.
 func lastSuccessTime(s *model.Schedule, maxDelay job.Duration) job.Time {
 	switch r := s.OutcomesOrZero().LastSuccess; {
 	case r == nil:
-		return s.CreatedAt
+		return max(s.CreatedAt, s.Start)
 	case !r.Manual && r.FinishedAt.Sub(r.PlannedAt)-r.Duration-s.Jitter-s.Template.Delay > maxDelay:
 		return max(r.PlannedAt, s.CreatedAt)
 	default:

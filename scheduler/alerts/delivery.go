@@ -58,7 +58,7 @@ func (t *term) startAttempts(ctx context.Context) {
 			continue
 		}
 		t.sending[row.Key()] = row.Channel
-		a, m := attempt{alert: row.Key(), deliveryID: d.ID, number: d.Attempts + 1, started: now}, newMessage(row, d)
+		a, m := attempt{alert: row.Key(), deliveryID: d.ID, number: d.Attempts + 1, started: now}, newMessage(row, d, t.cfg.BaseURL())
 		t.senders.Go(func() {
 			a.err = t.cfg.Send(ctx, row, m)
 			a.finished = t.cfg.Machine.Now()
@@ -131,7 +131,7 @@ func (k *tracker) recordAttempt() {
 	}
 	d.Attempts, d.LastAttemptAt, k.mustSave = a.number, a.started, true
 	if a.err == nil {
-		d.State, d.Error, d.NextAttemptAt, d.Problems = job.DeliveryDelivered, "", 0, nil
+		d.State, d.Error, d.NextAttemptAt, d.Problems, d.EndedIncidents = job.DeliveryDelivered, "", 0, nil, nil
 		return
 	}
 	d.Error = textutil.Truncate(a.err.Error(), maxTextBytes)

@@ -10,5 +10,6 @@
 //   - tracker.go: the problems of one alert, and when they become a message
 //   - conditions.go, events.go: the sources of problems
 //   - recovery.go: whether a condition that has left the health report has recovered
+//   - incidents.go: merging the problems that share a cause; mute.go: muted alerts
 //   - delivery.go: sending and retrying; message.go: the text of a message
 package alerts

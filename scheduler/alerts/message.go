@@ -3,6 +3,7 @@ package alerts
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -11,9 +12,10 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/text/textutil"
 	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/health"
 )
 
-const maxHeadlineRunes = 100
+const maxHeadlineRunes = 150
 
 // Message is what an alert sends to its channel.
 type Message struct {
@@ -23,35 +25,38 @@ type Message struct {
 	// ChatText names the same problems as Text in at most workflow.MaxChatTextBytes.
 	ChatText string
 	Data     api.AlertMessage
+	// Link and Incidents are as in workflow.ChannelMessage.
+	Link      string
+	Incidents []workflow.Incident
 }
 
-func newMessage(row *model.Alert, d *model.AlertDelivery) *Message {
+func newMessage(row *model.Alert, d *model.AlertDelivery, baseURL string) *Message {
 	m := &Message{ID: d.ID, Title: title(row.Name, d), Data: api.AlertMessage{
 		Alert: row.Name, Namespace: cmp.Or(row.Namespace, job.DefaultNamespace), Status: api.AlertResolved, StillFiring: d.StillFiring,
 	}}
 	if d.StillFiring+countFiringExcept(d.Problems, nil) > 0 {
 		m.Data.Status = api.AlertFiring
 	}
-	var paragraphs []string
 	for i := range d.Problems {
-		p := &d.Problems[i]
-		m.Data.Problems, paragraphs = append(m.Data.Problems, p.Public()), append(paragraphs, describe(p))
+		m.Data.Problems = append(m.Data.Problems, d.Problems[i].Public())
 	}
+	problems := merge(d.Problems)
+	m.Link, m.Incidents = baseURL+page(&problems[0]), incidentsOf(d, baseURL)
 	var footer string
 	if d.StillFiring > 0 {
 		footer = fmt.Sprintf("Still unresolved: %s. See `orrery alert show %s%s`.",
 			textutil.FormatCount(d.StillFiring, "other problem"), row.Name, namespaceFlag(m.Data.Namespace))
 	}
-	m.Text = joinNonEmpty("\n\n", append(paragraphs, footer)...)
+	m.Text = joinNonEmpty("\n\n", describeAll(problems, baseURL), footer)
 	if m.ChatText = m.Text; len(m.Text) > workflow.MaxChatTextBytes {
-		footer = cmp.Or(footer, fmt.Sprintf("For details, see `orrery alert show %s%s`.", row.Name, namespaceFlag(m.Data.Namespace)))
-		m.ChatText = summarize(d.Problems, workflow.MaxChatTextBytes-len(footer)) + footer
+		footer = m.Link + "\n" + cmp.Or(footer, fmt.Sprintf("For details, see `orrery alert show %s%s`.", row.Name, namespaceFlag(m.Data.Namespace)))
+		m.ChatText = shorten(problems, workflow.MaxChatTextBytes-len(footer)) + footer
 	}
 	return m
 }
 
-// summarize returns one line for each problem, without its fix. The lines share maxBytes.
-func summarize(problems []model.AlertProblem, maxBytes int) string {
+// shorten returns one line for each problem, without its fix. The lines share maxBytes.
+func shorten(problems []model.AlertProblem, maxBytes int) string {
 	var b strings.Builder
 	mixed := slices.ContainsFunc(problems, func(p model.AlertProblem) bool { return p.Namespace != problems[0].Namespace })
 	for i, p := range problems {
@@ -61,7 +66,7 @@ func summarize(problems []model.AlertProblem, maxBytes int) string {
 		}
 		p.Fix = ""
 		share := (maxBytes - b.Len()) / (len(problems) - i)
-		b.WriteString(textutil.Truncate(prefix+strings.ReplaceAll(describe(&p), "\n", " | "), share-len("…\n")) + "\n")
+		b.WriteString(textutil.Truncate(prefix+strings.ReplaceAll(describe(&p, ""), "\n", " | "), share-len("…\n")) + "\n")
 	}
 	return b.String()
 }
@@ -78,10 +83,11 @@ func compareUrgency(a, b model.AlertProblem) int {
 // title names the alert and its most urgent problem. If that problem has ended, the title counts the
 // ended and the firing problems separately.
 func title(alert string, d *model.AlertDelivery) string {
-	text := "[" + alert + "] " + textutil.TruncateRunes(headline(&d.Problems[0]), maxHeadlineRunes)
-	more, firing := len(d.Problems)-1, 0
-	if isResolved(d.Problems[0]) {
-		listed := countFiringExcept(d.Problems, nil)
+	problems := merge(d.Problems)
+	text := "[" + alert + "] " + textutil.TruncateRunes(joinNonEmpty(" ", headline(&problems[0]), errorLine(&problems[0])), maxHeadlineRunes)
+	more, firing := len(problems)-1, 0
+	if isResolved(problems[0]) {
+		listed := countFiringExcept(problems, nil)
 		more, firing = more-listed, listed+d.StillFiring
 	}
 	if more > 0 {
@@ -93,22 +99,26 @@ func title(alert string, d *model.AlertDelivery) string {
 	return text
 }
 
-// headline describes a problem in one line.
-func headline(p *model.AlertProblem) string {
-	status := severityLabels[p.Severity]
+// status describes the progress of a problem. It returns "" for a new one.
+func status(p *model.AlertProblem) string {
 	switch {
 	case p.Kind == job.AlertEventsMissed:
 	case p.EndReason != "" && !p.Announced:
-		status = "Occurred and is no longer reported (" + p.EndReason + ")"
+		return "Occurred and is no longer reported (" + p.EndReason + ")"
 	case p.EndReason != "":
-		status = "No longer reported (" + p.EndReason + ")"
+		return "No longer reported (" + p.EndReason + ")"
 	case isResolved(*p) && (!p.Announced || p.Count > 0):
-		status = "Occurred and resolved"
+		return "Occurred and resolved"
 	case isResolved(*p):
-		status = "Resolved"
+		return "Resolved"
 	case !hasChanged(*p):
-		status = "Still unresolved"
+		return "Still unresolved"
 	}
+	return ""
+}
+
+// headline describes a problem in one line.
+func headline(p *model.AlertProblem) string {
 	var amount string
 	switch {
 	case p.LastEvent != 0 && p.Overflow:
@@ -118,13 +128,51 @@ func headline(p *model.AlertProblem) string {
 	case p.Overflow:
 		amount = textutil.FormatCount(p.Total, "other "+p.Kind+" problem") + ", such as"
 	}
-	return strings.Join(strings.Fields(joinNonEmpty(": ", status, amount, p.Cause)), " ")
+	return inert(joinNonEmpty(": ", cmp.Or(status(p), severityLabels[p.Severity]), amount, p.Cause))
+}
+
+// errorLine returns the error of a problem, unless its cause includes it.
+func errorLine(p *model.AlertProblem) string {
+	if strings.Contains(p.Cause, p.Error) {
+		return ""
+	}
+	return "Error: " + inert(p.Error)
+}
+
+var mentionSign = regexp.MustCompile(`\B@\b`)
+
+// inert keeps untrusted text from forging a line, a link or a mention.
+func inert(text string) string {
+	text = strings.ReplaceAll(strings.Join(strings.Fields(text), " "), "://", "[:]//")
+	return mentionSign.ReplaceAllString(text, "@\u200b")
+}
+
+// page returns the dashboard page for a problem.
+func page(p *model.AlertProblem) string {
+	path := "events"
+	switch {
+	case p.LastEvent == 0 && p.Kind != job.AlertEventsMissed:
+		return cmp.Or(p.Page, health.Page(new(asCondition(p))))
+	case p.Job != 0:
+		path = "jobs/" + p.Job.String()
+	case p.Run != 0:
+		path = "runs/" + p.Run.String()
+	}
+	return "/#/" + path + "?namespace=" + cmp.Or(p.Namespace, job.DefaultNamespace)
 }
 
 var severityLabels = map[string]string{api.SeverityInfo: "Info", api.SeverityWarning: "Warning", api.SeverityCritical: "Critical"}
 
+func describeAll(problems []model.AlertProblem, baseURL string) string {
+	var paragraphs []string
+	for _, p := range problems {
+		paragraphs = append(paragraphs, describe(&p, baseURL+page(&p)))
+	}
+	return strings.Join(paragraphs, "\n\n")
+}
+
 // describe returns the paragraph for a problem.
-func describe(p *model.AlertProblem) string {
+func describe(p *model.AlertProblem, link string) string {
 	format := func(t job.Time) string { return t.Time().UTC().Format("2006-01-02 15:04:05 UTC") }
 	facts := []string{"Since " + format(p.Since)}
 	add := func(present bool, format string, value any) {
@@ -140,9 +188,9 @@ func describe(p *model.AlertProblem) string {
 	add(p.Run != 0, "run %d", p.Run)
 	var fix string
 	if p.Fix != "" && (!isResolved(*p) || !p.Announced) {
-		fix = "Fix: " + p.Fix
+		fix = "Fix: " + inert(p.Fix)
 	}
-	return joinNonEmpty("\n", headline(p), fix, strings.Join(facts, ", "))
+	return joinNonEmpty("\n", headline(p), strings.Join(facts, ", "), errorLine(p), link, fix)
 }
 
 func joinNonEmpty(separator string, parts ...string) string {

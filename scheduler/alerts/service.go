@@ -41,6 +41,8 @@ type Config struct {
 	// access.CheckAlert and a timeout, and its error must not contain secrets. The error may have a
 	// RetryAfter method, which returns the minimum time.Duration until the next attempt.
 	Send func(ctx context.Context, alert *model.Alert, m *Message) error
+	// BaseURL returns the scheme and host for links to the dashboard. If it is nil, links are relative.
+	BaseURL func() string
 	// Log and Registerer may be nil.
 	Log        *slog.Logger
 	Registerer prometheus.Registerer
@@ -55,6 +57,9 @@ type Service struct {
 
 // New returns a Service, which is idle until Lead is called.
 func New(cfg Config) *Service {
+	if cfg.BaseURL == nil {
+		cfg.BaseURL = func() string { return "" }
+	}
 	cfg.Log = obs.OrDiscard(cfg.Log)
 	cfg.Propose = leader.WithRetryExceptDiskFull(cfg.Propose, cfg.Log)
 	attempts := metric.CounterVec(cfg.Registerer, "orrery_alert_delivery_attempts_total", "Attempts to deliver the messages of alerts, by result.", []string{"result"})

@@ -83,7 +83,7 @@ func (k *tracker) needsSave() bool {
 // isEquivalent ignores the differences that arise constantly and do not need to be saved: text, which
 // can contain an age, small changes in free space, and job counts beyond maxFollowedJobs.
 func isEquivalent(a, b model.AlertProblem) bool {
-	a.Cause, a.Fix = b.Cause, b.Fix
+	a.Cause, a.Fix, a.Error, a.Page, a.Affected = b.Cause, b.Fix, b.Error, b.Page, b.Affected
 	a.JobCount, b.JobCount = min(a.JobCount, maxFollowedJobs), min(b.JobCount, maxFollowedJobs)
 	if !hasMoreSpace(a.DiskFreeBytes, b.DiskFreeBytes) && !hasMoreSpace(b.DiskFreeBytes, a.DiskFreeBytes) {
 		a.DiskFreeBytes = b.DiskFreeBytes
@@ -175,6 +175,7 @@ func (k *tracker) entryFor(p *model.AlertProblem) *model.AlertProblem {
 // refresh copies the description of p to the entry e, and marks e as unresolved.
 func refresh(e *model.AlertProblem, p model.AlertProblem) {
 	p.ID, p.Overflow, p.Since, p.Count, p.Total, p.Announced = e.ID, e.Overflow, e.Since, e.Count, e.Total, e.Announced
+	p.Incident = e.Incident
 	*e = p
 }
 
@@ -201,25 +202,36 @@ func hasElapsed(since, now job.Time, d job.Duration) bool {
 // createMessageIfDue moves the changed problems into a new delivery, unless the alert has to wait.
 func (k *tracker) createMessageIfDue(now job.Time) {
 	s := &k.state
-	if s.ChangedAt = cmp.Or(s.ChangedAt, now); !slices.ContainsFunc(s.Problems, hasChanged) {
+	muted, isNews := k.row.IsMuted(now), hasChanged
+	if muted {
+		k.applyMute()
+		isNews = isResolved
+	}
+	reminds := k.row.RemindEvery > 0 && !muted
+	if s.ChangedAt = cmp.Or(s.ChangedAt, now); !slices.ContainsFunc(s.Problems, isNews) {
 		s.ChangedAt = 0
 	}
 	var previous job.Time
 	if len(s.Deliveries) > 0 {
 		previous = s.Deliveries[0].CreatedAt
 	}
-	remind := k.row.RemindEvery > 0 && len(s.Problems) > 0 && hasElapsed(previous, now, k.row.RemindEvery)
-	due := remind
+	due := reminds && len(s.Problems) > 0 && hasElapsed(previous, now, k.row.RemindEvery)
 	if s.ChangedAt != 0 {
 		due = hasElapsed(s.ChangedAt, now, k.row.GroupWait) && hasElapsed(previous, now, k.row.Interval)
 	}
-	if !due || s.PendingDelivery() != nil {
-		return
-	}
-	d := model.AlertDelivery{ID: "msg_" + rand.Text(), State: job.DeliveryPending, CreatedAt: now, ClusterWide: k.row.AllNamespaces}
-	for i := range s.Problems {
+	if due && s.PendingDelivery() == nil {
 		// Every message postpones the next reminder, so with reminders, it has to list every problem.
-		if p := &s.Problems[i]; k.row.RemindEvery > 0 || hasChanged(*p) {
+		k.createMessage(now, func(p model.AlertProblem) bool { return reminds || isNews(p) })
+	}
+}
+
+// createMessage adds a delivery with the selected problems, which must include all resolved ones.
+func (k *tracker) createMessage(now job.Time, selected func(model.AlertProblem) bool) {
+	s := &k.state
+	d := model.AlertDelivery{ID: "msg_" + rand.Text(), State: job.DeliveryPending, CreatedAt: now, ClusterWide: k.row.AllNamespaces}
+	d.EndedIncidents = k.updateIncidents(d.ID, selected)
+	for i := range s.Problems {
+		if p := &s.Problems[i]; selected(*p) {
 			d.Problems, d.ClusterWide = append(d.Problems, *p), d.ClusterWide || p.Namespace == ""
 			p.Announced, p.Count = true, 0
 		}

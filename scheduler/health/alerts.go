@@ -34,8 +34,11 @@ func DeliveryConditionID(a *model.Alert) string {
 
 // checkDeliveries reports the alerts whose message cannot be delivered, and those that would not be
 // permitted to send one.
-func (c *Checker) checkDeliveries(_ context.Context, n *namespace) error {
+func (c *Checker) checkDeliveries(ctx context.Context, n *namespace) error {
 	for _, a := range n.alerts {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		c.checkClusterCoverage(n, a)
 		c.checkAlertSubject(n, a)
 		missing := c.missingSecret(a)
@@ -85,6 +88,7 @@ func (c *Checker) checkAlertSubject(n *namespace, a *model.Alert) {
 	case a.Workflow != "" && c.cfg.Machine.Workflow(model.KeyOf(a.Namespace, a.Workflow)) == nil:
 		subject = "workflow " + a.Workflow
 	default:
+		c.checkAlertGap(n, a)
 		return
 	}
 	n.add(api.Condition{

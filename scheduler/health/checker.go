@@ -56,13 +56,14 @@ type Checker struct {
 
 	// Only the goroutine that runs the namespace checks uses the remaining fields.
 	selectors       selector.Cache
+	gaps            gapCache
 	approvals       approvalCache
 	costByNamespace map[string]time.Duration // how long the latest checks took
 }
 
 // New returns a Checker. Its reports have the status unknown unless Run is running.
 func New(cfg Config) *Checker {
-	return &Checker{cfg: cfg, requests: make(chan chan *findings), selectors: selector.Cache{MaxBytes: 1 << 20}}
+	return &Checker{cfg: cfg, gaps: gapCache{}, requests: make(chan chan *findings), selectors: selector.Cache{MaxBytes: 1 << 20}}
 }
 
 // Run serves Check until ctx ends, and then returns nil. It checks namespaces only on demand. It checks

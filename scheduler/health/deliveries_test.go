@@ -45,6 +45,11 @@ func TestAlertsThatCannotDeliver(t *testing.T) {
 		want("schedule s has changed", &command.SetWorkflow{Name: "w", Source: []byte("x")}, &command.SetSchedule{Name: "s", ExpectedRev: s.Rev, Spec: model.ScheduleSpec{Workflow: "w"}})
 		want("schedule s was deleted", &command.DeleteSchedule{Name: "s"})
 		want("", schedule)
+		s, _ = l.Machine.Schedule("s")
+		schedule.ExpectedRev, schedule.Spec.Expressions = s.Rev, []string{"0 7 * * 1-5"}
+		want("", &command.SetAlert{Name: "a", Spec: model.AlertSpec{Channel: "ops", Schedule: "s", NoSuccessFor: 26 * job.Hour}})
+		want("can be 3d apart", schedule)
+		want("", &command.SetAlert{Name: "a", Spec: model.AlertSpec{Channel: "ops", Schedule: "s", NoSuccessFor: SuggestNoSuccessFor(72 * job.Hour)}})
 		pending := model.AlertState{Deliveries: []model.AlertDelivery{{ID: "m", State: job.DeliveryPending, CreatedAt: 1}}}
 		want("has waited", &command.AdvanceAlert{Name: "a", ExpectedVersion: l.Machine.Alert("a").Version, State: pending})
 	})

@@ -43,6 +43,21 @@ func Summarize(conditions []api.Condition) []api.Condition {
 	return summaries
 }
 
+// SummaryIDs maps the ID of each condition of a namespace to the ID of the summary that includes it.
+func SummaryIDs(conditions []api.Condition) map[string]string {
+	ids, byNamespace := map[string]string{}, groupBy(conditions, func(c api.Condition) string { return c.Namespace })
+	delete(byNamespace, "")
+	for _, list := range byNamespace {
+		slices.SortFunc(list, compareImpact)
+		for _, p := range limitCauses(findProblems(list)) {
+			for _, c := range slices.Concat(p.members, p.effects) {
+				ids[c.ID] = p.members[0].ID
+			}
+		}
+	}
+	return ids
+}
+
 // compareImpact orders conditions by severity, and then by the number of affected jobs or other things.
 func compareImpact(a, b api.Condition) int {
 	if a.Severity != b.Severity || a.Namespace == "" || b.Namespace == "" {

@@ -9,16 +9,17 @@ import (
 
 // ResolveChannel returns the current definition of a channel that is about to receive a message.
 //
-// An SMTP password goes to a host that the channel's author chose. The author must therefore still be
+// An SMTP password or routing key goes to a host that the channel's author chose. The author must therefore still be
 // allowed to use that secret. Otherwise, a former operator would receive each new password.
 func ResolveChannel(m *fsm.Machine, namespace, name string) (*model.Channel, *job.Error) {
 	c := m.Channel(model.KeyOf(namespace, name))
 	if c == nil {
 		return nil, model.ErrNoChannel(name)
 	}
-	if c.PasswordSecret != "" && !access.Resolve(m, c.UpdatedBy).Can(access.Operate, access.Target{Namespace: namespace}) {
+	sendsSecret := c.PasswordSecret != "" || c.RoutingKeySecret != "" && c.URL != ""
+	if sendsSecret && !access.Resolve(m, c.UpdatedBy).Can(access.Operate, access.Target{Namespace: namespace}) {
 		return nil, job.Errorf(job.Conflict, "channel_author_denied",
-			"channel %s was saved by %s, who may no longer use its password; check its mail server and save the channel again with --keep-definition", name, c.UpdatedBy)
+			"channel %s was saved by %s, who may no longer use its secret; check its destination and save the channel again with --keep-definition", name, c.UpdatedBy)
 	}
 	return c, nil
 }

@@ -23,7 +23,7 @@ var alertRequests = []weightedGenerator{
 		g.put("/v1/channels/pager", jsonObject{"type": "webhook", "url": "http://127.0.0.1:9/"})
 		alert := pick(g,
 			jsonObject{"min_severity": "info", "all_namespaces": g.chance(50)},
-			jsonObject{"schedule": g.pickName("s1", "s2", "s3"), "no_success_for": "5s", "remind_every": "1m"},
+			jsonObject{"schedule": g.pickName("s1", "s2", "s3"), "no_success_for": pick(g, "5s", "2m"), "remind_every": "1m"},
 			jsonObject{"events": []string{"job.failed", "job.submitted", "run.failed", "agent.offline"}, "resolve_after": "5s", "all_namespaces": g.chance(50)},
 			jsonObject{"events": []string{"job.completed", "job.retrying"}, "type": "work"})
 		alert["channel"], alert["group_wait"], alert["interval"] = "pager", "1s", "1s"
@@ -31,6 +31,8 @@ var alertRequests = []weightedGenerator{
 		g.sleep(pick(g, time.Millisecond, 6*time.Second))
 	}},
 	{2, func(g *opBuilder) { g.delete(pick(g, g.alertPath(), "/v1/channels/pager")) }},
+	{2, func(g *opBuilder) { g.post(g.alertPath()+"/mute", jsonObject{"for": pick(g, "2s", "1h")}) }},
+	{1, func(g *opBuilder) { g.post(g.alertPath()+"/unmute", nil) }},
 	{2, func(g *opBuilder) { g.get(g.alertPath() + pick(g, "", "/deliveries")) }},
 }
 

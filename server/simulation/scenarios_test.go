@@ -197,6 +197,8 @@ var scenarios = append([]weightedGenerator{
 		g.put("/v1/alerts/a1", jsonObject{"channel": "pager", "events": []string{"job.submitted"}, "group_wait": "1s"})
 		g.post("/v1/jobs", jsonObject{"type": "work"})
 		g.sleep(5 * time.Second)
+		g.post("/v1/alerts/a1/mute", jsonObject{"for": "1h"})
+		g.post("/v1/alerts/a1/unmute", nil)
 		g.delete("/v1/alerts/a1")
 	}},
 	{0, func(g *opBuilder) { // rollouts that complete, roll back and are terminated; a delivered alert; apply and export

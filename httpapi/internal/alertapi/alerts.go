@@ -2,6 +2,7 @@ package alertapi
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"slices"
 
@@ -39,7 +40,7 @@ func (h *Handler) Resource() rest.Resource {
 			{
 				Pattern: "PUT /v1/alerts/{name}", OperationID: "putAlert", Permission: access.Operate,
 				Summary:       "Create or replace an alert",
-				Description:   "Omitted fields are reset to their defaults. The alert keeps its undelivered message and the problems that it still selects.",
+				Description:   "Omitted fields are reset to their defaults. The alert keeps its mute, its undelivered message and the problems that it still selects.",
 				MaxBodyBytes:  maxBodyBytes,
 				Returns:       "The alert was replaced.",
 				Created:       "The alert was created.",
@@ -60,6 +61,22 @@ func (h *Handler) Resource() rest.Resource {
 				Returns:     "The deliveries.",
 				CurlExample: `$ORRERY/v1/alerts/failures/deliveries`,
 				Handler:     rest.Out(h.listDeliveries),
+			},
+			{
+				Pattern: "POST /v1/alerts/{name}/mute", OperationID: "muteAlert", Permission: access.Operate,
+				Summary:      "Mute an alert",
+				Description:  "Replaces the previous mute. A muted alert sends only the resolutions of problems that it has already announced. When the mute ends, the alert reports the problems that remain.",
+				MaxBodyBytes: maxBodyBytes,
+				Returns:      "The alert.",
+				CurlExample:  `$ORRERY/v1/alerts/failures/mute --json '{"for":"2h"}'`,
+				Handler:      rest.InOut(h.muteAlert),
+			},
+			{
+				Pattern: "POST /v1/alerts/{name}/unmute", OperationID: "unmuteAlert", Permission: access.Operate,
+				Summary:     "Remove an alert's current or upcoming mute",
+				Returns:     "The alert.",
+				CurlExample: `-X POST $ORRERY/v1/alerts/failures/unmute`,
+				Handler:     rest.Out(h.unmuteAlert),
 			},
 			{
 				Pattern: "DELETE /v1/alerts/{name}", OperationID: "deleteAlert", Permission: access.Operate,
@@ -189,15 +206,46 @@ func selectsClusterConditions(a *model.Alert) bool {
 	return len(a.Conditions) == 0 && !a.WatchesEvents() || slices.ContainsFunc(a.Conditions, health.IsAboutCluster)
 }
 
-// checkMatchesSchedule rejects filters and events that the alert's schedule, as it is now, cannot match.
+// checkMatchesSchedule rejects filters, events and deadlines that the alert's schedule, as it is now, cannot match.
 func (h *Handler) checkMatchesSchedule(row *model.Alert) error {
 	if field, problem := health.ScheduleMismatch(h.Machine, row); field != "" {
 		return rest.InvalidField("invalid_value", "/"+field, problem)
+	}
+	if s, _ := h.Machine.Schedule(model.KeyOf(row.Namespace, row.Schedule)); s != nil && row.NoSuccessFor > 0 {
+		if gap := health.LongestGap(s, h.Machine.Now()); row.NoSuccessFor <= gap {
+			return rest.InvalidField("invalid_value", "/no_success_for", fmt.Sprintf(
+				"is %s, but the ticks of schedule %s can be %s apart; use %s", row.NoSuccessFor, s.Name, gap, health.SuggestNoSuccessFor(gap)))
+		}
 	}
 	return nil
 }
 
 func (h *Handler) deleteAlert(x *rest.Exchange) error {
+	if err := h.checkMaySilence(x); err != nil {
+		return err
+	}
+	return h.Commit(x, &command.DeleteAlert{Name: x.Name}, nil)
+}
+
+func (h *Handler) muteAlert(x *rest.Exchange, body rest.Body[api.AlertMute]) (*api.Alert, error) {
+	from, until, err := decodeMute(body.RawJSON, h.Machine.Now())
+	if err != nil {
+		return nil, err
+	}
+	return h.setMute(x, from, until)
+}
+
+func (h *Handler) unmuteAlert(x *rest.Exchange) (*api.Alert, error) { return h.setMute(x, 0, 0) }
+
+func (h *Handler) setMute(x *rest.Exchange, from, until job.Time) (*api.Alert, error) {
+	if err := h.checkMaySilence(x); err != nil {
+		return nil, err
+	}
+	return backend.Change(h.Backend, x, &command.MuteAlert{Name: x.Name, From: from, Until: until}, h.getAlert)
+}
+
+// checkMaySilence keeps the operators of one namespace from deleting or muting an alert that covers the cluster.
+func (h *Handler) checkMaySilence(x *rest.Exchange) error {
 	if err := h.CatchUpOnce(x); err != nil {
 		return err
 	}
@@ -209,7 +257,7 @@ func (h *Handler) deleteAlert(x *rest.Exchange) error {
 			return err
 		}
 	}
-	return h.Commit(x, &command.DeleteAlert{Name: x.Name}, nil)
+	return nil
 }
 
 // publicAlert returns the alert with the problems that the client may view.
@@ -224,6 +272,13 @@ func (h *Handler) publicAlert(client access.Principal, row *model.Alert) *api.Al
 		if p.ResolvedAt == 0 && client.Can(access.View, target) {
 			a.Status, a.Problems = api.AlertFiring, append(a.Problems, p.Public())
 		}
+	}
+	now := h.Machine.Now()
+	if now < row.MutedUntil {
+		a.MutedFrom, a.MutedUntil = row.MutedFrom, row.MutedUntil
+	}
+	if row.IsMuted(now) {
+		a.Status = api.AlertMuted
 	}
 	if len(row.State.Deliveries) > 0 {
 		a.LastDelivery = publicDelivery(client, &row.State.Deliveries[0])

@@ -55,6 +55,22 @@ func decodeSpec(body rest.RawJSON) (*model.AlertSpec, error) {
 	return s, nil
 }
 
+// decodeMute reads an api.AlertMute, and returns its start and end.
+func decodeMute(body rest.RawJSON, now job.Time) (from, until job.Time, err error) {
+	var length job.Duration
+	if err := body.Decode(rest.Fields{rest.TimeField("from", &from), rest.TimeField("until", &until), rest.DurationField("for", &length)}); err != nil {
+		return 0, 0, err
+	}
+	if (until == 0) == (length == 0) {
+		return 0, 0, rest.InvalidField("invalid_value", "/for", "or until is required, but not both")
+	}
+	from = cmp.Or(from, now)
+	if until = cmp.Or(until, from.Add(length)); until <= max(from, now) {
+		return 0, 0, rest.InvalidField("invalid_value", "/until", fmt.Sprintf("is %s, but must be after %s", until, max(from, now)))
+	}
+	return from, until, nil
+}
+
 // filtersByKind lists the filters that can match the events of each kind of resource.
 var filtersByKind = map[string]string{
 	job.KindJob: "schedule queue type", job.KindRun: "schedule workflow",

@@ -32,7 +32,7 @@ type Handler struct {
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "channels",
-		Doc: "Define where alerts and notify steps send messages: webhooks, Slack, Microsoft Teams and email.",
+		Doc: "Define where alerts and notify steps send messages: webhooks, Slack, Microsoft Teams, PagerDuty and email.",
 		Routes: []rest.Route{
 			{
 				Pattern: "GET /v1/channels", OperationID: "listChannels", Permission: access.View,
@@ -97,7 +97,7 @@ func (h *Handler) putChannel(x *rest.Exchange, body rest.Body[job.ChannelSpec]) 
 	err := body.Decode(rest.Fields{
 		rest.StringField("type", &s.Type), rest.StringField("url", &s.URL), rest.StringField("url_secret", &s.URLSecret),
 		rest.StringField("signing_secret", &s.SigningSecret), rest.StringField("smtp", &s.SMTP), rest.StringField("tls", &s.TLS),
-		rest.StringField("username", &s.Username), rest.StringField("password_secret", &s.PasswordSecret),
+		rest.StringField("username", &s.Username), rest.StringField("password_secret", &s.PasswordSecret), rest.StringField("routing_key_secret", &s.RoutingKeySecret),
 		rest.StringField("from", &s.From), rest.StringsField("to", &s.To, job.MaxChannelRecipients),
 	})
 	if err != nil {
@@ -114,7 +114,7 @@ func (h *Handler) putChannel(x *rest.Exchange, body rest.Body[job.ChannelSpec]) 
 
 // checkSecretsExist also keeps a credential out of the log if a client sends it in place of a name.
 func (h *Handler) checkSecretsExist(namespace string, s *model.ChannelSpec) error {
-	for _, f := range []struct{ pointer, name string }{{"/url_secret", s.URLSecret}, {"/signing_secret", s.SigningSecret}, {"/password_secret", s.PasswordSecret}} {
+	for _, f := range []struct{ pointer, name string }{{"/url_secret", s.URLSecret}, {"/signing_secret", s.SigningSecret}, {"/password_secret", s.PasswordSecret}, {"/routing_key_secret", s.RoutingKeySecret}} {
 		if f.name != "" && h.Machine.Secret(model.KeyOf(namespace, f.name)) == nil {
 			return rest.InvalidField("invalid_value", f.pointer, "names a secret that does not exist; create it with `orrery secret set`")
 		}

@@ -43,7 +43,7 @@ var fieldDocs = map[string]string{
 
 	"job.AlertSpec.min_severity": "The lowest severity to report. The default is warning, or info if conditions is set.",
 
-	"job.AlertSpec.no_success_for": "Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule.",
+	"job.AlertSpec.no_success_for": "Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule, and must be longer than the longest gap between its ticks.",
 
 	"job.AlertSpec.events": "The built-in event types to report instead of health conditions. The additional types run.failed and batch.failed select runs and batches that failed.",
 
@@ -78,6 +78,10 @@ var fieldDocs = map[string]string{
 	"job.AlertProblem.cause": "What is wrong. For events, this and the following fields describe the latest event in the group.",
 
 	"job.AlertProblem.fix": "What to do about it.",
+
+	"job.AlertProblem.error": "The text of the error behind the problem, on one line.",
+
+	"job.AlertProblem.page": "The dashboard page that shows the problem, as a URL without scheme and host.",
 
 	"job.AlertProblem.namespace": "The affected namespace. Absent for a problem with the cluster or a node.",
 
@@ -191,13 +195,15 @@ var fieldDocs = map[string]string{
 
 	"job.NestedCounts.failed": "The number of nested batches that failed or were cancelled.",
 
-	"job.ChannelSpec.type": "The kind of destination: webhook, slack, teams or email.",
+	"job.ChannelSpec.type": "The kind of destination: webhook, slack, teams, pagerduty or email.",
 
-	"job.ChannelSpec.url": "The URL of a webhook. Viewers can read it, so use url_secret if it contains a credential.",
+	"job.ChannelSpec.url": "The URL of a webhook. Viewers can read it, so use url_secret if it contains a credential. For PagerDuty, it replaces the default endpoint, https://events.pagerduty.com/v2/enqueue.",
 
 	"job.ChannelSpec.url_secret": "The name of the secret that holds the URL. Slack and Teams channels require it.",
 
 	"job.ChannelSpec.signing_secret": "The name of the secret that holds a webhook's Standard Webhooks signing key.",
+
+	"job.ChannelSpec.routing_key_secret": "The name of the secret that holds a PagerDuty integration key.",
 
 	"job.ChannelSpec.smtp": "The mail server's host and port.",
 
@@ -1015,7 +1021,11 @@ var fieldDocs = map[string]string{
 
 	"api.TwinSummary.updated_at": "When the desired or reported state last changed.",
 
-	"api.Alert.status": "The status is firing while the alert has an unresolved problem.",
+	"api.Alert.status": "The status is muted during a mute, and otherwise firing while the alert has an unresolved problem.",
+
+	"api.Alert.muted_from": "The start of the current or upcoming mute.",
+
+	"api.Alert.muted_until": "The end of the current or upcoming mute.",
 
 	"api.Alert.problems": "The unresolved problems that you may view. Their details can be 30 seconds old.",
 
@@ -1026,6 +1036,12 @@ var fieldDocs = map[string]string{
 	"api.Alert.updated_at": "When the alert was saved.",
 
 	"api.Alert.updated_by": "The identity that saved the alert.",
+
+	"api.AlertMute.from": "When the mute starts. The default is now.",
+
+	"api.AlertMute.until": "When the mute ends.",
+
+	"api.AlertMute.for": "How long the mute lasts.",
 
 	"api.AlertList.alerts": "The alerts, sorted by name.",
 

@@ -36,8 +36,8 @@ func CheckAlertForCluster(store AlertStore, a *model.Alert) *job.Error {
 	if err := checkAlertIdentity(store, a, Cluster()); err != nil || channel == nil {
 		return err
 	}
-	if url := store.Secret(model.KeyOf(a.Namespace, channel.URLSecret)); url != nil {
-		if err := checkAlertViewer(store, Cluster(), url.UpdatedBy, "set the URL in secret "+url.Name, "set the secret again"); err != nil {
+	if s := store.Secret(model.KeyOf(a.Namespace, cmp.Or(channel.URLSecret, channel.RoutingKeySecret))); s != nil {
+		if err := checkAlertViewer(store, Cluster(), s.UpdatedBy, "set the destination in secret "+s.Name, "set the secret again"); err != nil {
 			return err
 		}
 	}

@@ -3,6 +3,7 @@ package cron
 import (
 	"fmt"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 )
@@ -156,6 +157,36 @@ func (r *Rule) next(after int64) (int64, bool) {
 		}
 	}
 	return best, best < r.endUnix
+}
+
+// LongestGap returns the longest time between two consecutive ticks in the four years that follow the
+// first tick after from. It returns zero if there are fewer than two ticks.
+//
+// To bound its cost, it examines only the first gaps one by one, and then two gaps per day. That still
+// finds every gap of more than 12 hours.
+func (r *Rule) LongestGap(from time.Time) time.Duration {
+	const horizon, stride, exactSearches = 4 * 366 * 24 * 3600, 12 * 3600, 20_000
+	var longest time.Duration
+	tick, _ := r.next(floorUnix(from))
+	for end, searches := tick+horizon, 0; tick < end; searches += len(r.tickSources) {
+		if searches > exactSearches {
+			tick = r.lastTickWithin(tick, stride)
+		}
+		next, ok := r.next(tick)
+		if !ok {
+			break
+		}
+		longest, tick = max(longest, time.Unix(next, 0).Sub(time.Unix(tick, 0))), next
+	}
+	return longest
+}
+
+// lastTickWithin returns the last tick that is at most the given number of seconds after tick.
+func (r *Rule) lastTickWithin(tick int64, seconds int) int64 {
+	return tick + int64(sort.Search(seconds, func(i int) bool {
+		next, ok := r.next(tick + int64(i))
+		return !ok || next > tick+int64(seconds)
+	}))
 }
 
 // Location returns the rule's time zone.

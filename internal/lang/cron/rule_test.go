@@ -155,3 +155,26 @@ func TestExcludedCalendarIsSearchedOnce(t *testing.T) {
 		t.Errorf("reached %s; the last search started at %d, want %d", at, last.searchedAfter, start.Unix())
 	}
 }
+
+func TestLongestGap(t *testing.T) {
+	for _, c := range []struct {
+		expression, zone, exclude string
+		want                      time.Duration
+	}{
+		{"0 7 * * 1-5", "", "", 72 * time.Hour},
+		{"0 7 * * *", "Europe/Berlin", "", 25 * time.Hour},
+		{"@monthly", "", "", 31 * 24 * time.Hour},
+		{"0 0 29 2 *", "", "", 1461 * 24 * time.Hour},
+		{"* * * * *", "", "12-25", 24*time.Hour + time.Minute},
+		{"@every 1s", "", "sat,sun", 48*time.Hour + time.Second},
+		{"@at 2030-01-01T00:00:00Z", "", "", 0},
+	} {
+		r, err := New(Config{Expressions: []string{c.expression}, Zone: c.zone, Exclude: strings.Fields(c.exclude)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := r.LongestGap(time.Date(2027, 1, 5, 0, 0, 0, 0, time.UTC)); got != c.want {
+			t.Errorf("%s: got %s, want %s", c.expression, got, c.want)
+		}
+	}
+}

@@ -29,17 +29,25 @@ func Validate(s *model.ChannelSpec) (errs []job.FieldError) {
 		if s.URLSecret == "" {
 			bad("url_secret", "is required, because the URL of a "+s.Type+" channel is a credential")
 		}
+	case job.ChannelPagerDuty:
+		if s.RoutingKeySecret == "" {
+			bad("routing_key_secret", "is required for PagerDuty")
+		}
+		if s.URL != "" {
+			validateWebhook(s, bad)
+		}
 	default:
-		bad("type", "must be webhook, slack, teams or email")
+		bad("type", "must be webhook, slack, teams, pagerduty or email")
 		return errs
 	}
-	webhook, email := s.Type == job.ChannelWebhook, s.Type == job.ChannelEmail
+	webhook, pagerDuty, email := s.Type == job.ChannelWebhook, s.Type == job.ChannelPagerDuty, s.Type == job.ChannelEmail
 	for _, f := range []struct {
 		name, value string
 		applies     bool
 	}{
-		{"url", s.URL, webhook},
-		{"url_secret", s.URLSecret, !email},
+		{"url", s.URL, webhook || pagerDuty},
+		{"url_secret", s.URLSecret, !email && !pagerDuty},
+		{"routing_key_secret", s.RoutingKeySecret, pagerDuty},
 		{"signing_secret", s.SigningSecret, webhook},
 		{"smtp", s.SMTP, email},
 		{"tls", s.TLS, email},

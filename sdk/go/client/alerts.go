@@ -32,6 +32,17 @@ func (c *Client) AlertDeliveries(ctx context.Context, name string) ([]*job.Alert
 	return list.Deliveries, err
 }
 
+// MuteAlert replaces an alert's mute. A muted alert sends only the resolutions of problems that it has
+// already announced. When the mute ends, the alert reports the problems that remain.
+func (c *Client) MuteAlert(ctx context.Context, name string, mute api.AlertMute) (*api.Alert, error) {
+	return fetch[api.Alert](ctx, c, post(alertPath(name)+"/mute", mute))
+}
+
+// UnmuteAlert removes an alert's current or upcoming mute, if it has one.
+func (c *Client) UnmuteAlert(ctx context.Context, name string) error {
+	return c.do(ctx, post(alertPath(name)+"/unmute", nil), nil)
+}
+
 // DeleteAlert deletes an alert and discards its undelivered message.
 func (c *Client) DeleteAlert(ctx context.Context, name string) error {
 	return c.do(ctx, del(alertPath(name)), nil)

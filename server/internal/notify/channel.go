@@ -33,7 +33,10 @@ func (s *Sender) SendMessage(ctx context.Context, n *workflow.NotifyRequest) err
 // the sender of a message has no need to read.
 func (s *Sender) sendToChannel(ctx context.Context, m *workflow.ChannelMessage, secrets map[string]string) (job.JSON, error) {
 	send := s.postMessage
-	if m.Channel.Type == job.ChannelEmail {
+	switch m.Channel.Type {
+	case job.ChannelPagerDuty:
+		send = s.sendToPagerDuty
+	case job.ChannelEmail:
 		send = s.sendEmail
 	}
 	if err := send(ctx, m, secrets); err != nil {
@@ -124,6 +127,11 @@ func signingKey(value string) string { return strings.TrimPrefix(strings.TrimSpa
 // CheckChannel finds the mistakes in a channel that can be found without using the network. Its error
 // contains no secrets.
 func (s *Sender) CheckChannel(c *model.Channel, secrets map[string]string) error {
+	if c.Type == job.ChannelPagerDuty {
+		if _, err := routingKey(c, secrets); err != nil || c.URL == "" {
+			return err
+		}
+	}
 	address := c.SMTP
 	if c.Type != job.ChannelEmail {
 		u, problem := channel.ParseURL(cmp.Or(c.URL, strings.TrimSpace(secrets[c.URLSecret])))

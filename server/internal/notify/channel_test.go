@@ -160,3 +160,26 @@ func TestSendMessageReturnsRetryAfter(t *testing.T) {
 		t.Errorf("got %#v", err)
 	}
 }
+
+func TestNotifyStepOpensPagerDutyIncident(t *testing.T) {
+	key := strings.Repeat("k", routingKeyBytes)
+	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var e struct {
+			Key     string `json:"dedup_key"`
+			Payload struct{ Summary string }
+		}
+		json.NewDecoder(r.Body).Decode(&e)
+		if n := len(e.Payload.Summary); e.Key != "msg_1" || n == 0 || n > 1024 {
+			t.Errorf("got %+v", e)
+		}
+		http.Error(w, "unknown key "+key, http.StatusBadRequest)
+	}))
+	defer receiver.Close()
+	spec := model.ChannelSpec{Type: job.ChannelPagerDuty, URL: receiver.URL, RoutingKeySecret: "S"}
+	for value, want := range map[string]string{key: "unknown key", "a REST API key": "32-character"} {
+		failed := sendMessage(t, senderAllowing(t, "127.0.0.1"), spec, value, strings.Repeat("é", 1024), "")
+		if failed == nil || !strings.Contains(failed.Message, want) || strings.Contains(failed.Message, value) {
+			t.Errorf("got %+v, want %q and no key", failed, want)
+		}
+	}
+}

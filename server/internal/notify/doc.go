@@ -2,6 +2,6 @@
 // reach.
 //
 //   - notify.go sends the HTTP request of a workflow's "notify" step.
-//   - channel.go sends a message to a channel, in one of the formats of formats.go and email.go.
+//   - channel.go sends a message to a channel, in one of the formats of formats.go, pagerduty.go and email.go.
 //   - heartbeat.go requests the URL of an external dead man's switch.
 package notify

@@ -25,6 +25,8 @@ const maxTeamsLines = 50
 // minSigningKeyBytes is the shortest key that Standard Webhooks allows.
 const minSigningKeyBytes = 24
 
+const linkLabel = "Open in Orrery"
+
 type object = map[string]any
 
 // singleLine replaces each run of white space and control characters with one space.
@@ -95,6 +97,9 @@ func teamsMessage(m *workflow.ChannelMessage) object {
 	card := object{
 		"$schema": "http://adaptivecards.io/schemas/adaptive-card.json", "type": "AdaptiveCard", "version": "1.2",
 		"body": body, "msteams": object{"width": "Full"},
+	}
+	if m.Link != "" {
+		card["actions"] = []object{{"type": "Action.OpenUrl", "title": linkLabel, "url": m.Link}}
 	}
 	return object{"type": "message", "attachments": []object{{"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": nil, "content": card}}}
 }

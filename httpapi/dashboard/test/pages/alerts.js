@@ -42,6 +42,10 @@ export async function create_test_and_repair_a_channel({
   const team = page.locator(".items li", { hasText: "b@example.com" });
   await runAction("Delete", {}, team);
   await team.waitFor({ state: "detached" });
+  await button("New channel").click();
+  await button("PagerDuty", dialog).click();
+  await confirm({ Name: "pager", "Integration key": "k".repeat(32) });
+  await expectText("Key in secret CHANNEL_PAGER_ROUTING_KEY");
   receiver.close();
 }
 
@@ -56,11 +60,11 @@ export async function alert_me_about_a_schedule({ page, api, visit, runAction, b
   await confirm({ Name: "ops", "Webhook URL": "http://127.0.0.1:1/" });
   await dialog.getByText("whsec_").waitFor();
   await confirm();
-  await confirm({ "No success for": "26h" });
+  await confirm({ "No success for": "1500d" });
 
   await visit("alerts/backup");
   await runAction("Edit", { "Group wait": "1s" });
-  assert.match((await api("GET", "/v1/alerts/backup")).no_success_for, /^(26h|1d2h)/);
+  assert.match((await api("GET", "/v1/alerts/backup")).no_success_for, /^1500d/);
   await api("POST", "/v1/schedules/backup/run");
   await until(async () => (await api("GET", "/v1/alerts/backup")).last_delivery?.error);
   await visit("alerts");
@@ -70,6 +74,10 @@ export async function alert_me_about_a_schedule({ page, api, visit, runAction, b
   await page.locator(".items").getByRole("link", { name: "backup" }).click();
   await expectText("Unresolved problems");
   await expectText("undelivered");
+  await runAction("Mute", { Duration: "2h" });
+  await expectText("Muted from");
+  await runAction("Unmute");
+  await page.getByText("Muted from").waitFor({ state: "detached" });
   await runAction("Delete", {});
   await page.getByRole("heading", { name: "Alerts", level: 1 }).waitFor();
 }

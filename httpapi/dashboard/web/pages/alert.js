@@ -2,8 +2,9 @@
 
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { path } from "../lib/api.js";
+import { cliFlags, path } from "../lib/api.js";
 import { Card, DetailList, Loaded, PageHeader, StateBadge } from "../lib/components.js";
+import { openFormDialog } from "../lib/form-dialog.js";
 import { Time, formatNumber } from "../lib/format.js";
 import { withCode } from "../lib/health.js";
 import { useResource } from "../lib/resource.js";
@@ -20,6 +21,7 @@ function ProblemItem({ of: p }) {
     <span class="summary">${p.cause}</span>
     ${subjects.map(([kind, id]) => id && html`<a href=${link([kind + "s", id], {}, p.namespace)}>${kind} ${id}</a>`)}
     <small>${p.total && `${formatNumber(p.total)} in total, `}started <${Time} at=${p.since} ago /></small>
+    ${p.error && html`<div class="detail">${p.error}</div>`}
     ${p.fix && html`<div class="detail dim">${withCode(p.fix)}</div>`}
   </li>`;
 }
@@ -42,6 +44,29 @@ function Deliveries({ at }) {
 const settingsOf = (alert) =>
   Object.entries(alertFields).map(([k, title]) => [title, alert[k] === true ? "yes" : [alert[k]].flat().join(", ")]);
 
+const muteSchema = {
+  type: "object",
+  required: ["for"],
+  properties: {
+    for: { type: "string", title: "Duration" },
+    from: { type: "string", title: "Start", description: "A time such as 2040-03-03T22:00:00Z. The default is now." },
+  },
+};
+
+/** @param {import("./alert-form.js").Alert} alert */
+function muteAction({ name, muted_until }) {
+  if (muted_until) {
+    const call = { method: "POST", path: path`/v1/alerts/${name}/unmute` };
+    return { label: "Unmute", needs: "operate", call, cli: ["alert", "unmute", name], done: `Alert ${name} unmuted` };
+  }
+  const value = { for: "1h" };
+  const call = (body = value) => ({ method: "POST", path: path`/v1/alerts/${name}/mute`, body });
+  const cli = (body = value) => ["alert", "mute", name, ...cliFlags(body)];
+  const text = "When the mute ends, the alert reports the problems that remain.";
+  const form = { title: `Mute alert ${name}`, text, schema: muteSchema, value, yes: "Mute", call, cli };
+  return { label: "Mute", needs: "operate", call: call(), cli: cli(), run: () => void openFormDialog(form) };
+}
+
 /** @param {{params: Record<string, string>}} props */
 export default function AlertPage({ params: { name = "" } }) {
   const at = path`/v1/alerts/${name}`;
@@ -59,8 +84,9 @@ export default function AlertPage({ params: { name = "" } }) {
   return html`<${Loaded} of=${alert}>
     ${(/** @type {import("./alert-form.js").Alert} */ a) =>
       html`<${PageHeader} title=${a.name} note=${html`<${AlertBadge} of=${a} /> ${describeAlert(a)}`}>
-          <${Actions} on=${{ cluster: !!a.all_namespaces }} of=${[editAlertAction(a), remove]} />
+          <${Actions} on=${{ cluster: !!a.all_namespaces }} of=${[muteAction(a), editAlertAction(a), remove]} />
         </>
+        ${a.muted_until && html`<p class="card">Muted from <${Time} at=${a.muted_from} /> until <${Time} at=${a.muted_until} /></p>`}
         ${a.error && html`<p class="card why bad">${a.error}</p>`}
         ${
           a.problems.length > 0 &&

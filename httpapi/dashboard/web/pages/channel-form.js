@@ -12,7 +12,13 @@ import { patternList, showOnce, withoutBlankLines } from "./access-list.js";
 /** @typedef {import("../lib/api_gen.js").Api<"Channel">} Channel */
 
 /** @type {Record<string, string>} */
-export const channelTypes = { slack: "Slack", teams: "Microsoft Teams", email: "Email", webhook: "Webhook" };
+export const channelTypes = {
+  slack: "Slack",
+  teams: "Microsoft Teams",
+  pagerduty: "PagerDuty",
+  email: "Email",
+  webhook: "Webhook",
+};
 
 /**
  * @param {string} title
@@ -45,6 +51,13 @@ function fieldsOf(type, secrets) {
       ...secret("password_secret", "password"),
     };
   }
+  if (type === "pagerduty") {
+    return {
+      ...credential("new_routing_key", "Integration key"),
+      ...secret("routing_key_secret", "key"),
+      url: text("Events API URL", "Only for an account in the EU: https://events.eu.pagerduty.com/v2/enqueue"),
+    };
+  }
   if (type !== "webhook") return { ...credential("new_url", "Webhook URL"), ...secret("url_secret", "URL") };
   return {
     url: text("Webhook URL", "Viewers can read it. If it contains a token, store it in a secret instead."),
@@ -59,13 +72,14 @@ function fieldsOf(type, secrets) {
  * @param {Record<string, any>} value
  * @param {string} signingKey
  */
-function splitCredentials({ name = "NAME", new_url, new_password, new_key, ...rest }, signingKey) {
+function splitCredentials({ name = "NAME", new_url, new_password, new_routing_key, new_key, ...rest }, signingKey) {
   const spec = withoutBlankLines(rest);
   /** @type {Record<string, string>} */
   const secrets = {};
   for (const [field, suffix, value] of [
     ["url_secret", "URL", new_url],
     ["password_secret", "PASSWORD", new_password],
+    ["routing_key_secret", "ROUTING_KEY", new_routing_key],
     ["signing_secret", "KEY", new_key && signingKey],
   ]) {
     if (!value) continue;

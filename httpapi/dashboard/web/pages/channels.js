@@ -41,7 +41,7 @@ function ChannelItem({ channel: c, alerts = [], reload }) {
   return html`<li>
     <b>${c.name}</b>
     <small>${channelTypes[c.type]}${c.signing_secret && ", signed"}</small>
-    <span class="summary">${c.url ?? c.to?.join(", ") ?? `URL in secret ${c.url_secret}`}</span>
+    <span class="summary">${c.url ?? c.to?.join(", ") ?? (c.url_secret ? `URL in secret ${c.url_secret}` : `Key in secret ${c.routing_key_secret}`)}</span>
     <${Actions}
       about=${c.name}
       of=${[
@@ -74,7 +74,7 @@ export default function Channels() {
     <${Card} title="Destinations">
       <${Loaded} of=${list}>
         ${(/** @type {{channels: Channel[]}} */ { channels }) =>
-          html`${!channels.length && html`<p class="dim">No channels yet. A channel sends to Slack, Microsoft Teams, email or a webhook.</p>`}
+          html`${!channels.length && html`<p class="dim">No channels yet. A channel sends to Slack, Microsoft Teams, PagerDuty, email or a webhook.</p>`}
             <ul class="items">
               ${channels.map((c) => html`<${ChannelItem} key=${c.name + c.updated_at} channel=${c} alerts=${alerts} reload=${list.reload} />`)}
             </ul>`}

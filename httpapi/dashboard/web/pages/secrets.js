@@ -69,7 +69,7 @@ export default function Secrets() {
   /** @param {string} name */
   const channelWarnings = (name) =>
     /** @type {any[]} */ (channels.data?.channels ?? [])
-      .filter((c) => [c.url_secret, c.signing_secret, c.password_secret].includes(name))
+      .filter((c) => [c.url_secret, c.signing_secret, c.password_secret, c.routing_key_secret].includes(name))
       .map((c) => ` Channel ${c.name} and its alerts will stop sending messages.`)
       .join("");
   /** @param {string} name */

@@ -1,0 +1,97 @@
+package alerts
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/health"
+)
+
+// isFromReport reports whether p is a condition of the health report. Only those have a page, and can be merged.
+func isFromReport(p *model.AlertProblem) bool { return p.Page != "" }
+
+func asCondition(p *model.AlertProblem) api.Condition {
+	return api.Condition{
+		ID: p.ID, Kind: p.Kind, Severity: p.Severity, Cause: p.Cause, Fix: p.Fix, Error: p.Error, ErrorGroup: p.ErrorGroup, Page: p.Page,
+		Namespace: p.Namespace, Queue: p.Queue, Type: p.Type, Schedule: p.Schedule, Workflow: p.Workflow, Job: p.Job, Run: p.Run, Since: p.Since,
+		Count: p.Affected, CountIsLowerBound: p.AffectedIsLowerBound,
+	}
+}
+
+// merge summarizes the problems that share a cause and a status. It orders the result by urgency and impact.
+func merge(problems []model.AlertProblem) []model.AlertProblem {
+	var merged, others []model.AlertProblem
+	byStatus, byID := map[string][]api.Condition{}, map[string]model.AlertProblem{}
+	for _, p := range problems {
+		if key := status(&p); isFromReport(&p) && !p.Overflow {
+			byStatus[key], byID[p.ID] = append(byStatus[key], asCondition(&p)), p
+		} else {
+			others = append(others, p)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(byStatus)) {
+		for _, c := range health.Summarize(byStatus[key]) {
+			p := byID[c.ID]
+			p.Severity, p.Cause, p.Fix, p.Error, p.Page, p.Since, p.Schedule = c.Severity, c.Cause, c.Fix, c.Error, c.Page, c.Since, c.Schedule
+			merged = append(merged, p)
+		}
+	}
+	merged = append(merged, others...)
+	sortForMessage(merged)
+	return merged
+}
+
+// updateIncidents gives the selected problems that are new or worse one new incident for each cause,
+// because updating an open incident pages nobody. It returns the incidents that have no unresolved problem left.
+func (k *tracker) updateIncidents(messageID string, selected func(model.AlertProblem) bool) (ended []string) {
+	var opening []*model.AlertProblem
+	var conditions []api.Condition
+	incidents := map[string]bool{}
+	for i := range k.state.Problems {
+		p := &k.state.Problems[i]
+		incidents[p.Incident] = true
+		if worse := !p.Announced && !isResolved(*p); selected(*p) && (p.Incident == "" || worse) {
+			if opening = append(opening, p); isFromReport(p) {
+				conditions = append(conditions, asCondition(p))
+			}
+		}
+	}
+	summaryIDs := health.SummaryIDs(conditions)
+	for _, p := range opening {
+		p.Incident = problemID(messageID, cmp.Or(summaryIDs[p.ID], p.ID))
+		incidents[p.Incident] = true
+	}
+	delete(incidents, "")
+	for _, p := range k.state.Problems {
+		if !isResolved(p) {
+			delete(incidents, p.Incident)
+		}
+	}
+	return slices.Sorted(maps.Keys(incidents))
+}
+
+// incidentsOf returns the changes that a delivery makes to incidents. The result is never nil.
+func incidentsOf(d *model.AlertDelivery, baseURL string) []workflow.Incident {
+	members := map[string][]model.AlertProblem{}
+	for _, p := range d.Problems {
+		if !isResolved(p) || !p.Announced {
+			members[p.Incident] = append(members[p.Incident], p)
+		}
+	}
+	list := []workflow.Incident{}
+	for _, key := range slices.Sorted(maps.Keys(members)) {
+		problems := merge(members[key])
+		p := &problems[0]
+		list = append(list, workflow.Incident{
+			Key: key, Severity: p.Severity, Summary: joinNonEmpty(" ", headline(p), errorLine(p)), Details: describeAll(problems, baseURL), Link: baseURL + page(p),
+		})
+	}
+	for _, key := range d.EndedIncidents {
+		list = append(list, workflow.Incident{Key: key, Resolved: true})
+	}
+	return list
+}

@@ -1,0 +1,71 @@
+package notify
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/auth/secret"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/workflow"
+)
+
+// These values come from PagerDuty's Events API v2.
+const (
+	pagerDutyURL    = "https://events.pagerduty.com/v2/enqueue"
+	routingKeyBytes = 32
+	maxSummaryBytes = 1024
+)
+
+// sendToPagerDuty sends one event for each incident. PagerDuty deduplicates the events of a repeated attempt.
+func (s *Sender) sendToPagerDuty(ctx context.Context, m *workflow.ChannelMessage, secrets map[string]string) error {
+	key, err := routingKey(m.Channel, secrets)
+	if err != nil {
+		return err
+	}
+	incidents := m.Incidents
+	if incidents == nil {
+		incidents = []workflow.Incident{{Key: m.ID, Summary: m.Title, Details: m.Text}}
+	}
+	r := &workflow.NotifyRequest{Method: http.MethodPost, URL: cmp.Or(m.Channel.URL, pagerDutyURL), SecretValues: map[string]string{key: key}}
+	for _, incident := range incidents {
+		if r.Body, err = encodeJSON(pagerDutyEvent(key, m.Channel.Namespace, incident)); err != nil {
+			return err
+		}
+		if err := s.sendWithoutRevealingURL(ctx, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func routingKey(c *model.Channel, secrets map[string]string) (string, error) {
+	key := strings.TrimSpace(secrets[c.RoutingKeySecret])
+	if len(key) != routingKeyBytes {
+		return "", &sendError{kind: secret.ErrorKind, message: fmt.Sprintf(
+			"secret %s must hold the %d-character key of an Events API v2 integration", c.RoutingKeySecret, routingKeyBytes)}
+	}
+	return key, nil
+}
+
+func pagerDutyEvent(key, namespace string, incident workflow.Incident) object {
+	event := object{"routing_key": key, "dedup_key": incident.Key, "event_action": "resolve"}
+	if incident.Resolved {
+		return event
+	}
+	summary := cmp.Or(singleLine(incident.Summary), "Message from Orrery")
+	event["event_action"], event["payload"] = "trigger", object{
+		"summary":        textutil.Truncate(summary, maxSummaryBytes-len("…")),
+		"source":         "orrery/" + cmp.Or(namespace, job.DefaultNamespace),
+		"severity":       cmp.Or(incident.Severity, "error"),
+		"custom_details": object{"details": textutil.Truncate(incident.Details, workflow.MaxMessageTextBytes)},
+	}
+	if incident.Link != "" {
+		event["links"] = []object{{"href": incident.Link, "text": linkLabel}}
+	}
+	return event
+}
