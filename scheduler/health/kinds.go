@@ -10,7 +10,7 @@ import (
 // MaxSeverity returns the highest severity that a kind of condition can have.
 func MaxSeverity(kind string) string {
 	switch kind {
-	case api.ConditionQuorumLost, api.ConditionNodeDiverged, api.ConditionDiskLow, api.ConditionCertificateExpiring, api.ConditionNoAgent:
+	case api.ConditionQuorumLost, api.ConditionNodeDiverged, api.ConditionDiskLow, api.ConditionCertificateExpiring, api.ConditionNoAgent, api.ConditionCircuitOpen:
 		return api.SeverityCritical
 	case api.ConditionQueuePaused, api.ConditionTypePaused, api.ConditionApprovalsPending:
 		return api.SeverityInfo
@@ -32,4 +32,25 @@ func CanName(kind, subject string) bool { return slices.Contains(subjectsByKind[
 // IsAboutCluster reports whether a kind of condition or an event type belongs to no namespace.
 func IsAboutCluster(name string) bool {
 	return slices.Contains(ClusterKinds(), name) || slices.Contains([]job.EventType{job.SettingsChanged, job.NamespaceSet, job.NamespaceDeleted}, job.EventType(name))
+}
+
+// criticalBacklog is the number of stopped jobs at which a namespace has an outage.
+const criticalBacklog = 1000
+
+// escalate makes conditions critical if their common cause stops criticalBacklog jobs in all.
+func (n *namespace) escalate() {
+	byCause := map[string][]*api.Condition{}
+	for i := range n.conditions {
+		if c := &n.conditions[i]; MaxSeverity(c.Kind) == api.SeverityCritical {
+			key := c.Kind + sharedCause(c)
+			byCause[key] = append(byCause[key], c)
+		}
+	}
+	for _, list := range byCause {
+		if total(list) >= criticalBacklog {
+			for _, c := range list {
+				c.Severity = api.SeverityCritical
+			}
+		}
+	}
 }

@@ -121,6 +121,7 @@ func (c *Checker) checkNamespace(ctx context.Context, n *namespace) {
 			n.skip(check.kinds...)
 		}
 	}
+	n.escalate()
 }
 
 func (c *Checker) listNamespaces(all *findings) (list []*namespace) {

@@ -34,7 +34,6 @@ func (c *Checker) checkPendingJobs(ctx context.Context, n *namespace) error {
 	if err != nil {
 		return err
 	}
-	defer n.escalateNoAgent()
 	pausedTypes := map[*model.Type]int64{}
 	for i := range n.queues {
 		q := &n.queues[i]
@@ -171,24 +170,4 @@ func (c *Checker) listBacklogs(ctx context.Context, n *namespace) (byQueue map[s
 		}
 	}
 	return byQueue, count, nil
-}
-
-// criticalBacklog is the number of jobs without an agent at which a namespace has an outage.
-const criticalBacklog = 1000
-
-// escalateNoAgent makes the no_agent conditions critical if their reason stops criticalBacklog jobs in all.
-func (n *namespace) escalateNoAgent() {
-	byReason := map[string][]*api.Condition{}
-	for i := range n.conditions {
-		if c := &n.conditions[i]; c.Kind == api.ConditionNoAgent {
-			byReason[reason(c)] = append(byReason[reason(c)], c)
-		}
-	}
-	for _, list := range byReason {
-		if total(list) >= criticalBacklog {
-			for _, c := range list {
-				c.Severity = api.SeverityCritical
-			}
-		}
-	}
 }

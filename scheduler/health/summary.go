@@ -113,6 +113,9 @@ func accountsFor(cause, effect *api.Condition) bool {
 	if effect.Kind == api.ConditionAgentsOffline {
 		return true
 	}
+	if effect.Severity == api.SeverityInfo {
+		return false
+	}
 	is := func(kinds ...string) bool { return slices.Contains(kinds, effect.Kind) }
 	switch cause.Kind {
 	case api.ConditionCircuitOpen, api.ConditionFailureRate:
@@ -130,6 +133,8 @@ func sharedCause(c *api.Condition) string {
 	switch c.Kind {
 	case api.ConditionNoAgent, api.ConditionVersionGone, api.ConditionBacklogOld, api.ConditionJobsExpired:
 		return reason(c)
+	case api.ConditionDeadLetters: // the usual failures have no error, and are merged into one
+		return errorPattern(c)
 	}
 	return cmp.Or(errorPattern(c), c.ID)
 }

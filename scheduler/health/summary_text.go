@@ -79,7 +79,7 @@ func (p *problem) mergeMembers() api.Condition {
 	text := summaryTexts[s.Kind]
 	s.Cause, s.Page = p.describe(text.cause, names), Page(&s)
 	s.Fix = fmt.Sprintf("List them with %s. Start with %s: %s", commandIn(s.Namespace, text.list), cmp.Or(first.Schedule, first.Workflow, first.Type, first.Queue, "this one"), first.Fix)
-	// Use the first member's page as the model, because a check may have chosen the dead-letter page.
+	// A failure_rate condition also leads to dead letters if its jobs have no attempts left.
 	if s.Kind == api.ConditionDeadLetters || strings.HasPrefix(first.Page, "/#/dead-letters") {
 		p.adviseRedrive(&s, distinct(names["type"]))
 	}

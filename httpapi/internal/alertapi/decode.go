@@ -142,8 +142,8 @@ func belowMinSeverity(s *model.AlertSpec) string {
 			return "every " + kind + " condition"
 		}
 	}
-	if critical && s.Schedule+s.Queue+s.Type+s.Workflow != "" {
-		return "every condition of a schedule, queue, type or workflow"
+	if critical && s.Schedule+s.Workflow != "" {
+		return "every condition of a schedule or workflow"
 	}
 	return ""
 }
