@@ -111,7 +111,7 @@ type Condition struct {
 	// Since is when the problem started, if known.
 	Since job.Time `json:"since,omitempty,omitzero"`
 
-	// For dead_letters, jobs_expired and version_gone: more jobs may be affected than the check counted.
+	// For version_gone: more jobs may be affected than the check counted.
 	CountIsLowerBound bool `json:"count_is_lower_bound,omitempty"`
 	// For failure_rate, dead_letters and runs_failing: when the error first occurred, if it is a new kind.
 	NewErrorAt job.Time `json:"new_error_at,omitempty,omitzero"`

@@ -80,7 +80,7 @@ func (a *failureRecorder) recordRun(old, r *model.Run) {
 		a.addSuccess(subject)
 	default:
 		err := cmp.Or(r.Error, &job.RunError{})
-		example := record.FailureExample{ID: r.ID, Error: record.TruncateEventDetail(err.Message), Group: model.ErrorGroupOf("", err.Kind, ""), Final: true}
+		example := record.FailureExample{ID: r.ID, Error: record.TruncateEventDetail(err.Message), Group: model.ErrorGroupOf(err.Step, err.Kind, ""), Final: true}
 		a.addFailure(subject, record.Failure{FailureExample: example, Class: record.FailedRuns, Repeated: r.Retries > 0})
 	}
 }

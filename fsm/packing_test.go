@@ -222,9 +222,6 @@ func (ha *harness) checkOwnedJobLists(batch job.ID, ids []job.ID) {
 			ha.t.Errorf("%+v: selected %d jobs (error %v), want %d", f, len(selected), err, len(want))
 		}
 	}
-	if got, err := ha.machine.Query().RecentlyFinished(ha.t.Context(), "default", "x", job.Completed, 1); err != nil || len(got) == 0 {
-		ha.t.Errorf("got recently completed jobs %v, %v; want some", got, err)
-	}
 }
 
 func TestPackedJobsOfSchedulesAndBatches(t *testing.T) {

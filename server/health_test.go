@@ -180,26 +180,17 @@ func TestHealthReportsOnlyNewDeadLetters(t *testing.T) {
 		failing := api.Submission{Type: "mail", Payload: false, MaxAttempts: 1}
 		const id = "dead_letters/default/default/mail"
 		first := p.submit(failing)
-		for range 119 { // more than the check samples
+		for range 119 {
 			p.submit(failing)
 		}
 		p.reported(id, "warning: 120 jobs")
 		p.set("health_window", "1s")
 		p.cleared(id)
 
-		// The oldest job fails again, in the same error group as the old dead letters.
-		cutoff := job.TimeOf(time.Now())
-		for _, fixed := range []bool{false, true} {
-			p.must(p.Redrive(ctx, client.DeadLetterSelection{IDs: []job.ID{first}, Payload: fixed}))
-			p.must(p.Wait(ctx, first))
-			mustSucceed(t, sim.Nodes[0].Machine().WaitFlushed(ctx))
-			list, _, err := sim.Nodes[0].Machine().Query().RecentDeadLetters(ctx, "", cutoff)
-			if err != nil || (len(list) == 0) != fixed || !fixed && (list[0].Job != first || list[0].Count != 1) {
-				t.Errorf("fixed = %t: got %+v, %v", fixed, list, err)
-			}
-		}
+		p.must(p.Redrive(ctx, client.DeadLetterSelection{IDs: []job.ID{first}, Payload: true}))
+		p.must(p.Wait(ctx, first))
 		p.set("health_window", "1h")
-		p.reported(id, "warning: 119 jobs")
+		p.reported(id+"/usual", "info: 119 jobs")
 		p.must(p.Purge(ctx, client.DeadLetterSelection{Filter: &client.Filter{}}))
 		p.cleared(id)
 	})

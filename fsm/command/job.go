@@ -210,8 +210,8 @@ type FinishAttempt struct {
 	LastLogLineSeq int64 `msg:"ls,omitempty"`
 	// OutputBytes is the size of the attempt's streamed output.
 	OutputBytes int64 `msg:"s,omitempty"`
-	// ErrorPattern is the error message with its variable parts removed. It is used to group jobs
-	// in the dead-letter queue.
+	// ErrorPattern is the error message with its variable parts removed. It is used to group dead
+	// letters and to recognize new kinds of error.
 	ErrorPattern string `msg:"pt,omitempty"`
 	// Waits names the job's pending sleeps and waits if the attempt ended with a suspension.
 	// NextState is then Scheduled, and RunAt is zero.

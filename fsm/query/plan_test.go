@@ -56,7 +56,6 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "next queue or type of ready jobs", SQL: sqlNextReadyGroup},
 		{Name: "oldest ready job of a lower priority", SQL: sqlOldestReady},
 		{Name: "first pending jobs of a type", SQL: sqlFirstPendingJobs},
-		{Name: "newest dead letters of a type", SQL: sqlNewestFinished},
 		{Name: "next pin of a queue", SQL: sqlNextPin},
 		{Name: "waiting jobs with a pin", SQL: sqlWaitingPinnedJobs},
 		{Name: "jobs by pinned version", SQL: pinned},

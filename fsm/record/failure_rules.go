@@ -81,6 +81,7 @@ func (s *FailureStats) AddFailure(f Failure, now job.Time, settings *model.Setti
 	}
 	m, rule := &s.Meters[f.Class], failureRules[f.Class]
 	m.closeIfOver(now, settings.HealthWindow)
+	m.FailedAt = now
 	unbroken := m.Streak >= 3 && m.usualRate() < 3*percent
 	rare := rule.graces == 0 && now.Sub(s.SucceededAt) > rareSuccess
 	if !f.Repeated {
@@ -119,7 +120,7 @@ func (m *FailureMeter) closeIfOver(now job.Time, window job.Duration) {
 	if m.UsualTotal >= maxUsualTotal {
 		m.UsualFailed, m.UsualTotal = m.UsualFailed/2, m.UsualTotal/2
 	}
-	*m = FailureMeter{UsualFailed: m.UsualFailed, UsualTotal: m.UsualTotal, Streak: m.Streak}
+	*m = FailureMeter{UsualFailed: m.UsualFailed, UsualTotal: m.UsualTotal, FailedAt: m.FailedAt, Streak: m.Streak}
 }
 
 func (m *FailureMeter) vote(x FailureExample) {
@@ -164,8 +165,10 @@ func (s *FailureStats) addError(f Failure, now job.Time, window job.Duration) {
 		k.Count++
 	}
 	results := s.Results + 1 - k.ResultsBefore
+	// A type with few jobs shows an outage only through its retries.
+	recurs := k.Count >= 3 || s.SucceededAt < k.FirstAt && now.Sub(k.FirstAt) >= 2*job.Minute
 	// An ordinary error also has a first occurrence, but it then recurs about as slowly as it appeared.
-	sudden := k.Count >= 3 && k.ResultsBefore >= 20*results
+	sudden := recurs && k.ResultsBefore >= 20*results
 	prevailing := k.Count >= 10 && 2*k.Count > results
 	isRecent := k.FirstAt > e.RaisedAt && now.Sub(k.FirstAt) < job.Hour
 	switch {

@@ -40,6 +40,8 @@ type FailureMeter struct {
 	UsualTotal  int64 `msg:"t,omitempty"`
 	// Excess is the number of failures beyond the tolerated rate, in units of 1/10,000.
 	Excess int64 `msg:"x,omitempty"`
+	// FailedAt is the time of the latest failure.
+	FailedAt job.Time `msg:"a,omitempty"`
 	// Streak counts the failures since the last success.
 	Streak int64 `msg:"s,omitempty"`
 	// Lead is the majority-vote counter that makes Example show the prevailing error.

@@ -294,8 +294,8 @@ func (z *FailureExample) Msgsize() (s int) {
 func (z *FailureMeter) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
 	if z.UsualFailed == 0 {
 		zb0001Len--
@@ -309,13 +309,17 @@ func (z *FailureMeter) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Streak == 0 {
+	if z.FailedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Lead == 0 {
+	if z.Streak == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.Lead == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -345,11 +349,16 @@ func (z *FailureMeter) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.Excess)
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "a"
+			o = append(o, 0xa1, 0x61)
+			o = msgp.AppendInt64(o, int64(z.FailedAt))
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
 			o = msgp.AppendInt64(o, z.Streak)
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "l"
 			o = append(o, 0xa1, 0x6c)
 			o = msgp.AppendInt64(o, z.Lead)
@@ -400,6 +409,16 @@ func (z *FailureMeter) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Excess")
 				return
 			}
+		case "a":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "FailedAt")
+					return
+				}
+				z.FailedAt = job.Time(zb0002)
+			}
 		case "s":
 			z.Streak, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -426,7 +445,7 @@ func (z *FailureMeter) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *FailureMeter) Msgsize() (s int) {
-	s = 1 + 2 + z.Episode.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
+	s = 1 + 2 + z.Episode.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 	return
 }
 

@@ -160,9 +160,7 @@ type AlertProblem struct {
 	// Affected is the count of a condition, by which messages merge and order problems.
 	Affected             int64 `json:"-" msg:"af,omitempty"`
 	AffectedIsLowerBound bool  `json:"-" msg:"al,omitempty"`
-	// JobCount is the exact number of dead letters or expired jobs, or zero if it is unknown.
-	JobCount int64 `json:"-" msg:"jc,omitempty"`
-	// The following fields are copied from api.Condition. Like JobCount, they are used to confirm a recovery.
+	// The following fields are copied from api.Condition. They are used to confirm a recovery.
 	DiskFreeBytes     int64    `json:"-" msg:"df,omitempty"`
 	CertificateExpiry job.Time `json:"-" msg:"ce,omitempty"`
 	OfflineAgents     []string `json:"-" msg:"oa,omitempty"`

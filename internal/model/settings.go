@@ -139,7 +139,7 @@ var settingDefinitions = [...]SettingDefinition{
 	},
 	{
 		Name: "health_window", Default: hour, Min: second, Max: 366 * day,
-		Description:  "How long a new dead letter, an eviction or an offline agent stays in the health report.",
+		Description:  "How long a failure that no success follows, an eviction or an offline agent stays in the health report.",
 		fieldPointer: func(s *Settings) *int64 { return (*int64)(&s.HealthWindow) },
 	},
 	{

@@ -32,10 +32,7 @@ func (x problemIndex) add(c *api.Condition, now job.Time) {
 	p := &model.AlertProblem{
 		ID: problemID(c.ID), Kind: c.Kind, Severity: c.Severity, Cause: plainCause(c.Cause), Fix: truncateFix(c.Fix),
 		Namespace: c.Namespace, Queue: c.Queue, Type: c.Type, Schedule: c.Schedule, Workflow: c.Workflow, Job: c.Job, Run: c.Run, Since: cmp.Or(c.Since, now),
-		DiskFreeBytes: c.DiskFreeBytes, CertificateExpiry: c.CertificateExpiry, OfflineAgents: c.OfflineAgents, DeletedWorkflow: c.DeletedWorkflow,
-	}
-	if (c.Kind == api.ConditionDeadLetters || c.Kind == api.ConditionJobsExpired) && !c.CountIsLowerBound {
-		p.JobCount = c.Count
+		NewErrorAt: c.NewErrorAt, DiskFreeBytes: c.DiskFreeBytes, CertificateExpiry: c.CertificateExpiry, OfflineAgents: c.OfflineAgents, DeletedWorkflow: c.DeletedWorkflow,
 	}
 	p.Error, p.ErrorGroup, p.Page, p.Affected, p.AffectedIsLowerBound = plainCause(c.Error), c.ErrorGroup, c.Page, c.Count, c.CountIsLowerBound
 	x[p.Namespace], x[anyNamespace] = append(x[p.Namespace], p), append(x[anyNamespace], p)
@@ -96,8 +93,6 @@ func (t *term) observeConditions(ctx context.Context, all []*tracker) {
 		}
 	}
 	recovery := &recoveryCheck{machine: t.cfg.Machine, report: &report, conditions: conditions, nodes: t.cfg.NodeStatuses, now: now}
-	recovery.previous, recovery.observed = t.observed, map[string]*observation{}
-	t.observed = recovery.observed
 	for _, k := range list {
 		current := conditions.selectFor(k)
 		k.state.FailuresThrough = min(k.state.FailuresThrough, now) // the clock may have been set back
@@ -116,6 +111,7 @@ func (t *term) observeConditions(ctx context.Context, all []*tracker) {
 			current = append(current, p)
 		}
 		current = append(current, t.reports.uncheckedProblems(k, now)...)
+		current = slices.DeleteFunc(current, func(p *model.AlertProblem) bool { return k.find(p.ID) == nil && recovery.mayPass(k, p) })
 		k.updateConditions(ctx, current, recovery)
 		k.announceNewMembers(current, t.reports.appearedAt)
 	}
@@ -178,18 +174,20 @@ func (k *tracker) updateConditions(ctx context.Context, current []*model.AlertPr
 		if members[e.ID]++; members[e.ID] > 1 {
 			continue
 		}
-		worse := severityRank[p.Severity] > severityRank[e.Severity]
+		isNew, worse := e.Kind == "", isWorse(p, e)
 		k.mustSave = k.mustSave || worse || isResolved(*e)
 		e.Announced = e.Announced && !worse
 		refresh(e, *p)
+		if isNew {
+			k.joinOutage(e)
+		}
 	}
 	for i := range k.state.Problems {
 		e := &k.state.Problems[i]
-		recovery.observe(ctx, e, members[e.ID] > 0)
 		n := members[e.ID]
 		disappeared, announcedOverflow := n == 0 && !isResolved(*e), e.Overflow && e.Announced
 		switch {
-		case disappeared && !recovery.isHidden(e, k.row.AllNamespaces) && !recovery.awaitsRedrive(ctx, e):
+		case disappeared && !recovery.isHidden(e, k.row.AllNamespaces) && !k.outageContinues(e, members):
 			e.ResolvedAt, e.EndReason, k.mustSave = recovery.now, recovery.endReason(ctx, e), true
 		case e.Overflow && n > e.Total:
 			e.Total, e.Announced, k.mustSave = n, false, true

@@ -21,8 +21,6 @@ type recoveryCheck struct {
 	conditions problemIndex
 	nodes      func() map[string]*health.NodeStatus
 	now        job.Time
-	// previous and observed hold the observations of the last check and this one, by problem ID.
-	previous, observed map[string]*observation
 }
 
 // schedule returns the schedule that p names, or nil.
@@ -104,12 +102,12 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 	switch p.Kind {
 	case api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning:
 		return reasonUnless(r.workflowWasRestored(p), scheduleEndReason(r.schedule(p), p))
-	case api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionJobsExpired:
+	case api.ConditionNoAgent, api.ConditionBacklogOld:
 		return r.waitingJobsEndReason(ctx, p)
 	case api.ConditionVersionGone:
 		return r.pinnedJobsEndReason(ctx, p)
-	case api.ConditionDeadLetters:
-		return r.deadLettersEndReason(ctx, p)
+	case api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionJobsExpired, api.ConditionRunsFailing:
+		return r.failuresEndReason(p)
 	case api.ConditionAgentsOffline:
 		return r.agentsEndReason(p)
 	case api.ConditionDeliveryFailing:
@@ -279,15 +277,9 @@ func scheduleEndReason(s *model.Schedule, p *model.AlertProblem) string {
 // jobEndReason examines one job of a problem.
 func jobEndReason(j *model.Job, p *model.AlertProblem) string {
 	var outcome string
-	switch kind := p.Kind; {
+	switch {
 	case j.State == job.Completed:
 		return ""
-	case kind == api.ConditionJobsExpired:
-		return "no more jobs expired within health_window"
-	case kind == api.ConditionDeadLetters && j.State.DeadLetter():
-		outcome = "is an old dead letter now"
-	case kind == api.ConditionDeadLetters && j.State == job.Pending:
-		outcome = "was redriven, but has not started"
 	case j.State == job.Pending && j.Paused == nil:
 		outcome = "is still pending"
 	case j.State == job.Expired:
@@ -298,8 +290,6 @@ func jobEndReason(j *model.Job, p *model.AlertProblem) string {
 		outcome = "was paused"
 	case j.State == job.Scheduled && len(j.Attempts) == 0:
 		outcome = "was postponed"
-	case kind == api.ConditionDeadLetters:
-		outcome = "was redriven, but has not completed"
 	case j.State == job.Running, len(j.Attempts) > 0 && j.Attempts[len(j.Attempts)-1].DispatchedAt >= p.Since:
 		return ""
 	default:

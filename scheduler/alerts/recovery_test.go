@@ -10,7 +10,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/scheduler/health"
 )
 
@@ -56,7 +55,7 @@ func TestOldDeadLetterIsNotARecovery(t *testing.T) {
 		h.setConditions(x)
 		h.want(time.Minute, "Warning: x")
 		h.setConditions()
-		h.want(time.Minute, fmt.Sprintf("No longer reported (job %d is an old dead letter", x.Job))
+		h.want(time.Minute, "No longer reported (nothing has succeeded")
 	})
 }
 
@@ -121,9 +120,6 @@ func TestMissedTicksBetweenChecks(t *testing.T) {
 }
 
 func TestJobsThatNeverStartedAreNotARecovery(t *testing.T) {
-	if jobEndReason(&model.Job{State: job.Pending}, &model.AlertProblem{Kind: api.ConditionDeadLetters}) == "" {
-		t.Error("a redriven job that is still pending counts as a recovery")
-	}
 	for state, want := range map[job.State]string{
 		job.Expired: "job 1 expired", job.Cancelled: "job 1 was cancelled", job.Pending: "job 1 is still pending", job.Scheduled: "job 1 was postponed", job.Completed: "",
 	} {
@@ -154,7 +150,7 @@ func TestOverflowEntryKeepsFailingSchedule(t *testing.T) {
 func TestRecoveryNeedsEvidence(t *testing.T) {
 	run(t, func(t *testing.T, h *harness) {
 		now := job.TimeOf(time.Now())
-		r := &recoveryCheck{machine: h.Machine, observed: map[string]*observation{}, nodes: func() map[string]*health.NodeStatus {
+		r := &recoveryCheck{machine: h.Machine, nodes: func() map[string]*health.NodeStatus {
 			return map[string]*health.NodeStatus{"disabled": {}, "same": {LastBackup: 1, CertificateExpiry: now}, "fixed": {LastBackup: now, CertificateExpiry: now.Add(job.Day)}}
 		}}
 		want := func(kind, subject string, recovered bool) {
@@ -174,52 +170,6 @@ func TestRecoveryNeedsEvidence(t *testing.T) {
 	})
 }
 
-func TestEveryRedrivenJobDecidesRecovery(t *testing.T) {
-	for _, outcome := range []string{"completes", "fails", "waits", "failover", "unobserved"} {
-		t.Run(outcome, func(t *testing.T) {
-			if outcome == "waits" || outcome == "unobserved" { // these last for all of maxRedriveWait
-				testenv.SkipIfShort(t)
-			}
-			run(t, func(t *testing.T, h *harness) {
-				h.set(model.AlertSpec{})
-				ids := make([]job.ID, 2)
-				for i := range ids {
-					ids[i] = h.MustApply(&command.Submit{Spec: model.Spec{Type: "mail", Queue: "default"}})[0].Job
-					h.finish(ids[i], "boom")
-				}
-				x := warning("x")
-				x.Count = 2
-				x.Kind, x.Queue, x.Type, x.Job = api.ConditionDeadLetters, "default", "mail", ids[1]
-				h.setConditions(x)
-				h.want(time.Minute, "Warning")
-				h.MustApply(&command.Redrive{Jobs: ids})
-				h.finish(ids[1], "")
-				h.setConditions()
-				h.want(5 * time.Minute)
-				want := "No longer reported"
-				switch outcome {
-				case "completes":
-					h.finish(ids[0], "")
-					want = "Resolved"
-				case "fails":
-					h.finish(ids[0], "boom")
-				case "failover":
-					h.failover()
-					h.want(5 * time.Minute)
-					h.finish(ids[0], "")
-					want = "Resolved"
-				case "unobserved":
-					late := h.MustApply(&command.Submit{Spec: model.Spec{Type: "mail", Queue: "default"}})[0].Job
-					h.finish(late, "boom")
-					h.MustApply(&command.Redrive{Jobs: []job.ID{late}})
-					h.finish(ids[0], "")
-				}
-				h.want(time.Hour, want)
-			})
-		})
-	}
-}
-
 func TestDiskRecoveryNeedsMoreSpace(t *testing.T) {
 	for free, want := range map[int64]bool{210e6: false, 600e6: true} {
 		if got := hasMoreSpace(209e6, free); got != want {
@@ -229,7 +179,7 @@ func TestDiskRecoveryNeedsMoreSpace(t *testing.T) {
 }
 
 func TestOnlyRelevantEvidenceIsSaved(t *testing.T) {
-	const dead, backlog = api.ConditionDeadLetters, api.ConditionBacklogOld
+	const backlog = api.ConditionBacklogOld
 	for name, c := range map[string]struct {
 		before, after api.Condition
 		save          bool
@@ -239,9 +189,6 @@ func TestOnlyRelevantEvidenceIsSaved(t *testing.T) {
 		"certificate":   {api.Condition{CertificateExpiry: 1}, api.Condition{CertificateExpiry: 2}, true},
 		"agents":        {api.Condition{OfflineAgents: []string{"a"}}, api.Condition{OfflineAgents: []string{"b"}}, true},
 		"workflow":      {api.Condition{}, api.Condition{DeletedWorkflow: "w"}, true},
-		"few jobs":      {api.Condition{Kind: dead, Count: 1}, api.Condition{Kind: dead, Count: 2}, true},
-		"lower bound":   {api.Condition{Kind: dead, Count: 1}, api.Condition{Kind: dead, Count: 1, CountIsLowerBound: true}, true},
-		"many jobs":     {api.Condition{Kind: dead, Count: 200}, api.Condition{Kind: dead, Count: 300}, false},
 		"backlog":       {api.Condition{Kind: backlog, Count: 1}, api.Condition{Kind: backlog, Count: 2}, false},
 	} {
 		x := problemIndex{}
@@ -302,28 +249,31 @@ func TestEditRightAfterRestoreKeepsAnnouncement(t *testing.T) {
 	})
 }
 
-func TestRedrivenJobOutsideSampleDelaysRecovery(t *testing.T) {
+func TestOneMessageForEachErrorOfAnOutage(t *testing.T) {
 	run(t, func(t *testing.T, h *harness) {
 		h.set(model.AlertSpec{})
-		fail := func(n int) (ids []job.ID) {
-			for i := range n {
-				ids = append(ids, h.MustApply(&command.Submit{Spec: model.Spec{Type: "mail", Queue: "default"}})[0].Job)
-				h.finish(ids[i], "boom")
+		step := func(want int, list ...api.Condition) []*Message {
+			t.Helper()
+			h.setConditions(list...)
+			h.failover()
+			got := h.take(3 * time.Minute)
+			if len(got) != want {
+				t.Fatalf("got %d messages, want %d", len(got), want)
 			}
-			return ids
+			return got
 		}
-		sample, x := fail(maxFollowedJobs), warning("x")
-		x.Kind, x.Queue, x.Type, x.Job = api.ConditionDeadLetters, "default", "mail", sample[0]
-		h.setConditions(x)
-		h.want(time.Minute, "Warning")
-		slow := fail(1)
-		h.MustApply(&command.Redrive{Jobs: sample}, &command.Redrive{Jobs: slow})
-		for _, id := range sample {
-			h.finish(id, "")
+		rate := warning("default")
+		rate.Kind, rate.Type, rate.Error = api.ConditionFailureRate, "mail", "refused"
+		dead := rate
+		dead.ID, dead.Kind = "dead", api.ConditionDeadLetters
+		step(1, rate)
+		step(0, rate, dead)
+		dead.Error, dead.NewErrorAt = "disk full", h.Machine.Now()
+		step(1, rate, dead)
+		step(0, dead)
+		h.fail("mail", "")
+		if title := step(1)[0].Title; !strings.Contains(title, "Resolved") {
+			t.Errorf("got the title %q", title)
 		}
-		h.setConditions()
-		h.want(5 * time.Minute)
-		h.finish(slow[0], "")
-		h.want(5*time.Minute, "Resolved")
 	})
 }

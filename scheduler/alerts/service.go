@@ -76,7 +76,6 @@ type term struct {
 	// healthCheckedAt is when conditions were last evaluated, or when the term started.
 	healthCheckedAt time.Time
 	reports         reportHistory
-	observed        map[string]*observation
 	// sending maps each alert that has an attempt in flight to its channel.
 	sending  map[model.Key]string
 	finished chan attempt

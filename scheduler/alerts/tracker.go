@@ -81,10 +81,10 @@ func (k *tracker) needsSave() bool {
 }
 
 // isEquivalent ignores the differences that arise constantly and do not need to be saved: text, which
-// can contain an age, small changes in free space, and job counts beyond maxFollowedJobs.
+// can contain an age, examples, and small changes in free space.
 func isEquivalent(a, b model.AlertProblem) bool {
 	a.Cause, a.Fix, a.Error, a.Page, a.Affected = b.Cause, b.Fix, b.Error, b.Page, b.Affected
-	a.JobCount, b.JobCount = min(a.JobCount, maxFollowedJobs), min(b.JobCount, maxFollowedJobs)
+	a.Job, a.Run = b.Job, b.Run
 	if !hasMoreSpace(a.DiskFreeBytes, b.DiskFreeBytes) && !hasMoreSpace(b.DiskFreeBytes, a.DiskFreeBytes) {
 		a.DiskFreeBytes = b.DiskFreeBytes
 	}
@@ -176,6 +176,7 @@ func (k *tracker) entryFor(p *model.AlertProblem) *model.AlertProblem {
 func refresh(e *model.AlertProblem, p model.AlertProblem) {
 	p.ID, p.Overflow, p.Since, p.Count, p.Total, p.Announced = e.ID, e.Overflow, e.Since, e.Count, e.Total, e.Announced
 	p.Incident = e.Incident
+	p.NewErrorAt = max(p.NewErrorAt, e.NewErrorAt)
 	*e = p
 }
 

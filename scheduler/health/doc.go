@@ -11,7 +11,8 @@
 //   - summary.go: merges the conditions that share a cause
 //   - cluster.go: quorum and the state of each member
 //   - node.go: disk space, backups and certificates
-//   - namespace.go: the list of checks for each namespace; dead letters, expired jobs and offline agents
+//   - namespace.go: the list of checks for each namespace; offline agents
+//   - failures.go: failing attempts and runs, dead letters and expired jobs
 //   - pending.go: pending jobs that are paused, have no agent or have waited too long
 //   - fleet.go: finds the agents that can take a job
 //   - pins.go: jobs that are pinned to a version that no agent has

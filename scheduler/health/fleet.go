@@ -130,7 +130,7 @@ func (n *namespace) countSupply(agents []*model.Agent, pinned bool, matches func
 func (n *namespace) wentOffline(a *model.Agent) bool {
 	overdue := n.now.Sub(a.DisconnectedAt) - n.settings.HealthGrace
 	inWindow := overdue >= 0 && overdue < n.settings.HealthWindow
-	return a.Unreachable() && a.Cordoned == nil && inWindow
+	return isMissing(a) && inWindow
 }
 
 // isServed reports whether a connected agent has a queue and a handler.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/text/textutil"
@@ -24,8 +23,7 @@ var namespaceChecks = []struct {
 }{
 	{[]string{api.ConditionAgentsOffline}, (*Checker).checkOfflineAgents},
 	{[]string{api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning}, (*Checker).checkSchedules},
-	{[]string{api.ConditionDeadLetters}, (*Checker).checkDeadLetters},
-	{[]string{api.ConditionJobsExpired}, (*Checker).checkExpiredJobs},
+	{[]string{api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionJobsExpired, api.ConditionRunsFailing}, (*Checker).checkFailures},
 	{[]string{api.ConditionDeliveryFailing}, (*Checker).checkDeliveries},
 	{[]string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionQueuePaused, api.ConditionTypePaused}, (*Checker).checkPendingJobs},
 	{[]string{api.ConditionVersionGone}, (*Checker).checkPinnedJobs},
@@ -49,6 +47,8 @@ type namespace struct {
 	fleet            fleet
 	schedules        []*model.Schedule
 	alerts           []*model.Alert
+	// idleSince holds the time of the last result of each queue and type that was busy until then.
+	idleSince map[[2]string]job.Time
 }
 
 // add records a condition of this namespace.
@@ -150,9 +150,10 @@ func groupBy[T any](list []T, key func(T) string) map[string][]T {
 
 func (c *Checker) checkOfflineAgents(_ context.Context, n *namespace) error {
 	var ids []string
+	replaced := n.replacedAgents()
 	since := n.now
 	for _, a := range n.agents {
-		if n.wentOffline(a) {
+		if n.wentOffline(a) && !replaced[a] {
 			ids, since = append(ids, a.ID), min(since, a.DisconnectedAt)
 		}
 	}
@@ -174,25 +175,6 @@ func (c *Checker) checkOfflineAgents(_ context.Context, n *namespace) error {
 	return nil
 }
 
-func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace) error {
-	if n.jobCounts[job.Failed]+n.jobCounts[job.TimedOut] == 0 {
-		return nil
-	}
-	list, complete, err := c.cfg.Machine.Query().RecentDeadLetters(ctx, n.storedName, n.now.Add(-n.settings.HealthWindow))
-	if !complete {
-		n.skip(api.ConditionDeadLetters)
-	}
-	for _, d := range list {
-		filter := fmt.Sprintf("--type %s --queue %s", d.Type, d.Queue)
-		n.add(api.Condition{
-			Kind: api.ConditionDeadLetters, Severity: api.SeverityWarning, Queue: d.Queue, Type: d.Type, Job: d.Job, Count: d.Count, CountIsLowerBound: d.CountIsLowerBound, Since: d.FirstFailedAt,
-			Cause: fmt.Sprintf("%s of type %s in queue %s failed permanently in the last %s.", formatJobCount(d.Count, d.CountIsLowerBound), d.Type, d.Queue, n.settings.HealthWindow),
-			Fix:   fmt.Sprintf("See the errors with %s. After you fix the cause, run %s. %s.", n.command("dead ls %s", filter), n.command("dead redrive %s", filter), c.ownedJobAdvice(ctx, n, d.Job)),
-		})
-	}
-	return err
-}
-
 // ownedJobAdvice explains how to retry the dead letters that a redrive skips. They can share a type and
 // queue with ordinary jobs.
 func (c *Checker) ownedJobAdvice(ctx context.Context, n *namespace, example job.ID) string {
@@ -208,10 +190,8 @@ func (c *Checker) ownedJobAdvice(ctx context.Context, n *namespace, example job.
 		if r, err := c.cfg.Machine.WorkflowRun(ctx, root); err != nil || r.State != job.RunCompleted {
 			return advice + ", as in " + n.command("run retry %s", root)
 		}
-	default:
-		return advice
 	}
-	return advice + ". Then wait for this warning to expire, or purge them by ID, as in " + n.command("dead purge %s", example)
+	return advice
 }
 
 // rootRun returns the top-level run that contains a run.
@@ -225,33 +205,29 @@ func (c *Checker) rootRun(ctx context.Context, id job.ID) job.ID {
 	}
 }
 
-// checkExpiredJobs reports jobs that recently expired. They may never be pending for long enough to cause
-// another condition.
-func (c *Checker) checkExpiredJobs(ctx context.Context, n *namespace) error {
-	if n.jobCounts[job.Expired] == 0 {
-		return nil
-	}
-	rows := slices.DeleteFunc(c.cfg.Machine.JobCountsByQueueAndType(n.storedName), func(row record.JobTypeCounts) bool { return row.CountsByState[job.Expired] == 0 })
-	for _, row := range rows {
-		e, err := c.cfg.Machine.Query().RecentlyExpired(ctx, model.KeyOf(n.storedName, row.Queue), row.Type, n.now.Add(-n.settings.HealthWindow), query.SampleSize(len(rows)))
-		if err = cmp.Or(err, ctx.Err()); err != nil {
-			return err
-		}
-		if e.Count > 0 {
-			n.add(api.Condition{
-				Kind: api.ConditionJobsExpired, Severity: api.SeverityWarning, Queue: row.Queue, Type: row.Type, Job: e.NewestJob, Count: e.Count, CountIsLowerBound: e.CountIsLowerBound,
-				Cause: fmt.Sprintf("%s of type %s in queue %s expired without starting in the last %s.", formatJobCount(e.Count, e.CountIsLowerBound), row.Type, row.Queue, n.settings.HealthWindow),
-				Fix:   "Check with " + n.command("agents ls") + " that enough agents handle them, or give the jobs more time to start.",
-			})
-		}
-	}
-	return nil
-}
-
 // formatJobCount formats a number of jobs for the start of a sentence.
 func formatJobCount(n int64, isLowerBound bool) string {
 	if isLowerBound {
 		return "At least " + textutil.FormatCount(n, "job")
 	}
 	return textutil.FormatCount(n, "job")
+}
+
+func isMissing(a *model.Agent) bool { return a.Unreachable() && a.Cordoned == nil }
+
+// replacedAgents pairs missing agents with newer ones that have the same queues, as after a deployment.
+func (n *namespace) replacedAgents() map[*model.Agent]bool {
+	const overlap = 5 * job.Minute // how much earlier a replacement may start
+	replaced := map[*model.Agent]bool{}
+	for _, pool := range groupBy(n.agents, func(a *model.Agent) string { return strings.Join(a.Queues, " ") }) {
+		missing := slices.DeleteFunc(slices.Clone(pool), func(a *model.Agent) bool { return !isMissing(a) })
+		slices.SortStableFunc(missing, func(a, b *model.Agent) int { return cmp.Compare(b.DisconnectedAt, a.DisconnectedAt) })
+		slices.SortFunc(pool, func(a, b *model.Agent) int { return cmp.Compare(b.FirstSeenAt, a.FirstSeenAt) })
+		for _, a := range missing {
+			if pool[0].FirstSeenAt > min(a.DisconnectedAt, max(a.DisconnectedAt.Add(-overlap), a.FirstSeenAt.Add(overlap))) {
+				replaced[a], pool = true, pool[1:]
+			}
+		}
+	}
+	return replaced
 }

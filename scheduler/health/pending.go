@@ -113,7 +113,13 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog, sam
 
 func (n *namespace) checkBacklogAge(b backlog, oldest *query.PendingGroup, s supply) {
 	limit := n.settings.HealthBacklogAge
-	if limit == model.SettingOff || n.now.Sub(oldest.ReadyAt) < limit {
+	if limit == model.SettingOff {
+		return
+	}
+	if idle := n.idleSince[[2]string{b.queue, b.jobType}]; n.now.Sub(idle) >= limit/5 && oldest.ReadyAt.Sub(idle) < limit {
+		limit /= 5 // a busy type has stalled
+	}
+	if n.now.Sub(oldest.ReadyAt) < limit {
 		return
 	}
 	cause := fmt.Sprintf("Queue %s has %s of type %s, and the oldest has waited %s", b.queue, textutil.FormatCount(b.count, "pending job"), b.jobType, n.age(oldest.ReadyAt))

@@ -134,9 +134,9 @@ func sharedCause(c *api.Condition) string {
 	case api.ConditionNoAgent, api.ConditionVersionGone, api.ConditionBacklogOld, api.ConditionJobsExpired:
 		return reason(c)
 	case api.ConditionDeadLetters: // the usual failures have no error, and are merged into one
-		return errorPattern(c)
+		return ErrorPattern(c.Error)
 	}
-	return cmp.Or(errorPattern(c), c.ID)
+	return cmp.Or(ErrorPattern(c.Error), c.ID)
 }
 
 // reason returns the clause that follows "because" in a condition's cause, or "".
@@ -148,9 +148,9 @@ func reason(c *api.Condition) string {
 // errorPrefix matches what parent jobs and steps put before an error, and the error's kind.
 var errorPrefix = regexp.MustCompile(`^(.*\b(child job|step) \S+ failed: )?([\w.]+: )*`)
 
-// errorPattern returns the normalized error at the root of a condition, or "".
-func errorPattern(c *api.Condition) string {
-	return model.NormalizeErrorMessage(c.Error[len(errorPrefix.FindString(c.Error)):])
+// ErrorPattern returns the normalized error at the root of a condition's error.
+func ErrorPattern(message string) string {
+	return model.NormalizeErrorMessage(message[len(errorPrefix.FindString(message)):])
 }
 
 // limitCauses merges the smallest problems of each kind and severity, so that maxCausesPerKind remain.

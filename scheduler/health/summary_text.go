@@ -123,7 +123,7 @@ var plainPhrase = regexp.MustCompile(`\w{1,30}( \w{1,30}){0,3}`)
 
 // adviseRedrive sets the fix and the page of a summary of dead letters.
 func (p *problem) adviseRedrive(s *api.Condition, types []string) {
-	phrases := append(plainPhrase.FindAllString(errorPattern(s), -1), "")
+	phrases := append(plainPhrase.FindAllString(ErrorPattern(s.Error), -1), "")
 	phrase := slices.MaxFunc(phrases, func(a, b string) int { return len(a) - len(b) })
 	list, flags, filter := "dead ls", "--all", ""
 	switch joined := strings.Join(types, ","); {

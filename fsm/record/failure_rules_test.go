@@ -1,0 +1,61 @@
+package record
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// traffic feeds evenly spaced jobs to the rules. Every failed job uses up five attempts.
+type traffic struct {
+	FailureStats
+	random *rand.Rand
+	now    job.Time
+	gap    job.Duration
+	firing bool
+}
+
+// run returns how often the subject started or stopped having an incident.
+func (x *traffic) run(d job.Duration, rate float64, group string) (changes int) {
+	settings := &model.Settings{HealthGrace: 30 * job.Second, HealthWindow: job.Hour}
+	for end := x.now.Add(d); x.now < end; x.now = x.now.Add(x.gap) {
+		if example := (FailureExample{Group: group}); x.random.Float64() < rate {
+			for attempt := range 5 {
+				x.AddFailure(Failure{example, FailedAttempts, attempt > 0}, x.now, settings)
+			}
+			x.AddFailure(Failure{example, DeadLetters, false}, x.now, settings)
+		} else {
+			x.AddSuccess(x.now, settings)
+		}
+		firing := x.NewError.IsIncident(x.now, job.Hour) || x.Meters[FailedAttempts].IsIncident(x.now, job.Hour) || x.Meters[DeadLetters].IsIncident(x.now, job.Hour)
+		if firing != x.firing {
+			x.firing, changes = firing, changes+1
+		}
+	}
+	return changes
+}
+
+func TestFailureRules(t *testing.T) {
+	for name, c := range map[string]struct {
+		gap   job.Duration
+		rate  float64
+		group string
+	}{
+		"outage":          {job.Second, 1, "known"},
+		"low volume":      {2 * job.Minute, 1, "known"},
+		"partial":         {3 * job.Second, 0.2, "known"},
+		"surge":           {job.Second / 5, 0.06, "known"},
+		"rare, new error": {job.Second / 2, 0.01, "new"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			x := &traffic{random: rand.New(rand.NewPCG(1, 2)), now: 1_700_000_000_000, gap: c.gap}
+			got := [...]int{x.run(7*job.Day, 0.01, "known"), x.run(5*job.Minute, c.rate, c.group), x.run(20*job.Hour, c.rate, c.group), x.run(30*job.Minute, 0.01, "known")}
+			if want := [...]int{0, 1, 0, 1}; got != want {
+				t.Errorf("got %v changes before, at the start of, during and after the incident, want %v", got, want)
+			}
+		})
+	}
+}

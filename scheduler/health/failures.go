@@ -1,0 +1,145 @@
+package health
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/text/textutil"
+)
+
+// checkFailures describes the incidents in the failure statistics. Package record has the rules.
+func (c *Checker) checkFailures(ctx context.Context, n *namespace) error {
+	counts := map[[2]string]record.JobTypeCounts{}
+	n.idleSince = map[[2]string]job.Time{}
+	for _, row := range c.cfg.Machine.JobCountsByQueueAndType(n.storedName) {
+		counts[[2]string{row.Queue, row.Type}] = row
+	}
+	list := c.cfg.Machine.FailureStats(n.storedName)
+	for i := range list {
+		s := &list[i]
+		key := [2]string{s.Queue, s.Type}
+		if done := record.SlidingWindowCounts(counts[key].RecentCompleted); done.LastMinute(s.UpdatedAt.Add(-20*job.Second)) > 0 {
+			n.idleSince[key] = s.UpdatedAt
+		}
+		if jobs := counts[key].CountsByState; s.Workflow == "" {
+			n.checkFailureRate(s, jobs)
+			c.checkDeadLetters(ctx, n, s, jobs)
+			n.checkExpiredJobs(s, jobs)
+		} else if c.cfg.Machine.Workflow(model.KeyOf(s.Namespace, s.Workflow)) != nil {
+			n.checkRuns(s)
+		}
+	}
+	return ctx.Err()
+}
+
+// incident returns a warning, without a cause or a fix, for the first of the episodes that is an incident.
+// It also returns that episode, or nil if there is none.
+func (n *namespace) incident(kind string, s *record.FailureStats, episodes ...*record.Episode) (c api.Condition, first *record.Episode) {
+	for _, e := range episodes {
+		if e == nil || !e.IsIncident(n.now, n.settings.HealthWindow) {
+			continue
+		}
+		if first == nil {
+			first, c = e, api.Condition{Kind: kind, Severity: api.SeverityWarning, Queue: s.Queue, Type: s.Type, Workflow: s.Workflow, Count: e.Failed, Since: e.Since}
+		} else if e != &s.NewError || e.RaisedAt < first.Since {
+			continue // only an error that appeared during the incident replaces the prevailing one
+		}
+		c.Job, c.Error, c.ErrorGroup = e.Example.ID, singleLine(e.Example.Error), e.Example.Group
+		if e == &s.NewError {
+			c.NewErrorAt = e.Since
+		}
+	}
+	return c, first
+}
+
+// newError returns the episode of the latest new error if it is final or not, as specified, and otherwise nil.
+func newError(s *record.FailureStats, final bool) *record.Episode {
+	if s.NewError.Example.Final != final {
+		return nil
+	}
+	return &s.NewError
+}
+
+// endCause finishes the first sentence of a cause.
+func endCause(c *api.Condition) string {
+	if c.NewErrorAt != 0 {
+		return ", with a new kind of error."
+	}
+	return "."
+}
+
+func countUnfinished(jobs [10]int64) int64 {
+	return jobs[job.Scheduled] + jobs[job.Pending] + jobs[job.Dispatched] + jobs[job.Running]
+}
+
+func (n *namespace) checkFailureRate(s *record.FailureStats, jobs [10]int64) {
+	c, e := n.incident(api.ConditionFailureRate, s, &s.Meters[record.FailedAttempts].Episode, &s.Meters[record.LostAttempts].Episode, newError(s, false))
+	if e == nil {
+		return
+	}
+	c.Cause = fmt.Sprintf("Attempts failed for %s of type %s in queue %s%s", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue, endCause(&c))
+	c.Fix = "See an example with " + n.command("job show %s", c.Job) + ", and fix the cause. To keep jobs from using up their attempts, run " + Command(n.name, "type pause", s.Type) + "."
+	if e.Example.Final || countUnfinished(jobs) == 0 && jobs[job.Failed]+jobs[job.TimedOut] > 0 {
+		c.Page = Page(&api.Condition{Kind: api.ConditionDeadLetters, Namespace: n.name, Queue: s.Queue, Type: s.Type})
+	}
+	n.add(c)
+}
+
+func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, s *record.FailureStats, jobs [10]int64) {
+	meter, stored := &s.Meters[record.DeadLetters], jobs[job.Failed]+jobs[job.TimedOut]
+	found, e := n.incident(api.ConditionDeadLetters, s, &meter.Episode, newError(s, true))
+	if e == nil {
+		n.addUsual(api.ConditionDeadLetters, s, meter, stored, "failed permanently", "dead ls")
+		return
+	}
+	if stored+countUnfinished(jobs) == 0 && n.now.Sub(e.LastAt) > e.LastAt.Sub(e.Since) {
+		return // a short burst, whose jobs have all been purged or have completed
+	}
+	filter := fmt.Sprintf("--type %s --queue %s", s.Type, s.Queue)
+	found.Cause = fmt.Sprintf("%s of type %s in queue %s failed permanently%s", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue, endCause(&found))
+	found.Fix = fmt.Sprintf("See the errors with %s. After you fix the cause, run %s. %s.", n.command("dead ls %s", filter), n.command("dead redrive %s", filter), c.ownedJobAdvice(ctx, n, found.Job))
+	n.add(found)
+}
+
+func (n *namespace) checkExpiredJobs(s *record.FailureStats, jobs [10]int64) {
+	meter := &s.Meters[record.ExpiredJobs]
+	c, e := n.incident(api.ConditionJobsExpired, s, &meter.Episode)
+	if e == nil {
+		n.addUsual(api.ConditionJobsExpired, s, meter, jobs[job.Expired], "expired without starting", "job ls --state expired")
+		return
+	}
+	c.Cause = fmt.Sprintf("%s of type %s in queue %s expired without starting.", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue)
+	c.Fix = "Check with " + n.command("agents ls") + " that enough agents handle them, or give the jobs more time to start."
+	n.add(c)
+}
+
+// addUsual reports recent failures that are not an incident. The condition has its own ID, so that it does
+// not keep an incident's alert open.
+func (n *namespace) addUsual(kind string, s *record.FailureStats, m *record.FailureMeter, stored int64, outcome, list string) {
+	if stored == 0 || n.now.Sub(m.FailedAt) >= n.settings.HealthWindow {
+		return
+	}
+	n.add(api.Condition{
+		ID: fmt.Sprintf("%s/%s/%s/%s/usual", kind, n.name, s.Queue, s.Type), Kind: kind, Severity: api.SeverityInfo, Queue: s.Queue, Type: s.Type, Count: stored,
+		Cause: fmt.Sprintf("%s of type %s in queue %s %s, most recently %s ago.", textutil.FormatCount(stored, "job"), s.Type, s.Queue, outcome, n.age(m.FailedAt)),
+		Fix:   "List them with " + n.command("%s --type %s --queue %s", list, s.Type, s.Queue) + ".",
+	})
+}
+
+func (n *namespace) checkRuns(s *record.FailureStats) {
+	c, e := n.incident(api.ConditionRunsFailing, s, &s.Meters[record.FailedRuns].Episode, &s.NewError)
+	if e == nil {
+		return
+	}
+	c.Run, c.Job, c.ErrorGroup = c.Job, 0, ""
+	c.Cause = fmt.Sprintf("%s of workflow %s failed%s", textutil.FormatCount(e.Failed, "run"), s.Workflow, endCause(&c))
+	if model.IsGeneratedWorkflow(s.Workflow) {
+		c.Cause = textutil.FormatCount(e.Failed, "rollout") + " failed."
+	}
+	c.Fix = "See an example with " + n.command("run show %s", c.Run) + ". After you fix the cause, retry each run, as in " + n.command("run retry %s", c.Run) + "."
+	n.add(c)
+}
