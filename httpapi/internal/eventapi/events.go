@@ -6,6 +6,7 @@ import (
 	"math"
 	"net/http"
 	"reflect"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -122,14 +123,14 @@ func (h *Handler) listOrFollowEvents(x *rest.Exchange) error {
 	if format == rest.MediaJSON {
 		list := api.EventList{Events: []job.Event{}}
 		dataBytes := 0
-		list.NextAfter, err = h.forEachStoredEvent(x.Context(), after, filter, func(e *model.Event) (bool, error) {
+		next, more, err := h.scanStoredEvents(x.Context(), after, h.Machine.Feed().LastEvent(), filter, func(e *model.Event) (bool, error) {
 			list.Events, dataBytes = append(list.Events, *e.Public()), dataBytes+len(e.Data)
-			list.More = len(list.Events) == limit || dataBytes >= maxDataBytesPerPage
-			return !list.More, nil
+			return len(list.Events) < limit && dataBytes < maxDataBytesPerPage, nil
 		})
 		if err != nil {
 			return err
 		}
+		list.NextAfter, list.More = feed.FormatCursor(next), more
 		return x.WriteJSON(http.StatusOK, &list)
 	}
 	if !q.Values.Has("limit") {
@@ -168,15 +169,24 @@ func (h *Handler) streamStoredEvents(x *rest.Exchange, format string, after job.
 	if _, err := h.Machine.Feed().SubscribeWithoutRows(after).Poll(ctx); err != nil {
 		return err
 	}
+	end := h.Machine.Feed().LastEvent()
 	x.Stream(ctx, format, func(s *rest.Stream) error {
-		next, err := h.forEachStoredEvent(ctx, after, filter, func(e *model.Event) (bool, error) {
+		write := func(e *model.Event) (bool, error) {
 			limit--
 			return limit > 0, s.WriteEvent(e.ID.String(), e.Type.String(), e)
-		})
-		if err != nil {
-			return err
 		}
-		return s.WriteSSE("end", map[string]string{"next_after": next})
+		for {
+			next, more, err := h.scanStoredEvents(ctx, after, end, filter, write)
+			if err != nil {
+				return err
+			}
+			if after = next; !more || limit == 0 {
+				return s.WriteSSE("end", map[string]string{"next_after": feed.FormatCursor(next)})
+			}
+			if err := s.SendKeepAlive(feed.FormatCursor(next)); err != nil {
+				return err
+			}
+		}
 	})
 	return nil
 }
@@ -194,16 +204,16 @@ func (h *Handler) followEvents(x *rest.Exchange, format string, after job.EventI
 	})
 }
 
-// forEachStoredEvent calls the callback for each existing event that matches the filter, until the
-// callback returns false. It returns the position from which to continue.
-func (h *Handler) forEachStoredEvent(ctx context.Context, after job.EventID, filter eventFilter, each func(*model.Event) (more bool, err error)) (position string, err error) {
-	end := h.Machine.Feed().LastEvent()
+// scanStoredEvents passes the matching events up to end to each, until each returns false or
+// rest.MaxUnindexedScanTime has passed. It returns where to continue, and whether it stopped early.
+func (h *Handler) scanStoredEvents(ctx context.Context, after, end job.EventID, filter eventFilter, each func(*model.Event) (bool, error)) (next job.EventID, more bool, err error) {
+	start := time.Now()
 	sub := h.Machine.Feed().SubscribeWithoutRows(after)
 	for after.Less(end) {
 		before := sub.Cursor()
 		events, err := sub.Poll(ctx)
-		if err != nil {
-			return "", err
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return after, false, err
 		}
 		if sub.Cursor() == before { // the end position is not always the ID of a stored event
 			break
@@ -214,11 +224,14 @@ func (h *Handler) forEachStoredEvent(ctx context.Context, after job.EventID, fil
 				continue
 			}
 			if more, err := each(&events[i]); err != nil || !more {
-				return feed.FormatCursor(after), err
+				return after, true, err
 			}
 		}
+		if len(events) > 0 && time.Since(start) >= rest.MaxUnindexedScanTime {
+			return after, after.Less(end), nil
+		}
 	}
-	return feed.FormatCursor(after), nil
+	return after, false, nil
 }
 
 // eventIDSchema documents an event ID.
