@@ -203,6 +203,7 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 		if err != nil {
 			return err
 		}
+		a.noteOwnedJobs(r.Owned)
 		switch {
 		case f.dryRun && a.out.JSONMode:
 			return a.out.PrintJSON(r)
@@ -211,9 +212,6 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 			return nil
 		}
 		question := fmt.Sprintf("%s will be %s. Continue?", textutil.FormatCount(r.Matched, "dead letter"), all)
-		if done == "redriven" {
-			question = "Child jobs and jobs of workflow steps are skipped. Up to " + question
-		}
 		if err := a.requireConfirmation(cmd.Context(), question); err != nil {
 			return err
 		}
@@ -249,6 +247,13 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 		return exit.Failuref("run `orrery dead ls` to list the dead letters", "%s not in the dead-letter queue", subject)
 	}
 	return nil
+}
+
+// noteOwnedJobs explains why the count of a retry or redrive leaves out n jobs.
+func (a *app) noteOwnedJobs(n int64) {
+	if n > 0 {
+		a.out.StderrPrintf("skipping %s that can be retried only through a run or root job; see `orrery job ls --filter owned=true`\n", textutil.FormatCount(n, "job"))
+	}
 }
 
 // redriveSkips gives the usual reasons why a redrive changes fewer jobs than its filter matches.

@@ -86,10 +86,11 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 	b.Filter, b.PerSecond = client.Filter{Query: query}, f.jobsPerSecond
 	if f.dryRun || !f.skipConfirmation {
 		p, err := a.client.PreviewOperation(ctx, b)
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
-		case f.dryRun || p.Matched == 0:
+		}
+		a.noteOwnedJobs(p.Owned)
+		if f.dryRun || p.Matched == 0 {
 			return a.out.PrintResult(p, "%s would be %s\n", matchedJobsText(p), done)
 		}
 		if err := a.requireConfirmation(ctx, fmt.Sprintf("%s will be %s. Continue?", matchedJobsText(p), done)); err != nil {

@@ -157,13 +157,26 @@ func (h *Handler) startOperation(x *rest.Exchange) error {
 	case len(c.Filter) > job.MaxFilterBytes:
 		return rest.TooLarge("/filter", fmt.Sprintf("is %d bytes long; the limit is %d", len(c.Filter), job.MaxFilterBytes))
 	case dryRun:
-		return x.WriteJSON(http.StatusOK, &api.OperationPreview{DryRun: true, Action: c.Action, Filter: c.Filter, Matched: c.MatchedJobCount, MatchedIsLowerBound: c.TotalIsLowerBound})
+		return h.previewOperation(x, c, *f)
 	}
 	o, err := h.proposeOperation(x, c)
 	if err != nil {
 		return err
 	}
 	return x.WriteJSON(http.StatusAccepted, o)
+}
+
+// previewOperation responds with the number of jobs that c would change.
+func (h *Handler) previewOperation(x *rest.Exchange, c *command.StartOperation, f model.JobFilter) (err error) {
+	p := &api.OperationPreview{DryRun: true, Action: c.Action, Filter: c.Filter, MatchedIsLowerBound: c.TotalIsLowerBound}
+	if c.Action == job.BulkRetry || c.Action == job.BulkRedrive {
+		f.Owned = true
+		if p.Owned, _, err = h.Machine.Query().CountJobsWithin(x.Context(), f, countJobsTimeout); err != nil {
+			return err
+		}
+	}
+	p.Matched = max(0, c.MatchedJobCount-p.Owned)
+	return x.WriteJSON(http.StatusOK, p)
 }
 
 // countJobsTimeout limits the time spent counting the jobs that match an operation's filter.

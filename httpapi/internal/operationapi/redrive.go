@@ -40,7 +40,7 @@ func (r *deadLetterRequest) selectsAfter(id, last job.ID) bool {
 
 // admitEdit checks that the request's new payload or queue is acceptable for j.
 func (r *deadLetterRequest) admitEdit(edit *admission.EditAdmitter, j *model.Job) error {
-	if skipped := j.RunStep != nil || j.Parent != nil || j.UnvalidatedInput; skipped || !model.MayChangeKeys(&r.change) {
+	if j.Owned() || j.UnvalidatedInput || !model.MayChangeKeys(&r.change) {
 		return nil
 	}
 	if len(r.change.Payload) > 0 {
@@ -122,7 +122,7 @@ func (h *Handler) updateDeadLetters(x *rest.Exchange, request *deadLetterRequest
 		return err
 	}
 	result := &api.DeadLetterResult{DryRun: request.dryRun, IDs: []job.ID{}}
-	ids, err := h.selectDeadLetters(x.Context(), request)
+	ids, err := h.selectDeadLetters(x.Context(), request, result)
 	if request.dryRun {
 		addChunk(result, ids, 0)
 	} else {
@@ -211,12 +211,20 @@ func addChunk(result *api.DeadLetterResult, ids []job.ID, changed int) {
 
 // selectDeadLetters returns the IDs of the dead letters that the request selects. It fails if the
 // request's edit is invalid for any of them, so that such a request changes nothing.
-func (h *Handler) selectDeadLetters(ctx context.Context, r *deadLetterRequest) (ids []job.ID, _ error) {
+func (h *Handler) selectDeadLetters(ctx context.Context, r *deadLetterRequest, result *api.DeadLetterResult) (ids []job.ID, _ error) {
 	edit := h.Admitter.NewEditAdmitter(&r.change)
+	add := func(j *model.Job) error {
+		if r.dryRun && r.action == job.BulkRedrive && j.Owned() {
+			result.Owned++
+			return nil
+		}
+		ids = append(ids, j.ID)
+		return r.admitEdit(edit, j)
+	}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(r.jobIDs))) {
 		j, err := h.Machine.Job(ctx, id)
 		if err == nil && j.State.DeadLetter() && j.Namespace == r.filter.Namespace {
-			ids, err = append(ids, id), r.admitEdit(edit, j)
+			err = add(j)
 		}
 		if err != nil && !errors.Is(err, job.ErrJobNotFound) {
 			return nil, err
@@ -231,10 +239,9 @@ func (h *Handler) selectDeadLetters(ctx context.Context, r *deadLetterRequest) (
 	for after := job.ID(0); ; {
 		jobs, next, err := h.Machine.Query().ListJobsWithoutTimeout(ctx, r.filter, after, MaxDeadLettersPerCommand)
 		for _, j := range jobs {
-			if err := r.admitEdit(edit, j); err != nil {
+			if err := add(j); err != nil {
 				return nil, err
 			}
-			ids = append(ids, j.ID)
 		}
 		if after = next; err != nil || after == 0 {
 			return ids, err
