@@ -99,8 +99,7 @@ func completeJobs(states ...job.State) completer {
 func completeRuns(tags ...string) completer {
 	return func(ctx context.Context, c *client.Client, _ string) ([]cobra.Completion, error) {
 		return collectCompletions(c.Runs(ctx, client.RunListOptions{Tags: tags, Limit: 50}), func(r *api.Run) cobra.Completion {
-			_, work := describeRollout(r)
-			return cobra.CompletionWithDesc(r.ID.String(), work+", "+r.State.String())
+			return cobra.CompletionWithDesc(r.ID.String(), r.Title+", "+runStateText(r))
 		})
 	}
 }

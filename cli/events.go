@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/text/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -197,7 +198,7 @@ func eventText(e job.Event) string {
 	if e.Subject.Kind == job.KindCustom {
 		return customEventText(e)
 	}
-	if e.Subject.Name != "" {
+	if e.Subject.Name != "" && !model.IsGeneratedWorkflow(e.Subject.Name) {
 		add("%v", e.Subject.Kind+" "+e.Subject.Name)
 	} else if e.Subject.ID != 0 && e.Job == 0 {
 		add("%v", e.Subject.Kind+" "+e.Subject.ID.String())

@@ -69,7 +69,7 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 			if r.FinishedAt != 0 {
 				elapsed = output.FormatElapsed(r.FinishedAt.Sub(r.CreatedAt).Duration())
 			}
-			return []any{r.ID, workflowLabel(r), r.Version, r.State, fmt.Sprintf("%d/%d", ended, len(r.Steps)), output.FormatAge(r.CreatedAt, time.Now()), elapsed, errorText}
+			return []any{r.ID, r.Title, r.Version, runStateText(r), fmt.Sprintf("%d/%d", ended, len(r.Steps)), output.FormatAge(r.CreatedAt, time.Now()), elapsed, errorText}
 		},
 		EmptyMessage: "no runs" + emptyListFilterSuffix(cmd),
 		MaxItems:     limit,
@@ -115,7 +115,7 @@ func (a *app) showRun(r *api.Run, reasons []string, now time.Time) error {
 	}
 	if err := a.out.PrintFields(
 		"run", r.ID,
-		"workflow", fmt.Sprintf("%s, version %d", workflowLabel(r), r.Version),
+		"workflow", fmt.Sprintf("%s, version %d", r.Title, r.Version),
 		"state", runStateText(r),
 		"reason", reason,
 		"waiting", strings.Join(reasons, "\n"),
@@ -150,6 +150,9 @@ const omittedOutputText = "the output was discarded because it is too large"
 func runStateText(r *api.Run) string {
 	if r.PausedAt != 0 && r.State != job.RunPaused {
 		return r.State.String() + " (paused)"
+	}
+	if r.AwaitingApproval && r.State == job.RunRunning {
+		return "awaiting approval"
 	}
 	return r.State.String()
 }
@@ -302,12 +305,4 @@ func newRunExplainCmd(a *app) *cobra.Command {
 			return a.out.Err()
 		}),
 	}
-}
-
-// workflowLabel returns the name of a run's workflow, or a placeholder if the workflow is generated.
-func workflowLabel(r *api.Run) string {
-	if model.IsGeneratedWorkflow(r.Workflow) {
-		return "(rollout)"
-	}
-	return r.Workflow
 }

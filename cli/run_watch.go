@@ -125,7 +125,7 @@ func (a *app) newRunRenderer() func(r *api.Run) error {
 	}
 	height := 0
 	return func(r *api.Run) error {
-		text := fmt.Sprintf("run %d of %s: %s\n%s", r.ID, workflowLabel(r), runStateText(r), formatWorkflowGraph(r.Graph, r, time.Now()))
+		text := fmt.Sprintf("run %d of %s: %s\n%s", r.ID, r.Title, runStateText(r), formatWorkflowGraph(r.Graph, r, time.Now()))
 		var b strings.Builder
 		if height > 0 {
 			fmt.Fprintf(&b, "\x1b[%dA", height)

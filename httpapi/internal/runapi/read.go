@@ -1,6 +1,7 @@
 package runapi
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +18,7 @@ import (
 
 // RunView converts a workflow run to its API form.
 func RunView(r *model.Run) *api.Run {
-	return &api.Run{Run: *displayedRun(r).Public()}
+	return &api.Run{Run: *displayedRun(r).Public(), Title: r.Title()}
 }
 
 // visibleRun is like RunView, but omits the labels of the run's agent unless p may view agents.
@@ -113,12 +114,44 @@ func (h *Handler) listRuns(x *rest.Exchange) (*api.RunList, error) {
 	if err != nil {
 		return nil, err
 	}
-	views := rest.Views(rows, func(row *model.Run) *api.Run {
+	views, start := []*api.Run{}, time.Now()
+	for i, row := range rows {
+		if i > 0 && time.Since(start) >= rest.MaxUnindexedScanTime { // approvals in large loops are slow to find
+			next = rows[i-1].ID
+			break
+		}
 		brief := *row
 		brief.Steps = StepsWithoutOutputs(row.Steps)
-		return visibleRun(x.Principal, &brief)
-	})
+		views = append(views, visibleRun(x.Principal, &brief))
+		views[i].AwaitingApproval = h.awaitsApproval(x.Context(), row)
+	}
 	return &api.RunList{Runs: views, NextCursor: x.LinkNextPage(next, p.CursorScope)}, nil
+}
+
+// awaitsApproval reports whether an approval is pending in a run, in its loops or in a workflow that one
+// of its steps started. The result is only a label, so a run that cannot be read counts as not waiting.
+func (h *Handler) awaitsApproval(ctx context.Context, run *model.Run) bool {
+	mayWait := false
+	for i := range run.Steps {
+		switch s := &run.Steps[i]; {
+		case s.State.Ended():
+		case s.State == job.StepWaiting, s.Loop != nil:
+			mayWait = true
+		case s.Run != 0:
+			if child, err := h.Machine.WorkflowRun(ctx, s.Run); err == nil && h.awaitsApproval(ctx, child) {
+				return true
+			}
+		}
+	}
+	if !mayWait {
+		return false
+	}
+	d, err := h.Definitions.ForRun(ctx, run)
+	if err != nil {
+		return false
+	}
+	waiting, err := h.Definitions.WaitingSteps(ctx, d, run)
+	return err == nil && slices.ContainsFunc(waiting, func(w api.WaitingStep) bool { return w.Request != "" })
 }
 
 // StepsWithoutOutputs returns a copy of steps for use in list responses. The copy omits each step's
@@ -175,6 +208,7 @@ func (h *Handler) runResponse(x *rest.Exchange, run *model.Run, graph bool) (*ap
 		return h.runResponse(x, reloaded, graph)
 	}
 	v := visibleRun(x.Principal, &shown)
+	v.AwaitingApproval = h.awaitsApproval(x.Context(), run)
 	if graph {
 		if d, err := h.Definitions.ForRun(x.Context(), run); err == nil {
 			v.Graph, v.Unavailable = d.Graph(), h.unavailableActions(x.Context(), d, run)

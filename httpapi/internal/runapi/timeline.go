@@ -22,7 +22,7 @@ func (h *Handler) timelineRoutes() []rest.Route {
 			"One request reads at most about 20,000 items, jobs and child runs, or 64 MiB.",
 		Params: []rest.Param{
 			{Name: "step", Doc: "List the executions of the step with this ID. The order, after and limit parameters apply only to this list."},
-			{Name: "order", Enum: []string{orderNumber, orderRunTime, orderDuration}, Doc: "Sort by ascending number (the default), by descending run time, or by descending duration including waits."},
+			{Name: "order", Enum: []string{orderNumber, orderRunTime, orderDuration}, Doc: "Sort by ascending number (the default), by descending run time, or by descending duration including waits. The last two list failed executions first."},
 			{Name: "after", Kind: "integer", Doc: "Examine only the executions whose number is greater than this value."},
 			{Name: "limit", Kind: "integer", Doc: "The maximum number of spans to return, from 1 to 1,000. Defaults to 50."},
 		},
@@ -138,7 +138,10 @@ func (t *timelineReader) eachChild(ctx context.Context, run job.ID, visit func(*
 func (t *timelineReader) executions(ctx context.Context, run *model.Run, st *model.RunStep, top *topSpans) (timeline api.RunTimeline) {
 	switch {
 	case st.Loop != nil:
-		timeline.NextAfter = t.addItems(ctx, run, st, top)
+		timeline.NextAfter = t.addItems(ctx, run, st, nil, top)
+		if timeline.NextAfter != 0 && top.order != orderNumber {
+			t.addLaterFailures(ctx, run, st, timeline.NextAfter, top)
+		}
 	case st.Job != 0 || t.node(ctx, run, st.ID).Kind == "job":
 		t.addJobs(ctx, run, st, top)
 	default:
@@ -149,10 +152,20 @@ func (t *timelineReader) executions(ctx context.Context, run *model.Run, st *mod
 	return timeline
 }
 
-// addItems adds the items of a loop. If it stops early, it returns the number of the last one added.
-func (t *timelineReader) addItems(ctx context.Context, run *model.Run, st *model.RunStep, top *topSpans) int64 {
+// addLaterFailures adds the failed items that follow the examined part of a large loop.
+func (t *timelineReader) addLaterFailures(ctx context.Context, run *model.Run, st *model.RunStep, after int64, top *topSpans) {
+	fresh := &timelineReader{h: t.h, now: t.now, graphs: t.graphs, mayView: t.mayView}
+	failed := &topSpans{order: orderNumber, after: after, limit: top.limit}
+	fresh.addItems(ctx, run, st, []job.RunStepState{job.StepFailed, job.StepTimedOut}, failed)
+	t.check(fresh.err)
+	top.spans = append(top.spans, failed.spans...)
+}
+
+// addItems adds the items of a loop that are in the given states, or all items if there are none. If it
+// stops early, it returns the number of the last one added.
+func (t *timelineReader) addItems(ctx context.Context, run *model.Run, st *model.RunStep, states []job.RunStepState, top *topSpans) int64 {
 	for after := top.after; ; {
-		items, more, err := t.h.Machine.Query().RunItems(ctx, run.ID, st.ID, nil, after, timelinePageSize)
+		items, more, err := t.h.Machine.Query().RunItems(ctx, run.ID, st.ID, states, after, timelinePageSize)
 		t.check(err)
 		for _, it := range items {
 			if !isLoopItem(st, it) {
@@ -240,15 +253,23 @@ func (s *topSpans) add(span *api.TimelineSpan) {
 func (s *topSpans) trim() {
 	slices.SortFunc(s.spans, func(a, b api.TimelineSpan) int {
 		byNumber, byDuration := cmp.Compare(a.Number, b.Number), cmp.Compare(s.duration(&b), s.duration(&a))
+		byFailure := cmp.Compare(failureRank(&a), failureRank(&b))
 		switch s.order {
 		case orderRunTime:
-			return cmp.Or(cmp.Compare(b.RunTimeMS, a.RunTimeMS), byDuration, byNumber)
+			return cmp.Or(byFailure, cmp.Compare(b.RunTimeMS, a.RunTimeMS), byDuration, byNumber)
 		case orderDuration:
-			return cmp.Or(byDuration, byNumber)
+			return cmp.Or(byFailure, byDuration, byNumber)
 		}
 		return byNumber
 	})
 	s.spans = s.spans[:min(len(s.spans), s.limit)]
+}
+
+func failureRank(span *api.TimelineSpan) int {
+	if span.State == job.StepFailed.String() || span.State == job.StepTimedOut.String() {
+		return 0
+	}
+	return 1
 }
 
 func (s *topSpans) duration(span *api.TimelineSpan) job.Duration {
