@@ -127,7 +127,7 @@ func (h *Handler) getQueue(x *rest.Exchange) (*api.Queue, error) {
 	q, finder := queueView(&info), &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
 	q.OldestWaitingAt = finder.oldestReadyTimeInQueue(x.Context(), &info)
 	types := slices.DeleteFunc(h.Machine.JobCountsByQueueAndType(x.Namespace), func(c record.JobTypeCounts) bool { return c.Queue != x.Name })
-	q.Types, q.OmittedTypeCount, q.QueueActivity = h.typeStats(x.Context(), types, finder, q.QueueActivity)
+	q.Types, q.OmittedTypeCount, q.QueueActivity = h.typeStats(x.Context(), "", types, finder, q.QueueActivity)
 	// Tenant data comes from the leader, so it is omitted if there is no leader.
 	if tenants, all, err := h.Scheduler.Tenants(x.Context(), x.Key(), maxTenantsInResponse); err == nil {
 		q.Tenants, q.OmittedTenantCount = tenants, all-len(tenants)

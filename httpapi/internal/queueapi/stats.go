@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -32,6 +33,7 @@ func (h *Handler) StatsResource() rest.Resource {
 			Summary: "Get job statistics",
 			Description: "Returns totals for the namespace and for each job type. " +
 				"The statistics come from counters, so the cost of the request does not depend on the number of jobs.",
+			Params:      []rest.Param{{Name: "text", Doc: "List only the job types that contain this string, ignoring case, with an exact match first. The totals are not affected."}},
 			Returns:     "Job counts by state, and the number of jobs that completed or failed in the last minute.",
 			CurlExample: `$ORRERY/v1/stats`,
 			Handler:     rest.Out(h.getStats),
@@ -51,6 +53,7 @@ func stateCountsToMap(counts *[10]int64) map[job.State]int64 {
 }
 
 func (h *Handler) getStats(x *rest.Exchange) (*api.Stats, error) {
+	text := strings.ToLower(x.Query.NonEmptyString("text", rest.MaxSearchTextBytes))
 	var counts [10]int64
 	var s api.Stats
 	finder := &oldestPendingJobFinder{h: h, lookupsLeft: maxOldestJobLookups}
@@ -78,16 +81,16 @@ func (h *Handler) getStats(x *rest.Exchange) (*api.Stats, error) {
 	// read later, so they may include newer jobs and make the difference negative. Report zero in
 	// that case.
 	s.Uncounted = max(0, s.Uncounted)
-	s.Types, s.OmittedTypeCount, s.QueueActivity = h.typeStats(x.Context(), types, finder, s.QueueActivity)
+	s.Types, s.OmittedTypeCount, s.QueueActivity = h.typeStats(x.Context(), text, types, finder, s.QueueActivity)
 	return &s, finder.firstErr
 }
 
 // typeStats adds up the counters of each job type across queues. It returns three values:
-//   - The statistics of up to maxTypesInResponse job types. The types with the most unfinished jobs
-//     come first.
+//   - The statistics of up to maxTypesInResponse job types that contain the lowercase text. The
+//     types with the most unfinished jobs come first.
 //   - The number of job types that were left out.
 //   - The sum argument plus the activity of all job types, including those that were left out.
-func (h *Handler) typeStats(ctx context.Context, types []record.JobTypeCounts, finder *oldestPendingJobFinder, sum api.QueueActivity) (list []api.TypeStats, more int, _ api.QueueActivity) {
+func (h *Handler) typeStats(ctx context.Context, text string, types []record.JobTypeCounts, finder *oldestPendingJobFinder, sum api.QueueActivity) (list []api.TypeStats, more int, _ api.QueueActivity) {
 	now := h.Machine.Now()
 	slices.SortStableFunc(types, func(a, b record.JobTypeCounts) int { return cmp.Compare(a.Type, b.Type) })
 	type total struct {
@@ -99,6 +102,9 @@ func (h *Handler) typeStats(ctx context.Context, types []record.JobTypeCounts, f
 	for i := range types {
 		c := &types[i]
 		addLastMinuteActivity(&sum, c, now)
+		if !strings.Contains(strings.ToLower(c.Type), text) {
+			continue
+		}
 		if i == 0 || types[i-1].Type != c.Type {
 			totals = append(totals, total{})
 		}
@@ -112,6 +118,9 @@ func (h *Handler) typeStats(ctx context.Context, types []record.JobTypeCounts, f
 		}
 	}
 	slices.SortStableFunc(totals, func(a, b total) int { return cmp.Compare(b.open, a.open) })
+	if i := slices.IndexFunc(totals, func(t total) bool { return strings.EqualFold(t.from[0].Type, text) }); i > 0 {
+		totals[0], totals[i] = totals[i], totals[0]
+	}
 	list = []api.TypeStats{}
 	for _, t := range totals[:min(len(totals), maxTypesInResponse)] {
 		one := api.TypeStats{Type: t.from[0].Type, Counts: stateCountsToMap(&t.counts)}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -124,4 +125,15 @@ func Views[Row, View any](rows []Row, view func(Row) View) []View {
 		views[i] = view(row)
 	}
 	return views
+}
+
+// NameTextParam documents the parameter that Query.NameMatcher reads.
+var NameTextParam = Param{Name: "text", Doc: "List only names that contain this string, ignoring case."}
+
+// NameMatcher returns a function that tests a name against the prefix and text parameters.
+func (q *Query) NameMatcher() func(name string) bool {
+	prefix, text := q.NonEmptyString("prefix", job.MaxNameBytes), strings.ToLower(q.NonEmptyString("text", MaxSearchTextBytes))
+	return func(name string) bool {
+		return strings.HasPrefix(name, prefix) && strings.Contains(strings.ToLower(name), text)
+	}
 }

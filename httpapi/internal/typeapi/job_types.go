@@ -3,7 +3,6 @@ package typeapi
 import (
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -33,6 +32,7 @@ func (h *Handler) Resource() rest.Resource {
 				Summary: "List job types",
 				Params: []rest.Param{
 					{Name: "prefix", Doc: "Only types whose name starts with this prefix."},
+					rest.NameTextParam,
 					{Name: "paused", Kind: "boolean", NoDefault: true, Doc: "If true, only paused types. If false, only types that are not paused."},
 				},
 				Paged:       true,
@@ -108,11 +108,11 @@ func (h *Handler) typeView(row *model.Type) *api.JobType {
 }
 
 func (h *Handler) listTypes(x *rest.Exchange) (*api.JobTypeList, error) {
-	prefix := x.Query.NonEmptyString("prefix", job.MaxNameBytes)
+	matches := x.Query.NameMatcher()
 	filtered, paused := x.Query.Values.Has("paused"), x.Query.Boolean("paused", false)
 	types, next := rest.List(x, "types", h.Machine.Types(), func(row *model.Type) (string, bool) {
 		stateMatches := !filtered || row.Paused == paused
-		return row.Name, row.Namespace == x.Namespace && strings.HasPrefix(row.Name, prefix) && stateMatches
+		return row.Name, row.Namespace == x.Namespace && matches(row.Name) && stateMatches
 	}, h.typeView)
 	return &api.JobTypeList{Types: types, NextCursor: next}, nil
 }

@@ -67,7 +67,7 @@ func (h *Handler) workflowRoutes() []rest.Route {
 		{
 			Pattern: "GET /v1/workflows", OperationID: "listWorkflows", Permission: access.View,
 			Summary:     "List workflows",
-			Params:      []rest.Param{{Name: "prefix", Doc: "Return only workflows whose name starts with this prefix."}},
+			Params:      []rest.Param{{Name: "prefix", Doc: "Return only workflows whose name starts with this prefix."}, rest.NameTextParam},
 			Paged:       true,
 			Returns:     "A page of workflows, sorted by name. The Link header with rel=next points to the next page.",
 			CurlExample: `$ORRERY/v1/workflows`,
@@ -130,9 +130,9 @@ func (h *Handler) workflowRoutes() []rest.Route {
 }
 
 func (h *Handler) listWorkflows(x *rest.Exchange) (*api.WorkflowList, error) {
-	prefix := x.Query.NonEmptyString("prefix", job.MaxNameBytes)
+	matches := x.Query.NameMatcher()
 	workflows, next := rest.List(x, "workflows", h.Machine.Workflows(), func(row *model.Workflow) (string, bool) {
-		return row.Name, row.Namespace == x.Namespace && strings.HasPrefix(row.Name, prefix) && !model.IsGeneratedWorkflow(row.Name)
+		return row.Name, row.Namespace == x.Namespace && matches(row.Name) && !model.IsGeneratedWorkflow(row.Name)
 	}, func(row *model.Workflow) *api.Workflow { return &api.Workflow{Workflow: *row.Public()} })
 	return &api.WorkflowList{Workflows: workflows, NextCursor: next}, nil
 }
