@@ -41,6 +41,7 @@ func TestQueryPlans(t *testing.T) {
 	batch, _ := list(func(f *model.JobFilter) { f.Batches = []job.ID{1} }, false)
 	correlation, _ := list(func(f *model.JobFilter) { f.CorrelationID = "c" }, false)
 	group, _ := list(func(f *model.JobFilter) { f.ErrorGroup = "g" }, false)
+	retrying, _ := list(func(f *model.JobFilter) { f.Retrying, f.States = true, []job.State{job.Scheduled} }, false)
 	history := historyScan{query: &HistoryQuery{Types: []string{"t"}, Queues: []string{"q"}}}
 	history.buildSQL()
 	plantest.CheckQueryPlans(t, []plantest.Query{
@@ -77,6 +78,7 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "jobs by queue, type and state", SQL: queueType},
 		{Name: "chunk boundary of jobs by queue, type and state", SQL: placeParts},
 		{Name: "jobs by schedule", SQL: schedule},
+		{Name: "retrying jobs", SQL: retrying},
 		{Name: "jobs by batch", SQL: batch},
 		{Name: "batches by state", SQL: sqlBatchesInState + sqlNewestFirst},
 		{Name: "batches by parent", SQL: sqlBatchesOfParent + sqlNewestFirst},
