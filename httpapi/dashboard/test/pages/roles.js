@@ -150,7 +150,7 @@ export async function approvals_calls_and_secrets_have_their_own_rules(t) {
   await visit("workflows/ship");
   await button("Run").click();
   await confirm();
-  await state("running");
+  await state("awaiting approval");
   const forms = async () => (await page.locator(".asks :is(h2, button:not(.plain))").allInnerTexts()).sort().join();
   await until(async () => (await forms()) === "Approve,Reject,Reject,listed,own");
   await button("Approve").click();

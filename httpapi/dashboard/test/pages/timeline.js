@@ -69,3 +69,18 @@ export async function nested_loops_child_runs_and_retries_expand({ page, api, vi
   await page.reload();
   await until(async () => (await actions()) === "Delete");
 }
+
+/** @param {Tools} t */
+export async function the_failed_item_of_nested_loops_comes_first({ page, api, visit }) {
+  const inner = {
+    id: "inner",
+    foreach: "${{ range(item) }}",
+    job: "sleep",
+    with: { for: "${{ item == 6 ? 'never' : '50ms' }}" },
+    retry: { max_attempts: 1 },
+  };
+  const steps = [{ id: "outer", foreach: [1, 1, 1, 1, 1, 1, 7], steps: [inner] }];
+  await api("PUT", "/v1/workflows/w", { workflow: "w", steps });
+  await visit("runs/" + (await api("POST", "/v1/workflows/w/runs?wait=50s", {})).id);
+  await until(async () => (await page.locator(".timeline a").allInnerTexts()).join().startsWith("outer #7,inner #7"));
+}

@@ -73,6 +73,7 @@ const stateColors = {
   draining: "waiting",
   cordoned: "waiting",
   waiting: "waiting",
+  awaiting_approval: "waiting",
 };
 
 /**

@@ -1,29 +1,11 @@
 // A filter input that autocompletes parameter names and values from the OpenAPI document.
 
 import { html, useEffect, useRef, useState } from "./ui.js";
-import { get } from "./api.js";
+import { findNames } from "./names.js";
 import { filterParameters } from "./openapi.js";
 import { parseTerms } from "./filter-syntax.js";
 import { Icon } from "./icons.js";
 import { useCommands } from "./shortcuts.js";
-import { hasPermission } from "./access.js";
-
-/**
- * Lists where to fetch completions for parameters that have no enum in the OpenAPI document. Each
- * entry has three elements:
- *   - The route to request.
- *   - The field of the response that contains the list.
- *   - The field of each list item that contains the value.
- * @type {Record<string, [string, string, string]>}
- */
-const valueSources = {
-  queue: ["/v1/queues", "queues", "name"],
-  type: ["/v1/stats", "types", "type"],
-  job_type: ["/v1/stats", "types", "type"],
-  agent: ["/v1/agents", "agents", "id"],
-  schedule: ["/v1/schedules", "schedules", "name"],
-  batch: ["/v1/batches", "batches", "id"],
-};
 
 /** @typedef {{text: string, label: string, about: string}} Suggestion */
 
@@ -52,17 +34,15 @@ async function suggestCompletions(path, text, caret) {
     return { from: term.from, to: term.to, offers: names };
   }
   const p = parameters.find((x) => x.name === term.name);
-  let values = p?.schema?.enum ?? p?.schema?.items?.enum;
-  const source = valueSources[term.name];
-  if (!values && source && hasPermission("view")) {
-    const response = await get(source[0]).catch(() => ({}));
-    values = (response[source[1]] ?? []).map((/** @type {any} */ row) => String(row[source[2]]));
-  }
   // In a comma-separated list, complete only the last value before the caret.
   const start = term.from + term.name.length + 1;
   const from = start + text.slice(start, caret).lastIndexOf(",") + 1;
   const typed = text.slice(from, caret).toLowerCase();
-  const offers = (values ?? [])
+  const values =
+    p?.schema?.enum ??
+    p?.schema?.items?.enum ??
+    (await findNames(term.name.replace("job_", ""), text.slice(from, caret)));
+  const offers = values
     .filter((/** @type {string} */ v) => v.toLowerCase().includes(typed) && v.toLowerCase() !== typed)
     .slice(0, 50)
     .map((/** @type {string} */ v) => ({ text: v, label: v, about: "" }));

@@ -6,8 +6,9 @@ import { autoRefresh } from "./auto-refresh.js";
 
 /**
  * A PageRef identifies one page of a list. `cursor` is the cursor that requests the page. `after`
- * is the key of the row just before the page, or null if no row precedes the page.
- * @typedef {{after: string | null, cursor: string | undefined}} PageRef
+ * is the key of the row just before the page, or null if no row precedes the page. `scanned` is the
+ * number of rows that the node scanned for the page without an index.
+ * @typedef {{after: string | null, cursor: string | undefined, scanned?: number}} PageRef
  *
  * @typedef {object} ListState
  * @property {string} of  Identifies the path, query and namespace. State from a different list is not displayed.
@@ -15,7 +16,6 @@ import { autoRefresh } from "./auto-refresh.js";
  * @property {PageRef[]} parts
  * @property {string | undefined} next  The cursor of the page after the last row.
  * @property {boolean} ended  Whether the last page has been loaded.
- * @property {number} scanned  The number of rows that the node scanned without an index for the last response.
  * @property {import("./api.js").Problem | undefined} error
  */
 
@@ -49,10 +49,9 @@ export function mergePage(s, part, response, { items, key }) {
   return {
     ...s,
     rows,
-    parts,
+    parts: parts.map((p) => (p.cursor === part.cursor ? { ...p, scanned: response.scanned } : p)),
     next: known ? s.next : response.next_cursor,
     ended: known ? s.ended : !response.next_cursor,
-    scanned: response.scanned ?? 0,
     error: undefined,
   };
 }
@@ -80,7 +79,7 @@ export function mergePage(s, part, response, { items, key }) {
 export function useList(path, { items, key, kind, counts, query, size = 100, every }) {
   const of = JSON.stringify([path, query, namespace.value]);
   /** @type {ListState} */
-  const none = { of, rows: [], parts: [], next: undefined, ended: false, scanned: 0, error: undefined };
+  const none = { of, rows: [], parts: [], next: undefined, ended: false, error: undefined };
   const [shown, set] = useState(none);
   const state = useRef(none);
   const seen = useRef({ first: 0, last: 0 });
@@ -159,7 +158,7 @@ export function useList(path, { items, key, kind, counts, query, size = 100, eve
     rows: s.rows,
     ended: s.ended,
     loading: s.parts.length === 0 && !s.error,
-    scanned: s.scanned,
+    scanned: s.parts.reduce((sum, p) => sum + (p.scanned ?? 0), 0),
     error: s.error,
     show: (first, last) => {
       seen.current = { first, last };

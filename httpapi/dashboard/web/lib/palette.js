@@ -5,7 +5,7 @@ import { html, useEffect, useRef, useState } from "./ui.js";
 import { openDialog } from "./dialog.js";
 import { commands, formatShortcut } from "./shortcuts.js";
 import { navigate, link } from "./router.js";
-import { useNameCommands } from "./palette-names.js";
+import { useNames } from "./names.js";
 import { mayFollow } from "./link.js";
 
 let isOpen = false;
@@ -39,6 +39,18 @@ function matchCommands(text, named) {
   else if (query && mayFollow(link("jobs")))
     found.push({ label: `Search jobs for “${query}”`, run: () => navigate(link("jobs", { filter: `text=${query}` })) });
   return found;
+}
+
+/**
+ * Returns commands that open the resources whose names contain the text, up to five of each kind.
+ * @param {string} text
+ */
+function useNameCommands(text) {
+  const groups = text ? ["Queue", "Type", "Schedule", "Workflow", "Agent"] : [];
+  const kinds = groups.map((group) => group.toLowerCase());
+  return useNames(kinds, text).flatMap((names, i) =>
+    names.slice(0, 5).map((label) => ({ group: groups[i] ?? "", label, run: () => navigate(link([kinds[i] + "s", label])) })),
+  );
 }
 
 /** @param {{close: (run?: () => void) => void}} props */

@@ -23,6 +23,20 @@ const [lineHeight, cardHeight] = [36, 76];
 /** On a narrow screen, each row is a card with three lines. */
 const narrowScreen = matchMedia("(max-width: 760px)");
 
+// Until the user focuses a control, the first table on the screen receives the arrow keys and Enter.
+addEventListener("keydown", (e) => {
+  const idle = { ArrowDown: "body, main, a, button", ArrowUp: "body, main", Enter: "body, main" }[e.key];
+  if (!idle || [e.defaultPrevented, e.altKey, e.ctrlKey, e.metaKey].includes(true)) return;
+  if (!document.activeElement?.matches(idle) || document.querySelector("dialog[open]")) return;
+  const table = document.querySelector("main .table:has(.rows)");
+  if (!(table instanceof HTMLElement)) return;
+  const { top, bottom } = table.getBoundingClientRect();
+  if (bottom < 0 || top > innerHeight) return;
+  e.preventDefault();
+  table.focus();
+  table.dispatchEvent(new KeyboardEvent("keydown", { key: e.key }));
+});
+
 /** @param {Column} c */
 const cellClass = (c) => cx(c.end && "end", c.wide && "wide", c.wide && /^[2-9]fr$/.test(c.width ?? "") && "long");
 
@@ -96,7 +110,7 @@ export function Table({ label, columns, rows: given, rowKey, onOpen, selected, o
       if (i * rowHeight < top) box.current?.scrollTo({ top: i * rowHeight });
       else if ((i + 1) * rowHeight + head > top + height)
         box.current?.scrollTo({ top: (i + 1) * rowHeight + head - height });
-    } else if (e.key === "Enter" && at >= 0) onOpen?.(rows[at]);
+    } else if (e.key === "Enter" && rows.length) onOpen?.(rows[Math.max(0, at)]);
     else if (e.key === " " && at >= 0 && onSelect) toggle(rows[at]);
     else return;
     e.preventDefault();
@@ -109,7 +123,7 @@ export function Table({ label, columns, rows: given, rowKey, onOpen, selected, o
   const notice =
     (list?.error && html`<${ErrorMessage} error=${list.error} retry=${list.reload} />`) ||
     ((list?.loading || sort.loading) && html`<${Loading} />`) ||
-    (!rows.length && (!list || list.ended) && html`<div class="empty">${empty ?? "No results."}</div>`);
+    (!rows.length && html`<div class="empty">${list && !list.ended ? "Searching…" : (empty ?? "No results.")}</div>`);
   const activeAt = rows.findIndex((r) => rowKey(r) === active);
   const header = (/** @type {Column} */ c) =>
     html`<span role="columnheader" aria-sort=${sort.direction(c)} class=${cx(c.end && "end", c.wide && "wide")}>

@@ -18,7 +18,6 @@ import { Time, formatCount, formatNumber } from "../lib/format.js";
 import { hasPermission } from "../lib/access.js";
 import { Sparkline } from "../lib/chart.js";
 import { CountedNotice } from "./history-notice.js";
-import { isOwned } from "./job-actions.js";
 
 /** @typedef {Record<string, string>} Query */
 /** @typedef {import("../lib/api_gen.js").Api<"DeadLetterGroup">} ErrorGroup */
@@ -27,12 +26,20 @@ import { isOwned } from "./job-actions.js";
 const ownerAdvice =
   "The job of a workflow step can be retried only through its run, and a child job through its root job.";
 
+/** @param {number} [owned]  The number of jobs that only their run or root job can retry. */
+const skipNotice = (owned) => (owned ? ` ${formatCount(owned, "other job")} will be skipped. ${ownerAdvice}` : "");
+
 /**
- * Reports whether all jobs of a set are known to belong to runs or parents.
- * @param {Job[]} loaded  The jobs of the set that the page has loaded.
- * @param {number} total  The size of the set.
+ * Links to the run or root job of the newest job that matches a filter.
+ * @param {{filter: Query}} props
  */
-const onlyOwned = (loaded, total) => loaded.length >= Math.max(total, 1) && loaded.every(isOwned);
+function OwnerLink({ filter }) {
+  /** @type {Job | undefined} */
+  const job = useResource("/v1/jobs", { query: { ...filter, brief: true, limit: 1 } }).data?.jobs[0];
+  if (!job) return null;
+  const owner = link(job.parent ? ["jobs", job.parent.root] : ["runs", job.run_step?.run ?? ""]);
+  return html`<a href=${owner} title=${ownerAdvice}>View ${job.parent ? "root" : "run"}</a>`;
+}
 
 /**
  * Returns the orrery flags that select the same jobs as a filter.
@@ -68,9 +75,9 @@ function toastResult(response, verb) {
  */
 async function redriveWithChanges(filter) {
   try {
-    const { jobs, total } = await get("/v1/dead-letters", { ...filter, limit: 1 });
+    const { jobs, total, owned = 0 } = await get("/v1/dead-letters", { ...filter, limit: 1 });
     const response = await openFormDialog({
-      title: `Retry ${formatCount(total, "job")}`,
+      title: `Retry ${formatCount(total - owned, "job")}`,
       text: "Values you enter replace the current values. Leave a field empty to keep it unchanged.",
       schema: {
         type: "object",
@@ -145,7 +152,8 @@ export default function DeadLetters({ query }) {
   const setFilter = (/** @type {string} */ t) => setQuery({ filter: t, counted: undefined });
   const groups = useGroupLifetimes(all.data?.groups, filter);
   const list = useDeadLetters(filter);
-  const unavailable = !all.data?.total_is_lower_bound && onlyOwned(list.rows, total) && ownerAdvice;
+  const owned = all.data?.owned ?? 0;
+  const unavailable = !all.data?.total_is_lower_bound && owned >= total && ownerAdvice;
   const which = filterFlags(filter);
   const redrive = { method: "POST", path: "/v1/dead-letters/redrive", body: { filter } };
   return html`<${PageHeader} title="Dead-letter queue" note=${all.data && `${formatCount(total, "job")}${all.data.total_is_lower_bound ? " or more" : ""} failed with no attempts left`}>
@@ -158,7 +166,7 @@ export default function DeadLetters({ query }) {
               unavailable,
               needs: "operate",
               primary: true,
-              confirm: `${formatCount(total, "job")} will be retried without changes.${list.rows.some(isOwned) ? " Workflow steps and child jobs will be skipped." : ""}`,
+              confirm: `${formatCount(total - owned, "job")} will be retried without changes.${skipNotice(owned)}`,
               call: redrive,
               cli: ["dead", "redrive", ...which],
               then: (/** @type {any} */ a) => toastResult(a, "retried"),
@@ -192,7 +200,6 @@ export default function DeadLetters({ query }) {
     <${ErrorGroups}
       title="Errors"
       groups=${groups}
-      jobs=${list.rows}
       omitted=${all.data?.omitted_groups}
       filter=${filter}
       onOpen=${(/** @type {string} */ id) => setFilter(withTerm(text, "error_group", filter["error_group"] ? "" : id))}
@@ -207,8 +214,8 @@ export default function DeadLetters({ query }) {
  */
 const retryGroup = (group, filter) =>
   performAction({
-    label: `Retry up to ${formatCount(group.count, "job")}`,
-    confirm: `This retries the matching ${group.type} jobs that failed with an error like "${group.message ?? group.error_kind}". Workflow steps and child jobs will be skipped.`,
+    label: `Retry ${formatCount(group.count - (group.owned ?? 0), "job")}`,
+    confirm: `This retries the matching ${group.type} jobs that failed with an error like "${group.message ?? group.error_kind}".${skipNotice(group.owned)}`,
     call: {
       method: "POST",
       path: "/v1/dead-letters/redrive",
@@ -219,9 +226,9 @@ const retryGroup = (group, filter) =>
 
 /**
  * Renders the error groups of the dead letters that match a filter.
- * @param {{title: string, groups?: ErrorGroup[], jobs: Job[], omitted?: number, filter: Query, onOpen: (id: string) => void}} props
+ * @param {{title: string, groups?: ErrorGroup[], omitted?: number, filter: Query, onOpen: (id: string) => void}} props
  */
-export function ErrorGroups({ title, groups, jobs, omitted, filter, onOpen }) {
+export function ErrorGroups({ title, groups, omitted, filter, onOpen }) {
   if (!groups?.length) return null;
   const recent = (/** @type {ErrorGroup} */ g) => g.trend.reduce((sum, n) => sum + n, 0);
   /** @type {import("../lib/table.js").Column[]} */
@@ -275,11 +282,8 @@ export function ErrorGroups({ title, groups, jobs, omitted, filter, onOpen }) {
       width: "4.6rem",
       end: true,
       cell: (g) => {
-        const members = jobs.filter((j) => j.error_group === g.error_group);
-        const { parent, run_step } = members[0] ?? {};
-        const owner = link(parent ? ["jobs", parent.root] : ["runs", run_step?.run ?? ""]);
-        if (onlyOwned(members, g.count))
-          return html`<a href=${owner} title=${ownerAdvice}>View ${parent ? "root" : "run"}</a>`;
+        if (g.error_group && g.owned >= g.count)
+          return html`<${OwnerLink} filter=${{ ...filter, error_group: g.error_group }} />`;
         return (
           g.error_group &&
           html`<button type="button" class="small" aria-label="Retry group" onClick=${() => retryGroup(g, filter)}>

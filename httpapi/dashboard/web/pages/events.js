@@ -7,6 +7,7 @@ import { toQuery } from "../lib/filter-syntax.js";
 import { onChanges } from "../lib/changes.js";
 import { navigate, link, setQuery } from "../lib/router.js";
 import { ErrorMessage, PageHeader } from "../lib/components.js";
+import { isGenerated } from "./run-start.js";
 import { Table } from "../lib/table.js";
 import { TextWithTimes, Time } from "../lib/format.js";
 
@@ -51,6 +52,7 @@ function eventLink({ subject: s, job, run }) {
     twin: "agents",
   };
   const page = pages[/** @type {keyof typeof pages} */ (s.kind)];
+  if (s.kind === "workflow" && isGenerated(s.name)) return link("rollouts");
   if (page) return link([page, s.id ?? s.name]);
   if (run) return link(["runs", run]);
   return job ? link(["jobs", job]) : undefined;
@@ -67,6 +69,10 @@ function eventDetail(e) {
   }
   return html`<span title=${e.detail}>${e.detail ? html`<${TextWithTimes} text=${e.detail} />` : e.agent}</span>`;
 }
+
+/** @param {{kind: string, name?: string, id?: number}} subject */
+const subjectName = ({ kind, name = "", id }) =>
+  isGenerated(name) ? `rollout ${id ?? ""}` : name || `${kind} ${id ?? ""}`;
 
 /** @param {{query: Record<string, string>}} props */
 export default function Events({ query }) {
@@ -169,8 +175,7 @@ export default function Events({ query }) {
         {
           title: "Subject",
           width: "1fr",
-          cell: (/** @type {any} */ e) =>
-            html`<a href=${eventLink(e)}>${e.subject.name ?? `${e.subject.kind} ${e.subject.id ?? ""}`}</a>`,
+          cell: (/** @type {any} */ e) => html`<a href=${eventLink(e)}>${subjectName(e.subject)}</a>`,
         },
         { title: "Job type", width: "1fr", wide: true, cell: (/** @type {any} */ e) => e.job_type },
         {

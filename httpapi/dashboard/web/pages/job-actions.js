@@ -14,7 +14,7 @@ import { submitCommand } from "../lib/submit-command.js";
  * Reports whether a finished job can be retried only through its run or its root job.
  * @param {Api<"Job">} job
  */
-export const isOwned = (job) => !!(job.run_step ?? job.parent);
+const isOwned = (job) => !!(job.run_step ?? job.parent);
 
 /**
  * Reports, for each action that also exists in bulk, whether a job's state allows it.

@@ -6,7 +6,7 @@ import { mutate, showCommands } from "../lib/action.js";
 import { get, path, newRequestId, send } from "../lib/api.js";
 import { initialValue, JsonInput, SchemaField } from "../lib/form.js";
 import { schemaOf } from "../lib/openapi.js";
-import { useResource } from "../lib/resource.js";
+import { useNames } from "../lib/names.js";
 import { submissionFromJob } from "../lib/resubmit.js";
 import { navigate, link } from "../lib/router.js";
 import { Card, ErrorMessage, PageHeader } from "../lib/components.js";
@@ -45,7 +45,7 @@ export default function NewJob({ query }) {
   useLayoutEffect(() => typeField.current?.focus(), []); // focus manually, because the autofocus attribute works only once per page load
   const [edited, setEdited] = useState(false);
   const markSaved = useUnsavedChanges(edited);
-  const known = useKnownTypes();
+  const [known = []] = useNames(["type"], job["type"] ?? "");
   const type = useTypeSchema(job["type"]);
   const edit = (/** @type {Submission} */ next) => {
     request.current = newRequestId();
@@ -185,20 +185,6 @@ function DryRunPreview({ job }) {
     ${[...seen.reasons, ...seen.suggestions].map((/** @type {string} */ r) => html`<p>${r}</p>`)}
     ${seen.outcome === "reject" && html`<p>${seen.problem?.detail}</p>`}
   </section>`;
-}
-
-/**
- * Returns the names of the known job types, taken from the responses of /v1/stats and /v1/types.
- * @returns {string[]}
- */
-function useKnownTypes() {
-  const stats = useResource(hasPermission("view") ? "/v1/stats" : null).data;
-  const types = useResource(hasPermission("view") ? "/v1/types" : null, { query: { limit: 500 } }).data;
-  const names = [
-    ...(stats?.types ?? []).map((/** @type {any} */ t) => t.type),
-    ...(types?.types ?? []).map((/** @type {any} */ t) => t.name),
-  ];
-  return [...new Set(names)].sort();
 }
 
 /**

@@ -101,6 +101,30 @@ export const columns = [
   },
 ];
 
+/**
+ * The columns of the Retrying tab.
+ * @type {import("../lib/table.js").Column[]}
+ */
+export const retryingColumns = [
+  ...columns.filter((c) => ["ID", "Type", "Attempts"].includes(c.title)),
+  {
+    title: "Last error",
+    width: "5fr",
+    wide: true,
+    cell: (j) => html`<span title=${j.error?.message}>${j.error?.message}</span>`,
+  },
+  {
+    title: "Next attempt",
+    sort: (j) => Date.parse(j.ready_at),
+    width: "8rem",
+    end: true,
+    cell: (j) =>
+      j.state === "pending"
+        ? html`<span title=${j.preview?.waiting}>queued</span>`
+        : html`<${Time} at=${j.ready_at} ago />`,
+  },
+];
+
 export const defaultColumns = ["ID", "State", "Type", "Queue", "Summary", "Created", "Duration"];
 
 /**

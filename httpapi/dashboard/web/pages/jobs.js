@@ -3,7 +3,7 @@
 import { html, loadPreference, savePreference, useState } from "../lib/ui.js";
 import { StaleSearchNotice } from "../lib/auto-refresh.js";
 import { Filter } from "../lib/filter.js";
-import { parseTerms, toQuery, withTerm } from "../lib/filter-syntax.js";
+import { toQuery, withTerm } from "../lib/filter-syntax.js";
 import { Icon } from "../lib/icons.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
@@ -12,16 +12,16 @@ import { hasPermission } from "../lib/access.js";
 import { PageHeader } from "../lib/components.js";
 import { Table } from "../lib/table.js";
 import { sortsBy } from "../lib/table-sort.js";
-import { formatCompact, formatNumber } from "../lib/format.js";
+import { formatCompact, formatCount } from "../lib/format.js";
 import { mayList, narrowFilter, ScopeNotice } from "../lib/list-scope.js";
 import { CountedNotice } from "./history-notice.js";
 import { jobAllows } from "./job-actions.js";
 import { BulkActionBar, retryMatching } from "./jobs-bulk.js";
-import { chooseColumns, columns, defaultColumns } from "./jobs-columns.js";
+import { chooseColumns, columns, defaultColumns, retryingColumns } from "./jobs-columns.js";
 import { SavedSearchesButton } from "./jobs-saved-searches.js";
 
 /**
- * The label of each tab and the job states that it includes.
+ * The label of each tab and the job states that it includes. Retrying has a filter term of its own.
  * @type {[string, string][]}
  */
 const stateTabs = [
@@ -29,6 +29,7 @@ const stateTabs = [
   ["Scheduled", "scheduled"],
   ["Pending", "pending"],
   ["Active", "dispatched,running"],
+  ["Retrying", "retrying"],
   ["Completed", "completed"],
   ["Failed", "failed,timed_out"],
   ["Cancelled", "cancelled,expired"],
@@ -37,6 +38,7 @@ const stateTabs = [
 /** @param {{query: Record<string, string>}} props */
 export default function Jobs({ query }) {
   const filter = narrowFilter("jobs", query["filter"]);
+  const retrying = !!toQuery(filter)["retrying"];
   const permitted = mayList("jobs", filter);
   const [all, setAll] = useState(false);
   const setFilter = (/** @type {string} */ text) => {
@@ -60,7 +62,7 @@ export default function Jobs({ query }) {
   };
   const retryable = /\b(retrying=true|state=(failed|expired))/.test(filter) && list.rows.some(jobAllows.retry);
   return html`<${PageHeader} title="Jobs">
-      ${retryable && hasPermission("operate") && html`<button type="button" class="end" onClick=${() => retryMatching(filter)}>Retry all</button>`}
+      ${retryable && hasPermission("operate") && html`<button type="button" class="end" onClick=${() => retryMatching(filter)}>${retrying ? "Retry now" : "Retry all"}</button>`}
       ${hasPermission("submit", { part: "jobs" }) && html`<a class="button primary" href=${link("jobs/new")}><${Icon} name="plus" />Submit</a>`}
     </>
     <div class="tabs">
@@ -70,7 +72,7 @@ export default function Jobs({ query }) {
     <div class="bar">
       <${Filter} path="/v1/jobs" value=${filter} onChange=${setFilter} />
       <${SavedSearchesButton} filter=${filter} onChange=${setFilter} />
-      <button type="button" class="plain" aria-label="Choose columns" title="Columns" onClick=${choose}>
+      <button type="button" class="plain" aria-label="Choose columns" title="Columns" disabled=${retrying} onClick=${choose}>
         <${Icon} name="columns" />
       </button>
     </div>
@@ -87,7 +89,7 @@ export default function Jobs({ query }) {
         onOpen=${(/** @type {any} */ j) => navigate(link(["jobs", j.id]))}
         selected=${selected}
         onSelect=${hasPermission("submit", { part: "jobs" }) ? setSelected : undefined}
-        columns=${columns.filter((c) => shown.includes(c.title) || sortsBy(c, query["sort"]))}
+        columns=${retrying ? retryingColumns : columns.filter((c) => shown.includes(c.title) || sortsBy(c, query["sort"]))}
         empty=${
           filter
             ? html`<p>No jobs match the filter.</p>
@@ -98,7 +100,7 @@ export default function Jobs({ query }) {
       />`
     }
     <${StaleSearchNotice} />
-    ${list.scanned > 0 && html`<p class="dim">This search scanned ${formatNumber(list.scanned)} jobs because no index covers the whole filter.</p>`}`;
+    ${list.scanned > list.rows.length && html`<p class="dim">This search scanned ${formatCount(list.scanned, "job")} because no index covers the whole filter.</p>`}`;
 }
 
 /**
@@ -108,8 +110,10 @@ export default function Jobs({ query }) {
  */
 function StateTabs({ filter, onChange }) {
   const { data } = useResource(hasPermission("view") ? "/v1/stats" : null, { watch: ["job"] });
-  const current = parseTerms(filter).find((t) => t.name === "state")?.value ?? "";
-  const alone = parseTerms(filter).every((t) => t.name === "state");
+  const { state = "", retrying, ...others } = toQuery(filter);
+  const current = retrying ? "retrying" : state;
+  const counted = data && !Object.keys(others).length;
+  const rest = withTerm(withTerm(filter, "state", ""), "retrying", "");
   const count = (/** @type {string} */ states) =>
     Object.entries(data?.counts ?? {}).reduce(
       (n, [s, c]) => (!states || states.split(",").includes(s) ? n + Number(c) : n),
@@ -121,9 +125,9 @@ function StateTabs({ filter, onChange }) {
         html`<button
           type="button"
           aria-pressed=${current === states}
-          onClick=${() => onChange(withTerm(filter, "state", states))}
+          onClick=${() => onChange(states === "retrying" ? withTerm(rest, states, "true") : withTerm(rest, "state", states))}
         >
-          ${name} ${data && alone && html`<small>${formatCompact(count(states))}</small>`}
+          ${name} ${counted && states !== "retrying" && html`<small>${formatCompact(count(states))}</small>`}
         </button>`,
     )}
   </div>`;

@@ -34,3 +34,9 @@ export async function startRun(name, input) {
     toastError(err, "Run " + name);
   }
 }
+
+/**
+ * Returns the state to display for a run.
+ * @param {import("../lib/api_gen.js").Api<"Run">} run
+ */
+export const runState = (run) => (run.awaiting_approval && run.state === "running" ? "awaiting_approval" : run.state);

@@ -20,6 +20,9 @@ const itemLimits = [5, 50, 250, 1000];
 /** The number of loops that are expanded by default. */
 const expandedLoops = 3;
 
+/** @param {Api<"TimelineSpan">} span */
+const hasFailed = (span) => span.state === "failed" || span.state === "timed_out";
+
 /**
  * @param {number} run
  * @param {string | undefined} finishedAt
@@ -50,7 +53,7 @@ export function Timeline({ run, timeline }) {
 /** @param {{timeline: ReturnType<typeof useTimeline>, scope: Scope}} props */
 const Steps = ({ timeline, scope }) =>
   html`<${Loaded} of=${timeline}>${(/** @type {Api<"RunTimeline">} */ { spans }) => {
-    const expanded = spans.filter((s) => s.executions).slice(0, expandedLoops);
+    const expanded = [spans.find(hasFailed), ...spans.filter((s) => s.executions).slice(0, expandedLoops)];
     return html`<ul>
       ${spans.map((s) => html`<${Span} key=${s.step} span=${s} scope=${scope} expanded=${expanded.includes(s)} />`)}
     </ul>`;
@@ -80,12 +83,14 @@ function Executions({ span, scope }) {
       !inOrder && (after || next)
         ? ` among items ${formatNumber(after + 1)} to ${formatNumber(next ?? after + examined)}`
         : "";
-    const shown = `${formatNumber(spans.length)}${!inOrder && spans.length < examined ? " slowest" : ""}`;
+    const which = spans.every(hasFailed) ? " failed" : spans.some(hasFailed) ? " failed or slowest" : " slowest";
+    const shown = formatNumber(spans.length) + (!inOrder && spans.length < examined ? which : "");
+    const failure = spans.find(hasFailed);
     const note = range ? `Showing the ${shown}${range}.` : `Showing ${shown} of ${formatNumber(span.executions)}.`;
     // A short loop is easier to follow in its original order.
-    const rows = examined <= 5 ? spans.toSorted((a, b) => (a.number ?? 0) - (b.number ?? 0)) : spans;
+    const rows = examined <= 5 && !failure ? spans.toSorted((a, b) => (a.number ?? 0) - (b.number ?? 0)) : spans;
     return html`<ul>
-      ${rows.map((s) => html`<${Span} key=${s.number} span=${s} scope=${scope} />`)}
+      ${rows.map((s) => html`<${Span} key=${s.number} span=${s} scope=${scope} expanded=${s === failure} />`)}
       ${
         spans.length < (span.executions ?? 0) &&
         html`<li class="bar span-name" style=${{ "--depth": scope.depth + 1 }}>

@@ -13,7 +13,7 @@ import { Sentence, Time, Elapsed } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { Graph } from "./workflow-graph.js";
 import { PendingInputs } from "./run-approvals.js";
-import { startRun, isGenerated } from "./run-start.js";
+import { startRun, isGenerated, runState } from "./run-start.js";
 import { StepDetails, errorCodes, runAllows } from "./run-step.js";
 import { Targets } from "./run-targets.js";
 import { nestedStates } from "./run-nested.js";
@@ -91,8 +91,8 @@ function RunDetails({ run, step, reload }) {
   // While the run is unfinished, its graph and forms come first, so that a growing timeline does not move them.
   const waterfall = html`<${Timeline} key="timeline" run=${run} timeline=${timeline} />`;
   return html`<${PageHeader}
-      title=${html`${isGenerated(run.workflow) ? "Rollout" : run.workflow} <span class="dim">#${run.id}</span>`}
-      note=${html`<${StateBadge} of=${run.state} /> ${run.paused_at && run.state !== "paused" && html`<${StateBadge} of="paused" /> `}${run.reason && html`${run.reason} · `}started <${Time} at=${run.created_at} ago />${run.created_by && ` by ${run.created_by}`}${run.run_as && run.run_as !== run.created_by && ` · runs as ${run.run_as}`}`}
+      title=${html`${run.title} <span class="dim">#${run.id}</span>`}
+      note=${html`<${StateBadge} of=${runState(run)} /> ${run.paused_at && run.state !== "paused" && html`<${StateBadge} of="paused" /> `}${run.reason && html`${run.reason} · `}started <${Time} at=${run.created_at} ago />${run.created_by && ` by ${run.created_by}`}${run.run_as && run.run_as !== run.created_by && ` · runs as ${run.run_as}`}`}
     >
       <${RunActions} run=${run} open=${open} />
     </>

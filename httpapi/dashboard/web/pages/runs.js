@@ -10,7 +10,7 @@ import { Table } from "../lib/table.js";
 import { Time, Elapsed, elapsed } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { mayList, narrowFilter, ScopeNotice } from "../lib/list-scope.js";
-import { isGenerated } from "./run-start.js";
+import { runState } from "./run-start.js";
 
 /** @param {{query: Record<string, string>}} props */
 export default function Runs({ query }) {
@@ -43,14 +43,7 @@ export default function Runs({ query }) {
  */
 export function RunTable({
   query,
-  about = [
-    {
-      title: "Workflow",
-      sort: (r) => r.workflow,
-      width: "1.5fr",
-      cell: (r) => (isGenerated(r.workflow) ? "(rollout)" : r.workflow),
-    },
-  ],
+  about = [{ title: "Workflow", sort: (r) => r.title, width: "1.5fr", cell: (r) => r.title }],
   empty,
 }) {
   const list = useList("/v1/runs", { items: "runs", key: (r) => String(r.id), kind: "run", query });
@@ -62,7 +55,7 @@ export function RunTable({
       width: "5rem",
       cell: (r) => html`<${Link} href=${link(["runs", r.id])}>${r.id}</>`,
     },
-    { title: "State", sort: (r) => r.state, width: "7.5rem", cell: (r) => html`<${StateBadge} of=${r.state} />` },
+    { title: "State", sort: runState, width: "9.5rem", cell: (r) => html`<${StateBadge} of=${runState(r)} />` },
     ...about,
     { title: "Current steps", width: "2fr", wide: true, cell: currentSteps },
     { title: "Created by", sort: (r) => r.created_by, wide: true, cell: (r) => r.created_by },

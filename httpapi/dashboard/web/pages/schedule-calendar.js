@@ -30,35 +30,36 @@ export function Calendar({ next, more }) {
     return day;
   });
   return html`<div
-    class="calendar"
-    role="img"
-    aria-label=${`Next ${formatCount(next.length, "tick")}: ${next
-      .slice(0, 5)
-      .map((n) => formatTime(n.planned_at))
-      .join("; ")}`}
-  >
-    <div class="hours">
-      <span></span>${[0, 6, 12, 18].map((h) => html`<small>${String(h).padStart(2, "0")}:00</small>`)}
+      class="calendar"
+      role="img"
+      aria-label=${`Next ${formatCount(next.length, "tick")}: ${next
+        .slice(0, 5)
+        .map((n) => formatTime(n.planned_at))
+        .join("; ")}`}
+    >
+      <div class="hours">
+        <span></span>${[0, 6, 12, 18].map((h) => html`<small>${String(h).padStart(2, "0")}:00</small>`)}
+      </div>
+      ${rows.map(
+        (day) =>
+          html`<div>
+            <small>${dayName.format(day)}</small>
+            ${Array.from({ length: 24 }, (_, h) => {
+              const at = new Date(day);
+              at.setHours(h);
+              const n = counts.get(at.toDateString() + h) ?? 0;
+              const unknown = at.getTime() + hour > last;
+              const title = unknown
+                ? "Later ticks are not shown"
+                : `${formatTime(at.toISOString())}: ${n ? formatCount(n, "tick") : "no ticks"}`;
+              return html`<i
+                class=${n ? "fires" : unknown ? "unknown" : at.getTime() + hour < Date.now() ? "past" : ""}
+                style=${n ? { opacity: 0.45 + (0.55 * n) / most } : undefined}
+                title=${title}
+              ></i>`;
+            })}
+          </div>`,
+      )}
     </div>
-    ${rows.map(
-      (day) =>
-        html`<div>
-          <small>${dayName.format(day)}</small>
-          ${Array.from({ length: 24 }, (_, h) => {
-            const at = new Date(day);
-            at.setHours(h);
-            const n = counts.get(at.toDateString() + h) ?? 0;
-            const unknown = at.getTime() + hour > last;
-            const title = unknown
-              ? "Later ticks are not shown"
-              : `${formatTime(at.toISOString())}: ${n ? formatCount(n, "tick") : "no ticks"}`;
-            return html`<i
-              class=${n ? "fires" : unknown ? "unknown" : at.getTime() + hour < Date.now() ? "past" : ""}
-              style=${n ? { opacity: 0.45 + (0.55 * n) / most } : undefined}
-              title=${title}
-            ></i>`;
-          })}
-        </div>`,
-    )}
-  </div>`;
+    <p class="dim">Shown in your browser's time zone, ${dayName.resolvedOptions().timeZone}.</p>`;
 }

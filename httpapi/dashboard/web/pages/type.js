@@ -17,10 +17,6 @@ export default function Type({ params }) {
     query: { type, limit: 1 },
     watch: ["job"],
   });
-  const failed = useResource(dead.data?.total ? "/v1/jobs" : null, {
-    query: { type, brief: true, state: "failed,timed_out" },
-    watch: ["job"],
-  });
   const note = definition?.paused
     ? html`<${StateBadge} of="paused" /> ${definition.pause_reason}`
     : definition?.description;
@@ -30,7 +26,6 @@ export default function Type({ params }) {
     <${ErrorGroups}
       title="Errors in the dead-letter queue"
       groups=${dead.data?.groups}
-      jobs=${failed.data?.jobs ?? []}
       omitted=${dead.data?.omitted_groups}
       filter=${{ type }}
       onOpen=${(/** @type {string} */ id) => navigate(link("dead-letters", { filter: `type=${type} error_group=${id}` }))}

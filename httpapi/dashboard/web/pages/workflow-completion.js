@@ -3,7 +3,7 @@
 
 import { yamlLanguage } from "../vendor/lazy/codemirror-lang-yaml.mjs";
 import { get } from "../lib/api.js";
-import { hasPermission } from "../lib/access.js";
+import { findNames } from "../lib/names.js";
 
 /** @type {any} */
 let rootSchema;
@@ -44,13 +44,10 @@ const schemasAt = (keys) =>
     expandSchema(rootSchema),
   );
 
-/** @param {string[]} keys @returns {Promise<string[]>} */
-async function valuesAt(keys) {
+/** @param {string[]} keys @param {string} typed @returns {Promise<string[]>} */
+async function valuesAt(keys, typed) {
   const schemas = schemasAt(keys);
-  if (keys.at(-1) === "job" && schemas.length) {
-    const { types = [] } = hasPermission("view") ? await get("/v1/stats").catch(() => ({})) : {};
-    return types.map((/** @type {any} */ t) => t.type);
-  }
+  if (keys.at(-1) === "job" && schemas.length) return findNames("type", typed);
   return schemas.flatMap((s) => s.enum ?? (s.type === "boolean" ? ["true", "false"] : []));
 }
 
@@ -65,7 +62,10 @@ export async function complete(context) {
   // not recognize a key-value pair until the key has a value, so append "x" as a placeholder value
   // before parsing.
   if (/: +$/.test(before))
-    return { ...found, options: (await valuesAt(keysAtEnd(before + "x"))).map((label) => ({ label })) };
+    return {
+      from: word.from,
+      options: (await valuesAt(keysAtEnd(before + "x"), word.text)).map((label) => ({ label })),
+    };
   if (!/(^|\n|- |[{,]) *$/.test(before) || /(#|\$\{\{)[^}\n]*$/.test(before)) return null;
   const fields = schemasAt(keysAtEnd(before + "x: x").slice(0, -1)).flatMap((s) => Object.entries(s.properties ?? {}));
   return { ...found, options: fields.map(([label, s]) => ({ label, apply: label + ": ", info: s.description })) };
