@@ -15,6 +15,7 @@ func fullFilter() JobFilter {
 		Agents: []string{"x@y"}, Metadata: job.Labels{{Key: "a.b", Value: "1 + 1 = 2"}, {Key: "env", Value: ""}}, PinnedVersion: "1+a", CorrelationID: "a,b",
 		CreatedAfter: 1_700_000_000_000, CreatedBefore: 1_700_000_000_001, FinishedAfter: 1_700_000_000_002, FinishedBefore: 1_700_000_000_003,
 		ErrorKinds: []string{"exit"}, ErrorGroup: "0123456789ab", Schedules: []string{"nightly"}, Batches: []job.ID{7, 8}, Text: "50 % off, now",
+		Retrying: true, Owned: true,
 	}
 }
 
@@ -77,6 +78,8 @@ func TestFilter_Matches(t *testing.T) {
 		{FinishedAfter: 21},
 		{FinishedBefore: 20},
 		{Text: "water"},
+		{Retrying: true},
+		{Owned: true},
 	}
 	for i, list := range [][]JobFilter{fits, others} {
 		for _, f := range list {
