@@ -502,7 +502,7 @@ func TestCausesHaveNoControlCodes(t *testing.T) {
 	const output, want = "\x1b[1;31m\x00bad\x1b[0m [é]\u009b", "bad [é]"
 	x := problemIndex{}
 	x.add(&api.Condition{Cause: output}, 1)
-	condition, event := x[anyNamespace][0], eventProblem("job.failed", &model.Event{Detail: output})
+	condition, event := x[anyNamespace][0], eventProblem("job.failed", "", &model.Event{Detail: output})
 	if condition.Cause != want || event.Cause != want {
 		t.Errorf("got %q and %q, want %q", condition.Cause, event.Cause, want)
 	}

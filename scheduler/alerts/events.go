@@ -119,10 +119,11 @@ func (t *term) countEvent(ctx context.Context, e *model.Event, subscribers []sub
 			described = &asFailure
 		}
 		if described.Kind == "" {
-			if t.isLoopIteration(ctx, e) {
+			name, isIteration := t.subjectName(ctx, e)
+			if isIteration {
 				return
 			}
-			*described = eventProblem(s.kind, e)
+			*described = eventProblem(s.kind, name, e)
 		}
 		if !s.excludes(*described) {
 			entry := s.entryFor(described)
@@ -138,23 +139,23 @@ func reportsFailure(e *model.Event) bool {
 	return strings.HasPrefix(e.Detail, job.RunFailed.String()) || strings.HasPrefix(e.Detail, job.RunTimedOut.String())
 }
 
-// isLoopIteration reports whether e is about the internal run of a loop item, which would be mistaken
-// for a run of the whole workflow.
-func (t *term) isLoopIteration(ctx context.Context, e *model.Event) bool {
-	if e.Subject.Kind != job.KindRun {
-		return false
+// subjectName returns the name to display for the subject of e. It also reports whether that is the
+// internal run of a loop item, which would be mistaken for a run of the whole workflow.
+func (t *term) subjectName(ctx context.Context, e *model.Event) (name string, isIteration bool) {
+	if e.Subject.Kind == job.KindRun {
+		if r, err := t.cfg.Machine.WorkflowRun(ctx, e.Subject.ID); err == nil {
+			return r.Title(), r.LoopStep != ""
+		}
 	}
-	r, err := t.cfg.Machine.WorkflowRun(ctx, e.Subject.ID)
-	return err == nil && r.LoopStep != ""
+	return e.Subject.Name, false
 }
 
 // eventProblem describes an event. Events that belong to the same group get the same ID.
-func eventProblem(kind string, e *model.Event) model.AlertProblem {
+func eventProblem(kind, subject string, e *model.Event) model.AlertProblem {
 	p := model.AlertProblem{
 		Kind: kind, Namespace: e.Subject.Namespace, Queue: e.Queue, Type: e.JobType, Schedule: e.Schedule,
 		Job: e.Job, Run: e.Run, Since: e.Time, LastEvent: e.Time,
 	}
-	subject := e.Subject.Name
 	if e.Subject.ID != 0 {
 		p.Fix = fmt.Sprintf("Inspect the latest %[1]s with `orrery %[1]s show %d%s`.", e.Subject.Kind, e.Subject.ID, namespaceFlag(p.Namespace))
 	}
@@ -162,7 +163,7 @@ func eventProblem(kind string, e *model.Event) model.AlertProblem {
 	case job.KindJob:
 		subject = e.JobType
 	case job.KindRun, "workflow":
-		p.Workflow, p.Run = subject, e.Subject.ID
+		p.Workflow, p.Run = e.Subject.Name, e.Subject.ID
 	case job.KindQueue:
 		p.Queue = subject
 	case job.KindType:

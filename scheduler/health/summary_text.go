@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
@@ -71,19 +72,27 @@ func (p *problem) mergeMembers() api.Condition {
 	for _, c := range p.members {
 		s.Since, s.CountIsLowerBound = min(cmp.Or(s.Since, c.Since), cmp.Or(c.Since, s.Since)), s.CountIsLowerBound || c.CountIsLowerBound
 		for noun, value := range subjectFields(c) {
-			if names[noun] = append(names[noun], *value); *value != *shared[noun] {
+			if names[noun] = append(names[noun], displayName(*value)); *value != *shared[noun] {
 				*shared[noun] = ""
 			}
 		}
 	}
 	text := summaryTexts[s.Kind]
 	s.Cause, s.Page = p.describe(text.cause, names), Page(&s)
-	s.Fix = fmt.Sprintf("List them with %s. Start with %s: %s", commandIn(s.Namespace, text.list), cmp.Or(first.Schedule, first.Workflow, first.Type, first.Queue, "this one"), first.Fix)
+	s.Fix = fmt.Sprintf("List them with %s. Start with %s: %s", commandIn(s.Namespace, text.list), cmp.Or(first.Schedule, displayName(first.Workflow), first.Type, first.Queue, "this one"), first.Fix)
 	// A failure_rate condition also leads to dead letters if its jobs have no attempts left.
 	if s.Kind == api.ConditionDeadLetters || strings.HasPrefix(first.Page, "/#/dead-letters") {
 		p.adviseRedrive(&s, distinct(names["type"]))
 	}
 	return s
+}
+
+// displayName hides the hash in the name of a generated workflow.
+func displayName(name string) string {
+	if model.IsGeneratedWorkflow(name) {
+		return "(rollout)"
+	}
+	return name
 }
 
 func subjectFields(c *api.Condition) map[string]*string {
