@@ -11,11 +11,12 @@
 #                                            four states with ORRERY_TEST_LONG=1)
 #   scripts/dashboard.sh --static            run only the checks that need no browser
 #   scripts/dashboard.sh --vendor            copy the third-party modules in package.json to web/vendor
+#   scripts/dashboard.sh --lists             time each list page with a million jobs and 10,000 agents
 #   scripts/dashboard.sh --scale             measure each page with 10 million jobs, 100,000 schedules
 #                                            and 10,000 agents (10 minutes)
 #   scripts/dashboard.sh --live              measure the memory of open tabs for an hour at 1,000 events/s
 #
-# --scale and --live need Linux and an idle machine. They print each measurement next to its limit,
+# --lists, --scale and --live need Linux and an idle machine. They print each measurement next to its limit,
 # and fail if a limit is exceeded. They accept --jobs N, --schedules N, --agents N, --nodes 3,
 # --minutes N (for --live), --pages A,B and --dir DIR (the data directory).
 #
@@ -47,12 +48,9 @@ if ! cmp -s package-lock.json node_modules/.installed; then
 fi
 case ${1-} in
 --vendor) exec node vendor.js ;;
---scale | --live)
-	ORRERY_CHROMIUM=${ORRERY_CHROMIUM-$(command -v chromium)} node test/scale/main.js "$@"
-	exit
-	;;
+--live) ORRERY_CHROMIUM=${ORRERY_CHROMIUM-$(command -v chromium)} ;;
 esac
-if [[ ${1-} != --run && ${1-} != --screenshots && ${1-} != --simulated ]]; then npm run --silent check; fi
+if [[ -z ${1-} || $1 == --static ]]; then npm run --silent check; fi
 if [[ ${1-} == --static ]]; then exit; fi
 
 # Prefer chromium-headless-shell. It uses the same engine as Chromium, but it is cheaper to run
@@ -66,6 +64,8 @@ export ORRERY_CHROMIUM
 if [[ ${1-} == --screenshots ]]; then
 	cd ../..
 	timeout --foreground -k 10 900 node httpapi/dashboard/test/screenshots.js "${2?--screenshots needs a directory}"
+elif [[ ${1-} =~ ^--(lists|scale|live)$ ]]; then
+	node test/scale/main.js "$@"
 elif [[ ${1-} == --simulated ]]; then
 	timeout --foreground -k 10 1800 node --test-reporter=spec test/simulated.js "${2-1}"
 else

@@ -90,6 +90,6 @@ export async function fill({ url, urls }, { jobs, schedules, agents }, minutes) 
   // events/s.
   orrery("bench", "e2e", addr, duration, "--keep", "--agents", 1, "--rate", 340, "--batch", 34);
 
-  const searches = ["jobs?filter=state=failed", "jobs?filter=type=echo", "agents?view=list"];
-  return [...examples, ...searches];
+  const searches = ["state=pending", "state=failed", "retrying=true", "type=echo"].map((f) => "jobs?filter=" + f);
+  return [...examples, ...searches, "agents?view=list"];
 }

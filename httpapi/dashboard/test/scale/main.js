@@ -5,15 +5,16 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { fill, startNodes } from "./cluster.js";
 import { measureLive } from "./live.js";
-import { measurePages } from "./pages.js";
+import { measureLoadTimes, measurePages } from "./pages.js";
 import { killAll } from "./processes.js";
 
 const { values: flags } = parseArgs({
   options: {
     scale: { type: "boolean" },
+    lists: { type: "boolean" },
     live: { type: "boolean" },
-    jobs: { type: "string", default: "10000000" },
-    schedules: { type: "string", default: "100000" },
+    jobs: { type: "string" },
+    schedules: { type: "string" },
     agents: { type: "string", default: "10000" },
     nodes: { type: "string", default: "1" },
     minutes: { type: "string", default: "60" },
@@ -34,9 +35,11 @@ setTimeout(() => {
 }, timeoutMinutes * 60_000);
 
 const cluster = await startNodes(dir, Number(flags.nodes));
-const sizes = { jobs: Number(flags.jobs), schedules: Number(flags.schedules), agents: Number(flags.agents) };
+const jobs = Number(flags.jobs ?? (flags.lists ? 1_000_000 : 10_000_000));
+const sizes = { jobs, schedules: Number(flags.schedules ?? Math.ceil(jobs / 100)), agents: Number(flags.agents) };
 const all = await fill(cluster, sizes, timeoutMinutes);
 const chosen = flags.pages?.split(",");
+if (flags.lists) await measureLoadTimes(cluster, chosen ?? all.filter((path) => !path.includes("/")));
 if (flags.scale) await measurePages(cluster, chosen ?? all);
 if (flags.live) await measureLive(cluster, chosen ?? ["", "jobs", "agents", "events"], Number(flags.minutes));
 process.exit();

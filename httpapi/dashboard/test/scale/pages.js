@@ -27,7 +27,7 @@ const concurrentTabs = 10;
 
 /**
  * Loads a page and returns the time in milliseconds until it has rendered with no loading
- * indicators left.
+ * indicators left. A page that shows an error fails the measurement.
  * @param {import("playwright-core").Page} page
  * @param {string} url
  */
@@ -35,7 +35,9 @@ async function load(page, url) {
   await page.goto(url, { waitUntil: "commit" });
   return page.evaluate(async () => {
     const loading = () => document.querySelector("main")?.textContent?.includes("Loading…");
-    while (!document.querySelector("main h1") || loading()) await new Promise(requestAnimationFrame);
+    while (!document.querySelector("main :is(h1, .failure)") || loading()) await new Promise(requestAnimationFrame);
+    const failure = document.querySelector("main .failure");
+    if (failure) throw new Error(`${location.hash}: ${failure.textContent}`);
     await new Promise((drawn) => setTimeout(drawn));
     return performance.now();
   });
@@ -44,11 +46,13 @@ async function load(page, url) {
 /**
  * Returns the load time of each path. Each path is loaded three times with an empty cache, and the
  * median is used. All loads reuse the same open tab.
- * @param {import("playwright-core").Page} page
+ * @param {import("playwright-core").Browser} browser
  * @param {string} url
  * @param {string[]} paths
  */
-async function loadTimes(page, url, paths) {
+async function loadTimes(browser, url, paths) {
+  const page = await browser.newPage();
+  await load(page, url); // warm up, so that browser startup is not counted as page load time
   const tab = await page.context().newCDPSession(page);
   const times = [];
   for (const path of paths) {
@@ -60,7 +64,21 @@ async function loadTimes(page, url, paths) {
     }
     times.push(percentile(tries, 50));
   }
+  await page.close();
   return times;
+}
+
+/**
+ * Measures only the load times.
+ * @param {import("./cluster.js").Cluster} cluster
+ * @param {string[]} paths
+ */
+export async function measureLoadTimes({ url }, paths) {
+  const browser = await openBrowser();
+  const times = await loadTimes(browser, url, paths);
+  row("page", "load time, no cache");
+  for (const [i, time] of times.entries()) row("/" + paths[i], checkBound(time, 1000, "ms"));
+  await browser.close();
 }
 
 /**
@@ -135,13 +153,9 @@ async function requestCost(pid, requests) {
  */
 export async function measurePages(cluster, paths) {
   const browser = await openBrowser();
-  const first = await browser.newPage();
-  await load(first, cluster.url); // warm up, so that browser startup is not counted as page load time
-  await first.goto("about:blank");
   const rate = await countEvents(cluster.url);
   const stream = await streamCost(cluster);
-  const interactive = await loadTimes(first, cluster.url, paths);
-  await first.close();
+  const interactive = await loadTimes(browser, cluster.url, paths);
   row("page", "all requests, p95", "load time, no cache", "node CPU per open tab");
   for (let at = 0; at < paths.length; at += concurrentTabs) {
     const tabs = [];
