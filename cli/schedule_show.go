@@ -77,7 +77,7 @@ func (a *app) showSchedule(s *api.Schedule, next *api.NextTicks, ticks []*api.Ti
 		"metadata", labelsText(t.Metadata),
 		"ticks", tickCountsText(s.Ticks),
 		"queued tick", output.FormatTimestampWithAge(s.Queued, now),
-		"active", openJobsText(s),
+		"unfinished", openJobsText(s),
 		"last tick", lastTickText(s, now),
 		"updated", output.FormatTimestampWithAge(s.UpdatedAt, now),
 		"revision", s.Rev,

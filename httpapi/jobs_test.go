@@ -346,7 +346,7 @@ func TestListJobsBrief(t *testing.T) {
 		if j := full.Jobs[0]; j.Payload == nil || j.Attempts == nil {
 			t.Fatalf("the full list omits the payload or the attempts: %+v", j)
 		}
-		if j := brief.Jobs[0]; j.ID != id || j.State != job.Completed || j.Payload != nil || j.Attempts != nil || j.Result != nil {
+		if j := brief.Jobs[0]; j.ID != id || j.State != job.Completed || j.Payload != nil || len(j.Attempts) != 1 || j.Result != nil {
 			t.Errorf("%+v", j)
 		}
 		if j := a.get("/v1/jobs/" + id.String()).job(); j.Payload == nil {

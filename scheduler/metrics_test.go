@@ -196,7 +196,7 @@ func TestTypeMetricsCountAttempts(t *testing.T) {
 		h.submitJob(model.Spec{})
 		d := a.acceptOnlyDispatch()
 		h.advanceClock(3 * time.Second)
-		a.sendResult(d, "snoozed", nil)
+		a.sendSnoozeResult(d, job.Second)
 		h.advanceClock(time.Second)
 		d = a.acceptOnlyDispatch()
 		h.advanceClock(2500 * time.Millisecond)

@@ -131,8 +131,8 @@ async function whether_a_type_slowed_down_this_week(t) {
   assert.match(await change("email.send").innerText(), /^.\d%$/);
   await page.getByRole("link", { name: "invoice.render" }).click();
   await page.locator(".card", { hasText: "Run time" }).getByText(aboutTriple).waitFor();
-  assert.match(await pointAt(t, "Run time", incident - 108 * hour), /median [12]\.\d s/);
-  assert.match(await pointAt(t, "Run time", incident - 84 * hour), /median [4-7]\.\d s/);
+  assert.match(await pointAt(t, "Run time", incident - 108 * hour), /p50 [12]\.\d s/);
+  assert.match(await pointAt(t, "Run time", incident - 84 * hour), /p50 [4-7]\.\d s/);
   assert.deepEqual(await inputs(), { click: 4, keydown: 0 });
 }
 

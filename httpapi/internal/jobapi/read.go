@@ -65,6 +65,10 @@ func withoutLargeFields(j *job.Job) *job.Job {
 	spec.Payload, spec.PayloadBytes = nil, nil
 	short.Spec, short.Result, short.ResultBytes = &spec, nil, nil
 	short.Attempts, short.Steps, short.Collected, short.WaitingFor = nil, nil, nil, nil
+	if n := len(j.Attempts); n > 0 {
+		short.Attempts = []job.Attempt{j.Attempts[n-1]}
+		short.Attempts[0].Error = nil
+	}
 	if f := j.Error; f != nil && f.Stack != "" {
 		trimmed := *f
 		trimmed.Stack = ""

@@ -193,7 +193,7 @@ export function TimeChart(props) {
       observer.disconnect();
       u.destroy();
     };
-  }, [isDark()]);
+  }, [isDark(), series.length]);
   useLayoutEffect(() => {
     if (!plot.current) return;
     plot.current.setData(plotData(props));

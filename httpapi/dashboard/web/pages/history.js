@@ -188,7 +188,7 @@ function Charts({ history, scope, runs }) {
       "durations",
       [
         ["p95", "accent", measures[field]],
-        ["median", "busy", duration(field, "p50")],
+        ["p50", "busy", duration(field, "p50")],
       ],
       (i) => link("jobs", { filter: filter(i), sort, ...countedQuery("attempts") }),
     );

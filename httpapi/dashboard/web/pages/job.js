@@ -8,10 +8,11 @@ import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 import { Card, DetailList, PageHeader, Loaded, Loading, StateBadge } from "../lib/components.js";
-import { formatBytes, formatDuration, now, Sentence, Time, Elapsed } from "../lib/format.js";
+import { formatBytes, formatDuration, now, Sentence, Time } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { jobActions } from "./job-actions.js";
 import { Attempts } from "./job-attempts.js";
+import { waitTime } from "./jobs-columns.js";
 import { useJobStream } from "./job-stream.js";
 import { Log } from "./job-log.js";
 import { Output } from "./job-output.js";
@@ -160,7 +161,7 @@ function Details({ job }) {
         ["Created", html`<${Time} at=${job.created_at} />`],
         ["Created by", job.created_by],
         ["Last started", job.started_at && html`<${Time} at=${job.started_at} />`],
-        ["Wait time", job.started_at && job.ready_at && html`<${Elapsed} from=${job.ready_at} to=${job.started_at} />`],
+        ["Wait time", job.started_at && formatDuration(waitTime(job) ?? 0)],
         ["Priority", job.priority],
         ["Failed attempts", `${job.failures} of ${job.max_attempts} allowed` + (job.lost ? `, ${job.lost} lost` : "")],
         ["Timeout", job.timeout],

@@ -4,7 +4,7 @@ import { html, useState } from "../lib/ui.js";
 import { openDialog } from "../lib/dialog.js";
 import { link } from "../lib/router.js";
 import { StateBadge } from "../lib/components.js";
-import { Time, Elapsed, elapsed } from "../lib/format.js";
+import { Time, Elapsed, elapsed, formatDuration, parseDuration } from "../lib/format.js";
 
 /**
  * Returns a job's most relevant message: its error, progress message, pause reason or cancellation
@@ -32,6 +32,21 @@ function summary(j) {
   >`;
 }
 
+/**
+ * Returns a job's latest attempt, or the job itself if it has none, as after trimming.
+ * @param {any} j
+ */
+const latestAttempt = (j) => j.attempts?.at(-1) ?? j;
+
+/**
+ * Returns the wait time of a job's latest attempt in milliseconds, or undefined if it has not started.
+ * @param {any} j
+ */
+export function waitTime(j) {
+  if (!j.started_at) return undefined;
+  return j.attempts?.length ? parseDuration(latestAttempt(j).wait) : elapsed(j.ready_at, j.started_at);
+}
+
 /** @type {import("../lib/table.js").Column[]} */
 export const columns = [
   {
@@ -51,7 +66,7 @@ export const columns = [
   { title: "Priority", sort: (j) => j.priority, width: "4rem", wide: true, end: true, cell: (j) => j.priority },
   { title: "Agent", sort: (j) => j.agent, wide: true, cell: (j) => j.agent },
   {
-    title: "Attempts",
+    title: "Errors",
     sort: (j) => j.failures,
     width: "5rem",
     wide: true,
@@ -85,19 +100,19 @@ export const columns = [
   },
   {
     title: "Wait time",
-    sort: (j) => elapsed(j.ready_at, j.started_at ?? j.finished_at),
+    sort: waitTime,
     width: "6rem",
     wide: true,
     end: true,
-    cell: (j) => html`<${Elapsed} from=${j.ready_at} to=${j.started_at ?? j.finished_at} />`,
+    cell: (j) => (j.started_at ? formatDuration(waitTime(j) ?? 0) : "–"),
   },
   {
     title: "Duration",
-    sort: (j) => elapsed(j.started_at, j.finished_at),
+    sort: (j) => elapsed(j.started_at, latestAttempt(j).finished_at),
     width: "6rem",
     wide: true,
     end: true,
-    cell: (j) => html`<${Elapsed} from=${j.started_at} to=${j.finished_at} />`,
+    cell: (j) => html`<${Elapsed} from=${j.started_at} to=${latestAttempt(j).finished_at} />`,
   },
 ];
 
@@ -106,7 +121,7 @@ export const columns = [
  * @type {import("../lib/table.js").Column[]}
  */
 export const retryingColumns = [
-  ...columns.filter((c) => ["ID", "Type", "Attempts"].includes(c.title)),
+  ...columns.filter((c) => ["ID", "Type", "Errors"].includes(c.title)),
   {
     title: "Last error",
     width: "5fr",

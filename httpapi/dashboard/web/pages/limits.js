@@ -100,7 +100,8 @@ export default function Limits() {
               sort: (/** @type {any} */ l) => l.usage?.waiting ?? 0,
               width: "5rem",
               end: true,
-              cell: (/** @type {any} */ l) => formatNumber(l.usage?.waiting ?? 0) + (l.usage?.waiting_is_lower_bound ? "+" : ""),
+              cell: (/** @type {any} */ l) =>
+                formatNumber(l.usage?.waiting ?? 0) + (l.usage?.waiting_is_lower_bound ? "+" : ""),
             },
             {
               title: "Rate",
