@@ -141,18 +141,29 @@ async function overviewHealth({ received, cli }) {
 }
 
 /** @param {Sources} sources */
-async function jobList({ get, cli, elapsed }) {
-  const [stats, { jobs }, table] = await Promise.all([
-    get("stats"),
-    get("jobs?state=scheduled"),
-    cli("job ls --state scheduled"),
-  ]);
+async function jobTabs({ get, cli }) {
+  const stats = await get("stats");
   const lines = [`All ${sum(Object.values(stats.counts))}`];
   for (const [name, states] of Object.entries(stateGroups)) {
     const listed = (await cli(`job ls --state ${states} --limit 0 --json`)).trim().split("\n").length;
     assert.equal(listed, jobCounts(stats)[name], name);
     lines.push(`${name} ${listed}`);
   }
+  return lines;
+}
+
+/** @param {Sources} sources */
+async function retryingList({ get }) {
+  const { jobs } = await get("jobs?retrying=true");
+  return jobs.map(
+    (/** @type {any} */ j) => `ID ${j.id} Type fail Errors 1 of 5 Last error try later Next attempt ${j.ready_at}`,
+  );
+}
+
+/** @param {Sources} sources */
+async function jobList({ get, cli, elapsed }) {
+  const [{ jobs }, table] = await Promise.all([get("jobs?state=scheduled"), cli("job ls --state scheduled")]);
+  const lines = [];
   for (const j of jobs) {
     const { started_at, finished_at, wait = "" } = j.attempts?.at(-1) ?? {};
     assertRow(table, String(j.id), {
@@ -344,7 +355,8 @@ export async function every_figure_matches_the_API_and_CLI(t) {
       assert.deepEqual(await t.page.getByRole("slider", { name }).evaluate(sumBars), want, name);
       return true;
     });
-  await checkPage(t, "jobs?filter=state%3Dscheduled", jobList);
+  await checkPage(t, "jobs?filter=state%3Dscheduled", jobTabs, jobList);
+  await checkPage(t, "jobs?filter=retrying%3Dtrue", jobTabs, retryingList);
   await checkPage(t, "agents", agentMap);
   await checkPage(t, "agents?view=list", agentList);
   await Promise.all(kills.map((kill) => kill()));
