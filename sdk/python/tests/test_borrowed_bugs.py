@@ -122,7 +122,7 @@ def test_nested_failure_reaches_the_root() -> None:
 
 def test_failed_child_resumes_its_parent() -> None:
     """https://github.com/taskforcesh/bullmq/issues/3122: the parent of a failed child waits forever."""
-    Tree(["map", [plan("a", FAIL), plan("b", FAIL)]]).fails("a broke")
+    Tree(["map", [plan("a", FAIL), plan("b", FAIL)]]).fails("[ab] broke")
 
 
 def test_failed_child_is_deleted() -> None:

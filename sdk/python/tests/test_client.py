@@ -36,7 +36,7 @@ class ClientTest(NodeTest):
     async def test_submission_fields_match_api(self) -> None:
         with urllib.request.urlopen(f"{self.address}/openapi.json") as response:
             schema = json.load(response)["components"]["schemas"]["Submission"]
-        self.assertEqual({f.name for f in fields(Submission)} | {"payload_bytes"}, set(schema["properties"]))
+        self.assertEqual({f.name for f in fields(Submission) if f.repr} | {"payload_bytes"}, set(schema["properties"]))
 
     async def test_policies_round_trip(self) -> None:
         soon = datetime.now(timezone.utc) + timedelta(hours=1)
