@@ -20,7 +20,7 @@ func newTypeCmd(a *app) *cobra.Command {
 		Aliases: []string{"types"},
 		Short:   "Define, pause and resume job types",
 		Long: `Define, pause and resume job types. A job type definition can set a payload schema, default
-values for its jobs, and error rules.
+values for its jobs, error rules and a circuit breaker.
 
 Definitions are optional: you can submit jobs of any type without defining it.`,
 	}, newTypeLsCmd(a),
@@ -59,13 +59,13 @@ func newTypeLsCmd(a *app) *cobra.Command {
 		Args:  noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			return output.ListFormat[*api.JobType]{
-				Header: []string{"TYPE", "AGENTS", "SCHEMA", "DEFAULTS", "ERROR RULES", "PAUSED", "DESCRIPTION"},
+				Header: []string{"TYPE", "AGENTS", "SCHEMA", "DEFAULTS", "ERROR RULES", "PAUSED", "CIRCUIT", "DESCRIPTION"},
 				RowCells: func(t *api.JobType) []any {
 					schema := ""
 					if len(t.Schema) > 0 {
 						schema = "yes"
 					}
-					return []any{t.Name, t.Agents, schema, typeDefaultsText(t.Defaults), output.NumberOrEmpty(len(t.ErrorRules)), typePauseText(t, time.Now()), t.Description}
+					return []any{t.Name, t.Agents, schema, typeDefaultsText(t.Defaults), output.NumberOrEmpty(len(t.ErrorRules)), typePauseText(t, time.Now()), circuitText(t, time.Now()), t.Description}
 				},
 				EmptyMessage: "no job types are defined; define them with `orrery type apply -f FILE`",
 			}.Print(a.out, a.client.Types(ctx, client.TypeOptions{}))
@@ -78,6 +78,16 @@ func typePauseText(t *api.JobType, now time.Time) string {
 		return ""
 	}
 	return pauseText(t.PausedAt, t.PausedBy, t.PausedUntil, t.PauseReason, now)
+}
+
+func circuitText(t *api.JobType, now time.Time) string {
+	switch {
+	case t.CircuitOpenedAt != 0:
+		return "open since " + output.FormatTimestampWithAge(t.CircuitOpenedAt, now)
+	case t.CircuitBreaker:
+		return "closed"
+	}
+	return ""
 }
 
 // typeDefaultsText formats a job type's defaults as name=value pairs. It omits defaults that are
@@ -122,6 +132,7 @@ func (a *app) showType(t *api.JobType, now time.Time) error {
 		"type", t.Name,
 		"description", t.Description,
 		"paused", typePauseText(t, now),
+		"circuit", circuitText(t, now),
 		"defaults", typeDefaultsText(t.Defaults),
 		"retention", retentionText(t.Retention),
 		"agents", t.Agents,

@@ -121,6 +121,8 @@ type attemptRetryState struct {
 	retryPolicy      job.Retry
 	attemptTimeout   time.Duration
 	jobLeaseDuration time.Duration
+	// previousFence identifies the job's previous attempt, or is zero.
+	previousFence job.Fence
 }
 
 // attemptReportState tracks the logs, checkpoints and progress that the agent has reported.
@@ -149,6 +151,9 @@ type attemptDeadlines struct {
 	cancelGraceDeadline  time.Duration
 	nextProgressCommitAt time.Duration
 }
+
+// queueAndType returns the key of the job's group, without its constraints.
+func (att *attempt) queueAndType() groupKey { return groupKey{queue: att.queue, jobType: att.jobType} }
 
 // hasStarted reports whether there is evidence that the handler has started, such as progress or
 // log lines.

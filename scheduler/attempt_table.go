@@ -43,6 +43,9 @@ func (tb *attemptTable) add(a *agent, row *model.Job) *attempt {
 		},
 		phase: phaseSent, attemptStopState: attemptStopState{cancelRequested: row.CancelRequested, cancelReason: row.CancelReason},
 	}
+	if n := len(row.Attempts); n > 1 {
+		att.previousFence = row.Attempts[n-2].Fence
+	}
 	if row.State == job.Running {
 		att.phase = phaseRunning
 	}

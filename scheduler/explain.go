@@ -23,6 +23,8 @@ const (
 	QueuePaused WaitReasonKind = "queue_paused"
 	// TypePaused means that the job's type is paused.
 	TypePaused WaitReasonKind = "type_paused"
+	// CircuitOpen means that the circuit breaker of the job's type has stopped dispatch.
+	CircuitOpen WaitReasonKind = "circuit_open"
 	// KeyPaused means that a limit that applies to the job is paused.
 	KeyPaused WaitReasonKind = "key_paused"
 	// RestoreHold means that dispatching is suspended after a restore or recovery. The cluster is
@@ -179,6 +181,9 @@ func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 	}
 	if t := ex.store.Type(g.key.typeKey()); t != nil && t.Paused {
 		addPause(TypePaused, "type "+t.Name, "", &job.Pause{At: t.PausedAt, By: t.PausedBy, Until: t.PausedUntil, Reason: t.PauseReason})
+	}
+	if t := ex.store.Type(g.key.typeKey()); t != nil && t.CircuitOpenedAt != 0 {
+		reasons = append(reasons, WaitReason{Kind: CircuitOpen, Text: "the circuit of type " + t.Name + " has been open since " + t.CircuitOpenedAt.String() + ", because most of its jobs failed"})
 	}
 	if l := ex.gates.pausedLimit(g.constraints); l != nil {
 		addPause(KeyPaused, "limit "+l.Key, l.Key, l.Paused)

@@ -94,7 +94,11 @@ func (t *leaderTerm) handleFeedEvent(events []model.Event, i int, now time.Durat
 	case job.QueueResumed, job.QueueDeleted:
 		t.gates.setQueuePaused(e.Subject.Key(), false)
 		return
+	case job.TypeSet:
+		t.loadCircuit(e.Subject.Key())
+		return
 	case job.TypePaused, job.TypeResumed, job.TypeDeleted:
+		t.loadCircuit(e.Subject.Key())
 		t.gates.setTypePaused(e.Subject.Key(), e.Type == job.TypePaused)
 		t.recallPaused(fx)
 		return

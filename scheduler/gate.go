@@ -13,6 +13,7 @@ import (
 type dispatchGates struct {
 	pausedQueues, pausedTypes map[model.Key]bool
 	pausedKeys                model.PausedLimitIndex
+	circuits                  circuitBreakers
 	// restoreHoldEnd is set for a while after a restore or recovery. Agents may still be running attempts
 	// that the restored state does not contain, so dispatching waits until the old leases have expired.
 	restoreHoldEnd job.Time
@@ -24,7 +25,8 @@ type dispatchGates struct {
 }
 
 func (dg *dispatchGates) blocks(g *readyGroup) bool {
-	return dg.diskFull || dg.restoreHoldEnd != 0 || dg.isPaused(g.key, g.constraints)
+	blocksAll := dg.diskFull || dg.restoreHoldEnd != 0
+	return blocksAll || dg.isPaused(g.key, g.constraints) || dg.circuits.blocks(g)
 }
 
 // isPaused reports whether the queue, the type or one of the limits of a job is paused.

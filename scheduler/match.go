@@ -52,6 +52,7 @@ func newMatcher(cfg matcherConfig) *dispatchMatcher {
 	mt.limiters = newLimiters(&cfg, mt.dispatchWakeup)
 	mt.readyGroups = newReadyGroups(&cfg, mt.limiters, mt.dispatchWakeup)
 	mt.gates = &dispatchGates{pausedQueues: make(map[model.Key]bool), pausedTypes: make(map[model.Key]bool), readyGroups: mt.readyGroups}
+	mt.gates.circuits = circuitBreakers{byType: make(map[model.Key]*circuit), clock: cfg.clock, timers: cfg.timers, feedCursor: cfg.feedCursor}
 	mt.readyGroups.gates = mt.gates
 	mt.credits = &creditTracker{
 		avgJobDurations: make(avgDurationsByJobType), maxInflightBytes: cfg.maxInflightBytes,
@@ -92,7 +93,7 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 			mt.readyGroups.classesToMatch = mt.readyGroups.classesToMatch[:len(mt.readyGroups.classesToMatch)-1]
 			continue
 		}
-		j, _ := g.jobWindow.Pop()
+		j, _ := mt.popNextJob(g)
 		if g.jobWindow.NeedsRefill() {
 			mt.readyGroups.requestRefill(g)
 		}
@@ -108,6 +109,14 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 		}
 	}
 	return decisions
+}
+
+// popNextJob removes the group's first job, or a random one for a probe.
+func (mt *dispatchMatcher) popNextJob(g *readyGroup) (window.Job, bool) {
+	if mt.gates.circuits.isOpen(g) {
+		return g.jobWindow.PopRandom()
+	}
+	return g.jobWindow.Pop()
 }
 
 // matchNewJob is like matchJobsToAgents for one job that is still being submitted, and so is not in its
@@ -133,6 +142,9 @@ func (mt *dispatchMatcher) assign(g *readyGroup, j window.Job) (dispatchDecision
 	if a == nil {
 		return dispatchDecision{}, false
 	}
+	if c := mt.gates.circuits.find(g.key); c != nil {
+		c.probeGroup = nil
+	}
 	mt.credits.reserveCredit(a, g.key.jobType, j.SizeKiBAtLeastOne())
 	r, charges := mt.limiters.reserveForDispatch(g, a)
 	mt.readyGroups.endTurn(g)
@@ -155,7 +167,8 @@ func (mt *dispatchMatcher) canTakeNextJob(c *agentClass, g *readyGroup) bool {
 		return false
 	}
 	next, _ := g.jobWindow.Head()
-	return mt.credits.mayDispatchNow(c.availableAgents.entries[0].agent, g.key.jobType, g.constraints, next.NeedsFreeSlot)
+	needsFreeSlot := next.NeedsFreeSlot || mt.gates.circuits.isOpen(g) // any job may become the probe
+	return mt.credits.mayDispatchNow(c.availableAgents.entries[0].agent, g.key.jobType, g.constraints, needsFreeSlot)
 }
 
 // preferEarlierGroup keeps jobs in dispatch order for an agent that receives jobs from several

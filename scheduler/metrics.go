@@ -77,6 +77,7 @@ func newMetrics(s *Scheduler, reg prometheus.Registerer) *metrics {
 		"because they repeatedly failed to accept jobs.", func(t *leaderTerm) int {
 		return t.agents.countMatching(func(a *agent) bool { return a.connected() && a.backoff.tripped() })
 	})
+	gauge("open_circuits", "Number of job types whose circuit breaker has stopped dispatch.", func(t *leaderTerm) int { return t.gates.circuits.countOpen() })
 	gauge("credit", "Number of additional jobs that all agents together could receive now. "+
 		"This can exceed the number of free slots, because agents prefetch short jobs.", func(t *leaderTerm) int {
 		n := 0

@@ -90,7 +90,7 @@ func (tb *attemptTable) prefetchedByTenant() map[*tenant]int {
 // recallPaused recalls the prefetched jobs of paused queues, types and limits.
 func (t *leaderTerm) recallPaused(fx *deferredEffects) {
 	for _, att := range t.attempts.byJobID {
-		if t.gates.isPaused(groupKey{queue: att.queue, jobType: att.jobType}, att.constraints) {
+		if t.gates.isPaused(att.queueAndType(), att.constraints) {
 			att.recall("the job's queue, type or limit was paused", fx)
 		}
 	}

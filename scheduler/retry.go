@@ -15,7 +15,8 @@ import (
 // outcomePolicy decides whether a job completes, is retried, is snoozed or fails when an attempt
 // ends.
 type outcomePolicy struct {
-	store outcomeStore
+	store    outcomeStore
+	circuits *circuitBreakers
 	// maxSnoozes is the current value of the cluster setting max_snoozes.
 	maxSnoozes int64
 }
@@ -31,6 +32,7 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 	failure, retryAfter := failureFromWire(res.Error)
 	switch res.Outcome {
 	case job.OutcomeCompleted.String():
+		op.circuits.recordSuccess(att)
 		return &command.FinishAttempt{
 			Outcome: job.OutcomeCompleted, NextState: job.Completed,
 			Result: res.Result, ResultBytes: res.ResultBytes,
@@ -89,6 +91,9 @@ func (op *outcomePolicy) finishAfterInterruption(att *attempt, outcome job.Outco
 //   - If the handler reported a permanent error or requested a retry delay, that is honored.
 //   - If the job type has an error rule for the failure, the rule is applied.
 //   - Otherwise the job is retried with its own backoff, if it has attempts left.
+//
+// While the type's circuit is open, a retryable failure snoozes the job instead of using an attempt, unless
+// the job must run at most once.
 func (op *outcomePolicy) decideRetry(att *attempt, outcome job.Outcome, failure *job.Failure, passesFilters bool, retryAfter job.Duration) *command.FinishAttempt {
 	last := failure.Permanent || !passesFilters
 	if !last && retryAfter <= 0 && !att.cancelRequested {
@@ -99,6 +104,10 @@ func (op *outcomePolicy) decideRetry(att *attempt, outcome job.Outcome, failure 
 			}
 			last, retryAfter = p.Action == job.ErrorFail, jittered(p.Delay, att.retryPolicy.NoJitter)
 		}
+	}
+	inOutage := !last && !att.cancelRequested && op.circuits.recordFailure(att, failure)
+	if inOutage && att.maxAttempts > 1 {
+		return op.finishAsSnoozed(att, outcome, failure, max(retryAfter, jittered(circuitSnooze, att.retryPolicy.NoJitter)))
 	}
 	return op.retryOrFail(att, outcome, failure, last, retryAfter)
 }

@@ -31,7 +31,7 @@ func TestOutcomePolicy(t *testing.T) {
 		{"snooze", snoozed, attemptRetryState{maxAttempts: 1}, false, job.OutcomeSnoozed, job.Scheduled},
 		{"too many snoozes", snoozed, attemptRetryState{maxAttempts: 1, snoozeCount: 3}, false, job.OutcomeFailed, job.Failed},
 	} {
-		op, att := outcomePolicy{store: new(fakeStore), maxSnoozes: 3}, testAttempt()
+		op, att := outcomePolicy{store: new(fakeStore), circuits: new(circuitBreakers), maxSnoozes: 3}, testAttempt()
 		att.attemptRetryState, att.cancelRequested = tt.policy, tt.cancelled
 		fin := op.finishFromResult(att, &tt.result)
 		if att.applyCancelRequest(fin); fin.Outcome != tt.outcome || fin.NextState != tt.next {

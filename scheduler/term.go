@@ -85,7 +85,6 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 		agentInbox: newMailbox[wire.Envelope](), proposalQueue: newMailbox[pendingProposal](),
 		feedCursor: new(feedCursor), timers: timerq.New(),
 		agents: newAgentRegistry(), sequencer: messageSequencer{lastSeq: number << seqCounterBits}, leaderConfirmQueue: newConfirmQueue(),
-		outcomePolicy: outcomePolicy{store: store},
 	}
 	t.dueJobProcessor = dueJobProcessor{
 		machine: store, propose: s.proposeWithRetry, log: t.log,
@@ -98,6 +97,7 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 	})
 	t.matcher, t.readyGroups, t.gates, t.limiters = m, m.readyGroups, m.gates, m.limiters
 	t.placement, t.credits, t.rejectBackoffs = m.placement, m.credits, m.rejectBackoffs
+	t.outcomePolicy = outcomePolicy{store: store, circuits: &m.gates.circuits}
 	t.setSettings(nil) // use the default settings until loadState reads the stored ones
 
 	t.leases = leaseManager{timers: t.timers}
@@ -167,6 +167,7 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 		return nil, err
 	}
 	t.feedCursor.logIndex = last.Index
+	t.gates.circuits.termStart = job.Fence(last.Index)
 	t.setSettings(m.Settings())
 	t.holdDispatchAfterRestore(m.Settings())
 	t.attempts.foreignRestoreIndex = m.Settings().ForeignRestoreIndex
@@ -181,6 +182,7 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 	}
 	for _, row := range m.Types() {
 		t.gates.setTypePaused(row.Key(), row.Paused)
+		t.loadCircuit(row.Key())
 	}
 	for _, row := range m.LocalSchedules() {
 		t.localSchedules.add(row)

@@ -49,6 +49,8 @@ func (t *leaderTerm) handleTimer(owner any, now time.Duration, fx *deferredEffec
 		t.sendStopOrderIfDue((*agent)(o), fx)
 	case *agentBackoff:
 		t.credits.updateAvailability(o.agent)
+	case *circuit:
+		t.handleCircuitTimer(o, now, fx)
 	case *rateLimiter:
 		t.limiters.queueRecheck(&o.dispatchBlocker)
 	case *rejectBackoff:

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/health"
@@ -104,6 +105,8 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 		return reasonUnless(r.workflowWasRestored(p), scheduleEndReason(r.schedule(p), p))
 	case api.ConditionNoAgent, api.ConditionBacklogOld:
 		return r.waitingJobsEndReason(ctx, p)
+	case api.ConditionCircuitOpen:
+		return r.circuitEndReason(p)
 	case api.ConditionVersionGone:
 		return r.pinnedJobsEndReason(ctx, p)
 	case api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionJobsExpired, api.ConditionRunsFailing:
@@ -296,4 +299,11 @@ func jobEndReason(j *model.Job, p *model.AlertProblem) string {
 		return unconfirmed
 	}
 	return fmt.Sprintf("job %d %s", j.ID, outcome)
+}
+
+func (r *recoveryCheck) circuitEndReason(p *model.AlertProblem) string {
+	recovered := slices.ContainsFunc(r.machine.FailureStats(model.StoredNamespace(p.Namespace)), func(s record.FailureStats) bool {
+		return s.Type == p.Type && s.SucceededAt > p.Since
+	})
+	return reasonUnless(recovered, "the circuit closed, but no job has succeeded")
 }

@@ -24,6 +24,7 @@ var namespaceChecks = []struct {
 	{[]string{api.ConditionAgentsOffline}, (*Checker).checkOfflineAgents},
 	{[]string{api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning}, (*Checker).checkSchedules},
 	{[]string{api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionJobsExpired, api.ConditionRunsFailing}, (*Checker).checkFailures},
+	{[]string{api.ConditionCircuitOpen}, (*Checker).checkCircuits},
 	{[]string{api.ConditionDeliveryFailing}, (*Checker).checkDeliveries},
 	{[]string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionQueuePaused, api.ConditionTypePaused}, (*Checker).checkPendingJobs},
 	{[]string{api.ConditionVersionGone}, (*Checker).checkPinnedJobs},
@@ -49,6 +50,7 @@ type namespace struct {
 	alerts           []*model.Alert
 	// idleSince holds the time of the last result of each queue and type that was busy until then.
 	idleSince map[[2]string]job.Time
+	types     []*model.Type
 }
 
 // add records a condition of this namespace.
@@ -129,12 +131,13 @@ func (c *Checker) listNamespaces(all *findings) (list []*namespace) {
 	queues := groupBy(m.Queues(), func(q record.QueueInfo) string { return q.Namespace })
 	agents := groupBy(m.Agents(), func(a *model.Agent) string { return a.Namespace })
 	schedules := groupBy(m.Schedules(), func(s *model.Schedule) string { return s.Namespace })
+	types := groupBy(m.Types(), func(t *model.Type) string { return t.Namespace })
 	alerts := groupBy(m.Alerts(), func(a *model.Alert) string { return a.Namespace })
 	for _, info := range m.Namespaces() {
 		stored := model.StoredNamespace(info.Name)
 		list = append(list, &namespace{
 			findings: findings{now: all.now, settings: all.settings}, name: info.Name, storedName: stored,
-			jobCounts: info.Jobs, queues: queues[stored], agents: agents[stored], schedules: schedules[stored], alerts: alerts[stored],
+			jobCounts: info.Jobs, queues: queues[stored], agents: agents[stored], schedules: schedules[stored], alerts: alerts[stored], types: types[stored],
 		})
 	}
 	return list

@@ -283,6 +283,9 @@ func (v *unfinishedWorkView) pendingJobWaitCauses(j *model.Job) (causes []string
 	if slices.ContainsFunc(pausablePaths, func(path string) bool { return slices.Contains(v.pausedPaths, path) }) {
 		causes = append(causes, "paused")
 	}
+	if t := v.leader().machine.Type(model.KeyOf(j.Namespace, j.Type)); t != nil && t.CircuitOpenedAt != 0 {
+		causes = append(causes, "circuit")
+	}
 	if _, ok := v.agentsBySelector[j.Requires]; !ok {
 		query := "?"
 		if j.Requires != "" {

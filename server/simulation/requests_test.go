@@ -208,7 +208,7 @@ var queueRequests = []weightedGenerator{
 var typeRequests = []weightedGenerator{
 	{8, func(g *opBuilder) {
 		g.put("/v1/types/"+g.randomJobType(), g.randomFields(40,
-			"description", fillerTextPlaceholder(g.randomSize(job.MaxDescriptionBytes)), "defaults", g.randomPolicies(), "retention", g.randomRetention(),
+			"description", fillerTextPlaceholder(g.randomSize(job.MaxDescriptionBytes)), "defaults", g.randomPolicies(), "retention", g.randomRetention(), "circuit_breaker", true,
 			"schema", pick(g, jsonObject{}, jsonObject{"type": "object"}, jsonObject{"properties": jsonObject{"ms": jsonObject{"maximum": 5000}}}),
 			"error_rules", []any{pick(g, jsonObject{"match": "*planned*", "action": "snooze", "delay": "1h"}, jsonObject{"match": "*", "action": "retry"})},
 		))

@@ -72,6 +72,11 @@ var scenarios = append([]weightedGenerator{
 		g.delete("/v1/types/spare")
 		g.delete("/v1/limits/spare")
 	}},
+	{1, func(g *opBuilder) { // a circuit opens, and a probe closes it
+		g.put("/v1/types/mail", jsonObject{"circuit_breaker": true})
+		g.post("/v1/jobs/batch", slices.Repeat([]jsonObject{{"type": "mail", "payload": jsonObject{"end": "flaky"}}}, 20))
+		g.sleep(time.Minute)
+	}},
 	{1, func(g *opBuilder) { // a batch
 		g.post("/v1/batches", jsonObject{"open": true, "jobs": []jsonObject{{"type": "orphan"}}})
 		g.post("/v1/batches/@batch:0/close", nil)

@@ -286,6 +286,8 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 		case scheduler.TypePaused:
 			e.Stuck = e.Stuck || r.Until == 0
 			e.addNextStep("POST /v1/types/%s/resume resumes the job type", j.Type)
+		case scheduler.CircuitOpen:
+			e.addNextStep("fix the cause of the failures; dispatching resumes automatically when a probe job succeeds")
 		case scheduler.KeyPaused:
 			e.Stuck = e.Stuck || r.Until == 0
 			e.addNextStep("POST /v1/limits/%s/resume resumes the jobs with this key", url.PathEscape(r.Key))

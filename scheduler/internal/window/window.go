@@ -2,6 +2,7 @@ package window
 
 import (
 	"maps"
+	"math/rand/v2"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -201,6 +202,17 @@ func (w *Window) Pop() (Job, bool) {
 		w.dropHead()
 	}
 	return j, ok
+}
+
+// PopRandom removes and returns a random job.
+func (w *Window) PopRandom() (Job, bool) {
+	for w.Len() > 0 {
+		if j := w.heap[rand.IntN(len(w.heap))]; w.isLiveEntry(j) { //nolint:gosec // not a secret
+			w.Remove(j.ID)
+			return j, true
+		}
+	}
+	return Job{}, false
 }
 
 // HasJobAhead reports whether a new job with this priority would have to wait for others in its

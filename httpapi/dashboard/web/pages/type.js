@@ -21,6 +21,7 @@ export default function Type({ params }) {
     ? html`<${StateBadge} of="paused" /> ${definition.pause_reason}`
     : definition?.description;
   return html`<${PageHeader} title=${type} note=${note}><a href=${link("jobs", { filter: "type=" + type })}>View jobs</a></>
+    ${definition?.circuit_breaker && html`<${Circuit} type=${type} open=${Boolean(definition.circuit_opened_at)} />`}
     <${HistoryCharts} scope=${{ type }} />
     ${dead.error && html`<${ErrorMessage} error=${dead.error} retry=${dead.reload} />`}
     <${ErrorGroups}
@@ -30,4 +31,18 @@ export default function Type({ params }) {
       filter=${{ type }}
       onOpen=${(/** @type {string} */ id) => navigate(link("dead-letters", { filter: `type=${type} error_group=${id}` }))}
     />`;
+}
+
+/** @param {{type: string, open: boolean}} props */
+function Circuit({ type, open }) {
+  const snoozed = useResource(open && hasPermission("view") ? "/v1/jobs" : null, {
+    query: { type, brief: true, state: "scheduled" },
+    watch: ["job"],
+  });
+  if (!open) return html`<p class="dim">The circuit breaker is on, and its circuit is closed.</p>`;
+  const example = snoozed.data?.jobs.find((j) => j.error);
+  return html`<p role="status">
+    <strong>Circuit open.</strong> Most jobs failed, so dispatch has stopped until a probe job succeeds.${" "}
+    ${example && html`<a href=${link("jobs/" + example.id)}>${example.error?.message}</a>`}
+  </p>`;
 }

@@ -1,0 +1,168 @@
+package scheduler
+
+import (
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// circuitTest has a job type with a circuit breaker, and one agent.
+type circuitTest struct {
+	*harness
+	agent *fakeAgent
+	// results holds the handler's result for each job. Without one, the job succeeds. A result without
+	// an outcome hangs.
+	results map[job.ID]wire.Result
+}
+
+var failing = wire.Result{Outcome: "failed"}
+
+func (c *circuitTest) submit(n int, spec model.Spec, res wire.Result) (ids []job.ID) {
+	for i := range n {
+		ids = append(ids, c.submitJob(spec))
+		c.results[ids[i]] = res
+	}
+	return ids
+}
+
+// work runs the agent for a time, and returns the number of attempts.
+func (c *circuitTest) work(d time.Duration) (attempts int) {
+	for end := time.Now().Add(d); time.Now().Before(end); {
+		dispatches := c.agent.takeDispatches()
+		for _, d := range dispatches {
+			res, ok := c.results[d.Job]
+			if !ok {
+				res.Outcome = "completed"
+			}
+			if res.Job, res.Fence = d.Job, d.Fence; res.Outcome == "" {
+				c.agent.holdAttempt(d)
+			} else {
+				c.agent.sendMessages(wire.Message{Result: &res})
+			}
+		}
+		if attempts += len(dispatches); len(dispatches) == 0 {
+			c.advanceClock(time.Second)
+		}
+	}
+	return attempts
+}
+
+func (c *circuitTest) wantOpen(want bool) {
+	c.t.Helper()
+	if got := c.machine.Type("work").CircuitOpenedAt != 0; got != want {
+		c.t.Fatalf("open = %t, want %t", got, want)
+	}
+}
+
+func (c *circuitTest) trip(spec model.Spec) []job.ID {
+	c.t.Helper()
+	ids := c.submit(40, spec, failing)
+	c.work(2 * time.Second)
+	c.wantOpen(true)
+	return ids
+}
+
+var circuitTests = map[string]func(*circuitTest){
+	"attempts in flight and probes are free": func(c *circuitTest) {
+		ids, failures := c.trip(model.Spec{}), 0
+		if n := c.work(time.Minute); n != 12 {
+			c.t.Errorf("%d probes in a minute, want 12", n)
+		}
+		for _, id := range ids {
+			failures += c.getJob(id).Failures
+		}
+		if failures != circuitFailures-1 {
+			c.t.Errorf("%d failures were charged, want %d", failures, circuitFailures-1)
+		}
+		if r, err := c.scheduler.Explain(c.t.Context(), c.submitJob(model.Spec{})); len(r) != 1 || r[0].Kind != CircuitOpen {
+			c.t.Errorf("Explain() = %v, %v", r, err)
+		}
+	},
+	"three jobs are protected up to max_snoozes": func(c *circuitTest) {
+		c.setSetting("max_snoozes", 3)
+		ids := c.submit(3, model.Spec{}, failing)
+		c.work(time.Minute)
+		c.wantOpen(true)
+		c.work(circuitTimeout + 4*time.Minute)
+		for _, id := range ids {
+			if n := c.wantJobState(id, job.Failed).Snoozed; n != 3 {
+				c.t.Errorf("job %d was snoozed %d times, want 3", id, n)
+			}
+		}
+		c.wantOpen(false)
+	},
+	"bad jobs, permanent errors and snoozes are no outage": func(c *circuitTest) {
+		var bad []job.ID
+		for range 20 {
+			c.submitJob(model.Spec{})
+			bad = c.submit(1, model.Spec{}, failing)
+		}
+		c.submit(20, model.Spec{}, wire.Result{Outcome: "failed", Error: &wire.Failure{Permanent: true}})
+		c.submit(20, model.Spec{}, wire.Result{Outcome: "snoozed", SnoozeMillis: 60_000})
+		c.work(30 * time.Second)
+		c.wantOpen(false)
+		c.wantJobState(bad[0], job.Failed)
+	},
+	"an at-most-once job runs once": func(c *circuitTest) {
+		ids := c.trip(model.Spec{MaxAttempts: 1})
+		c.work(4 * time.Minute)
+		for _, id := range ids {
+			if n := len(c.wantJobState(id, job.Failed).Attempts); n != 1 {
+				c.t.Errorf("job %d ran %d times", id, n)
+			}
+		}
+	},
+	"probes get past bad jobs and unserved queues": func(c *circuitTest) {
+		c.trip(model.Spec{Priority: 9})
+		c.submit(5, model.Spec{Queue: "unserved", Priority: 9}, failing)
+		good := c.submit(60, model.Spec{}, wire.Result{Outcome: "completed"})
+		c.work(5 * time.Minute)
+		c.wantJobState(good[0], job.Completed)
+	},
+	"a hanging probe blocks no others": func(c *circuitTest) {
+		for _, id := range c.trip(model.Spec{}) {
+			c.results[id] = wire.Result{}
+		}
+		c.work(probeInterval)
+		clear(c.results)
+		c.work(probeInterval)
+		c.wantOpen(false)
+	},
+	"a pause stops probes": func(c *circuitTest) {
+		c.trip(model.Spec{FairnessKey: "k"})
+		clear(c.results)
+		for i, d := range []time.Duration{circuitTimeout, time.Minute, time.Minute} {
+			c.mustApply(&command.PauseJobType{Name: "work", Paused: i == 0}, &command.PauseQueue{Queue: "default", Paused: i == 1}, &command.PauseLimit{Key: "k", Paused: i == 2})
+			if n := c.work(d); n != 0 {
+				c.t.Errorf("%d probes during pause %d", n, i)
+			}
+		}
+		c.wantOpen(true)
+	},
+	"opting out closes the circuit but keeps a pause": func(c *circuitTest) {
+		ids := c.trip(model.Spec{})
+		clear(c.results)
+		c.mustApply(&command.PauseJobType{Name: "work", Paused: true}, &command.SetJobType{Name: "work"})
+		c.wantOpen(false)
+		c.wantJobState(ids[39], job.Pending)
+		c.mustApply(&command.PauseJobType{Name: "work"})
+		c.work(time.Second)
+		c.wantJobState(ids[39], job.Completed)
+	},
+}
+
+func TestCircuitBreaker(t *testing.T) {
+	t.Parallel()
+	for name, test := range circuitTests {
+		t.Run(name, func(t *testing.T) {
+			runWithHarness(t, Config{}, func(h *harness) {
+				h.mustApply(&command.SetJobType{Name: "work", Spec: job.TypeSpec{CircuitBreaker: true}})
+				test(&circuitTest{h, h.connectAgent("x", 16), map[job.ID]wire.Result{}})
+			})
+		})
+	}
+}
