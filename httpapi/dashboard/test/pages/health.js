@@ -8,16 +8,16 @@ export async function an_alert_leads_to_the_error_and_a_retry_in_three_clicks(t)
   const { page, url, api, button, dialog, expectText } = t;
   const retry = { backoff: "list", delays: ["1h"], no_jitter: true };
   for (const { kind, message, permanent } of [
-    { kind: "dead_letters", message: "out of ink", permanent: true },
     { kind: "failure_rate", message: "paper jam", permanent: false },
+    { kind: "dead_letters", message: "out of ink", permanent: true },
   ]) {
     await api("POST", "/v1/jobs/batch", Array(30).fill({ type: "fail", payload: { message, permanent }, retry }));
     await until(async () => !(await api("GET", "/v1/jobs?state=pending,dispatched,running")).jobs.length);
     const condition = await until(async () =>
-      (await api("GET", "/v1/health")).conditions.find((/** @type {any} */ c) => c.kind === kind),
+      (await api("GET", "/v1/health")).conditions.find((/** @type {any} */ c) => c.kind === kind && c.error),
     );
     await page.goto(url + condition.page); // the first click
-    await expectText(message);
+    await page.locator(".why").getByText(message).waitFor();
     await button(/^Retry( all)?$/).click();
     await button(/^Retry/, dialog).click();
     await expectText("30 jobs retried");

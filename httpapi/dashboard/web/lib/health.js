@@ -5,6 +5,7 @@ import { get, namespace } from "./api.js";
 import { autoRefresh } from "./auto-refresh.js";
 import { now, Time } from "./format.js";
 import { Link } from "./link.js";
+import { currentRoute, parseRoute } from "./router.js";
 
 /** @typedef {import("./api_gen.js").Api<"Condition">} Condition */
 /** @typedef {{status: string, conditions: Condition[], unchecked?: string[], error?: string}} Report */
@@ -68,6 +69,20 @@ export function HealthBanner() {
  * @param {Condition} c
  */
 export const pageOf = (c) => c.page?.replace(/^[^#]*/, "") ?? "";
+
+/** On the page that an alert links to, shows the problem and its whole error, which a table would truncate. */
+export function LinkedProblem() {
+  const here = currentRoute.value;
+  const found = currentReport()?.conditions.find((c) => {
+    const { path, query } = parseRoute(pageOf(c));
+    return c.error && path === here.path && query["filter"] === here.query["filter"];
+  });
+  if (!found) return null;
+  return html`<div class="card why bad">
+    <p>${withCode(found.cause)}</p>
+    <code class="wrong">${found.error}</code>
+  </div>`;
+}
 
 /** @param {string} text  Text with commands in backticks. */
 export const withCode = (text) => text.split("`").map((part, i) => (i % 2 ? html`<code>${part}</code>` : part));

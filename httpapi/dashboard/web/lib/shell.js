@@ -6,7 +6,7 @@ import { hasPermission, principal, principalError } from "./access.js";
 import { namespace, stale } from "./api.js";
 import { Dialogs, openDialog } from "./dialog.js";
 import { leader, connectionStatus } from "./changes.js";
-import { HealthBanner } from "./health.js";
+import { HealthBanner, LinkedProblem } from "./health.js";
 import { Icon } from "./icons.js";
 import { commands, formatShortcut, useCommands } from "./shortcuts.js";
 import { openPalette } from "./palette.js";
@@ -86,7 +86,7 @@ function Shell() {
     <${TopBar} />
     <main id="main" tabindex="-1">
       ${section && section.tabs.length > 1 && html`<${SectionTabs} section=${section} current=${tab} />`}
-      ${hasPermission("view", { part: true }) && html`<${HealthBanner} />`}
+      ${hasPermission("view", { part: true }) && html`<${HealthBanner} /><${LinkedProblem} />`}
       ${stale.value && html`<p class="stale" role="status">This node is out of sync, so this page may be stale.</p>`}
       ${found ? html`<${PageView} key=${currentRoute.value.path + namespace.value} page=${found.page} params=${found.params} />` : html`<${NotFoundPage} />`}
     </main>

@@ -117,8 +117,11 @@ export function Table({ label, columns, rows: given, rowKey, onOpen, selected, o
     e.stopPropagation();
   };
   const tick = selected && onSelect ? "2.2rem " : "";
+  // IDs have 13 or more digits after a restore.
+  const idWidth = `max(5rem, ${String(rows[0]?.id).length * 0.65}rem)`;
+  const track = (/** @type {Column} */ c) => (c.title === "ID" && Number(rows[0]?.id) ? idWidth : gridTrack(c.width));
   const style = {
-    "--tracks": tick + columns.map((c) => gridTrack(c.width)).join(" "),
+    "--tracks": tick + columns.map(track).join(" "),
   };
   const notice =
     (list?.error && html`<${ErrorMessage} error=${list.error} retry=${list.reload} />`) ||

@@ -52,11 +52,16 @@ function deadLetterRow(g) {
   </li>`;
 }
 
+/** Ranks the errors of the last hour first, so that large old groups do not hide them. */
+const recency = (/** @type {Api<"DeadLetterGroup">} */ g) => Number(Date.now() - Date.parse(g.newest) < 3_600_000);
+
 export function TopErrors() {
   const dead = useResource("/v1/dead-letters", { query: { limit: 1 }, watch: ["job"], every: 60_000 });
   const retrying = useResource("/v1/jobs", { query: { retrying: true, brief: true, limit: 200 }, watch: ["job"] });
   const list = () => {
-    const rows = [...retryingRows(retrying.data ?? { jobs: [] }), ...dead.data.groups.map(deadLetterRow)];
+    /** @type {Api<"DeadLetterGroup">[]} */
+    const groups = [...dead.data.groups].sort((a, b) => recency(b) - recency(a));
+    const rows = [...retryingRows(retrying.data ?? { jobs: [] }), ...groups.map(deadLetterRow)];
     if (rows.length)
       return html`<ul class="top-errors">
         ${rows.slice(0, maxRows)}
