@@ -79,7 +79,7 @@ func (p *problem) mergeMembers() api.Condition {
 	}
 	text := summaryTexts[s.Kind]
 	s.Cause, s.Page = p.describe(text.cause, names), Page(&s)
-	s.Fix = fmt.Sprintf("List them with %s. Start with %s: %s", commandIn(s.Namespace, text.list), cmp.Or(first.Schedule, displayName(first.Workflow), first.Type, first.Queue, "this one"), first.Fix)
+	s.Fix = fmt.Sprintf("List them with %s. For %s: %s", commandIn(s.Namespace, text.list), cmp.Or(first.Schedule, displayName(first.Workflow), first.Type, first.Queue, "the first"), first.Fix)
 	// A failure_rate condition also leads to dead letters if its jobs have no attempts left.
 	if s.Kind == api.ConditionDeadLetters || strings.HasPrefix(first.Page, "/#/dead-letters") {
 		p.adviseRedrive(&s, distinct(names["type"]))
