@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -56,7 +57,7 @@ func (r *alertReceiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if i := slices.IndexFunc(r.messages, func(old alertWebhook) bool { return old.id == m.id }); i < 0 {
 		r.messages = append(r.messages, m)
 		r.t.Logf("%s\n%s", m.Title, m.Text)
-	} else if r.messages[i].Text != m.Text {
+	} else if !reflect.DeepEqual(r.messages[i].Data, m.Data) { // the text links to the current leader
 		r.t.Errorf("message %s changed to %q", m.id, m.Text)
 	}
 	if r.failing.Load() {

@@ -56,7 +56,7 @@ func TestIncompleteCheckIsReported(t *testing.T) {
 		h.MustApply(setAlert("a", model.AlertSpec{Queue: "payroll"}), setAlert("unaffected", model.AlertSpec{Schedule: "backup"}))
 		h.setReport(api.HealthReport{Unchecked: []string{api.ConditionNoAgent}, UncheckedIn: map[string][]string{api.ConditionNoAgent: {job.DefaultNamespace}}})
 		h.want(time.Minute)
-		h.want(time.Minute, "Warning: The check for no_agent is incomplete")
+		h.want(time.Minute, "Critical: The check for no_agent is incomplete")
 		h.failover()
 		h.want(3 * time.Minute)
 		h.setConditions()

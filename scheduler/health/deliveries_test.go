@@ -48,7 +48,7 @@ func TestAlertsThatCannotDeliver(t *testing.T) {
 		s, _ = l.Machine.Schedule("s")
 		schedule.ExpectedRev, schedule.Spec.Expressions = s.Rev, []string{"0 7 * * 1-5"}
 		want("", &command.SetAlert{Name: "a", Spec: model.AlertSpec{Channel: "ops", Schedule: "s", NoSuccessFor: 26 * job.Hour}})
-		want("can be 3d apart", schedule)
+		want("can be 72h apart", schedule)
 		want("", &command.SetAlert{Name: "a", Spec: model.AlertSpec{Channel: "ops", Schedule: "s", NoSuccessFor: SuggestNoSuccessFor(72 * job.Hour)}})
 		pending := model.AlertState{Deliveries: []model.AlertDelivery{{ID: "m", State: job.DeliveryPending, CreatedAt: 1}}}
 		want("has waited", &command.AdvanceAlert{Name: "a", ExpectedVersion: l.Machine.Alert("a").Version, State: pending})

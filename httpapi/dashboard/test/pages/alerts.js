@@ -64,7 +64,7 @@ export async function alert_me_about_a_schedule({ page, api, visit, runAction, b
 
   await visit("alerts/backup");
   await runAction("Edit", { "Group wait": "1s" });
-  assert.match((await api("GET", "/v1/alerts/backup")).no_success_for, /^1500d/);
+  assert.match((await api("GET", "/v1/alerts/backup")).no_success_for, /^36000h/);
   await api("POST", "/v1/schedules/backup/run");
   await until(async () => (await api("GET", "/v1/alerts/backup")).last_delivery?.error);
   await visit("alerts");
