@@ -49,7 +49,9 @@ function useNameCommands(text) {
   const groups = text ? ["Queue", "Type", "Schedule", "Workflow", "Agent"] : [];
   const kinds = groups.map((group) => group.toLowerCase());
   return useNames(kinds, text).flatMap((names, i) =>
-    names.slice(0, 5).map((label) => ({ group: groups[i] ?? "", label, run: () => navigate(link([kinds[i] + "s", label])) })),
+    names
+      .slice(0, 5)
+      .map((label) => ({ group: groups[i] ?? "", label, run: () => navigate(link([kinds[i] + "s", label])) })),
   );
 }
 
