@@ -70,7 +70,11 @@ export async function run_is_approved_signaled_rejected_and_cancelled({
   await runAction("Run", { names: Array.from({ length: 60 }, (_, i) => "name-" + i).join("\n") });
   await button("Approve").waitFor();
   await visit("");
-  await page.getByText("welcome has 1 run waiting for approval").click();
+  await page
+    .getByRole("listitem")
+    .filter({ hasText: "welcome has 1 run waiting for approval" })
+    .getByRole("link", { name: "View" })
+    .click();
   await page.getByLabel("ticket").fill("T-17");
   await button("Approve").click();
   await button("Send").waitFor();
