@@ -176,7 +176,7 @@ func TestScheduleLs(t *testing.T) {
 	f.stubResponse("GET /v1/schedules", 200, `{"schedules":[`+nightlyScheduleJSON+`,`+pausedScheduleJSON+`]}`)
 	code, out, _ := f.runCLI("schedule", "ls", "--state", "active,paused", "--text", "x")
 	rows := strings.Split(out, "\n")
-	if code != 0 || !strings.Contains(rows[1], "at 03:00 every day  Europe/Berlin  in ") || !strings.HasSuffix(rows[1], "7       active") {
+	if code != 0 || !strings.Contains(rows[1], "at 03:00 every day  Europe/Berlin  in ") || !strings.HasSuffix(rows[1], "7           active") {
 		t.Errorf("got exit code %d and unexpected output:\n%s", code, out)
 	}
 	if got := strings.Join(strings.Fields(rows[2]), " "); got != "old at 00:00 every day UTC - - - - 0 paused (too loud)" {
@@ -199,7 +199,7 @@ func TestScheduleShow(t *testing.T) {
 	code, out, _ := f.runCLI("schedule", "show", "nightly")
 	for _, want := range []string{
 		"fires        at 03:00 every day, Europe/Berlin\n", "expressions  0 3 * * * | @every 7d\n", "catch-up     all, up to 2h late, at most 5 ticks\n",
-		"job          report in queue slow, priority 4, up to 5 attempts\n", "ticks        4 fired, 2 missed, 1 skipped\n", "active       7 jobs: 5, 6, 7, 8, 9 and 2 more\n",
+		"job          report in queue slow, priority 4, up to 5 attempts\n", "ticks        4 fired, 2 missed, 1 skipped\n", "unfinished   7 jobs: 5, 6, 7, 8, 9 and 2 more\n",
 		"\npayload\n  {\n    \"a\": 1\n  }\n", "\nwarning: watch· out\n", "\nnext\nThu 2999-03-28 03:00:00 CEST", "\nhistory\nPLANNED ",
 		"2027-01-31T02:00:00.000Z  caught_up   1m30s  9    -\n", "2027-01-29T02:00:00.000Z  missed ×2+  -      -    through 2027-01-30T02:00:00.000Z: too late\n",
 	} {
