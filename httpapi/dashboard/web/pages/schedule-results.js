@@ -86,7 +86,7 @@ export function Results({ schedule: { outcomes: o } }) {
           { title: "Result", width: "6.5rem", cell: (/** @type {Result} */ r) => html`<${ResultBadge} of=${r} />` },
           { title: "Finished", wide: true, cell: (/** @type {Result} */ r) => html`<${Time} at=${r.finished_at} />` },
           { title: "Duration", width: "7rem", end: true, wide: true, cell: (/** @type {Result} */ r) => r.duration },
-          { title: "Job or run", width: "5rem", end: true, cell: resultLink },
+          { title: "Job or run", width: "8.5rem", end: true, cell: resultLink },
         ]}
       />
     </>`;
