@@ -18,7 +18,7 @@ export async function an_alert_leads_to_the_error_and_a_retry_in_three_clicks(t)
     );
     await page.goto(url + condition.page); // the first click
     await page.locator(".why").getByText(message).waitFor();
-    await button(/^Retry( all)?$/).click();
+    await button(/^Retry( now)?$/).click();
     await button(/^Retry/, dialog).click();
     await expectText("30 jobs retried");
     await page.goto("about:blank");
