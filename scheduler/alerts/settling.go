@@ -1,8 +1,12 @@
 package alerts
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -21,13 +25,13 @@ func (r *recoveryCheck) mayPass(k *tracker, p *model.AlertProblem) bool {
 		return startIsKnown && r.now.Sub(p.Since) < restartGraces*r.machine.Settings().EffectiveSettings().HealthGrace
 	case api.ConditionScheduleFailing:
 		s := r.schedule(p)
-		return s != nil && p.Job+p.Run != 0 && isIsolatedFailure(s)
+		return s != nil && p.Job+p.Run != 0 && isIsolatedFailure(s, func() bool { return r.hasKnownError(p) })
 	}
 	return false
 }
 
 // isIsolatedFailure reports whether a frequent schedule has failed so few times that its next tick should decide.
-func isIsolatedFailure(s *model.Schedule) bool {
+func isIsolatedFailure(s *model.Schedule, hasKnownError func() bool) bool {
 	o := s.OutcomesOrZero()
 	if !s.Active() || o.LastSuccess == nil || len(o.Recent) == 0 {
 		return false
@@ -38,6 +42,17 @@ func isIsolatedFailure(s *model.Schedule) bool {
 	case interval <= 2*job.Minute:
 		return o.ConsecutiveFailures < 3
 	default:
-		return interval <= job.Hour && o.ConsecutiveFailures < 2 && o.Failures > 1
+		return interval <= job.Hour && o.ConsecutiveFailures < 2 && hasKnownError()
 	}
+}
+
+// hasKnownError reports whether the latest error of p's job type or workflow had occurred before.
+func (r *recoveryCheck) hasKnownError(p *model.AlertProblem) bool {
+	for _, s := range r.machine.FailureStats(model.StoredNamespace(p.Namespace)) {
+		matches := s.Workflow == p.Workflow && (s.Workflow != "" || [2]string{s.Queue, s.Type} == [2]string{p.Queue, p.Type})
+		if matches && len(s.KnownErrors) > 0 {
+			return slices.MaxFunc(s.KnownErrors, func(a, b record.KnownError) int { return cmp.Compare(a.LastAt, b.LastAt) }).Count > 1
+		}
+	}
+	return false
 }
