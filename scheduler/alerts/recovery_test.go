@@ -268,7 +268,9 @@ func TestOneMessageForEachErrorOfAnOutage(t *testing.T) {
 		dead.ID, dead.Kind = "dead", api.ConditionDeadLetters
 		step(1, rate)
 		step(0, rate, dead)
-		dead.Error, dead.NewErrorAt = "disk full", h.Machine.Now()
+		dead.Error, dead.ErrorGroup = "disk full", "disk"
+		step(0, rate, dead) // the error prevails before it is recognized as new
+		dead.NewErrorAt = h.Machine.Now()
 		step(1, rate, dead)
 		step(0, dead)
 		h.fail("mail", "")

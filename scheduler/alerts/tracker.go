@@ -177,6 +177,9 @@ func refresh(e *model.AlertProblem, p model.AlertProblem) {
 	p.ID, p.Overflow, p.Since, p.Count, p.Total, p.Announced = e.ID, e.Overflow, e.Since, e.Count, e.Total, e.Announced
 	p.Incident = e.Incident
 	p.NewErrorAt = max(p.NewErrorAt, e.NewErrorAt)
+	if e.Announced && p.ErrorGroup != e.ErrorGroup {
+		p.Error, p.ErrorGroup = e.Error, e.ErrorGroup // a new error is compared with the one that was sent
+	}
 	*e = p
 }
 
