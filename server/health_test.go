@@ -190,7 +190,7 @@ func TestHealthReportsOnlyNewDeadLetters(t *testing.T) {
 		p.must(p.Redrive(ctx, client.DeadLetterSelection{IDs: []job.ID{first}, Payload: true}))
 		p.must(p.Wait(ctx, first))
 		p.set("health_window", "1h")
-		p.reported(id+"/usual", "info: 119 jobs")
+		p.reported(id, "warning: 120 jobs") // a redrive does not change the statistics
 		p.must(p.Purge(ctx, client.DeadLetterSelection{Filter: &client.Filter{}}))
 		p.cleared(id)
 	})
