@@ -61,7 +61,7 @@ var fieldDocs = map[string]string{
 
 	"job.AlertSpec.group_wait": "How long to collect further changes before sending a message. The default is 10s.",
 
-	"job.AlertSpec.interval": "The minimum time between two messages. The default is 5m.",
+	"job.AlertSpec.interval": "The minimum time between two messages. The default is 1m.",
 
 	"job.AlertSpec.resolve_after": "How long a group of events must be quiet before it is resolved. The default is 15m.",
 
@@ -985,7 +985,7 @@ var fieldDocs = map[string]string{
 
 	"api.AgentGroup.count": "The number of agents in the group.",
 
-	"api.AgentGroup.offline": "The number of agents in the group that are not connected.",
+	"api.AgentGroup.offline": "The number of agents in the group that are disconnected or lost. Agents that shut down cleanly are not counted.",
 
 	"api.AgentGroup.mean": "The mean gauge reading of the group's agents, or their mean slot utilization if no gauge was requested. Agents with no value are ignored.",
 
@@ -993,7 +993,7 @@ var fieldDocs = map[string]string{
 
 	"api.AgentValue.state": "The agent's current state.",
 
-	"api.AgentValue.value": "The agent's reading for the requested gauge. If no gauge was requested, this is the agent's slot utilization (jobs divided by slots). Absent if unknown.",
+	"api.AgentValue.value": "The agent's reading for the requested gauge. If no gauge was requested, this is the agent's slot utilization (busy slots divided by slots). Absent if unknown.",
 
 	"api.AgentMessage.topic": "The topic of the message.",
 
@@ -1325,6 +1325,8 @@ var fieldDocs = map[string]string{
 
 	"api.DeadLetters.total_is_lower_bound": "True if counting stopped after half a second, so the actual total is higher.",
 
+	"api.DeadLetters.owned": "How many of the total can be retried only through their run or root job.",
+
 	"api.DeadLetters.groups": "The matching jobs grouped by type and error, largest group first. At most 200 groups are listed.",
 
 	"api.DeadLetters.trend_since": "The start of the first hour in each group's trend.",
@@ -1340,6 +1342,8 @@ var fieldDocs = map[string]string{
 	"api.DeadLetterGroup.error_group": "The group's identifier. Pass it as the error_group filter to select the group's jobs.",
 
 	"api.DeadLetterGroup.message": "The error message of the newest job in the group.",
+
+	"api.DeadLetterGroup.owned": "How many of the jobs can be retried only through their run or root job.",
 
 	"api.DeadLetterGroup.oldest": "When the error was first seen: the earliest finish time of any job in the group. Jobs that have since been redriven or deleted still count.",
 
@@ -1360,6 +1364,8 @@ var fieldDocs = map[string]string{
 	"api.RedriveRequest.dry_run": "Count the matching jobs without changing them.",
 
 	"api.DeadLetterResult.matched": "The number of dead letters that matched.",
+
+	"api.DeadLetterResult.owned": "The number of jobs that the dry run of a redrive left out of matched, because they can be retried only through their run or root job.",
 
 	"api.DeadLetterResult.changed": "The number of jobs that were redriven or purged. It is 0 in a dry run.",
 
@@ -1417,7 +1423,7 @@ var fieldDocs = map[string]string{
 
 	"api.EventList.next_after": "Pass this value as the after parameter to get the next page.",
 
-	"api.EventList.more": "True if the page is full, so more events may follow. A page is full when it contains the maximum number of events (the limit parameter) or 1 MiB of custom event data.",
+	"api.EventList.more": "True if more events may follow, even if this page is empty. A page ends at the limit, at 1 MiB of custom event data, or after half a second of searching.",
 
 	"api.EventRequest.type": "The event type: two or more lowercase words separated by dots. It must not start with the prefix of a built-in type, such as job.",
 
@@ -1485,7 +1491,9 @@ var fieldDocs = map[string]string{
 
 	"api.Condition.since": "When the problem started, if known.",
 
-	"api.Condition.count_is_lower_bound": "For dead_letters, jobs_expired and version_gone: more jobs may be affected than the check counted.",
+	"api.Condition.count_is_lower_bound": "For version_gone: more jobs may be affected than the check counted.",
+
+	"api.Condition.new_error_at": "For failure_rate, dead_letters and runs_failing: when the error first occurred, if it is a new kind.",
 
 	"api.Condition.pinned_version": "For version_gone: the handler version that the jobs are pinned to.",
 
@@ -1527,7 +1535,9 @@ var fieldDocs = map[string]string{
 
 	"api.HistoryStats.completed": "The number of jobs that completed.",
 
-	"api.HistoryStats.failed": "The number of jobs that expired or entered the dead-letter queue.",
+	"api.HistoryStats.failed": "The number of jobs that entered the dead-letter queue.",
+
+	"api.HistoryStats.expired": "The number of jobs that expired. Absent if there were none.",
 
 	"api.HistoryStats.failed_attempts": "The number of attempts that failed or timed out, including those that were retried.",
 
@@ -1763,6 +1773,8 @@ var fieldDocs = map[string]string{
 
 	"api.OperationPreview.matched": "The number of jobs that currently match.",
 
+	"api.OperationPreview.owned": "The number of jobs that a retry or redrive leaves out of matched, because they can be retried only through their run or root job.",
+
 	"api.OperationPreview.matched_is_lower_bound": "True if counting stopped after 2 seconds, so more jobs match than reported.",
 
 	"api.Queue.counts": "The number of jobs in each state. States with no jobs are omitted.",
@@ -1916,6 +1928,10 @@ var fieldDocs = map[string]string{
 	"api.StartRunResult.existing": "True if a run with this idempotency key already existed.",
 
 	"api.StartRunResult.problem": "The error, if the run was not started.",
+
+	"api.Run.title": "The name to display: the workflow's name, or what an ad hoc rollout does, such as \"rollout: uptime\".",
+
+	"api.Run.awaiting_approval": "Whether a step of the run, or of one of its loops, is waiting for approval.",
 
 	"api.Run.graph": "All steps of the workflow definition. Present only if the graph parameter was set.",
 
@@ -2115,7 +2131,7 @@ var fieldDocs = map[string]string{
 
 	"api.AgentTotals.offline": "The number of agents that are disconnected or lost. Agents that shut down cleanly are not counted.",
 
-	"api.AgentTotals.slots": "The total number of jobs that the ready agents can run concurrently.",
+	"api.AgentTotals.slots": "The total number of jobs that the connected agents can run concurrently.",
 
 	"api.AgentTotals.busy_slots": "The number of jobs that agents are running. It is 0 while the cluster has no leader.",
 

@@ -196,10 +196,14 @@ export interface components {
                 metadata?: {
                     [key: string]: string;
                 };
+                /** @description Only unsuccessful jobs that can be retried only through their run or root job. */
+                owned?: string;
                 /** @description Only jobs that are pinned to this handler version. Completed jobs are not pinned. */
                 pinned_version?: string;
                 /** @description Only jobs in one of these queues. */
                 queue?: string | string[];
+                /** @description Only jobs that wait for another attempt after a failure. Paused jobs are excluded. */
+                retrying?: string;
                 /** @description Only jobs created by one of these schedules. */
                 schedule?: string | string[];
                 /** @description Only jobs in one of these states. */

@@ -610,6 +610,11 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             oldest: string;
+            /**
+             * Format: int64
+             * @description How many of the jobs can be retried only through their run or root job.
+             */
+            owned?: number;
             /** @description The number of jobs that entered the group in each of the last 48 hours, oldest first. The first hour starts at trend_since, and the last is the current hour. */
             trend: number[];
             type: string;
@@ -630,6 +635,11 @@ export interface components {
             matched: number;
             /** @description The bulk operation that processes the jobs in the background. Present only if many jobs match. When it is present, the changed field is 0 and the ids field is empty. */
             operation?: components["schemas"]["Operation"];
+            /**
+             * Format: int64
+             * @description The number of jobs that the dry run of a redrive left out of matched, because they can be retried only through their run or root job.
+             */
+            owned?: number;
         };
         DeadLetters: {
             /** @description The matching jobs grouped by type and error, largest group first. At most 200 groups are listed. */
@@ -643,6 +653,11 @@ export interface components {
              * @description The number of smaller groups that are not listed.
              */
             omitted_groups?: number;
+            /**
+             * Format: int64
+             * @description How many of the total can be retried only through their run or root job.
+             */
+            owned?: number;
             /**
              * Format: int64
              * @description The number of dead letters that were scanned because no index covers the whole filter.
@@ -1552,6 +1567,8 @@ export interface components {
         Run: {
             /** @description Set if the run works on one target of a step with an "agents" field. Its jobs and calls then go to that agent, unless their step has "pin: false". */
             agent?: components["schemas"]["RunAgent"];
+            /** @description Whether a step of the run, or of one of its loops, is waiting for approval. */
+            awaiting_approval?: boolean;
             /** @description The trigger that started the run. Omitted if a client started it directly. */
             cause?: components["schemas"]["RunCause"];
             /** @description Set if the parent run or a user has asked this finished run to roll back, or to repeat the compensations that failed. */
@@ -1657,6 +1674,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             tick?: string;
+            /** @description The name to display: the workflow's name, or what an ad hoc rollout does, such as "rollout: uptime". */
+            title?: string;
             /** @description The W3C trace context in which the run was started. */
             traceparent?: string;
             /** @description Lists which of resume, rollback, delete and retry the run's state does not allow. If a retry is allowed, it can also list retry_from:STEP for the first 100 steps. Present only with the graph. */

@@ -293,10 +293,14 @@ class JobFilter(TypedDict, total=False):
     """Only jobs that finished before this time. This filter is not indexed, so it requires a scan. See the
     scanned field of the response."""
     metadata: Mapping[str, str]
+    owned: str
+    """Only unsuccessful jobs that can be retried only through their run or root job."""
     pinned_version: str
     """Only jobs that are pinned to this handler version. Completed jobs are not pinned."""
     queue: str | Sequence[str]
     """Only jobs in one of these queues."""
+    retrying: str
+    """Only jobs that wait for another attempt after a failure. Paused jobs are excluded."""
     schedule: str | Sequence[str]
     """Only jobs created by one of these schedules."""
     state: str | Sequence[str]

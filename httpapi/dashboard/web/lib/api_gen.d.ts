@@ -146,7 +146,7 @@ export interface components {
             name: string;
             /**
              * Format: int64
-             * @description The number of agents in the group that are not connected.
+             * @description The number of agents in the group that are disconnected or lost. Agents that shut down cleanly are not counted.
              */
             offline: number;
         };
@@ -261,7 +261,7 @@ export interface components {
             ready: number;
             /**
              * Format: int64
-             * @description The total number of jobs that the ready agents can run concurrently.
+             * @description The total number of jobs that the connected agents can run concurrently.
              */
             slots: number;
         };
@@ -274,7 +274,7 @@ export interface components {
             state: "ready" | "draining" | "cordoned" | "disconnected" | "lost" | "left";
             /**
              * Format: double
-             * @description The agent's reading for the requested gauge. If no gauge was requested, this is the agent's slot utilization (jobs divided by slots). Absent if unknown.
+             * @description The agent's reading for the requested gauge. If no gauge was requested, this is the agent's slot utilization (busy slots divided by slots). Absent if unknown.
              */
             value?: number;
         };
@@ -297,7 +297,7 @@ export interface components {
              */
             group_wait?: string;
             /**
-             * @description The minimum time between two messages. The default is 5m.
+             * @description The minimum time between two messages. The default is 1m.
              * @example 1h30m
              */
             interval?: string;
@@ -308,9 +308,21 @@ export interface components {
              * @enum {string}
              */
             min_severity?: "info" | "warning" | "critical";
+            /**
+             * Format: date-time
+             * @description The start of the current or upcoming mute.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            muted_from?: string;
+            /**
+             * Format: date-time
+             * @description The end of the current or upcoming mute.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            muted_until?: string;
             name: string;
             /**
-             * @description Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule.
+             * @description Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule, and must be longer than the longest gap between its ticks.
              * @example 1h30m
              */
             no_success_for?: string;
@@ -333,10 +345,10 @@ export interface components {
             /** @description Report only on this schedule. */
             schedule?: string;
             /**
-             * @description The status is firing while the alert has an unresolved problem.
+             * @description The status is muted during a mute, and otherwise firing while the alert has an unresolved problem.
              * @enum {string}
              */
-            status: "ok" | "firing";
+            status: "ok" | "firing" | "muted";
             /** @description Report only on this job type. */
             type?: string;
             /**
@@ -394,6 +406,25 @@ export interface components {
             /** @description The alerts, sorted by name. */
             alerts: components["schemas"]["Alert"][];
         };
+        AlertMute: {
+            /**
+             * @description How long the mute lasts.
+             * @example 1h30m
+             */
+            for?: string;
+            /**
+             * Format: date-time
+             * @description When the mute starts. The default is now.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            from?: string;
+            /**
+             * Format: date-time
+             * @description When the mute ends.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            until?: string;
+        };
         AlertProblem: {
             /** @description What is wrong. For events, this and the following fields describe the latest event in the group. */
             cause: string;
@@ -404,6 +435,8 @@ export interface components {
             count?: number;
             /** @description Why the problem is no longer reported, if it ended without a recovery. */
             end_reason?: string;
+            /** @description The text of the error behind the problem, on one line. */
+            error?: string;
             /** @description What to do about it. */
             fix?: string;
             /** @description Identifies the problem in all messages of the alert. */
@@ -425,6 +458,8 @@ export interface components {
             namespace?: string;
             /** @description Whether this entry summarizes the problems of its kind that exceed the alert's limit. */
             overflow?: boolean;
+            /** @description The dashboard page that shows the problem, as a URL without scheme and host. */
+            page?: string;
             /** @description The affected queue. */
             queue?: string;
             /**
@@ -478,7 +513,7 @@ export interface components {
              */
             group_wait?: string;
             /**
-             * @description The minimum time between two messages. The default is 5m.
+             * @description The minimum time between two messages. The default is 1m.
              * @example 1h30m
              */
             interval?: string;
@@ -488,7 +523,7 @@ export interface components {
              */
             min_severity?: "info" | "warning" | "critical";
             /**
-             * @description Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule.
+             * @description Also report if the schedule has not succeeded for this long, or is deleted. Requires schedule, and must be longer than the longest gap between its ticks.
              * @example 1h30m
              */
             no_success_for?: string;
@@ -1045,6 +1080,8 @@ export interface components {
             namespace?: string;
             /** @description The name of the secret that holds the SMTP password. */
             password_secret?: string;
+            /** @description The name of the secret that holds a PagerDuty integration key. */
+            routing_key_secret?: string;
             /** @description The name of the secret that holds a webhook's Standard Webhooks signing key. */
             signing_secret?: string;
             /** @description The mail server's host and port. */
@@ -1053,7 +1090,7 @@ export interface components {
             tls?: string;
             /** @description The recipients' email addresses. */
             to?: string[];
-            /** @description The kind of destination: webhook, slack, teams or email. */
+            /** @description The kind of destination: webhook, slack, teams, pagerduty or email. */
             type: string;
             /**
              * Format: date-time
@@ -1061,7 +1098,7 @@ export interface components {
              */
             updated_at: string;
             updated_by?: string;
-            /** @description The URL of a webhook. Viewers can read it, so use url_secret if it contains a credential. */
+            /** @description The URL of a webhook. Viewers can read it, so use url_secret if it contains a credential. For PagerDuty, it replaces the default endpoint, https://events.pagerduty.com/v2/enqueue. */
             url?: string;
             /** @description The name of the secret that holds the URL. Slack and Teams channels require it. */
             url_secret?: string;
@@ -1077,6 +1114,8 @@ export interface components {
             from?: string;
             /** @description The name of the secret that holds the SMTP password. */
             password_secret?: string;
+            /** @description The name of the secret that holds a PagerDuty integration key. */
+            routing_key_secret?: string;
             /** @description The name of the secret that holds a webhook's Standard Webhooks signing key. */
             signing_secret?: string;
             /** @description The mail server's host and port. */
@@ -1085,9 +1124,9 @@ export interface components {
             tls?: string;
             /** @description The recipients' email addresses. */
             to?: string[];
-            /** @description The kind of destination: webhook, slack, teams or email. */
+            /** @description The kind of destination: webhook, slack, teams, pagerduty or email. */
             type: string;
-            /** @description The URL of a webhook. Viewers can read it, so use url_secret if it contains a credential. */
+            /** @description The URL of a webhook. Viewers can read it, so use url_secret if it contains a credential. For PagerDuty, it replaces the default endpoint, https://events.pagerduty.com/v2/enqueue. */
             url?: string;
             /** @description The name of the secret that holds the URL. Slack and Teams channels require it. */
             url_secret?: string;
@@ -1365,7 +1404,7 @@ export interface components {
              * @description The number of affected jobs, runs, ticks or agents.
              */
             count?: number;
-            /** @description For dead_letters, jobs_expired and version_gone: more jobs may be affected than the check counted. */
+            /** @description For version_gone: more jobs may be affected than the check counted. */
             count_is_lower_bound?: boolean;
             /** @description For schedule_failing: the schedule's workflow, if it no longer exists. */
             deleted_workflow?: string;
@@ -1374,6 +1413,10 @@ export interface components {
              * @description For disk_low: the node's free disk space.
              */
             disk_free_bytes?: number;
+            /** @description The text of the error behind the problem, on one line. */
+            error?: string;
+            /** @description The dead-letter queue's group for that error. */
+            error_group?: string;
             /** @description What to do about it. */
             fix: string;
             /** @description Identifies the problem for as long as it lasts, on every node. */
@@ -1385,12 +1428,25 @@ export interface components {
             job?: number;
             /** @description The kind of problem, such as disk_low or schedule_failing. */
             kind: string;
+            /**
+             * Format: int64
+             * @description The number of conditions with the same cause that this one summarizes. Absent if it is not a summary.
+             */
+            merged?: number;
             /** @description The affected namespace. Absent for a problem with the cluster or a node. */
             namespace?: string;
+            /**
+             * Format: date-time
+             * @description For failure_rate, dead_letters and runs_failing: when the error first occurred, if it is a new kind.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            new_error_at?: string;
             /** @description The affected node. */
             node?: string;
             /** @description For agents_offline: the sorted agent IDs. Absent if there are more than five. */
             offline_agents?: string[];
+            /** @description The dashboard page that shows the problem and can act on it, as a URL without scheme and host. */
+            page?: string;
             /** @description For version_gone: the handler version that the jobs are pinned to. */
             pinned_version?: string;
             /** @description The affected queue. */
@@ -1577,6 +1633,11 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             oldest: string;
+            /**
+             * Format: int64
+             * @description How many of the jobs can be retried only through their run or root job.
+             */
+            owned?: number;
             /** @description The number of jobs that entered the group in each of the last 48 hours, oldest first. The first hour starts at trend_since, and the last is the current hour. */
             trend: number[];
             type: string;
@@ -1597,6 +1658,11 @@ export interface components {
             matched: number;
             /** @description The bulk operation that processes the jobs in the background. Present only if many jobs match. When it is present, the changed field is 0 and the ids field is empty. */
             operation?: components["schemas"]["Operation"];
+            /**
+             * Format: int64
+             * @description The number of jobs that the dry run of a redrive left out of matched, because they can be retried only through their run or root job.
+             */
+            owned?: number;
         };
         DeadLetters: {
             /** @description The matching jobs grouped by type and error, largest group first. At most 200 groups are listed. */
@@ -1610,6 +1676,11 @@ export interface components {
              * @description The number of smaller groups that are not listed.
              */
             omitted_groups?: number;
+            /**
+             * Format: int64
+             * @description How many of the total can be retried only through their run or root job.
+             */
+            owned?: number;
             /**
              * Format: int64
              * @description The number of dead letters that were scanned because no index covers the whole filter.
@@ -1869,7 +1940,7 @@ export interface components {
         };
         EventList: {
             events: components["schemas"]["Event"][];
-            /** @description True if the page is full, so more events may follow. A page is full when it contains the maximum number of events (the limit parameter) or 1 MiB of custom event data. */
+            /** @description True if more events may follow, even if this page is empty. A page ends at the limit, at 1 MiB of custom event data, or after half a second of searching. */
             more?: boolean;
             /**
              * @description Pass this value as the after parameter to get the next page.
@@ -2010,7 +2081,12 @@ export interface components {
             completed: number;
             /**
              * Format: int64
-             * @description The number of jobs that expired or entered the dead-letter queue.
+             * @description The number of jobs that expired. Absent if there were none.
+             */
+            expired?: number;
+            /**
+             * Format: int64
+             * @description The number of jobs that entered the dead-letter queue.
              */
             failed: number;
             /**
@@ -2050,7 +2126,12 @@ export interface components {
             completed: number;
             /**
              * Format: int64
-             * @description The number of jobs that expired or entered the dead-letter queue.
+             * @description The number of jobs that expired. Absent if there were none.
+             */
+            expired?: number;
+            /**
+             * Format: int64
+             * @description The number of jobs that entered the dead-letter queue.
              */
             failed: number;
             /**
@@ -2431,6 +2512,14 @@ export interface components {
              * @description The number of connected agents that handle this type.
              */
             agents: number;
+            /** @description Stops dispatch while most jobs of this type fail, and resumes it when a probe job succeeds. The default is false. */
+            circuit_breaker?: boolean;
+            /**
+             * Format: date-time
+             * @description When the circuit breaker stopped dispatch. Omitted while the circuit is closed.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            circuit_opened_at?: string;
             /**
              * Format: date-time
              * @description When the type was first defined or paused.
@@ -2469,7 +2558,7 @@ export interface components {
             retention?: components["schemas"]["Retention"];
             /**
              * Format: int64
-             * @description A number that increases with every change. It is the first part of the ETag.
+             * @description A number that increases with every change to the definition or the pause. It is the first part of the ETag.
              */
             revision: number;
             /** @description The JSON Schema of the payload. */
@@ -2484,6 +2573,8 @@ export interface components {
             updated_by?: string;
         };
         JobTypeDefinition: {
+            /** @description Stops dispatch while most jobs of this type fail, and resumes it when a probe job succeeds. The default is false. */
+            circuit_breaker?: boolean;
             /** @description Default values for jobs of this type. A default applies when a submission omits the field. */
             defaults?: components["schemas"]["TypeDefaults"];
             /** @description A human-readable description. */
@@ -3036,6 +3127,11 @@ export interface components {
             matched: number;
             /** @description True if counting stopped after 2 seconds, so more jobs match than reported. */
             matched_is_lower_bound: boolean;
+            /**
+             * Format: int64
+             * @description The number of jobs that a retry or redrive leaves out of matched, because they can be retried only through their run or root job.
+             */
+            owned?: number;
         };
         OperationRequest: {
             /**
@@ -3068,10 +3164,14 @@ export interface components {
                 metadata?: {
                     [key: string]: string;
                 };
+                /** @description Only unsuccessful jobs that can be retried only through their run or root job. */
+                owned?: string;
                 /** @description Only jobs that are pinned to this handler version. Completed jobs are not pinned. */
                 pinned_version?: string;
                 /** @description Only jobs in one of these queues. */
                 queue?: string | string[];
+                /** @description Only jobs that wait for another attempt after a failure. Paused jobs are excluded. */
+                retrying?: string;
                 /** @description Only jobs created by one of these schedules. */
                 schedule?: string | string[];
                 /** @description Only jobs in one of these states. */
@@ -3315,10 +3415,14 @@ export interface components {
                 metadata?: {
                     [key: string]: string;
                 };
+                /** @description Only unsuccessful jobs that can be retried only through their run or root job. */
+                owned?: string;
                 /** @description Only jobs that are pinned to this handler version. Completed jobs are not pinned. */
                 pinned_version?: string;
                 /** @description Only jobs in one of these queues. */
                 queue?: string | string[];
+                /** @description Only jobs that wait for another attempt after a failure. Paused jobs are excluded. */
+                retrying?: string;
                 /** @description Only jobs created by one of these schedules. */
                 schedule?: string | string[];
                 /** @description Only jobs in one of these states. */
@@ -3522,10 +3626,14 @@ export interface components {
                 metadata?: {
                     [key: string]: string;
                 };
+                /** @description Only unsuccessful jobs that can be retried only through their run or root job. */
+                owned?: string;
                 /** @description Only jobs that are pinned to this handler version. Completed jobs are not pinned. */
                 pinned_version?: string;
                 /** @description Only jobs in one of these queues. */
                 queue?: string | string[];
+                /** @description Only jobs that wait for another attempt after a failure. Paused jobs are excluded. */
+                retrying?: string;
                 /** @description Only jobs created by one of these schedules. */
                 schedule?: string | string[];
                 /** @description Only jobs in one of these states. */
@@ -3762,6 +3870,8 @@ export interface components {
         Run: {
             /** @description Set if the run works on one target of a step with an "agents" field. Its jobs and calls then go to that agent, unless their step has "pin: false". */
             agent?: components["schemas"]["RunAgent"];
+            /** @description Whether a step of the run, or of one of its loops, is waiting for approval. */
+            awaiting_approval?: boolean;
             /** @description The trigger that started the run. Omitted if a client started it directly. */
             cause?: components["schemas"]["RunCause"];
             /** @description Set if the parent run or a user has asked this finished run to roll back, or to repeat the compensations that failed. */
@@ -3867,6 +3977,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             tick?: string;
+            /** @description The name to display: the workflow's name, or what an ad hoc rollout does, such as "rollout: uptime". */
+            title?: string;
             /** @description The W3C trace context in which the run was started. */
             traceparent?: string;
             /** @description Lists which of resume, rollback, delete and retry the run's state does not allow. If a retry is allowed, it can also list retry_from:STEP for the first 100 steps. Present only with the graph. */

@@ -289,6 +289,8 @@ class DeadLetterGroup(Record):
     oldest: datetime
     """When the error was first seen: the earliest finish time of any job in the group. Jobs that have since
     been redriven or deleted still count."""
+    owned: int | None
+    """How many of the jobs can be retried only through their run or root job."""
     trend: list[int]
     """The number of jobs that entered the group in each of the last 48 hours, oldest first. The first hour
     starts at trend_since, and the last is the current hour."""
@@ -306,6 +308,9 @@ class DeadLetterResult(Record):
     operation: Operation | None
     """The bulk operation that processes the jobs in the background. Present only if many jobs match. When
     it is present, the changed field is 0 and the ids field is empty."""
+    owned: int | None
+    """The number of jobs that the dry run of a redrive left out of matched, because they can be retried
+    only through their run or root job."""
 
 
 class DeadLetters(Record):
@@ -317,6 +322,8 @@ class DeadLetters(Record):
     """Pass this value as the cursor parameter to get the next page. Absent on the last page."""
     omitted_groups: int | None
     """The number of smaller groups that are not listed."""
+    owned: int | None
+    """How many of the total can be retried only through their run or root job."""
     scanned: int | None
     """The number of dead letters that were scanned because no index covers the whole filter."""
     total: int
@@ -910,6 +917,8 @@ class Run(Waitable):
     agent: RunAgent | None
     """Set if the run works on one target of a step with an "agents" field. Its jobs and calls then go to
     that agent, unless their step has "pin: false"."""
+    awaiting_approval: bool
+    """Whether a step of the run, or of one of its loops, is waiting for approval."""
     cause: RunCause | None
     """The trigger that started the run. Omitted if a client started it directly."""
     compensation_requested: bool
@@ -987,6 +996,8 @@ class Run(Waitable):
     """Tags by which you can filter runs."""
     tick: datetime | None
     """The planned time of the schedule's tick. Omitted if the schedule was run manually."""
+    title: str | None
+    """The name to display: the workflow's name, or what an ad hoc rollout does, such as "rollout: uptime"."""
     traceparent: str | None
     """The W3C trace context in which the run was started."""
     unavailable: list[str]
