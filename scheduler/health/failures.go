@@ -101,7 +101,7 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, s *record.
 	}
 	filter := fmt.Sprintf("--type %s --queue %s", s.Type, s.Queue)
 	found.Cause = fmt.Sprintf("%s of type %s in queue %s failed permanently%s", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue, endCause(&found))
-	found.Fix = fmt.Sprintf("See the errors with %s. After you fix the cause, run %s. %s.", n.command("dead ls %s", filter), n.command("dead redrive %s", filter), c.ownedJobAdvice(ctx, n, found.Job))
+	found.Fix = fmt.Sprintf("See the errors with %s. After you fix the cause, run %s. %s.", n.command("dead ls %s", filter), commandIn(n.name, redriveCommand(&found, "type="+s.Type)), c.ownedJobAdvice(ctx, n, found.Job))
 	n.add(found)
 }
 

@@ -134,16 +134,20 @@ var plainPhrase = regexp.MustCompile(`\w{1,30}( \w{1,30}){0,3}`)
 func (p *problem) adviseRedrive(s *api.Condition, types []string) {
 	phrases := append(plainPhrase.FindAllString(ErrorPattern(s.Error), -1), "")
 	phrase := slices.MaxFunc(phrases, func(a, b string) int { return len(a) - len(b) })
-	list, flags, filter := "dead ls", "--all", ""
+	list, selector, filter := "dead ls", "", ""
 	switch joined := strings.Join(types, ","); {
 	case len(types) <= maxTypesInCommand:
-		list, flags, filter = "dead ls --type "+joined, "--type "+joined, term("type", joined)
+		list, selector, filter = "dead ls --type "+joined, "type="+joined, term("type", joined)
 	case !p.mixed && phrase != "":
-		flags, filter = "--filter text="+url.QueryEscape(phrase), term("text", phrase)
+		selector, filter = "text="+url.QueryEscape(phrase), term("text", phrase)
 	}
-	s.Page = listPage(s, "dead-letters", filter)
+	redrive := redriveCommand(s, selector)
+	if p.mixed || selector == "" || s.Severity == api.SeverityInfo {
+		redrive = "dead redrive --error-group GROUP" // no filter selects the jobs of one cause
+	}
+	s.Page = listPage(s, "dead-letters", filter+term("queue", s.Queue))
 	s.Fix = fmt.Sprintf("See the errors with %s. After you fix the cause, run %s. For jobs of workflow steps, retry their runs.",
-		commandIn(s.Namespace, list), commandIn(s.Namespace, "dead redrive "+flags))
+		commandIn(s.Namespace, list), commandIn(s.Namespace, redrive))
 }
 
 func formatTotal(list []*api.Condition) string {
@@ -171,4 +175,12 @@ func distinct(names []string) (list []string) {
 		}
 	}
 	return list
+}
+
+// redriveCommand returns the command that redrives the matching dead letters of an incident, but no older ones.
+func redriveCommand(c *api.Condition, filter string) string {
+	if c.Queue != "" {
+		filter += "&queue=" + c.Queue
+	}
+	return fmt.Sprintf(`dead redrive --filter "%s&finished_after=%s"`, filter, min(c.Since, cmp.Or(c.NewErrorAt, c.Since)))
 }
