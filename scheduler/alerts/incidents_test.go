@@ -64,3 +64,28 @@ func TestMessageMergesProblemsAndDisarmsErrors(t *testing.T) {
 		t.Errorf("got %q, want lines that start with %q", got, want)
 	}
 }
+
+func TestOpenCircuitHasOneMessageAndOneResolution(t *testing.T) {
+	run(t, func(t *testing.T, h *harness) {
+		h.set(model.AlertSpec{})
+		condition := func(kind, queue string) api.Condition {
+			c := warning(kind + queue)
+			c.Kind, c.Queue, c.Type, c.Since = kind, queue, "t", h.Machine.Now()
+			return c
+		}
+		unrelated := condition(api.ConditionBacklogOld, "unserved")
+		step := func(want int, conditions ...api.Condition) {
+			t.Helper()
+			h.setConditions(append(conditions, unrelated)...)
+			if got := len(h.take(5 * time.Minute)); got != want {
+				t.Errorf("got %d messages, want %d", got, want)
+			}
+		}
+		step(1)
+		circuit := condition(api.ConditionCircuitOpen, "")
+		step(1, circuit, condition(api.ConditionFailureRate, "q"))
+		step(0, circuit)
+		step(0, circuit, condition(api.ConditionBacklogOld, "q"), condition(api.ConditionJobsExpired, "q"))
+		step(1)
+	})
+}

@@ -28,10 +28,26 @@ func sameOutage(a, b *model.AlertProblem) bool {
 	switch {
 	case a.Namespace != b.Namespace, a.Overflow, b.Overflow, a.Severity == api.SeverityInfo, b.Severity == api.SeverityInfo:
 		return false
+	case circuitExplains(a, b), circuitExplains(b, a):
+		return true
 	case both(waitingKinds):
 		return sameSubject || concurrent && a.Queue == b.Queue
 	case both(failingKinds):
 		return sameSubject || concurrent && sameError(a, b)
+	}
+	return false
+}
+
+// circuitExplains reports whether c is an open circuit and p is its cause or its effect, in any queue.
+func circuitExplains(c, p *model.AlertProblem) bool {
+	if c.Kind != api.ConditionCircuitOpen || c.Type != p.Type {
+		return false
+	}
+	switch p.Kind {
+	case api.ConditionFailureRate, api.ConditionDeadLetters:
+		return true
+	case api.ConditionBacklogOld, api.ConditionJobsExpired:
+		return p.Since >= c.Since
 	}
 	return false
 }
