@@ -36,9 +36,12 @@ Definitions are optional: you can submit jobs of any type without defining it.`,
 			Use:   "resume NAME...",
 			Short: "Resume dispatching jobs of a type",
 			Args:  oneOrMore("job types"),
-			RunE: a.runEForEachName("type %s resumed\n", func(c *client.Client, ctx context.Context, name string) error {
-				_, err := c.ResumeType(ctx, name)
-				return err
+			RunE: a.withEachName(func(ctx context.Context, name string) error {
+				t, err := a.client.ResumeType(ctx, name)
+				if err == nil && t.CircuitOpenedAt != 0 {
+					return a.confirmUnless(nil, "type %s is not paused, but its circuit stays open until a probe succeeds or you turn circuit_breaker off\n", name)
+				}
+				return a.confirmUnless(err, "type %s resumed\n", name)
 			}),
 		},
 		&cobra.Command{
