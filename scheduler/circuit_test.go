@@ -116,6 +116,17 @@ var circuitTests = map[string]func(*circuitTest){
 			}
 		}
 	},
+	"probes avoid at-most-once jobs": func(c *circuitTest) {
+		c.trip(model.Spec{})
+		ids, failures := c.submit(40, model.Spec{MaxAttempts: 1}, failing), 0
+		c.work(5 * time.Minute)
+		for _, id := range ids {
+			failures += c.getJob(id).Failures
+		}
+		if failures > 14 { // chance exceeds this less than once in a billion runs
+			c.t.Errorf("%d of 60 probes were at-most-once jobs, want about 1", failures)
+		}
+	},
 	"probes get past bad jobs and unserved queues": func(c *circuitTest) {
 		c.trip(model.Spec{Priority: 9})
 		c.submit(5, model.Spec{Queue: "unserved", Priority: 9}, failing)

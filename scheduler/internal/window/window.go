@@ -204,10 +204,12 @@ func (w *Window) Pop() (Job, bool) {
 	return j, ok
 }
 
-// PopRandom removes and returns a random job.
+// PopRandom removes and returns a random job. It seldom picks one that needs a free slot, which may have
+// only one attempt. It does not exclude those, because they may be the only jobs that can succeed.
 func (w *Window) PopRandom() (Job, bool) {
+	const bias = 50
 	for w.Len() > 0 {
-		if j := w.heap[rand.IntN(len(w.heap))]; w.isLiveEntry(j) { //nolint:gosec // not a secret
+		if j := w.heap[rand.IntN(len(w.heap))]; w.isLiveEntry(j) && (!j.NeedsFreeSlot || rand.IntN(bias) == 0) { //nolint:gosec // not a secret
 			w.Remove(j.ID)
 			return j, true
 		}
