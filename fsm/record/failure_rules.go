@@ -45,6 +45,7 @@ const (
 const (
 	maxUsualTotal  = 20_000 // older results lose half of their weight at this count
 	maxKnownErrors = 32
+	outageStreak   = 20 // this many failures in a row are an outage
 	// minRecovery is how long results must be normal before an incident ends.
 	minRecovery = 10 * job.Minute
 	// After rareSuccess without a success, as for a nightly job, one final failure is an incident.
@@ -68,7 +69,7 @@ func (s *FailureStats) AddSuccess(now job.Time, settings *model.Settings) {
 		m := &s.Meters[class]
 		m.closeIfOver(now, settings.HealthWindow)
 		m.Passed++
-		m.Streak, m.Excess = 0, max(m.Excess-2*m.usualRate()-failureRules[class].margin, 0)
+		m.Streak, m.Excess = 0, max(m.Excess-2*m.usualOdds()-failureRules[class].margin, 0)
 	}
 	s.NewError.Passed++
 }
@@ -82,10 +83,11 @@ func (s *FailureStats) AddFailure(f Failure, now job.Time, settings *model.Setti
 	m, rule := &s.Meters[f.Class], failureRules[f.Class]
 	m.closeIfOver(now, settings.HealthWindow)
 	m.FailedAt = now
-	unbroken := m.Streak >= 3 && m.usualRate() < 3*percent
+	rule.limit += m.slack()
+	unbroken := m.Streak >= 3+m.usualRate()/(2*percent)
 	rare := rule.graces == 0 && now.Sub(s.SucceededAt) > rareSuccess
 	if !f.Repeated {
-		m.Streak++
+		s.extendStreak(f.Class, now, settings.HealthWindow)
 		m.Excess = min(m.Excess+oneFailure, rule.limit+2*oneFailure)
 	}
 	high := m.Excess >= rule.limit || unbroken || rare
@@ -99,28 +101,55 @@ func (s *FailureStats) AddFailure(f Failure, now job.Time, settings *model.Setti
 	}
 }
 
+// extendStreak counts a consecutive failure, and detects an outage that an open incident would hide.
+func (s *FailureStats) extendStreak(class FailureClass, now job.Time, window job.Duration) {
+	m := &s.Meters[class]
+	if m.Streak == 0 && (class == FailedAttempts || class == FailedRuns) {
+		episodes := []*Episode{&m.Episode, &s.Meters[DeadLetters].Episode, &s.NewError}
+		i := slices.IndexFunc(episodes, func(e *Episode) bool { return e.IsIncident(now, window) })
+		m.StreakInIncident = i >= 0 && episodes[i].isMild()
+	}
+	if m.Streak++; m.StreakInIncident && m.Streak >= outageStreak {
+		s.WorsenedAt = now
+	}
+}
+
+// isMild reports whether most jobs or runs succeeded during the episode.
+func (e *Episode) isMild() bool { return 2*e.Failed < e.Total }
+
+// usualOdds is the usual number of failures for each success.
+func (m *FailureMeter) usualOdds() int64 {
+	return m.usualRate() * oneFailure / (oneFailure - m.usualRate())
+}
+
+// slack raises a rule's limit if failures are common, because chance then causes larger clusters of them.
+func (m *FailureMeter) slack() int64 { return 150 * max(m.usualRate()-2*percent, 0) }
+
 // usualRate starts at 1% and approaches the observed rate.
 func (m *FailureMeter) usualRate() int64 {
 	return (m.UsualFailed + 3) * oneFailure / (m.UsualTotal + 300)
 }
 
 // closeIfOver clears an episode that has ended. Unless it was an incident or a burst, its results become
-// part of the usual rate.
+// part of the usual rate. A mild incident that lasts a day replaces the usual rate.
 func (m *FailureMeter) closeIfOver(now job.Time, window job.Duration) {
 	switch {
+	case m.RaisedAt != 0 && m.isMild() && m.LastAt.Sub(m.RaisedAt) >= job.Day:
+		scale := m.Total/maxUsualTotal + 1
+		m.UsualFailed, m.UsualTotal, m.AcceptedAt = m.Failed/scale, m.Total/scale, now
 	case m.IsIncident(now, window):
 		return
 	case m.RaisedAt != 0:
 	case m.Excess > 0 && !m.hasRecovered(now):
 		return
-	case m.Failed < 5 || m.Total > 5*m.Failed:
+	case m.Failed < 5+m.slack()/oneFailure || m.Total > 5*m.Failed:
 		m.UsualFailed += m.Failed
 		m.UsualTotal += m.Total + m.Passed
 	}
 	if m.UsualTotal >= maxUsualTotal {
 		m.UsualFailed, m.UsualTotal = m.UsualFailed/2, m.UsualTotal/2
 	}
-	*m = FailureMeter{UsualFailed: m.UsualFailed, UsualTotal: m.UsualTotal, FailedAt: m.FailedAt, Streak: m.Streak}
+	*m = FailureMeter{UsualFailed: m.UsualFailed, UsualTotal: m.UsualTotal, FailedAt: m.FailedAt, Streak: m.Streak, AcceptedAt: m.AcceptedAt}
 }
 
 func (m *FailureMeter) vote(x FailureExample) {
@@ -166,7 +195,8 @@ func (s *FailureStats) addError(f Failure, now job.Time, window job.Duration) {
 	}
 	results := s.Results + 1 - k.ResultsBefore
 	// A type with few jobs shows an outage only through its retries.
-	recurs := k.Count >= 3 || s.SucceededAt < k.FirstAt && now.Sub(k.FirstAt) >= 2*job.Minute
+	persists := s.SucceededAt < k.FirstAt && now.Sub(k.FirstAt) >= 2*job.Minute
+	recurs := k.Count >= 3 || persists && len(s.KnownErrors) < maxKnownErrors
 	// An ordinary error also has a first occurrence, but it then recurs about as slowly as it appeared.
 	sudden := recurs && k.ResultsBefore >= 20*results
 	prevailing := k.Count >= 10 && 2*k.Count > results
@@ -183,7 +213,7 @@ func (s *FailureStats) addError(f Failure, now job.Time, window job.Duration) {
 	}
 }
 
-// knownError returns a group's entry for editing. It returns nil if the subject had so many kinds of error
+// knownError returns a group's entry for editing. It returns nil if the subject had so many recurring errors
 // in the last day that another one means nothing.
 func (s *FailureStats) knownError(group string, now job.Time) *KnownError {
 	s.KnownErrors = slices.Clone(s.KnownErrors)
@@ -194,7 +224,11 @@ func (s *FailureStats) knownError(group string, now job.Time) *KnownError {
 		s.KnownErrors = slices.DeleteFunc(s.KnownErrors, func(k KnownError) bool { return now.Sub(k.LastAt) > job.Day })
 	}
 	if len(s.KnownErrors) >= maxKnownErrors {
-		return nil
+		i := slices.IndexFunc(s.KnownErrors, func(k KnownError) bool { return k.Count <= 1 })
+		if i < 0 {
+			return nil
+		}
+		s.KnownErrors = slices.Delete(s.KnownErrors, i, i+1)
 	}
 	s.KnownErrors = append(s.KnownErrors, KnownError{Group: group, FirstAt: now, ResultsBefore: s.Results})
 	return &s.KnownErrors[len(s.KnownErrors)-1]

@@ -2,6 +2,7 @@ package record
 
 import (
 	"math/rand/v2"
+	"strconv"
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -57,5 +58,44 @@ func TestFailureRules(t *testing.T) {
 				t.Errorf("got %v changes before, at the start of, during and after the incident, want %v", got, want)
 			}
 		})
+	}
+}
+
+func newTraffic() *traffic {
+	return &traffic{random: rand.New(rand.NewPCG(1, 2)), now: 1_700_000_000_000, gap: 3 * job.Second}
+}
+
+func TestChronicFailuresBecomeUsual(t *testing.T) {
+	for _, rate := range []float64{0.03, 0.05, 0.1, 0.2, 0.4} {
+		x := newTraffic()
+		x.run(2*job.Day, rate, "known")
+		if changes := x.run(5*job.Day, rate, "known"); changes > 0 || x.firing {
+			t.Errorf("rate %v: got %d changes and firing=%v, want silence", rate, changes, x.firing)
+		}
+		if x.run(5*job.Minute, 1, "known") != 1 || x.run(2*job.Day, 1, "known") != 0 {
+			t.Errorf("rate %v: an outage was not one lasting incident", rate)
+		}
+	}
+}
+
+func TestNewErrorAmongUniqueMessages(t *testing.T) {
+	x := newTraffic()
+	for i := range 3 * maxKnownErrors {
+		x.run(10*job.Minute, 0, "")
+		x.run(x.gap, 1, strconv.Itoa(i))
+	}
+	if x.run(3*x.gap, 1, "new"); x.NewError.Example.Group != "new" {
+		t.Errorf("got the new error %+v", x.NewError)
+	}
+}
+
+func TestOutageDuringIncident(t *testing.T) {
+	for before, want := range map[float64]bool{0.01: false, 0.1: true, 0.9: false} {
+		x := newTraffic()
+		x.run(job.Hour, before, "known")
+		start := x.now
+		if x.run(2*job.Minute, 1, "known"); (x.WorsenedAt > start) != want {
+			t.Errorf("after a rate of %v: got WorsenedAt=%v, want set=%v", before, x.WorsenedAt, want)
+		}
 	}
 }

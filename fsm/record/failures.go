@@ -15,6 +15,8 @@ type FailureStats struct {
 	Results     int64    `msg:"n,omitempty"`
 	UpdatedAt   job.Time `msg:"u,omitempty"`
 	SucceededAt job.Time `msg:"ok,omitempty"`
+	// WorsenedAt is the time of the latest failure of an outage that started during a mild incident.
+	WorsenedAt job.Time `msg:"w,omitempty"`
 	// Meters is indexed by FailureClass.
 	Meters [5]FailureMeter `msg:"m"`
 	// KnownErrors is shared between copies of the row, so it is never modified in place.
@@ -44,6 +46,10 @@ type FailureMeter struct {
 	FailedAt job.Time `msg:"a,omitempty"`
 	// Streak counts the failures since the last success.
 	Streak int64 `msg:"s,omitempty"`
+	// StreakInIncident is set if the streak started during a mild incident.
+	StreakInIncident bool `msg:"i,omitempty"`
+	// AcceptedAt is when an incident last became the usual rate.
+	AcceptedAt job.Time `msg:"c,omitempty"`
 	// Lead is the majority-vote counter that makes Example show the prevailing error.
 	Lead int64 `msg:"l,omitempty"`
 }

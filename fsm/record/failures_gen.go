@@ -294,8 +294,8 @@ func (z *FailureExample) Msgsize() (s int) {
 func (z *FailureMeter) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(9)
+	var zb0001Mask uint16 /* 9 bits */
 	_ = zb0001Mask
 	if z.UsualFailed == 0 {
 		zb0001Len--
@@ -317,9 +317,17 @@ func (z *FailureMeter) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Lead == 0 {
+	if z.StreakInIncident == false {
 		zb0001Len--
 		zb0001Mask |= 0x40
+	}
+	if z.AcceptedAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80
+	}
+	if z.Lead == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -359,6 +367,16 @@ func (z *FailureMeter) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.Streak)
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "i"
+			o = append(o, 0xa1, 0x69)
+			o = msgp.AppendBool(o, z.StreakInIncident)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "c"
+			o = append(o, 0xa1, 0x63)
+			o = msgp.AppendInt64(o, int64(z.AcceptedAt))
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "l"
 			o = append(o, 0xa1, 0x6c)
 			o = msgp.AppendInt64(o, z.Lead)
@@ -425,6 +443,22 @@ func (z *FailureMeter) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Streak")
 				return
 			}
+		case "i":
+			z.StreakInIncident, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "StreakInIncident")
+				return
+			}
+		case "c":
+			{
+				var zb0003 int64
+				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "AcceptedAt")
+					return
+				}
+				z.AcceptedAt = job.Time(zb0003)
+			}
 		case "l":
 			z.Lead, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -445,7 +479,7 @@ func (z *FailureMeter) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *FailureMeter) Msgsize() (s int) {
-	s = 1 + 2 + z.Episode.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
+	s = 1 + 2 + z.Episode.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 	return
 }
 
@@ -453,8 +487,8 @@ func (z *FailureMeter) Msgsize() (s int) {
 func (z *FailureStats) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(8)
+	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
 	if z.Results == 0 {
 		zb0001Len--
@@ -468,9 +502,13 @@ func (z *FailureStats) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
+	if z.WorsenedAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
 	if len(z.KnownErrors) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x20
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -499,6 +537,11 @@ func (z *FailureStats) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa2, 0x6f, 0x6b)
 			o = msgp.AppendInt64(o, int64(z.SucceededAt))
 		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "w"
+			o = append(o, 0xa1, 0x77)
+			o = msgp.AppendInt64(o, int64(z.WorsenedAt))
+		}
 		// string "m"
 		o = append(o, 0xa1, 0x6d)
 		o = msgp.AppendArrayHeader(o, uint32(5))
@@ -509,7 +552,7 @@ func (z *FailureStats) MarshalMsg(b []byte) (o []byte, err error) {
 				return
 			}
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "k"
 			o = append(o, 0xa1, 0x6b)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.KnownErrors)))
@@ -582,15 +625,25 @@ func (z *FailureStats) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.SucceededAt = job.Time(zb0003)
 			}
+		case "w":
+			{
+				var zb0004 int64
+				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "WorsenedAt")
+					return
+				}
+				z.WorsenedAt = job.Time(zb0004)
+			}
 		case "m":
-			var zb0004 uint32
-			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Meters")
 				return
 			}
-			if zb0004 != uint32(5) {
-				err = msgp.ArrayError{Wanted: uint32(5), Got: zb0004}
+			if zb0005 != uint32(5) {
+				err = msgp.ArrayError{Wanted: uint32(5), Got: zb0005}
 				return
 			}
 			for za0001 := range z.Meters {
@@ -601,16 +654,16 @@ func (z *FailureStats) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "k":
-			var zb0005 uint32
-			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0006 uint32
+			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "KnownErrors")
 				return
 			}
-			if cap(z.KnownErrors) >= int(zb0005) {
-				z.KnownErrors = (z.KnownErrors)[:zb0005]
+			if cap(z.KnownErrors) >= int(zb0006) {
+				z.KnownErrors = (z.KnownErrors)[:zb0006]
 			} else {
-				z.KnownErrors = make([]KnownError, zb0005)
+				z.KnownErrors = make([]KnownError, zb0006)
 			}
 			for za0002 := range z.KnownErrors {
 				bts, err = z.KnownErrors[za0002].UnmarshalMsg(bts)
@@ -639,7 +692,7 @@ func (z *FailureStats) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *FailureStats) Msgsize() (s int) {
-	s = 1 + 2 + z.FailureSubject.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
+	s = 1 + 2 + z.FailureSubject.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Meters {
 		s += z.Meters[za0001].Msgsize()
 	}

@@ -93,8 +93,14 @@ func anyMatches(agents []*model.Agent, requires string, work *budget.Budget) boo
 // of failures has followed.
 func (r *recoveryCheck) failuresEndReason(p *model.AlertProblem) string {
 	subject := record.FailureSubject{Namespace: model.StoredNamespace(p.Namespace), Queue: p.Queue, Type: p.Type, Workflow: p.Workflow}
-	recovered := slices.ContainsFunc(r.machine.FailureStats(subject.Namespace), func(s record.FailureStats) bool {
-		return s.FailureSubject == subject && s.SucceededAt > p.Since && !slices.ContainsFunc(s.Meters[:], func(m record.FailureMeter) bool { return m.Streak >= 3 })
-	})
+	var s record.FailureStats
+	list := r.machine.FailureStats(subject.Namespace)
+	if i := slices.IndexFunc(list, func(s record.FailureStats) bool { return s.FailureSubject == subject }); i >= 0 {
+		s = list[i]
+	}
+	if slices.ContainsFunc(s.Meters[:], func(m record.FailureMeter) bool { return m.AcceptedAt > p.Since }) {
+		return "the failure rate has lasted a day, and now counts as usual"
+	}
+	recovered := s.SucceededAt > p.Since && !slices.ContainsFunc(s.Meters[:], func(m record.FailureMeter) bool { return m.Streak >= 3 })
 	return reasonUnless(recovered, "nothing has succeeded since")
 }

@@ -272,6 +272,9 @@ func TestOneMessageForEachErrorOfAnOutage(t *testing.T) {
 		step(0, rate, dead) // the error prevails before it is recognized as new
 		dead.NewErrorAt = h.Machine.Now()
 		step(1, rate, dead)
+		dead.Count = 300
+		step(1, rate, dead)
+		dead.Count = 9000
 		step(0, dead)
 		h.fail("mail", "")
 		if title := step(1)[0].Title; !strings.Contains(title, "Resolved") {

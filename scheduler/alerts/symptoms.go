@@ -15,6 +15,9 @@ import (
 // maxSpread is how long an outage may take to reach other job types and workflows.
 const maxSpread = 15 * job.Minute
 
+// fewFailures is the count below which a message reads as an isolated failure.
+const fewFailures = 3
+
 var (
 	failingKinds = []string{api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionRunsFailing, api.ConditionScheduleFailing, api.ConditionCircuitOpen}
 	waitingKinds = []string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionJobsExpired}
@@ -59,6 +62,11 @@ func sameError(a, b *model.AlertProblem) bool {
 // isWorse reports whether p is more severe than the entry e, or has a new kind of error that e has not shown.
 func isWorse(p, e *model.AlertProblem) bool {
 	return severityRank[p.Severity] > severityRank[e.Severity] || p.NewErrorAt > e.NewErrorAt && !sameError(p, e)
+}
+
+// hasSurged reports whether the failures of the entry e have jumped from a few to many.
+func hasSurged(p, e *model.AlertProblem) bool {
+	return slices.Contains(failingKinds, e.Kind) && e.Affected < fewFailures && p.Affected >= 10*fewFailures
 }
 
 // joinOutage treats a new entry as announced if a message has reported its outage. An open circuit breaker

@@ -36,7 +36,7 @@ func (c *Checker) checkFailures(ctx context.Context, n *namespace) error {
 	return ctx.Err()
 }
 
-// incident returns a warning, without a cause or a fix, for the first of the episodes that is an incident.
+// incident returns a condition, without a cause or a fix, for the first of the episodes that is an incident.
 // It also returns that episode, or nil if there is none.
 func (n *namespace) incident(kind string, s *record.FailureStats, episodes ...*record.Episode) (c api.Condition, first *record.Episode) {
 	for _, e := range episodes {
@@ -52,6 +52,9 @@ func (n *namespace) incident(kind string, s *record.FailureStats, episodes ...*r
 		if e == &s.NewError {
 			c.NewErrorAt = e.Since
 		}
+	}
+	if first != nil && s.WorsenedAt >= first.Since && n.now.Sub(s.WorsenedAt) < n.settings.HealthWindow {
+		c.Severity = MaxSeverity(kind)
 	}
 	return c, first
 }

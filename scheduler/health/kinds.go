@@ -12,6 +12,8 @@ func MaxSeverity(kind string) string {
 	switch kind {
 	case api.ConditionQuorumLost, api.ConditionNodeDiverged, api.ConditionDiskLow, api.ConditionCertificateExpiring, api.ConditionNoAgent, api.ConditionCircuitOpen:
 		return api.SeverityCritical
+	case api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionRunsFailing:
+		return api.SeverityCritical
 	case api.ConditionQueuePaused, api.ConditionTypePaused, api.ConditionApprovalsPending:
 		return api.SeverityInfo
 	}
@@ -43,7 +45,7 @@ const criticalBacklog = 1000
 func (n *namespace) escalate() {
 	byCause := map[string][]*api.Condition{}
 	for i := range n.conditions {
-		if c := &n.conditions[i]; MaxSeverity(c.Kind) == api.SeverityCritical {
+		if c := &n.conditions[i]; c.Kind == api.ConditionNoAgent || c.Kind == api.ConditionCircuitOpen {
 			key := c.Kind + sharedCause(c)
 			byCause[key] = append(byCause[key], c)
 		}
