@@ -86,6 +86,7 @@ func TestOpenCircuitHasOneMessageAndOneResolution(t *testing.T) {
 		step(1, circuit, condition(api.ConditionFailureRate, "q"))
 		step(0, circuit)
 		step(0, circuit, condition(api.ConditionBacklogOld, "q"), condition(api.ConditionJobsExpired, "q"))
+		step(0, condition(api.ConditionFailureRate, "q"))
 		step(1)
 	})
 }

@@ -82,5 +82,11 @@ func (k *tracker) joinOutage(e *model.AlertProblem) {
 
 // outageContinues reports whether another symptom of e's outage is among the reported problems.
 func (k *tracker) outageContinues(e *model.AlertProblem, reported map[string]int64) bool {
-	return slices.ContainsFunc(k.state.Problems, func(other model.AlertProblem) bool { return reported[other.ID] > 0 && sameOutage(e, &other) })
+	return slices.ContainsFunc(k.state.Problems, func(other model.AlertProblem) bool {
+		if reported[other.ID] > 0 {
+			return sameOutage(e, &other)
+		}
+		// A circuit that has closed still links its backlog to the failures.
+		return !isResolved(other) && circuitExplains(&other, e) && k.outageContinues(&other, reported)
+	})
 }
