@@ -41,7 +41,9 @@ function ChannelItem({ channel: c, alerts = [], reload }) {
   return html`<li>
     <b>${c.name}</b>
     <small>${channelTypes[c.type]}${c.signing_secret && ", signed"}</small>
-    <span class="summary">${c.url ?? c.to?.join(", ") ?? (c.url_secret ? `URL in secret ${c.url_secret}` : `Key in secret ${c.routing_key_secret}`)}</span>
+    <span class="summary"
+      >${c.url ?? c.to?.join(", ") ?? (c.url_secret ? `URL in secret ${c.url_secret}` : `Key in secret ${c.routing_key_secret}`)}</span
+    >
     <${Actions}
       about=${c.name}
       of=${[

@@ -40,7 +40,7 @@ function Circuit({ type, open }) {
     watch: ["job"],
   });
   if (!open) return html`<p class="dim">The circuit breaker is on, and its circuit is closed.</p>`;
-  const example = snoozed.data?.jobs.find((j) => j.error);
+  const example = snoozed.data?.jobs.find((/** @type {import("../lib/api_gen.js").Api<"Job">} */ j) => j.error);
   return html`<p role="status">
     <strong>Circuit open.</strong> Most jobs failed, so dispatch has stopped until a probe job succeeds.${" "}
     ${example && html`<a href=${link("jobs/" + example.id)}>${example.error?.message}</a>`}
