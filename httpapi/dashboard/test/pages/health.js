@@ -14,7 +14,9 @@ export async function an_alert_leads_to_the_error_and_a_retry_in_three_clicks(t)
     await api("POST", "/v1/jobs/batch", Array(30).fill({ type: "fail", payload: { message, permanent }, retry }));
     await until(async () => !(await api("GET", "/v1/jobs?state=pending,dispatched,running")).jobs.length);
     const condition = await until(async () =>
-      (await api("GET", "/v1/health")).conditions.find((/** @type {any} */ c) => c.kind === kind && c.error),
+      (await api("GET", "/v1/health?namespace=" + t.namespace)).conditions.find(
+        (/** @type {any} */ c) => c.kind === kind && c.error,
+      ),
     );
     await page.goto(url + condition.page); // the first click
     await page.locator(".why").getByText(message).waitFor();
@@ -23,6 +25,37 @@ export async function an_alert_leads_to_the_error_and_a_retry_in_three_clicks(t)
     await expectText("30 jobs retried");
     await page.goto("about:blank");
   }
+}
+
+/** @param {import("../pages.test.js").Tools} t */
+export async function retrying_and_dead_jobs_are_retried_together({ api, visit, button, dialog }) {
+  for (const permanent of [true, false])
+    await api("POST", "/v1/jobs", { type: "fail", payload: { permanent }, max_attempts: 9, retry: { initial: "1h" } });
+  const failedAttempt = (/** @type {number} */ n) =>
+    until(async () => {
+      const { jobs } = await api("GET", "/v1/jobs?state=scheduled,failed");
+      return jobs.filter((/** @type {any} */ j) => j.attempts.length === n).length === 2;
+    });
+  await failedAttempt(1);
+  for (const [i, path] of ["dead-letters?filter=type%3Dfail", "jobs?filter=retrying%3Dtrue"].entries()) {
+    await visit(path);
+    await button("Retry all affected jobs").click();
+    await button("Retry 2 jobs", dialog).click();
+    await failedAttempt(i + 2);
+  }
+}
+
+/** @param {import("../pages.test.js").Tools} t */
+export async function recent_runs_are_retried_together({ page, api, visit, button, confirm, expectText }) {
+  await api("PUT", "/v1/workflows/bill", { workflow: "bill", steps: [{ fail: "declined" }] });
+  for (let i = 0; i < 3; i++) await api("POST", "/v1/workflows/bill/runs", {});
+  const json = await api("GET", "/v1/runs?state=failed");
+  json.runs[2].finished_at = "2020-01-01T00:00:00.000Z";
+  await page.route(/v1\/runs\?/, (route) => route.fulfill({ json }));
+  await visit("runs?filter=state%3Dfailed+workflow%3Dbill");
+  await button("Retry recent runs").click();
+  await confirm();
+  await expectText(/^2 runs retried/);
 }
 
 /** @param {import("../pages.test.js").Tools} t */

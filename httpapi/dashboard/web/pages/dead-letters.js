@@ -18,6 +18,7 @@ import { Time, formatCount, formatNumber } from "../lib/format.js";
 import { hasPermission } from "../lib/access.js";
 import { Sparkline } from "../lib/chart.js";
 import { CountedNotice } from "./history-notice.js";
+import { OtherFailures } from "./outage.js";
 
 /** @typedef {Record<string, string>} Query */
 /** @typedef {import("../lib/api_gen.js").Api<"DeadLetterGroup">} ErrorGroup */
@@ -194,6 +195,7 @@ export default function DeadLetters({ query }) {
     <div class="bar">
       <${Filter} path="/v1/dead-letters" value=${text} placeholder="type=email.send text=refused …" onChange=${setFilter} />
     </div>
+    <${OtherFailures} filter=${text} />
     <${StaleSearchNotice} />
     ${all.error && html`<${ErrorMessage} error=${all.error} retry=${all.reload} />`}
     <${CountedNotice} found=${all.data?.total_is_lower_bound ? undefined : all.data?.total} />

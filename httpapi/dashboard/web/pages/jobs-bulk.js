@@ -20,7 +20,7 @@ import { jobAllows, pinnedVersionField } from "./job-actions.js";
  */
 
 /** @type {BulkAction} */
-const retry = { verb: "retry", label: "Retry", done: "retried", method: "POST", end: "/retry" };
+export const retry = { verb: "retry", label: "Retry", done: "retried", method: "POST", end: "/retry" };
 
 /** @type {BulkAction[]} */
 const bulkActions = [
@@ -119,49 +119,57 @@ function watchOperation(op, way) {
 }
 
 /**
- * Counts the jobs that match a filter and can be retried, asks for confirmation and retries them.
- * @param {string} filter
+ * Counts the jobs that match the filters and can be retried, asks for confirmation and retries them.
+ * @param {string[]} filters  They must not overlap.
  */
-export async function retryMatching(filter) {
+export async function retryMatching(...filters) {
   try {
-    const count = await send(operationRequest("retry", filter, { dry_run: true }));
-    if (!count.matched) throw new Error("No matching job can be retried here. Open one of the jobs to see why.");
-    const title = `Retry ${formatCount(count.matched, "job")}${count.matched_is_lower_bound ? " or more" : ""}`;
-    const text = html`The jobs that match <code>${filter}</code> will run again now.`;
+    const counts = await Promise.all(
+      filters.map(async (filter) => ({
+        ...(await send(operationRequest("retry", filter, { dry_run: true }))),
+        filter,
+      })),
+    );
+    const found = counts.filter((c) => c.matched);
+    if (!found.length) throw new Error("No matching job can be retried here. Open one of the jobs to see why.");
+    const total = found.reduce((n, c) => n + c.matched, 0);
+    const title = `Retry ${formatCount(total, "job")}${found.some((c) => c.matched_is_lower_bound) ? " or more" : ""}`;
+    const text = html`These jobs will run again
+    now:${found.map((c) => html`<br />${formatMatchCount(c)} with <code>${c.filter}</code>`)}`;
     if ((await confirmDialog({ title, text, yes: title })) === null) return;
-    watchOperation(await mutate(operationRequest("retry", filter)), retry);
+    for (const { filter } of found) watchOperation(await mutate(operationRequest("retry", filter)), retry);
   } catch (err) {
     toastError(err, "Retry");
   }
 }
 
 /**
- * Applies an action to the given jobs, one request at a time.
+ * Applies an action to the given jobs or runs, one request at a time.
  * @param {string[]} ids
  * @param {BulkAction} way
  * @param {object | undefined} body
  */
-async function applyToEach(ids, way, body) {
+export async function applyToEach(ids, way, body, noun = "job") {
   const show = toast({ kind: "busy", text: way.label, progress: 0 });
   let done = 0;
   /** @type {string[]} */
   const wrong = [];
   for (const id of ids) {
     try {
-      await mutate({ method: way.method, path: path`/v1/jobs/${id}` + way.end, ...(body && { body }) });
+      await mutate({ method: way.method, path: path`/v1/${noun}s/${id}` + way.end, ...(body && { body }) });
       done++;
     } catch (err) {
       wrong.push(/** @type {Error} */ (err).message);
     }
     show({
       kind: "busy",
-      text: `${formatNumber(done)} of ${formatCount(ids.length, "job")} ${way.done}`,
+      text: `${formatNumber(done)} of ${formatCount(ids.length, noun)} ${way.done}`,
       progress: (done + wrong.length) / ids.length,
     });
   }
   show({
     kind: wrong.length ? "error" : "done",
-    text: `${formatCount(done, "job")} ${way.done}`,
+    text: `${formatCount(done, noun)} ${way.done}`,
     detail: wrong.slice(0, 3).join(" "),
   });
 }

@@ -19,6 +19,7 @@ import { jobAllows } from "./job-actions.js";
 import { BulkActionBar, retryMatching } from "./jobs-bulk.js";
 import { chooseColumns, columns, defaultColumns, retryingColumns } from "./jobs-columns.js";
 import { SavedSearchesButton } from "./jobs-saved-searches.js";
+import { OtherFailures } from "./outage.js";
 
 /**
  * The label of each tab and the job states that it includes. Retrying has a filter term of its own.
@@ -77,6 +78,7 @@ export default function Jobs({ query }) {
       </button>
     </div>
     <${ScopeNotice} part="jobs" filter=${filter} />
+    ${retrying && html`<${OtherFailures} filter=${filter} />`}
     <${CountedNotice} found=${list.ended ? list.rows.length : undefined} />
     <${BulkActionBar} jobs=${list.rows.filter((j) => selected.has(String(j.id)))} filter=${filter} all=${all} onAll=${setAll} selected=${selected} onSelect=${setSelected} />
     ${
@@ -100,7 +102,7 @@ export default function Jobs({ query }) {
       />`
     }
     <${StaleSearchNotice} />
-    ${list.scanned > list.rows.length && html`<p class="dim">This search scanned ${formatCount(list.scanned, "job")} because no index covers the whole filter.</p>`}`;
+    ${filter !== "retrying=true" && list.scanned > list.rows.length && html`<p class="dim">This search scanned ${formatCount(list.scanned, "job")} because no index covers the whole filter.</p>`}`;
 }
 
 /**

@@ -5,9 +5,11 @@ import { hasPermission } from "../lib/access.js";
 import { performAction } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { Card } from "../lib/components.js";
+import { toQuery } from "../lib/filter-syntax.js";
 import { ConditionRow, currentReport, pageOf } from "../lib/health.js";
 import { parseRoute } from "../lib/router.js";
 import { retryMatching } from "./jobs-bulk.js";
+import { outageFilters, retryRuns } from "./outage.js";
 
 /** More rows than this would push the charts off the first screen. */
 const maxRows = 4;
@@ -36,8 +38,9 @@ function fixButton(c) {
   if (kind === "type_paused" && type) return button("Resume", () => resume("types", type));
   const page = parseRoute(pageOf(c));
   const filter = page.query["filter"] ?? "";
-  if (page.path === "dead-letters") return button("Retry", () => retryMatching("state=failed,timed_out " + filter));
-  if (filter.includes("retrying=true")) return button("Retry", () => retryMatching(filter));
+  if (page.path === "dead-letters" || filter.includes("retrying=true"))
+    return button("Retry", () => retryMatching(...outageFilters(filter)));
+  if (kind === "runs_failing" && c.workflow) return button("Retry", () => retryRuns(toQuery(filter)));
   return null;
 }
 

@@ -1,6 +1,7 @@
 // The list of workflow runs, with a filter.
 
 import { html } from "../lib/ui.js";
+import { hasPermission } from "../lib/access.js";
 import { Filter } from "../lib/filter.js";
 import { toQuery } from "../lib/filter-syntax.js";
 import { navigate, link, setQuery } from "../lib/router.js";
@@ -10,14 +11,17 @@ import { Table } from "../lib/table.js";
 import { Time, Elapsed, elapsed } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { mayList, narrowFilter, ScopeNotice } from "../lib/list-scope.js";
+import { retryRuns } from "./outage.js";
 import { runState } from "./run-start.js";
 
 /** @param {{query: Record<string, string>}} props */
 export default function Runs({ query }) {
   const filter = narrowFilter("workflows", query["filter"]);
-  const { workflow } = toQuery(filter);
+  const { workflow, state } = toQuery(filter);
+  const retryable = workflow && /^failed(,timed_out)?$/.test(state ?? "") && hasPermission("operate", { workflow });
   return html`<${PageHeader} title="Runs">
       <div class="actions">
+        ${retryable && html`<button type="button" onClick=${() => retryRuns(toQuery(filter))}>Retry recent runs</button>`}
         ${workflow && html`<${Link} optional class="button" href=${link(["workflows", workflow])}>View workflow</>`}
       </div>
     </>

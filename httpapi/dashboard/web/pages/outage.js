@@ -1,0 +1,83 @@
+// Retries everything that an outage affected: retrying jobs together with dead letters, or failed runs.
+
+import { html } from "../lib/ui.js";
+import { hasPermission } from "../lib/access.js";
+import { get } from "../lib/api.js";
+import { confirmDialog } from "../lib/dialog.js";
+import { toQuery, withTerm } from "../lib/filter-syntax.js";
+import { formatCount, now, Time } from "../lib/format.js";
+import { currentReport } from "../lib/health.js";
+import { useResource } from "../lib/resource.js";
+import { link } from "../lib/router.js";
+import { toastError } from "../lib/toast.js";
+import { applyToEach, retry, retryMatching } from "./jobs-bulk.js";
+
+const failureKinds = ["failure_rate", "dead_letters", "runs_failing"];
+const minute = 60_000;
+const hour = 60 * minute;
+
+/**
+ * Returns a time just before the reported failures of a type or workflow began, or about a day ago if
+ * none are reported. Older failures are unrelated, so they must not run again.
+ * @param {Record<string, string>} query
+ */
+function outageStart({ type, workflow }) {
+  const failures = currentReport()?.conditions.filter((c) => c.since && failureKinds.includes(c.kind));
+  const since = failures?.find((c) => c.type === type && c.workflow === workflow)?.since;
+  return new Date(since ? Date.parse(since) - minute : (Math.floor(now.peek() / hour) - 24) * hour).toISOString();
+}
+
+/**
+ * Takes the filter of the Retrying tab or of the dead-letter queue, and returns one filter for each.
+ * @param {string} filter
+ * @returns {[retrying: string, dead: string]}
+ */
+export function outageFilters(filter) {
+  const query = toQuery(filter);
+  const dead = withTerm(withTerm(filter, "retrying", ""), "state", "failed,timed_out");
+  if (query["retrying"]) return [filter, withTerm(dead, "finished_after", outageStart(query))];
+  return [withTerm(withTerm(filter, "error_group", ""), "retrying", "true"), dead];
+}
+
+/**
+ * Points from the Retrying tab to the matching dead letters, or the reverse, and offers to retry both.
+ * @param {{filter: string}} props
+ */
+export function OtherFailures({ filter }) {
+  const query = toQuery(filter);
+  const filters = outageFilters(filter);
+  const other = filters[query["retrying"] ? 1 : 0];
+  const indexed = Object.keys(query).every((name) => ["type", "queue", "error_group", "retrying"].includes(name));
+  const wanted = indexed && hasPermission("view") && !!currentReport();
+  const { data } = useResource(wanted ? "/v1/jobs" : null, {
+    query: { ...toQuery(other), brief: true, limit: 1 },
+    watch: ["job"],
+  });
+  if (!wanted || !data?.jobs.length) return null;
+  return html`<p>
+    Other jobs${" "}
+    <a href=${link("jobs", { filter: other })}>${query["retrying"] ? "have no attempts left" : "are still retrying"}</a
+    >.${" "}
+    ${hasPermission("operate") && html`<button type="button" onClick=${() => retryMatching(...filters)}>Retry all affected jobs</button>`}
+  </p>`;
+}
+
+/**
+ * Asks for confirmation, and retries the matching top-level runs that failed during the outage.
+ * @param {Record<string, string>} query
+ */
+export async function retryRuns(query) {
+  const since = outageStart(query);
+  try {
+    /** @type {{runs: import("../lib/api_gen.js").Api<"Run">[], next_cursor?: string}} */
+    const { runs, next_cursor } = await get("/v1/runs", { ...query, limit: 500 });
+    const ids = runs.filter((r) => !r.parent && (r.finished_at ?? "") >= since).map((r) => String(r.id));
+    if (!ids.length) throw new Error("No top-level run has failed recently. Open a run to retry it.");
+    const title = `Retry ${formatCount(ids.length, "run")}`;
+    const text = html`This retries the runs that have failed since <${Time} at=${since} />.${" "}
+      ${next_cursor && `Only the newest ${formatCount(runs.length, "run")} were checked, so repeat it for the rest.`}`;
+    if ((await confirmDialog({ title, text, yes: title })) !== null) await applyToEach(ids, retry, undefined, "run");
+  } catch (err) {
+    toastError(err, "Retry");
+  }
+}
