@@ -152,7 +152,7 @@ export async function votes_and_signals_reach_steps_inside_a_loop({
   });
   await api("POST", "/v1/workflows/orders/runs", {});
   await visit("");
-  await page.getByText("orders has 1 run waiting for approval").click();
+  await page.locator("li", { hasText: "orders has 1 run waiting" }).getByRole("link", { name: "View" }).click();
   const answer = (/** @type {string} */ text, /** @type {string} */ name) =>
     page.locator(".asks", { hasText: text }).getByRole("button", { name, exact: true }).click();
   await answer("Ship b?", "Approve");
