@@ -194,11 +194,11 @@ var builtinEventTypes = [...]EventType{
 	ScheduleFired, ScheduleSkipped, ScheduleQueued, SettingsChanged, QueueDeleted, NamespaceSet,
 	NamespaceDeleted, LimitSet, LimitDeleted, JobMerged, JobDependenciesChanged,
 	JobReleasingDependents, BatchSubmitted, BatchClosed, BatchCancelRequested, BatchEnded,
-	BatchDeleted, QueueSet, TypeSet, TypeDeleted, TypePaused, TypeResumed, TypeCircuitOpened, TypeCircuitClosed, JobPaused, JobResumed,
+	BatchDeleted, QueueSet, TypeSet, TypeDeleted, TypePaused, TypeResumed, JobPaused, JobResumed,
 	JobSnoozed, JobChanged, OperationStarted, OperationEnded, LimitPaused, LimitResumed,
 	AgentCordoned, AgentUncordoned, AgentStopRequested, TwinDesiredSet, TwinReportedSet,
 	TwinDeleted, JobSignaled, WorkflowSet, WorkflowDeleted, WorkflowTriggerFailed, RunSubmitted,
-	RunNotified, RunAdvanced, RunEnded, RunDeleted, JobChildrenChanged,
+	RunNotified, RunAdvanced, RunEnded, RunDeleted, JobChildrenChanged, TypeCircuitOpened, TypeCircuitClosed,
 }
 
 // builtinEventKinds maps each built-in type to its kind.

@@ -220,10 +220,10 @@ func TestDecodeRejectsMalformedEntries(t *testing.T) {
 	good := mustEncodeEntry(t, &Entry{LeaderTime: 1, WriterVersion: "v7", Items: []Item{{Request: NewIdempotentRequest("r"), Command: &Expire{Job: 7}}}})
 	t.Run("unknown kind reports the writer version", func(t *testing.T) {
 		b := mustEncodeEntry(t, &Entry{WriterVersion: "v7", Items: []Item{{Command: &VerifyState{}}}})
-		b[len(b)-3] = 100
+		b[len(b)-3] = 127
 		_, err := Decode(b)
 		unknown, ok := errors.AsType[*UnknownKindError](err)
-		if !ok || unknown.Kind != 100 || unknown.WriterVersion != "v7" || !strings.Contains(err.Error(), `"v7"`) {
+		if !ok || unknown.Kind != 127 || unknown.WriterVersion != "v7" || !strings.Contains(err.Error(), `"v7"`) {
 			t.Errorf("got %v", err)
 		}
 	})

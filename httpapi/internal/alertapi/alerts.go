@@ -180,11 +180,12 @@ func (h *Handler) checkMayChange(by access.Principal, key model.Key) *job.Error 
 // has no schedule.
 func (h *Handler) checkWorkflowIsScheduled(row *model.Alert) error {
 	startsWorkflow := func(s *model.Schedule) bool { return s.Namespace == row.Namespace && s.Workflow == row.Workflow }
-	needsSchedule := row.Workflow != "" && !row.WatchesEvents() && !slices.Contains(row.Conditions, api.ConditionApprovalsPending)
+	isAboutRuns := func(kind string) bool { return !health.CanName(kind, "schedule") }
+	needsSchedule := row.Workflow != "" && len(row.Conditions) > 0 && !slices.ContainsFunc(row.Conditions, isAboutRuns)
 	if !needsSchedule || slices.ContainsFunc(h.Machine.Schedules(), startsWorkflow) {
 		return nil
 	}
-	return rest.InvalidField("invalid_value", "/workflow", "never matches these conditions, because no schedule starts it; to report failed runs, use --event run.failed")
+	return rest.InvalidField("invalid_value", "/workflow", "never matches these conditions, because no schedule starts it; to report failed runs, use --condition runs_failing")
 }
 
 // checkKeepsClusterConditions rejects an edit after which an alert would still select the cluster's

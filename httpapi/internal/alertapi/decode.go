@@ -122,8 +122,6 @@ func validate(s *model.AlertSpec) (errs []job.FieldError) {
 		reject(unreachable != "", "min_severity", "is higher than the severity of %s; lower it", unreachable)
 		reject(s.ResolveAfter != 0, "resolve_after", "applies only to events; a condition is resolved when it clears")
 		reject(s.NoSuccessFor != 0 && s.Schedule == "", "no_success_for", "requires a schedule")
-		reject(s.Workflow != "" && s.Schedule == "" && len(s.Conditions) == 0, "workflow",
-			"needs events or conditions, because a failed run is not a health condition; to report failed runs, add --event run.failed")
 		reject(s.Workflow != "" && s.Queue+s.Type != "", "workflow", "cannot be combined with a queue or type; use a separate alert")
 	}
 	reject(s.AllNamespaces && s.Schedule+s.Workflow != "", "all_namespaces", "cannot be combined with a schedule or workflow, which belongs to one namespace")
