@@ -93,7 +93,7 @@ flags are reset to their defaults.`,
 	f.StringVar(&spec.Schedule, "schedule", "", "report only on this `schedule`")
 	f.StringVar(&spec.Queue, "queue", "", "report only on this `queue`")
 	f.StringVar(&spec.Type, "type", "", "report only on this job `type`")
-	f.StringVar(&spec.Workflow, "workflow", "", "report only on this `workflow`; for its failures, add --event run.failed")
+	f.StringVar(&spec.Workflow, "workflow", "", "report only on this `workflow`")
 	f.BoolVar(&spec.AllNamespaces, "all-namespaces", false, "report on all namespaces")
 	f.StringVar(&spec.RunAs, "run-as", "", "`identity` whose permissions limit what the alert reports (default: yours)")
 	f.BoolVar(&keep, "keep-definition", false, "save the existing alert again, and change only its identity")
