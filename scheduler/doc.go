@@ -17,7 +17,7 @@
 // A leaderTerm (term.go) connects the following components. Each component owns its state and
 // declares its dependencies. They share the term's mutex but do not refer to the term.
 //
-//   - dispatchMatcher (match.go) pairs ready jobs with agents, using the next six components.
+//   - dispatchMatcher (match.go) pairs ready jobs with agents, using the next seven components.
 //   - readyGroups (ready_groups.go, group.go, agent_class.go, pins.go) groups pending jobs by queue, type
 //     and constraints, and links the groups to the classes of agents that serve them. Each group
 //     keeps only its first jobs in memory, in a window (internal/window).

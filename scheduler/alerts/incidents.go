@@ -45,8 +45,8 @@ func merge(problems []model.AlertProblem) []model.AlertProblem {
 	return merged
 }
 
-// updateIncidents gives the selected problems that are new or worse one new incident for each cause,
-// because updating an open incident pages nobody. It returns the incidents that have no unresolved problem left.
+// updateIncidents opens one incident for each cause among the selected problems that are new or worse.
+// Updating an open incident would page nobody. It returns the incidents that have no unresolved problem left.
 func (k *tracker) updateIncidents(messageID string, selected func(model.AlertProblem) bool) (ended []string) {
 	var opening []*model.AlertProblem
 	var conditions []api.Condition

@@ -8,11 +8,13 @@
 //
 //   - checker.go: runs the checks and caches their results
 //   - findings.go: collects conditions, and limits their number
-//   - summary.go: merges the conditions that share a cause
+//   - summary.go, summary_text.go: merge the conditions that share a cause
+//   - pages.go: the dashboard page of each condition
 //   - cluster.go: quorum and the state of each member
 //   - node.go: disk space, backups and certificates
 //   - namespace.go: the list of checks for each namespace; offline agents
 //   - failures.go: failing attempts and runs, dead letters and expired jobs
+//   - circuits.go: job types whose circuit is open
 //   - pending.go: pending jobs that are paused, have no agent or have waited too long
 //   - fleet.go: finds the agents that can take a job
 //   - pins.go: jobs that are pinned to a version that no agent has

@@ -59,7 +59,7 @@ func (n *namespace) incident(kind string, s *record.FailureStats, episodes ...*r
 	return c, first
 }
 
-// newError returns the episode of the latest new error if it is final or not, as specified, and otherwise nil.
+// newError returns the episode of the latest new error if its example's Final field equals final, and otherwise nil.
 func newError(s *record.FailureStats, final bool) *record.Episode {
 	if s.NewError.Example.Final != final {
 		return nil

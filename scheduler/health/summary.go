@@ -25,7 +25,7 @@ type problem struct {
 }
 
 // Summarize merges the conditions that share a cause, and orders the result by severity and impact. A
-// summary has the ID of its largest member, and names others, so apply access checks and filters first.
+// summary has the ID of its largest member. Its text names other members, so apply access checks and filters first.
 // Summarize never merges across namespaces or nodes, and does not modify its argument.
 func Summarize(conditions []api.Condition) []api.Condition {
 	summaries := []api.Condition{}
@@ -100,7 +100,7 @@ func findProblems(list []api.Condition) (problems []*problem) {
 	return problems
 }
 
-// subject returns a key that a condition shares with those of a queue that could account for it.
+// subject returns the key under which to look for c's causes in a queue. An empty queue selects the causes that have none.
 func subject(c *api.Condition, queue string) string {
 	if c.Kind == api.ConditionAgentsOffline {
 		return reasonOffline
