@@ -45,7 +45,9 @@ const (
 const (
 	maxUsualTotal  = 20_000 // older results lose half of their weight at this count
 	maxKnownErrors = 32
-	outageStreak   = 20 // this many failures in a row are an outage
+	// An outage has outageSurge more failures than outageOdds for each success, which is a rate of 60%.
+	outageOdds  = 150 * percent
+	outageSurge = 20 * oneFailure
 	// minRecovery is how long results must be normal before an incident ends.
 	minRecovery = 10 * job.Minute
 	// After rareSuccess without a success, as for a nightly job, one final failure is an incident.
@@ -69,6 +71,7 @@ func (s *FailureStats) AddSuccess(now job.Time, settings *model.Settings) {
 		m := &s.Meters[class]
 		m.closeIfOver(now, settings.HealthWindow)
 		m.Passed++
+		m.Surge = max(m.Surge-outageOdds, 0)
 		m.Streak, m.Excess = 0, max(m.Excess-2*m.usualOdds()-failureRules[class].margin, 0)
 	}
 	s.NewError.Passed++
@@ -87,7 +90,8 @@ func (s *FailureStats) AddFailure(f Failure, now job.Time, settings *model.Setti
 	unbroken := m.Streak >= 3+m.usualRate()/(2*percent)
 	rare := rule.graces == 0 && now.Sub(s.SucceededAt) > rareSuccess
 	if !f.Repeated {
-		s.extendStreak(f.Class, now, settings.HealthWindow)
+		m.Streak++
+		s.extendSurge(f.Class, now, settings.HealthWindow)
 		m.Excess = min(m.Excess+oneFailure, rule.limit+2*oneFailure)
 	}
 	high := m.Excess >= rule.limit || unbroken || rare
@@ -101,21 +105,21 @@ func (s *FailureStats) AddFailure(f Failure, now job.Time, settings *model.Setti
 	}
 }
 
-// extendStreak counts a consecutive failure, and detects an outage that an open incident would hide.
-func (s *FailureStats) extendStreak(class FailureClass, now job.Time, window job.Duration) {
+// extendSurge counts a failure, and detects an outage that an open incident would hide.
+func (s *FailureStats) extendSurge(class FailureClass, now job.Time, window job.Duration) {
 	m := &s.Meters[class]
-	if m.Streak == 0 && (class == FailedAttempts || class == FailedRuns) {
+	if m.Surge == 0 && (class == FailedAttempts || class == FailedRuns) {
 		episodes := []*Episode{&m.Episode, &s.Meters[DeadLetters].Episode, &s.NewError}
 		i := slices.IndexFunc(episodes, func(e *Episode) bool { return e.IsIncident(now, window) })
-		m.StreakInIncident = i >= 0 && episodes[i].isMild()
+		m.SurgeInIncident = i >= 0 && episodes[i].IsMild()
 	}
-	if m.Streak++; m.StreakInIncident && m.Streak >= outageStreak {
+	if m.Surge = min(m.Surge+oneFailure, outageSurge); m.SurgeInIncident && m.Surge == outageSurge {
 		s.WorsenedAt = now
 	}
 }
 
-// isMild reports whether most jobs or runs succeeded during the episode.
-func (e *Episode) isMild() bool { return 2*e.Failed < e.Total }
+// IsMild reports whether most jobs or runs succeeded during the episode.
+func (e *Episode) IsMild() bool { return 2*e.Failed < e.Total }
 
 // usualOdds is the usual number of failures for each success.
 func (m *FailureMeter) usualOdds() int64 {
@@ -134,7 +138,7 @@ func (m *FailureMeter) usualRate() int64 {
 // part of the usual rate. A mild incident that lasts a day replaces the usual rate.
 func (m *FailureMeter) closeIfOver(now job.Time, window job.Duration) {
 	switch {
-	case m.RaisedAt != 0 && m.isMild() && m.LastAt.Sub(m.RaisedAt) >= job.Day:
+	case m.RaisedAt != 0 && m.IsMild() && m.LastAt.Sub(m.RaisedAt) >= job.Day:
 		scale := m.Total/maxUsualTotal + 1
 		m.UsualFailed, m.UsualTotal, m.AcceptedAt = m.Failed/scale, m.Total/scale, now
 	case m.IsIncident(now, window):

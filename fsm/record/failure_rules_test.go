@@ -94,7 +94,7 @@ func TestOutageDuringIncident(t *testing.T) {
 		x := newTraffic()
 		x.run(job.Hour, before, "known")
 		start := x.now
-		if x.run(2*job.Minute, 1, "known"); (x.WorsenedAt > start) != want {
+		if x.run(10*job.Minute, 0.7, "known"); (x.WorsenedAt > start) != want {
 			t.Errorf("after a rate of %v: got WorsenedAt=%v, want set=%v", before, x.WorsenedAt, want)
 		}
 	}

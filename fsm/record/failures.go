@@ -46,8 +46,10 @@ type FailureMeter struct {
 	FailedAt job.Time `msg:"a,omitempty"`
 	// Streak counts the failures since the last success.
 	Streak int64 `msg:"s,omitempty"`
-	// StreakInIncident is set if the streak started during a mild incident.
-	StreakInIncident bool `msg:"i,omitempty"`
+	// Surge is like Excess, but for the rate of an outage.
+	Surge int64 `msg:"g,omitempty"`
+	// SurgeInIncident is set if the surge started during a mild incident.
+	SurgeInIncident bool `msg:"i,omitempty"`
 	// AcceptedAt is when an incident last became the usual rate.
 	AcceptedAt job.Time `msg:"c,omitempty"`
 	// Lead is the majority-vote counter that makes Example show the prevailing error.

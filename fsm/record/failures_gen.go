@@ -294,8 +294,8 @@ func (z *FailureExample) Msgsize() (s int) {
 func (z *FailureMeter) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(9)
-	var zb0001Mask uint16 /* 9 bits */
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
 	if z.UsualFailed == 0 {
 		zb0001Len--
@@ -317,17 +317,21 @@ func (z *FailureMeter) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.StreakInIncident == false {
+	if z.Surge == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.AcceptedAt == 0 {
+	if z.SurgeInIncident == false {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Lead == 0 {
+	if z.AcceptedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
+	}
+	if z.Lead == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -367,16 +371,21 @@ func (z *FailureMeter) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.Streak)
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
-			// string "i"
-			o = append(o, 0xa1, 0x69)
-			o = msgp.AppendBool(o, z.StreakInIncident)
+			// string "g"
+			o = append(o, 0xa1, 0x67)
+			o = msgp.AppendInt64(o, z.Surge)
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "i"
+			o = append(o, 0xa1, 0x69)
+			o = msgp.AppendBool(o, z.SurgeInIncident)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
 			o = msgp.AppendInt64(o, int64(z.AcceptedAt))
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "l"
 			o = append(o, 0xa1, 0x6c)
 			o = msgp.AppendInt64(o, z.Lead)
@@ -443,10 +452,16 @@ func (z *FailureMeter) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Streak")
 				return
 			}
-		case "i":
-			z.StreakInIncident, bts, err = msgp.ReadBoolBytes(bts)
+		case "g":
+			z.Surge, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "StreakInIncident")
+				err = msgp.WrapError(err, "Surge")
+				return
+			}
+		case "i":
+			z.SurgeInIncident, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "SurgeInIncident")
 				return
 			}
 		case "c":
@@ -479,7 +494,7 @@ func (z *FailureMeter) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *FailureMeter) Msgsize() (s int) {
-	s = 1 + 2 + z.Episode.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 2 + msgp.Int64Size
+	s = 1 + 2 + z.Episode.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 	return
 }
 

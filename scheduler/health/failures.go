@@ -53,10 +53,16 @@ func (n *namespace) incident(kind string, s *record.FailureStats, episodes ...*r
 			c.NewErrorAt = e.Since
 		}
 	}
-	if first != nil && s.WorsenedAt >= first.Since && n.now.Sub(s.WorsenedAt) < n.settings.HealthWindow {
+	if first != nil && n.isOutage(s, first) {
 		c.Severity = MaxSeverity(kind)
 	}
 	return c, first
+}
+
+// isOutage reports whether an incident is large, or has recently become much worse.
+func (n *namespace) isOutage(s *record.FailureStats, e *record.Episode) bool {
+	worsened := s.WorsenedAt >= e.Since && n.now.Sub(s.WorsenedAt) < n.settings.HealthWindow
+	return worsened || e.Failed >= criticalBacklog && !e.IsMild()
 }
 
 // newError returns the episode of the latest new error if its example's Final field equals final, and otherwise nil.
@@ -104,6 +110,10 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, s *record.
 	}
 	filter := fmt.Sprintf("--type %s --queue %s", s.Type, s.Queue)
 	found.Cause = fmt.Sprintf("%s of type %s in queue %s failed permanently%s", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue, endCause(&found))
+	if dead := max(meter.Failed, 1); dead < e.Failed { // a new error also counts the jobs that were retried
+		found.Count, found.CountIsLowerBound = dead, true
+		found.Cause = fmt.Sprintf("%s of type %s in queue %s had a new kind of error, and at least %d failed permanently.", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue, dead)
+	}
 	found.Fix = fmt.Sprintf("See the errors with %s. After you fix the cause, run %s. %s.", n.command("dead ls %s", filter), commandIn(n.name, redriveCommand(&found, "type="+s.Type)), c.ownedJobAdvice(ctx, n, found.Job))
 	n.add(found)
 }

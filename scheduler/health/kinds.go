@@ -38,7 +38,7 @@ func IsAboutCluster(name string) bool {
 	return slices.Contains(ClusterKinds(), name) || slices.Contains([]job.EventType{job.SettingsChanged, job.NamespaceSet, job.NamespaceDeleted}, job.EventType(name))
 }
 
-// criticalBacklog is the number of stopped jobs at which a namespace has an outage.
+// criticalBacklog is the number of stopped or failed jobs at which a namespace has an outage.
 const criticalBacklog = 1000
 
 // escalate makes conditions critical if their common cause stops criticalBacklog jobs in all.
