@@ -177,7 +177,11 @@ func (k *tracker) updateConditions(ctx context.Context, current []*model.AlertPr
 		isNew, worse := e.Kind == "", isWorse(p, e) || hasSurged(p, e)
 		k.mustSave = k.mustSave || worse || isResolved(*e)
 		e.Announced = e.Announced && !worse
-		refresh(e, *p)
+		latest := *p
+		if e.Announced && hasFewFailures(e) && k.isFirstSymptom(e) {
+			latest.Affected = e.Affected // a surge is compared with the count that was sent
+		}
+		refresh(e, latest)
 		if isNew {
 			k.joinOutage(e)
 		}

@@ -282,3 +282,17 @@ func TestOneMessageForEachErrorOfAnOutage(t *testing.T) {
 		}
 	})
 }
+
+func TestGradualSurgeAfterOneDeadLetter(t *testing.T) {
+	run(t, func(t *testing.T, h *harness) {
+		h.set(model.AlertSpec{})
+		dead := warning("default")
+		for _, step := range [][2]int{{1, 1}, {10, 0}, {40, 1}, {300, 0}} {
+			dead.Kind, dead.Count = api.ConditionDeadLetters, int64(step[0])
+			h.setConditions(dead)
+			if got := len(h.take(3 * time.Minute)); got != step[1] {
+				t.Errorf("got %d messages at %d dead letters, want %d", got, step[0], step[1])
+			}
+		}
+	})
+}

@@ -64,9 +64,20 @@ func isWorse(p, e *model.AlertProblem) bool {
 	return severityRank[p.Severity] > severityRank[e.Severity] || p.NewErrorAt > e.NewErrorAt && !sameError(p, e)
 }
 
-// hasSurged reports whether the failures of the entry e have jumped from a few to many.
+// hasSurged reports whether the failures of the entry e have grown from a few to many.
 func hasSurged(p, e *model.AlertProblem) bool {
-	return slices.Contains(failingKinds, e.Kind) && e.Affected < fewFailures && p.Affected >= 10*fewFailures
+	return hasFewFailures(e) && p.Affected >= 10*fewFailures
+}
+
+func hasFewFailures(e *model.AlertProblem) bool {
+	countsFailures := e.Kind == api.ConditionFailureRate || e.Kind == api.ConditionDeadLetters || e.Kind == api.ConditionRunsFailing
+	return countsFailures && e.Affected < fewFailures
+}
+
+// isFirstSymptom reports whether no older entry belongs to e's outage.
+func (k *tracker) isFirstSymptom(e *model.AlertProblem) bool {
+	i := slices.IndexFunc(k.state.Problems, func(other model.AlertProblem) bool { return other.ID == e.ID || sameOutage(e, &other) })
+	return k.state.Problems[i].ID == e.ID
 }
 
 // joinOutage treats a new entry as announced if a message has reported its outage. An open circuit breaker
