@@ -192,7 +192,9 @@ func (t *leaderTerm) allowProbe(c *circuit, now time.Duration) {
 		case t.gates.isPaused(k, g.constraints):
 			c.closesAt = now + circuitTimeout // the pause, not a recovery, is why nothing fails
 		case g.hasAgents():
-			candidates = append(candidates, g)
+			if _, ok := g.jobWindow.RandomRetryable(); ok || g.jobWindow.Len() == 0 { // an empty window will be refilled
+				candidates = append(candidates, g)
+			}
 		}
 	}
 	if len(candidates) == 0 {

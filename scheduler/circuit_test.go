@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -78,7 +79,7 @@ var circuitTests = map[string]func(*circuitTest){
 		if failures != circuitFailures-1 {
 			c.t.Errorf("%d failures were charged, want %d", failures, circuitFailures-1)
 		}
-		if r, err := c.scheduler.Explain(c.t.Context(), c.submitJob(model.Spec{})); len(r) != 1 || r[0].Kind != CircuitOpen {
+		if r, err := c.scheduler.Explain(c.t.Context(), c.submitJob(model.Spec{})); len(r) != 1 || r[0].Kind != CircuitOpen || !strings.HasSuffix(r[0].Text, "without an error message") {
 			c.t.Errorf("Explain() = %v, %v", r, err)
 		}
 	},
@@ -109,7 +110,10 @@ var circuitTests = map[string]func(*circuitTest){
 	},
 	"an at-most-once job runs once": func(c *circuitTest) {
 		ids := c.trip(model.Spec{MaxAttempts: 1})
-		c.work(4 * time.Minute)
+		if n := c.work(circuitTimeout - time.Minute); n != 0 {
+			c.t.Errorf("%d probes, want none", n)
+		}
+		c.work(2 * circuitTimeout)
 		for _, id := range ids {
 			if n := len(c.wantJobState(id, job.Failed).Attempts); n != 1 {
 				c.t.Errorf("job %d ran %d times", id, n)
@@ -123,8 +127,8 @@ var circuitTests = map[string]func(*circuitTest){
 		for _, id := range ids {
 			failures += c.getJob(id).Failures
 		}
-		if failures > 14 { // chance exceeds this less than once in a billion runs
-			c.t.Errorf("%d of 60 probes were at-most-once jobs, want about 1", failures)
+		if failures > 0 {
+			c.t.Errorf("%d of 60 probes were at-most-once jobs, want none", failures)
 		}
 	},
 	"probes get past bad jobs and unserved queues": func(c *circuitTest) {

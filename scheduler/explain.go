@@ -183,7 +183,7 @@ func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 		addPause(TypePaused, "type "+t.Name, "", &job.Pause{At: t.PausedAt, By: t.PausedBy, Until: t.PausedUntil, Reason: t.PauseReason})
 	}
 	if t := ex.store.Type(g.key.typeKey()); t != nil && t.CircuitOpenedAt != 0 {
-		reasons = append(reasons, WaitReason{Kind: CircuitOpen, Text: "the circuit of type " + t.Name + " has been open since " + t.CircuitOpenedAt.String() + ", because most of its jobs failed"})
+		reasons = append(reasons, WaitReason{Kind: CircuitOpen, Text: "the circuit of type " + t.Name + " has been open since " + t.CircuitOpenedAt.String() + ", because most of its jobs failed: " + strings.Join(strings.Fields(t.CircuitError), " ")})
 	}
 	if l := ex.gates.pausedLimit(g.constraints); l != nil {
 		addPause(KeyPaused, "limit "+l.Key, l.Key, l.Paused)

@@ -93,7 +93,10 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 			mt.readyGroups.classesToMatch = mt.readyGroups.classesToMatch[:len(mt.readyGroups.classesToMatch)-1]
 			continue
 		}
-		j, _ := mt.popNextJob(g)
+		j, ok := mt.popNextJob(g)
+		if !ok {
+			continue // the circuit now blocks the group
+		}
 		if g.jobWindow.NeedsRefill() {
 			mt.readyGroups.requestRefill(g)
 		}
@@ -111,18 +114,25 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 	return decisions
 }
 
-// popNextJob removes the group's first job, or a random one for a probe.
+// popNextJob removes the group's first job, or a random one for a probe. If no job can be the probe,
+// it cancels the probe and returns false.
 func (mt *dispatchMatcher) popNextJob(g *readyGroup) (window.Job, bool) {
-	if mt.gates.circuits.isOpen(g) {
-		return g.jobWindow.PopRandom()
+	if !mt.gates.circuits.isOpen(g) {
+		return g.jobWindow.Pop()
 	}
-	return g.jobWindow.Pop()
+	j, ok := g.jobWindow.RandomRetryable()
+	if ok {
+		g.jobWindow.Remove(j.ID)
+	} else {
+		mt.gates.circuits.find(g.key).probeGroup = nil
+	}
+	return j, ok
 }
 
 // matchNewJob is like matchJobsToAgents for one job that is still being submitted, and so is not in its
 // group yet. It returns false if the job has to join the group and wait.
 func (mt *dispatchMatcher) matchNewJob(g *readyGroup, j window.Job) (dispatchDecision, bool) {
-	if mt.credits.inflightBytesFull() {
+	if mt.credits.inflightBytesFull() || mt.gates.circuits.isOpen(g) {
 		return dispatchDecision{}, false
 	}
 	if !mt.readyGroups.passGatesOrBlock(g) || mt.readyGroups.hasJobAhead(g, j) {

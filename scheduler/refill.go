@@ -141,7 +141,7 @@ const refillPageSize = 4 << 10
 // windowJobOf converts a stored job to its entry in a window.
 func windowJobOf(r query.ReadyJob) window.Job {
 	return window.Job{
-		ID: r.ID, ReadyAt: r.ReadyAt, StartDeadline: r.StartDeadline, NeedsFreeSlot: r.NeedsFreeSlot,
+		ID: r.ID, ReadyAt: r.ReadyAt, StartDeadline: r.StartDeadline, NeedsFreeSlot: r.NeedsFreeSlot, AtMostOnce: r.AtMostOnce,
 		Priority: int8(r.Priority), SizeKiB: uint32(r.MemoryBytes >> 10), //nolint:gosec // 0 to 9; megabytes
 	}
 }

@@ -137,11 +137,13 @@ type ReadyJob struct {
 	MemoryBytes int
 	// NeedsFreeSlot is set if the job must not be prefetched.
 	NeedsFreeSlot bool
+	// AtMostOnce is set if the job has only one attempt.
+	AtMostOnce bool
 }
 
 // ReadyJobOf returns the ReadyJob for a job.
 func ReadyJobOf(j *model.Job) ReadyJob {
-	return ReadyJob{readyPosOf(j), record.StartDeadline(j), record.JobSize(j), j.NeedsFreeSlot() || j.WasInterrupted()}
+	return ReadyJob{readyPosOf(j), record.StartDeadline(j), record.JobSize(j), j.NeedsFreeSlot() || j.WasInterrupted(), j.MaxAttempts == 1}
 }
 
 // ReadyJobs returns up to limit pending jobs of a group, starting after the given position. The

@@ -39,6 +39,8 @@ type Job struct {
 	Priority      int8
 	// NeedsFreeSlot is set if the job must not be prefetched.
 	NeedsFreeSlot bool
+	// AtMostOnce is set if the job has only one attempt.
+	AtMostOnce bool
 	// SizeKiB is the memory size of the job's row in KiB, rounded down.
 	SizeKiB uint32
 }
@@ -204,13 +206,10 @@ func (w *Window) Pop() (Job, bool) {
 	return j, ok
 }
 
-// PopRandom removes and returns a random job. It seldom picks one that needs a free slot, which may have
-// only one attempt. It does not exclude those, because they may be the only jobs that can succeed.
-func (w *Window) PopRandom() (Job, bool) {
-	const bias = 50
-	for w.Len() > 0 {
-		if j := w.heap[rand.IntN(len(w.heap))]; w.isLiveEntry(j) && (!j.NeedsFreeSlot || rand.IntN(bias) == 0) { //nolint:gosec // not a secret
-			w.Remove(j.ID)
+// RandomRetryable returns a random job that may run more than once, or false if there is none.
+func (w *Window) RandomRetryable() (Job, bool) {
+	for _, i := range rand.Perm(len(w.heap)) {
+		if j := w.heap[i]; !j.AtMostOnce && w.isLiveEntry(j) {
 			return j, true
 		}
 	}
