@@ -105,13 +105,14 @@ func (s *FailureStats) AddFailure(f Failure, now job.Time, settings *model.Setti
 	}
 }
 
-// extendSurge counts a failure, and detects an outage that an open incident would hide.
+// extendSurge counts a failure, and detects an outage that an open incident would hide. The incident
+// may be a mild one, or the single failure with which the surge began.
 func (s *FailureStats) extendSurge(class FailureClass, now job.Time, window job.Duration) {
 	m := &s.Meters[class]
-	if m.Surge == 0 && (class == FailedAttempts || class == FailedRuns) {
+	if m.Surge <= oneFailure && (class == FailedAttempts || class == FailedRuns) {
 		episodes := []*Episode{&m.Episode, &s.Meters[DeadLetters].Episode, &s.NewError}
 		i := slices.IndexFunc(episodes, func(e *Episode) bool { return e.IsIncident(now, window) })
-		m.SurgeInIncident = i >= 0 && episodes[i].IsMild()
+		m.SurgeInIncident = i >= 0 && (episodes[i].IsMild() || episodes[i].Failed == 1)
 	}
 	if m.Surge = min(m.Surge+oneFailure, outageSurge); m.SurgeInIncident && m.Surge == outageSurge {
 		s.WorsenedAt = now

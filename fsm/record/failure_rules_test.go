@@ -99,3 +99,15 @@ func TestOutageDuringIncident(t *testing.T) {
 		}
 	}
 }
+
+func TestOutageAfterOneDeadLetter(t *testing.T) {
+	x := newTraffic()
+	for n := 1; n <= 30; n++ {
+		for _, class := range []FailureClass{FailedAttempts, DeadLetters} {
+			x.AddFailure(Failure{Class: class}, x.now.Add(job.Duration(n)*x.gap), new(model.SettingsRow).EffectiveSettings())
+		}
+		if got := x.WorsenedAt != 0; got != (n >= 20) {
+			t.Fatalf("after %d dead letters: outage = %v", n, got)
+		}
+	}
+}

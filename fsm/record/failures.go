@@ -15,7 +15,7 @@ type FailureStats struct {
 	Results     int64    `msg:"n,omitempty"`
 	UpdatedAt   job.Time `msg:"u,omitempty"`
 	SucceededAt job.Time `msg:"ok,omitempty"`
-	// WorsenedAt is the time of the latest failure of an outage that started during a mild incident.
+	// WorsenedAt is the time of the latest failure of an outage that started during a smaller incident.
 	WorsenedAt job.Time `msg:"w,omitempty"`
 	// Meters is indexed by FailureClass.
 	Meters [5]FailureMeter `msg:"m"`
@@ -48,7 +48,7 @@ type FailureMeter struct {
 	Streak int64 `msg:"s,omitempty"`
 	// Surge is like Excess, but for the rate of an outage.
 	Surge int64 `msg:"g,omitempty"`
-	// SurgeInIncident is set if the surge started during a mild incident.
+	// SurgeInIncident is set if the surge started during a smaller incident.
 	SurgeInIncident bool `msg:"i,omitempty"`
 	// AcceptedAt is when an incident last became the usual rate.
 	AcceptedAt job.Time `msg:"c,omitempty"`

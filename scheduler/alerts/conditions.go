@@ -174,14 +174,10 @@ func (k *tracker) updateConditions(ctx context.Context, current []*model.AlertPr
 		if members[e.ID]++; members[e.ID] > 1 {
 			continue
 		}
-		isNew, worse := e.Kind == "", isWorse(p, e) || hasSurged(p, e)
+		isNew, worse := e.Kind == "", isWorse(p, e)
 		k.mustSave = k.mustSave || worse || isResolved(*e)
 		e.Announced = e.Announced && !worse
-		latest := *p
-		if e.Announced && hasFewFailures(e) && k.isFirstSymptom(e) {
-			latest.Affected = e.Affected // a surge is compared with the count that was sent
-		}
-		refresh(e, latest)
+		refresh(e, *p)
 		if isNew {
 			k.joinOutage(e)
 		}

@@ -272,27 +272,13 @@ func TestOneMessageForEachErrorOfAnOutage(t *testing.T) {
 		step(0, rate, dead) // the error prevails before it is recognized as new
 		dead.NewErrorAt = h.Machine.Now()
 		step(1, rate, dead)
-		dead.Count = 300
+		dead.Count, dead.Severity = 300, api.SeverityCritical
 		step(1, rate, dead)
 		dead.Count = 9000
 		step(0, dead)
 		h.fail("mail", "")
 		if title := step(1)[0].Title; !strings.Contains(title, "Resolved") {
 			t.Errorf("got the title %q", title)
-		}
-	})
-}
-
-func TestGradualSurgeAfterOneDeadLetter(t *testing.T) {
-	run(t, func(t *testing.T, h *harness) {
-		h.set(model.AlertSpec{})
-		dead := warning("default")
-		for _, step := range [][2]int{{1, 1}, {10, 0}, {40, 1}, {300, 0}} {
-			dead.Kind, dead.Count = api.ConditionDeadLetters, int64(step[0])
-			h.setConditions(dead)
-			if got := len(h.take(3 * time.Minute)); got != step[1] {
-				t.Errorf("got %d messages at %d dead letters, want %d", got, step[0], step[1])
-			}
 		}
 	})
 }

@@ -15,9 +15,6 @@ import (
 // maxSpread is how long an outage may take to reach other job types and workflows.
 const maxSpread = 15 * job.Minute
 
-// fewFailures is the count below which a message reads as an isolated failure.
-const fewFailures = 3
-
 var (
 	failingKinds = []string{api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionRunsFailing, api.ConditionScheduleFailing, api.ConditionCircuitOpen}
 	waitingKinds = []string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionJobsExpired}
@@ -62,22 +59,6 @@ func sameError(a, b *model.AlertProblem) bool {
 // isWorse reports whether p is more severe than the entry e, or has a new kind of error that e has not shown.
 func isWorse(p, e *model.AlertProblem) bool {
 	return severityRank[p.Severity] > severityRank[e.Severity] || p.NewErrorAt > e.NewErrorAt && !sameError(p, e)
-}
-
-// hasSurged reports whether the failures of the entry e have grown from a few to many.
-func hasSurged(p, e *model.AlertProblem) bool {
-	return hasFewFailures(e) && p.Affected >= 10*fewFailures
-}
-
-func hasFewFailures(e *model.AlertProblem) bool {
-	countsFailures := e.Kind == api.ConditionFailureRate || e.Kind == api.ConditionDeadLetters || e.Kind == api.ConditionRunsFailing
-	return countsFailures && e.Affected < fewFailures
-}
-
-// isFirstSymptom reports whether no older entry belongs to e's outage.
-func (k *tracker) isFirstSymptom(e *model.AlertProblem) bool {
-	i := slices.IndexFunc(k.state.Problems, func(other model.AlertProblem) bool { return other.ID == e.ID || sameOutage(e, &other) })
-	return k.state.Problems[i].ID == e.ID
 }
 
 // joinOutage treats a new entry as announced if a message has reported its outage. An open circuit breaker
