@@ -46,8 +46,9 @@ const (
 	maxUsualTotal  = 20_000 // older results lose half of their weight at this count
 	maxKnownErrors = 32
 	// An outage has outageSurge more failures than outageOdds for each success, which is a rate of 60%.
-	outageOdds  = 150 * percent
-	outageSurge = 20 * oneFailure
+	outageOdds   = 150 * percent
+	outageSurge  = 20 * oneFailure
+	manyFailures = 30
 	// minRecovery is how long results must be normal before an incident ends.
 	minRecovery = 10 * job.Minute
 	// After rareSuccess without a success, as for a nightly job, one final failure is an incident.
@@ -100,19 +101,21 @@ func (s *FailureStats) AddFailure(f Failure, now job.Time, settings *model.Setti
 	}
 	m.extend(f, now)
 	m.vote(f.FailureExample)
+	if m.RaisedAt == m.Since && m.Failed == manyFailures { // the incident was reported as a single failure
+		s.WorsenedAt = now
+	}
 	if high && now.Sub(m.Since) >= rule.graces*settings.HealthGrace {
 		m.RaisedAt, m.Excess = cmp.Or(m.RaisedAt, now), rule.limit+2*oneFailure
 	}
 }
 
-// extendSurge counts a failure, and detects an outage that an open incident would hide. The incident
-// may be a mild one, or the single failure with which the surge began.
+// extendSurge counts a failure, and detects an outage that an open incident would hide.
 func (s *FailureStats) extendSurge(class FailureClass, now job.Time, window job.Duration) {
 	m := &s.Meters[class]
-	if m.Surge <= oneFailure && (class == FailedAttempts || class == FailedRuns) {
+	if m.Surge == 0 && (class == FailedAttempts || class == FailedRuns) {
 		episodes := []*Episode{&m.Episode, &s.Meters[DeadLetters].Episode, &s.NewError}
 		i := slices.IndexFunc(episodes, func(e *Episode) bool { return e.IsIncident(now, window) })
-		m.SurgeInIncident = i >= 0 && (episodes[i].IsMild() || episodes[i].Failed == 1)
+		m.SurgeInIncident = i >= 0 && episodes[i].IsMild()
 	}
 	if m.Surge = min(m.Surge+oneFailure, outageSurge); m.SurgeInIncident && m.Surge == outageSurge {
 		s.WorsenedAt = now

@@ -102,11 +102,12 @@ func TestOutageDuringIncident(t *testing.T) {
 
 func TestOutageAfterOneDeadLetter(t *testing.T) {
 	x := newTraffic()
-	for n := 1; n <= 30; n++ {
+	for n := 1; n <= manyFailures; n++ {
 		for _, class := range []FailureClass{FailedAttempts, DeadLetters} {
 			x.AddFailure(Failure{Class: class}, x.now.Add(job.Duration(n)*x.gap), new(model.SettingsRow).EffectiveSettings())
 		}
-		if got := x.WorsenedAt != 0; got != (n >= 20) {
+		x.AddSuccess(x.now.Add(job.Duration(n)*x.gap), new(model.SettingsRow).EffectiveSettings())
+		if got := x.WorsenedAt != 0; got != (n == manyFailures) {
 			t.Fatalf("after %d dead letters: outage = %v", n, got)
 		}
 	}

@@ -15,7 +15,7 @@ type FailureStats struct {
 	Results     int64    `msg:"n,omitempty"`
 	UpdatedAt   job.Time `msg:"u,omitempty"`
 	SucceededAt job.Time `msg:"ok,omitempty"`
-	// WorsenedAt is the time of the latest failure of an outage that started during a smaller incident.
+	// WorsenedAt is when an incident last grew from one failure to many, or from a mild rate to an outage.
 	WorsenedAt job.Time `msg:"w,omitempty"`
 	// Meters is indexed by FailureClass.
 	Meters [5]FailureMeter `msg:"m"`
