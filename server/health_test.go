@@ -183,14 +183,14 @@ func TestHealthReportsOnlyNewDeadLetters(t *testing.T) {
 		for range 119 {
 			p.submit(failing)
 		}
-		p.reported(id, "warning: 120 jobs")
+		p.reported(id, "critical: 120 jobs")
 		p.set("health_window", "1s")
 		p.cleared(id)
 
 		p.must(p.Redrive(ctx, client.DeadLetterSelection{IDs: []job.ID{first}, Payload: true}))
 		p.must(p.Wait(ctx, first))
 		p.set("health_window", "1h")
-		p.reported(id, "warning: 120 jobs") // a redrive does not change the statistics
+		p.reported(id, "critical: 120 jobs") // a redrive does not change the statistics
 		p.must(p.Purge(ctx, client.DeadLetterSelection{Filter: &client.Filter{}}))
 		p.cleared(id)
 	})
