@@ -225,6 +225,7 @@ function readFigures(original) {
   const main = /** @type {Element} */ (original.cloneNode(true));
   for (const label of main.querySelectorAll(".time-picker, .legend, details > p, .name, .ranks .name + .state, option"))
     label.remove();
+  main.querySelector(".health.critical")?.remove(); // the banner repeats a problem of the Overview
   for (const time of main.querySelectorAll("time")) time.replaceWith(time.dateTime);
   for (const cell of main.querySelectorAll("[data-label]")) cell.prepend(cell.getAttribute("data-label") + " ");
   for (const element of main.querySelectorAll(":not(code)")) element.append(" ");

@@ -45,8 +45,8 @@ export async function problems_charts_and_errors_fit_the_first_screen({ page, ap
     payload: { message: "paper jam" },
     retry: { backoff: "list", delays: ["1h"], no_jitter: true },
   });
-  const { conditions, ...report } = await api("GET", "/v1/health");
-  for (const id of "abcdefghi") conditions.push({ id, severity: "warning", cause: "Long. ".repeat(50), fix: "" });
+  const report = await api("GET", "/v1/health");
+  const conditions = [..."abcdefghi"].map((id) => ({ id, severity: "warning", cause: "Long. ".repeat(50), fix: "" }));
   await page.route("**/v1/health*", (r) => r.fulfill({ json: { ...report, status: "warning", conditions } }));
   await visit("");
   await page.getByRole("button", { name: "Show all" }).waitFor();
