@@ -1,18 +1,29 @@
-// Compares every figure on the Overview, Jobs, Queues and Agents pages with the API and the CLI. Each
-// page stays open during a burst of jobs, and must then show exactly the expected lines. Any text
-// with a digit counts as a figure, so a new figure fails the test until it is added here.
+// Compares every figure on the Overview, Jobs, Queues and Agents pages with the API and the CLI. Any
+// text with a digit counts as a figure, so a new figure fails the test until it is added here.
+//
+// While jobs are running, each figure must lie between the values that the API returned before and
+// after it was read. When the load stops, each figure must be exact. An expected line writes a
+// margin as in "7±2".
 
 import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
+import { assertWithin, readFigures, sumBars } from "../figures.js";
 import { until } from "../harness.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
 /**
  * @typedef {object} Sources
+ * @property {string} namespace
  * @property {(path: string) => Promise<any>} get  Reads from the API.
  * @property {(command: string) => Promise<string>} cli
+ * @property {(name: string, got: unknown, want: unknown) => void} compare  Adds a figure that is not on the page.
+ * @property {(value: number, perJob?: number) => string} gauge  Adds the margin for the jobs in flight.
  * @property {Record<string, any>} received  The page's latest responses, for values that never stop changing.
  * @property {(from: string, to?: string) => string} elapsed  Formats a duration, by default until the page's time.
  */
+
+/** The load has at most this many unfinished jobs. */
+const maxInFlight = 2;
 
 const stateGroups = {
   Scheduled: ["scheduled"],
@@ -48,55 +59,57 @@ function duration(ms) {
 }
 
 /**
- * Checks the row of a CLI table that starts with key.
+ * Compares the row of a CLI table that starts with key.
+ * @param {Sources["compare"]} compare
  * @param {string} table
  * @param {string} key
- * @param {Record<string, string | number | [ms: number, tolerance: number]>} want  The cells, by column.
+ * @param {Record<string, string | number | [ms: number, margin: number]>} want  The cells, by column.
  */
-function assertRow(table, key, want) {
+function compareRow(compare, table, key, want) {
   const [head = [], ...rows] = table.split("\n").map((line) => line.split(/ {2,}/));
   for (const [column, value] of Object.entries(want)) {
     const cell = rows.find((row) => row[0] === key)?.[head.indexOf(column)] ?? assert.fail(`no ${column} in ${table}`);
-    const equal = Array.isArray(value) ? Math.abs(milliseconds(cell) - value[0]) <= value[1] : cell === String(value);
-    assert.ok(equal, `${column} of ${key} is ${cell} in the CLI, but ${value} in the API`);
+    compare(`CLI ${key} ${column}`, Array.isArray(value) ? milliseconds(cell) : cell, [value].flat().join("±"));
   }
 }
 
-/** @type {(table: string, key: string, stats: any) => void} */
-function assertStatsRow(table, key, stats) {
+/** @type {(sources: Pick<Sources, "compare" | "gauge">, table: string, key: string, stats: any) => void} */
+function compareStatsRow({ compare, gauge }, table, key, stats) {
   const n = jobCounts(stats);
   const age = Date.now() - Date.parse(stats.oldest_waiting_at);
-  assertRow(table, key, { SCHEDULED: n.Scheduled, PENDING: n.Pending, ACTIVE: n.Active, DEAD: n.Failed });
-  assertRow(table, key, { "DONE/MIN": stats.completed_last_minute, "ERRORS/MIN": stats.failed_last_minute });
-  assertRow(table, key, { OLDEST: n.Pending ? [age, age < 100_000 ? 3000 : 63_000] : "-" });
+  compareRow(compare, table, key, {
+    ...{ SCHEDULED: n.Scheduled, PENDING: gauge(n.Pending), ACTIVE: gauge(n.Active), DEAD: n.Failed },
+    ...{ "DONE/MIN": stats.completed_last_minute, "ERRORS/MIN": stats.failed_last_minute },
+    OLDEST: n.Pending ? [age, age < 100_000 ? 3000 : 63_000] : "-",
+  });
 }
 
 /** @param {Sources} sources */
-async function overviewJobs({ get, cli, elapsed }) {
-  const [stats, { agents }, table] = await Promise.all([get("stats"), get("overview"), cli("stats")]);
+async function overviewJobs({ get, cli, compare, gauge, elapsed }) {
+  const [stats, { agents }, table] = [await get("stats"), await get("overview"), await cli("stats")];
   assert.ok(stats.completed_last_minute && stats.failed_last_minute, "the last minute has no jobs yet");
-  assertStatsRow(table, "(all)", stats);
+  compareStatsRow({ compare, gauge }, table, "(all)", stats);
   const lines = [
     `Completed ${stats.completed_last_minute} in the last minute`,
     `Failed attempts ${stats.failed_last_minute} in the last minute`,
-    `Pending ${stats.counts.pending} oldest: ${elapsed(stats.oldest_waiting_at)}`,
-    `Active ${jobCounts(stats).Active} ${agents.busy_slots} of ${agents.slots} slots busy`,
+    `Pending ${gauge(stats.counts.pending)} oldest: ${elapsed(stats.oldest_waiting_at)}`,
+    `Active ${gauge(jobCounts(stats).Active)} ${gauge(agents.busy_slots)} of ${agents.slots} slots busy`,
   ];
   for (const t of stats.types) {
-    assertStatsRow(table, t.type, t);
-    if (t.counts.pending) lines.push(`${t.type} ${t.counts.pending} ${elapsed(t.oldest_waiting_at)}`);
+    compareStatsRow({ compare, gauge }, table, t.type, t);
+    if (t.counts.pending) lines.push(`${t.type} ${gauge(t.counts.pending)} ${elapsed(t.oldest_waiting_at)}`);
   }
   return lines;
 }
 
 /** @param {Sources} sources */
-async function overviewHistory({ get, cli }) {
-  const [{ series }, stats, table] = await Promise.all([get("history"), get("stats"), cli("history --by queue")]);
+async function overviewHistory({ get, cli, compare }) {
+  const [stats, { series }, table] = [await get("stats"), await get("history"), await cli("history --by queue")];
   const { completed, failed, run, wait } = series[0].total;
-  assert.deepEqual([completed, failed], [stats.counts.completed, jobCounts(stats).Failed]);
+  compare("history totals", `${completed} ${failed}`, `${stats.counts.completed} ${jobCounts(stats).Failed}`);
   const [runTime, waitTime] = [milliseconds(run.p95), milliseconds(wait.p95)];
-  assertRow(table, "default", { COMPLETED: completed, FAILED: failed });
-  assertRow(table, "default", { "RUN P95": [runTime, 50], "WAIT P95": [waitTime, 50] });
+  compareRow(compare, table, "default", { COMPLETED: completed, FAILED: failed });
+  compareRow(compare, table, "default", { "RUN P95": [runTime, 50], "WAIT P95": [waitTime, 50] });
   return [
     ...[`Completed jobs ${completed}`, `Failed jobs ${failed}`],
     ...[`Run time p95 ${duration(runTime)}`, `Wait time p95 ${duration(waitTime)}`],
@@ -104,36 +117,41 @@ async function overviewHistory({ get, cli }) {
 }
 
 /** @param {Sources} sources */
-async function overviewErrors({ get, cli }) {
-  const [{ groups }, { jobs }, table] = await Promise.all([
-    get("dead-letters"),
-    get("jobs?retrying=true"),
-    cli("dead ls"),
-  ]);
+async function overviewErrors({ get, cli, compare }) {
+  const [{ groups }, { jobs }, table] = [
+    await get("dead-letters"),
+    await get("jobs?retrying=true"),
+    await cli("dead ls"),
+  ];
   assert.equal((await cli("job ls --filter retrying=true --json")).trim().split("\n").length, jobs.length);
   const lines = [`try later fail ${jobs.length} retrying`];
   for (const g of groups) {
-    assertRow(table, g.type, { COUNT: g.count });
+    compareRow(compare, table, g.type, { COUNT: g.count });
     lines.push(`${g.message} ${g.type} · ${g.newest} ${g.count} failed`);
   }
   return lines;
 }
 
 /** @param {Sources} sources */
-async function overviewAgents({ get, cli }) {
-  const [{ agents }, top] = await Promise.all([get("overview"), cli("top")]);
-  assert.deepEqual(agents, { ready: 1, cordoned: 1, draining: 1, offline: 1, slots: 24, busy_slots: 5 });
-  assert.match(top, /1 ready, 1 cordoned, 1 draining, 1 offline, 5 of 24 slots busy/);
+async function overviewAgents({ get, cli, compare, gauge }) {
+  const [{ agents }, top] = [await get("overview"), await cli("top")];
+  const { busy_slots, ...rest } = agents;
+  assert.deepEqual(rest, { ready: 1, cordoned: 1, draining: 1, offline: 1, slots: 24 });
+  compare("API busy slots", busy_slots, gauge(5));
+  compare("CLI busy slots", top.match(/1 ready, 1 cordoned, 1 draining, 1 offline, (\d+) of 24 slots/)?.[1], gauge(5));
   return ["ready 1", "cordoned 1", "draining 1", "offline 1"];
 }
 
 /** @param {Sources} sources */
-async function overviewHealth({ received, cli }) {
-  const doctor = (await cli("doctor || true")).replace(/\s+/g, " ");
+async function overviewHealth({ get, cli, compare, received, namespace }) {
+  const [report, doctor] = [await get("health?namespace=" + namespace), await cli("doctor || true")];
+  for (const { cause } of report.conditions.slice(0, 4)) {
+    const anyNumbers = cause.replace(/[^\w ]/g, ".").replace(/\d+/g, "\\d+");
+    compare("CLI doctor", doctor.replace(/\s+/g, " ").match(anyNumbers)?.[0], cause);
+  }
   const { conditions } = received["/v1/health"];
   const lines = conditions.length > 4 ? [`Show all ${conditions.length}`] : [];
   for (const { severity, cause, error = "", since = "" } of conditions.slice(0, 4)) {
-    assert.ok(doctor.includes(cause), `doctor does not report "${cause}"`);
     lines.push(`${severity}: ${cause.replaceAll("`", "")} ${cause.includes(error) ? "" : error}`, since);
   }
   for (const { lag } of received["/v1/cluster"].members) if (lag) lines.push(lag === 1 ? "1 entry" : `${lag} entries`);
@@ -141,13 +159,14 @@ async function overviewHealth({ received, cli }) {
 }
 
 /** @param {Sources} sources */
-async function jobTabs({ get, cli }) {
+async function jobTabs({ get, cli, compare, gauge }) {
   const stats = await get("stats");
   const lines = [`All ${sum(Object.values(stats.counts))}`];
   for (const [name, states] of Object.entries(stateGroups)) {
     const listed = (await cli(`job ls --state ${states} --limit 0 --json`)).trim().split("\n").length;
-    assert.equal(listed, jobCounts(stats)[name], name);
-    lines.push(`${name} ${listed}`);
+    const count = gauge(jobCounts(stats)[name], ["Pending", "Active"].includes(name) ? 1 : 0);
+    compare("CLI " + name, listed, count);
+    lines.push(`${name} ${count}`);
   }
   return lines;
 }
@@ -161,12 +180,12 @@ async function retryingList({ get }) {
 }
 
 /** @param {Sources} sources */
-async function jobList({ get, cli, elapsed }) {
-  const [{ jobs }, table] = await Promise.all([get("jobs?state=scheduled"), cli("job ls --state scheduled")]);
+async function jobList({ get, cli, compare, elapsed }) {
+  const [{ jobs }, table] = [await get("jobs?state=scheduled"), await cli("job ls --state scheduled")];
   const lines = [];
   for (const j of jobs) {
     const { started_at, finished_at, wait = "" } = j.attempts?.at(-1) ?? {};
-    assertRow(table, String(j.id), {
+    compareRow(compare, table, String(j.id), {
       PRI: j.priority,
       DURATION: started_at ? [Date.parse(finished_at) - Date.parse(started_at), 50] : "-",
     });
@@ -178,24 +197,27 @@ async function jobList({ get, cli, elapsed }) {
 }
 
 /** @param {Sources} sources */
-async function queueList({ get, cli }) {
-  const [{ queues }, table] = await Promise.all([get("queues"), cli("queue ls")]);
+async function queueList({ get, cli, compare, gauge }) {
+  const [{ queues }, table] = [await get("queues"), await cli("queue ls")];
   return queues.map((/** @type {any} */ q) => {
-    assertStatsRow(table, q.name, q);
+    compareStatsRow({ compare, gauge }, table, q.name, q);
     const n = jobCounts(q);
-    return `Name ${q.name} Pending ${n.Pending} Oldest pending ${q.oldest_waiting_at ?? "–"} Active ${n.Active}
+    return `Name ${q.name} Pending ${gauge(n.Pending)} Oldest pending ${q.oldest_waiting_at ?? "–"} Active ${gauge(n.Active)}
       Scheduled ${n.Scheduled} Completed/min ${q.completed_last_minute} Errors/min ${q.failed_last_minute}
       Dead letters ${n.Failed}`;
   });
 }
 
 /** @param {Sources} sources */
-async function agentMap({ get }) {
+async function agentMap({ get, gauge }) {
   /** @type {any[]} */
   const agents = (await get("agents")).agents;
   const connected = agents.filter((a) => !isOffline(a) && a.state !== "left");
   const percent = (/** @type {any[]} */ of) =>
-    Math.round(100 * (sum(of.map((a) => busySlots(a) / a.slots)) / of.length));
+    gauge(
+      Math.round(100 * (sum(of.map((a) => busySlots(a) / a.slots)) / of.length)),
+      Math.ceil(100 / sum(of.map((a) => a.slots))),
+    );
   return [
     `Agents ${agents.length} agents`,
     `(no group) ${agents.length} agents, ${agents.filter(isOffline).length} offline, ${percent(connected)}% busy on average`,
@@ -204,51 +226,17 @@ async function agentMap({ get }) {
 }
 
 /** @param {Sources} sources */
-async function agentList({ get, cli }) {
-  const [{ agents }, table] = await Promise.all([get("agents"), cli("agents ls")]);
+async function agentList({ get, cli, compare, gauge }) {
+  const [{ agents }, table] = [await get("agents"), await cli("agents ls")];
   const lines = [`Agents ${agents.length} agents`];
   for (const a of agents) {
-    const busy = `${a.load ? busySlots(a) : "–"}/${a.slots}`;
-    assertRow(table, a.id, { BUSY: busy.replace("–", "-") });
+    const busy = `${a.load ? gauge(busySlots(a)) : "–"}/${a.slots}`;
+    compareRow(compare, table, a.id, { BUSY: busy.replace("–", "-") });
     lines.push(`ID ${a.id} Status ${a.state} Busy ${busy} Group Node ${a.node} Version ${a.version}
       Since ${a.disconnected_at ?? a.connected_at}`);
   }
   return lines;
 }
-
-/**
- * Runs in the browser. Returns the text of each row, tile or other part that has a digit, with
- * column names, and with timestamps in place of relative times.
- * @param {Element} original
- */
-function readFigures(original) {
-  const main = /** @type {Element} */ (original.cloneNode(true));
-  for (const label of main.querySelectorAll(".time-picker, .legend, details > p, .name, .ranks .name + .state, option"))
-    label.remove();
-  main.querySelector(".health.critical")?.remove(); // the banner repeats a problem of the Overview
-  for (const time of main.querySelectorAll("time")) time.replaceWith(time.dateTime);
-  for (const cell of main.querySelectorAll("[data-label]")) cell.prepend(cell.getAttribute("data-label") + " ");
-  for (const element of main.querySelectorAll(":not(code)")) element.append(" ");
-  const parts = new Set();
-  for (const walker = document.createTreeWalker(main, NodeFilter.SHOW_TEXT); walker.nextNode();) {
-    const { textContent, parentElement } = walker.currentNode;
-    const part = parentElement?.closest(".row, .figure, .tile, .attention li > *, li, header, button") ?? parentElement;
-    if (/\d/.test(textContent ?? "")) parts.add(part);
-  }
-  return [...parts].map((part) => part.textContent);
-}
-
-/** @param {string[]} lines */
-const normalize = (lines) =>
-  lines
-    .filter((line) => /\d/.test(line))
-    .map((line) =>
-      line
-        .replace(/\s+/g, " ")
-        .replace(/(\d),(\d)/g, "$1$2")
-        .trim(),
-    )
-    .sort();
 
 /** @type {(t: Tools, count: number, job: object) => Promise<unknown>} */
 const submit = async ({ api }, count, job) =>
@@ -269,6 +257,8 @@ async function populate(t) {
   await api("POST", "/v1/agents/bee/cordon", {});
   await api("POST", "/v1/agents/cat/drain", { timeout: "1h" });
   await submit(t, 7, { type: "report", queue: "unserved" });
+  // These jobs stay pending, so the load changes neither the rows of the backlog nor its oldest job.
+  for (const type of ["echo", "fail"]) await submit(t, 1, { type, requires: "id=nobody" });
   await submit(t, 2, { type: "sleep", payload: { for: "1h" }, timeout: "1s", max_attempts: 1 });
   await submit(t, 3, {
     type: "fail",
@@ -286,61 +276,83 @@ async function populate(t) {
   return kills;
 }
 
-/** @param {Tools} t */
-async function runBurst(t) {
-  for (let i = 0; i < 10; i++) {
-    await submit(t, 30, { type: "echo" });
-    await submit(t, 2, { type: "fail", payload: { message: "out of ink", permanent: true } });
-  }
-  await until(async () => {
-    const { Pending, Active } = jobCounts(await t.api("GET", "/v1/stats"));
-    return Pending === 7 && Active === 5;
-  });
-}
-
 /**
- * Runs in the browser. Returns the sum of each series of a bar chart.
- * @param {Element} chart
+ * Runs jobs in a closed loop until f returns, and counts them. One job in 16 fails.
+ * @param {Tools} t
+ * @param {() => Promise<unknown>} f
  */
-async function sumBars(chart) {
-  /** @type {number[]} */
-  const totals = [];
-  for (let i = 0; i <= Number(chart.ariaValueMax); i++) {
-    chart.dispatchEvent(new KeyboardEvent("keydown", { key: i ? "ArrowRight" : "Home" }));
-    while (chart.ariaValueNow !== String(i)) await new Promise((rendered) => setTimeout(rendered));
-    const values = chart.ariaValueText?.replace(/.*: /, "").match(/\d+/g) ?? [];
-    values.forEach((value, n) => (totals[n] = (totals[n] ?? 0) + Number(value)));
-  }
-  return totals;
+async function underLoad({ api }, f) {
+  const counts = { completed: 0, failed: 0 };
+  const failing = { type: "fail", payload: { message: "out of ink", permanent: true } };
+  let running = true;
+  const loop = async () => {
+    for (let i = 0; running; i++) {
+      await api("POST", "/v1/jobs?wait=60s", i % 16 ? { type: "echo" } : failing);
+      counts[i % 16 ? "completed" : "failed"]++;
+      await delay(25); // the page abbreviates counts from 10,000
+    }
+  };
+  const check = until(() => counts.completed > 10).then(f);
+  await Promise.all([check.finally(() => (running = false)), ...Array.from({ length: maxInFlight }, loop)]);
+  return counts;
+}
+
+/** @typedef {(sources: Sources) => Promise<string[]>} Part  Reads the API, then the CLI, and returns the page's lines. */
+
+/**
+ * Returns the expected lines for the page and the CLI, and the actual lines of the CLI.
+ * @param {Omit<Sources, "compare">} sources
+ * @param {Part[]} parts
+ */
+async function sample(sources, parts) {
+  const lines = /** @type {{got: string[], want: string[]}} */ ({ got: [], want: [] });
+  /** @type {Sources["compare"]} */
+  const compare = (name, got, want) => {
+    lines.got.push(`${name}: ${got}`);
+    lines.want.push(`${name}: ${want}`);
+  };
+  for (const part of parts) lines.want.push(...(await part({ ...sources, compare })));
+  return lines;
 }
 
 /**
- * Opens a page with its clock stopped, runs a burst, and waits until the page shows the expected lines.
+ * Opens a page with its clock stopped, and checks it during and after a load. Returns the load's job counts.
  * @param {Tools} t
  * @param {string} path
- * @param {((sources: Sources) => Promise<string[]>)[]} parts  Each checks the CLI and returns expected lines.
+ * @param {Part[]} parts
  */
 async function checkPage(t, path, ...parts) {
-  const { page } = t;
+  const { page, namespace } = t;
   const now = Date.now();
-  /** @type {Sources} */
-  const sources = {
+  /** @type {Sources["received"]} */
+  const received = {};
+  /** @type {(inFlight: number, outputs?: Record<string, string>) => Omit<Sources, "compare">} */
+  const newSources = (inFlight, outputs = {}) => ({
+    ...{ namespace, received },
     get: (route) => t.api("GET", "/v1/" + route),
-    cli: (command) => t.shell(`orrery --namespace ${t.namespace} ${command}`),
-    received: {},
+    cli: async (command) => (outputs[command] ??= await t.shell(`orrery --namespace ${namespace} ${command}`)),
+    gauge: (value, perJob = 1) => `${value}±${inFlight * perJob}`,
     elapsed: (from, to) => duration((to ? Date.parse(to) : now) - Date.parse(from)),
+  });
+  /** @type {(inFlight: number, samples: string[][]) => Promise<boolean>} */
+  const check = async (inFlight, samples) => {
+    const sources = newSources(inFlight);
+    const { got, want } = await sample(sources, parts);
+    got.push(...(await page.locator("main").evaluate(readFigures)));
+    samples.push(want);
+    if (inFlight) samples.push((await sample(sources, parts)).want);
+    assertWithin(got, samples);
+    return true;
   };
-  page.on("response", async (r) => (sources.received[new URL(r.url()).pathname] = await r.json().catch(() => null)));
+  page.on("response", async (r) => (received[new URL(r.url()).pathname] = await r.json().catch(() => null)));
   await page.clock.setFixedTime(now);
   await t.visit(path);
-  await runBurst(t);
-  await until(async () => {
-    const want = [];
-    for (const part of parts) want.push(...(await part(sources)));
-    assert.deepEqual(normalize(await page.locator("main").evaluate(readFigures)), normalize(want));
-    return true;
-  });
+  // The page lags behind the API, so the samples are kept until it has caught up with the first one.
+  const samples = /** @type {string[][]} */ ([]);
+  const counts = await underLoad(t, () => until(() => check(maxInFlight, samples)));
+  await until(() => check(0, []));
   await page.clock.setFixedTime(now + 1000); // completes the live chart's bar
+  return counts;
 }
 
 /** @param {Tools} t */
@@ -348,9 +360,14 @@ export async function every_figure_matches_the_API_and_CLI(t) {
   const kills = await populate(t);
   const columns = ["ID", "Priority", "Errors", "Created", "Wait time", "Duration"];
   await t.page.addInitScript(`localStorage["orrery.jobs.columns"] = '${JSON.stringify(columns)}'`);
-  await checkPage(t, "queues", queueList);
-  await checkPage(t, "?since=1h", overviewJobs, overviewHistory, overviewErrors, overviewAgents, overviewHealth);
-  const charts = { "Jobs per second": [300, 0, 20], "Completed jobs": [600], "Failed jobs": [42, 3, 1] };
+  const earlier = await checkPage(t, "queues", queueList);
+  const overview = [overviewJobs, overviewHistory, overviewErrors, overviewAgents, overviewHealth];
+  const { completed, failed } = await checkPage(t, "?since=1h", ...overview);
+  const charts = {
+    "Jobs per second": [completed, 0, failed],
+    "Completed jobs": [earlier.completed + completed],
+    "Failed jobs": [earlier.failed + failed + 2, 3, 1],
+  };
   for (const [name, want] of Object.entries(charts))
     await until(async () => {
       assert.deepEqual(await t.page.getByRole("slider", { name }).evaluate(sumBars), want, name);
