@@ -142,6 +142,11 @@ export async function editors_ask_before_discarding_changes({ page, namespace, v
 export async function going_back_restores_the_scroll_position({ page, api, visit }) {
   await api("POST", "/v1/batches", { jobs: Array(400).fill({ type: "nobody" }) });
   const [main, table] = [page.locator("main"), page.getByRole("grid")];
+  // Other tests must not add a namespace or a banner, which would move the content.
+  const json = await api("GET", "/v1/namespaces");
+  let delayed = false;
+  await page.route("**/v1/namespaces", (r) => until(() => !delayed).then(() => r.fulfill({ json })));
+  await page.route("**/v1/health*", (r) => r.fulfill({ json: { status: "ok", conditions: [] } }));
   await visit("settings");
   await until(() => main.evaluate((e) => (e.scrollTo(0, 300), e.scrollTop === 300)));
   await visit("jobs");
@@ -150,8 +155,13 @@ export async function going_back_restores_the_scroll_position({ page, api, visit
   await table.waitFor({ state: "detached" });
   await page.goBack();
   await until(() => table.evaluate((e) => e.scrollTop === 9000));
+  delayed = true; // the top of the page loads last
   await page.goBack();
   await until(() => main.evaluate((e) => e.scrollTop === 300));
+  delayed = false;
+  await main.locator(".items").waitFor();
+  await page.evaluate(() => new Promise(requestAnimationFrame));
+  assert.equal(await main.evaluate((e) => e.scrollTop), 300);
   await visit("jobs"); // a new visit starts at the top
   assert.equal(await table.evaluate((e) => e.scrollTop), 0);
 }

@@ -27,11 +27,13 @@ export function restoreScroll(positions) {
   const pending = new Map(positions);
   const deadline = Date.now() + restoreTimeout;
   const step = () => {
+    // When content arrives above the viewport, the browser moves the position by its height.
+    const loaded = !document.querySelector("main .loading");
     for (const element of scrollers()) {
       const top = pending.get(nameOf(element));
       if (top === undefined) continue;
       element.scrollTop = top;
-      if (Math.abs(element.scrollTop - top) < 1) pending.delete(nameOf(element));
+      if (loaded && Math.abs(element.scrollTop - top) < 1) pending.delete(nameOf(element));
     }
     if (pending.size && Date.now() < deadline) frame = requestAnimationFrame(step);
   };
