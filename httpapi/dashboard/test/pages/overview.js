@@ -59,6 +59,18 @@ export async function problems_charts_and_errors_fit_the_first_screen({ page, ap
 }
 
 /** @param {Tools} t */
+export async function a_critical_problem_is_shown_once({ page, visit, expectText }) {
+  const conditions = [{ id: "a", severity: "critical", cause: "The disk is full.", fix: "" }];
+  await page.route("**/v1/health*", (r) => r.fulfill({ json: { status: "critical", conditions } }));
+  await visit("");
+  await expectText("Needs attention");
+  assert.equal(await page.getByText("The disk is full.").filter({ visible: true }).count(), 1);
+  await page.route("**/v1/stats*", (r) => r.abort());
+  await page.reload();
+  await page.locator("main:has(.failure) .health.critical").waitFor();
+}
+
+/** @param {Tools} t */
 export async function navigation_closes_dialogs({ page, visit }) {
   await visit("");
   await page.keyboard.press("?");
