@@ -1,14 +1,17 @@
 package scheduler
 
 import (
+	"cmp"
 	"math/bits"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
+	"github.com/orrery-io/orrery/scheduler/internal/window"
 )
 
 // A circuit breaker judges a job type by its latest jobs, not by a period of time. A job uses up the
@@ -18,15 +21,15 @@ const (
 	circuitWindow   = 20
 	circuitFailures = 15
 	// A type with little traffic cannot wait for that many. Its circuit opens when a job is out of
-	// attempts and the last circuitStreak jobs have failed.
+	// attempts, the last circuitStreak jobs have failed, and none has succeeded since its previous attempt.
 	circuitStreak = 3
 	// probeInterval is the time between probes. They may overlap, so that one that hangs blocks no others.
 	probeInterval = 5 * time.Second
 	// circuitSnooze is the delay for a job that fails during an outage.
 	circuitSnooze = 30 * job.Second
-	// circuitTimeout closes a circuit that has seen no failure for this long: there is nothing to probe
-	// with, or the probes are inconclusive.
-	circuitTimeout = 10 * time.Minute
+	// circuitCooldown is the time between probes with at-most-once jobs, which become dead letters if
+	// they fail. It is also the time without failures after which a suspended probe proves a recovery.
+	circuitCooldown = 5 * time.Minute
 )
 
 // circuit is the state of one job type's circuit breaker. The leader acts on a change immediately, and
@@ -39,15 +42,38 @@ type circuit struct {
 	changedAt job.Fence
 	// recent has a bit for each of the latest jobs, which is set for a failure. The newest is the lowest.
 	recent uint32
+	// lastSuccess is the newest attempt that has succeeded.
+	lastSuccess job.Fence
 	// probeGroup may dispatch one job although the circuit is open.
 	probeGroup *readyGroup
-	closesAt   time.Duration
-	timer      timerq.Timer
+	// failedAt is the time of the last failure. riskedAt is when the circuit opened, or when an
+	// at-most-once job was last dispatched.
+	failedAt, riskedAt time.Duration
+	timer              timerq.Timer
 }
 
-func (c *circuit) shouldOpen(isLastAttempt bool) bool {
+func (c *circuit) shouldOpen(att *attempt) bool {
 	failures, streak := bits.OnesCount32(c.recent%(1<<circuitWindow)), bits.TrailingZeros32(^c.recent)
-	return failures >= circuitFailures || isLastAttempt && streak >= circuitStreak
+	isLastChance := att.failureCount+1 >= att.maxAttempts && att.previousFence > c.lastSuccess
+	return failures >= circuitFailures || isLastChance && streak >= circuitStreak
+}
+
+// hasFailedBefore reports whether the job has used an attempt, or was snoozed during an earlier outage.
+func (c *circuit) hasFailedBefore(att *attempt) bool {
+	return att.failureCount > 0 || att.snoozeCount > 0 && att.previousFence <= c.changedAt
+}
+
+// chooseProbe returns the group's newest job or a random one, with equal probability. The newest job gets
+// past a backlog of bad jobs, and a random one gets past new bad jobs.
+func (c *circuit) chooseProbe(g *readyGroup, now time.Duration) (window.Job, bool) {
+	jobs := g.jobWindow.Filter(func(j window.Job) bool { return !j.AtMostOnce || now >= c.riskedAt+circuitCooldown })
+	if len(jobs) == 0 {
+		return window.Job{}, false
+	}
+	if i := rand.IntN(2 * len(jobs)); i < len(jobs) { //nolint:gosec // not a secret
+		return jobs[i], true
+	}
+	return slices.MaxFunc(jobs, func(a, b window.Job) int { return cmp.Compare(a.ID, b.ID) }), true
 }
 
 // circuitBreakers holds the circuits of the job types that have opted in.
@@ -92,7 +118,7 @@ func (cb *circuitBreakers) countOpen() (n int) {
 // setOpen opens or closes c. The timer's handler does the rest.
 func (cb *circuitBreakers) setOpen(c *circuit, open bool, reason string) {
 	c.open, c.reason, c.changedAt = open, reason, job.Fence(cb.feedCursor.logIndex)
-	c.recent, c.probeGroup = 0, nil
+	c.recent, c.probeGroup, c.riskedAt = 0, nil, cb.clock.now()
 	cb.timers.Set(&c.timer, cb.clock.now())
 }
 
@@ -102,7 +128,15 @@ func (cb *circuitBreakers) recordSuccess(att *attempt) {
 	case c.open:
 		cb.setOpen(c, false, "a probe succeeded")
 	default:
-		c.recent <<= 1
+		c.recent, c.lastSuccess = c.recent<<1, max(c.lastSuccess, att.fence)
+	}
+}
+
+// recordSuspension records that a job began a durable wait. That alone proves no recovery, because the job
+// may not have reached the failing call. But the job may not complete for days.
+func (cb *circuitBreakers) recordSuspension(att *attempt) {
+	if c := cb.find(att.queueAndType()); c != nil && cb.clock.now() >= c.failedAt+circuitCooldown {
+		cb.recordSuccess(att)
 	}
 }
 
@@ -113,15 +147,15 @@ func (cb *circuitBreakers) recordFailure(att *attempt, failure *job.Failure) (in
 	if c == nil {
 		return false
 	}
-	c.closesAt = cb.clock.now() + circuitTimeout
+	c.failedAt = cb.clock.now()
 	if c.open || att.fence <= c.changedAt {
 		return true
 	}
-	// Count each job once. Otherwise, the retries of a few bad jobs would look like an outage.
-	if att.failureCount == 0 || att.previousFence <= max(c.changedAt, cb.termStart) {
+	// Count each job once per term. Otherwise, the retries of bad jobs would look like an outage.
+	if !c.hasFailedBefore(att) || att.previousFence <= cb.termStart {
 		c.recent = c.recent<<1 | 1
 	}
-	if c.shouldOpen(att.failureCount+1 >= att.maxAttempts) {
+	if c.shouldOpen(att) {
 		cb.setOpen(c, true, failure.Message)
 	}
 	return c.open
@@ -132,7 +166,7 @@ func (t *leaderTerm) loadCircuit(key model.Key) {
 	row, c := t.scheduler.machine.Type(key), t.gates.circuits.byType[key]
 	switch enabled := row != nil && row.CircuitBreaker; {
 	case enabled && c == nil:
-		c = &circuit{key: key, open: row.CircuitOpenedAt != 0, reason: row.CircuitError, closesAt: t.clock.now() + circuitTimeout}
+		c = &circuit{key: key, open: row.CircuitOpenedAt != 0, reason: row.CircuitError, failedAt: t.clock.now(), riskedAt: t.clock.now()}
 		c.timer.Owner, t.gates.circuits.byType[key] = c, c
 		if c.open {
 			t.timers.Set(&c.timer, t.clock.now()+probeInterval)
@@ -146,9 +180,6 @@ func (t *leaderTerm) loadCircuit(key model.Key) {
 
 // handleCircuitTimer runs when a circuit changes, and then periodically until it is stored as closed.
 func (t *leaderTerm) handleCircuitTimer(c *circuit, now time.Duration, fx *deferredEffects) {
-	if c.open && now >= c.closesAt {
-		t.gates.circuits.setOpen(c, false, "no attempt has failed for "+job.DurationOf(circuitTimeout).String())
-	}
 	row := t.scheduler.machine.Type(c.key)
 	isStored := row == nil || c.open == (row.CircuitOpenedAt != 0)
 	if !isStored {
@@ -182,19 +213,16 @@ func (t *leaderTerm) recallForCircuit(c *circuit, fx *deferredEffects) {
 	}
 }
 
-// allowProbe lets one of the type's groups dispatch a job. The group and the job are random, so that bad
-// jobs at the head of a queue cannot hide a recovery.
+// allowProbe lets a random one of the type's groups dispatch a job.
 func (t *leaderTerm) allowProbe(c *circuit, now time.Duration) {
 	var candidates []*readyGroup
 	for k, g := range t.readyGroups.groups {
-		switch isEmpty := g.jobWindow.Len() == 0 && g.jobWindow.HoldsAllJobs; {
-		case isEmpty, k.typeKey() != c.key:
-		case t.gates.isPaused(k, g.constraints):
-			c.closesAt = now + circuitTimeout // the pause, not a recovery, is why nothing fails
-		case g.hasAgents():
-			if _, ok := g.jobWindow.RandomRetryable(); ok || g.jobWindow.Len() == 0 { // an empty window will be refilled
-				candidates = append(candidates, g)
-			}
+		if k.typeKey() != c.key || t.gates.isPaused(k, g.constraints) || !g.hasAgents() {
+			continue
+		}
+		awaitsRefill := g.jobWindow.Len() == 0 && !g.jobWindow.HoldsAllJobs
+		if _, ok := c.chooseProbe(g, now); ok || awaitsRefill {
+			candidates = append(candidates, g)
 		}
 	}
 	if len(candidates) == 0 {

@@ -16,7 +16,7 @@ type circuitTest struct {
 	*harness
 	agent *fakeAgent
 	// results holds the handler's result for each job. Without one, the job succeeds. A result without
-	// an outcome hangs.
+	// an outcome hangs, and one with waits suspends the job for an hour.
 	results map[job.ID]wire.Result
 }
 
@@ -39,9 +39,12 @@ func (c *circuitTest) work(d time.Duration) (attempts int) {
 			if !ok {
 				res.Outcome = "completed"
 			}
-			if res.Job, res.Fence = d.Job, d.Fence; res.Outcome == "" {
+			switch res.Job, res.Fence = d.Job, d.Fence; {
+			case res.Waits != nil:
+				c.agent.suspendFor(d, job.Hour)
+			case res.Outcome == "":
 				c.agent.holdAttempt(d)
-			} else {
+			default:
 				c.agent.sendMessages(wire.Message{Result: &res})
 			}
 		}
@@ -88,12 +91,14 @@ var circuitTests = map[string]func(*circuitTest){
 		ids := c.submit(3, model.Spec{}, failing)
 		c.work(time.Minute)
 		c.wantOpen(true)
-		c.work(circuitTimeout + 4*time.Minute)
+		c.work(5 * time.Minute)
 		for _, id := range ids {
 			if n := c.wantJobState(id, job.Failed).Snoozed; n != 3 {
 				c.t.Errorf("job %d was snoozed %d times, want 3", id, n)
 			}
 		}
+		c.submitJob(model.Spec{})
+		c.work(2 * probeInterval)
 		c.wantOpen(false)
 	},
 	"bad jobs, permanent errors and snoozes are no outage": func(c *circuitTest) {
@@ -108,28 +113,53 @@ var circuitTests = map[string]func(*circuitTest){
 		c.wantOpen(false)
 		c.wantJobState(bad[0], job.Failed)
 	},
-	"an at-most-once job runs once": func(c *circuitTest) {
-		ids := c.trip(model.Spec{MaxAttempts: 1})
-		if n := c.work(circuitTimeout - time.Minute); n != 0 {
-			c.t.Errorf("%d probes, want none", n)
+	"a burst of bad jobs ends in the dead-letter queue": func(c *circuitTest) {
+		bad := c.submit(100, model.Spec{}, failing)
+		c.work(10 * time.Minute)
+		for range 60 {
+			c.submitJob(model.Spec{})
+			c.work(probeInterval)
 		}
-		c.work(2 * circuitTimeout)
+		c.wantOpen(false)
+		for _, id := range bad {
+			c.wantJobState(id, job.Failed)
+		}
+	},
+	"a stream of bad jobs delays no good ones": func(c *circuitTest) {
+		for range 30 {
+			c.submit(3, model.Spec{}, wire.Result{Outcome: "completed"})
+			c.submit(3, model.Spec{}, failing)
+			c.work(time.Second)
+			c.wantOpen(false)
+		}
+	},
+	"at-most-once jobs are rare probes": func(c *circuitTest) {
+		ids := c.trip(model.Spec{MaxAttempts: 1})
+		if n := c.work(3*circuitCooldown + time.Minute); n != 3 {
+			c.t.Errorf("%d probes, want 3", n)
+		}
+		clear(c.results)
+		c.work(circuitCooldown)
+		c.wantOpen(false)
 		for _, id := range ids {
-			if n := len(c.wantJobState(id, job.Failed).Attempts); n != 1 {
+			if n := len(c.getJob(id).Attempts); n != 1 {
 				c.t.Errorf("job %d ran %d times", id, n)
 			}
 		}
 	},
-	"probes avoid at-most-once jobs": func(c *circuitTest) {
+	"a probe that suspends counts only after failures stop": func(c *circuitTest) {
 		c.trip(model.Spec{})
-		ids, failures := c.submit(40, model.Spec{MaxAttempts: 1}, failing), 0
-		c.work(5 * time.Minute)
-		for _, id := range ids {
-			failures += c.getJob(id).Failures
+		suspending := wire.Result{Waits: []string{"nap"}}
+		c.submit(5, model.Spec{}, suspending)
+		c.work(2 * circuitCooldown)
+		c.submit(40, model.Spec{}, suspending)
+		for id := range c.results {
+			c.results[id] = suspending
 		}
-		if failures > 0 {
-			c.t.Errorf("%d of 60 probes were at-most-once jobs, want none", failures)
-		}
+		c.work(time.Minute)
+		c.wantOpen(true)
+		c.work(circuitCooldown)
+		c.wantOpen(false)
 	},
 	"probes get past bad jobs and unserved queues": func(c *circuitTest) {
 		c.trip(model.Spec{Priority: 9})
@@ -150,7 +180,7 @@ var circuitTests = map[string]func(*circuitTest){
 	"a pause stops probes": func(c *circuitTest) {
 		c.trip(model.Spec{FairnessKey: "k"})
 		clear(c.results)
-		for i, d := range []time.Duration{circuitTimeout, time.Minute, time.Minute} {
+		for i, d := range []time.Duration{circuitCooldown, time.Minute, time.Minute} {
 			c.mustApply(&command.PauseJobType{Name: "work", Paused: i == 0}, &command.PauseQueue{Queue: "default", Paused: i == 1}, &command.PauseLimit{Key: "k", Paused: i == 2})
 			if n := c.work(d); n != 0 {
 				c.t.Errorf("%d probes during pause %d", n, i)

@@ -114,17 +114,18 @@ func (mt *dispatchMatcher) matchJobsToAgents(decisions []dispatchDecision, limit
 	return decisions
 }
 
-// popNextJob removes the group's first job, or a random one for a probe. If no job can be the probe,
+// popNextJob removes the group's first job, or a probe if the circuit is open. If no job can be the probe,
 // it cancels the probe and returns false.
 func (mt *dispatchMatcher) popNextJob(g *readyGroup) (window.Job, bool) {
-	if !mt.gates.circuits.isOpen(g) {
+	c := mt.gates.circuits.find(g.key)
+	if c == nil || !c.open {
 		return g.jobWindow.Pop()
 	}
-	j, ok := g.jobWindow.RandomRetryable()
+	j, ok := c.chooseProbe(g, mt.clock.now())
 	if ok {
 		g.jobWindow.Remove(j.ID)
 	} else {
-		mt.gates.circuits.find(g.key).probeGroup = nil
+		c.probeGroup = nil
 	}
 	return j, ok
 }
@@ -154,6 +155,9 @@ func (mt *dispatchMatcher) assign(g *readyGroup, j window.Job) (dispatchDecision
 	}
 	if c := mt.gates.circuits.find(g.key); c != nil {
 		c.probeGroup = nil
+		if j.AtMostOnce {
+			c.riskedAt = mt.clock.now()
+		}
 	}
 	mt.credits.reserveCredit(a, g.key.jobType, j.SizeKiBAtLeastOne())
 	r, charges := mt.limiters.reserveForDispatch(g, a)

@@ -51,6 +51,7 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 		return op.finishAfterInterruption(att, job.OutcomeFailed, failure, retryAfter)
 	case job.OutcomeSnoozed.String():
 		if len(res.Waits) > 0 {
+			op.circuits.recordSuspension(att)
 			// The handler is sleeping or waiting for a signal, which does not count toward max_snoozes.
 			return &command.FinishAttempt{Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, Waits: res.Waits}
 		}

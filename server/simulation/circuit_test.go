@@ -18,7 +18,7 @@ import (
 )
 
 // TestCircuitBreakerSurvivesOutage runs two busy job types through an outage and a failover. Only
-// the type without a circuit breaker may have dead letters.
+// the type without a circuit breaker may have dead letters. Parents of both types wait for guarded children.
 func TestCircuitBreakerSurvivesOutage(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -28,7 +28,10 @@ func TestCircuitBreakerSurvivesOutage(t *testing.T) {
 		var down atomic.Bool
 		e.startGoAgent(agent.Config{ID: mainAgent, Slots: 300}, func(a *agent.Agent) {
 			for _, name := range []string{"guarded", "control"} {
-				agent.Handle(a, name, func(context.Context, *agent.Job[any]) (any, error) {
+				agent.Handle(a, name, func(ctx context.Context, j *agent.Job[any]) (any, error) {
+					if j.Args == "parent" {
+						return agent.Invoke(ctx, "child", agent.Task[any, any]{Type: "guarded"}.With("child"))
+					}
 					if time.Sleep(5 * time.Millisecond); down.Load() {
 						return nil, errors.New("connection refused")
 					}
@@ -63,9 +66,12 @@ func TestCircuitBreakerSurvivesOutage(t *testing.T) {
 		down.Store(true)
 		submit("control", 20, 0)
 		submit("guarded", 1000, time.Minute)
+		const parents = `[{"type":"control","payload":"parent"},{"type":"guarded","payload":"parent"}]`
 		opened, minutes := openSince(), testenv.NormalOrLong(3, 30)
 		for minute := 1; minute < minutes; minute++ {
-			if submit("guarded", 20, time.Minute); minute == minutes/2 {
+			submit("guarded", 17, 0)
+			e.execute(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs/batch", Body: parents, MustSucceed: true})
+			if time.Sleep(time.Minute); minute == minutes/2 {
 				e.execute(operation{MethodOrAction: doCrash}) // the leader
 				time.Sleep(10 * time.Second)
 				e.heal()
@@ -78,6 +84,7 @@ func TestCircuitBreakerSurvivesOutage(t *testing.T) {
 		down.Store(false)
 		time.Sleep(time.Minute)
 		wantJobs("guarded", "completed", 2000+(minutes-1)*20)
+		wantJobs("control", "completed", minutes-1)
 		wantJobs("control", "failed", 20)
 		if openSince() != 0 {
 			t.Error("the circuit is still open")

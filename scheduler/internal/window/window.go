@@ -2,7 +2,6 @@ package window
 
 import (
 	"maps"
-	"math/rand/v2"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -206,14 +205,9 @@ func (w *Window) Pop() (Job, bool) {
 	return j, ok
 }
 
-// RandomRetryable returns a random job that may run more than once, or false if there is none.
-func (w *Window) RandomRetryable() (Job, bool) {
-	for _, i := range rand.Perm(len(w.heap)) {
-		if j := w.heap[i]; !j.AtMostOnce && w.isLiveEntry(j) {
-			return j, true
-		}
-	}
-	return Job{}, false
+// Filter returns the jobs for which keep returns true, in no particular order.
+func (w *Window) Filter(keep func(Job) bool) []Job {
+	return slices.DeleteFunc(slices.Clone(w.heap), func(j Job) bool { return !keep(j) || !w.isLiveEntry(j) })
 }
 
 // HasJobAhead reports whether a new job with this priority would have to wait for others in its
