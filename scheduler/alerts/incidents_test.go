@@ -42,6 +42,7 @@ func TestIncidentsFollowCausesAndMutes(t *testing.T) {
 		}
 		a1, a2, b := unserved("a1", "a"), unserved("a2", "a"), unserved("b", "b")
 		h.MustApply(setAlert("a", model.AlertSpec{}), &command.MuteAlert{Name: "a", From: h.Machine.Now().Add(30 * job.Minute), Until: h.Machine.Now().Add(55 * job.Minute)})
+		h.MustApply(setAlert("a", model.AlertSpec{})) // keeps the mute
 		step("open 0", a1, a2)
 		step("open 1", a1, a2, b)
 		step("", a2, b)
