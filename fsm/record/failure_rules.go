@@ -45,10 +45,10 @@ const (
 const (
 	maxUsualTotal  = 20_000 // older results lose half of their weight at this count
 	maxKnownErrors = 32
-	// An outage has outageSurge more failures than outageOdds for each success, which is a rate of 60%.
-	outageOdds   = 150 * percent
-	outageSurge  = 20 * oneFailure
-	manyFailures = 30
+	// surgeLimit is the surge at which an incident has become much worse.
+	surgeLimit = 20 * oneFailure
+	// minResults is how many jobs or runs it takes to measure the rate of an incident.
+	minResults = 50
 	// minRecovery is how long results must be normal before an incident ends.
 	minRecovery = 10 * job.Minute
 	// After rareSuccess without a success, as for a nightly job, one final failure is an incident.
@@ -72,7 +72,7 @@ func (s *FailureStats) AddSuccess(now job.Time, settings *model.Settings) {
 		m := &s.Meters[class]
 		m.closeIfOver(now, settings.HealthWindow)
 		m.Passed++
-		m.Surge = max(m.Surge-outageOdds, 0)
+		m.Surge = max(m.Surge-m.SurgeRate, 0)
 		m.Streak, m.Excess = 0, max(m.Excess-2*m.usualOdds()-failureRules[class].margin, 0)
 	}
 	s.NewError.Passed++
@@ -101,26 +101,44 @@ func (s *FailureStats) AddFailure(f Failure, now job.Time, settings *model.Setti
 	}
 	m.extend(f, now)
 	m.vote(f.FailureExample)
-	if m.RaisedAt == m.Since && m.Failed == manyFailures { // the incident was reported as a single failure
-		s.WorsenedAt = now
-	}
 	if high && now.Sub(m.Since) >= rule.graces*settings.HealthGrace {
 		m.RaisedAt, m.Excess = cmp.Or(m.RaisedAt, now), rule.limit+2*oneFailure
 	}
 }
 
-// extendSurge counts a failure, and detects an outage that an open incident would hide.
+// extendSurge counts a failure, and detects that an open incident has become much worse.
 func (s *FailureStats) extendSurge(class FailureClass, now job.Time, window job.Duration) {
 	m := &s.Meters[class]
-	if m.Surge == 0 && (class == FailedAttempts || class == FailedRuns) {
-		episodes := []*Episode{&m.Episode, &s.Meters[DeadLetters].Episode, &s.NewError}
-		i := slices.IndexFunc(episodes, func(e *Episode) bool { return e.IsIncident(now, window) })
-		m.SurgeInIncident = i >= 0 && episodes[i].IsMild()
+	if m.Surge == 0 {
+		rate, known := s.incidentRate(now, window)
+		if !known || class == LostAttempts { // a restart of the agents loses many attempts at once
+			return
+		}
+		m.SurgeRate = min(2*max(rate, m.usualRate())+failureRules[class].margin, oneFailure)
 	}
-	if m.Surge = min(m.Surge+oneFailure, outageSurge); m.SurgeInIncident && m.Surge == outageSurge {
+	if m.Surge = min(m.Surge+oneFailure-m.SurgeRate, surgeLimit); m.Surge == surgeLimit {
 		s.WorsenedAt = now
 	}
 }
+
+// incidentRate returns the highest failure rate of the current episodes, and whether one of them is an
+// incident with a known rate.
+func (s *FailureStats) incidentRate(now job.Time, window job.Duration) (rate int64, known bool) {
+	if s.NewError.IsIncident(now, window) {
+		rate, known = s.NewError.rate(), s.NewError.hasKnownRate()
+	}
+	for i := range s.Meters {
+		m := &s.Meters[i]
+		rate, known = max(rate, m.rate()), known || m.IsIncident(now, window) && m.hasKnownRate()
+	}
+	return rate, known
+}
+
+// hasKnownRate reports whether an incident has enough results for a comparison, or began as a single failure.
+func (e *Episode) hasKnownRate() bool { return e.Total+e.Passed >= minResults || e.RaisedAt == e.Since }
+
+// rate is the failure rate after the episode's first failure, so it is zero for a single failure.
+func (e *Episode) rate() int64 { return max(e.Failed-1, 0) * oneFailure / max(e.Total+e.Passed-1, 1) }
 
 // IsMild reports whether most jobs or runs succeeded during the episode.
 func (e *Episode) IsMild() bool { return 2*e.Failed < e.Total }

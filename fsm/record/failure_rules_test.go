@@ -89,26 +89,29 @@ func TestNewErrorAmongUniqueMessages(t *testing.T) {
 	}
 }
 
-func TestOutageDuringIncident(t *testing.T) {
-	for before, want := range map[float64]bool{0.01: false, 0.1: true, 0.9: false} {
+func TestIncidentWorsens(t *testing.T) {
+	for rates, want := range map[[2]float64]bool{
+		{0.05, 0.25}: true, {0.1, 0.4}: true, {0.1, 0.7}: true, {0.2, 0.55}: true, {0.4, 1}: true,
+		{0.01, 0.7}: false, {0.1, 0.1}: false, {0.3, 0.4}: false, {0.9, 0.7}: false,
+	} {
 		x := newTraffic()
-		x.run(job.Hour, before, "known")
+		x.run(job.Day, 0.01, "known")
+		x.run(job.Hour, rates[0], "known")
 		start := x.now
-		if x.run(10*job.Minute, 0.7, "known"); (x.WorsenedAt > start) != want {
-			t.Errorf("after a rate of %v: got WorsenedAt=%v, want set=%v", before, x.WorsenedAt, want)
+		if x.run(20*job.Minute, rates[1], "known"); (x.WorsenedAt > start) != want {
+			t.Errorf("rates %v: got WorsenedAt=%v, want set=%v", rates, x.WorsenedAt, want)
 		}
 	}
 }
 
-func TestOutageAfterOneDeadLetter(t *testing.T) {
-	x := newTraffic()
-	for n := 1; n <= manyFailures; n++ {
-		for _, class := range []FailureClass{FailedAttempts, DeadLetters} {
-			x.AddFailure(Failure{Class: class}, x.now.Add(job.Duration(n)*x.gap), new(model.SettingsRow).EffectiveSettings())
-		}
-		x.AddSuccess(x.now.Add(job.Duration(n)*x.gap), new(model.SettingsRow).EffectiveSettings())
-		if got := x.WorsenedAt != 0; got != (n == manyFailures) {
-			t.Fatalf("after %d dead letters: outage = %v", n, got)
+func TestIncidentWorsensAfterFewDeadLetters(t *testing.T) {
+	for rate, want := range map[float64]bool{0.01: false, 0.3: true, 1: true} {
+		for n := range job.Duration(3) {
+			x := newTraffic()
+			x.run((n+1)*x.gap, 1, "known")
+			if x.run(10*job.Minute, rate, "known"); (x.WorsenedAt != 0) != want {
+				t.Errorf("rate %v after %d dead letters: got WorsenedAt=%v, want set=%v", rate, n+1, x.WorsenedAt, want)
+			}
 		}
 	}
 }

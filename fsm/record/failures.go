@@ -15,7 +15,7 @@ type FailureStats struct {
 	Results     int64    `msg:"n,omitempty"`
 	UpdatedAt   job.Time `msg:"u,omitempty"`
 	SucceededAt job.Time `msg:"ok,omitempty"`
-	// WorsenedAt is when an incident last grew from one failure to many, or from a mild rate to an outage.
+	// WorsenedAt is when a meter's Surge was last at its limit.
 	WorsenedAt job.Time `msg:"w,omitempty"`
 	// Meters is indexed by FailureClass.
 	Meters [5]FailureMeter `msg:"m"`
@@ -46,10 +46,10 @@ type FailureMeter struct {
 	FailedAt job.Time `msg:"a,omitempty"`
 	// Streak counts the failures since the last success.
 	Streak int64 `msg:"s,omitempty"`
-	// Surge is like Excess, but for the rate of an outage.
+	// Surge is the number of failures beyond SurgeRate during an incident, in the units of Excess.
 	Surge int64 `msg:"g,omitempty"`
-	// SurgeInIncident is set if the surge started during a smaller incident.
-	SurgeInIncident bool `msg:"i,omitempty"`
+	// SurgeRate is twice the incident's rate before the surge, plus the rule's margin.
+	SurgeRate int64 `msg:"r,omitempty"`
 	// AcceptedAt is when an incident last became the usual rate.
 	AcceptedAt job.Time `msg:"c,omitempty"`
 	// Lead is the majority-vote counter that makes Example show the prevailing error.

@@ -321,7 +321,7 @@ func (z *FailureMeter) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.SurgeInIncident == false {
+	if z.SurgeRate == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
@@ -376,9 +376,9 @@ func (z *FailureMeter) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.Surge)
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
-			// string "i"
-			o = append(o, 0xa1, 0x69)
-			o = msgp.AppendBool(o, z.SurgeInIncident)
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			o = msgp.AppendInt64(o, z.SurgeRate)
 		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "c"
@@ -458,10 +458,10 @@ func (z *FailureMeter) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Surge")
 				return
 			}
-		case "i":
-			z.SurgeInIncident, bts, err = msgp.ReadBoolBytes(bts)
+		case "r":
+			z.SurgeRate, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "SurgeInIncident")
+				err = msgp.WrapError(err, "SurgeRate")
 				return
 			}
 		case "c":
@@ -494,7 +494,7 @@ func (z *FailureMeter) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *FailureMeter) Msgsize() (s int) {
-	s = 1 + 2 + z.Episode.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 2 + msgp.Int64Size
+	s = 1 + 2 + z.Episode.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
 	return
 }
 
