@@ -5,6 +5,7 @@ import "github.com/orrery-io/orrery/api/job"
 // Queue is a queue with its job counts.
 type Queue struct {
 	job.Queue
+	QueueBacklog
 	// Counts holds the number of jobs in each state. States with no jobs are omitted.
 	Counts map[job.State]int64 `json:"counts"`
 	QueueActivity
@@ -18,6 +19,13 @@ type Queue struct {
 	Tenants []TenantStatus `json:"tenants,omitempty"`
 	// OmittedTenantCount is the number of tenants that are not listed.
 	OmittedTenantCount int `json:"omitted_tenants,omitempty"`
+}
+
+// QueueBacklog is a queue's demand for agents.
+type QueueBacklog struct {
+	// Backlog is the number of jobs that are pending, dispatched or running. Pending jobs do not count while
+	// the queue is paused. Delayed, retrying and suspended jobs count once they are due.
+	Backlog int64 `json:"backlog"`
 }
 
 // QueueList lists all queues, ordered by name.
