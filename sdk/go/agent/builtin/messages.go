@@ -1,0 +1,137 @@
+package builtin
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+	"unicode/utf8"
+
+	jsonv2 "github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// maxMessageBytes limits a message from a handler. It leaves room for whitespace and other fields
+// around the largest allowed result.
+const maxMessageBytes = 4 * job.MaxPayloadBytes
+
+// jobMessage describes an attempt to a worker process or a push endpoint. A call has no ID or Fence.
+type jobMessage struct {
+	ID          job.ID            `json:"id,omitempty"`
+	Type        string            `json:"type"`
+	Attempt     int               `json:"attempt"`
+	Fence       job.Fence         `json:"fence,omitempty"`
+	Payload     job.JSON          `json:"payload,omitempty"`
+	Bytes       []byte            `json:"payload_bytes,omitempty"`
+	Timeout     job.Duration      `json:"timeout,omitempty"`
+	Deadline    time.Time         `json:"deadline,omitzero"`
+	Tags        []string          `json:"tags,omitempty"`
+	Metadata    map[string]string `json:"metadata,omitempty"`
+	Secrets     map[string]string `json:"secrets,omitempty"`
+	Traceparent string            `json:"traceparent,omitempty"`
+}
+
+// encodeJob returns the message {"job":{...}} without any newline. The deadline is that of ctx.
+func encodeJob(ctx context.Context, j *agent.RawJob) ([]byte, error) {
+	deadline, _ := ctx.Deadline()
+	return json.Marshal(map[string]jobMessage{"job": {
+		ID: j.ID, Type: j.Type, Attempt: j.Attempt, Fence: j.Fence, Payload: j.Payload, Bytes: j.PayloadBytes,
+		Timeout: job.DurationOf(j.Timeout), Deadline: deadline.UTC().Truncate(time.Millisecond),
+		Tags: j.Tags, Metadata: j.Metadata, Secrets: j.Secrets(), Traceparent: j.Traceparent,
+	}})
+}
+
+// message is a message from a worker process or a push endpoint. At least one field of the first
+// group is set. JSON null is a value for Result and Part, and leaves any other field unset.
+type message struct {
+	Types    []string        `json:"types"`
+	Result   json.RawMessage `json:"result"`
+	Error    *string         `json:"error"`
+	Log      *string         `json:"log"`
+	Progress *float64        `json:"progress"`
+	Part     json.RawMessage `json:"part"`
+
+	// Fence identifies the attempt that the message belongs to. Zero means the current attempt.
+	Fence job.Fence `json:"fence"`
+
+	Level      string      `json:"level"`   // used with Log
+	Message    string      `json:"message"` // used with Progress
+	Kind       string      `json:"kind"`    // Kind and the fields below it are used with Error
+	Permanent  bool        `json:"permanent"`
+	RetryAfter *retryDelay `json:"retry_after"`
+}
+
+// retryDelay is a duration string or a number of seconds in JSON.
+type retryDelay job.Duration
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (d *retryDelay) UnmarshalJSON(b []byte) error {
+	var seconds float64
+	if json.Unmarshal(b, &seconds) != nil {
+		return json.Unmarshal(b, (*job.Duration)(d))
+	}
+	*d = retryDelay(min(max(seconds, 0)*float64(job.Second), float64(job.MaxDuration)))
+	return nil
+}
+
+// parseMessage parses one JSON object, which may follow a byte order mark. Field names are
+// case-sensitive, and unknown fields are errors. An error never quotes a value, because nodes might
+// not recognize a part of a secret.
+func parseMessage(b []byte) (message, error) {
+	var m message
+	b = bytes.TrimPrefix(b, []byte("\uFEFF"))
+	if err := jsonv2.Unmarshal(b, &m, jsonv2.RejectUnknownMembers(true), jsontext.AllowInvalidUTF8(true)); err != nil {
+		return message{}, describeJSONError(err)
+	}
+	if !utf8.Valid(m.Result) || !utf8.Valid(m.Part) {
+		return message{}, errors.New("the value is not valid UTF-8")
+	}
+	isReport := m.Log != nil || m.Progress != nil || m.Part != nil
+	if !isReport && !m.isFinal() && m.Types == nil {
+		return message{}, errors.New(`the object has no "result" or "error"`)
+	}
+	return m, nil
+}
+
+// describeJSONError rewords a decoding error for someone who does not use Go.
+func describeJSONError(err error) error {
+	if e, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		return fmt.Errorf("invalid JSON at byte %d: %w", e.ByteOffset, e.Err)
+	}
+	e, ok := errors.AsType[*jsonv2.SemanticError](err)
+	if !ok || e.JSONPointer == "" {
+		return errors.New("the value is not a JSON object")
+	}
+	field := string(e.JSONPointer[1:])
+	if errors.Is(err, jsonv2.ErrUnknownName) {
+		return fmt.Errorf("unknown field %q", field)
+	}
+	want := map[string]string{
+		"types": "a list of strings", "progress": "a number", "fence": "an integer", "permanent": "true or false",
+		"retry_after": `a number of seconds or a duration such as "5m"`,
+	}
+	return fmt.Errorf("%q must be %s", field, cmp.Or(want[field], "a string"))
+}
+
+// isFinal reports whether the message is a job's result or error.
+func (m *message) isFinal() bool { return m.Result != nil || m.Error != nil }
+
+// outcome converts a final message to the handler's return values. An error overrides a result.
+func (m *message) outcome() (any, error) {
+	if m.Error == nil {
+		return job.JSON(m.Result), nil
+	}
+	err := newHandlerError(m.Kind, "%s", *m.Error)
+	if m.RetryAfter != nil {
+		err = agent.RetryAfter(err, job.Duration(*m.RetryAfter).Duration())
+	}
+	if m.Permanent {
+		err = agent.Permanent(err)
+	}
+	return nil, err
+}
