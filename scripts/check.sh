@@ -29,6 +29,7 @@
 #   long-chaos       longer chaos runs, with Go, Python and Node.js agents
 #   long-node        every test of the Node.js SDK, and its package in an application
 #   long-python      every test of the Python SDK, and its wheel in the Django and FastAPI examples
+#   long-languages   handlers in ASP.NET Core, PHP and Ruby
 #   long-relay       orrery-relay and the outbox helpers, with PostgreSQL, Redis and RabbitMQ
 #   long-dashboard   every test of the dashboard, and every page on states from the simulation
 #   long-docs        every example in the documentation, the fleet examples and scripts/cluster.sh
@@ -225,6 +226,7 @@ step_relay() {
 	go -C sdk/relay test
 }
 step_long_relay() { use_binary && scripts/relay.sh; }
+step_long_languages() { use_binary && scripts/languages.sh; }
 step_long_containers() { use_binary && scripts/containers.sh; }
 step_long_crontab() { use_binary && scripts/crontab.sh; }
 step_long_tracing() { use_binary && scripts/tracing.sh; }

@@ -5,12 +5,14 @@
 
 set -euo pipefail
 
+bin=bin packages=("${1-}")
 case ${1-} in
+dotnet) version=8.0 bin=lib/dotnet packages=(dotnet-sdk dotnet-aspnetcore) ;;
 golangci-lint) version=2.12.2 ;;
 goreleaser) version=2.11.2 ;;
 syft) version=1.44.0 ;;
 *)
-	echo "usage: scripts/tool.sh golangci-lint|goreleaser|syft" >&2
+	echo "usage: scripts/tool.sh dotnet|golangci-lint|goreleaser|syft" >&2
 	exit 2
 	;;
 esac
@@ -27,7 +29,7 @@ exec 9>"$env.lock"
 if command -v flock >/dev/null; then flock 9; fi
 if [[ ! -e $env/complete ]]; then
 	rm -rf "$env"
-	micromamba create --quiet --yes --prefix "$env" --channel conda-forge "$1=$version" >&2
+	micromamba create --quiet --yes --prefix "$env" --channel conda-forge "${packages[@]/%/=$version}" >&2
 	touch "$env/complete"
 fi
-echo "$env/bin/$1"
+echo "$env/$bin/$1"
