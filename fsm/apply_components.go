@@ -64,6 +64,7 @@ func newEntryApplier(s *state) *entryApplier {
 	agents := &agentApplier{ctx, t.Agents, t.Enrollment, quotas, twins}
 	identities := &identityApplier{ctx, t.Identities, t.JoinTokens, t.RevokedKeys, t.Tokens, t.AccessState, t.SetAccessState, owners}
 	enrollments := &enrollmentApplier{ctx, t, agents, identities}
+	watchTokens := &watchTokenApplier{ctx, t.WatchTokens}
 
 	// Other resources.
 	secrets := &secretApplier{ctx, t.Secrets}
@@ -86,7 +87,7 @@ func newEntryApplier(s *state) *entryApplier {
 		limits, types, logs, batches, dependencies, steps, dispatcher, submissions, control, operations,
 		workflows, inbox, transitions, runCommands, attempts, children, childStarts,
 		schedules, ticks, localTicks,
-		twins, agents, identities, enrollments,
+		twins, agents, identities, enrollments, watchTokens,
 		secrets, artifacts, alerts, channels, namespaces, queues, cluster,
 	)
 	a.handlers[command.KindEmitEvent] = withResult(ctx.emitCustomEvent)

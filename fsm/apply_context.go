@@ -27,9 +27,10 @@ type entryContext struct {
 	lastID   *job.ID // the counter from which all IDs are issued
 
 	// The entry's effects outside the tables, which Machine.Apply passes on.
-	events          eventBuffer
-	accessChanged   bool // the entry changed an identity or revoked a token
-	verifyRequested bool // the entry contains a VerifyState command
+	events             eventBuffer
+	accessChanged      bool     // the entry changed an identity or revoked a token
+	revokedWatchTokens []string // IDs
+	verifyRequested    bool     // the entry contains a VerifyState command
 }
 
 // catalog has the lookups that the rules of most resources need. tables.Set implements it.

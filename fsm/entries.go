@@ -63,6 +63,9 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	if a.accessChanged {
 		m.accessSignal.Broadcast()
 	}
+	for _, id := range a.revokedWatchTokens {
+		m.watchSignals.For(id).Broadcast()
+	}
 	m.metrics.appliedEntries.Inc()
 	m.wakeFlusher(jobs)
 	if a.verifyRequested || m.state.schemaVersion != int(m.liveStore.CurrentSchemaVersion.Load()) {

@@ -45,6 +45,7 @@ type Machine struct {
 	digests        digestHistory
 	appliedSignal  notify.Broadcaster // signaled when appliedIndex advances
 	accessSignal   notify.Broadcaster // see AccessChanged
+	watchSignals   notify.Keyed       // see WatchTokenChanged
 
 	flusher     flushState
 	feed        *feed.Feed
@@ -140,6 +141,7 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 	m.clusterID.Store(&id)
 	m.stateLoadCount.Add(1)
 	m.accessSignal.Broadcast()
+	m.watchSignals.BroadcastAll()
 	m.feed.Reset(s.appliedIndex, s.feedTrimmedIndex, feedBytes)
 	m.flusher.flushDone.Broadcast()
 	return nil

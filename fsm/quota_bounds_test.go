@@ -29,7 +29,8 @@ var commandsByBound = map[string]string{
 		approve_enrollment advance_alert mute_alert set_circuit revoke_join_token stop_children`,
 	"only removes data": `delete prune_agents trim_feed delete_schedule delete_queue delete_batches delete_job_type prune_operations
 		delete_limit prune_rate_limiters delete_twin delete_workflow delete_runs prune_sticky_keys delete_artifact expire_artifact
-		delete_secret delete_channel delete_alert prune_enrollments`,
+		delete_secret delete_channel delete_alert prune_enrollments revoke_watch_token prune_watch_tokens`,
+	"adds a small row that expires within a day":    "create_watch_token",
 	"limited by the maximum numbers of credentials": "create_token revoke_token revoke_enrollment delete_enrollment",
 	"not available to a namespace's roles": `init_cluster migrate verify_state record_uptime set_settings confirm_shorter_lease set_namespace
 		delete_namespace reencrypt_secret set_identity delete_identity set_quotas`,
@@ -40,6 +41,7 @@ var tablesByBound = map[string]string{
 	"stored_bytes":                     "jobs job_steps job_children keys log_heads log_chunks batches workflow_versions runs run_items",
 	"resident_bytes":                   "queues agents schedules limits rates types workflows twins sticky rollout_locks secrets channels alerts resource_owners join_tokens enrollments",
 	"artifact_quota":                   "artifacts artifact_chunks",
+	"expiry within a day":              "watch_tokens",
 	"a maximum row count":              "ticks operations type_counts error_groups failure_stats history history_periods identities tokens audit audit_streams revoked_keys",
 	"one row per namespace or cluster": "namespaces settings artifact_usage quotas access_state stored_bytes",
 }

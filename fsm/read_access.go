@@ -29,6 +29,12 @@ func (m *Machine) Tokens() []*model.Token {
 // the whole state is replaced.
 func (m *Machine) AccessChanged() <-chan struct{} { return m.accessSignal.WaitChan() }
 
+// WatchTokenChanged returns a channel that is closed when a watch token is revoked or the whole state is
+// replaced. Occasionally, the revocation of another token closes it too.
+func (m *Machine) WatchTokenChanged(id string) <-chan struct{} {
+	return m.watchSignals.For(id).WaitChan()
+}
+
 // NamespaceCreatedAt returns the time and log index of a namespace's creation. Both are zero for the
 // default namespace and for one that does not exist.
 func (m *Machine) NamespaceCreatedAt(name string) (at job.Time, index uint64) {

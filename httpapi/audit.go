@@ -13,8 +13,8 @@ import (
 
 // unauditedRejections lists the 401 and 403 error codes that are not recorded as denials, because they
 // indicate neither an invalid credential nor a missing permission. For invalid_resources, each denied
-// resource already has an entry.
-var unauditedRejections = []string{"missing_token", "cross_origin", "host_not_allowed", "invalid_resources"}
+// resource already has an entry. Browsers routinely present watch tokens that have expired.
+var unauditedRejections = []string{"missing_token", "cross_origin", "host_not_allowed", "invalid_resources", "invalid_watch_token"}
 
 // auditRequest runs after a request has finished. It records denials, and administrative actions that
 // propose no command, such as backups. A command's audit entry is committed with the command instead.

@@ -110,7 +110,7 @@ type targetCheck func(response *rest.Exchange, required access.Permission) error
 var checkedByHandler = []string{
 	"submitJob", "submitBatch", "createBatch", "explainSubmission", "callAgent", "callAgents",
 	"connectAgent", "previewSchedule", "validateWorkflow", "getWorkflowSchema", "getArtifact", "downloadArtifact", "uploadArtifact",
-	"applyResources", "getResourceSchema",
+	"applyResources", "getResourceSchema", "createWatchToken", "revokeWatchToken",
 }
 
 // targetCheckFor returns a route's targetCheck. It returns nil if the route needs a permission for

@@ -32,6 +32,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/stepapi"
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 	"github.com/orrery-io/orrery/httpapi/internal/typeapi"
+	"github.com/orrery-io/orrery/httpapi/internal/watchapi"
 	"github.com/orrery-io/orrery/httpapi/internal/workflowapi"
 	"github.com/orrery-io/orrery/internal/overload/memory"
 )
@@ -45,6 +46,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	jobs := &jobapi.Handler{Backend: b, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, DiskLow: cfg.DiskLow}
 	submissions := &submitapi.Handler{Backend: b, Admitter: cfg.Admitter, Scheduler: cfg.Scheduler, JobHandler: jobs}
 	output := &outputapi.Handler{Backend: b, Hub: cfg.Hub}
+	watch := &watchapi.Handler{Backend: b}
 	batches := &batchapi.Handler{Backend: b, JobHandler: jobs, SubmitHandler: submissions}
 	operations := &operationapi.Handler{Backend: b, Admitter: cfg.Admitter}
 
@@ -102,6 +104,6 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 		identities.Resource(), (&auditapi.Handler{Backend: b}).Resource(),
 		(&healthapi.Handler{Backend: b, Check: cfg.CheckHealth}).Resource(),
 		namespaces.Resource(), settings.Resource(), clusterResource, a.nodeHandler.Resource(),
-		enrollment.Resource(), apply.Resource(),
+		enrollment.Resource(), apply.Resource(), watch.Resource(),
 	}
 }

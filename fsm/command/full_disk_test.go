@@ -16,7 +16,7 @@ func TestFullDiskAllowList(t *testing.T) {
 		KindDeleteQueue, KindDeleteNamespace, KindDeleteBatches, KindDeleteJobType, KindSetRetention, KindStopOperation,
 		KindPruneOperations, KindDeleteLimit, KindPruneRateLimiters, KindDeleteTwin, KindDeleteWorkflow, KindDeleteRuns,
 		KindPruneStickyKeys, KindFinishAttempt, KindCancel, KindCancelBatch, KindAdvanceRun, KindDeleteSecret, KindDeleteChannel, KindDeleteAlert, KindSetAlert, KindSetChannel, KindSetSecret,
-		KindRevokeJoinToken, KindRevokeEnrollment, KindDeleteEnrollment, KindPruneEnrollments,
+		KindRevokeJoinToken, KindRevokeEnrollment, KindDeleteEnrollment, KindPruneEnrollments, KindRevokeWatchToken, KindPruneWatchTokens,
 		KindDeleteArtifact, KindExpireArtifact, KindSetIdentity, KindDeleteIdentity, KindCreateToken, KindRevokeToken,
 		KindRequestAgentAction, KindAdvanceTriggerCursor, KindAdvanceAlert, KindMuteAlert, KindSetCircuit,
 	}

@@ -112,6 +112,9 @@ const (
 	KindStopChildren
 	KindSetCircuit
 	KindMuteAlert
+	KindCreateWatchToken
+	KindRevokeWatchToken
+	KindPruneWatchTokens
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -238,6 +241,9 @@ var kindTable = [kindEnd]kindInfo{
 	KindRevokeEnrollment:     {"revoke_enrollment", newCommand[RevokeEnrollment], essential, 1},
 	KindDeleteEnrollment:     {"delete_enrollment", newCommand[DeleteEnrollment], essential, 1},
 	KindPruneEnrollments:     {"prune_enrollments", newCommand[PruneEnrollments], essential, 1},
+	KindCreateWatchToken:     {"create_watch_token", newCommand[CreateWatchToken], ordinary, 1},
+	KindRevokeWatchToken:     {"revoke_watch_token", newCommand[RevokeWatchToken], essential, 1},
+	KindPruneWatchTokens:     {"prune_watch_tokens", newCommand[PruneWatchTokens], essential, 1},
 	KindSetQuotas:            {"set_quotas", newCommand[SetQuotas], ordinary, 1},
 	KindRecordUptime:         {"record_uptime", newCommand[RecordUptime], ordinary, 1},
 	KindSetResourceOwner:     {"set_resource_owner", newCommand[SetResourceOwner], ordinary, 1},

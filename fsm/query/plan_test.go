@@ -65,6 +65,7 @@ func TestQueryPlans(t *testing.T) {
 		{Name: "audit log", SQL: sqlAudit},
 		{Name: "audit log of a namespace", SQL: sqlAuditOfNamespace},
 		{Name: "due artifacts", SQL: sqlDueArtifacts},
+		{Name: "expired watch tokens", SQL: sqlExpiredWatchTokens},
 		{Name: "next row that refers to an artifact", SQL: sqlNextReferrer},
 		{Name: "expiring jobs", SQL: sqlExpiringJobs},
 		{Name: "active jobs", SQL: sqlActiveJobs},

@@ -37,7 +37,7 @@ func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
 		if wait = sweepInterval; removed >= sweepPageSize {
 			wait /= backlogSweepSpeedup
 		}
-		err = errors.Join(err, s.pruneAgents(ctx), s.pruneEnrollments(ctx), s.sweepRuns(ctx), s.pruneStickyKeys(ctx), s.sweepBatches(ctx))
+		err = errors.Join(err, s.pruneAgents(ctx), s.pruneEnrollments(ctx), s.sweepRuns(ctx), s.pruneStickyKeys(ctx), s.sweepBatches(ctx), s.pruneWatchTokens(ctx))
 		if err != nil && ctx.Err() == nil {
 			s.log.ErrorContext(ctx, "failed to delete expired data", obs.Err(err))
 		}
@@ -111,6 +111,22 @@ func (s *Service) pruneEnrollments(ctx context.Context) error {
 	}
 	_, err := s.propose(ctx, command.Item{Command: &command.PruneEnrollments{IDs: ids[:min(len(ids), maxDeletesPerCommand)]}})
 	return err
+}
+
+// pruneWatchTokens deletes the watch tokens that have expired.
+func (s *Service) pruneWatchTokens(ctx context.Context) error {
+	for now := s.machine.Now(); ; {
+		ids, err := s.machine.Query().ExpiredWatchTokens(ctx, now, maxDeletesPerCommand)
+		if err != nil || len(ids) == 0 {
+			return err
+		}
+		if _, err := s.propose(ctx, command.Item{Command: &command.PruneWatchTokens{IDs: ids}}); err != nil {
+			return err
+		}
+		if err := s.machine.Flush(ctx); err != nil || !ctxutil.Sleep(ctx, pauseBetweenSweepPages) {
+			return err
+		}
+	}
 }
 
 // stickyKeyTTL is how long an unused sticky key stays assigned to its agent.

@@ -17,6 +17,7 @@ func newSet(db *database.DB, cfg Config) *Set {
 	s.addRunTables(cfg)
 	s.addStepTables(cfg)
 	s.addArtifactTables()
+	s.addWatchTokenTable()
 	s.addQueueTable()
 	s.addTypeCountTable()
 	s.addErrorGroupTable()
@@ -54,6 +55,13 @@ func (s *Set) addResidentTables() {
 	s.JoinTokens = namespaced[model.JoinToken](s, "join_tokens")
 	s.Enrollments = namespaced[model.Enrollment](s, "enrollments")
 	s.Operations = namespaced[model.Operation](s, "operations")
+}
+
+func (s *Set) addWatchTokenTable() {
+	s.WatchTokens = uncached(s, storage[model.Key, model.WatchToken]{
+		Spec: Spec{"watch_tokens", "name", "due"}, key: nameKey,
+		index: func(t *model.WatchToken) []any { return []any{int64(t.ExpiresAt)} },
+	})
 }
 
 // addLogTables adds the logs of jobs, the history of schedules and the audit log.

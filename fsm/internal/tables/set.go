@@ -60,6 +60,7 @@ type Set struct {
 	AuditStreams            *rowcache.Table[model.Key, model.AuditStream]
 	accessState             *rowcache.Table[model.Key, model.AccessState]
 	JoinTokens              *rowcache.Table[model.Key, model.JoinToken]  // by ID
+	WatchTokens             *rowcache.Table[model.Key, model.WatchToken] // by ID; holds only unflushed tokens
 	Enrollments             *rowcache.Table[model.Key, model.Enrollment] // by agent
 
 	db            *database.DB

@@ -338,6 +338,10 @@ CREATE TABLE tokens (name TEXT PRIMARY KEY, doc BLOB NOT NULL) WITHOUT ROWID;
 CREATE TABLE join_tokens (name TEXT PRIMARY KEY, doc BLOB NOT NULL) WITHOUT ROWID;
 CREATE TABLE revoked_keys (name TEXT PRIMARY KEY, doc BLOB NOT NULL) WITHOUT ROWID;
 
+-- The name column holds a token ID, and the due column is the token's expiry time.
+CREATE TABLE watch_tokens (name TEXT PRIMARY KEY, due INTEGER NOT NULL, doc BLOB NOT NULL) WITHOUT ROWID;
+CREATE INDEX watch_tokens_due ON watch_tokens (due);
+
 -- At most one row.
 CREATE TABLE access_state (name TEXT PRIMARY KEY, doc BLOB NOT NULL) WITHOUT ROWID;
 

@@ -46,6 +46,9 @@ func newIssuedTokens(store Store, file *token.Set) *issuedTokens {
 var errJoinToken = job.Errorf(job.Unauthorized, "invalid_token", "a join token can only enroll an agent").
 	WithHint("start an agent with it, or use a token from `orrery token create`")
 
+var errWatchToken = job.Errorf(job.Unauthorized, "invalid_token", "a watch token can only follow its job or run").
+	WithHint("pass it in the token parameter of GET /v1/watch")
+
 func (s *issuedTokens) close() { s.closeOnce.Do(func() { close(s.closed) }) }
 
 // find returns the stored token with the given secret, or nil. The token may no longer be valid.
@@ -76,6 +79,9 @@ func (s *issuedTokens) fileTokenLifetime(row *model.Token, secret string) (conte
 func (s *issuedTokens) lookup(secret string) (access.Principal, *token.Grant, error) {
 	if token.HasKind(secret, token.KindJoin) {
 		return access.Principal{}, nil, errJoinToken
+	}
+	if token.HasKind(secret, token.KindWatch) {
+		return access.Principal{}, nil, errWatchToken
 	}
 	found := s.find(secret)
 	if found == nil {

@@ -30,11 +30,11 @@ type AuditState struct {
 }
 
 // unauditedOperations lists the routes that do not only read, and still are not in the audit log.
-// They make ordinary submissions. The state machine records the privileged jobs among them, and
+// They make or accompany ordinary submissions. The state machine records the privileged jobs among them, and
 // package callapi records calls.
 var unauditedOperations = []string{
 	"submitJob", "submitBatch", "createBatch", "addToBatch", "closeBatch", "startRun", "startRuns", "emitEvent", "receiveWebhook", "uploadArtifact",
-	"callAgent", "callAgents", "sendMessage",
+	"callAgent", "callAgents", "sendMessage", "createWatchToken",
 }
 
 // IsAudited reports whether the request's commands belong in the audit log. That is the default.

@@ -16,13 +16,16 @@ const Prefix = "orr_"
 // KindAPI is the kind of a token that an administrator creates for an identity.
 const KindAPI = "api"
 
+// KindWatch is the kind of a token that reveals the progress of one job or run. It is never a bearer token.
+const KindWatch = "watch"
+
 // Generate returns a new token of the given kind, with at least 128 random bits.
 func Generate(kind string) string { return Prefix + kind + "_" + strings.ToLower(rand.Text()) }
 
 // IsIssued reports whether secret has the form of a token that a cluster issues.
 func IsIssued(secret string) bool { return strings.HasPrefix(secret, Prefix) }
 
-var issuedPattern = regexp.MustCompile(Prefix + `(api|session|agent|join)_[a-z0-9]{26}`)
+var issuedPattern = regexp.MustCompile(Prefix + `(api|session|agent|join|watch)_[a-z0-9]{26}`)
 
 // AppearsIn reports whether text contains an issued token. Use it to keep a token that was pasted in
 // place of a name from being stored.

@@ -1,0 +1,126 @@
+package watchapi
+
+import (
+	"cmp"
+	"context"
+	"crypto/subtle"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// errInvalidToken gives no reason, because the client may no longer know anything about the job or run.
+var errInvalidToken = job.Errorf(job.Unauthorized, "invalid_watch_token", "the watch token is invalid, has expired or was revoked").
+	WithHint("create another one with POST /v1/watch-tokens")
+
+// authorize checks a watch token, returns its row and sets x.Namespace. The returned context ends with
+// the request, or when the token stops working. Every error other than errInvalidToken is temporary.
+func (h *Handler) authorize(x *rest.Exchange, secret string) (context.Context, *model.WatchToken, error) {
+	if !token.HasKind(secret, token.KindWatch) {
+		return nil, nil, errInvalidToken
+	}
+	if x.Stale { // this node may have missed the token's creation or revocation
+		return nil, nil, job.ErrNotLeader
+	}
+	if err := h.CatchUpOnce(x); err != nil {
+		return nil, nil, err
+	}
+	id, hash := token.Hash(secret)
+	revoked := h.Machine.WatchTokenChanged(id)
+	t, err := h.findToken(x.Context(), hash)
+	if err == nil {
+		err = conceal(h.checkIssuer(x.Context(), t))
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	x.Namespace = t.Namespace
+	ctx, cancel := context.WithCancelCause(x.Context())
+	go func() { cancel(h.awaitInvalid(ctx, t, revoked)) }()
+	return ctx, t, nil
+}
+
+// findToken returns the token with the given hash, unless it has expired or predates a restore.
+func (h *Handler) findToken(ctx context.Context, hash []byte) (*model.WatchToken, error) {
+	t, err := h.Machine.Query().WatchToken(ctx, model.TokenID(hash))
+	switch {
+	case err != nil:
+		return nil, err
+	case t == nil || subtle.ConstantTimeCompare(t.Hash, hash) != 1:
+		return nil, errInvalidToken
+	case t.ExpiresAt <= h.Machine.Now() || t.RestoreIndex != h.Machine.Settings().RestoreIndex:
+		return nil, errInvalidToken
+	}
+	return t, nil
+}
+
+// awaitInvalid returns when t stops working, a check fails or ctx ends.
+func (h *Handler) awaitInvalid(ctx context.Context, t *model.WatchToken, revoked <-chan struct{}) error {
+	subject := h.NewWatcher(cmp.Or(t.Job, t.Run), false) // a job can be deleted, or moved out of the issuer's queues
+	defer subject.Close()
+	expired := time.After(t.ExpiresAt.Sub(h.Machine.Now()).Duration())
+	for {
+		rolesChanged := h.Machine.AccessChanged()
+		if err := h.checkIssuer(ctx, t); err != nil {
+			return conceal(err)
+		}
+		select {
+		case <-rolesChanged:
+		case <-subject.WakeCh:
+		case <-revoked:
+			revoked = h.Machine.WatchTokenChanged(model.TokenID(t.Hash))
+			if _, err := h.findToken(ctx, t.Hash); err != nil {
+				return err
+			}
+		case <-expired:
+			return errInvalidToken
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// checkIssuer returns an error unless the token's job or run exists in its namespace, and the issuer's
+// current roles cover it. Every role with the Submit permission also has View.
+func (h *Handler) checkIssuer(ctx context.Context, t *model.WatchToken) error {
+	issuer := access.Resolve(h.Machine, t.CreatedBy)
+	if t.Run != 0 {
+		return h.checkRun(ctx, issuer, t.Namespace, t.Run)
+	}
+	switch j, err := h.Machine.Job(ctx, t.Job); {
+	case err != nil:
+		return err
+	case j.Namespace != t.Namespace:
+		return job.ErrJobNotFound
+	case issuer.Can(access.Submit, access.JobTarget(j.Namespace, j.Spec)):
+		return nil
+	case j.RunStep != nil && h.checkRun(ctx, issuer, j.Namespace, j.RunStep.Run) == nil:
+		return nil // a client that may view a run may view its jobs
+	}
+	return issuer.DeniedFor(access.Submit, "job "+t.Job.String())
+}
+
+func (h *Handler) checkRun(ctx context.Context, issuer access.Principal, namespace string, id job.ID) error {
+	switch run, err := h.Machine.WorkflowRun(ctx, id); {
+	case err != nil:
+		return err
+	case run.Namespace != namespace:
+		return fsm.ErrNoRun(id)
+	case !issuer.Can(access.Submit, access.Target{Namespace: namespace, Workflow: run.Workflow}):
+		return issuer.DeniedFor(access.Submit, "run "+id.String())
+	}
+	return nil
+}
+
+// conceal replaces a rejection by checkIssuer with errInvalidToken.
+func conceal(err error) error {
+	if kind := job.KindOf(err); kind == job.NotFound || kind == job.Forbidden {
+		return errInvalidToken
+	}
+	return err
+}

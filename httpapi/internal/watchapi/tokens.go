@@ -1,0 +1,95 @@
+package watchapi
+
+import (
+	"cmp"
+	"math"
+	"net/http"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+const (
+	defaultTTL = job.Hour
+	maxTTL     = job.Day
+)
+
+// Handler serves the routes for watching jobs and runs.
+type Handler struct {
+	*backend.Backend
+}
+
+// Resource returns the handler's routes.
+func (h *Handler) Resource() rest.Resource {
+	return rest.Resource{Tag: "watch", Doc: "Follow one job or run from a browser.", Clusterwide: true, Routes: []rest.Route{
+		{
+			Pattern: "POST /v1/watch-tokens", OperationID: "createWatchToken", Permission: access.Submit, Namespaced: true,
+			Summary: "Create a watch token",
+			Description: "Your role must cover the job or run, and the token works only while it does. A restore invalidates the token. " +
+				"The response is the only copy of the token. If you repeat the request, you get another token.",
+			NoRequestID: true, // a replay could not return the first token, because only its hash is stored
+			Status:      http.StatusCreated, Returns: "The new watch token.",
+			ErrorStatuses: []int{http.StatusNotFound},
+			CurlExample:   `$ORRERY/v1/watch-tokens --json '{"job":42,"result":true}'`,
+			Handler:       rest.InOut(h.createToken),
+		},
+		{
+			Pattern: "DELETE /v1/watch-tokens/{id}", OperationID: "revokeWatchToken", Permission: access.Submit, Namespaced: true,
+			Summary:     "Revoke a watch token",
+			Description: "Closes the token's streams on every node. You need the operator role to revoke another identity's token.",
+			Returns:     "The watch token was revoked.",
+			CurlExample: `-X DELETE $ORRERY/v1/watch-tokens/3f9a1c0b7d2e4f6a8b5c`,
+			Handler:     rest.Do(h.revokeToken),
+		},
+	}}
+}
+
+func decodeRequest(body rest.Body[api.WatchTokenRequest]) (r api.WatchTokenRequest, err error) {
+	err = body.Decode(rest.Fields{
+		rest.IntField("job", &r.Job, 1, math.MaxInt64), rest.IntField("run", &r.Run, 1, math.MaxInt64),
+		rest.DurationField("ttl", &r.TTL), rest.BoolField("output", &r.Output), rest.BoolField("result", &r.Result),
+	})
+	switch {
+	case err != nil:
+	case (r.Job == 0) == (r.Run == 0):
+		err = rest.BadRequest("invalid_value", `specify either "job" or "run"`)
+	case r.Run != 0 && r.Output:
+		err = rest.BadRequest("invalid_value", `a run has no live output; omit "output", or watch one of the run's jobs`)
+	case r.TTL > maxTTL:
+		err = rest.BadRequest("out_of_range", `"ttl" is %s; the limit is %s`, r.TTL, maxTTL)
+	}
+	return r, err
+}
+
+func (h *Handler) createToken(x *rest.Exchange, body rest.Body[api.WatchTokenRequest]) (*api.WatchToken, error) {
+	r, err := decodeRequest(body)
+	if err != nil {
+		return nil, err
+	}
+	secret := token.Generate(token.KindWatch)
+	id, hash := token.Hash(secret)
+	t := model.WatchToken{
+		Hash: hash, Namespace: x.Namespace, CreatedBy: x.Principal.Name, Job: r.Job, Run: r.Run, Output: r.Output, Result: r.Result,
+		ExpiresAt: h.Machine.Now().Add(cmp.Or(r.TTL, defaultTTL)),
+	}
+	if h.checkIssuer(x.Context(), &t) != nil { // the job or run may have just been created through another node
+		if err := cmp.Or(h.CatchUpOnce(x), h.checkIssuer(x.Context(), &t)); err != nil {
+			return nil, err
+		}
+	}
+	if _, err := h.ProposeItem(x.Context(), x, command.Item{Command: &command.CreateWatchToken{Token: t}}); err != nil {
+		return nil, err
+	}
+	x.Header().Set("Cache-Control", "no-store")
+	return &api.WatchToken{ID: id, Token: secret, ExpiresAt: t.ExpiresAt}, nil
+}
+
+func (h *Handler) revokeToken(x *rest.Exchange) error {
+	return h.Commit(x, &command.RevokeWatchToken{ID: x.Name}, nil)
+}
