@@ -1,4 +1,4 @@
-// Package webhook verifies the signatures of webhook requests and decodes their bodies and headers.
+// Package webhook signs and verifies webhook requests, and decodes their bodies and headers.
 //
 // Main files:
 //

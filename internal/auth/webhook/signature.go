@@ -199,3 +199,21 @@ func missingHeadersError(headers string) error {
 func signatureMismatchError(header string) error {
 	return errors.New(header + " does not match the body and secret")
 }
+
+// MinKeyBytes is the length of the shortest key that Standard Webhooks allows.
+const MinKeyBytes = 24
+
+// ParseKey decodes a Standard Webhooks key, whose "whsec_" prefix is optional.
+func ParseKey(text string) (key []byte, ok bool) {
+	key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(text, "whsec_"))
+	return key, err == nil && len(key) >= MinKeyBytes
+}
+
+// Sign returns the webhook-signature header of a Standard Webhooks request, with one signature per key.
+func Sign(id, timestamp string, body []byte, keys ...[]byte) string {
+	signatures := make([]string, len(keys))
+	for i, key := range keys {
+		signatures[i] = "v1," + base64.StdEncoding.EncodeToString(sign(key, id+"."+timestamp+".", body))
+	}
+	return strings.Join(signatures, " ")
+}

@@ -2,9 +2,6 @@ package notify
 
 import (
 	"cmp"
-	"crypto/hmac"
-	"crypto/sha256"
-	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -15,15 +12,13 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/secret"
+	"github.com/orrery-io/orrery/internal/auth/webhook"
 	"github.com/orrery-io/orrery/internal/text/textutil"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 // maxTeamsLines limits the elements of a card. The last element holds all remaining lines.
 const maxTeamsLines = 50
-
-// minSigningKeyBytes is the shortest key that Standard Webhooks allows.
-const minSigningKeyBytes = 24
 
 const linkLabel = "Open in Orrery"
 
@@ -50,15 +45,12 @@ func webhookMessage(m *workflow.ChannelMessage, now time.Time) object {
 func webhookHeaders(m *workflow.ChannelMessage, now time.Time, body []byte, base64Key string) (job.Labels, error) {
 	headers := map[string]string{"webhook-id": m.ID, "webhook-timestamp": strconv.FormatInt(now.Unix(), 10)}
 	if name := m.Channel.SigningSecret; name != "" {
-		key, err := base64.StdEncoding.DecodeString(base64Key)
-		if err != nil || len(key) < minSigningKeyBytes {
+		key, ok := webhook.ParseKey(base64Key)
+		if !ok {
 			return nil, &sendError{kind: secret.ErrorKind, message: fmt.Sprintf(
-				"secret %s must hold a base64 key of at least %d bytes; create one with `orrery channel set --generate-signing-key`", name, minSigningKeyBytes)}
+				"secret %s must hold a base64 key of at least %d bytes; create one with `orrery channel set --generate-signing-key`", name, webhook.MinKeyBytes)}
 		}
-		mac := hmac.New(sha256.New, key)
-		_, _ = mac.Write(fmt.Appendf(nil, "%s.%d.", m.ID, now.Unix()))
-		_, _ = mac.Write(body)
-		headers["webhook-signature"] = "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
+		headers["webhook-signature"] = webhook.Sign(m.ID, headers["webhook-timestamp"], body, key)
 	}
 	return job.LabelsOf(headers), nil
 }
