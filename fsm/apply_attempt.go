@@ -173,7 +173,7 @@ func (a *attemptApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
 	last.OutputBytes = c.OutputBytes
 	a.history.recordAttempt(j, len(j.Attempts)-1)
 	shortenOldErrors(j.Attempts)
-	if suspended := c.Outcome == job.OutcomeSnoozed && len(c.Waits) > 0; !suspended && !c.Prefetched {
+	if suspended := c.Outcome == job.OutcomeSnoozed && len(c.Waits) > 0; !suspended && !c.Uncounted {
 		incrementOutcomeCounter(j, c.Outcome)
 	}
 }

@@ -58,6 +58,8 @@ type agent struct {
 	backoff  agentBackoff
 	lease    agentLease
 	seenSeqs agentSeenSeqs
+	// handlerBackoffs has an entry for each job type whose handler has reported that it is not ready.
+	handlerBackoffs map[string]*handlerBackoff
 	// lastHeldListID identifies the latest list of held attempts that the agent has sent. See
 	// attemptTable.currentHeldListID.
 	lastHeldListID uint64

@@ -417,9 +417,9 @@ func (t *leaderTerm) finishAsLost(att *attempt, reason string, fx *deferredEffec
 	t.sendDropOrder(att, reason, fx)
 	fin := &command.FinishAttempt{
 		Outcome: job.OutcomeLost, NextState: job.Pending,
-		Error: &job.Failure{Kind: "lost", Message: reason}, Prefetched: att.startsAfterReturns > 0 && att.awaitsSlot(),
+		Error: &job.Failure{Kind: "lost", Message: reason}, Uncounted: att.startsAfterReturns > 0 && att.awaitsSlot(),
 	}
-	if att.maxAttempts == 1 || !fin.Prefetched && int64(att.lostAttemptCount) >= t.settings.MaxLostAttempts {
+	if att.maxAttempts == 1 || !fin.Uncounted && int64(att.lostAttemptCount) >= t.settings.MaxLostAttempts {
 		fin.NextState = job.Failed
 	}
 	t.proposeFinish(att, fin, fx, nil)

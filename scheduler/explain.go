@@ -388,6 +388,8 @@ func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (r Wa
 		return WaitReason{Kind: AgentCordoned, Agent: a.id, Text: "agent " + a.id + " has been cordoned" + describePause(a.registration.Cordoned), Until: a.registration.Cordoned.Until}, false
 	case a.registration.Status == job.AgentDraining:
 		return WaitReason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s is draining and does not accept new jobs", a.id)}, false
+	case a.handlerPausedBy(row.Type) != nil:
+		return WaitReason{Kind: AgentHeldBack, Text: fmt.Sprintf("the handler on agent %s is not ready: %.200s", a.id, a.handlerPausedBy(row.Type).Message)}, false
 	case av != nil && av.untilByAgent[a.id] > now:
 		retryIn := job.DurationOf(av.untilByAgent[a.id] - now).Duration().Round(time.Second)
 		return WaitReason{Kind: AgentRejected, Text: fmt.Sprintf("agent %s did not accept the job%s; the job can be offered to this agent again in %s", a.id, reasonSuffix(lastErrorOnAgent(row, a.id)), max(retryIn, time.Second))}, false

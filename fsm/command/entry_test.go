@@ -56,7 +56,7 @@ func sampleCommands() []Command {
 		&SetProgress{Job: 1, Fence: 2, Progress: job.Progress{Percent: 50.5, Step: 1, Steps: 2, Message: "m", At: 5}},
 		&SaveCheckpoint{Job: 1, Fence: 2, Seq: 3, Data: []byte{4}},
 		&AppendLog{Job: 1, Fence: 2, Lines: []job.LogLine{{Seq: 1, Time: 2, Level: "info", Text: "hello"}}, Agent: "a"},
-		&FinishAttempt{Job: 1, Fence: 2, Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: 5, Result: job.JSON(`1`), ResultBytes: []byte{1}, Error: failure, LastLogLineSeq: 3, OutputBytes: 4, RunMicros: 6, Prefetched: true, ErrorPattern: "p", RateRefunds: []RateRefund{{Key: "k", Micros: 6}}, Waits: []string{"s"}, NextTransition: &AdvanceRun{Run: 1, JobsToSubmit: []Submit{submit}}},
+		&FinishAttempt{Job: 1, Fence: 2, Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: 5, Result: job.JSON(`1`), ResultBytes: []byte{1}, Error: failure, LastLogLineSeq: 3, OutputBytes: 4, RunMicros: 6, Uncounted: true, ErrorPattern: "p", RateRefunds: []RateRefund{{Key: "k", Micros: 6}}, Waits: []string{"s"}, NextTransition: &AdvanceRun{Run: 1, JobsToSubmit: []Submit{submit}}},
 		&Cancel{Job: 1, Reason: "r", ExpectedRev: 3, AgentUnreachable: true},
 		&Expire{Job: 1},
 		&Retry{Job: 1, ExpectedRev: 3},

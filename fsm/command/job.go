@@ -201,9 +201,9 @@ type FinishAttempt struct {
 
 	// RunMicros is how long the handler ran, or zero if the agent did not report that.
 	RunMicros int64 `msg:"us,omitempty"`
-	// Prefetched is set for a lost attempt that was last known to be waiting for a slot. It does not
-	// count toward max_lost.
-	Prefetched bool `msg:"pf,omitempty"`
+	// Uncounted exempts the attempt from max_lost and max_snoozes. It was lost while waiting for a slot,
+	// or snoozed during an outage of its handler.
+	Uncounted bool `msg:"pf,omitempty"`
 	// LastLogLineSeq is the sequence number of the attempt's last log line as reported by the
 	// agent, or zero if unknown. If the stored log ends earlier, the missing lines are recorded as
 	// dropped.

@@ -955,7 +955,7 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Prefetched == false {
+	if z.Uncounted == false {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
@@ -1036,7 +1036,7 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "pf"
 			o = append(o, 0xa2, 0x70, 0x66)
-			o = msgp.AppendBool(o, z.Prefetched)
+			o = msgp.AppendBool(o, z.Uncounted)
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "ls"
@@ -1243,9 +1243,9 @@ func (z *FinishAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "pf":
-			z.Prefetched, bts, err = msgp.ReadBoolBytes(bts)
+			z.Uncounted, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Prefetched")
+				err = msgp.WrapError(err, "Uncounted")
 				return
 			}
 		case "ls":

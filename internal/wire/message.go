@@ -428,6 +428,10 @@ type Result struct {
 	TotalOutputBytes int64 `json:"output_size,omitempty" msg:"output_size,omitempty"`
 }
 
+// KindNotReady is the Failure.Kind of a handler that can run no job at the moment. The leader snoozes the job
+// and backs off from the handler. The outcome is snoozed if the job did not run, and failed if it may have.
+const KindNotReady = "handler_not_ready"
+
 // Failure describes why an attempt or call did not complete.
 type Failure struct {
 	Kind      string `json:"kind" msg:"kind"`
