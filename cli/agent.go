@@ -41,6 +41,8 @@ Flags enable more job types:
       control systemd units. {"unit":"nginx"}
   --update-key FILE
       agent.update installs a newer, signed orrery executable. {"url":"https://…"}
+  --push TYPE=URL
+      Posts each job of TYPE to your HTTP endpoint. See /docs/guides/push.
   --worker PROGRAM
       Adds the job types that PROGRAM declares. See /docs/guides/worker-processes.
 

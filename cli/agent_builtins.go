@@ -27,6 +27,7 @@ type builtinHandlerFlags struct {
 	fileIncludesAgent        bool
 	enableSystemInfoHandlers bool
 	serviceConfig            builtin.ServiceConfig
+	pushConfig               builtin.PushConfig
 	workerPrograms           []string
 	selfUpdate               selfUpdateConfig
 }
@@ -48,6 +49,12 @@ func (b *builtinHandlerFlags) register(cmd *cobra.Command) {
 	flags.StringSliceVar(&b.serviceConfig.Units, "service", nil, "systemd `units` that jobs may control, such as nginx,app-*")
 	flags.StringArrayVar(&b.workerPrograms, "worker", nil, "`program` that handles jobs using the line protocol on its stdin and stdout; may be repeated")
 	flags.StringVar(&b.selfUpdate.publicKeyFile, "update-key", "", "enable self-update, and verify updates with the Ed25519 public key in this PEM `file`")
+	registerPushFlags(cmd, &b.pushConfig)
+}
+
+func registerPushFlags(cmd *cobra.Command, cfg *builtin.PushConfig) {
+	cmd.Flags().Var(flagtypes.KeyValues(&cfg.URLs), "push", "post the jobs of a type to an HTTP endpoint, as `type=url`; may be repeated")
+	cmd.Flags().StringVar(&cfg.KeyFile, "push-key-file", "", "`file` with the keys that sign --push requests, one whsec_BASE64 key per line")
 }
 
 // addHandlers registers the enabled handlers with ag.
@@ -90,6 +97,10 @@ func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) er
 		if err := builtin.RegisterService(ag, b.serviceConfig); err != nil {
 			return exit.Usagef("--service: %s", err)
 		}
+	}
+	b.pushConfig.Log = cfg.Log
+	if err := builtin.RegisterPush(ag, b.pushConfig); err != nil {
+		return exit.Usagef("--push: %s", err).WithHint("use --push TYPE=URL --push-key-file FILE; /docs/guides/push shows how to create a key")
 	}
 	return b.addWorkers(ag, cfg)
 }

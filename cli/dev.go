@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/cli/internal/config"
 	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/orrery-io/orrery/server"
 	"github.com/spf13/cobra"
 )
@@ -22,11 +23,12 @@ const devAgentDrainTimeout = 5 * time.Second
 type devOptions struct {
 	enableExec bool
 	agentSlots int
+	push       builtin.PushConfig
 }
 
 func newDevCmd(a *app) *cobra.Command {
 	var cfg server.Config
-	var opts devOptions
+	opts := devOptions{push: builtin.PushConfig{AllowUnsigned: true}}
 	var logs logFlags
 	cmd := &cobra.Command{
 		Use:   "dev",
@@ -35,9 +37,11 @@ func newDevCmd(a *app) *cobra.Command {
 a cluster.
 
 The agent handles the job types echo, sleep and fail. With --exec it also handles exec,
-which runs commands. See "orrery agent --help" for their payloads.`,
+which runs commands. See "orrery agent --help" for their payloads. With --push, it posts
+jobs to your web application. See /docs/guides/push.`,
 		Example: `  orrery dev
-  orrery dev --exec --data /tmp/try`,
+  orrery dev --exec --data /tmp/try
+  orrery dev --push email.send=http://localhost:3000/jobs`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
@@ -63,6 +67,7 @@ which runs commands. See "orrery agent --help" for their payloads.`,
 	registerNodeFlags(cmd, &cfg)
 	cmd.Flags().BoolVar(&opts.enableExec, "exec", false, "allow jobs to run commands on this machine")
 	cmd.Flags().IntVar(&opts.agentSlots, "slots", 0, "maximum number of jobs that the agent runs concurrently (default: the number of CPUs)")
+	registerPushFlags(cmd, &opts.push)
 	logs.register(cmd, "warn")
 	return cmd
 }
@@ -77,7 +82,7 @@ func (a *app) runDevAgent(ctx context.Context, s *server.Server, cfg server.Conf
 		Addrs: []string{url}, Token: cfg.Token, ID: "dev", Name: "dev", Slots: opts.agentSlots, Version: version(),
 		DrainTimeout: devAgentDrainTimeout, Log: cfg.Log.With(slog.String("part", "agent")),
 		Hooks: agent.Hooks{Connected: func(string) { printBanner() }},
-	}, builtinHandlerFlags{enableExec: opts.enableExec})
+	}, builtinHandlerFlags{enableExec: opts.enableExec, pushConfig: opts.push})
 	if err != nil {
 		return err
 	}

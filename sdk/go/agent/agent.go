@@ -116,6 +116,13 @@ func New(cfg Config) (*Agent, error) {
 // ID returns Config.ID, or the generated ID if Config.ID was empty.
 func (a *Agent) ID() string { return a.cfg.ID }
 
+// ClusterID returns the ID of the cluster whose jobs the agent runs, or "" if it is not known yet.
+func (a *Agent) ClusterID() string {
+	a.executor.mu.Lock()
+	defer a.executor.mu.Unlock()
+	return a.executor.clusterID
+}
+
 // Namespace returns Config.Namespace, or the namespace of the agent's join token once the agent has
 // read the token. An empty string means the default namespace.
 func (a *Agent) Namespace() string {

@@ -8,6 +8,7 @@
 //   - [RegisterService] controls systemd units.
 //   - [RegisterSystem] reports information about the machine.
 //   - [RegisterUpdate] updates the agent's executable.
+//   - [RegisterPush] passes jobs to HTTP endpoints.
 //   - [RegisterWorker] passes jobs to a program written in any language.
 //
 // Payloads are decoded strictly. An unknown field or a value of the wrong type fails the job
