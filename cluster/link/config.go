@@ -31,7 +31,8 @@ type Config struct {
 	// MaxSendQueueBytes limits the size of each connection's send queue; 64 MiB by default.
 	MaxSendQueueBytes int
 	// MaxActiveRequestsPerPeer limits how many requests and streams from one peer are served
-	// concurrently. The default is 16,384. MaxActiveRequestBytes limits the total size of their
+	// concurrently for each method, so that long streams cannot displace other requests.
+	// The default is 16,384. MaxActiveRequestBytes limits the total size of their
 	// request bodies. The default is 128 MiB.
 	MaxActiveRequestsPerPeer, MaxActiveRequestBytes int
 	// HeartbeatInterval is the longest that a connection goes without sending a message. The

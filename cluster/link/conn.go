@@ -44,6 +44,7 @@ type conn struct {
 	pendingCalls        map[uint64]*pendingCall   // outbound only
 	streamReaders       map[uint64]*streamReader  // outbound only
 	inboundRequestsByID map[uint64]*activeRequest // inbound only
+	activeByMethod      map[string]int            // number of the requests in inboundRequestsByID
 	activeRequestBytes  int                       // total size of the requests in inboundRequestsByID
 }
 
@@ -61,6 +62,7 @@ func newConn(m *Mesh, node string, nc net.Conn, dialed bool) *conn {
 		mesh: m, peerID: node, outbound: dialed, netConn: nc,
 		writerWake: make(chan struct{}, 1), closed: make(chan struct{}), finished: make(chan struct{}),
 		pendingCalls: make(map[uint64]*pendingCall), streamReaders: make(map[uint64]*streamReader), inboundRequestsByID: make(map[uint64]*activeRequest),
+		activeByMethod: make(map[string]int),
 	}
 }
 

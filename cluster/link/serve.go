@@ -58,10 +58,11 @@ func (c *conn) trackRequest(r *activeRequest) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	outOfBytes := c.activeRequestBytes > 0 && c.activeRequestBytes+r.size() > c.mesh.cfg.MaxActiveRequestBytes
-	if c.closeErr != nil || outOfBytes || len(c.inboundRequestsByID) >= c.mesh.cfg.MaxActiveRequestsPerPeer {
+	if c.closeErr != nil || outOfBytes || c.activeByMethod[r.Method] >= c.mesh.cfg.MaxActiveRequestsPerPeer {
 		return false
 	}
 	c.inboundRequestsByID[r.ID] = r
+	c.activeByMethod[r.Method]++
 	c.activeRequestBytes += r.size()
 	return true
 }
@@ -73,6 +74,7 @@ func (c *conn) untrackRequest(r *activeRequest) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.inboundRequestsByID, r.ID)
+	c.activeByMethod[r.Method]--
 	c.activeRequestBytes -= r.size()
 }
 
