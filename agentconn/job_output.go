@@ -184,7 +184,7 @@ func (r *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
 		}
 	}
 	n := 0
-	for ; o.firstChunkIndex+n < min(read, o.firstUncreditedChunk) && (o.bufferedBytes > maxRetainedBytesPerAttempt || r.totalBytes > r.maxTotalBytes); n++ {
+	for ; o.firstChunkIndex+n < min(read, o.firstUncreditedChunk) && r.mustDiscard(o, o.firstChunkIndex+n); n++ {
 		cost := o.chunks[n].CreditCost()
 		o.bufferedBytes -= cost
 		r.totalBytes -= cost + chunkOverheadBytes
@@ -195,6 +195,24 @@ func (r *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
 			o.chunks = nil // release the backing array
 		}
 	}
+}
+
+// mustDiscard reports whether a retention limit requires discarding the oldest chunk of o, which has
+// the given index. Chunks that a lossy reader has yet to read may double the total. Otherwise, a
+// full registry would discard them before even the fastest reader woke up.
+func (r *outputRegistry) mustDiscard(o *attemptOutput, index int) bool {
+	switch {
+	case o.bufferedBytes > maxRetainedBytesPerAttempt, r.totalBytes > 2*r.maxTotalBytes:
+		return true
+	case r.totalBytes <= r.maxTotalBytes:
+		return false
+	}
+	for reader := range o.readers {
+		if reader.nextChunkIndex <= index {
+			return false
+		}
+	}
+	return true
 }
 
 // endOutput handles a result. It ignores the result of another agent's attempt.
@@ -399,7 +417,7 @@ func (r *OutputReader) takeChunk() wire.Chunk {
 	last := r.adjustReaderCountAtChunk(-1)
 	r.nextChunkIndex++
 	r.adjustReaderCountAtChunk(+1)
-	if last {
+	if last || r.lossy && r.registry.totalBytes > r.registry.maxTotalBytes {
 		r.registry.grantCreditAndTrim(r.output)
 	}
 	return c
