@@ -57,6 +57,9 @@ func (a *API) needsCurrentTokens(x *rest.Exchange) bool {
 
 // authenticate rejects a cross-origin request, and an anonymous request for a route that is not public.
 func (a *API) authenticate(x *rest.Exchange) error {
+	if isWatch(x.Request) {
+		return nil // the handler checks the watch token
+	}
 	if x.Route.Permission == access.Public {
 		return a.authenticator.Authorize(x, access.Public)
 	}

@@ -29,7 +29,7 @@ func TestJobStreamReportsMissingTail(t *testing.T) {
 	})
 }
 
-// busyHub rejects the first stream with too_many_streams.
+// busyHub rejects the first stream as a full link does.
 type busyHub struct {
 	localHub
 	hasRejectedFirstStream bool
@@ -38,7 +38,7 @@ type busyHub struct {
 func (h *busyHub) StreamOutput(_ context.Context, _ string, _ agentconn.OutputOptions, each func(*wire.Chunk) error) error {
 	if !h.hasRejectedFirstStream {
 		h.hasRejectedFirstStream = true
-		return job.Errorf(job.Unavailable, "too_many_streams", "too many streams")
+		return job.Errorf(job.Overloaded, "node_overloaded", "too many streams")
 	}
 	return each(&wire.Chunk{Bytes: []byte("all of it")})
 }

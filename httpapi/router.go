@@ -68,6 +68,10 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		}
 	}()
 	x.Header().Set("X-Content-Type-Options", "nosniff")
+	if isWatch(r) {
+		a.serveWatch(x)
+		return
+	}
 	a.identify(x)
 	if r.ProtoMajor > 1 {
 		a.http2Requests.Add(1)
@@ -193,8 +197,12 @@ func statusAttr(s int) slog.Attr { return slog.Int("status", s) }
 func (a *API) handle(pattern string, serve func(*rest.Exchange) error) {
 	a.mux.HandleFunc(pattern, func(rw http.ResponseWriter, _ *http.Request) {
 		x, _ := rw.(*rest.Exchange) // ServeHTTP passed it to the mux
-		if err := serve(x); err != nil {
-			x.WriteError(backend.DistrustIfStale(x, err))
+		err := serve(x)
+		if err == nil {
+			return
+		}
+		if err = backend.DistrustIfStale(x, err); !isWatch(x.Request) || !askToReconnect(x, err) {
+			x.WriteError(err)
 		}
 	})
 }

@@ -24,6 +24,9 @@ import (
 
 const mib = 1 << 20
 
+// watcherBytes is the heap and stack memory of an idle watcher that follows output.
+const watcherBytes = 80 << 10
+
 // memoryShareBytes returns a fraction of the node's memory budget, in bytes. For example, parts =
 // 16 selects a sixteenth of the budget. The result is clamped between minMiB and maxMiB. Set maxMiB
 // to the largest size that still benefits the component.
@@ -140,6 +143,7 @@ func (s *Server) apiMemoryBudget() httpapi.MemoryBudget {
 	conns := s.socketLimits.MaxClientConns
 	return httpapi.MemoryBudget{
 		InFlight: s.memoryBudget.InFlight, HeapNearLimit: s.memoryBudget.NearLimit, MaxRequests: int64(conns), MaxStreams: (conns + 1) / 2,
+		MaxWatchers:     int(s.memoryBudget.HeapLimit() / 2 / watcherBytes),
 		MaxPageBuilders: memoryShareBytes(s.memoryBudget, 16, 8, 512) / (4 * mib), // a page's rows and their encodings
 	}
 }

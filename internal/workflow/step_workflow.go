@@ -1,9 +1,12 @@
 package workflow
 
 import (
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
-	"go.yaml.in/yaml/v3"
 )
 
 // workflowStep is a step that starts a child run of another workflow.
@@ -114,3 +117,14 @@ func (d *Definition) LoopBody(step string) *Definition {
 // StepCount returns the number of steps that a run of d can have, excluding the steps of its child
 // runs.
 func (d *Definition) StepCount() int64 { return int64(len(d.steps)) }
+
+// Progress counts the top-level steps that have finished in r.
+func (d *Definition) Progress(r *model.Run) *job.Progress {
+	steps, done := d.mainSteps[0].steps, 0
+	for i := range r.Steps {
+		if st := &r.Steps[i]; st.State.Ended() && slices.Contains(steps, d.stepsByID[st.ID]) {
+			done++
+		}
+	}
+	return &job.Progress{Percent: float64(100 * done / max(len(steps), 1)), Step: done, Steps: len(steps)}
+}

@@ -28,7 +28,7 @@ const (
 	// agent's node.
 	//
 	// While the job's attempt is running, fetchOutput retries without limit. After the attempt has
-	// finished, fetchOutput retries only too_many_streams errors, and at most maxOutputRetries
+	// finished, fetchOutput retries only if that node is overloaded, and at most maxOutputRetries
 	// times.
 	outputRetryInterval = 500 * time.Millisecond
 	maxOutputRetries    = 20
@@ -177,15 +177,9 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 		}
 	}
 	s.onlyAttempt = s.currentAttempt
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	recordedCtx, markRecorded := context.WithCancel(ctx)
-	defer markRecorded()
-	parts := make(chan *wire.Chunk)
-	go func(j *model.Job, attempt int, at int64) {
-		defer close(parts)
-		s.h.fetchOutput(ctx, recordedCtx, j, attempt, agentconn.OutputOptions{Job: j.ID, Offset: at, Lossy: s.dropOutputWhenSlow}, parts)
-	}(j, s.currentAttempt, s.outputOffset)
+	output := s.h.OpenOutput(ctx, j, s.currentAttempt, agentconn.OutputOptions{Offset: s.outputOffset, Lossy: s.dropOutputWhenSlow})
+	defer output.Close()
+	parts := output.Chunks
 	receive := func(c *wire.Chunk, more bool) error {
 		switch {
 		case !more:
@@ -203,9 +197,9 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 	j, ended, err := s.catchUpFromStoredLog(ctx)
 	for err == nil && ctx.Err() == nil {
 		if ended {
-			markRecorded()
+			output.MarkRecorded()
 			if parts == nil && s.chunkAwaitingLogLines == nil {
-				return s.reportMissing(attemptOf(j, s.currentAttempt).OutputBytes - s.outputOffset)
+				return s.reportMissing(AttemptOf(j, s.currentAttempt).OutputBytes - s.outputOffset)
 			}
 		}
 		linesOverdue := ended || s.logPollsWhileChunkWaits > 1
@@ -254,13 +248,40 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 	return err
 }
 
+// Fetch receives the output of one attempt from its agent's node.
+type Fetch struct {
+	// Chunks is closed when the output ends or the fetch is cancelled.
+	Chunks <-chan *wire.Chunk
+	// MarkRecorded must be called when the job's row shows that the attempt has finished.
+	MarkRecorded context.CancelFunc
+	cancel       context.CancelFunc
+}
+
+// OpenOutput starts to fetch the output of an attempt. It does not retain j, which can be large.
+func (h *Handler) OpenOutput(ctx context.Context, j *model.Job, number int, opts agentconn.OutputOptions) Fetch {
+	ctx, cancel := context.WithCancel(ctx)
+	recordedCtx, markRecorded := context.WithCancel(ctx)
+	chunks, namespace, at := make(chan *wire.Chunk), j.Namespace, AttemptOf(j, number)
+	opts.Job = j.ID
+	go func() {
+		defer close(chunks)
+		h.fetchOutput(ctx, recordedCtx, namespace, at, opts, chunks)
+	}()
+	return Fetch{chunks, markRecorded, cancel}
+}
+
+// Close cancels the fetch, if any, and resets f.
+func (f *Fetch) Close() {
+	if f.cancel != nil {
+		f.cancel()
+	}
+	*f = Fetch{}
+}
+
 // fetchOutput fetches the output of an attempt from the agent's node, and sends each chunk to the
 // parts channel. It continues until the output ends. If the agent reconnects to another node,
 // fetchOutput switches to the new node.
-//
-// The caller must cancel recordedCtx when the job's record shows that the attempt has finished.
-func (h *Handler) fetchOutput(ctx, recordedCtx context.Context, j *model.Job, number int, opts agentconn.OutputOptions, parts chan<- *wire.Chunk) {
-	at := attemptOf(j, number)
+func (h *Handler) fetchOutput(ctx, recordedCtx context.Context, namespace string, at job.Attempt, opts agentconn.OutputOptions, parts chan<- *wire.Chunk) {
 	if opts.Fence, opts.AttemptEnded = at.Fence, at.FinishedAt != 0; at.Fence == 0 {
 		return // the attempt has been dropped from the job's history
 	}
@@ -269,16 +290,16 @@ func (h *Handler) fetchOutput(ctx, recordedCtx context.Context, j *model.Job, nu
 	}
 	for retries := 0; ctx.Err() == nil; {
 		endedMeanwhile := opts.AttemptEnded && at.FinishedAt == 0
-		if a, err := h.Machine.Agent(model.KeyOf(j.Namespace, at.Agent)); err == nil && a.Node != "" && !endedMeanwhile {
+		if a, err := h.Machine.Agent(model.KeyOf(namespace, at.Agent)); err == nil && a.Node != "" && !endedMeanwhile {
 			at.Node = a.Node
 		}
 		err := h.fetchOutputFromNode(ctx, recordedCtx, at.Node, &opts, parts)
-		switch e, _ := errors.AsType[*job.Error](err); {
+		switch {
 		case err == nil:
 			return
 		case !opts.AttemptEnded:
 			opts.AttemptEnded = !ctxutil.Sleep(recordedCtx, outputRetryInterval)
-		case retries == maxOutputRetries, e == nil, e.Code != "too_many_streams":
+		case retries == maxOutputRetries, job.KindOf(err) != job.Overloaded:
 			return
 		default:
 			retries++

@@ -127,7 +127,7 @@ func (t *logTailer) catchUpFromStoredLog(ctx context.Context) (j *model.Job, fin
 	if err := t.sendContiguousLines(); err != nil {
 		return j, false, err
 	}
-	finished = t.onlyAttempt != 0 && (t.onlyAttempt < newest || attemptOf(j, t.onlyAttempt).FinishedAt != 0)
+	finished = t.onlyAttempt != 0 && (t.onlyAttempt < newest || AttemptOf(j, t.onlyAttempt).FinishedAt != 0)
 	return minimalJobCopy(j), finished || j.State.Terminal(), nil
 }
 

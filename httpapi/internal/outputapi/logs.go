@@ -250,8 +250,8 @@ func checkAttemptExists(j *model.Job, number int) error {
 	return nil
 }
 
-// attemptOf returns the attempt with the given number, or the zero value if the job's history lacks it.
-func attemptOf(j *model.Job, number int) job.Attempt {
+// AttemptOf returns the attempt with the given number, or the zero value if the job's history lacks it.
+func AttemptOf(j *model.Job, number int) job.Attempt {
 	if i := slices.IndexFunc(j.Attempts, func(at job.Attempt) bool { return at.Number == number }); i >= 0 {
 		return j.Attempts[i]
 	}

@@ -66,6 +66,8 @@ type Exchange struct {
 	// TokenGrant represents the client's validated token and signals its revocation. It is nil if
 	// the client has no valid token.
 	TokenGrant *token.Grant
+	// WatchToken is the ID of the request's watch token, or "". Watchers have their own limits.
+	WatchToken string
 	// etagRevision is the revision to put in the ETag header. The header is sent only if
 	// hasETagRevision is set.
 	etagRevision    uint64

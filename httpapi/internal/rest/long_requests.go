@@ -10,6 +10,11 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
+// maxWatchersPerToken limits the streams that one watch token has on a node.
+const maxWatchersPerToken = 16
+
+var errTooManyWatchers = job.Errorf(job.Overloaded, "too_many_watchers", "this watch token already has %d streams on this node", maxWatchersPerToken)
+
 var errCallRevoked = job.Errorf(job.Unknown, job.ErrOutcomeUnknown.Code, "the call was cancelled, because your token was revoked or your roles changed; its handlers may have run")
 
 // CheckNotRevoked returns an error if the client's token was revoked, or its roles changed, after
@@ -70,10 +75,7 @@ func (x *Exchange) register(revokedCause func() error) (_ context.Context, end c
 		end(nil)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.longRequests--
-		if s.byNamespace[namespace]--; s.byNamespace[namespace] == 0 {
-			delete(s.byNamespace, namespace)
-		}
+		x.countLongRequest(namespace, -1)
 	}, nil
 }
 
@@ -82,7 +84,7 @@ func (x *Exchange) register(revokedCause func() error) (_ context.Context, end c
 func (x *Exchange) OpenStreams() int64 {
 	x.server.mu.Lock()
 	defer x.server.mu.Unlock()
-	return x.server.byNamespace[x.Namespace]
+	return x.server.longRequests[requestGroup{namespace: x.Namespace}]
 }
 
 // admitLongRequest counts a valid request, unless the namespace's quota or the node's limit has been reached.
@@ -97,13 +99,40 @@ func (x *Exchange) admitLongRequest(namespace string) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch open, limit := s.byNamespace[namespace], s.MemoryBudget.MaxStreams; {
+	watchers, limit := x.WatchToken != "", s.MemoryBudget.MaxStreams
+	if watchers {
+		limit = s.MemoryBudget.MaxWatchers
+	}
+	switch open := s.longRequests[requestGroup{watchers: watchers, namespace: namespace}]; {
+	case watchers && s.longRequests[requestGroup{token: x.WatchToken}] >= maxWatchersPerToken:
+		return errTooManyWatchers
 	case quota > 0 && open >= quota:
 		return model.ErrQuotaExceeded(namespace, job.QuotaStreams, open, quota, "close some streams, calls or waiting requests, or use another node")
-	case exhausted, limit > 0 && s.longRequests >= limit:
+	case exhausted, limit > 0 && s.longRequests[requestGroup{watchers: watchers, wholeNode: true}] >= int64(limit):
 		return ErrTooManyStreams
 	}
-	s.longRequests++
-	s.byNamespace[namespace]++
+	x.countLongRequest(namespace, +1)
 	return nil
+}
+
+// requestGroup is a set of long requests that share a limit. Watchers are counted separately, so that
+// an application's users cannot displace its own requests.
+type requestGroup struct {
+	watchers, wholeNode bool
+	namespace           string
+	token               string
+}
+
+// countLongRequest adds n to the count of each of the request's groups. The caller holds Server.mu.
+func (x *Exchange) countLongRequest(namespace string, n int64) {
+	counts, watchers := x.server.longRequests, x.WatchToken != ""
+	groups := []requestGroup{{watchers: watchers, wholeNode: true}, {watchers: watchers, namespace: namespace}}
+	if watchers {
+		groups = append(groups, requestGroup{token: x.WatchToken})
+	}
+	for _, g := range groups {
+		if counts[g] += n; counts[g] == 0 {
+			delete(counts, g)
+		}
+	}
 }

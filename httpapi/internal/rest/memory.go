@@ -20,6 +20,8 @@ type MemoryBudget struct {
 	MaxRequests int64
 	// MaxStreams limits the open streams, calls and waiting requests.
 	MaxStreams int
+	// MaxWatchers limits the streams of watch tokens, which do not count toward MaxStreams.
+	MaxWatchers int
 	// MaxPageBuilders limits the reads that load and encode a response concurrently.
 	MaxPageBuilders int
 	// HeapNearLimit reports whether the heap is above its watermark. It may be nil.

@@ -25,14 +25,13 @@ type Server struct {
 	close context.CancelFunc
 
 	mu sync.Mutex
-	// longRequests counts the open streams, calls and waiting requests, in total and by namespace.
-	longRequests int
-	byNamespace  map[string]int64
+	// longRequests counts the open streams, calls and waiting requests.
+	longRequests map[requestGroup]int64
 }
 
 // NewServer returns a Server that logs internal errors to log.
 func NewServer(memory MemoryBudget, log *slog.Logger) *Server {
-	s := &Server{MemoryBudget: memory, log: log, byNamespace: map[string]int64{}}
+	s := &Server{MemoryBudget: memory, log: log, longRequests: map[requestGroup]int64{}}
 	s.pageBuilders = make(chan struct{}, cmp.Or(memory.MaxPageBuilders, math.MaxInt32))
 	s.open, s.close = context.WithCancel(context.Background())
 	return s
@@ -47,7 +46,7 @@ func (s *Server) NewExchange(rw http.ResponseWriter, r *http.Request) *Exchange 
 func (s *Server) LongRequestCount() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.longRequests
+	return int(s.longRequests[requestGroup{wholeNode: true}])
 }
 
 // Close cancels all streams, calls and long-polling requests. Any such request that starts after

@@ -164,8 +164,11 @@ func (s *Stream) Flush() error {
 
 // writeToClient holds a charge for b and its source until the client has accepted b.
 func (s *Stream) writeToClient(b []byte) error {
-	unsent := s.w.NewCharge()
-	if !unsent.Grow(memory.Unread, EncodingCopies*int64(len(b))) {
+	unsent, priority := s.w.NewCharge(), memory.Unread
+	if s.w.WatchToken != "" {
+		priority = memory.Watcher
+	}
+	if !unsent.Grow(priority, EncodingCopies*int64(len(b))) {
 		return errors.Join(ErrClientWriteFailed, ErrNoMemory)
 	}
 	defer unsent.Release()

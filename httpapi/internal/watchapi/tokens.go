@@ -9,10 +9,12 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/outputapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/auth/token"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/runs"
 )
 
 const (
@@ -23,11 +25,14 @@ const (
 // Handler serves the routes for watching jobs and runs.
 type Handler struct {
 	*backend.Backend
+	Output      *outputapi.Handler
+	Definitions *runs.DefinitionCache
 }
 
 // Resource returns the handler's routes.
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{Tag: "watch", Doc: "Follow one job or run from a browser.", Clusterwide: true, Routes: []rest.Route{
+		h.streamRoute(),
 		{
 			Pattern: "POST /v1/watch-tokens", OperationID: "createWatchToken", Permission: access.Submit, Namespaced: true,
 			Summary: "Create a watch token",

@@ -69,6 +69,20 @@ func onConnState(nc net.Conn, state http.ConnState) {
 // It returns false if the limit on authenticated connections has been reached. The handler must then
 // close the connection. If r did not arrive through a Listener, MarkAuthenticated returns true.
 func MarkAuthenticated(r *http.Request, admin bool) bool {
+	return markAuthenticated(r, func(cfg Config) int {
+		if admin {
+			return cfg.MaxAuthenticatedConns
+		}
+		return cfg.MaxAuthenticatedConns - cfg.AdminConns
+	})
+}
+
+// MarkGuest is like MarkAuthenticated, but leaves the last quarter of the connections to others.
+func MarkGuest(r *http.Request) bool {
+	return markAuthenticated(r, func(cfg Config) int { return cfg.MaxAuthenticatedConns * 3 / 4 })
+}
+
+func markAuthenticated(r *http.Request, limit func(Config) int) bool {
 	c := connOf(r)
 	if c == nil || c.authenticated.Load() {
 		return true
@@ -76,14 +90,10 @@ func MarkAuthenticated(r *http.Request, admin bool) bool {
 	l := c.listener
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	limit := l.cfg.MaxAuthenticatedConns
-	if !admin {
-		limit -= l.cfg.AdminConns
-	}
 	if c.closed || c.authenticated.Load() { // by a concurrent HTTP/2 request
 		return true
 	}
-	if l.authenticatedConns >= limit {
+	if l.authenticatedConns >= limit(l.cfg) {
 		return false
 	}
 	l.remove(c)

@@ -15,6 +15,8 @@ const FreeBytes = 16 << 10
 type Priority int64
 
 const (
+	// Watcher is for the unsent events of watch tokens, whose holders are not trusted.
+	Watcher Priority = 20
 	// Transfer is for the buffers of artifact transfers, which can last a long time.
 	Transfer Priority = 25
 	// Anonymous is for unauthenticated requests, such as signed webhooks.

@@ -1,0 +1,169 @@
+package watchapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/overload/connlimit"
+)
+
+// endID is the ID of the end event. Other IDs have the form "attempt.offset".
+const endID = "end"
+
+func (h *Handler) streamRoute() rest.Route {
+	return rest.Route{
+		Pattern: "GET /v1/watch", OperationID: "watch", Permission: access.Public,
+		Summary: "Follow a job or run with a watch token",
+		Description: "Pages on any origin may use this route. A slow client misses output instead of slowing down the handler. " +
+			"A node that is temporarily unable to serve the stream responds with an empty one, so that an EventSource reconnects. " +
+			"A token can have 16 streams on each node.",
+		Params: []rest.Param{
+			{Name: "token", Doc: "The watch token."},
+			{Name: "after", Doc: "Resume after the event with this ID. You can resume on any node."},
+			{Name: "Last-Event-ID", In: "header", Doc: "Overrides the after parameter."},
+		},
+		SuccessResponses: []rest.ResponseSpec{
+			{Status: http.StatusOK, Doc: "The stream.", DocsByMediaType: map[string]string{
+				rest.MediaSSE: "Events named state, progress, output, missing and restart, followed by a final end event. Each connection repeats the current state and progress.",
+			}},
+			{Status: http.StatusNoContent, Doc: "The client has already received the end event."},
+		},
+		ErrorStatuses: []int{http.StatusUnauthorized},
+		CurlExample:   `-N "$ORRERY/v1/watch?token=$WATCH_TOKEN"`,
+		Handler:       rest.Raw(h.serveStream),
+	}
+}
+
+func (h *Handler) serveStream(x *rest.Exchange) error {
+	valid, grant, err := h.authorize(x, x.Query.Values.Get("token"))
+	if err != nil {
+		return err
+	}
+	x.WatchToken, x.TokenGrant = model.TokenID(grant.Hash), &token.Grant{RevocationCtx: valid}
+	after := cmp.Or(x.Request.Header.Get("Last-Event-ID"), x.Query.Values.Get("after"), "0.0")
+	if after == endID {
+		x.Header().Set("Cache-Control", "no-store")
+		x.WriteHeader(http.StatusNoContent)
+		return nil
+	}
+	w := &watch{h: h, grant: grant}
+	if err := w.seek(valid, after); err != nil {
+		return err
+	}
+	if !connlimit.MarkGuest(x.Request) {
+		return rest.ErrTooManyStreams
+	}
+	return h.Follow(x, rest.MediaSSE, w.follow)
+}
+
+// event has every field that a stream can reveal, apart from progress.
+type event struct {
+	State       string   `json:"state,omitempty"`
+	Attempt     int      `json:"attempt,omitzero"`
+	Data        job.JSON `json:"data,omitempty"`
+	DataBytes   []byte   `json:"data_bytes,omitempty"`
+	Bytes       int64    `json:"bytes,omitzero"`
+	Result      job.JSON `json:"result,omitempty"`
+	ResultBytes []byte   `json:"result_bytes,omitempty"`
+}
+
+// watch is one stream. Only the request's goroutine may use it.
+type watch struct {
+	h      *Handler
+	grant  *model.WatchToken
+	stream *rest.Stream
+	// attempt and offset are the client's position in a job's output. They are zero for a run.
+	attempt int
+	offset  int64
+
+	sentState    event
+	sentProgress job.Progress
+}
+
+func (w *watch) eventID() string { return fmt.Sprintf("%d.%d", w.attempt, w.offset) }
+
+// seek moves to the position in an event ID.
+func (w *watch) seek(ctx context.Context, id string) error {
+	latest := 0
+	if w.grant.Job != 0 {
+		j, err := w.h.Machine.Job(ctx, w.grant.Job)
+		if err != nil {
+			return conceal(err)
+		}
+		latest = j.LatestAttemptNumber()
+	}
+	_, _ = fmt.Sscanf(id, "%d.%d", &w.attempt, &w.offset)
+	if w.eventID() != id || strings.Contains(id, "-") || w.attempt > latest {
+		return rest.BadRequest("invalid_value", `"after" or Last-Event-ID must be an event ID from this stream`)
+	}
+	return nil
+}
+
+func (w *watch) follow(ctx context.Context, s *rest.Stream) error {
+	w.stream = s
+	changes := w.h.NewWatcher(cmp.Or(w.grant.Job, w.grant.Run), false)
+	defer changes.Close()
+	if w.grant.Job != 0 {
+		return conceal((&jobWatch{watch: w}).run(ctx, changes.WakeCh))
+	}
+	for {
+		if ended, err := w.refreshRun(ctx); ended || err != nil {
+			return conceal(err)
+		}
+		if more, err := s.Wait(ctx, changes.WakeCh, ""); !more {
+			return err
+		}
+	}
+}
+
+// refreshRun sends what has changed in the run, and reports whether that ended the stream.
+func (w *watch) refreshRun(ctx context.Context) (ended bool, err error) {
+	r, err := w.h.Machine.WorkflowRun(ctx, w.grant.Run)
+	if err != nil {
+		return false, err
+	}
+	var progress *job.Progress
+	if def, err := w.h.Definitions.ForRun(ctx, r); err == nil { // a finished run can outlive its workflow
+		progress = def.Progress(r)
+	}
+	if r = r.ClientView(); r.State.Ended() {
+		return true, cmp.Or(w.sendProgress(progress), w.sendEnd(r.State, r.Output, nil))
+	}
+	return false, cmp.Or(w.sendState(r.State, 0), w.sendProgress(progress))
+}
+
+func (w *watch) send(name string, data any) error {
+	return w.stream.WriteEvent(w.eventID(), name, data)
+}
+
+func (w *watch) sendState(state fmt.Stringer, attempt int) error {
+	if state.String() == w.sentState.State && attempt == w.sentState.Attempt {
+		return nil
+	}
+	w.sentState = event{State: state.String(), Attempt: attempt}
+	return w.send("state", w.sentState)
+}
+
+func (w *watch) sendProgress(p *job.Progress) error {
+	if p == nil || *p == w.sentProgress {
+		return nil
+	}
+	w.sentProgress = *p
+	return w.send("progress", p)
+}
+
+func (w *watch) sendEnd(state fmt.Stringer, result job.JSON, resultBytes []byte) error {
+	end := event{State: state.String()}
+	if w.grant.Result && (state == job.Completed || state == job.RunCompleted) { // a failure's result can describe the error
+		end.Result, end.ResultBytes = result, resultBytes
+	}
+	return w.stream.WriteEvent(endID, "end", end)
+}
