@@ -41,7 +41,7 @@ func (a *entryApplier) end() {
 	clear(a.events.events)
 	a.events = eventBuffer{events: a.events.events[:0]}
 	a.accessChanged, a.verifyRequested, a.validCredential = false, false, ""
-	a.revokedWatchTokens = nil
+	a.revokedWatchTokens, a.loggedJobs = nil, a.loggedJobs[:0]
 	a.dependencies.dependencyWork, a.batches.notifyCost = dependencyWork{}, 0
 	a.children.childWork = childWork{}
 }

@@ -30,7 +30,8 @@ type entryContext struct {
 	events             eventBuffer
 	accessChanged      bool     // the entry changed an identity or revoked a token
 	revokedWatchTokens []string // IDs
-	verifyRequested    bool     // the entry contains a VerifyState command
+	loggedJobs         []job.ID
+	verifyRequested    bool // the entry contains a VerifyState command
 }
 
 // catalog has the lookups that the rules of most resources need. tables.Set implements it.

@@ -44,6 +44,7 @@ func (a *logApplier) appendLog(c *command.AppendLog, r *command.Result) *job.Err
 	j := old.Clone()
 	lastSeq, jobChanged := a.append(j, i, c.Lines)
 	r.Job, r.LastLogLineSeq = c.Job, lastSeq
+	a.loggedJobs = append(a.loggedJobs, c.Job)
 	if jobChanged {
 		a.jobs.put(old, j) // log lines do not need an event or a new revision
 	}

@@ -66,6 +66,9 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	for _, id := range a.revokedWatchTokens {
 		m.watchSignals.For(id).Broadcast()
 	}
+	for _, id := range a.loggedJobs {
+		m.logSignals.For(id.String()).Broadcast()
+	}
 	m.metrics.appliedEntries.Inc()
 	m.wakeFlusher(jobs)
 	if a.verifyRequested || m.state.schemaVersion != int(m.liveStore.CurrentSchemaVersion.Load()) {

@@ -46,6 +46,7 @@ type Machine struct {
 	appliedSignal  notify.Broadcaster // signaled when appliedIndex advances
 	accessSignal   notify.Broadcaster // see AccessChanged
 	watchSignals   notify.Keyed       // see WatchTokenChanged
+	logSignals     notify.Keyed       // see LogChanged
 
 	flusher     flushState
 	feed        *feed.Feed
@@ -142,6 +143,7 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 	m.stateLoadCount.Add(1)
 	m.accessSignal.Broadcast()
 	m.watchSignals.BroadcastAll()
+	m.logSignals.BroadcastAll()
 	m.feed.Reset(s.appliedIndex, s.feedTrimmedIndex, feedBytes)
 	m.flusher.flushDone.Broadcast()
 	return nil

@@ -84,6 +84,12 @@ func (m *Machine) HasIdempotencyKey(ctx context.Context, key model.Key) (bool, e
 	return owner.ID != 0, nil
 }
 
+// LogChanged returns a channel that is closed when lines are added to a job's stored log. Occasionally,
+// another job's lines close it too.
+func (m *Machine) LogChanged(id job.ID) <-chan struct{} {
+	return m.logSignals.For(id.String()).WaitChan()
+}
+
 // LastLogLineSeq returns the sequence number of the last stored line of an attempt's log, or 0 if
 // there is none.
 func (m *Machine) LastLogLineSeq(ctx context.Context, id job.ID, fence job.Fence) (int64, error) {

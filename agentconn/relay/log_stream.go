@@ -8,14 +8,15 @@ import (
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/sys/chanutil"
 	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// logSubscribeRetryInterval is how often a log subscription tries to connect to new nodes and to
-// nodes that were unreachable.
-const logSubscribeRetryInterval = time.Second
+// A log subscription retries a broken stream after logSubscribeRetryInterval, and looks for new nodes
+// every newNodeInterval.
+const logSubscribeRetryInterval, newNodeInterval = time.Second, 15 * time.Second
 
 // SubscribeLog streams a job's future log lines and progress. It works no matter which node the
 // job's agent is connected to. The caller must close the subscriber.
@@ -31,7 +32,9 @@ func (r *Relay) SubscribeLog(id job.ID) *agentconn.LogSubscriber {
 func (r *Relay) subscribeToRemoteLogs(s *agentconn.LogSubscriber, id job.ID) {
 	ctx := s.Context()
 	var subscribed sync.Map // the nodes with an open stream
+	broken := make(chan struct{}, 1)
 	subscribe := func(node string) {
+		defer chanutil.Notify(broken)
 		defer subscribed.Delete(node)
 		err := r.receiveMessages(ctx, node, methodLogStream, binary.AppendVarint(nil, int64(id)), func(m *wire.Message, dropped int) error {
 			u := agentconn.LogUpdateFromMessage(m)
@@ -47,7 +50,12 @@ func (r *Relay) subscribeToRemoteLogs(s *agentconn.LogSubscriber, id job.ID) {
 				go subscribe(node)
 			}
 		}
-		ctxutil.Sleep(ctx, logSubscribeRetryInterval)
+		select {
+		case <-broken:
+			ctxutil.Sleep(ctx, logSubscribeRetryInterval)
+		case <-time.After(newNodeInterval):
+		case <-ctx.Done():
+		}
 	}
 }
 

@@ -114,10 +114,9 @@ type jobStream struct {
 	// some log lines before this chunk, but they have not arrived yet. The chunk is sent after
 	// those lines, so that the client sees the original order.
 	//
-	// logPollsWhileChunkWaits counts the polls of the stored log since the chunk arrived. After two
-	// polls, the chunk is sent even if the lines are still missing.
-	chunkAwaitingLogLines   *wire.Chunk
-	logPollsWhileChunkWaits int
+	// linesOverdue fires when the chunk must be sent even if the lines are still missing.
+	chunkAwaitingLogLines *wire.Chunk
+	linesOverdue          <-chan time.Time
 }
 
 // lastEventID returns the current stream position, in the form "attempt.logSeq.outputOffset".
@@ -185,14 +184,12 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 		case !more:
 			parts = nil
 		case c.PrecedingLogSeq > s.lastSentSeq: // hold the chunk until the earlier log lines have been sent
-			s.chunkAwaitingLogLines, s.logPollsWhileChunkWaits = c, 0
+			s.chunkAwaitingLogLines, s.linesOverdue = c, time.After(3*storedLogDelay)
 		default:
 			return s.sendChunk(c)
 		}
 		return nil
 	}
-	pollTicker := time.NewTicker(storedLogPollInterval)
-	defer pollTicker.Stop()
 	live := s.liveLogSubscriber.C
 	j, ended, err := s.catchUpFromStoredLog(ctx)
 	for err == nil && ctx.Err() == nil {
@@ -202,10 +199,10 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 				return s.reportMissing(AttemptOf(j, s.currentAttempt).OutputBytes - s.outputOffset)
 			}
 		}
-		linesOverdue := ended || s.logPollsWhileChunkWaits > 1
+		linesOverdue := ended || s.linesOverdue == nil
 		if held := s.chunkAwaitingLogLines; held != nil && (linesOverdue || held.PrecedingLogSeq <= s.lastSentSeq) {
 			err = s.sendChunk(s.chunkAwaitingLogLines)
-			s.chunkAwaitingLogLines, s.logPollsWhileChunkWaits = nil, 0
+			s.chunkAwaitingLogLines, s.linesOverdue = nil, nil
 			continue
 		}
 		from := parts
@@ -238,8 +235,11 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 			if j, ended, err = s.catchUpFromStoredLog(ctx); err == nil && !ended {
 				err = s.sendState(j)
 			}
-		case <-pollTicker.C:
-			s.logPollsWhileChunkWaits++
+		case <-s.linesOverdue:
+			s.linesOverdue = nil
+		case <-s.logChanged:
+			s.logChanged, s.readDue = nil, time.After(storedLogDelay)
+		case <-s.readDue:
 			j, ended, err = s.catchUpFromStoredLog(ctx)
 		case <-s.stream.KeepAliveDue:
 			err = s.stream.SendKeepAlive("")

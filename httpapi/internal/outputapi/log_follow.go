@@ -15,10 +15,9 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// storedLogPollInterval is how often a stream checks the stored log for lines that it did not
-// receive live from the hub. That happens if the agent is connected to another node, or if the
-// client reads too slowly.
-const storedLogPollInterval = time.Second
+// storedLogDelay is the time from a change in the stored log until a stream checks it for lines that
+// did not arrive live. The delay combines the changes of a busy log into one read.
+const storedLogDelay = time.Second
 
 // maxOutOfOrderBytes limits the size of logTailer.outOfOrderLines. When that buffer overflows, its
 // oldest lines are dropped and later read from the stored log.
@@ -44,6 +43,9 @@ type logTailer struct {
 	// missing.
 	outOfOrderLines []api.LogLine
 	outOfOrderBytes int
+	// logChanged signals new stored lines, and readDue that it is time to read them. One of them is nil.
+	logChanged <-chan struct{}
+	readDue    <-chan time.Time
 }
 
 // logSink receives a job's log lines, in order, and its progress updates.
@@ -73,8 +75,6 @@ func (h *Handler) followLog(x *rest.Exchange, format string, req logRequest) err
 }
 
 func (t *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentconn.LogUpdate, wake <-chan struct{}) error {
-	pollTicker := time.NewTicker(storedLogPollInterval)
-	defer pollTicker.Stop()
 	j, finished, err := t.catchUpFromStoredLog(ctx)
 	for err == nil && !finished {
 		if err = s.Flush(); err != nil {
@@ -91,7 +91,9 @@ func (t *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentco
 			j, finished, err = t.handleLiveUpdate(ctx, j, u)
 		case <-wake:
 			j, finished, err = t.catchUpFromStoredLog(ctx)
-		case <-pollTicker.C:
+		case <-t.logChanged:
+			t.logChanged, t.readDue = nil, time.After(storedLogDelay)
+		case <-t.readDue:
 			j, finished, err = t.catchUpFromStoredLog(ctx)
 		case <-s.KeepAliveDue:
 			err = s.SendKeepAlive("")
@@ -106,6 +108,7 @@ func (t *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentco
 // catchUpFromStoredLog sends the stored lines that have not been sent yet, and reports whether the
 // log is complete.
 func (t *logTailer) catchUpFromStoredLog(ctx context.Context) (j *model.Job, finished bool, err error) {
+	t.logChanged, t.readDue = t.h.Machine.LogChanged(t.jobID), nil
 	// Read the job before its log. An attempt's log lines are stored before its result, so if the
 	// job shows that an attempt has finished, the log read afterward is complete for that attempt.
 	if j, err = t.h.Machine.Job(ctx, t.jobID); err != nil {
