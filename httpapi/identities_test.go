@@ -45,6 +45,7 @@ func TestSubmitterActsOnlyOnOwnJobs(t *testing.T) {
 func identityReplayCases() []replayCase {
 	const create = `PUT /v1/identities/ci {"roles":[]}`
 	return []replayCase{
+		{operation: "revokeWatchToken", request: `DELETE /v1/watch-tokens/00`},
 		{operation: "putIdentity", request: create, headers: []string{"If-None-Match", "*"}},
 		{operation: "deleteIdentity", before: create, request: `DELETE /v1/identities/ci`},
 		{operation: "revokeToken", request: `DELETE /v1/tokens/` + replayTokenID},

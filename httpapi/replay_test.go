@@ -191,6 +191,7 @@ func newReplayAPI(t *testing.T) *testAPI {
 		`PUT /v1/schedules/s ` + nightlyScheduleJSON + ` ; PUT /v1/limits/k {"rate":{"n":1,"per":"1s"}}`)
 	a.addOfflineAgent("off")
 	a.addPendingEnrollment()
+	a.propose(&command.CreateWatchToken{Token: model.WatchToken{Hash: []byte{0}}})
 	a.propose(&command.SetIdentity{Name: "owner"})
 	a.propose(&command.CreateToken{Token: model.Token{ID: replayTokenID, Kind: "api", Identity: "owner"}})
 	return a

@@ -58,6 +58,13 @@ var accessScenarios = []weightedGenerator{
 		g.post(path+"/revoke", nil)
 		g.delete(path)
 	}},
+	{1, func(g *opBuilder) { // one watch token expires, one stays and one is revoked
+		g.post("/v1/jobs", jsonObject{"type": "work"})
+		for _, ttl := range []string{"1s", "24h", "1h"} {
+			g.post("/v1/watch-tokens", jsonObject{"job": "@job:0", "ttl": ttl, "result": true})
+		}
+		g.delete("/v1/watch-tokens/@watchtokenid:0")
+	}},
 	{0, func(g *opBuilder) { // two agents enroll but never connect, and the leader prunes the ephemeral enrollment
 		g.post("/v1/join-tokens", jsonObject{"max_uses": 2})
 		g.enrollAgent(true)
@@ -84,7 +91,7 @@ func (b *opBuilder) enrollAgent(ephemeral bool) string {
 	return id
 }
 
-// collectCredentials records the secret and ID of a newly created token or join token, so that
+// collectCredentials records the secret and ID of a newly created token of any kind, so that
 // placeholders in later operations can refer to them.
 func (e *episode) collectCredentials(o operation, w response) {
 	var kind string
@@ -95,6 +102,8 @@ func (e *episode) collectCredentials(o operation, w response) {
 		kind = "token"
 	case o.Path == "/v1/join-tokens":
 		kind = "jointoken"
+	case o.Path == "/v1/watch-tokens":
+		kind = "watchtoken"
 	default:
 		return
 	}

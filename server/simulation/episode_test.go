@@ -26,6 +26,7 @@ import (
 //	@job:N, @run:N, @batch:N, @operation:N  the Nth most recent ID of that kind in the namespace
 //	@token:N, @tokenid:N                    the Nth most recent API token, or its ID
 //	@jointoken:N, @jointokenid:N            the Nth most recent join token, or its ID
+//	@watchtokenid:N                         the ID of the Nth most recent watch token
 //	@webhook:0                              the URL of the alertReceiver
 //	@time:N                                 the time N seconds from now
 //	@fill:N                                 N bytes of text
