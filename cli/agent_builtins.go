@@ -3,13 +3,15 @@ package cli
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
+
+	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
-	"github.com/spf13/cobra"
 )
 
 // builtinHandlerFlags holds the flags that enable and configure the optional built-in handlers.
@@ -105,19 +107,35 @@ func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) er
 	return b.addWorkers(ag, cfg)
 }
 
+// workerArgv converts the value of --worker to arguments. Unless the value is the path of a file, it is
+// split at spaces outside quotes. Backslashes are literal, as Windows paths require.
+func workerArgv(program string) ([]string, error) {
+	if info, err := os.Stat(program); err == nil && !info.IsDir() {
+		path, err := filepath.Abs(program)
+		return []string{path}, err
+	}
+	quoted := regexp.MustCompile(`"([^"]*)"|'([^']*)'`)
+	argv := regexp.MustCompile(`(`+quoted.String()+`|\S)+`).FindAllString(program, -1)
+	if len(argv) == 0 {
+		return nil, exit.Usagef("--worker is empty; specify a program to run")
+	}
+	if strings.ContainsAny(quoted.ReplaceAllString(program, ""), `"'`) {
+		return nil, exit.Usagef("--worker %s: a closing quote is missing", program)
+	}
+	for i, arg := range argv {
+		argv[i] = quoted.ReplaceAllString(arg, "$1$2")
+	}
+	return argv, nil
+}
+
 // addWorkers starts each --worker program and registers the job types that it handles.
 func (b *builtinHandlerFlags) addWorkers(ag *agent.Agent, cfg *agent.Config) error {
 	for _, program := range b.workerPrograms {
-		argv := strings.Fields(program)
-		if path, err := filepath.Abs(program); err == nil && program != "" {
-			if info, err := os.Stat(path); err == nil && !info.IsDir() {
-				argv = []string{path}
-			}
+		argv, err := workerArgv(program)
+		if err != nil {
+			return err
 		}
-		if len(argv) == 0 {
-			return exit.Usagef("--worker is empty; specify a program to run")
-		}
-		if _, err := builtin.RegisterWorker(ag, builtin.WorkerConfig{Argv: argv, Processes: cfg.Slots, Log: cfg.Log}); err != nil {
+		if _, err := builtin.RegisterWorker(ag, builtin.WorkerConfig{Argv: argv, MaxCalls: cfg.Slots, Log: cfg.Log}); err != nil {
 			return exit.Failuref("see /docs/guides/worker-processes for a minimal worker program", "--worker %s: %s", program, err)
 		}
 	}

@@ -3,18 +3,18 @@
 const dns = require("node:dns/promises");
 const lines = require("node:readline").createInterface({ input: process.stdin });
 
-const say = (line) => console.log(JSON.stringify(line));
+const send = (message) => console.log(process.env.ORRERY_MESSAGE_PREFIX + JSON.stringify(message));
 const handlers = {
   "dns.lookup": async ({ name }) => (await dns.lookup(name, { all: true })).map((a) => a.address),
 };
 
-say({ types: Object.keys(handlers) });
+send({ types: Object.keys(handlers) });
 lines.on("line", async (line) => {
   const { job } = JSON.parse(line);
   if (!job) return;
   try {
-    say({ result: await handlers[job.type](job.payload) });
+    send({ id: job.id, result: (await handlers[job.type](job.payload)) ?? null });
   } catch (e) {
-    say({ error: e.message, kind: e.code ?? e.name, permanent: e.code === "ENOTFOUND" });
+    send({ id: job.id, error: e.message, kind: e.code ?? e.name, permanent: e.code === "ENOTFOUND" });
   }
 });

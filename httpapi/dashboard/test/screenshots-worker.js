@@ -3,7 +3,8 @@
 import { createInterface } from "node:readline";
 import { setTimeout as delay } from "node:timers/promises";
 
-const writeLine = (/** @type {object} */ line) => console.log(JSON.stringify(line));
+const prefix = process.env.ORRERY_MESSAGE_PREFIX ?? "";
+const writeLine = (/** @type {object} */ line) => console.log(prefix + JSON.stringify(line));
 
 writeLine({ types: ["email.send", "invoice.render", "image.resize", "ci.build", "ci.test", "deploy"] });
 for await (const line of createInterface({ input: process.stdin })) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -18,13 +17,5 @@ func TestCancelledOutputFailsAttempt(t *testing.T) {
 	p := &execProcess{job: &agent.RawJob{}, stdout: newOutputCapture(100, new(closeRecorder)), stderr: newOutputCapture(100, new(closeRecorder))}
 	if _, err := new(execHandler).buildResult(ctx, &payloads.Exec{Raw: true}, p); !errors.Is(err, agent.ErrCancelled) {
 		t.Errorf("exec: got the error %v, want ErrCancelled", err)
-	}
-
-	w := &workerProcess{worker: new(Worker), jobChanged: make(chan struct{}), jobMessages: make(chan workerMessage, 2)}
-	w.worker.cfg.Grace = job.Hour.Duration()
-	w.jobMessages <- parseWorkerMessage([]byte(`{"part":1}`))
-	w.jobMessages <- parseWorkerMessage([]byte(`{"result":1}`))
-	if _, err := w.runJob(ctx, &agent.RawJob{}); !errors.Is(err, agent.ErrCancelled) {
-		t.Errorf("worker: got the error %v, want ErrCancelled", err)
 	}
 }

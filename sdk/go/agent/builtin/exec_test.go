@@ -39,8 +39,6 @@ func runHelperProcess(part string, args []string) {
 	switch part {
 	case "agent":
 		runHelperAgent(args[0])
-	case "worker":
-		runHelperWorker()
 	case "args":
 		_ = json.NewEncoder(os.Stdout).Encode(args)
 	case "env":

@@ -56,7 +56,8 @@ type message struct {
 	Progress *float64        `json:"progress"`
 	Part     json.RawMessage `json:"part"`
 
-	// Fence identifies the attempt that the message belongs to. Zero means the current attempt.
+	// ID and Fence optionally identify the attempt. Jobs that were dispatched together share a fence.
+	ID    job.ID    `json:"id"`
 	Fence job.Fence `json:"fence"`
 
 	Level      string      `json:"level"`   // used with Log
@@ -112,7 +113,7 @@ func describeJSONError(err error) error {
 		return fmt.Errorf("unknown field %q", field)
 	}
 	want := map[string]string{
-		"types": "a list of strings", "progress": "a number", "fence": "an integer", "permanent": "true or false",
+		"types": "a list of strings", "progress": "a number", "id": "an integer", "fence": "an integer", "permanent": "true or false",
 		"retry_after": `a number of seconds or a duration such as "5m"`,
 	}
 	return fmt.Errorf("%q must be %s", field, cmp.Or(want[field], "a string"))
@@ -120,6 +121,11 @@ func describeJSONError(err error) error {
 
 // isFinal reports whether the message is a job's result or error.
 func (m *message) isFinal() bool { return m.Result != nil || m.Error != nil }
+
+// matches reports whether the message may belong to the attempt j.
+func (m *message) matches(j *agent.RawJob) bool {
+	return cmp.Or(m.ID, j.ID) == j.ID && cmp.Or(m.Fence, j.Fence) == j.Fence
+}
 
 // outcome converts a final message to the handler's return values. An error overrides a result.
 func (m *message) outcome() (any, error) {

@@ -1,20 +1,19 @@
 package builtin
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
-	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/sys/supervise"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -24,314 +23,234 @@ import (
 // ignored a request to cancel its job.
 const sigtermGracePeriod = time.Second
 
+// workerHelloTimeout is how long a new worker process has to announce its job types.
+const workerHelloTimeout = 30 * time.Second
+
+const helloHint = `it must print the value of $` + prefixVariable + `, a message such as {"types":["thumbnail"]} and a newline, and flush its standard output`
+
 // workerProcess is one process of a Worker. It runs one job at a time.
 type workerProcess struct {
-	worker    *Worker
-	startedAt time.Time
-	jobTypes  []string
-	stdin     *os.File
-	// stderrCapture keeps the last lines of the process's stderr. Read it only after the exited
-	// channel is closed.
-	stderrCapture *outputCapture
-	stopCh        chan struct{}
-	// exited is closed when the process and its children have exited and exitStatus is set.
-	exited     chan struct{}
-	exitStatus supervise.Exit
-	// receivedSecrets is set once the process has run a job with secrets. Only runJob uses it.
-	receivedSecrets bool
+	cfg        *WorkerConfig
+	assignment atomic.Pointer[assignment]
 
-	mu sync.Mutex
-	// assignedJob is the job that the process is running, or nil while the process is idle.
-	// jobMessages receives the process's messages about that job.
-	//
-	// jobChanged is closed when assignedJob changes. The process must be killed at a deadline that
-	// depends on the job's lease. When the channel closes, the callers of leaseDeadline must
-	// therefore get a new deadline.
-	assignedJob   *agent.RawJob
-	jobMessages   chan workerMessage
-	jobChanged    chan struct{}
-	stopRequested bool
-	// jobStderr writes to the log of assignedJob. It is nil while the process is idle.
-	jobStderr io.WriteCloser
+	stdin     *os.File
+	lastWrite chan struct{} // closed when the latest write to stdin has ended
+	// syncStderr waits until everything that the process has written to stderr is logged.
+	syncStderr func()
+
+	// terminate closes stopping, which asks the supervisor to stop the process.
+	terminate func()
+	stopping  chan struct{}
+
+	// ready is closed when jobTypes is set.
+	ready    chan struct{}
+	jobTypes []string
+
+	// exited is closed when the process and its children have exited and their output is handled.
+	// Until then, each of the fields below it belongs to the goroutine that sets it.
+	exited      chan struct{}
+	exitStatus  supervise.Exit
+	fault       error         // why the process could not start, or how it violated the protocol
+	lastJob     *agent.RawJob // the last job that the process finished
+	unreadBytes int64         // the input that the process left in its stdin
 }
 
-// startProcess starts a process and waits for it to announce its job types.
-func (w *Worker) startProcess(ctx context.Context) (*workerProcess, error) {
+// assignment is the period in which a process runs one job, or is idle.
+type assignment struct {
+	job    *agent.RawJob // nil while idle
+	stdout io.WriteCloser
+	stderr *outputCapture
+	// ended is closed when the next assignment starts. For a job, outcome is then final.
+	ended   chan struct{}
+	outcome workerOutcome
+}
+
+// workerOutcome is the outcome of offering a job to a process.
+type workerOutcome struct {
+	delivery workerDelivery
+	result   any
+	err      error
+}
+
+// workerDelivery specifies whether a process received a job.
+type workerDelivery int
+
+const (
+	jobDelivered   workerDelivery = iota // the process may have started the job
+	workerRecycled                       // the process exited after an earlier job, without reading this one
+	workerNotReady                       // the program is unable to receive the job
+)
+
+// startProcessLocked starts a process without waiting for it.
+func (w *Worker) startProcessLocked() (*workerProcess, error) {
 	cmd, err := w.buildCommand()
 	if err != nil {
 		return nil, err
 	}
-	p := &workerProcess{worker: w, startedAt: time.Now(), stopCh: make(chan struct{}), exited: make(chan struct{}), jobChanged: make(chan struct{}), jobMessages: make(chan workerMessage)}
-	p.stderrCapture = newOutputCapture(16<<10, &workerStderr{p})
-	pipes := &stdioPipes{outputDrained: make(chan struct{})}
-	stdout, err1 := pipes.newOutputPipe()
-	stderr, err2 := pipes.newOutputPipe()
-	stdin, in, err3 := os.Pipe()
-	if err := cmp.Or(err1, err2, err3); err != nil {
+	p := &workerProcess{cfg: &w.cfg, stopping: make(chan struct{}), ready: make(chan struct{}), exited: make(chan struct{})}
+	p.terminate = sync.OnceFunc(func() { close(p.stopping) })
+	p.assign(nil)
+	pipes, err := p.connect(cmd)
+	if err != nil {
 		return nil, err
 	}
-	pipes.childEnds, pipes.parentEnds = append(pipes.childEnds, stdin), append(pipes.parentEnds, in)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, p.stdin = stdin, pipes.childEnds[0], pipes.childEnds[1], in
-	hello := make(chan []string, 1)
-	var reading sync.WaitGroup
-	reading.Go(func() { p.readStdout(stdout, hello) })
-	reading.Go(func() { _, _ = io.Copy(p.stderrCapture, stderr) })
+	w.running++
 	go func() {
-		reading.Wait()
-		close(pipes.outputDrained)
-	}()
-	failed := make(chan error, 1)
-	go func() {
-		exit, err := w.supervisorPool.Run(cmd, supervise.Lifetime{
-			Deadline: p.leaseDeadline, Stop: p.stopCh, StopGrace: func() time.Duration { return sigtermGracePeriod },
-			OnStarted: pipes.closeChildEnds, OutputDrained: pipes.outputDrained, OutputDrainTimeout: time.Second,
-		})
-		pipes.drainAndClose(time.Second)
-		p.exitStatus = exit
-		failed <- err
+		p.supervise(&w.supervisorPool, cmd, pipes)
+		w.remove(p)
 		close(p.exited)
-		w.handleIdleExit(p)
 	}()
+	return p, nil
+}
+
+// supervise runs the process until it exits.
+func (p *workerProcess) supervise(pool *supervise.Pool, cmd *supervise.Command, pipes *stdioPipes) {
+	defer time.AfterFunc(workerHelloTimeout, func() {
+		if !isClosed(p.ready) {
+			p.terminate()
+		}
+	}).Stop()
+	exit, err := pool.Run(cmd, supervise.Lifetime{
+		Deadline: p.leaseDeadline, Stop: p.stopping, StopGrace: func() time.Duration { return sigtermGracePeriod },
+		OnStarted: func() { _ = cmd.Stdout.Close() }, OutputDrained: pipes.outputDrained, OutputDrainTimeout: time.Second,
+	})
+	p.terminate()
+	pipes.drainAndClose(time.Second)
+	p.exitStatus, p.fault = exit, cmp.Or(err, p.fault)
+	p.unreadBytes, _ = io.Copy(io.Discard, cmd.Stdin)
+	_ = cmd.Stdin.Close()
+}
+
+// waitReady waits until the process has announced its job types.
+func (p *workerProcess) waitReady(ctx context.Context) error {
 	select {
-	case p.jobTypes = <-hello:
-		return p, nil
+	case <-p.ready:
 	case <-p.exited:
-		if len(hello) > 0 { // the process announced its types and then exited
-			p.jobTypes = <-hello
-			return p, nil
-		}
-		if err := <-failed; err != nil {
-			return nil, fmt.Errorf("cannot start %s: %w", w.cfg.Argv[0], err)
-		}
-		return nil, fmt.Errorf("%s exited before announcing its job types: %s", w.cfg.Argv[0], strings.TrimSpace(p.stderrCapture.lastLines()+"\n"+describeExit(p.exitStatus)))
-	case <-time.After(workerHelloTimeout):
-		p.terminate()
-		return nil, errNoHello
 	case <-ctx.Done():
-		p.terminate()
-		return nil, context.Cause(ctx)
 	}
+	switch {
+	case ctx.Err() != nil, isClosed(p.ready):
+		return context.Cause(ctx)
+	case p.fault != nil:
+		return p.fault
+	case p.exitStatus.Stopped, p.exitStatus.Code == 0:
+		return errors.New("the worker did not announce its job types; " + helloHint)
+	}
+	return p.exitError("the worker exited before announcing its job types")
 }
 
-// buildCommand returns the command that starts a worker process. The process inherits the agent's
-// whole environment, except for the ORRERY_* variables. This is safe because the operator chose the
-// program.
-func (w *Worker) buildCommand() (*supervise.Command, error) {
-	path, err := exec.LookPath(w.cfg.Argv[0])
+// exitError describes the exit, after the last lines of stderr from the current assignment.
+func (p *workerProcess) exitError(summary string) error {
+	tail := p.assignment.Load().stderr.lastLines()
+	return errors.New(strings.TrimSpace(tail + "\n" + summary + ": " + describeExit(p.exitStatus)))
+}
+
+// assign ends the current assignment and starts one for j. Pass nil to mark the process as idle.
+func (p *workerProcess) assign(j *agent.RawJob) *assignment {
+	var stdout, stderr io.WriteCloser = idleOutput{p.cfg.Log}, idleOutput{p.cfg.Log}
+	if j != nil {
+		stdout, stderr = j.LogWriter("stdout"), j.LogWriter("stderr")
+	}
+	next := &assignment{job: j, stdout: stdout, stderr: newOutputCapture(16<<10, stderr), ended: make(chan struct{})}
+	if previous := p.assignment.Swap(next); previous != nil {
+		_ = previous.stdout.Close()
+		_ = previous.stderr.logWriter.Close()
+		close(previous.ended)
+	}
+	return next
+}
+
+// runJob sends a job to the process and waits for the result, or for the process to exit.
+func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) workerOutcome {
+	if err := p.waitReady(ctx); err != nil {
+		return workerOutcome{delivery: workerNotReady, err: err}
+	}
+	if !slices.Contains(p.jobTypes, j.Type) {
+		return workerOutcome{delivery: workerNotReady, err: fmt.Errorf("the worker no longer announces the job type %q; restart the agent", j.Type)}
+	}
+	line, err := encodeJob(ctx, j)
 	if err != nil {
-		return nil, err
+		return workerOutcome{err: err}
 	}
-	if path, err = filepath.Abs(path); err != nil {
-		return nil, err
-	}
-	dir, err := os.Getwd()
-	if err != nil {
-		return nil, err
-	}
-	cmd := &supervise.Command{Path: path, Argv: w.cfg.Argv, Dir: dir}
-	for _, kv := range os.Environ() {
-		if !strings.HasPrefix(kv, "ORRERY_") {
-			cmd.Env = append(cmd.Env, kv)
-		}
-	}
-	cmd.Env = append(cmd.Env, w.clusterEnv...)
-	return cmd, nil
-}
-
-// terminate asks the supervisor to stop the process. It does not wait.
-func (p *workerProcess) terminate() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.stopRequested {
-		p.stopRequested = true
-		close(p.stopCh)
-	}
-}
-
-// leaseDeadline returns the time at which the process must be killed, and a channel that is closed
-// when that time may have changed. An idle process has no deadline.
-func (p *workerProcess) leaseDeadline() (supervise.Time, <-chan struct{}) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	now := supervise.Now()
-	if p.assignedJob == nil {
-		return now.Add(1<<63 - 1), p.jobChanged
-	}
-	left, changed := p.assignedJob.Lease()
-	return now.Add(left), eitherClosed(changed, p.jobChanged)
-}
-
-// eitherClosed returns a channel that is closed as soon as a or b is closed.
-//
-// It starts a goroutine that runs until then. The goroutine does not leak, because the caller
-// passes jobChanged, which is closed when the current job finishes.
-func eitherClosed(a, b <-chan struct{}) <-chan struct{} {
-	c := make(chan struct{})
-	go func() {
-		defer close(c)
-		select {
-		case <-a:
-		case <-b:
-		}
-	}()
-	return c
-}
-
-// swapJob assigns a job to the process and returns the previous job. Pass nil to mark the process
-// as idle.
-func (p *workerProcess) swapJob(j *agent.RawJob) (before *agent.RawJob) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	before, p.assignedJob = p.assignedJob, j
-	if before != nil {
-		_ = p.jobStderr.Close()
-	}
-	if p.jobStderr = nil; j != nil {
-		p.jobStderr = j.LogWriter("stderr")
-	}
-	close(p.jobChanged)
-	p.jobChanged = make(chan struct{})
-	return before
-}
-
-// canTakeJob reports whether the process is running and has not been asked to stop.
-func (p *workerProcess) canTakeJob() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	select {
-	case <-p.exited:
-		return false
-	default:
-		return !p.stopRequested
-	}
-}
-
-func (p *workerProcess) currentJob() *agent.RawJob {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.assignedJob
-}
-
-// runJob sends a job to the process and waits for the result.
-func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) (any, error) {
-	line, err := encodeWorkerJob(j)
-	if err != nil {
-		return nil, err
-	}
-	p.swapJob(j)
-	defer p.swapJob(nil)
-	defer func() { p.receivedSecrets = p.receivedSecrets || len(j.Secrets()) > 0 }()
-	go func() { _, _ = p.stdin.Write(line) }() // write in the background, in case the program is not reading
+	a := p.assign(j)
+	written := p.send(line)
 	done, graceExpired := ctx.Done(), (<-chan time.Time)(nil)
-	var outputErr error // set if a cancellation may have made Send drop a part
 	for {
 		select {
-		case msg := <-p.jobMessages:
-			if !msg.isFinal() {
-				if msg.forwardTo(j); msg.Part != nil {
-					outputErr = context.Cause(ctx)
-				}
-				continue
-			}
-			result, err := msg.outcome()
-			return result, cmp.Or(err, outputErr)
+		case <-a.ended:
+			return a.outcome
 		case <-p.exited:
-			if p.exitStatus.DeadlineExceeded {
-				return nil, fmt.Errorf("the worker was stopped: %w", agent.ErrLeaseLost)
+			if !isClosed(a.ended) {
+				a.outcome = p.exitOutcome(ctx, <-written)
+				p.assign(nil)
 			}
-			if cause := context.Cause(ctx); cause != nil {
-				return nil, cause
-			}
-			return nil, newHandlerError("worker", "%s", p.crashMessage())
+			return a.outcome
 		case <-done:
-			done = nil
-			grace := gracePeriodFor(context.Cause(ctx), p.worker.cfg.Grace)
-			graceExpired = time.After(grace)
-			cancelLine, _ := json.Marshal(map[string]string{"cancel": context.Cause(ctx).Error()})
-			go func() { _, _ = p.stdin.Write(append(cancelLine, '\n')) }()
+			done, graceExpired = nil, time.After(gracePeriodFor(context.Cause(ctx), p.cfg.Grace))
+			line, _ := json.Marshal(map[string]string{"cancel": context.Cause(ctx).Error()})
+			p.send(line)
 		case <-graceExpired:
 			p.terminate()
 		}
 	}
 }
 
-// crashMessage describes an exit during a job. It omits stderr if that may contain an earlier job's
-// secrets, because the node masks only the secrets of the current job.
-func (p *workerProcess) crashMessage() string {
-	message := "the worker exited: " + describeExit(p.exitStatus)
-	if p.receivedSecrets {
-		return message
-	}
-	return strings.TrimSpace(p.stderrCapture.lastLines() + "\n" + message)
-}
-
-// forwardTo passes a log line, progress report or output part from the worker to j.
-func (w *workerMessage) forwardTo(j *agent.RawJob) {
+// exitOutcome returns the outcome of a job whose process exited after jobBytes of it were written.
+func (p *workerProcess) exitOutcome(ctx context.Context, jobBytes int) workerOutcome {
+	err := cmp.Or(p.fault, p.exitError("the worker exited"))
 	switch {
-	case w.Log != nil:
-		j.LogLine(cmp.Or(w.Level, "info"), *w.Log)
-	case w.Progress != nil:
-		j.Progress(*w.Progress, w.Message)
-	case w.Part != nil:
-		_ = j.Send(w.Part) // runJob checks for a cancellation
+	case p.exitStatus.DeadlineExceeded:
+		return workerOutcome{err: fmt.Errorf("the worker was stopped: %w", agent.ErrLeaseLost)}
+	case ctx.Err() != nil:
+		return workerOutcome{err: context.Cause(ctx)}
+	case p.unreadBytes < int64(jobBytes):
+		return workerOutcome{err: newHandlerError("worker", "%s", err)}
+	case p.lastJob != nil:
+		return workerOutcome{delivery: workerRecycled}
 	}
+	return workerOutcome{delivery: workerNotReady, err: err}
 }
 
-// readStdout handles the process's protocol messages until its stdout is closed.
-func (p *workerProcess) readStdout(stdout io.Reader, hello chan<- []string) {
-	lines := bufio.NewScanner(stdout)
-	lines.Buffer(make([]byte, 0, 64<<10), maxWorkerLineBytes)
-	for lines.Scan() {
-		msg := parseWorkerMessage(lines.Bytes())
-		switch {
-		case msg.Types != nil:
-			select {
-			case hello <- msg.Types:
-			default:
-			}
-		case msg.isFinal() && msg.Fence != 0 && !p.hasJobWithFence(msg.Fence):
-			p.worker.cfg.Log.Warn("ignoring a worker result for a job that the process is not running", "fence", msg.Fence)
-		case msg.isFinal() && p.swapJob(nil) == nil:
-			// The worker sent a result although it has no job. Restart the worker, because a stray
-			// result like this could be mistaken for the result of the next job.
-			p.worker.cfg.Log.Error("worker sent a result while idle; restarting it")
-			p.terminate()
-		case msg.isFinal() || p.currentJob() != nil:
-			p.jobMessages <- msg
-		case msg.Log != nil:
-			p.worker.cfg.Log.Info("worker output", "text", *msg.Log)
+// send writes a line to stdin after all earlier lines. It does not block, because the process may not
+// be reading. The channel receives the number of bytes written.
+func (p *workerProcess) send(line []byte) <-chan int {
+	previous, ended, written := p.lastWrite, make(chan struct{}), make(chan int, 1)
+	p.lastWrite = ended
+	go func() {
+		defer close(ended)
+		if previous != nil {
+			<-previous
 		}
-	}
-	if lines.Err() != nil {
-		p.terminate() // the line was too long or unreadable
-	}
-	_, _ = io.Copy(io.Discard, stdout)
-	time.AfterFunc(sigtermGracePeriod, p.terminate) // a process without stdout can never send a result
+		n, _ := p.stdin.Write(append(line, '\n'))
+		written <- n
+	}()
+	return written
 }
 
-// hasJobWithFence reports whether the process is running the attempt with the given fencing token.
-func (p *workerProcess) hasJobWithFence(fence job.Fence) bool {
-	j := p.currentJob()
-	return j != nil && j.Fence == fence
+// leaseDeadline returns the time at which the process must be killed, and a channel that is closed
+// when that time may have changed. An idle process has no deadline.
+func (p *workerProcess) leaseDeadline() (supervise.Time, <-chan struct{}) {
+	a, now := p.assignment.Load(), supervise.Now()
+	left, renewed := a.job.Lease()
+	if renewed == nil {
+		return now.Add(left), a.ended
+	}
+	changed := make(chan struct{})
+	go func() {
+		defer close(changed)
+		select {
+		case <-renewed:
+		case <-a.ended:
+		}
+	}()
+	return now.Add(left), changed
 }
 
-// workerStderr writes a process's stderr to the log of its current job, or to the agent's log while
-// the process is idle.
-type workerStderr struct{ process *workerProcess }
-
-// Write implements io.Writer.
-func (s *workerStderr) Write(b []byte) (int, error) {
-	s.process.mu.Lock()
-	if w := s.process.jobStderr; w != nil {
-		defer s.process.mu.Unlock()
-		return w.Write(b)
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
 	}
-	s.process.mu.Unlock()
-	if text := strings.TrimRight(string(b), "\r\n"); text != "" {
-		s.process.worker.cfg.Log.Info("worker output", "text", text)
-	}
-	return len(b), nil
 }
-
-// Close implements io.Closer.
-func (s *workerStderr) Close() error { return nil }

@@ -2,92 +2,234 @@ package builtin
 
 import (
 	"bytes"
-	"encoding/json"
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"time"
 
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/internal/sys/supervise"
 )
 
-// maxWorkerLineBytes limits the length of a line from a worker. It is large enough for the largest
-// allowed result, including JSON escapes.
-const maxWorkerLineBytes = 4 * job.MaxPayloadBytes
+// prefixVariable is the environment variable with the random string that starts each message.
+const prefixVariable = "ORRERY_MESSAGE_PREFIX"
 
-// workerJob is the job description that is sent to a worker.
-type workerJob struct {
-	// ID is omitted for a call.
-	ID          job.ID            `json:"id,omitempty"`
-	Type        string            `json:"type"`
-	Attempt     int               `json:"attempt"`
-	Fence       job.Fence         `json:"fence,omitempty"`
-	Payload     job.JSON          `json:"payload,omitempty"`
-	Bytes       []byte            `json:"payload_bytes,omitempty"`
-	Timeout     job.Duration      `json:"timeout,omitempty"`
-	Tags        []string          `json:"tags,omitempty"`
-	Metadata    map[string]string `json:"metadata,omitempty"`
-	Secrets     map[string]string `json:"secrets,omitempty"`
-	Traceparent string            `json:"traceparent,omitempty"`
-}
-
-func encodeWorkerJob(j *agent.RawJob) ([]byte, error) {
-	line, err := json.Marshal(map[string]workerJob{"job": {
-		ID: j.ID, Type: j.Type, Attempt: j.Attempt, Fence: j.Fence, Payload: j.Payload, Bytes: j.PayloadBytes,
-		Timeout: job.DurationOf(j.Timeout), Tags: j.Tags, Metadata: j.Metadata, Secrets: j.Secrets(), Traceparent: j.Traceparent,
-	}})
-	return append(line, '\n'), err
-}
-
-// workerMessage is one line of a worker's output. The kind of message depends on which of these
-// fields is set: Types, Result, Error, Log, Progress or Part.
-type workerMessage struct {
-	Types    []string        `json:"types"`
-	Result   json.RawMessage `json:"result"`
-	Error    *string         `json:"error"`
-	Log      *string         `json:"log"`
-	Progress *float64        `json:"progress"`
-	Part     json.RawMessage `json:"part"`
-
-	// Fence identifies the attempt that a result or error belongs to. Zero means the current
-	// attempt.
-	Fence job.Fence `json:"fence"`
-
-	Level      string        `json:"level"`   // used with Log
-	Message    string        `json:"message"` // used with Progress
-	Kind       string        `json:"kind"`    // Kind and the fields below it are used with Error
-	Permanent  bool          `json:"permanent"`
-	RetryAfter *job.Duration `json:"retry_after"`
-}
-
-// parseWorkerMessage parses one line of a worker's output. A line that is not a protocol message
-// becomes a log line with the level "stdout".
-func parseWorkerMessage(line []byte) workerMessage {
-	var w workerMessage
-	if bytes.HasPrefix(line, []byte("{")) && json.Unmarshal(line, &w) == nil && w.hasKind() {
-		return w
+// connect gives cmd its message prefix and its pipes, and starts reading the output.
+//
+// The agent keeps two of the process's own pipe ends open. cmd.Stdin shows whether an exited process
+// had read its job. A marker written to cmd.Stderr separates the output of consecutive jobs.
+func (p *workerProcess) connect(cmd *supervise.Command) (*stdioPipes, error) {
+	pipes := &stdioPipes{outputDrained: make(chan struct{})}
+	stdout, err1 := pipes.newOutputPipe()
+	stderr, err2 := pipes.newOutputPipe()
+	err := cmp.Or(err1, err2)
+	if err == nil {
+		cmd.Stdin, p.stdin, err = os.Pipe()
 	}
-	text := string(line)
-	return workerMessage{Log: &text, Level: "stdout"}
+	if err != nil {
+		pipes.closeAll()
+		return nil, err
+	}
+	pipes.parentEnds = append(pipes.parentEnds, p.stdin)
+	prefix, marker := "@"+rand.Text()+":", "\x00"+rand.Text()
+	cmd.Stdout, cmd.Stderr, cmd.Env = pipes.childEnds[0], pipes.childEnds[1], append(cmd.Env, prefixVariable+"="+prefix)
+	synced := make(chan struct{})
+	p.syncStderr = func() {
+		_, _ = cmd.Stderr.WriteString(marker) // fails only after the exit, and synced is then closed
+		<-synced
+	}
+	go p.readStderr(stderr, prefix, marker, synced)
+	go func() {
+		p.readStdout(stdout, prefix)
+		time.AfterFunc(sigtermGracePeriod, p.terminate) // a process without stdout can never send a result
+		_ = cmd.Stderr.Close()
+		<-synced
+		close(pipes.outputDrained)
+	}()
+	return pipes, nil
 }
 
-// hasKind reports whether the message has a field that determines its kind.
-func (w *workerMessage) hasKind() bool {
-	isReport := w.Log != nil || w.Progress != nil || w.Part != nil
-	return isReport || w.isFinal() || w.Types != nil
+// readStderr logs stderr without the prefix. It signals synced at each marker, and closes it at the end.
+func (p *workerProcess) readStderr(pipe *os.File, prefix, marker string, synced chan<- struct{}) {
+	defer close(synced)
+	defer pipe.Close()
+	text := &splitter{separator: []byte(prefix), onSeparator: func() {}, onText: func(b []byte) { _, _ = p.assignment.Load().stderr.Write(b) }}
+	jobs := &splitter{separator: []byte(marker), onText: text.split, onSeparator: func() {
+		text.flush()
+		synced <- struct{}{}
+	}}
+	copyOutput(jobs, pipe)
+	jobs.flush()
+	text.flush()
 }
 
-// isFinal reports whether the message is a job's result or error.
-func (w *workerMessage) isFinal() bool { return w.Result != nil || w.Error != nil }
-
-// outcome converts a final message to the handler's return values.
-func (w *workerMessage) outcome() (any, error) {
-	if w.Error == nil {
-		return job.JSON(w.Result), nil
-	}
-	err := newHandlerError(w.Kind, "%s", *w.Error)
-	if w.RetryAfter != nil {
-		err = agent.RetryAfter(err, w.RetryAfter.Duration())
-	}
-	if w.Permanent {
-		err = agent.Permanent(err)
-	}
-	return nil, err
+// readStdout handles the messages on stdout, and logs the rest.
+func (p *workerProcess) readStdout(pipe *os.File, prefix string) {
+	m := &messageScanner{onMessage: p.receive, onOutput: func(b []byte) { _, _ = p.assignment.Load().stdout.Write(b) }}
+	s := &splitter{separator: []byte(prefix), onSeparator: m.start, onText: m.scan}
+	copyOutput(s, pipe)
+	s.flush()
+	m.end()
 }
+
+// receive handles a message. After an invalid one, it stops the process, which might otherwise continue
+// a job that has failed.
+func (p *workerProcess) receive(line []byte) {
+	if p.fault != nil {
+		return
+	}
+	a := p.assignment.Load()
+	m, err := parseMessage(line)
+	switch {
+	case a.job == nil && isClosed(p.ready):
+		p.cfg.Log.Warn("ignoring a message from an idle worker", "log", *cmp.Or(m.Log, new("")))
+		return
+	case len(line) > maxMessageBytes:
+		err = fmt.Errorf("it exceeds %d bytes", maxMessageBytes)
+	case err != nil:
+	case a.job == nil:
+		err = p.handleHello(&m)
+	default:
+		err = p.handleJobMessage(a, &m)
+	}
+	if err != nil {
+		p.fault = fmt.Errorf("the worker sent an invalid message: %w", err)
+		p.terminate()
+	}
+}
+
+// handleHello handles a message from a process that is starting.
+func (p *workerProcess) handleHello(m *message) error {
+	switch {
+	case len(m.Types) > 0:
+		p.syncStderr()
+		p.jobTypes = m.Types
+		close(p.ready)
+	case m.Log != nil:
+		p.cfg.Log.Info("worker output", "text", *m.Log)
+	default:
+		return errors.New(`it must first announce at least one job type in "types"`)
+	}
+	return nil
+}
+
+// handleJobMessage handles a message from a process that is running a job.
+func (p *workerProcess) handleJobMessage(a *assignment, m *message) error {
+	switch {
+	case m.Types != nil:
+		return errors.New(`it announced "types" again; to restart, exit the process`)
+	case m.matches(a.job):
+	case p.lastJob != nil && m.matches(p.lastJob):
+		p.cfg.Log.Warn("ignoring a worker's message about a finished job", "job_id", int64(p.lastJob.ID))
+		return nil
+	default:
+		return errors.New(`its "id" or "fence" differs from the job's`)
+	}
+	if m.Log != nil {
+		a.job.LogLine(m.Level, *m.Log)
+	}
+	if m.Progress != nil {
+		a.job.Progress(*m.Progress, m.Message)
+	}
+	if m.Part != nil && a.outcome.err == nil {
+		a.outcome.err = a.job.Send(m.Part) // an attempt with incomplete output must not succeed
+	}
+	if m.isFinal() {
+		result, err := m.outcome()
+		a.outcome.result, a.outcome.err = result, cmp.Or(err, a.outcome.err)
+		p.lastJob = a.job
+		p.syncStderr()
+		p.assign(nil)
+	}
+	return nil
+}
+
+// splitter is a writer that splits a stream at a separator, which may span writes. The separator's
+// first byte must not occur in it again.
+type splitter struct {
+	separator   []byte
+	onSeparator func()
+	onText      func([]byte)
+	held        []byte // may be the start of a separator
+}
+
+// Write implements io.Writer.
+func (s *splitter) Write(b []byte) (int, error) {
+	s.split(b)
+	return len(b), nil
+}
+
+func (s *splitter) split(b []byte) {
+	text, rest, found := bytes.Cut(append(s.held, b...), s.separator)
+	for ; found; text, rest, found = bytes.Cut(rest, s.separator) {
+		s.onText(text)
+		s.onSeparator()
+	}
+	end := bytes.LastIndexByte(text, s.separator[0])
+	if end < 0 || !bytes.HasPrefix(s.separator, text[end:]) {
+		end = len(text)
+	}
+	s.onText(text[:end])
+	s.held = text[end:]
+}
+
+func (s *splitter) flush() {
+	s.onText(s.held)
+	s.held = nil
+}
+
+// messageScanner separates messages from ordinary output. A message extends from a prefix to the end
+// of the line. It counts even if it is empty, as it is when PHP cannot encode a value.
+type messageScanner struct {
+	onMessage, onOutput func([]byte)
+	inMessage           bool
+	message             []byte // truncated just after maxMessageBytes
+	recentOutput        []byte
+}
+
+// start handles a prefix. Inside a message, it has no effect.
+func (s *messageScanner) start() { s.inMessage = true }
+
+// scan handles text without a prefix.
+func (s *messageScanner) scan(text []byte) {
+	if s.inMessage && len(text) > 0 {
+		isEnvironmentDump := text[0] != '{' && bytes.Contains(s.recentOutput, []byte(prefixVariable))
+		s.inMessage, s.recentOutput = !isEnvironmentDump, nil
+	}
+	if s.inMessage {
+		line, rest, complete := bytes.Cut(text, []byte("\n"))
+		s.message = append(s.message, line[:min(len(line), maxMessageBytes+1-len(s.message))]...)
+		if text = rest; complete {
+			s.end()
+		}
+	}
+	const window = 256 // the most bytes from a variable's name to its value
+	s.recentOutput = append(s.recentOutput, text...)
+	s.recentOutput = s.recentOutput[max(0, len(s.recentOutput)-window):]
+	s.onOutput(text)
+}
+
+// end delivers the current message, if there is one.
+func (s *messageScanner) end() {
+	if s.inMessage {
+		s.onMessage(s.message)
+	}
+	s.inMessage, s.message = false, nil
+}
+
+// idleOutput writes the output of a process without a job to the agent's log.
+type idleOutput struct{ log *slog.Logger }
+
+// Write implements io.Writer.
+func (o idleOutput) Write(b []byte) (int, error) {
+	if text := strings.TrimRight(string(b), "\r\n"); text != "" {
+		o.log.Info("worker output", "text", text)
+	}
+	return len(b), nil
+}
+
+// Close implements io.Closer.
+func (idleOutput) Close() error { return nil }

@@ -3,140 +3,30 @@
 package builtin
 
 import (
-	"bufio"
-	"encoding/json"
+	"encoding/base64"
 	"fmt"
 	"log/slog"
-	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// runHelperWorker implements a worker program for tests. Each job's payload is a list of lines,
-// which the worker prints. Two lines are special: "exit" makes the worker exit with an error, and
-// "pid" makes it return its process ID as the result.
-func runHelperWorker() {
-	fmt.Println(`{"types":["play"]}`)
-	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		var in struct {
-			Job *struct {
-				Payload []string `json:"payload"`
-			} `json:"job"`
-		}
-		_ = json.Unmarshal(lines.Bytes(), &in)
-		if in.Job == nil {
-			continue // ignore cancellations
-		}
-		for _, line := range in.Job.Payload {
-			switch line {
-			case "exit":
-				fmt.Fprintln(os.Stderr, "out of luck")
-				os.Exit(3)
-			case "long":
-				fmt.Fprint(os.Stderr, strings.Repeat("x", 40<<10))
-			case "pid":
-				fmt.Printf("{\"result\":%d}\n", os.Getpid())
-			default:
-				fmt.Println(line)
-			}
-		}
-	}
-}
-
 func setupWorker(t *testing.T, argv ...string) *fakeNode {
 	t.Helper()
 	return startAgentWithHandlers(t, func(a *agent.Agent) {
-		w, err := RegisterWorker(a, WorkerConfig{Argv: argv, Processes: 1, Grace: 300 * time.Millisecond, Log: slog.New(slog.DiscardHandler)})
+		w, err := RegisterWorker(a, WorkerConfig{Argv: argv, MaxCalls: 1, Grace: 300 * time.Millisecond, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(w.Close)
-	})
-}
-
-func workerOutputPayload(lines ...string) string {
-	b, _ := json.Marshal(lines)
-	return string(b)
-}
-
-func TestWorkerStderrCanBeMasked(t *testing.T) {
-	t.Parallel()
-	n := setupWorker(t, os.Args[0], "play", "worker")
-	n.runJob("play", workerOutputPayload("pid"), func(d *wire.Dispatch) { d.Secrets = map[string]string{"S": "out of luck"} })
-	o := n.runJob("play", workerOutputPayload("long", "exit"))
-	if o.Error == nil || o.Error.Message != "the worker exited: exit status 3" {
-		t.Errorf("got error %+v, want one without stderr", o.Error)
-	}
-	if len(o.logLines) < 2 || !o.logLines[0].Continued {
-		t.Error("the first part of a split line is not marked as continued")
-	}
-}
-
-func TestWorkerThatClosesStdoutFailsJob(t *testing.T) {
-	t.Parallel()
-	n := setupWorker(t, "sh", "-c", `echo '{"types":["play"]}'; read job; exec sleep 1000 >&-`)
-	assertFailure(t, n.runJob("play", "1"), "worker", "the worker exited")
-}
-
-func TestWorker(t *testing.T) {
-	t.Parallel()
-	n := setupWorker(t, os.Args[0], "play", "worker")
-	pid := decodeResult[int](t, n.runJob("play", workerOutputPayload("pid")))
-	t.Run("reports logs, progress and a result", func(t *testing.T) {
-		n.t = t
-		o := n.runJob("play", workerOutputPayload(`{"log":"careful","level":"warn"}`, "printed for people", `{"progress":50,"message":"half"}`, `{"result":{"a":[1]}}`))
-		if o.Error != nil || string(o.Result.Result) != `{"a":[1]}` || len(o.logLines) != 2 || o.logLines[0].Level != "warn" || o.logLines[1].Text != "printed for people" || o.logLines[1].Level != "stdout" {
-			t.Errorf("got %s %+v, lines %+v", o.Result.Result, o.Error, o.logLines)
-		}
-	})
-	t.Run("fails", func(t *testing.T) {
-		n.t = t
-		o := n.runJob("play", workerOutputPayload(`{"error":"no disk","kind":"disk","permanent":true}`))
-		assertFailure(t, o, "disk", "no disk")
-		if !o.Error.Permanent {
-			t.Error("the error is not permanent")
-		}
-		if o := n.runJob("play", workerOutputPayload(`{"error":"busy","retry_after":"7s"}`)); o.Error.RetryAfterMillis != 7000 {
-			t.Errorf("got %+v", o.Error)
-		}
-	})
-	if again := decodeResult[int](t, n.runJob("play", workerOutputPayload("pid"))); again != pid {
-		t.Errorf("the process was restarted: PID changed from %d to %d", pid, again)
-	}
-	t.Run("is restarted after a crash", func(t *testing.T) {
-		n.t = t
-		assertFailure(t, n.runJob("play", workerOutputPayload("exit")), "worker", "out of luck\nthe worker exited: exit status 3")
-		if again := decodeResult[int](t, n.runJob("play", workerOutputPayload("pid"))); again == pid {
-			t.Errorf("process %d was not replaced", pid)
-		}
-	})
-	t.Run("is killed if it ignores a cancellation", func(t *testing.T) {
-		n.t = t
-		id := n.dispatchJob("play", workerOutputPayload(`{"log":"begun"}`))
-		o := n.waitForOutcome(func(m wire.Message) {
-			if m.Log != nil {
-				n.sendCancel(id)
-			}
-		})
-		if o.Outcome != "cancelled" {
-			t.Errorf("got %s %+v", o.Outcome, o.Error)
-		}
-		decodeResult[int](t, n.runJob("play", workerOutputPayload("pid")))
-	})
-	t.Run("an extra result is not used for the next job", func(t *testing.T) {
-		n.t = t
-		if o := n.runJob("play", workerOutputPayload(`{"result":"mine"}`, `{"result":"too much","fence":999999}`)); string(o.Result.Result) != `"mine"` {
-			t.Errorf("got %s", o.Result.Result)
-		}
-		if o := n.runJob("play", workerOutputPayload(`{"result":"next"}`)); o.Error == nil && string(o.Result.Result) != `"next"` {
-			t.Errorf("got %s", o.Result.Result)
-		}
 	})
 }
 
@@ -148,10 +38,10 @@ func TestInvalidWorkerProgram(t *testing.T) {
 	}
 	Register(a)
 	for program, want := range map[string]string{
-		"echo no": "exited before announcing its job types", "no-such-program": "not found",
-		`echo {"types":["a_b","a b"]}`: `announced the job type`, `echo {"types":["echo"]}`: "already has a handler",
+		`echo '{"types":["a"]}'`: prefixVariable, "no-such-program": "not found", `send '{"types":[]}'`: "at least one job type",
+		`send '{"types":["a_b","a b"]}'`: `announced the job type`, `send '{"types":["echo"]}'`: "already has a handler",
 	} {
-		if _, err := RegisterWorker(a, WorkerConfig{Argv: strings.SplitN(program, " ", 2), Log: slog.New(slog.DiscardHandler)}); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := RegisterWorker(a, WorkerConfig{Argv: []string{"sh", "-c", shellSend + program}, Log: slog.New(slog.DiscardHandler)}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v", program, err)
 		}
 	}
@@ -173,6 +63,181 @@ func TestExampleWorkers(t *testing.T) {
 			}
 			if o := n.runJob(tt.typ, tt.bad); o.Error == nil {
 				t.Errorf("got result %s, want a failure", o.Result.Result)
+			}
+		})
+	}
+}
+
+const shellSend = `P=$ORRERY_MESSAGE_PREFIX; send() { printf '%s%s\n' "$P" "$1"; }; ok() { send "{\"result\":$1}"; }; `
+
+// setupShellWorker starts a worker that runs the script in each payload. Every process first runs the
+// file $init, if a job has created it.
+func setupShellWorker(t *testing.T) *fakeNode {
+	t.Helper()
+	return setupWorker(t, "sh", "-c", shellSend+`init=$0; type=sh; [ -e "$init" ] && . "$init"
+		echo starting >&2; send '{"types":["'$type'"]}'
+		while read -r line; do
+			case $line in '{"job"'*) line=${line#*'"payload":"'}; eval "$(echo "${line%%\"*}" | base64 -d)"; esac
+		done`, filepath.Join(t.TempDir(), "init"))
+}
+
+func shellPayload(script string) string {
+	return strconv.Quote(base64.StdEncoding.EncodeToString([]byte(script)))
+}
+
+func (n *fakeNode) runShell(script string) jobOutcome {
+	n.t.Helper()
+	return n.runJob("sh", shellPayload(script))
+}
+
+// logAt returns the text of the log lines with the given level.
+func (o jobOutcome) logAt(level string) (text string) {
+	for _, l := range o.logLines {
+		if l.Level == level {
+			text += l.Text + ";"
+		}
+	}
+	return text
+}
+
+func TestWorkerOutput(t *testing.T) {
+	t.Parallel()
+	n := setupShellWorker(t)
+	pid := decodeResult[int](t, n.runShell("ok $$"))
+	for _, tt := range []struct{ script, level, want string }{
+		{`echo '{"error":"x"}'; echo '{"result":2}'; ok 1`, "stdout", `{"error":"x"};{"result":2};`},
+		{`printf 'a\377@'; ok 1`, "stdout", "a\uFFFD@;"},
+		{`printf %s "$(env | grep ^ORRERY_MESS)"; ok 1`, "stdout", prefixVariable + "=;"},
+		{`env | grep ^ORRERY_MESS; ok 1`, "stdout", prefixVariable + "=;"},
+		{`printf "a${P}b@" >&2; ok 1`, "stderr", "ab@;"},
+		{`send '{"log":"a'$P'b","level":"warn","result":1}'`, "warn", "ab;"},
+		{`printf '%s\357\273\277{"result":1,"error":null}\r\n' $P`, "stdout", ""},
+		{`head -c 5000000 /dev/zero; ok 1`, "stderr", ""},
+	} {
+		if o := n.runShell(tt.script); string(o.Result.Result) != "1" || o.logAt(tt.level) != tt.want {
+			t.Errorf("%s: got %s %+v with the log %q", tt.script, o.Result.Result, o.Error, o.logAt(tt.level))
+		}
+	}
+	for i := range 30 {
+		// All jobs have the same fence, so only the ID identifies the previous job's second result.
+		o := n.runShell(fmt.Sprintf(`send '{"id":%d,"result":0}'; echo %d >&2; ok $$`, n.lastJobID, i))
+		if decodeResult[int](t, o) != pid || o.logAt("stderr") != fmt.Sprint(i, ";") {
+			t.Fatalf("job %d: got %s with the log %+v, want %d", i, o.Result.Result, o.logLines, pid)
+		}
+	}
+}
+
+func TestWorkerErrors(t *testing.T) {
+	t.Parallel()
+	n := setupShellWorker(t)
+	for script, want := range map[string]string{
+		`ok NaN; ok 1`:                               "invalid JSON at byte 10",
+		`printf text; send ''`:                       "invalid JSON",
+		`send '[]'`:                                  "not a JSON object",
+		`send '{"error":null}'`:                      `no "result" or "error"`,
+		`send '{"error":{}}'`:                        `"error" must be a string`,
+		`send '{"Result":1}'`:                        `unknown field "Result"`,
+		`send '{"types":["sh"]}'`:                    `"types" again`,
+		`ok '1,"fence":"5"'`:                         `"fence" must be an integer`,
+		`ok '1,"fence":6'`:                           "differs from the job's",
+		`ok "$(printf '"\377"')"`:                    "not valid UTF-8",
+		`printf $P; head -c 5000000 /dev/zero; echo`: "exceeds",
+		`exec sleep 1000 >&-`:                        "the worker exited",
+		`sleep 1000 & exit 0`:                        "the worker exited",
+	} {
+		assertFailure(t, n.runShell(script), "worker", want)
+	}
+	assertFailure(t, n.runShell(`send "$(printf '{"part":"%01100000d"}' 0)"; ok 1`), "result_too_large", "")
+	for _, delay := range []string{`"1500ms"`, "1.5"} {
+		if e := n.runShell(`ok 'null,"error":"busy","retry_after":` + delay + `'`).Error; e == nil || e.RetryAfterMillis != 1500 {
+			t.Errorf("%s: got %+v", delay, e)
+		}
+	}
+	if e := n.runShell(`echo secret >&2; send '{"error":"full","kind":"disk","permanent":true}'`).Error; e.Kind != "disk" || !e.Permanent {
+		t.Errorf("got %+v", e)
+	}
+	if e := n.runShell(`echo crash >&2; exit 3`).Error; e.Message != "crash\nthe worker exited: exit status 3" {
+		t.Errorf("got %+v, want only this job's stderr", e)
+	}
+}
+
+func TestWorkerRecycles(t *testing.T) {
+	t.Parallel()
+	n := setupShellWorker(t)
+	for _, script := range []string{"ok null; exit", `printf $P'{"result":1}'; exit`, "ok 1; sleep 0.2; exit 12", "ok 1; sleep 0.2; exit"} {
+		decodeResult[int](t, n.runShell(script))
+	}
+	decodeResult[int](t, n.runShell("ok 1"+strings.Repeat(" ", 50_000))) // exceeds the pipe's capacity
+}
+
+func TestBrokenWorkerSnoozesJobs(t *testing.T) {
+	t.Parallel()
+	for name, init := range map[string]string{"crash": "exit 1", "other types": "type=other", "no read": "alias read=false"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := setupShellWorker(t)
+			n.runShell(`echo ` + init + ` >"$init"; ok 1; exit`)
+			if o := n.runShell("ok 1"); o.Outcome != "snoozed" || o.Error.Kind != wire.KindNotReady {
+				t.Errorf("got %s %+v", o.Outcome, o.Error)
+			}
+		})
+	}
+}
+
+func TestWorkerCallAndCancellation(t *testing.T) {
+	t.Parallel()
+	n := setupShellWorker(t)
+	for _, script := range []string{`sleep 1000`, `read cancel; send '{"part":1}'; ok 1`} {
+		id := n.dispatchJob("sh", shellPayload(`send '{"progress":50}'; `+script))
+		o := n.waitForOutcome(func(m wire.Message) {
+			if m.Progress != nil {
+				n.toAgent <- wire.Message{Call: &wire.Call{CallID: uint64(id), Type: "sh", Payload: []byte(shellPayload("ok 7"))}}
+			}
+			if m.Reply != nil && string(m.Reply.Result) == "7" {
+				n.sendCancel(id)
+			}
+		})
+		if o.Outcome != "cancelled" {
+			t.Errorf("%s: got %s %+v", script, o.Outcome, o.Error)
+		}
+		decodeResult[int](t, n.runShell("ok 1"))
+	}
+}
+
+func TestMessagesSpanWrites(t *testing.T) {
+	const input = "a@@P:{1}\n" + prefixVariable + "=@P:\n@P@P:\nb"
+	for size := range len(input) {
+		var got string
+		m := &messageScanner{onMessage: func(b []byte) { got += "<" + string(b) + ">" }, onOutput: func(b []byte) { got += string(b) }}
+		s := &splitter{separator: []byte("@P:"), onSeparator: m.start, onText: m.scan}
+		for chunk := range slices.Chunk([]byte(input), size+1) {
+			s.split(chunk)
+		}
+		if got != "a@<{1}>"+prefixVariable+"=\n@P<>b" {
+			t.Errorf("writes of %d bytes: got %q", size+1, got)
+		}
+	}
+}
+
+func TestWorkerLanguages(t *testing.T) {
+	for program, file := range map[string]string{"php": "worker.php", "ruby": "worker.rb"} {
+		t.Run(program, func(t *testing.T) {
+			if _, err := exec.LookPath(program); err != nil || !testenv.IsLongRun() {
+				t.Skipf("requires ORRERY_TEST_LONG=1 and %s", program)
+			}
+			n := setupWorker(t, program, filepath.Join("testdata", file))
+			assertFailure(t, n.runJob("crash", "1"), "worker", "out of luck")
+			assertFailure(t, n.runJob("garbage", "1"), "worker", "invalid JSON")
+			pids := map[int]bool{}
+			for i := range 30 {
+				o := n.runJob("print", strconv.Itoa(i))
+				pids[decodeResult[int](t, o)] = true
+				if want := fmt.Sprintf("job %d;", i); o.logAt("stderr") != want || !strings.HasSuffix(o.logAt("stdout"), want) {
+					t.Errorf("job %d has the log %+v", i, o.logLines)
+				}
+			}
+			if len(pids) != 10 {
+				t.Errorf("got %d processes, want 10", len(pids))
 			}
 		})
 	}
