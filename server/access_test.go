@@ -124,7 +124,7 @@ func isAllowed(t *testing.T, c rawClient, secret, method, path string) bool {
 	}
 	text, _ := io.ReadAll(resp.Body)
 	switch {
-	case resp.StatusCode == http.StatusUnauthorized && secret == "":
+	case resp.StatusCode == http.StatusUnauthorized && (secret == "" || path == "/v1/watch"):
 		return false
 	case resp.StatusCode == http.StatusUnauthorized && strings.Contains(path, "/hooks/"):
 		return false // a client without the permission gets the same response as an anonymous one
