@@ -55,6 +55,7 @@ const (
 	AgentDraining WaitReasonKind = "agent_draining"
 	AgentCordoned WaitReasonKind = "agent_cordoned"
 	AgentHeldBack WaitReasonKind = "agent_held_back"
+	AgentNotReady WaitReasonKind = "handler_not_ready"
 	AgentRejected WaitReasonKind = "agent_rejected"
 	AgentBusy     WaitReasonKind = "agent_busy"
 )
@@ -389,7 +390,7 @@ func (ex *waitExplainer) explainAgentUnavailable(a *agent, row *model.Job) (r Wa
 	case a.registration.Status == job.AgentDraining:
 		return WaitReason{Kind: AgentDraining, Text: fmt.Sprintf("agent %s is draining and does not accept new jobs", a.id)}, false
 	case a.handlerPausedBy(row.Type) != nil:
-		return WaitReason{Kind: AgentHeldBack, Text: fmt.Sprintf("the handler on agent %s is not ready: %.200s", a.id, a.handlerPausedBy(row.Type).Message)}, false
+		return WaitReason{Kind: AgentNotReady, Text: fmt.Sprintf("the handler on agent %s is not ready: %.200s", a.id, a.handlerPausedBy(row.Type).Message)}, false
 	case av != nil && av.untilByAgent[a.id] > now:
 		retryIn := job.DurationOf(av.untilByAgent[a.id] - now).Duration().Round(time.Second)
 		return WaitReason{Kind: AgentRejected, Text: fmt.Sprintf("agent %s did not accept the job%s; the job can be offered to this agent again in %s", a.id, reasonSuffix(lastErrorOnAgent(row, a.id)), max(retryIn, time.Second))}, false

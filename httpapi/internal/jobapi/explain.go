@@ -288,6 +288,8 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 			e.addNextStep("POST /v1/types/%s/resume resumes the job type", j.Type)
 		case scheduler.CircuitOpen:
 			e.addNextStep("fix the cause of the failures; dispatching resumes automatically when a probe job succeeds")
+		case scheduler.AgentNotReady:
+			e.addNextStep("fix the endpoint or the agent's --push URL; dispatching then resumes automatically")
 		case scheduler.KeyPaused:
 			e.Stuck = e.Stuck || r.Until == 0
 			e.addNextStep("POST /v1/limits/%s/resume resumes the jobs with this key", url.PathEscape(r.Key))
