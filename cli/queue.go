@@ -25,7 +25,7 @@ func newQueueCmd(a *app) *cobra.Command {
 
 func newQueueLsCmd(a *app) *cobra.Command {
 	return newListCmd(a, "List queues with their job counts", fromSlice((*client.Client).Queues), output.ListFormat[api.Queue]{
-		Header: []string{"QUEUE", "SCHEDULED", "PENDING", "ACTIVE", "COMPLETED", "DEAD", "CANCELLED", "OLDEST", "DONE/MIN", "ERRORS/MIN", "PAUSED"},
+		Header: []string{"QUEUE", "BACKLOG", "SCHEDULED", "PENDING", "ACTIVE", "COMPLETED", "DEAD", "CANCELLED", "OLDEST", "DONE/MIN", "ERRORS/MIN", "PAUSED"},
 		RowCells: func(q api.Queue) []any {
 			now := time.Now()
 			n := q.Counts
@@ -34,7 +34,7 @@ func newQueueLsCmd(a *app) *cobra.Command {
 				paused = pauseText(q.PausedAt, q.PausedBy, q.PausedUntil, q.Reason, now)
 			}
 			return []any{
-				q.Name, n[job.Scheduled], n[job.Pending], n[job.Dispatched] + n[job.Running], n[job.Completed],
+				q.Name, q.Backlog, n[job.Scheduled], n[job.Pending], n[job.Dispatched] + n[job.Running], n[job.Completed],
 				n[job.Failed] + n[job.TimedOut], n[job.Cancelled] + n[job.Expired],
 				output.FormatAge(q.OldestWaitingAt, now), q.CompletedLastMinute, q.FailedLastMinute, paused,
 			}

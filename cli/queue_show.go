@@ -39,6 +39,7 @@ func (a *app) showQueue(q *api.Queue, now time.Time) error {
 	err := a.out.PrintFields(
 		"queue", q.Name,
 		"paused", paused,
+		"backlog", strconv.FormatInt(q.Backlog, 10),
 		"jobs", stateCountsText(&counts),
 		"oldest pending", oldest,
 		"last minute", fmt.Sprintf("%d completed, %s", q.CompletedLastMinute, textutil.FormatCount(q.FailedLastMinute, "error")),

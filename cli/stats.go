@@ -14,7 +14,7 @@ import (
 func newStatsCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "stats",
-		Short: "Show backlog, wait times and throughput by job type",
+		Short: "Show job counts, wait times and throughput by job type",
 		Args:  noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			s, err := a.client.Stats(ctx)

@@ -13,7 +13,7 @@ import (
 func newTopCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "top",
-		Short: "Monitor throughput, backlog, agents and nodes in the terminal",
+		Short: "Monitor throughput, pending jobs, agents and nodes in the terminal",
 		Long: `Show a live version of the dashboard's overview in the terminal: problems that need
 attention, activity in the last hour, and jobs by type. With --json, or if the output is not
 a terminal, the overview is printed once.

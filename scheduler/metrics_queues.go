@@ -24,10 +24,11 @@ const (
 	oldestJobAgeQueryTimeout    = 2 * time.Second
 )
 
-// queueMetrics collects the number of unfinished jobs by queue and by type, and the age of each queue's
-// oldest pending job.
+// queueMetrics collects the number of unfinished jobs by queue and by type, and each queue's backlog
+// and the age of its oldest pending job.
 type queueMetrics struct {
 	scheduler     *Scheduler
+	backlogDesc *prometheus.Desc
 	oldestAgeDesc *prometheus.Desc
 
 	mu              sync.Mutex
@@ -42,6 +43,8 @@ func newQueueMetrics(s *Scheduler) *queueMetrics {
 	return &queueMetrics{
 		scheduler: s,
 		byQueue:   newJobCountSeries("queue"), byType: newJobCountSeries("type"),
+		backlogDesc: prometheus.NewDesc("orrery_queue_backlog", "Number of pending, dispatched and running jobs, without the pending jobs of a paused queue. "+
+			"The largest backlogs have their own series, up to --metrics-label-limit. The others are summed as _other.", []string{"queue"}, nil),
 		oldestAgeDesc: prometheus.NewDesc("orrery_scheduler_queue_oldest_waiting_seconds", "Wait time of the oldest pending job in each queue that has its own series, or 0 if no job is pending. "+
 			"Updated at most every 10 seconds. Only about the first 30 combinations of type and priority in a queue are examined.", []string{"queue"}, nil),
 	}
@@ -49,13 +52,14 @@ func newQueueMetrics(s *Scheduler) *queueMetrics {
 
 // Describe implements prometheus.Collector.
 func (q *queueMetrics) Describe(c chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{q.oldestAgeDesc, q.byQueue.jobs, q.byQueue.aggregated, q.byType.jobs, q.byType.aggregated} {
+	for _, d := range []*prometheus.Desc{q.backlogDesc, q.oldestAgeDesc, q.byQueue.jobs, q.byQueue.aggregated, q.byType.jobs, q.byType.aggregated} {
 		c <- d
 	}
 }
 
 // Collect implements prometheus.Collector.
 func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
+	q.collectBacklogs(c)
 	if q.scheduler.loadedTerm() == nil {
 		return
 	}
@@ -76,6 +80,24 @@ func (q *queueMetrics) Collect(c chan<- prometheus.Metric) {
 			}
 			c <- prometheus.MustNewConstMetric(q.oldestAgeDesc, prometheus.GaugeValue, age, string(info.Key()))
 		}
+	}
+}
+
+// collectBacklogs runs on every node, because an autoscaler would read a gap during a failover as zero.
+// For the same reason, an idle queue never takes a series from a queue with a backlog.
+func (q *queueMetrics) collectBacklogs(c chan<- prometheus.Metric) {
+	queues := q.scheduler.machine.Queues()
+	slices.SortStableFunc(queues, func(a, b record.QueueInfo) int { return cmp.Compare(b.Backlog(), a.Backlog()) })
+	backlogs := make(map[model.Key]int64)
+	for i, info := range queues {
+		label := info.Key()
+		if i >= q.scheduler.cfg.MaxMetricLabels {
+			label = overflowMetricLabel
+		}
+		backlogs[label] += info.Backlog()
+	}
+	for label, n := range backlogs {
+		c <- prometheus.MustNewConstMetric(q.backlogDesc, prometheus.GaugeValue, float64(n), string(label))
 	}
 }
 

@@ -96,6 +96,7 @@ func TestMetrics_queues(t *testing.T) {
 		h.advanceClock(30 * time.Second)
 		scrapeMetrics(t, reg).assertValues(t, metricValues{"queue_oldest_waiting_seconds b": 90, "queue_jobs b pending": 3})
 		h.stopTerm()
+		scrapeMetrics(t, reg).assertValues(t, metricValues{"orrery_queue_backlog b": 3, "orrery_queue_backlog a": -1, "orrery_queue_backlog _other": 14})
 		scrapeMetrics(t, reg).assertValues(t, metricValues{"queue_jobs b pending": -1, "queue_oldest_waiting_seconds b": -1, "queues_aggregated": -1, "type_jobs pending t1": -1, "active": 0})
 	})
 }

@@ -177,6 +177,7 @@ var metricSections = []struct{ prefix, title, text string }{
 	{"orrery_memory_", "Memory", "Every node reports these metrics."},
 	{"orrery_port_", "Cluster port", "A node reports these metrics only if it runs with `--cluster`."},
 	{"orrery_runs_", "Workflow runs", "The leader reports these metrics."},
+	{"orrery_queue_", "Queues", "Every node reports this metric, so aggregate it with `max`."},
 	{"orrery_scheduler_", "Leader", "The leader reports these metrics. On other nodes, the gauges are 0 and the per-queue gauges are absent. " +
 		"A former leader keeps its counter and histogram values, so sum those over all nodes."},
 	{"orrery_server_", "Server", "Every node reports these metrics. The certificate metrics exist only on nodes that run with `--tls-cert`."},

@@ -112,6 +112,15 @@ type DeadLetterGroup struct {
 // PendingCount returns the number of pending jobs.
 func (q QueueInfo) PendingCount() int64 { return q.CountsByState[job.Pending] }
 
+// Backlog returns the number of jobs that have or need an agent, as defined by api.QueueBacklog.
+func (q QueueInfo) Backlog() int64 {
+	active := q.CountsByState[job.Dispatched] + q.CountsByState[job.Running]
+	if q.Paused {
+		return active
+	}
+	return active + q.PendingCount()
+}
+
 // RateLimiterRow holds the state of one rate limit key: the earliest time at which the next job with that
 // key may start.
 type RateLimiterRow struct {

@@ -50,6 +50,14 @@ func (h *Handler) Resource() rest.Resource {
 				Handler:     rest.Out(h.getQueue),
 			},
 			{
+				Pattern: "GET /v1/queues/{name}/backlog", OperationID: "getQueueBacklog", Permission: access.Metrics,
+				Summary:     "Get a queue's backlog",
+				Description: "Use this route to autoscale agents. A queue that does not exist has a backlog of 0.",
+				Returns:     "The backlog.",
+				CurlExample: `$ORRERY/v1/queues/default/backlog`,
+				Handler:     rest.Out(h.getBacklog),
+			},
+			{
 				Pattern: "POST /v1/queues/{name}/pause", OperationID: "pauseQueue", Permission: access.Operate,
 				Summary: "Pause a queue",
 				Description: "Stops dispatching the queue's jobs until you resume it or the pause expires. Running jobs continue. " +
@@ -90,7 +98,7 @@ func (h *Handler) Resource() rest.Resource {
 }
 
 func queueView(info *record.QueueInfo) api.Queue {
-	return api.Queue{Queue: *info.Queue.Public(), Counts: stateCountsToMap(&info.CountsByState)}
+	return api.Queue{Queue: *info.Queue.Public(), QueueBacklog: api.QueueBacklog{Backlog: info.Backlog()}, Counts: stateCountsToMap(&info.CountsByState)}
 }
 
 func (h *Handler) listQueues(x *rest.Exchange) (*api.QueueList, error) {
@@ -133,6 +141,14 @@ func (h *Handler) getQueue(x *rest.Exchange) (*api.Queue, error) {
 		q.Tenants, q.OmittedTenantCount = tenants, all-len(tenants)
 	}
 	return &q, finder.firstErr
+}
+
+func (h *Handler) getBacklog(x *rest.Exchange) (*api.QueueBacklog, error) {
+	info, err := h.Machine.Queue(x.Key())
+	if errors.Is(err, job.ErrQueueNotFound) {
+		return &api.QueueBacklog{}, nil
+	}
+	return &api.QueueBacklog{Backlog: info.Backlog()}, err
 }
 
 func (h *Handler) deleteQueue(x *rest.Exchange) error {

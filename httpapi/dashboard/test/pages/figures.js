@@ -202,7 +202,8 @@ async function queueList({ get, cli, compare, gauge }) {
   return queues.map((/** @type {any} */ q) => {
     compareStatsRow({ compare, gauge }, table, q.name, q);
     const n = jobCounts(q);
-    return `Name ${q.name} Pending ${gauge(n.Pending)} Oldest pending ${q.oldest_waiting_at ?? "–"} Active ${gauge(n.Active)}
+    return `Name ${q.name} Backlog ${gauge(q.backlog)} Pending ${gauge(n.Pending)}
+      Oldest pending ${q.oldest_waiting_at ?? "–"} Active ${gauge(n.Active)}
       Scheduled ${n.Scheduled} Completed/min ${q.completed_last_minute} Errors/min ${q.failed_last_minute}
       Dead letters ${n.Failed}`;
   });

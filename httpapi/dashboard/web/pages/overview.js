@@ -1,4 +1,4 @@
-// The overview page: problems that need attention, throughput, backlog, agents and nodes.
+// The overview page: problems that need attention, throughput, pending jobs, agents and nodes.
 
 import { html } from "../lib/ui.js";
 import { Icon } from "../lib/icons.js";
@@ -50,7 +50,7 @@ function OverviewContent({ stats, overview }) {
         name="Pending"
         href=${link("jobs", { filter: "state=pending" })}
         value=${formatCompact(pending)}
-        note=${stats.oldest_waiting_at ? html`oldest: ${formatDuration(now.value - Date.parse(stats.oldest_waiting_at))}` : "no backlog"}
+        note=${stats.oldest_waiting_at ? html`oldest: ${formatDuration(now.value - Date.parse(stats.oldest_waiting_at))}` : "none waiting"}
       />
       <${StatCard}
         name="Active"
@@ -61,7 +61,7 @@ function OverviewContent({ stats, overview }) {
     </div>
     <${Problems} />
     <div class="overview">
-      <div class="side"><${TopErrors} /><${Backlog} stats=${stats} /></div>
+      <div class="side"><${TopErrors} /><${PendingByType} stats=${stats} /></div>
       <${HistoryCharts} />
     </div>
     <div class="cards narrow">
@@ -84,13 +84,13 @@ const StatCard = ({ name, value, note, href, look = "" }) =>
  * job has waited, longest first.
  * @param {{stats: any}} props
  */
-function Backlog({ stats }) {
+function PendingByType({ stats }) {
   const types = stats.types
     .filter((/** @type {any} */ t) => t.counts.pending)
     .sort((/** @type {any} */ a, /** @type {any} */ b) =>
       (a.oldest_waiting_at ?? "9999").localeCompare(b.oldest_waiting_at ?? "9999"),
     );
-  return html`<${Card} title="Backlog">
+  return html`<${Card} title="Pending by type">
     ${types.length === 0 && html`<p class="dim">No jobs are pending.</p>`}
     <ul class="ranks">
       ${types.slice(0, 6).map(

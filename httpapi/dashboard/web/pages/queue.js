@@ -69,6 +69,7 @@ function QueueDetails({ queue: q }) {
       <${StateCountsBar} counts=${q.counts} />
       <${DetailList}
         of=${[
+          ["Backlog", formatNumber(q.backlog)],
           ["Pending", html`<a href=${jobs("pending")}>${formatNumber(sumStates(q.counts, "pending"))}</a>`],
           ["Oldest pending", html`<${Time} at=${q.oldest_waiting_at} ago />`],
           [

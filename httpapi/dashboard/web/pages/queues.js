@@ -36,6 +36,14 @@ export default function Queues() {
                   ${q.paused && html`<${StateBadge} of="paused" />`}`,
             },
             {
+              title: "Backlog",
+              sort: (/** @type {any} */ q) => q.backlog,
+              width: "5rem",
+              wide: true,
+              end: true,
+              cell: (/** @type {any} */ q) => formatNumber(q.backlog),
+            },
+            {
               title: "Pending",
               sort: (/** @type {any} */ q) => sumStates(q.counts, "pending"),
               width: "5rem",
