@@ -29,7 +29,7 @@ Flags enable more job types:
       "limits":{"memory":"1GiB"},"files":{"NAME":"text"},"outputs":["*.txt"]}
   --http-requests
       http sends an HTTP request. Only url is required.
-      {"url":"https://…","method","headers","json" or "body",
+      {"url":"https://…","method","headers","secret_headers","json" or "body",
       "expected_status":["200-299"],"max_redirects","max_body","timeout"}
   --file DIR
       file.info, file.list, file.get, file.put and file.delete access the files in DIR.

@@ -55,3 +55,39 @@ func TestBuiltinPayloadsAreValidated(t *testing.T) {
 		}
 	})
 }
+
+func TestBuiltinSecretsAreValidated(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		const bearer = `"secret_headers":{"Authorization":"Bearer K"}`
+		check := func(method, path, body, want string) {
+			t.Helper()
+			r := a.sendRequest(method, path, body)
+			if (r.status < 300) != (want == "") || !strings.Contains(string(r.body), want) {
+				t.Errorf("%s %s: got %s, want the error %q", path, body, r.body, want)
+			}
+		}
+		for _, c := range []struct{ jobType, payload, want string }{
+			{"http", `{"url":"https://h",` + bearer + `}`, ""},
+			{"http", `{"url":"https://h"}`, "is required to send"},
+			{"http", `{"url":"https://h","secret_headers":{"A":"OTHER"}}`, "not in the job's secrets"},
+			{"http", `{"url":"https://h","secret_headers":{"A":"Bearer $K"}}`, "optional prefix"},
+			{"http", `{"url":"https://h","headers":{"host":"x"},` + bearer + `}`, "cannot set Host"},
+			{"file.get", `{"path":"a"}`, "cannot use secrets"},
+		} {
+			template := `{"type":"` + c.jobType + `","secrets":["K"],"payload":` + c.payload + `}`
+			check("POST", "/v1/jobs", template, c.want)
+			check("PUT", "/v1/schedules/s", `{"expressions":"@yearly","template":`+template+`}`, c.want)
+			check("PUT", "/v1/workflows/w", `{"workflow":"w","steps":[{"job":"`+c.jobType+`","secrets":["K"],"with":`+c.payload+`}]}`, c.want)
+		}
+		check("PATCH", "/v1/jobs/1", `{"payload":{"url":"https://h/2",`+bearer+`}}`, "")
+		for with, want := range map[string]string{
+			`{"url":"https://h/${{ input.a }}",` + bearer + `}`: "",
+			`{"url":"https://h${{ input.a }}",` + bearer + `}`:  "literal host",
+			`"${{ input }}"`: "literal host",
+		} {
+			step := `{"job":"http","secrets":["K"],"with":` + with + `}`
+			check("PUT", "/v1/workflows/w", `{"workflow":"w","steps":[`+step+`]}`, want)
+			check("PUT", "/v1/workflows/w", `{"workflow":"w","steps":[{"job":"a","compensate":`+step+`}]}`, want)
+		}
+	})
+}

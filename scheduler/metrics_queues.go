@@ -28,7 +28,7 @@ const (
 // and the age of its oldest pending job.
 type queueMetrics struct {
 	scheduler     *Scheduler
-	backlogDesc *prometheus.Desc
+	backlogDesc   *prometheus.Desc
 	oldestAgeDesc *prometheus.Desc
 
 	mu              sync.Mutex

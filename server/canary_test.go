@@ -267,8 +267,8 @@ func TestNotifyStepUsesSecrets(t *testing.T) {
 			_, err := webhook.GitHub.Verify([]byte(canaryMarker), r.Header, body, time.Now())
 			fmt.Fprintf(w, `{"echo":"%s","signed":%t}`, r.Header.Get("X-Key"), err == nil)
 		}))
-		source := "workflow: w\nrun_as: ci\nsteps: [{notify: {url: '" + receiver.URL + "', body: 1, secret_headers: {X-Key: CANARY}, signing_secret: CANARY}}]"
-		for _, c := range [][2]string{{"CANARY", `{"echo":"***","signed":true}`}, {"OTHER", "may not use the step's secrets"}} {
+		source := "workflow: w\nrun_as: ci\nsteps: [{notify: {url: '" + receiver.URL + "', body: 1, secret_headers: {X-Key: Bearer CANARY}, signing_secret: CANARY}}]"
+		for _, c := range [][2]string{{"CANARY", `{"echo":"Bearer ***","signed":true}`}, {"OTHER", "may not use the step's secrets"}} {
 			granted, want := c[0], c[1]
 			_, err := n.SetIdentity(ctx, "ci", api.IdentityRequest{Roles: []job.RoleBinding{
 				{Role: "submitter", Namespace: "default", Types: []string{"http"}, Workflows: []string{"w"}, Secrets: []string{granted}},

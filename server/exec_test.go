@@ -46,13 +46,16 @@ func runUntilCleanup(t *testing.T, run func(context.Context) error) {
 	})
 }
 
-// startExecAgent starts a node and an agent with the exec handler.
+// startExecAgent starts a node and an agent with the exec and http handlers.
 func startExecAgent(t *testing.T, cfg builtin.ExecConfig) *client.Client {
 	t.Helper()
 	s := startRealNode(t, server.Config{SecretsKeyFile: tempFile(t, secret.GenerateKey())})
 	c := succeeds(client.New(client.Config{Addr: s.URL()}))(t)
 	changeSetting(t, c, "lease", "2m")
-	startRealAgent(t, s.URL(), func(a *agent.Agent) { builtin.RegisterExec(a, cfg) })
+	startRealAgent(t, s.URL(), func(a *agent.Agent) {
+		builtin.RegisterExec(a, cfg)
+		mustSucceed(t, builtin.RegisterHTTP(a, builtin.HTTPConfig{Allow: []string{"127.0.0.1"}}))
+	})
 	return c
 }
 

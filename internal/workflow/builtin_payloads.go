@@ -30,16 +30,19 @@ func (d *Definition) BuiltinPayloadProblems(hasSchema func(jobType string) bool)
 var pointerUnescaper = strings.NewReplacer("~1", "/", "~0", "~")
 
 // checkBuiltinPayload records the first error in the payload of n, which is a job, a call or a compensation.
-func (p *parser) checkBuiltinPayload(n, jobType *yaml.Node, path string) {
+func (p *parser) checkBuiltinPayload(n, jobType *yaml.Node, path string, secrets ...string) {
 	if p.options.AlreadyStored || !payloads.IsBuiltin(jobType.Value) {
 		return
+	}
+	if jobType.Value == "http" && len(secrets) > 0 {
+		p.checkSecretRecipient(mappingValue(n, "with"), joinPath(path, "with"))
 	}
 	var payload []byte
 	if with := mappingValue(n, "with"); with != nil {
 		n, payload = with, yamldoc.AppendJSON(nil, yamldoc.StringifyPayloadFields(jobType.Value, with))
 	}
 	p.spendOrAbort(len(payload) / 4)
-	e := payloads.ValidateLiterals(jobType.Value, payload)
+	e := payloads.ValidateLiterals(jobType.Value, payload, secrets...)
 	if e == nil {
 		return
 	}

@@ -1,17 +1,20 @@
 package workflow
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
 
-	"github.com/orrery-io/orrery/api/job"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire/payloads"
 )
 
 // SecretNames returns the names of the secrets that the request needs.
 func (n *NotifyRequest) SecretNames() (names []string) {
 	for _, h := range n.SecretHeaders {
-		names = append(names, h.Value)
+		names = append(names, payloads.SecretHeader(h.Value).Name())
 	}
 	if n.SigningSecret != "" {
 		names = append(names, n.SigningSecret)
@@ -34,13 +37,26 @@ func (p *parser) readSecretHeaders(n *yaml.Node, path string) job.Labels {
 	}
 	headers := make(map[string]string)
 	for key, value := range mappingFields(n) {
-		headers[key.Value] = p.readSecretName(value, path)
+		name := *value
+		if !hasExpression(value) {
+			name.Value = payloads.SecretHeader(value.Value).Name()
+		}
+		p.readSecretName(&name, path)
+		headers[key.Value] = value.Value
 	}
 	return job.LabelsOf(headers)
 }
 
 // completeHost matches the start of a URL, up to the slash that follows the host.
 var completeHost = regexp.MustCompile(`^https?://[^/]+/`)
+
+// checkSecretRecipient applies checkLiteralHost to the payload of an http job, which may be nil or
+// a single expression.
+func (p *parser) checkSecretRecipient(with *yaml.Node, path string) {
+	if with != nil {
+		p.checkLiteralHost(cmp.Or(mappingValue(with, "url"), with), joinPath(path, "url"))
+	}
+}
 
 // checkLiteralHost rejects a URL whose host an expression can change.
 func (p *parser) checkLiteralHost(url *yaml.Node, path string) {

@@ -137,7 +137,6 @@ func (p *parser) readJob(s *step, n, v *yaml.Node, path string) stepHandler {
 // that belong to the step. The other fields belong to the job, and "with" is the job's payload.
 // perAgent is set if the step chooses the job's agent.
 func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []string, at exprContext, perAgent bool) stepHandler {
-	p.checkBuiltinPayload(n, v, path)
 	at.inCommand = p.queueShellCheck(n, path)
 	stepFieldNames = append(slices.Clip(stepFieldNames), allowShellField)
 	fields := []*yaml.Node{{Kind: yaml.ScalarNode, Tag: "!!str", Value: "type", Line: v.Line, Column: v.Column}, v}
@@ -173,6 +172,9 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []s
 	}
 	node := yamldoc.StringifyJobFields(&yaml.Node{Kind: yaml.MappingNode, Content: fields, Line: n.Line, Column: n.Column})
 	p.parseStaticSubmission(node, path, s)
+	if s.staticTemplate != nil {
+		p.checkBuiltinPayload(n, v, path, s.staticTemplate.Secrets...)
+	}
 	before := len(p.pendingExpressions)
 	whole := p.readTemplate(node, at, path)
 	fixed := len(p.pendingExpressions) == before && s.retryDefaults == nil

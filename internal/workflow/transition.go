@@ -249,7 +249,7 @@ type NotifyRequest struct {
 	Method  string
 	Headers job.Labels
 	Body    job.JSON
-	// SecretHeaders maps the names of further headers to the secrets that hold their values.
+	// SecretHeaders maps the names of further headers to values in the format of payloads.SecretHeader.
 	// SigningSecret names the secret that signs the body, or is "".
 	SecretHeaders job.Labels
 	SigningSecret string

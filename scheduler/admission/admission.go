@@ -181,12 +181,12 @@ func (a *Admitter) AdmitCall(by access.Principal, namespace, jobType string, pay
 	if err := by.CheckCall(namespace, jobType); err != nil {
 		return denial(err)
 	}
-	return a.WithoutBuiltinPayloads().validatePayload(namespace, jobType, payload, raw)
+	return a.WithoutBuiltinPayloads().validatePayload(namespace, model.Spec{Type: jobType, Payload: payload, PayloadBytes: raw})
 }
 
 // validatePayload validates the payload of a call or an edit. It checks no permissions.
-func (a *Admitter) validatePayload(namespace, jobType string, payload job.JSON, raw []byte) *Rejection {
-	_, rejection := a.AdmitJob(access.Local(), namespace, &model.Template{Spec: model.Spec{Type: jobType, Payload: payload, PayloadBytes: raw}}, 0)
+func (a *Admitter) validatePayload(namespace string, s model.Spec) *Rejection {
+	_, rejection := a.AdmitJob(access.Local(), namespace, &model.Template{Spec: s}, 0)
 	return rejection
 }
 

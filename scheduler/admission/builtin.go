@@ -43,7 +43,7 @@ func (a *Admitter) validateBuiltinPayload(typ *model.Type, s *model.Spec) []job.
 		return workLimitRejection().Fields
 	}
 	defer budget.AcquireForValue(len(s.Payload))()
-	if e := payloads.Validate(s.Type, s.Payload); e != nil {
+	if e := payloads.Validate(s.Type, s.Payload, s.Secrets...); e != nil {
 		return []job.FieldError{{Pointer: "/payload" + e.Pointer, Detail: e.Detail}}
 	}
 	return nil

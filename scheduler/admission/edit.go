@@ -23,10 +23,11 @@ type EditAdmitter struct {
 }
 
 // editCacheKey is the key of EditAdmitter.cachedRejections. Whether an edit's new values are valid
-// depends only on the job's type and on whether the job uses the collect option. Jobs that agree on
-// both can share a cached result.
+// depends only on the job's type, its secrets and whether it uses the collect option. Jobs that agree on
+// these can share a cached result.
 type editCacheKey struct {
 	jobType          model.Key
+	secrets          string
 	collectsPayloads bool
 }
 
@@ -38,7 +39,7 @@ func (a *Admitter) NewEditAdmitter(c *job.JobChange) *EditAdmitter {
 
 // Admit returns nil if the change may be applied to j.
 func (e *EditAdmitter) Admit(j *model.Job) *Rejection {
-	target := editCacheKey{model.KeyOf(j.Namespace, j.Type), j.Collect != nil}
+	target := editCacheKey{model.KeyOf(j.Namespace, j.Type), strings.Join(j.Secrets, " "), j.Collect != nil}
 	rejection, ok := e.cachedRejections[target]
 	if !ok {
 		rejection = e.admit(j)
@@ -104,7 +105,7 @@ func (e *EditAdmitter) admit(j *model.Job) *Rejection {
 	}
 	typ := e.admitter.jobTypes.Type(model.KeyOf(j.Namespace, j.Type))
 	if j.Collect == nil || typ == nil || len(typ.Schema) == 0 {
-		return e.admitter.validatePayload(j.Namespace, j.Type, c.Payload, c.PayloadBytes)
+		return e.admitter.validatePayload(j.Namespace, model.Spec{Type: j.Type, Payload: c.Payload, PayloadBytes: c.PayloadBytes, Secrets: j.Secrets})
 	}
 	// The job was submitted with the collect option, so its payload is an array of submitted
 	// payloads. Validate each element against the schema.
@@ -116,7 +117,7 @@ func (e *EditAdmitter) admit(j *model.Job) *Rejection {
 		if i == job.MaxCollectedPayloads {
 			return newRejection(CodeInvalidPayload, []job.FieldError{{Pointer: "/payload", Detail: "has more than " + strconv.Itoa(job.MaxCollectedPayloads) + " payloads, which is the limit for collect"}})
 		}
-		if rejection := e.admitter.validatePayload(j.Namespace, j.Type, item, nil); rejection != nil {
+		if rejection := e.admitter.validatePayload(j.Namespace, model.Spec{Type: j.Type, Payload: item}); rejection != nil {
 			for k := range rejection.Fields {
 				f := &rejection.Fields[k]
 				f.Pointer = "/payload/" + strconv.Itoa(i) + strings.TrimPrefix(f.Pointer, "/payload")

@@ -23,7 +23,7 @@ const maxConcurrentScrapes = 4
 // series describes the node or the cluster. That includes the metrics by job
 // type, which add up all namespaces.
 var namespacedLabels = map[string]string{
-	"orrery_queue_backlog": "queue",
+	"orrery_queue_backlog":                          "queue",
 	"orrery_scheduler_queue_jobs":                   "queue",
 	"orrery_scheduler_queue_oldest_waiting_seconds": "queue",
 }

@@ -2,10 +2,12 @@ package queueapi
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"slices"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"

@@ -21,6 +21,8 @@ type HTTP struct {
 	URL     URL               `json:"url"`
 	Method  string            `json:"method"`
 	Headers map[string]Scalar `json:"headers"`
+	// SecretHeaders holds the headers whose values come from the job's secrets.
+	SecretHeaders map[string]SecretHeader `json:"secret_headers"`
 	// JSON or Body is the request body. At most one may be set.
 	JSON json.RawMessage `json:"json"`
 	Body Content         `json:"body"`
@@ -42,10 +44,11 @@ func (p *HTTP) validate(d *decoder) {
 	for _, name := range slices.Sorted(maps.Keys(p.Headers)) {
 		if !isToken(name) {
 			d.reject("/headers", "has the invalid header name %.64q", name)
-		} else if strings.ContainsFunc(string(p.Headers[name]), func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {
+		} else if !IsHeaderValue(string(p.Headers[name])) {
 			d.reject(member("/headers", name), "contains a line break or another control character")
 		}
 	}
+	p.validateSecretHeaders(d)
 	for i, text := range p.ExpectedStatus {
 		if low, high := statusRange(text); low < 100 || high > 599 || low > high {
 			d.reject(element("/expected_status", i), `is %.64q; use a status code or a range such as "200-299"`, text)
@@ -54,6 +57,11 @@ func (p *HTTP) validate(d *decoder) {
 	if p.MaxBody > MaxResponseBodyBytes {
 		d.reject("/max_body", "is %s, but the limit is %s", p.MaxBody, Size(MaxResponseBodyBytes))
 	}
+}
+
+// IsHeaderValue reports whether s has no control characters other than tabs.
+func IsHeaderValue(s string) bool {
+	return !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f })
 }
 
 // isToken reports whether s is a token as defined by RFC 9110, section 5.6.2.

@@ -37,18 +37,24 @@ func IsBuiltin(jobType string) bool { return newPayload(jobType) != nil }
 
 // Validate returns the first error in the payload of a built-in job type, with a JSON pointer relative to
 // the payload. It returns nil for any other type. Its cost is about linear in the payload's size.
-func Validate(jobType string, payload []byte) *job.FieldError {
-	return new(decoder).validateType(jobType, payload)
+// The secrets are the names that the job lists.
+func Validate(jobType string, payload []byte, secrets ...string) *job.FieldError {
+	return new(decoder).validateType(jobType, payload, secrets)
 }
 
 // ValidateLiterals is like Validate, but accepts any value that contains a workflow expression.
-func ValidateLiterals(jobType string, payload []byte) *job.FieldError {
-	return (&decoder{computed: map[string]bool{}}).validateType(jobType, payload)
+func ValidateLiterals(jobType string, payload []byte, secrets ...string) *job.FieldError {
+	return (&decoder{computed: map[string]bool{}}).validateType(jobType, payload, secrets)
 }
 
-func (d *decoder) validateType(jobType string, payload []byte) *job.FieldError {
-	if v := newPayload(jobType); v != nil {
-		return d.decode(payload, v)
+func (d *decoder) validateType(jobType string, payload []byte, secrets []string) *job.FieldError {
+	v := newPayload(jobType)
+	if v == nil {
+		return nil
 	}
-	return nil
+	if err := d.decode(payload, v); err != nil {
+		return err
+	}
+	d.validateSecrets(v, secrets)
+	return d.err
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/secret"
 	"github.com/orrery-io/orrery/internal/sys/sockets"
 	"github.com/orrery-io/orrery/internal/telemetry/traceparent"
+	"github.com/orrery-io/orrery/internal/wire/payloads"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 )
@@ -177,7 +178,7 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyReque
 		req.Header.Set(l.Key, l.Value)
 	}
 	for _, l := range n.SecretHeaders {
-		req.Header.Set(l.Key, n.SecretValues[l.Value])
+		req.Header.Set(l.Key, payloads.SecretHeader(l.Value).Expand(n.SecretValues))
 	}
 	if n.SigningSecret != "" {
 		mac := hmac.New(sha256.New, []byte(n.SecretValues[n.SigningSecret]))

@@ -140,15 +140,28 @@ func buildRequest(ctx context.Context, p *payloads.HTTP, j *agent.RawJob) (*http
 			req.Host = string(value)
 		}
 	}
-	return req, nil
+	return req, setSecretHeaders(req.Header, p.SecretHeaders, j.Secrets())
+}
+
+func setSecretHeaders(to http.Header, headers map[string]payloads.SecretHeader, secrets map[string]string) error {
+	for name, h := range headers {
+		value, ok := secrets[h.Name()]
+		if !ok {
+			return badPayloadError("needs a secret for the header %s, but the job does not list it; calls cannot use secrets", name)
+		}
+		if !payloads.IsHeaderValue(value) {
+			return newHandlerError("secret_unavailable", "secret %s contains a line break or another control character; set it to a single line", h.Name())
+		}
+		to.Set(name, h.Expand(secrets))
+	}
+	return nil
 }
 
 // redirectPolicy decides how to follow the redirects of a request.
 type redirectPolicy payloads.HTTP
 
-// checkRedirect enforces the redirect limit and keeps credentials from leaking. If a redirect leads
-// to another host or from HTTPS to HTTP, it removes the headers that the payload set. It keeps only
-// Accept, Accept-Language, Content-Type and User-Agent.
+// checkRedirect enforces the redirect limit and keeps credentials from leaking. It stops at a redirect
+// that changes the method, because a successful GET of a login page does not show that a POST succeeded.
 func (p *redirectPolicy) checkRedirect(next *http.Request, before []*http.Request) error {
 	limit := defaultMaxRedirects
 	if p.MaxRedirects != nil {
@@ -160,6 +173,22 @@ func (p *redirectPolicy) checkRedirect(next *http.Request, before []*http.Reques
 		}
 		return newHandlerError("redirects", "more than %d redirects", limit)
 	}
+	if next.Method != before[0].Method {
+		return http.ErrUseLastResponse
+	}
+	p.dropCredentials(next, before)
+	return nil
+}
+
+// dropCredentials removes the secret headers once a redirect has left the first origin, even if a later
+// one returns to it. If next goes to another host or from HTTPS to HTTP, it also removes the payload's
+// other headers, except Accept, Accept-Language, Content-Type and User-Agent.
+func (p *redirectPolicy) dropCredentials(next *http.Request, before []*http.Request) {
+	if slices.ContainsFunc(before, func(r *http.Request) bool { return r.URL.Scheme != next.URL.Scheme || r.URL.Host != next.URL.Host }) {
+		for name := range p.SecretHeaders {
+			next.Header.Del(name)
+		}
+	}
 	if before[0].Referer() == "" {
 		next.Header.Del("Referer") // net/http sets it to the previous URL, which may contain a secret
 	}
@@ -170,7 +199,6 @@ func (p *redirectPolicy) checkRedirect(next *http.Request, before []*http.Reques
 			}
 		}
 	}
-	return nil
 }
 
 var errRequestTimeout = errors.New("the request took longer than the payload's timeout")
@@ -211,6 +239,9 @@ func unexpectedStatusError(resp *http.Response, body []byte) error {
 	}
 	text := strings.TrimSpace(toValidUTF8(string(body)))
 	message := fmt.Sprintf("%s returned %s", redactURL(resp.Request.URL), resp.Status)
+	if target, err := resp.Location(); err == nil && resp.StatusCode/100 == 3 {
+		text = "the redirect to " + redactURL(target) + " was not followed; correct the URL or credentials, or add the status to expected_status"
+	}
 	if text != "" {
 		message += ": " + text
 	}

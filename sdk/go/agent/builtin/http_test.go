@@ -82,6 +82,8 @@ func TestHTTP(t *testing.T) {
 			_, _ = w.Write(make([]byte, 600<<10))
 		case "/to":
 			http.Redirect(w, r, r.URL.Query().Get("url"), http.StatusTemporaryRedirect)
+		case "/private":
+			http.Redirect(w, r, "/text?key=secret", http.StatusFound)
 		case "/busy":
 			w.Header().Set("Retry-After", "7")
 			http.Error(w, "come back", http.StatusServiceUnavailable)
@@ -102,6 +104,8 @@ func TestHTTP(t *testing.T) {
 		{"a redirect adds no Referer", `{"url":"BASE/to?url=/request&key=secret"}`, `referer=.`},
 		{"a redirect keeps an explicit Referer", `{"url":"BASE/to?url=/request","headers":{"referer":"mine"}}`, `referer=mine.`},
 		{"a redirect", `{"url":"BASE/to?url=/text"}`, `"body":"hello"}`},
+		{"a redirect that keeps the method", `{"url":"BASE/to?url=/request","json":1}`, `"POST /request `},
+		{"an expected redirect after a POST", `{"url":"BASE/private","json":1,"expected_status":[302]}`, `{"status":302,`},
 		{"a redirect that is not followed", `{"url":"BASE/to?url=/text","max_redirects":0,"expected_status":["300-399"]}`, `"location":"/text"`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -124,6 +128,7 @@ func TestHTTP(t *testing.T) {
 		{"a redirect to a file", `{"url":"BASE/to?url=file:///etc/passwd"}`, "unreachable", "unsupported protocol scheme", false, 0},
 		{"a redirect to a redirect", `{"url":"BASE/to?url=/to"}`, "", "", false, 0},
 		{"busy", `{"url":"BASE/busy?token=secret"}`, "status", "/busy returned 503 Service Unavailable: come back", false, 7000},
+		{"login", `{"url":"BASE/private","json":1}`, "status", "/text was not followed", true, 0},
 		{"not found", `{"url":"BASE/none"}`, "status", "404 Not Found", true, 0},
 		{"too large", `{"url":"BASE/large"}`, "too_large", "larger than 512KiB", true, 0},
 		{"larger than max_body", `{"url":"BASE/text","max_body":4}`, "too_large", "larger than 4B", true, 0},
@@ -139,7 +144,7 @@ func TestHTTP(t *testing.T) {
 				o.Error.RetryAfterMillis != tt.after || strings.Contains(o.Error.Message, "secret") {
 				t.Fatalf("got %s %+v", o.Result.Result, o.Error)
 			}
-			if want := map[string]int{"busy": 503, "not found": 404}[tt.name]; tt.kind != "" && o.Error.HTTPStatus != want {
+			if want := map[string]int{"busy": 503, "login": 302, "not found": 404}[tt.name]; tt.kind != "" && o.Error.HTTPStatus != want {
 				t.Errorf("got the HTTP status %d, want %d", o.Error.HTTPStatus, want)
 			}
 		})
