@@ -97,7 +97,6 @@ test_example() {
 	sign "$key" 0 "$body" && expect "changed body" "$(status "$(message 2)")" 401
 	sign "$key" 600 "$body" && expect "replayed request" "$(status "$body")" 401
 	sign "$other_key" 0 "$body" && expect "wrong key" "$(status "$body")" 401
-	[[ $1 == aspnet ]] || ORRERY_TEST_LONG=1 CGO_ENABLED=0 go test -trimpath -count=1 -run "WorkerLanguages/$1" ./sdk/go/agent/builtin
 	echo "ok: $1"
 }
 
@@ -150,3 +149,6 @@ for name in ${*:-aspnet php ruby}; do
 		"${mode}_example" "$name"
 	)
 done
+if [[ $mode == test ]]; then
+	ORRERY_TEST_LONG=1 CGO_ENABLED=0 go test -trimpath -count=1 -run WorkerLanguages ./sdk/go/agent/builtin
+fi
