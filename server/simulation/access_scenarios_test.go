@@ -7,9 +7,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/sys/atomicfs"
 )
 
 // accessScenarios are the scenarios for identities, tokens, the audit log, secrets, agent enrollment
@@ -131,7 +132,7 @@ func (e *episode) writeSecretsKeyFile() string {
 	if e.secretsKeysSwapped {
 		text = key(2) + key(1)
 	}
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+	if err := atomicfs.WriteFile(path, []byte(text)); err != nil { // running nodes reload the file
 		e.t.Fatalf("write the secrets key file: %v", err)
 	}
 	return path
