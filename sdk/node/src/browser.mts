@@ -1,0 +1,131 @@
+/**
+ * Follows a job or a run from a web page, with a watch token. The compiled file imports nothing, so
+ * you can bundle it or serve it as it is.
+ *
+ * @packageDocumentation
+ */
+
+/** An event of {@link watch}. `Output` is what the handler sends, and `Result` is what it returns. */
+export type WatchEvent<Output = unknown, Result = unknown> =
+	/** The current state, such as "pending" or "running". It may repeat after a reconnection. */
+	| { type: "state"; state: string; attempt?: number }
+	/** The latest progress. `percent` is between 0 and 100. */
+	| { type: "progress"; percent?: number; message?: string; step?: number; steps?: number }
+	/** A chunk of output: a JSON value, or a Uint8Array if the handler sent bytes. */
+	| { type: "output"; data: Output }
+	/** Output was lost at this point. `bytes` is absent if the amount is unknown. */
+	| { type: "missing"; bytes?: number }
+	/** A new attempt has started. Discard the earlier output. */
+	| { type: "restart"; attempt: number }
+	/** The connection failed, and {@link watch} is about to try the next address. */
+	| { type: "reconnecting"; error: unknown }
+	/** The outcome, which is the last event. A binary result is a Uint8Array. */
+	| { type: "end"; state: string; result?: Result };
+
+export interface WatchOptions {
+	/** The base URL of a load balancer, or of each node, such as "https://orrery.example.com". */
+	addrs: string | readonly string[];
+	/** The `token` field of a watch token. */
+	token: string;
+	/** Closes the connection, and makes the iteration throw the signal's reason. */
+	signal?: AbortSignal;
+}
+
+/** The watch token is invalid, has expired or was revoked, or its job or run was deleted. */
+export class WatchTokenError extends Error {
+	override name = "WatchTokenError";
+}
+
+/** Milliseconds of silence after which a connection counts as broken. Nodes send a keepalive every 5 seconds. */
+const idleTimeout = 15_000;
+
+/**
+ * Yields the events of a token's job or run, up to and including "end". Leaving the loop closes the
+ * connection. After a network error or an error response, it resumes at the next address without
+ * repeating output. It retries indefinitely, at most 5 seconds apart.
+ *
+ * @throws {@link WatchTokenError} if a node rejects the token, even in the middle of the stream.
+ * @throws TypeError if `addrs` is empty.
+ */
+export async function* watch<Output = unknown, Result = unknown>({ addrs, token, signal }: WatchOptions): AsyncGenerator<WatchEvent<Output, Result>, void> {
+	const urls = [addrs].flat().map((addr) => `${addr.replace(/\/$/, "")}/v1/watch`);
+	if (urls.length === 0) {
+		throw new TypeError("addrs is empty; pass the URL of at least one node");
+	}
+	// The cursor goes in the query, because a header would need a CORS preflight request.
+	const query = new URLSearchParams({ token });
+	for (let tries = 0, failures = 0; ; tries++) {
+		try {
+			for await (const message of readMessages(`${urls[tries % urls.length]}?${query}`, signal)) {
+				signal?.throwIfAborted();
+				const { id, event, data } = parseFields(message);
+				if (event && data) {
+					yield decodeEvent(event, data) as WatchEvent<Output, Result>;
+					failures = 0;
+				}
+				if (event === "end") {
+					return;
+				}
+				if (id) {
+					query.set("after", id);
+				}
+			}
+		} catch (error) {
+			signal?.throwIfAborted();
+			if (error instanceof WatchTokenError) {
+				throw error;
+			}
+			yield { type: "reconnecting", error };
+		}
+		const delay = Math.min(250 * 2 ** failures++, 5000) * (0.5 + Math.random() / 2);
+		await new Promise((resolve) => setTimeout(resolve, delay));
+	}
+}
+
+/**
+ * Yields the complete messages of an event stream, and throws when the connection ends. It uses
+ * fetch, because EventSource hides the status code and the keepalives.
+ */
+async function* readMessages(url: string, signal?: AbortSignal): AsyncGenerator<string, never> {
+	signal?.throwIfAborted();
+	const connection = new AbortController();
+	const close = () => connection.abort();
+	const withTimeout = <T,>(promise: Promise<T>) => {
+		const timer = setTimeout(() => connection.abort(new Error("the node stopped responding")), idleTimeout);
+		return promise.finally(() => clearTimeout(timer));
+	};
+	signal?.addEventListener("abort", close);
+	try {
+		const response = await withTimeout(fetch(url, { headers: { accept: "text/event-stream" }, signal: connection.signal }));
+		if (response.status === 401) {
+			throw new WatchTokenError("the watch token is invalid, expired or revoked; request a new one");
+		}
+		if (response.status !== 200) {
+			throw new Error(`unexpected HTTP status ${response.status}`);
+		}
+		const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
+		for (let partial = ""; ; ) {
+			const { done, value } = await withTimeout(reader.read());
+			if (done) {
+				throw new Error("the node closed the stream");
+			}
+			const messages = (partial + value).split("\n\n");
+			partial = messages.pop()!;
+			yield* messages;
+		}
+	} finally {
+		signal?.removeEventListener("abort", close);
+		close();
+	}
+}
+
+/** Returns a message's fields by name. A node writes each field on one line. */
+function parseFields(message: string): Record<string, string> {
+	return Object.fromEntries(message.split("\n").map((line) => line.split(/: ?(.*)/s)));
+}
+
+function decodeEvent(type: string, json: string): object {
+	const { data_bytes, result_bytes, ...fields } = JSON.parse(json);
+	const decode = (base64: string) => Uint8Array.from(atob(base64), (c) => c.charCodeAt(0));
+	return { ...fields, type, ...(data_bytes && { data: decode(data_bytes) }), ...(result_bytes && { result: decode(result_bytes) }) };
+}
