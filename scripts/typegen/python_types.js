@@ -4,7 +4,7 @@ import { allowShorthand, header, isDuration, refName, selectSchemas } from "./sc
 
 const responses = `AgentActionResult Artifact BackfillResult Batch CallResult CreatedBatch DeadLetterResult DeadLetters
   Event Explanation Job LogLine NextTicks Queue RolloutTargets Run RunExplanation RunItem Schedule SchedulePreview
-  StartRunResult Tick Twin TwinSummary Workflow WorkflowDiff WorkflowPlan WorkflowValidation WorkflowVersion`.split(/\s+/);
+  StartRunResult Tick Twin TwinSummary WatchToken Workflow WorkflowDiff WorkflowPlan WorkflowValidation WorkflowVersion`.split(/\s+/);
 
 // orrery.Job and orrery.Failure belong to the agent, so their records need other names.
 const recordNames = { Job: "JobRecord", Failure: "FailureRecord" };

@@ -6,12 +6,12 @@ import { allowShorthand, document, header, isDuration, refName, selectSchemas, w
 
 /** The schemas that the Node.js SDK sends and receives. Schemas that they refer to are included automatically. */
 const requestSchemas = [
-  ...["Submission", "BatchDefinition", "PauseRequest", "RedriveRequest"],
+  ...["Submission", "BatchDefinition", "PauseRequest", "RedriveRequest", "WatchTokenRequest"],
   ...["ScheduleDefinition", "SchedulePreviewRequest", "BackfillRequest"],
   ...["RunRequest", "RetryRunRequest", "VoteRequest"],
 ];
 const responseSchemas = [
-  ...["Job", "BatchResult", "CreatedBatch", "LogLine", "Event", "Problem", "Artifact"],
+  ...["Job", "BatchResult", "CreatedBatch", "LogLine", "Event", "Problem", "Artifact", "WatchToken"],
   ...["Agent", "AgentActionResult", "CallResult", "Twin", "TwinSummary"],
   ...["Queue", "DeadLetters", "DeadLetterResult"],
   ...["Schedule", "SchedulePreview", "BackfillResult", "NextTicks", "Tick"],

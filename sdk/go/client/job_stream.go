@@ -54,3 +54,14 @@ func (c *Client) Output(ctx context.Context, id job.ID, opts WatchOptions) (io.R
 	}
 	return resp.Body, nil
 }
+
+// CreateWatchToken creates a token that lets a web page follow one job or run. The result holds the
+// only copy of the token. An automatic retry may leave behind a second token, which expires unused.
+func (c *Client) CreateWatchToken(ctx context.Context, body api.WatchTokenRequest) (*api.WatchToken, error) {
+	return fetch[api.WatchToken](ctx, c, post("/v1/watch-tokens", body))
+}
+
+// RevokeWatchToken revokes the watch token with the given ID, and closes its streams.
+func (c *Client) RevokeWatchToken(ctx context.Context, id string) error {
+	return c.do(ctx, del("/v1/watch-tokens/"+url.PathEscape(id)), nil)
+}

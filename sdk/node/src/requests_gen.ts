@@ -605,6 +605,19 @@ export interface components {
             /** @description The ID of the request that you reviewed, from the run's waiting field. Required if the step may have asked before: after a retry, in a loop or between the batches of a rollout. */
             request?: string;
         };
+        WatchTokenRequest: {
+            /** Format: int64 */
+            job?: AnyID;
+            output?: boolean;
+            result?: boolean;
+            /** Format: int64 */
+            run?: AnyID;
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            ttl?: Duration;
+        };
     };
     responses: never;
     parameters: never;
@@ -694,5 +707,10 @@ export const fieldKinds: Record<string, Record<string, string>> = {
     "UniquePolicy": {
         "period": "duration"
     },
-    "VoteRequest": {}
+    "VoteRequest": {},
+    "WatchTokenRequest": {
+        "job": "id",
+        "run": "id",
+        "ttl": "duration"
+    }
 };

@@ -1387,6 +1387,8 @@ export interface components {
             steps?: number;
         };
         Queue: {
+            /** Format: int64 */
+            backlog: number;
             /**
              * Format: int64
              * @description The number of jobs that completed in the last minute. The one-minute window can lag by up to ten seconds.
@@ -2605,6 +2607,15 @@ export interface components {
              * @description The number of approvals received so far.
              */
             votes?: number;
+        };
+        WatchToken: {
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            expires_at: string;
+            id: string;
+            token: string;
         };
         Workflow: {
             /**

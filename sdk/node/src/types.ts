@@ -81,6 +81,7 @@ export type RetryRunRequest = Requests["RetryRunRequest"];
 export type RunRequest = Requests["RunRequest"];
 export type SchedulePreviewRequest = Requests["SchedulePreviewRequest"];
 export type VoteRequest = Requests["VoteRequest"];
+export type WatchTokenRequest = Requests["WatchTokenRequest"];
 
 export type AgentActionResult = Responses["AgentActionResult"];
 export type Artifact = Responses["Artifact"];
@@ -96,6 +97,7 @@ export type StartRunResult = Responses["StartRunResult"];
 export type Tick = Responses["Tick"];
 export type Twin = Responses["Twin"];
 export type TwinSummary = Responses["TwinSummary"];
+export type WatchToken = Responses["WatchToken"];
 export type Workflow = Responses["Workflow"];
 export type WorkflowDiff = Responses["WorkflowDiff"];
 export type WorkflowPlan = Responses["WorkflowPlan"];

@@ -5,6 +5,7 @@ import type { AddressInfo } from "node:net";
 import { after, before, describe, it } from "node:test";
 
 import { Client, OrreryError, type Job } from "orrery";
+import { watch, WatchTokenError } from "orrery/browser";
 
 import { kill, launchNode, startNode, type Node } from "./cluster.js";
 
@@ -33,6 +34,17 @@ describe("Client", () => {
 		assert.equal(got.timeout, "1.5s");
 		assert.deepEqual(got.retry?.delays, ["1s", "1m"]);
 		assert.deepEqual(got.depends_on?.jobs, [first.id]);
+	});
+
+	it("creates and revokes a watch token", async () => {
+		const job = await client.submit({ type: "watched" });
+		const { id, token } = await client.createWatchToken({ job: job.id, ttl: 600_000 });
+		const events = watch({ addrs: node.addr, token });
+		assert.equal((await events.next()).value?.type, "state");
+		await client.revokeWatchToken(id);
+		await assert.rejects(async () => {
+			for await (const event of events) assert.equal(event.type, "reconnecting");
+		}, WatchTokenError);
 	});
 
 	it("round-trips a binary payload", async () => {

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import unittest
+import urllib.error
 import urllib.request
 from collections import Counter
 from dataclasses import fields
@@ -37,6 +38,15 @@ class ClientTest(NodeTest):
         with urllib.request.urlopen(f"{self.address}/openapi.json") as response:
             schema = json.load(response)["components"]["schemas"]["Submission"]
         self.assertEqual({f.name for f in fields(Submission) if f.repr} | {"payload_bytes"}, set(schema["properties"]))
+
+    async def test_watch_token(self) -> None:
+        job = await self.client.submit("watched")
+        watch = await self.client.create_watch_token(job=job.id, ttl=600)
+        url = f"{self.address}/v1/watch?token={watch.token}"
+        urllib.request.urlopen(url).close()
+        await self.client.revoke_watch_token(watch.id)
+        with self.assertRaisesRegex(urllib.error.HTTPError, "401"):
+            urllib.request.urlopen(url)
 
     async def test_policies_round_trip(self) -> None:
         soon = datetime.now(timezone.utc) + timedelta(hours=1)

@@ -3438,6 +3438,8 @@ export interface components {
             ids?: number[];
         };
         Queue: {
+            /** Format: int64 */
+            backlog: number;
             /**
              * Format: int64
              * @description The number of jobs that completed in the last minute. The one-minute window can lag by up to ten seconds.
@@ -5803,6 +5805,28 @@ export interface components {
              * @description The number of approvals received so far.
              */
             votes?: number;
+        };
+        WatchToken: {
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            expires_at: string;
+            id: string;
+            token: string;
+        };
+        WatchTokenRequest: {
+            /** Format: int64 */
+            job?: number;
+            output?: boolean;
+            result?: boolean;
+            /** Format: int64 */
+            run?: number;
+            /**
+             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @example 1h30m
+             */
+            ttl?: string;
         };
         WebhookResult: {
             /** @description True if the delivery was a duplicate and the run had already been started. */

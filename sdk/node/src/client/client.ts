@@ -1,5 +1,5 @@
 import { checkMilliseconds, checkOptions } from "../check-options.js";
-import { checkIsData, submissionBody, submissionsBody, toMilliseconds } from "../encode.js";
+import { checkIsData, requestBody, submissionBody, submissionsBody, toMilliseconds } from "../encode.js";
 import { withEnvironment } from "../environment.js";
 import { CallError, OrreryError } from "../errors.js";
 import { rawID } from "../json.js";
@@ -7,7 +7,7 @@ import type { PayloadArguments, Serialized } from "../payload.js";
 import type { AnyID } from "../scalars.js";
 import type { JobOptions, Task } from "../task.js";
 import { tracing } from "../tracing.js";
-import { hasEnded, type AgentInfo, type BatchResult, type CallPart, type Event, type Job, type JobPart, type LogLine, type Submission } from "../types.js";
+import { hasEnded, type AgentInfo, type BatchResult, type CallPart, type Event, type Job, type JobPart, type LogLine, type Submission, type WatchToken, type WatchTokenRequest } from "../types.js";
 import { encodeData } from "../value.js";
 import type { Abortable } from "./abort.js";
 import { API, segment, type ReasonOptions, type UpdateOptions } from "./api.js";
@@ -263,6 +263,19 @@ export class Client {
 		for await (const event of followEvents(this.#transport, r)) {
 			yield decodeResponse(event.data, r) as JobPart;
 		}
+	}
+
+	/**
+	 * Creates a token that lets a web page follow one job or run, for example with `watch` from
+	 * "orrery/browser". By default, the token lasts an hour and reveals only state and progress.
+	 */
+	async createWatchToken(request: WatchTokenRequest, options: Abortable = {}): Promise<WatchToken> {
+		return this.#api.post("/v1/watch-tokens", options, requestBody("WatchTokenRequest", request));
+	}
+
+	/** Revokes the watch token with this `id`, and closes its streams. */
+	async revokeWatchToken(id: string, options: Abortable = {}): Promise<void> {
+		return this.#api.write("DELETE", `/v1/watch-tokens/${segment(id)}`, options);
 	}
 
 	/**

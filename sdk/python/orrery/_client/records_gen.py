@@ -787,6 +787,7 @@ class Progress(Record):
 
 
 class Queue(Record):
+    backlog: int
     completed_last_minute: int
     """The number of jobs that completed in the last minute. The one-minute window can lag by up to ten
     seconds."""
@@ -1630,6 +1631,12 @@ class WaitingStep(Record):
     """The time at which the step stops waiting."""
     votes: int | None
     """The number of approvals received so far."""
+
+
+class WatchToken(Record):
+    expires_at: datetime
+    id: str
+    token: str
 
 
 class Workflow(Record):

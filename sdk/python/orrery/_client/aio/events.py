@@ -8,11 +8,13 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from typing import Any
 
+from ..._submission_gen import Duration
 from ...errors import Error, OutcomeUnknown, error_from_problem
-from ...records import Event, JobUpdate
+from ...records import Event, JobUpdate, WatchToken
 from ..request import Request, api_path
 from ..retries import Backoff
 from ..sse import EventParser
+from ..values import format_duration, json_object
 from . import runtime
 from .base import BaseClient, R
 
@@ -56,6 +58,31 @@ class EventMethods(BaseClient):
         A broken connection is resumed in the same way as in events().
         """
         return self._follow(JobUpdate, api_path("jobs", id, "stream"), {}, "")
+
+    async def create_watch_token(
+        self,
+        *,
+        job: int | None = None,
+        run: int | None = None,
+        ttl: Duration | str = "1h",
+        output: bool = False,
+        result: bool = False,
+    ) -> WatchToken:
+        """Creates a token that lets a web page follow the state and progress of one job or run.
+
+        Args:
+            job: The ID of the job. Pass either job or run.
+            run: The ID of the run.
+            ttl: How long the token is valid. A number is in seconds.
+            output: Also reveal the output that the job streams.
+            result: Also reveal the result.
+        """
+        body = json_object({"job": job, "run": run, "ttl": format_duration(ttl), "output": output, "result": result})
+        return WatchToken(await self._send("POST", "/v1/watch-tokens", body))
+
+    async def revoke_watch_token(self, id: str) -> None:
+        """Revokes the watch token with this ID, and closes its streams."""
+        await self._send("DELETE", api_path("watch-tokens", id))
 
     async def _follow(self, record: type[R], path: str, query: dict[str, Any], after: str) -> AsyncGenerator[R, None]:
         """Yields the server-sent events after an event ID, and resumes the stream if it breaks."""

@@ -10,11 +10,13 @@ from collections.abc import Generator
 from contextlib import closing
 from typing import Any
 
+from ..._submission_gen import Duration
 from ...errors import Error, OutcomeUnknown, error_from_problem
-from ...records import Event, JobUpdate
+from ...records import Event, JobUpdate, WatchToken
 from ..request import Request, api_path
 from ..retries import Backoff
 from ..sse import EventParser
+from ..values import format_duration, json_object
 from . import runtime
 from .base_gen import BaseClient, R
 
@@ -58,6 +60,31 @@ class EventMethods(BaseClient):
         A broken connection is resumed in the same way as in events().
         """
         return self._follow(JobUpdate, api_path("jobs", id, "stream"), {}, "")
+
+    def create_watch_token(
+        self,
+        *,
+        job: int | None = None,
+        run: int | None = None,
+        ttl: Duration | str = "1h",
+        output: bool = False,
+        result: bool = False,
+    ) -> WatchToken:
+        """Creates a token that lets a web page follow the state and progress of one job or run.
+
+        Args:
+            job: The ID of the job. Pass either job or run.
+            run: The ID of the run.
+            ttl: How long the token is valid. A number is in seconds.
+            output: Also reveal the output that the job streams.
+            result: Also reveal the result.
+        """
+        body = json_object({"job": job, "run": run, "ttl": format_duration(ttl), "output": output, "result": result})
+        return WatchToken(self._send("POST", "/v1/watch-tokens", body))
+
+    def revoke_watch_token(self, id: str) -> None:
+        """Revokes the watch token with this ID, and closes its streams."""
+        self._send("DELETE", api_path("watch-tokens", id))
 
     def _follow(self, record: type[R], path: str, query: dict[str, Any], after: str) -> Generator[R, None, None]:
         """Yields the server-sent events after an event ID, and resumes the stream if it breaks."""
