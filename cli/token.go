@@ -17,7 +17,7 @@ import (
 )
 
 func newTokenCmd(a *app) *cobra.Command {
-	return asCommandGroup(&cobra.Command{Use: "token", Aliases: []string{"tokens"}, Short: "Create, list and revoke tokens"}, newTokenCreateCmd(a), newTokenLsCmd(a), newTokenRevokeCmd(a))
+	return asCommandGroup(&cobra.Command{Use: "token", Aliases: []string{"tokens"}, Short: "Create, list and revoke tokens"}, newTokenCreateCmd(a), newTokenWatchCmd(a), newTokenLsCmd(a), newTokenRevokeCmd(a))
 }
 
 func newTokenCreateCmd(a *app) *cobra.Command {
@@ -49,6 +49,39 @@ you cannot read the token again. To create the identity, use "orrery identity gr
 	return cmd
 }
 
+func newTokenWatchCmd(a *app) *cobra.Command {
+	var body api.WatchTokenRequest
+	var ttl time.Duration
+	cmd := &cobra.Command{
+		Use:   "watch",
+		Short: "Create a token that lets a web page follow one job or run",
+		Long: `Create a watch token, and write it to standard output. Its holder can follow the state and progress
+of one job or run at GET /v1/watch, from any origin.`,
+		Example: `  orrery token watch --job 42 --output --result`,
+		Args:    noArgs,
+	}
+	cmd.RunE = withArgs(func(ctx context.Context, _ []string) error {
+		if (body.Job == 0) == (body.Run == 0) {
+			return exit.Usagef("specify either --job or --run")
+		}
+		body.TTL = job.DurationOf(ttl)
+		created, err := a.client.CreateWatchToken(ctx, body)
+		if err != nil {
+			return err
+		}
+		if !a.out.JSONMode {
+			a.out.StderrPrintf("created watch token %s\n", created.ID)
+		}
+		return a.out.PrintResult(created, "%s\n", created.Token)
+	})
+	cmd.Flags().Var(flagtypes.ID(&body.Job), "job", "`ID` of the job to watch")
+	cmd.Flags().Var(flagtypes.ID(&body.Run), "run", "`ID` of the run to watch")
+	cmd.Flags().Var(flagtypes.Duration(&ttl), "ttl", "how long the token is valid, up to 24h (default: 1h)")
+	cmd.Flags().BoolVar(&body.Output, "output", false, "also reveal the job's live output")
+	cmd.Flags().BoolVar(&body.Result, "result", false, "also reveal the result")
+	return cmd
+}
+
 func newTokenLsCmd(a *app) *cobra.Command {
 	var identity string
 	cmd := &cobra.Command{
@@ -68,7 +101,8 @@ func newTokenLsCmd(a *app) *cobra.Command {
 }
 
 func newTokenRevokeCmd(a *app) *cobra.Command {
-	return &cobra.Command{
+	var watch bool
+	cmd := &cobra.Command{
 		Use:   "revoke ID...",
 		Short: "Revoke tokens",
 		Long: `Revoke tokens by ID. To revoke a leaked token, you can also pass the token itself. Within a second,
@@ -79,6 +113,9 @@ every connected node rejects the token and closes its streams and agent connecti
 				if token.HasKind(arg, token.KindJoin) {
 					return exit.Usagef("that is a join token; revoke it with `orrery agents join-token revoke`")
 				}
+				if token.HasKind(arg, token.KindWatch) != watch && token.IsIssued(arg) {
+					return exit.Usagef("argument %d is the wrong kind of token; use --watch for watch tokens, and only for them", i+1)
+				}
 				if token.IsIssued(arg) {
 					args[i], _ = token.Hash(arg)
 				} else if _, err := hex.DecodeString(arg); err != nil {
@@ -86,7 +123,12 @@ every connected node rejects the token and closes its streams and agent connecti
 						WithHint("to revoke a token from a token file, remove it from that file on every node")
 				}
 			}
+			if watch {
+				return a.runEForEachName("watch token %s revoked\n", (*client.Client).RevokeWatchToken)(cmd, args)
+			}
 			return a.runEForEachName("token %s revoked\n", (*client.Client).RevokeToken)(cmd, args)
 		},
 	}
+	cmd.Flags().BoolVar(&watch, "watch", false, "revoke watch tokens of the current namespace")
+	return cmd
 }
