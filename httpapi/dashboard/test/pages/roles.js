@@ -76,14 +76,29 @@ const cases = [
   [
     { role: "submitter" },
     details,
-    { ...viewer, start: "Submit a job", jobs: "Duplicate, Submit", runs: "Run again", workflows: "Run" },
+    {
+      ...viewer,
+      start: "Submit a job",
+      jobs: "Duplicate, Submit, Watch token",
+      runs: "Run again, Watch token",
+      workflows: "Run",
+    },
   ],
   [
     { role: "operator", queues: ["held"] },
     /^queues\//,
-    { ...anyone, start: "Submit", jobs: "Cancel, Duplicate, Edit, Pause, Resume queue held, Submit", queues: "Resume" },
+    {
+      ...anyone,
+      start: "Submit",
+      jobs: "Cancel, Duplicate, Edit, Pause, Resume queue held, Submit, Watch token",
+      queues: "Resume",
+    },
   ],
-  [{ role: "submitter", workflows: ["greet"] }, /step=each/, { ...anyone, runs: "Run again", workflows: "Run" }],
+  [
+    { role: "submitter", workflows: ["greet"] },
+    /step=each/,
+    { ...anyone, runs: "Run again, Watch token", workflows: "Run" },
+  ],
   [{ role: "viewer", types: ["ec*"] }, /^schedules\/nightly$/, anyone],
   [{ role: "agent" }, /^tokens/, { ...anyone, start: "Revoke" }],
 ];
@@ -162,7 +177,7 @@ export async function approvals_calls_and_secrets_have_their_own_rules(t) {
   for (const [secret, expected] of Object.entries({ MINE: ["Duplicate"], OTHER: [] })) {
     await api("PUT", "/v1/secrets/" + secret, { value: "correct horse" });
     await visit("jobs/" + (await api("POST", "/v1/jobs", { type: "echo", secrets: [secret] })).id);
-    assert.deepEqual(await actions(t), expected, secret);
+    assert.deepEqual(await actions(t), [...expected, "Watch token"], secret);
   }
 }
 

@@ -18,6 +18,7 @@ import { Log } from "./job-log.js";
 import { Output } from "./job-output.js";
 import { Ancestors, Steps } from "./job-steps.js";
 import { Suggestions } from "./suggestions.js";
+import { WatchTokenAction } from "./watch-token.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 import { describeTrace } from "../lib/trace.js";
@@ -155,7 +156,8 @@ function Details({ job }) {
   const mayViewBatch = hasPermission("view") || job.created_by === principal.value?.identity;
   const jobs = (/** @type {string} */ name, /** @type {string} */ value) =>
     html`<${Link} href=${link("jobs", { filter: `${name}=${/\s/.test(value) ? `"${value}"` : value}` })}>${value}</>`;
-  return html`<${Card} title="Details">
+  const actions = html`<${WatchTokenAction} subject=${{ job: job.id }} on=${{ queue: job.queue, type: job.type }} />`;
+  return html`<${Card} title="Details" actions=${actions}>
     <${DetailList}
       of=${[
         ["Created", html`<${Time} at=${job.created_at} />`],

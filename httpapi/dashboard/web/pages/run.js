@@ -19,6 +19,7 @@ import { Targets } from "./run-targets.js";
 import { nestedStates } from "./run-nested.js";
 import { Ancestors } from "./job-steps.js";
 import { Timeline, useTimeline } from "./run-timeline.js";
+import { WatchTokenAction } from "./watch-token.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 import { describeTrace } from "../lib/trace.js";
@@ -119,7 +120,7 @@ function RunDetails({ run, step, reload }) {
       <${Card} title="Input"><${JsonView} value=${run.input ?? null} /></>
       ${run.output !== undefined && html`<${Card} title="Output"><${JsonView} value=${run.output} /></>`}
       ${run.output_omitted && html`<${Card} title="Output"><p class="dim">The output was discarded because it is too large.</p></>`}
-      <${Card} title="Details">
+      <${Card} title="Details" actions=${html`<${WatchTokenAction} subject=${{ run: run.id }} on=${{ workflow: run.workflow }} />`}>
         <${DetailList}
           of=${[
             !isGenerated(run.workflow) && [
