@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { statSync } from "node:fs";
 import { makeExamples } from "./examples.js";
-import { until } from "./harness.js";
+import { transferLeadership } from "./harness.js";
 
 /** @typedef {import("./pages.test.js").Tools} Tools */
 
@@ -18,11 +18,7 @@ async function roles({ cluster, url, api }) {
   const own = cluster.nodes.find((n) => n.url === url);
   const [leader, third] = cluster.nodes.filter((n) => n !== own);
   assert.ok(own && leader && third);
-  await until(
-    async () =>
-      (await api("GET", "/v1/cluster")).leader === leader.id ||
-      void (await api("POST", "/v1/cluster/transfer", { to: leader.id })),
-  );
+  await transferLeadership(api, leader.id);
   return { own, leader, third };
 }
 

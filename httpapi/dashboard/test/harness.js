@@ -192,6 +192,17 @@ export const apiClient =
   };
 
 /**
+ * Makes a node the leader.
+ * @param {Api} api
+ * @param {string} to  The node's ID.
+ */
+export const transferLeadership = (api, to) =>
+  until(
+    async () =>
+      (await api("GET", "/v1/cluster")).leader === to || void (await api("POST", "/v1/cluster/transfer", { to })),
+  );
+
+/**
  * Uploads an artifact and returns its digest.
  * @param {Api} api
  * @param {string} name

@@ -1,7 +1,7 @@
 // Tests the dashboard in a browser against a three-node cluster. Every function exported by a file
 // in pages/ is a test with its own tab, namespace and agent (named "ant"). These tests run
-// concurrently. The tests in cluster.js change the cluster, so they run afterward, one at a time.
-// The tests in history.js share a separate node.
+// concurrently. The tests in watch.js and cluster.js change the cluster, so they run afterward, one
+// at a time. The tests in history.js share a separate node.
 
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
@@ -10,6 +10,7 @@ import { openBrowser, openTab } from "./browser.js";
 import { clusterTests } from "./cluster.js";
 import { apiClient, startCluster } from "./harness.js";
 import { historyTests, openHistoryTab } from "./history.js";
+import { watchTests } from "./watch.js";
 
 /**
  * @typedef {object} TestEnvironment
@@ -76,5 +77,6 @@ describe("dashboard", () => {
   });
   for (const f of historyTests)
     test("history: " + f.name.replaceAll("_", " "), async () => runInTab(await openHistoryTab(browser, cluster), f));
+  for (const f of watchTests) test("watch: " + f.name.replaceAll("_", " "), () => run(f));
   for (const f of clusterTests) test("cluster: " + f.name.replaceAll("_", " "), () => run(f));
 });
