@@ -169,6 +169,7 @@ var concealedAgentReasons = map[scheduler.WaitReasonKind]string{
 	scheduler.AgentDraining: "a suitable agent is draining",
 	scheduler.AgentCordoned: "a suitable agent is cordoned",
 	scheduler.AgentHeldBack: "dispatch to a suitable agent is throttled",
+	scheduler.AgentNotReady: "the handler on a suitable agent is not ready",
 	scheduler.AgentRejected: "a suitable agent did not accept the job",
 	scheduler.AgentBusy:     "a suitable agent is busy",
 }
