@@ -12,14 +12,14 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
-
+	"github.com/orrery-io/orrery/internal/auth/webhook"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -38,9 +38,10 @@ func writePushKeys(t *testing.T, dir, keys string) string {
 	return file
 }
 
-func isSignedBy(key string, h http.Header, body []byte) bool {
-	verifier, err := standardwebhooks.NewWebhook(key)
-	return err == nil && verifier.Verify(body, h) == nil
+func isSignedBy(text string, h http.Header, body []byte) bool {
+	key, _ := webhook.ParseKey(text)
+	want := webhook.Sign(h.Get("Webhook-Id"), h.Get("Webhook-Timestamp"), body, key)
+	return slices.Contains(strings.Fields(h.Get("Webhook-Signature")), want)
 }
 
 // startPush starts an agent that pushes the type "work" to an endpoint, which checks each request.
