@@ -12,6 +12,7 @@
 #   scripts/chaos.sh --sdks            test Python and Node.js handlers that block, fork and crash
 #   scripts/chaos.sh --sdks-full       test every such handler with every fault (several minutes)
 #   scripts/chaos.sh --trees           interrupt random trees of child jobs on all three SDKs
+#   scripts/chaos.sh --push            push 10,000 jobs, and kill the endpoint, the agent and the leader
 #
 #   --seed N          repeat the fault plan of an earlier run (every run prints its seed)
 #   --faults A,B      inject only these faults
@@ -35,7 +36,7 @@ while (($# > 0)); do
 	case "$1" in
 	--quick) mode=quick ;;
 	--single) mode=single ;;
-	--sdks | --sdks-full | --trees) mode=${1#--} ;;
+	--sdks | --sdks-full | --trees | --push) mode=${1#--} ;;
 	--scenarios) scenarios=$2 && shift ;;
 	--sdk-dir) sdk_dir=$(cd "$2" && pwd) && shift ;;
 	--soak) mode=soak duration=$2 && shift ;;

@@ -7,9 +7,12 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -137,4 +140,23 @@ func newClient(cfg client.Config) *client.Client {
 		panic(err)
 	}
 	return c
+}
+
+// agentCredentials returns the environment variables with which an agent can connect and submit jobs.
+func (ha *harness) agentCredentials(ctx context.Context, c *client.Client) ([]string, error) {
+	roles := []job.RoleBinding{{Role: "agent", Namespace: job.DefaultNamespace}, {Role: "submitter", Namespace: job.DefaultNamespace}}
+	if _, err := c.SetIdentity(ctx, "handlers", api.IdentityRequest{Roles: roles}); err != nil {
+		return nil, err
+	}
+	token, err := c.CreateToken(ctx, api.TokenRequest{Identity: "handlers"})
+	if err != nil {
+		return nil, err
+	}
+	ring, err := keyring.New(clusterKey)
+	if err != nil {
+		return nil, err
+	}
+	caFile := filepath.Join(ha.workDir, "ca.pem")
+	err = os.WriteFile(caFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ring.HTTPSCAs()[0]}), 0o600)
+	return []string{"ORRERY_TOKEN=" + token.Secret, "ORRERY_CA_FILE=" + caFile}, err
 }

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"sync/atomic"
+	"testing"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -47,11 +48,11 @@ func (o *runOptions) applyDefaults() error {
 	}
 	sizes := map[string]size{
 		"quick": {3, 110 * time.Second}, "soak": {3, 20 * time.Minute}, "failover": {3, time.Hour}, "single": {1, 60 * time.Second}, "schedules": {3, 2 * time.Minute},
-		"sdks": {nodes: 3}, "sdks-full": {nodes: 3}, "trees": {3, time.Minute},
+		"sdks": {nodes: 3}, "sdks-full": {nodes: 3}, "trees": {3, time.Minute}, "push": {nodes: 3},
 	}
 	s, ok := sizes[o.mode]
 	if !ok {
-		return fmt.Errorf("invalid -chaos=%s; use quick, soak, failover, single, schedules, trees, sdks or sdks-full", o.mode)
+		return fmt.Errorf("invalid -chaos=%s; use quick, soak, failover, single, schedules, trees, push, sdks or sdks-full", o.mode)
 	}
 	if o.nodeCount == 0 {
 		o.nodeCount = s.nodes
@@ -334,4 +335,33 @@ func (ha *harness) saveFailureArtifacts() (string, error) {
 		}
 	}
 	return to, nil
+}
+
+// runPhases starts the cluster, runs the phases and compares the replicas. An error violates the given
+// invariant. Finally, it kills the processes that the phases have added to running.
+func (ha *harness) runPhases(t *testing.T, invariant int, running map[string]*process, phases ...func(context.Context) error) {
+	defer ha.reportViolations(t)
+	defer ha.tearDown()
+	defer func() {
+		for _, p := range running {
+			p.kill()
+		}
+	}()
+	for _, phase := range slices.Insert(phases, 0, ha.setUp) {
+		if err := phase(t.Context()); err != nil {
+			ha.violations.add(invariant, "%v", err)
+			return
+		}
+	}
+	ha.verifyReplicas(t.Context())
+}
+
+// restartLeader kills the leader and waits for the cluster to recover.
+func (ha *harness) restartLeader(ctx context.Context) error {
+	leader, err := ha.waitForLeader(ctx)
+	if err != nil {
+		return err
+	}
+	ha.killNode(leader)
+	return ha.healAndCheckRecovery(ctx, "a leader kill")
 }

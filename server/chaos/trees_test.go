@@ -4,7 +4,6 @@ package chaos
 
 import (
 	"context"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -19,7 +18,6 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/internal/testing/treetest"
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -71,38 +69,15 @@ func runTreeMode(t *testing.T, o runOptions) {
 	h.logf("mode %s, seed %d, directory: %s", o.mode, o.seed, h.workDir)
 	r := &treeRun{harness: h, rand: rand.New(rand.NewPCG(o.seed, 9002)), running: map[string]*process{}}
 	r.client = newClient(client.Config{Addrs: h.shuffledAddrs(r.rand)})
-	defer h.reportViolations(t)
-	defer h.tearDown()
-	defer func() {
-		for _, p := range r.running {
-			p.kill()
-		}
-	}()
-	for _, phase := range []func(context.Context) error{h.setUp, r.startAgents, r.interruptTrees, r.checkTrees} {
-		if err := phase(t.Context()); err != nil {
-			h.violations.add(27, "%v", err)
-			return
-		}
-	}
-	h.verifyReplicas(t.Context())
+	h.runPhases(t, 27, r.running, r.startAgents, r.interruptTrees, r.checkTrees)
 }
 
 func (r *treeRun) startAgents(ctx context.Context) error {
-	roles := []job.RoleBinding{{Role: "agent", Namespace: job.DefaultNamespace}, {Role: "submitter", Namespace: job.DefaultNamespace}}
-	if _, err := r.client.SetIdentity(ctx, "trees", api.IdentityRequest{Roles: roles}); err != nil {
-		return err
-	}
-	token, err := r.client.CreateToken(ctx, api.TokenRequest{Identity: "trees"})
+	credentials, err := r.agentCredentials(ctx, r.client)
 	if err != nil {
 		return err
 	}
-	ring, err := keyring.New(clusterKey)
-	if err != nil {
-		return err
-	}
-	caFile := filepath.Join(r.workDir, "ca.pem")
-	err = os.WriteFile(caFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ring.HTTPSCAs()[0]}), 0o600)
-	r.agentEnv = []string{roleEnv + "=" + treeAgentRole, "ORRERY_TOKEN=" + token.Secret, "ORRERY_CA_FILE=" + caFile, "ORRERY_AGENT_SLOTS=2"}
+	r.agentEnv = append([]string{roleEnv + "=" + treeAgentRole, "ORRERY_AGENT_SLOTS=2"}, credentials...)
 	for id := range treeAgentCommands() {
 		err = errors.Join(err, r.restartAgent(id))
 	}
@@ -169,12 +144,7 @@ func (r *treeRun) inject(ctx context.Context, fault string) error {
 		_, err := r.client.Restore(ctx, path, client.RestoreOptions{})
 		return err
 	case "leader":
-		leader, err := r.waitForLeader(ctx)
-		if err != nil {
-			return err
-		}
-		r.killNode(leader)
-		return r.healAndCheckRecovery(ctx, "a leader kill")
+		return r.restartLeader(ctx)
 	}
 	return r.restartAgent(fault)
 }
