@@ -2,7 +2,8 @@
 #
 # Tests handlers in languages that have no SDK, against a real node.
 #
-#   scripts/languages.sh [NAME...]           test examples/push/NAME: aspnet, php or ruby (default: all)
+#   scripts/languages.sh [NAME...]           test examples/push/NAME: aspnet, php or ruby (default: all),
+#                                            and then worker processes in PHP and Ruby
 #   scripts/languages.sh --bench [NAME...]   compare the rate of push delivery with that of wrk
 #
 #   ORRERY_BINARY   the absolute path of the binary to test (default: build it)
@@ -130,7 +131,7 @@ bench_example() {
 	local pages round plain push
 	shopt -s inherit_errexit
 	need wrk command -v wrk
-	wrk_rate 0 >/dev/null # warm up
+	{ outcome 0 && wrk_rate 0; } >/dev/null # create the queue and warm up
 	for pages in 0 1; do
 		for ((round = 0; round < ${ROUNDS:-2}; round++)); do
 			plain=$(wrk_rate $pages)
