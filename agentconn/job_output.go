@@ -44,7 +44,7 @@ type outputRegistry struct {
 // attemptOutput buffers the output of one attempt. It is guarded by outputRegistry.mu.
 type attemptOutput struct {
 	attemptKey
-	agentKey string // the agent that wrote the output, or "" if there is no output yet
+	agentKey string // the attempt's agent, or "" until it has sent output or disconnected
 
 	// The session field is the session that sent the latest chunk, or nil if that session has
 	// ended.
@@ -260,10 +260,14 @@ func (r *outputRegistry) detachSession(s *session) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, o := range r.byAttempt {
-		if o.session != s {
+		awaited := false // readers are waiting for this session's first chunk
+		if o.agentKey == "" {
+			_, awaited = s.heldAttemptMask(o.attemptKey)
+		}
+		if o.session != s && !awaited {
 			continue
 		}
-		o.session = nil
+		o.session, o.agentKey = nil, s.agentKey
 		o.wakeReaders()
 		time.AfterFunc(finishedOutputTTL, func() { r.expireIfDetached(o) })
 	}
@@ -375,7 +379,7 @@ func (r *OutputReader) Next(ctx context.Context) (wire.Chunk, error) {
 			}
 		case o.attemptEnded || r.attemptEnded:
 			return wire.Chunk{}, io.EOF
-		case o.session == nil && o.endChunkIndex() > 0:
+		case o.session == nil && o.agentKey != "":
 			return wire.Chunk{}, job.Errorf(job.Unavailable, "agent_gone", "the agent disconnected from this node")
 		default:
 			if err := waitUnlocked(ctx, &registry.mu, o.stateChanged); err != nil {
@@ -406,7 +410,7 @@ func (r *OutputReader) Close() {
 	}
 	delete(o.readers, r)
 	registry.grantCreditAndTrim(o)
-	if len(o.readers) == 0 && o.endChunkIndex() == 0 { // the output is empty and has no readers left, so discard it
+	if len(o.readers) == 0 && o.agentKey == "" { // the output is empty and has no readers left, so discard it
 		registry.remove(o)
 	}
 }
