@@ -26,6 +26,10 @@ func (a *API) serveWatch(x *rest.Exchange) {
 	h.Set("Connection", "close") // otherwise, one token could hold any number of idle connections
 	if x.Request.Method != http.MethodOptions {
 		a.mux.ServeHTTP(x, x.Request)
+		if rc := http.NewResponseController(x.ResponseWriter); x.Request.ProtoMajor > 1 {
+			defer limitHTTP2WriteTime(rc)() // as in serveAnonymous, whose limit would end a stream
+			_ = rc.Flush()
+		}
 		return
 	}
 	h.Set("Access-Control-Allow-Headers", "Last-Event-ID, *")
