@@ -29,7 +29,7 @@ type lowMemoryCluster struct {
 	leaderNode, follower, laggingFollower *lowMemoryNode
 }
 
-func newLowMemoryCluster(t *testing.T) *lowMemoryCluster {
+func newLowMemoryCluster(t *testing.T, options ...option) *lowMemoryCluster {
 	t.Helper()
 	if raceEnabled {
 		t.Skip("the race detector multiplies memory usage")
@@ -40,6 +40,7 @@ func newLowMemoryCluster(t *testing.T) *lowMemoryCluster {
 		n := &lowMemoryNode{testNode: node, rejectionCountByCode: map[string]int{}, options: []option{
 			withJoin(list...), withBootstrapExpect(len(list)),
 		}}
+		n.options = append(n.options, options...)
 		c.lowMemoryNodes = append(c.lowMemoryNodes, n)
 		n.spawnWithMemoryLimit()
 	}

@@ -166,8 +166,11 @@ func TestOverload(t *testing.T) {
 		for range 2 {
 			assertErrorCode(t, <-results, job.Overloaded, "node_overloaded")
 		}
-		for _, err := range a.Stream(t.Context(), "b", "echo", nil) {
+		for _, err := range a.Stream(t.Context(), "b", "wait", nil) {
 			assertErrorCode(t, err, job.Overloaded, "node_overloaded")
+		}
+		if _, err := a.Call(t.Context(), "b", "echo", nil); err != nil {
+			t.Errorf("another method was rejected: %v", err)
 		}
 		close(free)
 		for range 10 {
