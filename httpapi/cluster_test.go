@@ -227,6 +227,10 @@ func TestRoutesBeforeJoiningCluster(t *testing.T) {
 				}
 				continue
 			}
+			if rt.Path == watchPath {
+				a.get(watchPath).wantStatus(200) // an EventSource retries only after a 200
+				continue
+			}
 			path := strings.NewReplacer("{id}", "1", "{name}", "x").Replace(rt.Path)
 			p := a.sendRequest(rt.Method, path, "{}").wantProblem(503, "no_cluster")
 			if !strings.Contains(p.Detail, "waiting for 2 more nodes") || p.Hint == "" {
