@@ -1787,6 +1787,8 @@ var fieldDocs = map[string]string{
 
 	"api.Queue.omitted_tenants": "The number of tenants that are not listed.",
 
+	"api.QueueBacklog.backlog": "The number of jobs that are pending, dispatched or running. Pending jobs do not count while the queue is paused. Delayed, retrying and suspended jobs count once they are due.",
+
 	"api.TenantStatus.tenant": "The tenant's fairness key. An empty string represents all jobs without one.",
 
 	"api.TenantStatus.weight": "The tenant's share of dispatches, relative to the default weight of 1.",
@@ -2204,6 +2206,22 @@ var fieldDocs = map[string]string{
 	"api.SubmissionDryRun.problem": "The error that POST /v1/jobs would return.",
 
 	"api.SubmissionDryRun.submission": "The submission as it would be stored, with the job type's defaults applied and without the payload.",
+
+	"api.WatchTokenRequest.job": "The job to watch, which may have finished.",
+
+	"api.WatchTokenRequest.run": "The workflow run to watch, which may have finished.",
+
+	"api.WatchTokenRequest.ttl": "How long the token works. The default is one hour, and the maximum is 24 hours.",
+
+	"api.WatchTokenRequest.output": "Whether the token also reveals a job's live output. A run has no live output.",
+
+	"api.WatchTokenRequest.result": "Whether the token also reveals the result.",
+
+	"api.WatchToken.id": "The ID with which you revoke the token. It is not secret.",
+
+	"api.WatchToken.token": "The token itself. The cluster stores only its hash, so you cannot read it again.",
+
+	"api.WatchToken.expires_at": "When the token stops working and its streams close.",
 
 	"api.Workflow.source": "The definition's original source. Omitted in workflow lists.",
 

@@ -606,14 +606,22 @@ export interface components {
             request?: string;
         };
         WatchTokenRequest: {
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The job to watch, which may have finished.
+             */
             job?: AnyID;
+            /** @description Whether the token also reveals a job's live output. A run has no live output. */
             output?: boolean;
+            /** @description Whether the token also reveals the result. */
             result?: boolean;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The workflow run to watch, which may have finished.
+             */
             run?: AnyID;
             /**
-             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @description How long the token works. The default is one hour, and the maximum is 24 hours.
              * @example 1h30m
              */
             ttl?: Duration;

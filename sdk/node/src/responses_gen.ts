@@ -1387,7 +1387,10 @@ export interface components {
             steps?: number;
         };
         Queue: {
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of jobs that are pending, dispatched or running. Pending jobs do not count while the queue is paused. Delayed, retrying and suspended jobs count once they are due.
+             */
             backlog: number;
             /**
              * Format: int64
@@ -2611,10 +2614,13 @@ export interface components {
         WatchToken: {
             /**
              * Format: date-time
+             * @description When the token stops working and its streams close.
              * @example 2027-01-31T08:00:00.000Z
              */
             expires_at: string;
+            /** @description The ID with which you revoke the token. It is not secret. */
             id: string;
+            /** @description The token itself. The cluster stores only its hash, so you cannot read it again. */
             token: string;
         };
         Workflow: {

@@ -3438,7 +3438,10 @@ export interface components {
             ids?: number[];
         };
         Queue: {
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The number of jobs that are pending, dispatched or running. Pending jobs do not count while the queue is paused. Delayed, retrying and suspended jobs count once they are due.
+             */
             backlog: number;
             /**
              * Format: int64
@@ -3495,6 +3498,13 @@ export interface components {
             tenants?: components["schemas"]["TenantStatus"][];
             /** @description Statistics for up to 100 job types, starting with the type that has the most waiting and running jobs. Omitted in queue lists. */
             types?: components["schemas"]["TypeStats"][];
+        };
+        QueueBacklog: {
+            /**
+             * Format: int64
+             * @description The number of jobs that are pending, dispatched or running. Pending jobs do not count while the queue is paused. Delayed, retrying and suspended jobs count once they are due.
+             */
+            backlog: number;
         };
         QueueList: {
             queues: components["schemas"]["Queue"][];
@@ -5809,21 +5819,32 @@ export interface components {
         WatchToken: {
             /**
              * Format: date-time
+             * @description When the token stops working and its streams close.
              * @example 2027-01-31T08:00:00.000Z
              */
             expires_at: string;
+            /** @description The ID with which you revoke the token. It is not secret. */
             id: string;
+            /** @description The token itself. The cluster stores only its hash, so you cannot read it again. */
             token: string;
         };
         WatchTokenRequest: {
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The job to watch, which may have finished.
+             */
             job?: number;
+            /** @description Whether the token also reveals a job's live output. A run has no live output. */
             output?: boolean;
+            /** @description Whether the token also reveals the result. */
             result?: boolean;
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description The workflow run to watch, which may have finished.
+             */
             run?: number;
             /**
-             * @description A duration such as 250ms, 30s, 1h30m or 7d.
+             * @description How long the token works. The default is one hour, and the maximum is 24 hours.
              * @example 1h30m
              */
             ttl?: string;

@@ -788,6 +788,8 @@ class Progress(Record):
 
 class Queue(Record):
     backlog: int
+    """The number of jobs that are pending, dispatched or running. Pending jobs do not count while the queue
+    is paused. Delayed, retrying and suspended jobs count once they are due."""
     completed_last_minute: int
     """The number of jobs that completed in the last minute. The one-minute window can lag by up to ten
     seconds."""
@@ -1635,8 +1637,11 @@ class WaitingStep(Record):
 
 class WatchToken(Record):
     expires_at: datetime
+    """When the token stops working and its streams close."""
     id: str
+    """The ID with which you revoke the token. It is not secret."""
     token: str
+    """The token itself. The cluster stores only its hash, so you cannot read it again."""
 
 
 class Workflow(Record):
