@@ -22,6 +22,6 @@ send(types=list(handlers))
 for line in sys.stdin:
     if job := json.loads(line).get("job"):
         try:
-            send(id=job.get("id"), result=handlers[job["type"]](job.get("payload")))
+            send(id=job["id"], result=handlers[job["type"]](job.get("payload")))
         except Exception as e:
-            send(id=job.get("id"), error=repr(e), kind=type(e).__name__)
+            send(id=job["id"], error=repr(e), kind=type(e).__name__)

@@ -15,5 +15,6 @@ for await (const line of createInterface({ input: process.stdin })) {
     await delay(ms / 3);
     writeLine({ log: `\x1b[32mok\x1b[0m ${step}` });
   }
-  writeLine(job.attempt <= fails ? { error, kind: "upstream" } : { result: { ok: true, bytes: 48213 } });
+  const outcome = job.attempt <= fails ? { error, kind: "upstream" } : { result: { ok: true, bytes: 48213 } };
+  writeLine({ id: job.id, ...outcome });
 }

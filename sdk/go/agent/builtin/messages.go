@@ -20,7 +20,8 @@ import (
 // around the largest allowed result.
 const maxMessageBytes = 4 * job.MaxPayloadBytes
 
-// jobMessage describes an attempt to a worker process or a push endpoint. A call has no ID or Fence.
+// jobMessage describes an attempt to a worker process or a push endpoint. A call has no Fence.
+// Its ID is negative for a worker process, and absent for a push endpoint.
 type jobMessage struct {
 	ID          job.ID            `json:"id,omitempty"`
 	Type        string            `json:"type"`
@@ -37,10 +38,10 @@ type jobMessage struct {
 }
 
 // encodeJob returns the message {"job":{...}} without any newline. The deadline is that of ctx.
-func encodeJob(ctx context.Context, j *agent.RawJob) ([]byte, error) {
+func encodeJob(ctx context.Context, j *agent.RawJob, id job.ID) ([]byte, error) {
 	deadline, _ := ctx.Deadline()
 	return json.Marshal(map[string]jobMessage{"job": {
-		ID: j.ID, Type: j.Type, Attempt: j.Attempt, Fence: j.Fence, Payload: j.Payload, Bytes: j.PayloadBytes,
+		ID: id, Type: j.Type, Attempt: j.Attempt, Fence: j.Fence, Payload: j.Payload, Bytes: j.PayloadBytes,
 		Timeout: job.DurationOf(j.Timeout), Deadline: deadline.UTC().Truncate(time.Millisecond),
 		Tags: j.Tags, Metadata: j.Metadata, Secrets: j.Secrets(), Traceparent: j.Traceparent,
 	}})
@@ -56,7 +57,7 @@ type message struct {
 	Progress *float64        `json:"progress"`
 	Part     json.RawMessage `json:"part"`
 
-	// ID and Fence optionally identify the attempt. Jobs that were dispatched together share a fence.
+	// ID and the optional Fence identify the attempt that a worker process reports on.
 	ID    job.ID    `json:"id"`
 	Fence job.Fence `json:"fence"`
 
@@ -122,9 +123,12 @@ func describeJSONError(err error) error {
 // isFinal reports whether the message is a job's result or error.
 func (m *message) isFinal() bool { return m.Result != nil || m.Error != nil }
 
-// matches reports whether the message may belong to the attempt j.
-func (m *message) matches(j *agent.RawJob) bool {
-	return cmp.Or(m.ID, j.ID) == j.ID && cmp.Or(m.Fence, j.Fence) == j.Fence
+// needsID reports whether the message would give a wrong answer if it reached another job.
+func (m *message) needsID() bool { return m.isFinal() || m.Part != nil || m.Progress != nil }
+
+// matches reports whether the message may belong to the assignment.
+func (m *message) matches(a *assignment) bool {
+	return cmp.Or(m.ID, a.id) == a.id && cmp.Or(m.Fence, a.job.Fence) == a.job.Fence
 }
 
 // outcome converts a final message to the handler's return values. An error overrides a result.

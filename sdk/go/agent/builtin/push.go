@@ -129,7 +129,7 @@ func (e *pushEndpoint) handleJob(ctx context.Context, j *agent.Job[[]byte]) (any
 // newRequest returns a signed request. It has no Idempotency-Key header, which would allow net/http to
 // send it twice.
 func (e *pushEndpoint) newRequest(ctx context.Context, j *agent.RawJob) (*http.Request, error) {
-	body, err := encodeJob(ctx, j)
+	body, err := encodeJob(ctx, j, j.ID)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/sys/supervise"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -32,6 +33,8 @@ const helloHint = `it must print the value of $` + prefixVariable + `, a message
 type workerProcess struct {
 	cfg        *WorkerConfig
 	assignment atomic.Pointer[assignment]
+	offered    job.ID // the number of jobs and calls so far
+	secrets    secretHistory
 
 	stdin     *os.File
 	lastWrite chan struct{} // closed when the latest write to stdin has ended
@@ -50,14 +53,16 @@ type workerProcess struct {
 	// Until then, each of the fields below it belongs to the goroutine that sets it.
 	exited      chan struct{}
 	exitStatus  supervise.Exit
-	fault       error         // why the process could not start, or how it violated the protocol
-	lastJob     *agent.RawJob // the last job that the process finished
-	unreadBytes int64         // the input that the process left in its stdin
+	fault       error       // why the process could not start, or how it violated the protocol
+	lastJob     *assignment // the last job that the process finished
+	unreadBytes int64       // the input that the process left in its stdin
 }
 
 // assignment is the period in which a process runs one job, or is idle.
 type assignment struct {
 	job    *agent.RawJob // nil while idle
+	id     job.ID        // the ID that the process received
+	masked secretList    // the secrets of earlier jobs
 	stdout io.WriteCloser
 	stderr *outputCapture
 	// ended is closed when the next assignment starts. For a job, outcome is then final.
@@ -89,7 +94,7 @@ func (w *Worker) startProcessLocked() (*workerProcess, error) {
 	}
 	p := &workerProcess{cfg: &w.cfg, stopping: make(chan struct{}), ready: make(chan struct{}), exited: make(chan struct{})}
 	p.terminate = sync.OnceFunc(func() { close(p.stopping) })
-	p.assign(nil)
+	p.assign(nil, 0)
 	pipes, err := p.connect(cmd)
 	if err != nil {
 		return nil, err
@@ -146,12 +151,14 @@ func (p *workerProcess) exitError(summary string) error {
 }
 
 // assign ends the current assignment and starts one for j. Pass nil to mark the process as idle.
-func (p *workerProcess) assign(j *agent.RawJob) *assignment {
+func (p *workerProcess) assign(j *agent.RawJob, id job.ID) *assignment {
 	var stdout, stderr io.WriteCloser = idleOutput{p.cfg.Log}, idleOutput{p.cfg.Log}
+	var secrets map[string]string
 	if j != nil {
+		secrets = j.Secrets()
 		stdout, stderr = j.LogWriter("stdout"), j.LogWriter("stderr")
 	}
-	next := &assignment{job: j, stdout: stdout, stderr: newOutputCapture(16<<10, stderr), ended: make(chan struct{})}
+	next := &assignment{job: j, id: id, masked: p.secrets.advance(secrets), stdout: stdout, stderr: newOutputCapture(16<<10, stderr), ended: make(chan struct{})}
 	if previous := p.assignment.Swap(next); previous != nil {
 		_ = previous.stdout.Close()
 		_ = previous.stderr.logWriter.Close()
@@ -168,11 +175,13 @@ func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) workerOutco
 	if !slices.Contains(p.jobTypes, j.Type) {
 		return workerOutcome{delivery: workerNotReady, err: fmt.Errorf("the worker no longer announces the job type %q; restart the agent", j.Type)}
 	}
-	line, err := encodeJob(ctx, j)
+	p.offered++
+	id := cmp.Or(j.ID, -p.offered) // a call has no ID of its own
+	line, err := encodeJob(ctx, j, id)
 	if err != nil {
 		return workerOutcome{err: err}
 	}
-	a := p.assign(j)
+	a := p.assign(j, id)
 	written := p.send(line)
 	done, graceExpired := ctx.Done(), (<-chan time.Time)(nil)
 	for {
@@ -182,7 +191,7 @@ func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) workerOutco
 		case <-p.exited:
 			if !isClosed(a.ended) {
 				a.outcome = p.exitOutcome(ctx, <-written)
-				p.assign(nil)
+				p.assign(nil, 0)
 			}
 			return a.outcome
 		case <-done:

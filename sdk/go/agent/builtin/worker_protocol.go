@@ -56,7 +56,10 @@ func (p *workerProcess) connect(cmd *supervise.Command) (*stdioPipes, error) {
 func (p *workerProcess) readStderr(pipe *os.File, prefix, marker string, synced chan<- struct{}) {
 	defer close(synced)
 	defer pipe.Close()
-	text := &splitter{separator: []byte(prefix), onSeparator: func() {}, onText: func(b []byte) { _, _ = p.assignment.Load().stderr.Write(b) }}
+	text := &splitter{separator: []byte(prefix), onSeparator: func() {}, onText: func(b []byte) {
+		a := p.assignment.Load()
+		_, _ = a.stderr.Write(a.masked.mask(b))
+	}}
 	jobs := &splitter{separator: []byte(marker), onText: text.split, onSeparator: func() {
 		text.flush()
 		synced <- struct{}{}
@@ -68,7 +71,10 @@ func (p *workerProcess) readStderr(pipe *os.File, prefix, marker string, synced 
 
 // readStdout handles the messages on stdout, and logs the rest.
 func (p *workerProcess) readStdout(pipe *os.File, prefix string) {
-	m := &messageScanner{onMessage: p.receive, onOutput: func(b []byte) { _, _ = p.assignment.Load().stdout.Write(b) }}
+	m := &messageScanner{onMessage: p.receive, onOutput: func(b []byte) {
+		a := p.assignment.Load()
+		_, _ = a.stdout.Write(a.masked.mask(b))
+	}}
 	s := &splitter{separator: []byte(prefix), onSeparator: m.start, onText: m.scan}
 	copyOutput(s, pipe)
 	s.flush()
@@ -83,6 +89,9 @@ func (p *workerProcess) receive(line []byte) {
 	}
 	a := p.assignment.Load()
 	m, err := parseMessage(line)
+	if m.Log != nil {
+		*m.Log = string(a.masked.mask([]byte(*m.Log)))
+	}
 	switch {
 	case a.job == nil && isClosed(p.ready):
 		p.cfg.Log.Warn("ignoring a message from an idle worker", "log", *cmp.Or(m.Log, new("")))
@@ -121,9 +130,11 @@ func (p *workerProcess) handleJobMessage(a *assignment, m *message) error {
 	switch {
 	case m.Types != nil:
 		return errors.New(`it announced "types" again; to restart, exit the process`)
-	case m.matches(a.job):
+	case m.ID == 0 && m.needsID():
+		return errors.New(`it has no "id"; copy the "id" of the job`)
+	case m.matches(a):
 	case p.lastJob != nil && m.matches(p.lastJob):
-		p.cfg.Log.Warn("ignoring a worker's message about a finished job", "job_id", int64(p.lastJob.ID))
+		p.cfg.Log.Warn("ignoring a worker's message about a finished job", "job_id", int64(p.lastJob.id))
 		return nil
 	default:
 		return errors.New(`its "id" or "fence" differs from the job's`)
@@ -140,9 +151,9 @@ func (p *workerProcess) handleJobMessage(a *assignment, m *message) error {
 	if m.isFinal() {
 		result, err := m.outcome()
 		a.outcome.result, a.outcome.err = result, cmp.Or(err, a.outcome.err)
-		p.lastJob = a.job
+		p.lastJob = a
 		p.syncStderr()
-		p.assign(nil)
+		p.assign(nil, 0)
 	}
 	return nil
 }

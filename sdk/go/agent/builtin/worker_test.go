@@ -68,7 +68,7 @@ func TestExampleWorkers(t *testing.T) {
 	}
 }
 
-const shellSend = `P=$ORRERY_MESSAGE_PREFIX; send() { printf '%s%s\n' "$P" "$1"; }; ok() { send "{\"result\":$1}"; }; `
+const shellSend = `P=$ORRERY_MESSAGE_PREFIX; send() { printf '%s%s\n' "$P" "$1"; }; ok() { send "{\"result\":$1,$id}"; }; `
 
 // setupShellWorker starts a worker that runs the script in each payload. Every process first runs the
 // file $init, if a job has created it.
@@ -77,6 +77,7 @@ func setupShellWorker(t *testing.T) *fakeNode {
 	return setupWorker(t, "sh", "-c", shellSend+`init=$0; type=sh; [ -e "$init" ] && . "$init"
 		echo starting >&2; send '{"types":["'$type'"]}'
 		while read -r line; do
+			id=${line#'{"job":{'}; id=${id%%,*}
 			case $line in '{"job"'*) line=${line#*'"payload":"'}; eval "$(echo "${line%%\"*}" | base64 -d)"; esac
 		done`, filepath.Join(t.TempDir(), "init"))
 }
@@ -110,8 +111,8 @@ func TestWorkerOutput(t *testing.T) {
 		{`printf %s "$(env | grep ^ORRERY_MESS)"; ok 1`, "stdout", prefixVariable + "=;"},
 		{`env | grep ^ORRERY_MESS; ok 1`, "stdout", prefixVariable + "=;"},
 		{`printf "a${P}b@" >&2; ok 1`, "stderr", "ab@;"},
-		{`send '{"log":"a'$P'b","level":"warn","result":1}'`, "warn", "ab;"},
-		{`printf '%s\357\273\277{"result":1,"error":null}\r\n' $P`, "stdout", ""},
+		{`send '{"log":"a'$P'b","level":"warn","result":1,'$id'}'`, "warn", "ab;"},
+		{`printf '%s\357\273\277{"result":1,"error":null,'$id'}\r\n' $P`, "stdout", ""},
 		{`head -c 5000000 /dev/zero; ok 1`, "stderr", ""},
 	} {
 		if o := n.runShell(tt.script); string(o.Result.Result) != "1" || o.logAt(tt.level) != tt.want {
@@ -133,6 +134,8 @@ func TestWorkerErrors(t *testing.T) {
 	for script, want := range map[string]string{
 		`ok NaN; ok 1`:                               "invalid JSON at byte 10",
 		`printf text; send ''`:                       "invalid JSON",
+		`send '{"result":1}'`:                        `no "id"`,
+		`send '{"part":1}'; ok 1`:                    `no "id"`,
 		`send '[]'`:                                  "not a JSON object",
 		`send '{"error":null}'`:                      `no "result" or "error"`,
 		`send '{"error":{}}'`:                        `"error" must be a string`,
@@ -147,13 +150,13 @@ func TestWorkerErrors(t *testing.T) {
 	} {
 		assertFailure(t, n.runShell(script), "worker", want)
 	}
-	assertFailure(t, n.runShell(`send "$(printf '{"part":"%01100000d"}' 0)"; ok 1`), "result_too_large", "")
+	assertFailure(t, n.runShell(`send "$(printf '{"part":"%01100000d",'$id'}' 0)"; ok 1`), "result_too_large", "")
 	for _, delay := range []string{`"1500ms"`, "1.5"} {
 		if e := n.runShell(`ok 'null,"error":"busy","retry_after":` + delay + `'`).Error; e == nil || e.RetryAfterMillis != 1500 {
 			t.Errorf("%s: got %+v", delay, e)
 		}
 	}
-	if e := n.runShell(`echo secret >&2; send '{"error":"full","kind":"disk","permanent":true}'`).Error; e.Kind != "disk" || !e.Permanent {
+	if e := n.runShell(`echo secret >&2; send '{"error":"full","kind":"disk","permanent":true,'$id'}'`).Error; e.Kind != "disk" || !e.Permanent {
 		t.Errorf("got %+v", e)
 	}
 	if e := n.runShell(`echo crash >&2; exit 3`).Error; e.Message != "crash\nthe worker exited: exit status 3" {
@@ -161,10 +164,45 @@ func TestWorkerErrors(t *testing.T) {
 	}
 }
 
+func TestWorkerIgnoresSecondReply(t *testing.T) {
+	t.Parallel()
+	n := setupShellWorker(t)
+	call := func(id uint64, script string) {
+		n.toAgent <- wire.Message{Call: &wire.Call{CallID: id, Type: "sh", Payload: []byte(shellPayload(script))}}
+	}
+	call(1, "first=$id; ok 1")
+	n.waitForOutcome(func(m wire.Message) {
+		if m.Reply == nil {
+			return
+		}
+		if string(m.Reply.Result) != fmt.Sprint(m.Reply.CallID) {
+			t.Errorf("call %d: got %s %+v", m.Reply.CallID, m.Reply.Result, m.Reply.Error)
+		}
+		if m.Reply.CallID == 1 {
+			call(2, "(id=$first; ok 1); ok 2")
+		} else {
+			n.dispatchJob("sh", shellPayload("ok 3")) // ends the wait
+		}
+	})
+}
+
+func TestWorkerMasksEarlierSecrets(t *testing.T) {
+	t.Parallel()
+	n := setupShellWorker(t)
+	n.dispatchJob("sh", shellPayload("ok 1"), func(d *wire.Dispatch) { d.Secrets = map[string]string{"A": "hunter2", "B": "hunter2-long"} })
+	n.waitForOutcome(nil)
+	n.runShell("ok 1")
+	o := n.runShell(`echo hunter2-long; send '{"log":"hunter2","level":"warn"}'; echo hunter2 >&2; exit 1`)
+	assertFailure(t, o, "worker", "***")
+	if got := o.logAt("stdout") + o.logAt("stderr") + o.logAt("warn"); got != "***;***;***;" {
+		t.Errorf("got the log %q", got)
+	}
+}
+
 func TestWorkerRecycles(t *testing.T) {
 	t.Parallel()
 	n := setupShellWorker(t)
-	for _, script := range []string{"ok null; exit", `printf $P'{"result":1}'; exit`, "ok 1; sleep 0.2; exit 12", "ok 1; sleep 0.2; exit"} {
+	for _, script := range []string{"ok null; exit", `printf $P'{"result":1,'$id'}'; exit`, "ok 1; sleep 0.2; exit 12", "ok 1; sleep 0.2; exit"} {
 		decodeResult[int](t, n.runShell(script))
 	}
 	decodeResult[int](t, n.runShell("ok 1"+strings.Repeat(" ", 50_000))) // exceeds the pipe's capacity
@@ -187,8 +225,8 @@ func TestBrokenWorkerSnoozesJobs(t *testing.T) {
 func TestWorkerCallAndCancellation(t *testing.T) {
 	t.Parallel()
 	n := setupShellWorker(t)
-	for _, script := range []string{`sleep 1000`, `read cancel; send '{"part":1}'; ok 1`} {
-		id := n.dispatchJob("sh", shellPayload(`send '{"progress":50}'; `+script))
+	for _, script := range []string{`sleep 1000`, `read cancel; send '{"part":1,'$id'}'; ok 1`} {
+		id := n.dispatchJob("sh", shellPayload(`send '{"progress":50,'$id'}'; `+script))
 		o := n.waitForOutcome(func(m wire.Message) {
 			if m.Progress != nil {
 				n.toAgent <- wire.Message{Call: &wire.Call{CallID: uint64(id), Type: "sh", Payload: []byte(shellPayload("ok 7"))}}
