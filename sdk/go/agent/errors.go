@@ -174,7 +174,7 @@ func toWireFailure(err error) *wire.Failure {
 // setErrorOutcome returns false if the agent should not send a result. This happens in these cases:
 //   - The lease expired.
 //   - The attempt was revoked.
-//   - The agent is stopping.
+//   - The agent is stopping, unless the handler postpones the job with wire.KindNotReady.
 //   - The handler itself returned ErrLeaseLost. A handler can notice an expired lease before the
 //     agent does, for example after this process was suspended.
 //
@@ -200,7 +200,9 @@ func setErrorOutcome(r *wire.Result, cause, err error) bool {
 		r.Error.Kind = "cancelled"
 		r.Error.Message = truncateText(cause.Error(), maxErrorMessageBytes)
 		r.Error.Permanent, r.Error.RetryAfterMillis = false, 0
-	case errors.Is(cause, ErrLeaseLost), errors.Is(cause, ErrDropped), errors.Is(cause, ErrStopped):
+	case errors.Is(cause, ErrLeaseLost), errors.Is(cause, ErrDropped):
+		return false
+	case errors.Is(cause, ErrStopped) && toWireFailure(err).Kind != wire.KindNotReady:
 		return false
 	default:
 		r.Outcome = "failed"

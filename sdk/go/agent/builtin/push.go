@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -119,11 +120,21 @@ func (e *pushEndpoint) handleJob(ctx context.Context, j *agent.Job[[]byte]) (any
 		return nil, err
 	}
 	r := e.send(req, min(time.Until(deadline)/2, pushConnectTimeout))
-	if r.err != nil && requestCtx.Err() != nil {
-		<-ctx.Done() // its cause determines the outcome
-		return nil, newHandlerError("timeout", "%s did not respond by the deadline; the outcome is unknown", e.url.Host)
+	switch {
+	case r.status == http.StatusGatewayTimeout && !j.IsCall():
+		<-requestCtx.Done() // the handler is probably still running, so the job keeps its slot and limits
+		err = r.applyStatus(e.newError("timeout", r, "; the outcome is unknown"))
+	case r.err != nil && requestCtx.Err() != nil:
+		err = newHandlerError("timeout", "%s did not respond by the deadline; the outcome is unknown", e.url.Host)
+	default:
+		return e.outcome(j.RawJob, r, deadline)
 	}
-	return e.outcome(j.RawJob, r, deadline)
+	<-ctx.Done() // its cause determines the outcome
+	if errors.Is(context.Cause(ctx), agent.ErrStopped) {
+		err = newHandlerError(wire.KindNotReady, "the agent stopped before %s responded; the outcome is unknown", e.url.Host)
+		return nil, agent.RetryAfter(err, time.Until(deadline))
+	}
+	return nil, err
 }
 
 // newRequest returns a signed request. It has no Idempotency-Key header, which would allow net/http to

@@ -65,7 +65,7 @@ func (e *pushEndpoint) outcome(j *agent.RawJob, r *pushResponse, deadline time.T
 		return nil, e.notReady(j, r, "")
 	case r.err != nil, r.status == http.StatusBadGateway, r.status == http.StatusGatewayTimeout:
 		err := e.newError("unknown_outcome", r, "; the outcome is unknown")
-		if r.status != http.StatusGatewayTimeout && e.health.recordUnanswered(j.ID, err) {
+		if e.health.recordUnanswered(j.ID, err) {
 			err.Kind = wire.KindNotReady
 		}
 		return nil, agent.RetryAfter(err, max(time.Until(deadline), r.retryAfter)) // the handler may still be running

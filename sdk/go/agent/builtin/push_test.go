@@ -89,7 +89,6 @@ func TestPushResponses(t *testing.T) {
 		{0, "", "", unknown}, // on a reused connection
 		{502, `{"error":"bad gateway"}`, "", unknown},
 		{502, "", "", "failed handler_not_ready 1m0s"}, // the third job makes an outage
-		{504, "", "", unknown},
 		{204, "", "", "completed "},
 		{502, "", "", unknown},
 		{200, `{"error":"x","kind":"smtp","retry_after":120}`, "", "failed smtp 2m0s"},
@@ -142,13 +141,15 @@ func TestPushWaits(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		unreachable bool
+		status      int   // of an immediate response
 		cause       error // cancels the job after a second
 		want        time.Duration
 		kind        string
 	}{
 		"until the deadline":       {want: 8 * time.Second, kind: "timeout"},
 		"despite a cancellation":   {cause: agent.ErrCancelled, want: 8 * time.Second, kind: "timeout"},
-		"until the agent stops":    {cause: agent.ErrStopped, want: time.Second, kind: "timeout"},
+		"until the agent stops":    {cause: agent.ErrStopped, want: time.Second, kind: wire.KindNotReady},
+		"after a gateway timeout":  {status: 504, want: 8 * time.Second, kind: "timeout"},
 		"briefly for a connection": {unreachable: true, want: 4 * time.Second, kind: wire.KindNotReady},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -159,6 +160,9 @@ func TestPushWaits(t *testing.T) {
 				}
 				if !tt.unreachable {
 					httptrace.ContextClientTrace(r.Context()).GotConn(httptrace.GotConnInfo{})
+				}
+				if tt.status != 0 {
+					return &http.Response{StatusCode: tt.status, Body: http.NoBody}, nil
 				}
 				<-r.Context().Done()
 				return nil, r.Context().Err()
@@ -174,6 +178,20 @@ func TestPushWaits(t *testing.T) {
 				t.Errorf("%s: got %v after %s", name, err, time.Since(start))
 			}
 		})
+	}
+}
+
+func TestPushShutdownDelaysRetry(t *testing.T) {
+	t.Parallel()
+	n := startAgentWithHandlers(t, func(a *agent.Agent) {
+		server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { _ = a.Close() }))
+		t.Cleanup(server.Close)
+		if err := RegisterPush(a, PushConfig{URLs: map[string]string{"work": server.URL}}); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if got, want := describePush(n.runJob("work", "")), "failed handler_not_ready 1m0s"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
