@@ -94,7 +94,7 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 // hasTooManyHTTP2Requests applies MemoryBudget.MaxRequests. Unauthenticated requests leave a quarter of it.
 func (a *API) hasTooManyHTTP2Requests(x *rest.Exchange) bool {
 	limit := a.restServer.MemoryBudget.MaxRequests
-	if x.AuthError != nil {
+	if x.AuthError != nil || isWatch(x.Request) {
 		limit -= limit / 4
 	}
 	return limit > 0 && a.http2Requests.Load() > limit

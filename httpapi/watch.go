@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"sync"
 
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/overload/connlimit"
@@ -24,17 +25,16 @@ func (a *API) serveWatch(x *rest.Exchange) {
 	h := x.Header()
 	h.Set("Access-Control-Allow-Origin", "*")
 	h.Set("Connection", "close") // otherwise, one token could hold any number of idle connections
-	if x.Request.Method != http.MethodOptions {
+	switch {
+	case x.Request.Method == http.MethodOptions:
+		h.Set("Access-Control-Allow-Headers", "Last-Event-ID, *")
+		h.Set("Access-Control-Max-Age", "7200")
+		x.WriteHeader(http.StatusNoContent)
+	case x.Request.ProtoMajor > 1:
+		a.serveHTTP2Watch(x)
+	default:
 		a.mux.ServeHTTP(x, x.Request)
-		if rc := http.NewResponseController(x.ResponseWriter); x.Request.ProtoMajor > 1 {
-			defer limitHTTP2WriteTime(rc)() // as in serveAnonymous, whose limit would end a stream
-			_ = rc.Flush()
-		}
-		return
 	}
-	h.Set("Access-Control-Allow-Headers", "Last-Event-ID, *")
-	h.Set("Access-Control-Max-Age", "7200")
-	x.WriteHeader(http.StatusNoContent)
 }
 
 // askToReconnect answers a temporary error with an empty stream, because an EventSource gives up
@@ -45,8 +45,33 @@ func askToReconnect(x *rest.Exchange, err error) bool {
 	if !temporary || x.Status != 0 {
 		return false
 	}
-	x.Header().Set("Content-Type", rest.MediaSSE)
-	x.Header().Set("Cache-Control", "no-store")
+	startEmptyStream(x)
 	_, _ = fmt.Fprintf(x, ": %s\nretry: %d\n\n", p.Code, 1000+rand.N(2000)) //nolint:gosec // the delay only spreads out the clients
 	return true
+}
+
+// serveHTTP2Watch applies the limits on anonymous requests until the stream starts, because a client can
+// use flow control to stall a rejection. A stream has its own limits.
+func (a *API) serveHTTP2Watch(x *rest.Exchange) {
+	rc := http.NewResponseController(x.ResponseWriter)
+	stopTimer := limitHTTP2WriteTime(rc)
+	a.http2Requests.Add(1)
+	release := sync.OnceFunc(func() {
+		stopTimer()
+		a.http2Requests.Add(-1)
+	})
+	defer release()
+	if a.hasTooManyHTTP2Requests(x) {
+		startEmptyStream(x)
+		return
+	}
+	x.OnStreamStart = release
+	a.mux.ServeHTTP(x, x.Request)
+	_ = rc.Flush()
+}
+
+func startEmptyStream(x *rest.Exchange) {
+	x.Header().Set("Content-Type", rest.MediaSSE)
+	x.Header().Set("Cache-Control", "no-store")
+	x.WriteHeader(http.StatusOK)
 }

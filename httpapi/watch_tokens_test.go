@@ -3,8 +3,11 @@ package httpapi
 import (
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -89,4 +92,32 @@ func TestInvalidatedWatchTokenClosesItsStream(t *testing.T) {
 			})
 		})
 	}
+}
+
+// stalledFlusher is a client that takes a second to accept a response.
+type stalledFlusher struct{ *httptest.ResponseRecorder }
+
+func (stalledFlusher) Flush() { time.Sleep(time.Second) }
+
+func TestOnlyRejectedWatchersCountAsHTTP2Requests(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		a.submitJob()
+		valid := a.issueWatchToken(`{"job":1,"ttl":"10s"}`).Token
+		a.restServer.MemoryBudget.MaxRequests = 1
+		var requests sync.WaitGroup
+		watch := func(token string) *httptest.ResponseRecorder {
+			w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/v1/watch?token="+token, nil)
+			r.ProtoMajor = 2
+			requests.Go(func() { a.ServeHTTP(stalledFlusher{w}, r) })
+			synctest.Wait()
+			return w
+		}
+		watch(valid)
+		time.Sleep(3 * time.Second)
+		first, second := watch("x"), watch("x")
+		requests.Wait()
+		if first.Code != http.StatusUnauthorized || second.Code != http.StatusOK || second.Body.Len() > 0 {
+			t.Errorf("got %d, then %d %q; want 401, then an empty stream", first.Code, second.Code, second.Body)
+		}
+	})
 }

@@ -68,6 +68,8 @@ type Exchange struct {
 	TokenGrant *token.Grant
 	// WatchToken is the ID of the request's watch token, or "". Watchers have their own limits.
 	WatchToken string
+	// OnStreamStart, if not nil, is called once the headers of a streamed response have been sent.
+	OnStreamStart func()
 	// etagRevision is the revision to put in the ETag header. The header is sent only if
 	// hasETagRevision is set.
 	etagRevision    uint64

@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/overload/connlimit"
 )
 
 // maxWatchersPerToken limits the streams that one watch token has on a node.
@@ -109,6 +110,8 @@ func (x *Exchange) admitLongRequest(namespace string) error {
 	case quota > 0 && open >= quota:
 		return model.ErrQuotaExceeded(namespace, job.QuotaStreams, open, quota, "close some streams, calls or waiting requests, or use another node")
 	case exhausted, limit > 0 && s.longRequests[requestGroup{watchers: watchers, wholeNode: true}] >= int64(limit):
+		return ErrTooManyStreams
+	case watchers && !connlimit.MarkGuest(x.Request): // last, so that a rejected watcher's connection can be evicted
 		return ErrTooManyStreams
 	}
 	x.countLongRequest(namespace, +1)

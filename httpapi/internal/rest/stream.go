@@ -78,6 +78,9 @@ func newStream(x *Exchange, format string) *Stream {
 		return nil
 	}
 	_ = s.rc.Flush()
+	if x.OnStreamStart != nil {
+		x.OnStreamStart()
+	}
 	return s
 }
 

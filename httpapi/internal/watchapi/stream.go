@@ -12,7 +12,6 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/auth/token"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/overload/connlimit"
 )
 
 // endID is the ID of the end event. Other IDs have the form "attempt.offset".
@@ -57,9 +56,6 @@ func (h *Handler) serveStream(x *rest.Exchange) error {
 	w := &watch{h: h, grant: grant}
 	if err := w.seek(valid, after); err != nil {
 		return err
-	}
-	if !connlimit.MarkGuest(x.Request) {
-		return rest.ErrTooManyStreams
 	}
 	return h.Follow(x, rest.MediaSSE, w.follow)
 }
