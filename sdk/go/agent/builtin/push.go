@@ -14,6 +14,7 @@ import (
 	"net/http/httptrace"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -78,6 +79,8 @@ func RegisterPush(a *agent.Agent, cfg PushConfig) (err error) {
 	return nil
 }
 
+var secondEndpoint = regexp.MustCompile(`,[^=&]+=https?://`)
+
 // parseURL validates an entry of cfg.URLs. Its errors omit whatever may contain credentials.
 func (cfg *PushConfig) parseURL(typ string) (*url.URL, error) {
 	if detail := job.ValidateName(typ); detail != "" {
@@ -86,6 +89,9 @@ func (cfg *PushConfig) parseURL(typ string) (*url.URL, error) {
 	u, err := url.Parse(cfg.URLs[typ])
 	if err != nil || u.Hostname() == "" || !slices.Contains([]string{"http", "https"}, u.Scheme) {
 		return nil, fmt.Errorf("the URL for %s must look like https://app.example.com/jobs", typ)
+	}
+	if secondEndpoint.MatchString(cfg.URLs[typ]) {
+		return nil, fmt.Errorf("the URL for %s contains a second TYPE=URL after a comma; specify each type separately", typ)
 	}
 	isLoopback := u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
 	if cfg.KeyFile == "" && !cfg.AllowUnsigned && !isLoopback {

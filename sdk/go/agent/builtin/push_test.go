@@ -235,6 +235,7 @@ func TestPushConfigErrors(t *testing.T) {
 	for flag, want := range map[string]string{
 		"a=https://example.com/hunter2": "must be signed", "a=localhost:80/hunter2": "must look like",
 		"https://x/hunter2?a=b": "the job type", "echo=http://[::1]": "already has a handler",
+		"a=http://localhost/hunter2,b=http://localhost/": "after a comma",
 	} {
 		a := newIdleAgent(t)
 		Register(a)
