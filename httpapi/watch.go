@@ -24,7 +24,9 @@ func (a *API) serveWatch(x *rest.Exchange) {
 	connlimit.MarkAnonymous(x.Request)
 	h := x.Header()
 	h.Set("Access-Control-Allow-Origin", "*")
-	h.Set("Connection", "close") // otherwise, one token could hold any number of idle connections
+	if x.Request.ProtoMajor == 1 { // HTTP/2 streams must share a connection, because a browser opens only six
+		h.Set("Connection", "close")
+	}
 	switch {
 	case x.Request.Method == http.MethodOptions:
 		h.Set("Access-Control-Allow-Headers", "Last-Event-ID, *")

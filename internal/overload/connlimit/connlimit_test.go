@@ -120,3 +120,18 @@ func TestLargeHeadersAreLimited(t *testing.T) {
 		}
 	})
 }
+
+func TestIdleGuestBecomesAnonymous(t *testing.T) {
+	l := NewListener(nil, Config{MaxAuthenticatedConns: 4, MaxAnonymousConns: 2})
+	c := admitFakeConn(l, "10.0.0.1")
+	for range 2 {
+		onConnState(c, http.StateActive)
+		if !MarkGuest(newRequestOn(c, 2)) || l.Stats().AnonymousConns != 0 {
+			t.Fatal("an active guest is anonymous")
+		}
+		onConnState(c, http.StateIdle)
+		if MarkGuest(newRequestOn(c, 2)) || l.Stats().AnonymousConns != 1 {
+			t.Fatal("an idle guest is authenticated")
+		}
+	}
+}

@@ -38,7 +38,10 @@ func unwrapConn(nc net.Conn) *conn {
 // because net/http responds to malformed requests itself, and a client can stall those responses.
 func onConnState(nc net.Conn, state http.ConnState) {
 	c := unwrapConn(nc)
-	if c == nil || c.authenticated.Load() || state == http.StateNew {
+	if c == nil || state == http.StateNew {
+		return
+	}
+	if c.authenticated.Load() && !c.guest.Load() {
 		return
 	}
 	secure, _ := nc.(*tls.Conn)
@@ -46,6 +49,10 @@ func onConnState(nc net.Conn, state http.ConnState) {
 	l := c.listener
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if c.idle = state == http.StateIdle; c.idle && c.guest.Load() {
+		c.inputBytes = 0
+		l.markAnonymous(c)
+	}
 	switch {
 	case state == http.StateActive && isHTTP2:
 		if l.markHeavy(c); c.closed {
@@ -69,7 +76,7 @@ func onConnState(nc net.Conn, state http.ConnState) {
 // It returns false if the limit on authenticated connections has been reached. The handler must then
 // close the connection. If r did not arrive through a Listener, MarkAuthenticated returns true.
 func MarkAuthenticated(r *http.Request, admin bool) bool {
-	return markAuthenticated(r, func(cfg Config) int {
+	return markAuthenticated(r, false, func(cfg Config) int {
 		if admin {
 			return cfg.MaxAuthenticatedConns
 		}
@@ -78,11 +85,12 @@ func MarkAuthenticated(r *http.Request, admin bool) bool {
 }
 
 // MarkGuest is like MarkAuthenticated, but leaves the last quarter of the connections to others.
+// The connection becomes anonymous again when it is idle, so that one guest cannot fill the limit.
 func MarkGuest(r *http.Request) bool {
-	return markAuthenticated(r, func(cfg Config) int { return cfg.MaxAuthenticatedConns * 3 / 4 })
+	return markAuthenticated(r, true, func(cfg Config) int { return cfg.MaxAuthenticatedConns * 3 / 4 })
 }
 
-func markAuthenticated(r *http.Request, limit func(Config) int) bool {
+func markAuthenticated(r *http.Request, guest bool, limit func(Config) int) bool {
 	c := connOf(r)
 	if c == nil || c.authenticated.Load() {
 		return true
@@ -93,12 +101,16 @@ func markAuthenticated(r *http.Request, limit func(Config) int) bool {
 	if c.closed || c.authenticated.Load() { // by a concurrent HTTP/2 request
 		return true
 	}
+	if guest && c.idle && r.ProtoMajor > 1 { // the client has already reset the stream
+		return false
+	}
 	if l.authenticatedConns >= limit(l.cfg) {
 		return false
 	}
 	l.remove(c)
 	l.authenticatedConns++
 	l.lastAuthenticatedAt = time.Now()
+	c.guest.Store(guest)
 	c.authenticated.Store(true)
 	limitUnsent(c.Conn, 0)
 	return true

@@ -133,6 +133,7 @@ func (l *Listener) remove(c *conn) {
 	if c.authenticated.Swap(false) {
 		l.authenticatedConns--
 	}
+	c.guest.Store(false)
 	delete(l.anonymous, c)
 	delete(l.heavy, c)
 	l.capacityChanged.Broadcast()
@@ -181,11 +182,13 @@ type conn struct {
 	listener      *Listener
 	clientAddr    netip.Addr
 	authenticated atomic.Bool // changed only under listener.mu
+	guest         atomic.Bool // MarkGuest authenticated the connection; changed only under listener.mu
 	responded     atomic.Bool // the server has written something since the last HTTP/1 request ended
 
 	// The remaining fields are guarded by listener.mu.
 	graceStart   time.Time
 	closed       bool
+	idle         bool // no request is open; tracked only for anonymous connections and guests
 	servingHTTP1 bool // further input is a request body, which the handler limits
 	inputBytes   int  // since the last HTTP/1 request ended
 }
