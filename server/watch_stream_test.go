@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"net/http/httptrace"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
 	"github.com/orrery-io/orrery/server/simtest"
 )
@@ -133,7 +135,7 @@ func TestWatchRunAndRejections(t *testing.T) {
 			p.request("GET", n, 200)
 		}
 		new(*p).expectRetry(n, "too_many_watchers")
-		p.expect(`progress {"steps":2}`, `progress {"percent":50,`, `progress {"percent":100,`, `end {"state":"completed","result":{"n":1}}`)
+		p.expect(`progress {"percent":0,"steps":2}`, `progress {"percent":50,`, `progress {"percent":100,`, `end {"state":"completed","result":{"n":1}}`)
 		p.lastID = "1.0"
 		p.request("GET", n, 400)
 		p.token += "x"
@@ -183,5 +185,27 @@ func TestWatchersLeaveConnectionsForOthers(t *testing.T) {
 			agent.Handle(a, "work", func(context.Context, *agent.Job[job.JSON]) (int, error) { return 1, nil })
 		})
 		succeeds(sim.Client().Wait(t.Context(), id))(t)
+	})
+}
+
+func TestWatchersShareHTTP2Connection(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		n := sim.StartStandalone(func(cfg *server.Config) {
+			cfg.TLSCert, cfg.TLSKey = server.WriteCertificate(t, t.TempDir(), 1, time.Hour)
+		})
+		browser := &http.Client{Transport: newRawClient(t, sim, n).transport}
+		c := succeeds(client.New(client.Config{Addrs: []string{n.URL()}, HTTP: browser}))(t)
+		id := succeeds(c.Submit(t.Context(), api.Submission{Type: "story"}))(t).ID
+		token := succeeds(c.CreateWatchToken(t.Context(), api.WatchTokenRequest{Job: id}))(t).Token
+		ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{
+			GotConn: func(conn httptrace.GotConnInfo) { equal(t, conn.Reused, true) },
+		})
+		for range 7 {
+			resp := succeeds(browser.Do(succeeds(http.NewRequestWithContext(ctx, "GET", n.URL()+"/v1/watch?token="+token, nil))(t)))(t)
+			defer resp.Body.Close()
+			equal(t, resp.StatusCode, 200)
+			time.Sleep(time.Second)
+		}
 	})
 }

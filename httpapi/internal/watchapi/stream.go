@@ -153,7 +153,10 @@ func (w *watch) sendProgress(p *job.Progress) error {
 		return nil
 	}
 	w.sentProgress = *p
-	return w.send("progress", p)
+	return w.send("progress", struct {
+		Percent float64 `json:"percent"` // even if zero, because a <progress> element rejects undefined
+		*job.Progress
+	}{p.Percent, p})
 }
 
 func (w *watch) sendEnd(state fmt.Stringer, result job.JSON, resultBytes []byte) error {

@@ -10,7 +10,7 @@ export type WatchEvent<Output = unknown, Result = unknown> =
 	/** The current state, such as "pending" or "running". It may repeat after a reconnection. */
 	| { type: "state"; state: string; attempt?: number }
 	/** The latest progress. `percent` is between 0 and 100. */
-	| { type: "progress"; percent?: number; message?: string; step?: number; steps?: number }
+	| { type: "progress"; percent: number; message?: string; step?: number; steps?: number }
 	/** A chunk of output: a JSON value, or a Uint8Array if the handler sent bytes. */
 	| { type: "output"; data: Output }
 	/** Output was lost at this point. `bytes` is absent if the amount is unknown. */
