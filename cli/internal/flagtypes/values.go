@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/text/textutil"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 // parser is a flag value without a default. It passes its text to a function.
@@ -147,18 +147,18 @@ func Text(target encoding.TextUnmarshaler) pflag.Value {
 }
 
 // KeyValues returns a flag value that adds one key=value pair to m each time the flag is given.
-// Values may contain commas.
+// Values may contain commas. Errors omit the text, which may contain credentials.
 func KeyValues(m *map[string]string) pflag.Value {
 	return repeatable{parser{"key=value", func(s string) error {
 		key, value, ok := strings.Cut(s, "=")
 		if !ok || key == "" {
-			return fmt.Errorf("%.40q must have the form key=value", s)
+			return errors.New("must have the form key=value")
 		}
 		if *m == nil {
 			*m = map[string]string{}
 		}
 		if first, ok := (*m)[key]; ok && first != value {
-			return fmt.Errorf("%s: %w", output.CollapseAndTruncate(key, 40), conflictingValuesError(first, value))
+			return errors.New("a key is specified twice, with different values")
 		}
 		(*m)[key] = value
 		return nil
