@@ -144,7 +144,7 @@ func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Resu
 	setResultOrError(j, c)
 	j.PinnedVersion = j.RequiredVersion()
 	a.jobs.assignErrorGroup(j, c.ErrorPattern)
-	a.jobs.failures.recordAttempt(old, j, c.ErrorPattern)
+	a.jobs.failures.recordAttempt(old, j, c)
 	a.jobs.store(old, j)
 	e := a.events.emitAttempt(finishEventType(c.Outcome, next), j)
 	if c.Error != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
@@ -43,10 +44,12 @@ func countFailedAttempts(j *model.Job) (n int) {
 	return n
 }
 
-// recordAttempt counts the attempt that changed a job from old to j, if it failed or was lost. It ignores
-// a redriven job, because old dead letters that fail again are not a new problem.
-func (a *failureRecorder) recordAttempt(old, j *model.Job, pattern string) {
-	switch {
+// recordAttempt counts the attempt that changed a job from old to j, if it failed, was lost or met an outage.
+// It ignores a redriven job, because old dead letters that fail again are not a new problem.
+func (a *failureRecorder) recordAttempt(old, j *model.Job, c *command.FinishAttempt) {
+	switch pattern := c.ErrorPattern; {
+	case c.Uncounted && c.Outcome == job.OutcomeSnoozed:
+		a.addFailure(subjectOf(j), record.Failure{FailureExample: exampleOf(j, pattern), Class: record.LostAttempts, Repeated: len(j.Attempts) > 1, InOutage: true})
 	case j.Lost > old.Lost:
 		a.addFailure(subjectOf(j), record.Failure{FailureExample: exampleOf(j, pattern), Class: record.LostAttempts, Repeated: old.Lost > 0})
 	case j.Failures > old.Failures && countFailedAttempts(j) <= j.Failures:

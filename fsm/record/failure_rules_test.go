@@ -24,9 +24,9 @@ func (x *traffic) run(d job.Duration, rate float64, group string) (changes int) 
 	for end := x.now.Add(d); x.now < end; x.now = x.now.Add(x.gap) {
 		if example := (FailureExample{Group: group}); x.random.Float64() < rate {
 			for attempt := range 5 {
-				x.AddFailure(Failure{example, FailedAttempts, attempt > 0}, x.now, settings)
+				x.AddFailure(Failure{FailureExample: example, Class: FailedAttempts, Repeated: attempt > 0}, x.now, settings)
 			}
-			x.AddFailure(Failure{example, DeadLetters, false}, x.now, settings)
+			x.AddFailure(Failure{FailureExample: example, Class: DeadLetters, Repeated: false}, x.now, settings)
 		} else {
 			x.AddSuccess(x.now, settings)
 		}
