@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"net/http"
 	"slices"
 	"time"
 
@@ -14,7 +15,7 @@ import (
 // endpoint is down. The backlog stays pending or goes to other agents, and the agent's slots stay free for
 // its other types. After each pause, the next jobs test the handler.
 const (
-	// handlerOutageStreak is the number of consecutive wire.KindNotReady results that make an outage.
+	// handlerOutageStreak is the number of consecutive not-ready results that make an outage.
 	handlerOutageStreak = 3
 	// A pause lasts a quarter of the outage so far, within these bounds.
 	minHandlerPause = time.Second
@@ -25,17 +26,27 @@ const (
 
 // handlerBackoff is the state of one of an agent's handlers. The zero value is a ready handler.
 type handlerBackoff struct {
-	// streak counts the consecutive wire.KindNotReady results, and since is the time of the first.
+	// streak counts the consecutive not-ready results, and since is the time of the first.
 	streak int
 	since  time.Duration
 	// pausedBy is the failure that started the current pause, or nil.
 	pausedBy *job.Failure
+	// lastSuccess is the newest attempt that has completed.
+	lastSuccess job.Fence
+}
+
+// isJobAtFault reports whether a job can have caused a failure, by naming a missing record or crashing the
+// handler, and the handler has completed another job since this job's previous attempt.
+func (b *handlerBackoff) isJobAtFault(att *attempt, failure *job.Failure, mayHaveRun bool) bool {
+	crashed := mayHaveRun && (failure.HTTPStatus == 0 || failure.HTTPStatus == http.StatusBadGateway)
+	othersSucceed := att.previousFence != 0 && b.lastSuccess >= att.previousFence
+	return othersSucceed && (crashed || failure.HTTPStatus == http.StatusNotFound)
 }
 
 // reportsNotReady reports whether a result blames the handler instead of the job.
 func reportsNotReady(res *wire.Result) bool {
 	isRetry := res.Outcome == job.OutcomeSnoozed.String() || res.Outcome == job.OutcomeFailed.String()
-	return isRetry && res.Error != nil && res.Error.Kind == wire.KindNotReady
+	return isRetry && res.Error != nil && slices.Contains([]string{wire.KindNotReady, wire.KindNoResult}, res.Error.Kind)
 }
 
 // finishAsNotReady backs off from the attempt's handler, and returns the command that ends the attempt.
@@ -50,6 +61,8 @@ func (t *leaderTerm) finishAsNotReady(att *attempt, res *wire.Result, now time.D
 	switch {
 	case failure.Permanent, mayHaveRun && att.maxAttempts == 1:
 		return t.outcomePolicy.retryOrFail(att, job.OutcomeFailed, failure, true, 0)
+	case failure.Kind == wire.KindNoResult, att.agent.handlerBackoffs[att.jobType].isJobAtFault(att, failure, mayHaveRun):
+		return t.outcomePolicy.retryOrFail(att, job.OutcomeFailed, failure, !att.retryPolicy.Allows(failure), retryAfter)
 	case !inOutage: // the job may be at fault, so max_snoozes applies
 		return t.outcomePolicy.finishAsSnoozed(att, job.OutcomeFailed, failure, wait)
 	}
@@ -85,9 +98,12 @@ func (t *leaderTerm) backOffHandler(att *attempt, failure *job.Failure, requeste
 	return inOutage
 }
 
-func (a *agent) recordHandlerReady(jobType string) {
-	if b := a.handlerBackoffs[jobType]; b != nil {
+func (a *agent) recordHandlerReady(att *attempt, res *wire.Result) {
+	if b := a.handlerBackoffs[att.jobType]; b != nil {
 		b.streak = 0
+		if res.Outcome == job.OutcomeCompleted.String() {
+			b.lastSuccess = max(b.lastSuccess, att.fence)
+		}
 	}
 }
 

@@ -53,6 +53,32 @@ var handlerBackoffTests = map[string]func(*circuitTest){
 		}
 		c.wantJobState(ids[4], job.Failed)
 	},
+	"a missing result uses attempts slowly": func(c *circuitTest) {
+		res := notReady("failed")
+		res.Error.Kind, res.RunMicros = wire.KindNoResult, 0 // no prefetching
+		ids := c.submit(20, model.Spec{MaxAttempts: 3}, res)
+		if early, late := c.work(5*time.Second), c.work(10*time.Minute); early >= 20 || early+late != 60 {
+			c.t.Errorf("%d attempts and then %d, want a slow start and 60 in all", early, late)
+		}
+		c.wantJobState(ids[19], job.Failed)
+	},
+	"poison jobs fail while others succeed": func(c *circuitTest) {
+		c.setSetting("max_snoozes", 1000)
+		missing, page, spec := notReady("snoozed"), notReady("failed"), model.Spec{MaxAttempts: 3}
+		missing.Error.HTTPStatus, page.Error.HTTPStatus = 404, 200
+		poison, innocent := append(c.submit(3, spec, missing), c.submit(3, spec, notReady("failed"))...), c.submit(1, spec, page)
+		for range 12 { // a success that overlaps an attempt may not count against it
+			healthy := c.submitJob(model.Spec{})
+			c.work(time.Minute)
+			c.wantJobState(healthy, job.Completed)
+		}
+		for _, id := range poison {
+			c.wantJobState(id, job.Failed)
+		}
+		if n := c.getJob(innocent[0]).Failures; n != 0 {
+			c.t.Errorf("a login page cost %d attempts", n)
+		}
+	},
 	"a job that is refused among successes fails eventually": func(c *circuitTest) {
 		ids := c.submit(1, model.Spec{MaxAttempts: 1}, notReady("snoozed"))
 		for range 10 {

@@ -66,7 +66,7 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 	if reportsNotReady(res) {
 		fin = t.finishAsNotReady(att, res, now)
 	} else {
-		a.recordHandlerReady(att.jobType)
+		a.recordHandlerReady(att, res)
 		fin = t.outcomePolicy.finishFromResult(att, res)
 	}
 	if res.HasChildren && len(res.Waits) == 0 && t.reportProposer.predatesRestore(res.Fence) {

@@ -432,6 +432,10 @@ type Result struct {
 // and backs off from the handler. The outcome is snoozed if the job did not run, and failed if it may have.
 const KindNotReady = "handler_not_ready"
 
+// KindNoResult is the Failure.Kind of a handler that probably ran the job, but did not report an outcome. The
+// leader backs off from the handler, and always counts the attempt.
+const KindNoResult = "no_result"
+
 // Failure describes why an attempt or call did not complete.
 type Failure struct {
 	Kind      string `json:"kind" msg:"kind"`

@@ -170,8 +170,8 @@ type jobScript struct {
 	RunMillis int `json:"ms"`
 	// OutputBytes is the size of the checkpoint, log line or result.
 	OutputBytes int `json:"size"`
-	// Outcome is "fail", "flaky", "permanent", "snooze" or "panic". Any other value completes the
-	// job.
+	// Outcome is "fail", "flaky", "permanent", "snooze", "refused", "unanswered", "no result" or "panic".
+	// Any other value completes the job.
 	Outcome string `json:"end"`
 
 	// RawMessages and RawResult are protocol messages for rawAgent to send. It adds the "job" and
@@ -226,6 +226,12 @@ func runJobScript(ctx context.Context, j *agent.Job[job.JSON]) (result any, err 
 		return nil, agent.Permanent(errors.New("planned permanent failure"))
 	case s.Outcome == "snooze" && j.Snoozed < 2:
 		return nil, agent.Snooze(time.Second)
+	case s.Outcome == "refused" && j.Attempt <= 4:
+		return nil, errRefused
+	case s.Outcome == "unanswered" && j.Attempt <= 4:
+		return nil, &agent.Error{Kind: wire.KindNotReady, Message: "planned crash", HTTPStatus: 502}
+	case s.Outcome == "no result":
+		return nil, &agent.Error{Kind: wire.KindNoResult, Message: "planned empty response", HTTPStatus: 200}
 	case s.Outcome == "panic":
 		panic("planned panic")
 	}

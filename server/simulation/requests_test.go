@@ -73,7 +73,7 @@ func (b *opBuilder) randomPayload(typ string) any {
 	return withFields(jsonObject{"ms": millis}, b.randomFields(45,
 		"do", pick(b, "checkpoint", "log", "progress", "step", "sleep", "signal", "block", "bytes", "result"),
 		"size", b.randomSize(job.MaxCheckpointBytes),
-		"end", pick(b, "fail", "flaky", "permanent", "permanent", "snooze", "panic"),
+		"end", pick(b, "fail", "flaky", "permanent", "permanent", "snooze", "refused", "unanswered", "no result", "panic"),
 	))
 }
 

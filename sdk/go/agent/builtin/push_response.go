@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"regexp"
 	"slices"
 	"sync"
 	"time"
@@ -46,9 +47,13 @@ func (r *pushResponse) isRefusal() bool {
 	return !r.connected || r.status/100 == 3
 }
 
-// isPlaceholder reports whether a response without a valid message looks like a login or maintenance page,
+// htmlPage matches a login or maintenance page. Content-Type is no guide, because many frameworks label
+// any text as HTML.
+var htmlPage = regexp.MustCompile(`(?is)^\x{FEFF}?\s*(<.*)?<(!doctype html|html|head|body|meta|script|form|div|h1)[\s>]`)
+
+// lacksResult reports whether a response without a valid message has a success status and no result at all,
 // as opposed to a result that is malformed or follows a printed warning.
-func (r *pushResponse) isPlaceholder() bool {
+func (r *pushResponse) lacksResult() bool {
 	hasKey := bytes.Contains(r.body, []byte(`"result"`)) || bytes.Contains(r.body, []byte(`"error"`))
 	looksLikeMessage := hasKey && bytes.HasSuffix(bytes.TrimSpace(r.body), []byte("}"))
 	return r.status/100 == 2 && !looksLikeMessage && !r.isOversized()
@@ -80,8 +85,10 @@ func (e *pushEndpoint) outcome(j *agent.RawJob, r *pushResponse, deadline time.T
 	case err == nil && m.Result != nil && r.status == http.StatusOK:
 		e.health.recordAnswer()
 		return m.outcome()
-	case r.isPlaceholder():
-		return nil, e.notReady(j, r, expectedResponse)
+	case r.lacksResult() && htmlPage.Match(r.body):
+		return nil, e.notReady(j, r, " with an HTML page"+expectedResponse)
+	case r.lacksResult():
+		err = e.newError(wire.KindNoResult, r, expectedResponse)
 	case r.isOversized():
 		err = agent.Permanent(e.newError("result_too_large", r, " with a result of more than 1 MiB"))
 	case r.status == http.StatusOK && err != nil:
