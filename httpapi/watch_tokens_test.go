@@ -64,6 +64,17 @@ func TestWatchTokenWorksOnNoOtherRoute(t *testing.T) {
 	})
 }
 
+func TestRecreatedIdentityDoesNotReviveWatchTokens(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		a.sendAll(`POST /v1/jobs {"type":"a","queue":"mail"}`)
+		w := a.issueWatchToken(`{"job":1,"ttl":"10s"}`, a.signInAs("mail", mailBackendRole)...)
+		a.sendAll("DELETE /v1/identities/mail")
+		time.Sleep(time.Second)
+		a.signInAs("mail", mailBackendRole)
+		a.get("/v1/watch?token="+w.Token).wantProblem(401, "invalid_watch_token")
+	})
+}
+
 func TestInvalidatedWatchTokenClosesItsStream(t *testing.T) {
 	t.Parallel()
 	for _, line := range []string{

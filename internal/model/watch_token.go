@@ -20,6 +20,8 @@ type WatchToken struct {
 	Result    bool     `msg:"re,omitempty"`
 	CreatedBy string   `msg:"cb,omitempty"`
 	ExpiresAt job.Time `msg:"ex"`
+	// IssuerCreatedAt tells the issuer from a later identity with the same name.
+	IssuerCreatedAt job.Time `msg:"ic,omitempty"`
 	// RestoreIndex is the cluster's RestoreIndex when the token was created. A restore invalidates the
 	// token, because it could otherwise undo a revocation.
 	RestoreIndex uint64 `msg:"ri,omitempty"`

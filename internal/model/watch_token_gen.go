@@ -11,8 +11,8 @@ import (
 func (z *WatchToken) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(9)
-	var zb0001Mask uint16 /* 9 bits */
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
 	if len(z.Hash) == 0 {
 		zb0001Len--
@@ -42,9 +42,13 @@ func (z *WatchToken) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.RestoreIndex == 0 {
+	if z.IssuerCreatedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
+	}
+	if z.RestoreIndex == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -90,6 +94,11 @@ func (z *WatchToken) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa2, 0x65, 0x78)
 		o = msgp.AppendInt64(o, int64(z.ExpiresAt))
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "ic"
+			o = append(o, 0xa2, 0x69, 0x63)
+			o = msgp.AppendInt64(o, int64(z.IssuerCreatedAt))
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "ri"
 			o = append(o, 0xa2, 0x72, 0x69)
 			o = msgp.AppendUint64(o, z.RestoreIndex)
@@ -176,6 +185,16 @@ func (z *WatchToken) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.ExpiresAt = job.Time(zb0004)
 			}
+		case "ic":
+			{
+				var zb0005 int64
+				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "IssuerCreatedAt")
+					return
+				}
+				z.IssuerCreatedAt = job.Time(zb0005)
+			}
 		case "ri":
 			z.RestoreIndex, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
@@ -196,6 +215,6 @@ func (z *WatchToken) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *WatchToken) Msgsize() (s int) {
-	s = 1 + 2 + msgp.BytesPrefixSize + len(z.Hash) + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 3 + msgp.Uint64Size
+	s = 1 + 2 + msgp.BytesPrefixSize + len(z.Hash) + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Uint64Size
 	return
 }

@@ -88,6 +88,9 @@ func (h *Handler) awaitInvalid(ctx context.Context, t *model.WatchToken, revoked
 // checkIssuer returns an error unless the token's job or run exists in its namespace, and the issuer's
 // current roles cover it. Every role with the Submit permission also has View.
 func (h *Handler) checkIssuer(ctx context.Context, t *model.WatchToken) error {
+	if h.identityCreatedAt(t.CreatedBy) != t.IssuerCreatedAt {
+		return errInvalidToken
+	}
 	issuer := access.Resolve(h.Machine, t.CreatedBy)
 	if t.Run != 0 {
 		return h.checkRun(ctx, issuer, t.Namespace, t.Run)
@@ -103,6 +106,14 @@ func (h *Handler) checkIssuer(ctx context.Context, t *model.WatchToken) error {
 		return nil // a client that may view a run may view its jobs
 	}
 	return issuer.DeniedFor(access.Submit, "job "+t.Job.String())
+}
+
+// identityCreatedAt returns 0 for a built-in or deleted identity.
+func (h *Handler) identityCreatedAt(name string) job.Time {
+	if identity := h.Machine.Identity(name); identity != nil {
+		return identity.CreatedAt
+	}
+	return 0
 }
 
 func (h *Handler) checkRun(ctx context.Context, issuer access.Principal, namespace string, id job.ID) error {

@@ -81,7 +81,7 @@ func (h *Handler) createToken(x *rest.Exchange, body rest.Body[api.WatchTokenReq
 	id, hash := token.Hash(secret)
 	t := model.WatchToken{
 		Hash: hash, Namespace: x.Namespace, CreatedBy: x.Principal.Name, Job: r.Job, Run: r.Run, Output: r.Output, Result: r.Result,
-		ExpiresAt: h.Machine.Now().Add(cmp.Or(r.TTL, defaultTTL)),
+		ExpiresAt: h.Machine.Now().Add(cmp.Or(r.TTL, defaultTTL)), IssuerCreatedAt: h.identityCreatedAt(x.Principal.Name),
 	}
 	if h.checkIssuer(x.Context(), &t) != nil { // the job or run may have just been created through another node
 		if err := cmp.Or(h.CatchUpOnce(x), h.checkIssuer(x.Context(), &t)); err != nil {
