@@ -434,7 +434,7 @@ const KindNotReady = "handler_not_ready"
 
 // KindNoResult is the Failure.Kind of a handler that probably ran the job, but did not report an outcome. The
 // leader backs off from the handler, and always counts the attempt.
-const KindNoResult = "no_result"
+const KindNoResult = "handler_no_result"
 
 // Failure describes why an attempt or call did not complete.
 type Failure struct {
