@@ -34,7 +34,7 @@ func TestJobBlobs(t *testing.T) {
 		if r := a.get(at + "/payload").wantStatus(200); !job.JSON(r.body).Valid() || r.header.Get("Content-Type") != "application/json" {
 			t.Errorf("got body %q and headers %v, want a JSON payload", r.body, r.header)
 		}
-		a.get(at+"/result").wantProblem(404, "handler_no_result")
+		a.get(at+"/result").wantProblem(404, "no_result")
 		a.get("/v1/jobs/99/result").wantProblem(404, "job_not_found")
 		a.finishJob(id, f, job.Completed)
 		a.get(at+"/checkpoint").wantProblem(404, "no_checkpoint")

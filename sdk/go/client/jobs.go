@@ -148,7 +148,7 @@ const (
 )
 
 // ReadPart returns a job's payload, result or checkpoint as it was stored, either as JSON text or
-// as raw bytes. If the job does not have that part, the error's code is "no_payload", "handler_no_result"
+// as raw bytes. If the job does not have that part, the error's code is "no_payload", "no_result"
 // or "no_checkpoint".
 func (c *Client) ReadPart(ctx context.Context, id job.ID, part Part) ([]byte, error) {
 	resp, err := c.doWithRetry(ctx, request{
