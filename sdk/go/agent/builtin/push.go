@@ -63,11 +63,7 @@ func RegisterPush(a *agent.Agent, cfg PushConfig) (err error) {
 		TLSHandshakeTimeout: pushConnectTimeout, MaxResponseHeaderBytes: maxResponseHeaderBytes,
 		IdleConnTimeout: pushIdleTimeout, MaxIdleConnsPerHost: math.MaxInt, // the agent's slots bound the pool
 	}
-	defer func() {
-		if v := recover(); v != nil { // Handle panics if the type already has a handler
-			err = fmt.Errorf("%v", v)
-		}
-	}()
+	defer recoverDuplicateHandler(&err)
 	for typ := range cfg.URLs {
 		u, err := cfg.parseURL(typ)
 		if err != nil {

@@ -17,15 +17,11 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-const (
-	// maxNotReadyDelay bounds how long a job still waits after its endpoint has recovered.
-	maxNotReadyDelay = 30 * time.Second
-	// outageJobs is how many different jobs in a row must go unanswered before the endpoint is blamed
-	// for an unknown outcome. One job may crash its handler every time.
-	outageJobs = 3
-)
+// outageJobs is how many different jobs in a row must go unanswered before the endpoint is blamed
+// for an unknown outcome. One job may crash its handler every time.
+const outageJobs = 3
 
-// pushResponse is what became of a request.
+// pushResponse holds the response to a request, or the reason that none arrived.
 type pushResponse struct {
 	// connected is false if the request was certainly not sent.
 	connected bool
@@ -51,8 +47,7 @@ func (r *pushResponse) isRefusal() bool {
 // any text as HTML.
 var htmlPage = regexp.MustCompile(`(?is)^\x{FEFF}?\s*(<.*)?<(!doctype html|html|head|body|meta|script|form|div|h1)[\s>]`)
 
-// lacksResult reports whether a response without a valid message has a success status and no result at all,
-// as opposed to a result that is malformed or follows a printed warning.
+// lacksResult reports whether a 2xx response contains no result or error, not even a malformed one.
 func (r *pushResponse) lacksResult() bool {
 	hasKey := bytes.Contains(r.body, []byte(`"result"`)) || bytes.Contains(r.body, []byte(`"error"`))
 	looksLikeMessage := hasKey && bytes.HasSuffix(bytes.TrimSpace(r.body), []byte("}"))
@@ -74,19 +69,18 @@ func (e *pushEndpoint) outcome(j *agent.RawJob, r *pushResponse, deadline time.T
 			err.Kind = wire.KindNotReady
 		}
 		return nil, agent.RetryAfter(err, max(time.Until(deadline), r.retryAfter)) // the handler may still be running
-	case r.status == http.StatusNoContent:
-		e.health.recordAnswer()
-		return nil, nil //nolint:nilnil // the job has no result
+	case r.lacksResult() && htmlPage.Match(r.body):
+		return nil, e.notReady(j, r, " with an HTML page"+expectedResponse)
 	}
+	e.health.recordAnswer()
 	m, err := parseMessage(r.body)
 	switch {
+	case r.status == http.StatusNoContent:
+		return nil, nil //nolint:nilnil // the job has no result
 	case err == nil && m.Error != nil:
 		_, err = m.outcome()
 	case err == nil && m.Result != nil && r.status == http.StatusOK:
-		e.health.recordAnswer()
 		return m.outcome()
-	case r.lacksResult() && htmlPage.Match(r.body):
-		return nil, e.notReady(j, r, " with an HTML page"+expectedResponse)
 	case r.lacksResult():
 		err = e.newError(wire.KindNoResult, r, expectedResponse)
 	case r.isOversized():
@@ -98,7 +92,6 @@ func (e *pushEndpoint) outcome(j *agent.RawJob, r *pushResponse, deadline time.T
 	default:
 		err = e.newError("status", r, "")
 	}
-	e.health.recordAnswer()
 	return nil, r.applyStatus(err)
 }
 
@@ -122,12 +115,17 @@ func (r *pushResponse) applyStatus(err error) error {
 func (e *pushEndpoint) notReady(j *agent.RawJob, r *pushResponse, detail string) error {
 	err := e.newError(wire.KindNotReady, r, detail)
 	e.health.recordUnanswered(j.ID, err)
-	delay := cmp.Or(r.retryAfter, min(time.Duration(j.Attempt)*time.Second, maxNotReadyDelay))
+	delay := cmp.Or(r.retryAfter, notReadyDelay(j))
 	if !r.isRefusal() || j.IsCall() {
 		return agent.RetryAfter(err, delay)
 	}
 	err.Err = agent.Snooze(delay)
 	return r.applyStatus(err)
+}
+
+// notReadyDelay returns how long a job waits for a push endpoint or worker process that is not ready.
+func notReadyDelay(j *agent.RawJob) time.Duration {
+	return time.Duration(min(j.Attempt, 30)) * time.Second
 }
 
 // newError describes a response. It names only the host and omits the body, because the rest of the URL

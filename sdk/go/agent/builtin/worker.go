@@ -91,11 +91,7 @@ func (w *Worker) addHandlers(a *agent.Agent) (err error) {
 	if err := p.waitReady(context.Background()); err != nil {
 		return err
 	}
-	defer func() {
-		if v := recover(); v != nil { // Handle panics if the type already has a handler
-			err = fmt.Errorf("%v", v)
-		}
-	}()
+	defer recoverDuplicateHandler(&err)
 	for _, typ := range p.jobTypes {
 		if detail := job.ValidateName(typ); detail != "" {
 			return fmt.Errorf("the worker announced the job type %q, which %s", typ, detail)
@@ -103,6 +99,13 @@ func (w *Worker) addHandlers(a *agent.Agent) (err error) {
 		agent.Handle(a, typ, w.handleJob)
 	}
 	return nil
+}
+
+// recoverDuplicateHandler stores the panic of agent.Handle in err. It must be deferred.
+func recoverDuplicateHandler(err *error) {
+	if v := recover(); v != nil {
+		*err = fmt.Errorf("%v", v)
+	}
 }
 
 // Close terminates the worker processes, without waiting for them to exit. Idle processes are
@@ -152,7 +155,7 @@ func (w *Worker) postpone(ctx context.Context, j *agent.RawJob, reason error) er
 	w.cfg.Log.Error("worker cannot take jobs", "error", reason)
 	err := &agent.Error{Kind: wire.KindNotReady, Message: reason.Error()}
 	if !j.IsCall() {
-		err.Err = agent.Snooze(min(time.Duration(j.Attempt)*time.Second, maxNotReadyDelay))
+		err.Err = agent.Snooze(notReadyDelay(j))
 	}
 	return err
 }
