@@ -22,6 +22,9 @@ const (
 	maxHandlerPause = 10 * time.Second
 	// maxRequestedHandlerPause limits the longer pause that a handler can request.
 	maxRequestedHandlerPause = time.Minute
+	// maxNotFoundSnoozes is how many counted snoozes it takes to blame a 404 on a missing record. During a
+	// rolling deployment, any job can get several while others succeed.
+	maxNotFoundSnoozes = 30
 )
 
 // handlerBackoff is the state of one of an agent's handlers. The zero value is a ready handler.
@@ -33,14 +36,6 @@ type handlerBackoff struct {
 	pausedBy *job.Failure
 	// lastSuccess is the newest attempt that has completed.
 	lastSuccess job.Fence
-}
-
-// isJobAtFault reports whether a job can have caused a failure, by naming a missing record or crashing the
-// handler, and the handler has completed another job since this job's previous attempt.
-func (b *handlerBackoff) isJobAtFault(att *attempt, failure *job.Failure, mayHaveRun bool) bool {
-	crashed := mayHaveRun && (failure.HTTPStatus == 0 || failure.HTTPStatus == http.StatusBadGateway)
-	othersSucceed := att.previousFence != 0 && b.lastSuccess >= att.previousFence
-	return othersSucceed && (crashed || failure.HTTPStatus == http.StatusNotFound)
 }
 
 // reportsNotReady reports whether a result blames the handler instead of the job.
@@ -58,10 +53,11 @@ func (t *leaderTerm) finishAsNotReady(att *attempt, res *wire.Result, now time.D
 		wait, pause = retryAfter, 0
 	}
 	inOutage := t.backOffHandler(att, failure, pause, now)
+	isMissingRecord := !inOutage && failure.HTTPStatus == http.StatusNotFound && att.snoozeCount >= maxNotFoundSnoozes
 	switch {
 	case failure.Permanent, mayHaveRun && att.maxAttempts == 1:
 		return t.outcomePolicy.retryOrFail(att, job.OutcomeFailed, failure, true, 0)
-	case failure.Kind == wire.KindNoResult, att.agent.handlerBackoffs[att.jobType].isJobAtFault(att, failure, mayHaveRun):
+	case failure.Kind == wire.KindNoResult, isMissingRecord:
 		return t.outcomePolicy.retryOrFail(att, job.OutcomeFailed, failure, !att.retryPolicy.Allows(failure), retryAfter)
 	case !inOutage: // the job may be at fault, so max_snoozes applies
 		return t.outcomePolicy.finishAsSnoozed(att, job.OutcomeFailed, failure, wait)
@@ -70,7 +66,8 @@ func (t *leaderTerm) finishAsNotReady(att *attempt, res *wire.Result, now time.D
 	return &command.FinishAttempt{Outcome: job.OutcomeSnoozed, Error: failure, NextState: job.Scheduled, RunAt: runAt, Uncounted: true}
 }
 
-// backOffHandler records that the attempt's handler is not ready, and pauses it if that is an outage.
+// backOffHandler records that the attempt's handler is not ready, and pauses it after a streak. That is
+// an outage unless the handler has completed another job since this job's previous attempt.
 func (t *leaderTerm) backOffHandler(att *attempt, failure *job.Failure, requested, now time.Duration) (inOutage bool) {
 	a, b := att.agent, att.agent.handlerBackoffs[att.jobType]
 	if b == nil {
@@ -83,8 +80,8 @@ func (t *leaderTerm) backOffHandler(att *attempt, failure *job.Failure, requeste
 	if b.streak++; b.streak == 1 {
 		b.since = now
 	}
-	inOutage = b.streak >= handlerOutageStreak
-	if inOutage && b.pausedBy == nil {
+	inStreak := b.streak >= handlerOutageStreak
+	if inStreak && b.pausedBy == nil {
 		setPause := func(cause *job.Failure) {
 			b.pausedBy, a.prefetchSuspended = cause, true
 			if a.class != nil {
@@ -95,7 +92,8 @@ func (t *leaderTerm) backOffHandler(att *attempt, failure *job.Failure, requeste
 		pause := max(minHandlerPause, min((now-b.since)/4, maxHandlerPause), min(requested, maxRequestedHandlerPause))
 		t.after(pause, func() { setPause(nil) })
 	}
-	return inOutage
+	othersSucceed := att.previousFence != 0 && b.lastSuccess >= att.previousFence
+	return inStreak && !othersSucceed
 }
 
 func (a *agent) recordHandlerReady(att *attempt, res *wire.Result) {

@@ -62,21 +62,26 @@ var handlerBackoffTests = map[string]func(*circuitTest){
 		}
 		c.wantJobState(ids[19], job.Failed)
 	},
-	"poison jobs fail while others succeed": func(c *circuitTest) {
+	"a 404 among successes uses attempts only if it persists": func(c *circuitTest) {
 		c.setSetting("max_snoozes", 1000)
-		missing, page, spec := notReady("snoozed"), notReady("failed"), model.Spec{MaxAttempts: 3}
-		missing.Error.HTTPStatus, page.Error.HTTPStatus = 404, 200
-		poison, innocent := append(c.submit(3, spec, missing), c.submit(3, spec, notReady("failed"))...), c.submit(1, spec, page)
-		for range 12 { // a success that overlaps an attempt may not count against it
-			healthy := c.submitJob(model.Spec{})
-			c.work(time.Minute)
-			c.wantJobState(healthy, job.Completed)
+		missing, busy, spec := notReady("snoozed"), notReady("snoozed"), model.Spec{MaxAttempts: 1}
+		missing.Error.HTTPStatus, busy.Error.HTTPStatus = 404, 429
+		ids, throttled := c.submit(6, spec, missing), c.submit(1, spec, busy)
+		wantFailures := func(successes, want int) {
+			for range successes {
+				c.submitJob(model.Spec{})
+				c.work(time.Minute)
+			}
+			for _, id := range ids {
+				if n := c.getJob(id).Failures; n != want {
+					c.t.Errorf("job %d used %d attempts after %d more successes, want %d", id, n, successes, want)
+				}
+			}
 		}
-		for _, id := range poison {
-			c.wantJobState(id, job.Failed)
-		}
-		if n := c.getJob(innocent[0]).Failures; n != 0 {
-			c.t.Errorf("a login page cost %d attempts", n)
+		wantFailures(10, 0)
+		wantFailures(60, 1)
+		if n := c.getJob(throttled[0]).Failures; n != 0 {
+			c.t.Errorf("a 429 cost %d attempts", n)
 		}
 	},
 	"a job that is refused among successes fails eventually": func(c *circuitTest) {
