@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"net/http"
 	"slices"
 	"time"
 
@@ -22,9 +21,6 @@ const (
 	maxHandlerPause = 10 * time.Second
 	// maxRequestedHandlerPause limits the longer pause that a handler can request.
 	maxRequestedHandlerPause = time.Minute
-	// maxNotFoundSnoozes is how many counted snoozes it takes to blame a 404 on a missing record. During a
-	// rolling deployment, any job can get several while others succeed.
-	maxNotFoundSnoozes = 30
 )
 
 // handlerBackoff is the state of one of an agent's handlers. The zero value is a ready handler.
@@ -53,11 +49,10 @@ func (t *leaderTerm) finishAsNotReady(att *attempt, res *wire.Result, now time.D
 		wait, pause = retryAfter, 0
 	}
 	inOutage := t.backOffHandler(att, failure, pause, now)
-	isMissingRecord := !inOutage && failure.HTTPStatus == http.StatusNotFound && att.snoozeCount >= maxNotFoundSnoozes
 	switch {
 	case failure.Permanent, mayHaveRun && att.maxAttempts == 1:
 		return t.outcomePolicy.retryOrFail(att, job.OutcomeFailed, failure, true, 0)
-	case failure.Kind == wire.KindNoResult, isMissingRecord:
+	case failure.Kind == wire.KindNoResult:
 		return t.outcomePolicy.retryOrFail(att, job.OutcomeFailed, failure, !att.retryPolicy.Allows(failure), retryAfter)
 	case !inOutage: // the job may be at fault, so max_snoozes applies
 		return t.outcomePolicy.finishAsSnoozed(att, job.OutcomeFailed, failure, wait)
@@ -66,8 +61,8 @@ func (t *leaderTerm) finishAsNotReady(att *attempt, res *wire.Result, now time.D
 	return &command.FinishAttempt{Outcome: job.OutcomeSnoozed, Error: failure, NextState: job.Scheduled, RunAt: runAt, Uncounted: true}
 }
 
-// backOffHandler records that the attempt's handler is not ready, and pauses it after a streak. That is
-// an outage unless the handler has completed another job since this job's previous attempt.
+// backOffHandler records that the attempt's handler is not ready, and pauses it after a streak. It
+// ignores the result if the handler has completed another job since this job's previous attempt.
 func (t *leaderTerm) backOffHandler(att *attempt, failure *job.Failure, requested, now time.Duration) (inOutage bool) {
 	a, b := att.agent, att.agent.handlerBackoffs[att.jobType]
 	if b == nil {
@@ -77,11 +72,14 @@ func (t *leaderTerm) backOffHandler(att *attempt, failure *job.Failure, requeste
 		b = new(handlerBackoff)
 		a.handlerBackoffs[att.jobType] = b
 	}
+	if att.previousFence != 0 && b.lastSuccess >= att.previousFence {
+		return false
+	}
 	if b.streak++; b.streak == 1 {
 		b.since = now
 	}
-	inStreak := b.streak >= handlerOutageStreak
-	if inStreak && b.pausedBy == nil {
+	inOutage = b.streak >= handlerOutageStreak
+	if inOutage && b.pausedBy == nil {
 		setPause := func(cause *job.Failure) {
 			b.pausedBy, a.prefetchSuspended = cause, true
 			if a.class != nil {
@@ -92,8 +90,7 @@ func (t *leaderTerm) backOffHandler(att *attempt, failure *job.Failure, requeste
 		pause := max(minHandlerPause, min((now-b.since)/4, maxHandlerPause), min(requested, maxRequestedHandlerPause))
 		t.after(pause, func() { setPause(nil) })
 	}
-	othersSucceed := att.previousFence != 0 && b.lastSuccess >= att.previousFence
-	return inStreak && !othersSucceed
+	return inOutage
 }
 
 func (a *agent) recordHandlerReady(att *attempt, res *wire.Result) {

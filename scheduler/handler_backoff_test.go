@@ -62,26 +62,21 @@ var handlerBackoffTests = map[string]func(*circuitTest){
 		}
 		c.wantJobState(ids[19], job.Failed)
 	},
-	"a 404 among successes uses attempts only if it persists": func(c *circuitTest) {
+	"refusals among successes cost no attempt and delay no other job": func(c *circuitTest) {
 		c.setSetting("max_snoozes", 1000)
-		missing, busy, spec := notReady("snoozed"), notReady("snoozed"), model.Spec{MaxAttempts: 1}
-		missing.Error.HTTPStatus, busy.Error.HTTPStatus = 404, 429
-		ids, throttled := c.submit(6, spec, missing), c.submit(1, spec, busy)
-		wantFailures := func(successes, want int) {
-			for range successes {
-				c.submitJob(model.Spec{})
-				c.work(time.Minute)
-			}
-			for _, id := range ids {
-				if n := c.getJob(id).Failures; n != want {
-					c.t.Errorf("job %d used %d attempts after %d more successes, want %d", id, n, successes, want)
-				}
+		refused := notReady("snoozed")
+		refused.SnoozeMillis, refused.Error.HTTPStatus = 2000, 404
+		ids := c.submit(6, model.Spec{MaxAttempts: 1}, refused)
+		for i := range 200 {
+			healthy := c.submitJob(model.Spec{})
+			if c.work(time.Second); i > 40 { // the first refusals look like an outage
+				c.wantJobState(healthy, job.Completed)
 			}
 		}
-		wantFailures(10, 0)
-		wantFailures(60, 1)
-		if n := c.getJob(throttled[0]).Failures; n != 0 {
-			c.t.Errorf("a 429 cost %d attempts", n)
+		clear(c.results)
+		c.work(10 * time.Second)
+		for _, id := range ids {
+			c.wantJobState(id, job.Completed)
 		}
 	},
 	"a job that is refused among successes fails eventually": func(c *circuitTest) {

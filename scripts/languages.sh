@@ -131,7 +131,7 @@ bench_example() {
 	local pages round plain push
 	shopt -s inherit_errexit
 	need wrk command -v wrk
-	{ outcome 0 && wrk_rate 0; } >/dev/null # create the queue and warm up
+	{ outcome 0 && wrk_rate 0 && wrk_rate 0 && wrk_rate 0; } >/dev/null # create the queue and warm up .NET's JIT compiler
 	for pages in 0 1; do
 		for ((round = 0; round < ${ROUNDS:-2}; round++)); do
 			plain=$(wrk_rate $pages)
