@@ -29,6 +29,7 @@ func (a *identityApplier) commands() []commandHandler {
 		noResult(a.deleteIdentity),
 		noResult(a.createToken),
 		noResult(a.revokeToken),
+		noResult(a.recordTokenUse),
 	}
 }
 
@@ -139,6 +140,18 @@ func (a *identityApplier) revokeToken(c *command.RevokeToken) *job.Error {
 	a.tokens.Remove(model.Key(c.ID))
 	tables.RemoveWhere(a.tokens, func(t *model.Token) bool { return t.Parent == c.ID })
 	a.accessChanged = true
+	return nil
+}
+
+// recordTokenUse changes nobody's rights, so it does not set accessChanged.
+func (a *identityApplier) recordTokenUse(c *command.RecordTokenUse) *job.Error {
+	for _, id := range c.IDs {
+		if old := a.catalog.Token(id); old != nil {
+			next := new(*old)
+			next.LastUsedAt = a.now
+			a.tokens.Put(model.Key(id), next)
+		}
+	}
 	return nil
 }
 

@@ -530,7 +530,7 @@ type Identity struct {
 
 // RoleBinding grants a role in a namespace, optionally only for some queues, job types or workflows.
 type RoleBinding struct {
-	// Role is one of admin, operator, submitter, approver, viewer, agent and metrics.
+	// Role is one of admin, operator, submitter, approver, viewer, agent, metrics and backup.
 	Role string `json:"role"`
 	// Namespace is the namespace in which the role applies, or * for all namespaces and the cluster itself.
 	Namespace string `json:"namespace"`
@@ -558,6 +558,9 @@ type Token struct {
 	CreatedBy   string `json:"created_by,omitempty"`
 	// ExpiresAt is when the token stops working. Omitted if it does not expire.
 	ExpiresAt Time `json:"expires_at,omitempty,omitzero"`
+	// LastUsedAt is when the token was last used on any node, to within about an hour. An open stream or
+	// agent connection counts as use. Omitted if no use has been recorded.
+	LastUsedAt Time `json:"last_used_at,omitempty,omitzero"`
 }
 
 // ExpiredAt reports whether the token has expired at the given time.

@@ -50,3 +50,12 @@ type RevokeToken struct {
 
 // Kind implements Command.
 func (*RevokeToken) Kind() Kind { return KindRevokeToken }
+
+// RecordTokenUse sets the last use of some tokens to the time of the log entry. It skips tokens that no
+// longer exist.
+type RecordTokenUse struct {
+	IDs []string `msg:"i"`
+}
+
+// Kind implements Command.
+func (*RecordTokenUse) Kind() Kind { return KindRecordTokenUse }

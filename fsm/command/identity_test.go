@@ -9,5 +9,6 @@ var _ = registerSamples(
 	},
 	&DeleteIdentity{Name: "ci"},
 	&CreateToken{Token: model.Token{ID: "00", Kind: "api", Identity: "ci", Hash: []byte{0}}, ExpiresIn: 1, Groups: []string{"g"}},
+	&RecordTokenUse{IDs: []string{"00"}},
 	&RevokeToken{ID: "00"},
 )

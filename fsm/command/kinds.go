@@ -115,6 +115,7 @@ const (
 	KindCreateWatchToken
 	KindRevokeWatchToken
 	KindPruneWatchTokens
+	KindRecordTokenUse
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -233,6 +234,7 @@ var kindTable = [kindEnd]kindInfo{
 	KindDeleteIdentity:       {"delete_identity", newCommand[DeleteIdentity], essential, 1},
 	KindCreateToken:          {"create_token", newCommand[CreateToken], essential, 1},
 	KindRevokeToken:          {"revoke_token", newCommand[RevokeToken], essential, 1},
+	KindRecordTokenUse:       {"record_token_use", newCommand[RecordTokenUse], ordinary, 1},
 	KindRecordAudit:          {"record_audit", newCommand[RecordAudit], ordinary, 1},
 	KindCreateJoinToken:      {"create_join_token", newCommand[CreateJoinToken], ordinary, 1},
 	KindRevokeJoinToken:      {"revoke_join_token", newCommand[RevokeJoinToken], essential, 1},

@@ -30,7 +30,7 @@ type Identity struct {
 //
 //apigen:public
 type RoleBinding struct {
-	// Role is one of admin, operator, submitter, approver, viewer, agent and metrics.
+	// Role is one of admin, operator, submitter, approver, viewer, agent, metrics and backup.
 	Role string `json:"role" msg:"r"`
 	// Namespace is the namespace in which the role applies, or * for all namespaces and the cluster itself.
 	Namespace string `json:"namespace" msg:"ns"`
@@ -66,6 +66,9 @@ type Token struct {
 	CreatedBy string   `json:"created_by,omitempty" msg:"cb,omitempty"`
 	// ExpiresAt is when the token stops working. Omitted if it does not expire.
 	ExpiresAt job.Time `json:"expires_at,omitempty,omitzero" msg:"ex,omitempty"`
+	// LastUsedAt is when the token was last used on any node, to within about an hour. An open stream or
+	// agent connection counts as use. Omitted if no use has been recorded.
+	LastUsedAt job.Time `json:"last_used_at,omitempty,omitzero" msg:"lu,omitempty"`
 	// Parent is the ID of the issued token that created this session, if any.
 	Parent string `json:"-" msg:"pa,omitempty"`
 	// FileProof ties a session to the token from a token file that created it. See token.Grant.Proof.

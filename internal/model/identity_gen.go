@@ -407,8 +407,8 @@ func (z *RoleBinding) Msgsize() (s int) {
 func (z *Token) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(11)
+	var zb0001Mask uint16 /* 11 bits */
 	_ = zb0001Mask
 	if z.Description == "" {
 		zb0001Len--
@@ -422,13 +422,17 @@ func (z *Token) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Parent == "" {
+	if z.LastUsedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if len(z.FileProof) == 0 {
+	if z.Parent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200
+	}
+	if len(z.FileProof) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -466,11 +470,16 @@ func (z *Token) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.ExpiresAt))
 		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "lu"
+			o = append(o, 0xa2, 0x6c, 0x75)
+			o = msgp.AppendInt64(o, int64(z.LastUsedAt))
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "pa"
 			o = append(o, 0xa2, 0x70, 0x61)
 			o = msgp.AppendString(o, z.Parent)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "fp"
 			o = append(o, 0xa2, 0x66, 0x70)
 			o = msgp.AppendBytes(o, z.FileProof)
@@ -553,6 +562,16 @@ func (z *Token) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.ExpiresAt = job.Time(zb0003)
 			}
+		case "lu":
+			{
+				var zb0004 int64
+				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "LastUsedAt")
+					return
+				}
+				z.LastUsedAt = job.Time(zb0004)
+			}
 		case "pa":
 			z.Parent, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -579,6 +598,6 @@ func (z *Token) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Token) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Identity) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.BytesPrefixSize + len(z.Hash) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Parent) + 3 + msgp.BytesPrefixSize + len(z.FileProof)
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Identity) + 2 + msgp.StringPrefixSize + len(z.Description) + 2 + msgp.BytesPrefixSize + len(z.Hash) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Parent) + 3 + msgp.BytesPrefixSize + len(z.FileProof)
 	return
 }

@@ -482,6 +482,7 @@ func (r *Token) publicValue() job.Token {
 		CreatedAt:   r.CreatedAt,
 		CreatedBy:   r.CreatedBy,
 		ExpiresAt:   r.ExpiresAt,
+		LastUsedAt:  r.LastUsedAt,
 	}
 }
 

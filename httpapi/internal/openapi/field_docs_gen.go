@@ -321,7 +321,7 @@ var fieldDocs = map[string]string{
 
 	"job.Identity.revision": "The log index of the latest change.",
 
-	"job.RoleBinding.role": "One of admin, operator, submitter, approver, viewer, agent and metrics.",
+	"job.RoleBinding.role": "One of admin, operator, submitter, approver, viewer, agent, metrics and backup.",
 
 	"job.RoleBinding.namespace": "The namespace in which the role applies, or * for all namespaces and the cluster itself.",
 
@@ -340,6 +340,8 @@ var fieldDocs = map[string]string{
 	"job.Token.identity": "The identity that the token authenticates.",
 
 	"job.Token.expires_at": "When the token stops working. Omitted if it does not expire.",
+
+	"job.Token.last_used_at": "When the token was last used on any node, to within about an hour. An open stream or agent connection counts as use. Omitted if no use has been recorded.",
 
 	"job.Spec.type": "The job type, which selects the handler.",
 

@@ -102,7 +102,9 @@ func ValidateBinding(b *model.RoleBinding) (problems []job.FieldError) {
 	switch {
 	case rolePermissions[b.Role] == nil:
 		bad("/role", "is %q; use one of %s", textutil.Excerpt(b.Role), strings.Join(Roles(), ", "))
-	case isNarrowed(b) && (b.Role == RoleAdmin || b.Role == RoleMetrics):
+	case b.Role == RoleBackup && b.Namespace != AllNamespaces:
+		bad("/namespace", "must be * for the backup role, because a backup holds all namespaces")
+	case isNarrowed(b) && slices.Contains([]string{RoleAdmin, RoleMetrics, RoleBackup}, b.Role):
 		bad("/role", "is %s, which cannot be narrowed to queues, types or workflows", b.Role)
 	case len(b.Secrets) > 0 && !roleGrants(b.Role, Submit):
 		bad("/secrets", "does not apply to the %s role, which cannot submit jobs", b.Role)

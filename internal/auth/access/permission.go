@@ -24,7 +24,7 @@ const (
 	// Operate allows acting on anyone's jobs and runs, and managing definitions and agents.
 	Operate
 	// Admin allows managing a namespace's credentials. For all namespaces, it also allows managing
-	// identities, settings, members and backups.
+	// identities, settings and members, and restoring backups.
 	Admin
 	// ConnectAgent allows connecting as an agent.
 	ConnectAgent
@@ -34,11 +34,13 @@ const (
 	Download
 	// Upload allows storing artifacts.
 	Upload
+	// Backup allows downloading a backup, which holds the data of every namespace.
+	Backup
 )
 
 var permissionNames = [...]string{
 	Public: "public", Authenticated: "authenticated", View: "view", Submit: "submit", Approve: "approve", Operate: "operate",
-	Admin: "admin", ConnectAgent: "connect", Metrics: "metrics", Download: "download", Upload: "upload",
+	Admin: "admin", ConnectAgent: "connect", Metrics: "metrics", Download: "download", Upload: "upload", Backup: "backup",
 }
 
 // String returns the name of the permission.
@@ -51,7 +53,7 @@ func (p Permission) String() string {
 
 // Permissions returns the permissions that roles can grant.
 func Permissions() []Permission {
-	return []Permission{View, Submit, Approve, Operate, Admin, ConnectAgent, Metrics, Download, Upload}
+	return []Permission{View, Submit, Approve, Operate, Admin, ConnectAgent, Metrics, Download, Upload, Backup}
 }
 
 // The names of the roles.
@@ -63,11 +65,12 @@ const (
 	RoleViewer    = "viewer"
 	RoleAgent     = "agent"
 	RoleMetrics   = "metrics"
+	RoleBackup    = "backup"
 )
 
 // Roles returns the names of all roles.
 func Roles() []string {
-	return []string{RoleAdmin, RoleOperator, RoleSubmitter, RoleApprover, RoleViewer, RoleAgent, RoleMetrics}
+	return []string{RoleAdmin, RoleOperator, RoleSubmitter, RoleApprover, RoleViewer, RoleAgent, RoleMetrics, RoleBackup}
 }
 
 // rolePermissions lists the permissions of each role. The state machine depends on this table, so a
@@ -80,6 +83,7 @@ var rolePermissions = map[string][]Permission{
 	RoleViewer:    {View, Download},
 	RoleAgent:     {ConnectAgent, Download, Upload},
 	RoleMetrics:   {Metrics},
+	RoleBackup:    {Backup},
 }
 
 func roleGrants(role string, p Permission) bool { return slices.Contains(rolePermissions[role], p) }
