@@ -126,6 +126,9 @@ type Member struct {
 	Draining bool `json:"draining,omitempty"`
 	// Memory is the node's memory limit and usage. Omitted if the node has not reported them.
 	Memory *Memory `json:"memory,omitempty"`
+	// Backup is the state of the continuous backup. Omitted if the node runs without --backup-to. Only the
+	// leader uploads, so a follower reports nothing but the location.
+	Backup *BackupStatus `json:"backup,omitempty"`
 	// State is the node's state: ready, joining, installing (receiving a snapshot), restoring, draining,
 	// degraded, stopping, stopped, unreachable, or unknown if no leader is available.
 	State MemberState `json:"state"`
@@ -147,6 +150,18 @@ const (
 	MemberUnreachable MemberState = "unreachable" // not responding, for an unknown reason
 	MemberUnknown     MemberState = "unknown"     // the state is unknown because there is no leader to query
 )
+
+// BackupStatus is the state of a node's continuous backup.
+type BackupStatus struct {
+	// Location is the directory or s3:// URL.
+	Location string `json:"location"`
+	// Index is the last log entry that can be restored from the location. Omitted if it is unknown.
+	Index uint64 `json:"index,omitempty"`
+	// Lag is how long changes have been waiting for this leader to upload them. Omitted if none are waiting.
+	Lag job.Duration `json:"lag,omitempty,omitzero"`
+	// Error is the reason that the latest attempt failed. Omitted if it succeeded.
+	Error string `json:"error,omitempty"`
+}
 
 // Memory is a node's memory limit and heap usage in bytes. While Full is set, the node rejects new
 // jobs.

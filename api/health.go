@@ -27,6 +27,7 @@ const (
 	ConditionSizeLimitExceeded   = "size_limit_exceeded"
 	ConditionHistoryEvicted      = "history_evicted"
 	ConditionBackupStale         = "backup_stale"
+	ConditionBackupLagging       = "backup_lagging"
 	ConditionCertificateExpiring = "certificate_expiring"
 	ConditionNoAgent             = "no_agent"
 	ConditionVersionGone         = "version_gone"

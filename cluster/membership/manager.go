@@ -242,7 +242,7 @@ func (f *Follower) toMember() api.Member {
 	m := api.Member{
 		Server: f.Server, HTTP: f.LastReport.HTTPAddress, Version: f.LastReport.Version, Alive: f.Alive, LastContact: f.LastContact,
 		Applied: f.LastReport.AppliedIndex, Lag: f.LagEntries, Installing: f.LastReport.SnapshotProgress, Draining: f.LastReport.Draining, DiskProblem: f.LastReport.DiskProblem,
-		Divergence: f.LastReport.DivergenceAlarm, Stuck: f.LastReport.StallCause, Conflicts: f.LastReport.Conflicts, Memory: f.LastReport.Memory, State: f.state(),
+		Divergence: f.LastReport.DivergenceAlarm, Stuck: f.LastReport.StallCause, Conflicts: f.LastReport.Conflicts, Memory: f.LastReport.Memory, Backup: f.LastReport.Backup, State: f.state(),
 		MaxClusterVersion: f.LastReport.MaxSchemaVersion,
 	}
 	m.Address = AddressUnlessPlaceholder(m.Server)

@@ -65,4 +65,6 @@ type StatusReport struct {
 	DiskAllowance disk.WriteAllowance `json:"room"`
 	// Memory is the node's memory limit and usage.
 	Memory *api.Memory `json:"memory,omitempty"`
+	// Backup is nil if the node has no continuous backup.
+	Backup *api.BackupStatus `json:"backup,omitempty"`
 }
