@@ -11,8 +11,9 @@ dotnet) version=8.0 bin=lib/dotnet packages=(dotnet-sdk dotnet-aspnetcore) ;;
 golangci-lint) version=2.12.2 ;;
 goreleaser) version=2.11.2 ;;
 syft) version=1.44.0 ;;
+weed) version=4.18 packages=(seaweedfs) ;;
 *)
-	echo "usage: scripts/tool.sh dotnet|golangci-lint|goreleaser|syft" >&2
+	echo "usage: scripts/tool.sh dotnet|golangci-lint|goreleaser|syft|weed" >&2
 	exit 2
 	;;
 esac

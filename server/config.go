@@ -83,6 +83,9 @@ type Config struct {
 	// value disables them. BackupKeep is the number of backups to keep. Zero means 3.
 	BackupEvery time.Duration
 	BackupKeep  int
+	// BackupEncryptTo lists age public keys (age1...). If it is not empty, every backup that the node
+	// writes or serves is encrypted, and any one of the private keys decrypts it.
+	BackupEncryptTo []string
 	// DiskReserve is the disk space in bytes that is reserved for work that has already been
 	// accepted. New work is rejected when the free space is less than DiskReserve plus the size of
 	// the database. Zero means a quarter of the file system, but at most 512 MiB. A negative value

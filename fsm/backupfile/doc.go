@@ -10,6 +10,7 @@
 // such a file.
 //
 //   - compress.go: compression
+//   - encrypt.go: encryption
 //   - create.go: creating a backup, and the disk space it needs
 //   - info.go: checking a backup
 //   - restore.go: turning a backup into a snapshot

@@ -1,0 +1,101 @@
+package objectstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/sys/atomicfs"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+)
+
+// partialDir is the subdirectory for objects that are being written.
+const partialDir = ".partial"
+
+// dir is a Store that keeps each object in a file below a directory.
+type dir string
+
+func (d dir) path(name string) string {
+	return filepath.Join(string(d), filepath.FromSlash(path.Clean("/"+name)))
+}
+
+func (d dir) Put(ctx context.Context, name string, r io.Reader, size int64) error {
+	parent := filepath.Dir(d.path(name))
+	if err := cmp.Or(atomicfs.MkdirAll(parent), atomicfs.MkdirAll(d.path(partialDir))); err != nil {
+		return err
+	}
+	d.removeAbandoned()
+	f, err := os.CreateTemp(d.path(partialDir), "")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	_, err = io.CopyN(f, ctxutil.NewReader(ctx, r), size)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(f.Name(), d.path(name)); err != nil {
+		return err
+	}
+	return atomicfs.SyncDir(parent)
+}
+
+// removeAbandoned deletes the partial objects that killed processes left behind.
+func (d dir) removeAbandoned() {
+	entries, _ := os.ReadDir(d.path(partialDir))
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > time.Hour {
+			_ = os.Remove(d.path(partialDir + "/" + e.Name()))
+		}
+	}
+}
+
+func (d dir) Get(_ context.Context, name string) (io.ReadCloser, error) {
+	return os.Open(d.path(name))
+}
+
+func (d dir) List(ctx context.Context, prefix string) ([]Object, error) {
+	var objects []Object
+	err := fs.WalkDir(os.DirFS(string(d)), path.Dir(prefix), func(name string, e fs.DirEntry, err error) error {
+		if err != nil {
+			return ignoreMissing(err)
+		}
+		if name == partialDir || name == "lost+found" {
+			return fs.SkipDir
+		}
+		if e.IsDir() || !strings.HasPrefix(name, prefix) {
+			return nil
+		}
+		info, err := e.Info()
+		if err != nil {
+			return ignoreMissing(err)
+		}
+		objects = append(objects, Object{name, info.Size()})
+		return ctx.Err()
+	})
+	if err != nil {
+		return nil, fmt.Errorf("list %s: %w", d, err)
+	}
+	slices.SortFunc(objects, compareNames)
+	return objects, nil
+}
+
+func (d dir) Delete(_ context.Context, name string) error {
+	return ignoreMissing(os.Remove(d.path(name)))
+}
+
+func ignoreMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,43 @@
+package objectstore
+
+import (
+	"context"
+	"errors"
+	"io"
+	"path/filepath"
+	"strings"
+)
+
+// Store is a set of objects whose names are relative, slash-separated paths. It is safe for
+// concurrent use, also by several processes.
+type Store interface {
+	// Put creates or replaces an object with the next size bytes of r, atomically and durably.
+	Put(ctx context.Context, name string, r io.Reader, size int64) error
+	// Get opens an object. If the object does not exist, the error matches fs.ErrNotExist.
+	Get(ctx context.Context, name string) (io.ReadCloser, error)
+	// List returns the objects whose names start with prefix, sorted by name.
+	List(ctx context.Context, prefix string) ([]Object, error)
+	// Delete deletes an object if it exists.
+	Delete(ctx context.Context, name string) error
+}
+
+// Object describes a stored object.
+type Object struct {
+	Name string
+	Size int64 // in bytes
+}
+
+// Open returns the store at location, which is s3://BUCKET/PREFIX or a directory. It does not
+// access the store. The first Put creates a missing directory, but not a missing bucket.
+func Open(location string) (Store, error) {
+	if location == "" || strings.Contains(location, "://") {
+		return nil, errLocation
+	}
+	path, err := filepath.Abs(location)
+	return dir(path), err
+}
+
+// errLocation omits the location, which may contain a password.
+var errLocation = errors.New("the location must be a directory or s3://BUCKET/PREFIX; set the endpoint in AWS_ENDPOINT_URL, and the credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+
+func compareNames(a, b Object) int { return strings.Compare(a.Name, b.Name) }
