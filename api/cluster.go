@@ -18,6 +18,9 @@ type ClusterInfo struct {
 	// Upgrade is the progress of a rolling upgrade. Absent if no upgrade is in progress, or if there is no
 	// leader.
 	Upgrade *Upgrade `json:"upgrade,omitempty"`
+	// Paused is true if the cluster was restored with paused=true and has not been resumed. No jobs start, no
+	// schedules fire, no workflow runs advance and nothing expires.
+	Paused bool `json:"paused,omitempty"`
 	// Node is the ID of this node.
 	Node string `json:"node"`
 	// Leader is the ID of the leader. Empty while there is no leader.

@@ -18,6 +18,7 @@ const (
 // Kinds of [Condition]. docs/operations/health.md describes each one.
 const (
 	ConditionQuorumLost          = "quorum_lost"
+	ConditionClusterPaused       = "cluster_paused"
 	ConditionNodeDown            = "node_down"
 	ConditionNodeDiverged        = "node_diverged"
 	ConditionNodeLagging         = "node_lagging"

@@ -114,7 +114,7 @@ All changes made after the backup are lost:
   - Jobs submitted after the backup no longer exist.
   - Jobs that finished after the backup run again.
   - Schedules fire again for the times since the backup, according to their catch-up
-    policies. Use --pause-schedules to prevent that, then review and resume each schedule.
+    policies. Use --paused to prevent that, then review and resume each schedule.
 
 If the cluster is lost, do not start an empty one. Rebuild it with
 "orrery cluster recover --from-backup" instead.
@@ -123,14 +123,14 @@ A cluster that has already issued IDs rejects the backup of an unrelated cluster
 same ID would then name two different jobs. Use --allow-id-reuse to restore it anyway, for
 example to refresh a staging copy. Stop that cluster's clients first.`,
 		Example: `  orrery restore orrery-2027-01-31.db.zst
-  orrery backup before.db.zst && orrery restore orrery-2027-01-31.db.zst --pause-schedules`,
+  orrery backup before.db.zst && orrery restore orrery-2027-01-31.db.zst --paused`,
 		Args: oneArg("the name of a backup file"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
 			return a.restoreBackup(ctx, args[0], yes, opts)
 		}),
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
-	cmd.Flags().BoolVar(&opts.PauseSchedules, "pause-schedules", false, "pause all restored schedules")
+	cmd.Flags().BoolVar(&opts.Paused, "paused", false, "pause all restored schedules")
 	cmd.Flags().BoolVar(&opts.AllowDiverged, "allow-diverged", false, "restore the backup even if the node that created it reported diverged replicas at the time")
 	cmd.Flags().BoolVar(&opts.AllowIDReuse, "allow-id-reuse", false, "restore another cluster's backup even if IDs that this cluster has issued will then name different jobs")
 	return cmd
@@ -175,7 +175,7 @@ func (a *app) restoreBackup(ctx context.Context, path string, yes bool, opts cli
 		return a.out.PrintJSON(cl)
 	}
 	a.out.Printf("restored cluster %s from %s in %s\n", cl.ClusterID, path, output.FormatElapsed(time.Since(start)))
-	if opts.PauseSchedules {
+	if opts.Paused {
 		a.out.Printf(schedulesPausedText)
 	}
 	a.warnBackupAnomalies(cl.Anomalies)

@@ -57,11 +57,11 @@ changes made after the backup are lost. Clients and agents can keep running.
   4  Start the other nodes with empty data directories and --join.`,
 		Example: `  orrery cluster recover --data /var/lib/orrery --dry-run
   orrery cluster recover --data /var/lib/orrery
-  orrery cluster recover --data /var/lib/orrery --from-backup orrery.db --pause-schedules`,
+  orrery cluster recover --data /var/lib/orrery --from-backup orrery.db --paused`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if cfg.Backup == "" && (cfg.PauseSchedules || cfg.AllowDiverged) {
-				return exit.Usagef("no backup was specified; pass one with --from-backup FILE, which --pause-schedules and --allow-diverged require")
+			if cfg.Backup == "" && (cfg.Paused || cfg.AllowDiverged) {
+				return exit.Usagef("no backup was specified; pass one with --from-backup FILE, which --paused and --allow-diverged require")
 			}
 			cfg.Log = logs.logger(a.out.Stderr)
 			cfg.Version = version()
@@ -70,7 +70,7 @@ changes made after the backup are lost. Clients and agents can keep running.
 	}
 	cmd.Flags().StringVar(&cfg.Data, "data", "", "data `directory` of the stopped node")
 	cmd.Flags().StringVar(&cfg.Backup, "from-backup", "", "rebuild the cluster from this backup or rescue `file`; the data directory must be empty, except with --dry-run")
-	cmd.Flags().BoolVar(&cfg.PauseSchedules, "pause-schedules", false, "with --from-backup, pause all schedules")
+	cmd.Flags().BoolVar(&cfg.Paused, "paused", false, "with --from-backup, pause all schedules")
 	cmd.Flags().BoolVar(&cfg.AllowDiverged, "allow-diverged", false, "with --from-backup, accept the backup even if the node that created it reported diverged replicas at the time")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	cmd.Flags().BoolVar(&cfg.DryRun, "dry-run", false, "show how recent the node's data or the backup is and what may be missing, without changing any file")
@@ -148,7 +148,7 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	if r.Backup != nil {
 		a.out.Printf("when it is ready and has your data, start any other nodes with empty data directories and --join\n")
 	}
-	if cfg.PauseSchedules {
+	if cfg.Paused {
 		a.out.Printf(schedulesPausedText)
 	}
 	return nil

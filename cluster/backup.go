@@ -114,9 +114,8 @@ type restorer struct {
 
 // RestoreOptions configures [Node.Restore].
 type RestoreOptions struct {
-	// PauseSchedules pauses all schedules, so that they do not fire for ticks that were due after
-	// the backup was taken.
-	PauseSchedules bool `json:"pause_schedules,omitempty"`
+	// Paused leaves the restored cluster paused. See model.SettingsRow.Paused.
+	Paused bool `json:"paused,omitempty"`
 	// AllowDiverged accepts a backup that was created during a divergence alarm.
 	AllowDiverged bool `json:"-"`
 	// AllowIDReuse accepts the backup of an unrelated cluster even if this cluster has issued IDs.
@@ -147,8 +146,8 @@ func (re *restorer) restoreOnLeader(ctx context.Context, path string, opts Resto
 	if err == nil {
 		err = re.checkDiskSpaceOnAllNodes(info.SizeBytes)
 	}
-	if err == nil && opts.PauseSchedules {
-		_, err = backupfile.PauseSchedules(ctx, path, "restored from a backup")
+	if err == nil && opts.Paused {
+		err = backupfile.Pause(ctx, path)
 	}
 	if err == nil {
 		info.Anomalies, err = fsm.DryRunRestore(ctx, path, info)

@@ -232,7 +232,7 @@ func TestDivergence(t *testing.T) {
 		if _, err := follower.Restore(t.Context(), path, RestoreOptions{}); err == nil || !strings.Contains(err.Error(), "diverged replicas") {
 			t.Fatalf("Restore returned %v, want a rejection", err)
 		}
-		_, err = follower.Restore(t.Context(), path, RestoreOptions{AllowDiverged: true, PauseSchedules: true})
+		_, err = follower.Restore(t.Context(), path, RestoreOptions{AllowDiverged: true, Paused: true})
 		mustSucceed(t, err)
 		c.verifyReplicasEqual(t)
 		if info, err := c.node(1).Backup(t.Context(), path); err != nil || info.Diverged {

@@ -121,21 +121,3 @@ func TestRestoreRecomputesCounters(t *testing.T) {
 	c.verifyAndHash()
 	c.mustApply(c.tickCommand("s", 10, job.TickFired)) // the job that blocked this tick no longer exists
 }
-
-func TestPauseSchedulesInNamespaces(t *testing.T) {
-	t.Parallel()
-	b := harnessWithSchedule(t, job.OverlapAllow)
-	b.mustApply(&command.SetNamespace{Name: "shop"})
-	spec := b.scheduleRow("s").ScheduleSpec
-	b.applyItems(command.Item{Namespace: "shop", Command: &command.SetSchedule{Name: "s", Spec: spec}})
-	path := b.writeBackupFile()
-	if n, err := backupfile.PauseSchedules(t.Context(), path, "restored"); err != nil || n != 2 {
-		t.Fatalf("PauseSchedules = %d, %v; want 2, nil", n, err)
-	}
-	c, _ := restoreIntoNew(t, path)
-	for _, s := range c.machine.Schedules() {
-		if !s.Paused {
-			t.Errorf("%s is not paused", s.Key())
-		}
-	}
-}

@@ -26,6 +26,7 @@ func (a *clusterApplier) commands() []commandHandler {
 		noResult(a.trimFeed),
 		noResult(a.setSettings),
 		noResult(a.confirmShorterLease),
+		noResult(a.resumeCluster),
 		noResult(a.requestVerification),
 	}
 }

@@ -27,8 +27,8 @@ func (a *dispatchApplier) commands() []commandHandler {
 	return []commandHandler{withResult(a.dispatchJob), noResult(a.pruneStickyKeys)}
 }
 
-// CodeDispatchPaused is the error code for a dispatch that is rejected because the job's queue,
-// type or limit is paused. The job remains pending.
+// CodeDispatchPaused is the error code for a dispatch that is rejected because the cluster or the
+// job's queue, type or limit is paused. The job remains pending.
 const CodeDispatchPaused = "held"
 
 // CodeRunStopping is the error code for a dispatch that is rejected because a run or parent is about
@@ -69,7 +69,7 @@ func (a *dispatchApplier) canDispatchNewJob(j *model.Job, run *model.Run) bool {
 	return j.State == job.Pending && a.checkNotPaused(j) == nil && a.findStoppingRun(run, j) == nil
 }
 
-// checkNotPaused returns an error that names the paused queue, type or limit blocking j, or nil if
+// checkNotPaused returns an error that names the paused cluster, queue, type or limit blocking j, or nil if
 // there is none.
 func (a *dispatchApplier) checkNotPaused(j *model.Job) *job.Error {
 	resource := ""
@@ -81,6 +81,9 @@ func (a *dispatchApplier) checkNotPaused(j *model.Job) *job.Error {
 	}
 	if a.queueRows.IsPaused(j.QueueKey()) {
 		resource = "queue " + j.Queue
+	}
+	if a.settings.Paused {
+		resource = "the cluster"
 	}
 	if resource == "" {
 		return nil

@@ -149,6 +149,15 @@ func (a *scheduleApplier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.E
 	return nil
 }
 
+// skipDueTicks makes every schedule treat the ticks up to now as paused.
+func (a *scheduleApplier) skipDueTicks() {
+	for _, old := range slices.Collect(a.rows.RowsFrom("")) {
+		next := new(*old)
+		next.Rev, next.UpdatedAt, next.LastResumedAt = a.index, a.now, a.leaderClock
+		a.rows.Put(next.Key(), next)
+	}
+}
+
 // deleteSchedule deletes a schedule and its tick history.
 func (a *scheduleApplier) deleteSchedule(c *command.DeleteSchedule) *job.Error {
 	old, err := a.require(c.Name, c.ExpectedRev)

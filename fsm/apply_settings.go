@@ -58,6 +58,19 @@ func (a *clusterApplier) confirmShorterLease(c *command.ConfirmShorterLease) *jo
 	return nil
 }
 
+// resumeCluster ends the cluster's pause. The pauses of individual resources remain.
+func (a *clusterApplier) resumeCluster(*command.ResumeCluster) *job.Error {
+	if !a.settings.Paused {
+		return nil
+	}
+	next := new(*a.settingsRow())
+	next.Paused = false
+	a.putSettings(next)
+	a.schedules.skipDueTicks()
+	a.events.emit(job.SettingsChanged, "", "the cluster was resumed").Subject.Namespace = ""
+	return nil
+}
+
 // describeSettingsChange lists the changed settings with their old and new values.
 func describeSettingsChange(old, next *model.SettingsRow) string {
 	var parts []string

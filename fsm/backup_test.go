@@ -385,39 +385,6 @@ func TestDamagedBackups(t *testing.T) {
 	t.Logf("%d rejected, %d restored", rejected, same)
 }
 
-func TestPauseSchedules(t *testing.T) {
-	t.Parallel()
-	h := newHarness(t, Config{})
-	for _, name := range []string{"active", "paused", "timed"} {
-		spec := model.ScheduleSpec{Expressions: []string{"@daily"}, Template: model.Template{Spec: model.Spec{Type: "echo"}}}
-		model.NormalizeScheduleSpec(&spec)
-		h.mustApply(&command.SetSchedule{Name: name, Spec: spec})
-	}
-	h.mustApply(&command.PauseSchedule{Name: "paused", Paused: true, Reason: "by hand"})
-	h.mustApply(&command.PauseSchedule{Name: "timed", Paused: true, Reason: "briefly", Until: h.now.Add(job.Hour)})
-	path := h.writeBackupFile()
-	n, err := backupfile.PauseSchedules(t.Context(), path, "restored")
-	if err != nil || n != 2 {
-		t.Fatalf("PauseSchedules = %d, %v; want 2, nil", n, err)
-	}
-	info, err := backupfile.Verify(t.Context(), path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := strictDryRunRestore(t.Context(), path, info); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := h.machine.InstallSnapshot(t.Context(), path, SnapshotMarker{Index: h.lastIndex + 1, Term: 1}); err != nil {
-		t.Fatal(err)
-	}
-	for name, reason := range map[string]string{"active": "restored", "paused": "by hand", "timed": "briefly"} {
-		s, err := h.machine.Schedule(model.Key(name))
-		if err != nil || !s.Paused || s.PauseReason != reason || s.PausedAt == 0 || s.PausedUntil != 0 {
-			t.Errorf("schedule %s is not paused as expected: %+v, error %v", name, s, err)
-		}
-	}
-}
-
 // TestRestoreKeepsLongestLease restores a backup with a short lease setting into a cluster that has
 // used a 40s lease. Agents may still hold 40s leases, so the restore must not lower LongestLease.
 func TestRestoreKeepsLongestLease(t *testing.T) {

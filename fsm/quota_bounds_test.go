@@ -32,7 +32,7 @@ var commandsByBound = map[string]string{
 		delete_secret delete_channel delete_alert prune_enrollments revoke_watch_token prune_watch_tokens`,
 	"adds a small row that expires within a day":    "create_watch_token",
 	"limited by the maximum numbers of credentials": "create_token revoke_token revoke_enrollment delete_enrollment",
-	"not available to a namespace's roles": `init_cluster migrate verify_state record_uptime set_settings confirm_shorter_lease set_namespace
+	"not available to a namespace's roles": `init_cluster migrate verify_state record_uptime set_settings confirm_shorter_lease resume_cluster set_namespace
 		delete_namespace reencrypt_secret set_identity delete_identity set_quotas`,
 }
 

@@ -162,8 +162,8 @@ func TestRestore(t *testing.T) {
 		a.post(target, string(file), "Content-Type", "").wantStatus(200) // no content type, as with curl -T
 		c.callLog = nil
 
-		if post(target).wantStatus(200); c.restoreOptions.PauseSchedules {
-			t.Error("schedules were paused without pause_schedules")
+		if post(target).wantStatus(200); c.restoreOptions.Paused {
+			t.Error("schedules were paused without paused")
 		}
 		if c.restoreOptions.AllowDiverged {
 			t.Error("a diverged backup is allowed by default")
@@ -177,7 +177,7 @@ func TestRestore(t *testing.T) {
 		if post(target + "&allow_diverged=true").wantStatus(200); !c.restoreOptions.AllowDiverged {
 			t.Error("allow_diverged was ignored")
 		}
-		if post(target + "&pause_schedules=true").wantStatus(200); !c.restoreOptions.PauseSchedules {
+		if post(target + "&paused=true").wantStatus(200); !c.restoreOptions.Paused {
 			t.Error("schedules were not paused")
 		}
 		c.callLog = nil

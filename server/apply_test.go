@@ -367,7 +367,7 @@ func TestRestorePausesManySchedules(t *testing.T) {
 		f.apply(api.ApplyRequest{}, `(create .*\n?){200}`, documents...)
 		_, err := f.Backup(t.Context(), path, nil)
 		mustSucceed(t, err)
-		_, err = f.Restore(t.Context(), path, client.RestoreOptions{PauseSchedules: true})
+		_, err = f.Restore(t.Context(), path, client.RestoreOptions{Paused: true})
 		mustSucceed(t, err)
 		s, err := f.Schedule(t.Context(), "s199")
 		if err != nil || !s.Paused {

@@ -3,41 +3,31 @@ package backupfile
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// PauseSchedules pauses all schedules in a backup file indefinitely, including those with a timed
-// pause, and returns how many it changed. The file must not be in use. When a schedule is resumed
-// later, it skips the ticks that it has missed since the backup was created.
-func PauseSchedules(ctx context.Context, path, reason string) (n int, err error) {
-	err = EditInTx(ctx, path, func(tx *sql.Tx) error {
-		var now job.Time
-		if err := tx.QueryRowContext(ctx, "SELECT last_time FROM meta").Scan(&now); err != nil {
-			return err
-		}
-		return editDocs(ctx, tx, "schedules", func(s *model.Schedule) {
-			if !s.Paused {
-				s.Paused, s.PauseReason, s.PausedAt = true, reason, now
-			} else if s.PausedUntil == 0 {
-				return
-			}
-			n++
-			s.PausedUntil = 0
-			if s.Queued != 0 { // pausing a schedule always drops its queued tick
-				s.Queued, s.QueuedRun = 0, nil
-				s.Ticks.Paused++
-			}
-		})
+// Pause edits a backup file so that a cluster that is restored from it is paused until
+// command.ResumeCluster is applied. The file must not be in use.
+func Pause(ctx context.Context, path string) error {
+	err := EditInTx(ctx, path, func(tx *sql.Tx) error {
+		return errors.Join(
+			editSettings(ctx, tx, func(row *model.SettingsRow) { row.Paused = true }),
+			editDocs(ctx, tx, "schedules", func(s *model.Schedule) {
+				if s.Queued != 0 { // it would fire as soon as the previous tick's job ends
+					s.Queued, s.QueuedRun = 0, nil
+					s.Ticks.Paused++
+				}
+			}))
 	})
 	if err != nil {
-		return 0, fmt.Errorf("pause the schedules in the backup: %w", err)
+		return fmt.Errorf("mark the backup as paused: %w", err)
 	}
-	return n, nil
+	return nil
 }
 
 // EditInTx calls the change function in a transaction on a backup file and then updates the file's

@@ -93,6 +93,7 @@ func sampleCommands() []Command {
 		&ReportTicks{Schedule: "n", ScheduleID: 1, Agent: "a", AgentRev: 2, NextTickAt: 5, Ticks: []LocalTick{{PreviousCursor: 3, Tick: model.Tick{Planned: 4}, Attempts: []job.Attempt{{Number: 1}}}}},
 		&SetSettings{CheckRev: true, ExpectedRev: 1, Set: []model.SettingValue{{Name: "n", Value: 2}}, ResetNames: []string{"m"}},
 		&ConfirmShorterLease{SettingsRev: 1},
+		&ResumeCluster{},
 		&DeleteQueue{Queue: "q"},
 		&NotifyDependents{Job: 1},
 	}...)

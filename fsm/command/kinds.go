@@ -116,6 +116,7 @@ const (
 	KindRevokeWatchToken
 	KindPruneWatchTokens
 	KindRecordTokenUse
+	KindResumeCluster
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -172,6 +173,7 @@ var kindTable = [kindEnd]kindInfo{
 	KindRecordTick:           {"record_tick", newCommand[RecordTick], newWork, 1},
 	KindTriggerSchedule:      {"trigger_schedule", newCommand[TriggerSchedule], newWork, 1},
 	KindSetSettings:          {"set_settings", newCommand[SetSettings], essential, 1},
+	KindResumeCluster:        {"resume_cluster", newCommand[ResumeCluster], essential, 1},
 	KindConfirmShorterLease:  {"confirm_shorter_lease", newCommand[ConfirmShorterLease], essential, 1},
 	KindDeleteQueue:          {"delete_queue", newCommand[DeleteQueue], essential, 1},
 	KindSetNamespace:         {"set_namespace", newCommand[SetNamespace], ordinary, 1},

@@ -18,6 +18,13 @@ type SetSettings struct {
 // Kind implements Command.
 func (*SetSettings) Kind() Kind { return KindSetSettings }
 
+// ResumeCluster ends the pause that a restore began. Schedules skip the ticks that were due before it.
+// The command is ignored if the cluster is not paused.
+type ResumeCluster struct{}
+
+// Kind implements Command.
+func (*ResumeCluster) Kind() Kind { return KindResumeCluster }
+
 // ConfirmShorterLease records that every agent has switched to a shorter lease. The leader proposes it
 // after the lease setting has been reduced, once no agent holds a longer lease than the new
 // setting. The command is ignored if the settings have changed since revision SettingsRev.

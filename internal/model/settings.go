@@ -17,6 +17,8 @@ type Settings struct {
 	Rev uint64
 	// RestoreIndex is a copy of SettingsRow.RestoreIndex.
 	RestoreIndex uint64
+	// Paused is a copy of SettingsRow.Paused.
+	Paused bool
 	// Lease is how long an agent may go without a heartbeat before its jobs are reassigned. After
 	// Lease is reduced, an agent may still hold a longer lease that was granted earlier.
 	// LongestLease is the longest lease that any agent may still hold.
@@ -254,7 +256,7 @@ func (r *SettingsRow) EffectiveSettings() *Settings {
 				}
 			}
 		}
-		s.Rev, s.RestoreIndex, s.LongestLease = r.Rev, r.RestoreIndex, r.LongestLease
+		s.Rev, s.RestoreIndex, s.LongestLease, s.Paused = r.Rev, r.RestoreIndex, r.LongestLease, r.Paused
 	}
 	s.LongestLease = max(s.LongestLease, s.Lease)
 	return s

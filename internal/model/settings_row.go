@@ -32,6 +32,9 @@ type SettingsRow struct {
 	// attempts, because the restore discarded it.
 	RestoredAt          job.Time     `msg:"ra,omitempty"`
 	RestoreHoldDuration job.Duration `msg:"sf,omitempty"`
+	// Paused stops dispatch, schedules, workflow runs, expiry and retention. Only a restore or a rebuild
+	// sets it, so it never becomes true while the leader's services are running.
+	Paused bool `msg:"p,omitempty"`
 	// FormerClusterIDs identifies the clusters whose data this cluster inherited through recoveries,
 	// oldest first. Agents may keep the attempts that those clusters dispatched.
 	FormerClusterIDs []string `msg:"fc,omitempty"`

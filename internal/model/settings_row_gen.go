@@ -72,8 +72,8 @@ func (z SettingValue) Msgsize() (s int) {
 func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(13)
-	var zb0001Mask uint16 /* 13 bits */
+	zb0001Len := uint32(14)
+	var zb0001Mask uint16 /* 14 bits */
 	_ = zb0001Mask
 	if z.UpdatedAt == 0 {
 		zb0001Len--
@@ -99,21 +99,25 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if len(z.FormerClusterIDs) == 0 {
+	if z.Paused == false {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.ForeignRestoreIndex == 0 {
+	if len(z.FormerClusterIDs) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
+	if z.ForeignRestoreIndex == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200
+	}
 	if z.DefaultRetentionBytes == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x800
+		zb0001Mask |= 0x1000
 	}
 	if len(z.Overrides) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x1000
+		zb0001Mask |= 0x2000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -154,6 +158,11 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.RestoreHoldDuration))
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "p"
+			o = append(o, 0xa1, 0x70)
+			o = msgp.AppendBool(o, z.Paused)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "fc"
 			o = append(o, 0xa2, 0x66, 0x63)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.FormerClusterIDs)))
@@ -161,7 +170,7 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.FormerClusterIDs[za0001])
 			}
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "fr"
 			o = append(o, 0xa2, 0x66, 0x72)
 			o = msgp.AppendUint64(o, z.ForeignRestoreIndex)
@@ -226,12 +235,12 @@ func (z *SettingsRow) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.RepeatedTime.Through))
 			}
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "dr"
 			o = append(o, 0xa2, 0x64, 0x72)
 			o = msgp.AppendInt64(o, z.DefaultRetentionBytes)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Overrides)))
@@ -324,6 +333,12 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 				z.RestoreHoldDuration = job.Duration(zb0005)
+			}
+		case "p":
+			z.Paused, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Paused")
+				return
 			}
 		case "fc":
 			var zb0006 uint32
@@ -504,7 +519,7 @@ func (z *SettingsRow) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *SettingsRow) Msgsize() (s int) {
-	s = 1 + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.Int64Size + 2 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	s = 1 + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.UpdatedBy) + 3 + msgp.Int64Size + 2 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.FormerClusterIDs {
 		s += msgp.StringPrefixSize + len(z.FormerClusterIDs[za0001])
 	}

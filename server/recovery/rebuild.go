@@ -120,7 +120,7 @@ func decompressBackup(ctx context.Context, path string) error {
 	return checkSpace(stat.Size())
 }
 
-// validateBackup checks the backup at path and applies Config.PauseSchedules. It modifies the file.
+// validateBackup checks the backup at path and applies Config.Paused. It modifies the file.
 func (r *Recovery) validateBackup(ctx context.Context, path string) (backupfile.Info, error) {
 	info, err := backupfile.Verify(ctx, path)
 	if err == nil {
@@ -132,8 +132,8 @@ func (r *Recovery) validateBackup(ctx context.Context, path string) (backupfile.
 	if err == nil { // reject a backup with too few IDs left now, before it is installed
 		_, err = fsm.NextCounterBase(max(info.AppliedIndex+1, uint64(info.LastID)), time.Now()) //nolint:gosec // IDs are positive
 	}
-	if err == nil && r.cfg.PauseSchedules {
-		_, err = backupfile.PauseSchedules(ctx, path, "restored from a backup")
+	if err == nil && r.cfg.Paused {
+		err = backupfile.Pause(ctx, path)
 	}
 	if err == nil {
 		info.Anomalies, err = fsm.DryRunRestore(ctx, path, info)

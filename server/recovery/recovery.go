@@ -30,8 +30,8 @@ type Config struct {
 	// Backup is the path of a backup or rescue file. If it is set, the cluster is rebuilt from that
 	// file, and Data must be empty or missing unless DryRun is set.
 	Backup string
-	// PauseSchedules pauses all schedules in Backup.
-	PauseSchedules bool
+	// Paused leaves the cluster that is rebuilt from Backup paused.
+	Paused bool
 	// AllowDiverged accepts a Backup that was created during a divergence alarm.
 	AllowDiverged bool
 	// DryRun opens the directory for inspection only. No file is changed or created, not even the

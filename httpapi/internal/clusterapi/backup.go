@@ -73,7 +73,7 @@ func (h *Handler) backupRoutes() []rest.Route {
 				"All changes made since the backup was created are lost, so back up the current state first.",
 			Params: []rest.Param{
 				{Name: "confirm", Kind: "boolean", Doc: "Must be true, to confirm that all data in the cluster will be replaced."},
-				{Name: "pause_schedules", Kind: "boolean", Doc: "Pause all restored schedules so that they do not catch up on the ticks missed since the backup was created. " +
+				{Name: "paused", Kind: "boolean", Doc: "Pause all restored schedules so that they do not catch up on the ticks missed since the backup was created. " +
 					"Resume each schedule when it is safe to do so. Defaults to false."},
 				{Name: "allow_diverged", Kind: "boolean", Doc: "Accept a backup even if the node that created it had detected a data mismatch between nodes. Such a backup may contain incorrect data. Defaults to false."},
 				{Name: "allow_id_reuse", Kind: "boolean", Doc: "Accept the backup of an unrelated cluster even if this cluster has already issued IDs. Those IDs may then name different jobs and runs. " +
@@ -189,7 +189,7 @@ func (h *Handler) restoreBackup(x *rest.Exchange) (*api.ClusterInfo, error) {
 	q := x.Query
 	confirmed := q.Boolean("confirm", false)
 	opts := cluster.RestoreOptions{
-		PauseSchedules: q.Boolean("pause_schedules", false), AllowDiverged: q.Boolean("allow_diverged", false),
+		Paused: q.Boolean("paused", false), AllowDiverged: q.Boolean("allow_diverged", false),
 		AllowIDReuse: q.Boolean("allow_id_reuse", false), MayMoveFile: true,
 	}
 	if err := q.Err(); err != nil {

@@ -147,9 +147,9 @@ func digestMatches(header string, sum hash.Hash) bool {
 
 // RestoreOptions holds the options for [Client.Restore]. The zero value is valid.
 type RestoreOptions struct {
-	// PauseSchedules pauses all restored schedules. Without it, the schedules catch up on the ticks
+	// Paused pauses all restored schedules. Without it, the schedules catch up on the ticks
 	// that have become due since the backup was taken.
-	PauseSchedules bool
+	Paused bool
 	// AllowDiverged accepts a backup that was taken while its node reported divergence, meaning
 	// that the nodes' data differed. By default, such a backup is rejected with the code
 	// "backup_diverged".
@@ -178,7 +178,7 @@ func (c *Client) Restore(ctx context.Context, path string, opts RestoreOptions) 
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
-	query := params{"confirm": true, "pause_schedules": opts.PauseSchedules, "allow_diverged": opts.AllowDiverged, "allow_id_reuse": opts.AllowIDReuse}.encode()
+	query := params{"confirm": true, "paused": opts.Paused, "allow_diverged": opts.AllowDiverged, "allow_id_reuse": opts.AllowIDReuse}.encode()
 	r := request{
 		method: http.MethodPost, path: "/v1/cluster/restore", longPollWait: restoreTimeout, query: query,
 		header: http.Header{
