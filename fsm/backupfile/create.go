@@ -23,7 +23,7 @@ const (
 	sqlConvertToBackup   = sqlCreateBackupTable + `;
 INSERT INTO backup SELECT ?, cluster_id, applied_index, applied_term, ? FROM meta;
 UPDATE meta SET stamp = NULL, applied_index = 0, applied_term = 0, conf_index = 0, conf = NULL, marker_index = 0, marker_term = 0, marker_conf_index = 0, marker_conf = NULL`
-	sqlReadBackup = "SELECT made_at, cluster_id, applied_index, applied_term, version, (SELECT last_id FROM meta) FROM backup"
+	sqlReadBackup = "SELECT made_at, cluster_id, applied_index, applied_term, version, (SELECT last_id FROM meta), (SELECT last_time FROM meta) FROM backup"
 )
 
 // backupHeadroomBytes is the disk space that must remain free after a backup when no disk reserve

@@ -25,6 +25,8 @@ type Info struct {
 	ClusterID string
 	// AppliedIndex and AppliedTerm identify the last log entry included in the backup.
 	AppliedIndex, AppliedTerm uint64
+	// LastEntryTime is the timestamp of that entry.
+	LastEntryTime job.Time
 	// LastID is the highest ID that had been issued.
 	LastID job.ID
 	// ProgramVersion is the Orrery version that created the backup.
@@ -179,7 +181,7 @@ func readBackupInfo(ctx context.Context, path string) (info Info, err error) {
 			return info, bad(cmp.Or(err, errors.New(detail)))
 		}
 	}
-	if err := db.QueryRowContext(ctx, sqlReadBackup).Scan(&info.CreatedAt, &info.ClusterID, &info.AppliedIndex, &info.AppliedTerm, &info.ProgramVersion, &info.LastID); err != nil {
+	if err := db.QueryRowContext(ctx, sqlReadBackup).Scan(&info.CreatedAt, &info.ClusterID, &info.AppliedIndex, &info.AppliedTerm, &info.ProgramVersion, &info.LastID, &info.LastEntryTime); err != nil {
 		return info, bad(err)
 	}
 	return info, nil

@@ -1,0 +1,82 @@
+package archive
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/klauspost/compress/zstd"
+	"github.com/tinylib/msgp/msgp"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// A segment is a Zstandard frame followed by its checksum. The frame contains the segment's name,
+// and then the index, term and data of each command, in MessagePack.
+
+// maxSegmentBytes limits the size of a segment, before and after compression.
+const maxSegmentBytes = 256 << 20
+
+var errRenamed = errors.New("its content belongs to an object with another name")
+
+// EncodeSegment returns the description and the unencrypted content of a segment that covers the
+// log indexes from first to last. entries are the commands in that range; there must be at least
+// one. A restore holds whole segments in memory, so keep them to a few MiB.
+func EncodeSegment(clusterID string, first, last uint64, entries []fsm.Entry) (Object, []byte, error) {
+	start, startErr := entryTime(entries[0])
+	end, endErr := entryTime(entries[len(entries)-1])
+	enc, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(1<<20))
+	if err := errors.Join(startErr, endErr, err); err != nil {
+		return Object{}, nil, err
+	}
+	o := Object{Kind: Segment, ClusterID: clusterID, First: first, Last: last, Start: start, End: end}
+	b := []byte(o.Name())
+	for _, e := range entries {
+		b = msgp.AppendBytes(msgp.AppendUint64(msgp.AppendUint64(b, e.Index), e.Term), e.Data)
+	}
+	return o, record.AppendChecksum(enc.EncodeAll(b, nil)), nil
+}
+
+func decodeSegment(o Object, b []byte) (entries []fsm.Entry, err error) {
+	if b, err = record.VerifyChecksum(b); err != nil {
+		return nil, ErrDamaged
+	}
+	dec, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxSegmentBytes))
+	if err != nil {
+		return nil, err
+	}
+	defer dec.Close()
+	if b, err = dec.DecodeAll(b, nil); err != nil {
+		return nil, err
+	}
+	b, ok := bytes.CutPrefix(b, []byte(o.Name()))
+	if !ok {
+		return nil, errRenamed
+	}
+	for len(b) > 0 {
+		var e fsm.Entry
+		var errs [3]error
+		e.Index, b, errs[0] = msgp.ReadUint64Bytes(b)
+		e.Term, b, errs[1] = msgp.ReadUint64Bytes(b)
+		e.Data, b, errs[2] = msgp.ReadBytesZC(b)
+		if err := cmp.Or(errs[:]...); err != nil {
+			return nil, err
+		}
+		entries = append(entries, e)
+	}
+	return entries, nil
+}
+
+// entryTime returns the time at which the leader proposed an entry.
+func entryTime(e fsm.Entry) (job.Time, error) {
+	decoded, err := command.Decode(e.Data)
+	if err != nil {
+		return 0, fmt.Errorf("log entry %d: %w", e.Index, err)
+	}
+	defer decoded.Release()
+	return decoded.LeaderTime, nil
+}
