@@ -7,6 +7,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // Sandbox is a disposable in-memory copy of the declarative resources, such as job types and
@@ -37,6 +39,12 @@ func (m *Machine) NewSandbox() *Sandbox {
 	c.liveStore.CurrentSchemaVersion.Store(int64(s.schemaVersion))
 	c.setAppliedPosition(s.appliedIndex, s.appliedTerm)
 	return &Sandbox{Machine: c}
+}
+
+// HideIdentities makes every name a cluster administrator in the sandbox, so that no result depends on
+// which identities exist or which roles they have.
+func (s *Sandbox) HideIdentities() {
+	s.Machine.state.tables.StandInIdentity = &model.Identity{Roles: access.Local().Bindings}
 }
 
 // Apply applies commands that change declarative resources, as one log entry with the given time. It

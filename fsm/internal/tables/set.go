@@ -67,6 +67,9 @@ type Set struct {
 	tables        []*table
 	usage         sync.Map // *Usage by namespace
 	residentBytes atomic.Int64
+
+	// StandInIdentity, if set, is the result of Identity for every name. Only a sandbox sets it.
+	StandInIdentity *model.Identity
 }
 
 // Config sets the cache limits, which determine how many rows stay in memory after they have been
@@ -209,6 +212,9 @@ func (s *Set) InDeletedNamespace(namespace string, id job.ID) bool {
 
 // Identity returns the identity with the given name, or nil if there is none.
 func (s *Set) Identity(name string) *model.Identity {
+	if s.StandInIdentity != nil {
+		return s.StandInIdentity
+	}
 	row, _ := s.Identities.Peek(model.Key(name))
 	return row
 }

@@ -1075,6 +1075,8 @@ var fieldDocs = map[string]string{
 
 	"api.ApplyResult.unchanged": "The number of resources that already match the files.",
 
+	"api.ApplyResult.warnings": "Describes what a viewer's dry run did not compare.",
+
 	"api.ResourceChange.action": "The type of change. adopt adds a resource to the set without changing its definition.",
 
 	"api.ResourceChange.kind": "The kind of resource, such as schedule.",
@@ -1205,6 +1207,8 @@ var fieldDocs = map[string]string{
 
 	"api.ClusterInfo.upgrade": "The progress of a rolling upgrade. Absent if no upgrade is in progress, or if there is no leader.",
 
+	"api.ClusterInfo.paused": "True if the cluster was restored with paused=true and has not been resumed. No jobs start, no schedules fire, no workflow runs advance and nothing expires.",
+
 	"api.ClusterInfo.node": "The ID of this node.",
 
 	"api.ClusterInfo.leader": "The ID of the leader. Empty while there is no leader.",
@@ -1287,7 +1291,17 @@ var fieldDocs = map[string]string{
 
 	"api.Member.memory": "The node's memory limit and usage. Omitted if the node has not reported them.",
 
+	"api.Member.backup": "The state of the continuous backup. Omitted if the node runs without --backup-to. Only the leader uploads, so a follower reports nothing but the location.",
+
 	"api.Member.state": "The node's state: ready, joining, installing (receiving a snapshot), restoring, draining, degraded, stopping, stopped, unreachable, or unknown if no leader is available.",
+
+	"api.BackupStatus.location": "The directory or s3:// URL.",
+
+	"api.BackupStatus.index": "The last log entry that can be restored from the location. Omitted if it is unknown.",
+
+	"api.BackupStatus.lag": "How long changes have been waiting for this leader to upload them. Omitted if none are waiting.",
+
+	"api.BackupStatus.error": "The reason that the latest attempt failed. Omitted if it succeeded.",
 
 	"api.SnapshotProgress.bytes": "The number of bytes received so far.",
 
