@@ -99,8 +99,6 @@ func (a *app) warnBackupAnomalies(n int) {
 	}
 }
 
-const schedulesPausedText = "all schedules are paused; list them with `orrery schedule ls` and resume each with `orrery schedule resume NAME`\n"
-
 func newRestoreCmd(a *app) *cobra.Command {
 	var yes bool
 	var opts client.RestoreOptions
@@ -114,7 +112,10 @@ All changes made after the backup are lost:
   - Jobs submitted after the backup no longer exist.
   - Jobs that finished after the backup run again.
   - Schedules fire again for the times since the backup, according to their catch-up
-    policies. Use --paused to prevent that, then review and resume each schedule.
+    policies.
+
+With --paused, nothing runs or expires until "orrery cluster resume", so you can first cancel
+the work that must not repeat. Schedules then skip the ticks since the backup.
 
 If the cluster is lost, do not start an empty one. Rebuild it with
 "orrery cluster recover --from-backup" instead.
@@ -130,7 +131,7 @@ example to refresh a staging copy. Stop that cluster's clients first.`,
 		}),
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
-	cmd.Flags().BoolVar(&opts.Paused, "paused", false, "pause all restored schedules")
+	cmd.Flags().BoolVar(&opts.Paused, "paused", false, `run and expire nothing until "orrery cluster resume"`)
 	cmd.Flags().BoolVar(&opts.AllowDiverged, "allow-diverged", false, "restore the backup even if the node that created it reported diverged replicas at the time")
 	cmd.Flags().BoolVar(&opts.AllowIDReuse, "allow-id-reuse", false, "restore another cluster's backup even if IDs that this cluster has issued will then name different jobs")
 	return cmd
@@ -146,6 +147,9 @@ func (a *app) restoreBackup(ctx context.Context, path string, yes bool, opts cli
 	case info.Size() == 0:
 		return exit.Failuref("", "%s is empty", path)
 	}
+	if !opts.Paused {
+		a.warnIfBackupExpired(ctx, path)
+	}
 	if !yes {
 		cl, err := a.client.Cluster(ctx)
 		if err != nil {
@@ -153,7 +157,7 @@ func (a *app) restoreBackup(ctx context.Context, path string, yes bool, opts cli
 		}
 		question := fmt.Sprintf("All data in cluster %s (%s, applied index %d) will be replaced with the %s backup %s from %s. Continue?",
 			cmp.Or(cl.ClusterID, "(no ID)"), textutil.FormatCount(len(cl.Servers), "node"), cl.Applied, textutil.FormatBytes(info.Size()), path, info.ModTime().Format(time.DateTime))
-		if err := a.requireConfirmation(ctx, question); err != nil {
+		if opts.Paused, err = a.confirmRestore(ctx, question, opts.Paused); err != nil {
 			return err
 		}
 	}
@@ -175,8 +179,8 @@ func (a *app) restoreBackup(ctx context.Context, path string, yes bool, opts cli
 		return a.out.PrintJSON(cl)
 	}
 	a.out.Printf("restored cluster %s from %s in %s\n", cl.ClusterID, path, output.FormatElapsed(time.Since(start)))
-	if opts.Paused {
-		a.out.Printf(schedulesPausedText)
+	if cl.Paused {
+		a.out.Printf("%s\n", clusterPausedText)
 	}
 	a.warnBackupAnomalies(cl.Anomalies)
 	return nil

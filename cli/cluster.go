@@ -31,7 +31,7 @@ that only the leader can handle are forwarded to it.`,
   orrery cluster remove n-k3xq7w2abc`,
 	},
 		newClusterStatusCmd(a), newClusterMembersCmd(a), newClusterJoinCmd(a), newClusterRemoveCmd(a), newClusterTransferCmd(a),
-		newClusterDrainCmd(a), newClusterVerifyCmd(a), newClusterSnapshotCmd(a), newClusterKeyCmd(a), newClusterCACmd(a), newClusterRecoverCmd(a),
+		newClusterDrainCmd(a), newClusterVerifyCmd(a), newClusterSnapshotCmd(a), newClusterKeyCmd(a), newClusterCACmd(a), newClusterRecoverCmd(a), newClusterResumeCmd(a),
 	)
 }
 
@@ -75,6 +75,9 @@ func (a *app) showCluster(cl *api.ClusterInfo, now time.Time) error {
 		a.out.Printf("cluster %s, %s, no leader\n", name, textutil.FormatCount(len(cl.Servers), "node"))
 	default:
 		a.out.Printf("cluster %s, %s, leader %s, term %d, cluster version %d\n", name, textutil.FormatCount(len(cl.Servers), "node"), cl.Leader, cl.Term, cl.ClusterVersion)
+	}
+	if cl.Paused {
+		a.out.Printf("%s\n", clusterPausedText)
 	}
 	members := membersOrLocalView(cl)
 	if len(members) > 0 && name != "" {

@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -12,7 +15,6 @@ import (
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/internal/text/remedy"
 	"github.com/orrery-io/orrery/server/recovery"
-	"github.com/spf13/cobra"
 )
 
 func newClusterRecoverCmd(a *app) *cobra.Command {
@@ -70,7 +72,7 @@ changes made after the backup are lost. Clients and agents can keep running.
 	}
 	cmd.Flags().StringVar(&cfg.Data, "data", "", "data `directory` of the stopped node")
 	cmd.Flags().StringVar(&cfg.Backup, "from-backup", "", "rebuild the cluster from this backup or rescue `file`; the data directory must be empty, except with --dry-run")
-	cmd.Flags().BoolVar(&cfg.Paused, "paused", false, "with --from-backup, pause all schedules")
+	cmd.Flags().BoolVar(&cfg.Paused, "paused", false, `with --from-backup, run and expire nothing until "orrery cluster resume"`)
 	cmd.Flags().BoolVar(&cfg.AllowDiverged, "allow-diverged", false, "with --from-backup, accept the backup even if the node that created it reported diverged replicas at the time")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	cmd.Flags().BoolVar(&cfg.DryRun, "dry-run", false, "show how recent the node's data or the backup is and what may be missing, without changing any file")
@@ -94,6 +96,7 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	defer func() { err = errors.Join(err, r.Close()) }()
 	if r.Backup != nil {
 		a.warnBackupAnomalies(r.Backup.Anomalies.Count)
+		a.warnIfHistoryExpired(r.BackupSettings, r.LastCommandTime)
 	}
 	rescueFiles := r.RescueFiles(ctx)
 	switch {
@@ -115,12 +118,12 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	if rescueErr != nil {
 		return exit.Failuref("", "%s", rescueErr)
 	}
-	question, retryHint := "Recover the cluster from this node?", "no data was lost; it is safe to run the command again"
+	retryHint := "no data was lost; it is safe to run the command again"
 	if r.Backup != nil {
-		question, retryHint = "Rebuild the cluster from this backup?", "the backup is unchanged; move the data directory aside and run the command again"
+		retryHint = "the backup is unchanged; move the data directory aside and run the command again"
 	}
 	if !yes {
-		if err := a.requireConfirmation(ctx, question); err != nil {
+		if err := a.confirmRecovery(ctx, r); err != nil {
 			if failed := r.Cancel(); failed != nil {
 				return exit.Failuref("move the data directory aside", "the rebuild was aborted, but its temporary files could not be removed: %s", failed)
 			}
@@ -148,10 +151,21 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	if r.Backup != nil {
 		a.out.Printf("when it is ready and has your data, start any other nodes with empty data directories and --join\n")
 	}
-	if cfg.Paused {
-		a.out.Printf(schedulesPausedText)
+	if r.Backup != nil && r.BackupSettings.Paused {
+		a.out.Printf("%s\n", clusterPausedText)
 	}
 	return nil
+}
+
+func (a *app) confirmRecovery(ctx context.Context, r *recovery.Recovery) error {
+	if r.Backup == nil {
+		return a.requireConfirmation(ctx, "Recover the cluster from this node?")
+	}
+	paused, err := a.confirmRestore(ctx, "Rebuild the cluster from this backup?", r.BackupSettings.Paused)
+	if err != nil || paused == r.BackupSettings.Paused {
+		return err
+	}
+	return r.Pause(ctx)
 }
 
 // dataRecencyText describes how recent the node's data is and what may be missing.

@@ -23,6 +23,7 @@ var requestToCommandRules = []struct {
 	{regexp.MustCompile(`GET /v1/batches\?parent=(\d+)&state=([a-z_,]+)`), "orrery batch ls --parent $1 --state $2"},
 	{regexp.MustCompile(`POST /v1/batches/(\d+)/close`), "orrery batch close $1"},
 	{regexp.MustCompile(`POST /v1/(queue|type|schedule)s/(\S+)/resume`), "orrery $1 resume $2"},
+	{regexp.MustCompile(`POST /v1/cluster/resume`), "orrery cluster resume"},
 	{regexp.MustCompile(`PATCH /v1/limits/(\S+) \{"(concurrency|weight)":N\}`), "orrery limit set $1 --$2 N"},
 	{regexp.MustCompile(`PATCH /v1/limits/(\S+) \{"rate":\{"n":N,"per":"(\w+)"\}\}`), "orrery limit set $1 --rate N/$2"},
 	{regexp.MustCompile(`PUT /v1/limits/KEY`), "orrery limit set KEY"},

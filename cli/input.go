@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -81,14 +82,27 @@ func checkJSON(b []byte) error {
 
 // requireConfirmation prompts the user and returns an error unless the user enters "y" or "yes".
 func (a *app) requireConfirmation(ctx context.Context, question string) error {
+	answer, err := a.ask(ctx, question, "[y/N]")
+	return cmp.Or(err, requireYes(answer))
+}
+
+func requireYes(answer string) error {
+	if answer == "y" || answer == "yes" {
+		return nil
+	}
+	return exit.Failuref("", "aborted; nothing was changed")
+}
+
+// ask prompts the user and returns the answer in lower case.
+func (a *app) ask(ctx context.Context, question, choices string) (string, error) {
 	if f, ok := a.stdin.(interface{ Fd() uintptr }); ok && f != nil && !output.IsTerminal(a.stdin) {
 		hint := "use --yes to skip the prompt"
 		if effect, ok := strings.CutSuffix(question, ". Continue?"); ok {
 			hint = effect + "; " + hint
 		}
-		return exit.Usagef("cannot prompt for confirmation without a terminal").WithHint(hint)
+		return "", exit.Usagef("cannot prompt for confirmation without a terminal").WithHint(hint)
 	}
-	a.out.StderrPrintf("%s [y/N] ", question)
+	a.out.StderrPrintf("%s %s ", question, choices)
 	answer := make(chan string, 1)
 	go func() {
 		text, err := bufio.NewReader(io.LimitReader(a.stdin, 1024)).ReadString('\n')
@@ -100,13 +114,9 @@ func (a *app) requireConfirmation(ctx context.Context, question string) error {
 	select {
 	case <-ctx.Done():
 		a.out.StderrPrintf("\n")
-		return context.Cause(ctx)
+		return "", context.Cause(ctx)
 	case text := <-answer:
-		switch strings.ToLower(strings.TrimSpace(text)) {
-		case "y", "yes":
-			return nil
-		}
-		return exit.Failuref("", "aborted; nothing was changed")
+		return strings.ToLower(strings.TrimSpace(text)), nil
 	}
 }
 

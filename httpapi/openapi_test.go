@@ -98,7 +98,7 @@ func TestOpenAPIListsEveryRoute(t *testing.T) {
 			"POST /v1/explain", "GET /v1/limits", "GET /v1/limits/{key}", "PUT /v1/limits/{key}", "DELETE /v1/limits/{key}", "POST /v1/limits/{key}/pause", "POST /v1/limits/{key}/resume", "GET /v1/types", "PUT /v1/types/{name}",
 			"PATCH /v1/jobs/{id}", "DELETE /v1/jobs/{id}", "GET /v1/stats", "GET /v1/overview", "GET /v1/health", "GET /v1/agents", "GET /v1/agents/{id}", "GET /v1/agents/connect", "GET /v1/events", "POST /v1/events", "GET /v1/cluster",
 			"POST /v1/cluster/join", "POST /v1/cluster/remove", "POST /v1/cluster/transfer", "POST /v1/cluster/drain",
-			"GET /v1/history", "POST /v1/cluster/verify", "POST /v1/cluster/snapshot", "POST /v1/cluster/backup", "POST /v1/cluster/restore",
+			"GET /v1/history", "POST /v1/cluster/verify", "POST /v1/cluster/snapshot", "POST /v1/cluster/backup", "POST /v1/cluster/restore", "POST /v1/cluster/resume",
 			"GET /healthz", "GET /readyz", "GET /metrics", "GET /openapi.json", "GET /docs",
 		} {
 			if !slices.Contains(listed, p) {

@@ -19,6 +19,8 @@ type WaitReasonKind string
 
 // Kinds of wait reasons.
 const (
+	// ClusterPaused means that the cluster was restored in the paused state and has not been resumed.
+	ClusterPaused WaitReasonKind = "cluster_paused"
 	// QueuePaused means that the job's queue is paused.
 	QueuePaused WaitReasonKind = "queue_paused"
 	// TypePaused means that the job's type is paused.
@@ -79,7 +81,7 @@ type WaitReason struct {
 // IsPersistent reports whether the condition is expected to last until an operator intervenes.
 func (r *WaitReason) IsPersistent() bool {
 	switch r.Kind {
-	case QueuePaused, TypePaused, KeyPaused:
+	case ClusterPaused, QueuePaused, TypePaused, KeyPaused:
 		return r.Until == 0
 	case NoAgent, VersionGone, InvalidSelector:
 		return true
@@ -173,6 +175,9 @@ func (ex *waitExplainer) explainPendingJob(row *model.Job, matches selectorMatch
 func (ex *waitExplainer) explainGates(g *readyGroup) (reasons []WaitReason) {
 	addPause := func(kind WaitReasonKind, subject, key string, p *job.Pause) {
 		reasons = append(reasons, WaitReason{Kind: kind, Key: key, Text: subject + " has been paused" + describePause(p), Until: p.Until})
+	}
+	if ex.gates.clusterPaused {
+		reasons = append(reasons, WaitReason{Kind: ClusterPaused, Text: "the cluster is paused after a restore"})
 	}
 	if ex.gates.diskFull {
 		reasons = append(reasons, WaitReason{Kind: DiskFull, Text: "no jobs are dispatched while the cluster's disks are almost full; add space, cancel and delete runs, or delete jobs"})

@@ -19,13 +19,15 @@ type dispatchGates struct {
 	restoreHoldEnd job.Time
 	// diskFull leaves the remaining disk space to the results and logs of running jobs.
 	diskFull bool
+	// clusterPaused is set from a paused restore until shortly after the cluster resumes.
+	clusterPaused bool
 
 	blocker     dispatchBlocker
 	readyGroups *readyGroups
 }
 
 func (dg *dispatchGates) blocks(g *readyGroup) bool {
-	blocksAll := dg.diskFull || dg.restoreHoldEnd != 0
+	blocksAll := dg.diskFull || dg.clusterPaused || dg.restoreHoldEnd != 0
 	return blocksAll || dg.isPaused(g.key, g.constraints) || dg.circuits.blocks(g)
 }
 

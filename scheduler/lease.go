@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/sys/chanutil"
 	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -166,6 +167,7 @@ func (t *leaderTerm) sendWelcomeWithLease(a *agent, drop []wire.HeldAttempt, fx 
 // duration to the agents.
 func (t *leaderTerm) reloadSettings() {
 	t.setSettings(t.scheduler.machine.Settings())
+	chanutil.Notify(t.settingsChanged)
 	t.leaderConfirmQueue.afterConfirmation(func(_ time.Duration, fx *deferredEffects) {
 		for _, a := range t.agents.byKey {
 			if a.session == sessionWelcomed && a.lease.offeredDuration != t.settings.Lease.Duration() {

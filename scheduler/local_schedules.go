@@ -96,14 +96,17 @@ func (l *localSchedules) reload(key model.Key) {
 func (t *leaderTerm) recheckLocalSchedulesLoop(ctx context.Context) {
 	for {
 		changed := t.localSchedules.store.AccessChanged()
-		t.withLockThenRunEffects(ctx, func(*deferredEffects) {
-			for key := range t.localSchedules.keysByAgent {
-				t.localSchedules.sendToAgentIfChanged(t.agents.byKey[key])
-			}
-		})
+		t.withLockThenRunEffects(ctx, func(*deferredEffects) { t.localSchedules.sendChanges() })
 		if !chanutil.Wait(ctx, changed) {
 			return
 		}
+	}
+}
+
+// sendChanges sends their local schedules to all agents whose copies are outdated.
+func (l *localSchedules) sendChanges() {
+	for key := range l.keysByAgent {
+		l.sendToAgentIfChanged(l.agents.byKey[key])
 	}
 }
 
@@ -135,6 +138,7 @@ func (l *localSchedules) sendToAgentIfChanged(a *agent) {
 // their job types. The version in the returned message is a checksum of the definitions.
 func (l *localSchedules) encodeForAgent(a *agent) (*wire.ScheduleSync, error) {
 	m, sum := &wire.ScheduleSync{LeaderUnixMillis: int64(l.store.Now()), RestoredMillis: int64(l.store.Settings().RestoredAt)}, fnv.New64a()
+	clusterPaused := l.store.Settings().Paused // before reading the rows, which a resume also changes
 	for _, key := range l.keysByAgent[a.key] {
 		row, err := l.store.Schedule(key)
 		if err != nil || row.Agent != a.id {
@@ -146,6 +150,8 @@ func (l *localSchedules) encodeForAgent(a *agent) (*wire.ScheduleSync, error) {
 		}
 		if !row.Paused {
 			def.PausedUntil = row.LastResumedAt // for an agent that was down when the pause ended
+		} else if row.PausedUntil != 0 {
+			def.PausedUntil = max(row.PausedUntil, row.LastResumedAt) // the cluster's pause may have lasted longer
 		}
 		def.RunAs = "" // the agent does not need it
 		var defaults *job.Defaults
@@ -153,7 +159,7 @@ func (l *localSchedules) encodeForAgent(a *agent) (*wire.ScheduleSync, error) {
 			defaults = of.Defaults
 			def.Template.Spec = model.TemplateSpecWithDefaults(&row.Template, defaults)
 		}
-		if access.Resolve(l.store, row.ResponsibleIdentity()).CheckSchedule(row.Namespace, &row.ScheduleSpec, defaults) != nil {
+		if clusterPaused || access.Resolve(l.store, row.ResponsibleIdentity()).CheckSchedule(row.Namespace, &row.ScheduleSpec, defaults) != nil {
 			def.Paused, def.PausedUntil = true, 0
 		}
 		var text bytes.Buffer

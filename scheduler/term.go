@@ -33,6 +33,7 @@ type leaderTerm struct {
 	agentInbox      *mailbox[wire.Envelope]
 	proposalQueue   *mailbox[pendingProposal]
 	dueJobProcessor dueJobProcessor
+	settingsChanged chan struct{}
 	groupLoader     *groupLoader // its methods lock mu themselves
 	// resultBacklogBytes is the size of the results that wait to be committed.
 	resultBacklogBytes atomic.Int64
@@ -83,7 +84,7 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 	t := &leaderTerm{
 		scheduler: s, raftTerm: number, log: cfg.Log.With(obs.Term(number)), clock: termClock{time.Now()},
 		agentInbox: newMailbox[wire.Envelope](), proposalQueue: newMailbox[pendingProposal](),
-		feedCursor: new(feedCursor), timers: timerq.New(),
+		feedCursor: new(feedCursor), timers: timerq.New(), settingsChanged: newWakeChannel(),
 		agents: newAgentRegistry(), sequencer: messageSequencer{lastSeq: number << seqCounterBits}, leaderConfirmQueue: newConfirmQueue(),
 	}
 	t.dueJobProcessor = dueJobProcessor{
@@ -143,7 +144,7 @@ func (t *leaderTerm) run(ctx context.Context) error {
 		// Run two dispatch loops, so that new dispatches need not wait for the previous entry to
 		// commit.
 		t.dispatchLoop, t.dispatchLoop,
-		t.timerLoop, t.groupLoader.refillLoop, t.whenFullLoop, t.pruneRatesLoop, t.dueJobProcessor.dueLoop, t.dueJobProcessor.expiryLoop, t.lowerLongestLeaseLoop,
+		t.timerLoop, t.groupLoader.refillLoop, t.whenFullLoop, t.pruneRatesLoop, t.dueJobProcessor.dueLoop, t.expiryLoop, t.lowerLongestLeaseLoop,
 		t.recheckLocalSchedulesLoop,
 		func(ctx context.Context) { t.placement.selectionLoop(ctx, &t.mu) },
 		t.groupLoader.spillLoop,
@@ -169,6 +170,7 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 	t.feedCursor.logIndex = last.Index
 	t.gates.circuits.termStart = job.Fence(last.Index)
 	t.setSettings(m.Settings())
+	t.gates.clusterPaused = t.settings.Paused
 	t.holdDispatchAfterRestore(m.Settings())
 	t.attempts.foreignRestoreIndex = m.Settings().ForeignRestoreIndex
 	t.reportProposer.restoreIndex = m.Settings().RestoreIndex

@@ -355,27 +355,6 @@ func TestResourcesKeepTheirAuthorsRoles(t *testing.T) {
 	})
 }
 
-// Pausing this many schedules makes the backup file grow.
-func TestRestorePausesManySchedules(t *testing.T) {
-	t.Parallel()
-	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
-		f, path := newApplyFixture(t, sim), filepath.Join(t.TempDir(), "backup")
-		var documents []string
-		for i := range 200 {
-			documents = append(documents, fmt.Sprintf("{kind: schedule, name: s%d, expressions: '@yearly', template: {type: echo}}", i))
-		}
-		f.apply(api.ApplyRequest{}, `(create .*\n?){200}`, documents...)
-		_, err := f.Backup(t.Context(), path, nil)
-		mustSucceed(t, err)
-		_, err = f.Restore(t.Context(), path, client.RestoreOptions{Paused: true})
-		mustSucceed(t, err)
-		s, err := f.Schedule(t.Context(), "s199")
-		if err != nil || !s.Paused {
-			t.Errorf("want a paused schedule, got %+v, %v", s, err)
-		}
-	})
-}
-
 func TestPruneKeepsWhatOldChildVersionsNeed(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {

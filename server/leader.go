@@ -30,20 +30,20 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 	})
 	return []leader.Service{
 		{Name: "scheduler", Lead: s.scheduler.Lead},
-		{Name: "ticks", Lead: schedules.New(schedules.Config{
+		leader.AfterResume(s.stateMachine, leader.Service{Name: "ticks", Lead: schedules.New(schedules.Config{
 			Machine: s.stateMachine, Admitter: s.admitter, Propose: s.proposeBackground, Log: s.cfg.Log, Registerer: s.metricsRegistry,
 			Tracer:          s.tracer,
 			MaxMetricLabels: s.cfg.MetricsLabelLimit,
 			NewRunSpec: func(ctx context.Context, namespace, workflow string, input job.JSON) (*model.RunSpec, error) {
 				return workflows.Definitions.NewRunSpec(ctx, namespace, workflow, 0, input)
 			},
-		}).Lead},
+		}).Lead}),
 		{Name: "batches", Lead: batches.New(batches.Config{
 			Machine: s.stateMachine, Propose: s.proposeBackground, DiskFull: s.diskFullFunc(), Log: s.cfg.Log, Registerer: s.metricsRegistry,
 		}).Lead},
 		{Name: "pauses", Lead: pauses.New(pauses.Config{Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log}).Lead},
 		{Name: "retention", Lead: s.retention.Lead},
-		{Name: "runs", Lead: workflows.Lead},
+		leader.AfterResume(s.stateMachine, leader.Service{Name: "runs", Lead: workflows.Lead}),
 		{Name: "alerts", Lead: s.newAlertService().Lead},
 		{Name: "operations", Lead: operations.New(operations.Config{
 			Machine: s.stateMachine, Admitter: s.admitter, Propose: s.proposeBackground, DiskLow: s.diskLow, Log: s.cfg.Log, Registerer: s.metricsRegistry,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 const (
@@ -28,7 +29,7 @@ var (
 
 // ClusterKinds returns the kinds of condition that belong to no namespace.
 func ClusterKinds() []string {
-	return slices.Concat([]string{api.ConditionQuorumLost, api.ConditionNodeDown}, memberKinds, statusKinds)
+	return slices.Concat([]string{api.ConditionQuorumLost, api.ConditionClusterPaused, api.ConditionNodeDown}, memberKinds, statusKinds)
 }
 
 type clusterFindings struct {
@@ -102,6 +103,7 @@ func (c *Checker) checkCluster(ctx context.Context) {
 	}
 	f.checkClockReset(c.cfg.Machine.Settings().LastClockReset)
 	f.checkEvictions()
+	f.checkPause(c.cfg.Machine.Settings())
 	if index == 0 {
 		cause := fmt.Sprintf("Node %s cannot reach a leader that has a quorum, so it accepts no writes and starts no jobs.", c.cfg.NodeID)
 		if len(members) > 1 {
@@ -110,6 +112,16 @@ func (c *Checker) checkCluster(ctx context.Context) {
 		f.addAfter(min(f.settings.HealthGrace, maxQuorumGrace), api.Condition{
 			Kind: api.ConditionQuorumLost, Severity: api.SeverityCritical, Cause: cause,
 			Fix: "Run `orrery cluster status`, and start or reconnect the missing nodes. If a majority is permanently lost, see `orrery cluster recover --help`.",
+		})
+	}
+}
+
+func (f *clusterFindings) checkPause(row *model.SettingsRow) {
+	if row.Paused {
+		f.add(api.Condition{
+			Kind: api.ConditionClusterPaused, Severity: api.SeverityWarning, Since: row.RestoredAt,
+			Cause: "The cluster is paused after a restore, so nothing runs or expires.",
+			Fix:   "Cancel the jobs and runs that must not repeat, and then run `orrery cluster resume`.",
 		})
 	}
 }

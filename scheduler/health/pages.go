@@ -36,6 +36,8 @@ func Page(c *api.Condition) string {
 		return itemPage(c, "queues", c.Queue)
 	case api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning:
 		return itemPage(c, "schedules", c.Schedule)
+	case api.ConditionClusterPaused:
+		return "/#/"
 	case api.ConditionAgentsOffline:
 		return listPage(c, "agents", "")
 	case api.ConditionDeliveryFailing:

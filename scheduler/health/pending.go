@@ -46,7 +46,7 @@ func (c *Checker) checkPendingJobs(ctx context.Context, n *namespace) error {
 		for _, b := range backlogs[q.Name] {
 			if t := m.Type(model.KeyOf(n.storedName, b.jobType)); t != nil && t.Paused {
 				pausedTypes[t] += b.count
-			} else if !q.Paused {
+			} else if !q.Paused && !n.settings.Paused {
 				if err := cmp.Or(c.checkBacklog(ctx, n, b, query.SampleSize(count)), ctx.Err()); err != nil {
 					return err
 				}

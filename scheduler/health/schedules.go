@@ -200,7 +200,7 @@ func checkNextTick(m *fsm.Machine, s *model.Schedule, now job.Time) (api.Conditi
 		return scheduleAhead(s), true
 	}
 	isLate := func(planned job.Time) bool { return planned != 0 && now.Sub(planned) > s.Jitter+job.TickGracePeriod }
-	if !isLate(s.Next) {
+	if !isLate(s.Next) || m.Settings().Paused {
 		return api.Condition{}, false
 	}
 	next, following := s.Next, s.Next

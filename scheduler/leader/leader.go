@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/internal/sys/ctxutil"
@@ -50,6 +51,21 @@ func Run(ctx context.Context, term uint64, services []Service) error {
 		return nil //nolint:nilerr // the term is over
 	}
 	return context.Cause(ctx)
+}
+
+// AfterResume returns a service that waits until the cluster is not paused, and then runs s. A pause
+// never begins while services are running, so s does not have to check for one.
+func AfterResume(m *fsm.Machine, s Service) Service {
+	return Service{Name: s.Name, Lead: func(ctx context.Context, term uint64) error {
+		for ctx.Err() == nil {
+			awaitChange := Watch(ctx, m.Feed(), job.SettingsChanged)
+			if !m.Settings().Paused {
+				return s.Lead(ctx, term)
+			}
+			awaitChange(time.Hour)
+		}
+		return nil
+	}}
 }
 
 // ProposeFunc submits commands to the Raft log, waits until this node has applied them, and returns

@@ -67,10 +67,16 @@ const (
 func (s *Service) Lead(ctx context.Context, _ uint64) error {
 	var workers map[model.Key]*operationWorker
 	for ctx.Err() == nil {
-		awaitStart := leader.Watch(ctx, s.machine.Feed(), job.OperationStarted)
-		s.prune(ctx)
+		awaitStart := leader.Watch(ctx, s.machine.Feed(), job.OperationStarted, job.SettingsChanged)
+		settings := s.machine.Settings()
+		if !settings.Paused {
+			s.prune(ctx)
+		}
 		running, wait := make(map[model.Key]*operationWorker), pruneInterval
 		for _, o := range s.runningOperations() {
+			if settings.Paused && o.CreatedAt < settings.RestoredAt {
+				continue // it may be the mistake that the restore undid
+			}
 			w := cmp.Or(workers[o.Key()], &operationWorker{service: s, operationKey: o.Key()})
 			running[o.Key()], wait = w, min(wait, w.runStepIfDue(ctx))
 		}

@@ -69,10 +69,16 @@ func New(cfg Config) *Service {
 // Lead runs the service for one leadership term, until ctx is done.
 func (s *Service) Lead(ctx context.Context, term uint64) error {
 	return leader.Run(ctx, term, []leader.Service{
+		{Name: "uptime", Lead: s.recordUptimeLoop},
+		leader.AfterResume(s.machine, leader.Service{Name: "delete", Lead: s.runDeletionLoops}),
+	})
+}
+
+func (s *Service) runDeletionLoops(ctx context.Context, term uint64) error {
+	return leader.Run(ctx, term, []leader.Service{
 		{Name: "sweep", Lead: s.sweepLoop},
 		{Name: "size", Lead: s.limitSizeLoop},
 		{Name: "trim", Lead: s.trimFeedLoop},
-		{Name: "uptime", Lead: s.recordUptimeLoop},
 		{Name: "orphans", Lead: s.deleteOrphanRunsLoop},
 		{Name: "artifacts", Lead: s.expireArtifactsLoop},
 	})

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"regexp"
+	"slices"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -262,6 +263,9 @@ func (d *DefinitionCache) ExplainRun(ctx context.Context, r *model.Run) ([]strin
 	defer budget.ClientParsing.Acquire()()
 	env := d.readOnlyEnv(ctx, r)
 	reasons := workflow.Explain(def, r, env)
+	if d.machine.Settings().Paused && !r.State.Ended() {
+		reasons = slices.Insert(reasons, 0, "The cluster is paused after a restore. The run continues, or finishes being cancelled, after `orrery cluster resume`.")
+	}
 	return reasons, env.firstErr
 }
 

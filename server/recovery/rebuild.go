@@ -34,7 +34,20 @@ func (r *Recovery) openBackup(ctx context.Context) error {
 		return err
 	}
 	r.dbDir, r.raftLogDir = r.dataDir.EntryPath(datadir.RebuildDir), r.dataDir.EntryPath(datadir.RaftDir)
-	// Work on a copy, because pausing schedules and correcting counters modify the file.
+	return r.convertBackup(ctx)
+}
+
+// Pause has the effect of Config.Paused on a rebuild that is already open. It converts the backup again.
+func (r *Recovery) Pause(ctx context.Context) error {
+	r.cfg.Paused = true
+	if err := errors.Join(r.closeMachine(), r.dataDir.EmptyRebuildDir()); err != nil {
+		return err
+	}
+	return r.convertBackup(ctx)
+}
+
+func (r *Recovery) convertBackup(ctx context.Context) error {
+	// Work on a copy, because pausing and correcting counters modify the file.
 	path := filepath.Join(r.dbDir, "backup.db")
 	if err := copyBackup(ctx, r.cfg.Backup, path); err != nil {
 		return err
@@ -54,7 +67,7 @@ func (r *Recovery) openBackup(ctx context.Context) error {
 	if r.machine, err = fsm.Open(ctx, fsm.Config{Dir: r.dbDir, ReadOnly: true, Log: r.cfg.Log}); err != nil {
 		return err
 	}
-	r.LastCommandTime = r.machine.LastEntryTime()
+	r.LastCommandTime, r.BackupSettings = r.machine.LastEntryTime(), r.machine.Settings().EffectiveSettings()
 	return nil
 }
 

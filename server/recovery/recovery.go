@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/sys/atomicfs"
 	"github.com/orrery-io/orrery/internal/telemetry/buildinfo"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
@@ -55,6 +56,8 @@ type Recovery struct {
 	// Backup describes the file in Config.Backup, including its anomalies. It is nil if no file was
 	// specified.
 	Backup *backupfile.Info
+	// BackupSettings holds the settings of the rebuilt cluster. It is nil if Backup is.
+	BackupSettings *model.Settings
 
 	cfg                 Config
 	dataDir             *datadir.Dir

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -78,6 +79,10 @@ func (e *episode) checkConvergence() {
 // checkState heals the cluster and checks every invariant except liveness.
 func (e *episode) checkState() {
 	e.heal()
+	if e.leader().machine.Settings().Paused { // some invariants need the leader's services
+		e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/cluster/resume", MustSucceed: true})
+		time.Sleep(time.Second)
+	}
 	e.checkConvergence()
 	e.checkApply()
 	e.checkExport()

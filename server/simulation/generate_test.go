@@ -91,12 +91,17 @@ func generateOperations(seed uint64, n int) []operation {
 		}
 		if len(b.ops) >= restore {
 			restore += opsPerAudit/2 + b.IntN(2*opsPerAudit)
-			b.add(operation{MethodOrAction: doRestore, BackupsAgo: pick(b, 0, 0, 1), Path: pick(b, "", "", "&paused=true")})
+			b.add(operation{MethodOrAction: doRestore, BackupsAgo: pick(b, 0, 0, 1), Path: pick(b, "", "&paused=true")})
 			// Use schedules and workflows right after the restore, to expose any stale in-memory
 			// state that survived it.
 			for _, family := range longLivedResourceFamilies {
 				b.emitBurstOnResource(family)
 			}
+			b.clusterFault()
+			b.sleep(pick(b, time.Second, 20*time.Second)) // the longer sleep outlasts the restore's hold on dispatch
+			b.add(operation{MethodOrAction: doEndFaults})
+			b.namespace = ""
+			b.post("/v1/cluster/resume", nil)
 		}
 		if b.chance(2) {
 			b.emitBurstOnResource(pick(b, longLivedResourceFamilies...))

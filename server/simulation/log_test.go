@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"hash/maphash"
 	"math"
@@ -183,7 +184,7 @@ func (l *recordedLog) observe(m *fsm.Machine, r *logRecord) {
 	}
 	l.outcomes.addEvents(events)
 	l.checkNoIDOrRevisionReuse(m, r.Index, events)
-	if err := cmp.Or(l.terminations.checkEntry(m, events), l.children.checkEntry(m, events), l.approvals.checkEntry(m, events)); err != nil {
+	if err := cmp.Or(checkPause(m, r, events), l.terminations.checkEntry(m, events), l.children.checkEntry(m, events), l.approvals.checkEntry(m, events)); err != nil {
 		l.failTest("entry %d: %v", r.Index, err)
 	}
 	if *flagTraceOps {
@@ -257,4 +258,25 @@ func describeRecord(r *logRecord) string {
 		b = append(b, "; "...)
 	}
 	return string(b)
+}
+
+// checkPause returns an error if an entry starts or expires anything while the cluster is paused.
+func checkPause(m *fsm.Machine, r *logRecord, events []model.Event) error {
+	if !m.Settings().Paused || r.Data == nil {
+		return nil
+	}
+	if slices.ContainsFunc(events, func(e model.Event) bool { return e.Type == job.JobDispatched }) {
+		return errors.New("a job was dispatched while the cluster was paused")
+	}
+	entry, err := command.Decode(r.Data)
+	if err != nil {
+		return err
+	}
+	for _, item := range entry.Items {
+		switch item.Command.(type) {
+		case *command.RecordTick, *command.AdvanceRun, *command.Expire, *command.ExpireArtifact, *command.TrimFeed:
+			return fmt.Errorf("%s was proposed while the cluster was paused", item.Command.Kind())
+		}
+	}
+	return nil
 }

@@ -73,8 +73,8 @@ func (h *Handler) backupRoutes() []rest.Route {
 				"All changes made since the backup was created are lost, so back up the current state first.",
 			Params: []rest.Param{
 				{Name: "confirm", Kind: "boolean", Doc: "Must be true, to confirm that all data in the cluster will be replaced."},
-				{Name: "paused", Kind: "boolean", Doc: "Pause all restored schedules so that they do not catch up on the ticks missed since the backup was created. " +
-					"Resume each schedule when it is safe to do so. Defaults to false."},
+				{Name: "paused", Kind: "boolean", Doc: "Pause dispatch, schedules, workflow runs, expiry and retention until POST /v1/cluster/resume. " +
+					"Otherwise, restored jobs may repeat their side effects, and retention soon deletes an old backup's history. Defaults to false."},
 				{Name: "allow_diverged", Kind: "boolean", Doc: "Accept a backup even if the node that created it had detected a data mismatch between nodes. Such a backup may contain incorrect data. Defaults to false."},
 				{Name: "allow_id_reuse", Kind: "boolean", Doc: "Accept the backup of an unrelated cluster even if this cluster has already issued IDs. Those IDs may then name different jobs and runs. " +
 					"Defaults to false, which rejects such a backup with 409 `backup_unrelated`."},

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
@@ -27,6 +28,8 @@ type Handler struct {
 	Cluster Cluster
 	Version string
 	Log     *slog.Logger
+	// Propose commits a command on behalf of a request.
+	Propose func(*rest.Exchange, command.Command) (command.Result, error)
 	// BootstrapStatus describes what the node is waiting for before it can form or join a cluster.
 	// It may be nil.
 	BootstrapStatus func() string
@@ -172,6 +175,15 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Handler:     rest.Out(h.verifyCluster),
 		},
 		{
+			Pattern: "POST /v1/cluster/resume", OperationID: "resumeCluster", Permission: access.Admin,
+			Summary: "Resume a paused cluster",
+			Description: "Ends the pause that a restore with paused=true began, or does nothing if there is none. Schedules skip the ticks since the backup. " +
+				"Resources that were paused individually stay paused.",
+			Returns:     "The cluster is running.",
+			CurlExample: `-X POST $ORRERY/v1/cluster/resume`,
+			Handler:     rest.Out(h.resumeCluster),
+		},
+		{
 			Pattern: "POST /v1/cluster/snapshot", OperationID: "takeSnapshot", Permission: access.Admin,
 			Summary: "Take a snapshot",
 			Description: "Syncs this node's database to disk and compacts its Raft log. Nodes do this automatically. " +
@@ -199,6 +211,7 @@ func (h *Handler) clusterInfoAndSetIndex(x *rest.Exchange) *api.ClusterInfo {
 		info.Members = members
 	}
 	if info.ClusterID != "" {
+		info.Paused = h.Machine.Settings().Paused
 		info.ClusterVersion = h.Machine.SchemaVersion()
 		info.Upgrade = upgradeProgress(info.ClusterVersion, info.Members)
 	}
@@ -222,6 +235,13 @@ func (h *Handler) joinNodeByAddress(x *rest.Exchange, body rest.Body[api.JoinReq
 	ctx, cancel := context.WithTimeout(x.Context(), joinTimeout)
 	defer cancel()
 	if err := h.Cluster.Join(ctx, addr); err != nil {
+		return nil, err
+	}
+	return h.getCluster(x)
+}
+
+func (h *Handler) resumeCluster(x *rest.Exchange) (*api.ClusterInfo, error) {
+	if _, err := h.Propose(x, &command.ResumeCluster{}); err != nil {
 		return nil, err
 	}
 	return h.getCluster(x)

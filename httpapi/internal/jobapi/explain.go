@@ -284,6 +284,9 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 		case scheduler.FairnessWait:
 			wait = true
 			e.addNextStep(`PATCH /v1/limits/%s {"weight":N} gives the tenant a larger share of the queue`, url.PathEscape(cmp.Or(j.FairnessKey, "KEY")))
+		case scheduler.ClusterPaused:
+			e.Stuck = true
+			e.addNextStep("POST /v1/cluster/resume resumes the cluster")
 		case scheduler.TypePaused:
 			e.Stuck = e.Stuck || r.Until == 0
 			e.addNextStep("POST /v1/types/%s/resume resumes the job type", j.Type)
@@ -334,7 +337,7 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 func pauseWarnings(reasons []scheduler.WaitReason) (warnings []string) {
 	allCordoned := !slices.ContainsFunc(reasons, func(r scheduler.WaitReason) bool { return r.Kind != scheduler.AgentCordoned })
 	for _, r := range reasons {
-		paused := r.Kind == scheduler.QueuePaused || r.Kind == scheduler.TypePaused || r.Kind == scheduler.KeyPaused
+		paused := slices.Contains([]scheduler.WaitReasonKind{scheduler.ClusterPaused, scheduler.QueuePaused, scheduler.TypePaused, scheduler.KeyPaused}, r.Kind)
 		if allCordoned || paused {
 			warnings = append(warnings, r.Text)
 		}

@@ -147,8 +147,9 @@ func digestMatches(header string, sum hash.Hash) bool {
 
 // RestoreOptions holds the options for [Client.Restore]. The zero value is valid.
 type RestoreOptions struct {
-	// Paused pauses all restored schedules. Without it, the schedules catch up on the ticks
-	// that have become due since the backup was taken.
+	// Paused stops dispatch, schedules, workflow runs, expiry and retention until
+	// [Client.ResumeCluster]. Without it, restored jobs may repeat their side effects, schedules
+	// catch up on the ticks since the backup, and retention soon deletes an old backup's history.
 	Paused bool
 	// AllowDiverged accepts a backup that was taken while its node reported divergence, meaning
 	// that the nodes' data differed. By default, such a backup is rejected with the code

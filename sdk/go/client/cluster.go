@@ -85,6 +85,12 @@ func (c *Client) Verify(ctx context.Context) (*api.Verification, error) {
 	return fetch[api.Verification](ctx, c, r)
 }
 
+// ResumeCluster ends the pause that [RestoreOptions.Paused] began, or does nothing if there is none.
+// Schedules skip the ticks since the backup. Resources that were paused individually stay paused.
+func (c *Client) ResumeCluster(ctx context.Context) (*api.ClusterInfo, error) {
+	return fetch[api.ClusterInfo](ctx, c, post("/v1/cluster/resume", nil))
+}
+
 // Snapshot makes the responding node sync its database and truncate its Raft log. It returns the
 // last log index that the snapshot covers.
 func (c *Client) Snapshot(ctx context.Context) (index uint64, err error) {

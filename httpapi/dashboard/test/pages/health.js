@@ -86,3 +86,13 @@ export async function the_cluster_page_shows_versions_and_an_upgrade({ page, api
   await expectText(cluster.version);
   await expectText("Cluster version");
 }
+
+/** @param {import("../pages.test.js").Tools} t */
+export async function a_paused_cluster_is_resumed_from_the_overview({ page, visit, button, confirm, expectText }) {
+  const condition = { id: "c", kind: "cluster_paused", severity: "warning", cause: "Paused.", fix: "", page: "/#/" };
+  await page.route(/\/v1\/health/, (route) => route.fulfill({ json: { status: "warning", conditions: [condition] } }));
+  await visit("");
+  await button("Resume").click();
+  await confirm();
+  await expectText("Cluster resumed");
+}

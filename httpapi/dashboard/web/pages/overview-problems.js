@@ -26,6 +26,14 @@ const resume = (collection, name) =>
     done: `${name} resumed`,
   });
 
+const resumeCluster = () =>
+  performAction({
+    label: "Resume",
+    confirm: "Jobs, runs and schedules will continue in all namespaces, and retention will delete expired history.",
+    call: { method: "POST", path: "/v1/cluster/resume" },
+    done: "Cluster resumed",
+  });
+
 /**
  * Returns the button that fixes a condition, or null if a single request cannot fix it.
  * @param {import("../lib/health.js").Condition} c
@@ -34,6 +42,7 @@ function fixButton(c) {
   const button = (/** @type {string} */ label, /** @type {() => unknown} */ run) =>
     html`<button type="button" onClick=${run}>${label}</button>`;
   const { kind, queue, type } = c;
+  if (kind === "cluster_paused" && hasPermission("admin", { cluster: true })) return button("Resume", resumeCluster);
   if (kind === "queue_paused" && queue) return button("Resume", () => resume("queues", queue));
   if (kind === "type_paused" && type) return button("Resume", () => resume("types", type));
   const page = parseRoute(pageOf(c));

@@ -1,0 +1,72 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+const clusterPausedText = "the cluster is paused, so nothing runs or expires; review its jobs, then run `orrery cluster resume`"
+
+func newClusterResumeCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "resume",
+		Short: "Resume a cluster that was restored with --paused",
+		Long: `Resume a cluster that was restored or rebuilt with --paused. Jobs start, workflow runs
+continue, and overdue deadlines and retention take effect. To keep old history, raise the
+retention settings first.
+
+Schedules skip the ticks since the backup; use "orrery schedule backfill" to run them.
+Queues, types and schedules that were paused individually stay paused.`,
+		Args: noArgs,
+		RunE: withArgs(func(ctx context.Context, _ []string) error {
+			cl, err := a.client.ResumeCluster(ctx)
+			if err != nil {
+				return err
+			}
+			return a.out.PrintResult(cl, "cluster %s is running\n", cl.ClusterID)
+		}),
+	}
+}
+
+// confirmRestore is like requireConfirmation, but also offers to pause the cluster if paused is false.
+// It reports whether to pause.
+func (a *app) confirmRestore(ctx context.Context, question string, paused bool) (bool, error) {
+	if paused {
+		return true, a.requireConfirmation(ctx, question)
+	}
+	answer, err := a.ask(ctx, question, "[y/N, or p to start paused so that nothing runs or expires]")
+	switch {
+	case err != nil:
+		return false, err
+	case answer == "p" || answer == "paused":
+		return true, nil
+	}
+	return false, requireYes(answer)
+}
+
+// warnIfBackupExpired warns if the backup at path is older than one of its retention settings.
+func (a *app) warnIfBackupExpired(ctx context.Context, path string) {
+	settings, lastChange, err := backupfile.ReadSettings(ctx, path)
+	switch {
+	case err == nil:
+		a.warnIfHistoryExpired(settings, lastChange)
+	case job.KindOf(err) != job.Invalid: // the restore reports an invalid file
+		a.out.StderrPrintf("warning: cannot check whether retention will delete the backup's history: %s\n", err)
+	}
+}
+
+func (a *app) warnIfHistoryExpired(settings *model.Settings, lastChange job.Time) {
+	age := job.TimeOf(time.Now()).Sub(lastChange)
+	expired := func(retention job.Duration) bool { return 0 < retention && retention < age }
+	if !settings.Paused && slices.ContainsFunc(settings.RetentionByState[:], expired) {
+		a.out.StderrPrintf("warning: the backup's data is from %s, so retention will delete its expired jobs and runs within about a minute\n"+
+			"to keep them, use --paused and raise the retention settings before you resume\n", localTimeText(lastChange))
+	}
+}
