@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"path/filepath"
 	"strings"
 )
@@ -29,7 +30,13 @@ type Object struct {
 
 // Open returns the store at location, which is s3://BUCKET/PREFIX or a directory. It does not
 // access the store. The first Put creates a missing directory, but not a missing bucket.
+//
+// A bucket uses AWS_ENDPOINT_URL and AWS_REGION. Its credentials come from the environment, the
+// shared AWS files, or the role of the pod, container or machine, in that order.
 func Open(location string) (Store, error) {
+	if rest, ok := strings.CutPrefix(location, "s3://"); ok {
+		return openBucket(rest, (&net.Dialer{Timeout: connectTimeout}).DialContext)
+	}
 	if location == "" || strings.Contains(location, "://") {
 		return nil, errLocation
 	}

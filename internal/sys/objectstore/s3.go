@@ -1,0 +1,166 @@
+package objectstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	minio "github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
+)
+
+const (
+	// stallTimeout is how long a connection may transfer no data.
+	stallTimeout = 30 * time.Second
+	// connectTimeout limits connecting, and each request for a role's credentials.
+	connectTimeout = 5 * time.Second
+	maxAttempts    = 3
+)
+
+// bucket is a Store in an S3-compatible bucket.
+type bucket struct {
+	client *minio.Client
+	name   string
+	prefix string // empty, or ends with a slash
+}
+
+type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
+
+// openBucket returns the store for BUCKET/PREFIX.
+func openBucket(location string, dial dialFunc) (Store, error) {
+	name, prefix, _ := strings.Cut(location, "/")
+	if s3utils.CheckValidBucketName(name) != nil || strings.ContainsAny(location, ":@?") {
+		return nil, errLocation
+	}
+	endpoint := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com")
+	scheme, host, _ := strings.Cut(strings.TrimSuffix(endpoint, "/"), "://")
+	if !slices.Contains([]string{"http", "https"}, scheme) || strings.ContainsAny(host, "/@?") {
+		return nil, errors.New("AWS_ENDPOINT_URL must have the form https://HOST[:PORT], without a bucket or credentials")
+	}
+	transport := newTransport(dial)
+	client, err := minio.New(host, &minio.Options{
+		Secure: scheme == "https", Transport: transport, MaxRetries: maxAttempts,
+		Region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
+		Creds: credentials.NewChainCredentials([]credentials.Provider{
+			&credentials.EnvAWS{},
+			&credentials.FileAWSCredentials{},
+			&credentials.IAM{Client: &http.Client{Transport: transport, Timeout: connectTimeout}},
+		}),
+	})
+	if err != nil {
+		return nil, fmt.Errorf("AWS_ENDPOINT_URL: %w", err)
+	}
+	client.SetS3EnableDualstack(false) // private VPC endpoints may serve only the standard host names
+	return &bucket{client, name, strings.TrimLeft(path.Clean("/"+prefix)+"/", "/")}, nil
+}
+
+func (b *bucket) Put(ctx context.Context, name string, r io.Reader, size int64) error {
+	// With checksums, the client uploads one 16 MiB part at a time from a buffer, and can retry it.
+	// Not every server supports the chunked encoding that SHA-256 signatures use.
+	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, r, size, minio.PutObjectOptions{SendContentMd5: true, DisableContentSha256: true})
+	return b.explain("write", name, err)
+}
+
+func (b *bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	body, _, _, err := minio.Core{Client: b.client}.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{})
+	return body, b.explain("read", name, err)
+}
+
+func (b *bucket) List(ctx context.Context, prefix string) ([]Object, error) {
+	var objects []Object
+	for o := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true}) {
+		if o.Err != nil {
+			return nil, b.explain("list", prefix, o.Err)
+		}
+		if !strings.HasSuffix(o.Key, "/") { // some tools create objects that stand for directories
+			objects = append(objects, Object{strings.TrimPrefix(o.Key, b.prefix), o.Size})
+		}
+	}
+	slices.SortFunc(objects, compareNames)
+	return objects, b.explain("list", prefix, ctx.Err()) // cancellation ends the iterator without an error
+}
+
+func (b *bucket) Delete(ctx context.Context, name string) error {
+	return ignoreMissing(b.explain("delete", name, b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})))
+}
+
+var fixesByCode = map[string]string{
+	"NoSuchBucket":                 "create the bucket, or correct its name",
+	"InvalidAccessKeyId":           "check AWS_ACCESS_KEY_ID and AWS_ENDPOINT_URL",
+	"SignatureDoesNotMatch":        "check AWS_SECRET_ACCESS_KEY",
+	"ExpiredToken":                 "renew the credentials",
+	"RequestTimeTooSkewed":         "correct this machine's clock",
+	"PermanentRedirect":            "set AWS_REGION to the bucket's region",
+	"AuthorizationHeaderMalformed": "set AWS_REGION to the bucket's region",
+	"AccessDenied": "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or use an IAM role, " +
+		"and allow s3:ListBucket, s3:GetObject, s3:PutObject, s3:DeleteObject and s3:AbortMultipartUpload",
+}
+
+// explain adds the object's URL and a fix to err, which may be nil. It drops the server's message,
+// which may quote the request's credentials.
+func (b *bucket) explain(verb, name string, err error) error {
+	response, responded := errors.AsType[minio.ErrorResponse](err)
+	request, sent := errors.AsType[*url.Error](err)
+	switch {
+	case err == nil:
+		return nil
+	case response.Code == minio.NoSuchKey:
+		err = fs.ErrNotExist
+	case responded:
+		err = fmt.Errorf("%s returned %s; %s", b.client.EndpointURL(), response.Code,
+			cmp.Or(fixesByCode[response.Code], "check the storage service, AWS_ENDPOINT_URL and AWS_REGION"))
+	case sent:
+		err = fmt.Errorf("%w; check AWS_ENDPOINT_URL and the connection to %s", request.Err, b.client.EndpointURL())
+	}
+	return fmt.Errorf("%s s3://%s/%s%s: %w", verb, b.name, b.prefix, name, err)
+}
+
+func newTransport(dial dialFunc) *http.Transport {
+	return &http.Transport{
+		Proxy: chooseProxy, DisableCompression: true, MaxIdleConnsPerHost: 16, IdleConnTimeout: stallTimeout / 2,
+		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := dial(ctx, network, addr)
+			if err != nil {
+				return nil, err
+			}
+			return stallConn{conn}, nil
+		},
+	}
+}
+
+// chooseProxy keeps requests for the machine's credentials away from proxies.
+func chooseProxy(r *http.Request) (*url.URL, error) {
+	if "http://"+r.URL.Host == credentials.DefaultIAMRoleEndpoint && strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
+		return nil, errors.New("the metadata service is disabled")
+	}
+	if net.ParseIP(r.URL.Hostname()).IsLinkLocalUnicast() {
+		return nil, nil
+	}
+	return http.ProxyFromEnvironment(r)
+}
+
+// stallConn fails after stallTimeout without progress. A write also extends the read deadline,
+// because net/http waits for the response during an upload.
+type stallConn struct{ net.Conn }
+
+func (c stallConn) Read(p []byte) (int, error) {
+	_ = c.SetDeadline(time.Now().Add(stallTimeout))
+	return c.Conn.Read(p)
+}
+
+func (c stallConn) Write(p []byte) (int, error) {
+	_ = c.SetDeadline(time.Now().Add(stallTimeout))
+	return c.Conn.Write(p)
+}
