@@ -86,6 +86,9 @@ func (a *app) showCluster(cl *api.ClusterInfo, now time.Time) error {
 			return err
 		}
 	}
+	if text := backupSummary(members); text != "" {
+		a.out.Printf("\n%s\n", output.Sanitize(text))
+	}
 	if warnings := clusterWarnings(cl, members, now); len(warnings) > 0 {
 		a.out.Printf("\n")
 		for _, text := range warnings {
@@ -93,6 +96,26 @@ func (a *app) showCluster(cl *api.ClusterInfo, now time.Time) error {
 		}
 	}
 	return nil
+}
+
+// backupSummary describes the continuous backup. It returns "" if there is none, or no leader.
+func backupSummary(members []api.Member) string {
+	leader := slices.IndexFunc(members, func(m api.Member) bool { return m.Leader && !m.Stale })
+	if leader < 0 || !slices.ContainsFunc(members, func(m api.Member) bool { return m.Backup != nil }) {
+		return ""
+	}
+	switch b := members[leader].Backup; {
+	case b == nil:
+		return "continuous backup has stopped: restart the leader with --backup-to"
+	case b.Error != "":
+		return fmt.Sprintf("continuous backup to %s is failing, %s behind: %s", b.Location, b.Lag.Short(), b.Error)
+	case b.Index == 0:
+		return fmt.Sprintf("continuous backup to %s is starting", b.Location)
+	case b.Lag > 0:
+		return fmt.Sprintf("continuous backup to %s is %s behind", b.Location, b.Lag.Short())
+	default:
+		return fmt.Sprintf("continuous backup to %s is up to date", b.Location)
+	}
 }
 
 // membersOrLocalView returns the member list from the leader. If that list is unavailable, it

@@ -148,6 +148,10 @@ type Config struct {
 	SnapshotProgress func() (got, size int64)
 	// MemoryUsage returns this node's memory limit and usage for status reports. It may be nil.
 	MemoryUsage func() api.Memory
+	// BackupStatus returns the state of the continuous backup, and is nil if there is none.
+	// Compaction keeps about MaxUnshippedBytes of the entries that the backup still needs.
+	BackupStatus      func() *api.BackupStatus
+	MaxUnshippedBytes int64
 	// MinVotersAfterCleanup limits the automatic removal of unreachable voters. The leader removes
 	// a voter that has been unreachable for longer than the node_cleanup_after setting, but only if
 	// at least this many voters remain. The default is 3. An unreachable node that never became a

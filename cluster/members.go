@@ -167,6 +167,9 @@ func (n *Node) statusReport() membership.StatusReport {
 	if n.cfg.IsDraining != nil {
 		rep.Draining = n.cfg.IsDraining()
 	}
+	if n.cfg.BackupStatus != nil {
+		rep.Backup = n.cfg.BackupStatus()
+	}
 	if n.cfg.MemoryUsage != nil {
 		m := n.cfg.MemoryUsage()
 		rep.Memory = &m

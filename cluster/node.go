@@ -41,6 +41,7 @@ type Node struct {
 	raft             atomic.Pointer[raft.Raft]         // nil until Run has started Raft
 	activeLeaderTerm atomic.Uint64                     // this node's term while it is the leader and accepts proposals; zero otherwise
 	voteFloor        atomic.Pointer[logstore.Position] // see vote_floor.go; nil if there is no floor
+	shippedIndex     atomic.Uint64                     // see backup_log.go
 	storedRunCtx     atomic.Pointer[context.Context]
 	leaderLoop       *leaderLoop
 	leaderTracker    *leaderTracker
@@ -136,7 +137,7 @@ func (n *Node) logStoreConfig(file logstore.Backend) logstore.Config {
 	return logstore.Config{
 		Backend: file, FilePins: n.cfg.FilePins, WriteTimeout: n.cfg.LogWriteTimeout, WriteSecondsObserver: n.metrics.logWriteSeconds,
 		AppliedIndex:      func() uint64 { i, _ := n.cfg.Machine.AppliedPosition(); return i },
-		MaxTrimmableIndex: func() uint64 { return n.snapshotStore.MaxTrimmableIndex() },
+		MaxTrimmableIndex: n.maxTrimmableIndex,
 		MarkerIndex:       func() uint64 { return n.snapshotStore.MarkerIndex() },
 		SnapshotTermAt:    func(index uint64) (uint64, bool) { return n.snapshotStore.MarkerOrPinTermAt(index) },
 		OnEntriesStored:   n.commitNotifier.onLogStored, Fail: n.lifecycle.fail, OnDiskHang: n.lifecycle.failOnDiskHang,

@@ -220,6 +220,7 @@ func (n *Node) Snapshot(context.Context) (index uint64, err error) {
 
 // takeSnapshot sets the snapshot marker to the applied index and compacts the log.
 func (n *Node) takeSnapshot(r *raft.Raft) error {
+	n.refreshShippedIndex()
 	size, entries := n.logStore.TakeWriteCounters()
 	conf := r.ReloadableConfig()
 	conf.TrailingLogs = singleNodeTrailingLogs

@@ -83,6 +83,10 @@ type Config struct {
 	// value disables them. BackupKeep is the number of backups to keep. Zero means 3.
 	BackupEvery time.Duration
 	BackupKeep  int
+	// BackupTo turns on continuous backup to a directory or to s3://BUCKET/PREFIX. Use the same value
+	// on every node. Any time within the last BackupKeep intervals of BackupEvery (24h if that is
+	// disabled) can be restored.
+	BackupTo string
 	// BackupEncryptTo lists age public keys (age1...). If it is not empty, every backup that the node
 	// writes or serves is encrypted, and any one of the private keys decrypts it.
 	BackupEncryptTo []string

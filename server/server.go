@@ -8,9 +8,12 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/agentconn/relay"
 	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/cluster/backup"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/auth/sso"
@@ -35,7 +38,6 @@ import (
 	"github.com/orrery-io/orrery/server/internal/peers"
 	"github.com/orrery-io/orrery/server/internal/reload"
 	"github.com/orrery-io/orrery/server/internal/secrets"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // Server is one node of a cluster, or a standalone node.
@@ -64,6 +66,7 @@ type Server struct {
 	agentHub                *agentconn.Hub
 	agentRelay              *relay.Relay
 	localBackups            *localbackup.Service
+	shipper                 *backup.Shipper
 	healthChecker           *health.Checker
 	httpAPI                 *httpapi.API
 	advertisedURL           string

@@ -162,6 +162,9 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 		conf.CachedDiskFreeBytes = s.diskBudget.FreeBytes
 	}
 	conf.DiskLevel, conf.SnapshotThresholdBytes = s.diskBudget.SpaceLevel, cmp.Or(chaosSnapshotThreshold, s.capToDiskReserve(conf.SnapshotThresholdBytes))
+	if err := s.openShipper(&conf); err != nil {
+		return err
+	}
 	if s.raftNode, err = s.newRaftNode(conf); err != nil {
 		return err
 	}

@@ -1,6 +1,8 @@
-// Package backup takes scheduled backups of a node's database. By default, it takes one backup a
-// day and keeps the latest three. Each node backs up its own state and does not need a leader to do
-// so. For a linearizable backup on request, see cluster.Node.Backup.
+// Package backup takes automatic backups. For a backup on request, see cluster.Node.Backup.
 //
+// A [Service] runs on every node, needs no leader, and writes full copies to the data directory.
 // service.go has the schedule and retention. space.go deletes backups when disk space is low.
+//
+// A [Shipper] runs on the leader, and maintains the continuous backup in the layout of package
+// archive. ship_log.go uploads log entries. ship_base.go uploads bases and deletes expired objects.
 package backup

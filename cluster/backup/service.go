@@ -23,6 +23,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
+const (
+	defaultInterval  = 24 * time.Hour
+	defaultKeepCount = 3
+)
+
 // Config configures a node's automatic backups.
 type Config struct {
 	// Dir is the backup directory. It is required, and is created if it does not exist.
@@ -64,8 +69,8 @@ func New(cfg Config) (*Service, error) {
 	if cfg.Dir == "" || cfg.WriteBackup == nil {
 		return nil, errors.New("backups: Config.Dir and WriteBackup are required")
 	}
-	cfg.Interval = cmp.Or(cfg.Interval, 24*time.Hour)
-	cfg.KeepCount = cmp.Or(cfg.KeepCount, 3)
+	cfg.Interval = cmp.Or(cfg.Interval, defaultInterval)
+	cfg.KeepCount = cmp.Or(cfg.KeepCount, defaultKeepCount)
 	cfg.Log = obs.OrDiscard(cfg.Log)
 	if cfg.diskFree == nil {
 		cfg.diskFree = disk.FreeBytes

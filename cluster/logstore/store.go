@@ -381,6 +381,17 @@ func (s *Store) batchEnd(low uint64) uint64 {
 	return min(low+deleteBatchSize-1, s.batchEnds[0])
 }
 
+// IndexBeforeTail returns the index that precedes the newest size bytes of the log, to within 8 MiB.
+// It returns zero if the log holds less than that from this process.
+func (s *Store) IndexBeforeTail(size int64) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if i := len(s.batchEnds) - 1 - int(size/deleteBatchBytes); i >= 0 {
+		return s.batchEnds[i]
+	}
+	return 0
+}
+
 func (s *Store) deleteSuffix(low, high uint64) error {
 	if err := s.deleteAtomically(low, high); err != nil {
 		return err

@@ -125,6 +125,8 @@ func (r *recoveryCheck) endReason(ctx context.Context, p *model.AlertProblem) st
 		if run, err := r.machine.WorkflowRun(ctx, p.Run); err == nil {
 			return reasonUnless(wasDecided(run, p.Since), fmt.Sprintf("the state of run %d is %s", p.Run, run.State))
 		}
+	case api.ConditionBackupLagging:
+		return r.backupEndReason()
 	case api.ConditionSizeLimitExceeded:
 		return r.sizeLimitEndReason()
 	case api.ConditionNodeDown, api.ConditionNodeLagging, api.ConditionNodeDegraded, api.ConditionDiskLow, api.ConditionBackupStale, api.ConditionCertificateExpiring:
@@ -177,6 +179,15 @@ func (r *recoveryCheck) sizeLimitEndReason() string {
 		}
 	}
 	return unconfirmed
+}
+
+func (r *recoveryCheck) backupEndReason() string {
+	for _, s := range r.nodes() {
+		if s != nil && s.ContinuousBackup.Index > 0 {
+			return ""
+		}
+	}
+	return "no node is running a continuous backup"
 }
 
 func (r *recoveryCheck) nodeEndReason(p *model.AlertProblem) string {

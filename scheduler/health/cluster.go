@@ -24,7 +24,7 @@ const (
 // The kinds that depend on the leader's view of a member, and on the member's NodeStatus.
 var (
 	memberKinds = []string{api.ConditionNodeDiverged, api.ConditionNodeLagging, api.ConditionNodeDegraded}
-	statusKinds = []string{api.ConditionDiskLow, api.ConditionSizeLimitExceeded, api.ConditionHistoryEvicted, api.ConditionBackupStale, api.ConditionCertificateExpiring, api.ConditionClockSkew}
+	statusKinds = []string{api.ConditionDiskLow, api.ConditionSizeLimitExceeded, api.ConditionHistoryEvicted, api.ConditionBackupStale, api.ConditionBackupLagging, api.ConditionCertificateExpiring, api.ConditionClockSkew}
 )
 
 // ClusterKinds returns the kinds of condition that belong to no namespace.
@@ -103,6 +103,7 @@ func (c *Checker) checkCluster(ctx context.Context) {
 	}
 	f.checkClockReset(c.cfg.Machine.Settings().LastClockReset)
 	f.checkEvictions()
+	f.checkContinuousBackup(c.cfg.Cluster.Leader())
 	f.checkPause(c.cfg.Machine.Settings())
 	if index == 0 {
 		cause := fmt.Sprintf("Node %s cannot reach a leader that has a quorum, so it accepts no writes and starts no jobs.", c.cfg.NodeID)

@@ -24,6 +24,8 @@ const (
 	maxApplyDelay = 2 * time.Second
 	// maxBackupDelay is how late a backup may be. It allows for one retry.
 	maxBackupDelay = 2 * job.Hour
+	// maxBackupLag is how far the continuous backup may be behind.
+	maxBackupLag = 10 * job.Second
 )
 
 // NodeStatus holds the facts that only a node itself knows. It is part of the node protocol.
@@ -46,6 +48,8 @@ type NodeStatus struct {
 	BackupError string `json:"backup_error,omitempty"`
 	// BackupStarting is true if the node has just started and has not finished a backup attempt yet.
 	BackupStarting bool `json:"backup_starting,omitempty"`
+	// ContinuousBackup has no location if the node runs without --backup-to.
+	ContinuousBackup api.BackupStatus `json:"continuous_backup,omitzero"`
 	// ClockSkew is how far the system clock is ahead of the cluster's time, or zero if they agree.
 	ClockSkew time.Duration `json:"clock_skew,omitzero"`
 	// CertificateExpiry is zero without TLS.
@@ -161,6 +165,44 @@ func (f *clusterFindings) checkBackups(node string, s *NodeStatus) {
 		c.Cause += " The last attempt failed: " + s.BackupError + "."
 	}
 	f.add(c)
+}
+
+// checkContinuousBackup names no node in its condition, so that the condition survives a failover.
+func (f *clusterFindings) checkContinuousBackup(leader string) {
+	if f.statusByNode[leader] == nil {
+		return
+	}
+	b := f.statusByNode[leader].ContinuousBackup
+	c := api.Condition{
+		Kind: api.ConditionBackupLagging, Severity: api.SeverityWarning,
+		Fix: "Check the location, and the leader's credentials and connection to it. The backup then catches up by itself.",
+	}
+	switch mismatch := f.describeBackupMismatch(leader, b.Location); {
+	case b.Error != "":
+		c.Cause = fmt.Sprintf("The continuous backup to %s is failing on node %s, and is %s behind: %s.", b.Location, leader, b.Lag.Short(), b.Error)
+	case b.Location != "" && b.Index == 0:
+		c.Cause = fmt.Sprintf("The continuous backup to %s has been waiting for a full copy of the database for %s.", b.Location, b.Lag.Short())
+	case b.Lag > maxBackupLag:
+		c.Cause = fmt.Sprintf("The continuous backup to %s is %s behind.", b.Location, b.Lag.Short())
+	case mismatch != "":
+		c.Cause, c.Fix = mismatch, "Start every node with the same --backup-to."
+	default:
+		return
+	}
+	f.addAfter(f.settings.HealthGrace, c)
+}
+
+func (f *clusterFindings) describeBackupMismatch(leader, location string) string {
+	for _, node := range slices.Sorted(maps.Keys(f.statusByNode)) {
+		switch s := f.statusByNode[node]; {
+		case s == nil || s.ContinuousBackup.Location == location:
+		case location == "":
+			return fmt.Sprintf("The continuous backup to %s has stopped, because the leader, node %s, runs without --backup-to.", s.ContinuousBackup.Location, leader)
+		default:
+			return fmt.Sprintf("The continuous backup to %s will stop if node %s becomes the leader, because its --backup-to differs.", location, node)
+		}
+	}
+	return ""
 }
 
 func (f *clusterFindings) checkCertificate(node string, expiry job.Time) {

@@ -32,6 +32,12 @@ type Head struct {
 	// Index is the last log index in the archive, and Time is a time at which it was the cluster's last.
 	Index uint64   `json:"index"`
 	Time  job.Time `json:"time"`
+	// The remaining fields let the next leader resume. MinBaseIndex is the index of the last gap or
+	// change of keys, which needs a base at or after it. KeysHash identifies the public keys.
+	// EntryChecksum is the CRC-32 of the entry at Index, or zero directly after a gap.
+	MinBaseIndex  uint64 `json:"min_base_index,omitempty"`
+	KeysHash      string `json:"keys_hash,omitempty"`
+	EntryChecksum uint32 `json:"entry_checksum,omitempty"`
 }
 
 // Owns reports whether the object is from the head's cluster or a former one.

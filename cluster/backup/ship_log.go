@@ -1,0 +1,148 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/orrery-io/orrery/cluster/backup/archive"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/internal/sys/chanutil"
+)
+
+// segmentBytes is the uncompressed size at which a segment ends.
+const segmentBytes = 8 << 20
+
+// runLog uploads new log entries until ctx ends.
+func (t *term) runLog(ctx context.Context) {
+	var probeAt time.Time
+	for {
+		start, applied, p := time.Now(), t.appliedIndex(), t.current()
+		var err error
+		if p.shipped < applied || p.logErr != nil || start.After(probeAt) {
+			err, probeAt = t.shipLog(ctx, applied), start.Add(probeInterval)
+		}
+		t.report(ctx, &t.progress.logErr, err)
+		if err == nil {
+			t.update(func(p *progress) { p.shipped, p.shippedAt = applied, start })
+		}
+		if !t.current().restorable() {
+			chanutil.Notify(t.wakeBases)
+		}
+		if !wait(ctx, t.wakeLog, shipInterval-time.Since(start)) {
+			return
+		}
+	}
+}
+
+// shipLog extends the archive to the applied index. It always starts from the stored head, so a new
+// leader, a retry and an emptied store need no separate handling.
+func (t *term) shipLog(ctx context.Context, applied uint64) error {
+	head, err := t.readHead(ctx, applied)
+	if err != nil {
+		return err
+	}
+	if !t.continues(head) {
+		return t.restartLog(ctx, head)
+	}
+	for {
+		t.update(func(p *progress) { p.head, p.shipped = head, head.Index })
+		entries, err := t.cfg.ReadLog(head.Index+1, applied, segmentBytes)
+		if errors.Is(err, raft.ErrLogNotFound) {
+			return t.restartLog(ctx, head)
+		}
+		if err != nil || len(entries) == 0 {
+			return err
+		}
+		if head, err = t.putSegment(ctx, head, entries); err != nil {
+			return err
+		}
+	}
+}
+
+// readHead returns the stored head with this cluster as its owner. The index is zero if the head is
+// missing or damaged. It fails if this cluster must not write to the store.
+func (t *term) readHead(ctx context.Context, applied uint64) (archive.Head, error) {
+	head, err := archive.GetHead(ctx, t.logStore)
+	newest := head.Index
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, archive.ErrDamaged) {
+		var bases []archive.Object
+		if bases, err = archive.List(ctx, t.logStore, archive.Base); len(bases) > 0 {
+			head.ClusterID, newest = bases[len(bases)-1].ClusterID, bases[len(bases)-1].Last
+		}
+	}
+	if err != nil {
+		return head, err
+	}
+	id := t.cfg.Machine.ClusterID()
+	ours := append([]string{id}, t.cfg.Machine.Settings().FormerClusterIDs...)
+	theirs := append([]string{cmp.Or(head.ClusterID, id)}, head.FormerClusterIDs...)
+	switch {
+	case !slices.ContainsFunc(theirs, func(id string) bool { return slices.Contains(ours, id) }):
+		return head, fmt.Errorf("the location holds the backup of another cluster, %s; give each cluster its own --backup-to", head.ClusterID)
+	case newest > applied:
+		return head, fmt.Errorf("the location holds newer data, from cluster %s, so this cluster was replaced or started from an old copy; restore that backup, or change --backup-to", head.ClusterID)
+	}
+	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(ours, theirs))))
+	head.ClusterID, head.FormerClusterIDs = id, slices.DeleteFunc(all, func(other string) bool { return other == id })
+	return head, nil
+}
+
+// continues reports whether this node's log is a continuation of the archived log. It is not after
+// a restore, or if the node was started from an old copy of its disk and has reused log indexes.
+func (t *term) continues(head archive.Head) bool {
+	if head.Index == 0 || head.Index < t.cfg.Machine.Settings().RestoreIndex {
+		return false
+	}
+	if head.EntryChecksum == 0 {
+		return true
+	}
+	entries, err := t.cfg.ReadLog(head.Index, head.Index, segmentBytes)
+	return err == nil && len(entries) == 1 && crc32.ChecksumIEEE(entries[0].Data) == head.EntryChecksum
+}
+
+// restartLog skips to the applied index, and records that a new base must bridge the gap.
+func (t *term) restartLog(ctx context.Context, head archive.Head) error {
+	head.Index, head.Time = t.appliedIndex(), t.cfg.Machine.Now()
+	head.MinBaseIndex, head.KeysHash, head.EntryChecksum = head.Index, t.keysHash, 0
+	if err := archive.PutHead(ctx, t.logStore, head); err != nil {
+		return err
+	}
+	t.update(func(p *progress) { p.head, p.base = head, archive.Object{} })
+	return nil
+}
+
+// putSegment uploads the entries that follow head, and stores and returns the new head.
+func (t *term) putSegment(ctx context.Context, head archive.Head, entries []fsm.Entry) (archive.Head, error) {
+	last := entries[len(entries)-1]
+	segment, plain, err := archive.EncodeSegment(head.ClusterID, head.Index+1, last.Index, entries)
+	if err != nil {
+		return head, err
+	}
+	var content bytes.Buffer
+	w, err := backupfile.Encrypt(&content, t.recipients)
+	if err != nil {
+		return head, err
+	}
+	_, err = w.Write(plain)
+	if err := cmp.Or(err, w.Close()); err != nil {
+		return head, err
+	}
+	if err := t.logStore.Put(ctx, segment.Name(), bytes.NewReader(content.Bytes()), int64(content.Len())); err != nil {
+		return head, err
+	}
+	head.Index, head.Time, head.EntryChecksum = last.Index, segment.End, crc32.ChecksumIEEE(last.Data)
+	if head.KeysHash != t.keysHash { // the new keys alone must be enough for a restore
+		head.KeysHash, head.MinBaseIndex = t.keysHash, head.Index
+	}
+	return head, archive.PutHead(ctx, t.logStore, head)
+}

@@ -1,0 +1,222 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/backup/archive"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/sys/objectstore"
+	"github.com/orrery-io/orrery/internal/telemetry/metric"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
+)
+
+const (
+	// shipInterval leaves time for an election and an upload within the promised ten seconds.
+	shipInterval = 3 * time.Second
+	// probeInterval is how often an idle leader checks that the head and the base still exist.
+	probeInterval = time.Minute
+	// flushTimeout limits the last upload before a shutdown.
+	flushTimeout = 3 * time.Second
+)
+
+// Machine is the part of *fsm.Machine that a Shipper uses.
+type Machine interface {
+	AppliedPosition() (index, term uint64)
+	ClusterID() string
+	Settings() *model.SettingsRow
+	Now() job.Time
+	MayHaveDiverged() bool
+}
+
+// ShipperConfig configures a continuous backup. Only EncryptTo, Interval, KeepCount, Log and
+// Registerer are optional.
+type ShipperConfig struct {
+	Store objectstore.Store
+	// Location names the store in messages.
+	Location string
+	// EncryptTo lists the age public keys that segments are encrypted to.
+	EncryptTo []string
+	Machine   Machine
+	// ReadLog is cluster.Node.ReadLog.
+	ReadLog func(first, last uint64, maxBytes int) ([]fsm.Entry, error)
+	// WriteBackup writes a compressed backup that is encrypted to the same keys.
+	WriteBackup func(ctx context.Context, path string, madeAt time.Time) (backupfile.Info, error)
+	// ScratchDir holds a base until it is uploaded. DiskReserve returns that disk's reserve in bytes.
+	ScratchDir  string
+	DiskReserve func() int64
+	// Interval is the time between bases, or 24h if it is not positive. The last KeepCount
+	// intervals (default 3) stay restorable.
+	Interval   time.Duration
+	KeepCount  int
+	Log        *slog.Logger
+	Registerer prometheus.Registerer
+}
+
+// Shipper maintains the continuous backup while its node is the leader. It is safe for concurrent use.
+type Shipper struct {
+	cfg        ShipperConfig
+	recipients backupfile.Recipients
+	keysHash   string
+	// The log and the bases have separate guards, so that neither waits for the other.
+	logStore, baseStore guardedStore
+	failures            prometheus.Counter
+	term                atomic.Pointer[term] // nil on a follower
+}
+
+// term is the state of one leadership term. A restore ends the term before it changes anything, and
+// the next term starts only when the restore is committed, so a term sees only committed state.
+type term struct {
+	*Shipper
+	wakeLog, wakeBases chan struct{}
+
+	mu       sync.Mutex
+	progress progress
+}
+
+// progress is what a term knows about the store.
+type progress struct {
+	head archive.Head
+	// shipped is the last log index that needs no upload. It was the applied index at shippedAt.
+	shipped   uint64
+	shippedAt time.Time
+	// base is the newest base from which the log reaches the head, or zero if none is known.
+	base archive.Object
+	// safeAt is the latest shippedAt that was restorable, or the start of the term.
+	safeAt          time.Time
+	logErr, baseErr error
+}
+
+func (p progress) restorable() bool { return p.base.Last >= max(p.head.MinBaseIndex, 1) }
+
+// NewShipper returns a Shipper, which is idle until Lead is called. It fails if a key is invalid.
+func NewShipper(cfg ShipperConfig) (*Shipper, error) {
+	recipients, err := backupfile.ParseRecipients(cfg.EncryptTo)
+	if err != nil {
+		return nil, err
+	}
+	cfg.Interval, cfg.KeepCount = cmp.Or(max(cfg.Interval, 0), defaultInterval), cmp.Or(cfg.KeepCount, defaultKeepCount)
+	cfg.Log = obs.OrDiscard(cfg.Log).With(obs.Path(cfg.Location))
+	uploaded := metric.Counter(cfg.Registerer, "orrery_cluster_backup_uploaded_bytes_total", "Bytes that this node has uploaded to the continuous backup.")
+	s := &Shipper{
+		cfg: cfg, recipients: recipients,
+		keysHash: fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, slices.Sorted(slices.Values(cfg.EncryptTo))))),
+		logStore: newGuardedStore(cfg.Store, uploaded), baseStore: newGuardedStore(cfg.Store, uploaded),
+		failures: metric.Counter(cfg.Registerer, "orrery_cluster_backup_errors_total", "Failed attempts to update the continuous backup."),
+	}
+	metric.GaugeFunc(cfg.Registerer, "orrery_cluster_backup_lag_seconds", "How long changes have been waiting for the continuous backup. Zero on a follower.",
+		func() float64 { return s.Status().Lag.Duration().Seconds() })
+	return s, nil
+}
+
+// Lead uploads until ctx ends, and then returns nil without waiting for the store. It retries
+// after every error.
+func (s *Shipper) Lead(ctx context.Context, _ uint64) error {
+	t := &term{Shipper: s, wakeLog: make(chan struct{}, 1), wakeBases: make(chan struct{}, 1), progress: progress{safeAt: time.Now()}}
+	s.term.Store(t)
+	defer s.term.Store(nil)
+	var wg sync.WaitGroup
+	wg.Go(func() { t.runBases(ctx) })
+	t.runLog(ctx)
+	wg.Wait()
+	return nil
+}
+
+// Flush uploads the entries that have been applied so far, and waits for at most three seconds. It
+// does nothing on a follower.
+func (s *Shipper) Flush(ctx context.Context) {
+	t := s.term.Load()
+	if t == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	applied := s.appliedIndex()
+	chanutil.Notify(t.wakeLog)
+	if !ctxutil.Poll(ctx, 10*time.Millisecond, func() bool { return s.Status().Index >= applied || s.term.Load() != t }) {
+		s.cfg.Log.WarnContext(ctx, "the continuous backup lacks the latest changes; the next leader will upload them")
+	}
+}
+
+// Status returns the current status without accessing the store.
+func (s *Shipper) Status() *api.BackupStatus {
+	status := &api.BackupStatus{Location: s.cfg.Location}
+	t := s.term.Load()
+	if t == nil {
+		return status
+	}
+	p := t.current()
+	if p.restorable() {
+		status.Index = p.shipped
+	}
+	if status.Index < s.appliedIndex() {
+		status.Lag = max(job.DurationOf(time.Since(p.safeAt)), job.Millisecond)
+	}
+	if err := cmp.Or(p.logErr, p.baseErr); err != nil {
+		status.Error = err.Error()
+	}
+	return status
+}
+
+func (s *Shipper) appliedIndex() uint64 {
+	index, _ := s.cfg.Machine.AppliedPosition()
+	return index
+}
+
+func (t *term) current() progress {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.progress
+}
+
+func (t *term) update(change func(*progress)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := &t.progress
+	if change(p); p.restorable() && p.shippedAt.After(p.safeAt) {
+		p.safeAt = p.shippedAt
+	}
+}
+
+// report stores an attempt's result in a field of t.progress, and logs when failures start or end.
+func (t *term) report(ctx context.Context, field *error, err error) {
+	if ctx.Err() != nil {
+		return
+	}
+	var previous error
+	t.update(func(*progress) { previous, *field = *field, err })
+	if err != nil {
+		t.failures.Inc()
+	}
+	switch {
+	case err != nil && previous == nil:
+		t.cfg.Log.WarnContext(ctx, "cannot update the continuous backup; retrying", obs.Err(err))
+	case err == nil && previous != nil:
+		t.cfg.Log.InfoContext(ctx, "the continuous backup has resumed")
+	}
+}
+
+// wait waits for a wakeup or a delay, and reports whether ctx is still active.
+func wait(ctx context.Context, wake <-chan struct{}, delay time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-wake:
+	case <-time.After(delay):
+	}
+	return ctx.Err() == nil
+}

@@ -1,0 +1,49 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/cluster/backup"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/internal/sys/objectstore"
+	"github.com/orrery-io/orrery/scheduler/leader"
+	"github.com/orrery-io/orrery/server/internal/datadir"
+)
+
+// openShipper sets up the continuous backup. Without BackupTo, the shipper only exports its metrics.
+func (s *Server) openShipper(conf *cluster.Config) (err error) {
+	cfg := backup.ShipperConfig{
+		Location: s.cfg.BackupTo, EncryptTo: s.cfg.BackupEncryptTo, Interval: s.cfg.BackupEvery, KeepCount: s.cfg.BackupKeep,
+		Machine: s.stateMachine, ScratchDir: s.dataDir.EntryPath(datadir.ScratchDir), DiskReserve: s.diskBudget.ReserveBytes,
+		ReadLog: func(first, last uint64, maxBytes int) ([]fsm.Entry, error) {
+			return s.raftNode.ReadLog(first, last, maxBytes)
+		},
+		WriteBackup: func(ctx context.Context, path string, madeAt time.Time) (backupfile.Info, error) {
+			return s.localBackups.Write(ctx, path, madeAt)
+		},
+		Log: s.log, Registerer: s.metricsRegistry,
+	}
+	if cfg.Location != "" {
+		if cfg.Store, err = objectstore.Open(cfg.Location); err != nil {
+			return fmt.Errorf("%w: backup-to: %w", ErrConfig, err)
+		}
+	}
+	if s.shipper, err = backup.NewShipper(cfg); err != nil || cfg.Store == nil {
+		return err
+	}
+	s.leaderServiceList = append(s.leaderServiceList, leader.Service{Name: "continuous backup", Lead: s.shipper.Lead})
+	conf.BackupStatus, conf.MaxUnshippedBytes = s.shipper.Status, 4*s.capToDiskReserve(64*mib)
+	return nil
+}
+
+// flushBackupAtShutdown uploads the last entries when ctx ends. By then, the node has stopped serving
+// clients and agents, but has not resigned.
+func (s *Server) flushBackupAtShutdown(ctx context.Context) error {
+	<-ctx.Done()
+	s.shipper.Flush(context.WithoutCancel(ctx))
+	return nil
+}
