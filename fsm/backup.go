@@ -25,7 +25,7 @@ func (m *Machine) Backup(ctx context.Context, path string, createdAt time.Time, 
 	return m.backupFromReader(ctx, path, backupfile.Options{CreatedAt: createdAt, ProgramVersion: version})
 }
 
-// CompressedBackup is like Backup, but writes a compressed file.
+// CompressedBackup is like Backup, but writes a compressed file, encrypted to any Config.BackupRecipients.
 func (m *Machine) CompressedBackup(ctx context.Context, path string, createdAt time.Time, version string) (backupfile.Info, error) {
 	return m.backupFromReader(ctx, path, backupfile.Options{CreatedAt: createdAt, ProgramVersion: version, Compress: true})
 }
@@ -59,7 +59,7 @@ func (m *Machine) BackupFromWriter(ctx context.Context, path string, createdAt t
 // result.
 func (m *Machine) writeBackup(ctx context.Context, path string, opts backupfile.Options, copyTo func(string) error) (backupfile.Info, error) {
 	start := time.Now()
-	opts.Diverged = m.MayHaveDiverged()
+	opts.Diverged, opts.Recipients = m.MayHaveDiverged(), m.cfg.BackupRecipients
 	info, err := backupfile.Create(ctx, path, opts, copyTo, func(err error) error {
 		return m.liveStore.HandleReadError(database.ExplainError(m.liveStore.DB.Path, err)) // a corrupt copy means that the live database is corrupt too
 	})

@@ -5,11 +5,13 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/sys/atomicfs"
 	"github.com/orrery-io/orrery/internal/sys/wallclock"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // Config configures a Machine. Only Dir is required.
@@ -66,6 +68,8 @@ type Config struct {
 	// DiskReserve returns the disk space to keep free, in bytes (see backupfile.FreeBytesNeeded).
 	// If nil, no space is reserved.
 	DiskReserve func() int64
+	// BackupRecipients are the public keys, if any, that compressed backups are encrypted to.
+	BackupRecipients backupfile.Recipients
 
 	migrations         []schema.Migration // for tests; nil means schema.Migrations()
 	noSegments         bool               // for tests; see tables.Config.NoSegments

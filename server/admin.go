@@ -83,7 +83,7 @@ func (a clusterAdmin) Backup(ctx context.Context) (file *os.File, anomalies int,
 	if err != nil {
 		return nil, 0, err
 	}
-	if _, err := backupfile.Compress(ctx, path); err != nil {
+	if _, err := backupfile.Compress(ctx, path, a.backupRecipients...); err != nil {
 		return nil, 0, errors.Join(err, os.Remove(path))
 	}
 	f, err := os.Open(path)

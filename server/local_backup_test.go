@@ -1,13 +1,18 @@
 package server_test
 
 import (
+	"bytes"
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"filippo.io/age"
+
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 	"github.com/orrery-io/orrery/server/simtest"
@@ -34,5 +39,31 @@ func TestBackupToAnotherFileSystem(t *testing.T) {
 		if left, _ := os.ReadDir(filepath.Join(n.Config.Data, datadir.ScratchDir)); len(left) > 0 {
 			t.Errorf("files were left in the scratch directory: %v", left)
 		}
+	})
+}
+
+func TestNodeEncryptsEveryBackup(t *testing.T) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
+		key := succeeds(age.GenerateX25519Identity())(t)
+		n := c.StartStandalone(func(cfg *server.Config) {
+			cfg.BackupEvery, cfg.BackupEncryptTo = time.Minute, []string{key.Recipient().String()}
+		})
+		check := func(path string) {
+			t.Helper()
+			plain := succeeds(age.Decrypt(bytes.NewReader(succeeds(os.ReadFile(path))(t)), key))(t)
+			path = tempFile(t, string(succeeds(io.ReadAll(plain))(t)))
+			mustSucceed(t, backupfile.Decompress(t.Context(), path, func(int64) error { return nil }))
+			succeeds(backupfile.Verify(t.Context(), path))(t)
+		}
+		downloaded := c.backUp(n)
+		check(downloaded)
+		_, err := n.Client.Restore(t.Context(), downloaded, client.RestoreOptions{})
+		wantErrorText(t, err, "is encrypted", "--decrypt-with")
+
+		time.Sleep(90 * time.Second)
+		check(succeeds(filepath.Glob(filepath.Join(n.Config.Data, datadir.BackupsDir, "*")))(t)[0])
+
+		mustSucceed(t, os.RemoveAll(n.Config.Data))
+		check(awaitRescue(t, n))
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/cluster/backup"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/auth/sso"
 	"github.com/orrery-io/orrery/internal/overload/disk"
@@ -65,6 +66,7 @@ type Server struct {
 	leaderServiceList       []leader.Service
 	agentHub                *agentconn.Hub
 	agentRelay              *relay.Relay
+	backupRecipients        backupfile.Recipients
 	localBackups            *localbackup.Service
 	shipper                 *backup.Shipper
 	healthChecker           *health.Checker

@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/agentconn/relay"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/auth/sso"
@@ -36,6 +37,9 @@ func (s *Server) computeSocketLimits(ctx context.Context) (err error) {
 }
 
 func (s *Server) loadSecrets(ctx context.Context) (err error) {
+	if s.backupRecipients, err = backupfile.ParseRecipients(s.cfg.BackupEncryptTo); err != nil {
+		return configerr.Errorf("--backup-encrypt-to: %v", err)
+	}
 	s.secrets, err = secrets.Load(ctx, secrets.Config{
 		Token: s.cfg.Token, TokenFile: s.cfg.TokenFile, TLSCert: s.cfg.TLSCert, TLSKey: s.cfg.TLSKey,
 		SecretsKeyFile: s.cfg.SecretsKeyFile, CreateSecretsKey: s.cfg.CreateSecretsKey, DataDir: s.cfg.Data,
@@ -103,7 +107,7 @@ func (s *Server) openStateMachine(ctx context.Context) (err error) {
 	s.metricsRegistry.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	registerStorageWrites(s.metricsRegistry)
 	conf := withFSMMemoryLimits(s.memoryBudget, fsm.Config{Dir: s.dataDir.EntryPath(datadir.DatabaseDir), FilePinRegistry: s.dataDir.PinnedFiles(), OnDamage: s.onDatabaseDamage, DiskReserve: s.diskBudget.ReserveBytes, Log: s.log, Registerer: s.metricsRegistry})
-	conf.Clock = &s.clock
+	conf.Clock, conf.BackupRecipients = &s.clock, s.backupRecipients
 	conf.MaxDirtyBytes = int(s.capToDiskReserve(int64(conf.MaxDirtyBytes)))
 	if s.stateMachine, err = cluster.OpenOrQuarantineMachine(ctx, conf, s.dataDir.EntryPath(datadir.RaftDir), s.dataDir.NodeID(), s.isStandalone()); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 
+	"filippo.io/age"
 	"github.com/klauspost/compress/zstd"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -26,18 +27,19 @@ const (
 	maxWindowBytes = 8 << 20
 )
 
-// Compress compresses the backup at path and returns its new size. It overwrites the file as it
-// reads, so it needs no space for a second copy. After an error or a crash, the file is unusable.
-func Compress(ctx context.Context, path string) (size int64, err error) {
+// Compress compresses the backup at path and returns its new size. It also encrypts the backup if
+// there are recipients. It overwrites the file as it reads, so it needs no space for a second copy.
+// After an error or a crash, the file is unusable.
+func Compress(ctx context.Context, path string, to ...age.Recipient) (size int64, err error) {
 	frame, err := encodeFormerIDsFrame(ctx, path)
 	if err != nil {
 		return 0, err
 	}
-	return compressInPlace(ctx, path, frame)
+	return compressInPlace(ctx, path, frame, to)
 }
 
 // compressInPlace replaces a file's content with prefix, followed by the compressed content.
-func compressInPlace(ctx context.Context, path string, prefix []byte) (size int64, err error) {
+func compressInPlace(ctx context.Context, path string, prefix []byte, to Recipients) (size int64, err error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return 0, err
@@ -53,9 +55,14 @@ func compressInPlace(ctx context.Context, path string, prefix []byte) (size int6
 		return 0, err
 	}
 	// Output stays in pending while writing it would overwrite unread input. Incompressible data
-	// grows by only 3 bytes per block, so pending stays small.
-	pending := bytes.NewBuffer(prefix)
-	enc.ResetContentSize(pending, stat.Size())
+	// grows by less than 0.03%, so pending stays small.
+	var pending bytes.Buffer
+	out, err := Encrypt(&pending, to)
+	if err != nil {
+		return 0, err
+	}
+	_, _ = out.Write(prefix) // writing to memory cannot fail
+	enc.ResetContentSize(out, stat.Size())
 	for read := int64(0); read < stat.Size(); {
 		// MultiWriter hides the encoder's ReadFrom method, which would end a block for each call.
 		n, err := io.CopyN(io.MultiWriter(enc), ctxutil.NewReader(ctx, f), min(chunkBytes, stat.Size()-read))
@@ -69,7 +76,7 @@ func compressInPlace(ctx context.Context, path string, prefix []byte) (size int6
 		}
 		size += int64(written)
 	}
-	if err := enc.Close(); err != nil {
+	if err := errors.Join(enc.Close(), out.Close()); err != nil {
 		return 0, err
 	}
 	if _, err := f.WriteAt(pending.Bytes(), size); err != nil {
@@ -87,6 +94,9 @@ func compressInPlace(ctx context.Context, path string, prefix []byte) (size int6
 // It is called with the size that the file declares, and again before each write, because that size
 // may be missing or false.
 func Decompress(ctx context.Context, path string, checkSpace func(bytes int64) error) error {
+	if IsEncrypted(path) {
+		return errEncrypted()
+	}
 	src, err := os.Open(path)
 	if err != nil {
 		return err

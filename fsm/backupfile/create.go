@@ -62,8 +62,9 @@ type Options struct {
 	CreatedAt      time.Time
 	ProgramVersion string
 	Diverged       bool
-	// Compress selects a compressed file.
-	Compress bool
+	// Compress selects a compressed file, which is encrypted if there are Recipients.
+	Compress   bool
+	Recipients Recipients
 }
 
 // Create writes a verified backup to path. It calls copyTo to copy the database to a temporary
@@ -106,7 +107,7 @@ func Create(ctx context.Context, path string, opts Options, copyTo func(path str
 	info.SizeBytes += TrailerSize
 	info.Diverged = opts.Diverged
 	if opts.Compress {
-		if info.SizeBytes, err = Compress(ctx, part); err != nil {
+		if info.SizeBytes, err = Compress(ctx, part, opts.Recipients...); err != nil {
 			return info, err
 		}
 	}

@@ -61,7 +61,7 @@ func (h *Handler) backupRoutes() []rest.Route {
 				"Returns 409 if the node is already creating a backup and 507 if it lacks disk space. " +
 				"The node closes the connection if the download stalls for a minute.",
 			NoRequestID:      true,
-			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The backup file.", DocsByMediaType: map[string]string{rest.MediaBinary: "An SQLite database."}}},
+			SuccessResponses: []rest.ResponseSpec{{Status: http.StatusOK, Doc: "The backup file.", DocsByMediaType: map[string]string{rest.MediaBinary: "An SQLite database, compressed with Zstandard. A node with --backup-encrypt-to also encrypts it with age."}}},
 			ErrorStatuses:    []int{http.StatusConflict, http.StatusInsufficientStorage},
 			CurlExample:      `-X POST -fOJ $ORRERY/v1/cluster/backup`,
 			Handler:          rest.Raw(h.downloadBackup),
