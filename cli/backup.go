@@ -102,11 +102,14 @@ func (a *app) warnBackupAnomalies(n int) {
 func newRestoreCmd(a *app) *cobra.Command {
 	var yes bool
 	var opts client.RestoreOptions
+	var source backupSource
 	cmd := &cobra.Command{
-		Use:   "restore FILE",
+		Use:   "restore SOURCE",
 		Short: "Replace all data in the cluster with a backup",
-		Long: `Replace all data on all nodes with the contents of a backup. The file is validated before
+		Long: `Replace all data on all nodes with the contents of a backup. The backup is validated before
 anything is replaced.
+
+` + backupSourceHelp + `
 
 All changes made after the backup are lost:
   - Jobs submitted after the backup no longer exist.
@@ -123,13 +126,19 @@ If the cluster is lost, do not start an empty one. Rebuild it with
 A cluster that has already issued IDs rejects the backup of an unrelated cluster, because the
 same ID would then name two different jobs. Use --allow-id-reuse to restore it anyway, for
 example to refresh a staging copy. Stop that cluster's clients first.`,
-		Example: `  orrery restore orrery-2027-01-31.db.zst
+		Example: `  orrery restore s3://backups/orrery --at 2027-01-31T08:00:00Z --decrypt-with backup.key
   orrery backup before.db.zst && orrery restore orrery-2027-01-31.db.zst --paused`,
-		Args: oneArg("the name of a backup file"),
+		Args: oneArg("a backup file, a directory or an s3:// URL"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			return a.restoreBackup(ctx, args[0], yes, opts)
+			path, cleanup, err := source.fetch(ctx, a, args[0])
+			if err != nil {
+				return err
+			}
+			defer cleanup()
+			return a.restoreBackup(ctx, args[0], path, yes, opts)
 		}),
 	}
+	source.addFlags(cmd)
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	cmd.Flags().BoolVar(&opts.Paused, "paused", false, `run and expire nothing until "orrery cluster resume"`)
 	cmd.Flags().BoolVar(&opts.AllowDiverged, "allow-diverged", false, "restore the backup even if the node that created it reported diverged replicas at the time")
@@ -137,7 +146,7 @@ example to refresh a staging copy. Stop that cluster's clients first.`,
 	return cmd
 }
 
-func (a *app) restoreBackup(ctx context.Context, path string, yes bool, opts client.RestoreOptions) error {
+func (a *app) restoreBackup(ctx context.Context, source, path string, yes bool, opts client.RestoreOptions) error {
 	info, err := os.Stat(path)
 	switch {
 	case err != nil:
@@ -155,8 +164,8 @@ func (a *app) restoreBackup(ctx context.Context, path string, yes bool, opts cli
 		if err != nil {
 			return err
 		}
-		question := fmt.Sprintf("All data in cluster %s (%s, applied index %d) will be replaced with the %s backup %s from %s. Continue?",
-			cmp.Or(cl.ClusterID, "(no ID)"), textutil.FormatCount(len(cl.Servers), "node"), cl.Applied, textutil.FormatBytes(info.Size()), path, info.ModTime().Format(time.DateTime))
+		question := fmt.Sprintf("All data in cluster %s (%s, applied index %d) will be replaced with the %s backup %s. Continue?",
+			cmp.Or(cl.ClusterID, "(no ID)"), textutil.FormatCount(len(cl.Servers), "node"), cl.Applied, textutil.FormatBytes(info.Size()), source)
 		if opts.Paused, err = a.confirmRestore(ctx, question, opts.Paused); err != nil {
 			return err
 		}
@@ -178,7 +187,7 @@ func (a *app) restoreBackup(ctx context.Context, path string, yes bool, opts cli
 	case a.out.JSONMode:
 		return a.out.PrintJSON(cl)
 	}
-	a.out.Printf("restored cluster %s from %s in %s\n", cl.ClusterID, path, output.FormatElapsed(time.Since(start)))
+	a.out.Printf("restored cluster %s from %s in %s\n", cl.ClusterID, source, output.FormatElapsed(time.Since(start)))
 	if cl.Paused {
 		a.out.Printf("%s\n", clusterPausedText)
 	}

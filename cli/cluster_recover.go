@@ -19,10 +19,11 @@ import (
 
 func newClusterRecoverCmd(a *app) *cobra.Command {
 	var cfg recovery.Config
+	var source backupSource
 	var yes bool
 	var logs logFlags
 	cmd := &cobra.Command{
-		Use:   "recover --data DIR [--from-backup FILE]",
+		Use:   "recover --data DIR [--from-backup SOURCE]",
 		Short: "Recover a cluster from one node's data or from a backup",
 		Long: `Create a new cluster from the data directory of one stopped node. Use this command when a
 majority of the nodes is permanently lost, or when no node can start because its log is
@@ -56,27 +57,39 @@ changes made after the backup are lost. Clients and agents can keep running.
   1  Stop all nodes, and move their data directories aside.
   2  Run this command with --from-backup for one node, as the user that runs the node.
   3  Start that node with its usual flags, and wait until it is ready.
-  4  Start the other nodes with empty data directories and --join.`,
+  4  Start the other nodes with empty data directories and --join.
+
+` + backupSourceHelp,
 		Example: `  orrery cluster recover --data /var/lib/orrery --dry-run
   orrery cluster recover --data /var/lib/orrery
   orrery cluster recover --data /var/lib/orrery --from-backup orrery.db --paused`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cfg.Backup == "" && (cfg.Paused || cfg.AllowDiverged) {
-				return exit.Usagef("no backup was specified; pass one with --from-backup FILE, which --paused and --allow-diverged require")
+				return exit.Usagef("no backup was specified; pass one with --from-backup SOURCE, which --paused and --allow-diverged require")
 			}
+			if cfg.Backup == "" && source != (backupSource{}) {
+				return exit.Usagef("--at and --decrypt-with require --from-backup SOURCE")
+			}
+			path, cleanup, err := source.fetch(cmd.Context(), a, cfg.Backup)
+			if err != nil {
+				return err
+			}
+			defer cleanup()
+			cfg.Backup = path
 			cfg.Log = logs.logger(a.out.Stderr)
 			cfg.Version = version()
 			return a.recoverCluster(cmd, cfg, yes)
 		},
 	}
 	cmd.Flags().StringVar(&cfg.Data, "data", "", "data `directory` of the stopped node")
-	cmd.Flags().StringVar(&cfg.Backup, "from-backup", "", "rebuild the cluster from this backup or rescue `file`; the data directory must be empty, except with --dry-run")
+	cmd.Flags().StringVar(&cfg.Backup, "from-backup", "", "rebuild the cluster from this `source`: a backup file, a rescue file or a continuous backup; the data directory must be empty, except with --dry-run")
 	cmd.Flags().BoolVar(&cfg.Paused, "paused", false, `with --from-backup, run and expire nothing until "orrery cluster resume"`)
 	cmd.Flags().BoolVar(&cfg.AllowDiverged, "allow-diverged", false, "with --from-backup, accept the backup even if the node that created it reported diverged replicas at the time")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	cmd.Flags().BoolVar(&cfg.DryRun, "dry-run", false, "show how recent the node's data or the backup is and what may be missing, without changing any file")
 	_ = cmd.MarkFlagDirname("data")
+	source.addFlags(cmd)
 	logs.register(cmd, "warn")
 	return cmd
 }

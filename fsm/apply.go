@@ -31,7 +31,7 @@ type entryApplier struct {
 
 // begin prepares to apply the entry at a log index.
 func (a *entryApplier) begin(index uint64, leaderClock job.Time) {
-	a.index, a.leaderClock, a.now = index, leaderClock, entryTime(leaderClock, a.state.lastEntryTime)
+	a.index, a.leaderClock, a.now = index, leaderClock, EntryTime(leaderClock, a.state.lastEntryTime)
 	a.events.logIndex, a.events.now = index, a.now
 }
 

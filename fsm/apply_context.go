@@ -14,7 +14,7 @@ type entryContext struct {
 	// leaderClock is the time on the leader's clock when it proposed the entry. Delays are added to
 	// this time, because the leader's timers use the same clock.
 	//
-	// The "now" field is the timestamp to record in rows and events. See entryTime.
+	// The "now" field is the timestamp to record in rows and events. See EntryTime.
 	leaderClock, now job.Time
 	// actor and namespace are copied from the current command. An empty actor means that the actor
 	// is unknown. An empty namespace means the default namespace.
@@ -53,13 +53,13 @@ func (a *entryContext) issueID() job.ID {
 	return *a.lastID
 }
 
-// maxClockLag covers the differences between the clocks of successive leaders. A clock that is
+// MaxClockLag covers the differences between the clocks of successive leaders. A clock that is
 // further behind the previous entry has been set back.
-const maxClockLag = 5 * job.Second
+const MaxClockLag = 5 * job.Second
 
-// entryTime returns the timestamp of an entry. Timestamps decrease only if the clock was set back.
-func entryTime(leaderClock, previous job.Time) job.Time {
-	if previous.Sub(leaderClock) > maxClockLag {
+// EntryTime returns the timestamp of an entry. Timestamps decrease only if the clock was set back.
+func EntryTime(leaderClock, previous job.Time) job.Time {
+	if previous.Sub(leaderClock) > MaxClockLag {
 		return leaderClock
 	}
 	return max(leaderClock, previous)

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"context"
+	"errors"
 	"os"
 	"time"
 
@@ -139,4 +140,25 @@ func (m *Machine) longestActiveLease(ctx context.Context) (longest job.Duration,
 		return nil
 	})
 	return longest, err
+}
+
+// OpenForReplay moves the backup at path, which must have passed backupfile.Verify, into dir and opens
+// it. Unlike a restore, it changes no replicated state, so applying the cluster's later log entries
+// reproduces the cluster's state exactly.
+func OpenForReplay(ctx context.Context, dir, path string, info backupfile.Info) (*Machine, error) {
+	gen, err := database.CreateFirstGeneration(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := backupfile.ConvertToReplica(ctx, path, info); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(os.Rename(path, gen.DatabasePath()), gen.MakeCurrent()); err != nil {
+		return nil, err
+	}
+	m, err := Open(ctx, Config{Dir: dir})
+	if err == nil {
+		m.SetDivergenceAlarm(info.Diverged)
+	}
+	return m, err
 }

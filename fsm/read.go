@@ -60,7 +60,7 @@ func (m *Machine) UptimeRecordDue(now job.Time, term uint64) bool {
 	defer m.liveStore.ApplyMu.Unlock()
 	p := m.liveStore.Tables.HistoryPeriods.Uptime()
 	current := p.Continues(now, term) && p.Term >= term && p.RestoreIndex == m.state.applier.settings.RestoreIndex
-	return !current || m.state.lastEntryTime.Sub(now) > maxClockLag || now >= p.End.Add(record.UptimeInterval)
+	return !current || m.state.lastEntryTime.Sub(now) > MaxClockLag || now >= p.End.Add(record.UptimeInterval)
 }
 
 // Job returns the newest version of a job, or job.ErrJobNotFound.

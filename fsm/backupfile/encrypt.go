@@ -99,7 +99,12 @@ func IsEncrypted(path string) bool {
 		return false
 	}
 	defer f.Close()
-	magic, _ := bufio.NewReader(f).Peek(len(ageMagic))
+	return StartsEncrypted(bufio.NewReader(f))
+}
+
+// StartsEncrypted reports whether the content of r is encrypted, without consuming it.
+func StartsEncrypted(r *bufio.Reader) bool {
+	magic, _ := r.Peek(len(ageMagic))
 	return string(magic) == ageMagic
 }
 

@@ -152,3 +152,16 @@ func editSettings(ctx context.Context, tx *sql.Tx, change func(*model.SettingsRo
 		return true
 	})
 }
+
+// ConvertToReplica turns a verified backup back into the database that it was copied from, in place
+// and without the Raft membership.
+func ConvertToReplica(ctx context.Context, path string, info Info) error {
+	if err := os.Truncate(path, info.SizeBytes-TrailerSize); err != nil {
+		return err
+	}
+	const query = "DROP TABLE backup; UPDATE meta SET applied_index = ?, applied_term = ?"
+	if err := database.ExecOnFile(ctx, path, query, info.AppliedIndex, info.AppliedTerm); err != nil {
+		return err
+	}
+	return database.AssignNewStamp(ctx, path)
+}

@@ -9,6 +9,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/integrity"
 )
 
 // StartMachine opens a state machine in dir and runs it until stop is called. A new database
@@ -86,4 +88,17 @@ func MustPropose(t testing.TB, propose func(context.Context, ...command.Item) ([
 		}
 	}
 	return results
+}
+
+// BackupStateHash returns the state hash of an uncompressed backup file, which is comparable with the
+// result of fsm.Machine.WaitForStateHash at the backup's index.
+func BackupStateHash(t testing.TB, path string) []byte {
+	t.Helper()
+	db := database.OpenImmutable(path)
+	defer db.Close()
+	hash, err := integrity.StateHash(t.Context(), db)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return hash
 }

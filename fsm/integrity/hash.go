@@ -90,3 +90,10 @@ func (h *stateHash) addTable(ctx context.Context, tx database.Queryer, query str
 func CheckRowChecksums(ctx context.Context, tx database.Queryer) error {
 	return new(stateHash).addAll(ctx, tx)
 }
+
+// StateHash returns the hash that a verification reports for the rows of a database or backup.
+func StateHash(ctx context.Context, tx database.Queryer) ([]byte, error) {
+	var h stateHash
+	err := h.addAll(ctx, tx)
+	return h.sum[:], err
+}

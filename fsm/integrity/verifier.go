@@ -81,8 +81,7 @@ func (v *Verifier) Start(db *database.DB, index uint64, finish func(context.Cont
 		defer close(x.Done)
 		defer cancel()
 		defer tx.Close()
-		var h stateHash
-		err := h.addAll(ctx, tx)
+		hash, err := StateHash(ctx, tx)
 		if err == nil {
 			err = database.IntegrityCheck(ctx, tx, db.Path)
 		}
@@ -90,7 +89,7 @@ func (v *Verifier) Start(db *database.DB, index uint64, finish func(context.Cont
 			x.Anomalies, err = Check(ctx, tx, index)
 		}
 		if x.Err = finish(ctx, x.Anomalies, database.ExplainError(db.Path, err)); x.Err == nil {
-			x.StateHash = slices.Clone(h.sum[:])
+			x.StateHash = hash
 		}
 	}()
 	return nil

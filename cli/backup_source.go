@@ -1,0 +1,182 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/cluster/backup/archive"
+	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/sys/objectstore"
+)
+
+const backupSourceHelp = `SOURCE is a backup file, or the directory or s3:// URL of a continuous backup. A continuous
+backup is replayed on this machine, which needs space for two copies of the database in
+$TMPDIR (by default, /var/tmp).`
+
+// backupSource holds the flags that select and decrypt a backup.
+type backupSource struct {
+	at      time.Time
+	keyFile string
+}
+
+func (s *backupSource) addFlags(cmd *cobra.Command) {
+	cmd.Flags().Var(flagtypes.PastTime(&s.at), "at", "use a continuous backup's state at this time, such as 2027-01-31T08:00:00Z, or 10m for ten minutes ago (default: the latest state)")
+	cmd.Flags().StringVar(&s.keyFile, "decrypt-with", "", "decrypt the backup with the private key in this `file`")
+}
+
+// fetch returns an unencrypted backup file for a SOURCE argument. The file may be the source itself,
+// so do not modify it. Unless fetch fails, call cleanup to remove the temporary files.
+func (s *backupSource) fetch(ctx context.Context, a *app, source string) (path string, cleanup func(), err error) {
+	keys, err := backupfile.ReadIdentities(s.keyFile)
+	continuous := isContinuousBackup(source)
+	switch {
+	case err != nil:
+		return "", nil, err
+	case !continuous && !s.at.IsZero():
+		return "", nil, exit.Usagef("--at requires a continuous backup, but %s is not a directory or an s3:// URL", source)
+	case !continuous && !backupfile.IsEncrypted(source):
+		return source, func() {}, nil
+	}
+	dir, err := makeBackupTempDir()
+	if err != nil {
+		return "", nil, err
+	}
+	path, cleanup = filepath.Join(dir, "backup.db"), func() { _ = os.RemoveAll(dir) }
+	if continuous {
+		err = a.replayBackup(ctx, source, path, archive.Config{Keys: keys, At: job.TimeOf(s.at)})
+	} else {
+		err = decryptFile(ctx, source, path, keys)
+	}
+	if err != nil {
+		cleanup()
+		return "", nil, cmp.Or(context.Cause(ctx), explainSourceError(source, err))
+	}
+	return path, cleanup, nil
+}
+
+func isContinuousBackup(source string) bool {
+	info, err := os.Stat(source)
+	return strings.Contains(source, "://") || err == nil && info.IsDir()
+}
+
+// makeBackupTempDir creates a private directory for copies of a database. It prefers /var/tmp,
+// because /tmp is often a small file system in memory.
+func makeBackupTempDir() (string, error) {
+	dir, err := os.MkdirTemp(cmp.Or(os.Getenv("TMPDIR"), "/var/tmp"), "orrery-backup-")
+	if err != nil {
+		dir, err = os.MkdirTemp("", "orrery-backup-")
+	}
+	if err != nil {
+		return "", exit.Failuref("set TMPDIR to a writable directory", "cannot create a temporary directory: %s", err)
+	}
+	return dir, nil
+}
+
+func explainSourceError(source string, err error) error {
+	hint := "nothing was changed"
+	if e, ok := errors.AsType[*archive.IncompleteError](err); ok {
+		hint += "; if you cannot fix the problem, pass --at " + e.LastUsable.String() + " to leave out all later changes"
+	}
+	return exit.Failuref(hint, "%s: %s", source, err)
+}
+
+func decryptFile(ctx context.Context, from, to string, keys backupfile.Identities) error {
+	src, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	plain, err := backupfile.Decrypt(ctxutil.NewReader(ctx, src), keys)
+	if err != nil {
+		return err
+	}
+	dst, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(dst, plain)
+	return errors.Join(err, dst.Close())
+}
+
+func (a *app) replayBackup(ctx context.Context, source, path string, cfg archive.Config) (err error) {
+	if cfg.Store, err = objectstore.Open(source); err != nil {
+		return err
+	}
+	cfg.Progress = a.stepProgress()
+	cfg.Warn = func(err error) { a.out.StderrPrintf("warning: %s\n", err) }
+	info, err := archive.Restore(ctx, path, cfg)
+	if err == nil {
+		a.out.StderrPrintf("replayed the backup of cluster %s to %s (log index %d)\n", info.ClusterID, info.CreatedAt, info.AppliedIndex)
+	}
+	return err
+}
+
+// stepProgress returns a function that prints a line for each new step, and every five seconds
+// during a step. Whole lines also suit the log of an unattended restore.
+func (a *app) stepProgress() func(step string, done, total int64) {
+	var current string
+	var printed time.Time
+	return func(step string, done, total int64) {
+		switch {
+		case step != current:
+			a.out.StderrPrintf("%s\n", step)
+		case total > 0 && time.Since(printed) > 5*time.Second:
+			a.out.StderrPrintf("%s: %d%%\n", step, 100*done/total)
+		default:
+			return
+		}
+		current, printed = step, time.Now()
+	}
+}
+
+func newBackupListCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "ls SOURCE",
+		Short: "List the times that a continuous backup can restore",
+		Long: `List the periods that the continuous backup in a directory or at an s3:// URL can restore.
+Pass any time in a period to --at. A restore, a rebuild or a long outage starts a new period.
+
+The command needs no cluster and no key. It fails if an object that the latest state needs is
+missing. To check the objects' content too, use "orrery cluster recover --dry-run --from-backup".`,
+		Example: `  orrery backup ls s3://backups/orrery`,
+		Args:    oneArg("a directory or an s3:// URL"),
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			return a.listBackupRanges(ctx, args[0])
+		}),
+	}
+}
+
+func (a *app) listBackupRanges(ctx context.Context, source string) error {
+	if !isContinuousBackup(source) {
+		return exit.Usagef("%s is not a directory or an s3:// URL; specify the location that the nodes have in --backup-to", source)
+	}
+	store, err := objectstore.Open(source)
+	if err != nil {
+		return err
+	}
+	ranges, err := archive.Ranges(ctx, store)
+	if len(ranges) == 0 {
+		return err
+	}
+	if a.out.JSONMode {
+		return errors.Join(output.PrintJSONLines(a.out, ranges), err)
+	}
+	table := a.out.NewTable("FROM", "TO", "CLUSTER")
+	for _, r := range ranges {
+		table.AddRow(r.From.String(), r.To.String(), r.ClusterID)
+	}
+	return errors.Join(table.Flush(), err)
+}

@@ -1,0 +1,109 @@
+package archive
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"iter"
+	"os"
+	"sync"
+
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+)
+
+// prefetchSegments is the number of segments that are downloaded concurrently.
+const prefetchSegments = 16
+
+// read passes an object's decrypted content to use. Given a key, it rejects an unencrypted object,
+// which anyone with write access to the store could have forged.
+func (cfg *Config) read(ctx context.Context, o Object, use func(io.Reader) error) error {
+	body, err := cfg.Store.Get(ctx, o.Name())
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	stored := bufio.NewReader(ctxutil.NewReader(ctx, body))
+	encrypted := backupfile.StartsEncrypted(stored)
+	plain, err := backupfile.Decrypt(stored, cfg.Keys)
+	if err != nil {
+		return err
+	}
+	if len(cfg.Keys) > 0 && !encrypted {
+		return errors.New("it is not encrypted (omit --decrypt-with only if the cluster did not encrypt its backups at that time)")
+	}
+	return use(plain)
+}
+
+// downloadBase writes a base to path, uncompressed, and verifies it.
+func (cfg *Config) downloadBase(ctx context.Context, base Object, path string) (info backupfile.Info, err error) {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return info, err
+	}
+	err = cfg.read(ctx, base, func(r io.Reader) error {
+		_, err := io.Copy(f, io.TeeReader(r, &downloadProgress{report: cfg.Progress, total: base.Size}))
+		return err
+	})
+	if err := errors.Join(err, f.Close()); err != nil {
+		return info, err
+	}
+	cfg.Progress("verifying the base backup", 0, 0)
+	if err := backupfile.Decompress(ctx, path, func(n int64) error { return backupfile.CheckFreeSpace(path, 2*n, 0) }); err != nil {
+		return info, err
+	}
+	if info, err = backupfile.Verify(ctx, path); err == nil && BaseOf(info).Name() != base.Name() {
+		err = errRenamed
+	}
+	return info, err
+}
+
+type downloadProgress struct {
+	report      func(step string, done, total int64)
+	done, total int64
+}
+
+func (p *downloadProgress) Write(b []byte) (int, error) {
+	p.done += int64(len(b))
+	p.report("downloading the base backup", p.done, p.total)
+	return len(b), nil
+}
+
+type fetchedSegment struct {
+	entries []fsm.Entry
+	err     error
+}
+
+func (cfg *Config) fetchSegment(ctx context.Context, o Object) (s fetchedSegment) {
+	s.err = cfg.read(ctx, o, func(r io.Reader) error {
+		b, err := io.ReadAll(io.LimitReader(r, maxSegmentBytes))
+		if err == nil {
+			s.entries, err = decodeSegment(o, b)
+		}
+		return err
+	})
+	return s
+}
+
+// prefetch yields the segments in order, while it downloads the next ones.
+func (cfg *Config) prefetch(ctx context.Context, segments []Object) iter.Seq2[Object, fetchedSegment] {
+	return func(yield func(Object, fetchedSegment) bool) {
+		var downloads sync.WaitGroup
+		defer downloads.Wait()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		var results []chan fetchedSegment
+		for i, o := range segments {
+			for _, ahead := range segments[len(results):min(i+prefetchSegments, len(segments))] {
+				result := make(chan fetchedSegment, 1)
+				results = append(results, result)
+				downloads.Go(func() { result <- cfg.fetchSegment(ctx, ahead) })
+			}
+			if !yield(o, <-results[i]) {
+				return
+			}
+		}
+	}
+}

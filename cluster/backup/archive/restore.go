@@ -1,0 +1,208 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sort"
+	"syscall"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/sys/objectstore"
+)
+
+// Config configures Restore. Only Store is required.
+type Config struct {
+	Store objectstore.Store
+	Keys  backupfile.Identities
+	// At is the time to restore, inclusive. Zero means the latest state.
+	At job.Time
+	// Progress receives the current step and how much of it is done. total is 0 if it is unknown.
+	Progress func(step string, done, total int64)
+	// Warn receives the problems that do not prevent the restore by themselves.
+	Warn func(error)
+}
+
+// IncompleteError means that the requested state cannot be restored, but an earlier one can.
+type IncompleteError struct {
+	Cause error
+	// LastUsable is the time that replay reached. It is a valid Config.At.
+	LastUsable job.Time
+}
+
+// Error implements error.
+func (e *IncompleteError) Error() string {
+	return fmt.Sprintf("%v; the last usable time is %s", e.Cause, e.LastUsable)
+}
+
+// Restore writes the cluster's state at cfg.At to an uncompressed backup file at path. The result's
+// CreatedAt and AppliedIndex are the time and index that it reached. It needs space for two copies
+// of the database next to path, and leaves no other file there.
+//
+// If a base is unusable, Restore starts from an older one. It never returns an older state than the
+// requested one; see IncompleteError.
+func Restore(ctx context.Context, path string, cfg Config) (info backupfile.Info, err error) {
+	if cfg.Progress == nil {
+		cfg.Progress = func(string, int64, int64) {}
+	}
+	if cfg.Warn == nil {
+		cfg.Warn = func(error) {}
+	}
+	c, err := readCatalog(ctx, cfg.Store)
+	if err != nil {
+		return info, err
+	}
+	if cfg.At > c.lastTime && c.doubt == nil {
+		return info, fmt.Errorf("the backup ends at %s, before %s; omit --at to restore the latest state", c.lastTime, cfg.At)
+	}
+	dir, err := os.MkdirTemp(filepath.Dir(path), "replay-")
+	if err != nil {
+		return info, err
+	}
+	defer os.RemoveAll(dir)
+	r := &replay{cfg: cfg, catalog: c}
+	info, err = r.run(ctx, dir, path)
+	if err != nil && ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return info, err
+}
+
+// replay is one call of Restore.
+type replay struct {
+	cfg     Config
+	catalog *catalog
+	machine *fsm.Machine
+	// minIndex is an index that the result must include. The entries' times decide about later ones.
+	minIndex uint64
+	// index and time are the position reached so far.
+	index uint64
+	time  job.Time
+	// baseErr is the problem with the newest base that had to be skipped.
+	baseErr error
+}
+
+func (r *replay) run(ctx context.Context, dir, path string) (backupfile.Info, error) {
+	basePath := filepath.Join(dir, "base.db")
+	info, err := r.fetchBase(ctx, basePath)
+	if err != nil {
+		return info, err
+	}
+	if r.machine, err = fsm.OpenForReplay(ctx, filepath.Join(dir, "db"), basePath, info); err != nil {
+		return info, err
+	}
+	defer r.machine.Close()
+	base := BaseOf(info)
+	r.index, r.time = base.Last, base.End
+	if r.cfg.At != 0 && base.End > r.cfg.At { // the cluster was idle before the base was created
+		r.time = info.LastEntryTime
+	}
+	if err := r.applySegments(ctx, r.catalog.chain(base)); err != nil && !r.reachedTime() {
+		return info, &IncompleteError{Cause: errors.Join(r.baseErr, err), LastUsable: r.time}
+	}
+	r.warn()
+	r.cfg.Progress("writing the restored state", 0, 0)
+	return r.machine.Backup(ctx, path, r.time.Time(), info.ProgramVersion)
+}
+
+// fetchBase downloads the newest usable base that is not past the requested time.
+func (r *replay) fetchBase(ctx context.Context, path string) (backupfile.Info, error) {
+	c := r.catalog
+	earliest := c.bases[0].End
+	for {
+		if r.minIndex = c.lastIndex; r.cfg.At != 0 {
+			r.minIndex = c.indexAt(r.cfg.At)
+		}
+		i := sort.Search(len(c.bases), func(i int) bool { return c.bases[i].Last > r.minIndex }) - 1
+		if i < 0 {
+			return backupfile.Info{}, cmp.Or(r.baseErr, fmt.Errorf("the backup has no data for %s; the first usable time is %s", r.cfg.At, earliest))
+		}
+		info, err := r.cfg.downloadBase(ctx, c.bases[i], path)
+		if err == nil || ctx.Err() != nil || isDiskFull(err) {
+			return info, err
+		}
+		r.baseErr = cmp.Or(r.baseErr, objectError(c.bases[i].Name(), err))
+		c.bases = slices.Delete(c.bases, i, i+1)
+	}
+}
+
+func isDiskFull(err error) bool {
+	e, ok := errors.AsType[*job.Error](err)
+	return ok && e.Code == "disk_full" || errors.Is(err, syscall.ENOSPC)
+}
+
+// applySegments returns nil only if it finds an entry after the requested time, or the archive's end.
+func (r *replay) applySegments(ctx context.Context, segments []Object) error {
+	first := r.index
+	for o, s := range r.cfg.prefetch(ctx, segments) {
+		if s.err != nil {
+			return objectError(o.Name(), s.err)
+		}
+		for _, e := range s.entries {
+			if done, err := r.apply(e); done || err != nil {
+				return err
+			}
+		}
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		r.index = o.Last
+		r.cfg.Progress("replaying the log", int64(r.index-first), int64(max(r.index, r.minIndex)-first)) //nolint:gosec // log indexes
+	}
+	if r.index < r.catalog.lastIndex {
+		return r.catalog.errGap(r.index)
+	}
+	return r.catalog.doubt
+}
+
+// apply applies an entry, unless it is past the requested time.
+func (r *replay) apply(e fsm.Entry) (done bool, err error) {
+	if e.Index <= r.index {
+		return false, nil
+	}
+	if e.Index > r.minIndex || r.reachedTime() { // decoding twice is slow, so do it only near the end
+		t, err := entryTime(e)
+		if err != nil {
+			return false, errCannotApply(err)
+		}
+		clockSetBack := fsm.EntryTime(t, r.time) < r.time
+		if e.Index > r.minIndex && (t > r.cfg.At || clockSetBack) {
+			return true, nil
+		}
+	}
+	if _, err := r.machine.Apply([]fsm.Entry{e}); err != nil {
+		return false, errCannotApply(err)
+	}
+	r.time = fsm.EntryTime(r.machine.LastEntryTime(), r.time)
+	return false, nil
+}
+
+func errCannotApply(err error) error {
+	if e, ok := errors.AsType[*command.UnknownKindError](err); ok {
+		return fmt.Errorf("the log has entries from Orrery %s; run this command with that version or a newer one", e.WriterVersion)
+	}
+	return fmt.Errorf("cannot replay the log: %w", err)
+}
+
+// reachedTime reports whether replay is at the requested time, so that the rest of the archive does
+// not matter.
+func (r *replay) reachedTime() bool { return fsm.EntryTime(r.cfg.At, r.time) == r.time }
+
+func (r *replay) warn() {
+	if r.baseErr != nil {
+		r.cfg.Warn(fmt.Errorf("started from an older base: %w", r.baseErr))
+	}
+	if r.catalog.doubt != nil {
+		r.cfg.Warn(r.catalog.doubt)
+	}
+	if r.cfg.At != 0 && r.catalog.clockWasAhead(r.cfg.At, r.minIndex) {
+		r.cfg.Warn(fmt.Errorf("the cluster's clock was set back and passed %s more than once; using the last occurrence", r.cfg.At))
+	}
+}
