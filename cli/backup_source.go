@@ -20,6 +20,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/internal/sys/objectstore"
+	"github.com/orrery-io/orrery/internal/sys/scratch"
 )
 
 const backupSourceHelp = `SOURCE is a backup file, or the directory or s3:// URL of a continuous backup. A continuous
@@ -50,11 +51,11 @@ func (s *backupSource) fetch(ctx context.Context, a *app, source string) (path s
 	case !continuous && !backupfile.IsEncrypted(source):
 		return source, func() {}, nil
 	}
-	dir, err := makeBackupTempDir()
+	dir, cleanup, err := scratch.Dir()
 	if err != nil {
 		return "", nil, err
 	}
-	path, cleanup = filepath.Join(dir, "backup.db"), func() { _ = os.RemoveAll(dir) }
+	path = filepath.Join(dir, "backup.db")
 	if continuous {
 		err = a.replayBackup(ctx, source, path, archive.Config{Keys: keys, At: job.TimeOf(s.at)})
 	} else {
@@ -70,19 +71,6 @@ func (s *backupSource) fetch(ctx context.Context, a *app, source string) (path s
 func isContinuousBackup(source string) bool {
 	info, err := os.Stat(source)
 	return strings.Contains(source, "://") || err == nil && info.IsDir()
-}
-
-// makeBackupTempDir creates a private directory for copies of a database. It prefers /var/tmp,
-// because /tmp is often a small file system in memory.
-func makeBackupTempDir() (string, error) {
-	dir, err := os.MkdirTemp(cmp.Or(os.Getenv("TMPDIR"), "/var/tmp"), "orrery-backup-")
-	if err != nil {
-		dir, err = os.MkdirTemp("", "orrery-backup-")
-	}
-	if err != nil {
-		return "", exit.Failuref("set TMPDIR to a writable directory", "cannot create a temporary directory: %s", err)
-	}
-	return dir, nil
 }
 
 func explainSourceError(source string, err error) error {

@@ -94,6 +94,9 @@ func Decrypt(r io.Reader, keys Identities) (io.Reader, error) {
 
 // IsEncrypted reports whether the file at path is readable and encrypted.
 func IsEncrypted(path string) bool {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return false // reading would consume the start of a pipe
+	}
 	f, err := os.Open(path)
 	if err != nil {
 		return false

@@ -15,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/integrity"
 	"github.com/orrery-io/orrery/internal/sys/atomicfs"
 	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/sys/scratch"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 )
 
@@ -76,10 +77,9 @@ func (r *Recovery) convertBackup(ctx context.Context) error {
 func (r *Recovery) lockEmptyDataDir() (err error) {
 	dir := r.cfg.Data
 	if r.cfg.DryRun {
-		if r.dryRunDir, err = os.MkdirTemp("", "orrery-rebuild-"); err != nil {
-			return fmt.Errorf("cannot create a temporary directory for the dry run (%w); set TMPDIR to a writable directory", err)
+		if dir, r.removeDryRunDir, err = scratch.Dir(); err != nil {
+			return err
 		}
-		dir = r.dryRunDir
 	}
 	r.dataDir, err = datadir.OpenForRebuild(dir, r.cfg.Backup, r.cfg.Version)
 	return err

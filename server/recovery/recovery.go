@@ -63,9 +63,9 @@ type Recovery struct {
 	dataDir             *datadir.Dir
 	machine             *fsm.Machine
 	dbDir, raftLogDir   string // the live directories, or quarantined ones
-	dryRunDir           string // replaces the data directory in a dry run of a rebuild
-	identityFileLost    bool   // node.json is missing or damaged
-	logFromOtherCluster bool   // the database and the log come from different clusters
+	removeDryRunDir     func()
+	identityFileLost    bool // node.json is missing or damaged
+	logFromOtherCluster bool // the database and the log come from different clusters
 }
 
 // Open locks and inspects the data directory. It changes no file except the lock file. The caller
@@ -337,8 +337,8 @@ func (r *Recovery) Close() error {
 		err = errors.Join(err, r.dataDir.Close())
 		r.dataDir = nil
 	}
-	if r.dryRunDir != "" {
-		err = errors.Join(err, os.RemoveAll(r.dryRunDir))
+	if r.removeDryRunDir != nil {
+		r.removeDryRunDir()
 	}
 	return err
 }

@@ -1,0 +1,31 @@
+//go:build unix
+
+package scratch
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/orrery-io/orrery/internal/sys/atomicfs"
+)
+
+func TestDirRemovesOnlyAbandonedDirectories(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	live, remove, err := Dir()
+	abandoned := filepath.Dir(live) + "0/files"
+	if err := errors.Join(err, atomicfs.MkdirAll(live+"/db"), atomicfs.MkdirAll(abandoned+"/db")); err != nil {
+		t.Fatal(err)
+	}
+	defer remove()
+	_, removeNext, err := Dir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	removeNext()
+	if left, _ := filepath.Glob(os.TempDir() + "/*"); !slices.Equal(left, []string{filepath.Dir(live)}) {
+		t.Errorf("left %v, want only %s", left, live)
+	}
+}
