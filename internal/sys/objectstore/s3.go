@@ -161,6 +161,11 @@ func (c stallConn) Read(p []byte) (int, error) {
 }
 
 func (c stallConn) Write(p []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(stallTimeout))
-	return c.Conn.Write(p)
+	deadline := time.Now().Add(stallTimeout)
+	_ = c.SetDeadline(deadline)
+	n, err := c.Conn.Write(p)
+	if err != nil && time.Until(deadline) <= 0 {
+		err = os.ErrDeadlineExceeded // the read may have timed out first, and closed the connection
+	}
+	return n, err
 }
