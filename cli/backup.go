@@ -5,19 +5,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/internal/sys/atomicfs"
 	"github.com/orrery-io/orrery/internal/text/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 func newBackupCmd(a *app) *cobra.Command {
-	return &cobra.Command{
+	var encryptTo []string
+	cmd := &cobra.Command{
 		Use:   "backup FILE",
 		Short: "Back up the cluster to a file",
 		Long: `Back up all data in the cluster to one file, while the cluster keeps running. FILE is
@@ -27,12 +32,19 @@ The file is compressed with Zstandard. Use - to write the backup to stdout.
 Nodes also write automatic backups to the backups directory inside their data directory.
 Keep some copies on another machine.`,
 		Example: `  orrery backup /backups/orrery-$(date +%F).db.zst
-  orrery backup - | ssh vault 'cat > orrery.db.zst'`,
+  orrery backup - --encrypt-to "$(cat backup.pub)" | ssh vault 'cat > orrery.db.zst.age'`,
 		Args: oneArg("a file name, or - for stdout"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
-			return a.downloadBackup(ctx, args[0])
+			to, err := backupfile.ParseRecipients(encryptTo)
+			if err != nil {
+				return exit.Usagef("--encrypt-to: %v", err)
+			}
+			return a.downloadBackup(ctx, args[0], to)
 		}),
 	}
+	cmd.Flags().StringArrayVar(&encryptTo, "encrypt-to", nil, "encrypt the backup to this public `key` (repeatable); see \"orrery backup keygen\"")
+	cmd.AddCommand(newBackupKeygenCmd(a))
+	return cmd
 }
 
 // warnBackupDivergence prints a warning if any node's data has diverged from the other nodes, and
@@ -56,7 +68,7 @@ func (a *app) warnBackupDivergence(ctx context.Context) bool {
 	return false
 }
 
-func (a *app) downloadBackup(ctx context.Context, path string) error {
+func (a *app) downloadBackup(ctx context.Context, path string, to backupfile.Recipients) error {
 	start := time.Now()
 	show := a.out.NewTransferProgress("received")
 	if path == "-" {
@@ -64,7 +76,7 @@ func (a *app) downloadBackup(ctx context.Context, path string) error {
 			return exit.Usagef("cannot write a binary backup to a terminal").
 				WithHint("specify a file, or redirect the output")
 		}
-		info, err := a.client.BackupTo(ctx, a.out.Stdout, show.Update)
+		info, err := a.streamBackup(ctx, a.out.Stdout, to, show.Update)
 		show.Clear()
 		if err == nil && !a.warnBackupDivergence(ctx) {
 			a.warnBackupAnomalies(info.Anomalies)
@@ -74,7 +86,7 @@ func (a *app) downloadBackup(ctx context.Context, path string) error {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return exit.Usagef("cannot replace %s: not a regular file", path)
 	}
-	info, err := a.client.Backup(ctx, path, show.Update)
+	info, err := a.saveBackup(ctx, path, to, show.Update)
 	show.Clear()
 	switch {
 	case err != nil:
@@ -88,6 +100,30 @@ func (a *app) downloadBackup(ctx context.Context, path string) error {
 		a.warnBackupAnomalies(info.Anomalies)
 	}
 	return nil
+}
+
+// saveBackup is like streamBackup, but atomically replaces a file.
+func (a *app) saveBackup(ctx context.Context, path string, to backupfile.Recipients, progress client.ProgressFunc) (info client.BackupInfo, err error) {
+	err = atomicfs.WriteStream(path, func(w io.Writer) (err error) {
+		info, err = a.streamBackup(ctx, w, to, progress)
+		return err
+	})
+	if stat, err := os.Stat(path); err == nil {
+		info.Size = stat.Size() // includes the overhead of encryption
+	}
+	return info, err
+}
+
+// streamBackup downloads a backup to w, and encrypts it if there are recipients.
+func (a *app) streamBackup(ctx context.Context, w io.Writer, to backupfile.Recipients, progress client.ProgressFunc) (info client.BackupInfo, err error) {
+	out, err := backupfile.Encrypt(w, to)
+	if err != nil {
+		return info, err
+	}
+	if info, err = a.client.BackupTo(ctx, out, progress); err != nil {
+		return info, err // without Close, so that the partial output fails to decrypt
+	}
+	return info, out.Close()
 }
 
 // warnBackupAnomalies prints a warning to stderr that a backup contains n anomalies. It prints

@@ -1,6 +1,7 @@
 package atomicfs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -160,4 +161,24 @@ func MoveAside(path string) (string, error) {
 		}
 		return newPath, SyncDir(filepath.Dir(path))
 	}
+}
+
+// WriteStream is like WriteFile, but calls write to produce the content. The temporary file has a
+// unique name, so concurrent calls are safe.
+func WriteStream(name string, write func(io.Writer) error) error {
+	f, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+".*")
+	if err != nil {
+		if at, ok := errors.AsType[*os.PathError](err); ok {
+			at.Path = name // report the caller's path instead of the temporary file's
+		}
+		return err
+	}
+	defer os.Remove(f.Name())
+	if err := cmp.Or(write(f), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(f.Name(), name); err != nil {
+		return err
+	}
+	return SyncDir(filepath.Dir(name))
 }

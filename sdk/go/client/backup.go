@@ -11,7 +11,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -51,33 +50,11 @@ type BackupInfo struct {
 // first writes to a temporary file, verifies the checksum and syncs the file to disk. Only then
 // does Backup rename the temporary file to path.
 func (c *Client) Backup(ctx context.Context, path string, progress ProgressFunc) (info BackupInfo, err error) {
-	dir := filepath.Dir(path)
-	file, err := os.CreateTemp(dir, "."+filepath.Base(path)+".*")
-	if err != nil {
-		if at, ok := errors.AsType[*os.PathError](err); ok {
-			at.Path = path // report the caller's path instead of the temporary file's
-		}
-		return info, fmt.Errorf("back up: %w", err)
-	}
-	defer func() {
-		if err != nil {
-			_ = file.Close()
-			_ = os.Remove(file.Name())
-		}
-	}()
-	if info, err = c.BackupTo(ctx, file, progress); err != nil {
-		return info, err
-	}
-	if err = errors.Join(file.Sync(), file.Close()); err != nil {
-		return info, fmt.Errorf("back up: %w", err)
-	}
-	if err = os.Rename(file.Name(), path); err != nil {
-		return info, fmt.Errorf("back up: %w", err)
-	}
-	if err = atomicfs.SyncDir(dir); err != nil {
-		return info, fmt.Errorf("back up: %w", err)
-	}
-	return info, nil
+	err = atomicfs.WriteStream(path, func(w io.Writer) (err error) {
+		info, err = c.BackupTo(ctx, w, progress)
+		return err
+	})
+	return info, err
 }
 
 // BackupTo is like [Client.Backup] but writes the backup to w. If it returns an error, the data
