@@ -5,6 +5,7 @@ project_name: orrery
 before:
   hooks:
     - scripts/release/manuals.sh "{{ .Env.ASSETS }}"
+    - scripts/release/notices.sh "{{ .Env.ASSETS }}"
     - scripts/release/sdks.sh "{{ .Env.ASSETS }}" {{ if not .IsSnapshot }}{{ .Version }}{{ end }}
 
 snapshot:
@@ -27,6 +28,7 @@ archives:
     files:
       - src: LICENSE
         info: &file {owner: root, group: root, mode: 0644, mtime: "{{ .CommitDate }}"}
+      - {src: "{{ .Env.ASSETS }}/NOTICES", strip_parent: true, info: *file}
       - {src: README.md, info: *file}
       - {src: CHANGELOG.md, info: *file}
       - {src: deploy/systemd/*, dst: systemd, info: *file}
@@ -56,6 +58,7 @@ nfpms:
       - src: LICENSE
         dst: /usr/share/doc/orrery/copyright
         file_info: &mode {mode: 0644}
+      - {src: "{{ .Env.ASSETS }}/NOTICES", dst: /usr/share/doc/orrery/NOTICES, file_info: *mode}
       - {src: deploy/systemd/*, dst: /usr/lib/systemd/system/, file_info: *mode}
       - {src: "{{ .Env.ASSETS }}/man/*", dst: /usr/share/man/man1/, file_info: *mode}
       - {src: "{{ .Env.ASSETS }}/completions/orrery.bash", dst: /usr/share/bash-completion/completions/orrery, file_info: *mode}

@@ -38,6 +38,7 @@ else
 fi
 install -m 644 "$CA_BUNDLE" "$root/etc/ssl/certs/ca-certificates.crt"
 install -m 644 "$repo/LICENSE" "$root/usr/share/doc/orrery/"
+"$repo/scripts/release/notices.sh" "$root/usr/share/doc/orrery"
 echo 'orrery:x:65532:65532::/var/lib/orrery:/sbin/nologin' >"$root/etc/passwd"
 echo 'orrery:x:65532:' >"$root/etc/group"
 cp "$repo/deploy/container/Dockerfile" "$context"
