@@ -25,9 +25,13 @@ server:
   tlsNames: []
   # NetworkPolicy peers that may reach the API, in addition to this release's pods. An empty list allows all.
   allowFrom: []
-  # Additional flags for `orrery server`, such as --backup-keep=7.
+  # Additional flags for `orrery server`, such as --backup-to=s3://BUCKET/PREFIX.
   args: []
   env: []
+  # To give the nodes access to a bucket, load AWS_* variables from a Secret, or name an existing
+  # service account that has an IAM role.
+  envFrom: []
+  serviceAccountName: ""
   # A node derives its memory budget from the memory limit.
   resources:
     requests: {cpu: 500m, memory: 1Gi}

@@ -21,6 +21,7 @@ spec:
       annotations: {{ toJson $server.podAnnotations }}
     spec:
       {{- include "orrery.pod" (list . $server) | nindent 6 }}
+      serviceAccountName: {{ $server.serviceAccountName | default "default" | quote }}
       terminationGracePeriodSeconds: 45
       affinity:
         podAntiAffinity:
@@ -64,6 +65,7 @@ spec:
             {{- range $server.args }}
             - {{ quote . }}
             {{- end }}
+          envFrom: {{ toJson $server.envFrom }}
           env:
             - name: POD_NAME
               valueFrom:
