@@ -86,12 +86,15 @@ func newTokenLsCmd(a *app) *cobra.Command {
 	var identity string
 	cmd := &cobra.Command{
 		Use: "ls", Short: "List your tokens, or all tokens if you are a cluster administrator", Args: noArgs,
+		Long: `List your tokens, or all tokens if you are a cluster administrator. LAST USED covers every node, and
+can be up to an hour behind. An open stream or agent connection counts as use.`,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			return output.ListFormat[*job.Token]{
-				Header: []string{"ID", "IDENTITY", "KIND", "AGE", "EXPIRES", "CREATED BY", "DESCRIPTION"},
+				Header: []string{"ID", "IDENTITY", "KIND", "AGE", "LAST USED", "EXPIRES", "CREATED BY", "DESCRIPTION"},
 				RowCells: func(t *job.Token) []any {
 					now := time.Now()
-					return []any{t.ID, t.Identity, t.Kind, output.FormatAge(t.CreatedAt, now), cmp.Or(output.FormatAge(t.ExpiresAt, now), "never"), t.CreatedBy, t.Description}
+					age := func(at job.Time) string { return cmp.Or(output.FormatAge(at, now), "never") }
+					return []any{t.ID, t.Identity, t.Kind, age(t.CreatedAt), age(t.LastUsedAt), age(t.ExpiresAt), t.CreatedBy, t.Description}
 				},
 			}.Print(a.out, a.client.Tokens(ctx, identity))
 		}),

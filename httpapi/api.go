@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/agentapi"
 	"github.com/orrery-io/orrery/httpapi/internal/auth"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
@@ -154,7 +155,7 @@ func New(cfg Config) *API {
 		restServer:    rest.NewServer(cfg.MemoryBudget, cfg.Log),
 		backend:       backend.New(cfg.Machine, cfg.Node, cfg.Tracer, cfg.Log),
 		machine:       cfg.Machine,
-		authenticator: auth.New(cfg.Tokens, cfg.Machine),
+		authenticator: auth.New(cfg.Tokens, cfg.Machine, cfg.commit),
 		log:           cfg.Log,
 		mux:           new(router),
 	}
@@ -172,6 +173,17 @@ func New(cfg Config) *API {
 	a.registerDashboard(&auth.SessionHandler{Auth: a.authenticator, Backend: a.backend, CheckWritable: cfg.CheckWritable, SSO: cfg.SSO, NodeVersion: cfg.Version})
 	a.handle("/", a.unmatchedRouteError)
 	return a
+}
+
+// commit implements auth.CommitFunc.
+func (cfg *Config) commit(ctx context.Context, c command.Command) error {
+	if cfg.CheckWritable != nil {
+		if err := cfg.CheckWritable(); err != nil {
+			return err
+		}
+	}
+	_, err := cfg.Node.Propose(ctx, command.Item{Command: c})
+	return err
 }
 
 // setDefaults sets defaults for optional fields that the handlers require to be non-nil.

@@ -73,6 +73,8 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		return
 	}
 	a.identify(x)
+	x.TokenGrant.AddUsers(1)
+	defer x.TokenGrant.AddUsers(-1)
 	if r.ProtoMajor > 1 {
 		a.http2Requests.Add(1)
 		defer a.http2Requests.Add(-1)

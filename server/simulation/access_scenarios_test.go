@@ -21,6 +21,7 @@ var accessScenarios = []weightedGenerator{
 		g.post("/v1/tokens", jsonObject{"identity": "spare", "expires_in": "1h"})
 		g.add(operation{MethodOrAction: http.MethodGet, Path: "/v1/queues", Token: "@token:0", MustSucceed: g.mustSucceed})
 		g.add(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs", Token: "@token:0", Body: encodeJSON(jsonObject{"type": "work"})}) // a viewer may not submit jobs
+		g.sleep(11 * time.Second)                                                                                                            // the node records the use
 		g.delete("/v1/tokens/@tokenid:0")
 		g.post("/v1/tokens", jsonObject{"identity": "spare"}) // deleting the identity revokes this token
 		g.delete("/v1/identities/spare")

@@ -40,11 +40,11 @@ type Authenticator struct {
 
 // New returns an Authenticator. If tokens is nil, the Authenticator accepts only requests that are
 // addressed to loopback. Call Close when you are done with it.
-func New(tokens *token.Set, store Store) *Authenticator {
-	return &Authenticator{tokens: tokens, issued: newIssuedTokens(store, tokens)}
+func New(tokens *token.Set, store Store, commit CommitFunc) *Authenticator {
+	return &Authenticator{tokens: tokens, issued: newIssuedTokens(store, tokens, commit)}
 }
 
-// Close stops watching for revoked tokens. It is idempotent.
+// Close stops watching for revoked tokens and recording the use of tokens. It is idempotent.
 func (a *Authenticator) Close() { a.issued.close() }
 
 // ErrUnknownToken means that this node has no record of a token that looks like an issued one. The

@@ -22,11 +22,11 @@ const sweepInterval = 100 * time.Millisecond
 // state. It also keeps one grant for each stored token that has been used on this node, in order to
 // end the token's streams and agent connections when the token or its roles change.
 type issuedTokens struct {
-	store     Store
-	file      *token.Set // nil if the node has no token file
-	closed    chan struct{}
-	closeOnce sync.Once
-	watchOnce sync.Once
+	store Store
+	file  *token.Set // nil if the node has no token file
+	usage *usageRecorder
+	// start starts the background goroutines on its first call, and close stops them.
+	start, close func()
 
 	mu     sync.Mutex
 	grants map[string]*issuedGrant // by token ID
@@ -39,8 +39,15 @@ type issuedGrant struct {
 	expiry    *time.Timer // nil if the token does not expire
 }
 
-func newIssuedTokens(store Store, file *token.Set) *issuedTokens {
-	return &issuedTokens{store: store, file: file, closed: make(chan struct{}), grants: map[string]*issuedGrant{}}
+func newIssuedTokens(store Store, file *token.Set, commit CommitFunc) *issuedTokens {
+	ctx, cancel := context.WithCancel(context.Background())
+	s := &issuedTokens{store: store, file: file, close: cancel, grants: map[string]*issuedGrant{}}
+	s.usage = &usageRecorder{store: store, commit: commit, open: map[string]int{}}
+	s.start = sync.OnceFunc(func() {
+		go s.watch(ctx, store.AccessChanged())
+		go s.usage.run(ctx)
+	})
+	return s
 }
 
 var errJoinToken = job.Errorf(job.Unauthorized, "invalid_token", "a join token can only enroll an agent").
@@ -48,8 +55,6 @@ var errJoinToken = job.Errorf(job.Unauthorized, "invalid_token", "a join token c
 
 var errWatchToken = job.Errorf(job.Unauthorized, "invalid_token", "a watch token can only follow its job or run").
 	WithHint("pass it in the token parameter of GET /v1/watch")
-
-func (s *issuedTokens) close() { s.closeOnce.Do(func() { close(s.closed) }) }
 
 // find returns the stored token with the given secret, or nil. The token may no longer be valid.
 func (s *issuedTokens) find(secret string) *model.Token {
@@ -92,7 +97,7 @@ func (s *issuedTokens) lookup(secret string) (access.Principal, *token.Grant, er
 	if err != nil {
 		return access.Principal{}, nil, err
 	}
-	s.watchOnce.Do(func() { go s.watch(s.store.AccessChanged()) })
+	s.start()
 
 	// Read the token again while holding the lock. Otherwise, the token could be revoked and a sweep could
 	// finish before the grant is added, which would leave the grant active.
@@ -128,6 +133,11 @@ func (s *issuedTokens) resolve(id string) (*model.Token, access.Principal, error
 func (s *issuedTokens) newGrant(lifetime context.Context, row *model.Token, principal access.Principal) *issuedGrant {
 	g := &issuedGrant{Grant: token.Grant{ID: row.ID, Name: row.Identity, Credential: access.Credential(row.ID, principal)}, principal: principal}
 	g.RevocationCtx, g.revoke = context.WithCancelCause(lifetime)
+	ids := []string{row.ID}
+	if row.Parent != "" { // revoking the parent would end this session, so the parent is in use too
+		ids = append(ids, row.Parent)
+	}
+	g.OnUse = func(delta int) { s.usage.add(delta, ids) }
 	if row.ExpiresAt != 0 {
 		g.expiry = time.AfterFunc(row.ExpiresAt.Sub(s.store.Now()).Duration(), func() { g.revoke(access.ErrTokenRevoked) })
 	}
@@ -150,19 +160,19 @@ func (s *issuedTokens) remove(id string, cause error) {
 	}
 }
 
-// watch removes outdated grants after each change, until s is closed.
-func (s *issuedTokens) watch(changed <-chan struct{}) {
+// watch removes outdated grants after each change, until ctx is cancelled.
+func (s *issuedTokens) watch(ctx context.Context, changed <-chan struct{}) {
 	for {
 		select {
 		case <-changed:
-		case <-s.closed:
+		case <-ctx.Done():
 			return
 		}
 		changed = s.store.AccessChanged()
 		s.sweep()
 		select {
 		case <-time.After(sweepInterval):
-		case <-s.closed:
+		case <-ctx.Done():
 			return
 		}
 	}

@@ -131,9 +131,13 @@ func (x *Exchange) Unwrap() http.ResponseWriter { return x.ResponseWriter }
 // client's token is revoked.
 func (x *Exchange) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, rw, err := http.NewResponseController(x.ResponseWriter).Hijack()
-	if err == nil && x.TokenGrant != nil {
-		c := &revocableConn{Conn: conn, tokenCtx: x.TokenGrant.RevocationCtx}
-		c.stopRevocationWatch = context.AfterFunc(x.TokenGrant.RevocationCtx, func() { _ = c.Conn.Close() })
+	if g := x.TokenGrant; err == nil && g != nil {
+		g.AddUsers(1)
+		c := &revocableConn{Conn: conn, grant: g}
+		c.stopRevocationWatch = context.AfterFunc(g.RevocationCtx, func() {
+			g.AddUsers(-1)
+			_ = c.Conn.Close()
+		})
 		conn = c
 	}
 	return conn, rw, err
@@ -142,17 +146,19 @@ func (x *Exchange) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 // revocableConn is a connection that is closed when its token is revoked.
 type revocableConn struct {
 	net.Conn
-	tokenCtx            context.Context //nolint:containedctx // cancelled when the token is revoked
+	grant               *token.Grant
 	stopRevocationWatch func() bool
 }
 
 // TokenRevoked reports whether the connection's token has been revoked. Agent sessions use it to
 // report why a read or write failed.
-func (c *revocableConn) TokenRevoked() bool { return c.tokenCtx.Err() != nil }
+func (c *revocableConn) TokenRevoked() bool { return c.grant.RevocationCtx.Err() != nil }
 
 // Close implements net.Conn.
 func (c *revocableConn) Close() error {
-	c.stopRevocationWatch()
+	if c.stopRevocationWatch() {
+		c.grant.AddUsers(-1)
+	}
 	return c.Conn.Close()
 }
 

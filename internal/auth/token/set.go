@@ -28,10 +28,19 @@ type Grant struct {
 	// Recheck returns an error if an issued token is no longer valid with the same roles. Unlike
 	// RevocationCtx, it reflects a change immediately. It is nil for other tokens.
 	Recheck func() error
+	// OnUse receives the calls of AddUsers. It is nil unless the token is an issued one.
+	OnUse func(delta int)
 	// RevocationCtx is cancelled with the cause access.ErrTokenRevoked or access.ErrRolesChanged.
 	RevocationCtx context.Context //nolint:containedctx // the context represents the token's lifetime
 	revoke        context.CancelCauseFunc
 	secretHash    [sha256.Size]byte
+}
+
+// AddUsers reports that a request or connection has started (1) or stopped (-1) using the token. g may be nil.
+func (g *Grant) AddUsers(delta int) {
+	if g != nil && g.OnUse != nil {
+		g.OnUse(delta)
+	}
 }
 
 // NewSet returns a fixed set of tokens. Reload has no effect on it.

@@ -75,6 +75,7 @@ export default function Tokens({ query }) {
             <span class="text">${t.description}</span>
             <small
               >${t.kind}, created <${Time} at=${t.created_at} ago />,${" "}
+              ${t.last_used_at ? html`last used about <${Time} at=${t.last_used_at} ago />` : "never used"},${" "}
               ${t.expires_at ? html`expires <${Time} at=${t.expires_at} ago />` : "never expires"}</small
             >
             <${Actions}
