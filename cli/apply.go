@@ -88,7 +88,7 @@ func newDiffCmd(a *app) *cobra.Command {
 		Use:   "diff -f DIR",
 		Short: "Validate resource files and preview their changes",
 		Long: `Show the changes that "orrery apply" would make with the same flags, without making them.
-You need the same permissions as for applying the files.`,
+The viewer role is enough. A viewer's diff skips identities, and does not check permissions.`,
 		Example: `  orrery diff -f config/
   orrery diff -f config/ --set platform --prune --exit-code`,
 		Args: noArgsExceptFileFlag,
@@ -154,6 +154,7 @@ func (a *app) printApplyResult(r *api.ApplyResult, dryRun bool) error {
 		a.out.Printf("%s %s\n%s", c.Action, strings.TrimSpace(c.Kind+" "+c.Name), c.Diff)
 		a.printWarnings(c.Warnings)
 	}
+	a.printWarnings(r.Warnings)
 	if dryRun {
 		a.out.StderrPrintf("%d to change, %d unchanged\n", len(r.Changes), r.Unchanged)
 	} else {

@@ -41,7 +41,9 @@ func (a *API) newSandbox(cfg Config) *applyapi.Target {
 		r.Complete()
 		s.routes = append(s.routes, r.Routes...)
 	}
-	return s.applyTarget(&cfg, a)
+	target := s.applyTarget(&cfg, a)
+	target.HideIdentities = sandbox.HideIdentities
+	return target
 }
 
 // sandboxNode applies commands to a sandbox instead of the Raft log.

@@ -79,14 +79,15 @@ func (a *API) authorize(x *rest.Exchange, checkTarget targetCheck) (err error) {
 	}
 	x.Query.Namespace = x.Namespace
 	p, whole := x.Principal, access.Target{Namespace: x.Namespace}
-	allowed := p.Can(rt.Permission, whole)
+	isApply := rt.OperationID == "applyResources" // its handler limits a viewer to dry runs
+	allowed := p.Can(rt.Permission, whole) || isApply && p.Can(access.View, whole)
 	if !allowed && (checkTarget == nil || !p.CanInPartOf(rt.Permission, x.Namespace)) {
 		denied := p.Denied(rt.Permission, whole)
 		if rt.Tag == "dead-letters" && p.CanInPartOf(rt.Permission, x.Namespace) {
 			return denied.WithHint("your role is narrowed, so use `orrery job ls`, `orrery job retry ID` or `orrery job delete ID` instead")
 		}
-		if rt.OperationID == "applyResources" {
-			return denied.WithHint("use --namespace to select a namespace in which you are an operator, even if the files name their own; `orrery whoami` shows your roles")
+		if isApply {
+			return denied.WithHint("use --namespace to select a namespace in which you are an operator (or a viewer, for a diff), even if the files name their own; `orrery whoami` shows your roles")
 		}
 		return denied
 	}

@@ -13,6 +13,7 @@
 //   - section.go, parse.go: read documents and find the line of an error
 //   - stored.go, export.go: convert stored resources back to documents
 //   - plan.go: the dry run and the real run
+//   - viewer.go: what a viewer's dry run may reveal
 //   - prune.go: the safety checks for deletions
 //   - schema.go: derives the JSON Schema from the OpenAPI document
 package applyapi

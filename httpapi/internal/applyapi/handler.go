@@ -51,6 +51,8 @@ type Target struct {
 	// Propose commits a command as the caller, without checking permissions. It is audited in scope,
 	// which is a namespace or the cluster.
 	Propose func(ctx context.Context, caller *rest.Exchange, scope access.Target, c command.Command) error
+	// HideIdentities is the method of fsm.Sandbox. It is nil for the cluster.
+	HideIdentities func()
 }
 
 // Handler serves the routes for resource files.
@@ -80,6 +82,7 @@ func (h *Handler) Resource() rest.Resource {
 				Pattern: "POST /v1/apply", OperationID: "applyResources", Permission: access.Operate,
 				Summary: "Apply resource files",
 				Description: "Validates every file, and then creates, updates and optionally deletes resources. You need the permission to change each resource. " +
+					"A dry run needs only the view permission, and then skips identities and the checks of their roles. " +
 					"If a file is invalid, nothing changes: the error has the code invalid_resources, and each pointer is a file and a line. " +
 					"After any other error, some changes may have been made, and it is safe to repeat the request.",
 				MaxBodyBytes:  maxBytes,
@@ -124,10 +127,12 @@ func readRequest(x *rest.Exchange, body rest.RawJSON) (*api.ApplyRequest, error)
 	switch {
 	case err != nil:
 		return nil, err
-	case in.Set != "":
-		return in, x.Require(access.Operate, access.Target{Namespace: x.Namespace})
-	case in.Prune || in.TakeOver:
+	case in.Set == "" && (in.Prune || in.TakeOver):
 		return nil, rest.InvalidField("missing_field", "/set", "is required with prune and take_over")
+	case in.DryRun && isViewer(x.Principal, x.Namespace):
+		return in, nil
+	case in.Set != "" || !x.Principal.CanInPartOf(access.Operate, x.Namespace):
+		return in, x.Require(access.Operate, access.Target{Namespace: x.Namespace})
 	}
 	return in, nil
 }
@@ -174,5 +179,9 @@ func (h *Handler) newPlan(ctx context.Context, t *task, in *api.ApplyRequest) (*
 	if err := t.reserve(size); err != nil {
 		return nil, err
 	}
-	return &plan{request: in, caller: t.caller, task: t, cluster: h.cluster, sandbox: h.newSandbox()}, nil
+	p := &plan{request: in, caller: t.caller, task: t, cluster: h.cluster, sandbox: h.newSandbox()}
+	if p.asViewer = in.DryRun && isViewer(t.caller.Principal, t.caller.Namespace); p.asViewer {
+		p.sandbox.HideIdentities()
+	}
+	return p, nil
 }

@@ -27,10 +27,12 @@ type plan struct {
 	caller           *rest.Exchange
 	cluster, sandbox *Target
 	task             *task
+	asViewer         bool // see viewer.go
 
 	set       string // NAMESPACE/NAME, or "" if the request names no set
 	changes   []*change
 	unchanged int
+	warnings  []string
 	problems  problems
 	denied    bool // whether any problem is a missing permission
 
@@ -62,6 +64,11 @@ func (p *plan) build(ctx context.Context) error {
 	onlyCompares := p.request.DryRun && !p.request.Prune
 	if len(documents)+len(p.problems) == 0 && !onlyCompares { // a wrong path or a failed generator must not prune a whole set
 		return rest.BadRequest("invalid_value", "the files define no resources")
+	}
+	if p.asViewer {
+		if documents, err = p.viewableDocuments(documents); err != nil {
+			return err
+		}
 	}
 	for _, d := range documents {
 		if err := p.next(ctx); err != nil {
@@ -128,10 +135,14 @@ func (p *plan) report(r ref, locate func(job.FieldError) string, err error) erro
 // matchesExport reports whether the document only repeats what is stored. Such a document is not
 // validated again, because it may refer to a resource that has since been changed or deleted.
 func (p *plan) matchesExport(ctx context.Context, d *document) (bool, error) {
-	if !p.mayPrune(d.ref) { // a narrower role may not learn what is stored
+	if !p.mayInspect(d.ref) { // a narrower role may not learn what is stored
 		return false, nil
 	}
-	exported, err := exportedFields(ctx, p.sandbox.Machine, d.ref)
+	m := p.sandbox.Machine
+	if p.asViewer { // an export depends on the real identities
+		m = p.cluster.Machine
+	}
+	exported, err := exportedFields(ctx, m, d.ref)
 	if !sameFields(exported, d.fields) {
 		return false, err
 	}
@@ -193,7 +204,7 @@ func (p *plan) save(ctx context.Context, d *document) (err error) {
 	same := sameFields(before, after)
 	if before != nil && ranAs.Name != willRunAs.Name {
 		same = same && !orphaned
-		c.warnings = append(c.warnings, fmt.Sprintf("%s will run as %s instead of %s", d.ref, describeIdentity(willRunAs), describeIdentity(ranAs)))
+		c.warnings = append(c.warnings, fmt.Sprintf("%s will run as %s instead of %s", d.ref, p.describeNewIdentity(willRunAs), describeIdentity(ranAs)))
 	}
 	switch {
 	case same && owner == p.sandbox.owner(d.ref):
@@ -272,11 +283,7 @@ func (p *plan) perform(ctx context.Context, t *Target, c *change) error {
 	if p.set == "" || t.owner(c.ref) == owner {
 		return nil
 	}
-	scope := access.Cluster()
-	if c.kind.isNamespaced() {
-		scope = access.Target{Namespace: c.namespace}
-	}
-	return t.Propose(ctx, p.caller, scope, &command.SetResourceOwner{ResourceKind: c.kind.String(), Name: c.name, Set: owner})
+	return t.Propose(ctx, p.caller, c.scope(), &command.SetResourceOwner{ResourceKind: c.kind.String(), Name: c.name, Set: owner})
 }
 
 // changeTimeout limits the time for the writes of one change.
@@ -308,7 +315,7 @@ func (p *plan) execute(ctx context.Context) error {
 }
 
 func (p *plan) result() *api.ApplyResult {
-	r := &api.ApplyResult{Changes: []api.ResourceChange{}, Unchanged: p.unchanged}
+	r := &api.ApplyResult{Changes: []api.ResourceChange{}, Unchanged: p.unchanged, Warnings: p.warnings}
 	for _, c := range p.changes {
 		r.Changes = append(r.Changes, api.ResourceChange{Action: c.action, Kind: c.kind.String(), Namespace: c.namespace, Name: c.name, Diff: c.diff, Warnings: c.warnings})
 	}

@@ -24,6 +24,9 @@ func (p *plan) prune(ctx context.Context, documents []*document) error {
 	for _, d := range documents {
 		delete(obsolete, d.ref)
 	}
+	if p.asViewer {
+		maps.DeleteFunc(obsolete, func(r ref, _ bool) bool { return !p.mayInspect(r) })
+	}
 	if len(obsolete) == 0 {
 		return nil
 	}
@@ -35,7 +38,7 @@ func (p *plan) prune(ctx context.Context, documents []*document) error {
 		if err := p.next(ctx); err != nil {
 			return err
 		}
-		if !p.mayPrune(r) {
+		if !p.mayInspect(r) {
 			return job.Errorf(job.Forbidden, access.CodeDenied, "the set %s manages resources that you lack the permission to delete", p.set)
 		}
 		if err = conflicts[r]; err == nil {
@@ -46,15 +49,6 @@ func (p *plan) prune(ctx context.Context, documents []*document) error {
 		}
 	}
 	return nil
-}
-
-// mayPrune checks the caller's permission to delete a resource. Call it before checkPrunable, whose
-// errors could otherwise describe another tenant's resources.
-func (p *plan) mayPrune(r ref) bool {
-	if r.kind.isNamespaced() {
-		return p.caller.Principal.Can(access.Operate, access.Target{Namespace: r.namespace})
-	}
-	return p.caller.Principal.Can(access.Admin, access.Cluster())
 }
 
 func (p *plan) remove(ctx context.Context, r ref) error {
@@ -70,6 +64,9 @@ func (p *plan) remove(ctx context.Context, r ref) error {
 		return err
 	}
 	p.add(c, before, nil)
+	if p.asViewer && r.kind == kindNamespace {
+		return nil // the result depends on the namespace's credentials
+	}
 	return p.perform(ctx, p.sandbox, c)
 }
 
@@ -89,7 +86,7 @@ func (p *plan) checkPrunable(ctx context.Context, t *Target, r ref) error {
 		if row := m.Type(r.key()); row != nil && row.Paused {
 			return conflictf("it is paused, and deleting it would start its jobs; first resume it with `orrery type resume`")
 		}
-	case r.kind == kindNamespace && r != defaultNamespace:
+	case r.kind == kindNamespace && r != defaultNamespace && !p.asViewer:
 		return checkNamespaceUnused(m, r.name)
 	}
 	return nil

@@ -17,7 +17,7 @@ const maxInspectedRuns, maxInspectedVersions = 10_000, 100
 func (p *plan) warnAboutMissingReferences(ctx context.Context) error {
 	m := p.sandbox.Machine
 	for _, c := range p.changes {
-		if c.kind != kindWorkflow || !p.mayPrune(c.ref) { // a narrower role may not learn what exists
+		if c.kind != kindWorkflow || !p.mayInspect(c.ref) { // a narrower role may not learn what exists
 			continue
 		}
 		if err := ctx.Err(); err != nil {
@@ -45,7 +45,7 @@ func (p *plan) warnAboutMissingReferences(ctx context.Context) error {
 func (p *plan) findConflicts(ctx context.Context, obsolete map[ref]bool) (map[ref]error, error) {
 	conflicts := map[ref]error{}
 	for _, r := range storedRefs(p.sandbox.Machine) {
-		if obsolete[r] || !p.mayPrune(r) { // a resource refers only to its own namespace, or to resources that only admins can prune
+		if obsolete[r] || !p.mayInspect(r) { // a resource refers only to its own namespace, or to resources that only admins can prune
 			continue
 		}
 		if err := ctx.Err(); err != nil {

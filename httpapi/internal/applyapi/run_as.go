@@ -82,3 +82,11 @@ func (p *plan) isOrphaned(identity access.Principal) bool {
 }
 
 func describeIdentity(p access.Principal) string { return cmp.Or(p.Name, "an unrestricted client") }
+
+// describeNewIdentity describes the identity that a resource runs as in the sandbox.
+func (p *plan) describeNewIdentity(identity access.Principal) string {
+	if p.asViewer && identity.Name == p.caller.Principal.Name {
+		return "the identity that applies it"
+	}
+	return describeIdentity(identity)
+}
