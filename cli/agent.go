@@ -68,7 +68,7 @@ func newAgentCmd(a *app) *cobra.Command {
 		Short: "Run an agent that executes jobs on this machine",
 		Long:  agentHelp,
 		Example: `  orrery agent --exec --slots 8
-  orrery agent --addr https://node1:7700,https://node2:7700 --token-file token \
+  orrery agent --addr https://node1:7700,https://node2:7700 --token-file agent.token \
     --exec --queues build,default --group builders --label os=linux
   orrery agent --config /etc/orrery/agent.yaml`,
 		Args: func(cmd *cobra.Command, args []string) error {

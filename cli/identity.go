@@ -33,7 +33,8 @@ Roles:
   approver    Vote on approval steps
   viewer      Read jobs, runs, definitions and events
   agent       Connect as an agent
-  metrics     Read Prometheus metrics`,
+  metrics     Read Prometheus metrics
+  backup      Download backups, which hold all data; needs --all-namespaces`,
 	}, newIdentityLsCmd(a), newIdentityGrantCmd(a), newIdentityRevokeCmd(a),
 		&cobra.Command{
 			Use: "show NAME", Short: "Show an identity and its roles", Args: oneArg("an identity name"),

@@ -33,9 +33,9 @@ func newServerCmd(a *app) *cobra.Command {
 		Short: "Run a node",
 		Long: `Run a node. It stores all of its state in the data directory and needs no other services.
 
-If other machines can reach the node, it needs a token (--token-file), which clients and
-agents must also provide, and TLS (--tls-cert and --tls-key) to protect the token in
-transit. /docs/operations/security explains both, and how to terminate TLS at a proxy.
+If other machines can reach the node, it needs an administrator token (--token-file), and
+TLS (--tls-cert and --tls-key) to protect tokens in transit. Give clients and agents tokens
+of their own. /docs/operations/security explains both, and how to terminate TLS at a proxy.
 
 For high availability, run several nodes with --cluster and the same cluster key file. Three
 nodes tolerate one failure, and five tolerate two. Start the initial nodes with

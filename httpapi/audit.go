@@ -29,7 +29,10 @@ func (a *API) auditRequest(x *rest.Exchange) {
 	if state.Recorded || x.Committed {
 		return
 	}
-	if x.Route == nil || x.Route.Permission != access.Admin || x.Route.Method == http.MethodGet {
+	if x.Route == nil || x.Route.Method == http.MethodGet {
+		return
+	}
+	if p := x.Route.Permission; p != access.Admin && p != access.Backup {
 		return
 	}
 	e := x.NewAuditEntry()

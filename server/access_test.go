@@ -76,6 +76,9 @@ func TestRoutePermissions(t *testing.T) {
 		}
 		for _, role := range roles {
 			for i, namespace := range []string{"own", "foreign", "*"} {
+				if role == access.RoleBackup && namespace != "*" {
+					continue
+				}
 				tokens[[2]string{role, namespace}] = createToken(t, leader.Client, fmt.Sprint(role, i), job.RoleBinding{Role: role, Namespace: namespace}).Secret
 			}
 		}

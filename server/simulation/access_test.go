@@ -135,7 +135,7 @@ func (s *accessSimulation) randomRoles() (roles []simulatedRole) {
 		roles = append(roles, r)
 	}
 	if s.b.chance(30) { // these roles must allow nothing
-		roles = append(roles, pick(s.b, simulatedRole{Role: "admin", Namespace: "foreign"},
+		roles = append(roles, pick(s.b, simulatedRole{Role: "admin", Namespace: "foreign"}, simulatedRole{Role: "backup", Namespace: "*"},
 			simulatedRole{Role: pick(s.b, "approver", "agent", "metrics"), Namespace: job.DefaultNamespace}))
 	}
 	return roles
@@ -219,7 +219,7 @@ func (s *accessSimulation) sendRandomRequest() {
 		return pick(b, jsonObject{"queue": pick(b, accessQueues...)}, jsonObject{"payload": payload()})
 	}
 	jobPath, schedulePath := fmt.Sprint("/v1/jobs/@job:", b.IntN(6)), "/v1/schedules/"+pick(b, "a", "b", "c")
-	switch b.IntN(21) {
+	switch b.IntN(22) {
 	case 0, 1:
 		post("/v1/jobs", template())
 	case 2:
@@ -279,6 +279,9 @@ func (s *accessSimulation) sendRandomRequest() {
 		post(pick(b, "/v1/workflows/shared/runs", "/v1/hooks/shared", "/v1/runs/@run:0/retry"), jsonObject{})
 	case 19:
 		post("/v1/events", jsonObject{"type": "order.paid"})
+	case 20: // checkExecution fails if a viewer's request saves the schedule
+		d := jsonObject{"kind": "schedule", "name": "a", "expressions": "@every 5s", "template": template(), "run_as": pick(b, who, accessAdmin)}
+		post("/v1/apply", jsonObject{"dry_run": b.chance(50), "files": []jsonObject{{"path": "a.json", "content": encodeJSON(d)}}})
 	default:
 		s.setRoles(who, s.randomRoles()...)
 	}

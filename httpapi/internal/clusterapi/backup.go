@@ -50,7 +50,7 @@ func (h *Handler) backupRoutes() []rest.Route {
 	digest := rest.Param{Name: "Repr-Digest", In: "header", Doc: "The SHA-256 digest of the file (RFC 9530). The upload is rejected if it does not match.", Example: "sha-256=:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=:"}
 	return []rest.Route{
 		{
-			Pattern: "POST /v1/cluster/backup", OperationID: "createBackup", Permission: access.Admin,
+			Pattern: "POST /v1/cluster/backup", OperationID: "createBackup", Permission: access.Backup,
 			Summary: "Create a backup",
 			Description: "Returns a copy of the database that includes every write acknowledged before the request. " +
 				"The cluster keeps running during the backup. " +

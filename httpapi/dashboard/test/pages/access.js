@@ -83,8 +83,9 @@ export async function an_administrator_a_submitter_and_a_viewer(t) {
 export async function the_role_table_matches_the_node(t) {
   const { url, namespace } = t;
   for (const role of Object.keys(rolePermissions)) {
-    const headers = { Authorization: "Bearer " + (await issueToken(t, "is-" + role, { role })) };
-    const principal = { identity: "is-" + role, roles: [{ role, namespace }] };
+    const binding = { role, namespace: role === "backup" ? "*" : namespace };
+    const headers = { Authorization: "Bearer " + (await issueToken(t, "is-" + role, binding)) };
+    const principal = { identity: "is-" + role, roles: [binding] };
     for (const permission of rolePermissions["admin"] ?? []) {
       const response = await fetch(`${url}/v1/auth/can-i?permission=${permission}&namespace=${namespace}`, { headers });
       const { allowed } = await response.json();

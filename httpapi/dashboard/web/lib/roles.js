@@ -20,13 +20,14 @@
 
 /** @type {Record<string, string[]>} */
 export const rolePermissions = {
-  admin: ["view", "submit", "approve", "operate", "admin", "connect", "metrics", "download", "upload"],
+  admin: ["view", "submit", "approve", "operate", "admin", "connect", "metrics", "download", "upload", "backup"],
   operator: ["view", "submit", "operate", "metrics", "download", "upload"],
   submitter: ["view", "submit", "download", "upload"],
   approver: ["view", "approve", "download"],
   viewer: ["view", "download"],
   agent: ["connect", "download", "upload"],
   metrics: ["metrics"],
+  backup: ["backup"],
 };
 
 const privilegedTypes = ["exec", "http", "file.*", "service.*", "system.*", "agent.*"];

@@ -161,7 +161,7 @@ async function downloadBackup() {
 }
 
 const Backup = () =>
-  hasPermission("admin", { cluster: true }) &&
+  hasPermission("backup", { cluster: true }) &&
   html`<${Card} title="Backup">
     <p>Download the cluster's data as a single file without interrupting jobs. Nodes also keep periodic backups in their data directories (<code>--backup-every</code>).</p>
     <${Actions} of=${[{ label: "Download backup", call: backupRequest, cli: ["backup", "orrery.db"], run: downloadBackup }]} />
