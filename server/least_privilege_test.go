@@ -73,6 +73,8 @@ func TestViewerDiff(t *testing.T) {
 		for _, identity := range []string{"eve", "gone", "unknown"} {
 			local.apply(diff, "create workflow probe", "{workflow: probe, run_as: "+identity+", steps: [{job: echo}]}")
 		}
+		root.connect(tokenA, "billing").apply(api.ApplyRequest{Set: "private"}, "create type d", "{kind: type, name: d, namespace: default}")
+		local.apply(prune, ".*the set of another namespace manages it.*", "{kind: type, name: d}")
 		root.apply(api.ApplyRequest{Set: "wide"}, "create type a\ncreate type b", "{kind: type, name: a}", "{kind: type, name: b, namespace: billing}")
 		local.apply(api.ApplyRequest{DryRun: true, Set: "wide", Prune: true}, "create type c\ndelete type a", "{kind: type, name: c}")
 	})
@@ -81,6 +83,7 @@ func TestViewerDiff(t *testing.T) {
 func TestTokenUseIsRecorded(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		time.Sleep(58 * time.Minute) // virtual time starts on the hour
 		node := sim.StartStandalone(withToken)
 		issue := func(name, role string) string {
 			return createToken(t, node.Client, name, job.RoleBinding{Role: role, Namespace: "default"}).Secret
@@ -94,9 +97,9 @@ func TestTokenUseIsRecorded(t *testing.T) {
 		}
 		connected := sim.StartAgent(agent.Config{Token: issue("connected", "agent")}, handle)
 		mustSucceed(t, sim.StartAgent(agent.Config{Token: issue("stopped", "agent")}, handle).Stop())
-		time.Sleep(5 * time.Minute)
+		time.Sleep(time.Minute)
 		c.want(http.MethodGet, "/v1/jobs", "", http.StatusOK, "") // not recorded, because it is in the same hour
-		time.Sleep(time.Hour)
+		time.Sleep(90 * time.Second)
 		mustSucceed(t, connected.Stop())
 		node.Crash()
 		node.Start()
@@ -107,7 +110,7 @@ func TestTokenUseIsRecorded(t *testing.T) {
 				minutes[token.Identity] = token.LastUsedAt.Time().Sub(start).Round(time.Minute).Minutes()
 			}
 		}
-		if got, want := fmt.Sprint(minutes), "map[connected:60 request:0 stopped:0]"; got != want {
+		if got, want := fmt.Sprint(minutes), "map[connected:2 request:0 stopped:0]"; got != want {
 			t.Errorf("minutes until the last use: got %s, want %s", got, want)
 		}
 	})

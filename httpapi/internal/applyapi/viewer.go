@@ -3,6 +3,7 @@ package applyapi
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/internal/auth/access"
 )
@@ -35,6 +36,14 @@ func (p *plan) mayInspect(r ref) bool {
 	default:
 		return by.Can(access.Admin, r.scope())
 	}
+}
+
+// describeSet returns a set's NAMESPACE/NAME, unless the caller is a viewer who cannot read that namespace.
+func (p *plan) describeSet(set string) string {
+	if namespace, _, _ := strings.Cut(set, "/"); p.asViewer && !p.caller.Principal.Can(access.View, access.Target{Namespace: namespace}) {
+		return "of another namespace"
+	}
+	return set
 }
 
 // viewableDocuments drops the identities, which only administrators can read. It returns an error if the
