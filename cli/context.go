@@ -68,7 +68,7 @@ func errNoContext(name string) error {
 // ignoresContexts reports whether a command never uses a saved context. In particular, a node or an
 // agent must not start with the token of the user who happens to be logged in.
 func ignoresContexts(cmd *cobra.Command) bool {
-	offline := []string{"cluster recover", "cluster key", "cluster ca", "secret keygen", "backup keygen", "workflow init", "man"}
+	offline := []string{"backup ls", "cluster recover", "cluster key", "cluster ca", "secret keygen", "backup keygen", "workflow init", "man"}
 	if _, path, _ := strings.Cut(cmd.CommandPath(), " "); slices.Contains(offline, path) {
 		return true
 	}
