@@ -12,6 +12,6 @@ func newJobCmd(a *app) *cobra.Command {
 	},
 		newJobSubmitCmd(a), newJobLsCmd(a), newJobShowCmd(a), newJobExplainCmd(a), newJobLogsCmd(a), newJobWatchCmd(a), newJobResultCmd(a), newJobWaitCmd(a),
 		newJobCancelCmd(a), newJobRetryCmd(a), newJobPromoteCmd(a), newJobPauseCmd(a), newJobResumeCmd(a),
-		newJobSignalCmd(a), newJobSetCmd(a), newJobDeleteCmd(a), newJobSearchCmd(a),
+		newJobSignalCmd(a), newJobSetCmd(a), newJobDeleteCmd(a), newJobImportCmd(a), newJobSearchCmd(a),
 	)
 }
