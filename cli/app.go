@@ -55,6 +55,7 @@ type app struct {
 
 	// contextName and contextToken are set by applyContext if the command uses a saved context.
 	contextName, contextToken string
+	contextIsBackup           bool
 
 	// client is set before a command runs, if needsClient reports true for it.
 	client *client.Client
@@ -129,6 +130,9 @@ func (a *app) tokenPath() string { return cmp.Or(a.tokenFileFlag, a.getenv("ORRE
 // loadToken returns the token from the token file, or else from ORRERY_TOKEN, or else from the
 // saved context. The token may be empty.
 func (a *app) loadToken() (string, error) {
+	if a.contextIsBackup {
+		return a.contextToken, nil
+	}
 	if a.contextName != "" && a.tokenFileFlag == "" && a.getenv("ORRERY_ADDR") != "" {
 		return a.contextToken, nil // a token in the environment belongs to the cluster at ORRERY_ADDR
 	}
@@ -167,7 +171,7 @@ func (a *app) loadTokenWithCreateHint() (string, error) {
 func (a *app) caFilePath() string { return cmp.Or(a.caFileFlag, a.getenv("ORRERY_CA_FILE")) }
 
 func (a *app) keyPins() []string {
-	if env := a.getenv("ORRERY_PIN"); len(a.pinsFlag) == 0 && env != "" {
+	if env := a.getenv("ORRERY_PIN"); len(a.pinsFlag) == 0 && env != "" && !a.contextIsBackup {
 		return strings.Split(env, ",")
 	}
 	return a.pinsFlag

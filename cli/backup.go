@@ -43,7 +43,7 @@ Keep some copies on another machine.`,
 		}),
 	}
 	cmd.Flags().StringArrayVar(&encryptTo, "encrypt-to", nil, "encrypt the backup to this public `key` (repeatable); see \"orrery backup keygen\"")
-	cmd.AddCommand(newBackupKeygenCmd(a), newBackupListCmd(a))
+	cmd.AddCommand(newBackupKeygenCmd(a), newBackupListCmd(a), newBackupOpenCmd(a))
 	return cmd
 }
 

@@ -27,12 +27,21 @@ type savedContext struct {
 	CAFile    string   `yaml:"ca_file,omitempty"`
 	Pins      []string `yaml:"pins,omitempty"`
 	Insecure  bool     `yaml:"insecure,omitempty"`
+	// Backup marks the context of an open backup. It ignores the token and pins in the environment,
+	// which belong to the live cluster.
+	Backup bool `yaml:"backup,omitempty"`
 }
 
 // savedContexts is the content of contextsFile.
 type savedContexts struct {
 	Current  string                  `yaml:"current,omitempty"`
 	Contexts map[string]savedContext `yaml:"contexts,omitempty"`
+}
+
+func (all *savedContexts) remove(name string) {
+	if delete(all.Contexts, name); all.Current == name {
+		all.Current = ""
+	}
 }
 
 // loadContexts returns the saved contexts. There are none if the file or the configuration directory
@@ -68,7 +77,7 @@ func errNoContext(name string) error {
 // ignoresContexts reports whether a command never uses a saved context. In particular, a node or an
 // agent must not start with the token of the user who happens to be logged in.
 func ignoresContexts(cmd *cobra.Command) bool {
-	offline := []string{"backup ls", "cluster recover", "cluster key", "cluster ca", "secret keygen", "backup keygen", "workflow init", "man"}
+	offline := []string{"backup ls", "cluster recover", "cluster key", "cluster ca", "secret keygen", "backup keygen", "backup open", "workflow init", "man"}
 	if _, path, _ := strings.Cut(cmd.CommandPath(), " "); slices.Contains(offline, path) {
 		return true
 	}
@@ -101,7 +110,7 @@ func (a *app) applyContext(cmd *cobra.Command) error {
 	if !ok || len(saved.Addrs) == 0 {
 		return errNoContext(name)
 	}
-	a.contextName, a.contextToken = name, saved.Token
+	a.contextName, a.contextToken, a.contextIsBackup = name, saved.Token, saved.Backup
 	a.useSettingsOf(&saved)
 	return nil
 }
@@ -144,11 +153,7 @@ demo and benchmarks never use a context.`,
 	return asCommandGroup(cmd, newContextLsCmd(a),
 		change("use NAME", "Make a context the current one", "using context NAME", oneName, setCurrent),
 		change("unset", "Stop using the current context", "no context is current", noArgs, setCurrent),
-		change("rm NAME", "Delete a context, without revoking its token", "context NAME deleted", oneName, func(all *savedContexts, name string) {
-			if delete(all.Contexts, name); all.Current == name {
-				all.Current = ""
-			}
-		}))
+		change("rm NAME", "Delete a context, without revoking its token", "context NAME deleted", oneName, (*savedContexts).remove))
 }
 
 func newContextLsCmd(a *app) *cobra.Command {

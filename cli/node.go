@@ -78,7 +78,7 @@ func (a *app) runWithRestartOnResync(ctx context.Context, run func() error) erro
 }
 
 func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.Context, *server.Server) error) error {
-	cfg.Tracing.FromEnvironment = true
+	cfg.Tracing.FromEnvironment = cfg.ReadOnlyAt.IsZero()
 	a.notifySystemd("STATUS=Opening the database")
 	srv, err := a.newServer(cfg)
 	a.markStarted()

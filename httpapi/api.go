@@ -79,6 +79,8 @@ type Config struct {
 	// CheckWritable returns an error while this node must reject writes. If it is nil, writes are
 	// always allowed.
 	CheckWritable func() error
+	// BackupTime, if not zero, makes the API serve Machine as a read-only backup from that time.
+	BackupTime job.Time
 	// CheckHealth returns the health report for all namespaces. If it is nil, the health is unknown.
 	CheckHealth func(context.Context) api.HealthReport
 	// ChannelError returns why the leader cannot use an alert's channel. It may be nil.
@@ -132,6 +134,7 @@ type API struct {
 	authenticator *auth.Authenticator
 	metrics       *metrics
 	log           *slog.Logger
+	readOnly      bool
 
 	mux    *router
 	routes []rest.Route
@@ -150,13 +153,19 @@ type API struct {
 // New returns an API. It starts no goroutines. Call Close to end open streams.
 func New(cfg Config) *API {
 	cfg.setDefaults()
+	newAuthenticator := auth.New
+	if cfg.BackupTime != 0 {
+		cfg.makeReadOnly()
+		newAuthenticator = auth.NewForBackup
+	}
 	a := &API{
 		caughtUp:      cfg.CaughtUp,
 		restServer:    rest.NewServer(cfg.MemoryBudget, cfg.Log),
 		backend:       backend.New(cfg.Machine, cfg.Node, cfg.Tracer, cfg.Log),
 		machine:       cfg.Machine,
-		authenticator: auth.New(cfg.Tokens, cfg.Machine, cfg.commit),
+		authenticator: newAuthenticator(cfg.Tokens, cfg.Machine, cfg.commit),
 		log:           cfg.Log,
+		readOnly:      cfg.BackupTime != 0,
 		mux:           new(router),
 	}
 	a.restServer.Quotas = cfg.Machine.Quotas
@@ -170,7 +179,7 @@ func New(cfg Config) *API {
 		a.routes, a.apiTags = append(a.routes, r.Routes...), append(a.apiTags, r.Tag)
 	}
 	a.registerRoutes(a.routes)
-	a.registerDashboard(&auth.SessionHandler{Auth: a.authenticator, Backend: a.backend, CheckWritable: cfg.CheckWritable, SSO: cfg.SSO, NodeVersion: cfg.Version})
+	a.registerDashboard(&auth.SessionHandler{Auth: a.authenticator, Backend: a.backend, CheckWritable: cfg.CheckWritable, SSO: cfg.SSO, NodeVersion: cfg.Version, BackupTime: cfg.BackupTime})
 	a.handle("/", a.unmatchedRouteError)
 	return a
 }

@@ -68,7 +68,7 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		}
 	}()
 	x.Header().Set("X-Content-Type-Options", "nosniff")
-	if isWatch(r) {
+	if isWatch(r) && !a.readOnly { // a backup accepts no watch tokens
 		a.serveWatch(x)
 		return
 	}
@@ -224,6 +224,9 @@ func (a *API) handlePublic(pattern, auditAction string, serve func(*rest.Exchang
 // then catches up with the leader, and authenticates the client again if that changed its token or roles.
 func (a *API) admit(x *rest.Exchange, queryNames []string) (err error) {
 	rt := x.Route
+	if a.readOnly && needsLiveCluster(rt) {
+		return errReadOnly
+	}
 	if err := cmp.Or(a.authenticate(x), a.nodeHandler.CheckRouteAvailable(rt)); err != nil {
 		return err
 	}

@@ -90,6 +90,10 @@ type Config struct {
 	// BackupEncryptTo lists age public keys (age1...). If it is not empty, every backup that the node
 	// writes or serves is encrypted, and any one of the private keys decrypts it.
 	BackupEncryptTo []string
+	// ReadOnlyAt, if not zero, makes a standalone node serve Data as a backup from that time, as
+	// "orrery backup open" does. The node's clock stands still, nothing runs or expires, and the node
+	// rejects writes, agents and the tokens stored in Data.
+	ReadOnlyAt time.Time
 	// DiskReserve is the disk space in bytes that is reserved for work that has already been
 	// accepted. New work is rejected when the free space is less than DiskReserve plus the size of
 	// the database. Zero means a quarter of the file system, but at most 512 MiB. A negative value

@@ -85,6 +85,10 @@ func (s *Server) runLeaderServices(ctx context.Context, term uint64) error {
 	end := s.agentRelay.BeginTerm(term)
 	defer end()
 	s.readyOnce.Do(func() { close(s.ready) })
+	if !s.cfg.ReadOnlyAt.IsZero() {
+		<-ctx.Done()
+		return nil
+	}
 	return leader.Run(ctx, term, services)
 }
 

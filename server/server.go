@@ -97,6 +97,7 @@ func New(cfg Config) (_ *Server, err error) {
 	cfg.Log = obs.OrDiscard(cfg.Log)
 	s := &Server{cfg: cfg, memoryBudget: memory.New(cfg.Memory), ready: make(chan struct{}), metricsRegistry: prometheus.NewRegistry()}
 	s.clock.Local.Offset = cfg.simulationOverrides.ClockOffset
+	s.clock.StoppedAt = cfg.ReadOnlyAt
 	s.installLogQueue()
 	s.configReloader = reload.NewRegistry(s.log)
 	defer func() {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/agentconn/relay"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
@@ -319,6 +320,7 @@ func (s *Server) newAPI() *httpapi.API {
 		Draining:            s.draining.Load,
 		BootstrapStatus:     bootstrapStatus,
 		CheckWritable:       readOnly,
+		BackupTime:          job.TimeOf(s.cfg.ReadOnlyAt),
 		CheckHealth:         s.healthChecker.Check,
 		ChannelError:        s.healthChecker.ChannelError,
 		ClusterCAs:          s.secrets.ClusterCAs,

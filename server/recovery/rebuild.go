@@ -169,3 +169,15 @@ func (r *Recovery) installBackupDatabase() error {
 	}
 	return atomicfs.SyncDir(r.dataDir.Path())
 }
+
+// Unpack turns a backup file into a new data directory for a node with server.Config.ReadOnlyAt.
+// Unlike a rebuild, it ignores rescue files and divergence, and does not advance the cluster's time.
+func Unpack(ctx context.Context, backup, dataDir string) (backupfile.Info, error) {
+	r, err := Open(ctx, Config{Data: dataDir, Backup: backup, AllowDiverged: true})
+	if err != nil {
+		return backupfile.Info{}, err
+	}
+	r.clock.StoppedAt = r.Backup.CreatedAt.Time()
+	_, err = r.formCluster(ctx)
+	return *r.Backup, errors.Join(err, r.Close())
+}

@@ -18,6 +18,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/sys/atomicfs"
+	"github.com/orrery-io/orrery/internal/sys/wallclock"
 	"github.com/orrery-io/orrery/internal/telemetry/buildinfo"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/text/remedy"
@@ -60,6 +61,7 @@ type Recovery struct {
 	BackupSettings *model.Settings
 
 	cfg                 Config
+	clock               wallclock.Clock
 	dataDir             *datadir.Dir
 	machine             *fsm.Machine
 	dbDir, raftLogDir   string // the live directories, or quarantined ones
@@ -168,7 +170,7 @@ func lastUsableLogPosition(in cluster.RecoveryInspection) logstore.Position {
 }
 
 func (r *Recovery) clusterConfig(logDir string) cluster.Config {
-	return cluster.Config{ID: r.Node, LogDir: logDir, Machine: r.machine, Version: r.cfg.Version, Log: r.cfg.Log}
+	return cluster.Config{ID: r.Node, LogDir: logDir, Machine: r.machine, Clock: &r.clock, Version: r.cfg.Version, Log: r.cfg.Log}
 }
 
 // RescueFiles returns the rescue files on this machine that may be more recent than the data to
@@ -242,6 +244,10 @@ func (r *Recovery) Run(ctx context.Context) (cluster.RecoveryResult, error) {
 	if err := r.CheckRescueFiles(ctx); err != nil {
 		return cluster.RecoveryResult{}, err
 	}
+	return r.formCluster(ctx)
+}
+
+func (r *Recovery) formCluster(ctx context.Context) (cluster.RecoveryResult, error) {
 	moved, err := r.moveFilesIntoPlace(ctx)
 	if err != nil {
 		return cluster.RecoveryResult{}, err

@@ -44,6 +44,18 @@ func New(tokens *token.Set, store Store, commit CommitFunc) *Authenticator {
 	return &Authenticator{tokens: tokens, issued: newIssuedTokens(store, tokens, commit)}
 }
 
+// NewForBackup is like New for a read-only backup. It rejects the backup's own tokens, which may have
+// been revoked since, and keeps sessions in memory for their full lifetime.
+func NewForBackup(tokens *token.Set, store Store, commit CommitFunc) *Authenticator {
+	a := New(tokens, storeWithoutTokens{store}, commit)
+	a.local.lifetime = sessionLifetime.Duration()
+	return a
+}
+
+type storeWithoutTokens struct{ Store }
+
+func (storeWithoutTokens) Token(string) *model.Token { return nil }
+
 // Close stops watching for revoked tokens and recording the use of tokens. It is idempotent.
 func (a *Authenticator) Close() { a.issued.close() }
 

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"slices"
@@ -21,8 +22,9 @@ const (
 // localSessions holds sessions that exist only in this node's memory. They let an operator with a
 // token from the token file open the dashboard while the cluster cannot store a session.
 type localSessions struct {
-	mu   sync.Mutex
-	list []*localSession // oldest first
+	lifetime time.Duration // zero means localSessionLifetime
+	mu       sync.Mutex
+	list     []*localSession // oldest first
 }
 
 type localSession struct {
@@ -36,7 +38,7 @@ func (s *localSessions) create(fileToken *token.Grant) string {
 	secret := token.Generate(model.TokenKindSession)
 	session := &localSession{Grant: token.Grant{Name: fileToken.Name}}
 	_, session.hash = token.Hash(secret)
-	session.RevocationCtx, session.revoke = context.WithTimeoutCause(fileToken.RevocationCtx, localSessionLifetime, access.ErrTokenRevoked)
+	session.RevocationCtx, session.revoke = context.WithTimeoutCause(fileToken.RevocationCtx, cmp.Or(s.lifetime, localSessionLifetime), access.ErrTokenRevoked)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.list) == maxLocalSessions {

@@ -45,6 +45,7 @@ type SessionHandler struct {
 	// SSO is nil unless single sign-on is configured.
 	SSO         *sso.Provider
 	NodeVersion string
+	BackupTime  job.Time
 }
 
 // Session tells the dashboard who the client is and which permissions the client has.
@@ -63,12 +64,14 @@ type Session struct {
 	SSO         bool   `json:"sso"`
 	SSOURL      string `json:"sso_url,omitempty"`
 	NodeVersion string `json:"version"`
+	// BackupTime is set if the node serves a read-only backup.
+	BackupTime job.Time `json:"backup_time,omitzero"`
 }
 
 // WriteSession responds with the client's Session.
 func (h *SessionHandler) WriteSession(x *rest.Exchange) error {
 	s := Session{
-		SignedIn: !x.Principal.IsAnonymous(), TokenName: x.Principal.Name, NodeVersion: h.NodeVersion,
+		SignedIn: !x.Principal.IsAnonymous(), TokenName: x.Principal.Name, NodeVersion: h.NodeVersion, BackupTime: h.BackupTime,
 		Permissions: []string{}, Roles: []*job.RoleBinding{},
 	}
 	for _, p := range access.Permissions() {

@@ -84,8 +84,10 @@ func (s *Steady) Now() time.Time {
 // It is safe for concurrent use.
 type Clock struct {
 	// Local is this node's vote on the time.
-	Local  Steady
-	agreed atomic.Pointer[Reading]
+	Local Steady
+	// StoppedAt, if not zero, is the time that Now always returns. Set it before the first use.
+	StoppedAt time.Time
+	agreed    atomic.Pointer[Reading]
 }
 
 // Set records the time on which the nodes agree.
@@ -96,6 +98,9 @@ func (c *Clock) Set(agreed Reading) { c.agreed.Store(&agreed) }
 func (c *Clock) Now() time.Time {
 	if c == nil {
 		return time.Now()
+	}
+	if !c.StoppedAt.IsZero() {
+		return c.StoppedAt
 	}
 	return c.correct(c.Local.readSystem())
 }

@@ -3,6 +3,7 @@
 import { batch, effect, signal, untracked } from "./ui.js";
 import { get, namespace } from "./api.js";
 import { onChanges } from "./changes.js";
+import { backupTime } from "./format.js";
 import { appliesTo, isAllowed, rolePermissions } from "./roles.js";
 import { session } from "./session.js";
 import { currentRoute } from "./router.js";
@@ -18,12 +19,14 @@ export const principalError = signal(/** @type {Error | null} */ (null));
 
 /**
  * Reports whether the user has a permission, such as "view" or "operate", for a target in the
- * selected namespace. Everyone has the permission "".
+ * selected namespace. Everyone has the permission "". A backup can only be viewed.
  * @param {string} permission
  * @param {Target} [target]
  */
-export const hasPermission = (permission, target = {}) =>
-  permission === "" || (!!principal.value && isAllowed(principal.value, permission, namespace.value, target));
+export function hasPermission(permission, target = {}) {
+  if (backupTime.value) return permission === "view";
+  return permission === "" || (!!principal.value && isAllowed(principal.value, permission, namespace.value, target));
+}
 
 /**
  * @param {{queue: string, type: string, created_by?: string}} job

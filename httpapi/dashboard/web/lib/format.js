@@ -69,13 +69,19 @@ export const parseDuration = (text) =>
     0,
   );
 
+/** The Unix time in milliseconds of the read-only backup that the node serves, or 0 for a live cluster. */
+export const backupTime = signal(0);
+
+/** Returns the current Unix time in milliseconds. In a backup, time stands still. */
+export const clusterNow = () => backupTime.value || Date.now();
+
 /**
  * The current Unix time in milliseconds. The value is updated every second while the tab is
  * visible. Each update rerenders the components that read the value.
  */
 export const now = signal(Date.now());
 setInterval(() => {
-  if (!document.hidden) now.value = Date.now();
+  if (!document.hidden) now.value = clusterNow();
 }, 1000);
 
 const timeFormat = new Intl.DateTimeFormat(undefined, { timeStyle: "medium" });
@@ -134,7 +140,7 @@ export function Time({ at, ago }) {
  * @param {string} [from]
  * @param {string} [to]  The default is the current time.
  */
-export const elapsed = (from, to) => (from ? (to ? Date.parse(to) : Date.now()) - Date.parse(from) : undefined);
+export const elapsed = (from, to) => (from ? (to ? Date.parse(to) : clusterNow()) - Date.parse(from) : undefined);
 
 /**
  * Renders the duration between two timestamps. If the `to` prop is omitted, the duration ends at

@@ -2,9 +2,10 @@
 
 import { computed, effect, signal } from "./ui.js";
 import { get, unauthorizedCount, send } from "./api.js";
+import { backupTime, now } from "./format.js";
 import { toastError } from "./toast.js";
 
-/** @typedef {{signed_in: boolean, name?: string, groups?: string[], permissions: string[], sso: boolean, sso_url?: string, version: string}} Session */
+/** @typedef {{signed_in: boolean, name?: string, groups?: string[], permissions: string[], sso: boolean, sso_url?: string, version: string, backup_time?: string}} Session */
 
 /** The current session, or null until it has loaded. */
 export const session = signal(/** @type {Session | null} */ (null));
@@ -30,6 +31,7 @@ export async function initSession() {
 async function loadSession() {
   try {
     session.value = await get("/dashboard/session");
+    if (session.value?.backup_time) now.value = backupTime.value = Date.parse(session.value.backup_time);
     sessionError.value = null;
   } catch (err) {
     sessionError.value = /** @type {Error} */ (err);

@@ -17,7 +17,7 @@ import { SignIn } from "./sign-in.js";
 import { ErrorMessage, Loading } from "./components.js";
 import { toggleTheme } from "./theme.js";
 import { Toasts } from "./toast.js";
-import { formatDuration, now } from "./format.js";
+import { backupTime, formatDuration, now } from "./format.js";
 import { mayOpen } from "./link.js";
 import { confirmLeave } from "./unsaved.js";
 
@@ -87,6 +87,7 @@ function Shell() {
     <main id="main" tabindex="-1">
       ${section && section.tabs.length > 1 && html`<${SectionTabs} section=${section} current=${tab} />`}
       ${hasPermission("view", { part: true }) && html`<${HealthBanner} /><${LinkedProblem} />`}
+      ${backupTime.value > 0 && html`<p class="stale" role="status">Read-only backup from ${new Date(backupTime.value).toLocaleString()}. Ages and time ranges count back from then.</p>`}
       ${stale.value && html`<p class="stale" role="status">This node is out of sync, so this page may be stale.</p>`}
       ${found ? html`<${PageView} key=${currentRoute.value.path + namespace.value} page=${found.page} params=${found.params} />` : html`<${NotFoundPage} />`}
     </main>
@@ -223,6 +224,7 @@ function NamespacePicker() {
  * shows how old the data is.
  */
 function ConnectionIndicator() {
+  if (backupTime.value) return html`<span class="fresh old"><i></i>backup</span>`;
   if (!hasPermission("view")) {
     const title = "This page reloads every few seconds. Live updates need a role for the whole namespace.";
     return html`<span class=${cx("fresh", principalError.value && "old")} title=${title}

@@ -20,6 +20,9 @@ export function SignIn() {
     setBusy(false);
   };
   const { path, query } = currentRoute.value;
+  const hint = session.value?.backup_time
+    ? 'Use the token that "orrery backup open" printed.'
+    : "Use a token from an administrator or from the node's --token-file.";
   return html`<main class="sign-in">
     <form class="card" onSubmit=${submit}>
       <h1>Orrery</h1>
@@ -37,7 +40,7 @@ export function SignIn() {
           value=${token}
           onInput=${(/** @type {any} */ e) => setToken(e.target.value)}
         />
-        <small id="token-about">Use a token from an administrator or from the node's --token-file.</small>
+        <small id="token-about">${hint}</small>
       </div>
       ${error && html`<p class="wrong" role="alert">${error.message}</p>`}
       ${!isSecureContext && html`<p class="wrong">This connection is not encrypted. Others on the network could read your token.</p>`}

@@ -2,7 +2,7 @@
 
 import { html, signal, useState } from "./ui.js";
 import { openDialog } from "./dialog.js";
-import { formatPeriod, parseDuration } from "./format.js";
+import { clusterNow, formatPeriod, parseDuration } from "./format.js";
 import { currentRoute, setQuery } from "./router.js";
 
 const presets = { "1h": "1 hour", "6h": "6 hours", "24h": "24 hours", "7d": "7 days", "30d": "30 days" };
@@ -20,7 +20,7 @@ export function timeRange() {
   const { since = "", until = "" } = currentRoute.value.query;
   const [from, to] = [Date.parse(since), Date.parse(until)];
   if (from < to) return { query: { since, until }, from, to };
-  const now = Date.now();
+  const now = clusterNow();
   const fitting = ["1h", "6h"].find((p) => now - parseDuration(p) <= historyStart.value) ?? "24h";
   const preset = Object.hasOwn(presets, since) ? since : fitting;
   return { query: { since: preset }, from: now - parseDuration(preset), to: now };
@@ -39,7 +39,7 @@ export function TimePicker() {
   const { query, from, to } = timeRange();
   const edit = () => openDialog("Custom range", (close) => html`<${RangeForm} close=${close} />`);
   const zoomOut = () => {
-    const end = Math.min(to + (to - from), Math.ceil(Date.now() / 60_000) * 60_000);
+    const end = Math.min(to + (to - from), Math.ceil(clusterNow() / 60_000) * 60_000);
     setTimeRange(end - Math.min(3 * (to - from), maxRangeDuration), end);
   };
   return html`<div class="tabs time-picker" role="group" aria-label="Time range">
@@ -71,7 +71,7 @@ function RangeForm({ close }) {
   const [from, to] = [Date.parse(text.From), Date.parse(text.To)];
   const problem =
     (!(from < to) && "Choose a start that is before the end.") ||
-    (from > Date.now() && "Choose a start in the past.") ||
+    (from > clusterNow() && "Choose a start in the past.") ||
     (to - from > maxRangeDuration && "Choose a range of at most 30 days.");
   const submit = (/** @type {Event} */ e) => {
     e.preventDefault();

@@ -3,7 +3,7 @@
 import { html } from "../lib/ui.js";
 import { Card, Loaded } from "../lib/components.js";
 import { withTerm } from "../lib/filter-syntax.js";
-import { formatCompact, Time } from "../lib/format.js";
+import { clusterNow, formatCompact, Time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 
@@ -53,7 +53,7 @@ function deadLetterRow(g) {
 }
 
 /** Ranks the errors of the last hour first, so that large old groups do not hide them. */
-const recency = (/** @type {Api<"DeadLetterGroup">} */ g) => Number(Date.now() - Date.parse(g.newest) < 3_600_000);
+const recency = (/** @type {Api<"DeadLetterGroup">} */ g) => Number(clusterNow() - Date.parse(g.newest) < 3_600_000);
 
 export function TopErrors() {
   const dead = useResource("/v1/dead-letters", { query: { limit: 1 }, watch: ["job"], every: 60_000 });

@@ -6,6 +6,7 @@ import { performAction } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { Card } from "../lib/components.js";
 import { toQuery } from "../lib/filter-syntax.js";
+import { backupTime } from "../lib/format.js";
 import { ConditionRow, currentReport, pageOf } from "../lib/health.js";
 import { parseRoute } from "../lib/router.js";
 import { retryMatching } from "./jobs-bulk.js";
@@ -56,6 +57,7 @@ function fixButton(c) {
 export function Problems() {
   const [all, showAll] = useState(false);
   const report = currentReport();
+  if (backupTime.value) return null;
   if (!report) return html`<p class="card why dim">Checking…</p>`;
   const { status, conditions, unchecked, error } = report;
   if (status === "ok" && !conditions.length) return html`<p class="card why good">No problems found.</p>`;

@@ -6,7 +6,7 @@ import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 import { hasPermission } from "../lib/access.js";
 import { Card, PageHeader, Loaded, StateBadge } from "../lib/components.js";
-import { formatCompact, formatCount, formatDuration, now, formatNumber } from "../lib/format.js";
+import { backupTime, formatCompact, formatCount, formatDuration, now, formatNumber } from "../lib/format.js";
 import { HistoryCharts } from "./history.js";
 import { ThroughputChart } from "./overview-live.js";
 import { TopErrors } from "./overview-errors.js";
@@ -65,9 +65,9 @@ function OverviewContent({ stats, overview }) {
       <${HistoryCharts} />
     </div>
     <div class="cards narrow">
-      <${Card} title="Jobs per second" actions=${html`<small>live</small>`}><${ThroughputChart} /></>
+      ${!backupTime.value && html`<${Card} title="Jobs per second" actions=${html`<small>live</small>`}><${ThroughputChart} /></>`}
       <${AgentSummary} agents=${agents} />
-      ${hasPermission("view", { cluster: true }) && html`<${NodeSummary} />`}
+      ${!backupTime.value && hasPermission("view", { cluster: true }) && html`<${NodeSummary} />`}
     </div>`;
 }
 
