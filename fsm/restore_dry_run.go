@@ -120,8 +120,8 @@ func (m *Machine) runSmokeTest(ctx context.Context, index, term uint64) error {
 		}
 		return results[0][0], m.Flush(ctx)
 	}
-	if limits := m.Quotas(""); limits != (model.QuotaLimits{}) { // a full quota would reject the test job
-		if _, err := apply(&command.SetQuotas{}); err != nil {
+	for _, c := range []command.Command{&command.SetQuotas{}, &command.ResumeCluster{}} { // a quota or a pause would block the test job
+		if _, err := apply(c); err != nil {
 			return err
 		}
 	}

@@ -33,7 +33,7 @@ func TestPausedRestore(t *testing.T) {
 ---
 {kind: schedule, name: local, agent: a, expressions: '*/3 * * * *', template: {type: echo}}
 ---
-{workflow: w, steps: [{sleep: 1m}]}`}}}))
+{workflow: w, steps: [{delay: 1m}]}`}}}))
 		mustSucceed(t, c.PauseQueue(ctx, "held", ""))
 		ids := []job.ID{
 			submit(api.Submission{}), submit(api.Submission{Queue: "held"}),

@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sys/scratch"
 )
 
 // ReadSettings returns the cluster settings in a backup and the time of its last change, without
@@ -20,12 +21,16 @@ func ReadSettings(ctx context.Context, path string) (_ *model.Settings, lastChan
 	}
 	defer src.Close()
 	if _, compressed := readFrameHeader(src, 0); compressed {
-		dst, err := os.CreateTemp("", "orrery-backup-")
+		dir, remove, err := scratch.Dir()
+		if err != nil {
+			return nil, 0, err
+		}
+		defer remove()
+		dst, err := os.CreateTemp(dir, "backup")
 		if err != nil {
 			return nil, 0, err
 		}
 		path = dst.Name()
-		defer os.Remove(path)
 		checkSpace := func(n int64) error { return CheckFreeSpace(path, n, 0) }
 		if err := errors.Join(decompressTo(ctx, dst, src, checkSpace), dst.Close()); err != nil {
 			return nil, 0, err
