@@ -230,9 +230,11 @@ func checkHashesMatch(v *api.Verification) error {
 	case len(v.Resyncing) > 0:
 		return exit.Failuref("check the disk, keep db/quarantine-* in the data directory for a bug report, and run `orrery cluster verify` again when the node is ready",
 			"diverged from the majority and now resynchronizing: %s", strings.Join(v.Resyncing, ", "))
+	case len(v.Inconsistencies) > 0 && len(v.Hashes) == 0 && len(v.Missing) > 0:
+		return exit.Failuref("start the other nodes, which may have intact copies, and verify again", "every node that responded has an inconsistent database")
 	case len(v.Inconsistencies) > 0 && len(v.Hashes) == 0:
-		return exit.Failuref("leave the data directories unchanged, check the disks, and restore an earlier backup; please report this as a bug",
-			"every node that responded has an inconsistent database")
+		return exit.Failuref("revert any change that a SQLite tool made; otherwise leave the data directories unchanged, check the disks, and restore an earlier backup; please report this as a bug",
+			"every node has an inconsistent database")
 	case len(v.Inconsistencies) > 0:
 		return exit.Failuref("if a majority of the nodes are healthy and have identical data, stop each affected node, check its disk, "+
 			"move its db directory aside and restart it to fetch a snapshot from the leader",

@@ -269,6 +269,7 @@ func TestClusterVerify(t *testing.T) {
 				"anomalies: 2 (backups and restores still work)\n\njob 4 is odd\n  repair: delete it\n\n1 more not shown\n", "",
 		},
 		{`{"index":7,"inconsistencies":{"n1":"why"}}`, 1, "ID  HASH AT 7\nn1  why\n", "restore an earlier backup"},
+		{`{"index":7,"inconsistencies":{"n1":"why"},"missing":["n2"]}`, 1, "ID  HASH AT 7\nn1  why\nn2  no response\n", "start the other nodes"},
 	} {
 		f := newFixture(t)
 		f.stubResponse("POST /v1/cluster/verify", 200, tt.response)

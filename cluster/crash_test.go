@@ -232,6 +232,9 @@ func TestLostDatabase(t *testing.T) {
 		if err := n.stop(); !database.IsMissingOrDamaged(err) {
 			t.Errorf("Run returned %v, want a corruption error", err)
 		}
+		if !n.canResync() {
+			t.Error("a read that fails during shutdown would report that there is no other node")
+		}
 		c.start(t, lost)
 		c.verifyReplicasEqual(t)
 		if _, err := c.node(lost).machine.Job(t.Context(), id); err != nil {

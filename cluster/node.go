@@ -115,12 +115,7 @@ func openNode(cfg Config, openLog func(dir string) (logstore.Backend, error)) (*
 		RunContext: n.runCtx, AwaitSnapshotDemand: n.awaitSnapshotDemand, DiskReserveBytes: cfg.DiskReserveBytes, Registerer: cfg.Registerer,
 		DiskLow: func() bool { return cfg.DiskLevel() != disk.OK },
 	})
-	n.applier = snapshot.NewApplier(n.snapshotStore, snapshot.ApplierConfig{Fail: n.lifecycle.fail, OnCorruption: func(err error) error {
-		if n.markForResync() {
-			return n.corruptDatabaseError(err)
-		}
-		return err
-	}, Failpoint: cfg.failpoint})
+	n.applier = snapshot.NewApplier(n.snapshotStore, snapshot.ApplierConfig{Fail: n.lifecycle.fail, OnCorruption: n.ResyncIfDamaged, Failpoint: cfg.failpoint})
 	if n.transport == nil {
 		n.transport = loopbackTransport(cfg.ID)
 	} else {

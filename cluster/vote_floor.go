@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/hashicorp/raft"
 
@@ -15,7 +14,6 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
-	"github.com/orrery-io/orrery/internal/text/remedy"
 )
 
 // A node that has lost its database discards its log and fetches a snapshot from the leader.
@@ -97,15 +95,20 @@ func (n *Node) ReportCorruption(err error) {
 	})
 }
 
+// ResyncIfDamaged takes the error that stopped the state machine, and returns the error to report. If
+// the database is damaged and the cluster has other members, the next start fetches a new copy.
+func (n *Node) ResyncIfDamaged(err error) error {
+	if database.IsMissingOrDamaged(err) && n.markForResync() {
+		return n.corruptDatabaseError(err)
+	}
+	return err
+}
+
 // corruptDatabaseError returns the error that stops a node whose database is damaged. Call
 // markForResync first, so that the node fetches a new database at its next start. The node does not
 // fetch the database right away, because an operator should check the disk first.
-//
-// The returned error tells the operator to restart the node. This advice replaces any
-// remedy.LostDatabaseAdvice in err's message.
 func (n *Node) corruptDatabaseError(err error) error {
-	problem := strings.ReplaceAll(err.Error(), "; "+remedy.LostDatabaseAdvice, "")
-	return job.Errorf(job.Unavailable, "database_damaged", "this node's database is damaged: %s; check the disk, then restart the node to fetch a new copy from the leader", problem)
+	return job.Errorf(job.Unavailable, "database_damaged", "this node's database is damaged: %s; check the disk, then restart the node to fetch a new copy from the leader", database.WithoutAdvice(err))
 }
 
 // markForResync stores a flag that tells the node to fetch the database from the leader at its next
@@ -144,7 +147,7 @@ func (n *Node) tryLiftVoteFloor() bool {
 }
 
 // otherServers returns the other cluster members, according to the latest configuration in the log
-// or the database.
+// or the database. If the log is unreadable, it returns the database's members and an error.
 func (n *Node) otherServers() ([]api.Server, error) {
 	conf, err := n.storedConfiguration()
 	if conf == nil {
@@ -178,7 +181,7 @@ func OpenOrQuarantineMachine(ctx context.Context, cfg fsm.Config, raftDir, id st
 		return nil, errors.Join(err, failed)
 	}
 	log := obs.OrDiscard(cfg.Log)
-	log.WarnContext(ctx, "the database cannot be used and was quarantined", obs.Err(err), obs.Path(quarantined))
+	log.WarnContext(ctx, "the database cannot be used and was quarantined", obs.Reason(database.WithoutAdvice(err)), obs.Path(quarantined))
 	return fsm.Open(ctx, cfg)
 }
 
@@ -211,6 +214,6 @@ func serversExcept(conf []byte, id string) []api.Server {
 
 // canResync reports whether there is another node from which to fetch the database.
 func (n *Node) canResync() bool {
-	others, err := n.otherServers()
-	return err == nil && len(others) > 0 && n.guardedTransport != nil
+	others, _ := n.otherServers() // if the log is closed or damaged, the members in the database count
+	return len(others) > 0 && n.guardedTransport != nil
 }

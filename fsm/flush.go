@@ -158,7 +158,7 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 	if err != nil {
 		err = fmt.Errorf("flush up to log index %d: %w", f.appliedIndex, err)
 		m.stopWithError(err)
-		m.log.Error("failed to write to the database; stopping the node", obs.Err(err))
+		m.log.Error("failed to write to the database; stopping the node", obs.Reason(database.WithoutAdvice(err)))
 		return err
 	}
 	if f.migrateToVersion != 0 {

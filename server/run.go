@@ -72,7 +72,7 @@ func (s *Server) Run(ctx context.Context) error {
 	// Components start in dependency order and stop in reverse order. While a component stops, its
 	// dependencies are therefore still running. The component can use them to finish its in-flight
 	// work and report that work to the other nodes.
-	components := []*component{startComponent("memory", s.memoryBudget.WatchHeap, fail), startComponent("database", s.stateMachine.Run, fail), startComponent("caches", s.pruneCaches, fail)}
+	components := []*component{startComponent("memory", s.memoryBudget.WatchHeap, fail), startComponent("database", s.runDatabase, fail), startComponent("caches", s.pruneCaches, fail)}
 	start := func(name string, run func(context.Context) error) {
 		components = append(components, startComponent(name, run, fail))
 	}
@@ -166,6 +166,10 @@ func (s *Server) serveHTTP(ctx context.Context) error {
 		cfg.TLS = s.secrets.Certificate.TLSConfig()
 	}
 	return httpserver.Serve(ctx, s.httpListener, cfg)
+}
+
+func (s *Server) runDatabase(ctx context.Context) error {
+	return s.raftNode.ResyncIfDamaged(s.stateMachine.Run(ctx))
 }
 
 // onDatabaseDamage is called when the database turns out to be corrupt. It reports the corruption

@@ -72,6 +72,12 @@ func DamagedError(path, detail string) error {
 		"the database %s is damaged (%s); %s", path, strings.Join(strings.Fields(detail), " "), remedy.LostDatabaseAdvice)
 }
 
+// WithoutAdvice returns the message of err without remedy.LostDatabaseAdvice, which does not apply to a
+// node that can replace its own database.
+func WithoutAdvice(err error) string {
+	return strings.NewReplacer("; "+remedy.LostDatabaseAdvice, "", "; otherwise, "+remedy.LostDatabaseAdvice, "").Replace(err.Error())
+}
+
 func errDiskFull(path string) *job.Error {
 	return job.Errorf(job.Unavailable, "disk_full",
 		"the disk that holds %s is full; no data was damaged, so free some space and restart this node", path)
