@@ -3,6 +3,7 @@ package fsm
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"os"
 	"time"
 
@@ -59,8 +60,8 @@ func (m *Machine) BackupFromWriter(ctx context.Context, path string, createdAt t
 // writeBackup calls copyTo to copy the database, turns the copy into a backup file and logs the
 // result.
 func (m *Machine) writeBackup(ctx context.Context, path string, opts backupfile.Options, copyTo func(string) error) (backupfile.Info, error) {
-	start := time.Now()
 	opts.Diverged, opts.Recipients = m.MayHaveDiverged(), m.cfg.BackupRecipients
+	start, lastChange := time.Now(), m.LastEntryTime().Time()
 	info, err := backupfile.Create(ctx, path, opts, copyTo, func(err error) error {
 		return m.liveStore.HandleReadError(database.ExplainError(m.liveStore.DB.Path, err)) // a corrupt copy means that the live database is corrupt too
 	})
@@ -71,7 +72,7 @@ func (m *Machine) writeBackup(ctx context.Context, path string, opts backupfile.
 	if info.Diverged {
 		m.log.WarnContext(ctx, "the backup may contain incorrect data, because this node reports diverged replicas", obs.Path(path))
 	}
-	m.log.InfoContext(ctx, "backup created", obs.Path(path), obs.LogIndex(info.AppliedIndex), obs.Elapsed(time.Since(start)))
+	m.log.InfoContext(ctx, "backup created", obs.Path(path), obs.LogIndex(info.AppliedIndex), slog.Time("last_change", lastChange), obs.Elapsed(time.Since(start)))
 	return info, nil
 }
 

@@ -233,6 +233,8 @@ func TestBackupRejectsBadInput(t *testing.T) {
 		{"flipped bit in a request", request, "backup_damaged"},
 		{"missing table", file(t, content, "DROP TABLE queues"), "backup_damaged"},
 		{"extra table", file(t, content, "CREATE TABLE more (id INTEGER)"), "backup_damaged"},
+		{"statistics", file(t, content, "ANALYZE"), "backup_damaged"},
+		{"forged sequence table", file(t, content, "PRAGMA writable_schema = ON; CREATE TABLE sqlite_sequence(name, seq CHECK (seq))"), "backup_damaged"},
 		{"missing index", file(t, content, "DROP INDEX jobs_due"), "backup_damaged"},
 		{"extra trigger", file(t, content, "CREATE TRIGGER x AFTER INSERT ON jobs BEGIN DELETE FROM jobs; END"), "backup_damaged"},
 		{"extra view", file(t, content, "CREATE VIEW x AS SELECT * FROM jobs"), "backup_damaged"},

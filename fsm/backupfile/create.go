@@ -2,6 +2,7 @@ package backupfile
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/integrity"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/overload/disk"
 )
 
@@ -67,6 +69,20 @@ type Options struct {
 	Recipients Recipients
 }
 
+// convertToBackup turns a copy of a node's database into a backup without a trailer.
+func convertToBackup(ctx context.Context, path string, opts Options) error {
+	return database.EditFile(ctx, path, func(tx *sql.Tx) error {
+		if err := integrity.CheckStructure(ctx, tx, schema.Migrations()); err != nil {
+			return err
+		}
+		if err := database.DropAdditions(ctx, tx); err != nil {
+			return err
+		}
+		_, err := tx.ExecContext(ctx, sqlConvertToBackup, job.TimeOf(opts.CreatedAt), opts.ProgramVersion)
+		return err
+	})
+}
+
 // Create writes a verified backup to path. It calls copyTo to copy the database to a temporary
 // file. It then converts the file to a backup, checks it, and renames it to path. If a step before
 // the rename fails, Create removes the temporary file and leaves any existing file at path
@@ -85,7 +101,7 @@ func Create(ctx context.Context, path string, opts Options, copyTo func(path str
 	if err := copyTo(part); err != nil {
 		return info, err
 	}
-	if err := database.ExecOnFile(ctx, part, sqlConvertToBackup, job.TimeOf(opts.CreatedAt), opts.ProgramVersion); err != nil {
+	if err := convertToBackup(ctx, part, opts); err != nil {
 		return info, fmt.Errorf("convert the database copy to a backup: %w", database.ExplainError(part, err))
 	}
 	if info, err = readBackupInfo(ctx, part); err != nil {

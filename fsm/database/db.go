@@ -40,6 +40,7 @@ type DB struct {
 	writerStatements   map[string]*Statement // prepared on writerConn, keyed by SQL text
 	lastCommitStamp    fileStamp             // the stamp that the last committed transaction wrote; see stamp.go
 	walCheckpointPages int                   // see setCheckpointThreshold
+	schemaCookie       int64                 // SQLite's count of schema changes; see protectQueryPlans
 	encodeBuf          []byte                // see Tx.EncodeWithChecksum
 
 	// ScanPool serves scans and searches, which may be slow.
@@ -56,6 +57,9 @@ type DB struct {
 
 // SchemaVersion returns the schema version as of the last commit.
 func (d *DB) SchemaVersion() int { return int(d.schemaVersion.Load()) }
+
+// Migrations returns the migrations with which the database was opened.
+func (d *DB) Migrations() []schema.Migration { return d.migrations }
 
 // Sizes of the read pools. The pools are separate so that slow list queries cannot block the reads
 // that are needed to apply a log entry.
@@ -205,7 +209,7 @@ func (d *DB) initOrCheckSchema(ctx context.Context, list []schema.Migration) (in
 	if version > schema.LastVersionOf(list) {
 		return 0, schema.NewSchemaTooNewError(version, schema.LastVersionOf(list))
 	}
-	detail, err := CheckSchemaObjects(ctx, d.writerConn, list)
+	detail, err := CheckNodeSchema(ctx, d.writerConn, list)
 	if err != nil || detail == "" {
 		return version, err
 	}

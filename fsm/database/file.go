@@ -125,7 +125,7 @@ func CheckReceivedFile(ctx context.Context, path string, migrations []schema.Mig
 	if version > schema.LastVersionOf(migrations) {
 		return schema.NewSchemaTooNewError(version, schema.LastVersionOf(migrations))
 	}
-	if detail, err := CheckSchemaObjects(ctx, c, migrations); err != nil || detail != "" {
+	if detail, err := CheckNodeSchema(ctx, c, migrations); err != nil || detail != "" {
 		return cmp.Or(ExplainError(path, err), DamagedError(path, detail))
 	}
 	if detail, err := CheckInvariants(ctx, c, Invariants); err != nil || detail != "" {

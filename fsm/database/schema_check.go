@@ -28,7 +28,8 @@ const sqlListSchemaObjects = `SELECT iif('blob' IN (typeof(type), typeof(name), 
 	name, tbl_name, coalesce(sql, '') FROM sqlite_schema ORDER BY type, name`
 
 func readSchemaObjects(ctx context.Context, q Queryer) ([]schemaObject, error) {
-	return Collect(ctx, q, func(r RowScanner, o *schemaObject) error { return r.Scan(&o.Kind, &o.Name, &o.table, &o.sql) }, sqlListSchemaObjects)
+	objects, err := Collect(ctx, q, func(r RowScanner, o *schemaObject) error { return r.Scan(&o.Kind, &o.Name, &o.table, &o.sql) }, sqlListSchemaObjects)
+	return slices.DeleteFunc(objects, sequenceTable.matches), err
 }
 
 // quotedOrBlankSQL matches a string literal, a quoted identifier, or a sequence of comments and
@@ -97,9 +98,33 @@ func computeSchemaObjects(ctx context.Context, list []schema.Migration, version 
 // SQLite itself accepts any valid schema. Without this check, a node would open a file with a
 // missing column, or run an SQL trigger that someone had added to the file.
 func CheckSchemaObjects(ctx context.Context, q Queryer, list []schema.Migration, more ...string) (detail string, err error) {
+	return compareSchema(ctx, q, list, func(schemaObject) bool { return false }, more)
+}
+
+// CheckNodeSchema is like CheckSchemaObjects, but accepts harmless additions (see additions.go).
+// Startup, verification, snapshots and the creation of backups all use this check.
+func CheckNodeSchema(ctx context.Context, q Queryer, list []schema.Migration) (detail string, err error) {
+	var app int
+	if err := q.QueryRowContext(ctx, "PRAGMA application_id").Scan(&app); err != nil {
+		return "", err
+	}
+	detail, err = compareSchema(ctx, q, list, listOwnNames(ctx, list).isAddition, nil)
+	if app != schema.ApplicationID {
+		detail = fmt.Sprintf("application_id is %d instead of %d", app, schema.ApplicationID)
+	}
+	if detail != "" {
+		detail += "; if a SQLite tool made this change, revert it"
+	}
+	return detail, err
+}
+
+func compareSchema(ctx context.Context, q Queryer, list []schema.Migration, ignore func(schemaObject) bool, more []string) (detail string, err error) {
 	var version int
 	if err := q.QueryRowContext(ctx, "PRAGMA user_version").Scan(&version); err != nil {
 		return "", err
+	}
+	if newest := schema.LastVersionOf(list); version < 1 || version > newest {
+		return fmt.Sprintf("user_version is %d, but the newest schema version is %d", version, newest), nil
 	}
 	want, err := ExpectedSchemaObjects(ctx, list, version, more...)
 	if err != nil {
@@ -109,6 +134,7 @@ func CheckSchemaObjects(ctx context.Context, q Queryer, list []schema.Migration,
 	if err != nil {
 		return "", err
 	}
+	have = slices.DeleteFunc(have, ignore)
 	for _, o := range have {
 		i := slices.IndexFunc(want, func(w schemaObject) bool { return w.Kind == o.Kind && w.Name == o.Name })
 		switch {

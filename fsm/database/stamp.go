@@ -89,18 +89,18 @@ func AssignNewStamp(ctx context.Context, path string) error {
 // CheckWALMatches returns an error if the write-ahead log next to a closed database belongs to
 // another file.
 func CheckWALMatches(path string) error {
-	first, last, ok, err := readWALStamps(path + "-wal")
+	first, last, _, err := readWALStamps(path + "-wal")
 	switch {
 	case err != nil:
 		return errUnreadableWAL(path, err)
-	case !ok, first.transactionCount() == 0 && first != fileStamp{}:
-		return nil // nothing to compare: the WAL is empty, or starts with the transaction that created the database
+	case first.transactionCount() == 0:
+		return nil // nothing to compare: the WAL has no stamp, or starts with the transaction that created the database
 	}
 	have, err := readStampIgnoringWAL(path)
 	if err != nil {
 		return errUnreadableWAL(path, err)
 	}
-	sameFile := first != fileStamp{} && have.sameFile(first) && have.sameFile(last)
+	sameFile := have.sameFile(first) && have.sameFile(last)
 	if n := have.transactionCount(); !sameFile || n+1 < first.transactionCount() || n > last.transactionCount() {
 		return job.Errorf(job.Unavailable, "database_damaged",
 			"the write-ahead log %s-wal does not belong to the database %s, so one of the two files was replaced; "+
@@ -154,9 +154,9 @@ func ignoreEOF(err error) error {
 	return err
 }
 
-// readWALStamps reads two versions of the database's stamp from a write-ahead log (WAL). One is the
-// stamp after the first committed transaction, and the other is the stamp after the last. A version
-// is zero if the WAL contains no stamp up to that point.
+// readWALStamps reads two versions of the database's stamp from a write-ahead log (WAL). They are
+// the first and the last that were committed. Both are zero if the WAL contains only transactions of
+// other programs, which write no stamp.
 //
 // If the WAL has no committed transaction, ok is false. SQLite ignores such a WAL.
 //
@@ -202,10 +202,7 @@ func readWALStamps(path string) (first, last fileStamp, ok bool, err error) {
 		if binary.BigEndian.Uint32(frame[4:]) == 0 {
 			continue
 		}
-		if !ok { // this frame commits the first transaction
-			first, ok = current, true
-		}
-		last = current
+		first, last, ok = cmp.Or(first, current), current, true // this frame commits a transaction
 	}
 }
 

@@ -76,7 +76,8 @@ func (d *DB) runStampedTransaction(o WriteOptions, f func(*Tx) error) (err error
 	if err := tx.Exec("BEGIN IMMEDIATE"); err != nil {
 		return err
 	}
-	if tx.SchemaVersion > d.SchemaVersion() {
+	err = d.protectQueryPlans()
+	if err == nil && tx.SchemaVersion > d.SchemaVersion() {
 		err = schema.Migrate(d.execRaw, d.migrations, d.SchemaVersion(), tx.SchemaVersion)
 	}
 	if err == nil {

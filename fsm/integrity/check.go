@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"modernc.org/sqlite"
 )
@@ -57,6 +58,23 @@ func Check(ctx context.Context, q database.Queryer, index uint64) (job.AnomalyRe
 	if _, isReadErr := errors.AsType[*sqlite.Error](err); isReadErr || ctx.Err() != nil {
 		return job.AnomalyReport{}, err
 	}
-	return job.AnomalyReport{}, job.Errorf(job.Conflict, CodeInconsistent, "this node's database is corrupt: %v", err).
+	return job.AnomalyReport{}, errInconsistent(err.Error())
+}
+
+// CheckStructure returns an error with CodeInconsistent if the schema or the counters of a node's
+// database would make a restart, a snapshot or a backup fail.
+func CheckStructure(ctx context.Context, q database.Queryer, list []schema.Migration) error {
+	detail, err := database.CheckNodeSchema(ctx, q, list)
+	if err == nil && detail == "" {
+		detail, err = database.CheckInvariants(ctx, q, database.Invariants)
+	}
+	if err != nil || detail == "" {
+		return err
+	}
+	return errInconsistent(detail)
+}
+
+func errInconsistent(detail string) error {
+	return job.Errorf(job.Conflict, CodeInconsistent, "this node's database is corrupt: %s", detail).
 		WithHint("check the disk and keep the data directory; `orrery cluster verify` shows whether another node has an intact copy")
 }

@@ -81,9 +81,13 @@ func (v *Verifier) Start(db *database.DB, index uint64, finish func(context.Cont
 		defer close(x.Done)
 		defer cancel()
 		defer tx.Close()
-		hash, err := StateHash(ctx, tx)
+		var hash []byte
+		err := database.IntegrityCheck(ctx, tx, db.Path)
 		if err == nil {
-			err = database.IntegrityCheck(ctx, tx, db.Path)
+			err = CheckStructure(ctx, tx, db.Migrations())
+		}
+		if err == nil {
+			hash, err = StateHash(ctx, tx)
 		}
 		if err == nil {
 			x.Anomalies, err = Check(ctx, tx, index)
