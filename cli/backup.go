@@ -28,6 +28,7 @@ func newBackupCmd(a *app) *cobra.Command {
 		Long: `Back up all data in the cluster to one file, while the cluster keeps running. FILE is
 created, or replaced, only after the backup is complete and its checksum is verified.
 The file is compressed with Zstandard. Use - to write the backup to stdout.
+Without a quorum, the node sends its own copy, and a warning shows how stale it may be.
 
 Nodes also write automatic backups to the backups directory inside their data directory.
 Keep some copies on another machine.`,
@@ -78,8 +79,8 @@ func (a *app) downloadBackup(ctx context.Context, path string, to backupfile.Rec
 		}
 		info, err := a.streamBackup(ctx, a.out.Stdout, to, show.Update)
 		show.Clear()
-		if err == nil && !a.warnBackupDivergence(ctx) {
-			a.warnBackupAnomalies(info.Anomalies)
+		if err == nil {
+			a.warnAboutBackup(ctx, info)
 		}
 		return err
 	}
@@ -92,14 +93,27 @@ func (a *app) downloadBackup(ctx context.Context, path string, to backupfile.Rec
 	case err != nil:
 		return err
 	case a.out.JSONMode:
-		a.warnBackupDivergence(ctx)
-		return a.out.PrintJSON(map[string]any{"file": path, "bytes": info.Size, "anomalies": info.Anomalies})
+		a.warnAboutBackup(ctx, info)
+		result := map[string]any{"file": path, "bytes": info.Size, "anomalies": info.Anomalies}
+		if !info.StaleSince.IsZero() {
+			result["stale_since"] = info.StaleSince
+		}
+		return a.out.PrintJSON(result)
 	}
 	a.out.Printf("wrote %s to %s in %s\n", textutil.FormatBytes(info.Size), path, output.FormatElapsed(time.Since(start)))
+	a.warnAboutBackup(ctx, info)
+	return nil
+}
+
+// warnAboutBackup prints to stderr why a backup may be incomplete or incorrect.
+func (a *app) warnAboutBackup(ctx context.Context, info client.BackupInfo) {
+	if since := info.StaleSince; !since.IsZero() {
+		a.out.StderrPrintf("warning: the node cannot catch up with a leader, so the backup may lack changes made after %s (%s ago)\n",
+			since.Format(time.RFC3339), max(0, time.Since(since)).Round(time.Second))
+	}
 	if !a.warnBackupDivergence(ctx) {
 		a.warnBackupAnomalies(info.Anomalies)
 	}
-	return nil
 }
 
 // saveBackup is like streamBackup, but atomically replaces a file.

@@ -26,6 +26,22 @@ func TestBackupAndRestoreReportAnomalies(t *testing.T) {
 	}
 }
 
+func TestBackupReportsStaleness(t *testing.T) {
+	const since = "2020-01-02T03:04:05Z"
+	f, path := newFixture(t), filepath.Join(t.TempDir(), "backup.db")
+	f.stubMux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set("Orrery-Stale-Since", since)
+		io.WriteString(w, "{}")
+	})
+	for _, args := range [][]string{{"backup", path}, {"backup", "-"}, {"backup", path, "--json"}} {
+		code, out, errs := f.runCLI(args...)
+		if code != 0 || !strings.Contains(errs, "after "+since) || strings.Contains(out, since) != (len(args) == 3) {
+			t.Errorf("%v: got exit code %d and unexpected output:\n%s%s", args, code, out, errs)
+		}
+	}
+}
+
 func TestBackupWarnsAboutDivergence(t *testing.T) {
 	for _, alarm := range []string{"", "rows differ"} {
 		f, path := newFixture(t), filepath.Join(t.TempDir(), "backup.db")

@@ -22,16 +22,12 @@ import (
 	"github.com/orrery-io/orrery/internal/text/remedy"
 )
 
-// Backup writes a copy of this node's database to one fsynced file, without blocking writes. The
-// copy includes every write that any node acknowledged before the call. Backup therefore fails if
-// the cluster has no leader.
+// Backup writes a copy of this node's database to one fsynced file, without blocking writes. It
+// needs no leader. To include every write that any node has acknowledged, call ReadIndex first.
 //
 // An existing file is replaced only when the backup is complete. A failed backup leaves no partial
 // file behind.
 func (n *Node) Backup(ctx context.Context, path string) (backupfile.Info, error) {
-	if _, err := n.ReadIndex(ctx); err != nil {
-		return backupfile.Info{}, err
-	}
 	info, err := n.cfg.Machine.Backup(ctx, path, time.Now(), n.cfg.Version)
 	if errors.Is(err, syscall.ENOSPC) {
 		return backupfile.Info{}, job.Errorf(job.Unavailable, "disk_full", "node %s has no space or no free inodes for a backup", n.cfg.ID).

@@ -26,7 +26,7 @@ func backUpBetweenSubmissions(t *testing.T, c *dbCluster) (path string, before, 
 		t.Fatal(err)
 	}
 	path = filepath.Join(t.TempDir(), "backup.db")
-	if info, err := c.node(0).Backup(t.Context(), path); err != nil || info.SizeBytes == 0 {
+	if info, err := n.Backup(t.Context(), path); err != nil || info.SizeBytes == 0 {
 		t.Fatal(info, err)
 	}
 	for i := range 2 {

@@ -29,7 +29,10 @@ func (a *API) identify(x *rest.Exchange) {
 	}
 	ctx, cancel := context.WithTimeout(x.Context(), tokenCatchUpTimeout)
 	defer cancel()
-	if a.backend.CatchUpWithLeader(ctx) != nil {
+	// A backup must work without a quorum. If this node has missed a revocation, it has also missed all
+	// later data, so the copy contains only what the token was allowed to read.
+	mayBeStale := x.AuthError == nil && x.Request.URL.Path == "/v1/cluster/backup"
+	if a.backend.CatchUpWithLeader(ctx) != nil && !mayBeStale {
 		x.Principal, x.TokenGrant, x.AuthError = access.Principal{}, nil, errTokenUnverifiable
 		return
 	}

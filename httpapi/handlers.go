@@ -75,7 +75,7 @@ func (a *API) newHandlersAndResources(cfg *Config) []rest.Resource {
 	channels := &channelapi.Handler{Backend: b, Keys: cfg.SecretKeys, Send: cfg.SendNotification}
 	settings := &settingsapi.Handler{Backend: b}
 	cluster := &clusterapi.Handler{
-		Machine: m, Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version, Log: cfg.Log, Propose: b.Propose,
+		Machine: m, Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version, Log: cfg.Log, Propose: b.Propose, TryCatchUp: b.TryCatchUp,
 		BootstrapStatus: cfg.BootstrapStatus, TempDir: cfg.TempDir, DiskReserveBytes: cfg.DiskReserveBytes,
 	}
 	a.nodeHandler = &nodeapi.Handler{

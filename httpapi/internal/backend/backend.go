@@ -31,7 +31,7 @@ type Backend struct {
 func New(machine *fsm.Machine, node Node, tracer *tracing.Tracer, log *slog.Logger) *Backend {
 	subscribe := func() EventSubscription { return machine.Feed().Subscribe(machine.Feed().LastEvent()) }
 	b := &Backend{Tracer: tracer, Machine: machine, Node: node, log: log, watchers: &watcherSet{subscribeToFeed: subscribe, log: log}}
-	b.staleness.tryCatchUp = b.tryCatchUp
+	b.staleness.tryCatchUp = b.TryCatchUp
 	return b
 }
 

@@ -32,7 +32,7 @@ func (b *Backend) BeginRead(x *rest.Exchange) error {
 		x.Header().Set(rest.StaleHeader, "true")
 		return nil
 	}
-	if b.tryCatchUp(x.Context()) {
+	if b.TryCatchUp(x.Context()) {
 		x.CaughtUpWithLeader = true
 		return nil
 	}
@@ -44,9 +44,9 @@ func (b *Backend) BeginRead(x *rest.Exchange) error {
 	return nil
 }
 
-// tryCatchUp reports whether this node caught up with a leader within staleAfter. The time that the node
+// TryCatchUp reports whether this node caught up with a leader within staleAfter. The time that the node
 // has already spent without a leader counts, so reads stay fast during an outage.
-func (b *Backend) tryCatchUp(ctx context.Context) bool {
+func (b *Backend) TryCatchUp(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, staleAfter-b.Node.LeaderlessFor())
 	defer cancel()
 	for { // ReadIndex does not wait for a standalone node to elect itself

@@ -53,7 +53,7 @@ func (h *Handler) backupRoutes() []rest.Route {
 			Pattern: "POST /v1/cluster/backup", OperationID: "createBackup", Permission: access.Backup,
 			Summary: "Create a backup",
 			Description: "Returns a copy of the database that includes every write acknowledged before the request. " +
-				"The cluster keeps running during the backup. " +
+				"A node that cannot catch up with a leader returns its own copy with the Orrery-Stale-Since header, an RFC 3339 time after which changes may be missing. " +
 				"Verify the download against the Repr-Digest (SHA-256) and Content-Length headers, because a truncated file is not a valid backup. " +
 				"The Orrery-Anomalies header is the number of database rows that are intact but fail a validation check. " +
 				"Use POST /v1/cluster/verify to list them with suggested repairs. " +
@@ -90,6 +90,19 @@ func (h *Handler) backupRoutes() []rest.Route {
 	}
 }
 
+// catchUpOrMarkStale waits for all acknowledged writes, or else reports how old this node's data is.
+func (h *Handler) catchUpOrMarkStale(x *rest.Exchange) error {
+	if h.TryCatchUp(x.Context()) {
+		return nil
+	}
+	lastChange := h.Machine.LastEntryTime()
+	if lastChange == 0 {
+		return job.ErrNotLeader // an empty backup could replace a useful one
+	}
+	x.Header().Set("Orrery-Stale-Since", lastChange.Time().UTC().Format(time.RFC3339))
+	return nil
+}
+
 // downloadBackup sends a copy of the database. If the transfer fails partway, it aborts the
 // connection so that the client cannot mistake a partial file for a complete backup.
 func (h *Handler) downloadBackup(x *rest.Exchange) error {
@@ -107,6 +120,9 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 	}
 	x.IsLongRunning = true
 	start := time.Now()
+	if err := h.catchUpOrMarkStale(x); err != nil {
+		return err
+	}
 	applied, _ := h.Machine.AppliedPosition()
 	ctx, stop := disk.CancelWhenLow(x.Context(), h.tempDirOrDefault(), h.DiskReserveBytes)
 	defer stop()
@@ -120,6 +136,9 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 		unlock()
 	})
 	defer release()
+	if err := x.CheckNotRevoked(); err != nil { // this node may have caught up since it checked the token
+		return err
+	}
 	sum := sha256.New()
 	size, err := io.Copy(sum, ctxutil.NewReader(ctx, file))
 	if err == nil {

@@ -33,6 +33,8 @@ type Handler struct {
 	// BootstrapStatus describes what the node is waiting for before it can form or join a cluster.
 	// It may be nil.
 	BootstrapStatus func() string
+	// TryCatchUp is backend.Backend.TryCatchUp.
+	TryCatchUp func(context.Context) bool
 	// TempDir holds uploaded backups. If it is empty, the system default is used.
 	TempDir string
 	// DiskReserveBytes returns the number of bytes that must remain free on disk.

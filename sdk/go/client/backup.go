@@ -41,10 +41,13 @@ type BackupInfo struct {
 	// Anomalies is the number of rows in the backup that are not corrupt but violate a consistency
 	// rule. Such rows do not prevent a restore. [Client.Verify] lists them with suggested repairs.
 	Anomalies int
+	// StaleSince is zero unless the node could not catch up with a leader. It is then the time of the
+	// node's last change, and later changes may be missing from the backup.
+	StaleSince time.Time
 }
 
 // Backup downloads a backup of the whole cluster to the file at path. The backup includes every
-// write that was acknowledged before the call. progress may be nil.
+// write that was acknowledged before the call, unless [BackupInfo.StaleSince] is set. progress may be nil.
 //
 // If the download fails, an existing file at path is left unchanged. To guarantee this, Backup
 // first writes to a temporary file, verifies the checksum and syncs the file to disk. Only then
@@ -62,15 +65,13 @@ func (c *Client) Backup(ctx context.Context, path string, progress ProgressFunc)
 func (c *Client) BackupTo(ctx context.Context, w io.Writer, progress ProgressFunc) (info BackupInfo, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	resp, err := c.doWithRetry(ctx, request{
-		method: http.MethodPost, path: "/v1/cluster/backup", longPollWait: backupTimeout, streamsResponse: true,
-		header: http.Header{"Accept": {"application/octet-stream"}},
-	})
+	resp, err := c.requestBackup(ctx)
 	if err != nil {
 		return info, err
 	}
 	defer resp.Body.Close()
 	info.Anomalies, _ = strconv.Atoi(resp.Header.Get("Orrery-Anomalies")) // zero if a proxy removed the header
+	info.StaleSince, _ = time.Parse(time.RFC3339, resp.Header.Get(staleSinceHeader))
 	stalled := time.AfterFunc(backupStallTimeout, func() { cancel(errRequestTimeout) })
 	defer stalled.Stop()
 	sum := sha256.New()
@@ -99,6 +100,22 @@ func (c *Client) BackupTo(ctx context.Context, w io.Writer, progress ProgressFun
 		}
 	}
 	return info, nil
+}
+
+const staleSinceHeader = "Orrery-Stale-Since"
+
+// requestBackup starts a download. It accepts a stale backup only if no other node is ready.
+func (c *Client) requestBackup(ctx context.Context) (*http.Response, error) {
+	r := request{
+		method: http.MethodPost, path: "/v1/cluster/backup", longPollWait: backupTimeout, streamsResponse: true,
+		header: http.Header{"Accept": {"application/octet-stream"}},
+	}
+	resp, err := c.doWithRetry(ctx, r)
+	if err != nil || resp.Header.Get(staleSinceHeader) == "" || !c.switchToReadyNode(ctx) {
+		return resp, err
+	}
+	_ = resp.Body.Close()
+	return c.doWithRetry(ctx, r)
 }
 
 func interruptedBackupError(resp *http.Response, size int64, err error) *Error {

@@ -43,6 +43,20 @@ func (c *Client) preferCurrent(ctx context.Context, r request, body []byte, at i
 	return resp, nil
 }
 
+// switchToReadyNode switches to another node that has caught up with a leader, and reports whether there is one.
+func (c *Client) switchToReadyNode(ctx context.Context) bool {
+	at, nodes := c.currentAddrIndex.Load(), int64(len(c.nodeAddrs))
+	probe := request{method: http.MethodGet, path: "/readyz", responseTimeout: maxProbeTimeout}
+	for i := (at + 1) % nodes; i != at; i = (i + 1) % nodes {
+		if resp, err := c.sendOnce(ctx, c.nodeAddrs[i], probe, nil); err == nil {
+			_ = resp.Body.Close()
+			c.currentAddrIndex.Store(i)
+			return true
+		}
+	}
+	return false
+}
+
 // reportStalledWait warns if r is a wait or stream that the node at addr rejected for lack of a leader.
 // Such a request is repeated until a leader exists, so the user sees no error.
 func (c *Client) reportStalledWait(ctx context.Context, r request, addr string, err error) {

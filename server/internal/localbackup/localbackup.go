@@ -107,13 +107,18 @@ func (s *Service) Run(ctx context.Context) error {
 	}
 }
 
-// Write writes a backup of this node's database to path.
+// Write writes a backup of this node's database to path. It needs no quorum, but waits until the node has data.
 //
 // Copying the database blocks snapshot installation and shutdown, so the copy should be fast. If
 // path is on another file system, that file system may be slow. In that case, Write first writes
 // the backup to the data disk, and then copies the file to path. If the backup does not fit on the
 // data disk, Write writes directly to path.
 func (s *Service) Write(ctx context.Context, path string, madeAt time.Time) (backupfile.Info, error) {
+	for s.cfg.Machine.ClusterID() == "" { // empty backups would displace what may be the last copies of the data
+		if !ctxutil.Sleep(ctx, time.Second) {
+			return backupfile.Info{}, context.Cause(ctx)
+		}
+	}
 	scratch := s.cfg.DataDir.EntryPath(datadir.ScratchDir)
 	staged := filepath.Join(scratch, filepath.Base(path))
 	if sameFileSystem(scratch, filepath.Dir(path)) || backupfile.CheckFreeSpace(staged, s.requiredFreeBytes(), s.cfg.DiskBudget.ReserveBytes()) != nil {

@@ -68,7 +68,7 @@ func (p *Proposer) encodeEntry(`},
 	{
 		name: "stale", removedSafeguard: "a default read does not catch up with the leader",
 		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
-		sourceEdits: []sourceEdit{{"httpapi/internal/backend/read.go", `	if b.tryCatchUp(x.Context()) {`, "	if MUTATED { return nil }\n	if b.tryCatchUp(x.Context()) {"}},
+		sourceEdits: []sourceEdit{{"httpapi/internal/backend/read.go", `	if b.TryCatchUp(x.Context()) {`, "	if MUTATED { return nil }\n	if b.TryCatchUp(x.Context()) {"}},
 	},
 	{
 		name: "cursor", removedSafeguard: "apply accepts a tick with a stale cursor or revision",
