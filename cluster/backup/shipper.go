@@ -138,10 +138,10 @@ func (s *Shipper) Lead(ctx context.Context, _ uint64) error {
 }
 
 // Flush uploads the entries that have been applied so far, and waits for at most three seconds. It
-// does nothing on a follower.
+// does nothing on a follower, or if uploads are already failing.
 func (s *Shipper) Flush(ctx context.Context) {
 	t := s.term.Load()
-	if t == nil {
+	if t == nil || t.current().logErr != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
@@ -165,7 +165,7 @@ func (s *Shipper) Status() *api.BackupStatus {
 		status.Index = p.shipped
 	}
 	if status.Index < s.appliedIndex() {
-		status.Lag = max(job.DurationOf(time.Since(p.safeAt)), job.Millisecond)
+		status.Lag = max(job.DurationOf(time.Since(p.safeAt).Round(time.Second)), job.Second)
 	}
 	if err := cmp.Or(p.logErr, p.baseErr); err != nil {
 		status.Error = err.Error()

@@ -53,8 +53,10 @@ async function verify() {
 /** @param {{cluster: Api<"ClusterInfo">}} props */
 function ClusterDetails({ cluster: c }) {
   const members = c.members ?? c.servers;
+  const backupStopped = c.members?.some((m) => m.backup) && c.members.some((m) => m.leader && !m.stale && !m.backup);
   return html`${!c.leader && html`<p class="card why bad">The cluster has no leader. Writes are unavailable until a majority of the nodes can reach each other.</p>`}
     ${c.members_error && html`<p class="card why waiting">${c.members_error}</p>`}
+    ${backupStopped && html`<p class="card why bad">The continuous backup has stopped. Restart the leader with <code>--backup-to</code>.</p>`}
     ${c.upgrade && html`<p class="card why waiting">${c.upgrade.summary}</p>`}
     <div class="cards narrow">${members.map((/** @type {any} */ m) => html`<${Member} key=${m.id} member=${m} here=${m.id === c.node} many=${members.length > 1} />`)}</div>
     <div class="cards">
@@ -86,6 +88,8 @@ function Member({ member: m, here, many }) {
         ["Lag", m.lag === undefined || !m.alive ? undefined : formatCount(m.lag, "entry", "entries")],
         ["Version", m.version],
         m.memory && ["Memory", `${formatBytes(m.memory.used)} of ${formatBytes(m.memory.limit)}`],
+        m.backup && ["Backup to", m.backup.location],
+        m.leader && m.backup && ["Backup lag", m.backup.lag ?? "None"],
         m.address && ["Address", m.address],
         !m.alive && m.last_contact && ["Last seen", html`<${Time} at=${m.last_contact} ago />`],
         !m.voter && ["Voter", "No (catching up)"],
@@ -96,6 +100,7 @@ function Member({ member: m, here, many }) {
       ]}
     />
     ${m.disk_problem && html`<p class="wrong">${m.disk_problem}</p>`}
+    ${m.backup?.error && html`<p class="wrong">The continuous backup is failing: ${m.backup.error}</p>`}
     ${m.stuck && html`<p class="wrong">The write path is stuck: ${m.stuck}</p>`}
     ${m.divergence && html`<p class="wrong">Replicas have diverged and no majority agrees: ${m.divergence}</p>`}
     ${m.conflicts?.map((/** @type {string} */ text) => html`<p class="wrong">${text}</p>`)}
