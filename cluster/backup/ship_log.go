@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"slices"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/backup/archive"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/sys/chanutil"
 )
 
@@ -103,17 +103,21 @@ func (t *term) continues(head archive.Head) bool {
 	if head.Index == 0 || head.Index < t.cfg.Machine.Settings().RestoreIndex {
 		return false
 	}
-	if head.EntryChecksum == 0 {
+	if head.Index == head.MinBaseIndex { // the time may not be that of an entry
 		return true
 	}
 	entries, err := t.cfg.ReadLog(head.Index, head.Index, segmentBytes)
-	return err == nil && len(entries) == 1 && crc32.ChecksumIEEE(entries[0].Data) == head.EntryChecksum
+	if err != nil || len(entries) == 0 {
+		return false
+	}
+	entry, err := command.Decode(entries[0].Data)
+	return err == nil && entry.LeaderTime == head.Time
 }
 
 // restartLog skips to the applied index, and records that a new base must bridge the gap.
 func (t *term) restartLog(ctx context.Context, head archive.Head) error {
 	head.Index, head.Time = t.appliedIndex(), t.cfg.Machine.Now()
-	head.MinBaseIndex, head.KeysHash, head.EntryChecksum = head.Index, t.keysHash, 0
+	head.MinBaseIndex, head.KeysHash = head.Index, t.keysHash
 	if err := archive.PutHead(ctx, t.logStore, head); err != nil {
 		return err
 	}
@@ -140,7 +144,7 @@ func (t *term) putSegment(ctx context.Context, head archive.Head, entries []fsm.
 	if err := t.logStore.Put(ctx, segment.Name(), bytes.NewReader(content.Bytes()), int64(content.Len())); err != nil {
 		return head, err
 	}
-	head.Index, head.Time, head.EntryChecksum = last.Index, segment.End, crc32.ChecksumIEEE(last.Data)
+	head.Index, head.Time = segment.Last, segment.End
 	if head.KeysHash != t.keysHash { // the new keys alone must be enough for a restore
 		head.KeysHash, head.MinBaseIndex = t.keysHash, head.Index
 	}

@@ -34,10 +34,8 @@ type Head struct {
 	Time  job.Time `json:"time"`
 	// The remaining fields let the next leader resume. MinBaseIndex is the index of the last gap or
 	// change of keys, which needs a base at or after it. KeysHash identifies the public keys.
-	// EntryChecksum is the CRC-32 of the entry at Index, or zero directly after a gap.
-	MinBaseIndex  uint64 `json:"min_base_index,omitempty"`
-	KeysHash      string `json:"keys_hash,omitempty"`
-	EntryChecksum uint32 `json:"entry_checksum,omitempty"`
+	MinBaseIndex uint64 `json:"min_base_index,omitempty"`
+	KeysHash     string `json:"keys_hash,omitempty"`
 }
 
 // Owns reports whether the object is from the head's cluster or a former one.
