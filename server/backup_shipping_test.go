@@ -1,20 +1,21 @@
 package server_test
 
 import (
+	"crypto/rand"
+	"encoding/base64"
 	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
 	"filippo.io/age"
-	"github.com/orrery-io/orrery/cluster/backup/archive"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster"
+	"github.com/orrery-io/orrery/cluster/backup/archive"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/internal/sys/objectstore"
 	"github.com/orrery-io/orrery/server"
@@ -30,7 +31,7 @@ func TestShippingSurvivesCompaction(t *testing.T) {
 			nodes := sim.Start(size, func(cfg *server.Config) { cfg.BackupTo, cfg.BackupEncryptTo = dir, []string{key.Recipient().String()} })
 			for _, n := range nodes {
 				n.Stop()
-				overrideRaftConfig(n, func(cfg *cluster.Config) { cfg.TrailingLogs, cfg.MaxUnshippedBytes = 4, 1 })
+				overrideRaftConfig(n, func(cfg *cluster.Config) { cfg.TrailingLogs, cfg.MaxUnshippedBytes = 4, 0 })
 				n.Start()
 			}
 			store, p := succeeds(objectstore.Open(dir))(t), healthProbe{t, sim, sim.Client()}
@@ -39,8 +40,10 @@ func TestShippingSurvivesCompaction(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				mustSucceed(t, os.Rename(dir, dir+".away"))
 				writeFile(t, dir, "")
+				payload := make([]byte, payloadBytes)
+				rand.Read(payload)
 				for range 70 {
-					p.submit(api.Submission{Type: "none", Payload: job.JSON(strconv.Quote(strings.Repeat("x", payloadBytes)))})
+					p.submit(api.Submission{Type: "none", Payload: job.JSON(strconv.Quote(base64.StdEncoding.EncodeToString(payload)))})
 				}
 				p.reported("backup_lagging", "not a directory")
 				for _, n := range nodes {
@@ -64,7 +67,7 @@ func TestShippingSurvivesCompaction(t *testing.T) {
 				}
 			}
 			if size == 1 {
-				outage(130<<10, 2) // exceeds the limit
+				outage(130<<10, 2) // exceeds the limit, which is checked every 8 MiB
 			}
 
 			last := p.submit(api.Submission{Type: "none"})

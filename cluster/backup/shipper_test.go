@@ -107,7 +107,7 @@ func (s *site) readLog(first, last uint64, _ int) (entries []fsm.Entry, _ error)
 func (s *site) writeBackup(_ context.Context, path string, _ time.Time) (backupfile.Info, error) {
 	defer s.lock()()
 	s.copies++
-	return backupfile.Info{ClusterID: s.id, AppliedIndex: s.applied, CreatedAt: s.Now()}, os.WriteFile(path, make([]byte, 20_000), 0o600)
+	return backupfile.Info{ClusterID: s.id, AppliedIndex: s.applied, CreatedAt: s.Now()}, os.WriteFile(path, make([]byte, 5000), 0o600)
 }
 
 func (s *site) apply(entries int) {

@@ -381,12 +381,12 @@ func (s *Store) batchEnd(low uint64) uint64 {
 	return min(low+deleteBatchSize-1, s.batchEnds[0])
 }
 
-// IndexBeforeTail returns the index that precedes the newest size bytes of the log, to within 8 MiB.
+// IndexBeforeTail returns an index that precedes the newest size bytes of the log, in steps of 8 MiB.
 // It returns zero if the log holds less than that from this process.
 func (s *Store) IndexBeforeTail(size int64) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i := len(s.batchEnds) - 1 - int(size/deleteBatchBytes); i >= 0 {
+	if i := len(s.batchEnds) - 1 - int((size+deleteBatchBytes-1)/deleteBatchBytes); i >= 0 {
 		return s.batchEnds[i]
 	}
 	return 0
