@@ -119,7 +119,7 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 	flags.Var(flagtypes.DurationOrOff(&cfg.BackupEvery, time.Minute), "backup-every", "interval between automatic backups to the data directory, or off; also between full copies to --backup-to, where off means 1d (default 1d)")
 	flags.IntVar(&cfg.BackupKeep, "backup-keep", 3, "number of automatic backups to keep, and of intervals that stay restorable from --backup-to")
 	flags.StringVar(&cfg.BackupTo, "backup-to", "", "`location` of the continuous backup: s3://BUCKET/PREFIX, or a directory that all nodes share")
-	flags.StringSliceVar(&cfg.BackupEncryptTo, "backup-encrypt-to", nil, "encrypt every backup that the node writes or serves to these public `keys`; see \"orrery backup keygen\"")
+	flags.StringArrayVar(&cfg.BackupEncryptTo, "backup-encrypt-to", nil, "encrypt every backup that the node writes or serves to this public `key` (repeatable); see \"orrery backup keygen\"")
 	flags.StringVar(&cfg.TLSCert, "tls-cert", "", "PEM `file` with the TLS certificate chain for the HTTP API; reloaded when the file changes")
 	flags.StringSliceVar(&cfg.NotifyAllow, "notify-allow", nil, "non-public `addresses` that channels, heartbeats and notify steps may connect to, such as 10.1.0.0/16,127.0.0.1:9000")
 	flags.StringVar(&cfg.HeartbeatURLFile, "heartbeat-url-file", "", "`file` with the URL of a dead man's switch, which the leader requests while the cluster accepts writes")
