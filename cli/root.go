@@ -109,7 +109,7 @@ func needsClient(cmd *cobra.Command) bool {
 	switch strings.TrimPrefix(cmd.CommandPath(), "orrery ") {
 	case "logout", "debug bundle", "workflow test", "job search save", "job search ls", "job search rm":
 		return false
-	case "agents", "events", "settings": // other commands with subcommands only print their help
+	case "agents", "backup", "events", "settings": // other commands with subcommands only print their help
 		return true
 	}
 	return !cmd.HasSubCommands() && !ignoresContexts(cmd)
