@@ -31,7 +31,8 @@ Each job keeps its payload, options, run time and dependencies. It gets a new ID
 key, belongs to no batch, and runs from the start, even if it was a dead letter.
 
 The command skips jobs that are still in the cluster or were already imported, so you can repeat
-it. It also skips completed, cancelled and expired jobs.`,
+it for as long as the imported jobs are retained. It also skips completed, cancelled and
+expired jobs.`,
 		Example: `  orrery --context backup job ls --queue mail --limit 0 --json | orrery job import
   orrery --context backup job show 42 --json | orrery job import`,
 		Args: noArgs,
