@@ -48,27 +48,6 @@ Keep some copies on another machine.`,
 	return cmd
 }
 
-// warnBackupDivergence prints a warning if any node's data has diverged from the other nodes, and
-// reports whether it printed one. It checks every node, because a load balancer may hide which node
-// served the backup. If the cluster status is unavailable, it prints nothing.
-func (a *app) warnBackupDivergence(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	cl, err := a.client.Cluster(ctx)
-	if err != nil {
-		return false
-	}
-	for _, m := range cl.Members {
-		if m.Divergence != "" {
-			a.out.StderrPrintf("warning: this backup may contain incorrect data, because %s reports diverged replicas: %s\n"+
-				"a restore overwrites every replica, so restore this backup only if you know that it came from a node with correct data; see %s\n",
-				m.ID, m.Divergence, noMajorityDocs)
-			return true
-		}
-	}
-	return false
-}
-
 func (a *app) downloadBackup(ctx context.Context, path string, to backupfile.Recipients) error {
 	start := time.Now()
 	show := a.out.NewTransferProgress("received")
@@ -80,7 +59,7 @@ func (a *app) downloadBackup(ctx context.Context, path string, to backupfile.Rec
 		info, err := a.streamBackup(ctx, a.out.Stdout, to, show.Update)
 		show.Clear()
 		if err == nil {
-			a.warnAboutBackup(ctx, info)
+			a.warnAboutBackup(info)
 		}
 		return err
 	}
@@ -93,7 +72,7 @@ func (a *app) downloadBackup(ctx context.Context, path string, to backupfile.Rec
 	case err != nil:
 		return err
 	case a.out.JSONMode:
-		a.warnAboutBackup(ctx, info)
+		a.warnAboutBackup(info)
 		result := map[string]any{"file": path, "bytes": info.Size, "anomalies": info.Anomalies}
 		if !info.StaleSince.IsZero() {
 			result["stale_since"] = info.StaleSince
@@ -101,17 +80,20 @@ func (a *app) downloadBackup(ctx context.Context, path string, to backupfile.Rec
 		return a.out.PrintJSON(result)
 	}
 	a.out.Printf("wrote %s to %s in %s\n", textutil.FormatBytes(info.Size), path, output.FormatElapsed(time.Since(start)))
-	a.warnAboutBackup(ctx, info)
+	a.warnAboutBackup(info)
 	return nil
 }
 
 // warnAboutBackup prints to stderr why a backup may be incomplete or incorrect.
-func (a *app) warnAboutBackup(ctx context.Context, info client.BackupInfo) {
+func (a *app) warnAboutBackup(info client.BackupInfo) {
 	if since := info.StaleSince; !since.IsZero() {
 		a.out.StderrPrintf("warning: the node cannot catch up with a leader, so the backup may lack changes made after %s (%s ago)\n",
 			since.Format(time.RFC3339), max(0, time.Since(since)).Round(time.Second))
 	}
-	if !a.warnBackupDivergence(ctx) {
+	if info.Diverged {
+		a.out.StderrPrintf("warning: this backup may contain incorrect data, because its node reports diverged replicas\n"+
+			"a restore overwrites every replica, so restore this backup only if you know that it came from a node with correct data; see %s\n", noMajorityDocs)
+	} else {
 		a.warnBackupAnomalies(info.Anomalies)
 	}
 }

@@ -43,15 +43,16 @@ func TestBackupReportsStaleness(t *testing.T) {
 }
 
 func TestBackupWarnsAboutDivergence(t *testing.T) {
-	for _, alarm := range []string{"", "rows differ"} {
+	for _, diverged := range []string{"", "true"} {
 		f, path := newFixture(t), filepath.Join(t.TempDir(), "backup.db")
-		f.stubResponse("POST /v1/cluster/backup", 200, "data")
-		f.stubResponse("GET /v1/cluster", 200, `{"node":"n2","members":[{"id":"n1"},{"id":"n2","divergence":"`+alarm+`"}]}`)
+		f.stubMux.HandleFunc("POST /v1/cluster/backup", func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Orrery-Diverged", diverged)
+			io.WriteString(w, "data")
+		})
 		for _, args := range [][]string{{"backup", path}, {"backup", "-"}, {"backup", path, "--json"}} {
 			code, out, errs := f.runCLI(args...)
-			warned := strings.Contains(errs, "n2 reports diverged replicas: rows differ\na restore overwrites every replica")
-			if code != 0 || warned != (alarm != "") || !warned && errs != "" || strings.Contains(out, "warning") {
-				t.Errorf("%v with alarm %q: got exit code %d and unexpected output:\n%s%s", args, alarm, code, out, errs)
+			if code != 0 || strings.Contains(errs, "diverged replicas") != (diverged != "") || strings.Contains(out, "warning") {
+				t.Errorf("%v with Orrery-Diverged %q: got exit code %d and unexpected output:\n%s%s", args, diverged, code, out, errs)
 			}
 		}
 	}

@@ -41,6 +41,9 @@ type BackupInfo struct {
 	// Anomalies is the number of rows in the backup that are not corrupt but violate a consistency
 	// rule. Such rows do not prevent a restore. [Client.Verify] lists them with suggested repairs.
 	Anomalies int
+	// Diverged reports that the node had detected a data mismatch between nodes, so the backup may contain
+	// incorrect data. See [RestoreOptions.AllowDiverged].
+	Diverged bool
 	// StaleSince is zero unless the node could not catch up with a leader. It is then the time of the
 	// node's last change, and later changes may be missing from the backup.
 	StaleSince time.Time
@@ -71,6 +74,7 @@ func (c *Client) BackupTo(ctx context.Context, w io.Writer, progress ProgressFun
 	}
 	defer resp.Body.Close()
 	info.Anomalies, _ = strconv.Atoi(resp.Header.Get("Orrery-Anomalies")) // zero if a proxy removed the header
+	info.Diverged = resp.Header.Get("Orrery-Diverged") == "true"
 	info.StaleSince, _ = time.Parse(time.RFC3339, resp.Header.Get(staleSinceHeader))
 	stalled := time.AfterFunc(backupStallTimeout, func() { cancel(errRequestTimeout) })
 	defer stalled.Stop()
