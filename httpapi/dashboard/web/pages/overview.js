@@ -38,7 +38,12 @@ function OverviewContent({ stats, overview }) {
   const none = !Object.keys(counts).length;
   return html`<${Quickstart} empty=${none} />
     <div class="figures">
-      <${StatCard} name="Completed" note="in the last minute" href=${link("jobs", { filter: "state=completed" })} value=${formatCompact(stats.completed_last_minute)} />
+      <${StatCard}
+        name="Completed"
+        note="in the last minute"
+        href=${link("jobs", { filter: "state=completed" })}
+        value=${formatCompact(stats.completed_last_minute)}
+      />
       <${StatCard}
         name="Failed attempts"
         note="in the last minute"
