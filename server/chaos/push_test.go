@@ -20,6 +20,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/internal/testing/processtest"
+	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
@@ -215,7 +216,7 @@ func pushClaim(j *job.Job, a job.Attempt) string {
 		return "error"
 	case a.Outcome == job.OutcomeTimedOut, a.Error != nil && strings.HasSuffix(a.Error.Message, "the outcome is unknown"):
 		return "unknown"
-	case a.Error != nil && strings.Contains(a.Error.Message, "returned 200 OK, but"):
+	case a.Error != nil && a.Error.Kind == wire.KindNotReady && a.Error.HTTPStatus == http.StatusOK:
 		return "login"
 	}
 	return a.Outcome.String()
