@@ -71,6 +71,9 @@ changes made after the backup are lost. Clients and agents can keep running.
 			if cfg.Backup == "" && source != (backupSource{}) {
 				return exit.Usagef("--at and --decrypt-with require --from-backup SOURCE")
 			}
+			if err := recovery.CheckRebuild(cfg); err != nil {
+				return exit.Failuref("", "%s", err)
+			}
 			path, cleanup, err := source.fetch(cmd.Context(), a, cfg.Backup)
 			if err != nil {
 				return err

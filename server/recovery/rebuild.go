@@ -181,3 +181,12 @@ func Unpack(ctx context.Context, backup, dataDir string) (backupfile.Info, error
 	_, err = r.formCluster(ctx)
 	return *r.Backup, errors.Join(err, r.Close())
 }
+
+// CheckRebuild returns the error that Open would return because cfg.Data is unsuitable for a rebuild.
+// It changes nothing. Call it before a slow download of the backup.
+func CheckRebuild(cfg Config) error {
+	if cfg.Backup == "" || cfg.DryRun {
+		return nil
+	}
+	return datadir.CheckForRebuild(cfg.Data)
+}

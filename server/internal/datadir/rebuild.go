@@ -63,7 +63,7 @@ func checkBackupOutsideRebuildDir(path, backup string) error {
 // It also creates an empty RebuildDir. A node refuses to start while that directory exists, so an
 // interrupted rebuild cannot turn into an empty cluster.
 func OpenForRebuild(path, backup, version string) (*Dir, error) {
-	if err := cmp.Or(checkEmptyForRebuild(path), checkRebuildUser(path), checkBackupOutsideRebuildDir(path, backup)); err != nil {
+	if err := cmp.Or(CheckForRebuild(path), checkBackupOutsideRebuildDir(path, backup)); err != nil {
 		return nil, err
 	}
 	missing := slices.DeleteFunc([]string{filepath.Join(path, RebuildDir), filepath.Join(path, "LOCK"), path}, func(p string) bool {
@@ -117,4 +117,9 @@ func (d *Dir) checkNoUnfinishedRebuild() error {
 	}
 	return fmt.Errorf("the rebuild of %s from a backup did not finish; run %s again, or move the directory aside if the node should join a running cluster instead",
 		d.path, remedy.RebuildCommand(d.path, "FILE"))
+}
+
+// CheckForRebuild returns an error if this user cannot rebuild a cluster in path. It changes nothing.
+func CheckForRebuild(path string) error {
+	return cmp.Or(checkEmptyForRebuild(path), checkRebuildUser(path))
 }
