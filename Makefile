@@ -38,8 +38,9 @@ test-long:
 test-mutants:
 	scripts/mutants.sh
 
-# Measure the standard workloads and push delivery. Then compare Orrery with other systems, which needs micromamba and root.
+# Measure the standard workloads, backups and push delivery. Then compare Orrery with other systems, which needs micromamba and root.
 bench: build
 	scripts/bench.sh ./orrery
+	scripts/bench-backup.sh ./orrery
 	ORRERY_BINARY="$(CURDIR)/orrery" scripts/languages.sh --bench
 	scripts/peers.sh
