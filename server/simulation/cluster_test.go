@@ -54,6 +54,7 @@ func (e *episode) startCluster(size int) {
 func (e *episode) addNode() *node {
 	n := &node{Node: e.cluster.AddNode()}
 	n.Config.BackupEvery, n.Config.Tracing, n.Config.NotifyAllow = -1, e.tracing, []string{receiverIP}
+	n.Config.BackupTo = e.backupTo
 	n.Config.Log = slog.New(slog.NewMultiHandler(n.Config.Log.Handler(), failOnErrorHandler{e, n}))
 	n.Overrides.SchedulerMaxGroupBytes = e.schedulerMaxGroupBytes
 	n.Overrides.NewNode = func(cfg cluster.Config) (*cluster.Node, error) {
