@@ -13,6 +13,7 @@
 #   scripts/chaos.sh --sdks-full       test every such handler with every fault (several minutes)
 #   scripts/chaos.sh --trees           interrupt random trees of child jobs on all three SDKs
 #   scripts/chaos.sh --push            push 10,000 jobs, and kill the endpoint, the agent and the leader
+#   scripts/chaos.sh --backup          delete every node under load, and rebuild from an S3 bucket
 #
 #   --seed N          repeat the fault plan of an earlier run (every run prints its seed)
 #   --faults A,B      inject only these faults
@@ -36,7 +37,7 @@ while (($# > 0)); do
 	case "$1" in
 	--quick) mode=quick ;;
 	--single) mode=single ;;
-	--sdks | --sdks-full | --trees | --push) mode=${1#--} ;;
+	--sdks | --sdks-full | --trees | --push | --backup) mode=${1#--} ;;
 	--scenarios) scenarios=$2 && shift ;;
 	--sdk-dir) sdk_dir=$(cd "$2" && pwd) && shift ;;
 	--soak) mode=soak duration=$2 && shift ;;
@@ -98,8 +99,13 @@ if [[ $mode == sdks* || $mode == trees ]]; then install_sdk_agents "$tmp/agents"
 mkdir -p "$tmp/cluster" "$keep"
 keep=$(cd "$keep" && pwd)
 
+if [[ $mode == backup ]]; then
+	scripts/tool.sh weed >/dev/null # the test has no network to install it
+	export ORRERY_TEST_LONG=1
+fi
+
 # If the test hangs, -test.timeout stops the test and the processes that it started.
-cd "$tmp"
+[[ $mode == backup ]] || cd "$tmp"
 status=0
 "$tmp/chaos.test" -test.run '^TestChaos$' -test.timeout 4h -chaos "$mode" -seed "$seed" -duration "$duration" \
 	-kills "$kills" -schedules "$schedules" -faults "$faults" -lease "$lease" -net "$net" -binary "$program" -keep "$keep" \

@@ -34,6 +34,7 @@
 //	sdk_*_test.go     a separate run for the Python and Node.js agents in testdata
 //	trees_test.go     a separate run for child jobs, with agents in all three languages
 //	push_test.go      a separate run for push delivery
+//	backup_test.go    a separate run for continuous backup
 //	proxy_test.go     the network, with netns_test.go
 //
 // Most other files contain one workload each, such as jobs_test.go and schedules_test.go.

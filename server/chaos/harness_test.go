@@ -48,11 +48,11 @@ func (o *runOptions) applyDefaults() error {
 	}
 	sizes := map[string]size{
 		"quick": {3, 110 * time.Second}, "soak": {3, 20 * time.Minute}, "failover": {3, time.Hour}, "single": {1, 60 * time.Second}, "schedules": {3, 2 * time.Minute},
-		"sdks": {nodes: 3}, "sdks-full": {nodes: 3}, "trees": {3, time.Minute}, "push": {nodes: 3},
+		"sdks": {nodes: 3}, "sdks-full": {nodes: 3}, "trees": {3, time.Minute}, "push": {nodes: 3}, "backup": {nodes: 3},
 	}
 	s, ok := sizes[o.mode]
 	if !ok {
-		return fmt.Errorf("invalid -chaos=%s; use quick, soak, failover, single, schedules, trees, push, sdks or sdks-full", o.mode)
+		return fmt.Errorf("invalid -chaos=%s; use quick, soak, failover, single, schedules, trees, push, backup, sdks or sdks-full", o.mode)
 	}
 	if o.nodeCount == 0 {
 		o.nodeCount = s.nodes

@@ -19,7 +19,7 @@ import (
 
 // scripts/chaos.sh sets most of these flags.
 var (
-	flagMode = flag.String("chaos", "", "mode: quick, soak, failover, single (one node), schedules (no faults), trees, push, sdks or sdks-full; "+
+	flagMode = flag.String("chaos", "", "mode: quick, soak, failover, single (one node), schedules (no faults), trees, push, backup, sdks or sdks-full; "+
 		"if empty, only the checkers' unit tests run")
 	flagSeed        = flag.Uint64("seed", 0, "seed of the fault plan; 0 derives a seed from the clock")
 	flagDuration    = flag.Duration("duration", 0, "duration of the fault phase; 0 uses the mode's default")
@@ -127,6 +127,8 @@ func TestChaos(t *testing.T) {
 		runTickLagMode(t, opts)
 	case "trees":
 		runTreeMode(t, opts)
+	case "backup":
+runBackupMode(t, opts)
 	case "push":
 		runPushMode(t, opts)
 	case "sdks", "sdks-full":
