@@ -59,7 +59,7 @@ var invariantDescriptions = [...]string{
 	26: "no node rejects a valid token or denies a request that its roles allow",
 	27: "each tree of child jobs ends as an uninterrupted run could, with no duplicated or orphaned child",
 	28: "each pushed job ends with an outcome that the endpoint's ledger confirms",
-29: "the continuous backup loses at most ten seconds of work, and reproduces earlier states",
+	29: "the continuous backup loses at most ten seconds of work, and reproduces earlier states",
 }
 
 // maxReportedViolations is the maximum number of messages kept for each invariant.

@@ -128,7 +128,7 @@ func TestChaos(t *testing.T) {
 	case "trees":
 		runTreeMode(t, opts)
 	case "backup":
-runBackupMode(t, opts)
+		runBackupMode(t, opts)
 	case "push":
 		runPushMode(t, opts)
 	case "sdks", "sdks-full":

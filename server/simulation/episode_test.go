@@ -95,7 +95,7 @@ type episode struct {
 	agents      map[string]*simulatedAgent
 	addHandlers func(*agent.Agent) // if set, registers further handlers on each agent
 	backupPaths []string           // oldest first
-backupTo string // the directory of the continuous backup, if any
+	backupTo    string             // the directory of the continuous backup, if any
 	// definitionCheckedRuns records the runs that checkDefinition has already verified.
 	definitionCheckedRuns  map[job.ID]bool
 	schedulerMaxGroupBytes int  // the scheduler's budget for groups of pending jobs, or zero for the default
@@ -170,7 +170,7 @@ func (e *episode) run(nodes int, ops []operation) {
 	if e.failureCount.Load() == 0 {
 		e.checkTerminatedRuns()
 		e.checkState()
-e.checkArchive()
+		e.checkArchive()
 	}
 }
 
