@@ -62,7 +62,7 @@ type ackedJob struct {
 	sent, acked time.Time
 }
 
-// stateSample is a verification that was the live cluster's last log entry at the given time.
+// stateSample is a verification of the live cluster, and the time of its response.
 type stateSample struct {
 	*api.Verification
 	at job.Time
@@ -96,11 +96,16 @@ func (r *backupRun) configure() error {
 	return errors.Join(keygenErr, keyErr, err)
 }
 
-func (r *backupRun) orrery(ctx context.Context, args ...string) error {
-	cmd := exec.CommandContext(ctx, r.orreryBinary, args...)
-	cmd.Env = r.cliEnv
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("orrery %s: %w: %s", args, err, out)
+// orrery runs a CLI command. The proxies accept connections only from processes that spawn started.
+func (r *backupRun) orrery(args ...string) error {
+	log := filepath.Join(r.workDir, "cli.log")
+	p, err := spawn(nil, clientsHostName, log, r.cliEnv, append([]string{r.orreryBinary}, args...)...)
+	if err != nil {
+		return err
+	}
+	defer p.kill()
+	if !p.WaitExit(2*time.Minute) || p.ExitErr != nil {
+		return fmt.Errorf("orrery %s failed: %s", args, lastLines(log, 3))
 	}
 	return nil
 }
@@ -111,7 +116,7 @@ func (r *backupRun) startLoad(ctx context.Context) error {
 		return err
 	}
 	env = append(env, "ORRERY_ADDR="+strings.Join(r.shuffledAddrs(r.rand), ","))
-	r.cliEnv = slices.Concat(os.Environ(), env, []string{"ORRERY_TOKEN=" + rootToken})
+	r.cliEnv = slices.Concat(env, []string{"ORRERY_TOKEN=" + rootToken})
 	r.running["agent"], err = spawn(nil, "agent", filepath.Join(r.workDir, "agent.log"), env, r.orreryBinary, "agent", "--id", "worker")
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -142,8 +147,8 @@ func (r *backupRun) sample(ctx context.Context) error {
 	return nil
 }
 
-// sampleOnce verifies until two verifications are adjacent in the log. The first one then describes
-// the state at any time between them.
+// sampleOnce verifies until two verifications have only an audit entry between them. The first one
+// is then the last entry of its millisecond, so a time can select it.
 func (r *backupRun) sampleOnce(ctx context.Context) error {
 	r.loadMu.Lock()
 	defer r.loadMu.Unlock()
@@ -152,7 +157,7 @@ func (r *backupRun) sampleOnce(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if v.Index == previous.Index+1 && len(previous.Hashes) > 0 {
+		if v.Index <= previous.Index+2 && len(previous.Hashes) > 0 {
 			r.samples = append(r.samples, previous)
 			return nil
 		}
@@ -178,10 +183,10 @@ func (r *backupRun) awaitBackup(ctx context.Context) error {
 	return fmt.Errorf("the backup did not reach index %d", v.Index)
 }
 
-func (r *backupRun) restore(ctx context.Context) error {
+func (r *backupRun) restore(context.Context) error {
 	at := r.samples[len(r.samples)/2].at
 	r.restoredTo, r.restoreStart = at.Time().Add(time.Millisecond), time.Now()
-	err := r.orrery(ctx, "restore", backupURL, "--at", at.String(), "--decrypt-with", r.keyFile, "--yes")
+	err := r.orrery("restore", backupURL, "--at", at.String(), "--decrypt-with", r.keyFile, "--yes")
 	r.restoreEnd = time.Now()
 	return err
 }
@@ -210,10 +215,10 @@ func (r *backupRun) deleteNodes(context.Context) (err error) {
 
 func (r *backupRun) rebuild(ctx context.Context) error {
 	args := []string{"cluster", "recover", "--data", r.nodes[0].dataDir(), "--from-backup", backupURL, "--paused", "--yes"}
-	if r.orrery(ctx, args...) == nil {
+	if r.orrery(args...) == nil {
 		return errors.New("the backup is readable without its key")
 	}
-	if err := r.orrery(ctx, append(args, "--decrypt-with", r.keyFile)...); err != nil {
+	if err := r.orrery(append(args, "--decrypt-with", r.keyFile)...); err != nil {
 		return err
 	}
 	for _, n := range r.nodes {
@@ -261,6 +266,10 @@ func (r *backupRun) checkHashes(ctx context.Context) error {
 		path := filepath.Join(r.t.TempDir(), "restored")
 		r.archive.At = s.at
 		info, err := archive.Restore(ctx, path, r.archive)
+		if err == nil && info.AppliedIndex == s.Index+1 { // leave out the audit entry
+			r.archive.At = info.CreatedAt - 1
+			info, err = archive.Restore(ctx, path, r.archive)
+		}
 		if err != nil {
 			return fmt.Errorf("restore to %s: %w", s.at, err)
 		}
