@@ -587,6 +587,8 @@ export interface components {
              * @description The number of resources that already match the files.
              */
             unchanged: number;
+            /** @description Describes what a viewer's dry run did not compare. */
+            warnings?: string[];
         };
         Approval: {
             /** @description Whether the identity that started the run may approve the step. */
@@ -779,6 +781,22 @@ export interface components {
             last?: string;
             /** @description The workflow that the schedule starts. Absent if the schedule submits jobs. */
             workflow?: string;
+        };
+        BackupStatus: {
+            /** @description The reason that the latest attempt failed. Omitted if it succeeded. */
+            error?: string;
+            /**
+             * Format: int64
+             * @description The last log entry that can be restored from the location. Omitted if it is unknown.
+             */
+            index?: number;
+            /**
+             * @description How long changes have been waiting for this leader to upload them. Omitted if none are waiting.
+             * @example 1h30m
+             */
+            lag?: string;
+            /** @description The directory or s3:// URL. */
+            location: string;
         };
         Batch: {
             /** @description The number of nested batches, by outcome. */
@@ -1325,6 +1343,8 @@ export interface components {
             members_error?: string;
             /** @description The ID of this node. */
             node: string;
+            /** @description True if the cluster was restored with paused=true and has not been resumed. No jobs start, no schedules fire, no workflow runs advance and nothing expires. */
+            paused?: boolean;
             /** @description The servers in this node's Raft configuration. */
             servers: components["schemas"]["Server"][];
             /**
@@ -1610,6 +1630,12 @@ export interface components {
             identity: string;
             /** @description The token's purpose, such as api. */
             kind: string;
+            /**
+             * Format: date-time
+             * @description When the token was last used on any node, to within about an hour. An open stream or agent connection counts as use. Omitted if no use has been recorded.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            last_used_at?: string;
             /** @description The token itself. The cluster stores only its hash, so you cannot read it again. */
             token: string;
         };
@@ -2880,6 +2906,8 @@ export interface components {
              * @description The index of the last log entry that the node has applied.
              */
             applied: number;
+            /** @description The state of the continuous backup. Omitted if the node runs without --backup-to. Only the leader uploads, so a follower reports nothing but the location. */
+            backup?: components["schemas"]["BackupStatus"];
             /** @description Misconfigured nodes that this node has seen in the last two minutes. A node is listed if it has the same cluster key but belongs to another cluster, if it duplicates a node ID, or if it is a member that the leader has no record of. Each entry includes the fix. */
             conflicts?: string[];
             /** @description A description of a problem with the node's disk. Omitted if there is no known problem. */
@@ -3766,7 +3794,7 @@ export interface components {
             namespace: string;
             /** @description Narrows the role to the jobs in these queues. A trailing * matches by prefix. */
             queues?: string[];
-            /** @description One of admin, operator, submitter, approver, viewer, agent and metrics. */
+            /** @description One of admin, operator, submitter, approver, viewer, agent, metrics and backup. */
             role: string;
             /** @description The secrets that the role's jobs and workflows may use. A trailing * matches by prefix. This field adds a permission, and does not narrow the role. */
             secrets?: string[];
@@ -5510,6 +5538,12 @@ export interface components {
             identity: string;
             /** @description The token's purpose, such as api. */
             kind: string;
+            /**
+             * Format: date-time
+             * @description When the token was last used on any node, to within about an hour. An open stream or agent connection counts as use. Omitted if no use has been recorded.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            last_used_at?: string;
         };
         TokenList: {
             /** @description The cursor for the next page. Omitted on the last page. */
