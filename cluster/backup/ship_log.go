@@ -90,7 +90,7 @@ func (t *term) readHead(ctx context.Context, applied uint64) (archive.Head, erro
 	case !slices.ContainsFunc(theirs, func(id string) bool { return slices.Contains(ours, id) }):
 		return head, fmt.Errorf("the location holds the backup of another cluster, %s; give each cluster its own --backup-to", head.ClusterID)
 	case newest > applied:
-		return head, fmt.Errorf("the location holds newer data, from cluster %s, so this cluster was replaced or started from an old copy; restore that backup, or change --backup-to", head.ClusterID)
+		return head, fmt.Errorf("the location holds newer data, from cluster %s, which is a rebuilt or newer copy of this one; if this cluster has the data that you want, as after a restore drill, give it a new --backup-to; otherwise stop it", head.ClusterID)
 	}
 	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(ours, theirs))))
 	head.ClusterID, head.FormerClusterIDs = id, slices.DeleteFunc(all, func(other string) bool { return other == id })

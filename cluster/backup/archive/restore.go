@@ -60,7 +60,7 @@ func Restore(ctx context.Context, path string, cfg Config) (info backupfile.Info
 		return info, err
 	}
 	if cfg.At > c.lastTime && c.doubt == nil {
-		return info, fmt.Errorf("the backup ends at %s, before %s; omit --at to restore the latest state", c.lastTime, cfg.At)
+		return info, fmt.Errorf("the backup ends at %s, before %s; later changes, if any, have not been uploaded; try again, or pass --at %[1]s", c.lastTime, cfg.At)
 	}
 	dir, err := os.MkdirTemp(filepath.Dir(path), "replay-")
 	if err != nil {

@@ -156,7 +156,7 @@ func TestRestoreToTime(t *testing.T) {
 	}
 	f.wantError(9, "the first usable time is "+minute(10).String(), 0)
 	f.wantError(25, "has a gap", 18)
-	f.wantError(35, "ends at "+minute(34).String(), 0)
+	f.wantError(35, "pass --at "+minute(34).String(), 0)
 	want := []Range{{"one", minute(10), minute(18), 2, 10}, {"two", minute(30), minute(34), 1002, 1006}}
 	if got := must(Ranges(t.Context(), f.store())); !slices.Equal(got, want) {
 		t.Errorf("ranges = %v, want %v", got, want)
