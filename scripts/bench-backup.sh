@@ -32,6 +32,7 @@ new_node() {
 	[[ $1 == without ]] || args+=(--backup-to offsite --backup-encrypt-to "$public_key")
 	stop_node
 	rm -rf data offsite
+	mkdir offsite
 	"$orrery" "${args[@]}" >log 2>&1 &
 	pid=$!
 	curl -fs --retry 30 --retry-delay 1 --retry-connrefused "$ORRERY_ADDR/readyz" >/dev/null || { tail log >&2 && exit 1; }

@@ -29,6 +29,10 @@ func (d dir) path(name string) string {
 }
 
 func (d dir) Put(ctx context.Context, name string, r io.Reader, size int64) error {
+	// Creating the directory would hide a missing mount, and leave the objects on the local disk.
+	if _, err := os.Stat(string(d)); errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("the directory %s does not exist; mount or create it", d)
+	}
 	parent := filepath.Dir(d.path(name))
 	if err := cmp.Or(atomicfs.MkdirAll(parent), atomicfs.MkdirAll(d.path(partialDir))); err != nil {
 		return err

@@ -29,7 +29,7 @@ type Object struct {
 }
 
 // Open returns the store at location, which is s3://BUCKET/PREFIX or a directory. It does not
-// access the store. The first Put creates a missing directory, but not a missing bucket.
+// access the store. Put fails if the directory or bucket does not exist.
 //
 // A bucket uses AWS_ENDPOINT_URL and AWS_REGION. Its credentials come from the environment, the
 // shared AWS files, or the role of the pod, container or machine, in that order.

@@ -90,7 +90,12 @@ func checkStore(t *testing.T, s Store, size int64) {
 }
 
 func TestDirectory(t *testing.T) {
-	checkStore(t, open(t, filepath.Join(t.TempDir(), "new")), 100)
+	checkStore(t, open(t, t.TempDir()), 100)
+}
+
+func TestUnmountedDirectory(t *testing.T) {
+	err := open(t, filepath.Join(t.TempDir(), "orrery")).Put(t.Context(), "head", strings.NewReader("x"), 1)
+	wantError(t, err, "mount or create it")
 }
 
 func TestDirectoryRemovesAbandonedFiles(t *testing.T) {
