@@ -56,6 +56,7 @@ func freezeLogs(t *testing.T, out string) {
 	// These two commands store nothing themselves. RecordUptime only adds a timestamp to the log.
 	covered := map[command.Kind]bool{command.KindVerifyState: true, command.KindRecordUptime: true}
 	covered[command.KindMigrate] = schema.NewestSupportedVersion == 1 // there is no version to migrate to
+	covered[command.KindResumeCluster] = true                         // it has an effect only after a restore, which a log cannot contain
 	for _, name := range logNames {
 		var log []logEntry
 		for line := range bytes.Lines(readFile(t, filepath.Join(exported, name+".jsonl"))) {
