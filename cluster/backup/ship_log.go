@@ -91,6 +91,8 @@ func (t *term) readHead(ctx context.Context, applied uint64) (archive.Head, erro
 		return head, fmt.Errorf("the location holds the backup of another cluster, %s; give each cluster its own --backup-to", head.ClusterID)
 	case newest > applied:
 		return head, fmt.Errorf("the location holds newer data, from cluster %s, which is a rebuilt or newer copy of this one; if this cluster has the data that you want, as after a restore drill, give it a new --backup-to; otherwise stop it", head.ClusterID)
+	case head.KeysHash != "" && t.keysHash == "":
+		return head, errors.New("the backup is encrypted, but the leader runs without --backup-encrypt-to; set it on every node, or use a new --backup-to for an unencrypted backup")
 	}
 	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(ours, theirs))))
 	head.ClusterID, head.FormerClusterIDs = id, slices.DeleteFunc(all, func(other string) bool { return other == id })

@@ -72,7 +72,7 @@ type ShipperConfig struct {
 type Shipper struct {
 	cfg        ShipperConfig
 	recipients backupfile.Recipients
-	keysHash   string
+	keysHash   string // empty without encryption
 	// The log and the bases have separate guards, so that neither waits for the other.
 	logStore, baseStore guardedStore
 	failures            prometheus.Counter
@@ -115,9 +115,11 @@ func NewShipper(cfg ShipperConfig) (*Shipper, error) {
 	uploaded := metric.Counter(cfg.Registerer, "orrery_cluster_backup_uploaded_bytes_total", "Bytes that this node has uploaded to the continuous backup.")
 	s := &Shipper{
 		cfg: cfg, recipients: recipients,
-		keysHash: fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, slices.Sorted(slices.Values(cfg.EncryptTo))))),
 		logStore: newGuardedStore(cfg.Store, uploaded), baseStore: newGuardedStore(cfg.Store, uploaded),
 		failures: metric.Counter(cfg.Registerer, "orrery_cluster_backup_errors_total", "Failed attempts to update the continuous backup."),
+	}
+	if len(recipients) > 0 {
+		s.keysHash = fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, slices.Sorted(slices.Values(cfg.EncryptTo)))))
 	}
 	metric.GaugeFunc(cfg.Registerer, "orrery_cluster_backup_lag_seconds", "How long changes have been waiting for the continuous backup. Zero on a follower.",
 		func() float64 { return s.Status().Lag.Duration().Seconds() })

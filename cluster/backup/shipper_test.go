@@ -186,6 +186,15 @@ func TestShipper(t *testing.T) {
 			s.apply(1)
 			s.lead(key.Recipient().String())
 			s.wantCurrent(2)
+			s.stop()
+
+			before := maps.Clone(s.objects)
+			s.apply(1)
+			s.lead()
+			s.wantError("without --backup-encrypt-to")
+			if s.stop(); !maps.EqualFunc(before, s.objects, bytes.Equal) {
+				s.t.Error("a leader without the key changed the store")
+			}
 		},
 		"deleted objects": func(s *site) {
 			s.lead()

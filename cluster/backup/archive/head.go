@@ -33,7 +33,7 @@ type Head struct {
 	Index uint64   `json:"index"`
 	Time  job.Time `json:"time"`
 	// The remaining fields let the next leader resume. MinBaseIndex is the index of the last gap or
-	// change of keys, which needs a base at or after it. KeysHash identifies the public keys.
+	// change of keys, which needs a base at or after it. KeysHash identifies the public keys, if any.
 	MinBaseIndex uint64 `json:"min_base_index,omitempty"`
 	KeysHash     string `json:"keys_hash,omitempty"`
 }
