@@ -21,6 +21,9 @@ import (
 // partialDir is the subdirectory for objects that are being written.
 const partialDir = ".partial"
 
+// partialPrefix marks the files that cleanup may delete, in case partialDir links to another directory.
+const partialPrefix = "orrery-upload-"
+
 // dir is a Store that keeps each object in a file below a directory.
 type dir string
 
@@ -38,7 +41,7 @@ func (d dir) Put(ctx context.Context, name string, r io.Reader, size int64) erro
 		return err
 	}
 	d.removeAbandoned()
-	f, err := os.CreateTemp(d.path(partialDir), "")
+	f, err := os.CreateTemp(d.path(partialDir), partialPrefix)
 	if err != nil {
 		return err
 	}
@@ -57,7 +60,7 @@ func (d dir) Put(ctx context.Context, name string, r io.Reader, size int64) erro
 func (d dir) removeAbandoned() {
 	entries, _ := os.ReadDir(d.path(partialDir))
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > time.Hour {
+		if info, err := e.Info(); err == nil && strings.HasPrefix(e.Name(), partialPrefix) && time.Since(info.ModTime()) > time.Hour {
 			_ = os.Remove(d.path(partialDir + "/" + e.Name()))
 		}
 	}

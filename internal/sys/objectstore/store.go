@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"regexp"
 	"strings"
 )
 
@@ -37,12 +38,15 @@ func Open(location string) (Store, error) {
 	if rest, ok := strings.CutPrefix(location, "s3://"); ok {
 		return openBucket(rest, (&net.Dialer{Timeout: connectTimeout}).DialContext)
 	}
-	if location == "" || strings.Contains(location, "://") {
+	if location == "" || urlLike.MatchString(location) {
 		return nil, errLocation
 	}
 	path, err := filepath.Abs(location)
 	return dir(path), err
 }
+
+// urlLike matches URLs and mistyped s3:// URLs, which must not be taken for directories.
+var urlLike = regexp.MustCompile(`(?i)://|^s3(:|//)`)
 
 // errLocation omits the location, which may contain a password.
 var errLocation = errors.New("the location must be a directory or s3://BUCKET/PREFIX; set the endpoint in AWS_ENDPOINT_URL, and the credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -100,11 +101,13 @@ func TestUnmountedDirectory(t *testing.T) {
 
 func TestDirectoryRemovesAbandonedFiles(t *testing.T) {
 	d := dir(t.TempDir())
-	old, active := d.path(partialDir+"/old"), d.path(partialDir+"/active")
+	old, active := d.path(partialDir+"/"+partialPrefix+"old"), d.path(partialDir+"/"+partialPrefix+"active")
+	unrelated := d.path(partialDir + "/unrelated")
 	must(t, errors.Join(os.Mkdir(d.path(partialDir), 0o700), os.WriteFile(old, nil, 0o600), os.WriteFile(active, nil, 0o600),
+		os.WriteFile(unrelated, nil, 0o600), os.Chtimes(unrelated, time.Time{}, time.Now().Add(-2*time.Hour)),
 		os.Chtimes(old, time.Time{}, time.Now().Add(-2*time.Hour))))
 	checkStore(t, d, 100)
-	if left, _ := filepath.Glob(d.path(partialDir + "/*")); len(left) != 1 || left[0] != active {
+	if left, _ := filepath.Glob(d.path(partialDir + "/*")); !slices.Equal(left, []string{active, unrelated}) {
 		t.Errorf("partial files: %v", left)
 	}
 }
@@ -130,7 +133,7 @@ func TestRealBucket(t *testing.T) {
 }
 
 func TestInvalidLocations(t *testing.T) {
-	for _, location := range []string{"", "s3://", "gs://backups", "s3://id:test-key/x@backups", "s3://backups/a?secret=test-key"} {
+	for _, location := range []string{"", "s3://", "s3:/backups", "s3//backups", "gs://backups", "s3://id:test-key/x@backups", "s3://backups/a?secret=test-key"} {
 		_, err := Open(location)
 		wantError(t, err, "s3://BUCKET/PREFIX")
 	}
