@@ -3,6 +3,8 @@ package server
 import (
 	"context"
 	"fmt"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/cluster"
@@ -28,6 +30,9 @@ func (s *Server) openShipper(conf *cluster.Config) (err error) {
 		Log: s.log, Registerer: s.metricsRegistry,
 	}
 	if cfg.Location != "" {
+		if !strings.Contains(cfg.Location, "://") && isWithin(cfg.Location, s.dataDir.EntryPath(".")) {
+			return fmt.Errorf("%w: backup-to: %s is inside the data directory, and would be lost with it; use a bucket or a directory on another disk", ErrConfig, cfg.Location)
+		}
 		if cfg.Store, err = objectstore.Open(cfg.Location); err != nil {
 			return fmt.Errorf("%w: backup-to: %w", ErrConfig, err)
 		}
@@ -38,6 +43,14 @@ func (s *Server) openShipper(conf *cluster.Config) (err error) {
 	s.leaderServiceList = append(s.leaderServiceList, leader.Service{Name: "continuous backup", Lead: s.shipper.Lead})
 	conf.BackupStatus, conf.MaxUnshippedBytes = s.shipper.Status, 4*s.capToDiskReserve(64*mib)
 	return nil
+}
+
+// isWithin reports whether path is dir or is below it. It does not follow symbolic links.
+func isWithin(path, dir string) bool {
+	path, _ = filepath.Abs(path)
+	dir, _ = filepath.Abs(dir)
+	rel, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(rel)
 }
 
 // flushBackupAtShutdown uploads the last entries when ctx ends. By then, the node has stopped serving
