@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -63,8 +65,8 @@ func (a *app) downloadBackup(ctx context.Context, path string, to backupfile.Rec
 		}
 		return err
 	}
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
-		return exit.Usagef("cannot replace %s: not a regular file", path)
+	if err := checkBackupTarget(path); err != nil {
+		return err
 	}
 	info, err := a.saveBackup(ctx, path, to, show.Update)
 	show.Clear()
@@ -81,6 +83,23 @@ func (a *app) downloadBackup(ctx context.Context, path string, to backupfile.Rec
 	}
 	a.out.Printf("wrote %s to %s in %s\n", textutil.FormatBytes(info.Size), path, output.FormatElapsed(time.Since(start)))
 	a.warnAboutBackup(info)
+	return nil
+}
+
+// checkBackupTarget rejects a FILE argument that is probably a mistake.
+func checkBackupTarget(path string) error {
+	if strings.Contains(path, "://") {
+		return exit.Usagef("cannot write a single backup to a URL").WithHint("specify a file, or start the nodes with --backup-to")
+	}
+	if slices.Contains([]string{"create", "help", "list", "restore", "show", "status", "verify"}, path) {
+		return exit.Usagef("unknown command %q", path).WithHint("see `orrery backup --help`; to write a file with this name, specify ./" + path)
+	}
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return exit.Usagef("cannot replace %s: not a regular file", path)
+	}
+	if keys, _ := backupfile.ReadIdentities(path); len(keys) > 0 {
+		return exit.Usagef("cannot replace %s: it holds a private key", path).WithHint("specify another file for the backup")
+	}
 	return nil
 }
 
@@ -162,6 +181,11 @@ example to refresh a staging copy. Stop that cluster's clients first.`,
   orrery backup before.db.zst && orrery restore orrery-2027-01-31.db.zst --paused`,
 		Args: oneArg("a backup file, a directory or an s3:// URL"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
+			if isContinuousBackup(args[0]) { // report a wrong address or token before a long replay
+				if _, err := a.client.WhoAmI(ctx); err != nil {
+					return err
+				}
+			}
 			path, cleanup, err := source.fetch(ctx, a, args[0])
 			if err != nil {
 				return err

@@ -373,8 +373,9 @@ func TestRestore(t *testing.T) {
 		t.Errorf("got exit code %d and unexpected output:\n%s", code, out)
 	}
 	f.resetRequests()
+	f.stubResponse("GET /v1/auth/whoami", 200, "{}")
 	for _, tt := range []struct{ path, want string }{{path + "x", "no such file"}, {filepath.Dir(path), "has no base backup"}, {os.DevNull, "is not a regular file"}} {
-		if code, _, errs := f.runCLI("restore", tt.path, "--yes"); code == 0 || !strings.Contains(errs, tt.want) || len(f.requests()) != 0 {
+		if code, _, errs := f.runCLI("restore", tt.path, "--yes"); code == 0 || !strings.Contains(errs, tt.want) || strings.Contains(fmt.Sprint(f.requests()), "POST") {
 			t.Errorf("%s: got exit code %d and unexpected output:\n%s", tt.path, code, errs)
 		}
 	}
