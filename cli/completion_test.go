@@ -13,7 +13,8 @@ import (
 func TestArgumentsAreCompleted(t *testing.T) {
 	// These commands take files, addresses, new names or free text.
 	free := []string{
-		"orrery backup", "orrery debug bundle", "orrery restore", "orrery batch create", "orrery cluster join", "orrery namespace create",
+		"orrery backup", "orrery backup keygen", "orrery backup ls", "orrery backup open",
+		"orrery debug bundle", "orrery restore", "orrery batch create", "orrery cluster join", "orrery namespace create",
 		"orrery schedule create", "orrery job search save", "orrery cp", "orrery workflow validate", "orrery events emit", "orrery artifact upload", "orrery cluster ca",
 	}
 	argument := regexp.MustCompile(`^[a-z-]+ \[?@?[A-Z]`)

@@ -114,6 +114,7 @@ func runReplayCases() []replayCase {
 func configReplayCases() []replayCase {
 	const keep = ` {"completed":"1h"}`
 	return []replayCase{
+		{operation: "resumeCluster", request: `POST /v1/cluster/resume`},
 		{operation: "pauseQueue", request: `POST /v1/queues/q/pause` + pauseBriefly},
 		{operation: "resumeQueue", before: `POST /v1/queues/q/pause`, request: `POST /v1/queues/q/resume`, between: `POST /v1/queues/q/pause`},
 		{operation: "deleteQueue", before: `POST /v1/queues/q/pause`, request: `DELETE /v1/queues/q`},
