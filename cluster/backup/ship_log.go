@@ -90,6 +90,11 @@ func (t *term) readHead(ctx context.Context, applied uint64) (archive.Head, erro
 	case !slices.ContainsFunc(theirs, func(id string) bool { return slices.Contains(ours, id) }):
 		return head, fmt.Errorf("the location holds the backup of another cluster, %s; give each cluster its own --backup-to", head.ClusterID)
 	case newest > applied:
+		if head.ClusterID != id {
+			if err := archive.MarkFork(ctx, t.logStore, head.ClusterID, id); err != nil {
+				return head, err
+			}
+		}
 		return head, fmt.Errorf("the location holds newer data, from cluster %s, which is a rebuilt or newer copy of this one; if this cluster has the data that you want, as after a restore drill, give it a new --backup-to; otherwise stop it", head.ClusterID)
 	case head.KeysHash != "" && t.keysHash == "":
 		return head, errors.New("the backup is encrypted, but the leader runs without --backup-encrypt-to; set it on every node, or use a new --backup-to for an unencrypted backup")

@@ -173,6 +173,18 @@ func TestShipper(t *testing.T) {
 				s.stop()
 			}
 		},
+		"restore drill": func(s *site) {
+			s.id, s.applied, s.settings = "drill", 100, model.SettingsRow{RestoreIndex: 100, FormerClusterIDs: []string{"a"}}
+			s.lead()
+			s.stop()
+			s.id, s.applied, s.settings = "a", 3, model.SettingsRow{}
+			s.lead()
+			s.wantError("newer data")
+			_, err := archive.Restore(s.t.Context(), s.t.TempDir()+"/out", archive.Config{Store: s})
+			if err == nil || !strings.Contains(err.Error(), "alongside the original") {
+				s.t.Errorf("restoring the latest state: got %v, want an error about the drill", err)
+			}
+		},
 		"old copy of the disk": func(s *site) {
 			s.applied = 2
 			s.lead()

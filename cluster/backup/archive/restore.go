@@ -59,6 +59,12 @@ func Restore(ctx context.Context, path string, cfg Config) (info backupfile.Info
 	if err != nil {
 		return info, err
 	}
+	if err := c.checkFork(ctx, cfg.Store); err != nil {
+		if cfg.At == 0 {
+			return info, err
+		}
+		cfg.Warn(err)
+	}
 	if cfg.At > c.lastTime && c.doubt == nil {
 		return info, fmt.Errorf("the backup ends at %s, before %s; later changes, if any, have not been uploaded; try again, or pass --at %[1]s", c.lastTime, cfg.At)
 	}

@@ -162,6 +162,12 @@ func TestRestoreToTime(t *testing.T) {
 		t.Errorf("ranges = %v, want %v", got, want)
 	}
 
+	check(MarkFork(t.Context(), f.store(), "two", "one"))
+	f.wantError(0, "fork_two", 0)
+	if got := f.wantState(34, 34); !strings.Contains(got, "fork_two") {
+		t.Errorf("warnings after a fork = %q", got)
+	}
+
 	check(os.Remove(f.path(newest)))
 	f.wantError(0, "is missing", 18)
 	f.wantError(33, "is missing", 18)
