@@ -181,6 +181,9 @@ func createAgentCredential(t *testing.T, sim *simtest.Cluster, n *simtest.Node, 
 		_, err := n.Client.SetNamespace(t.Context(), namespace, "")
 		mustSucceed(t, err)
 	}
+	if role == "backup" {
+		return createToken(t, n.Client, namespace+"."+id, job.RoleBinding{Role: role, Namespace: "*"}).Secret
+	}
 	if role != "enrolled" {
 		return createToken(t, n.Client, namespace+"."+id, job.RoleBinding{Role: role, Namespace: namespace}).Secret
 	}

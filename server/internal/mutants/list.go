@@ -215,7 +215,7 @@ func (p *Proposer) encodeEntry(`},
 		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
 		sourceEdits: []sourceEdit{
 			{"httpapi/internal/applyapi/export.go", `n == nil || r.isGenerated()`, `n == nil || !MUTATED && r.isGenerated()`},
-			{"httpapi/internal/applyapi/plan.go", `if !p.mayPrune(d.ref) {`, `if MUTATED && d.isGenerated() || !p.mayPrune(d.ref) {`},
+			{"httpapi/internal/applyapi/plan.go", `if !p.mayInspect(d.ref) {`, `if MUTATED && d.isGenerated() || !p.mayInspect(d.ref) {`},
 		},
 	},
 	{
