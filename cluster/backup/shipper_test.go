@@ -180,9 +180,8 @@ func TestShipper(t *testing.T) {
 			s.id, s.applied, s.settings = "a", 3, model.SettingsRow{}
 			s.lead()
 			s.wantError("newer data")
-			_, err := archive.Restore(s.t.Context(), s.t.TempDir()+"/out", archive.Config{Store: s})
-			if err == nil || !strings.Contains(err.Error(), "alongside the original") {
-				s.t.Errorf("restoring the latest state: got %v, want an error about the drill", err)
+			if s.stop(); s.objects["fork_drill"] == nil {
+				s.t.Error("the original cluster did not mark the fork")
 			}
 		},
 		"old copy of the disk": func(s *site) {

@@ -38,6 +38,6 @@ func (c *catalog) checkFork(ctx context.Context, store objectstore.Store) error 
 	if marked, err := isFork(ctx, store, id); !marked {
 		return err
 	}
-	return fmt.Errorf("the latest data is from cluster %s, a rebuilt copy that ran alongside the original, as in a restore drill; "+
-		"choose a time from `orrery backup ls` with --at, or delete the object %q if the copy is now your real cluster", id, forkPrefix+id)
+	return fmt.Errorf("the latest data is from cluster %s, a rebuilt copy that ran alongside the original; "+
+		"if it was a drill, set --at to the original's last time in `orrery backup ls`; otherwise delete the object %q to stop this warning", id, forkPrefix+id)
 }

@@ -60,10 +60,7 @@ func Restore(ctx context.Context, path string, cfg Config) (info backupfile.Info
 		return info, err
 	}
 	if err := c.checkFork(ctx, cfg.Store); err != nil {
-		if cfg.At == 0 {
-			return info, err
-		}
-		cfg.Warn(err)
+		cfg.Warn(err) // not fatal: a lost site that comes back leaves the same mark as a drill
 	}
 	if cfg.At > c.lastTime && c.doubt == nil {
 		return info, fmt.Errorf("the backup ends at %s, before %s; later changes, if any, have not been uploaded; try again, or pass --at %[1]s", c.lastTime, cfg.At)

@@ -163,8 +163,7 @@ func TestRestoreToTime(t *testing.T) {
 	}
 
 	check(MarkFork(t.Context(), f.store(), "two", "one"))
-	f.wantError(0, "fork_two", 0)
-	if got := f.wantState(34, 34); !strings.Contains(got, "fork_two") {
+	if got := f.wantState(0, 34); !strings.Contains(got, "fork_two") {
 		t.Errorf("warnings after a fork = %q", got)
 	}
 
