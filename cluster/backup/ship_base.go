@@ -88,12 +88,7 @@ func newestChain(head archive.Head, bases, segments []archive.Object) (base arch
 		return base, nil
 	}
 	base = bases[len(bases)-1]
-	reached := base.Last
-	for _, s := range segments {
-		if s.First <= reached+1 && s.Last > reached {
-			reached, log = s.Last, append(log, s)
-		}
-	}
+	log, reached := archive.Chain(base, segments)
 	if base.Last < head.MinBaseIndex || reached < head.Index {
 		return archive.Object{}, nil
 	}
@@ -109,8 +104,7 @@ func (t *term) baseDue(base archive.Object, log []archive.Object) bool {
 	return changed && t.cfg.Machine.Now().Sub(base.End).Duration().Abs() >= t.cfg.Interval
 }
 
-// expire keeps the base that the oldest retained time needs and everything after that base, however
-// old. It deletes the rest.
+// expire deletes everything before the base that is needed to restore the oldest retained time.
 func (t *term) expire(ctx context.Context, bases, segments []archive.Object) error {
 	cutoff := t.cfg.Machine.Now().Add(-job.DurationOf(t.cfg.Interval) * job.Duration(t.cfg.KeepCount))
 	var keepFrom uint64

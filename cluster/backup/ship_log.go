@@ -110,7 +110,7 @@ func (t *term) continues(head archive.Head) bool {
 	if head.Index == 0 || head.Index < t.cfg.Machine.Settings().RestoreIndex {
 		return false
 	}
-	if head.Index == head.MinBaseIndex { // the time may not be that of an entry
+	if head.Index == head.MinBaseIndex { // restartLog sets head.Time from the clock, not from an entry
 		return true
 	}
 	entries, err := t.cfg.ReadLog(head.Index, head.Index, segmentBytes)

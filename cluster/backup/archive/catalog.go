@@ -19,7 +19,7 @@ type catalog struct {
 	// lastIndex and lastTime are the highest that the head or any object records.
 	lastIndex uint64
 	lastTime  job.Time
-	// doubt is the reason why the archive may really end elsewhere, or nil.
+	// doubt is set if the head is unusable or an object is foreign, so lastIndex may be wrong.
 	doubt error
 }
 
@@ -61,20 +61,21 @@ func errForeign(name, clusterID string) error {
 	return objectError(name, fmt.Errorf("it is from the unrelated cluster %s", clusterID))
 }
 
-// chain returns the segments that continue a base, up to the first gap.
-func (c *catalog) chain(base Object) (chain []Object) {
-	next := base.Last + 1
-	for _, s := range c.segments {
-		if s.ClusterID == base.ClusterID && s.First <= next && next <= s.Last {
-			chain, next = append(chain, s), s.Last+1
+// Chain returns the segments that continue a base up to the first gap, and the last log index that
+// they reach. The segments must be in the order that List returns.
+func Chain(base Object, segments []Object) (chain []Object, last uint64) {
+	last = base.Last
+	for _, s := range segments {
+		if s.ClusterID == base.ClusterID && s.First <= last+1 && last < s.Last {
+			chain, last = append(chain, s), s.Last
 		}
 	}
-	return chain
+	return chain, last
 }
 
-// indexAt returns the highest index that the names place at or shortly before a time, or 0 if all
-// are later. If the time occurred twice, the index is from the second occurrence. An object that is
-// dated much earlier than another candidate does not count, because its clock was wrong.
+// indexAt uses the objects' names to find the highest index that was reached by a time, or 0 if there
+// is none. If the clock passed that time twice, the second pass counts. It ignores names dated over a
+// minute before the closest match, because a high index with such a date comes from a wrong clock.
 func (c *catalog) indexAt(at job.Time) (index uint64) {
 	indexes := map[job.Time]uint64{}
 	var closest job.Time
@@ -134,7 +135,8 @@ func Ranges(ctx context.Context, store objectstore.Store) ([]Range, error) {
 			last = &ranges[len(ranges)-1]
 		}
 		last.To, last.LastIndex = b.End, b.Last
-		for _, s := range c.chain(b) {
+		chain, _ := Chain(b, c.segments)
+		for _, s := range chain {
 			last.To, last.LastIndex = fsm.EntryTime(s.End, last.To), s.Last
 		}
 	}

@@ -12,8 +12,8 @@ import (
 
 const forkPrefix = "fork_"
 
-// MarkFork records that the cluster original still runs although a rebuilt copy, owner, has taken
-// over the archive. Only an operator knows which of the two has the real data.
+// MarkFork records that two clusters are running: the original, and a rebuilt copy that now owns the
+// archive. Only an operator knows which of them has the real data.
 func MarkFork(ctx context.Context, store objectstore.Store, owner, original string) error {
 	if marked, err := isFork(ctx, store, owner); marked || err != nil {
 		return err

@@ -29,7 +29,7 @@ type Head struct {
 	// FormerClusterIDs lists the clusters that wrote to the archive before a rebuild or recovery.
 	// A restore rejects the objects of any other cluster.
 	FormerClusterIDs []string `json:"former_cluster_ids,omitempty"`
-	// Index is the last log index in the archive, and Time is a time at which it was the cluster's last.
+	// Index is the last log index in the archive, and Time is when the cluster was at that index.
 	Index uint64   `json:"index"`
 	Time  job.Time `json:"time"`
 	// The remaining fields let the next leader resume. MinBaseIndex is the index of the last gap or

@@ -83,7 +83,7 @@ type replay struct {
 	cfg     Config
 	catalog *catalog
 	machine *fsm.Machine
-	// minIndex is an index that the result must include. The entries' times decide about later ones.
+	// minIndex is an index that the result must include. Later entries are included up to cfg.At.
 	minIndex uint64
 	// index and time are the position reached so far.
 	index uint64
@@ -107,7 +107,8 @@ func (r *replay) run(ctx context.Context, dir, path string) (backupfile.Info, er
 	if r.cfg.At != 0 && base.End > r.cfg.At { // the cluster was idle before the base was created
 		r.time = info.LastEntryTime
 	}
-	if err := r.applySegments(ctx, r.catalog.chain(base)); err != nil && !r.reachedTime() {
+	chain, _ := Chain(base, r.catalog.segments)
+	if err := r.applySegments(ctx, chain); err != nil && !r.reachedTime() {
 		return info, &IncompleteError{Cause: errors.Join(r.baseErr, err), LastUsable: r.time}
 	}
 	r.warn()
