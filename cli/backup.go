@@ -70,11 +70,11 @@ func (a *app) downloadBackup(ctx context.Context, path string, to backupfile.Rec
 	}
 	info, err := a.saveBackup(ctx, path, to, show.Update)
 	show.Clear()
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case a.out.JSONMode:
-		a.warnAboutBackup(info)
+	}
+	defer a.warnAboutBackup(info)
+	if a.out.JSONMode {
 		result := map[string]any{"file": path, "bytes": info.Size, "anomalies": info.Anomalies}
 		if !info.StaleSince.IsZero() {
 			result["stale_since"] = info.StaleSince
@@ -82,7 +82,6 @@ func (a *app) downloadBackup(ctx context.Context, path string, to backupfile.Rec
 		return a.out.PrintJSON(result)
 	}
 	a.out.Printf("wrote %s to %s in %s\n", textutil.FormatBytes(info.Size), path, output.FormatElapsed(time.Since(start)))
-	a.warnAboutBackup(info)
 	return nil
 }
 

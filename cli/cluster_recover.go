@@ -65,11 +65,9 @@ changes made after the backup are lost. Clients and agents can keep running.
   orrery cluster recover --data /var/lib/orrery --from-backup orrery.db --paused`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if cfg.Backup == "" && (cfg.Paused || cfg.AllowDiverged) {
-				return exit.Usagef("no backup was specified; pass one with --from-backup SOURCE, which --paused and --allow-diverged require")
-			}
-			if cfg.Backup == "" && source != (backupSource{}) {
-				return exit.Usagef("--at and --decrypt-with require --from-backup SOURCE")
+			needsBackup := cfg.Paused || cfg.AllowDiverged || source != (backupSource{})
+			if needsBackup && cfg.Backup == "" {
+				return exit.Usagef("no backup was specified; --at, --decrypt-with, --paused and --allow-diverged require --from-backup SOURCE")
 			}
 			if err := recovery.CheckRebuild(cfg); err != nil {
 				return exit.Failuref("", "%s", err)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -42,13 +43,10 @@ func (a *app) confirmRestore(ctx context.Context, question string, paused bool) 
 		return true, a.requireConfirmation(ctx, question)
 	}
 	answer, err := a.ask(ctx, question, "[y/N, or p to start paused so that nothing runs or expires]")
-	switch {
-	case err != nil:
-		return false, err
-	case answer == "p" || answer == "paused":
+	if answer == "p" || answer == "paused" {
 		return true, nil
 	}
-	return false, requireYes(answer)
+	return false, cmp.Or(err, requireYes(answer))
 }
 
 // warnIfBackupExpired warns if the backup at path is older than one of its retention settings.
