@@ -182,7 +182,7 @@ func Unpack(ctx context.Context, backup, dataDir string) (backupfile.Info, error
 	return *r.Backup, errors.Join(err, r.Close())
 }
 
-// CheckRebuild returns the error that Open would return because cfg.Data is unsuitable for a rebuild.
+// CheckRebuild returns an error if cfg describes a rebuild into an unsuitable data directory.
 // It changes nothing. Call it before a slow download of the backup.
 func CheckRebuild(cfg Config) error {
 	if cfg.Backup == "" || cfg.DryRun {

@@ -46,8 +46,8 @@ func (p *plan) describeSet(set string) string {
 	return set
 }
 
-// viewableDocuments drops the identities, which only administrators can read. It returns an error if the
-// caller may not view any of the documents' scopes.
+// viewableDocuments drops the identities, which only administrators can read. It fails unless the
+// caller may view the scope of every document.
 func (p *plan) viewableDocuments(documents []*document) ([]*document, error) {
 	for _, d := range documents {
 		if err := p.caller.Require(access.View, d.scope()); err != nil {
