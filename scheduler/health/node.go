@@ -189,7 +189,11 @@ func (f *clusterFindings) checkContinuousBackup(leader string) {
 	default:
 		return
 	}
-	f.addAfter(f.settings.HealthGrace, c)
+	grace := f.settings.HealthGrace
+	if b.Lag > maxBackupLag+grace { // checks run on demand, so the first one may come late
+		grace = 0
+	}
+	f.addAfter(grace, c)
 }
 
 func (f *clusterFindings) describeBackupMismatch(leader, location string) string {
