@@ -19,7 +19,7 @@ func newBackupKeygenCmd(a *app) *cobra.Command {
 "orrery server --backup-encrypt-to" or "orrery backup --encrypt-to".
 
 You need KEYFILE to restore, so keep copies of it away from the nodes and the backups.
-Keys and encrypted backups are compatible with the age tool.`,
+The key is post-quantum. Keys and encrypted backups work with age 1.3 or later.`,
 		Example: `  orrery backup keygen backup.key > backup.pub`,
 		Args:    oneArg("a file name for the private key"),
 		RunE:    func(_ *cobra.Command, args []string) error { return a.createBackupKey(args[0]) },
@@ -27,7 +27,7 @@ Keys and encrypted backups are compatible with the age tool.`,
 }
 
 func (a *app) createBackupKey(path string) error {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ func TestShippingSurvivesCompaction(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
-			ctx, dir, key := t.Context(), t.TempDir(), succeeds(age.GenerateX25519Identity())(t)
+			ctx, dir, key := t.Context(), t.TempDir(), succeeds(age.GenerateHybridIdentity())(t)
 			nodes := sim.Start(size, func(cfg *server.Config) { cfg.BackupTo, cfg.BackupEncryptTo = dir, []string{key.Recipient().String()} })
 			for _, n := range nodes {
 				n.Stop()

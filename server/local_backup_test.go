@@ -44,7 +44,7 @@ func TestBackupToAnotherFileSystem(t *testing.T) {
 
 func TestNodeEncryptsEveryBackup(t *testing.T) {
 	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
-		key := succeeds(age.GenerateX25519Identity())(t)
+		key := succeeds(age.GenerateHybridIdentity())(t)
 		n := c.StartStandalone(func(cfg *server.Config) {
 			cfg.BackupEvery, cfg.BackupEncryptTo = time.Minute, []string{key.Recipient().String()}
 		})

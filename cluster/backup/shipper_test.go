@@ -193,7 +193,7 @@ func TestShipper(t *testing.T) {
 			s.wantCurrent(2)
 		},
 		"new key": func(s *site) {
-			key, _ := age.GenerateX25519Identity()
+			key, _ := age.GenerateHybridIdentity()
 			s.apply(1)
 			s.lead(key.Recipient().String())
 			s.wantCurrent(2)

@@ -26,7 +26,7 @@ type Identities = []age.Identity
 func ParseRecipients(keys []string) (Recipients, error) {
 	var all Recipients
 	for i, key := range keys {
-		parsed, err := age.ParseRecipients(strings.NewReader(key))
+		parsed, err := age.ParseRecipients(strings.NewReader(key)) //nolint:staticcheck // operators may already have X25519 keys
 		if err != nil {
 			return nil, fmt.Errorf("key %d is not an age public key; use the age1... value that `orrery backup keygen` prints", i+1)
 		}

@@ -12,7 +12,7 @@ import (
 
 // Random content grows, so the output must not overtake the input that it overwrites.
 func TestEncryptInPlace(t *testing.T) {
-	key, _ := age.GenerateX25519Identity()
+	key, _ := age.GenerateHybridIdentity()
 	content := make([]byte, 2*chunkBytes+1)
 	rand.Read(content)
 	path := writeTempFile(t, content)

@@ -45,7 +45,7 @@ func minute(n int) job.Time {
 type fixture struct {
 	t       *testing.T
 	dir     string
-	key     *age.X25519Identity
+	key     *age.HybridIdentity
 	machine *fsm.Machine
 	head    Head
 	hashes  map[job.Time][]byte // the state hash at each time
@@ -54,7 +54,7 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	m, stop := fsmtest.StartMachine(t, t.TempDir())
 	t.Cleanup(stop)
-	f := &fixture{t: t, dir: t.TempDir(), key: must(age.GenerateX25519Identity()), machine: m, hashes: map[job.Time][]byte{}}
+	f := &fixture{t: t, dir: t.TempDir(), key: must(age.GenerateHybridIdentity()), machine: m, hashes: map[job.Time][]byte{}}
 	f.apply(10, &command.InitCluster{ClusterID: "one"})
 	return f
 }

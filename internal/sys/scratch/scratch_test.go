@@ -4,7 +4,6 @@ package scratch
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -13,7 +12,8 @@ import (
 )
 
 func TestDirRemovesOnlyAbandonedDirectories(t *testing.T) {
-	t.Setenv("TMPDIR", t.TempDir())
+	tmp := t.TempDir()
+	t.Setenv("TMPDIR", tmp)
 	live, remove, err := Dir()
 	abandoned := filepath.Dir(live) + "0/files"
 	if err := errors.Join(err, atomicfs.MkdirAll(live+"/db"), atomicfs.MkdirAll(abandoned+"/db")); err != nil {
@@ -25,7 +25,7 @@ func TestDirRemovesOnlyAbandonedDirectories(t *testing.T) {
 		t.Fatal(err)
 	}
 	removeNext()
-	if left, _ := filepath.Glob(os.TempDir() + "/*"); !slices.Equal(left, []string{filepath.Dir(live)}) {
+	if left, _ := filepath.Glob(tmp + "/*"); !slices.Equal(left, []string{filepath.Dir(live)}) {
 		t.Errorf("left %v, want only %s", left, live)
 	}
 }
