@@ -3,7 +3,7 @@
 import { createInterface } from "node:readline";
 import { setTimeout as delay } from "node:timers/promises";
 
-const prefix = process.env.ORRERY_MESSAGE_PREFIX ?? "";
+const prefix = process.env["ORRERY_MESSAGE_PREFIX"] ?? "";
 const writeLine = (/** @type {object} */ line) => console.log(prefix + JSON.stringify(line));
 
 writeLine({ types: ["email.send", "invoice.render", "image.resize", "ci.build", "ci.test", "deploy"] });

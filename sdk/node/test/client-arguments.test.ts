@@ -27,6 +27,8 @@ const signatures: [target: object, methods: string, ...args: unknown[]][] = [
 	[client, "submit submitAndWait", job],
 	[client, "submitBatch", [job]],
 	[client, "enqueue enqueueMany", task, [{ payload: null }]],
+	[client, "createWatchToken", { job: 1 }],
+	[client, "revokeWatchToken", "name"],
 	[client, "emitEvent", "a.b", null],
 	[client, "request", "GET", "/v1/jobs"],
 	[client.artifacts, "list"],
