@@ -146,6 +146,7 @@ func TestWatchRunAndRejections(t *testing.T) {
 func TestStalledWatchersDelayNobody(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		sim.Net.SetBufferSize(64 << 10)
 		c, step := startStreamingAgent(sim)
 		id := succeeds(c.Submit(t.Context(), api.Submission{Type: "flood", Payload: 100}))(t).ID
 		p := newWatchPage(t, sim, api.WatchTokenRequest{Job: id, Output: true})
