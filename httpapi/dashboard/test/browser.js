@@ -121,7 +121,7 @@ export async function openTab(browser, url, namespace, timezoneId = "Asia/Tokyo"
   const runAction = async (label, fields, within = main) => {
     const it = button(label, within);
     const { cli } = await commands(it.locator('~ [aria-label="Show CLI commands"]'), label);
-    assert.doesNotMatch(await shell(cli + " --help"), /Available Commands/, cli);
+    assert.doesNotMatch(await shell(cli + " --help"), /^ +(.+) \[flags\]\n +\1 \[command\]/m, cli); // only a group
     await it.press("Enter");
     if (fields) await confirm(fields);
   };
