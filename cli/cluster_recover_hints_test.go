@@ -108,7 +108,7 @@ func TestRecoverHintForMissingBackupFlag(t *testing.T) {
 			f.expectExit(exit.Usage, "--from-backup is empty\nhint: give it a value", args...)
 			args = args[:len(args)-1] // the flag cannot be repeated
 		} else {
-			f.expectExit(exit.Usage, "pass one with --from-backup SOURCE", args...)
+			f.expectExit(exit.Usage, "require --from-backup SOURCE", args...)
 		}
 		f.expectExit(exit.OK, "", append(args, "--from-backup", f.backup)...)
 		f.checkRecovered(dir)

@@ -1,7 +1,6 @@
 // Tests that reconfigure the cluster or kill its nodes.
 
 import assert from "node:assert/strict";
-import { statSync } from "node:fs";
 import { makeExamples } from "./examples.js";
 import { transferLeadership } from "./harness.js";
 
@@ -66,7 +65,8 @@ async function verify_back_up_drain_and_remove_a_node(t) {
   await runAction("Verify");
   await expectText("All nodes are consistent");
   const [file] = await Promise.all([page.waitForEvent("download"), runAction("Download backup")]);
-  assert.ok(statSync(await file.path()).size > 10_000);
+  const path = await file.path();
+  await t.shell(`orrery cluster recover --dry-run --data ${path}.data --from-backup ${path}`); // validates the file
   await runAction("Make leader", {}, card(own));
   await card(own).getByText("leader", { exact: true }).waitFor();
   await runAction("Drain", {}, card(third));
