@@ -140,7 +140,9 @@ func (in *incident) failExt4(image, mount string) {
 	in.must(errors.Join(unix.IoctlSetPointerInt(int(root.Fd()), ext4Shutdown, withoutFlush), root.Close()))
 	in.removeCause = func() {
 		in.runCommand("umount", mount)
-		in.runCommand("mount", "-o", "loop", image, mount) // replays the file system's journal
+		// Mount a copy, because another test's mount namespace may keep the failed file system alive.
+		in.runCommand("cp", image, image+".copy")
+		in.runCommand("mount", "-o", "loop", image+".copy", mount) // replays the file system's journal
 	}
 }
 
