@@ -248,7 +248,7 @@ func BenchmarkReadJobByID(b *testing.B) {
 // BenchmarkCommandToEventLatency measures the time from applying one command to reading its events
 // on an idle system.
 func BenchmarkCommandToEventLatency(b *testing.B) {
-	bb := newHarness(b, Config{MinFlushInterval: 20 * time.Millisecond})
+	bb := newHarness(b, Config{FlushInterval: 20 * time.Millisecond})
 	s := bb.machine.Feed().Subscribe(bb.machine.Feed().LastEvent())
 	b.ReportAllocs()
 	for b.Loop() {

@@ -31,7 +31,7 @@ func TestConcurrentReaders(t *testing.T) {
 	reference.markSnapshot(reference.lastIndex)
 	snapshot := reference.copyDatabase()
 
-	h := newHarness(t, Config{MinFlushInterval: 1, MaxCachedJobs: 64, MaxDirtyJobs: 20})
+	h := newHarness(t, Config{FlushInterval: 1, MaxCachedJobs: 64, MaxDirtyJobs: 20})
 	h.replay(reference.appliedEntries[:30])
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup

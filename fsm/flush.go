@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/internal/notify"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/sys/chanutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
@@ -34,46 +35,39 @@ type flushOptions struct {
 	evenIfUnchanged bool
 }
 
-// Under heavy load, flushing less often saves work. When more than busyRowsPerSecond rows change
-// per second, flushes are spaced busyFlushInterval apart. Most jobs then start and finish between
-// two flushes, so each job is written once instead of three times. The drawback is that queries
-// return older data, so callers that need current results must call Flush.
 const (
+	// busyRowsPerSecond is the rate of changes above which checkpoints are larger and less frequent.
 	busyRowsPerSecond = 3000
-	busyFlushInterval = 500 * time.Millisecond
-	// rowsPerInlineLog is the number of rows that an inline log adds to the estimated load of a flush.
-	// The same log stored separately would take a head row and a chunk row.
-	rowsPerInlineLog = 2
+	// Each flush is followed by a cooldown of cooldownFactor times its duration, up to maxCooldown.
+	// WaitFlushed and TryFlush respect it, so that monitoring cannot keep a busy node flushing.
+	cooldownFactor = 20
+	maxCooldown    = 500 * time.Millisecond
 )
 
 // Run flushes applied changes to SQLite until ctx is done. It then performs a final flush with
 // fsync and returns nil. If the database cannot be written or Apply has failed, Run returns an
 // error. The process must then stop.
 func (m *Machine) Run(ctx context.Context) error {
-	pace := time.NewTimer(0)
-	defer pace.Stop()
 	for {
+		flushed := m.flusher.flushDone.WaitChan()
+		changed, due := m.flusher.wakeCh, (<-chan time.Time)(nil)
+		if m.flusher.flushedIndex.Load() < m.appliedIndex.Load() {
+			changed, due = nil, time.After(m.cfg.FlushInterval)
+		}
 		select {
 		case <-ctx.Done():
 			return m.flushNow(flushOptions{fsync: true, evenIfUnchanged: true})
 		case <-m.stoppedCh:
 			return m.fatalError()
-		case <-m.flusher.wakeCh:
+		case <-changed:
+			continue
+		case <-flushed: // a query's flush restarts the interval
+			continue
+		case <-due:
+		case <-m.flusher.urgentWakeCh:
 		}
-		start := time.Now()
 		if err := m.flushNow(flushOptions{}); err != nil {
 			return err
-		}
-		every := m.cfg.MinFlushInterval
-		if m.flusher.highLoad.Load() {
-			every = max(every, busyFlushInterval)
-		}
-		pace.Reset(max(0, every-time.Since(start)))
-		select {
-		case <-ctx.Done():
-		case <-m.stoppedCh:
-		case <-pace.C:
-		case <-m.flusher.urgentWakeCh:
 		}
 	}
 }
@@ -93,24 +87,36 @@ func (m *Machine) Flush(context.Context) error {
 	return m.flushLocked(flushOptions{})
 }
 
-// WaitFlushed blocks until everything that was applied before the call is visible to queries.
-// Unlike Flush, it waits for the next background flush instead of forcing a flush. Calling it often
-// therefore does not reduce throughput. Under load, the wait can last up to a second.
+// WaitFlushed is like Flush, but first waits for the previous flush's cooldown, which lasts up to half
+// a second under load. Calling it often therefore does not reduce throughput.
 func (m *Machine) WaitFlushed(ctx context.Context) error {
-	index := m.appliedIndex.Load()
-	for {
+	for index := m.appliedIndex.Load(); ; {
 		flushed := m.flusher.flushDone.WaitChan()
 		if m.flusher.flushedIndex.Load() >= index {
 			return nil
 		}
+		wait := m.flusher.cooldownLeft()
+		if wait <= 0 {
+			chanutil.Notify(m.flusher.urgentWakeCh)
+			wait = maxCooldown
+		}
 		select {
 		case <-flushed:
+		case <-time.After(wait):
 		case <-m.stoppedCh:
 			return m.fatalError()
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// TryFlush is like Flush, but does nothing during a flush or its cooldown. Use it for statistics.
+func (m *Machine) TryFlush(ctx context.Context) error {
+	if m.flusher.cooldownLeft() > 0 {
+		return nil
+	}
+	return m.Flush(ctx)
 }
 
 // Flushing reports whether a flush is writing to SQLite. It never waits.
@@ -133,15 +139,14 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 	if err := m.fatalError(); err != nil || !hasChanges { // an entry may have aborted while this flush waited for it
 		return err
 	}
-	load := f.rowCount + rowsPerInlineLog*m.liveStore.Tables.Jobs.FlushingWithInlineLogs()
-	m.flusher.highLoad.Store(float64(load) > busyRowsPerSecond*start.Sub(m.flusher.lastFlushAt).Seconds())
+	highLoad := float64(f.rowCount) > busyRowsPerSecond*start.Sub(m.flusher.lastFlushAt).Seconds()
 	m.flusher.lastFlushAt = start
 	m.flusher.writeInProgress.Store(true)
 	if f.migrateToVersion != 0 { // block readers, because their queries depend on the schema version
 		m.liveStore.SwapMu.Lock()
 		defer m.liveStore.SwapMu.Unlock()
 	}
-	err := m.liveStore.DB.Write(database.WriteOptions{Sync: opts.fsync, HighLoad: m.flusher.highLoad.Load(), MigrateToVersion: f.migrateToVersion}, func(tx *database.Tx) error {
+	err := m.liveStore.DB.Write(database.WriteOptions{Sync: opts.fsync, HighLoad: highLoad, MigrateToVersion: f.migrateToVersion}, func(tx *database.Tx) error {
 		if err := m.liveStore.Tables.Write(tx); err != nil {
 			return err
 		}
@@ -154,6 +159,7 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 		}
 		return f.writeMeta(tx, feedBytes)
 	})
+	m.flusher.cooldownEnd.Store(new(time.Now().Add(min(cooldownFactor*time.Since(start), maxCooldown))))
 	m.flusher.writeInProgress.Store(false)
 	if err != nil {
 		err = fmt.Errorf("flush up to log index %d: %w", f.appliedIndex, err)
@@ -219,9 +225,9 @@ func (m *Machine) finishFlush(f *flushBatch, opts flushOptions) {
 type flushState struct {
 	// mu is held during a flush. Acquire it before the locks in tables.LiveState.
 	mu              sync.Mutex
-	reusableBatch   flushBatch  // reused for each flush
-	lastFlushAt     time.Time   // when the last flush started
-	highLoad        atomic.Bool // rows change fast enough to use busyFlushInterval
+	reusableBatch   flushBatch // reused for each flush
+	lastFlushAt     time.Time  // when the last flush started
+	cooldownEnd     atomic.Pointer[time.Time]
 	writeInProgress atomic.Bool // see Machine.Flushing
 
 	// Log indexes.
@@ -230,5 +236,16 @@ type flushState struct {
 
 	flushDone    notify.Broadcaster // signaled when flushedIndex advances
 	wakeCh       chan struct{}      // signaled when there are dirty rows
-	urgentWakeCh chan struct{}      // signaled when there are enough dirty rows to flush without waiting
+	urgentWakeCh chan struct{}      // signaled to flush before the interval has passed
+}
+
+// cooldownLeft returns a positive duration during a flush and its cooldown.
+func (f *flushState) cooldownLeft() time.Duration {
+	if f.writeInProgress.Load() {
+		return maxCooldown
+	}
+	if end := f.cooldownEnd.Load(); end != nil {
+		return time.Until(*end)
+	}
+	return 0
 }

@@ -1,45 +1,39 @@
 package fsm
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/orrery-io/orrery/fsm/command"
 )
 
-func TestFlushIntervalGrowsUnderLoad(t *testing.T) {
+func TestFlushesAreRareUnlessNeeded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newHarness(t, Config{})
-		submit := func(n int) {
-			t.Helper()
-			list := make([]command.Command, n)
-			for i := range list {
-				list[i] = submitCommand(nil)
-			}
-			h.apply(list...)
-			synctest.Wait()
+		m, seen := h.machine, map[uint64]bool{}
+		for range 100 {
+			h.apply(submitCommand(nil))
+			time.Sleep(99 * time.Millisecond)
+			seen[m.Stats().FlushedIndex] = true
 		}
-		after := func(d time.Duration, flushed bool) {
+		if flushes := len(seen) - 1; flushes != 4 {
+			t.Errorf("got %d flushes in ten seconds, want 4", flushes)
+		}
+		expect := func(flush func(context.Context) error, cooldown, wait time.Duration, flushed bool) {
 			t.Helper()
-			time.Sleep(d)
-			synctest.Wait()
-			if got := h.machine.flusher.flushedIndex.Load() == h.lastIndex; got != flushed {
-				t.Errorf("after %s: got flushed=%t, want the opposite", d, got)
+			h.apply(submitCommand(nil))
+			start := time.Now()
+			m.flusher.cooldownEnd.Store(new(start.Add(cooldown)))
+			err := flush(t.Context())
+			if got := m.Stats().FlushedIndex == h.lastIndex; err != nil || got != flushed || time.Since(start) != wait {
+				t.Errorf("got flushed=%t and %v after %s, want %t after %s", got, err, time.Since(start), flushed, wait)
 			}
 		}
-		submit(1)
-		after(0, true)
-		submit(1000)
-		after(30*time.Millisecond, true) // the flusher now sees high load (1,000 rows in 20 ms) and slows down
-		submit(1)
-		after(100*time.Millisecond, false)
-		after(500*time.Millisecond, true)
-		time.Sleep(time.Minute)
-		submit(1)
-		after(0, true)
-		submit(1)
-		after(30*time.Millisecond, true)
+		expect(m.Flush, maxCooldown, 0, true)
+		expect(m.TryFlush, 0, 0, true)
+		expect(m.TryFlush, maxCooldown, 0, false)
+		expect(m.WaitFlushed, 0, 0, true)
+		expect(m.WaitFlushed, maxCooldown, maxCooldown, true)
 	})
 }

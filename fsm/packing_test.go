@@ -91,7 +91,7 @@ func TestStorageOverhead(t *testing.T) {
 	for name, jobsPerFlush := range loads {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h := newHarness(t, Config{MinFlushInterval: time.Hour}) // background flushes would make the sizes depend on timing
+			h := newHarness(t, Config{FlushInterval: time.Hour}) // background flushes would make the sizes depend on timing
 			h.now = 1_800_000_000_000
 			empty := h.selectNumber(usedBytes + "NOT LIKE 'key%'")
 			g, rng := workload.New(1), rand.New(rand.NewPCG(1, 2))

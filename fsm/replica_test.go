@@ -88,7 +88,7 @@ func TestReplicasConverge(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			cfg := func(flush int) Config {
-				return Config{MaxCachedJobs: 64, MaxKeyIndexBytes: 64 * flush, maxRequestLogBytes: 4000, MaxDirtyJobs: flush, MinFlushInterval: 1}
+				return Config{MaxCachedJobs: 64, MaxKeyIndexBytes: 64 * flush, maxRequestLogBytes: 4000, MaxDirtyJobs: flush, FlushInterval: 1}
 			}
 			model := newHarness(t, cfg(1000))
 			replica := newHarness(t, cfg(40))

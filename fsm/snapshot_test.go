@@ -338,7 +338,7 @@ func TestInstallInterrupted(t *testing.T) {
 // flushed.
 func TestCopyWhileWriting(t *testing.T) {
 	t.Parallel()
-	b := newHarness(t, Config{MinFlushInterval: 1})
+	b := newHarness(t, Config{FlushInterval: 1})
 	b.markSnapshot(1)
 	b.lastIndex = 1
 	stop := make(chan struct{})

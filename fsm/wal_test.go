@@ -17,7 +17,7 @@ func TestWALCheckpointThresholdFollowsLoad(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
-		h := newHarness(t, Config{})
+		h := newHarness(t, Config{FlushInterval: time.Second / 2})
 		longest := func(flushes, jobs int) (pages int64) {
 			t.Helper()
 			for range flushes {
@@ -26,7 +26,7 @@ func TestWALCheckpointThresholdFollowsLoad(t *testing.T) {
 					list[i] = submitCommand(nil)
 				}
 				h.apply(list...)
-				time.Sleep(busyFlushInterval)
+				time.Sleep(time.Second / 2)
 				synctest.Wait()
 			}
 			info, err := os.Stat(h.machine.liveStore.DB.Path + "-wal") // the file never shrinks, so this is its peak size

@@ -71,7 +71,7 @@ func TestChanges(t *testing.T) {
 // the page would stay out of date indefinitely.
 func TestChangesAreReportedOnlyWhenFlushed(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		a := newTestAPIWithMachine(t, fsm.Config{MinFlushInterval: 400 * time.Millisecond})
+		a := newTestAPIWithMachine(t, fsm.Config{FlushInterval: time.Hour})
 		expectListed := func(when string, id job.ID) {
 			t.Helper()
 			jobs, _, err := a.node.machine.Query().ListJobsWithoutTimeout(t.Context(), model.JobFilter{}, 0, 1)

@@ -11,7 +11,7 @@ import (
 
 func TestListIncludesUnflushedWrites(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		a := newTestAPIWithMachine(t, fsm.Config{MinFlushInterval: time.Hour})
+		a := newTestAPIWithMachine(t, fsm.Config{FlushInterval: time.Hour})
 		for n := 1; n <= 3; n++ {
 			a.submitJob()
 			applied, _ := a.machine.AppliedPosition()

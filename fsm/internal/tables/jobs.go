@@ -94,17 +94,6 @@ func (t *JobTable) JobBytesWithoutLoading(id job.ID) int {
 	return max(n, record.FrameContentSize(header))
 }
 
-// FlushingWithInlineLogs returns the number of jobs in the current flush that have inline logs. Only
-// the flusher may call it.
-func (t *JobTable) FlushingWithInlineLogs() (n int) {
-	for _, c := range t.flushingChanges {
-		if c.Row != nil && len(c.Row.InlineLogs) > 0 {
-			n++
-		}
-	}
-	return n
-}
-
 // write stores the changed jobs. If an ID range has enough newly completed jobs, those jobs go into
 // segments. All other jobs are stored as rows.
 func (t *JobTable) write(tx *database.Tx) error {

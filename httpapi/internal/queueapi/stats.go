@@ -153,11 +153,12 @@ type oldestPendingJobFinder struct {
 	firstErr    error
 }
 
-func (j *oldestPendingJobFinder) lookupWithinBudget(waiting int64, f func() (job.Time, error)) job.Time {
+func (j *oldestPendingJobFinder) lookupWithinBudget(ctx context.Context, waiting int64, f func() (job.Time, error)) job.Time {
 	if j.firstErr != nil || j.lookupsLeft == 0 || waiting == 0 {
 		return 0
 	}
 	j.lookupsLeft--
+	j.firstErr = j.h.Machine.TryFlush(ctx)
 	at, err := f()
 	if err != nil && !errors.Is(err, context.Canceled) {
 		j.firstErr = err
@@ -170,11 +171,11 @@ func (j *oldestPendingJobFinder) lookupWithinBudget(waiting int64, f func() (job
 const maxSeeksPerLookup = 100
 
 func (j *oldestPendingJobFinder) oldestReadyTimeInQueue(ctx context.Context, q *record.QueueInfo) job.Time {
-	return j.lookupWithinBudget(q.PendingCount(), func() (job.Time, error) { return j.h.Machine.Query().OldestReadyTime(ctx, q.Key(), maxSeeksPerLookup) })
+	return j.lookupWithinBudget(ctx, q.PendingCount(), func() (job.Time, error) { return j.h.Machine.Query().OldestReadyTime(ctx, q.Key(), maxSeeksPerLookup) })
 }
 
 func (j *oldestPendingJobFinder) oldestReadyTimeOfType(ctx context.Context, c *record.JobTypeCounts) job.Time {
-	return j.lookupWithinBudget(c.CountsByState[job.Pending], func() (job.Time, error) {
+	return j.lookupWithinBudget(ctx, c.CountsByState[job.Pending], func() (job.Time, error) {
 		return j.h.Machine.Query().OldestReadyTimeOfType(ctx, model.KeyOf(c.Namespace, c.Queue), c.Type, maxSeeksPerLookup)
 	})
 }
