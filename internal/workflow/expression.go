@@ -2,7 +2,6 @@ package workflow
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	expr "github.com/orrery-io/orrery/internal/lang/expression"
 	"github.com/orrery-io/orrery/internal/text/jsonscan"
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
@@ -103,14 +103,14 @@ type pendingExpression struct {
 
 // simplePathPattern matches a dotted path with optional integer or string subscripts, such as
 // a.b[0]["c"].
-var simplePathPattern = regexp.MustCompile(`^\s*[a-zA-Z_]\w*(?:\.[a-zA-Z_]\w*|\[\d{1,9}\]|\["[^"\\]*"\]|\['[^'\\]*'\])*\s*$`)
+var simplePathPattern = lazyregexp.New(`^\s*[a-zA-Z_]\w*(?:\.[a-zA-Z_]\w*|\[\d{1,9}\]|\["[^"\\]*"\]|\['[^'\\]*'\])*\s*$`)
 
 // celReservedWords cannot be used as identifiers in CEL.
 var celReservedWords = []string{"true", "false", "null", "in", "as", "break", "const", "continue", "else", "for", "function", "if", "import", "let", "loop", "package", "namespace", "return", "var", "void", "while"}
 
 // splitPath splits a simple path into segments. It returns nil if text is not a simple path.
 func splitPath(text string) []pathSegment {
-	if !simplePathPattern.MatchString(text) {
+	if !simplePathPattern().MatchString(text) {
 		return nil
 	}
 	var all []pathSegment
@@ -285,8 +285,8 @@ func describeCELType(t *cel.Type) string {
 }
 
 var (
-	undeclaredNamePattern = regexp.MustCompile(`undeclared reference to '([^']*)'`)
-	noOverloadPattern     = regexp.MustCompile(`found no matching overload for '([^']*)' applied to '([^']*)'`)
+	undeclaredNamePattern = lazyregexp.New(`undeclared reference to '([^']*)'`)
+	noOverloadPattern     = lazyregexp.New(`found no matching overload for '([^']*)' applied to '([^']*)'`)
 )
 
 // unknownFunctionMessage returns the error message for a name that is neither a function nor a
@@ -297,10 +297,10 @@ func (p *parser) unknownFunctionMessage(name string) string {
 
 // rewriteCELError replaces common CEL compilation errors with messages that explain the fix.
 func (p *parser) rewriteCELError(message string) string {
-	if m := undeclaredNamePattern.FindStringSubmatch(message); m != nil {
+	if m := undeclaredNamePattern().FindStringSubmatch(message); m != nil {
 		return p.unknownFunctionMessage(m[1])
 	}
-	if m := noOverloadPattern.FindStringSubmatch(message); m != nil {
+	if m := noOverloadPattern().FindStringSubmatch(message); m != nil {
 		operator := strings.Trim(m[1], "_!")
 		if operator == "+" && strings.Contains(m[2], "string") {
 			return "+ cannot combine a string with another type; convert the other value with string(x), " +

@@ -2,12 +2,12 @@ package workflow
 
 import (
 	"cmp"
-	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 	"github.com/orrery-io/orrery/internal/wire/payloads"
 )
 
@@ -48,7 +48,7 @@ func (p *parser) readSecretHeaders(n *yaml.Node, path string) job.Labels {
 }
 
 // completeHost matches the start of a URL, up to the slash that follows the host.
-var completeHost = regexp.MustCompile(`^https?://[^/]+/`)
+var completeHost = lazyregexp.New(`^https?://[^/]+/`)
 
 // checkSecretRecipient applies checkLiteralHost to the payload of an http job, which may be nil or
 // a single expression.
@@ -60,7 +60,7 @@ func (p *parser) checkSecretRecipient(with *yaml.Node, path string) {
 
 // checkLiteralHost rejects a URL whose host an expression can change.
 func (p *parser) checkLiteralHost(url *yaml.Node, path string) {
-	if literal, _, _ := strings.Cut(url.Value, "${{"); hasExpression(url) && !completeHost.MatchString(literal) {
+	if literal, _, _ := strings.Cut(url.Value, "${{"); hasExpression(url) && !completeHost().MatchString(literal) {
 		p.errorf(url, path, "a request that uses a secret needs a literal host, because a run's input must not choose who receives the secret; use expressions only after the host and a slash")
 	}
 }

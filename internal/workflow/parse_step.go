@@ -4,15 +4,16 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"cel.dev/cel-go/cel"
-	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/text/textutil"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 // commonStepFields are the fields allowed in every type of step.
@@ -151,7 +152,7 @@ func (p *parser) linkStepsAndNeeds(b *branch, within *step, number int, nodes *y
 
 const maxIDLength = 64
 
-var idPattern = regexp.MustCompile(fmt.Sprintf(`^[a-zA-Z_][a-zA-Z0-9_]{0,%d}$`, maxIDLength-1))
+var idPattern = lazyregexp.New(fmt.Sprintf(`^[a-zA-Z_][a-zA-Z0-9_]{0,%d}$`, maxIDLength-1))
 
 // shortenID replaces the end of a generated ID with a hash if the ID is too long. A generated ID
 // contains the ID of the enclosing step, so it grows with each level of nesting.
@@ -262,9 +263,9 @@ func (p *parser) readID(n *yaml.Node, path, defaultID string) string {
 		id, at = p.readString(v, joinPath(path, "id")), v
 	}
 	switch {
-	case strings.Contains(id, "-") && idPattern.MatchString(strings.ReplaceAll(id, "-", "_")):
+	case strings.Contains(id, "-") && idPattern().MatchString(strings.ReplaceAll(id, "-", "_")):
 		p.errorf(at, path, "step ID %q cannot contain a hyphen, because expressions read it as a minus sign; use %s", id, strings.ReplaceAll(id, "-", "_"))
-	case !idPattern.MatchString(id), slices.Contains(celReservedWords, id):
+	case !idPattern().MatchString(id), slices.Contains(celReservedWords, id):
 		p.errorf(at, path, "step ID %q must have 1 to 64 letters, digits or underscores, and cannot start with a digit or be a reserved word", id)
 	case p.stepsByID[id] != nil:
 		p.errorf(at, path, "duplicate step ID %q; give each step a unique ID", id)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/text/jsonscan"
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 
 // One rule guards against command injection: a script cannot contain an expression, except for a number, a
@@ -32,15 +33,15 @@ const (
 )
 
 var (
-	shellName       = regexp.MustCompile(`^((a|ba|da|k|z)?sh|su)$`)
-	interpreterName = regexp.MustCompile(`^(python|py|perl|ruby|node|nodejs|php|lua|rscript|osascript|[gm]?awk|t?csh|fish|pwsh|powershell|cmd)[\d.]*$`)
-	scriptFileName  = regexp.MustCompile(`^\S+\.((ba|k|z)?sh|py|pl|rb|[cm]?js|ts|php|lua|awk|ps1|bat|cmd)$`)
-	shellFile       = regexp.MustCompile(`^(\S+\.|#!.*\b)(a|ba|da|k|z)?sh\b`) // a name or a #! line
-	sshValueOption  = regexp.MustCompile(`^-[a-zA-Z]*[bBcDeEFiIJlLmoOpRSwW]$`)
+	shellName       = lazyregexp.New(`^((a|ba|da|k|z)?sh|su)$`)
+	interpreterName = lazyregexp.New(`^(python|py|perl|ruby|node|nodejs|php|lua|rscript|osascript|[gm]?awk|t?csh|fish|pwsh|powershell|cmd)[\d.]*$`)
+	scriptFileName  = lazyregexp.New(`^\S+\.((ba|k|z)?sh|py|pl|rb|[cm]?js|ts|php|lua|awk|ps1|bat|cmd)$`)
+	shellFile       = lazyregexp.New(`^(\S+\.|#!.*\b)(a|ba|da|k|z)?sh\b`) // a name or a #! line
+	sshValueOption  = lazyregexp.New(`^-[a-zA-Z]*[bBcDeEFiIJlLmoOpRSwW]$`)
 	// scriptOptions match the option that precedes an inline script or the name of a module.
-	scriptOptions = map[textKind]*regexp.Regexp{
-		shellScript: regexp.MustCompile(`^-[a-z]*c[a-z]*$`),
-		otherScript: regexp.MustCompile(`^-[a-z]{0,3}[cem]$`),
+	scriptOptions = map[textKind]func() *regexp.Regexp{
+		shellScript: lazyregexp.New(`^-[a-z]*c[a-z]*$`),
+		otherScript: lazyregexp.New(`^-[a-z]{0,3}[cem]$`),
 	}
 )
 
@@ -55,9 +56,9 @@ const (
 
 var (
 	// simpleSyntax matches one complete form, or >&, which does not end a command.
-	simpleSyntax = regexp.MustCompile(shellLiteral + "|" + shellExpansion + "|" + shellDoubleQuoted + "|" + shellComment + "|>&")
+	simpleSyntax = lazyregexp.New(shellLiteral + "|" + shellExpansion + "|" + shellDoubleQuoted + "|" + shellComment + "|>&")
 	// otherSyntax matches what an unfinished or unknown form leaves behind when simpleSyntax has been masked.
-	otherSyntax = regexp.MustCompile(`['"\x60\\]|(^|[^\w$])#|\$\{|\(\(|\$\([^)]*\)`)
+	otherSyntax = lazyregexp.New(`['"\x60\\]|(^|[^\w$])#|\$\{|\(\(|\$\([^)]*\)`)
 )
 
 // maskSyntax returns the plain text that stands for a match of simpleSyntax.
@@ -75,7 +76,7 @@ func maskSyntax(match string) string {
 func (p *parser) classifyCommand(argv []string) []textKind {
 	kinds := make([]textKind, len(argv)+1)
 	for i := range argv {
-		if i > 1 && scriptOptions[shellScript].MatchString(argv[i-2]) && kinds[i-1] == shellScript {
+		if i > 1 && scriptOptions[shellScript]().MatchString(argv[i-2]) && kinds[i-1] == shellScript {
 			continue // in sh -c SCRIPT sh ARGS, the second sh only names the script
 		}
 		kind, from, to := findScript(argv, i)
@@ -102,7 +103,7 @@ func findScript(argv []string, i int) (kind textKind, from, to int) {
 	switch {
 	case name == "ssh": // the script follows the destination
 		for ; isOption(from); from++ {
-			if sshValueOption.MatchString(argv[from]) {
+			if sshValueOption().MatchString(argv[from]) {
 				from++
 			}
 		}
@@ -111,9 +112,9 @@ func findScript(argv []string, i int) (kind textKind, from, to int) {
 			return shellScript, from, from + 1
 		}
 		return shellScript, from, len(argv)
-	case shellName.MatchString(name):
+	case shellName().MatchString(name):
 		kind = shellScript
-	case interpreterName.MatchString(name) && (isProgram || isOption(from)): // but not in "kubectl get node NAME"
+	case interpreterName().MatchString(name) && (isProgram || isOption(from)): // but not in "kubectl get node NAME"
 		kind = otherScript
 	default:
 		return plainData, from, from
@@ -134,17 +135,17 @@ func endsScript(program string, kind textKind, previous, arg string) bool {
 	if slices.Contains([]string{"cmd", "powershell", "pwsh"}, program) { // these join their arguments into one script
 		return strings.EqualFold(previous, "-File")
 	}
-	return scriptOptions[kind].MatchString(previous) || scriptFileName.MatchString(arg)
+	return scriptOptions[kind]().MatchString(previous) || scriptFileName().MatchString(arg)
 }
 
 // classifyFile returns the kind of an input file.
 func classifyFile(name, content string) textKind {
 	if strings.HasPrefix(content, "#!") {
 		name = content
-	} else if !scriptFileName.MatchString(name) {
+	} else if !scriptFileName().MatchString(name) {
 		return plainData
 	}
-	if shellFile.MatchString(name) {
+	if shellFile().MatchString(name) {
 		return shellScript
 	}
 	return otherScript
@@ -233,8 +234,8 @@ func (p *parser) isSafeInScript(e *expression, kind textKind, before string) boo
 	case kind != shellScript, !e.isQuoteCall(), strings.Contains(before, "<<"):
 		return false
 	}
-	before = simpleSyntax.ReplaceAllStringFunc(before, maskSyntax)
-	if otherSyntax.MatchString(before) {
+	before = simpleSyntax().ReplaceAllStringFunc(before, maskSyntax)
+	if otherSyntax().MatchString(before) {
 		return false
 	}
 	// The shell removes the quotes, so the value must not be in the script of an inner command.

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 	"github.com/orrery-io/orrery/internal/text/textutil"
 	"github.com/orrery-io/orrery/internal/text/yamldoc"
 )
@@ -75,11 +75,11 @@ func readSource(text []byte) (*source, *yaml.Node) {
 }
 
 // yamlLinePattern matches the line number at the start of a YAML parser error.
-var yamlLinePattern = regexp.MustCompile(`^line (\d+): `)
+var yamlLinePattern = lazyregexp.New(`^line (\d+): `)
 
 func (s *source) reportSyntaxError(err error) {
 	message, line := err.Error(), 1
-	if m := yamlLinePattern.FindStringSubmatch(message); m != nil {
+	if m := yamlLinePattern().FindStringSubmatch(message); m != nil {
 		line, _ = strconv.Atoi(m[1])
 		message = message[len(m[0]):]
 	}

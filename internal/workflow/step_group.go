@@ -77,7 +77,7 @@ func (p *parser) readParallel(s *step, n, v *yaml.Node, path string) stepHandler
 	for key, steps := range mappingFields(v) {
 		name := key.Value
 		at := joinPath(path, name)
-		if !idPattern.MatchString(name) {
+		if !idPattern().MatchString(name) {
 			p.errorf(key, at, "a branch name must have 1 to 64 letters, digits or underscores, and cannot start with a digit")
 		}
 		b := p.readStepList(steps, at, s.id+"_"+name)

@@ -2,13 +2,13 @@ package health
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 
 // maxCausesPerKind limits the conditions of one kind and severity that Summarize returns for a namespace.
@@ -146,11 +146,11 @@ func reason(c *api.Condition) string {
 }
 
 // errorPrefix matches what parent jobs and steps put before an error, and the error's kind.
-var errorPrefix = regexp.MustCompile(`^(.*\b(child job|step) \S+ failed: )?([\w.]+: )*`)
+var errorPrefix = lazyregexp.New(`^(.*\b(child job|step) \S+ failed: )?([\w.]+: )*`)
 
 // ErrorPattern returns the normalized error at the root of a condition's error.
 func ErrorPattern(message string) string {
-	return model.NormalizeErrorMessage(message[len(errorPrefix.FindString(message)):])
+	return model.NormalizeErrorMessage(message[len(errorPrefix().FindString(message)):])
 }
 
 // limitCauses merges the smallest problems of each kind and severity, so that maxCausesPerKind remain.

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"net/url"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
@@ -128,11 +128,11 @@ func (p *problem) describe(template string, names map[string][]string) string {
 const maxTypesInCommand = 5
 
 // plainPhrase matches a few words that are safe in a shell command and in a filter.
-var plainPhrase = regexp.MustCompile(`\w{1,30}( \w{1,30}){0,3}`)
+var plainPhrase = lazyregexp.New(`\w{1,30}( \w{1,30}){0,3}`)
 
 // adviseRedrive sets the fix and the page of a summary of dead letters.
 func (p *problem) adviseRedrive(s *api.Condition, types []string) {
-	phrases := append(plainPhrase.FindAllString(ErrorPattern(s.Error), -1), "")
+	phrases := append(plainPhrase().FindAllString(ErrorPattern(s.Error), -1), "")
 	phrase := slices.MaxFunc(phrases, func(a, b string) int { return len(a) - len(b) })
 	list, selector, filter := "dead ls", "", ""
 	switch joined := strings.Join(types, ","); {

@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/internal/lang/cron"
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 
 // Dialect identifies the cron implementation whose behavior is preserved.
@@ -30,10 +30,10 @@ const maxTextBytes = 998
 const maxVariables = 200
 
 var (
-	hostPattern        = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
-	userPattern        = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9._@\\$-]*$`)
-	secretPattern      = regexp.MustCompile(`(?i)PASSW|_PASS$|_PWD$|SECRET|TOKEN$|_KEY$`)
-	urlPasswordPattern = regexp.MustCompile(`://[^/:]*:[^/]+@`)
+	hostPattern        = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
+	userPattern        = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9._@\\$-]*$`)
+	secretPattern      = lazyregexp.New(`(?i)PASSW|_PASS$|_PWD$|SECRET|TOKEN$|_KEY$`)
+	urlPasswordPattern = lazyregexp.New(`://[^/:]*:[^/]+@`)
 )
 
 // Config describes the machine that the crontabs come from.
@@ -83,7 +83,7 @@ func NewImporter(cfg Config) (*Importer, error) {
 	if cfg.Dialect != Debian && cfg.Dialect != Cronie {
 		return nil, fmt.Errorf("unknown dialect %q; use debian or cronie", cfg.Dialect)
 	}
-	if !hostPattern.MatchString(cfg.Host) {
+	if !hostPattern().MatchString(cfg.Host) {
 		return nil, fmt.Errorf("invalid host %q; use up to 64 letters, digits, periods, underscores and hyphens", cfg.Host)
 	}
 	zone, err := loadZone(cfg.Timezone)
@@ -148,7 +148,7 @@ func (p *fileParser) parseLine(line string) error {
 	case !terminated:
 		return errors.New("cron ignores this line because it does not end with a newline; add a newline, or delete the line")
 	}
-	match := assignmentPattern.FindStringSubmatch(line)
+	match := assignmentPattern().FindStringSubmatch(line)
 	if match == nil {
 		return p.parseEntry(line)
 	}
@@ -192,7 +192,7 @@ func (p *fileParser) setVariable(name, value string) error {
 				p.warnf("output goes to the job's log and is not mailed to %q; to be alerted of failures, pass --mailto %q", to, to+"=CHANNEL")
 			}
 		}
-	case secretPattern.MatchString(name), urlPasswordPattern.MatchString(value):
+	case secretPattern().MatchString(name), urlPasswordPattern().MatchString(value):
 		p.warnf("anyone who can view the schedules can read %q; consider moving it to a secret with `orrery secret set`", name)
 	case name == "PATH" && strings.ContainsAny(value, "$~"):
 		p.warnf("as in cron, $ and ~ are not expanded in PATH")
@@ -239,7 +239,7 @@ func (p *fileParser) parseEntry(line string) error {
 func (p *fileParser) parseCommand(rest string) (*Payload, error) {
 	user := p.file.User
 	if first, after := cutWord(rest); user == "" {
-		if user, rest = first, after; !userPattern.MatchString(user) || rest == "" {
+		if user, rest = first, after; !userPattern().MatchString(user) || rest == "" {
 			return nil, errors.New("expected a user and a command after the time fields; if the crontab has no user column, pass --user")
 		}
 	} else if first == "root" || first == "www-data" || first == user {

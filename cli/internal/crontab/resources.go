@@ -7,13 +7,14 @@ import (
 	"io"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 
-	"github.com/orrery-io/orrery/api/job"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 
 // jobExpiry is how long a job waits for its agent. Without a limit, a machine would run all of its
@@ -70,21 +71,21 @@ type Alert struct {
 type text string
 
 // ambiguousPattern matches strings that a YAML reader could mistake for a number or a merge key.
-var ambiguousPattern = regexp.MustCompile(`^([-+.]*\d|<<)`)
+var ambiguousPattern = lazyregexp.New(`^([-+.]*\d|<<)`)
 
 // MarshalYAML quotes ambiguous strings. It also avoids block scalars, in which the encoder mishandles
 // leading whitespace.
 func (t text) MarshalYAML() (any, error) {
-	if ambiguousPattern.MatchString(string(t)) || strings.ContainsFunc(string(t), func(r rune) bool { return !unicode.IsPrint(r) }) {
+	if ambiguousPattern().MatchString(string(t)) || strings.ContainsFunc(string(t), func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return &yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Value: string(t)}, nil
 	}
 	return string(t), nil
 }
 
 var (
-	nonAlphanumeric = regexp.MustCompile(`[^a-z0-9]+`)
+	nonAlphanumeric = lazyregexp.New(`[^a-z0-9]+`)
 	// preamblePattern matches a change of directory or variable assignments at the start of a command.
-	preamblePattern = regexp.MustCompile(`^(?:cd\s[^&;]*[&;]+\s*|\w+=\S*\s+)*`)
+	preamblePattern = lazyregexp.New(`^(?:cd\s[^&;]*[&;]+\s*|\w+=\S*\s+)*`)
 )
 
 // scheduleName returns HOST-FILE-HASH for a system crontab, and HOST-PROGRAM-HASH for a user crontab.
@@ -94,11 +95,11 @@ var (
 func (p *fileParser) scheduleName(fields []string, command *Payload) string {
 	label := filepath.Base(p.file.Path)
 	if p.file.User != "" {
-		program, _ := cutWord(preamblePattern.ReplaceAllString(string(command.Argv[2]), ""))
+		program, _ := cutWord(preamblePattern().ReplaceAllString(string(command.Argv[2]), ""))
 		label = path.Base(program)
 	}
 	hash := sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%s\x00%s\x00%s", label, fields, command.User, command.Argv[2], command.Stdin))
-	label = nonAlphanumeric.ReplaceAllString(strings.ToLower(label), "-")
+	label = nonAlphanumeric().ReplaceAllString(strings.ToLower(label), "-")
 	label = cmp.Or(strings.Trim(label[:min(len(label), 24)], "-"), "cron")
 	name := fmt.Sprintf("%s-%s-%x", p.out.cfg.Host, label, hash[:3])
 	p.out.nameCounts[name]++
@@ -152,7 +153,7 @@ func (p *fileParser) addAlerts(s *Schedule) {
 func alertName(schedule, channel string) string {
 	const maxPrefixBytes = 54
 	full := schedule + "-" + channel
-	name := nonAlphanumeric.ReplaceAllString(strings.ToLower(full), "-")
+	name := nonAlphanumeric().ReplaceAllString(strings.ToLower(full), "-")
 	if name = name[:min(len(name), maxPrefixBytes)]; name == full {
 		return name
 	}

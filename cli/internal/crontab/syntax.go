@@ -3,20 +3,21 @@ package crontab
 import (
 	"errors"
 	"maps"
-	"regexp"
 	"strings"
+
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 
 const blanks = " \t"
 
 var (
 	// assignmentPattern captures a double-quoted, single-quoted or unquoted name, and then the value.
-	assignmentPattern = regexp.MustCompile(`^(?:"([^"=]+)"|'([^'=]+)'|([^\s="'][^\s=]*))\s*=\s*(.*?)\s*$`)
+	assignmentPattern = lazyregexp.New(`^(?:"([^"=]+)"|'([^'=]+)'|([^\s="'][^\s=]*))\s*=\s*(.*?)\s*$`)
 	// commandPattern matches the text before the first unescaped percent sign.
-	commandPattern = regexp.MustCompile(`^(?:\\.?|[^%\\])*`)
+	commandPattern = lazyregexp.New(`^(?:\\.?|[^%\\])*`)
 	// shellTokenPattern matches escapes, strings, comments, "wait", "sh -c", the operators that contain
 	// "&", and other ways to start a background process.
-	shellTokenPattern = regexp.MustCompile(`\\.|'[^']*'|"(?:\\.|[^"\\])*"|\s#.*|\swait\s*(?:;|$)|[&<>|]&|&>?|sh\s+-\w*c\b|>\(|` +
+	shellTokenPattern = lazyregexp.New(`\\.|'[^']*'|"(?:\\.|[^"\\])*"|\s#.*|\swait\s*(?:;|$)|[&<>|]&|&>?|sh\s+-\w*c\b|>\(|` +
 		`\b(?:coproc|setsid\s+(?:-f|--fork)|screen\s+-d\s*-?m\w*|tmux\s+new(?:-session)?)\s`)
 )
 
@@ -54,7 +55,7 @@ func parseValue(value string, dialect Dialect) (string, error) {
 // splitCommand separates a command from its standard input and removes cron's escapes from both.
 // Shell quotes do not protect a percent sign.
 func splitCommand(s string, dialect Dialect) (command, stdin string) {
-	command = commandPattern.FindString(s)
+	command = commandPattern().FindString(s)
 	stdin = strings.NewReplacer(`\%`, "%", "%", "\n").Replace(strings.TrimPrefix(s[len(command):], "%"))
 	// Cron disregards trailing backslashes when it checks whether the input ends with a newline.
 	if body := strings.TrimRight(stdin, `\`); body != "" && !strings.HasSuffix(body, "\n") {
@@ -70,7 +71,7 @@ func splitCommand(s string, dialect Dialect) (command, stdin string) {
 // the shell does not wait. It ignores strings, except for the argument of "sh -c".
 func backgroundOperators(command string) map[string]bool {
 	found, isScript := map[string]bool{}, false
-	for _, token := range shellTokenPattern.FindAllString(command, -1) {
+	for _, token := range shellTokenPattern().FindAllString(command, -1) {
 		word, _ := cutWord(strings.Trim(token, blanks+";"))
 		switch word {
 		case "&", "&>", ">(", "coproc", "setsid", "screen", "tmux":

@@ -5,8 +5,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
+
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 
 // File identifies a crontab.
@@ -17,10 +18,10 @@ type File struct {
 }
 
 var (
-	systemPathPattern = regexp.MustCompile(`/(etc/crontab|cron\.d/[^/]+)$`)
-	spoolPathPattern  = regexp.MustCompile(`/(spool/cron|cron/crontabs|cron/tabs)/[^/]+$`)
-	debianNamePattern = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
-	backupNamePattern = regexp.MustCompile(`^[.#]|(~|\.rpm(save|orig|new))$`)
+	systemPathPattern = lazyregexp.New(`/(etc/crontab|cron\.d/[^/]+)$`)
+	spoolPathPattern  = lazyregexp.New(`/(spool/cron|cron/crontabs|cron/tabs)/[^/]+$`)
+	debianNamePattern = lazyregexp.New(`^[A-Za-z0-9_-]+$`)
+	backupNamePattern = lazyregexp.New(`^[.#]|(~|\.rpm(save|orig|new))$`)
 )
 
 // Find returns the crontab at path, or the crontabs in that directory. It derives each file's format
@@ -43,11 +44,11 @@ func Find(path string, dialect Dialect, defaultUser string) (files []File, ignor
 			return nil, nil, err
 		}
 		name := filepath.Base(path)
-		system, spool := systemPathPattern.MatchString(filepath.ToSlash(absolute)), spoolPathPattern.MatchString(filepath.ToSlash(absolute))
+		system, spool := systemPathPattern().MatchString(filepath.ToSlash(absolute)), spoolPathPattern().MatchString(filepath.ToSlash(absolute))
 		inCronDirectory := system || spool || info.IsDir()
 		switch {
-		case inCronDirectory && backupNamePattern.MatchString(name),
-			system && dialect == Debian && !debianNamePattern.MatchString(name):
+		case inCronDirectory && backupNamePattern().MatchString(name),
+			system && dialect == Debian && !debianNamePattern().MatchString(name):
 			ignored = append(ignored, path)
 		case system:
 			files = append(files, File{Path: path})

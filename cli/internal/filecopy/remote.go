@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
-	"regexp"
 	"strings"
 
 	"github.com/orrery-io/orrery/internal/sys/filetree"
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 )
 
@@ -20,14 +20,14 @@ const (
 )
 
 var (
-	modePattern     = regexp.MustCompile(`^[-t]([-r][-w][-x]){3}$`)
-	checksumPattern = regexp.MustCompile(`^([0-9a-f]{64})?$`)
-	kindPattern     = regexp.MustCompile(`^(file|directory|link|other)$`)
+	modePattern     = lazyregexp.New(`^[-t]([-r][-w][-x]){3}$`)
+	checksumPattern = lazyregexp.New(`^([0-9a-f]{64})?$`)
+	kindPattern     = lazyregexp.New(`^(file|directory|link|other)$`)
 )
 
 // remoteEntry validates and converts a description from the agent, which is not trusted.
 func remoteEntry(f *builtin.FileInfo) (*entry, error) {
-	wellFormed := kindPattern.MatchString(f.Type) && modePattern.MatchString(f.Mode) && checksumPattern.MatchString(f.SHA256)
+	wellFormed := kindPattern().MatchString(f.Type) && modePattern().MatchString(f.Mode) && checksumPattern().MatchString(f.SHA256)
 	if !wellFormed || f.Size < 0 {
 		return nil, fmt.Errorf("the agent returned an invalid type, mode, size or checksum for %q", f.Path)
 	}

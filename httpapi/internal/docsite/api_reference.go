@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/internal/overload/memory"
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
@@ -56,12 +56,12 @@ type apiSchema struct {
 	Minimum, Maximum, MaxLength, MaxItems json.Number
 }
 
-var citedPagePattern = regexp.MustCompile(`(^| )(/docs/[a-z]+(?:[/-][a-z]+)+)`)
+var citedPagePattern = lazyregexp.New(`(^| )(/docs/[a-z]+(?:[/-][a-z]+)+)`)
 
 // descriptionMarkdown converts a description to Markdown, and turns references to documentation pages into
 // links.
 func descriptionMarkdown(s string) string {
-	return citedPagePattern.ReplaceAllString(textutil.EscapeMarkdown(s), "$1[$2]($2.md)")
+	return citedPagePattern().ReplaceAllString(textutil.EscapeMarkdown(s), "$1[$2]($2.md)")
 }
 
 func isAPIReference(name string) bool { return name == "api" || strings.HasPrefix(name, "api/") }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/url"
 	"path"
-	"regexp"
 	"strings"
 
 	"github.com/yuin/goldmark"
@@ -17,15 +16,17 @@ import (
 	goldmarkhtml "github.com/yuin/goldmark/renderer/html"
 	"github.com/yuin/goldmark/text"
 	"github.com/yuin/goldmark/util"
+
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 
 // repositoryURL is the base URL for links to files that are not embedded in the binary.
 const repositoryURL = "https://github.com/orrery-io/orrery/blob/main/"
 
 var (
-	keywordsPattern   = regexp.MustCompile(`(?s)^\s*<!--\s*keywords:(.*?)-->`)
-	fileTitlePattern  = regexp.MustCompile(`\btitle="([^"]+)"`)
-	anchorPunctuation = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
+	keywordsPattern   = lazyregexp.New(`(?s)^\s*<!--\s*keywords:(.*?)-->`)
+	fileTitlePattern  = lazyregexp.New(`\btitle="([^"]+)"`)
+	anchorPunctuation = lazyregexp.New(`[^\p{L}\p{N} _-]`)
 )
 
 // page is the structure and text of a Markdown file.
@@ -114,13 +115,13 @@ func (b *pageBuilder) visit(n ast.Node, entering bool) (ast.WalkStatus, error) {
 		if n.HasClosure() {
 			raw = append(raw, n.ClosureLine.Value(b.source)...)
 		}
-		if m := keywordsPattern.FindSubmatch(raw); m != nil {
+		if m := keywordsPattern().FindSubmatch(raw); m != nil {
 			b.keywords = append(b.keywords, strings.Split(string(m[1]), ",")...)
 		}
 	case *ast.FencedCodeBlock:
 		current.code = appendWords(current.code, string(n.Lines().Value(b.source)))
 		if n.Info != nil {
-			if m := fileTitlePattern.FindSubmatch(n.Info.Value(b.source)); m != nil {
+			if m := fileTitlePattern().FindSubmatch(n.Info.Value(b.source)); m != nil {
 				b.codeBlocks[n] = string(m[1])
 			}
 		}
@@ -144,7 +145,7 @@ func (s *section) fullText() string { return string(s.text) + string(s.code) }
 // addHeading starts a section and gives it the same anchor that GitHub generates for the heading.
 func (b *pageBuilder) addHeading(n *ast.Heading) {
 	s := &section{heading: plainText(n, b.source), level: n.Level}
-	s.anchor = strings.ReplaceAll(strings.ToLower(anchorPunctuation.ReplaceAllString(s.heading, "")), " ", "-")
+	s.anchor = strings.ReplaceAll(strings.ToLower(anchorPunctuation().ReplaceAllString(s.heading, "")), " ", "-")
 	if id, ok := n.AttributeString("id"); ok {
 		s.anchor = fmt.Sprintf("%s", id)
 	}

@@ -9,13 +9,13 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/sys/atomicfs"
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 	"github.com/orrery-io/orrery/internal/text/remedy"
 )
 
@@ -31,7 +31,7 @@ const rescueNameFormat = "orrery-rescue-index-%d-term-%d-cluster-%s-node-%s-dir-
 // therefore records the loss even if the node is killed or the disk is full.
 const lossMarkerSuffix = ".incomplete"
 
-var rescueNamePattern = regexp.MustCompile(`^orrery-rescue-index-(\d{1,19})-term-(\d{1,19})-cluster-(.+?)-node-(.+?)(?:-dir-([0-9a-f]{12}))?-\d+(\.db|\.incomplete)?$`)
+var rescueNamePattern = lazyregexp.New(`^orrery-rescue-index-(\d{1,19})-term-(\d{1,19})-cluster-(.+?)-node-(.+?)(?:-dir-([0-9a-f]{12}))?-\d+(\.db|\.incomplete)?$`)
 
 // RescueFile describes a backup that a node saved when it lost its files. Term and Index identify
 // the last log entry in the backup. Comparing these positions is meaningful only for backups of the
@@ -88,7 +88,7 @@ func findRescueFilesAndMarkers(dataDir string) (files, markers []RescueFile) {
 	for _, parent := range rescueDirCandidates(abs) {
 		entries, _ := os.ReadDir(parent) // an unreadable directory must not prevent a start or a recovery
 		for _, entry := range entries {
-			m := rescueNamePattern.FindStringSubmatch(entry.Name())
+			m := rescueNamePattern().FindStringSubmatch(entry.Name())
 			if m == nil {
 				continue
 			}
