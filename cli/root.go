@@ -9,7 +9,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-func newRootCmd(a *app) *cobra.Command {
+// newRootCmd returns the commands that are needed to run args, or all commands if args is empty.
+func newRootCmd(a *app, args ...string) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "orrery",
 		Short: "Run durable jobs on many machines",
@@ -60,33 +61,72 @@ Exit codes:
 	flags.BoolVar(&a.insecureFlag, "insecure", false, "allow sending the token over the network without TLS")
 	flags.StringVar(&a.contextFlag, "context", "", "`name` of the saved context to use (default: the current one, unless an address is set)")
 	flags.BoolVar(&a.out.JSONMode, "json", false, "print JSON instead of human-readable output")
-	for _, group := range []struct {
-		title    string
-		commands []*cobra.Command
-	}{
-		{"Nodes and agents:", []*cobra.Command{newDemoCmd(a), newDevCmd(a), newInitCmd(a), newServerCmd(a), newAgentCmd(a)}},
-		{"Jobs:", []*cobra.Command{newJobCmd(a), newBatchCmd(a), newScheduleCmd(a), newImportCmd(a), newDeadCmd(a), newOperationCmd(a)}},
-		{"Workflows:", []*cobra.Command{newWorkflowCmd(a), newRunCmd(a), newRolloutCmd(a)}},
-		{"Configuration:", []*cobra.Command{newApplyCmd(a), newDiffCmd(a), newExportCmd(a), newSchemaCmd(a), newQueueCmd(a), newTypeCmd(a), newLimitCmd(a), newTwinCmd(a), newSecretCmd(a), newChannelCmd(a)}},
-		{"Monitoring:", []*cobra.Command{newDoctorCmd(a), newTopCmd(a), newStatsCmd(a), newHistoryCmd(a), newAgentsCmd(a), newEventsCmd(a), newAlertCmd(a), newAuditCmd(a), newDebugCmd(a)}},
-		{"Remote execution:", []*cobra.Command{newCallCmd(a), newExecCmd(a), newCpCmd(a), newArtifactCmd(a)}},
-		{"Access control:", []*cobra.Command{
-			newLoginCmd(a), newLogoutCmd(a), newContextCmd(a), newWhoAmICmd(a), newAuthCmd(a),
-			newIdentityCmd(a), newTokenCmd(a),
-		}},
-		{"Cluster administration:", []*cobra.Command{newNamespaceCmd(a), newSettingsCmd(a), newClusterCmd(a), newBackupCmd(a), newRestoreCmd(a), newBenchCmd(a)}},
-	} {
-		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})
-		for _, c := range group.commands {
-			c.GroupID = group.title
-			root.AddCommand(c)
-		}
-	}
-	root.AddCommand(newVersionCmd(a), newDemoAgentCmd(a), newManCmd())
+	addCommands(a, root, args)
 	registerSuggestions(root)
 	flagtypes.RejectRepeatedFlags(root)
 	root.PersistentPreRunE = a.prepare
 	return root
+}
+
+// constructors maps the names of top-level commands to the functions that build them.
+type constructors map[string]func(*app) *cobra.Command
+
+// helpSection is a list of commands in the root's help. Cobra lists those without a title last.
+type helpSection struct {
+	title    string
+	commands constructors
+}
+
+func helpSections() []helpSection {
+	return []helpSection{
+		{"Nodes and agents:", constructors{
+			"demo": newDemoCmd, "dev": newDevCmd, "init": newInitCmd, "server": newServerCmd, "agent": newAgentCmd,
+		}},
+		{"Jobs:", constructors{
+			"job": newJobCmd, "batch": newBatchCmd, "schedule": newScheduleCmd, "import": newImportCmd, "dead": newDeadCmd, "operation": newOperationCmd,
+		}},
+		{"Workflows:", constructors{"workflow": newWorkflowCmd, "run": newRunCmd, "rollout": newRolloutCmd}},
+		{"Configuration:", constructors{
+			"apply": newApplyCmd, "diff": newDiffCmd, "export": newExportCmd, "schema": newSchemaCmd, "queue": newQueueCmd,
+			"type": newTypeCmd, "limit": newLimitCmd, "twin": newTwinCmd, "secret": newSecretCmd, "channel": newChannelCmd,
+		}},
+		{"Monitoring:", constructors{
+			"doctor": newDoctorCmd, "top": newTopCmd, "stats": newStatsCmd, "history": newHistoryCmd, "agents": newAgentsCmd,
+			"events": newEventsCmd, "alert": newAlertCmd, "audit": newAuditCmd, "debug": newDebugCmd,
+		}},
+		{"Remote execution:", constructors{"call": newCallCmd, "exec": newExecCmd, "cp": newCpCmd, "artifact": newArtifactCmd}},
+		{"Access control:", constructors{
+			"login": newLoginCmd, "logout": newLogoutCmd, "context": newContextCmd, "whoami": newWhoAmICmd, "auth": newAuthCmd,
+			"identity": newIdentityCmd, "token": newTokenCmd,
+		}},
+		{"Cluster administration:", constructors{
+			"namespace": newNamespaceCmd, "settings": newSettingsCmd, "cluster": newClusterCmd, "backup": newBackupCmd, "restore": newRestoreCmd, "bench": newBenchCmd,
+		}},
+		{"", constructors{"version": newVersionCmd}},
+	}
+}
+
+// addCommands adds the top-level commands to root. Building all of them takes milliseconds, so if
+// args starts with the name of one, it adds only that one.
+func addCommands(a *app, root *cobra.Command, args []string) {
+	sections := helpSections()
+	for _, section := range sections {
+		if len(args) > 0 && section.commands[args[0]] != nil {
+			root.AddCommand(section.commands[args[0]](a))
+			return
+		}
+	}
+	for _, section := range sections {
+		if section.title != "" {
+			root.AddGroup(&cobra.Group{ID: section.title, Title: section.title})
+		}
+		for _, build := range section.commands {
+			cmd := build(a)
+			cmd.GroupID = section.title
+			root.AddCommand(cmd)
+		}
+	}
+	root.AddCommand(newDemoAgentCmd(a), newManCmd())
 }
 
 // prepare runs before every command. It checks the flags, applies the saved context and creates the client.

@@ -126,6 +126,15 @@ func unknownCommandError(cmd *cobra.Command, word string) error {
 // If no subcommand is similar, it searches the whole command tree, and returns every command whose
 // name, alias or synonym is exactly the word.
 func nearestCommands(cmd *cobra.Command, word string) []string {
+	root := newRootCmd(newApp(Env{Getenv: func(string) string { return "" }})) // cmd's own tree may be partial
+	for path, names := range commandSynonyms() {
+		mustFindCommand(root, path).SuggestFor = names
+	}
+	if _, path, ok := strings.Cut(cmd.CommandPath(), " "); ok {
+		cmd = mustFindCommand(root, path)
+	} else {
+		cmd = root
+	}
 	var known []string
 	paths := map[string]string{}
 	for _, c := range cmd.Commands() {
@@ -138,7 +147,7 @@ func nearestCommands(cmd *cobra.Command, word string) []string {
 		return []string{paths[suggestion]}
 	}
 	var found []string
-	walkCommands(cmd.Root(), func(c *cobra.Command) {
+	walkCommands(root, func(c *cobra.Command) {
 		if c.HasParent() && slices.Contains(commandNames(c), word) {
 			found = append(found, c.CommandPath())
 		}
@@ -171,12 +180,9 @@ func commandSynonyms() map[string][]string {
 	}
 }
 
-// registerSuggestions registers the command synonyms, and makes the help and completion commands
-// suggest alternatives for unknown arguments.
+// registerSuggestions makes the help and completion commands suggest alternatives for unknown
+// arguments.
 func registerSuggestions(root *cobra.Command) {
-	for path, names := range commandSynonyms() {
-		mustFindCommand(root, path).SuggestFor = names
-	}
 	root.InitDefaultCompletionCmd()
 	asCommandGroup(mustFindCommand(root, "completion"))
 	root.InitDefaultHelpCmd()
