@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 
+	_ "github.com/orrery-io/orrery/cli/internal/firstgc" // speeds up startup
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/spf13/cobra"
 )
