@@ -32,9 +32,10 @@ func (l load) hasRoomFor(m, limit load) bool {
 
 // call is a list of commands that stay together in one log entry or forwarded request.
 type call struct {
-	items    []command.Item
-	load     load
-	queuedAt time.Time
+	items     []command.Item
+	load      load
+	hasResult bool // see resultLinger
+	queuedAt  time.Time
 	// claimed is set when the call is put in a batch or its caller withdraws it, whichever is first.
 	claimed atomic.Bool
 
@@ -45,7 +46,7 @@ type call struct {
 }
 
 func newCall(items []command.Item, bytes, rowBytes int) *call {
-	return &call{items: items, load: load{len(items), bytes, rowBytes}, done: make(chan struct{})}
+	return &call{items: items, load: load{len(items), bytes, rowBytes}, hasResult: hasResult(items), done: make(chan struct{})}
 }
 
 // claim reports whether the caller is the first to claim c.

@@ -32,6 +32,7 @@ type callQueue struct {
 	inflight       int   // batches
 	rejection      error // nil while calls are accepted
 	stopped        bool
+	linger         resultLinger
 }
 
 func newCallQueue(limits queueLimits) *callQueue {
@@ -145,6 +146,7 @@ func (q *callQueue) nextBatch() (batch []*call) {
 			}
 			q.workAvailable.Wait()
 		}
+		q.lingerForOtherCalls()
 		q.yieldToCallers()
 		for taken := (load{}); len(q.calls) > 0 && taken.hasRoomFor(q.calls[0].load, q.maxBatch); {
 			if c := q.pop(); c.claim() {
@@ -153,6 +155,7 @@ func (q *callQueue) nextBatch() (batch []*call) {
 		}
 	}
 	q.inflight++
+	q.linger.batchStarted(batch)
 	q.wakeWorker()
 	return batch
 }
@@ -191,6 +194,7 @@ func (q *callQueue) batchDone() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.inflight--
+	q.linger.batchDone(q.calls)
 	q.wakeWorker()
 }
 
