@@ -130,7 +130,7 @@ func (n *Node) logStoreConfig(file logstore.Backend) logstore.Config {
 		file = n.cfg.wrapLogBackend(file)
 	}
 	return logstore.Config{
-		Backend: file, FilePins: n.cfg.FilePins, WriteTimeout: n.cfg.LogWriteTimeout, WriteSecondsObserver: n.metrics.logWriteSeconds,
+		Backend: file, Dir: n.cfg.LogDir, FilePins: n.cfg.FilePins, WriteTimeout: n.cfg.LogWriteTimeout, WriteSecondsObserver: n.metrics.logWriteSeconds,
 		AppliedIndex:      func() uint64 { i, _ := n.cfg.Machine.AppliedPosition(); return i },
 		MaxTrimmableIndex: n.maxTrimmableIndex,
 		MarkerIndex:       func() uint64 { return n.snapshotStore.MarkerIndex() },

@@ -39,6 +39,8 @@ type Backend interface {
 type Config struct {
 	// Backend stores the log. It is required.
 	Backend Backend
+	// Dir is the directory of the log's files.
+	Dir string
 	// FilePins detects whether the log's files have been deleted or replaced. It is checked after
 	// each write of entries, a term or a vote. It may be nil.
 	FilePins *atomicfs.FileIdentityChecker
@@ -190,7 +192,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	stop := s.startWriteTimeout("writing the log")
 	err := s.Backend.StoreLogs(logs)
 	if err == nil {
-		err = s.cfg.FilePins.Check()
+		err = s.cfg.FilePins.CheckIfChanged(s.cfg.Dir)
 	}
 	stop()
 	if err != nil {

@@ -20,6 +20,7 @@ type FileIdentityChecker struct {
 	mu               sync.Mutex
 	filesByGroup     map[string][]trackedFile
 	firstMismatchErr error
+	checkedDir       fs.FileInfo // as of the last call to CheckIfChanged
 }
 
 type trackedFile struct {
@@ -64,6 +65,28 @@ func (p *FileIdentityChecker) Check() error {
 	return p.firstMismatchErr
 }
 
+// CheckIfChanged is a cheaper Check for a write to a file in dir. It examines the files only if dir
+// was moved, replaced or modified since the previous call. Deleting or renaming a file modifies its
+// directory.
+func (p *FileIdentityChecker) CheckIfChanged(dir string) error {
+	if p == nil {
+		return nil
+	}
+	info, _ := os.Stat(dir) // after an error, Check reports the files
+	p.mu.Lock()
+	unchanged := os.SameFile(info, p.checkedDir) && info.ModTime().Equal(p.checkedDir.ModTime())
+	err := p.firstMismatchErr
+	p.checkedDir = info
+	p.mu.Unlock()
+	if unchanged && time.Since(info.ModTime()) > modTimeResolution {
+		return err
+	}
+	return p.Check()
+}
+
+// modTimeResolution is how long after a change a further change may leave the same timestamp.
+const modTimeResolution = time.Second
+
 func (p trackedFile) check() error {
 	info, err := os.Stat(p.path)
 	switch {
@@ -77,9 +100,9 @@ func (p trackedFile) check() error {
 	return nil
 }
 
-// Watch calls Check four times a second and returns its first error, or nil when ctx is cancelled.
+// Watch calls Check once a second and returns its first error, or nil when ctx is cancelled.
 func (p *FileIdentityChecker) Watch(ctx context.Context) error {
-	tick := time.NewTicker(250 * time.Millisecond)
+	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
 		select {
