@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -31,10 +33,13 @@ const (
 	// the journal and are written directly to bbolt.
 	journalPageBytes    = 4096
 	maxJournalFileBytes = 8 << 20
+	// A write that extends a file appends journalGrowthBytes of zeros, so that the following writes
+	// need not sync the file's size.
+	journalGrowthBytes = 64 << 10
 	// Entries are moved to bbolt after flushInterval, or as soon as the active file reaches
 	// flushThresholdBytes. Each bbolt commit also rewrites up to four earlier entries, however large
 	// they are, so small batches multiply the bytes written.
-	flushInterval       = 250 * time.Millisecond
+	flushInterval       = 10 * time.Second
 	flushThresholdBytes = maxJournalFileBytes / 2
 )
 
@@ -52,6 +57,7 @@ type journal struct {
 	activeFileIndex  int // the file that receives new records
 	nextRecordOffset int64
 	activeFileSalt   saltedChecksummer // random value stored in each record of the active file; replaced when the file is reused
+	writtenBytes     [2]int64          // how far into each file this process has written
 	encodeBuf        []byte
 
 	// mu guards the fields below. It is held only briefly, except that FirstIndex and LastIndex
@@ -85,6 +91,7 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 		if j.files[i], err = os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_RDWR, 0o600); err != nil {
 			return nil, err
 		}
+		setDirectIO(j.files[i], true)
 	}
 	// Sync the directory, because the log file and the journal files may have just been created.
 	if err := atomicfs.SyncDir(dir); err != nil {
@@ -228,7 +235,7 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 	// Encode the record after one blank page, which leaves space for the file header. If this is
 	// the first record in the file, the header and the record are written together. Otherwise, the
 	// blank page is not written.
-	j.encodeBuf = appendRecord(append(j.encodeBuf[:0], make([]byte, journalPageBytes)...), logs)
+	j.encodeBuf = appendRecord(j.blankPages(1), logs)
 	header, record := j.encodeBuf[:journalPageBytes], j.encodeBuf[journalPageBytes:]
 	size := int64(len(record))
 	if cap(j.encodeBuf) > maxJournalFileBytes {
@@ -254,6 +261,10 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 		data, offset = j.encodeBuf, 0
 	}
 	j.activeFileSalt.sealRecord(record, j.nextRecordOffset)
+	if end := offset + int64(len(data)); end > j.writtenBytes[j.activeFileIndex] {
+		data = append(data, make([]byte, min(journalGrowthBytes, maxJournalFileBytes-end))...)
+		j.writtenBytes[j.activeFileIndex] = offset + int64(len(data))
+	}
 	if err := writeAtAndSync(j.files[j.activeFileIndex], data, offset); err != nil {
 		return err
 	}
@@ -261,8 +272,21 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 	return j.addUnflushed(logs)
 }
 
+// blankPages returns n zeroed pages at the start of j.encodeBuf, which is large enough to be aligned.
+func (j *journal) blankPages(n int) []byte {
+	j.encodeBuf = slices.Grow(j.encodeBuf[:0], 2*journalGrowthBytes)
+	return append(j.encodeBuf, make([]byte, n*journalPageBytes)...)
+}
+
 func writeAtAndSync(f *os.File, data []byte, offset int64) error {
-	if _, err := f.WriteAt(data, offset); err != nil {
+	_, err := f.WriteAt(data, offset)
+	if errors.Is(err, syscall.EINVAL) {
+		// Direct I/O needs aligned writes. Go aligns large buffers to pages, but does not promise to,
+		// and some disks have larger blocks.
+		setDirectIO(f, false)
+		_, err = f.WriteAt(data, offset)
+	}
+	if err != nil {
 		return err
 	}
 	return datasync(f)
@@ -348,7 +372,7 @@ func (j *journal) DeleteRange(low, high uint64) error {
 // twice, and both copies are overwritten with a new salt that no record matches. The caller must
 // ensure that all entries have been flushed and that no write is in progress.
 func (j *journal) invalidateAllRecords() error {
-	pages, prefix := make([]byte, 2*journalPageBytes), newSaltedChecksummer().magicAndSalt
+	pages, prefix := j.blankPages(2), newSaltedChecksummer().magicAndSalt
 	copy(pages, prefix)
 	copy(pages[journalPageBytes:], prefix)
 	for _, f := range j.files {

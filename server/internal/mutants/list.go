@@ -187,7 +187,7 @@ func (p *Proposer) encodeEntry(`},
 		needsRootReason: "to simulate a power failure",
 		sourceEdits: []sourceEdit{
 			{"cluster/logstore/file.go", "	return raftboltdb.New(raftboltdb.Options{\n", "	return raftboltdb.New(raftboltdb.Options{\n		NoSync: MUTATED,\n"},
-			{"cluster/logstore/datasync_linux.go", "	for {\n", "	for {\n		if MUTATED {\n			return nil\n		}\n"},
+			{"cluster/logstore/sync_linux.go", "	for {\n", "	for {\n		if MUTATED {\n			return nil\n		}\n"},
 		},
 	},
 	{
