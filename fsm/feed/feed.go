@@ -31,7 +31,7 @@ type Feed struct {
 
 // New returns an empty feed whose in-memory ring holds about ringBytes bytes of events.
 func New(live *tables.LiveState, ringBytes int) *Feed {
-	return &Feed{liveStore: live, ring: eventRing{maxBytes: ringBytes}}
+	return &Feed{liveStore: live, ring: eventRing{maxBytes: ringBytes, filteredWaiters: map[*Subscription]chan struct{}{}}}
 }
 
 // Reset empties the ring after a database has been opened. The arguments describe that database:
@@ -60,7 +60,11 @@ func (f *Feed) Publish(e *Entry, trimmed, stored uint64) {
 }
 
 // WakeSubscribers makes waiting subscribers check whether the state machine has stopped.
-func (f *Feed) WakeSubscribers() { f.ring.appendSignal.Broadcast() }
+func (f *Feed) WakeSubscribers() {
+	f.ring.mu.Lock()
+	defer f.ring.mu.Unlock()
+	f.ring.wakeAll()
+}
 
 // TrimmedIndex returns the log index up to which events have been trimmed.
 func (f *Feed) TrimmedIndex() uint64 { return f.trimmedThroughIndex.Load() }

@@ -1,6 +1,7 @@
 package feed
 
 import (
+	"context"
 	"slices"
 	"sort"
 	"sync"
@@ -45,6 +46,9 @@ type eventRing struct {
 	eventCount          int
 	retainedBytes       int
 	appendSignal        notify.Broadcaster
+	// filteredWaiters holds the subscriptions that are blocked in awaitMatch. Their cursors are guarded
+	// by mu until they are removed.
+	filteredWaiters map[*Subscription]chan struct{}
 }
 
 // add appends an entry. If the ring then exceeds its limits, add evicts the oldest entries. An
@@ -67,7 +71,43 @@ func (r *eventRing) add(e *Entry, flushed uint64) {
 		r.retainedBytes -= old.retainedBytes
 		r.evictedThroughIndex = old.logIndex
 	}
+	for s, matched := range r.filteredWaiters {
+		if s.typeFilter.mayMatch(e.events) {
+			delete(r.filteredWaiters, s)
+			close(matched)
+		} else if s.cursor.Less(r.lastEventID) {
+			s.cursor = r.lastEventID
+		}
+	}
 	r.mu.Unlock()
+	r.appendSignal.Broadcast()
+}
+
+// awaitMatch blocks until an entry after seen may match the subscription's filter. Meanwhile, add moves
+// the cursor past other entries, so that the subscription neither wakes for them nor falls behind.
+func (r *eventRing) awaitMatch(ctx context.Context, s *Subscription, seen job.EventID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.lastEventID != seen || s.feed.liveStore.MachineErr() != nil {
+		return
+	}
+	matched := make(chan struct{})
+	r.filteredWaiters[s] = matched
+	r.mu.Unlock()
+	select {
+	case <-ctx.Done():
+	case <-matched:
+	}
+	r.mu.Lock()
+	delete(r.filteredWaiters, s)
+}
+
+// wakeAll wakes every waiting subscription. The caller holds r.mu.
+func (r *eventRing) wakeAll() {
+	for _, matched := range r.filteredWaiters {
+		close(matched)
+	}
+	clear(r.filteredWaiters)
 	r.appendSignal.Broadcast()
 }
 
@@ -76,8 +116,8 @@ func (r *eventRing) reset(base uint64) {
 	r.mu.Lock()
 	r.entries, r.eventCount, r.retainedBytes = nil, 0, 0
 	r.evictedThroughIndex, r.lastEventID = base, lastEventIDOfEntry(base)
+	r.wakeAll()
 	r.mu.Unlock()
-	r.appendSignal.Broadcast()
 }
 
 // eventsAfter returns the events of the given types after the cursor, and advances the cursor past all
@@ -119,6 +159,13 @@ func newEventTypeSet(types []job.EventType) eventTypeSet {
 		s[t] = true
 	}
 	return s
+}
+
+// mayMatch returns false if none of the events has a type in the set. It runs during Apply, so it does
+// not search long lists.
+func (s eventTypeSet) mayMatch(events []model.Event) bool {
+	const maxSearched = 64
+	return len(events) > maxSearched || len(s.appendMatching(nil, events)) > 0
 }
 
 // appendMatching appends the events in "from" whose type is in the set to the first slice, and

@@ -3,8 +3,10 @@ package feed
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -38,4 +40,29 @@ func TestRingIsBounded(t *testing.T) {
 	if r := fill(count, 1, large, func(uint64) uint64 { return 0 }); r.eventCount != count {
 		t.Errorf("ring has %d unflushed events, want all %d", r.eventCount, count)
 	}
+}
+
+func TestFilteredSubscriptionSleepsThroughOtherEvents(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		checks := 0 // a subscription checks the machine whenever it goes back to sleep
+		f := New(&tables.LiveState{MachineErr: func() error { checks++; return nil }}, 1)
+		publish := func(index uint64, typ job.EventType) { // also trims and evicts older entries
+			f.Publish(NewEntry(index, 0, []model.Event{{ID: job.EventID{Index: index}, Type: typ}}, 0), max(index, 2)-2, max(index, 2)-2)
+			synctest.Wait()
+		}
+		go func() {
+			if events, err := f.SubscribeTypes(f.LastEvent(), job.RunEnded).Next(t.Context()); err != nil || events[0].ID.Index != 11 {
+				t.Errorf("got %v and %v, want the event of entry 11", events, err)
+			}
+		}()
+		synctest.Wait()
+		checks = 0
+		for i := range uint64(10) {
+			publish(i+1, job.JobDeleted)
+		}
+		if checks > 0 {
+			t.Error("other events woke the subscription")
+		}
+		publish(11, job.RunEnded)
+	})
 }

@@ -36,7 +36,7 @@ func (f *Feed) SubscribeWithoutRows(after job.EventID) *Subscription {
 }
 
 // SubscribeTypes is like Subscribe, but the subscription returns only events of the given types.
-// Skipping the other events is cheap.
+// Other events rarely wake a caller of Next.
 func (f *Feed) SubscribeTypes(after job.EventID, types ...job.EventType) *Subscription {
 	return &Subscription{feed: f, cursor: after, typeFilter: newEventTypeSet(types)}
 }
@@ -71,7 +71,7 @@ func (s *Subscription) Next(ctx context.Context) ([]model.Event, error) {
 			return nil, context.Cause(ctx)
 		}
 		arrival := s.feed.ring.appendSignal.WaitChan()
-		before := s.cursor
+		before, seen := s.cursor, s.feed.LastEvent()
 		if events, err := s.Poll(ctx); err != nil || len(events) > 0 {
 			return events, err
 		}
@@ -80,6 +80,10 @@ func (s *Subscription) Next(ctx context.Context) ([]model.Event, error) {
 		}
 		if err := s.feed.liveStore.MachineErr(); err != nil {
 			return nil, err
+		}
+		if len(s.typeFilter) > 0 {
+			s.feed.ring.awaitMatch(ctx, s, seen)
+			continue
 		}
 		select {
 		case <-ctx.Done():
