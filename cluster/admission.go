@@ -8,6 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/overload/disk"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 )
 
 // errMemoryFull rejects commands that create work while the leader is at its memory limit.
@@ -52,16 +53,9 @@ func (a *admissionControl) resetLeaderState(allowance disk.WriteAllowance) {
 // runAdmissionChecks periodically updates throttling and disk limits while this node is the leader.
 // It returns when ctx is cancelled.
 func (a *admissionControl) runAdmissionChecks(ctx context.Context) {
-	tick := time.NewTicker(admissionCheckInterval)
-	defer tick.Stop()
 	a.unmeasuredWrites.diskAllowance.Store(new(a.cfg.DiskAllowance()))
-	for {
-		select {
-		case <-ctx.Done():
-			a.resetLeaderState(a.cfg.DiskAllowance())
-			return
-		case <-tick.C:
-		}
+	defer func() { a.resetLeaderState(a.cfg.DiskAllowance()) }()
+	for ctxutil.Tick(ctx, admissionCheckInterval) {
 		followers := a.node.membership.Followers()
 		a.throttle.update(a.log, followers, a.node.proposer.Stats().QueueDelay)
 		if a.node.activeLeaderTerm.Load() == 0 {

@@ -156,7 +156,7 @@ func (d *divergenceDetector) run(ctx context.Context) {
 	var confirmed fsm.Digest
 	var disputes int    // consecutive comparisons without a majority
 	var disputed uint64 // log index of the latest comparison that had no majority
-	for ctxutil.Sleep(ctx, digestCompareInterval) {
+	for ctxutil.Tick(ctx, digestCompareInterval) {
 		latest := d.cfg.Machine.Digest(math.MaxUint64)
 		if latest.Index == 0 || latest == confirmed {
 			continue

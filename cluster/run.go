@@ -191,7 +191,7 @@ const (
 // has passed.
 func (n *Node) runSnapshotLoop(ctx context.Context, r *raft.Raft) {
 	last := time.Now()
-	for ctxutil.Sleep(ctx, snapshotCheckInterval) {
+	for ctxutil.Tick(ctx, snapshotCheckInterval) {
 		n.tryLiftVoteFloor()
 		if n.logStore.BytesSinceMarker() < n.cfg.SnapshotThresholdBytes && time.Since(last) < n.cfg.SnapshotInterval {
 			continue

@@ -111,7 +111,7 @@ func (d *stallDetector) stages() []writeStage {
 // leader, the node tries to step down.
 func (d *stallDetector) run(ctx context.Context, r *raft.Raft) {
 	stages := d.stages()
-	for ctxutil.Sleep(ctx, stallCheckInterval) {
+	for ctxutil.Tick(ctx, stallCheckInterval) {
 		cause, flushing := "", d.cfg.Machine.Flushing()
 		for i := range stages {
 			if stages[i].checkStuck(flushing) && cause == "" {

@@ -137,7 +137,7 @@ func (m *Manager) pollLoop(ctx context.Context, r *raft.Raft, h *peerHealth) {
 	close(h.firstPollDone)
 	var rounds sync.WaitGroup
 	defer rounds.Wait()
-	for ctxutil.Sleep(ctx, PollInterval) {
+	for ctxutil.Tick(ctx, PollInterval) {
 		rounds.Go(func() { m.pollRound(ctx, r, h) }) // a slow server must not delay the polls of the others
 	}
 }

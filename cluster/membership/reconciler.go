@@ -208,7 +208,7 @@ func (r *reconciler) migrateSchema(ctx context.Context) error {
 
 // run performs the reconciler's steps every PollInterval until ctx is done.
 func (r *reconciler) run(ctx context.Context) {
-	for ok := r.health.awaitFirstPoll(ctx) == nil; ok; ok = ctxutil.Sleep(ctx, PollInterval) {
+	for ok := r.health.awaitFirstPoll(ctx) == nil; ok; ok = ctxutil.Tick(ctx, PollInterval) {
 		r.step(ctx, "cannot record this node's address", r.updateOwnAddress)
 		r.step(ctx, "cannot promote node to voter", r.promoteCaughtUpNonVoter)
 		r.step(ctx, "cannot remove dead node", r.removeDeadServer)

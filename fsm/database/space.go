@@ -71,7 +71,7 @@ type pageUsage struct {
 }
 
 // UsedAndFreeBytes returns the total size of the database's used pages and of its free pages. The
-// result is cached until the next commit, because even an idle node asks ten times a second.
+// result is cached until the next commit, because even an idle node asks several times a second.
 func (d *DB) UsedAndFreeBytes(ctx context.Context) (used, free int64, err error) {
 	commitCount := d.commitCount.Load() // load it first, so that a commit during the query invalidates the result
 	if u := d.lastPageUsage.Load(); u != nil && u.commitCount == commitCount {

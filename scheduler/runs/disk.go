@@ -56,7 +56,7 @@ func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []model.RunMessage
 //
 //nolint:forcetypeassert // see leaderTerm.parkedRuns
 func (t *leaderTerm) resumeParkedLoop(ctx context.Context, _ uint64) error {
-	for ctxutil.Sleep(ctx, time.Second) {
+	for ctxutil.Tick(ctx, time.Second) {
 		level := t.DiskLevel()
 		for key, parkedAt := range t.parkedRuns.Range {
 			if run := key.(job.ID); level < parkedAt.(disk.SpaceLevel) {

@@ -40,7 +40,7 @@ func (t *leaderTerm) watchTargetAgents(ctx context.Context, a *leaderAction, tar
 	w := &targetWatch{action: a, agents: targets.AgentIDs, unreachableAfter: targets.UnreachableAfter, offlineSince: make([]time.Time, len(targets.AgentIDs))}
 	t.targetWatches.Store(w, nil)
 	defer t.targetWatches.Delete(w)
-	for ctxutil.Sleep(ctx, targetAgentCheckInterval) {
+	for ctxutil.Tick(ctx, targetAgentCheckInterval) {
 		if err := t.checkTargets(ctx, w); ignoreNotFound(err) != nil && ctx.Err() == nil {
 			t.log.ErrorContext(ctx, "failed to check the target agents of a step", obs.RunID(a.run), obs.Err(err))
 		}

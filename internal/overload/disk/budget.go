@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 )
 
 // SpaceLevel classifies the available disk space. Higher is worse.
@@ -29,6 +31,10 @@ const (
 	// maxWarningMargin limits the share of a large file system that RunningLow requires to be free.
 	maxWarningMargin = 5 << 30
 	checkInterval    = 100 * time.Millisecond
+	// A node cannot write ampleBytes within ampleCheckInterval, so it checks less often while it has
+	// that much space to spare.
+	ampleBytes         = 2 << 30
+	ampleCheckInterval = 500 * time.Millisecond
 )
 
 // FreeBytes returns the bytes available to this process on the file system that holds dir.
@@ -174,22 +180,19 @@ func (b *Budget) ReserveBytes() int64 { return b.latest.Load().reserve }
 // MinFreeAfterBackup returns the bytes that must remain free after an automatic backup.
 func (b *Budget) MinFreeAfterBackup() int64 { return b.latest.Load().needed() + b.ReserveBytes() }
 
-// Run checks the disk ten times a second until ctx is cancelled, and then returns nil.
+// Run checks the disk several times a second until ctx is cancelled, and then returns nil.
 func (b *Budget) Run(ctx context.Context) error {
-	interval := checkInterval
-	if b.cfg.ReserveBytes < 0 {
-		interval = time.Minute // the budget is disabled, so only the metrics need updates
-	}
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	for {
+	for running := true; running; {
 		b.updateLevel(ctx)
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
+		interval := checkInterval
+		if b.cfg.ReserveBytes < 0 {
+			interval = time.Minute // the budget is disabled, so only the metrics need updates
+		} else if b.checked.free > b.checked.needed()+ampleBytes {
+			interval = ampleCheckInterval
 		}
+		running = ctxutil.Tick(ctx, interval)
 	}
+	return nil
 }
 
 // measure reads the file system and, if asked to, the database. It computes the default reserve each

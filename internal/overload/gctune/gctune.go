@@ -10,6 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/overload/memory"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 )
 
 // These constants control how far the heap may grow between garbage collections.
@@ -116,8 +117,6 @@ func tuneGC(ctx context.Context, targetBytes float64) {
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/allocs-by-size:bytes"}}
 	var buffers bufferDetector
 	var freed, before uint64 // total bytes allocated, as of the last FreeOSMemory call (freed) and as of the previous tick (before)
-	tick := time.NewTicker(gcTuneInterval)
-	defer tick.Stop()
 	last, idleIntervals := 0, 0
 	for {
 		metrics.Read(sample)
@@ -137,10 +136,8 @@ func tuneGC(ctx context.Context, targetBytes float64) {
 			freed = allocated
 		}
 		before = allocated
-		select {
-		case <-ctx.Done():
+		if !ctxutil.Tick(ctx, gcTuneInterval) {
 			return
-		case <-tick.C:
 		}
 	}
 }

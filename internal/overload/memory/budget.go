@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 )
 
 const (
@@ -26,6 +28,8 @@ const (
 	// WatchHeap also forces a garbage collection if none has run within forceGCAfter.
 	heapCheckInterval = 100 * time.Millisecond
 	forceGCAfter      = time.Second
+	// smallHeapCheckInterval applies while the heap is far from its limit.
+	smallHeapCheckInterval = 250 * time.Millisecond
 )
 
 // Budget is the memory limit of a process. It holds the semaphore and tracks whether the heap
@@ -75,8 +79,6 @@ func (b *Budget) LiveHeap() int64 { return b.liveHeapBytes.Load() }
 // is done.
 func (b *Budget) WatchHeap(ctx context.Context) error {
 	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}, {Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
-	tick := time.NewTicker(heapCheckInterval)
-	defer tick.Stop()
 	var cycles uint64
 	since := time.Now()
 	for {
@@ -95,10 +97,12 @@ func (b *Budget) WatchHeap(ctx context.Context) error {
 			// is no longer in use.
 			runtime.GC()
 		}
-		select {
-		case <-ctx.Done():
+		interval := heapCheckInterval
+		if b.LiveHeap() < b.HeapLimit()/8 {
+			interval = smallHeapCheckInterval
+		}
+		if !ctxutil.Tick(ctx, interval) {
 			return nil
-		case <-tick.C:
 		}
 	}
 }

@@ -27,3 +27,11 @@ func Poll(ctx context.Context, interval time.Duration, done func() bool) bool {
 	}
 	return true
 }
+
+// Tick is Sleep for periodic background work. It waits until the time is a multiple of the interval,
+// and for at least half an interval. Loops whose intervals are multiples of 250 ms therefore wake an
+// idle process together, which matters because a wakeup costs more than most periodic work.
+func Tick(ctx context.Context, interval time.Duration) bool {
+	now := time.Now()
+	return Sleep(ctx, now.Add(interval).Round(interval).Sub(now))
+}

@@ -49,7 +49,7 @@ const pollInterval = 2 * time.Second
 
 // Run polls the files until ctx ends.
 func (re *Registry) Run(ctx context.Context) error {
-	for ctxutil.Sleep(ctx, pollInterval) {
+	for ctxutil.Tick(ctx, pollInterval) {
 		re.readAll(ctx, false)
 	}
 	return nil
