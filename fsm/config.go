@@ -29,7 +29,7 @@ type Config struct {
 	// Registerer is used to register metrics. If nil, metrics are not registered.
 	Registerer prometheus.Registerer
 	// FlushInterval is how long changes wait to be written to SQLite, unless a query needs them or
-	// they reach half of MaxDirtyJobs or MaxDirtyBytes. The default is 2 seconds.
+	// they reach half of MaxDirtyJobs or MaxDirtyBytes. The default is 4 seconds.
 	FlushInterval time.Duration
 	// MaxDirtyJobs is the maximum number of changed jobs that have not been flushed to SQLite. When
 	// the limit is reached, Apply blocks until a flush has completed. The default is 65,536.
@@ -85,7 +85,7 @@ func (c *Config) normalize() {
 	if c.DiskReserve == nil {
 		c.DiskReserve = func() int64 { return 0 }
 	}
-	c.FlushInterval = cmp.Or(c.FlushInterval, 2*time.Second)
+	c.FlushInterval = cmp.Or(c.FlushInterval, 4*time.Second)
 	c.MaxDirtyJobs = cmp.Or(c.MaxDirtyJobs, 1<<16)
 	c.MaxDirtyBytes = cmp.Or(c.MaxDirtyBytes, 64<<20)
 	c.MaxCachedJobs = cmp.Or(c.MaxCachedJobs, 1<<15)

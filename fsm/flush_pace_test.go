@@ -17,8 +17,8 @@ func TestFlushesAreRareUnlessNeeded(t *testing.T) {
 			time.Sleep(99 * time.Millisecond)
 			seen[m.Stats().FlushedIndex] = true
 		}
-		if flushes := len(seen) - 1; flushes != 4 {
-			t.Errorf("got %d flushes in ten seconds, want 4", flushes)
+		if flushes := len(seen) - 1; flushes != 2 {
+			t.Errorf("got %d flushes in ten seconds, want 2", flushes)
 		}
 		expect := func(flush func(context.Context) error, cooldown, wait time.Duration, flushed bool) {
 			t.Helper()
