@@ -91,8 +91,7 @@ class Session:
         writing = asyncio.create_task(self._write_loop(wake))
         try:
             self._handle_messages(rest)
-            while True:
-                self._handle_messages(_text.decode_json(await self._ws.read()))
+            await self._ws.listen(lambda frame: self._handle_messages(_text.decode_json(frame)))
         except TryOtherNodeError:
             await self._flush_and_close()
             raise

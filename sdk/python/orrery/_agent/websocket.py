@@ -10,17 +10,20 @@ from __future__ import annotations
 import asyncio
 import json
 import ssl
+from collections import deque
+from collections.abc import Callable
 from typing import Any
 from urllib.parse import urlsplit
 
 import websockets.client
-from websockets.exceptions import InvalidHandshake, InvalidStatus
+from websockets.exceptions import InvalidStatus
 from websockets.frames import Frame, Opcode
 from websockets.typing import Subprotocol
 from websockets.uri import parse_uri
 
 from .._addresses import check_header, port_of
 from .._timeout import with_timeout
+from .notifier import Notifier
 
 # Version 10 of websockets calls this class ClientConnection.
 _Protocol: Any = getattr(websockets.client, "ClientProtocol", None) or getattr(websockets.client, "ClientConnection")
@@ -41,15 +44,23 @@ class HandshakeRejected(Exception):
         self.code = code
 
 
-class WebSocket:
-    """A WebSocket connection. It supports one concurrent reader and one concurrent writer."""
+class WebSocket(asyncio.BufferedProtocol):
+    """A WebSocket connection. It supports one concurrent reader and one concurrent writer.
 
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, protocol: Any) -> None:
-        self._reader = reader
-        self._writer = writer
+    An asyncio stream would map a new buffer and wake a task for every read.
+    """
+
+    _transport: asyncio.Transport
+
+    def __init__(self, protocol: Any) -> None:
         self._protocol = protocol
+        self._buffer = memoryview(bytearray(_READ_BUFFER_BYTES))
         self._fragments: list[bytes] = []
-        self._events: list[Any] = []
+        self._unread: deque[bytes] = deque()
+        self._on_message: Callable[[bytes], None] = self._unread.append
+        self._error: Exception | None = None  # why no more messages are delivered
+        self._writable = True
+        self._changes = Notifier()
 
     @classmethod
     async def connect(cls, address: str, headers: dict[str, str], tls: ssl.SSLContext | None) -> WebSocket:
@@ -59,14 +70,13 @@ class WebSocket:
         other failures.
         """
         url = urlsplit(address)
-        reader, writer = await asyncio.open_connection(url.hostname, port_of(url), ssl=tls, limit=_READ_BUFFER_BYTES)
+        uri = parse_uri(("wss" if tls else "ws") + address.removeprefix(url.scheme) + _PATH)
+        ws = cls(_Protocol(uri, subprotocols=[_SUBPROTOCOL], max_size=_MAX_FRAME))
+        await asyncio.get_running_loop().create_connection(lambda: ws, url.hostname or "", port_of(url), ssl=tls)
         try:
-            uri = parse_uri(("wss" if tls else "ws") + address.removeprefix(url.scheme) + _PATH)
-            protocol = _Protocol(uri, subprotocols=[_SUBPROTOCOL], max_size=_MAX_FRAME)
-            ws = cls(reader, writer, protocol)
             await ws._handshake(headers)
         except BaseException:
-            writer.transport.abort()
+            ws.abort()
             raise
         return ws
 
@@ -77,63 +87,28 @@ class WebSocket:
             request.headers[name] = value
         self._protocol.send_request(request)
         await self._flush()
-        while not (events := self._protocol.events_received()) and self._protocol.handshake_exc is None:
-            await self._receive()
+        await self._changes.wait_until(lambda: self._protocol.state.name != "CONNECTING" or self._error)
         exc = self._protocol.handshake_exc
         if isinstance(exc, InvalidStatus):
             raise handshake_error(exc.response.status_code, exc.response.body)
         if exc is not None:
             raise ConnectionError(f"the WebSocket handshake failed: {exc}")
         if self._protocol.subprotocol != _SUBPROTOCOL:
-            raise ConnectionError("the server does not support Orrery's WebSocket subprotocol")
-        # Frames may have arrived together with the handshake response. Keep them for the first
-        # read().
-        self._events = events[1:]
-
-    async def _receive(self) -> None:
-        data = await self._reader.read(_READ_BUFFER_BYTES)
-        try:
-            if data:
-                self._protocol.receive_data(data)
-            else:
-                self._protocol.receive_eof()
-        except (InvalidHandshake, ValueError, EOFError) as exc:
-            raise ConnectionError(
-                f"invalid WebSocket data from the server: {exc or 'the connection was closed'}"
-            ) from None
-        self._write_pending()  # may write a pong; a pong is small, so there is no need to await writer.drain()
-        if not data:
-            raise ConnectionError("the connection was closed")
-
-    def _write_pending(self) -> None:
-        """Passes the protocol's outgoing data to the writer without waiting."""
-        for data in self._protocol.data_to_send():
-            if data:
-                self._writer.write(data)
-
-    async def _flush(self) -> None:
-        self._write_pending()
-        await self._writer.drain()
+            raise self._error or ConnectionError("the server does not support Orrery's WebSocket subprotocol")
 
     async def read(self) -> bytes:
         """Returns the next complete message."""
-        while True:
-            while self._events:
-                if (message := self._add_fragment(self._events.pop(0))) is not None:
-                    return message
-            await self._receive()
-            self._events = self._protocol.events_received()
+        await self._changes.wait_until(lambda: self._unread or self._error)
+        if self._error and not self._unread:
+            raise self._error
+        return self._unread.popleft()
 
-    def _add_fragment(self, frame: Frame) -> bytes | None:
-        if frame.opcode is Opcode.CLOSE:
-            raise ConnectionError("the node closed the connection")
-        if frame.opcode not in (Opcode.TEXT, Opcode.BINARY, Opcode.CONT):
-            return None  # nothing to do for a ping: the protocol layer replies to it
-        self._fragments.append(bytes(frame.data))
-        if not frame.fin:
-            return None
-        message, self._fragments = b"".join(self._fragments), []
-        return message
+    async def listen(self, on_message: Callable[[bytes], None]) -> None:
+        """Delivers each message as it arrives. Raises the error of on_message or of the connection."""
+        while self._unread:
+            on_message(self._unread.popleft())
+        self._on_message = on_message
+        await self.read()
 
     async def write(self, text: bytes) -> None:
         self._protocol.send_text(text)
@@ -144,13 +119,66 @@ class WebSocket:
         try:
             self._protocol.send_close(_CLOSE_NORMAL, "bye")
             await with_timeout(1, self._flush())
-            self._writer.close()
+            self._transport.close()
         except Exception:
             self.abort()
 
     def abort(self) -> None:
         """Closes the connection immediately. It is safe to call more than once."""
-        self._writer.transport.abort()
+        self._transport.abort()
+
+    def _write_pending(self) -> None:
+        for data in self._protocol.data_to_send():
+            self._transport.write(data)
+
+    async def _flush(self) -> None:
+        if self._transport.is_closing():
+            raise ConnectionError("the connection was closed")
+        self._write_pending()
+        if not self._writable:
+            await self._changes.wait_until(lambda: self._writable)
+
+    def _handle_frame(self, frame: Frame) -> None:
+        if frame.opcode is Opcode.CLOSE:
+            raise ConnectionError("the node closed the connection")
+        if frame.opcode in (Opcode.TEXT, Opcode.BINARY, Opcode.CONT):
+            self._fragments.append(bytes(frame.data))
+            if frame.fin:
+                message, self._fragments = b"".join(self._fragments), []
+                self._on_message(message)
+
+    # The event loop calls the remaining methods.
+
+    def connection_made(self, transport: Any) -> None:
+        self._transport = transport
+
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._buffer
+
+    def buffer_updated(self, nbytes: int) -> None:
+        if self._error:
+            return
+        try:
+            self._protocol.receive_data(bytes(self._buffer[:nbytes]))
+            self._write_pending()  # the reply to a ping
+            for event in self._protocol.events_received():
+                if isinstance(event, Frame):
+                    self._handle_frame(event)
+            self._error = self._protocol.handshake_exc or self._protocol.parser_exc
+        except Exception as exc:
+            self._error = exc
+        self._changes.notify_all()
+
+    def pause_writing(self) -> None:
+        self._writable = False
+
+    def resume_writing(self) -> None:
+        self._writable = True
+        self._changes.notify_all()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._error = self._error or exc or ConnectionError("the connection was closed")
+        self.resume_writing()
 
 
 def handshake_error(status: int, body: bytes | bytearray | None) -> HandshakeRejected:
