@@ -92,9 +92,16 @@ class _ObjectCodec:
         # bare TypedDict. The union lets one configuration apply in both directions.
         self._adapter: TypeAdapter[Any] = TypeAdapter(typing.cast(Any, fields | None), config=_CONFIG)
         self._adapter.rebuild()  # raises NameError if a nested annotation is undefined
+        self._types = types
+
+    def _are_plain(self, values: dict[str, Any]) -> bool:
+        """Reports whether each value is a JSON scalar of exactly its annotated type, and so needs no conversion."""
+        return all(type(value) is self._types[name] and type(value) in _text.SCALARS for name, value in values.items())
 
     def encode(self, values: dict[str, Any]) -> dict[str, Any]:
         try:
+            if self._are_plain(values):
+                return self.decode(values)  # rejects NaN and lone surrogates
             validated = self._adapter.validate_python(values, strict=True, by_name=True)
             encoded: dict[str, Any] = self._adapter.dump_python(
                 values, mode="json", by_alias=False, round_trip=True, warnings="error"
@@ -111,8 +118,11 @@ class _ObjectCodec:
 
     def decode(self, encoded: dict[str, Any]) -> dict[str, Any]:
         try:
+            text = _text.encode_json(encoded)
+            if self._are_plain(encoded):
+                return encoded
             # Strict models accept strings for types such as datetime only in JSON mode.
-            values: dict[str, Any] = self._adapter.validate_json(_text.encode_json(encoded), by_name=True)
+            values: dict[str, Any] = self._adapter.validate_json(text, by_name=True)
         except ValueError as exc:
             raise TypeError(_describe(exc)) from None
         return values

@@ -91,11 +91,11 @@ class Task(Generic[P, R]):
             TypeError: The arguments do not match the function's signature or annotations.
             orrery.Error: The request failed. See Client.submit.
         """
-        return self.handle(self._clients.job_client.submit(self.submission(*args, **kwargs)).id)
+        return self.handle(self._clients.job_client.submit(self.submission(*args, **kwargs))["id"])
 
     async def enqueue_async(self, /, *args: P.args, **kwargs: P.kwargs) -> JobHandle[R]:
         """The async version of enqueue()."""
-        return self.handle((await self._clients.async_job_client.submit(self.submission(*args, **kwargs))).id)
+        return self.handle((await self._clients.async_job_client.submit(self.submission(*args, **kwargs)))["id"])
 
     def enqueue_many(self, submissions: Iterable[Submission]) -> list[JobHandle[R]]:
         """Atomically creates up to 10,000 jobs (4 MiB in total), and returns their handles in order.
