@@ -12,9 +12,6 @@ from importlib import metadata
 
 # Undeclared packages, and the file or directory that may import each one.
 EXEMPT = {
-    # The client only preloads these dependencies of httpx.
-    "anyio": "orrery/_client/",
-    "httpcore": "orrery/_client/",
     # The application supplies these.
     "asgiref": "orrery/django/",
     "django": "orrery/django/",

@@ -64,7 +64,7 @@ client = getattr(orrery, sys.argv[1])(sys.argv[2])
 run = asyncio.run if sys.argv[1] == "AsyncClient" else lambda result: result
 """
 
-# The first fork happens while the other threads are importing httpx.
+# The first fork happens while the other threads are sending their first requests.
 FORK = """
 stopped = threading.Event()
 def submit_until_stopped():

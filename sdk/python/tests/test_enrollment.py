@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+from client_fixtures import Connect, connect  # noqa: F401
 from nodes import TIMEOUT, binary, free_ports
 
 import orrery
@@ -71,3 +72,13 @@ def test_agent_enrolls_over_pinned_tls(node: tuple[str, Cli], tmp_path: Path, ca
     address = address.replace("https", "http")
     with pytest.raises(RejectedError, match="is not encrypted"):
         run(token, "never logged")
+
+
+def test_clients_verify_the_certificate(node: tuple[str, Cli], connect: Connect, tmp_path: Path) -> None:
+    with pytest.raises(orrery.Unavailable, match="set ca_file"):
+        connect(node[0]).queues()
+    client = connect(node[0], token="0123456789abcdef" * 2, ca_file=str(tmp_path / "ca.pem"))
+    content = os.urandom(2 << 20)
+    assert b"".join(client.stream_artifact(client.upload_artifact(content).digest)) == content
+    with pytest.raises(orrery.TooLarge):
+        client.submit("nobody", bytes(8 << 20))

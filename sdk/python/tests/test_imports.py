@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import ast
 import graphlib
-import subprocess
-import sys
 from importlib.util import resolve_name
 from pathlib import Path
 
@@ -35,8 +33,3 @@ def test_there_are_no_import_cycles() -> None:
     graph = {name: imported_modules(path) for name, path in MODULES.items()}
     assert "orrery.agent" in graph["orrery"]
     graphlib.TopologicalSorter(graph).prepare()  # raises CycleError, which lists the cycle
-
-
-def test_httpx_is_not_loaded_before_the_first_request() -> None:
-    program = "import sys, orrery; orrery.Client(), orrery.AsyncClient(); assert 'httpx' not in sys.modules"
-    subprocess.run([sys.executable, "-c", program], cwd=SDK, check=True)

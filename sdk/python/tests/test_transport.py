@@ -1,4 +1,4 @@
-"""Tests the client's retry logic, without starting a node."""
+"""Tests the client's retry logic and HTTP handling, without starting a node."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ import asyncio
 import re
 import unittest
 from contextlib import closing, suppress
+
+import pytest
 
 import orrery
 
@@ -87,3 +89,52 @@ class SilentNodeTest(unittest.IsolatedAsyncioTestCase):
         ids: list[bytes] = []
         async with orrery.AsyncClient(["127.0.0.1:1", await self.start_node(ids, delay=1.1)], timeout=2) as client:
             self.assertEqual(await client.request("POST", "/v1/jobs"), {})
+
+
+OK = b"HTTP/1.1 200 OK\r\n"
+SIZED, CHUNKED = OK + b"Content-Length: 2\r\n\r\n", OK + b"Transfer-Encoding: chunked\r\n\r\n1\r\n4\r\n"
+
+# The method, the response, whether the server then closes, the result, and the connections for two requests.
+EXCHANGES = {
+    "sized": ("GET", SIZED + b"42", False, 42, 1),
+    "chunked": ("GET", CHUNKED + b"1\r\n2\r\n0\r\n\r\n", False, 42, 1),
+    "informational": ("GET", b"HTTP/1.1 103 Early Hints\r\n\r\n" + SIZED + b"42", False, 42, 1),
+    "no content": ("GET", b"HTTP/1.1 204 No Content\r\n\r\n", False, None, 1),
+    "head": ("HEAD", SIZED, False, None, 2),
+    "not reusable": ("GET", OK + b"Connection: close\r\nContent-Length: 2\r\n\r\n42", False, 42, 2),
+    "ended by closing": ("GET", OK + b"\r\n42", True, 42, 2),
+    "truncated": ("GET", SIZED + b"4", True, "no_response", 4),
+    "truncated chunks": ("GET", CHUNKED, True, "no_response", 4),
+    "two responses": ("GET", (SIZED + b"42") * 2, False, "no_response", 4),
+    "endless header": ("GET", OK + b"X: " + b"x" * 200_000, False, "no_response", 4),
+    "not HTTP": ("GET", b"SSH-2.0\r\n", False, "no_response", 4),
+}
+
+
+@pytest.mark.parametrize("name", EXCHANGES)
+def test_response_framing(name: str) -> None:
+    method, response, closes, result, connections = EXCHANGES[name]
+    accepted = []
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        accepted.append(writer)
+        with closing(writer), suppress(asyncio.IncompleteReadError, ConnectionError, asyncio.CancelledError):
+            while b" /prefix/v1/jobs " in await reader.readuntil(b"\r\n\r\n"):
+                writer.write(response)
+                if closes:
+                    break
+
+    async def main() -> None:
+        with closing(await asyncio.start_server(serve, "127.0.0.1", 0)) as server:
+            address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}/prefix"
+            with orrery.Client(address) as blocking:
+                client = orrery.AsyncClient(address)
+                for _ in range(2):
+                    requests = client.request(method, "/v1/jobs"), asyncio.to_thread(
+                        blocking.request, method, "/v1/jobs"
+                    )
+                    for outcome in await asyncio.gather(*requests, return_exceptions=True):
+                        assert getattr(outcome, "code", outcome) == result
+
+    asyncio.run(main())
+    assert len(accepted) == 2 * connections

@@ -1,7 +1,6 @@
 """Probes nodes to find out whether the cluster has a leader.
 
-The agent runs these probes when its heartbeats are not being acknowledged. They use the standard
-library, because importing httpx at that point would use up part of the remaining lease.
+The agent runs these probes when its heartbeats are not being acknowledged.
 """
 
 from __future__ import annotations

@@ -1,88 +1,101 @@
-"""Translates between the SDK's requests and errors and those of httpx."""
+"""Encodes HTTP/1.1 requests, and decodes responses with httptools. It does no I/O."""
 
 from __future__ import annotations
 
-import copy
-import encodings.idna  # noqa: F401 (the first connection would import it, without holding import_lock)
+import asyncio
+import encodings.idna  # noqa: F401 (if another thread forked during a later import, the child would deadlock)
 import functools
-import itertools
 import ssl
-import threading
-from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import Any
+from collections import deque
+from urllib.parse import quote, urlsplit
 
-import httpx
+import httptools
 
+from .._addresses import port_of
 from ..errors import OutcomeUnknown, Unavailable
 from .config import Config
 from .request import Request
 
 _CONNECT_TIMEOUT = 5.0  # seconds
-_UPLOAD_BYTES = 1 << 20
-# Idle connections expire before the idle timeouts of nodes and common proxies.
-_LIMITS = httpx.Limits(max_connections=1, keepalive_expiry=50)
-# Without a context, httpx would load the CA certificates for every plain HTTP connection.
-_UNUSED_CONTEXT = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-
-_parse_url = functools.lru_cache(maxsize=64)(httpx.URL)
+_MAX_HEADER_BYTES = 128 << 10
 
 
-def connection_options(config: Config, address: str) -> dict[str, Any]:
-    """Returns the arguments for an httpx transport that holds one connection."""
-    return {"verify": config.tls.context(address) or _UNUSED_CONTEXT, "limits": _LIMITS, "trust_env": False}
+class Endpoint:
+    """The address of one node, and the settings for requests to it."""
 
+    def __init__(self, config: Config, address: str) -> None:
+        url = urlsplit(address)
+        self.address, self.host, self.port = address, (url.hostname or "").encode("idna").decode(), port_of(url)
+        self.connect_timeout = min(_CONNECT_TIMEOUT, config.timeout)
+        self.tls_context = functools.partial(config.tls.context, address)
+        self._prefix = quote(url.path, safe="/%:,;=+")
+        self._headers = {"Host": url.netloc if url.netloc.isascii() else f"{self.host}:{self.port}", **config.headers}
 
-def to_httpx(config: Config, address: str, request: Request, max_silence: float) -> httpx.Request:
-    timeout = {"connect": min(_CONNECT_TIMEOUT, config.timeout), "read": max_silence, "write": max_silence}
-    try:
-        url = _parse_url(address + request.target)
-    except httpx.InvalidURL as exc:
-        raise ValueError(f"invalid request URL: {exc}") from None
-    headers = {**config.headers, **request.headers}
-    return httpx.Request(request.method, url, headers=headers, content=request.content, extensions={"timeout": timeout})
+    def encode(self, request: Request) -> bytes:
+        """Returns the bytes of a request. A streamed body is omitted, and needs its own Content-Length."""
+        body = request.content if isinstance(request.content, bytes) else b""
+        headers = self._headers | request.headers
+        if body or request.writes:
+            headers.setdefault("Content-Length", str(len(body)))
+        lines = "\r\n".join(map(": ".join, headers.items()))
+        return f"{request.method} {self._prefix}{request.target} HTTP/1.1\r\n{lines}\r\n\r\n".encode() + body
 
-
-def is_upload(request: Request) -> bool:
-    """Reports whether a request has a large body, and a response that is not streamed."""
-    small = request.content is None or (isinstance(request.content, bytes) and len(request.content) < _UPLOAD_BYTES)
-    return request.retryable and not small
-
-
-def send_upload(
-    config: Config, address: str, request: Request, max_silence: float, abandoned: threading.Event
-) -> httpx.Response:
-    """Sends a request on a blocking socket and reads the response. Setting `abandoned` stops a streamed body.
-
-    A node rejects an oversized body without reading it and closes the connection. A blocking
-    socket can still read the rejection after the write fails, but asyncio discards it.
-    """
-    if not isinstance(request.content, bytes):
-        request = copy.copy(request)
-        request.content = itertools.takewhile(lambda _: not abandoned.is_set(), request.content)
-    with httpx.HTTPTransport(**connection_options(config, address)) as connection:
-        response = connection.handle_request(to_httpx(config, address, request, max_silence))
-        response.read()
-        return response
-
-
-@contextmanager
-def translate_errors(address: str) -> Iterator[None]:
-    """Raises Unavailable if the request was not sent, and OutcomeUnknown if it may have been."""
-    try:
-        yield
-    except (httpx.ConnectError, httpx.ConnectTimeout, ssl.SSLCertVerificationError) as exc:
+    def unreachable(self, cause: Exception) -> Unavailable:
         hint = 'start a node with "orrery dev", or use the address of a running node'
-        if "CERTIFICATE_VERIFY_FAILED" in str(exc):
+        if isinstance(cause, ssl.SSLCertVerificationError):
             hint = "set ca_file to the certificate of the cluster's CA"
-        raise Unavailable(
-            f"cannot reach {address}: {str(exc) or type(exc).__name__}", code="unreachable", hint=hint
-        ) from None
-    except httpx.TimeoutException:
-        hint = "the node may be overloaded or partitioned; the request may still take effect"
-        raise OutcomeUnknown(f"the request to {address} timed out", code="slow", hint=hint) from None
-    except (httpx.RequestError, ssl.SSLError) as exc:
+        return Unavailable(
+            f"cannot reach {self.address}: {str(cause) or type(cause).__name__}", code="unreachable", hint=hint
+        )
+
+    def no_response(self, cause: Exception | str) -> OutcomeUnknown:
+        if isinstance(cause, (TimeoutError, asyncio.TimeoutError)):
+            hint = "the node may be overloaded or partitioned; the request may still take effect"
+            return OutcomeUnknown(f"the request to {self.address} timed out", code="slow", hint=hint)
         hint = "the node may have stopped; the request may have taken effect"
-        raise OutcomeUnknown(
-            f"{address}: {str(exc) or 'the connection was closed'}", code="no_response", hint=hint
-        ) from None
+        return OutcomeUnknown(f"{self.address}: {cause}", code="no_response", hint=hint)
+
+
+class Decoder:
+    """Collects one response. httptools calls the methods whose names start with "on_"."""
+
+    def __init__(self, endpoint: Endpoint, request: Request) -> None:
+        self.status = 0  # until all headers have arrived
+        self.headers: dict[str, str] = {}  # with lowercase names
+        self.chunks: deque[bytes] = deque()
+        self.complete = self.keep_alive = False
+        self._endpoint, self._method, self._received = endpoint, request.method, 0
+        self._parser = httptools.HttpResponseParser(self)
+
+    def feed(self, data: bytes) -> None:
+        """Decodes the result of one read. Raises OutcomeUnknown if the response is invalid or truncated."""
+        if not data:
+            if not self.status or self.headers.keys() & {"content-length", "transfer-encoding"}:
+                raise self._endpoint.no_response("the connection was closed")
+            self.complete = True
+        try:
+            self._parser.feed_data(data)
+        except (httptools.HttpParserError, httptools.HttpParserUpgrade) as exc:
+            raise self._endpoint.no_response(f"invalid HTTP response: {exc}") from None
+        self._received += len(data)
+        if not self.status and self._received > _MAX_HEADER_BYTES:
+            raise self._endpoint.no_response("the response headers are too large")
+
+    def on_message_begin(self) -> None:
+        if self.complete:
+            raise ValueError("data follows the response")
+
+    def on_header(self, name: bytes, value: bytes) -> None:
+        self.headers[name.decode().lower()] = value.decode("latin-1")
+
+    def on_headers_complete(self) -> None:
+        if (status := self._parser.get_status_code()) >= 200:
+            self.status, self.complete = status, self._method == "HEAD"
+
+    def on_body(self, chunk: bytes) -> None:
+        if chunk:
+            self.chunks.append(chunk)
+
+    def on_message_complete(self) -> None:
+        if self.status:
+            self.complete, self.keep_alive = True, self._parser.should_keep_alive()

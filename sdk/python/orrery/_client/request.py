@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 import secrets
 from collections.abc import Mapping
@@ -15,6 +16,7 @@ from .values import to_query_value
 # These endpoints ignore the request ID, so a write that is resent could take effect twice.
 _IGNORES_REQUEST_ID = re.compile(r"/v1/(calls?|channels/[^/]+/test|cluster|hooks|agents/[^/]+/(call|messages))([/?]|$)")
 _METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE")
+_UPLOAD_BYTES = 1 << 20
 _PATH = re.compile(r'/[!"$-~]*')  # printable ASCII without spaces and "#"
 
 
@@ -48,10 +50,17 @@ class Request:
         if self.writes:
             # The ID comes from the operating system, so forked processes do not repeat it.
             self.headers["Orrery-Request-Id"] = secrets.token_hex(16)
-        for name, value in (headers or {}).items():
+        headers = dict(headers or {})
+        _tracing.hooks.inject(headers)
+        for name, value in headers.items():
             _addresses.check_header(f"the {name} header", value)
             self.headers[name] = value
-        _tracing.hooks.inject(self.headers)
+
+    @property
+    def is_upload(self) -> bool:
+        """Whether the request has a large body, and a response that is not streamed."""
+        small = self.content is None or (isinstance(self.content, bytes) and len(self.content) < _UPLOAD_BYTES)
+        return self.retryable and not small
 
     def decode(self, response: bytes) -> Any:
         """Decodes a JSON response to this request. An empty response is None."""
@@ -65,10 +74,15 @@ class Request:
             ) from None
 
 
-def _target(path: str, query: Mapping[str, Any]) -> str:
+@functools.lru_cache(maxsize=64)
+def _check_path(path: str) -> None:
     segments = path.partition("?")[0].split("/")[1:]
     if not _PATH.fullmatch(path) or any(unquote(segment) in ("", ".", "..") for segment in segments):
         raise ValueError(f'invalid path {path!r}: use a percent-encoded path such as /v1/queues, without "//" or ".."')
+
+
+def _target(path: str, query: Mapping[str, Any]) -> str:
+    _check_path(path)
     parameters = {name: to_query_value(name, value) for name, value in query.items() if value is not None}
     return f"{path}{'&' if '?' in path else '?'}{urlencode(parameters)}" if parameters else path
 

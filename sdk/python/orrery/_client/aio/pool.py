@@ -1,111 +1,104 @@
 """Keeps the connections to one node.
 
-Each connection is an httpx transport that serves one request at a time. A shared transport scans
-all of its connections for every request, which is slow with hundreds of long polls.
-
-Unlike an httpx client, a transport never follows redirects or reads proxy settings, so a token
-reaches only the configured addresses.
+The client never follows redirects or reads proxy settings, so a token reaches only the configured
+addresses.
 """
 
 from __future__ import annotations
 
 import threading
+import time
 from collections import deque
-from collections.abc import AsyncIterator
-
-import httpx
 
 from ...errors import Internal, OutcomeUnknown
 from ..config import Config
-from ..http import connection_options, is_upload, send_upload, to_httpx, translate_errors
+from ..http import Decoder, Endpoint
 from ..request import Request
+from ..sockets import AsyncSocket, upload
 from . import runtime
 
 _MAX_IDLE_CONNECTIONS = 128
+_MAX_IDLE_SECONDS = 50  # less than the idle timeouts of nodes and common proxies
 _MAX_LINE_BYTES = 8 << 20
 
 
 class Pool:
     def __init__(self, config: Config, address: str) -> None:
         self.address = address
-        self._config = config
-        self._idle: deque[httpx.AsyncHTTPTransport] = deque()
+        self._endpoint = Endpoint(config, address)
+        self._idle: deque[tuple[AsyncSocket, float]] = deque()  # each connection and its expiry time
         self._closed = False
 
     async def send(self, request: Request, max_silence: float) -> Response:
         """Sends a request once, and returns when the response headers arrive."""
-        if is_upload(request):
+        if request.is_upload:
             return await self._upload(request, max_silence)
-        message = to_httpx(self._config, self.address, request, max_silence)
         # The node may be closing an idle connection, so use one only if the request can be resent.
         connection = self._take_idle() if request.retryable else None
-        connection = connection or httpx.AsyncHTTPTransport(**connection_options(self._config, self.address))
+        connection = connection or await AsyncSocket.connect(self._endpoint)
         try:
-            with translate_errors(self.address):
-                return Response(self, connection, await connection.handle_async_request(message))
+            connection.send(self._endpoint.encode(request), max_silence)
+            decoder = Decoder(self._endpoint, request)
+            while not decoder.status:
+                decoder.feed(await connection.receive())
+            return Response(self, connection, decoder)
         except BaseException as exc:
-            await connection.aclose()
+            connection.close()
             if isinstance(exc, OutcomeUnknown):
-                await self._close_idle()  # they are probably broken too, and the retry must not use one
+                self._close_idle()  # they are probably broken too, and the retry must not use one
             raise
 
     async def _upload(self, request: Request, max_silence: float) -> Response:
         abandoned = threading.Event()
         try:
-            with translate_errors(self.address):
-                response = await runtime.run_blocking(
-                    send_upload, self._config, self.address, request, max_silence, abandoned
-                )
-            return Response(self, None, response)
+            decoder = await runtime.run_blocking(upload, self._endpoint, request, max_silence, abandoned)
+            return Response(self, None, decoder)
         finally:
             abandoned.set()
 
-    async def release(self, connection: httpx.AsyncHTTPTransport) -> None:
-        if len(self._idle) >= _MAX_IDLE_CONNECTIONS:
-            await connection.aclose()
+    def release(self, connection: AsyncSocket, reusable: bool) -> None:
+        if not reusable or len(self._idle) >= _MAX_IDLE_CONNECTIONS:
+            connection.close()
             return
-        self._idle.append(connection)
+        self._idle.append((connection, time.monotonic() + _MAX_IDLE_SECONDS))
         if self._closed:
-            await self._close_idle()
+            self._close_idle()
 
-    async def close(self) -> None:
+    def close(self) -> None:
         """Closes the idle connections now, and the others when their requests finish."""
         self._closed = True
-        await self._close_idle()
+        self._close_idle()
 
-    async def _close_idle(self) -> None:
+    def _close_idle(self) -> None:
         while connection := self._take_idle():
-            await connection.aclose()
+            connection.close()
 
-    def _take_idle(self) -> httpx.AsyncHTTPTransport | None:
-        try:
-            return self._idle.pop()
-        except IndexError:
-            return None
+    def _take_idle(self) -> AsyncSocket | None:
+        while True:
+            try:
+                connection, expires_at = self._idle.pop()
+            except IndexError:
+                return None
+            if time.monotonic() < expires_at and not connection.is_broken():
+                return connection
+            connection.close()
 
 
 class Response:
     """A response whose body has not been read. The caller must close it exactly once."""
 
-    def __init__(self, pool: Pool, connection: httpx.AsyncHTTPTransport | None, response: httpx.Response) -> None:
-        self.address = pool.address
-        self.status = response.status_code
-        self.headers = response.headers
-        self._pool = pool
-        self._connection = connection
-        self._chunks: AsyncIterator[bytes] = response.aiter_bytes()
-        self._finished = False
+    def __init__(self, pool: Pool, connection: AsyncSocket | None, decoder: Decoder) -> None:
+        self.address, self.status, self.headers = pool.address, decoder.status, decoder.headers
+        self._pool, self._connection, self._decoder = pool, connection, decoder
         self._lines: deque[bytes] = deque()
         self._partial_line = b""
 
     async def read_chunk(self) -> bytes:
         """Returns the next part of the body, or b"" at the end."""
-        with translate_errors(self._pool.address):
-            async for chunk in self._chunks:
-                if chunk:
-                    return chunk
-        self._finished = True
-        return b""
+        decoder = self._decoder
+        while self._connection and not (decoder.chunks or decoder.complete):
+            decoder.feed(await self._connection.receive())
+        return decoder.chunks.popleft() if decoder.chunks else b""
 
     async def read_all(self) -> bytes:
         """Returns the whole body and closes the response."""
@@ -118,10 +111,7 @@ class Response:
             await self.aclose()
 
     async def read_line(self) -> bytes | None:
-        """Returns the next complete line, or None at the end.
-
-        The line reader of httpx also splits at U+2028 and U+0085, which JSON strings may contain.
-        """
+        """Returns the next complete line, or None at the end."""
         while not self._lines:
             if not (chunk := await self.read_chunk()):
                 return None
@@ -132,9 +122,5 @@ class Response:
         return self._lines.popleft().removesuffix(b"\r")
 
     async def aclose(self) -> None:
-        if self._connection is None:
-            return
-        if self._finished:
-            await self._pool.release(self._connection)
-        else:
-            await self._connection.aclose()
+        if self._connection:
+            self._pool.release(self._connection, self._decoder.keep_alive)

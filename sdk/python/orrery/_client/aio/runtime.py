@@ -25,14 +25,6 @@ _tasks: set[asyncio.Task[None]] = set()
 run_blocking = asyncio.to_thread
 
 
-def import_backend() -> None:
-    """Imports the modules that httpx would import during its first request."""
-    import httpcore  # noqa: F401
-    from anyio import Lock, connect_tcp, current_time  # noqa: F401
-
-    current_time()  # loads anyio's asyncio backend
-
-
 async def result_of(future: Future[T]) -> T:
     return await future
 

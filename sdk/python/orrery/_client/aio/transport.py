@@ -5,22 +5,19 @@ from __future__ import annotations
 import logging
 import time
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ...errors import Error, error_from_response
 from ..config import Config
-from ..imports import import_lock
 from ..request import Request
 from ..retries import Retries, is_node_failure
 from . import runtime
 from .batcher import Batcher
-
-if TYPE_CHECKING:
-    from .pool import Pool, Response
+from .pool import Pool, Response
 
 _MAX_SILENCE = 1.0  # seconds without a response before a cancelled request makes the client switch nodes
 _MAX_PROBE_TIMEOUT = 3.0  # seconds to wait for a node when the client already has a stale response
-_STALE_HEADER = "Orrery-Stale"
+_STALE_HEADER = "orrery-stale"
 
 log = logging.getLogger("orrery.client")
 
@@ -38,10 +35,6 @@ class Transport:
     """A client's connections and queued submissions in one process or event loop."""
 
     def __init__(self, config: Config, current: CurrentNode) -> None:
-        with import_lock:
-            from .pool import Pool
-
-            runtime.import_backend()
         self._config = config
         self._current = current
         self._pools = [Pool(config, address) for address in config.addresses]
@@ -49,7 +42,7 @@ class Transport:
 
     async def close(self) -> None:
         for pool in self._pools:
-            await pool.close()
+            pool.close()
 
     async def send(self, request: Request) -> Any:
         """Sends a request and returns the decoded JSON response."""

@@ -2,49 +2,48 @@
 
 """Keeps the connections to one node.
 
-Each connection is an httpx transport that serves one request at a time. A shared transport scans
-all of its connections for every request, which is slow with hundreds of long polls.
-
-Unlike an httpx client, a transport never follows redirects or reads proxy settings, so a token
-reaches only the configured addresses.
+The client never follows redirects or reads proxy settings, so a token reaches only the configured
+addresses.
 """
 
 from __future__ import annotations
 
 import threading
+import time
 from collections import deque
-from collections.abc import Iterator
-
-import httpx
 
 from ...errors import Internal, OutcomeUnknown
 from ..config import Config
-from ..http import connection_options, is_upload, send_upload, to_httpx, translate_errors
+from ..http import Decoder, Endpoint
 from ..request import Request
+from ..sockets import Socket, upload
 from . import runtime
 
 _MAX_IDLE_CONNECTIONS = 128
+_MAX_IDLE_SECONDS = 50  # less than the idle timeouts of nodes and common proxies
 _MAX_LINE_BYTES = 8 << 20
 
 
 class Pool:
     def __init__(self, config: Config, address: str) -> None:
         self.address = address
-        self._config = config
-        self._idle: deque[httpx.HTTPTransport] = deque()
+        self._endpoint = Endpoint(config, address)
+        self._idle: deque[tuple[Socket, float]] = deque()  # each connection and its expiry time
         self._closed = False
 
     def send(self, request: Request, max_silence: float) -> Response:
         """Sends a request once, and returns when the response headers arrive."""
-        if is_upload(request):
+        if request.is_upload:
             return self._upload(request, max_silence)
-        message = to_httpx(self._config, self.address, request, max_silence)
         # The node may be closing an idle connection, so use one only if the request can be resent.
         connection = self._take_idle() if request.retryable else None
-        connection = connection or httpx.HTTPTransport(**connection_options(self._config, self.address))
+        connection = connection or Socket.connect(self._endpoint)
         try:
-            with translate_errors(self.address):
-                return Response(self, connection, connection.handle_request(message))
+            connection.send(self._endpoint.encode(request), max_silence)
+            decoder = Decoder(self._endpoint, request)
+            while not decoder.status:
+                decoder.feed(connection.receive())
+            return Response(self, connection, decoder)
         except BaseException as exc:
             connection.close()
             if isinstance(exc, OutcomeUnknown):
@@ -54,19 +53,16 @@ class Pool:
     def _upload(self, request: Request, max_silence: float) -> Response:
         abandoned = threading.Event()
         try:
-            with translate_errors(self.address):
-                response = runtime.run_blocking(
-                    send_upload, self._config, self.address, request, max_silence, abandoned
-                )
-            return Response(self, None, response)
+            decoder = runtime.run_blocking(upload, self._endpoint, request, max_silence, abandoned)
+            return Response(self, None, decoder)
         finally:
             abandoned.set()
 
-    def release(self, connection: httpx.HTTPTransport) -> None:
-        if len(self._idle) >= _MAX_IDLE_CONNECTIONS:
+    def release(self, connection: Socket, reusable: bool) -> None:
+        if not reusable or len(self._idle) >= _MAX_IDLE_CONNECTIONS:
             connection.close()
             return
-        self._idle.append(connection)
+        self._idle.append((connection, time.monotonic() + _MAX_IDLE_SECONDS))
         if self._closed:
             self._close_idle()
 
@@ -79,35 +75,32 @@ class Pool:
         while connection := self._take_idle():
             connection.close()
 
-    def _take_idle(self) -> httpx.HTTPTransport | None:
-        try:
-            return self._idle.pop()
-        except IndexError:
-            return None
+    def _take_idle(self) -> Socket | None:
+        while True:
+            try:
+                connection, expires_at = self._idle.pop()
+            except IndexError:
+                return None
+            if time.monotonic() < expires_at and not connection.is_broken():
+                return connection
+            connection.close()
 
 
 class Response:
     """A response whose body has not been read. The caller must close it exactly once."""
 
-    def __init__(self, pool: Pool, connection: httpx.HTTPTransport | None, response: httpx.Response) -> None:
-        self.address = pool.address
-        self.status = response.status_code
-        self.headers = response.headers
-        self._pool = pool
-        self._connection = connection
-        self._chunks: Iterator[bytes] = response.iter_bytes()
-        self._finished = False
+    def __init__(self, pool: Pool, connection: Socket | None, decoder: Decoder) -> None:
+        self.address, self.status, self.headers = pool.address, decoder.status, decoder.headers
+        self._pool, self._connection, self._decoder = pool, connection, decoder
         self._lines: deque[bytes] = deque()
         self._partial_line = b""
 
     def read_chunk(self) -> bytes:
         """Returns the next part of the body, or b"" at the end."""
-        with translate_errors(self._pool.address):
-            for chunk in self._chunks:
-                if chunk:
-                    return chunk
-        self._finished = True
-        return b""
+        decoder = self._decoder
+        while self._connection and not (decoder.chunks or decoder.complete):
+            decoder.feed(self._connection.receive())
+        return decoder.chunks.popleft() if decoder.chunks else b""
 
     def read_all(self) -> bytes:
         """Returns the whole body and closes the response."""
@@ -120,10 +113,7 @@ class Response:
             self.close()
 
     def read_line(self) -> bytes | None:
-        """Returns the next complete line, or None at the end.
-
-        The line reader of httpx also splits at U+2028 and U+0085, which JSON strings may contain.
-        """
+        """Returns the next complete line, or None at the end."""
         while not self._lines:
             if not (chunk := self.read_chunk()):
                 return None
@@ -134,9 +124,5 @@ class Response:
         return self._lines.popleft().removesuffix(b"\r")
 
     def close(self) -> None:
-        if self._connection is None:
-            return
-        if self._finished:
-            self._pool.release(self._connection)
-        else:
-            self._connection.close()
+        if self._connection:
+            self._pool.release(self._connection, self._decoder.keep_alive)

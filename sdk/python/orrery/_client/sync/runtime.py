@@ -20,11 +20,6 @@ T = TypeVar("T")
 C = TypeVar("C", bound=_Closable)
 
 
-def import_backend() -> None:
-    """Imports the modules that httpx would import during its first request."""
-    import httpcore  # noqa: F401
-
-
 def run_blocking(function: Callable[..., T], *args: Any) -> T:
     return function(*args)
 
