@@ -13,7 +13,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/secret"
+	"github.com/orrery-io/orrery/internal/overload/retryafter"
 	"github.com/orrery-io/orrery/internal/sys/sockets"
 	"github.com/orrery-io/orrery/internal/telemetry/traceparent"
 	"github.com/orrery-io/orrery/internal/wire/payloads"
@@ -138,17 +138,6 @@ func (e *sendError) Error() string { return e.message }
 // RetryAfter returns the delay that the receiver requested, or zero.
 func (e *sendError) RetryAfter() time.Duration { return e.retryAfter }
 
-// parseRetryAfter parses a number of seconds or an HTTP date. It returns zero for anything else.
-func parseRetryAfter(text string) time.Duration {
-	if seconds, err := strconv.ParseInt(text, 10, 32); err == nil {
-		return time.Duration(max(seconds, 0)) * time.Second
-	}
-	if at, err := http.ParseTime(text); err == nil {
-		return max(time.Until(at), 0)
-	}
-	return 0
-}
-
 // maskError removes secrets from an error, which can quote any part of a response.
 func maskError(err error, secrets map[string]string) *sendError {
 	masked := &sendError{kind: unreachableKind, message: err.Error()}
@@ -190,7 +179,7 @@ func roundTrip(ctx context.Context, client *http.Client, n *workflow.NotifyReque
 		return nil, err
 	}
 	defer resp.Body.Close()
-	retryAfter := parseRetryAfter(resp.Header.Get("Retry-After"))
+	retryAfter, _ := retryafter.Parse(resp.Header)
 	resp.Header, resp.Trailer = nil, nil // free the headers, because the body may be slow to arrive
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {

@@ -14,11 +14,11 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/overload/retryafter"
 	"github.com/orrery-io/orrery/internal/wire/payloads"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -249,7 +249,7 @@ func unexpectedStatusError(resp *http.Response, body []byte) error {
 	if !isRetryableStatus(resp.StatusCode) {
 		return agent.Permanent(err)
 	}
-	if wait, ok := parseRetryAfter(resp.Header.Get("Retry-After")); ok {
+	if wait, ok := retryafter.Parse(resp.Header); ok {
 		return agent.RetryAfter(err, min(wait, maxRetryAfter))
 	}
 	return err
@@ -261,15 +261,6 @@ func isRetryableStatus(code int) bool {
 		return true
 	}
 	return code >= 500 && code != http.StatusNotImplemented
-}
-
-// parseRetryAfter parses a Retry-After header, which is a number of seconds or an HTTP date.
-func parseRetryAfter(text string) (time.Duration, bool) {
-	if seconds, err := strconv.ParseUint(text, 10, 31); err == nil {
-		return time.Duration(seconds) * time.Second, true
-	}
-	at, err := http.ParseTime(text)
-	return time.Until(at), err == nil
 }
 
 // newHTTPResult builds the job's result. A JSON body is embedded as JSON instead of as a string,

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/overload/retryafter"
 	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -182,7 +183,7 @@ func (e *pushEndpoint) send(req *http.Request, connectTimeout time.Duration) *pu
 	}
 	defer resp.Body.Close()
 	r := &pushResponse{connected: true, status: resp.StatusCode}
-	if wait, ok := parseRetryAfter(resp.Header.Get("Retry-After")); ok {
+	if wait, ok := retryafter.Parse(resp.Header); ok {
 		r.retryAfter = min(max(wait, time.Millisecond), maxRetryAfter)
 	}
 	r.body, r.err = io.ReadAll(io.LimitReader(resp.Body, maxMessageBytes+1))
