@@ -120,12 +120,15 @@ func Unquote(b []byte) (string, error) {
 	if b = Trim(b); len(b) < 2 || b[0] != '"' {
 		return "", errNotString
 	}
-	if bytes.IndexByte(b, '\\') >= 0 {
-		var s string
-		err := json.Unmarshal(b, &s)
-		return s, err
+	if bytes.IndexByte(b, '\\') < 0 {
+		return string(b[1 : len(b)-1]), nil
 	}
-	return string(b[1 : len(b)-1]), nil
+	if text, err := jsontext.AppendUnquote(nil, b); err == nil {
+		return string(text), nil
+	}
+	var s string
+	err := json.Unmarshal(b, &s) // slower, but tolerates unpaired surrogates
+	return s, err
 }
 
 // Fields is like [Members], but decodes the keys.
