@@ -51,7 +51,7 @@ func check(v reflect.Value, depth int) error {
 		switch t := v.Type(); {
 		case !hasMarshaler(reflect.PointerTo(t)):
 			return checkContents(v, depth+1)
-		case !hasMarshaler(t) && !v.CanAddr():
+		case !v.CanAddr() && !hasMarshaler(t):
 			return fmt.Errorf("the marshaler of %s has a pointer receiver and would be ignored; use a pointer", t)
 		}
 	}
@@ -64,7 +64,11 @@ func hasMarshaler(t reflect.Type) bool {
 	if t.NumMethod() == 0 || t.Kind() == reflect.Pointer && t.Elem().PkgPath() == reflect.TypeFor[api.Submission]().PkgPath() {
 		return false
 	}
-	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+	switch reflect.Zero(t).Interface().(type) { // unlike t.Implements, a type switch is cached
+	case json.Marshaler, encoding.TextMarshaler:
+		return true
+	}
+	return false
 }
 
 func checkContents(v reflect.Value, depth int) (err error) {
