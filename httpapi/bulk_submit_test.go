@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -80,6 +81,18 @@ func TestBulkSubmitReturnsRows(t *testing.T) {
 			if a.Items[0].Job == nil || a.Items[1].Status != want {
 				t.Errorf("with %s: got %+v, want JSON items with individual statuses", second, a.Items)
 			}
+		}
+	})
+}
+
+func TestSubmitReturnsNewJobAsRow(t *testing.T) {
+	withAPI(t, func(t *testing.T, b *testAPI) {
+		const body, accept = `{"type":"a","payload":2,"idempotency_key":"k"}`, model.RowsMediaType + ", application/json"
+		jobs, err := model.DecodeJobRows(b.post("/v1/jobs", body, "Accept", accept).wantStatus(201).body)
+		var existing job.Job
+		b.post("/v1/jobs", body, "Accept", accept).wantStatus(200).decode(&existing)
+		if len(jobs) != 1 || !reflect.DeepEqual(jobs[0].Public(), &existing) {
+			t.Errorf("got %+v, %v; want one row that equals %+v", jobs, err, existing)
 		}
 	})
 }

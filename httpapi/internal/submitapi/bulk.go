@@ -88,8 +88,8 @@ func (h *Handler) SubmitBulk(x *rest.Exchange, to BatchTarget) error {
 	}
 	if rest.WantsRepresentation(x.Request) {
 		jobs := h.readSubmittedJobs(x, result.Items, !atomic && x.ApplyOmitPayload())
-		if allItemsCreated(result) && !slices.Contains(jobs, nil) && strings.HasPrefix(x.Request.Header.Get("Accept"), model.RowsMediaType+",") {
-			return h.writeBinaryJobRows(x, jobs)
+		if allItemsCreated(result) && !slices.Contains(jobs, nil) && prefersRows(x) {
+			return writeJobRows(x, http.StatusOK, jobs...)
 		}
 		for i, j := range jobs {
 			result.Items[i].Job = j.Public()
@@ -103,8 +103,13 @@ func allItemsCreated(b *api.BatchResult) bool {
 	return !slices.ContainsFunc(b.Items, func(item api.BatchItem) bool { return item.Status != http.StatusCreated })
 }
 
-// writeBinaryJobRows responds with jobs encoded as model.RowsMediaType.
-func (h *Handler) writeBinaryJobRows(x *rest.Exchange, jobs []*model.Job) error {
+// prefersRows reports whether the Accept header lists model.RowsMediaType first, followed by a fallback.
+func prefersRows(x *rest.Exchange) bool {
+	return strings.HasPrefix(x.Request.Header.Get("Accept"), model.RowsMediaType+",")
+}
+
+// writeJobRows responds with jobs encoded as model.RowsMediaType.
+func writeJobRows(x *rest.Exchange, status int, jobs ...*model.Job) error {
 	b := rest.GetBuffer()
 	defer rest.PutBuffer(b)
 	rows, err := model.AppendJobRows(b.AvailableBuffer(), jobs)
@@ -112,7 +117,7 @@ func (h *Handler) writeBinaryJobRows(x *rest.Exchange, jobs []*model.Job) error 
 		return err
 	}
 	b.Write(rows)
-	x.WriteBody(http.StatusOK, model.RowsMediaType, b)
+	x.WriteBody(status, model.RowsMediaType, b)
 	return nil
 }
 

@@ -45,11 +45,15 @@ func (h *Handler) submitRoutes() []rest.Route {
 				{Name: "traceparent", In: "header", Doc: "The W3C trace context, which is stored with the job and passed to the handler."},
 			},
 			RequestBodyType: reflect.TypeFor[api.Submission](),
-			Returns:         "The submission matched an existing job, whose URL is in the Content-Location header. The Orrery-Deduplication header has one of these values: `returned` (for a unique job), `replaced`, `debounced` or `collected`. If that header is absent, the idempotency key was already used with the same body.",
-			Created:         "The job was created. The Location header has its URL.",
-			ErrorStatuses:   []int{http.StatusConflict},
-			CurlExample:     `$ORRERY/v1/jobs -H 'Prefer: wait=30' --json '{"type":"echo","payload":{"hello":"world"}}'`,
-			Handler:         rest.Out(h.submitJob),
+			SuccessResponses: []rest.ResponseSpec{
+				{Status: http.StatusOK, JSONBodyType: reflect.TypeFor[*model.Job](), Doc: "The submission matched an existing job, whose URL is in the Content-Location header. The Orrery-Deduplication header has one of these values: `returned` (for a unique job), `replaced`, `debounced` or `collected`. If that header is absent, the idempotency key was already used with the same body."},
+				{Status: http.StatusCreated, JSONBodyType: reflect.TypeFor[*model.Job](), Doc: "The job was created. The Location header has its URL.", DocsByMediaType: map[string]string{
+					model.RowsMediaType: "The job in the binary format that the Go client uses. Returned only if the Accept header lists this media type before JSON.",
+				}},
+			},
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `$ORRERY/v1/jobs -H 'Prefer: wait=30' --json '{"type":"echo","payload":{"hello":"world"}}'`,
+			Handler:       rest.Raw(h.serveSubmission),
 		},
 		{
 			Pattern: "POST /v1/jobs/batch", OperationID: "submitBatch", Permission: access.Submit,

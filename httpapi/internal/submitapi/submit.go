@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/http"
 	"strconv"
 	"time"
 
@@ -18,8 +19,24 @@ import (
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
-// submitJob serves POST /v1/jobs, which is the API's hot path. It decodes and admits the job,
-// proposes the command and writes the response.
+// serveSubmission serves POST /v1/jobs, which is the API's hot path.
+func (h *Handler) serveSubmission(x *rest.Exchange) error {
+	if _, err := x.Negotiate(rest.MediaJSON); err != nil {
+		return err
+	}
+	switch j, err := h.submitJob(x); {
+	case err != nil:
+		return err
+	case !x.Created:
+		return x.WriteJSON(http.StatusOK, j)
+	case prefersRows(x):
+		return writeJobRows(x, http.StatusCreated, j)
+	default:
+		return x.WriteJSON(http.StatusCreated, j)
+	}
+}
+
+// submitJob decodes and admits the job, proposes the command and returns the stored job.
 func (h *Handler) submitJob(x *rest.Exchange) (*model.Job, error) {
 	wait := x.RequestedWait()
 	if err := x.Query.Err(); err != nil {

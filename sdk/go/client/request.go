@@ -137,8 +137,13 @@ func (c *Client) do(ctx context.Context, r request, out any) error {
 
 // decodeResponse decodes a response body with the given media type into out.
 func decodeResponse(media string, data []byte, out any) error {
-	if res, ok := out.(*api.BatchResult); ok && media == model.RowsMediaType {
-		return decodeBatchResultRows(res, data)
+	if media == model.RowsMediaType {
+		switch out := out.(type) {
+		case *api.BatchResult:
+			return decodeBatchResultRows(out, data)
+		case *job.Job:
+			return decodeJobRow(out, data)
+		}
 	}
 	return json.Unmarshal(data, out)
 }
@@ -386,7 +391,9 @@ func (c *Client) sendOnce(ctx context.Context, addr string, r request, body []by
 		}
 		return nil, transportError(addr, err)
 	}
-	timer.Reset(time.Until(deadline))
+	if r.responseTimeout > 0 {
+		timer.Reset(time.Until(deadline))
+	}
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
 		defer stop()
 		defer resp.Body.Close()

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -67,8 +68,9 @@ func (c *Client) submitUnbatched(ctx context.Context, body encodedBody) (*job.Jo
 	j := newJobToDecodeInto()
 	var header http.Header
 	r := request{method: http.MethodPost, path: "/v1/jobs", body: body, idempotent: true, responseHeaderOut: &header}
+	r.header = http.Header{"Accept": {acceptRows}}
 	if len(body) >= minOmittedPayloadBytes {
-		r.header = http.Header{"Prefer": {preferOmitPayload}}
+		r.header.Set("Prefer", preferOmitPayload)
 	}
 	if err := c.do(ctx, r, j); err != nil {
 		return nil, err
@@ -123,6 +125,19 @@ func (c *Client) SubmitAndWait(ctx context.Context, s api.Submission) (*job.Job,
 type BatchOptions struct {
 	// Atomic makes the request all-or-nothing: if any job is rejected, no jobs are submitted.
 	Atomic bool
+}
+
+// acceptRows asks the node to return new jobs in the binary row format.
+const acceptRows = model.RowsMediaType + ", application/json"
+
+// decodeJobRow decodes the response to one submission in the binary row format.
+func decodeJobRow(j *job.Job, data []byte) error {
+	jobs, err := model.DecodeJobRows(data)
+	if len(jobs) != 1 {
+		return cmp.Or(err, fmt.Errorf("it has %d jobs instead of one", len(jobs)))
+	}
+	*j = *jobs[0].Public()
+	return nil
 }
 
 // decodeBatchResultRows decodes a batch response in the binary row format. A node uses this format

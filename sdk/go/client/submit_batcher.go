@@ -11,7 +11,6 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/model"
 )
 
 const (
@@ -253,7 +252,7 @@ func (c *Client) submitPendingAsBatch(ctx context.Context, batch []*pendingSubmi
 		bodies[i] = s.body
 	}
 	body := jsonArray(bodies)
-	header := http.Header{"Prefer": {"return=representation"}, "Accept": {model.RowsMediaType + ", application/json"}}
+	header := http.Header{"Prefer": {"return=representation"}, "Accept": {acceptRows}}
 	if len(body) >= len(batch)*minOmittedPayloadBytes {
 		header.Add("Prefer", preferOmitPayload)
 	}

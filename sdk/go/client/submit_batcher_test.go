@@ -47,6 +47,11 @@ func (b *fakeSubmitTransport) RoundTrip(r *http.Request) (*http.Response, error)
 	w := httptest.NewRecorder()
 	w.Header().Set("Content-Type", "application/json")
 	switch {
+	case r.URL.Path == "/v1/jobs" && strings.Contains(string(body), `"row`):
+		row, _ := model.AppendJobRows(nil, []*model.Job{{Spec: &model.Spec{Type: b.resultForSubmission(body, false).Job.Type}}})
+		preferred, _, _ := strings.Cut(r.Header.Get("Accept"), ",")
+		w.Header().Set("Content-Type", preferred)
+		_, _ = w.Write(row)
 	case r.URL.Path == "/v1/jobs":
 		item := b.resultForSubmission(body, false)
 		w.WriteHeader(item.Status)
