@@ -3,11 +3,11 @@ package wire
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/go-json-experiment/json/v1"
 	"github.com/tinylib/msgp/msgp"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -125,7 +125,7 @@ func decodeMsgpack(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) 
 
 func decodeJSON(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) {
 	if !job.JSON(b).Valid() {
-		// encoding/json describes the mistake, and tolerates invalid UTF-8.
+		// Unmarshal describes the mistake, and tolerates invalid UTF-8.
 		if err := json.Unmarshal(b, new(json.RawMessage)); err != nil {
 			return nil, malformed("%v", err)
 		}

@@ -241,7 +241,7 @@ func TestDecodeFrameRejectsInvalidInput(t *testing.T) {
 		{"numbers instead of messages", Msgpack, "\x91\x01", DecodeLimits{}, ErrMalformed, "message 0"},
 		{"truncated frame", JSON, `[{"ack":{"job":1`, DecodeLimits{}, ErrMalformed, "unexpected end"},
 		{"unterminated string", JSON, `[{"ack`, DecodeLimits{}, ErrMalformed, "unexpected end"},
-		{"unterminated escape", JSON, `[{"ack\`, DecodeLimits{}, ErrMalformed, "invalid character"},
+		{"unterminated escape", JSON, `[{"ack\`, DecodeLimits{}, ErrMalformed, "unexpected end"},
 		{"truncated value", Msgpack, "\x91\x81\xa3ac", DecodeLimits{}, ErrMalformed, "unexpected end"},
 		{"truncated header", Msgpack, "\xdd\x00\x00", DecodeLimits{}, ErrMalformed, "unexpected end"},
 		{"trailing data", JSON, `[] x`, DecodeLimits{}, ErrMalformed, "invalid character"},

@@ -10,7 +10,7 @@ import (
 )
 
 // userFields names the fields that hold user JSON. The limits do not apply to their values, because
-// encoding/json copies them without decoding them.
+// Unmarshal copies them without decoding them.
 var userFields = []string{`"payload"`, `"result"`, `"data"`, `"desired"`, `"difference"`, `"reported"`, `"schedule"`, `"jobs"`}
 
 // messageDepth is the nesting depth of a message in a frame.
