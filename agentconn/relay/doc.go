@@ -18,7 +18,7 @@
 //	relay.go          Relay, its dependencies and the RPC methods between nodes
 //	envelopes.go      forwarding between agents and the leader
 //	resync.go         leader tracking and re-announcement of sessions
-//	heartbeats.go     batching of idle heartbeats
+//	heartbeats.go     batching of heartbeats and announcements
 //	call.go           calls to agents on any node; call_input.go streams their input
 //	log_stream.go     live job logs; output.go streams job output
 //	user_messages.go  messages to and from agents

@@ -13,12 +13,12 @@ import (
 // SendToLeader forwards envelopes from this node's agents to the leader. The hub calls it through
 // agentconn.Config.SendToLeader.
 func (r *Relay) SendToLeader(envs []wire.Envelope) {
-	if len(envs) != 1 || !isIdleHeartbeat(&envs[0]) || !r.batchHeartbeat(&envs[0]) {
+	if !r.addToBatch(envs) {
 		r.forwardToLeader(envs)
 	}
 }
 
-// forwardToLeader sends envelopes to the leader without batching heartbeats.
+// forwardToLeader sends envelopes to the leader immediately.
 func (r *Relay) forwardToLeader(envs []wire.Envelope) {
 	switch l := r.leadershipSnapshot.Load(); {
 	case l.leaderID == r.nodeID:

@@ -7,58 +7,60 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// heartbeatBatchInterval is how long idle heartbeats are collected before they are sent together.
-// When many agents are idle, these heartbeats make up most of the traffic. They are not urgent, so
-// a short delay is harmless.
-const heartbeatBatchInterval = 50 * time.Millisecond
+// In each heartbeatBatchInterval, the first unbatchedHeartbeats heartbeats and announcements are sent
+// immediately, so a small fleet never waits. The rest are sent together, and share a message between
+// the nodes, a leadership confirmation and, for new sessions, a log entry.
+const (
+	heartbeatBatchInterval = 50 * time.Millisecond
+	unbatchedHeartbeats    = 8
+	maxHeartbeatBatch      = 1024
+)
 
-// idleHeartbeatBatch buffers the heartbeats of agents that hold no attempts. The first heartbeat is
-// sent immediately. Further heartbeats within heartbeatBatchInterval are buffered and sent
-// together.
-//
-// Later messages can overtake a buffered heartbeat. The agent may therefore hold an attempt by the
-// time its empty heartbeat reaches the leader. This is safe, because the leader expects a heartbeat
-// to list only the attempts that were dispatched before it was sent.
-type idleHeartbeatBatch struct {
-	mu           sync.Mutex
-	timerRunning bool
-	envelopes    []wire.Envelope
+// heartbeatBatch buffers heartbeats and announcements. Its mutex is held while the buffer is sent,
+// so that later envelopes cannot overtake it.
+type heartbeatBatch struct {
+	mu          sync.Mutex
+	envelopes   []wire.Envelope
+	intervalEnd time.Time
+	count       int // in the current interval
 }
 
-// isIdleHeartbeat reports whether an envelope contains only a heartbeat that lists no attempts.
-func isIdleHeartbeat(e *wire.Envelope) bool {
-	if e.OpenSessionHello != nil || e.CloseSessionError != nil || len(e.Messages) != 1 {
-		return false
-	}
-	h := e.Messages[0].Heartbeat
-	return h != nil && len(h.HeldAttempts)+len(h.UnackedResults) == 0
+// canBatch reports whether an envelope is an announcement or contains only a heartbeat.
+func canBatch(e *wire.Envelope) bool {
+	return e.OpenSessionHello != nil || len(e.Messages) == 1 && e.Messages[0].Heartbeat != nil
 }
 
-// batchHeartbeat buffers a heartbeat. It returns false if the caller must send it immediately.
-func (r *Relay) batchHeartbeat(e *wire.Envelope) bool {
-	b := &r.idleHeartbeats
+// addToBatch buffers envs if they can wait. Otherwise it sends the buffered envelopes and returns
+// false, and the caller must send envs.
+func (r *Relay) addToBatch(envs []wire.Envelope) bool {
+	b := &r.heartbeats
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.timerRunning {
-		b.envelopes = append(b.envelopes, *e)
-		return true
+	if len(envs) == 1 && canBatch(&envs[0]) {
+		now := time.Now()
+		if !now.Before(b.intervalEnd) {
+			b.intervalEnd, b.count = now.Add(heartbeatBatchInterval), 0
+		}
+		if b.count++; b.count == unbatchedHeartbeats+1 {
+			time.AfterFunc(b.intervalEnd.Sub(now), func() {
+				b.mu.Lock()
+				defer b.mu.Unlock()
+				r.sendBatch()
+			})
+		}
+		if b.count > unbatchedHeartbeats && len(b.envelopes) < maxHeartbeatBatch {
+			b.envelopes = append(b.envelopes, envs[0])
+			return true
+		}
 	}
-	b.timerRunning = true
-	time.AfterFunc(heartbeatBatchInterval, r.flushHeartbeats)
+	r.sendBatch()
 	return false
 }
 
-// flushHeartbeats sends the buffered heartbeats to the leader.
-func (r *Relay) flushHeartbeats() {
-	b := &r.idleHeartbeats
-	b.mu.Lock()
-	envs := b.envelopes
-	b.envelopes = make([]wire.Envelope, 0, len(envs))
-	if b.timerRunning = len(envs) > 0; b.timerRunning {
-		time.AfterFunc(heartbeatBatchInterval, r.flushHeartbeats)
-	}
-	b.mu.Unlock()
-	if len(envs) > 0 {
-		r.forwardToLeader(envs)
+// sendBatch sends the buffered envelopes to the leader. r.heartbeats.mu must be held.
+func (r *Relay) sendBatch() {
+	if b := &r.heartbeats; len(b.envelopes) > 0 {
+		r.forwardToLeader(b.envelopes)
+		b.envelopes = make([]wire.Envelope, 0, len(b.envelopes))
 	}
 }

@@ -26,28 +26,26 @@ func (s *recordingScheduler) takeBatchSizes() (sizes []int) {
 	return sizes
 }
 
-// A burst of idle heartbeats reaches the leader in a batch, but a lone heartbeat is sent
-// immediately.
-func TestIdleHeartbeatsAreBatched(t *testing.T) {
+func TestBurstOfHeartbeatsIsBatchedInOrder(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		leader := &recordingScheduler{batchSizes: make(chan int, 200)}
 		r := New(Config{NodeID: "n1", Log: slog.New(slog.DiscardHandler)})
 		r.Bind(nil, leader)
 		r.leadershipSnapshot.Store(&leadershipView{leaderID: "n1", isLocal: true})
-		send := func(h *wire.Heartbeat) { r.SendToLeader([]wire.Envelope{{Messages: []wire.Message{{Heartbeat: h}}}}) }
-		for range 100 {
-			send(&wire.Heartbeat{Seq: 1})
+		heartbeat := wire.Envelope{Messages: []wire.Message{{Heartbeat: &wire.Heartbeat{HeldAttempts: []wire.HeldAttempt{{Job: 1, Fence: 2}}}}}}
+		send := func(n int, e wire.Envelope) {
+			for range n {
+				r.SendToLeader([]wire.Envelope{e})
+			}
 		}
-		send(&wire.Heartbeat{Seq: 1, HeldAttempts: []wire.HeldAttempt{{Job: 1, Fence: 2}}}) // this heartbeat renews an attempt's lease, so it must be sent immediately
-		if got, want := leader.takeBatchSizes(), []int{1, 1}; !slices.Equal(got, want) {
-			t.Errorf("before the batch interval: got batch sizes %v, want %v", got, want)
-		}
-		time.Sleep(10 * heartbeatBatchInterval)
-		synctest.Wait()
-		send(&wire.Heartbeat{Seq: 2})
-		if got, want := leader.takeBatchSizes(), []int{99, 1}; !slices.Equal(got, want) {
-			t.Errorf("after the batch interval: got batch sizes %v, want %v", got, want)
+		send(unbatchedHeartbeats+50, heartbeat)
+		send(1, wire.Envelope{Messages: []wire.Message{{Ack: &wire.Ack{}}}}) // must neither wait nor overtake
+		send(30, wire.Envelope{OpenSessionHello: &wire.Hello{}})
+		time.Sleep(2 * heartbeatBatchInterval)
+		send(1, heartbeat)
+		if got, want := leader.takeBatchSizes(), append(slices.Repeat([]int{1}, unbatchedHeartbeats), 50, 1, 30, 1); !slices.Equal(got, want) {
+			t.Errorf("got batch sizes %v, want %v", got, want)
 		}
 	})
 }

@@ -85,7 +85,7 @@ type Relay struct {
 	leadershipSnapshot atomic.Pointer[leadershipView]
 	agentLoadCache     agentLoadCache
 	callInputs         sync.Map // *agentconn.CallInputReader by ID, until the agents' node fetches it
-	idleHeartbeats     idleHeartbeatBatch
+	heartbeats         heartbeatBatch
 
 	// These channels ask the Run method to resynchronize sessions. After a signal on resyncSoon,
 	// Run first waits for resyncRetryInterval. After a signal on resyncNow, Run resynchronizes
