@@ -3,14 +3,19 @@
 package server
 
 import (
+	"bufio"
+	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -18,7 +23,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -49,12 +53,14 @@ func runChildFleet(stopped context.Context, child childConfig) error {
 		}
 		cfg := agent.Config{
 			Addrs: strings.Split(child.Args[2], ","), ID: fmt.Sprintf("a%s-%d", process, i), Slots: 1, Log: slog.New(slog.DiscardHandler),
-			HTTP: httpClientFrom(fmt.Sprintf("127.%s.0.%d", process, 1+i%100)), Hooks: outages.hooks(func() { <-connecting }),
+			Hooks: outages.hooks(func() { <-connecting }),
 		}
+		dialer := dialerFrom(fmt.Sprintf("127.%s.0.%d", process, 1+i%100))
 		if i%sdkAgentInterval == 0 {
+			cfg.HTTP = &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext}}
 			go runHoldingAgent(context.WithoutCancel(ctx), cfg, fail)
 		} else {
-			go (&minimalAgent{cfg: cfg, fail: fail}).run(context.WithoutCancel(ctx))
+			go (&minimalAgent{cfg: cfg, dialer: dialer, stats: &outages, fail: fail}).run(context.WithoutCancel(ctx))
 		}
 	}
 	fmt.Println("ready")
@@ -86,15 +92,18 @@ func runHoldingAgent(ctx context.Context, cfg agent.Config, fail func(error)) {
 
 // minimalAgent holds one job. It has the SDK's heartbeats, lease deadline, dial timeout and backoff.
 type minimalAgent struct {
-	cfg  agent.Config
-	fail func(error)
+	cfg    agent.Config
+	dialer *net.Dialer
+	stats  *outageStats
+	fail   func(error)
 
 	mu                sync.Mutex
-	conn              *websocket.Conn // nil until the session's first welcome
+	conn              net.Conn // nil until the session's first welcome
 	welcome           wire.Welcome
 	held              []wire.HeldAttempt
 	dispatchSeq       uint64
 	heartbeatTimes    []time.Time // indexed by sequence number minus 1
+	deadline          time.Time
 	heartbeat, expiry *time.Timer
 }
 
@@ -103,7 +112,7 @@ func (a *minimalAgent) run(ctx context.Context) {
 	a.heartbeat = time.AfterFunc(time.Hour, func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		a.sendHeartbeat(ctx)
+		a.sendHeartbeat()
 	})
 	const minBackoff = 100 * time.Millisecond
 	order, backoff := rand.Perm(len(a.cfg.Addrs)), minBackoff
@@ -125,24 +134,18 @@ func (a *minimalAgent) run(ctx context.Context) {
 
 func (a *minimalAgent) runSession(ctx context.Context, addr string) error {
 	lease := time.Duration(a.welcome.LeaseMillis) * time.Millisecond
-	dialCtx, cancel := context.WithTimeout(ctx, min(max(lease/5, 3*time.Second), 10*time.Second))
-	conn, _, err := websocket.Dial(dialCtx, addr+wire.ConnectPath, &websocket.DialOptions{HTTPClient: a.cfg.HTTP, Subprotocols: []string{wire.Msgpack.Subprotocol()}})
-	cancel()
+	conn, frames, err := dialWebSocket(ctx, a.dialer, addr, min(max(lease/5, 3*time.Second), 10*time.Second))
 	if err != nil {
-		failedDials.Add(1)
-		if errors.Is(err, context.DeadlineExceeded) {
-			timedOutDials.Add(1)
-		}
 		return err
 	}
-	defer conn.CloseNow()
+	defer conn.Close()
 	helloAt := time.Now()
-	a.send(ctx, conn, wire.Message{Hello: &wire.Hello{
+	a.send(conn, wire.Message{Hello: &wire.Hello{
 		ProtocolVersion: wire.ProtocolVersion, ID: a.cfg.ID, Slots: 1, Capabilities: []job.Capability{{Type: "hold"}},
 		ClusterID: a.welcome.ClusterID, HeldAttempts: a.held, HighestDispatchSeq: a.dispatchSeq,
 	}})
 	for {
-		_, frame, err := conn.Read(ctx)
+		frame, err := readWebSocketFrame(frames)
 		if err != nil {
 			return err
 		}
@@ -151,12 +154,12 @@ func (a *minimalAgent) runSession(ctx context.Context, addr string) error {
 			return err
 		}
 		for i := range messages {
-			a.handle(ctx, conn, &messages[i], helloAt)
+			a.handle(conn, &messages[i], helloAt)
 		}
 	}
 }
 
-func (a *minimalAgent) handle(ctx context.Context, conn *websocket.Conn, m *wire.Message, helloAt time.Time) {
+func (a *minimalAgent) handle(conn net.Conn, m *wire.Message, helloAt time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var revoked []wire.HeldAttempt
@@ -167,8 +170,10 @@ func (a *minimalAgent) handle(ctx context.Context, conn *websocket.Conn, m *wire
 			a.conn = conn
 			a.renewLease(helloAt)
 			a.cfg.Hooks.Connected("")
+		} else {
+			a.stats.repeatedWelcomes.Add(1)
 		}
-		a.sendHeartbeat(ctx)
+		a.sendHeartbeat()
 	case m.HeartbeatAck != nil:
 		revoked, a.dispatchSeq = m.HeartbeatAck.RevokedAttempts, max(a.dispatchSeq, m.HeartbeatAck.DispatchSeq)
 		a.renewLease(a.heartbeatTimes[m.HeartbeatAck.HeartbeatSeq-1])
@@ -178,7 +183,7 @@ func (a *minimalAgent) handle(ctx context.Context, conn *websocket.Conn, m *wire
 			a.fail(fmt.Errorf("agent %s holds %v and received attempt %d of job %d", a.cfg.ID, a.held, d.Attempt, d.Job))
 		}
 		a.held, a.dispatchSeq = []wire.HeldAttempt{{Job: d.Job, Fence: d.Fence}}, max(a.dispatchSeq, d.DispatchSeq)
-		a.send(ctx, conn, wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
+		a.send(conn, wire.Message{Ack: &wire.Ack{Job: d.Job, Fence: d.Fence}})
 	}
 	if len(revoked) > 0 {
 		a.fail(fmt.Errorf("the leader revoked job %d", revoked[0].Job))
@@ -186,39 +191,77 @@ func (a *minimalAgent) handle(ctx context.Context, conn *websocket.Conn, m *wire
 }
 
 func (a *minimalAgent) renewLease(sentAt time.Time) {
-	a.expiry.Reset(time.Duration(a.welcome.LeaseMillis-a.welcome.LeaseMarginMillis)*time.Millisecond - time.Since(sentAt))
+	if !a.deadline.IsZero() {
+		a.stats.recordRenewal(time.Until(a.deadline))
+	}
+	a.deadline = sentAt.Add(time.Duration(a.welcome.LeaseMillis-a.welcome.LeaseMarginMillis) * time.Millisecond)
+	a.expiry.Reset(time.Until(a.deadline))
 }
 
 // sendHeartbeat sends a heartbeat and schedules the next one. The caller holds a.mu.
-func (a *minimalAgent) sendHeartbeat(ctx context.Context) {
+func (a *minimalAgent) sendHeartbeat() {
 	if a.conn == nil {
 		return
 	}
 	a.heartbeatTimes = append(a.heartbeatTimes, time.Now())
 	a.heartbeat.Reset(time.Duration(a.welcome.HeartbeatIntervalMillis) * time.Millisecond)
-	a.send(ctx, a.conn, wire.Message{Heartbeat: &wire.Heartbeat{Seq: uint64(len(a.heartbeatTimes)), HeldAttempts: a.held, HighestDispatchSeq: a.dispatchSeq}})
+	a.send(a.conn, wire.Message{Heartbeat: &wire.Heartbeat{Seq: uint64(len(a.heartbeatTimes)), HeldAttempts: a.held, HighestDispatchSeq: a.dispatchSeq}})
 }
 
 // send ignores a write error, because the session's next read fails too.
-func (a *minimalAgent) send(ctx context.Context, conn *websocket.Conn, m wire.Message) {
+func (a *minimalAgent) send(conn net.Conn, m wire.Message) {
 	frame, err := wire.AppendFrame(nil, wire.Msgpack, []wire.Message{m})
 	if err != nil {
 		a.fail(err)
 	}
-	conn.Write(ctx, websocket.MessageBinary, frame)
+	header := []byte{0x82, 0x80 | byte(len(frame))} // a final, binary, masked frame
+	if len(frame) >= 126 {
+		header = binary.BigEndian.AppendUint16([]byte{0x82, 0x80 | 126}, uint16(len(frame)))
+	}
+	conn.Write(slices.Concat(header, []byte{0, 0, 0, 0}, frame)) // a mask of zeros leaves the payload unchanged
 }
 
-// failedDials counts the failed connection attempts of the process's minimalAgents. It includes timedOutDials.
-var failedDials, timedOutDials atomic.Int64
+// dialWebSocket opens an agent's connection. With net/http and a WebSocket library, the agents would
+// take much of the CPU time that the nodes need.
+func dialWebSocket(ctx context.Context, d *net.Dialer, url string, timeout time.Duration) (net.Conn, *bufio.Reader, error) {
+	host := strings.TrimPrefix(url, "http://")
+	d.Deadline = time.Now().Add(timeout)
+	conn, err := d.DialContext(ctx, "tcp", host)
+	if err != nil {
+		return nil, nil, err
+	}
+	conn.SetDeadline(d.Deadline)
+	fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: %s\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"+
+		"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Protocol: %s\r\n\r\n", wire.ConnectPath, host, wire.Msgpack.Subprotocol())
+	r := bufio.NewReaderSize(conn, 512)
+	if resp, err := http.ReadResponse(r, nil); err != nil || resp.StatusCode != http.StatusSwitchingProtocols {
+		return nil, nil, errors.Join(errors.New("upgrade failed"), err, conn.Close())
+	}
+	return conn, r, conn.SetDeadline(time.Time{})
+}
 
-// httpClientFrom returns a client that connects from the given address. With a single address, the
+// readWebSocketFrame reads a binary frame of 2 bytes to 64 KiB. Any other frame ends the session.
+func readWebSocketFrame(r *bufio.Reader) ([]byte, error) {
+	header, err := r.Peek(4)
+	if err != nil || header[0] != 0x82 || header[1] > 126 {
+		return nil, errors.Join(io.EOF, err)
+	}
+	start, size := 2, int(header[1])
+	if size == 126 {
+		start, size = 4, int(binary.BigEndian.Uint16(header[2:]))
+	}
+	frame := make([]byte, start+size)
+	_, err = io.ReadFull(r, frame)
+	return frame[start:], err
+}
+
+// dialerFrom returns a dialer that connects from the given address. With a single address, the
 // kernel would spend most of its time searching for free ports.
-func httpClientFrom(ip string) *http.Client {
-	dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(ip)}, Control: func(_, _ string, c syscall.RawConn) error {
+func dialerFrom(ip string) *net.Dialer {
+	return &net.Dialer{KeepAlive: -1, LocalAddr: &net.TCPAddr{IP: net.ParseIP(ip)}, Control: func(_, _ string, c syscall.RawConn) error {
 		const bindAddressNoPort = 24 // IP_BIND_ADDRESS_NO_PORT on Linux
 		return c.Control(func(fd uintptr) { syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, bindAddressNoPort, 1) })
 	}}
-	return &http.Client{Transport: &http.Transport{DialContext: dialer.DialContext}}
 }
 
 // outageStats records how often and how long agents were disconnected.
@@ -226,6 +269,14 @@ type outageStats struct {
 	mu                      sync.Mutex
 	disconnects, reconnects int
 	first, last             time.Time
+	leastLeft               time.Duration // the least time that was left of a lease when it was renewed
+	repeatedWelcomes        atomic.Int64
+}
+
+func (s *outageStats) recordRenewal(left time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.leastLeft = min(cmp.Or(s.leastLeft, left), left)
 }
 
 // hooks returns the hooks for one agent.
@@ -255,6 +306,6 @@ func (s *outageStats) hooks(onFirstConnect func()) agent.Hooks {
 func (s *outageStats) String() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return fmt.Sprintf("%d disconnects and %d reconnects within %s; %d failed dials, of which %d timed out",
-		s.disconnects, s.reconnects, s.last.Sub(s.first).Round(time.Millisecond), failedDials.Load(), timedOutDials.Load())
+	return fmt.Sprintf("%d disconnects and %d reconnects within %s; %d repeated welcomes; every renewal was at least %s early",
+		s.disconnects, s.reconnects, s.last.Sub(s.first).Round(time.Millisecond), s.repeatedWelcomes.Load(), s.leastLeft.Round(time.Millisecond))
 }

@@ -22,17 +22,18 @@ import (
 
 var (
 	fleetSize            = flag.Int("fleet-size", 30_000, "number of agents in TestNodeLossExpiresNoLease")
+	fleetNodes           = flag.Int("fleet-nodes", 3, "number of nodes in TestNodeLossExpiresNoLease")
+	fleetMemory          = flag.Int64("fleet-memory", 2, "each node's memory budget in GiB in TestNodeLossExpiresNoLease")
 	fleetElectionTimeout = flag.Duration("fleet-election-timeout", 500*time.Millisecond, "election timeout in TestNodeLossExpiresNoLease")
-	fleetLease           = flag.Duration("fleet-lease", 30*time.Second, "lease duration in TestNodeLossExpiresNoLease")
+	fleetLease           = flag.Duration("fleet-lease", 15*time.Second, "lease duration in TestNodeLossExpiresNoLease")
 )
 
 // agentsPerProcess keeps each child below a limit of 20,000 open files.
 const agentsPerProcess = 15_000
 
-// TestNodeLossExpiresNoLease kills one of three nodes while every agent runs a job. No lease may
+// TestNodeLossExpiresNoLease kills one node while every agent runs a job. No lease may
 // expire, on the leader or on an agent. The test needs two idle cores, 6 GB of memory and a limit of
-// 20,000 open files. The lease is twice the default, because all nodes and agents share those cores;
-// see docs/operations/scaling.md.
+// 20,000 open files. See docs/operations/scaling.md for larger fleets.
 func TestNodeLossExpiresNoLease(t *testing.T) {
 	if raceEnabled || runtime.GOOS != "linux" {
 		t.Skip("needs Linux, without the race detector")
@@ -43,25 +44,34 @@ func TestNodeLossExpiresNoLease(t *testing.T) {
 
 func testNodeLoss(t *testing.T, killLeader bool) {
 	c := newTestCluster(t)
-	nodes := c.startAndBootstrap(3, func(c *childConfig) {
-		c.ElectionTimeout, c.Memory, c.MaxConnections, c.LogLevel = *fleetElectionTimeout, 2<<30, *fleetSize+256, slog.LevelWarn
+	nodes := c.startAndBootstrap(*fleetNodes, func(c *childConfig) {
+		c.ElectionTimeout, c.Memory, c.MaxConnections, c.LogLevel = *fleetElectionTimeout, *fleetMemory<<30, *fleetSize*2, slog.LevelWarn
+		c.TuneGC = true
 	})
 	_, err := nodes[0].client.PatchSettings(t.Context(), client.SettingsChange{Values: map[string]string{"lease": fleetLease.String()}})
 	mustSucceed(t, err)
 	fleet := c.startBusyFleet(*fleetSize)
 	leader := c.waitForLeader(nodes...)
-	logFleetCost(t, nodes, leader)
+	t.Logf("the leader is %s", leader.httpAddr)
+	logFleetCost(t, "before the failure", nodes, func() { time.Sleep(*fleetLease/3 + 2*time.Second) })
 
 	victim := slices.IndexFunc(nodes, func(n *testNode) bool { return (n == leader) == killLeader })
 	survivors := slices.Delete(slices.Clone(nodes), victim, victim+1)
 	displaced := nodes[victim].metricValue("orrery_agentconn_sessions")
-	if displaced < float64(*fleetSize/5) {
+	if displaced < float64(*fleetSize / *fleetNodes / 2) {
 		t.Fatalf("the node to kill has only %.0f agents", displaced)
 	}
 	t.Logf("killing a node with %.0f agents", displaced)
-	nodes[victim].Kill()
-	// A new leader starts every lease again, so an expiry can take an election plus one lease.
-	time.Sleep(*fleetLease + 15*time.Second)
+	logFleetCost(t, "during the failover", survivors, func() {
+		start := time.Now()
+		nodes[victim].Kill()
+		c.eventually("a write succeeds", func() (bool, string) {
+			_, err := survivors[0].client.SubmitBatch(t.Context(), []api.Submission{{Type: "probe"}}, client.BatchOptions{})
+			return err == nil, fmt.Sprint(err)
+		})
+		t.Logf("a write succeeded after %s", time.Since(start).Round(time.Millisecond))
+		time.Sleep(*fleetLease + 3*time.Second) // a new leader starts every lease again
+	})
 
 	for _, n := range survivors {
 		t.Logf("log of a remaining node:\n%.4000s", n.stderr)
@@ -109,17 +119,17 @@ func (n *testNode) waitForRunningJobs(want int, fleet []*childProcess) {
 	})
 }
 
-// logFleetCost logs each node's resource usage over one heartbeat interval.
-func logFleetCost(t *testing.T, nodes []*testNode, leader *testNode) {
+// logFleetCost logs each node's CPU usage while f runs, and its memory afterward.
+func logFleetCost(t *testing.T, phase string, nodes []*testNode, f func()) {
 	var before []float64
 	for _, n := range nodes {
 		before = append(before, n.metricValue("process_cpu_seconds_total"))
 	}
 	start := time.Now()
-	time.Sleep(*fleetLease / 3)
+	f()
 	for i, n := range nodes {
 		cores := (n.metricValue("process_cpu_seconds_total") - before[i]) / time.Since(start).Seconds()
-		t.Logf("node %d (leader: %t) uses %.2f cores and %.0f MB", i+1, n == leader, cores, n.metricValue("process_resident_memory_bytes")/1e6)
+		t.Logf("%s, %s uses %.2f cores and %.0f MB", phase, n.httpAddr, cores, n.metricValue("process_resident_memory_bytes")/1e6)
 	}
 }
 
