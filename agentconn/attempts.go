@@ -3,6 +3,7 @@ package agentconn
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -49,8 +50,10 @@ type attemptTracker struct {
 func (s *session) trackAttempts(msgs []wire.Message) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	now := time.Now()
 	for i := range msgs {
 		s.attempts.updateFromMessage(&msgs[i])
+		s.resume.observe(&msgs[i], now)
 	}
 	return len(s.attempts.states) <= maxTrackedAttempts
 }

@@ -56,6 +56,7 @@
 //	session.go         the reader and the end of a session; writer.go has the send queue
 //	route.go           where each message goes; validate.go checks and truncates it
 //	attempts.go        the attempts that an agent holds
+//	announce.go        announces sessions to the leader
 //	steps.go           steps that create children or read outcomes
 //	mask.go            masking the values of secrets in an attempt's messages
 //	closed_sessions.go repeats the end of a session; rejects.go repeats rejects

@@ -16,7 +16,6 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/overload/memory"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -190,46 +189,6 @@ func (h *Hub) Deliver(envs []wire.Envelope) {
 			})
 		}
 	}
-}
-
-// ReannounceSessions pauses after each group of sessions. Each announcement causes a welcome and a
-// heartbeat. Without the pauses, a large fleet would overload a new leader just as the agents of the
-// failed node reconnect, and would send its heartbeats in bursts from then on.
-const (
-	announceGroupSize = 128
-	announcePause     = 50 * time.Millisecond
-)
-
-// ReannounceSessions announces every session to the leader again. Each announcement lists the
-// attempts that the session's agent currently holds. ReannounceSessions also resends the final
-// envelopes of recently closed sessions. With many sessions, it takes up to one heartbeat interval.
-func (h *Hub) ReannounceSessions(ctx context.Context) {
-	if downs := h.closedSessions.finalEnvelopes(time.Now()); len(downs) > 0 {
-		h.cfg.SendToLeader(downs)
-	}
-	sessions, interval := h.sessionsByLeaseExpiry()
-	start, pause := time.Now(), min(announcePause, interval/time.Duration(1+len(sessions)/announceGroupSize))
-	for i, s := range sessions {
-		if i > 0 && i%announceGroupSize == 0 && !ctxutil.Sleep(ctx, time.Duration(i/announceGroupSize)*pause-time.Since(start)) {
-			return
-		}
-		s.announceToLeader()
-	}
-}
-
-// sessionsByLeaseExpiry returns all sessions, starting with those that need a renewal most urgently.
-// It also returns their shortest heartbeat interval.
-func (h *Hub) sessionsByLeaseExpiry() (sessions []*session, interval time.Duration) {
-	sessions, interval = h.listSessions(), welcomeTimeout
-	renewedAt := make(map[*session]time.Time, len(sessions))
-	for _, s := range sessions {
-		s.mu.Lock()
-		renewedAt[s] = s.heartbeats.lastAckedAt
-		interval = min(interval, s.heartbeats.silenceTimeout/maxMissedHeartbeats)
-		s.mu.Unlock()
-	}
-	slices.SortFunc(sessions, func(a, b *session) int { return renewedAt[a].Compare(renewedAt[b]) })
-	return sessions, interval
 }
 
 // LogSubscriberCount returns the number of open log subscribers.

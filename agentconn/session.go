@@ -50,6 +50,7 @@ type session struct {
 	upstreamMu        sync.Mutex
 	announcedHello    *wire.Hello // nil until the hello arrives; replaced, never modified in place
 	closeSentToLeader bool        // set after CloseSessionError, which must be the last envelope
+	announcementDue   bool        // ReannounceSessions has postponed this session
 	logBatcher
 	unackedRejects unackedRejects
 
@@ -61,6 +62,7 @@ type session struct {
 	// writingPayloads are being written to the agent.
 	queuedPayloads, writingPayloads payloadCharges
 	heartbeats                      heartbeatState
+	resume                          resumeState
 	calls                           callTable
 	unexpectedKindsBitmask          uint64 // the message kinds for which the agent has already been sent an "unexpected message" error
 	welcomeSent                     bool
@@ -198,24 +200,10 @@ func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason 
 	}
 	s.upstreamMu.Lock()
 	s.announcedHello = m.Hello
-	s.upstreamMu.Unlock()
 	s.announceToLeader()
+	s.upstreamMu.Unlock()
 	s.hub.log.LogAttrs(ctx, slog.LevelInfo, "agent connected", s.logAttrs()...)
 	return nil
-}
-
-// announceToLeader notifies the leader of this session, and sends it the list of attempts that the
-// agent currently holds.
-func (s *session) announceToLeader() {
-	s.upstreamMu.Lock()
-	defer s.upstreamMu.Unlock()
-	if s.announcedHello == nil || s.closeSentToLeader {
-		return
-	}
-	hello, snapshot := *s.announcedHello, s.snapshotAttempts()
-	hello.HeldAttempts, hello.UnackedResults = snapshot.queuedOrRunningAttempts, snapshot.pendingResults
-	hello.HighestDispatchSeq = max(hello.HighestDispatchSeq, snapshot.highestDispatchNumber) // so that a new leader numbers its dispatches above those already sent
-	s.sendToLeader(wire.Envelope{OpenSessionHello: &hello, Reannounced: snapshot.welcomed, UnackedDispatches: snapshot.unackedDispatches, Messages: s.unackedRejects.unackedMessages()})
 }
 
 // sendToLeader fills in the envelope's session, node and agent, and sends it to the leader.

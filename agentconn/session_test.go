@@ -313,28 +313,6 @@ func TestLeaderChangeReannouncesSessions(t *testing.T) {
 	})
 }
 
-func TestReannouncementStartsWithOldestLease(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		fixture := newHubFixture(t)
-		var want []string
-		for _, id := range []string{"a", "b", "c", "d", "e", "f"} {
-			a := fixture.dial(t, wire.JSON)
-			a.send(t, wire.Message{Hello: newHello(id)})
-			up := fixture.leader.waitSessionUp(t)
-			fixture.deliverToSession(up, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 1}})
-			want = append(want, up.Agent)
-			time.Sleep(time.Millisecond)
-		}
-		fixture.hub.ReannounceSessions(t.Context())
-		for _, agent := range want {
-			if got := fixture.leader.waitSessionUp(t).Agent; got != agent {
-				t.Fatalf("announced agent %s, want %s", got, agent)
-			}
-		}
-	})
-}
-
 func TestTooManyAttempts(t *testing.T) {
 	t.Parallel()
 	s, _ := newDetachedSession(wire.Msgpack)
@@ -560,6 +538,32 @@ func TestLogSubscriber(t *testing.T) {
 		<-fixture.hubStopped
 		if _, ok := <-fixture.hub.SubscribeLog(1).C; ok {
 			t.Error("a subscriber of a stopped hub received an update")
+		}
+	})
+}
+
+func TestHeartbeatSkipsAnnouncementQueue(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		fixture := newHubFixture(t)
+		waiting := map[string]*fakeAgent{}
+		for i := range announceGroupSize + 1 {
+			a, up := fixture.connect(t, wire.JSON, fmt.Sprint("a", i))
+			fixture.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
+			a.mustReadFrame(t)
+			waiting[up.Agent] = a
+		}
+		start := time.Now()
+		go fixture.hub.ReannounceSessions(t.Context())
+		for range announceGroupSize {
+			delete(waiting, fixture.leader.waitSessionUp(t).Agent)
+		}
+		for _, a := range waiting {
+			a.send(t, wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, HighestDispatchSeq: 1}})
+		}
+		fixture.leader.nextEnvelope(t) // the heartbeat
+		if fixture.leader.waitSessionUp(t); time.Since(start) > 0 {
+			t.Errorf("the announcement waited for %s", time.Since(start))
 		}
 	})
 }

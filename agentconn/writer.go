@@ -40,6 +40,7 @@ func (s *session) enqueue(msgs []wire.Message) {
 		switch {
 		case m.Welcome != nil:
 			s.welcomeSent, s.heartbeats.dispatchNumbersRequired = true, m.Welcome.DispatchSeq != 0
+			s.resume.leaseMillis, s.resume.restoreIndex = m.Welcome.LeaseMillis, m.Welcome.RestoreIndex
 			m.Welcome = s.addNodeInfoToWelcome(*m.Welcome)
 			s.attempts.untrack(m.Welcome.RevokedAttempts...)
 		case m.HeartbeatAck != nil:

@@ -191,6 +191,9 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 	var startWithinMillis int64
 	if att.constraints.isRateLimited() {
 		if a.lease.ackedHeartbeatAt == 0 {
+			if a.seenSeqs.welcomeOmitted {
+				a.seenSeqs.latestWelcomeSeq = t.sendWelcomeWithLease(a, nil, fx) // prompts a heartbeat
+			}
 			return
 		}
 		startWithinMillis = rateLimitedStartWithinMillis(att, row, now, t.scheduler.machine.Now())

@@ -35,10 +35,7 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 		return
 	}
 	t.retryRegistration(a, fx)
-	if a.gauges = hb.Gauges; a.gauges == nil {
-		a.gauges = map[string]float64{} // nil would mean that the agent has not reported yet
-	}
-	t.placement.handleGaugeChange(a)
+	t.setGauges(a, hb.Gauges)
 	t.sendStopOrderIfDue(a, fx)
 	t.resendTwin(a, fx)
 	drop := t.reconcileHeldAttempts(a, hb.HeldAttempts, hb.UnackedResults, now, fx)
@@ -72,6 +69,13 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 			}
 		}
 	})
+}
+
+func (t *leaderTerm) setGauges(a *agent, gauges map[string]float64) {
+	if a.gauges = gauges; gauges == nil {
+		a.gauges = map[string]float64{} // nil would mean that the agent has not reported yet
+	}
+	t.placement.handleGaugeChange(a)
 }
 
 // recordAckedHeartbeat records the heartbeat that start deadlines are relative to. After the first

@@ -61,7 +61,7 @@ func (l *agentLease) offerDuration(d time.Duration, seq uint64) {
 // message that offered this duration. The argument is the highest sequence number that the agent
 // has received.
 func (l *agentLease) acceptOfferIfSeen(seen uint64) {
-	if seen >= l.offerWelcomeSeq {
+	if l.offeredDuration != 0 && seen >= l.offerWelcomeSeq {
 		l.grantedDuration = l.offeredDuration
 	}
 }
@@ -155,6 +155,7 @@ func (t *leaderTerm) handleLeaseExpiry(a *agent, now time.Duration, fx *deferred
 // sendWelcomeWithLease sends a welcome with the current lease duration, and returns its sequence number.
 func (t *leaderTerm) sendWelcomeWithLease(a *agent, drop []wire.HeldAttempt, fx *deferredEffects) uint64 {
 	s := t.settings
+	a.seenSeqs.welcomeOmitted = false
 	a.lease.offerDuration(s.Lease.Duration(), t.sequencer.nextAwaitingSeen(a, t.clock.now()))
 	fx.sendToAgent(a, wire.Message{Welcome: &wire.Welcome{
 		ClusterID: t.scheduler.machine.ClusterID(), RestoreIndex: s.RestoreIndex,

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -218,4 +219,37 @@ func (l *logBuffer) contains(text string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return strings.Contains(string(l.b), text)
+}
+
+func TestResumedSessionIsWelcomedOnlyIfNeeded(t *testing.T) {
+	for name, change := range map[string]func(*wire.Envelope){
+		"no change":       func(*wire.Envelope) {},
+		"another lease":   func(e *wire.Envelope) { e.Resumption.LeaseMillis++ },
+		"another restore": func(e *wire.Envelope) { e.Resumption.RestoreIndex++ },
+		"missing attempt": func(e *wire.Envelope) { e.OpenSessionHello.HeldAttempts = nil },
+		"revoked attempt": func(e *wire.Envelope) { e.UnackedDispatches = []wire.HeldAttempt{{Job: 99, Fence: 1}} },
+	} {
+		runWithHarness(t, Config{}, func(h *harness) {
+			a := h.connectAgent("a", 2)
+			h.submitJob(model.Spec{})
+			a.acceptOnlyDispatch()
+			h.restartTerm()
+			a.hello.HeldAttempts = slices.Clone(a.heldList)
+			env := wire.Envelope{OpenSessionHello: &a.hello, Reannounced: true, Resumption: &wire.Resumption{LeaseMillis: 15_000}}
+			change(&env)
+			a.sendEnvelope(env)
+			resumed := a.takeWelcome() == nil
+			if resumed != (name == "no change") {
+				h.t.Errorf("%s: resumed = %t", name, resumed)
+			}
+			if resumed {
+				h.submitJob(model.Spec{Rate: []job.Rate{{Key: "k", N: 100, Per: job.Second}}})
+				if a.takeWelcome() == nil {
+					h.t.Error("a rate-limited job did not prompt a heartbeat")
+				}
+				a.sendHeartbeat()
+				a.acceptOnlyDispatch()
+			}
+		})
+	}
 }

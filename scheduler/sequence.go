@@ -17,6 +17,8 @@ type agentSeenSeqs struct {
 	// latestWelcomeSeq is the sequence number of the welcome that followed the session's latest
 	// announcement. It differs from welcomeSeq after a leader change.
 	latestWelcomeSeq uint64
+	// welcomeOmitted is set from resumeSession until the next welcome.
+	welcomeOmitted bool
 	// welcomeSeq is the sequence number that was sent in the session's first welcome message. It is
 	// zero if the leader learned of the session when a node re-announced it.
 	welcomeSeq uint64

@@ -111,7 +111,11 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 		// The registration is unchanged, so nothing needs to be written. The session was only
 		// announced again because the leader changed or a link between nodes was lost.
 		t.leaderConfirmQueue.afterConfirmation(func(_ time.Duration, fx *deferredEffects) {
-			if a.hasOpenSession(session) {
+			switch {
+			case !a.hasOpenSession(session):
+			case len(drop) == 0 && t.canResume(a, env.Resumption):
+				t.resumeSession(a, env.Resumption, fx)
+			default:
 				t.sendWelcome(a, env.Reannounced, drop, fx)
 			}
 		})
@@ -263,15 +267,40 @@ func sameRegistration(a, b *model.Agent) bool {
 	return a.Session == b.Session && a.Node == b.Node && a.Status == b.Status
 }
 
-// sendWelcome confirms the agent's registration and sends the messages that were waiting for the
-// welcome. If the agent is ready, it becomes eligible for dispatch.
+// canResume reports whether a welcome would be redundant: the agent has nothing to resend, has the
+// current settings, and holds every attempt that is assigned to it.
+func (t *leaderTerm) canResume(a *agent, r *wire.Resumption) bool {
+	if r == nil || r.LeaseMillis != int64(t.settings.Lease) || r.RestoreIndex != t.settings.RestoreIndex {
+		return false
+	}
+	return !slices.ContainsFunc(a.attempts, func(att *attempt) bool { return att.lastHeldListID != a.lastHeldListID })
+}
+
+// resumeSession takes over a session without sending the agent a welcome.
+//
+// This cannot make two agents run one job, because it neither extends the agent's deadline nor
+// finishes an attempt. The omitted welcome still takes a sequence number. An agent that reports a
+// higher number has therefore received the identical earlier welcome, and no earlier leader's
+// dispatch is still in transit to it. See docs/decisions/0048-fleet-failover.md.
+func (t *leaderTerm) resumeSession(a *agent, r *wire.Resumption, fx *deferredEffects) {
+	a.lease.offerDuration(t.settings.Lease.Duration(), t.sequencer.next(a))
+	a.seenSeqs.welcomeOmitted = true
+	t.setGauges(a, r.Gauges)
+	t.activateSession(a, fx)
+}
+
+// sendWelcome confirms the agent's registration and activates its session.
 func (t *leaderTerm) sendWelcome(a *agent, reannounced bool, drop []wire.HeldAttempt, fx *deferredEffects) {
-	a.session = sessionWelcomed
-	number := t.sendWelcomeWithLease(a, drop, fx)
-	a.seenSeqs.latestWelcomeSeq, a.lease.ackedHeartbeatAt = number, 0
-	if !reannounced {
+	if number := t.sendWelcomeWithLease(a, drop, fx); !reannounced {
 		a.seenSeqs.welcomeSeq = number
 	}
+	t.activateSession(a, fx)
+}
+
+// activateSession sends the messages that were waiting for the welcome. If the agent is ready, it
+// becomes eligible for dispatch.
+func (t *leaderTerm) activateSession(a *agent, fx *deferredEffects) {
+	a.session, a.seenSeqs.latestWelcomeSeq, a.lease.ackedHeartbeatAt = sessionWelcomed, a.lease.offerWelcomeSeq, 0
 	now := t.clock.now()
 	for _, att := range a.attempts {
 		if att.dispatchSeq == 0 && att.phase != phaseUnsent {

@@ -25,6 +25,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
@@ -45,6 +46,7 @@ type simCluster struct {
 	drainMu       sync.Mutex
 	drainingNodes map[string]bool
 	endTerm       func()
+	welcomes      atomic.Int32 // sent by all leaders
 }
 
 type simNode struct {
@@ -114,13 +116,22 @@ func (s *simCluster) addNode(id string) {
 		return ids
 	}
 	x.relay = New(Config{NodeID: id, Mesh: lossyMesh{x.mesh, x}, PeerIDs: others, Log: log})
-	x.scheduler = scheduler.New(scheduler.Config{Machine: s.sharedStateMachine, Propose: x.propose, SendToAgents: x.relay.Deliver, Log: log})
+	x.scheduler = scheduler.New(scheduler.Config{Machine: s.sharedStateMachine, Propose: x.propose, SendToAgents: x.sendToAgents, Log: log})
 	x.hub = agentconn.New(agentconn.Config{
 		NodeID: id, SendToLeader: x.relay.SendToLeader, Log: log,
 		NodeURLs: s.agentNodeURLs,
 	})
 	x.relay.Bind(x.hub, x.scheduler)
 	s.nodes = append(s.nodes, x)
+}
+
+func (n *simNode) sendToAgents(envs []wire.Envelope) {
+	for _, e := range envs {
+		if slices.ContainsFunc(e.Messages, func(m wire.Message) bool { return m.Welcome != nil }) {
+			n.cluster.welcomes.Add(1)
+		}
+	}
+	n.relay.Deliver(envs)
 }
 
 // agentNodeURLs returns the URLs of the nodes that are not draining.

@@ -12,7 +12,7 @@ import (
 const resyncRetryInterval = 200 * time.Millisecond
 
 // announceRequestWait is how long a node waits for a new leader to request its sessions. Announcing them
-// before the request would announce them twice, and each time costs three messages per agent.
+// before the request would announce them twice.
 const announceRequestWait = 2 * time.Second
 
 // leadershipView is this node's view of the current leader.

@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/agentconn"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
 type countingHub struct {
@@ -36,6 +39,35 @@ func TestNewLeaderReceivesOneAnnouncement(t *testing.T) {
 			if n := hub.announcements.Swap(0); n != 1 {
 				c.t.Errorf("election %d caused %d announcements, want 1", i, n)
 			}
+		}
+	})
+}
+
+func TestElectionDoesNotInvolveQuietAgents(t *testing.T) {
+	runSimCluster(t, 3, func(c *simCluster) {
+		var running atomic.Int32
+		for _, n := range c.nodes {
+			c.startAgent("on-"+n.id, 1, []string{n.url}, func(ctx context.Context, _ *agent.Job[job.JSON]) error {
+				running.Add(1)
+				<-ctx.Done()
+				running.Add(-100)
+				return nil
+			})
+		}
+		c.submit(model.Spec{})
+		c.submit(model.Spec{})
+		time.Sleep(time.Minute)
+		c.welcomes.Store(0)
+		for i := range 10 { // at each offset from the heartbeats; agents reconnect unless the nodes repeat the lost ones
+			time.Sleep(15 * time.Second)
+			c.setLeader(nil)
+			time.Sleep(4 * time.Second)
+			c.setLeader(c.nodes[i%3])
+		}
+		c.submit(model.Spec{})
+		time.Sleep(100 * time.Millisecond)
+		if running.Load() != 3 || c.welcomes.Load() != 0 {
+			c.t.Errorf("got %d uninterrupted jobs and %d welcomes, want 3 and 0", running.Load(), c.welcomes.Load())
 		}
 	})
 }

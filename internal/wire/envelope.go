@@ -22,6 +22,9 @@ type Envelope struct {
 	//   - With CloseSessionError, true means that the node no longer has a record of the session's
 	//     dispatches.
 	Reannounced bool `msg:"g,omitempty"`
+	// Resumption is set with OpenSessionHello if the agent has nothing to resend. The leader may then
+	// take over the session without sending another Welcome.
+	Resumption *Resumption `msg:"r,omitempty"`
 	// UnackedDispatches lists the dispatches that the node has sent and the agent has not yet
 	// acknowledged. It is set only together with OpenSessionHello or CloseSessionError. With
 	// OpenSessionHello, it also lists the dispatches that are still queued on the node.
@@ -35,4 +38,13 @@ type Envelope struct {
 	CloseSessionError *Error `msg:"d,omitempty"`
 	// Messages are the messages from or to the agent.
 	Messages []Message `msg:"m,omitempty"`
+}
+
+// Resumption holds the state that a leader would otherwise exchange with the agent itself.
+type Resumption struct {
+	// LeaseMillis and RestoreIndex come from the session's latest Welcome.
+	LeaseMillis  int64  `msg:"l"`
+	RestoreIndex uint64 `msg:"r"`
+	// Gauges come from the session's latest Heartbeat.
+	Gauges map[string]float64 `msg:"g"`
 }

@@ -10,8 +10,8 @@ import (
 func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(9)
-	var zb0001Mask uint16 /* 9 bits */
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
 	if z.Identity == "" {
 		zb0001Len--
@@ -25,17 +25,21 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.UnackedDispatches == nil {
+	if z.Resumption == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.CloseSessionError == nil {
+	if z.UnackedDispatches == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Messages == nil {
+	if z.CloseSessionError == nil {
 		zb0001Len--
 		zb0001Mask |= 0x100
+	}
+	if z.Messages == nil {
+		zb0001Len--
+		zb0001Mask |= 0x200
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -75,6 +79,19 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.Reannounced)
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			if z.Resumption == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Resumption.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Resumption")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.UnackedDispatches)))
@@ -86,7 +103,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "d"
 			o = append(o, 0xa1, 0x64)
 			if z.CloseSessionError == nil {
@@ -99,7 +116,7 @@ func (z *Envelope) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "m"
 			o = append(o, 0xa1, 0x6d)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Messages)))
@@ -180,6 +197,23 @@ func (z *Envelope) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Reannounced")
 				return
 			}
+		case "r":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Resumption = nil
+			} else {
+				if z.Resumption == nil {
+					z.Resumption = new(Resumption)
+				}
+				bts, err = z.Resumption.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Resumption")
+					return
+				}
+			}
 		case "t":
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
@@ -255,7 +289,13 @@ func (z *Envelope) Msgsize() (s int) {
 	} else {
 		s += z.OpenSessionHello.Msgsize()
 	}
-	s += 2 + msgp.BoolSize + 2 + msgp.ArrayHeaderSize
+	s += 2 + msgp.BoolSize + 2
+	if z.Resumption == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Resumption.Msgsize()
+	}
+	s += 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.UnackedDispatches {
 		s += z.UnackedDispatches[za0001].Msgsize()
 	}
@@ -268,6 +308,108 @@ func (z *Envelope) Msgsize() (s int) {
 	s += 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Messages {
 		s += z.Messages[za0002].Msgsize()
+	}
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *Resumption) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 3
+	// string "l"
+	o = append(o, 0x83, 0xa1, 0x6c)
+	o = msgp.AppendInt64(o, z.LeaseMillis)
+	// string "r"
+	o = append(o, 0xa1, 0x72)
+	o = msgp.AppendUint64(o, z.RestoreIndex)
+	// string "g"
+	o = append(o, 0xa1, 0x67)
+	o = msgp.AppendMapHeader(o, uint32(len(z.Gauges)))
+	for za0001, za0002 := range z.Gauges {
+		o = msgp.AppendString(o, za0001)
+		o = msgp.AppendFloat64(o, za0002)
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *Resumption) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "l":
+			z.LeaseMillis, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "LeaseMillis")
+				return
+			}
+		case "r":
+			z.RestoreIndex, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RestoreIndex")
+				return
+			}
+		case "g":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadMapHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Gauges")
+				return
+			}
+			if z.Gauges == nil {
+				z.Gauges = make(map[string]float64, zb0002)
+			} else if len(z.Gauges) > 0 {
+				clear(z.Gauges)
+			}
+			for zb0002 > 0 {
+				var za0002 float64
+				zb0002--
+				var za0001 string
+				za0001, bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Gauges")
+					return
+				}
+				za0002, bts, err = msgp.ReadFloat64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Gauges", za0001)
+					return
+				}
+				z.Gauges[za0001] = za0002
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *Resumption) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.MapHeaderSize
+	if z.Gauges != nil {
+		for za0001, za0002 := range z.Gauges {
+			_ = za0002
+			s += msgp.StringPrefixSize + len(za0001) + msgp.Float64Size
+		}
 	}
 	return
 }

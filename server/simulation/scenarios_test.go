@@ -38,6 +38,12 @@ var scenarios = append([]weightedGenerator{
 		g.add(operation{MethodOrAction: doRestart})
 		g.sleep(10 * time.Second)
 	}},
+	{1, func(g *opBuilder) { // a new leader resumes quiet sessions, one of which holds a job
+		g.post("/v1/jobs", jsonObject{"type": "work", "payload": jsonObject{"ms": 12_000}})
+		g.sleep(8 * time.Second)
+		g.add(operation{MethodOrAction: doTransfer})
+		g.sleep(5 * time.Second)
+	}},
 	{1, func(g *opBuilder) { // a child step that times out
 		step := jsonObject{"name": "all", "map": []jsonObject{{"type": "work"}, {"type": "orphan"}}, "timeout_ms": 500}
 		g.post("/v1/jobs", jsonObject{"type": treetest.JobType, "payload": jsonObject{"steps": []jsonObject{step}}})

@@ -1,0 +1,133 @@
+package agentconn
+
+import (
+	"context"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// A welcome makes an agent resend its reports. ReannounceSessions pauses after each group of agents
+// that need one, so that they do not overload a new leader while the failed node's agents reconnect.
+const (
+	announceGroupSize = 128
+	announcePause     = 50 * time.Millisecond
+)
+
+// announceBurstBytes is the size of the hellos after which ReannounceSessions lets the link to the
+// leader drain. It is half of the smallest send queue.
+const announceBurstBytes = 4 << 20
+
+// reportSettleTime is how long a leader must outlive a report for the report to count as handled. If
+// it was lost nevertheless, the agent resends it after its own timeout.
+const reportSettleTime = time.Second
+
+// resumeState lets the node respond to a new leader on the agent's behalf. It is guarded by session.mu.
+type resumeState struct {
+	leaseMillis  int64  // from the latest welcome
+	restoreIndex uint64 // from the latest welcome
+	heartbeat    *wire.Heartbeat
+	schedules    *wire.ScheduleSync
+	reportedAt   time.Time // when the agent last sent the leader any other message
+}
+
+func (r *resumeState) observe(m *wire.Message, now time.Time) {
+	switch {
+	case m.Heartbeat != nil:
+		r.heartbeat = m.Heartbeat
+	case m.Schedules != nil:
+		r.schedules = &wire.ScheduleSync{ListVersion: m.Schedules.ListVersion}
+	default:
+		r.reportedAt = now
+	}
+}
+
+// ReannounceSessions announces every session to the leader again, with the attempts that its agent
+// holds, and resends the final envelopes of recently closed sessions. It spreads out the
+// announcements that cause another welcome, unless a lease renewal depends on them.
+func (h *Hub) ReannounceSessions(ctx context.Context) {
+	if downs := h.closedSessions.finalEnvelopes(time.Now()); len(downs) > 0 {
+		h.cfg.SendToLeader(downs)
+	}
+	var postponed []*session
+	burst := 0
+	for _, s := range h.listSessions() {
+		s.upstreamMu.Lock()
+		if s.announcementDue = s.canPostponeAnnouncement(); s.announcementDue {
+			postponed = append(postponed, s)
+		} else if s.announcedHello != nil {
+			s.announceToLeader()
+			burst += s.announcedHello.Msgsize()
+		}
+		s.upstreamMu.Unlock()
+		if burst >= announceBurstBytes {
+			burst = 0
+			ctxutil.Sleep(ctx, announcePause)
+		}
+	}
+	for i, s := range postponed {
+		if i > 0 && i%announceGroupSize == 0 && !ctxutil.Sleep(ctx, announcePause) {
+			return
+		}
+		s.upstreamMu.Lock()
+		if s.announcementDue {
+			s.announceToLeader()
+		}
+		s.upstreamMu.Unlock()
+	}
+}
+
+// canPostponeAnnouncement reports whether the agent needs another welcome but no lease renewal.
+func (s *session) canPostponeAnnouncement() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.isQuiet() && !s.awaitsRenewal()
+}
+
+// isQuiet reports whether a leader has handled all of the agent's reports. s.mu must be held.
+func (s *session) isQuiet() bool {
+	return s.resume.heartbeat != nil && s.heartbeats.lastAckedAt.Sub(s.resume.reportedAt) >= reportSettleTime
+}
+
+// awaitsRenewal reports whether the hello or the latest heartbeat has had no response. s.mu must be held.
+func (s *session) awaitsRenewal() bool {
+	return !s.welcomeSent || s.resume.heartbeat != nil && s.resume.heartbeat.Seq > s.heartbeats.lastAckedSeq
+}
+
+// announceToLeader notifies the leader of this session, and sends it the list of attempts that the
+// agent currently holds. s.upstreamMu must be held.
+func (s *session) announceToLeader() {
+	s.announcementDue = false
+	if s.closeSentToLeader {
+		return
+	}
+	hello, snapshot := *s.announcedHello, s.snapshotAttempts()
+	hello.HeldAttempts, hello.UnackedResults = snapshot.queuedOrRunningAttempts, snapshot.pendingResults
+	hello.HighestDispatchSeq = max(hello.HighestDispatchSeq, snapshot.highestDispatchNumber) // so that a new leader numbers its dispatches above those already sent
+	env := wire.Envelope{OpenSessionHello: &hello, Reannounced: snapshot.welcomed, UnackedDispatches: snapshot.unackedDispatches, Messages: s.unackedRejects.unackedMessages()}
+	if snapshot.welcomed && len(snapshot.pendingResults) == 0 {
+		s.offerResumption(&env)
+	}
+	s.sendToLeader(env)
+}
+
+// offerResumption adds to a quiet agent's announcement what the agent would send after a welcome.
+//
+// Repeating a heartbeat is as safe as delivering it late: the agent measures its lease from the time
+// that it sent the heartbeat, and the leader from a time after it arrived.
+func (s *session) offerResumption(env *wire.Envelope) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.isQuiet() {
+		return
+	}
+	r := &s.resume
+	env.Resumption = &wire.Resumption{LeaseMillis: r.leaseMillis, RestoreIndex: r.restoreIndex, Gauges: r.heartbeat.Gauges}
+	if s.awaitsRenewal() {
+		env.Messages = append(env.Messages, wire.Message{Heartbeat: r.heartbeat})
+	}
+	if r.schedules != nil {
+		env.Messages = append(env.Messages, wire.Message{Schedules: r.schedules})
+	}
+}
