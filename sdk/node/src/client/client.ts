@@ -80,7 +80,7 @@ export class Client {
 		this.twins = new Twins(this.#api);
 		this.workflows = new Workflows(this.#api);
 		this.#batcher = new SubmissionBatcher({
-			submitOne: (body, signal) => this.#api.post("/v1/jobs", { signal }, body),
+			submitOne: (body, signal) => this.#transport.json({ method: "POST", path: "/v1/jobs", body, retryable: true, signal }),
 			submitBatch: (body, count, signal) => this.#api.postJobs("/v1/jobs/batch", count, { signal }, { body, headers: { prefer: "return=representation" } }),
 			get: (id, signal) => this.get(id, { signal }),
 		});

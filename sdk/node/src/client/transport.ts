@@ -125,7 +125,7 @@ export class Transport {
 	/** Sends a request and decodes its JSON response. An empty response becomes undefined. */
 	async json<T>(r: Request): Promise<T> {
 		const body = await readAll(await this.send(r)).catch((error) => Promise.reject(streamError(error, r)));
-		return (body.length === 0 ? undefined : decodeResponse(body.toString(), r)) as T;
+		return (body.length === 0 ? undefined : decodeResponse(body, r)) as T;
 	}
 
 	/**
@@ -301,7 +301,8 @@ class NodeConnection {
 	readonly agent: http.Agent;
 	/** When the first request since the node's last response was sent, according to `performance.now`. */
 	silentSince: number | undefined;
-	readonly #options: http.RequestOptions;
+	readonly #host: string;
+	readonly #port: string;
 	readonly #request: typeof http.request;
 	readonly #prefix: string;
 
@@ -311,16 +312,12 @@ class NodeConnection {
 	) {
 		const url = new URL(addr);
 		const secure = isSecure(addr);
-		const pool = { keepAlive: true, timeout: idleTimeout, scheduling: "lifo" as const };
+		const pool = { keepAlive: true, timeout: idleTimeout };
 		this.agent = secure ? new https.Agent({ ...pool, ...tls }) : new http.Agent(pool);
 		this.#request = secure ? https.request : http.request;
 		this.#prefix = url.pathname.replace(/\/+$/, "");
-		this.#options = {
-			agent: this.agent,
-			protocol: url.protocol,
-			hostname: url.hostname.replace(/^\[|\]$/g, ""),
-			port: url.port || (secure ? 443 : 80),
-		};
+		this.#host = url.hostname.replace(/^\[|\]$/g, "");
+		this.#port = url.port;
 	}
 
 	/**
@@ -335,9 +332,11 @@ class NodeConnection {
 				return;
 			}
 			const query = r.query?.size ? `?${r.query}` : "";
-			const req = this.#request({ ...this.#options, method: r.method, path: this.#prefix + r.path + query, headers });
-			let connected = false;
-			const cancelDialTimeout = deadline(dialTimeout, () => req.destroy(new Error("the connection timed out")));
+			const req = this.#request({ agent: this.agent, host: this.#host, port: this.#port, method: r.method, path: this.#prefix + r.path + query, headers });
+			let connected = req.reusedSocket;
+			if (!connected) {
+				this.#watchDial(req, () => (connected = true));
+			}
 			let cancelResponseTimeout = () => {};
 			const restartResponseTimeout = () => {
 				cancelResponseTimeout();
@@ -346,27 +345,15 @@ class NodeConnection {
 			restartResponseTimeout();
 			const unsubscribe = onAbort(signal, () => req.destroy());
 			const cleanup = () => {
-				cancelDialTimeout();
 				cancelResponseTimeout();
 				unsubscribe();
 			};
-			const established = () => {
-				connected = true;
-				cancelDialTimeout();
-			};
-			req.on("socket", (socket) => {
-				if (req.reusedSocket || !socket.connecting) {
-					established();
-				} else {
-					socket.once(isSecure(this.addr) ? "secureConnect" : "connect", established);
-				}
-			});
 			req.on("error", (error) => {
 				cleanup();
 				reject(signal?.aborted ? (signal.reason as Error) : networkError(this.addr, error, connected));
 			});
 			req.on("response", (response) => {
-				response.once("close", cleanup);
+				response.on("close", cleanup);
 				cancelResponseTimeout();
 				if (!r.stream) {
 					cancelResponseTimeout = deadline(bodyTimeout, () => req.destroy(timeoutError));
@@ -385,20 +372,33 @@ class NodeConnection {
 			}
 		});
 	}
+
+	/** Calls `onConnected` when the request's new connection is established, or fails the request after `dialTimeout`. */
+	#watchDial(req: http.ClientRequest, onConnected: () => void): void {
+		const cancel = deadline(dialTimeout, () => req.destroy(new Error("the connection timed out")));
+		const established = () => (cancel(), onConnected());
+		const event = isSecure(this.addr) ? "secureConnect" : "connect";
+		req.on("close", cancel).on("socket", (socket) => (socket.connecting ? socket.once(event, established) : established()));
+	}
 }
 
 /** Reads a response body, stopping early once it exceeds `limit` bytes. */
-async function readAll(response: http.IncomingMessage, limit = Infinity): Promise<Buffer> {
-	const chunks: Buffer[] = [];
-	let size = 0;
-	for await (const chunk of response as AsyncIterable<Buffer>) {
-		chunks.push(chunk);
-		size += chunk.length;
-		if (size > limit) {
-			break;
+function readAll(response: http.IncomingMessage, limit = Infinity): Promise<string> {
+	return new Promise((resolve, reject) => {
+		const chunks: Buffer[] = [];
+		const finish = () => resolve(Buffer.concat(chunks).toString());
+		if (response.destroyed) {
+			reject(response.errored ?? timeoutError);
 		}
-	}
-	return chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks);
+		// Listeners cost much less than an async iterator.
+		response.on("error", reject).on("end", finish).on("data", (chunk: Buffer) => {
+			chunks.push(chunk);
+			if ((limit -= chunk.length) < 0) {
+				finish();
+				response.destroy();
+			}
+		});
+	});
 }
 
 /** Returns the error to throw when reading a response body fails. */
@@ -424,7 +424,7 @@ export function decodeResponse(text: string, r: Request): unknown {
 
 /** Converts an unsuccessful HTTP response to an OrreryError. */
 async function errorFromResponse(addr: string, status: number, response: http.IncomingMessage): Promise<OrreryError> {
-	const text = (await readAll(response, maxErrorBody)).toString();
+	const text = await readAll(response, maxErrorBody);
 	const kind = response.headers["content-type"]?.split(";")[0]?.trim();
 	const seconds = Number(response.headers["retry-after"]);
 	const retryAfter = seconds > 0 ? seconds * 1000 : 0;
