@@ -166,10 +166,9 @@ export function decodeFrame(text: string): Message[] {
 		throw new TypeError("a frame must be an array of messages");
 	}
 	for (const message of frame as Message[]) {
-		for (const part of [message.dispatch, message.result_ack, message.log_ack, message.checkpoint_ack, message.step_ack, message.cancel, message.recall]) {
-			if (part) {
-				stringifyIDs(part);
-			}
+		const part = message.dispatch ?? message.result_ack ?? message.log_ack ?? message.checkpoint_ack ?? message.step_ack ?? message.cancel ?? message.recall;
+		if (part) {
+			stringifyIDs(part);
 		}
 		message.welcome?.drop?.forEach(stringifyIDs);
 		message.heartbeat_ack?.drop?.forEach(stringifyIDs);

@@ -70,7 +70,7 @@ export class Core implements ToCore {
 	#closing = false;
 	#byeSent = false;
 	/** One entry for each `#waitUntil` call that is still waiting for its condition. */
-	#waiters: { condition: () => boolean; resolve: () => void }[] = [];
+	readonly #waiters = new Set<() => void>();
 
 	constructor(private readonly config: CoreConfig) {
 		const s = (this.#settings = config.settings);
@@ -247,7 +247,7 @@ export class Core implements ToCore {
 	 */
 	async #leaveCluster(): Promise<void> {
 		const exec = this.#executor;
-		const attempts = [...exec.allAttempts()];
+		const attempts = exec.allAttempts();
 		this.#logger.warn(`the node belongs to a different cluster; discarding ${attempts.length} attempts and results of cluster ${exec.clusterID}`);
 		exec.revokeAll(attempts);
 		this.#twin.discardDesired();
@@ -432,26 +432,19 @@ export class Core implements ToCore {
 	#waitUntil(condition: () => boolean, timeout?: number): Promise<void> {
 		return new Promise((resolve) => {
 			const timer = timeout === undefined ? undefined : setTimeout(resolve, Math.min(timeout, maxTimerDelay));
-			this.#waiters.push({
-				condition,
-				resolve: () => {
+			const check = () => {
+				if (condition()) {
+					this.#waiters.delete(check);
 					clearTimeout(timer);
 					resolve();
-				},
-			});
+				}
+			};
+			this.#waiters.add(check);
 			this.#notifyWaiters();
 		});
 	}
 
 	#notifyWaiters(): void {
-		const waiters = this.#waiters;
-		this.#waiters = [];
-		for (const waiter of waiters) {
-			if (waiter.condition()) {
-				waiter.resolve();
-			} else {
-				this.#waiters.push(waiter);
-			}
-		}
+		this.#waiters.forEach((check) => check());
 	}
 }

@@ -45,7 +45,7 @@ export class Executor implements AttemptOwner {
 	/** The runner for each job type. */
 	readonly runners = new Map<string, Runner>();
 	/** The attempts of each job, oldest first. */
-	readonly #attempts = new Map<string, Attempt[]>();
+	readonly #attempts = new Map<string, readonly Attempt[]>();
 	#queue: Attempt[] = [];
 	/** Two generations of removed attempts, newest first. Evicting single entries from a Set is much slower. */
 	#recent = [new Set<string>()];
@@ -95,11 +95,9 @@ export class Executor implements AttemptOwner {
 		this.sendQueue.queueLogs(attempt);
 	}
 
-	/** Yields all attempts. The caller may remove attempts while iterating. */
-	*allAttempts(): Generator<Attempt> {
-		for (const attempts of [...this.#attempts.values()]) {
-			yield* [...attempts];
-		}
+	/** Returns all attempts. The caller may remove attempts while iterating. */
+	allAttempts(): Attempt[] {
+		return [...this.#attempts.values()].flat();
 	}
 
 	find(h: AttemptRef): Attempt | undefined {
@@ -135,7 +133,7 @@ export class Executor implements AttemptOwner {
 		// If an older attempt is still running, the new attempt waits until the older attempt's
 		// handler returns. This keeps the job from running twice concurrently.
 		let predecessor: Attempt | undefined;
-		for (const old of [...attempts]) {
+		for (const old of attempts) {
 			if (old.phase === "running") {
 				predecessor = old;
 			}
@@ -408,7 +406,7 @@ export class Executor implements AttemptOwner {
 
 	/** Returns the attempts with unacknowledged results, in the order in which they finished. */
 	unackedResults(): Attempt[] {
-		return [...this.allAttempts()].filter((a) => a.phase === "ended" && !a.revoked).sort((a, b) => a.outboxSeq - b.outboxSeq);
+		return this.allAttempts().filter((a) => a.phase === "ended" && !a.revoked).sort((a, b) => a.outboxSeq - b.outboxSeq);
 	}
 
 	/**
@@ -419,7 +417,7 @@ export class Executor implements AttemptOwner {
 	 * another agent. A revoked attempt therefore stays in `held` until its handler has stopped.
 	 */
 	heldAttempts(): { held: AttemptRef[]; outbox: AttemptRef[] } {
-		const held = [...this.allAttempts()]
+		const held = this.allAttempts()
 			.filter((a) => a.phase !== "ended")
 			.map((a) => ({ job: a.job, fence: a.fence, waiting: a.invocation.startedAt === undefined }));
 		return { held, outbox: this.unackedResults() };

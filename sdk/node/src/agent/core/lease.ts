@@ -72,7 +72,7 @@ export class Lease {
 	}
 
 	get #currentGrant(): LeaseGrant {
-		return { base: this.#renewedAt, ...this.#terms };
+		return { base: this.#renewedAt, length: this.length, margin: this.margin };
 	}
 
 	/** Renews the lease for a new session. `sent` is the time at which the hello was sent. */

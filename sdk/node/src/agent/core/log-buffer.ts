@@ -1,4 +1,5 @@
 import type { Progress } from "../../types.js";
+import { Notifier } from "./streams.js";
 
 /**
  * Buffer limits in bytes. Each attempt has two limits:
@@ -52,7 +53,7 @@ export class LogBuffer {
 	#progressAt = -Infinity;
 	#closed = false;
 	#detached = false;
-	#spaceWaiters: (() => void)[] = [];
+	readonly #spaceWaiters = new Notifier();
 	/** The sequence number of the last line. */
 	seq = 0;
 
@@ -81,13 +82,13 @@ export class LogBuffer {
 	 */
 	async waitForSpace(connected: () => boolean): Promise<void> {
 		while (this.#unsentBytes > maxUnsentBytes / 2 && !this.#closed && connected()) {
-			await new Promise<void>((resolve) => this.#spaceWaiters.push(resolve));
+			await this.#spaceWaiters.next();
 		}
 	}
 
 	/** Wakes the callers of `waitForSpace`, which then check their condition again. */
 	signalSpace(): void {
-		this.#spaceWaiters.splice(0).forEach((resolve) => resolve());
+		this.#spaceWaiters.wake();
 	}
 
 	setProgress(progress: Progress): void {
@@ -106,6 +107,9 @@ export class LogBuffer {
 	 * lines, at least one line is returned, even if it exceeds `budget`.
 	 */
 	takeLines(budget: number): WireLogLine[] {
+		if (this.#sentCount === this.#lines.length) {
+			return [];
+		}
 		let [end, size] = [this.#sentCount, 0];
 		while (end < this.#lines.length && (end === this.#sentCount || size < budget)) {
 			size += lineSize(this.#lines[end++]!);
@@ -113,16 +117,14 @@ export class LogBuffer {
 		// Return copies of the lines, because `#dropMiddleLines` may later change the dropped_lines
 		// and dropped_bytes fields of a buffered line.
 		const taken = this.#lines.slice(this.#sentCount, end).map((line) => ({ ...line }));
-		if (taken.length > 0) {
-			if (this.#sentCount === 0) {
-				this.#sentAt = performance.now();
-			}
-			this.#sentCount = end;
-			this.#unsentBytes -= size;
-			this.signalSpace();
-			if (this.#detached) {
-				this.#removeFirst(end);
-			}
+		if (this.#sentCount === 0) {
+			this.#sentAt = performance.now();
+		}
+		this.#sentCount = end;
+		this.#unsentBytes -= size;
+		this.signalSpace();
+		if (this.#detached) {
+			this.#removeFirst(end);
 		}
 		return taken;
 	}

@@ -1,5 +1,6 @@
 import { encodeAttemptMessage } from "../protocol.js";
 import type { Attempt } from "./attempt.js";
+import { Notifier } from "./streams.js";
 
 /** The target size of a frame, and the maximum number of messages in it. */
 const targetFrameBytes = 128 << 10;
@@ -34,9 +35,13 @@ class FrameBuilder {
 		if (this.full(bytes)) {
 			return false;
 		}
+		this.#append(message, bytes);
+		return true;
+	}
+
+	#append(message: string, bytes = Buffer.byteLength(message)): void {
 		this.messages.push(message);
 		this.size += bytes;
-		return true;
 	}
 
 	/**
@@ -48,13 +53,13 @@ class FrameBuilder {
 			return false;
 		}
 		const lines = attempt.logBuffer.takeLines(targetFrameBytes - this.size);
-		const messages = lines.length > 0 ? [encodeAttemptMessage("log", attempt, { lines })] : [];
+		if (lines.length > 0) {
+			this.#append(encodeAttemptMessage("log", attempt, { lines }));
+		}
 		const progress = attempt.logBuffer.takeProgress();
 		if (progress && !attempt.revoked) {
-			messages.push(encodeAttemptMessage("progress", attempt, progress));
+			this.#append(encodeAttemptMessage("progress", attempt, progress));
 		}
-		this.messages.push(...messages);
-		this.size += messages.reduce((sum, text) => sum + Buffer.byteLength(text), 0);
 		return !attempt.logBuffer.hasUnsent;
 	}
 }
@@ -86,7 +91,7 @@ export class SendQueue {
 	#writeScheduled = false;
 	/** The number of frames whose writes have not completed. */
 	#framesInFlight = 0;
-	#flushWaiters: (() => void)[] = [];
+	readonly #flushWaiters = new Notifier();
 
 	get connected(): boolean {
 		return this.#writer !== undefined;
@@ -146,10 +151,8 @@ export class SendQueue {
 
 	/** Resolves when all queued messages have been written or the connection is lost. */
 	flushed(): Promise<void> {
-		return new Promise((resolve) => {
-			this.#flushWaiters.push(resolve);
-			this.#writeSoon();
-		});
+		this.#writeSoon();
+		return this.#flushWaiters.next();
 	}
 
 	/**
@@ -166,7 +169,7 @@ export class SendQueue {
 	#write(): void {
 		this.#writeScheduled = false;
 		const writer = this.#writer;
-		while (writer && writer === this.#writer && writer.bufferedAmount < maxBuffered) {
+		while (writer && this.#queued > 0 && writer.bufferedAmount < maxBuffered) {
 			const frame = this.#nextFrame();
 			if (frame.length === 0) {
 				break;
@@ -214,10 +217,13 @@ export class SendQueue {
 		return frame.messages;
 	}
 
+	get #queued(): number {
+		return this.#control.length + this.#results.length + this.#pendingLogs.size;
+	}
+
 	#checkFlushed(): void {
-		const waiting = this.#control.length + this.#results.length + this.#pendingLogs.size + this.#framesInFlight;
-		if (!this.#writer || waiting === 0) {
-			this.#flushWaiters.splice(0).forEach((resolve) => resolve());
+		if (!this.#writer || this.#queued + this.#framesInFlight === 0) {
+			this.#flushWaiters.wake();
 		}
 	}
 }

@@ -15,16 +15,16 @@ export const chunkOverhead = 64;
 const creditWindow = 256 << 10;
 
 /** Wakes waiters in FIFO order when the state changes. */
-class Notifier {
-	readonly #waiting: (() => void)[] = [];
+export class Notifier {
+	#waiting: (() => void)[] | undefined;
 
 	/** Waits for the next `wake`. */
 	next(): Promise<void> {
-		return new Promise((resolve) => this.#waiting.push(resolve));
+		return new Promise((resolve) => (this.#waiting ??= []).push(resolve));
 	}
 
 	wake(): void {
-		this.#waiting.splice(0).forEach((resolve) => resolve());
+		this.#waiting?.splice(0).forEach((resolve) => resolve());
 	}
 }
 

@@ -106,8 +106,9 @@ export class RunningJob<Payload = unknown> {
 	#yieldedAt = performance.now();
 
 	constructor(details: JobDetails<Payload>, sink: HandlerSink) {
+		// Hiding the field after assigning it would make V8 convert each job to a slow dictionary.
+		Object.defineProperty(this, "secrets", { enumerable: false, writable: true });
 		Object.assign(this, details);
-		Object.defineProperty(this, "secrets", { enumerable: false });
 		this.#sink = sink;
 	}
 
