@@ -258,6 +258,7 @@ func (c *conn) writeLoop() {
 					c.closeImmediately(err)
 					return
 				}
+				tick.Reset(c.mesh.cfg.HeartbeatInterval) // any frame serves as a heartbeat
 			}
 			if closing {
 				_ = c.netConn.SetDeadline(time.Unix(1, 0))
