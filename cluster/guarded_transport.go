@@ -324,17 +324,30 @@ func (g *guardedTransport) AppendEntriesPipeline(id raft.ServerID, target raft.S
 	if err != nil {
 		return nil, err
 	}
-	return &sizeLimitedPipeline{p, g.node.cfg.MaxAppendBytes}, nil
+	return &limitedPipeline{AppendPipeline: p, maxBytes: g.node.cfg.MaxAppendBytes}, nil
 }
 
-// sizeLimitedPipeline truncates pipelined requests to maxBytes.
-type sizeLimitedPipeline struct {
+// Besides its heartbeats, an idle leader repeats an empty request every 50 to 100 ms. Only one in
+// idleAppendsPerProbe is sent, which is enough to notice that the follower has restarted.
+const idleAppendsPerProbe = 8
+
+// limitedPipeline truncates pipelined requests to maxBytes, and drops most of those that tell the
+// follower nothing new.
+type limitedPipeline struct {
 	raft.AppendPipeline
-	maxBytes int
+	maxBytes        int
+	sentCommitIndex uint64
+	idleAppends     int // since the last request that was sent
 }
 
-// AppendEntries implements raft.AppendPipeline.
-func (p *sizeLimitedPipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+// AppendEntries implements raft.AppendPipeline. To Raft, a dropped request is a lost message.
+func (p *limitedPipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	if len(req.Entries) == 0 && req.LeaderCommitIndex == p.sentCommitIndex {
+		if p.idleAppends++; p.idleAppends < idleAppendsPerProbe {
+			return nil, nil // Raft uses only the futures that it receives from Consumer
+		}
+	}
+	p.sentCommitIndex, p.idleAppends = req.LeaderCommitIndex, 0
 	truncateAppendRequest(req, p.maxBytes)
 	return p.AppendPipeline.AppendEntries(req, resp)
 }
