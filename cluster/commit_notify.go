@@ -4,22 +4,22 @@ import (
 	"context"
 	"runtime"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/tinylib/msgp/msgp"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/internal/sys/chanutil"
-	"github.com/tinylib/msgp/msgp"
 )
 
-// methodNotifyCommit is the RPC that sends the leader's commit index to a follower.
+// methodNotifyCommit is the one-way message that carries the leader's commit index to a follower.
 //
 // Raft sends the commit index along with the next log entry. If there is no next entry, Raft waits
 // 50 to 100 ms. On a quiet cluster, this wait would delay every write through a follower, and every
 // linearizable read after a write. The leader therefore notifies the followers as soon as it has
-// committed its last entry.
+// committed its last entry. A lost notification only brings the wait back.
 //
 // Each follower passes the notification to Raft as an AppendEntries request without entries. This
 // is safe, because the leader could have sent the same request itself. Raft also tolerates
@@ -30,10 +30,6 @@ import (
 // would have to wait until the next entry has been synced on two nodes.
 
 const methodNotifyCommit = "cluster.commit"
-
-// commitNotifyTimeout is the timeout for sending one notification. A lost notification is harmless,
-// because Raft also sends the commit index.
-const commitNotifyTimeout = time.Second
 
 // commitNotifier sends the commit index from the leader to its followers. On a follower, it holds a
 // notification until the committed entry is in the local log.
@@ -53,7 +49,6 @@ type commitNotifier struct {
 // followerNotifyState is the leader's notification state for one follower.
 type followerNotifyState struct {
 	lastSent               commitNotification // may not have been delivered
-	sending                bool               // a notification is in flight
 	unansweredForwardCount int                // number of requests forwarded by this follower that are in progress
 }
 
@@ -75,22 +70,27 @@ func (n *commitNotifier) onCommit() {
 
 // run sends notifications until ctx is cancelled.
 func (n *commitNotifier) run(ctx context.Context, r *raft.Raft) {
-	var sending sync.WaitGroup
-	defer sending.Wait()
 	for chanutil.Wait(ctx, n.wake) {
 		for range 4 { // give callers a chance to propose another entry, which would carry the commit index and save a notification
 			runtime.Gosched()
 		}
 		now := n.commitPosition(r)
-		if now.Term == 0 || now.Index != r.LastIndex() {
+		if now.Term == 0 || now.Index != r.LastIndex() || n.nextEntryPending() {
 			continue // either this node is not the leader, or a newer entry will carry the commit index to the followers
 		}
 		for _, other := range membership.RaftServers(r) {
 			if other.ID != n.cfg.ID && n.claimSendIfNeeded(other.ID, now) {
-				sending.Go(func() { n.notifyFollower(ctx, r, other.ID, now) })
+				n.cfg.Peers.Send(other.ID, methodNotifyCommit, appendCommitNotification(nil, now))
 			}
 		}
 	}
+}
+
+// nextEntryPending reports whether the proposer has more commands. Raft's last index does not include
+// their entry until the leader has synced it.
+func (n *commitNotifier) nextEntryPending() bool {
+	s := n.node.proposer.Stats()
+	return s.QueuedItems > 0 || s.InFlightEntries > 0
 }
 
 // commitPosition returns the position of the newest committed entry, or zero if this node is not
@@ -115,29 +115,18 @@ func (n *commitNotifier) updateFollowerState(id string, change func(*followerNot
 }
 
 // claimSendIfNeeded reports whether the follower needs a commit notification. If so, it marks the
-// notification as in flight, and the caller must send it with notifyFollower.
+// notification as sent, and the caller must send it.
 //
 // No notification is needed in these cases:
 //   - This position has already been sent to the follower.
-//   - Another notification is in flight.
 //   - The leader is handling a request from the follower. The response will carry the notification.
 func (n *commitNotifier) claimSendIfNeeded(id string, now commitNotification) (needs bool) {
 	n.updateFollowerState(id, func(f *followerNotifyState) {
-		if needs = !f.sending && f.unansweredForwardCount == 0 && f.lastSent.Before(now); needs {
-			f.sending, f.lastSent = true, now
+		if needs = f.unansweredForwardCount == 0 && f.lastSent.Before(now); needs {
+			f.lastSent = now
 		}
 	})
 	return needs
-}
-
-func (n *commitNotifier) notifyFollower(ctx context.Context, r *raft.Raft, id string, now commitNotification) {
-	ctx, cancel := context.WithTimeout(ctx, commitNotifyTimeout)
-	defer cancel()
-	_, err := n.cfg.Peers.Call(ctx, id, methodNotifyCommit, appendCommitNotification(nil, now))
-	n.updateFollowerState(id, func(f *followerNotifyState) { f.sending = false })
-	if err == nil && now.Before(n.commitPosition(r)) {
-		n.onCommit() // wake the sender again; it skipped this follower while the previous notification was in flight
-	}
 }
 
 // withPiggybackedCommit wraps the handler h so that each successful response starts with a commit

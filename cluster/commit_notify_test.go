@@ -10,12 +10,22 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 )
 
+// noCommitCallPeers drops commit notifications that ask for a response.
+type noCommitCallPeers struct{ Peers }
+
+func (p noCommitCallPeers) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
+	if method == methodNotifyCommit {
+		return nil, job.ErrOutcomeUnknown
+	}
+	return p.Peers.Call(ctx, node, method, body)
+}
+
 // TestCommitNotify checks that all nodes apply a committed entry without waiting for a timer,
 // regardless of which node proposed it.
 func TestCommitNotify(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newMemCluster(t, 3, nil)
+		c := newMemCluster(t, 3, func(cfg *Config) { cfg.Peers = noCommitCallPeers{cfg.Peers} })
 		c.submitJob("first")
 		time.Sleep(time.Second)
 		ids, start := c.otherIDs(""), time.Now()
@@ -40,12 +50,7 @@ func TestCommitNotify(t *testing.T) {
 // dropCommitNotifyPeers drops commit notifications that are not attached to a response.
 type dropCommitNotifyPeers struct{ Peers }
 
-func (p dropCommitNotifyPeers) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
-	if method == methodNotifyCommit {
-		return nil, job.ErrOutcomeUnknown
-	}
-	return p.Peers.Call(ctx, node, method, body)
-}
+func (dropCommitNotifyPeers) Send(string, string, []byte) bool { return false }
 
 func TestCommitNotificationIsPiggybackedOnReply(t *testing.T) {
 	t.Parallel()

@@ -61,6 +61,11 @@ type dbPeers struct {
 	callerIndex int
 }
 
+func (p dbPeers) Send(node, method string, body []byte) bool {
+	_, err := p.Call(context.Background(), node, method, body)
+	return err == nil
+}
+
 func (p dbPeers) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
 	for i := range p.c.nodes {
 		if string(dbNodeID(i)) != node {

@@ -263,6 +263,11 @@ type memPeers struct {
 	callerID string
 }
 
+func (p memPeers) Send(node, method string, body []byte) bool {
+	_, err := p.Call(context.Background(), node, method, body)
+	return err == nil
+}
+
 func (p memPeers) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
 	p.cluster.mu.Lock()
 	other := p.cluster.nodes[node]

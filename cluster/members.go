@@ -16,11 +16,16 @@ import (
 	"github.com/orrery-io/orrery/internal/overload/disk"
 )
 
-// Peers sends RPCs to other nodes, and Handler serves them. See package peers.
-type (
-	Peers   = peers.Peers
-	Handler = peers.Handler
-)
+// Peers sends RPCs to other nodes. See package peers.
+type Peers interface {
+	peers.Peers
+	// Send queues a request that gets no response, and reports whether it did. It never blocks, and the
+	// request may be lost. The method's Handler must not block either.
+	Send(node, method string, body []byte) bool
+}
+
+// Handler serves an RPC from another node.
+type Handler = peers.Handler
 
 // ErrRemoved is returned by Run and New on a node that was removed from its cluster.
 var ErrRemoved = membership.ErrRemoved

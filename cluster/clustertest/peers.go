@@ -25,6 +25,12 @@ func unreachableError(node string) error {
 	return job.Errorf(job.Unavailable, "node_unreachable", "node %s is unreachable", node)
 }
 
+// Send implements cluster.Peers.
+func (p *peerClient) Send(node, method string, body []byte) bool {
+	go func() { _, _ = p.Call(p.processCtx, node, method, body) }()
+	return true
+}
+
 // Call implements cluster.Peers.
 func (p *peerClient) Call(ctx context.Context, node, method string, body []byte) ([]byte, error) {
 	if len(body) > maxMessageBytes {

@@ -123,11 +123,11 @@ func (m *Mesh) Send(node, method string, body []byte) bool {
 	return true
 }
 
-func (m *Mesh) handleOneWayMessage(from, method string, body []byte) {
-	h := m.oneWayHandlers[method]
+func (m *Mesh) handleOneWayMessage(ctx context.Context, from, method string, body []byte) {
+	h := m.handlers[method]
 	if h == nil {
-		m.log.Debug("ignored a message with an unknown method; the sender may be running a different version", obs.Node(from), slog.String("method", method))
+		m.log.DebugContext(ctx, "ignored a message with an unknown method; the sender may be running a different version", obs.Node(from), slog.String("method", method))
 		return
 	}
-	_ = m.recoverPanic(method, func() error { h(from, body); return nil })
+	_ = m.recoverPanic(method, func() error { _, err := h(ctx, from, body); return err })
 }

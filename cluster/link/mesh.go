@@ -12,7 +12,6 @@ import (
 
 type (
 	callHandler   func(ctx context.Context, from string, body []byte) ([]byte, error)
-	oneWayHandler func(from string, body []byte)
 	streamHandler func(ctx context.Context, from string, body []byte, send func([]byte) error) error
 )
 
@@ -24,8 +23,7 @@ type Mesh struct {
 	log     *slog.Logger
 	metrics *metrics
 
-	callHandlers   map[string]callHandler
-	oneWayHandlers map[string]oneWayHandler
+	handlers       map[string]callHandler
 	streamHandlers map[string]streamHandler
 	onConnected    []func(node string)
 
@@ -47,7 +45,7 @@ func New(cfg Config) *Mesh {
 	cfg = cfg.withDefaults()
 	m := &Mesh{
 		cfg: cfg, log: cfg.Log,
-		callHandlers: make(map[string]callHandler), oneWayHandlers: make(map[string]oneWayHandler), streamHandlers: make(map[string]streamHandler),
+		handlers: make(map[string]callHandler), streamHandlers: make(map[string]streamHandler),
 		peers: make(map[string]*peer), inboundConns: make(map[string]*conn), runDoneCh: make(chan struct{}),
 	}
 	m.metrics = newMetrics(cfg.Registerer)
@@ -57,16 +55,19 @@ func New(cfg Config) *Mesh {
 // Handle registers h to serve requests for method. Each request is served in its own goroutine. The
 // handler's ctx is cancelled when the caller cancels or the connection closes. The handler may
 // retain body but must not modify the bytes. If the handler returns a *job.Error, the caller
-// receives that error unchanged.
+// receives that error unchanged. If the method is also used with Send, the rules of HandleSend apply.
 func (m *Mesh) Handle(method string, h func(ctx context.Context, from string, body []byte) ([]byte, error)) {
-	m.callHandlers[method] = h
+	m.handlers[method] = h
 }
 
 // HandleSend registers h to receive one-way messages for method. Messages from one node are handled
 // sequentially, in the order in which they were sent. The handler must not block, because blocking
 // would delay all other messages from that node.
 func (m *Mesh) HandleSend(method string, h func(from string, body []byte)) {
-	m.oneWayHandlers[method] = h
+	m.Handle(method, func(_ context.Context, from string, body []byte) ([]byte, error) {
+		h(from, body)
+		return nil, nil
+	})
 }
 
 // HandleStream registers h to serve streams for method. Each stream is served in its own goroutine.

@@ -25,7 +25,7 @@ type activeRequest struct {
 func (c *conn) handleRequest(ctx context.Context, msg *message) {
 	switch msg.Kind {
 	case kindOneWay:
-		c.mesh.handleOneWayMessage(c.peerID, msg.Method, msg.Body)
+		c.mesh.handleOneWayMessage(ctx, c.peerID, msg.Method, msg.Body)
 	case kindRequest:
 		c.startHandler(ctx, msg, kindReply, c.serveCall)
 	case kindStreamOpen:
@@ -129,7 +129,7 @@ func (c *conn) startHandler(ctx context.Context, msg *message, replyKind message
 }
 
 func (c *conn) serveCall(ctx context.Context, r *activeRequest) ([]byte, error) {
-	h := c.mesh.callHandlers[r.Method]
+	h := c.mesh.handlers[r.Method]
 	if h == nil {
 		return nil, c.mesh.unknownMethodError(r.Method)
 	}
