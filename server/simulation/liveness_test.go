@@ -124,6 +124,9 @@ func (e *episode) loadUnfinishedWorkView(namespace string) *unfinishedWorkView {
 // because the API lists a nested run only under its parent. Going through the API would therefore
 // miss a run that outlived its parent.
 func (e *episode) loadRuns(match func(*model.Run) bool) (matching []*model.Run) {
+	if err := e.leader().machine.Flush(e.t.Context()); err != nil {
+		e.failf("flush: %v", err)
+	}
 	for after := job.ID(0); ; {
 		runs, err := e.leader().machine.Query().AllRuns(e.t.Context(), after, 500)
 		if err != nil {
