@@ -36,7 +36,7 @@ func (t *leaderTerm) handleEnvelope(env *wire.Envelope, now time.Duration, fx *d
 		t.rejectEnvelope(env, err, fx)
 		return
 	}
-	if env.OpenSessionHello != nil {
+	if env.OpenSessionHello != nil && !t.isRepeatedHello(env) {
 		t.openSession(*env, now, fx)
 	}
 	for i := range env.Messages {

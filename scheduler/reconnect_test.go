@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -252,4 +253,21 @@ func TestResumedSessionIsWelcomedOnlyIfNeeded(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRepeatedHelloIsWelcomedOnce(t *testing.T) {
+	runWithHarness(t, Config{}, func(h *harness) {
+		a := h.connectAgent("a", 1)
+		a.takeInbox()
+		commit := make(chan struct{})
+		h.setProposeHook(func([]command.Item) error { <-commit; return nil })
+		a.newSession()
+		a.sendEnvelope(wire.Envelope{OpenSessionHello: &a.hello})
+		a.sendEnvelope(wire.Envelope{OpenSessionHello: &a.hello})
+		close(commit)
+		synctest.Wait()
+		if got := a.takeInbox(); len(got) != 1 || got[0].Welcome == nil {
+			h.t.Errorf("got %+v, want one welcome", got)
+		}
+	})
 }

@@ -52,6 +52,16 @@ func isNewProcess(env *wire.Envelope) bool {
 	return !env.Reannounced && env.OpenSessionHello.HighestDispatchSeq == 0
 }
 
+// isRepeatedHello reports whether env announces a new session whose welcome is already pending. A node
+// sends a hello twice if the agent connects just before a new leader requests all sessions.
+func (t *leaderTerm) isRepeatedHello(env *wire.Envelope) bool {
+	a := t.agents.byKey[model.Key(env.Agent)]
+	if a == nil || a.sessionID != env.Session || env.Reannounced {
+		return false
+	}
+	return a.session == sessionOpened && !a.registrationRejected
+}
+
 // openSession handles a session that is new to this leader. Either the agent has just connected, or
 // the agent's node is announcing an existing session. The agent is welcomed once its registration
 // is committed.
