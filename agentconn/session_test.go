@@ -567,3 +567,20 @@ func TestHeartbeatSkipsAnnouncementQueue(t *testing.T) {
 		}
 	})
 }
+
+func TestQuietAnnouncementRepeatsLostMessages(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		fixture := newHubFixture(t)
+		a, up := fixture.connect(t, wire.JSON, "a")
+		time.Sleep(reportSettleTime)
+		fixture.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{LeaseMillis: 9}}, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: 1}})
+		a.mustReadFrame(t)
+		a.sendRaw(t, false, []byte(`[{"heartbeat": {"seq": 2, "gauges": {"cpu": 1}}}, {"schedules": {"version": "v"}}]`))
+		lost := fixture.leader.nextEnvelope(t)
+		fixture.hub.ReannounceSessions(t.Context())
+		got := fixture.leader.nextEnvelope(t)
+		assertJSONEqual(t, "messages", got.Messages, lost.Messages)
+		assertJSONEqual(t, "resumption", got.Resumption, wire.Resumption{LeaseMillis: 9, Gauges: map[string]float64{"cpu": 1}})
+	})
+}

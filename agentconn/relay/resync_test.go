@@ -58,7 +58,7 @@ func TestElectionDoesNotInvolveQuietAgents(t *testing.T) {
 		c.submit(model.Spec{})
 		time.Sleep(time.Minute)
 		c.welcomes.Store(0)
-		for i := range 10 { // at each offset from the heartbeats; agents reconnect unless the nodes repeat the lost ones
+		for i := range 10 { // at each offset from the heartbeats
 			time.Sleep(15 * time.Second)
 			c.setLeader(nil)
 			time.Sleep(4 * time.Second)
