@@ -101,17 +101,17 @@ var groups = []group{
 			orrerySystem("orrery", 1), natsSystem("nats", 1, false), natsSystem("nats-sync", 1, true),
 			riverSystem(), asynqSystem(),
 		},
-		shapes: goShapes, local: "batch log keys realistic single single-16k shared", cloud: "batch realistic work single",
+		shapes: goShapes, local: "batch log keys realistic single single-16k shared sequential", cloud: "batch realistic work single",
 	},
 	{
 		title:   "Go, three nodes",
 		systems: []system{orrerySystem("orrery3", 3), natsSystem("nats3", 3, false), natsSystem("nats3-sync", 3, true)},
-		shapes:  goShapes, local: "batch single single-16k", cloud: "batch single",
+		shapes:  goShapes, local: "batch single single-16k sequential", cloud: "batch single",
 	},
 	{
 		title:   "Node.js, one node",
 		systems: []system{orreryNode, bullMQ, bullMQSync},
-		shapes:  "batch log keys realistic shared shared-16k sequential", local: "realistic shared sequential", cloud: "shared",
+		shapes:  "batch log keys realistic backlog shared shared-16k sequential", local: "realistic shared sequential", cloud: "shared",
 	},
 	{
 		title:   "Python, one node",

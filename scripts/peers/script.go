@@ -68,8 +68,8 @@ func startRestate(_ context.Context, env *environment) (string, error) {
 
 // script is an application in apps/, which runs once with the argument "work" and once with
 // "produce". Handlers append their job's number to the file "executions". The producer reads lines
-// from descriptor 3: either the argument of Allow, or "count" to write the number of completed
-// jobs to descriptor 4.
+// from descriptor 3: either the argument of Allow, or "count" or "submitted" to write the number of
+// completed or submitted jobs to descriptor 4.
 type script struct {
 	env                     *environment
 	interpreter, file, addr string
@@ -79,7 +79,11 @@ type script struct {
 func withScript(interpreter, file string, start serverStarter) func(context.Context, *environment) (application, error) {
 	return func(ctx context.Context, env *environment) (application, error) {
 		addr, err := start(ctx, env)
-		return &script{env: env, interpreter: interpreter, file: filepath.Join(os.Getenv("PEERS_APPS"), file), addr: addr}, err
+		if err != nil {
+			return nil, err
+		}
+		s := &script{env: env, interpreter: interpreter, file: filepath.Join(os.Getenv("PEERS_APPS"), file), addr: addr}
+		return s, s.startProducer()
 	}
 }
 
@@ -98,24 +102,25 @@ func (s *script) writeFiles() error {
 	return errors.Join(err, os.WriteFile(filepath.Join(s.env.dir, "config.json"), config, 0o600), os.WriteFile(s.executionsFile(), nil, 0o600))
 }
 
-func (s *script) Start(context.Context) (_ time.Duration, err error) {
+func (s *script) startProducer() (err error) {
 	if err := s.writeFiles(); err != nil {
-		return 0, err
+		return err
 	}
 	var commands, replies *os.File
 	if commands, s.commands, err = os.Pipe(); err != nil {
-		return 0, err
+		return err
 	}
 	defer commands.Close()
 	if s.replies, replies, err = os.Pipe(); err != nil {
-		return 0, err
+		return err
 	}
 	defer replies.Close()
+	return s.env.start(command{program: s.interpreter, args: []string{s.file, "produce"}, isClient: true, files: []*os.File{commands, replies}})
+}
+
+func (s *script) Start(context.Context) (time.Duration, error) {
 	// The longer warm-up allows for JIT compilation and for starting worker processes.
-	return 1500 * time.Millisecond, errors.Join(
-		s.env.start(command{program: s.interpreter, args: []string{s.file, "work"}, isClient: true}),
-		s.env.start(command{program: s.interpreter, args: []string{s.file, "produce"}, isClient: true, files: []*os.File{commands, replies}}),
-	)
+	return 1500 * time.Millisecond, s.env.start(command{program: s.interpreter, args: []string{s.file, "work"}, isClient: true})
 }
 
 func (s *script) Allow(total int) error {
@@ -143,8 +148,13 @@ func (s *script) Executions() (numbers []int, err error) {
 	return numbers, err
 }
 
-func (s *script) Completed(context.Context) (n int, err error) {
-	_, err = fmt.Fprintln(s.commands, "count")
+func (s *script) Completed(context.Context) (int, error) { return s.query("count") }
+
+// Submitted is supported only in Node.js.
+func (s *script) Submitted() (int, error) { return s.query("submitted") }
+
+func (s *script) query(counter string) (n int, err error) {
+	_, err = fmt.Fprintln(s.commands, counter)
 	if err := errors.Join(err, s.replies.SetReadDeadline(time.Now().Add(stallTimeout))); err != nil {
 		return 0, err
 	}

@@ -37,6 +37,8 @@ type application interface {
 	Start(ctx context.Context) (warmUp time.Duration, err error)
 	// Allow lets the producer submit the jobs below total, which is a multiple of the batch size.
 	Allow(total int) error
+	// Submitted returns the number of acknowledged submissions.
+	Submitted() (int, error)
 	// Executed returns the number of handler calls. It puts no load on the servers.
 	Executed() (int, error)
 	// Executions returns the job number of each handler call.
@@ -69,8 +71,8 @@ func trialMain(ctx context.Context, config string) (err error) {
 	}
 	m := &meter{app: app, shape: sh, cpu: env.cpu}
 	var t trial
-	if local, ok := app.(*goApplication); ok && sh.backlog {
-		t, err = m.measureBacklog(ctx, cfg.Backlog, local.Submitted)
+	if sh.backlog {
+		t, err = m.measureBacklog(ctx, cfg.Backlog)
 	} else {
 		t, err = m.measure(ctx, cfg.Duration)
 	}
@@ -150,8 +152,8 @@ func (m *meter) awaitCompletions(ctx context.Context) error {
 }
 
 // measureBacklog returns the rate from the start of the worker until its last job.
-func (m *meter) measureBacklog(ctx context.Context, jobs int, submitted func() (int, error)) (trial, error) {
-	if err := errors.Join(m.allow(jobs), waitForCount(ctx, "submitted", jobs, submitted)); err != nil {
+func (m *meter) measureBacklog(ctx context.Context, jobs int) (trial, error) {
+	if err := errors.Join(m.allow(jobs), waitForCount(ctx, "submitted", jobs, m.app.Submitted)); err != nil {
 		return trial{}, err
 	}
 	first := m.sample(ctx, 0)

@@ -25,6 +25,8 @@ func (f *fakeApplication) Allow(total int) error {
 	return nil
 }
 
+func (f *fakeApplication) Submitted() (int, error) { return f.Executed() }
+
 func (f *fakeApplication) Executed() (int, error) {
 	return min(f.allowed-f.lost, int(time.Since(f.started).Milliseconds())), nil
 }

@@ -42,19 +42,21 @@ export async function runChild(payload) {
 export const verify = (first, results) => results.length === shape.Batch && results.every((n, i) => n === numberOf(first) + i);
 
 export async function produce(submit, countCompleted) {
-	let [next, allowed, callers] = [0, 0, 0];
+	let [next, allowed, callers, submitted] = [0, 0, 0, 0];
 	const newJob = () => ({
 		payload: String(next++).padStart(8, "0") + randomText(shape.Payload - 10),
 		key: shape.Keys ? randomUUID() : undefined,
 	});
 	async function runCaller() {
 		callers++;
-		while (next < allowed) await submit(Array.from({ length: shape.Batch }, newJob));
+		for (; next < allowed; submitted += shape.Batch) await submit(Array.from({ length: shape.Batch }, newJob));
 		callers--;
 	}
 	for await (const line of createInterface({ input: new Socket({ fd: 3, writable: false }) })) {
 		if (line === "count") {
 			writeSync(4, `${await countCompleted()}\n`);
+		} else if (line === "submitted") {
+			writeSync(4, `${submitted}\n`);
 		} else {
 			allowed = Number(line);
 			while (callers < shape.Callers && next < allowed) runCaller(); // a rejection ends the process
