@@ -2,7 +2,7 @@
 //
 // A [Proposer] runs on the leader. As soon as the previous entry has completed, the Proposer fills
 // the next entry with as many waiting commands as fit. An idle node therefore commits immediately,
-// and a busy node commits many commands with one fsync. Only job results may wait, for up to 2 ms,
+// and a busy node commits many commands with one fsync. Only job results may wait, for up to 4 ms,
 // to share a commit (linger.go).
 //
 //	callers → queue → startEntry: PrepareEntry, encode → Raft: log, fsync, commit

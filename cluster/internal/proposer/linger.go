@@ -9,7 +9,7 @@ import (
 
 const (
 	// maxLinger is how long job results wait for other commands to share their commit.
-	maxLinger = 2 * time.Millisecond
+	maxLinger = 4 * time.Millisecond
 	// minCollisions is how many commits of results must delay other commands before results linger.
 	minCollisions = 16
 )

@@ -8,6 +8,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 )
 
 // FileIdentityChecker detects that a path no longer refers to the file that a process is using. An
@@ -102,16 +104,10 @@ func (p trackedFile) check() error {
 
 // Watch calls Check once a second and returns its first error, or nil when ctx is cancelled.
 func (p *FileIdentityChecker) Watch(ctx context.Context) error {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-			if err := p.Check(); err != nil {
-				return err
-			}
+	for ctxutil.Tick(ctx, time.Second) {
+		if err := p.Check(); err != nil {
+			return err
 		}
 	}
+	return nil
 }
