@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net"
 	"net/netip"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -78,6 +79,12 @@ func (l *Listener) Stats() Stats {
 
 // Accept implements net.Listener.
 func (l *Listener) Accept() (net.Conn, error) {
+	// Goroutines have no priorities. When a fleet reconnects, let the accepted connections run first, so
+	// that the rest wait in the kernel and not ahead of Raft's heartbeats.
+	const maxBurst = 32
+	if l.Stats().AnonymousConns >= maxBurst {
+		runtime.Gosched()
+	}
 	inner, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
