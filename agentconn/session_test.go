@@ -582,5 +582,12 @@ func TestQuietAnnouncementRepeatsLostMessages(t *testing.T) {
 		got := fixture.leader.nextEnvelope(t)
 		assertJSONEqual(t, "messages", got.Messages, lost.Messages)
 		assertJSONEqual(t, "resumption", got.Resumption, wire.Resumption{LeaseMillis: 9, Gauges: map[string]float64{"cpu": 1}})
+
+		// If the node still announced "v", a change back to that list would not be sent.
+		newer := wire.Message{Schedules: &wire.ScheduleSync{ListVersion: "w"}}
+		fixture.deliverToSession(up, newer)
+		a.mustReadFrame(t)
+		fixture.hub.ReannounceSessions(t.Context())
+		assertJSONEqual(t, "subscription", fixture.leader.nextEnvelope(t).Messages[1], newer)
 	})
 }
