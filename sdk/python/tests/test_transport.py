@@ -119,7 +119,7 @@ def test_response_framing(name: str) -> None:
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         accepted.append(writer)
         with closing(writer), suppress(asyncio.IncompleteReadError, ConnectionError, asyncio.CancelledError):
-            while b" /prefix/v1/jobs " in await reader.readuntil(b"\r\n\r\n"):
+            while re.search(rb"(?s) /prefix/v1/jobs .*Accept-Encoding: identity", await reader.readuntil(b"\r\n\r\n")):
                 writer.write(response)
                 if closes:
                     break

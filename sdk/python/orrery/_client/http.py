@@ -30,6 +30,7 @@ class Endpoint:
         self.tls_context = functools.partial(config.tls.context, address)
         self._prefix = quote(url.path, safe="/%:,;=+")
         self._headers = {"Host": url.netloc if url.netloc.isascii() else f"{self.host}:{self.port}", **config.headers}
+        self._headers["Accept-Encoding"] = "identity"  # otherwise, a proxy may compress (RFC 9110, section 12.5.3)
 
     def encode(self, request: Request) -> bytes:
         """Returns the bytes of a request. A streamed body is omitted, and needs its own Content-Length."""
