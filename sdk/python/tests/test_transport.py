@@ -138,3 +138,23 @@ def test_response_framing(name: str) -> None:
 
     asyncio.run(main())
     assert len(accepted) == 2 * connections
+
+
+def test_response_on_idle_connection_is_discarded() -> None:
+    accepted = []
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        accepted.append(writer)
+        with closing(writer), suppress(asyncio.IncompleteReadError, ConnectionError, asyncio.CancelledError):
+            while await reader.readuntil(b"\r\n\r\n"):
+                writer.write(SIZED + b"42")
+
+    async def main() -> None:
+        with closing(await asyncio.start_server(serve, "127.0.0.1", 0)) as server:
+            client = orrery.AsyncClient(f"127.0.0.1:{server.sockets[0].getsockname()[1]}")
+            await client.request("GET", "/v1/jobs")
+            accepted[0].write(SIZED + b"13")
+            await asyncio.sleep(0.01)  # lets the event loop drain the socket
+            assert await client.request("GET", "/v1/jobs") == 42
+
+    asyncio.run(main())

@@ -62,15 +62,30 @@ class Socket:
         self._socket.close()
 
 
+class _Reader(asyncio.StreamReader):
+    """Counts buffered bytes, which polling the socket cannot detect."""
+
+    unread = 0
+
+    def feed_data(self, data: Any) -> None:
+        self.unread += len(data)
+        super().feed_data(data)
+
+    async def read(self, n: int = -1) -> bytes:
+        data = await super().read(n)
+        self.unread -= len(data)
+        return data
+
+
 class AsyncSocket:
     """A Socket for asyncio. It avoids StreamWriter, whose finalizer in a forked child would affect the parent."""
 
-    def __init__(self, endpoint: Endpoint, reader: asyncio.StreamReader, transport: asyncio.Transport) -> None:
+    def __init__(self, endpoint: Endpoint, reader: _Reader, transport: asyncio.Transport) -> None:
         self._endpoint, self._reader, self._transport = endpoint, reader, transport
 
     @classmethod
     async def connect(cls, endpoint: Endpoint) -> AsyncSocket:
-        loop, reader = asyncio.get_running_loop(), asyncio.StreamReader()
+        loop, reader = asyncio.get_running_loop(), _Reader()
         options: dict[str, Any] = {"host": endpoint.host, "port": endpoint.port, "ssl": endpoint.tls_context()}
         if isinstance(loop, asyncio.BaseEventLoop):  # uvloop lacks this option
             options["happy_eyeballs_delay"] = 0.25  # from RFC 8305
@@ -93,7 +108,9 @@ class AsyncSocket:
             raise self._endpoint.no_response(exc) from None
 
     def is_broken(self) -> bool:
-        return self._transport.is_closing() or _is_readable(self._transport.get_extra_info("socket"))
+        if self._reader.unread or self._transport.is_closing():
+            return True
+        return _is_readable(self._transport.get_extra_info("socket"))
 
     def close(self) -> None:
         if not self._transport.is_closing():
