@@ -47,6 +47,10 @@ func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
 
 // sweepJobs deletes the expired jobs and returns their number.
 func (s *Service) sweepJobs(ctx context.Context) (removed int, err error) {
+	// A job that was retried keeps its old expiry in the index until the next flush.
+	if err := s.machine.Flush(ctx); err != nil {
+		return 0, err
+	}
 	sweep := s.newSweep(ctx)
 	var page []job.ID
 	err = s.machine.Query().EachExpiredJob(ctx, sweep, func(ids ...job.ID) error {

@@ -169,3 +169,16 @@ func TestFeedIsNotTrimmedPastTheLeader(t *testing.T) {
 		}
 	})
 }
+
+func TestRetryJustBeforeSweepRestartsRetention(t *testing.T) {
+	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+		id := l.MustApply(submitCommand(model.Spec{Retention: 30 * job.Second}))[0].Job
+		l.MustApply(&command.Cancel{Job: id})
+		advanceClock(sweepInterval - time.Second)
+		l.MustApply(&command.Retry{Job: id}, &command.Cancel{Job: id})
+		advanceClock(2 * time.Second)
+		if _, err := l.Machine.Job(t.Context(), id); err != nil {
+			t.Errorf("two seconds after the job finished again: %v", err)
+		}
+	})
+}
