@@ -57,6 +57,7 @@ type feedSubscription interface {
 // last flush.
 type pendingJobStore interface {
 	Flush(ctx context.Context) error
+	WaitFlushed(ctx context.Context) error
 	JobsFittingInCommand(ids []job.ID, growth, limit int) int
 	NextReadyGroup(ctx context.Context, g *query.ReadyGroup) (found bool, err error)
 	ReadyJobs(ctx context.Context, group query.ReadyGroup, after query.ReadyCursor, limit int) ([]query.ReadyJob, error)

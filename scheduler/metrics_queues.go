@@ -108,6 +108,9 @@ func (q *queueMetrics) refreshOldestJobAges(named []record.QueueInfo, now time.T
 	ctx, cancel := context.WithTimeout(context.Background(), oldestJobAgeQueryTimeout)
 	defer cancel()
 	q.oldestReadyAt, q.agesRefreshedAt = make(map[model.Key]job.Time, len(named)), now
+	if q.scheduler.machine.WaitFlushed(ctx) != nil {
+		return
+	}
 	for i := range named {
 		var since job.Time
 		if named[i].CountsByState[job.Pending] > 0 {

@@ -240,3 +240,16 @@ func BenchmarkObserveAttempt(b *testing.B) {
 		})
 	}
 }
+
+func TestQueueAgeIncludesUnflushedChanges(t *testing.T) {
+	t.Parallel()
+	reg := prometheus.NewRegistry()
+	runWithHarness(t, Config{Registerer: reg}, func(h *harness) {
+		old := h.submitJob(model.Spec{Queue: "q"})
+		h.advanceClock(30 * time.Second)
+		h.submitJob(model.Spec{Queue: "q"})
+		h.mustApply(&command.Cancel{Job: old})
+		h.advanceClock(time.Second)
+		scrapeMetrics(t, reg).assertValues(t, metricValues{"queue_oldest_waiting_seconds q": 1})
+	})
+}
