@@ -149,15 +149,17 @@ func (g *readyGroup) hasAgents() bool { return len(g.classLinks) > 0 }
 // clearLargeWindowIfUnserved frees memory by dropping the jobs that the group keeps in memory (its
 // window). It does nothing if an agent serves the group. Otherwise, it clears the window in two
 // cases:
-//   - The window holds more than maxUnservedWindowJobs jobs.
+//   - The window holds more than maxUnservedWindowJobs jobs, and all windows together hold more than
+//     window.MaxCapacity. A smaller backlog stays, so that its first agent does not wait for a flush.
 //   - The windows of all groups together exceed their memory budget.
 func (g *readyGroup) clearLargeWindowIfUnserved() {
 	n := g.jobWindow.Len()
-	tooLarge := n > maxUnservedWindowJobs || n > 0 && g.jobWindow.SharedUsageOverBudget()
+	crowded := n > maxUnservedWindowJobs && g.jobWindow.Usage.TotalJobs > window.MaxCapacity
+	tooLarge := crowded || n > 0 && g.jobWindow.SharedUsageOverBudget()
 	if tooLarge && !g.hasAgents() {
 		g.jobWindow.Clear()
 	}
 }
 
-// maxUnservedWindowJobs is the most jobs that a window holds while no agent serves its group.
+// maxUnservedWindowJobs is the size above which a window may be cleared because no agent serves it.
 const maxUnservedWindowJobs = 256

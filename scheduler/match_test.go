@@ -178,13 +178,17 @@ func TestManyUnservedGroupsAreNotCached(t *testing.T) {
 	}
 }
 
-func TestUnservedGroupHasSmallWindow(t *testing.T) {
+func TestUnservedGroupHasLimitedWindow(t *testing.T) {
 	t.Parallel()
 	m := newTestMatcher()
-	for id := range job.ID(10 * maxUnservedWindowJobs) {
+	for id := range job.ID(window.MaxCapacity) {
 		addPendingJobs(m, "default", "a", id+1)
 	}
 	g := m.readyGroups.groups[groupKey{queue: "default", jobType: "a"}]
+	if !g.jobWindow.HoldsAllJobs {
+		t.Error("the window was cleared although it is the only one")
+	}
+	addPendingJobs(m, "default", "a", window.MaxCapacity+1)
 	if g.jobWindow.Len() > maxUnservedWindowJobs || g.jobWindow.HoldsAllJobs {
 		t.Errorf("window has %d jobs and HoldsAllJobs = %v, want a small, partial window", g.jobWindow.Len(), g.jobWindow.HoldsAllJobs)
 	}
