@@ -105,7 +105,7 @@ export class Transport {
 			}
 		}
 		this.timeout = Math.min(options.timeout ?? 30_000, maxTimerDelay);
-		this.#headers = { "user-agent": "orrery-node", accept: "application/json" };
+		this.#headers = { "user-agent": "orrery-node", accept: "application/json", "accept-encoding": "identity" };
 		if (options.namespace) {
 			if (!/^[\x21-\x7e]+$/.test(options.namespace)) {
 				throw new TypeError(`invalid namespace ${JSON.stringify(options.namespace)}: use printable ASCII characters without spaces`);
