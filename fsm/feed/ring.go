@@ -1,7 +1,6 @@
 package feed
 
 import (
-	"context"
 	"slices"
 	"sort"
 	"sync"
@@ -81,25 +80,6 @@ func (r *eventRing) add(e *Entry, flushed uint64) {
 	}
 	r.mu.Unlock()
 	r.appendSignal.Broadcast()
-}
-
-// awaitMatch blocks until an entry after seen may match the subscription's filter. Meanwhile, add moves
-// the cursor past other entries, so that the subscription neither wakes for them nor falls behind.
-func (r *eventRing) awaitMatch(ctx context.Context, s *Subscription, seen job.EventID) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.lastEventID != seen || s.feed.liveStore.MachineErr() != nil {
-		return
-	}
-	matched := make(chan struct{})
-	r.filteredWaiters[s] = matched
-	r.mu.Unlock()
-	select {
-	case <-ctx.Done():
-	case <-matched:
-	}
-	r.mu.Lock()
-	delete(r.filteredWaiters, s)
 }
 
 // wakeAll wakes every waiting subscription. The caller holds r.mu.

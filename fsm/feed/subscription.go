@@ -92,6 +92,25 @@ func (s *Subscription) Next(ctx context.Context) ([]model.Event, error) {
 	}
 }
 
+// awaitMatch blocks until an entry after seen may match the subscription's filter. Meanwhile, add moves
+// the cursor past other entries, so that the subscription neither wakes for them nor falls behind.
+func (r *eventRing) awaitMatch(ctx context.Context, s *Subscription, seen job.EventID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.lastEventID != seen || s.feed.liveStore.MachineErr() != nil {
+		return
+	}
+	matched := make(chan struct{})
+	r.filteredWaiters[s] = matched
+	r.mu.Unlock()
+	select {
+	case <-ctx.Done():
+	case <-matched:
+	}
+	r.mu.Lock()
+	delete(r.filteredWaiters, s)
+}
+
 // Poll is like Next, but performs a single read and does not block. It may advance the cursor
 // without returning any events. If the cursor does not move, the subscription is at the end of the
 // feed.

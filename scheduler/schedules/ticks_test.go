@@ -318,6 +318,9 @@ func TestSkippedTickExplainsAnInvalidSelector(t *testing.T) {
 	runTest(t, func(h *harness) {
 		h.putSchedule("s", "@every 10s", func(s *model.ScheduleSpec) { s.Template.Requires = `queues.filter(q, q == "a").size() > 0` })
 		h.advanceClock(10 * time.Second)
+		if err := h.Machine.Flush(h.t.Context()); err != nil {
+			h.t.Fatal(err)
+		}
 		ticks, err := h.Machine.Query().Ticks(h.t.Context(), "s", 0, 1)
 		if err != nil || len(ticks) != 1 || !strings.Contains(ticks[0].Reason, "map() and filter()") || !strings.Contains(ticks[0].Reason, "update the schedule") {
 			h.t.Errorf("tick history = %+v, %v; want a reason that explains the invalid selector", ticks, err)
