@@ -47,17 +47,17 @@ func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
 
 // sweepJobs deletes the expired jobs and returns their number.
 func (s *Service) sweepJobs(ctx context.Context) (removed int, err error) {
+	sweep := s.newSweep(ctx)
 	// A job that was retried keeps its old expiry in the index until the next flush.
 	if err := s.machine.Flush(ctx); err != nil {
 		return 0, err
 	}
-	sweep := s.newSweep(ctx)
 	var page []job.ID
 	err = s.machine.Query().EachExpiredJob(ctx, sweep, func(ids ...job.ID) error {
 		if page = append(page, ids...); len(page) < sweepPageSize {
 			return nil
 		}
-		n, err := s.deleteExpiredJobs(ctx, page)
+		n, err := s.deleteExpiredJobs(ctx, page, sweep.Now)
 		sweep.Pause()
 		page, removed, sweep.Rules = nil, removed+n, s.currentRules()
 		return err
@@ -65,14 +65,15 @@ func (s *Service) sweepJobs(ctx context.Context) (removed int, err error) {
 	if err != nil {
 		return removed, err
 	}
-	n, err := s.deleteExpiredJobs(ctx, page)
+	n, err := s.deleteExpiredJobs(ctx, page, sweep.Now)
 	return removed + n, err
 }
 
-// deleteExpiredJobs deletes the given jobs and returns the number deleted.
-func (s *Service) deleteExpiredJobs(ctx context.Context, ids []job.ID) (removed int, err error) {
+// deleteExpiredJobs deletes the given jobs and returns the number deleted. It keeps a job that was
+// retried and finished again after sweepStart.
+func (s *Service) deleteExpiredJobs(ctx context.Context, ids []job.ID, sweepStart job.Time) (removed int, err error) {
 	for chunk := range slices.Chunk(ids, maxDeletesPerCommand) {
-		results, err := s.propose(ctx, command.Item{Command: &command.Delete{Jobs: chunk}})
+		results, err := s.propose(ctx, command.Item{Command: &command.Delete{Jobs: chunk, FinishedBy: sweepStart}})
 		if err != nil {
 			return removed, err
 		}

@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"context"
 	"errors"
 	"sync/atomic"
 	"testing"
@@ -179,6 +180,22 @@ func TestRetryJustBeforeSweepRestartsRetention(t *testing.T) {
 		advanceClock(2 * time.Second)
 		if _, err := l.Machine.Job(t.Context(), id); err != nil {
 			t.Errorf("two seconds after the job finished again: %v", err)
+		}
+	})
+}
+
+func TestRetryDuringSweepRestartsRetention(t *testing.T) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+		id := l.MustApply(submitCommand(model.Spec{Retention: 30 * job.Second}))[0].Job
+		l.MustApply(&command.Cancel{Job: id})
+		advanceClock(time.Minute)
+		s := New(Config{Machine: l.Machine, Propose: func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+			advanceClock(time.Second)
+			l.MustApply(&command.Retry{Job: id}, &command.Cancel{Job: id})
+			return l.Propose(ctx, items...)
+		}})
+		if removed, err := s.sweepJobs(t.Context()); removed != 0 || err != nil {
+			t.Errorf("sweepJobs() = %d, %v; want no deletion", removed, err)
 		}
 	})
 }
