@@ -19,8 +19,8 @@ const (
 // leader drain. It is half of the smallest send queue.
 const announceBurstBytes = 4 << 20
 
-// reportSettleTime is how long a leader must outlive a report for the report to count as handled. If
-// it was lost nevertheless, the agent resends it after its own timeout.
+// reportSettleTime is how long after a report a heartbeat must be acknowledged for the report to count
+// as handled. If the report was lost anyway, the agent resends it after its own timeout.
 const reportSettleTime = time.Second
 
 // resumeState lets the node respond to a new leader on the agent's behalf. It is guarded by session.mu.
@@ -112,7 +112,7 @@ func (s *session) announceToLeader() {
 	s.sendToLeader(env)
 }
 
-// offerResumption adds to a quiet agent's announcement what the agent would send after a welcome.
+// offerResumption adds the state that a quiet agent would send after a welcome to its announcement.
 //
 // Repeating a heartbeat is as safe as delivering it late: the agent measures its lease from the time
 // that it sent the heartbeat, and the leader from a time after it arrived.

@@ -71,7 +71,7 @@ Exit codes:
 // constructors maps the names of top-level commands to the functions that build them.
 type constructors map[string]func(*app) *cobra.Command
 
-// helpSection is a list of commands in the root's help. Cobra lists those without a title last.
+// helpSection is a list of commands in the root's help. The section without a title comes last.
 type helpSection struct {
 	title    string
 	commands constructors

@@ -19,7 +19,7 @@ import (
 // Raft sends the commit index along with the next log entry. If there is no next entry, Raft waits
 // 50 to 100 ms. On a quiet cluster, this wait would delay every write through a follower, and every
 // linearizable read after a write. The leader therefore notifies the followers as soon as it has
-// committed its last entry. A lost notification only brings the wait back.
+// committed its last entry. If a notification is lost, the follower waits for Raft.
 //
 // Each follower passes the notification to Raft as an AppendEntries request without entries. This
 // is safe, because the leader could have sent the same request itself. Raft also tolerates

@@ -331,8 +331,8 @@ func (g *guardedTransport) AppendEntriesPipeline(id raft.ServerID, target raft.S
 // idleAppendsPerProbe is sent, which is enough to notice that the follower has restarted.
 const idleAppendsPerProbe = 8
 
-// limitedPipeline truncates pipelined requests to maxBytes, and drops most of those that tell the
-// follower nothing new.
+// limitedPipeline truncates pipelined requests to maxBytes, and drops most requests that have neither
+// entries nor a new commit index.
 type limitedPipeline struct {
 	raft.AppendPipeline
 	maxBytes        int

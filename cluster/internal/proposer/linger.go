@@ -10,7 +10,8 @@ import (
 const (
 	// maxLinger is how long job results wait for other commands to share their commit.
 	maxLinger = 4 * time.Millisecond
-	// minCollisions is how many commits of results must delay other commands before results linger.
+	// minCollisions is the number of collisions after which results linger. In a collision, a commit
+	// that holds only results delays another command.
 	minCollisions = 16
 )
 
@@ -19,7 +20,7 @@ const (
 // When a client submits jobs in a loop, the commit of each result delays the next submission. Sharing
 // one commit halves the syncs. On the other hand, a client that waits for each result sends nothing
 // to share a commit with. Results therefore linger only after repeated collisions, and stop
-// lingering as soon as one has waited in vain.
+// lingering as soon as a wait times out.
 //
 // A resultLinger is guarded by the mutex of its queue.
 type resultLinger struct {
