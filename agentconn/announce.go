@@ -2,14 +2,15 @@ package agentconn
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// A welcome makes an agent resend its reports. ReannounceSessions pauses after each group of agents
-// that need one, so that they do not overload a new leader while the failed node's agents reconnect.
+// ReannounceSessions pauses after each group of sessions that can wait, so that a new leader serves the
+// failed node's agents first.
 const (
 	announceGroupSize = 128
 	announcePause     = 50 * time.Millisecond
@@ -44,45 +45,27 @@ func (r *resumeState) observe(m *wire.Message, now time.Time) {
 }
 
 // ReannounceSessions announces every session to the leader again, with the attempts that its agent
-// holds, and resends the final envelopes of recently closed sessions. It spreads out the
-// announcements that cause another welcome, unless a lease renewal depends on them.
+// holds, and resends the final envelopes of recently closed sessions. It starts with the leases that
+// expire first, and spreads out the announcements that can wait.
 func (h *Hub) ReannounceSessions(ctx context.Context) {
 	if downs := h.closedSessions.finalEnvelopes(time.Now()); len(downs) > 0 {
 		h.cfg.SendToLeader(downs)
 	}
-	var postponed []*session
 	burst := 0
-	for _, s := range h.listSessions() {
+	for i, s := range h.sessionsByUrgency() {
+		groupDone := i > 0 && i%announceGroupSize == 0 && time.Now().Before(s.announceBy)
+		if groupDone || burst >= announceBurstBytes {
+			if burst = 0; !ctxutil.Sleep(ctx, announcePause) {
+				return
+			}
+		}
 		s.upstreamMu.Lock()
-		if s.announcementDue = s.canPostponeAnnouncement(); s.announcementDue {
-			postponed = append(postponed, s)
-		} else if s.announcedHello != nil {
+		if s.announcedHello != nil {
 			s.announceToLeader()
 			burst += s.announcedHello.Msgsize()
 		}
 		s.upstreamMu.Unlock()
-		if burst >= announceBurstBytes {
-			burst = 0
-			ctxutil.Sleep(ctx, announcePause)
-		}
 	}
-	for i, s := range postponed {
-		if i > 0 && i%announceGroupSize == 0 && !ctxutil.Sleep(ctx, announcePause) {
-			return
-		}
-		s.upstreamMu.Lock()
-		if s.announcementDue {
-			s.announceToLeader()
-		}
-		s.upstreamMu.Unlock()
-	}
-}
-
-// canPostponeAnnouncement reports whether the agent needs another welcome but no lease renewal.
-func (s *session) canPostponeAnnouncement() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return !s.isQuiet() && !s.awaitsRenewal()
 }
 
 // isQuiet reports whether a leader has handled all of the agent's reports. s.mu must be held.
@@ -90,15 +73,9 @@ func (s *session) isQuiet() bool {
 	return s.resume.heartbeat != nil && s.heartbeats.lastAckedAt.Sub(s.resume.reportedAt) >= reportSettleTime
 }
 
-// awaitsRenewal reports whether the hello or the latest heartbeat has had no response. s.mu must be held.
-func (s *session) awaitsRenewal() bool {
-	return !s.welcomeSent || s.resume.heartbeat != nil && s.resume.heartbeat.Seq > s.heartbeats.lastAckedSeq
-}
-
 // announceToLeader notifies the leader of this session, and sends it the list of attempts that the
 // agent currently holds. s.upstreamMu must be held.
 func (s *session) announceToLeader() {
-	s.announcementDue = false
 	if s.closeSentToLeader {
 		return
 	}
@@ -124,10 +101,25 @@ func (s *session) offerResumption(env *wire.Envelope) {
 	}
 	r := &s.resume
 	env.Resumption = &wire.Resumption{LeaseMillis: r.leaseMillis, RestoreIndex: r.restoreIndex, Gauges: r.heartbeat.Gauges}
-	if s.awaitsRenewal() {
+	if r.heartbeat.Seq > s.heartbeats.lastAckedSeq {
 		env.Messages = append(env.Messages, wire.Message{Heartbeat: r.heartbeat})
 	}
 	if r.schedules != nil {
 		env.Messages = append(env.Messages, wire.Message{Schedules: r.schedules})
 	}
+}
+
+type dueSession struct {
+	*session
+	announceBy time.Time // when half of the lease has passed; long ago for a new session
+}
+
+func (h *Hub) sessionsByUrgency() (due []dueSession) {
+	for _, s := range h.listSessions() {
+		s.mu.Lock()
+		due = append(due, dueSession{s, s.heartbeats.lastAckedAt.Add(time.Duration(s.resume.leaseMillis) * time.Millisecond / 2)})
+		s.mu.Unlock()
+	}
+	slices.SortFunc(due, func(a, b dueSession) int { return a.announceBy.Compare(b.announceBy) })
+	return due
 }

@@ -94,7 +94,4 @@ func (s *session) forwardToLeader(msgs []wire.Message) {
 	if out := s.bufferLogsAndProgress(s.unackedRejects.trackAndInsertUnacked(msgs, s.lastAckedHeartbeat())); len(out) > 0 {
 		s.sendToLeader(wire.Envelope{Messages: out})
 	}
-	if s.announcementDue && !s.canPostponeAnnouncement() {
-		s.announceToLeader()
-	}
 }

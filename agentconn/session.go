@@ -50,7 +50,6 @@ type session struct {
 	upstreamMu        sync.Mutex
 	announcedHello    *wire.Hello // nil until the hello arrives; replaced, never modified in place
 	closeSentToLeader bool        // set after CloseSessionError, which must be the last envelope
-	announcementDue   bool        // ReannounceSessions has postponed this session
 	logBatcher
 	unackedRejects unackedRejects
 

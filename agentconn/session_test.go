@@ -542,32 +542,6 @@ func TestLogSubscriber(t *testing.T) {
 	})
 }
 
-func TestHeartbeatSkipsAnnouncementQueue(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		fixture := newHubFixture(t)
-		waiting := map[string]*fakeAgent{}
-		for i := range announceGroupSize + 1 {
-			a, up := fixture.connect(t, wire.JSON, fmt.Sprint("a", i))
-			fixture.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{}})
-			a.mustReadFrame(t)
-			waiting[up.Agent] = a
-		}
-		start := time.Now()
-		go fixture.hub.ReannounceSessions(t.Context())
-		for range announceGroupSize {
-			delete(waiting, fixture.leader.waitSessionUp(t).Agent)
-		}
-		for _, a := range waiting {
-			a.send(t, wire.Message{Heartbeat: &wire.Heartbeat{Seq: 1, HighestDispatchSeq: 1}})
-		}
-		fixture.leader.nextEnvelope(t) // the heartbeat
-		if fixture.leader.waitSessionUp(t); time.Since(start) > 0 {
-			t.Errorf("the announcement waited for %s", time.Since(start))
-		}
-	})
-}
-
 func TestQuietAnnouncementRepeatsLostMessages(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -589,5 +563,34 @@ func TestQuietAnnouncementRepeatsLostMessages(t *testing.T) {
 		a.mustReadFrame(t)
 		fixture.hub.ReannounceSessions(t.Context())
 		assertJSONEqual(t, "subscription", fixture.leader.nextEnvelope(t).Messages[1], newer)
+	})
+}
+
+func TestAnnouncementsStartWithTheOldestLease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const lease = 10 * time.Second
+		fixture := newHubFixture(t)
+		var want []string
+		for i := range announceGroupSize + 1 {
+			a, up := fixture.connect(t, wire.JSON, fmt.Sprint("a", i))
+			fixture.deliverToSession(up, wire.Message{Welcome: &wire.Welcome{LeaseMillis: lease.Milliseconds()}}, wire.Message{HeartbeatAck: &wire.HeartbeatAck{}})
+			a.mustReadFrame(t)
+			want = append(want, up.Agent)
+			time.Sleep(time.Millisecond)
+		}
+		for _, pause := range []time.Duration{announcePause, 0} { // the second time, no lease can wait
+			start := time.Now()
+			go fixture.hub.ReannounceSessions(t.Context())
+			for _, agent := range want {
+				if got := fixture.leader.waitSessionUp(t).Agent; got != agent {
+					t.Fatalf("announced %s, want %s", got, agent)
+				}
+			}
+			if took := time.Since(start); took != pause {
+				t.Errorf("the announcements took %s, want %s", took, pause)
+			}
+			time.Sleep(lease / 2)
+		}
 	})
 }
