@@ -5,10 +5,8 @@ import (
 	"context"
 	"log/slog"
 	"maps"
-	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/coder/websocket"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/overload/memory"
+	"github.com/orrery-io/orrery/internal/overload/netpoll"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -99,7 +98,6 @@ type Hub struct {
 	largeFrames    chan struct{} // holds one element for each large frame being read
 	closedSessions closedSessionCache
 	readLoopWG     sync.WaitGroup // the sessions' readLoop goroutines
-	waitingWriters atomic.Int32   // writeLoop goroutines that have been created but have not run yet
 
 	stopped    context.Context //nolint:containedctx // ends when Run returns
 	stop       context.CancelFunc
@@ -156,20 +154,15 @@ func (h *Hub) Run(ctx context.Context) error {
 	return nil
 }
 
-// maxWaitingWriters is the number of writer goroutines that Deliver starts before it yields to them.
-// Goroutines have no priorities, so thousands of runnable writers would delay Raft's heartbeats and
-// cause an election.
-const maxWaitingWriters = 128
-
-// Deliver forwards envelopes from the leader to the agents. It does not block, and it does not keep
-// the message slices.
+// Deliver forwards envelopes from the leader to the agents. It does not wait for them, and it does not
+// keep the message slices.
 //
 // If a dispatch is addressed to a session that has ended, Deliver tells the leader that the session
 // is closed. It does so by sending an envelope with CloseSessionError set.
 func (h *Hub) Deliver(envs []wire.Envelope) {
 	for i := range envs {
-		if h.waitingWriters.Load() >= maxWaitingWriters {
-			runtime.Gosched()
+		if i > 0 && i%netpoll.Burst == 0 {
+			netpoll.Yield() // thousands of writes must not delay Raft
 		}
 		env := &envs[i]
 		h.mu.RLock()

@@ -137,7 +137,6 @@ func (s *session) beginCloseLocked(r closeReason) {
 func (s *session) startWriter() {
 	if !s.sendQueue.writerActive {
 		s.sendQueue.writerActive = true
-		s.hub.waitingWriters.Add(1)
 		go s.writeLoop(context.Background())
 	}
 }

@@ -138,7 +138,6 @@ func (s *session) setWriteDeadline() {
 
 // writeLoop writes queued messages until the queue is empty or the session ends.
 func (s *session) writeLoop(ctx context.Context) {
-	s.hub.waitingWriters.Add(-1)
 	for more := true; more; {
 		msgs, r := s.takeSendQueue()
 		if s.writeBatch(ctx, msgs, r) {

@@ -5,11 +5,12 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/overload/netpoll"
 )
 
 const (
@@ -50,7 +51,8 @@ type Stats struct {
 // It is safe for concurrent use.
 type Listener struct {
 	net.Listener
-	cfg Config
+	cfg         Config
+	acceptCalls atomic.Uint32
 
 	mu                  sync.Mutex
 	capacityChanged     sync.Cond
@@ -79,11 +81,8 @@ func (l *Listener) Stats() Stats {
 
 // Accept implements net.Listener.
 func (l *Listener) Accept() (net.Conn, error) {
-	// Goroutines have no priorities. When a fleet reconnects, let the accepted connections run first, so
-	// that the rest wait in the kernel and not ahead of Raft's heartbeats.
-	const maxBurst = 32
-	if l.Stats().AnonymousConns >= maxBurst {
-		runtime.Gosched()
+	if l.acceptCalls.Add(1)%netpoll.Burst == 0 {
+		netpoll.Yield() // a reconnecting fleet must not delay Raft
 	}
 	inner, err := l.Listener.Accept()
 	if err != nil {
