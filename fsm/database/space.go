@@ -16,7 +16,7 @@ import (
 //
 // A lightly loaded node therefore uses a low threshold, which keeps each checkpoint too small to
 // notice. A busy node uses a higher threshold, because it gains more from checkpointing less often.
-// See docs/internals/performance.md.
+// See docs/decisions/0032-performance-tuning.md.
 const (
 	IdleCheckpointPages = 250
 	busyCheckpointPages = 4000

@@ -51,6 +51,8 @@ func (r *results) renderShape(profile string, g group, sh shape) (lines []string
 		note, supported := sys.remark(sh)
 		if !supported {
 			rate = "No equivalent"
+		} else if len(s.rates)+s.failures == 0 {
+			continue
 		}
 		if n := len(s.rates); n > 0 {
 			rate = fmt.Sprintf("%s (%s to %s; %d)", thousands(median(s.rates)), thousands(s.rates[0]), thousands(s.rates[n-1]), n)
