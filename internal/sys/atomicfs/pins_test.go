@@ -26,7 +26,7 @@ func TestCheckIfChangedDetectsALossImmediately(t *testing.T) {
 		if err := errors.Join(err, pins.CheckIfChanged(dir), pins.CheckIfChanged(dir), damage(dir, file)); err != nil {
 			t.Fatal(err)
 		}
-		if pins.CheckIfChanged(dir) == nil || pins.CheckIfChanged(dir) == nil {
+		if first := pins.CheckIfChanged(dir); first == nil || pins.CheckIfChanged(dir) == nil {
 			t.Errorf("%s: no error", name)
 		}
 	}
