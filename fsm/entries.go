@@ -49,7 +49,7 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	if err := m.flushIfOverBudget(); err != nil {
 		return nil, err
 	}
-	a := m.state.applier
+	a, clusterID := m.state.applier, m.ClusterID()
 	a.begin(e.Index, decoded.LeaderTime)
 	defer a.end()
 	results, events, jobs, err := m.applyLocked(e, a, decoded.Items)
@@ -71,7 +71,8 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	}
 	m.metrics.appliedEntries.Inc()
 	m.wakeFlusher(jobs)
-	if a.verifyRequested || m.state.schemaVersion != int(m.liveStore.CurrentSchemaVersion.Load()) {
+	// Store a new cluster ID immediately, because a node that restarts without one joins as a new member.
+	if a.verifyRequested || m.ClusterID() != clusterID || m.state.schemaVersion != int(m.liveStore.CurrentSchemaVersion.Load()) {
 		if err := m.flushAndVerify(a); err != nil {
 			return nil, err
 		}
@@ -146,7 +147,7 @@ func (m *Machine) flushIfOverBudget() error {
 	return m.flushNow(flushOptions{})
 }
 
-// flushAndVerify is called after an entry that contains a Migrate or VerifyState command. It flushes,
+// flushAndVerify is called after an entry that contains an InitCluster, Migrate or VerifyState command. It flushes,
 // and then starts the verification if one was requested. Migrate needs the flush because migrations
 // are executed as part of a flush. Verify needs the flush because only flushed rows are included in
 // the state hash.

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/orrery-io/orrery/fsm/command"
 )
 
 func TestFlushesAreRareUnlessNeeded(t *testing.T) {
@@ -36,4 +38,13 @@ func TestFlushesAreRareUnlessNeeded(t *testing.T) {
 		expect(m.WaitFlushed, 0, 0, true)
 		expect(m.WaitFlushed, maxCooldown, maxCooldown, true)
 	})
+}
+
+func TestClusterIDIsFlushedImmediately(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t, Config{FlushInterval: time.Hour})
+	h.mustApply(&command.InitCluster{ClusterID: "c1"})
+	if got := h.machine.Stats().FlushedIndex; got != h.lastIndex {
+		t.Errorf("flushed up to index %d, want %d", got, h.lastIndex)
+	}
 }
