@@ -34,7 +34,7 @@ type session struct {
 	remoteAddr    string
 	namespace     string // "" for the default namespace
 	authorization Authorization
-	// The reader sets these fields once, when the hello arrives.
+	// The reader sets these fields once, under mu, when the hello arrives.
 	id, agentKey string
 	agentSlots   int
 
@@ -191,7 +191,9 @@ func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason 
 	if r := s.authorizeHello(m.Hello); r != nil {
 		return r
 	}
+	s.mu.Lock()
 	s.id, s.agentKey, s.agentSlots = rand.Text(), string(model.KeyOf(s.namespace, m.Hello.ID)), m.Hello.Slots
+	s.mu.Unlock()
 	s.trackAttempts([]wire.Message{m})
 	if !s.hub.indexSession(s) {
 		return protocolViolationReason("agent_id_taken", "another identity is connected with this agent ID; use another ID", websocket.StatusPolicyViolation, false)
