@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
+
+	"github.com/orrery-io/orrery/internal/overload/netpoll"
 	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/internal/wire"
 )
@@ -36,12 +38,14 @@ func (h *Hub) Shutdown(ctx context.Context) {
 }
 
 func (h *Hub) disconnectAfterCalls(ctx context.Context, code, reason string) {
-	busy := h.listSessions()
+	busy, moved := h.listSessions(), 0
 	ctxutil.Poll(ctx, callPollInterval, func() bool {
 		busy = slices.DeleteFunc(busy, func(s *session) bool {
 			idle := s.rejectNewCalls() == 0
 			if idle {
 				disconnect(code, reason, s)
+				moved++
+				netpoll.Pace(moved)
 			}
 			return idle
 		})
@@ -75,7 +79,8 @@ func (h *Hub) RejectAgentsOfSecondCluster(reason string) {
 // disconnect starts a graceful close of the sessions and asks the agents to reconnect to
 // another node.
 func disconnect(code, reason string, sessions ...*session) {
-	for _, s := range sessions {
+	for i, s := range sessions {
+		netpoll.Pace(i)
 		s.beginClose(closeReason{
 			code: code, reason: reason, webSocketStatus: websocket.StatusGoingAway,
 			finalMessage:        wire.Message{Bye: &wire.Bye{Reason: reason, Reconnect: true}},
@@ -86,16 +91,24 @@ func disconnect(code, reason string, sessions ...*session) {
 
 // BroadcastNodeURLsIfChanged gets the node URLs from Config.NodeURLs. If the URLs have changed
 // since the previous call, it sends them to all agents.
+//
+// A list with no new URL waits for each agent's next frame. It usually follows a node's failure,
+// when a write to every agent would compete with the agents that are reconnecting.
 func (h *Hub) BroadcastNodeURLsIfChanged() {
 	nodes := h.cfg.NodeURLs()
 	h.mu.Lock()
-	same := slices.Equal(h.announcedNodeURLs, nodes)
+	previous := h.announcedNodeURLs
 	h.announcedNodeURLs = nodes
 	h.mu.Unlock()
-	if same {
+	if slices.Equal(previous, nodes) {
 		return
 	}
-	for _, s := range h.listSessions() {
-		s.sendToAgent([]wire.Message{{Nodes: &wire.NodeURLs{URLs: nodes}}})
+	send := (*session).sendWithNextFrame
+	if slices.ContainsFunc(nodes, func(url string) bool { return !slices.Contains(previous, url) }) {
+		send = (*session).sendToAgent
+	}
+	for i, s := range h.listSessions() {
+		netpoll.Pace(i)
+		send(s, []wire.Message{{Nodes: &wire.NodeURLs{URLs: nodes}}})
 	}
 }

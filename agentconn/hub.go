@@ -161,9 +161,7 @@ func (h *Hub) Run(ctx context.Context) error {
 // is closed. It does so by sending an envelope with CloseSessionError set.
 func (h *Hub) Deliver(envs []wire.Envelope) {
 	for i := range envs {
-		if i > 0 && i%netpoll.Burst == 0 {
-			netpoll.Yield() // thousands of writes must not delay Raft
-		}
+		netpoll.Pace(i)
 		env := &envs[i]
 		h.mu.RLock()
 		s := h.sessionsByID[env.Session]

@@ -68,5 +68,6 @@ func (s *session) sendPayload(ctx context.Context, m wire.Message) error {
 	s.queuedPayloads = append(s.queuedPayloads, charge)
 	s.sendQueue.unwrittenBytes += size
 	s.enqueue([]wire.Message{m})
+	s.startWriter()
 	return nil
 }

@@ -29,6 +29,14 @@ func (s *session) sendToAgent(msgs []wire.Message) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.enqueue(msgs)
+	s.startWriter()
+}
+
+// sendWithNextFrame queues messages that can wait until the node sends the agent another message.
+func (s *session) sendWithNextFrame(msgs []wire.Message) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.enqueue(msgs)
 }
 
 // enqueue adds msgs to the send queue. s.mu must be held.
@@ -70,7 +78,6 @@ func (s *session) enqueue(msgs []wire.Message) {
 	if s.sendQueue.unwrittenMessages > maxSendQueueMessages+2*s.agentSlots {
 		s.beginCloseLocked(closeReason{code: "slow_agent", reason: "the agent is reading too slowly", skipCloseHandshake: true})
 	}
-	s.startWriter()
 }
 
 // sendQueueHasRoom reports whether a message of the given size may be queued. s.mu must be held.

@@ -2,12 +2,20 @@ package netpoll
 
 import "os"
 
-// Burst is the number of sockets that a loop should use between calls to Yield.
-const Burst = 128
+// burst is the number of socket events that the runtime collects at a time.
+const burst = 128
 
-// Yield waits until the runtime has collected the socket events that are already pending. It does so
+// Pace lets other sockets be served after every 128 sockets of a loop. Call it in each iteration,
+// with the number of sockets that the loop has used.
+func Pace(used int) {
+	if used != 0 && used%burst == 0 {
+		yield()
+	}
+}
+
+// yield waits until the runtime has collected the socket events that are already pending. It does so
 // by waiting for an event of its own. It returns immediately if it cannot poll a pipe, as on Windows.
-func Yield() {
+func yield() {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return

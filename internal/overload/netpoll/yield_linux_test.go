@@ -8,12 +8,12 @@ import (
 	"testing"
 )
 
-func TestYieldLetsReadyReadersRun(t *testing.T) {
+func TestPaceLetsReadyReadersRun(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	var waiting sync.WaitGroup
 	var woken atomic.Int32
 	var writers []*os.File
-	for range 3 * Burst {
+	for range 3 * burst {
 		r, w, err := os.Pipe()
 		if err != nil {
 			t.Fatal(err)
@@ -31,8 +31,8 @@ func TestYieldLetsReadyReadersRun(t *testing.T) {
 	for _, w := range writers {
 		w.Close()
 	}
-	Yield()
-	if n := woken.Load(); n < 2*Burst { // the last batch of events may run in any order
+	Pace(burst)
+	if n := woken.Load(); n < 2*burst { // the last batch of events may run in any order
 		t.Errorf("only %d of %d readers ran", n, len(writers))
 	}
 }
