@@ -91,6 +91,9 @@ func (a *runApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) *job.E
 		if run == nil || !c.AllNamespaces && run.Namespace != a.namespace {
 			continue
 		}
+		if c.FinishedBy != 0 && run.FinishedAt > c.FinishedBy {
+			continue
+		}
 		if orphan := c.AllNamespaces && a.catalog.InDeletedNamespace(run.Namespace, id); !orphan && mayContinue(run) {
 			continue
 		}

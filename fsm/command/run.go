@@ -1,6 +1,7 @@
 package command
 
 //go:generate go run ../../internal/cmd/msgpgen run.go
+//msgp:replace job.Time with:int64
 
 //msgp:replace job.ID with:int64
 //msgp:replace job.JSON with:[]byte
@@ -164,6 +165,8 @@ type DeleteRuns struct {
 	OldestRun job.ID `msg:"o,omitempty"`
 	// AllNamespaces allows the runs to be in any namespace; see DeleteBatches.AllNamespaces.
 	AllNamespaces bool `msg:"a,omitempty"`
+	// FinishedBy, if nonzero, skips runs that finished after this time.
+	FinishedBy job.Time `msg:"f,omitempty"`
 }
 
 // Kind implements Command.

@@ -693,8 +693,8 @@ func (z *ClaimRequest) Msgsize() (s int) {
 func (z *DeleteRuns) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
 	if z.OldestRun == 0 {
 		zb0001Len--
@@ -703,6 +703,10 @@ func (z *DeleteRuns) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.AllNamespaces == false {
 		zb0001Len--
 		zb0001Mask |= 0x4
+	}
+	if z.FinishedBy == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -724,6 +728,11 @@ func (z *DeleteRuns) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "a"
 			o = append(o, 0xa1, 0x61)
 			o = msgp.AppendBool(o, z.AllNamespaces)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "f"
+			o = append(o, 0xa1, 0x66)
+			o = msgp.AppendInt64(o, int64(z.FinishedBy))
 		}
 	}
 	return
@@ -786,6 +795,16 @@ func (z *DeleteRuns) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "AllNamespaces")
 				return
 			}
+		case "f":
+			{
+				var zb0005 int64
+				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "FinishedBy")
+					return
+				}
+				z.FinishedBy = job.Time(zb0005)
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -800,7 +819,7 @@ func (z *DeleteRuns) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *DeleteRuns) Msgsize() (s int) {
-	s = 1 + 2 + msgp.ArrayHeaderSize + (len(z.Runs) * (msgp.Int64Size)) + 2 + msgp.Int64Size + 2 + msgp.BoolSize
+	s = 1 + 2 + msgp.ArrayHeaderSize + (len(z.Runs) * (msgp.Int64Size)) + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size
 	return
 }
 

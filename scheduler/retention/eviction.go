@@ -140,10 +140,12 @@ func (e *eviction) apply(ctx context.Context) error {
 		ids        []job.ID
 		newCommand func([]job.ID) command.Command
 	}{
-		{e.runs, deleteRunsCommand},
+		{e.runs, func(ids []job.ID) command.Command {
+			return &command.DeleteRuns{Runs: ids, AllNamespaces: true, FinishedBy: e.now}
+		}},
 		{e.batches, deleteBatchesCommand},
 		{e.deletedJobs, func(ids []job.ID) command.Command { return &command.Delete{Jobs: ids, FinishedBy: by} }},
-		{e.trimmedJobs, func(ids []job.ID) command.Command { return &command.Delete{Jobs: ids, Trim: true} }},
+		{e.trimmedJobs, func(ids []job.ID) command.Command { return &command.Delete{Jobs: ids, Trim: true, FinishedBy: e.now} }},
 	} {
 		for ids := range slices.Chunk(part.ids, maxDeletesPerCommand) {
 			results, err := s.propose(ctx, command.Item{Command: part.newCommand(ids)})

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/scheduler/leader"
@@ -34,7 +35,7 @@ func (s *Service) deleteOrphanRuns(ctx context.Context) (int, error) {
 	if err := s.machine.Flush(ctx); err != nil {
 		return 0, err
 	}
-	d := deleter{service: s, newCommand: deleteRunsCommand}
+	d := deleter{service: s, newCommand: func(ids []job.ID) command.Command { return &command.DeleteRuns{Runs: ids, AllNamespaces: true} }}
 	for after, more := job.ID(0), true; more; {
 		parents, err := s.machine.Query().DeletedParentRunIDs(ctx, after, sweepPageSize)
 		for i := 0; i < len(parents) && err == nil; i++ {

@@ -199,3 +199,28 @@ func TestRetryDuringSweepRestartsRetention(t *testing.T) {
 		}
 	})
 }
+
+func TestRetryDuringSweepKeepsRun(t *testing.T) {
+	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
+		l.MustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
+		runs := startChildRuns(l, 0, 0)
+		fail := func(id job.ID) *command.AdvanceRun {
+			status := model.RunStatus{State: job.RunFailed, FinishedAt: job.TimeOf(time.Now())}
+			return &command.AdvanceRun{Run: id, Transition: model.RunTransition{Status: status, RunEnded: true}}
+		}
+		setDurationSetting(l, "retention_failed", job.Hour)
+		l.MustApply(fail(runs[0]), fail(runs[1]))
+		advanceClock(2 * time.Hour)
+		s := New(Config{Machine: l.Machine, Propose: func(ctx context.Context, items ...command.Item) ([]command.Result, error) {
+			advanceClock(time.Second)
+			again := fail(runs[0])
+			again.ExpectedTransitionCount, again.Transition.ConsumedMessageCount = 1, 1
+			l.MustApply(&command.SendRunMessage{Run: runs[0], Message: model.RunMessage{Kind: model.RunRetry}}, again)
+			return l.Propose(ctx, items...)
+		}})
+		if err := s.sweepRuns(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		wantStoredRuns(t, l, 1)
+	})
+}

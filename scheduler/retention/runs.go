@@ -9,18 +9,15 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func deleteRunsCommand(ids []job.ID) command.Command {
-	return &command.DeleteRuns{Runs: ids, AllNamespaces: true}
-}
-
 // sweepRuns deletes the runs that have expired or whose namespace no longer exists.
 func (s *Service) sweepRuns(ctx context.Context) error {
 	oldest, err := s.machine.Query().OldestRunID(ctx)
 	if err != nil {
 		return err
 	}
-	d := deleter{service: s, sweep: s.newSweep(ctx), newCommand: func(ids []job.ID) command.Command {
-		return &command.DeleteRuns{Runs: ids, AllNamespaces: true, OldestRun: oldest}
+	sweep := s.newSweep(ctx)
+	d := deleter{service: s, sweep: sweep, newCommand: func(ids []job.ID) command.Command {
+		return &command.DeleteRuns{Runs: ids, AllNamespaces: true, OldestRun: oldest, FinishedBy: sweep.Now}
 	}}
 	err = s.machine.Query().EachRunOfDeletedNamespaces(ctx, func(r query.RowSize) error { return d.add(ctx, r.ID, r.StoredBytes) })
 	if err != nil {
