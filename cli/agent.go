@@ -2,149 +2,235 @@ package cli
 
 import (
 	"cmp"
-	"context"
-	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/cli/internal/flagtypes"
-	"github.com/orrery-io/orrery/internal/auth/token"
-	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/spf13/cobra"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
-const agentHelp = `Run an agent: a worker process that connects to a node and executes jobs from its
-queues. On Ctrl-C or SIGTERM, the agent stops accepting jobs, waits up to
---drain-timeout for its running jobs, and exits.
-
-Every agent handles these job types:
-  echo   returns its payload
-  sleep  sleeps for a duration: {"for":"2s"}
-  fail   fails on purpose: {"message","kind","permanent","snooze","times"}, all optional
-
-Flags enable more job types:
-  --exec
-      exec runs a command, without a shell. Only argv is required.
-      {"argv":["ls","-l"],"env":{"KEY":"value"},"dir","stdin","timeout","user","group",
-      "limits":{"memory":"1GiB"},"files":{"NAME":"text"},"outputs":["*.txt"]}
-  --http-requests
-      http sends an HTTP request. Only url is required.
-      {"url":"https://…","method","headers","secret_headers","json" or "body",
-      "expected_status":["200-299"],"max_redirects","max_body","timeout"}
-  --file DIR
-      file.info, file.list, file.get, file.put and file.delete access the files in DIR.
-      "orrery cp" uses these types. {"path":"logs/today.txt"}
-  --system
-      system.info, system.metrics and system.ping report on this machine.
-  --service nginx,app-*
-      service.status, service.start, service.stop, service.restart and service.reload
-      control systemd units. {"unit":"nginx"}
-  --update-key FILE
-      agent.update installs a newer, signed orrery executable. {"url":"https://…"}
-  --push TYPE=URL
-      Posts each job of TYPE to your HTTP endpoint. See /docs/guides/push.
-  --worker PROGRAM
-      Adds the job types that PROGRAM declares. See /docs/guides/worker-processes.
-
-With --watch DIR, the agent emits a file.changed event for each new or changed file in
-DIR. A workflow trigger can start a run from it. See /docs/guides/file-watch.
-
-Commands run as the agent's user. Use a dedicated user, or run the agent as root with
---exec-user. /docs/reference/builtin-handlers describes each payload field, and what happens to a command
-when its job is cancelled or its agent is killed or disconnected.
-
-You can also set each flag with an environment variable, such as ORRERY_SLOTS for --slots, or
-in a YAML file (--config) that uses the flag names as keys. Flags override environment
-variables, which override the file.`
+// selectorFlagHelp is the usage text of every --selector flag.
+const selectorFlagHelp = "select agents with a `selector` such as env=prod,group!=web,cpu<0.5, or a CEL expression"
 
 func newAgentCmd(a *app) *cobra.Command {
-	var cfg agent.Config
-	var builtins builtinHandlerFlags
-	var watch watchFlags
-	var drain time.Duration
-	var logs logFlags
+	return asCommandGroup(&cobra.Command{Use: "agent", Short: "Start, list and manage the workers that run jobs"},
+		newAgentStartCmd(a), newAgentLsCmd(a), newAgentShowCmd(a), newAgentLabelCmd(a), newAgentCordonCmd(a), newAgentUncordonCmd(a),
+		newAgentStopCmd(a, job.StopShutdown, "Shut down agents after their jobs finish", ""),
+		newAgentStopCmd(a, job.StopRestart, "Restart agents after their jobs finish", `
+
+An agent started with "orrery agent start" restarts from the executable that is on disk at
+that time, so you can use this command to upgrade agents.`),
+		newAgentDrainCmd(a), newAgentHistoryCmd(a), newAgentRmCmd(a), newAgentSendCmd(a), newAgentListenCmd(a),
+		newJoinTokenCmd(a), newEnrollmentCmd(a))
+}
+
+func newAgentLsCmd(a *app) *cobra.Command {
+	var selector string
 	cmd := &cobra.Command{
-		Use:   "agent",
-		Short: "Run an agent that executes jobs on this machine",
-		Long:  agentHelp,
-		Example: `  orrery agent --exec --slots 8
-  orrery agent --addr https://node1:7700,https://node2:7700 --token-file agent.token \
-    --exec --queues build,default --group builders --label os=linux
-  orrery agent --config /etc/orrery/agent.yaml`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			err := noArgs(cmd, args)
-			if e, ok := errors.AsType[*exit.Error](err); ok {
-				e.Hint = "`orrery agent` runs an agent; use `orrery agents` to list and manage agents"
-			}
-			return err
-		},
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := a.loadConfig(cmd, &builtins.agentConfigFile, "context"); err != nil {
-				return err
-			}
-			if err := watch.validate(cmd); err != nil {
-				return err
-			}
-			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
-			ctx, ended, err := a.runUpdaterIfEnabled(cmd.Context(), &builtins.selfUpdate, drain, cfg.Log)
-			if ended || err != nil {
-				return err
-			}
-			if cfg.Token, err = a.loadToken(); err != nil {
-				return err
-			}
-			if token.HasKind(cfg.Token, token.KindJoin) && len(watch.dirs) > 0 {
-				return exit.Usagef("--watch emits events, which an enrolled agent may not do").
-					WithHint("use an API token whose identity has the agent role and may emit events")
-			}
-			if token.HasKind(cfg.Token, token.KindJoin) && cfg.ID != "" && cfg.KeyFile == "" {
-				return exit.Usagef("an agent that enrolls with --id needs --key-file, because it could not restart without its key").
-					WithHint("add --key-file agent.key, or remove --id to get a new ID at each start")
-			}
-			cfg.TokenFile, cfg.CAFile, cfg.Pins, cfg.Insecure = a.tokenPath(), a.caFilePath(), a.keyPins(), a.isInsecure()
-			cfg.Addrs, cfg.Version, cfg.DrainTimeout = a.nodeAddrs(), version(), drain
-			cfg.Name, cfg.Namespace = cmp.Or(cfg.Name, cfg.ID), a.activeNamespace()
-			ag, err := a.newBuiltinAgent(cfg, builtins)
-			if err != nil {
-				return err
-			}
-			flushSpans, err := traceAgent(ctx, ag, cfg.Log)
-			if err != nil {
-				return err
-			}
-			defer flushSpans()
-			watchCtx, stopWatching := context.WithCancel(ctx)
-			defer stopWatching()
-			if err := a.startWatchers(watchCtx, watch, ag.ID(), cfg.Log); err != nil {
-				return errors.Join(err, ag.Close())
-			}
-			err = a.runAgentWithDrainNotice(ctx, ag, cfg.DrainTimeout)
-			flushSpans() // a restart skips deferred calls
-			switch {
-			case !errors.Is(err, agent.ErrRestart):
-				return err
-			case builtins.selfUpdate.updaterClient != nil:
-				return builtins.selfUpdate.updaterClient.RequestRestart()
-			}
-			a.flushOutput()
-			return reexec()
-		},
+		Use:   "ls",
+		Short: "List agents and their load",
+		Long: `List agents and their load.
+
+BUSY shows running jobs and slots. For example, "2/4 +3" means that 2 of 4 slots are in
+use and 3 more jobs are waiting on the agent.`,
+		Example: `  orrery agent ls --selector 'env=prod,cpu<0.5'`,
+		Args:    noArgs,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.listAgents(cmd, selector) },
 	}
-	flags := cmd.Flags()
-	builtins.register(cmd)
-	watch.register(cmd)
-	registerConfigFlag(cmd, &builtins.agentConfigFile)
-	flags.StringSliceVar(&cfg.Queues, "queues", nil, "comma-separated `queues` to take jobs from (default \"default\")")
-	flags.IntVar(&cfg.Slots, "slots", 0, "maximum number of jobs to run concurrently (default: the number of CPUs)")
-	flags.StringVar(&cfg.ID, "id", "", "agent `id` that stays the same across restarts (default: the hostname plus a random suffix)")
-	flags.StringVar(&cfg.KeyFile, "key-file", "", "`file` in which an agent that starts with a join token keeps its own key; requires --id (default: keep the key in memory)")
-	flags.StringVar(&cfg.Name, "name", "", "display `name` (default: the value of --id, or the hostname)")
-	flags.StringVar(&cfg.Group, "group", "", "`group` that the agent belongs to")
-	flags.Var(flagtypes.KeyValues(&cfg.Labels), "label", "agent label as `key=value`; may be repeated")
-	drain = 30 * time.Second
-	flags.Var(flagtypes.Duration(&drain), "drain-timeout", "`duration` to wait for running jobs to finish on exit")
-	flags.Var(flagtypes.ByteSize(&cfg.OutboxSize, 4<<10), "outbox-size", "maximum `size` of the local schedule ticks that the agent keeps in --outbox until it can report them (default 64MiB)")
-	flags.StringVar(&cfg.Outbox, "outbox", "", "`directory` in which the agent saves its local schedules and undelivered results, so that they survive a restart; requires --id")
-	logs.register(cmd, "info")
+	cmd.Flags().StringVar(&selector, "selector", "", selectorFlagHelp)
 	return cmd
+}
+
+func (a *app) listAgents(cmd *cobra.Command, selector string) error {
+	empty := "no agents have connected yet; start one with `orrery agent start`"
+	if selector != "" {
+		empty = "no agents match the selector"
+	}
+	agents, err := a.client.SelectAgents(cmd.Context(), selector)
+	now := time.Now()
+	err = output.ListFormat[api.Agent]{
+		Header: []string{"ID", "NAME", "GROUP", "STATUS", "BUSY", "QUEUES", "TYPES", "SINCE"},
+		RowCells: func(ag api.Agent) []any {
+			return []any{
+				ag.ID, ag.Name, ag.Group, agentStatusText(ag), slotUsageText(ag), strings.Join(ag.Queues, ","),
+				strings.Join(capabilityNames(ag), ","), output.FormatAge(agentStatusSince(ag), now),
+			}
+		},
+		EmptyMessage: empty,
+	}.Print(a.out, output.SliceSeq(agents, err))
+	if err == nil && !a.out.JSONMode {
+		a.warnOutdatedHandlers(agents)
+	}
+	return err
+}
+
+// warnOutdatedHandlers warns about agents with outdated handlers. A handler is outdated if another
+// agent has a newer handler for the same job type.
+func (a *app) warnOutdatedHandlers(agents []api.Agent) {
+	by := make(map[string][]string)
+	for i := range agents {
+		for _, t := range agents[i].OutdatedTypes {
+			text := fmt.Sprintf("%s is version %s", t.Type, t.Newest)
+			by[text] = append(by[text], fmt.Sprintf("%s (%s)", agents[i].ID, cmp.Or(t.Version, "no version")))
+		}
+	}
+	for _, text := range slices.Sorted(maps.Keys(by)) {
+		const maxShown = 5
+		ids, more := by[text], ""
+		if len(ids) > maxShown {
+			ids, more = ids[:maxShown], fmt.Sprintf(" and %d more", len(ids)-maxShown)
+		}
+		a.out.StderrPrintf("warning: the newest handler for %s; older versions run on %s%s\n", text, strings.Join(ids, ", "), more)
+	}
+}
+
+// outdatedHandlersText lists the outdated handlers of ag. A handler is outdated if another agent
+// has a newer version.
+func outdatedHandlersText(ag api.Agent) string {
+	var parts []string
+	for _, t := range ag.OutdatedTypes {
+		parts = append(parts, fmt.Sprintf("%s %s (newest is %s)", t.Type, cmp.Or(t.Version, "without a version"), t.Newest))
+	}
+	return strings.Join(parts, "; ")
+}
+
+func newAgentShowCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:     "show ID",
+		Short:   "Show an agent's status, load and labels",
+		Example: `  orrery agent show web-1`,
+		Args:    oneArg("an agent ID"),
+		RunE:    runEShowByName(a, (*client.Client).Agent, a.showAgent),
+	}
+}
+
+func (a *app) showAgent(ag *api.Agent, now time.Time) error {
+	return a.out.PrintFields(
+		"agent", ag.ID, "name", ag.Name, "group", ag.Group, "status", agentStatusText(*ag), "busy", slotUsageText(*ag), "credit", agentCreditText(*ag),
+		"backoff", agentThrottleText(*ag, now),
+		"cordoned", cordonText(ag.Cordoned), "pending stop", agentStopRequestText(ag.PendingStop),
+		"labels", labelsText(ag.Labels), "server labels", labelsText(ag.ServerLabels), "queues", strings.Join(ag.Queues, ", "), "types", strings.Join(capabilityNames(*ag), ", "), "outdated types", outdatedHandlersText(*ag),
+		"version", ag.Version, "node", ag.Node, "session", ag.Session,
+		"first seen", output.FormatTimestampWithAge(ag.FirstSeenAt, now), "connected", output.FormatTimestampWithAge(ag.ConnectedAt, now),
+		"disconnected", output.FormatTimestampWithAge(ag.DisconnectedAt, now), "gauges", gaugesText(ag.Load),
+	)
+}
+
+func slotUsageText(ag api.Agent) string {
+	if ag.Load == nil {
+		return fmt.Sprintf("-/%d", ag.Slots)
+	}
+	text := fmt.Sprintf("%d/%d", ag.Load.BusySlots(), ag.Slots)
+	if ag.Load.Waiting > 0 {
+		text += fmt.Sprintf(" +%d", ag.Load.Waiting)
+	}
+	return text
+}
+
+// agentStatusText returns the agent's status. The text also says whether the agent has been asked
+// to stop, is cordoned or is in backoff.
+func agentStatusText(ag api.Agent) string {
+	switch {
+	case ag.PendingStop != nil && !ag.Status.Offline():
+		return job.AgentDraining.String() + ", " + ag.PendingStop.Action.String()
+	case ag.PendingStop != nil:
+		return ag.Status.String() + ", " + ag.PendingStop.Action.String()
+	case ag.PinnedOnly:
+		return ag.Status.String() + ", pinned jobs only"
+	case ag.Cordoned != nil:
+		return ag.Status.String() + ", cordoned"
+	}
+	if ag.Load != nil && ag.Load.Backoff != nil {
+		return ag.Status.String() + ", in backoff"
+	}
+	return ag.Status.String()
+}
+
+func cordonText(p *job.Pause) string {
+	if p == nil {
+		return ""
+	}
+	return withActorAndReason("since "+p.At.String()+untilSuffix(p.Until), p.By, p.Reason)
+}
+
+func agentStopRequestText(o *job.PendingStop) string {
+	if o == nil {
+		return ""
+	}
+	return withActorAndReason(o.Action.String()+", since "+o.At.String(), o.By, o.Reason)
+}
+
+func withActorAndReason(text, by, reason string) string {
+	if by != "" {
+		text += " by " + by
+	}
+	if reason != "" {
+		text += ": " + reason
+	}
+	return text
+}
+
+func agentCreditText(ag api.Agent) string {
+	if ag.Load == nil {
+		return ""
+	}
+	return strconv.Itoa(ag.Load.Credit)
+}
+
+// agentThrottleText describes why dispatch to the agent is in backoff. It returns "" if there is no
+// backoff.
+func agentThrottleText(ag api.Agent, now time.Time) string {
+	if ag.Load == nil || ag.Load.Backoff == nil {
+		return ""
+	}
+	h := ag.Load.Backoff
+	description := map[string]string{
+		"unacknowledged": "dispatches were not acknowledged",
+		"rejected":       "dispatches were rejected",
+		"lost":           "dispatched jobs were lost",
+	}[h.Reason]
+	text := fmt.Sprintf("%s (%d in a row); ", cmp.Or(description, h.Reason), h.Failures)
+	if h.Until != 0 {
+		return text + fmt.Sprintf("next dispatch at %s", output.FormatTimestampWithAge(h.Until, now))
+	}
+	return text + fmt.Sprintf("dispatches in flight are limited to %d, not counting running jobs", h.Window)
+}
+
+func capabilityNames(ag api.Agent) []string {
+	names := make([]string, len(ag.Capabilities))
+	for i, c := range ag.Capabilities {
+		if names[i] = c.Type; c.Version != "" {
+			names[i] += "@" + c.Version
+		}
+	}
+	return names
+}
+
+// agentStatusSince returns the time when the agent connected. If the agent is offline, it returns
+// the time when the agent disconnected.
+func agentStatusSince(ag api.Agent) job.Time {
+	if ag.Status == job.AgentReady || ag.Status == job.AgentDraining || ag.DisconnectedAt == 0 {
+		return ag.ConnectedAt
+	}
+	return ag.DisconnectedAt
+}
+
+func gaugesText(l *api.AgentLoad) string {
+	if l == nil {
+		return ""
+	}
+	parts := make([]string, 0, len(l.Gauges))
+	for k, v := range l.Gauges {
+		parts = append(parts, fmt.Sprintf("%s=%g", k, v))
+	}
+	slices.Sort(parts)
+	return strings.Join(parts, ", ")
 }

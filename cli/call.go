@@ -101,7 +101,7 @@ func newExecCmd(a *app) *cobra.Command {
 		Use:   "exec [flags] -- PROGRAM [ARGUMENT...]",
 		Short: "Run a command on agents and stream its output",
 		Long: `Run a command on one or more agents and stream its output. The agents must have been
-started with "orrery agent --exec".
+started with "orrery agent start --exec".
 
 No job is created. The remote command is stopped if you press Ctrl-C or if this command
 exits for any other reason. For work that must survive failures, use
@@ -297,9 +297,9 @@ func (c *callPrinter) reportFailures() error {
 	status, hint := map[string]api.TargetState{}, ""
 	for _, t := range c.endSummary.Targets {
 		if status[t.Agent] = t.Status; t.Status == api.TargetUnreachable {
-			hint = "use --offline skip or --offline wait, or remove a retired agent with `orrery agents rm`"
+			hint = "use --offline skip or --offline wait, or remove a retired agent with `orrery agent rm`"
 			if c.opts.Offline == "wait" {
-				hint = "use a longer --timeout or --offline skip, or remove a retired agent with `orrery agents rm`"
+				hint = "use a longer --timeout or --offline skip, or remove a retired agent with `orrery agent rm`"
 			}
 		}
 	}

@@ -50,7 +50,7 @@ func (a *app) registerCompletions(root *cobra.Command) {
 	arguments := a.argumentCompleters()
 	// Each of these flags takes the same values as the argument of a command or group.
 	flags := map[string]string{
-		"queue": "queue", "to-queue": "queue", "schedule": "schedule", "agent": "agents", "type": "type", "job-type": "type",
+		"queue": "queue", "to-queue": "queue", "schedule": "schedule", "agent": "agent", "type": "type", "job-type": "type",
 		"batch": "batch", "parent": "batch close", "depends-on": "job cancel", "workflow": "workflow", "health-workflow": "workflow",
 		"fairness-key": "limit", "concurrency": "limit", "rate": "limit", "channel": "channel", "namespace": "namespace",
 	}
@@ -206,7 +206,7 @@ func (a *app) argumentCompleters() map[string]completer {
 		"type":       completeTypes, "job submit": completeTypes, "call": completeTypes,
 		"batch": completeBatches(), "batch close": completeBatches(job.BatchOpen), "batch create": nil,
 		"run": completeRuns(), "rollout": completeRuns(api.RolloutTag), "rollout start": nil,
-		"agents": agents, "twin": agents,
+		"agent": agents, "twin": agents,
 		"identity": identities, "token create": identities, "token revoke": completeTokens,
 		"cluster": completeNodes, "cluster ca": nil, "cluster join": nil,
 		"artifact": completeArtifacts, "artifact upload": nil,
@@ -221,8 +221,8 @@ func (a *app) argumentCompleters() map[string]completer {
 		"alert":     completeAll(fromSlice((*client.Client).Alerts), func(x *api.Alert) string { return x.Name }),
 		"secret":    completeAll(fromSlice((*client.Client).Secrets), func(x *job.Secret) string { return x.Name }),
 
-		"agents enrollment": completeAll((*client.Client).Enrollments, func(x *job.Enrollment) string { return x.Agent }),
-		"agents join-token": completeAll((*client.Client).JoinTokens, func(x *job.JoinToken) string { return x.ID }),
+		"agent enrollment": completeAll((*client.Client).Enrollments, func(x *job.Enrollment) string { return x.Agent }),
+		"agent join-token": completeAll((*client.Client).JoinTokens, func(x *job.JoinToken) string { return x.ID }),
 	}
 }
 

@@ -77,14 +77,14 @@ func errNoContext(name string) error {
 // ignoresContexts reports whether a command never uses a saved context. In particular, a node or an
 // agent must not start with the token of the user who happens to be logged in.
 func ignoresContexts(cmd *cobra.Command) bool {
-	offline := []string{"backup ls", "cluster recover", "cluster key", "cluster ca", "secret keygen", "backup keygen", "backup open", "workflow init", "man"}
+	offline := []string{"agent start", "backup ls", "cluster recover", "cluster key", "cluster ca", "secret keygen", "backup keygen", "backup open", "workflow init", "man"}
 	if _, path, _ := strings.Cut(cmd.CommandPath(), " "); slices.Contains(offline, path) {
 		return true
 	}
 	for cmd.HasParent() && cmd.Parent().HasParent() {
 		cmd = cmd.Parent()
 	}
-	return slices.Contains([]string{"init", "server", "dev", "demo", "demo-agent", "agent", "bench", "import", "login", "context", "version", "help", "completion", cobra.ShellCompRequestCmd}, cmd.Name())
+	return slices.Contains([]string{"init", "server", "dev", "demo", "demo-agent", "bench", "import", "login", "context", "version", "help", "completion", cobra.ShellCompRequestCmd}, cmd.Name())
 }
 
 // applyContext takes the connection settings that the user has not set from a saved context. It uses

@@ -12,7 +12,7 @@ func newCpCmd(a *app) *cobra.Command {
 		Short: "Copy files to or from an agent",
 		Long: `Copy files to or from an agent. Either the source or the destination is a local path, and
 the other is AGENT:PATH. PATH is relative to the agent's shared directory, which you set
-with "orrery agent --file DIR".
+with "orrery agent start --file DIR".
 
 If a copy is interrupted, run the command again to resume it. A file appears under its
 final name only after it is complete and its checksum is verified.

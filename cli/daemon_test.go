@@ -102,7 +102,7 @@ func TestDaemonsSurviveBlockedAndClosedOutput(t *testing.T) {
 			url := "http://" + addr
 			node := startDaemon(t, output, "server", "-v", "--data", t.TempDir(), "--http", addr)
 			awaitBody(t, url+"/readyz", func(string) bool { return true })
-			agent := startDaemon(t, output, "agent", "-v", "--exec", "--addr", url)
+			agent := startDaemon(t, output, "agent", "start", "-v", "--exec", "--addr", url)
 
 			// The job starts a child shell that sends itself SIGPIPE. The job succeeds only if the
 			// signal kills that shell, which shows that SIGPIPE is not being ignored.

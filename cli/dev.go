@@ -37,7 +37,7 @@ func newDevCmd(a *app) *cobra.Command {
 a cluster.
 
 The agent handles the job types echo, sleep and fail. With --exec it also handles exec,
-which runs commands. See "orrery agent --help" for their payloads. With --push, it posts
+which runs commands. See "orrery agent start --help" for their payloads. With --push, it posts
 jobs to your web application. See /docs/guides/push.`,
 		Example: `  orrery dev
   orrery dev --exec --data /tmp/try

@@ -60,7 +60,7 @@ func clientErrorHint(e *client.Error) string {
 		return "jobs are deleted some time after they finish, and a restore or recovery can discard them; " +
 			"`orrery job ls` lists the jobs that still exist"
 	case job.ErrAgentNotFound.Code:
-		return "run `orrery agents` to list the agents"
+		return "run `orrery agent ls` to list the agents"
 	case job.ErrQueueNotFound.Code:
 		return "a queue is created by its first job; run `orrery queue ls` to list the queues"
 	case job.ErrOperationNotFound.Code:

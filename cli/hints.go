@@ -33,9 +33,9 @@ var requestToCommandRules = []struct {
 	{lazyregexp.New(`PUT /v1/namespaces/(\S+[^\s,])`), "orrery namespace create $1"},
 	{lazyregexp.New(`PATCH /v1/settings`), "orrery settings set"},
 	{lazyregexp.New(`GET /v1/cluster`), "orrery cluster status"},
-	{lazyregexp.New(`POST /v1/agents/(\S+)/(uncordon|shutdown)`), "orrery agents $2 $1"},
-	{lazyregexp.New(`POST /v1/agents/(\S+)/restart \{"now":true\}`), "orrery agents restart $1 --now"},
-	{lazyregexp.New(`GET /v1/agents`), "orrery agents"},
+	{lazyregexp.New(`POST /v1/agents/(\S+)/(uncordon|shutdown)`), "orrery agent $2 $1"},
+	{lazyregexp.New(`POST /v1/agents/(\S+)/restart \{"now":true\}`), "orrery agent restart $1 --now"},
+	{lazyregexp.New(`GET /v1/agents`), "orrery agent ls"},
 	{lazyregexp.New(`GET /v1/runs/(\d+)/explain`), "orrery run explain $1"},
 	{lazyregexp.New(`POST /v1/runs/(\d+)/terminate`), "orrery run terminate $1"},
 	{lazyregexp.New(`GET /v1/batches`), "orrery batch ls"},
@@ -67,7 +67,7 @@ func (a *app) rewriteHintForCLI(text string) string {
 		return text
 	}
 	var pairs []string
-	for _, name := range []string{"job", "batch", "schedule", "queue", "type", "dead", "operation", "limit", "agents", "workflow", "run", "rollout"} {
+	for _, name := range []string{"job", "batch", "schedule", "queue", "type", "dead", "operation", "limit", "agent", "workflow", "run", "rollout"} {
 		pairs = append(pairs, "`orrery "+name+" ", "`orrery --namespace "+a.namespaceFlag+" "+name+" ")
 	}
 	return strings.NewReplacer(pairs...).Replace(text)

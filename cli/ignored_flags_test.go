@@ -13,13 +13,13 @@ import (
 //   - A flag or path is empty, which would select a default such as every job.
 func TestIneffectiveFlagsAreRejected(t *testing.T) {
 	for line, want := range map[string]string{
-		"agent --watch-settle 1s":                                   "--watch-settle requires --watch",
-		"agents cordon a1 --dry-run":                                "--dry-run requires --selector",
-		"agents uncordon a1 --dry-run":                              "--dry-run requires --selector",
-		"agents drain a1 --dry-run":                                 "--dry-run requires --selector",
-		"agents shutdown a1 --dry-run":                              "--dry-run requires --selector",
-		"agents restart a1 --dry-run":                               "--dry-run requires --selector",
-		"agents label a1 env=prod --dry-run":                        "--dry-run requires --selector",
+		"agent start --watch-settle 1s":                             "--watch-settle requires --watch",
+		"agent cordon a1 --dry-run":                                 "--dry-run requires --selector",
+		"agent uncordon a1 --dry-run":                               "--dry-run requires --selector",
+		"agent drain a1 --dry-run":                                  "--dry-run requires --selector",
+		"agent shutdown a1 --dry-run":                               "--dry-run requires --selector",
+		"agent restart a1 --dry-run":                                "--dry-run requires --selector",
+		"agent label a1 env=prod --dry-run":                         "--dry-run requires --selector",
 		"twin set a1 mode=night --dry-run":                          "--dry-run requires --selector",
 		"job set --filter type=a --queue q --if-revision 3":         "--if-revision cannot be combined with --filter",
 		"job cancel --yes --filter=":                                "--filter is empty",
@@ -32,7 +32,7 @@ func TestIneffectiveFlagsAreRejected(t *testing.T) {
 		"rollout start --on=id=* --health-command= -- true":         "--health-command is empty",
 		"rollout start --on=id=* --batch= -- true":                  "--batch is empty",
 		"job set 1 --priority=3 --queue=":                           "--queue is empty",
-		"agent --id=":                                               "--id is empty",
+		"agent start --id=":                                         "--id is empty",
 		"cp -r --delete site a1:":                                   "--delete requires a path",
 		"dead purge --yes --filter=":                                "--filter is empty",
 		"dead purge --yes --type=":                                  "--type is empty",
@@ -54,7 +54,7 @@ func TestDrainWaitsOnlyForSelectedAgents(t *testing.T) {
 	f := newFixture(t)
 	f.stubResponse("POST /v1/agents/drain", 200, `{"agents":["a1"],"changed":1}`)
 	f.stubResponse("GET /v1/agents", 200, `{"agents":[{"id":"a1","status":"left"},{"id":"other","status":"draining","pending_stop":{"action":"drain"}}]}`)
-	code, out, errs := f.runCLI("agents", "drain", "--selector", "group=web", "--wait", "--dry-run=false")
+	code, out, errs := f.runCLI("agent", "drain", "--selector", "group=web", "--wait", "--dry-run=false")
 	if code != 0 || !strings.HasSuffix(out, "changed: 1\nall agents are drained\n") {
 		t.Errorf("got exit code %d, %q, %q", code, out, errs)
 	}

@@ -100,7 +100,7 @@ Log in:
 
 Enroll an agent on the machine HOST:
 
-  orrery agents join-token create | ssh HOST "sudo orrery init agent --addr %[2]s && sudo systemctl enable --now orrery-agent"
+  orrery agent join-token create | ssh HOST "sudo orrery init agent --addr %[2]s && sudo systemctl enable --now orrery-agent"
 
 Keep a copy of %[5]s in a safe place. Backups do not contain its keys.`,
 		nodes.String(), quoteForShell(strings.Join(setup.URLs(), ",")), path(install.CAFile), path(install.TokenFile), path(install.SetupFile))

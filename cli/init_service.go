@@ -119,7 +119,7 @@ agent enrolls when it first starts. To set other options, edit agent.yaml.
 
 In /etc/orrery, only root and the group orrery-agent can read the token. The command never
 replaces a file, and does not start the agent.`,
-		Example: `  orrery agents join-token create | ssh web-1 sudo orrery init agent --addr https://10.0.0.1:7700`,
+		Example: `  orrery agent join-token create | ssh web-1 sudo orrery init agent --addr https://10.0.0.1:7700`,
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			target, err := install.NewTarget(dir, "orrery-agent")
@@ -167,7 +167,7 @@ func (a *app) readAgentConnection(ctx context.Context, cfg *install.Agent) (err 
 	}
 	join, ok := token.ParseJoin(cfg.JoinToken)
 	if !ok {
-		return exit.Usagef("the token is not a join token").WithHint("create one with `orrery agents join-token create`")
+		return exit.Usagef("the token is not a join token").WithHint("create one with `orrery agent join-token create`")
 	}
 	if namespace := a.activeNamespace(); namespace != "" && namespace != join.Namespace {
 		return exit.Usagef("the join token is for namespace %s, not %s", join.Namespace, namespace)

@@ -39,7 +39,7 @@ func newJobSubmitCmd(a *app) *cobra.Command {
 
 The payload can be any JSON value. Pass it inline, as @FILE to read a file, or as - to read
 stdin. Arguments after "--" become the payload {"argv": [...]} for the exec job type, which
-runs on agents started with "orrery agent --exec". See "orrery agent --help" and
+runs on agents started with "orrery agent start --exec". See "orrery agent start --help" and
 /docs/reference/builtin-handlers for the payloads of the built-in job types.
 
 The following flags take comma-separated options. For details, see

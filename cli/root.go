@@ -91,7 +91,7 @@ func helpSections() []helpSection {
 			"type": newTypeCmd, "limit": newLimitCmd, "twin": newTwinCmd, "secret": newSecretCmd, "channel": newChannelCmd,
 		}},
 		{"Monitoring:", constructors{
-			"doctor": newDoctorCmd, "top": newTopCmd, "stats": newStatsCmd, "history": newHistoryCmd, "agents": newAgentsCmd,
+			"doctor": newDoctorCmd, "top": newTopCmd, "stats": newStatsCmd, "history": newHistoryCmd,
 			"events": newEventsCmd, "alert": newAlertCmd, "audit": newAuditCmd, "debug": newDebugCmd,
 		}},
 		{"Remote execution:", constructors{"call": newCallCmd, "exec": newExecCmd, "cp": newCpCmd, "artifact": newArtifactCmd}},
@@ -149,7 +149,7 @@ func needsClient(cmd *cobra.Command) bool {
 	switch strings.TrimPrefix(cmd.CommandPath(), "orrery ") {
 	case "logout", "debug bundle", "workflow test", "job search save", "job search ls", "job search rm":
 		return false
-	case "agents", "backup", "events", "settings": // other commands with subcommands only print their help
+	case "backup", "events", "settings": // other commands with subcommands only print their help
 		return true
 	}
 	return !cmd.HasSubCommands() && !ignoresContexts(cmd)

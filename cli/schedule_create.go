@@ -53,7 +53,7 @@ Arguments after "--" become the command of an exec job, as in "orrery job submit
 					WithHint(fmt.Sprintf("for example: orrery schedule create %s '0 3 * * *' …", args[0]))
 			case d.Template.Type == "" && d.Workflow == "":
 				return exit.Usagef("nothing to run; specify --type, --workflow or a command after --").
-					WithHint("run `orrery agents` to see which job types the agents handle")
+					WithHint("run `orrery agent ls` to see which job types the agents handle")
 			case dryRun:
 				return a.previewSchedule(cmd.Context(), args[0], d)
 			}

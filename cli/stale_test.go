@@ -11,7 +11,7 @@ import (
 func TestPollsIgnoreStaleOutcomes(t *testing.T) {
 	for _, tt := range []struct{ command, route, stale, current string }{
 		{"run watch 1", "GET /v1/runs/1", `{"id":1,"state":"cancelled"}`, `{"id":1,"state":"completed"}`},
-		{"agents drain --selector id=a --wait --dry-run=false", "GET /v1/agents", `{"agents":[]}`, `{"agents":[{"id":"a","status":"left"}]}`},
+		{"agent drain --selector id=a --wait --dry-run=false", "GET /v1/agents", `{"agents":[]}`, `{"agents":[{"id":"a","status":"left"}]}`},
 	} {
 		f := newFixture(t)
 		f.stubResponse("POST /v1/agents/drain", 200, `{"agents":["a"],"changed":1}`)

@@ -168,7 +168,7 @@ func commandNames(c *cobra.Command) []string {
 func commandSynonyms() map[string][]string {
 	return map[string][]string{
 		"server": {"serve", "start", "node"}, "settings": {"config", "set"}, "schedule": {"cron", "crontab"}, "dead": {"dlq"},
-		"agent": {"worker"}, "agents": {"workers"},
+		"agent start": {"worker"}, "agent ls": {"workers"},
 		"job submit": {"create", "run", "add", "new", "enqueue", "push"}, "job show": {"get", "inspect", "describe", "status", "info"}, "job explain": {"why"},
 		"job cancel": {"kill", "stop", "abort"}, "job set": {"update", "edit", "change"}, "job delete": {"remove"}, "operation cancel": {"stop", "abort"}, "job retry": {"rerun", "restart", "redrive"}, "job logs": {"output"},
 		"job ls": {"ps"}, "dead redrive": {"retry", "replay", "requeue"}, "dead purge": {"delete", "rm", "remove", "clear"},
@@ -176,7 +176,7 @@ func commandSynonyms() map[string][]string {
 		"schedule edit": {"update", "change"}, "schedule pause": {"disable", "stop"}, "schedule resume": {"enable", "start"},
 		"schedule run": {"trigger", "fire"}, "schedule ticks": {"history", "runs"}, "schedule next": {"preview"},
 		"queue pause": {"stop"}, "queue resume": {"start", "unpause"}, "cluster members": {"nodes", "ls", "list"}, "cluster remove": {"rm", "delete", "leave"},
-		"cluster recover": {"bootstrap"}, "agents show": {"get", "inspect", "describe"}, "bench": {"benchmark"},
+		"cluster recover": {"bootstrap"}, "agent show": {"get", "inspect", "describe"}, "bench": {"benchmark"},
 	}
 }
 

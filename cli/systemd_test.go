@@ -54,7 +54,7 @@ func TestSystemdFirstNodeStartsWithoutPeers(t *testing.T) {
 
 func TestSystemdAgentStartsOfflineAndExtendsStopTimeout(t *testing.T) {
 	t.Parallel()
-	agent, await := startUnit(t, "agent", "--addr", "127.0.0.1:1", "--drain-timeout", "10m")
+	agent, await := startUnit(t, "agent", "start", "--addr", "127.0.0.1:1", "--drain-timeout", "10m")
 	await("READY=1")
 	failOnError(t, agent.cmd.Process.Signal(syscall.SIGTERM))
 	await("EXTEND_TIMEOUT_USEC=630000000")

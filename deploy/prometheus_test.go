@@ -35,7 +35,7 @@ func TestPrometheusScrapesACluster(t *testing.T) {
 	c := &monitoredCluster{t: t, dir: t.TempDir(), binary: os.Getenv("ORRERY_BINARY")}
 	c.startNodes()
 	c.startPrometheus(prometheus)
-	c.start(c.binary, "agent", "--id", "worker")
+	c.start(c.binary, "agent", "start", "--id", "worker")
 	c.cli("schedule create good --every 2s --type echo")
 	c.cli("schedule create bad --every 2s --type fail --max-attempts 1")
 	c.cli("queue pause held")

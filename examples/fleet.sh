@@ -44,14 +44,14 @@ wait_for() {
 # represents the agent's machine. It is the agent's home and working directory.
 start_agent() {
 	mkdir -p "$FLEET/$1"
-	(cd "$FLEET/$1" && HOME=$PWD TMPDIR=$FLEET exec orrery agent --exec --drain-timeout 1s --id "$@") >>"$FLEET/logs/$1" 2>&1 &
-	wait_for ready orrery agents --selector "id=$1"
+	(cd "$FLEET/$1" && HOME=$PWD TMPDIR=$FLEET exec orrery agent start --exec --drain-timeout 1s --id "$@") >>"$FLEET/logs/$1" 2>&1 &
+	wait_for ready orrery agent ls --selector "id=$1"
 }
 
 # stop_agent ID stops an agent. It stays registered, like a machine that is switched off.
 stop_agent() {
-	orrery agents shutdown "$1" >/dev/null
-	wait_for left orrery agents --selector "id=$1"
+	orrery agent shutdown "$1" >/dev/null
+	wait_for left orrery agent ls --selector "id=$1"
 }
 
 orrery server --http 127.0.0.1:0 --data "$FLEET/data" >"$FLEET/logs/node" 2>&1 &

@@ -89,7 +89,7 @@ func checkEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, no
 	}
 	invalid := func(format string, args ...any) *job.Error {
 		return job.Errorf(job.Unauthorized, CodeInvalidJoinToken, format, args...).
-			WithHint("ask an administrator to run `orrery agents join-token create`")
+			WithHint("ask an administrator to run `orrery agent join-token create`")
 	}
 	row := s.Agents.Row(key)
 	revokedKey := s.RevokedKeys.Row(model.Key(model.TokenID(c.KeyHash)))
@@ -108,7 +108,7 @@ func checkEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, no
 	case old != nil:
 		return nil, job.Errorf(job.Forbidden, "agent_id_taken", "agent %q is already enrolled with another key", c.Agent).
 			WithHint("start the agent with its key file, or use another ID; if the key is lost, an administrator can run " +
-				"`orrery agents enrollment revoke` and then `orrery agents enrollment rm`")
+				"`orrery agent enrollment revoke` and then `orrery agent enrollment rm`")
 	case row != nil && row.Identity != access.AgentIdentity(namespace, c.Agent):
 		return nil, access.ErrAgentIDTaken(c.Agent)
 	case revokedKey != nil:
@@ -123,7 +123,7 @@ func checkEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, no
 
 func errEnrollmentRevoked(agent string) *job.Error {
 	return job.Errorf(job.Forbidden, "enrollment_revoked", "the enrollment of agent %q was revoked", agent).
-		WithHint("to enroll it again, delete its key file if it has one, and ask an administrator to run `orrery agents enrollment rm`")
+		WithHint("to enroll it again, delete its key file if it has one, and ask an administrator to run `orrery agent enrollment rm`")
 }
 
 func (a *enrollmentApplier) enrollAgent(c *command.EnrollAgent) *job.Error {
@@ -156,7 +156,7 @@ func (a *enrollmentApplier) approveEnrollment(c *command.ApproveEnrollment) *job
 		return nil
 	case old.State == job.EnrollmentRevoked:
 		return job.Errorf(job.Conflict, "enrollment_revoked", "the enrollment of agent %q was revoked, so it cannot be approved", c.Agent).
-			WithHint("run `orrery agents enrollment rm`, and enroll the agent again")
+			WithHint("run `orrery agent enrollment rm`, and enroll the agent again")
 	case a.catalog.Token(old.KeyID) != nil:
 		return errKeyInUse
 	}
@@ -187,7 +187,7 @@ func (a *enrollmentApplier) deleteEnrollment(c *command.DeleteEnrollment) *job.E
 		return ErrNoEnrollment(c.Agent)
 	case old.State != job.EnrollmentRevoked:
 		return job.Errorf(job.Conflict, "enrollment_active", "the enrollment of agent %q is %s, and only a revoked enrollment can be deleted", c.Agent, old.State).
-			WithHint("run `orrery agents enrollment revoke` first")
+			WithHint("run `orrery agent enrollment revoke` first")
 	}
 	a.removeEnrollment(old)
 	return nil

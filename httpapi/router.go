@@ -251,7 +251,7 @@ func (a *API) admit(x *rest.Exchange, queryNames []string) (err error) {
 // parsePath is like x.ParsePath, but also rejects a token, which an error message could repeat.
 func parsePath(x *rest.Exchange) error {
 	if token.AppearsIn(x.Request.URL.Path) {
-		return rest.BadRequest("invalid_name", "the URL contains a token instead of a name or ID; to revoke it, use its ID, `orrery token revoke` or `orrery agents join-token revoke`")
+		return rest.BadRequest("invalid_name", "the URL contains a token instead of a name or ID; to revoke it, use its ID, `orrery token revoke` or `orrery agent join-token revoke`")
 	}
 	return x.ParsePath()
 }

@@ -67,7 +67,7 @@ node() {
 
 agent() {
 	set -m
-	"$data/orrery" agent --addr "$addrs" --exec --id agent-1 </dev/null >>"$data/agent.log" 2>&1 &
+	"$data/orrery" agent start --addr "$addrs" --exec --id agent-1 </dev/null >>"$data/agent.log" 2>&1 &
 	pids[0]=$!
 	set +m
 }

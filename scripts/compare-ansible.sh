@@ -29,7 +29,7 @@ export ORRERY_ADDR=http://$address
 "$orrery" server --data "$tmp/data" --http "$address" 2>"$tmp/node.log" &
 pids+=($!)
 for i in $(seq "$machines"); do
-	"$orrery" agent --exec --id "m$i" 2>>"$tmp/agents.log" &
+	"$orrery" agent start --exec --id "m$i" 2>>"$tmp/agents.log" &
 	pids+=($!)
 	echo "m$i ansible_connection=local ansible_python_interpreter=$(command -v python3)" >>"$tmp/inventory"
 done

@@ -129,7 +129,7 @@ await all_recorded
 mv /run/records by-cron
 
 mkdir -m 777 /run/records
-orrery agent --exec --slots 64 --label host=here >agent.log 2>&1 &
+orrery agent start --exec --slots 64 --label host=here >agent.log 2>&1 &
 load --host here cron.d 2>import.log || fail "$(cat import.log)"
 await all_recorded
 diff -rN -x '.*' by-cron /run/records

@@ -51,7 +51,7 @@ func TestCollectorReceivesOneTrace(t *testing.T) {
 		succeeds(conn, err)(t).Close()
 	}
 	start("node", os.Getenv("ORRERY_TEST_NODE_AGENT"))
-	start(orrery, "agent", "--exec")
+	start(orrery, "agent", "start", "--exec")
 	app := newTracedApp(newSpanExporter(t, otlptracehttp.WithEndpointURL("http://"+httpAddr+"/v1/traces")))
 	app.Client = succeeds(client.New(client.Config{Addr: nodeAddr}))(t)
 	startRealAgent(t, "http://"+nodeAddr, app.register)

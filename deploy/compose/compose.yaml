@@ -59,7 +59,7 @@ services:
     <<: *container
     profiles: [agents]
     init: true # reaps the processes that jobs leave behind
-    command: [agent, --slots=4, --drain-timeout=30s]
+    command: [agent, start, --slots=4, --drain-timeout=30s]
     stop_grace_period: 45s
     secrets: [join-token]
     environment:

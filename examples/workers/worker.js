@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// A worker for `orrery agent --worker worker.js` that resolves DNS names.
+// A worker for `orrery agent start --worker worker.js` that resolves DNS names.
 const dns = require("node:dns/promises");
 const lines = require("node:readline").createInterface({ input: process.stdin });
 

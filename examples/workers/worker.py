@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A worker for `orrery agent --worker worker.py`: counts the words of texts."""
+"""A worker for `orrery agent start --worker worker.py`: counts the words of texts."""
 import json
 import os
 import sys

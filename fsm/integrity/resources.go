@@ -149,7 +149,7 @@ func (c *checker) checkAgents(ctx context.Context, v *dbView) error {
 			return fmt.Errorf("agent %.40q has a session that starts beyond the last log entry", id)
 		}
 		problem := cmp.Or(problemIf(job.ValidateName(a.ID) != "", problemInvalidName), problemIf(!allTimesInRange(a.FirstSeenAt, a.ConnectedAt, a.DisconnectedAt), problemBadTimestamp))
-		c.reportByKey("agent", id, problem, "stop the agent and run `orrery agents rm`")
+		c.reportByKey("agent", id, problem, "stop the agent and run `orrery agent rm`")
 		return nil
 	})
 }

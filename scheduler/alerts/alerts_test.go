@@ -401,7 +401,7 @@ func TestSettingSecretEndsBackoff(t *testing.T) {
 
 func TestTruncatedFixHasNoPartialCommand(t *testing.T) {
 	t.Parallel()
-	if got := truncateFix("Run `orrery agents rm " + strings.Repeat("a ", maxTextBytes) + "--namespace n`."); strings.Contains(got, "agents rm") {
+	if got := truncateFix("Run `orrery agent rm " + strings.Repeat("a ", maxTextBytes) + "--namespace n`."); strings.Contains(got, "agent rm") {
 		t.Errorf("got %q", got)
 	}
 }

@@ -89,7 +89,7 @@ func TestFollowerReportsChannelThatLeaderCannotUse(t *testing.T) {
 
 func TestCommandWithNameThatLooksLikeFlag(t *testing.T) {
 	t.Parallel()
-	if got, want := Command("", "agents rm", "a", "--all"), "`orrery agents rm --namespace default -- a --all`"; got != want {
+	if got, want := Command("", "agent rm", "a", "--all"), "`orrery agent rm --namespace default -- a --all`"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -126,7 +126,7 @@ func (n *namespace) checkExpiredJobs(s *record.FailureStats, jobs [10]int64) {
 		return
 	}
 	c.Cause = fmt.Sprintf("%s of type %s in queue %s expired without starting.", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue)
-	c.Fix = "Check with " + n.command("agents ls") + " that enough agents handle them, or give the jobs more time to start."
+	c.Fix = "Check with " + n.command("agent ls") + " that enough agents handle them, or give the jobs more time to start."
 	n.add(c)
 }
 

@@ -173,7 +173,7 @@ func (c *Checker) checkOfflineAgents(_ context.Context, n *namespace) error {
 	n.add(api.Condition{
 		Kind: api.ConditionAgentsOffline, Severity: api.SeverityWarning, Count: int64(len(ids)), Since: since, OfflineAgents: all,
 		Cause: fmt.Sprintf("%s went offline unexpectedly: %s.", textutil.FormatCount(len(ids), "agent"), names),
-		Fix:   "Restart the agents with the same --id. If they have new IDs or are no longer needed, delete them and their labels with " + Command(n.name, "agents rm", shown...) + ".",
+		Fix:   "Restart the agents with the same --id. If they have new IDs or are no longer needed, delete them and their labels with " + Command(n.name, "agent rm", shown...) + ".",
 	})
 	return nil
 }

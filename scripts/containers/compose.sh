@@ -26,7 +26,7 @@ ready() { inside "$1" "${health_check[@]}"; }
 form_cluster
 
 step "enroll an agent"
-admin agents join-token create 2>"$work/join.log" | install -m 640 -g 1000 /dev/stdin "$work/orrery-keys/join-token"
+admin agent join-token create 2>"$work/join.log" | install -m 640 -g 1000 /dev/stdin "$work/orrery-keys/join-token"
 start agent
 check_jobs
 

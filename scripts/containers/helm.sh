@@ -99,7 +99,7 @@ form_cluster
 inside orrery-0 orrery cluster status --addr https://orrery.jobs.svc.cluster.local:7700
 
 step "enroll an agent"
-admin agents join-token create --queues default --uses 10000 --expires-in 90d 2>"$work/join.log" |
+admin agent join-token create --queues default --uses 10000 --expires-in 90d 2>"$work/join.log" |
 	kubectl create secret generic orrery-agent --from-file join-token=/dev/stdin
 helm upgrade orrery deploy/helm/orrery --reuse-values --set 'agent.tokenSecret=orrery-agent,agent.args={--exec}' >"$work/helm.log"
 kubectl get statefulset orrery -o json | expect '.status.currentRevision == .status.updateRevision'

@@ -40,7 +40,7 @@ check_log_in() {
 	expect '^orrery: .*token' orrery job ls --addr https://10.0.0.1:7700 --ca-file orrery-cluster/ca.pem
 }
 
-check_enroll_an_agent() { eventually expect 'worker +approved' orrery agents enrollment ls; }
+check_enroll_an_agent() { eventually expect 'worker +approved' orrery agent enrollment ls; }
 
 check_turn_on_alerts() {
 	summary="$count commands and $SECONDS seconds to install"

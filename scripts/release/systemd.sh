@@ -90,9 +90,9 @@ check() {
 
 	: Commands get a cgroup, even after the agent has restarted itself.
 	has_own_cgroup
-	orrery agents restart worker
+	orrery agent restart worker
 	has_own_cgroup
-	orrery agents shutdown worker
+	orrery agent shutdown worker
 	await property_is orrery-agent ActiveState inactive
 
 	: A killed node is restarted.

@@ -117,7 +117,7 @@ func (r *backupRun) startLoad(ctx context.Context) error {
 	}
 	env = append(env, "ORRERY_ADDR="+strings.Join(r.shuffledAddrs(r.rand), ","))
 	r.cliEnv = slices.Concat(env, []string{"ORRERY_TOKEN=" + rootToken})
-	r.running["agent"], err = spawn(nil, "agent", filepath.Join(r.workDir, "agent.log"), env, r.orreryBinary, "agent", "--id", "worker")
+	r.running["agent"], err = spawn(nil, "agent", filepath.Join(r.workDir, "agent.log"), env, r.orreryBinary, "agent", "start", "--id", "worker")
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	r.stopLoad = func() { cancel(); wg.Wait() }

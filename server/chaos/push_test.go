@@ -99,7 +99,7 @@ func (r *pushRun) restart(ctx context.Context, name string) (err error) {
 		return r.restartLeader(ctx)
 	case "agent":
 		env, argv = r.agentEnv, []string{
-			r.orreryBinary, "agent", "--id", "pusher", "--slots", "32", "--push", "pushed=http://" + r.endpointAddr,
+			r.orreryBinary, "agent", "start", "--id", "pusher", "--slots", "32", "--push", "pushed=http://" + r.endpointAddr,
 			"--addr", strings.Join(r.shuffledAddrs(r.rand), ","),
 		}
 	}

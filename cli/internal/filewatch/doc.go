@@ -1,4 +1,4 @@
-// Package filewatch implements `orrery agent --watch`. It emits an event for each file in a
+// Package filewatch implements `orrery agent start --watch`. It emits an event for each file in a
 // directory tree that has appeared or changed, after the file has stopped changing.
 //
 // It scans the tree periodically instead of using notifications from the operating system. A scan

@@ -52,7 +52,7 @@ func (s *Setup) NodeFiles(t Target, host string, joinOnly bool) ([]File, error) 
 	return appendConfig(files, "server", options)
 }
 
-// Agent describes an agent that enrolls with a join token. The YAML keys are flags of `orrery agent`.
+// Agent describes an agent that enrolls with a join token. The YAML keys are flags of `orrery agent start`.
 type Agent struct {
 	Addrs    []string `yaml:"addr"`
 	ID       string   `yaml:"id"`

@@ -51,7 +51,7 @@ agent:
   slots: 4
   # How long a stopping agent waits for its jobs. The pod's grace period is 15 seconds longer.
   drainSeconds: 60
-  # Additional flags for `orrery agent`, such as --exec.
+  # Additional flags for `orrery agent start`, such as --exec.
   args: []
   env: []
   resources:

@@ -112,7 +112,7 @@ export async function startCluster() {
      * @param {string[]} args
      */
     startAgent: (...args) =>
-      start(["agent", "--addr", addresses, "--token-file", tokenFile, "--exec", ...args], "connected", {
+      start(["agent", "start", "--addr", addresses, "--token-file", tokenFile, "--exec", ...args], "connected", {
         ...process.env,
         XDG_CACHE_HOME: data, // agents cache artifacts there
       }),

@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// alwaysOfferedTypes lists the job types that `orrery agent` always offers. If a narrowed role does
+// alwaysOfferedTypes lists the job types that `orrery agent start` always offers. If a narrowed role does
 // not cover one of them, the type is ignored instead of rejecting the agent.
 var alwaysOfferedTypes = []string{"echo", "sleep", "fail"}
 
@@ -42,7 +42,7 @@ func (h *Handler) admitHello(p access.Principal, namespace string, hello *wire.H
 
 // applyGrant sets the agent's labels, group and name, and rejects a hello that claims more than g grants.
 func applyGrant(p access.Principal, g *model.AgentGrant, hello *wire.Hello) *job.Error {
-	const hint = "remove it from the agent's configuration; an agent gets labels and a group from the join token with which it first enrolls, and an operator can add labels with `orrery agents label`"
+	const hint = "remove it from the agent's configuration; an agent gets labels and a group from the join token with which it first enrolls, and an operator can add labels with `orrery agent label`"
 	granted := make(map[string]string, len(g.Labels))
 	for _, l := range g.Labels {
 		granted[l.Key] = l.Value

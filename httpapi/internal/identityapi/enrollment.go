@@ -102,7 +102,7 @@ func decodeEnrollment(x *rest.Exchange, body rest.RawJSON) (_ *command.EnrollAge
 	switch problem := job.ValidateName(c.Agent); {
 	case model.ValidateNamespace(join.Namespace) != "":
 		return nil, "", job.Errorf(job.Unauthorized, fsm.CodeInvalidJoinToken, "the join token is missing or incomplete").
-			WithHint("copy the whole token that `orrery agents join-token create` prints")
+			WithHint("copy the whole token that `orrery agent join-token create` prints")
 	case problem != "":
 		return nil, "", rest.InvalidField("invalid_value", "/agent", problem)
 	case len(access.AgentIdentity(join.Namespace, c.Agent)) > access.MaxNameBytes:

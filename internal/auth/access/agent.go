@@ -48,5 +48,5 @@ func CheckAgentID(owner string, key model.Key, row *model.Agent, enrollment *mod
 // ErrAgentIDTaken returns the error for an agent ID that belongs to another identity.
 func ErrAgentIDTaken(id string) *job.Error {
 	return job.Errorf(job.Forbidden, "agent_id_taken", "the agent ID %q belongs to another identity", id).
-		WithHint("use another ID, or ask an administrator to free this one with `orrery agents rm` or `orrery agents enrollment rm`")
+		WithHint("use another ID, or ask an administrator to free this one with `orrery agent rm` or `orrery agent enrollment rm`")
 }

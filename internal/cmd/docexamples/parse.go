@@ -26,7 +26,7 @@ var (
 	notRunPattern  = regexp.MustCompile(`^\s*<!--\s*not run:\s*\w`)
 	commentPattern = regexp.MustCompile(`[ \t]+# ([^'"\n]*)$`)
 	nodePattern    = regexp.MustCompile(orreryCommandPrefixPattern + `(dev|server)(\s|$)`)
-	daemonPattern  = regexp.MustCompile(orreryCommandPrefixPattern + `(dev|server|agent)([\s\\]+-|\s*&?$)`)
+	daemonPattern  = regexp.MustCompile(orreryCommandPrefixPattern + `(dev|server|agent start)([\s\\]+-|\s*&?$)`)
 	helpPattern    = regexp.MustCompile(`\s(-h|--help)\b`)
 )
 

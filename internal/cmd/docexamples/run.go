@@ -186,7 +186,7 @@ func (r *pageRun) isReady(ctx context.Context, s step, elapsed time.Duration) bo
 		return s.want != "" || elapsed > 500*time.Millisecond
 	case daemon[1] == "dev": // "orrery dev" prints its address once its agent has connected
 		return strings.Contains(r.output(s), "/docs")
-	case daemon[1] == "agent":
+	case daemon[1] == "agent start":
 		return strings.Contains(r.output(s), "connected") || elapsed > 3*time.Second
 	case strings.Contains(s.command, "--join"): // a joining node may be waiting for nodes that the page starts next
 		if m := httpPortPattern.FindStringSubmatch(r.sandbox.mapPorts(s.command)); m != nil {

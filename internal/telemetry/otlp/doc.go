@@ -1,4 +1,4 @@
-// Package otlp exports the spans of nodes and of `orrery agent` with the OpenTelemetry SDK.
+// Package otlp exports the spans of nodes and of `orrery agent start` with the OpenTelemetry SDK.
 //
 //   - pipeline.go: the buffer in front of an exporter, and shutdown
 //   - environment.go: choosing an exporter from the OTEL_* variables

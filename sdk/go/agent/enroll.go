@@ -117,7 +117,7 @@ func (a *Agent) enroll(ctx context.Context, addr string, c *credentials) error {
 		return fmt.Errorf("enroll at %s: %w", addr, err)
 	}
 	if enrollment.State != job.EnrollmentApproved {
-		return fmt.Errorf("waiting for approval of key %s; an administrator must run `orrery agents enrollment approve %s --namespace %s`", keyID, a.cfg.ID, c.namespace)
+		return fmt.Errorf("waiting for approval of key %s; an administrator must run `orrery agent enrollment approve %s --namespace %s`", keyID, a.cfg.ID, c.namespace)
 	}
 	a.log.InfoContext(ctx, "enrolled", "key_id", keyID, "namespace", c.namespace)
 	return nil

@@ -82,7 +82,7 @@ describe("fault tolerance", { concurrency: 2, timeout: 300_000 }, () => {
 		await until("two jobs have started", () => events().filter((line) => line.includes("begins")).length === 2);
 		const end = once(one, "exit");
 		one.kill("SIGTERM");
-		await until("the first agent is draining", () => run("agents", "ls", "--addr", node.addr).includes("draining"));
+		await until("the first agent is draining", () => run("agent", "ls", "--addr", node.addr).includes("draining"));
 		worker("two");
 		assert.deepEqual(await end, [0, null]);
 		const results = await Promise.all(jobs.map((job) => client.result<string>(job.id)));

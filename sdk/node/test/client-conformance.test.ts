@@ -12,7 +12,7 @@ import { binary, packageDir, start, until } from "./cluster.js";
 const node = await startTestNode({ binary: binary() });
 const proxy = await startProxy(node.addr);
 after(proxy.close);
-start(binary(), ["agent", "--addr", node.addr, "--id", "a1"]);
+start(binary(), ["agent", "start", "--addr", node.addr, "--id", "a1"]);
 const client = new Client({ addrs: proxy.addr });
 const { artifacts, deadLetters, queues, runs, schedules, twins, workflows } = client;
 

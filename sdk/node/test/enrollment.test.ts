@@ -27,7 +27,7 @@ it("enrolls with a join token over pinned TLS", { timeout: 120_000 }, async (t) 
 		return (await promisify(execFile)(binary(), command.split(" "), { env })).stdout.trim();
 	};
 	await cli("namespace create team", "default");
-	const token = await cli("agents join-token create --require-approval");
+	const token = await cli("agent join-token create --require-approval");
 
 	let log = "";
 	const newAgent = (token: string) =>
@@ -47,10 +47,10 @@ it("enrolls with a join token over pinned TLS", { timeout: 120_000 }, async (t) 
 	};
 	await serve(token.slice(0, -64) + "0".repeat(64), "does not have the CA in the join token");
 	assert.ok(!existsSync(keyFile));
-	await serve(token, "waiting for approval", "agents enrollment approve w", "job submit work --wait");
+	await serve(token, "waiting for approval", "agent enrollment approve w", "job submit work --wait");
 	assert.equal(statSync(keyFile).mode & 0o777, 0o600);
 	await serve(token, "", "job submit work --wait"); // the join token is used up
-	await cli("agents enrollment revoke w");
+	await cli("agent enrollment revoke w");
 	await assert.rejects(newAgent(token).run({ handleSignals: false }), { code: "enrollment_revoked" });
 	const plain = new Agent({ addrs: addr.replace("https", "http"), token }).handle("work", () => 1);
 	await assert.rejects(plain.run({ handleSignals: false }), /is not encrypted/);

@@ -30,7 +30,7 @@ def client(cluster: Cluster, proxy: Proxy, connect: Connect, tmp_path: Path) -> 
     namespace = f"n{secrets.token_hex(4)}"
     cluster.request("PATCH", "/v1/settings", {"lease": "1m"})
     cluster.request("PUT", f"/v1/namespaces/{namespace}", {})
-    command = [binary(), "agent", "--addr", cluster.addresses[0], "--namespace", namespace, "--id", "a1"]
+    command = [binary(), "agent", "start", "--addr", cluster.addresses[0], "--namespace", namespace, "--id", "a1"]
     with subprocess.Popen(command, cwd=tmp_path) as agent:
         try:
             client = connect(proxy.address, namespace=namespace, linearizable=True)

@@ -42,7 +42,7 @@ def node(tmp_path: Path) -> Iterator[tuple[str, Cli]]:
 
 def test_agent_enrolls_over_pinned_tls(node: tuple[str, Cli], tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     address, cli = node
-    token, key_file = cli("agents", "join-token", "create", "--require-approval"), tmp_path / "agent.key"
+    token, key_file = cli("agent", "join-token", "create", "--require-approval"), tmp_path / "agent.key"
 
     async def serve(token: str, logged: str = "", *commands: str) -> None:
         agent = orrery.Agent(address, id="w", token=token, key_file=key_file)
@@ -64,9 +64,9 @@ def test_agent_enrolls_over_pinned_tls(node: tuple[str, Cli], tmp_path: Path, ca
 
     run(token[:-64] + "0" * 64, "does not have the CA in the join token")
     assert not key_file.exists()
-    run(token, "waiting for approval", "agents enrollment approve w", "job submit work --wait")
+    run(token, "waiting for approval", "agent enrollment approve w", "job submit work --wait")
     assert key_file.stat().st_mode & 0o777 == 0o600
-    run(token, "", "job submit work --wait", "agents enrollment revoke w")  # the join token is used up
+    run(token, "", "job submit work --wait", "agent enrollment revoke w")  # the join token is used up
     with pytest.raises(RejectedError, match="was revoked"):
         run(token, "never logged")
     address = address.replace("https", "http")

@@ -30,6 +30,7 @@ spec:
           {{- include "orrery.container" $agent | nindent 10 }}
           args:
             - agent
+            - start
             - --addr=https://{{ include "orrery.fullname" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:7700
             - --token-file=/etc/orrery/join-token
             - {{ printf "--queues=%s" (join "," $agent.queues) | quote }}

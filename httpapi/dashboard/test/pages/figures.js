@@ -228,7 +228,7 @@ async function agentMap({ get, gauge }) {
 
 /** @param {Sources} sources */
 async function agentList({ get, cli, compare, gauge }) {
-  const [{ agents }, table] = [await get("agents"), await cli("agents ls")];
+  const [{ agents }, table] = [await get("agents"), await cli("agent ls")];
   const lines = [`Agents ${agents.length} agents`];
   for (const a of agents) {
     const busy = `${a.load ? gauge(busySlots(a)) : "–"}/${a.slots}`;

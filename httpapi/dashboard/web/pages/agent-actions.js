@@ -67,7 +67,7 @@ export function agentActions(a) {
   return [
     ...offered.map((v) => {
       const call = { method: "POST", path: `${at}/${v.verb}` };
-      const cli = ["agents", v.verb, a.id];
+      const cli = ["agent", v.verb, a.id];
       return { ...v, needs: "operate", call, cli, run: () => void confirmAndSend(v, a.id, call, cli) };
     }),
     !isConnected(a) && {
@@ -75,7 +75,7 @@ export function agentActions(a) {
       needs: "operate",
       danger: true,
       call: { method: "DELETE", path: at },
-      cli: ["agents", "rm", a.id],
+      cli: ["agent", "rm", a.id],
       done: `Agent ${a.id} removed`,
       then: () => navigate(link("agents")),
     },
@@ -91,7 +91,7 @@ export function agentActions(a) {
 export const bulkAgentActions = (selector) =>
   agentCommands.map((v) => {
     const call = { method: "POST", path: "/v1/agents/" + v.verb, query: { selector } };
-    const cli = ["agents", v.verb, "--selector", selector];
+    const cli = ["agent", v.verb, "--selector", selector];
     const run = async () => {
       const { agents } = await send({ ...call, query: { selector, dry_run: true } });
       const names = agents.slice(0, 5).join(", ") + (agents.length > 5 ? " …" : "");

@@ -56,7 +56,7 @@ export default function Agents({ query }) {
           ? html`<${AgentViews} fleet=${all} query=${query} selector=${selector} />`
           : html`<div class="empty">
               <p>No agents have connected yet. To start one, run:</p>
-              <code>${cliCommand("agent", "--addr", location.origin)}</code>
+              <code>${cliCommand("agent", "start", "--addr", location.origin)}</code>
             </div>`}
     </>`;
 }

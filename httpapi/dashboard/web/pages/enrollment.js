@@ -36,7 +36,7 @@ function createRequest(form) {
 function createCommand(form) {
   const { ids, labels = [], queues, types, max_uses, require_approval, ...rest } = withoutBlankLines(form);
   return [
-    ...["agents", "join-token", "create"],
+    ...["agent", "join-token", "create"],
     ...cliFlags({ ...rest, uses: max_uses, ids: ids?.join(","), queues: queues?.join(","), types: types?.join(",") }),
     ...labels.flatMap((/** @type {string} */ label) => ["--label", label]),
     ...(require_approval ? ["--require-approval"] : []),
@@ -57,7 +57,7 @@ async function createJoinToken() {
   const id = (created.grant.ids?.length === 1 ? created.grant.ids[0] : "*").replace("*", '"$(hostname)"');
   await showOnce(
     "Run this on the new machine",
-    `ORRERY_TOKEN=${created.token} orrery agent --addr ${address} --id ${id} --key-file agent.key` +
+    `ORRERY_TOKEN=${created.token} orrery agent start --addr ${address} --id ${id} --key-file agent.key` +
       (queues ? ` --queues ${queues}` : ""),
   );
 }
@@ -88,7 +88,7 @@ function enrollmentActions({ agent, state, key_id }, reload) {
       primary: true,
       confirm: `Check that the log of ${agent} shows the key ${key_id}.`,
       call: { method: "POST", path: at + "/approve" },
-      cli: ["agents", "enrollment", "approve", agent],
+      cli: ["agent", "enrollment", "approve", agent],
       done: `Agent ${agent} approved`,
     },
     state !== "revoked" && {
@@ -96,14 +96,14 @@ function enrollmentActions({ agent, state, key_id }, reload) {
       danger: true,
       confirm: `The key of ${agent} will not work, and no agent can use the ID until you delete the enrollment.`,
       call: { method: "POST", path: at + "/revoke" },
-      cli: ["agents", "enrollment", "revoke", agent],
+      cli: ["agent", "enrollment", "revoke", agent],
       done: `Agent ${agent} revoked`,
     },
     state === "revoked" && {
       label: "Delete",
       confirm: `An agent with a valid join token can then enroll as ${agent} again.`,
       call: { method: "DELETE", path: at },
-      cli: ["agents", "enrollment", "rm", agent],
+      cli: ["agent", "enrollment", "rm", agent],
       done: `Enrollment of ${agent} deleted`,
       then: reload,
     },
@@ -127,7 +127,7 @@ export default function Enrollment() {
     danger: true,
     confirm: "No more agents can enroll with this token. Enrolled agents are not affected.",
     call: { method: "DELETE", path: path`/v1/join-tokens/${id}` },
-    cli: ["agents", "join-token", "revoke", id],
+    cli: ["agent", "join-token", "revoke", id],
     done: "Join token revoked",
     then: tokens.reload,
   });

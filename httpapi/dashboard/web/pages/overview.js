@@ -130,7 +130,7 @@ const AgentSummary = ({ agents }) =>
             </li>`,
         )}
     </ul>
-    ${agents.ready === 0 && html`<p class="dim">No agents are ready to run jobs. Start one with <code>${cliCommand("agent")}</code>.</p>`}
+    ${agents.ready === 0 && html`<p class="dim">No agents are ready to run jobs. Start one with <code>${cliCommand("agent", "start")}</code>.</p>`}
   </>`;
 
 function NodeSummary() {

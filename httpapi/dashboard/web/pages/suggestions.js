@@ -34,7 +34,7 @@ const remedies = {
   }),
   "agents/uncordon": (id) => ({
     label: `Uncordon ${id}`,
-    cli: ["agents", "uncordon", id],
+    cli: ["agent", "uncordon", id],
     done: `Agent ${id} uncordoned`,
   }),
   "agents/restart": (id) => ({
@@ -42,7 +42,7 @@ const remedies = {
     danger: true,
     confirm: "The agent restarts immediately, which interrupts all of its running jobs.",
     body: { now: true },
-    cli: ["agents", "restart", id, "--now"],
+    cli: ["agent", "restart", id, "--now"],
     done: `Restart requested for agent ${id}`,
   }),
 };

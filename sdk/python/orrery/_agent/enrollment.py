@@ -80,7 +80,7 @@ class Enrollment:
         if enrollment["state"] != "approved":
             raise ConnectionError(
                 f"waiting for approval of key {enrollment['key_id']}; an administrator must run "
-                f"`orrery agents enrollment approve {self._id} --namespace {namespace}`"
+                f"`orrery agent enrollment approve {self._id} --namespace {namespace}`"
             )
         log.info("enrolled with key %s in namespace %s", enrollment["key_id"], namespace)
         self.enrolled = True

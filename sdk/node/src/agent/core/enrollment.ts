@@ -64,7 +64,7 @@ export class Enrollment {
 			const body = { join_token: token, agent: s.id, key_hash: sha256(this.#key), ephemeral: !s.keyFile };
 			const { state, key_id } = (await request(addr, "/v1/enrollments", this.tls, lifetime, body)) as { state: string; key_id: string };
 			if (state !== "approved") {
-				throw new Error(`waiting for approval of key ${key_id}; an administrator must run \`orrery agents enrollment approve ${s.id} --namespace ${namespace}\``);
+				throw new Error(`waiting for approval of key ${key_id}; an administrator must run \`orrery agent enrollment approve ${s.id} --namespace ${namespace}\``);
 			}
 			this.logger.info(`enrolled with key ${key_id} in namespace ${namespace}`);
 			this.enrolled = true;

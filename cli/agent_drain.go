@@ -16,12 +16,12 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func newAgentsDrainCmd(a *app) *cobra.Command {
+func newAgentDrainCmd(a *app) *cobra.Command {
 	var wait bool
 	spec := agentsStopCmdSpec(job.StopDrain, "Take agents out of service", `
 
 A drained agent is also cordoned: if it starts again, it receives no jobs until you run
-"orrery agents uncordon". Jobs that it does not finish before it stops are dispatched to
+"orrery agent uncordon". Jobs that it does not finish before it stops are dispatched to
 other agents.
 
 --timeout limits how long the agent waits for its running jobs. It does not limit --wait,
@@ -39,8 +39,8 @@ lost before it has stopped, because its jobs may still be running.`)
 		return r, err
 	}
 	cmd := newAgentActionCmd(a, spec)
-	cmd.Example = `  orrery agents drain web-1 --wait
-  orrery agents drain --selector group=web --timeout 10m --reason "kernel upgrade"`
+	cmd.Example = `  orrery agent drain web-1 --wait
+  orrery agent drain --selector group=web --timeout 10m --reason "kernel upgrade"`
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the agents have stopped, and show how many jobs remain (not limited by --timeout)")
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -113,11 +113,11 @@ func countDrainingAgents(agents []api.Agent) (left, jobs int, failed []string) {
 	return left, jobs, failed
 }
 
-func newAgentsHistoryCmd(a *app) *cobra.Command {
+func newAgentHistoryCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "history ID",
 		Short:   "Show the history of an agent",
-		Example: `  orrery agents history web-1`,
+		Example: `  orrery agent history web-1`,
 		Args:    oneArg("an agent ID"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
 			return output.ListFormat[job.AgentChange]{

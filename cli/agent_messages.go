@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
-func newAgentsSendCmd(a *app) *cobra.Command {
+func newAgentSendCmd(a *app) *cobra.Command {
 	var topic string
 	cmd := &cobra.Command{
 		Use:   "send ID MESSAGE",
@@ -22,7 +22,7 @@ stdin.
 
 The message is not stored, and the agent does not reply. Use "orrery call" if you need a
 reply, or submit a job if the work must survive failures.`,
-		Example: `  orrery agents send worker-7 '{"config":7}' --topic reload`,
+		Example: `  orrery agent send worker-7 '{"config":7}' --topic reload`,
 		Args:    requireArgCount(2, 2, "an agent ID and a message"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
 			b, err := a.readLiteralFileOrStdin(args[1], job.MaxPayloadBytes)
@@ -39,11 +39,11 @@ reply, or submit a job if the work must survive failures.`,
 	return cmd
 }
 
-func newAgentsListenCmd(a *app) *cobra.Command {
+func newAgentListenCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "listen ID",
 		Short:   "Stream the messages that an agent sends",
-		Example: `  orrery agents listen worker-7`,
+		Example: `  orrery agent listen worker-7`,
 		Args:    oneArg("an agent ID"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
 			for m, err := range a.client.Messages(ctx, args[0]) {

@@ -93,7 +93,7 @@ func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgent
 	case err != nil:
 		return err
 	case len(r.Agents) == 0 && !s.DryRun:
-		return exit.Failuref("", "no agents match the selector").WithHint(`list agents with "orrery agents"`)
+		return exit.Failuref("", "no agents match the selector").WithHint(`list agents with "orrery agent ls"`)
 	case a.out.JSONMode:
 		return a.out.PrintJSON(r)
 	case len(r.Agents) == 0:
@@ -109,7 +109,7 @@ func (a *app) applyToSelectedAgents(ctx context.Context, s *client.SelectedAgent
 	return nil
 }
 
-func newAgentsCordonCmd(a *app) *cobra.Command {
+func newAgentCordonCmd(a *app) *cobra.Command {
 	var f pauseFlags
 	var pinnedOnly bool
 	request := func() api.CordonRequest {
@@ -118,14 +118,14 @@ func newAgentsCordonCmd(a *app) *cobra.Command {
 	return newAgentActionCmd(a, agentActionCmdSpec{
 		use: "cordon [ID...]", shortHelp: "Stop dispatching jobs to agents",
 		longHelp: `Stop dispatching jobs to agents. Jobs that are already running continue. The cordon
-lasts until you run "orrery agents uncordon", or until the time set by --for or --until.
+lasts until you run "orrery agent uncordon", or until the time set by --for or --until.
 
 With --pinned-only, the agents still continue the jobs that are pinned to their handler
 versions. List those jobs with "orrery job ls --pinned-version". Such a cordon also ends
 when an agent reconnects with a new version, and it never replaces a full cordon.`,
-		example: `  orrery agents cordon web-1 --reason "new disk" --for 2h
-  orrery agents cordon --selector 'version<2.1'
-  orrery agents cordon --selector 'order.fulfill@=1' --pinned-only`,
+		example: `  orrery agent cordon web-1 --reason "new disk" --for 2h
+  orrery agent cordon --selector 'version<2.1'
+  orrery agent cordon --selector 'order.fulfill@=1' --pinned-only`,
 		addFlags: func(cmd *cobra.Command) {
 			f.register(cmd, "agent")
 			cmd.Flags().BoolVar(&pinnedOnly, "pinned-only", false, "keep dispatching the jobs that are pinned to the agent's handler versions")
@@ -152,7 +152,7 @@ when an agent reconnects with a new version, and it never replaces a full cordon
 	})
 }
 
-func newAgentsUncordonCmd(a *app) *cobra.Command {
+func newAgentUncordonCmd(a *app) *cobra.Command {
 	return newAgentActionCmd(a, agentActionCmdSpec{
 		use: "uncordon [ID...]", shortHelp: "Resume dispatching jobs to agents",
 		longHelp: `Resume dispatching jobs to agents. This also cancels a pending shutdown or restart.`,
@@ -166,7 +166,7 @@ func newAgentsUncordonCmd(a *app) *cobra.Command {
 	})
 }
 
-func newAgentsStopCmd(a *app, action job.StopAction, short, extraHelp string) *cobra.Command {
+func newAgentStopCmd(a *app, action job.StopAction, short, extraHelp string) *cobra.Command {
 	return newAgentActionCmd(a, agentsStopCmdSpec(action, short, extraHelp))
 }
 
@@ -179,11 +179,11 @@ func agentsStopCmdSpec(action job.StopAction, short, extraHelp string) agentActi
 Each agent receives no new jobs and stops when its current jobs have finished. By default
 it waits indefinitely; use --timeout to limit the wait, or --now to skip it. When the wait
 ends, any jobs that are still running get the agent's grace period to finish (set with
-"orrery agent --drain-timeout").
+"orrery agent start --drain-timeout").
 
 An offline agent receives the request when it reconnects, unless its process has exited
 in the meantime.` + extraHelp,
-		example: "  orrery agents " + action.String() + " web-1\n  orrery agents " + action.String() + " --selector group=web",
+		example: "  orrery agent " + action.String() + " web-1\n  orrery agent " + action.String() + " --selector group=web",
 		addFlags: func(cmd *cobra.Command) {
 			cmd.Flags().StringVar(&r.Reason, "reason", "", "`reason` to record with the request")
 			cmd.Flags().BoolVar(&r.Immediate, "now", false, "stop now; running jobs get only the agent's grace period (its --drain-timeout) to finish")
@@ -209,7 +209,7 @@ in the meantime.` + extraHelp,
 	}
 }
 
-func newAgentsLabelCmd(a *app) *cobra.Command {
+func newAgentLabelCmd(a *app) *cobra.Command {
 	labels := make(map[string]*string)
 	cmd := newAgentActionCmd(a, agentActionCmdSpec{
 		use: "label [ID...] KEY=VALUE... KEY-...", shortHelp: "Set or remove server labels on agents",
@@ -217,8 +217,8 @@ func newAgentsLabelCmd(a *app) *cobra.Command {
 
 Server labels are stored in the cluster. They override the labels that an agent sets for
 itself, and they are kept while the agent is offline.`,
-		example: `  orrery agents label web-1 env=prod canary-
-  orrery agents label --selector group=web tier=front`,
+		example: `  orrery agent label web-1 env=prod canary-
+  orrery agent label --selector group=web tier=front`,
 		applyToOne: func(ctx context.Context, c *client.Client, id string) (*api.Agent, error) {
 			return c.LabelAgent(ctx, id, labels)
 		},
@@ -247,7 +247,7 @@ itself, and they are kept while the agent is offline.`,
 	return cmd
 }
 
-func newAgentsRmCmd(a *app) *cobra.Command {
+func newAgentRmCmd(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:     "rm ID...",
 		Aliases: []string{"delete"},
@@ -256,7 +256,7 @@ func newAgentsRmCmd(a *app) *cobra.Command {
 
 An offline agent is deleted automatically unless an operator has configured it. The
 agent_retention setting controls how long the agent is kept.`,
-		Example: `  orrery agents rm web-1 web-2`,
+		Example: `  orrery agent rm web-1 web-2`,
 		Args:    oneOrMore("agent IDs"),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
 			return a.forEachAgent(args, func(id string) error {

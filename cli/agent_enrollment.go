@@ -31,7 +31,7 @@ own key. See /docs/operations/agent-enrollment.`,
 		RowCells: func(t *job.JoinToken) []any {
 			return []any{t.ID, fmt.Sprintf("%d/%d", t.Uses, t.MaxUses), t.ExpiresAt.String(), grantText(&t.Grant), t.CreatedBy, t.Description}
 		},
-		EmptyMessage: "no join tokens; create one with `orrery agents join-token create`",
+		EmptyMessage: "no join tokens; create one with `orrery agent join-token create`",
 	}), &cobra.Command{
 		Use:   "revoke ID...",
 		Short: "Revoke join tokens",
@@ -60,8 +60,8 @@ func newJoinTokenCreateCmd(a *app) *cobra.Command {
 		Short: "Create a join token",
 		Long: `Create a join token and print it. The command that starts an agent with the token goes to
 standard error. You cannot read the token again.`,
-		Example: `  orrery agents join-token create --label env=prod
-  orrery agents join-token create --queues build --uses 1000 --expires-in 30d`,
+		Example: `  orrery agent join-token create --label env=prod
+  orrery agent join-token create --queues build --uses 1000 --expires-in 30d`,
 		Args: noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
 			if req.MaxUses < 1 || expiresIn < time.Second {
@@ -100,7 +100,7 @@ func (a *app) printJoinCommand(t *api.CreatedJoinToken) {
 	if ids := t.Grant.IDs; len(ids) == 1 {
 		id = strings.Replace(ids[0], "*", id, 1)
 	}
-	line := fmt.Sprintf(`ORRERY_TOKEN=%s orrery agent --addr %s --id %s --key-file agent.key`, t.Secret, strings.Join(addrs, ","), id)
+	line := fmt.Sprintf(`ORRERY_TOKEN=%s orrery agent start --addr %s --id %s --key-file agent.key`, t.Secret, strings.Join(addrs, ","), id)
 	if queues := slices.DeleteFunc(slices.Clone(t.Grant.Queues), func(q string) bool { return strings.HasSuffix(q, "*") }); len(queues) > 0 {
 		line += " --queues " + strings.Join(queues, ",")
 	}
@@ -137,11 +137,11 @@ func newEnrollmentCmd(a *app) *cobra.Command {
 		RowCells: func(e *job.Enrollment) []any {
 			return []any{e.Agent, e.State, e.KeyID, e.Address, e.JoinToken, grantText(&e.Grant), output.FormatAge(e.CreatedAt, time.Now())}
 		},
-		EmptyMessage: "no agents have enrolled; start with `orrery agents join-token create`",
+		EmptyMessage: "no agents have enrolled; start with `orrery agent join-token create`",
 	}), &cobra.Command{
 		Use:   "approve ID...",
 		Short: "Approve pending agents",
-		Long:  `Approve pending agents. First compare the key in "orrery agents enrollment ls" with the key in the agent's log.`,
+		Long:  `Approve pending agents. First compare the key in "orrery agent enrollment ls" with the key in the agent's log.`,
 		Args:  ids,
 		RunE:  a.runEForEachName("agent %s approved\n", (*client.Client).ApproveEnrollment),
 	}, &cobra.Command{

@@ -1,0 +1,144 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/cli/internal/flagtypes"
+	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/spf13/cobra"
+)
+
+const agentHelp = `Run an agent: a worker process that connects to a node and executes jobs from its
+queues. On Ctrl-C or SIGTERM, the agent stops accepting jobs, waits up to
+--drain-timeout for its running jobs, and exits.
+
+Every agent handles these job types:
+  echo   returns its payload
+  sleep  sleeps for a duration: {"for":"2s"}
+  fail   fails on purpose: {"message","kind","permanent","snooze","times"}, all optional
+
+Flags enable more job types:
+  --exec
+      exec runs a command, without a shell. Only argv is required.
+      {"argv":["ls","-l"],"env":{"KEY":"value"},"dir","stdin","timeout","user","group",
+      "limits":{"memory":"1GiB"},"files":{"NAME":"text"},"outputs":["*.txt"]}
+  --http-requests
+      http sends an HTTP request. Only url is required.
+      {"url":"https://…","method","headers","secret_headers","json" or "body",
+      "expected_status":["200-299"],"max_redirects","max_body","timeout"}
+  --file DIR
+      file.info, file.list, file.get, file.put and file.delete access the files in DIR.
+      "orrery cp" uses these types. {"path":"logs/today.txt"}
+  --system
+      system.info, system.metrics and system.ping report on this machine.
+  --service nginx,app-*
+      service.status, service.start, service.stop, service.restart and service.reload
+      control systemd units. {"unit":"nginx"}
+  --update-key FILE
+      agent.update installs a newer, signed orrery executable. {"url":"https://…"}
+  --push TYPE=URL
+      Posts each job of TYPE to your HTTP endpoint. See /docs/guides/push.
+  --worker PROGRAM
+      Adds the job types that PROGRAM declares. See /docs/guides/worker-processes.
+
+With --watch DIR, the agent emits a file.changed event for each new or changed file in
+DIR. A workflow trigger can start a run from it. See /docs/guides/file-watch.
+
+Commands run as the agent's user. Use a dedicated user, or run the agent as root with
+--exec-user. /docs/reference/builtin-handlers describes each payload field, and what happens to a command
+when its job is cancelled or its agent is killed or disconnected.
+
+You can also set each flag with an environment variable, such as ORRERY_SLOTS for --slots, or
+in a YAML file (--config) that uses the flag names as keys. Flags override environment
+variables, which override the file.`
+
+func newAgentStartCmd(a *app) *cobra.Command {
+	var cfg agent.Config
+	var builtins builtinHandlerFlags
+	var watch watchFlags
+	var drain time.Duration
+	var logs logFlags
+	cmd := &cobra.Command{
+		Use:   "start",
+		Short: "Run an agent that executes jobs on this machine",
+		Long:  agentHelp,
+		Example: `  orrery agent start --exec --slots 8
+  orrery agent start --addr https://node1:7700,https://node2:7700 --token-file agent.token \
+    --exec --queues build,default --group builders --label os=linux
+  orrery agent start --config /etc/orrery/agent.yaml`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := a.loadConfig(cmd, &builtins.agentConfigFile, "context"); err != nil {
+				return err
+			}
+			if err := watch.validate(cmd); err != nil {
+				return err
+			}
+			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
+			ctx, ended, err := a.runUpdaterIfEnabled(cmd.Context(), &builtins.selfUpdate, drain, cfg.Log)
+			if ended || err != nil {
+				return err
+			}
+			if cfg.Token, err = a.loadToken(); err != nil {
+				return err
+			}
+			if token.HasKind(cfg.Token, token.KindJoin) && len(watch.dirs) > 0 {
+				return exit.Usagef("--watch emits events, which an enrolled agent may not do").
+					WithHint("use an API token whose identity has the agent role and may emit events")
+			}
+			if token.HasKind(cfg.Token, token.KindJoin) && cfg.ID != "" && cfg.KeyFile == "" {
+				return exit.Usagef("an agent that enrolls with --id needs --key-file, because it could not restart without its key").
+					WithHint("add --key-file agent.key, or remove --id to get a new ID at each start")
+			}
+			cfg.TokenFile, cfg.CAFile, cfg.Pins, cfg.Insecure = a.tokenPath(), a.caFilePath(), a.keyPins(), a.isInsecure()
+			cfg.Addrs, cfg.Version, cfg.DrainTimeout = a.nodeAddrs(), version(), drain
+			cfg.Name, cfg.Namespace = cmp.Or(cfg.Name, cfg.ID), a.activeNamespace()
+			ag, err := a.newBuiltinAgent(cfg, builtins)
+			if err != nil {
+				return err
+			}
+			flushSpans, err := traceAgent(ctx, ag, cfg.Log)
+			if err != nil {
+				return err
+			}
+			defer flushSpans()
+			watchCtx, stopWatching := context.WithCancel(ctx)
+			defer stopWatching()
+			if err := a.startWatchers(watchCtx, watch, ag.ID(), cfg.Log); err != nil {
+				return errors.Join(err, ag.Close())
+			}
+			err = a.runAgentWithDrainNotice(ctx, ag, cfg.DrainTimeout)
+			flushSpans() // a restart skips deferred calls
+			switch {
+			case !errors.Is(err, agent.ErrRestart):
+				return err
+			case builtins.selfUpdate.updaterClient != nil:
+				return builtins.selfUpdate.updaterClient.RequestRestart()
+			}
+			a.flushOutput()
+			return reexec()
+		},
+	}
+	flags := cmd.Flags()
+	builtins.register(cmd)
+	watch.register(cmd)
+	registerConfigFlag(cmd, &builtins.agentConfigFile)
+	flags.StringSliceVar(&cfg.Queues, "queues", nil, "comma-separated `queues` to take jobs from (default \"default\")")
+	flags.IntVar(&cfg.Slots, "slots", 0, "maximum number of jobs to run concurrently (default: the number of CPUs)")
+	flags.StringVar(&cfg.ID, "id", "", "agent `id` that stays the same across restarts (default: the hostname plus a random suffix)")
+	flags.StringVar(&cfg.KeyFile, "key-file", "", "`file` in which an agent that starts with a join token keeps its own key; requires --id (default: keep the key in memory)")
+	flags.StringVar(&cfg.Name, "name", "", "display `name` (default: the value of --id, or the hostname)")
+	flags.StringVar(&cfg.Group, "group", "", "`group` that the agent belongs to")
+	flags.Var(flagtypes.KeyValues(&cfg.Labels), "label", "agent label as `key=value`; may be repeated")
+	drain = 30 * time.Second
+	flags.Var(flagtypes.Duration(&drain), "drain-timeout", "`duration` to wait for running jobs to finish on exit")
+	flags.Var(flagtypes.ByteSize(&cfg.OutboxSize, 4<<10), "outbox-size", "maximum `size` of the local schedule ticks that the agent keeps in --outbox until it can report them (default 64MiB)")
+	flags.StringVar(&cfg.Outbox, "outbox", "", "`directory` in which the agent saves its local schedules and undelivered results, so that they survive a restart; requires --id")
+	logs.register(cmd, "info")
+	return cmd
+}
