@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/coder/websocket"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/secret"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -136,7 +138,7 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 		k.maskFailure(m.Result.Error)
 		if f := m.Result.Error; f != nil && k.rejectedProgress {
 			// The SDKs treat the rejection as permanent, but the next attempt receives the current values.
-			f.Kind, f.Permanent = secret.ErrorKind, false
+			f.Kind, f.BaseKinds, f.Permanent = secret.ErrorKind, nil, false
 		}
 	case m.Log != nil:
 		k.maskLog(m.Log)
@@ -227,6 +229,7 @@ func (k *attemptMask) maskFailure(f *wire.Failure) {
 		return
 	}
 	f.Message = k.maskText(f.Message, secret.Edges{})
+	f.BaseKinds = slices.DeleteFunc(f.BaseKinds, func(kind string) bool { return k.maskText(kind, secret.Edges{}) != kind })
 	f.Stack = k.maskText(f.Stack, secret.Edges{Start: true}) // the Python SDK keeps the end of a long stack
 	if k.masker == nil {
 		f.Kind = "error"

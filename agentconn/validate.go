@@ -159,7 +159,7 @@ func describeDurableStepError(m *wire.Step) string {
 		m.Result, m.Error = nil, nil
 		m.Wait.TimeoutMillis = min(max(m.Wait.TimeoutMillis, 0), int64(job.MaxDuration))
 	case m.Error != nil:
-		m.Result, m.Error.Stack = nil, ""
+		m.Result, m.Error.BaseKinds, m.Error.Stack = nil, nil, ""
 		sanitizeFailure(m.Error)
 	case len(m.Result) == 0:
 		m.Result = job.JSON("null") // decoding turns a JSON null into an empty value; restore the null
@@ -236,6 +236,7 @@ func sanitizeFailure(f *wire.Failure) {
 		f.Kind = "error"
 	}
 	f.Kind = sanitizeText(f.Kind, maxErrorKindBytes)
+	f.BaseKinds = f.Public().BaseKinds
 	f.Message = sanitizeText(f.Message, maxErrorMessageBytes)
 	f.Stack = sanitizeText(f.Stack, maxStackBytes)
 	f.RetryAfterMillis = min(max(f.RetryAfterMillis, 0), int64(job.MaxDuration))

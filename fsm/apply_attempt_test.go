@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 
@@ -252,7 +253,7 @@ func TestOnlyTheLatestErrorsAreKeptInFull(t *testing.T) {
 		if i < shortened {
 			want.Message, want.Stack = full.Message[:record.MaxEventDetailBytes]+"…", ""
 		}
-		if *at.Error != want {
+		if !reflect.DeepEqual(*at.Error, want) {
 			t.Errorf("attempt %d has the wrong error: %d-byte message, %d-byte stack", at.Number, len(at.Error.Message), len(at.Error.Stack))
 		}
 	}

@@ -38,7 +38,10 @@ func StepEndedMessage(j *model.Job) *model.RunMessage {
 	if m.State != job.StepCompleted {
 		m.Error = &job.RunError{Kind: j.State.String(), Message: cmp.Or(j.CancelReason, fmt.Sprintf("job %d finished with state %s", j.ID, j.State))}
 		if j.Error != nil && j.State != job.Cancelled {
-			m.Error = &job.RunError{Kind: j.Error.Kind, Message: record.TruncateEventDetail(j.Error.Message), ExitCode: j.Error.ExitCodeOrZero(), HTTPStatus: j.Error.HTTPStatus}
+			m.Error = &job.RunError{
+				Kind: j.Error.Kind, BaseKinds: j.Error.BaseKinds, Message: record.TruncateEventDetail(j.Error.Message),
+				ExitCode: j.Error.ExitCodeOrZero(), HTTPStatus: j.Error.HTTPStatus,
+			}
 		}
 		if !j.EverStarted() {
 			m.Flags = model.JobNeverStarted

@@ -39,7 +39,7 @@ func ValidateErrorPattern(pattern string) string {
 //   - an HTTP status or class of statuses, such as "http:429" or "http:5xx"
 //
 // The first two forms must match the whole kind or the whole string "kind: message". In them, *
-// matches zero or more characters.
+// matches zero or more characters. A kind without * also matches any of f.BaseKinds.
 func (f *Failure) Matches(patterns ...string) bool {
 	if len(patterns) == 0 {
 		return false
@@ -53,6 +53,9 @@ func (f *Failure) Matches(patterns ...string) bool {
 	}
 	text := f.Kind + ": " + f.Message
 	return slices.ContainsFunc(patterns, func(p string) bool {
+		if kind, message, hasMessage := strings.Cut(p, ": "); slices.Contains(f.BaseKinds, kind) {
+			return !hasMessage || matchWildcard(message, f.Message)
+		}
 		return slices.Contains(codes, p) || matchWildcard(p, f.Kind) || matchWildcard(p, text)
 	})
 }

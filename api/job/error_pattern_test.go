@@ -22,6 +22,10 @@ func TestValidateErrorPattern(t *testing.T) {
 func TestRetryAllows(t *testing.T) {
 	t.Parallel()
 	exit75, busy := Failure{Kind: "exit", ExitCode: new(75)}, Failure{Kind: "status", HTTPStatus: 503}
+	reset := Failure{Kind: "ConnectionResetError", BaseKinds: []string{"ConnectionError", "OSError"}, Message: "reset by peer"}
+	if !reset.Matches("OSError: reset*") || reset.Matches("OSError: refused*") {
+		t.Error("a pattern with a base kind must also compare the message")
+	}
 	for _, tt := range []struct {
 		on, except string
 		failure    Failure
@@ -36,6 +40,9 @@ func TestRetryAllows(t *testing.T) {
 		{"http:503", "", busy, true},
 		{"http:5xx", "", busy, true},
 		{"http:4xx http:500", "", busy, false},
+		{"OSError", "", reset, true},
+		{"OS*", "", reset, false},
+		{"OSError", "ConnectionError", reset, false},
 		{"stat*", "", busy, true},
 		{"smtp", "*quota*", Failure{Kind: "smtp", Message: "over quota"}, false},
 		{"", "status", busy, false},

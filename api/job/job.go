@@ -124,6 +124,8 @@ type Failure struct {
 	//
 	// Handlers can define their own kinds.
 	Kind string `json:"kind" msg:"k"`
+	// BaseKinds lists other kinds that error patterns match, such as the base classes of an exception.
+	BaseKinds []string `json:"base_kinds,omitempty" msg:"b,omitempty"`
 	// Message is the error message.
 	Message string `json:"message" msg:"m,omitempty"`
 	// Stack is the stack trace of a panic.

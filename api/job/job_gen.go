@@ -267,28 +267,32 @@ func (z *Attempt) Msgsize() (s int) {
 func (z *Failure) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
-	if z.Message == "" {
+	if len(z.BaseKinds) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Stack == "" {
+	if z.Message == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.ExitCode == nil {
+	if z.Stack == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.HTTPStatus == 0 {
+	if z.ExitCode == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Permanent == false {
+	if z.HTTPStatus == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.Permanent == false {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -299,16 +303,24 @@ func (z *Failure) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x6b)
 		o = msgp.AppendString(o, z.Kind)
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "b"
+			o = append(o, 0xa1, 0x62)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.BaseKinds)))
+			for za0001 := range z.BaseKinds {
+				o = msgp.AppendString(o, z.BaseKinds[za0001])
+			}
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "m"
 			o = append(o, 0xa1, 0x6d)
 			o = msgp.AppendString(o, z.Message)
 		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
 			o = msgp.AppendString(o, z.Stack)
 		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "x"
 			o = append(o, 0xa1, 0x78)
 			if z.ExitCode == nil {
@@ -317,12 +329,12 @@ func (z *Failure) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt(o, *z.ExitCode)
 			}
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "h"
 			o = append(o, 0xa1, 0x68)
 			o = msgp.AppendInt(o, z.HTTPStatus)
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "p"
 			o = append(o, 0xa1, 0x70)
 			o = msgp.AppendBool(o, z.Permanent)
@@ -354,6 +366,25 @@ func (z *Failure) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if err != nil {
 				err = msgp.WrapError(err, "Kind")
 				return
+			}
+		case "b":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "BaseKinds")
+				return
+			}
+			if cap(z.BaseKinds) >= int(zb0002) {
+				z.BaseKinds = (z.BaseKinds)[:zb0002]
+			} else {
+				z.BaseKinds = make([]string, zb0002)
+			}
+			for za0001 := range z.BaseKinds {
+				z.BaseKinds[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "BaseKinds", za0001)
+					return
+				}
 			}
 		case "m":
 			z.Message, bts, err = msgp.ReadStringBytes(bts)
@@ -410,7 +441,11 @@ func (z *Failure) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Failure) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Message) + 2 + msgp.StringPrefixSize + len(z.Stack) + 2
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.BaseKinds {
+		s += msgp.StringPrefixSize + len(z.BaseKinds[za0001])
+	}
+	s += 2 + msgp.StringPrefixSize + len(z.Message) + 2 + msgp.StringPrefixSize + len(z.Stack) + 2
 	if z.ExitCode == nil {
 		s += msgp.NilSize
 	} else {

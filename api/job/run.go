@@ -138,6 +138,8 @@ type RunError struct {
 	// Kind is the Failure.Kind of the step's job, or a workflow error kind such as "expression", "timeout",
 	// "rejected", "output_too_large" or "run".
 	Kind string `json:"kind" msg:"k"`
+	// BaseKinds lists other kinds that error patterns match, such as the base classes of an exception.
+	BaseKinds []string `json:"base_kinds,omitempty" msg:"b,omitempty"`
 	// Message is a human-readable error message.
 	Message string `json:"message" msg:"m"`
 	// ExitCode is the exit code of the process that failed, if any.

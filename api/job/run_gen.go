@@ -10,8 +10,8 @@ import (
 func (z *RunError) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(8)
+	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
 	if z.Step == "" {
 		zb0001Len--
@@ -25,13 +25,17 @@ func (z *RunError) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
+	if len(z.BaseKinds) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
 	if z.ExitCode == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x20
+		zb0001Mask |= 0x40
 	}
 	if z.HTTPStatus == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x40
+		zb0001Mask |= 0x80
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -56,15 +60,23 @@ func (z *RunError) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "k"
 		o = append(o, 0xa1, 0x6b)
 		o = msgp.AppendString(o, z.Kind)
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "b"
+			o = append(o, 0xa1, 0x62)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.BaseKinds)))
+			for za0001 := range z.BaseKinds {
+				o = msgp.AppendString(o, z.BaseKinds[za0001])
+			}
+		}
 		// string "m"
 		o = append(o, 0xa1, 0x6d)
 		o = msgp.AppendString(o, z.Message)
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "x"
 			o = append(o, 0xa1, 0x78)
 			o = msgp.AppendInt(o, z.ExitCode)
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "h"
 			o = append(o, 0xa1, 0x68)
 			o = msgp.AppendInt(o, z.HTTPStatus)
@@ -115,6 +127,25 @@ func (z *RunError) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Kind")
 				return
 			}
+		case "b":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "BaseKinds")
+				return
+			}
+			if cap(z.BaseKinds) >= int(zb0002) {
+				z.BaseKinds = (z.BaseKinds)[:zb0002]
+			} else {
+				z.BaseKinds = make([]string, zb0002)
+			}
+			for za0001 := range z.BaseKinds {
+				z.BaseKinds[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "BaseKinds", za0001)
+					return
+				}
+			}
 		case "m":
 			z.Message, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -147,7 +178,11 @@ func (z *RunError) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunError) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Message) + 2 + msgp.IntSize + 2 + msgp.IntSize
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Agent) + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.BaseKinds {
+		s += msgp.StringPrefixSize + len(z.BaseKinds[za0001])
+	}
+	s += 2 + msgp.StringPrefixSize + len(z.Message) + 2 + msgp.IntSize + 2 + msgp.IntSize
 	return
 }
 

@@ -69,7 +69,7 @@ func failureSize(f *job.Failure) int {
 	if f == nil {
 		return 0
 	}
-	return len(f.Kind) + len(f.Message) + len(f.Stack)
+	return len(f.Kind) + stringsSize(f.BaseKinds) + len(f.Message) + len(f.Stack)
 }
 
 // RunErrorSize returns the total length of the error's strings, or zero if e is nil.
@@ -77,7 +77,7 @@ func RunErrorSize(e *job.RunError) int {
 	if e == nil {
 		return 0
 	}
-	return len(e.Step) + len(e.Kind) + len(e.Message)
+	return len(e.Step) + len(e.Kind) + stringsSize(e.BaseKinds) + len(e.Message)
 }
 
 // RunMessageSize returns the size in bytes of the message's variable-length fields.

@@ -443,6 +443,8 @@ type Failure struct {
 	Stack     string `json:"stack,omitempty" msg:"stack,omitempty"`
 	ExitCode  *int   `json:"exit_code,omitempty" msg:"exit_code,omitempty"`
 	Permanent bool   `json:"permanent,omitempty" msg:"permanent,omitempty"`
+	// BaseKinds lists other kinds that error patterns match, such as the base classes of an exception.
+	BaseKinds []string `json:"base_kinds,omitempty" msg:"base_kinds,omitempty"`
 	// HTTPStatus is the status code of the HTTP response that caused the failure, or zero.
 	HTTPStatus int `json:"http_status,omitempty" msg:"http_status,omitempty"`
 	// RetryAfterMillis overrides the retry policy's delay before the next attempt.

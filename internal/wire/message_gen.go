@@ -2076,8 +2076,8 @@ func (z *Error) Msgsize() (s int) {
 func (z *Failure) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(8)
+	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
 	if z.Message == "" {
 		zb0001Len--
@@ -2095,13 +2095,17 @@ func (z *Failure) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.HTTPStatus == 0 {
+	if z.BaseKinds == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.RetryAfterMillis == 0 {
+	if z.HTTPStatus == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
+	}
+	if z.RetryAfterMillis == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -2136,11 +2140,19 @@ func (z *Failure) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.Permanent)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "base_kinds"
+			o = append(o, 0xaa, 0x62, 0x61, 0x73, 0x65, 0x5f, 0x6b, 0x69, 0x6e, 0x64, 0x73)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.BaseKinds)))
+			for za0001 := range z.BaseKinds {
+				o = msgp.AppendString(o, z.BaseKinds[za0001])
+			}
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "http_status"
 			o = append(o, 0xab, 0x68, 0x74, 0x74, 0x70, 0x5f, 0x73, 0x74, 0x61, 0x74, 0x75, 0x73)
 			o = msgp.AppendInt(o, z.HTTPStatus)
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "retry_after_ms"
 			o = append(o, 0xae, 0x72, 0x65, 0x74, 0x72, 0x79, 0x5f, 0x61, 0x66, 0x74, 0x65, 0x72, 0x5f, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, z.RetryAfterMillis)
@@ -2208,6 +2220,25 @@ func (z *Failure) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Permanent")
 				return
 			}
+		case "base_kinds":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "BaseKinds")
+				return
+			}
+			if cap(z.BaseKinds) >= int(zb0002) {
+				z.BaseKinds = (z.BaseKinds)[:zb0002]
+			} else {
+				z.BaseKinds = make([]string, zb0002)
+			}
+			for za0001 := range z.BaseKinds {
+				z.BaseKinds[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "BaseKinds", za0001)
+					return
+				}
+			}
 		case "http_status":
 			z.HTTPStatus, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
@@ -2240,7 +2271,11 @@ func (z *Failure) Msgsize() (s int) {
 	} else {
 		s += msgp.IntSize
 	}
-	s += 10 + msgp.BoolSize + 12 + msgp.IntSize + 15 + msgp.Int64Size
+	s += 10 + msgp.BoolSize + 11 + msgp.ArrayHeaderSize
+	for za0001 := range z.BaseKinds {
+		s += msgp.StringPrefixSize + len(z.BaseKinds[za0001])
+	}
+	s += 12 + msgp.IntSize + 15 + msgp.Int64Size
 	return
 }
 

@@ -290,7 +290,7 @@ func applyOwnTimeout(s *step, st *model.RunStep, state job.RunStepState, e *job.
 // asFailure converts e to the form that error patterns are matched against. It truncates the
 // message to the length that a step stores, so that "retry" and "catch" match the same text.
 func asFailure(e *job.RunError) *job.Failure {
-	return &job.Failure{Kind: e.Kind, Message: TruncateError(e).Message, ExitCode: &e.ExitCode, HTTPStatus: e.HTTPStatus}
+	return &job.Failure{Kind: e.Kind, BaseKinds: e.BaseKinds, Message: TruncateError(e).Message, ExitCode: &e.ExitCode, HTTPStatus: e.HTTPStatus}
 }
 
 // retryOrFail schedules another attempt of a step if its retry policy allows one. Otherwise it

@@ -120,7 +120,7 @@ func runErrorFromReply(reply *api.CallReply, end api.CallEnd) *job.RunError {
 		e.Kind = "error"
 	default:
 		f := reply.Error
-		e = &job.RunError{Kind: cmp.Or(f.Kind, "error"), Message: f.Message, ExitCode: f.ExitCodeOrZero(), HTTPStatus: f.HTTPStatus}
+		e = &job.RunError{Kind: cmp.Or(f.Kind, "error"), BaseKinds: f.BaseKinds, Message: f.Message, ExitCode: f.ExitCodeOrZero(), HTTPStatus: f.HTTPStatus}
 	}
 	return e
 }

@@ -1,6 +1,7 @@
 package callapi
 
 import (
+	"reflect"
 	"testing"
 
 	"github.com/orrery-io/orrery/api"
@@ -11,7 +12,7 @@ func TestCallStepReportsTheHandlersError(t *testing.T) {
 	t.Parallel()
 	reply := &api.CallReply{Outcome: "failed", Error: &job.Failure{Kind: "smtp", Message: "busy", ExitCode: new(75), HTTPStatus: 503}}
 	want := job.RunError{Kind: "smtp", Message: "busy", ExitCode: 75, HTTPStatus: 503}
-	if got := runErrorFromReply(reply, api.CallEnd{}); *got != want {
+	if got := runErrorFromReply(reply, api.CallEnd{}); !reflect.DeepEqual(*got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	for _, reply := range []*api.CallReply{nil, {Outcome: "timed_out"}} {
