@@ -37,9 +37,9 @@ type DeadLetterGroup struct {
 	// Owned is how many of the jobs can be retried only through their run or root job.
 	Owned int64 `json:"owned,omitempty"`
 	// Oldest is when the error was first seen: the earliest finish time of any job in the group. Jobs that
-	// have since been redriven or deleted still count.
+	// have since been retried or deleted still count.
 	Oldest job.Time `json:"oldest"`
-	// Newest is the latest finish time of any job in the group. Jobs that have since been redriven or deleted
+	// Newest is the latest finish time of any job in the group. Jobs that have since been retried or deleted
 	// still count.
 	Newest job.Time `json:"newest"`
 	// Trend holds the number of jobs that entered the group in each of the last 48 hours, oldest first. The
@@ -56,28 +56,28 @@ type PurgeRequest struct {
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
-// RedriveRequest selects dead letters to run again. Set either IDs or Filter.
-type RedriveRequest struct {
-	// IDs holds the IDs of the jobs to redrive. Jobs that are not in the dead-letter queue are skipped.
+// DeadLetterRetryRequest selects dead letters to run again. Set either IDs or Filter.
+type DeadLetterRetryRequest struct {
+	// IDs holds the IDs of the jobs to retry. Jobs that are not in the dead-letter queue are skipped.
 	IDs    []job.ID  `json:"ids,omitempty" maxItems:"10000"`
 	Filter JobFilter `json:"filter,omitzero"`
-	// Payload is a new payload for all redriven jobs.
+	// Payload is a new payload for all retried jobs.
 	Payload any `json:"payload,omitzero"`
-	// Queue is a new queue for all redriven jobs.
+	// Queue is a new queue for all retried jobs.
 	Queue string `json:"queue,omitempty" maxLength:"200"`
 	// Count the matching jobs without changing them.
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
-// DeadLetterResult is the response to a purge or redrive.
+// DeadLetterResult is the response to a purge or retry.
 type DeadLetterResult struct {
 	DryRun bool `json:"dry_run"`
 	// Matched is the number of dead letters that matched.
 	Matched int64 `json:"matched"`
-	// Owned is the number of jobs that the dry run of a redrive left out of matched, because they can be
+	// Owned is the number of jobs that the dry run of a retry left out of matched, because they can be
 	// retried only through their run or root job.
 	Owned int64 `json:"owned,omitempty"`
-	// Changed is the number of jobs that were redriven or purged. It is 0 in a dry run.
+	// Changed is the number of jobs that were retried or purged. It is 0 in a dry run.
 	Changed int64 `json:"changed"`
 	// IDs holds the IDs of the first 100 matching jobs.
 	IDs []job.ID `json:"ids"`

@@ -241,8 +241,8 @@ func (p *JobPatch) UnmarshalJSON(data []byte) error {
 }
 
 // UnmarshalJSON implements json.Unmarshaler. It stores Payload as a json.RawMessage.
-func (r *RedriveRequest) UnmarshalJSON(data []byte) error {
-	type plain RedriveRequest
+func (r *DeadLetterRetryRequest) UnmarshalJSON(data []byte) error {
+	type plain DeadLetterRetryRequest
 	return jsonv2.Unmarshal(data, (*plain)(r), requestJSONOptions)
 }
 

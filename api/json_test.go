@@ -248,7 +248,7 @@ func TestDecodingKeepsPayloadBytes(t *testing.T) {
 			`{"type":"a","payload":%s}`:                                       new(api.Submission),
 			`{"expressions":["@daily"],"template":{"type":"a","payload":%s}}`: new(api.ScheduleDefinition),
 			`{"payload":%s}`:                           new(api.JobPatch),
-			`{"ids":[1],"payload":%s}`:                 new(api.RedriveRequest),
+			`{"ids":[1],"payload":%s}`:                 new(api.DeadLetterRetryRequest),
 			`{"input":%s,"version":1}`:                 new(api.RunRequest),
 			`{"form":%s}`:                              new(api.VoteRequest),
 			`{"on_success":{"type":"a","payload":%s}}`: new(api.BatchDefinition),

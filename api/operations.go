@@ -5,13 +5,13 @@ import "github.com/orrery-io/orrery/api/job"
 // OperationRequest is the body of POST /v1/operations.
 type OperationRequest struct {
 	// Action is the action to apply to each job. The cancel action also asks running jobs to stop. The retry
-	// and redrive actions apply to dead letters unless the filter specifies other states. The delete action
+	// action applies to dead letters unless the filter specifies other states. The delete action
 	// applies to finished jobs, and the set action edits waiting jobs.
 	Action job.BulkAction `json:"action"`
 	// Filter is the filter that selects the jobs. {} selects all jobs.
 	Filter JobFilter `json:"filter"`
-	// Set is the job fields to change when the action is set or redrive. The redrive action can change only
-	// the payload and queue fields.
+	// Set is the job fields to change when the action is set or retry. The retry action can change only
+	// the payload and queue of dead letters.
 	Set JobPatch `json:"set,omitzero"`
 	// Reason is the reason for the operation. It is stored with the jobs that the operation cancels.
 	Reason string `json:"reason,omitempty" maxLength:"500"`
@@ -44,7 +44,7 @@ type OperationPreview struct {
 	Filter string `json:"filter"`
 	// Matched is the number of jobs that currently match.
 	Matched int64 `json:"matched"`
-	// Owned is the number of jobs that a retry or redrive leaves out of matched, because they can be retried
+	// Owned is the number of jobs that a retry leaves out of matched, because they can be retried
 	// only through their run or root job.
 	Owned int64 `json:"owned,omitempty"`
 	// MatchedIsLowerBound is true if counting stopped after 2 seconds, so more jobs match than reported.

@@ -163,7 +163,7 @@ func TestUsage(t *testing.T) {
 		{"rate without a key", []string{"job", "submit", "a", "--rate", "1/1m"}, `--rate: "1/1m" has no limit key; use KEY=N/DURATION`},
 		{"concurrency without a key", []string{"job", "submit", "a", "--concurrency", "5,units=2"}, `--concurrency: "5" has no limit key; use KEY=N`},
 		{"command from another group", []string{"submit", "echo"}, "did you mean `orrery bench submit` or `orrery job submit`?"},
-		{"command synonym", []string{"dead", "retry", "7"}, "did you mean `orrery dead redrive`?"},
+		{"command synonym", []string{"dead", "requeue", "7"}, "did you mean `orrery dead retry`?"},
 		{"get as synonym for show", []string{"job", "get", "7"}, "did you mean `orrery job show`?"},
 		{"help for unknown command", []string{"help", "jbo"}, "did you mean `orrery job`?"},
 		{"help for unknown subcommand", []string{"help", "job", "submti"}, "did you mean `orrery job submit`?"},

@@ -3,7 +3,12 @@ package cli
 import (
 	"context"
 	"fmt"
+	"net/url"
+	"regexp"
+	"strings"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -11,16 +16,15 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/internal/text/textutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
-	"github.com/spf13/cobra"
 )
 
 func newDeadCmd(a *app) *cobra.Command {
 	return asCommandGroup(&cobra.Command{
 		Use:   "dead",
-		Short: "Inspect, redrive and purge the dead-letter queue",
-		Long: `Inspect, redrive and purge the dead-letter queue. It contains the jobs that failed or
+		Short: "Inspect, retry and purge the dead-letter queue",
+		Long: `Inspect, retry and purge the dead-letter queue. It contains the jobs that failed or
 timed out and will not be retried automatically. These jobs are called dead letters.`,
-	}, newDeadLsCmd(a), newDeadRedriveCmd(a), newDeadPurgeCmd(a))
+	}, newDeadLsCmd(a), newDeadRetryCmd(a), newDeadPurgeCmd(a))
 }
 
 // defaultDeadLetterLimit is how many individual jobs are listed below the error groups.
@@ -81,12 +85,12 @@ func (a *app) showDeadLetters(d *api.DeadLetters, now time.Time) error {
 	return t.Flush()
 }
 
-// deadLetterFlags holds the flags of the redrive and purge commands.
+// deadLetterFlags holds the flags of the retry and purge commands.
 type deadLetterFlags struct {
 	filter                      client.Filter
 	selectAll, skipConfirmation bool
 	dryRun                      bool
-	// newPayload and targetQueue apply only to redrive.
+	// newPayload and targetQueue apply only to retry.
 	newPayload, targetQueue string
 	// bulk holds --filter, which uses the query syntax of GET /v1/jobs.
 	bulk   bulkFlags
@@ -102,35 +106,42 @@ func (f *deadLetterFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar(&f.bulk.filterExprs, "filter", nil, "select dead letters with a `filter` such as type=email.send&text=timeout, or @NAME for a saved search")
 }
 
-// runDeadLetterBulkByFilter starts a bulk operation that redrives or purges the dead letters
+var deadLetterStates = regexp.MustCompile(`^((failed|timed_out),?)+$`)
+
+// runDeadLetterBulkByFilter starts a bulk operation that retries or purges the dead letters
 // matching --filter.
 func (a *app) runDeadLetterBulkByFilter(ctx context.Context, f *deadLetterFlags, sel client.DeadLetterSelection, done string) error {
-	b := client.Bulk{Action: f.action}
-	if f.action == job.BulkRedrive {
-		b.Set = api.JobPatch{Payload: sel.Payload, Queue: sel.Queue}
-	} else {
+	b := client.Bulk{Action: f.action, Set: api.JobPatch{Payload: sel.Payload, Queue: sel.Queue}}
+	filter, err := a.expandAndJoinFilters(f.bulk.filterExprs)
+	if err != nil {
+		return err
+	}
+	query, _ := url.ParseQuery(filter) // already validated
+	if !query.Has("state") {
 		f.bulk.filterExprs = append(f.bulk.filterExprs, "state=failed,timed_out")
+	} else if states := strings.Join(query["state"], ","); !deadLetterStates.MatchString(states) {
+		return exit.Usagef("--filter has state=%s, but dead letters are failed or timed_out", states).WithHint("use `orrery job " + f.action.String() + " --filter` for other jobs")
 	}
 	f.bulk.skipConfirmation, f.bulk.dryRun = f.skipConfirmation, f.dryRun
 	return a.runBulkOperation(ctx, &f.bulk, b, done)
 }
 
-func newDeadRedriveCmd(a *app) *cobra.Command {
-	f := deadLetterFlags{action: job.BulkRedrive}
+func newDeadRetryCmd(a *app) *cobra.Command {
+	f := deadLetterFlags{action: job.BulkRetry}
 	cmd := &cobra.Command{
-		Use:   "redrive [ID...]",
-		Short: "Requeue dead letters with a fresh set of attempts",
-		Long: `Requeue dead letters with a fresh set of attempts. Select them by ID, with filter flags, or
+		Use:   "retry [ID...]",
+		Short: "Retry dead letters with a fresh set of attempts",
+		Long: `Retry dead letters with a fresh set of attempts. Select them by ID, with filter flags, or
 with --all. Unless you pass IDs or --yes, the command shows how many match and asks for
 confirmation.`,
-		Example: `  orrery dead redrive 42 43
-  orrery dead redrive 42 --payload @fixed.json
-  orrery dead redrive --error-group 5d41402abc4b
-  orrery dead redrive --type email.send --since 1d
-  orrery dead redrive --filter 'type=email.send&text=old.example'
-  orrery dead redrive --all --yes`,
+		Example: `  orrery dead retry 42 43
+  orrery dead retry 42 --payload @fixed.json
+  orrery dead retry --error-group 5d41402abc4b
+  orrery dead retry --type email.send --since 1d
+  orrery dead retry --filter 'type=email.send&text=old.example'
+  orrery dead retry --all --yes`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.redriveOrPurgeDeadLetters(cmd, f, args, "redriven", (*client.Client).Redrive)
+			return a.retryOrPurgeDeadLetters(cmd, f, args, "retried", (*client.Client).RetryDeadLetters)
 		},
 	}
 	f.register(cmd)
@@ -150,22 +161,22 @@ Unless you pass IDs or --yes, the command shows how many match and asks for conf
   orrery dead purge --type import --error-kind panic
   orrery dead purge --all --dry-run`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.redriveOrPurgeDeadLetters(cmd, f, args, "permanently deleted", (*client.Client).Purge)
+			return a.retryOrPurgeDeadLetters(cmd, f, args, "permanently deleted", (*client.Client).Purge)
 		},
 	}
 	f.register(cmd)
 	return cmd
 }
 
-type redriveOrPurgeFunc func(*client.Client, context.Context, client.DeadLetterSelection) (api.DeadLetterResult, error)
+type retryOrPurgeFunc func(*client.Client, context.Context, client.DeadLetterSelection) (api.DeadLetterResult, error)
 
-// redriveOrPurgeDeadLetters implements the redrive and purge commands. The callback performs the
-// action. The done argument is the verb to use in messages, such as "redriven".
+// retryOrPurgeDeadLetters implements the retry and purge commands. The callback performs the
+// action. The done argument is the verb to use in messages, such as "retried".
 //
 // The user selects dead letters either with job IDs in args or with flags. With flags, the command
 // shows the number of matches and asks for confirmation first. The --yes flag skips the
 // confirmation.
-func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []string, done string, do redriveOrPurgeFunc) error {
+func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []string, done string, do retryOrPurgeFunc) error {
 	ids, err := parseIDs("job", args)
 	if err != nil {
 		return err
@@ -227,8 +238,8 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 	if err := a.out.PrintResult(r, "%s %s\n", textutil.FormatCount(r.Changed, "dead letter"), done); err != nil {
 		return err
 	}
-	if sel.Filter != nil && cmd.Name() == "redrive" && r.Matched > r.Changed {
-		a.out.StderrPrintf("%d skipped: %s\n", r.Matched-r.Changed, redriveSkips)
+	if sel.Filter != nil && cmd.Name() == "retry" && r.Matched > r.Changed {
+		a.out.StderrPrintf("%d skipped: %s\n", r.Matched-r.Changed, retrySkips)
 	}
 	if missed := int64(len(ids)) - r.Changed; missed > 0 {
 		subject := fmt.Sprintf("%d of the %d jobs were", missed, len(ids))
@@ -238,7 +249,7 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 			subject = fmt.Sprintf("1 of the %d jobs was", len(ids))
 		}
 		explain := explainUnpurgedJob
-		if cmd.Name() == "redrive" {
+		if cmd.Name() == "retry" {
 			explain = explainOwnedJob
 		}
 		if err := explain(cmd.Context(), a.client, ids); err != nil {
@@ -249,28 +260,28 @@ func (a *app) redriveOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, a
 	return nil
 }
 
-// noteOwnedJobs explains why the count of a retry or redrive leaves out n jobs.
+// noteOwnedJobs explains why the count of a retry leaves out n jobs.
 func (a *app) noteOwnedJobs(n int64) {
 	if n > 0 {
 		a.out.StderrPrintf("skipping %s that can be retried only through a run or root job; see `orrery job ls --filter owned=true`\n", textutil.FormatCount(n, "job"))
 	}
 }
 
-// redriveSkips gives the usual reasons why a redrive changes fewer jobs than its filter matches.
-const redriveSkips = "a child job runs again only with the job at the top of its tree, and the job of a workflow step only with `orrery run retry`; " +
+// retrySkips gives the usual reasons why a retry changes fewer jobs than its filter matches.
+const retrySkips = "a child job runs again only with the job at the top of its tree, and the job of a workflow step only with `orrery run retry`; " +
 	"duplicates of unique jobs are also skipped"
 
 // explainOwnedJob returns an error for the first of the jobs that has a parent or executed a workflow
-// step. A redrive skips such jobs. It returns nil if it finds none.
+// step. A retry skips such jobs. It returns nil if it finds none.
 func explainOwnedJob(ctx context.Context, c *client.Client, ids []job.ID) error {
 	for _, id := range ids {
 		switch j, err := c.Get(ctx, id); {
 		case err != nil || !j.State.Terminal():
 		case j.Parent != nil:
-			return exit.Failuref(childRetryHint(j.Parent), "job %d cannot be redriven because it is a child of job %d", id, j.Parent.Job)
+			return exit.Failuref(childRetryHint(j.Parent), "job %d cannot be retried because it is a child of job %d", id, j.Parent.Job)
 		case j.RunStep != nil:
 			hint := fmt.Sprintf("retry the step with `orrery run retry %d`; if that run was terminated, start a new run instead", j.RunStep.Run)
-			return exit.Failuref(hint, "job %d cannot be redriven because it executed a step of run %d", id, j.RunStep.Run)
+			return exit.Failuref(hint, "job %d cannot be retried because it executed a step of run %d", id, j.RunStep.Run)
 		}
 	}
 	return nil

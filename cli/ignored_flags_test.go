@@ -37,7 +37,7 @@ func TestIneffectiveFlagsAreRejected(t *testing.T) {
 		"dead purge --yes --filter=":                                "--filter is empty",
 		"dead purge --yes --type=":                                  "--type is empty",
 		"dead purge --yes --type=a --queue=":                        "--queue is empty",
-		"dead redrive --yes --error-group=":                         "--error-group is empty",
+		"dead retry --yes --error-group=":                           "--error-group is empty",
 		"schedule create s @daily --type a --input {}":              "--input requires --workflow",
 		"schedule create s @daily --workflow w --payload {}":        "--payload applies only to jobs",
 		"schedule create s @daily --workflow w --queue q --dry-run": "--queue applies only to jobs",

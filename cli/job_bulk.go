@@ -145,8 +145,8 @@ func (a *app) followOperation(ctx context.Context, o *api.Operation, done string
 }
 
 func skippedAndFailedSuffix(o *api.Operation) (text string) {
-	if o.Skipped > 0 && o.Action == job.BulkRedrive {
-		text += fmt.Sprintf(", %d skipped (%s)", o.Skipped, redriveSkips)
+	if o.Skipped > 0 && o.Action == job.BulkRetry {
+		text += fmt.Sprintf(", %d skipped (%s)", o.Skipped, retrySkips)
 	} else if o.Skipped > 0 {
 		text += fmt.Sprintf(", %d skipped because they changed in the meantime", o.Skipped)
 	}

@@ -27,8 +27,8 @@ encode (map)          failed  ·····─────────────�
 			t.Errorf("got:\n%s\nwant it to contain:\n%s", out, want)
 		}
 	}
-	f.stubResponse("POST /v1/dead-letters/redrive", 200, `{}`)
-	if _, _, errs := f.runCLI("dead", "redrive", "7"); !strings.Contains(errs, "`orrery job retry 1`") {
+	f.stubResponse("POST /v1/dead-letters/retry", 200, `{}`)
+	if _, _, errs := f.runCLI("dead", "retry", "7"); !strings.Contains(errs, "`orrery job retry 1`") {
 		t.Errorf("the error does not point at the root: %s", errs)
 	}
 }

@@ -72,7 +72,7 @@ func (a *app) reportJobOutcome(j *job.Job, shown bool) error {
 		case j.Error.Kind == "child_failed":
 			e.Hint = fmt.Sprintf("find the failed child with `orrery job show %d`, or retry the failed children with `orrery job retry %d`", j.ID, j.ID)
 		case j.Error.Kind == "bad_payload":
-			e.Hint = fmt.Sprintf("retry it with a corrected payload: `orrery dead redrive %d --payload JSON`", j.ID)
+			e.Hint = fmt.Sprintf("retry it with a corrected payload: `orrery dead retry %d --payload JSON`", j.ID)
 		case j.Error.Stack != "":
 			e.Hint = fmt.Sprintf("view its stack trace with `orrery job show %d`, or retry it with `orrery job retry %d`", j.ID, j.ID)
 		case j.Error.Kind == "error": // a handler that returns an error may have an empty log, so suggest `job show` instead of `job logs`

@@ -23,7 +23,7 @@ func newOperationCmd(a *app) *cobra.Command {
 match a filter, and runs in the background in the cluster.
 
 To start one, pass --filter to "orrery job cancel", "job retry", "job set", "job delete",
-"dead redrive" or "dead purge".`,
+"dead retry" or "dead purge".`,
 	}, newOperationLsCmd(a), newOperationShowCmd(a), newOperationCancelCmd(a))
 }
 

@@ -116,7 +116,7 @@ func TestLowDiskRejectsLargePayloads(t *testing.T) {
 		for _, c := range []command.Command{
 			&command.EditJob{Change: job.JobChange{Payload: payload}},
 			&command.StartOperation{JobChange: job.JobChange{PayloadBytes: payload}},
-			&command.Redrive{Jobs: []job.ID{1}, NewPayload: payload},
+			&command.RetryDeadLetters{Jobs: []job.ID{1}, NewPayload: payload},
 			&command.SignalJob{Payload: payload},
 			&command.SendRunMessage{Message: model.RunMessage{Kind: model.RunSignal, Payload: payload}},
 		} {

@@ -41,7 +41,7 @@ func attachedPayloadSize(c command.Command) int {
 		return len(c.Change.Payload) + len(c.Change.PayloadBytes)
 	case *command.StartOperation:
 		return len(c.JobChange.Payload) + len(c.JobChange.PayloadBytes)
-	case *command.Redrive:
+	case *command.RetryDeadLetters:
 		return len(c.NewPayload) * len(c.Jobs)
 	case *command.AppendUpload:
 		return len(c.Data)

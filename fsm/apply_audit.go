@@ -117,7 +117,7 @@ func (a *auditLog) recordChangedJob(j *model.Job, identity string) {
 	a.recordJob("changePrivilegedJob", j, model.AuditEntry{Identity: identity})
 }
 
-// recordRetriedJob records that the actor retried or redrove j.
+// recordRetriedJob records that the actor retried j.
 func (a *auditLog) recordRetriedJob(j *model.Job) {
 	a.recordJob("retryPrivilegedJob", j, model.AuditEntry{Identity: a.actor})
 }

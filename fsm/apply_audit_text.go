@@ -47,7 +47,7 @@ func (a *auditDescriber) describeWork(c command.Command) string {
 		return a.describeJobs(c.Job)
 	case *command.SignalJob:
 		return a.describeJobs(c.Job)
-	case *command.Redrive:
+	case *command.RetryDeadLetters:
 		return a.describeJobs(c.Jobs...)
 	case *command.Delete:
 		return a.describeJobs(c.Jobs...)

@@ -174,7 +174,7 @@ func TestBatchEndsAgainAfterRetry(t *testing.T) {
 		}
 		h.failJob(r.Jobs[1])
 		h.wantBatch(r.Job, job.BatchFailed, "on-failure", "on-complete")
-		h.mustApply(&command.Redrive{Jobs: r.Jobs})
+		h.mustApply(&command.RetryDeadLetters{Jobs: r.Jobs})
 		h.completeJob(r.Jobs[1])
 		h.wantBatch(r.Job, job.BatchFailed, "on-failure", "on-complete")
 		h.completeJob(r.Jobs[2])

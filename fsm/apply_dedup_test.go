@@ -155,11 +155,11 @@ func TestUnique(t *testing.T) {
 			t.Errorf("got error %+v, want a conflict with the second job", err)
 		}
 		h.dispatchAndFinish(second, job.OutcomeFailed, job.Failed)
-		if r := h.mustApply(&command.Redrive{Jobs: []job.ID{first, second}}); r.AffectedCount != 1 || h.job(first).State != job.Pending || h.job(second).State != job.Failed {
-			t.Errorf("redrive returned %+v with states %s and %s, want only the first job pending", r, h.job(first).State, h.job(second).State)
+		if r := h.mustApply(&command.RetryDeadLetters{Jobs: []job.ID{first, second}}); r.AffectedCount != 1 || h.job(first).State != job.Pending || h.job(second).State != job.Failed {
+			t.Errorf("retry returned %+v with states %s and %s, want only the first job pending", r, h.job(first).State, h.job(second).State)
 		}
 		if r := h.mustApply(uniqueSubmit("a", nil)); r.Job != first {
-			t.Errorf("duplicate returned %+v, want the redriven job", r)
+			t.Errorf("duplicate returned %+v, want the retried job", r)
 		}
 		h.checkConsistency()
 	})

@@ -145,7 +145,7 @@ func TestDependsOn_failures(t *testing.T) {
 		h.wantJobState(h.mustApply(dependentSubmit(x)).Job, job.Failed, x)
 		// Retried jobs run in dependency order, regardless of the order in which they were retried.
 		h.mustApply(&command.Retry{Job: next})
-		h.mustApply(&command.Redrive{Jobs: []job.ID{id}})
+		h.mustApply(&command.RetryDeadLetters{Jobs: []job.ID{id}})
 		h.wantJobState(next, job.Scheduled, id)
 		h.wantJobState(id, job.Scheduled, x, y)
 		h.checkConsistency()
@@ -180,7 +180,7 @@ func TestDependsOn_failures(t *testing.T) {
 				t.Error("a job with waiting dependents was deleted")
 			}
 			h.checkConsistency()
-			h.mustApply(&command.Redrive{Jobs: []job.ID{x}})
+			h.mustApply(&command.RetryDeadLetters{Jobs: []job.ID{x}})
 		}
 		h.dispatchAndFinish(x, job.OutcomeCompleted, job.Completed)
 		h.wantJobState(id, job.Pending)

@@ -34,7 +34,7 @@ func exampleOf(j *model.Job, pattern string) record.FailureExample {
 	return record.FailureExample{ID: j.ID, Error: record.TruncateEventDetail(err.Message), Group: group, Final: j.State.Terminal()}
 }
 
-// countFailedAttempts includes the attempts before a redrive, which resets j.Failures.
+// countFailedAttempts includes the attempts before a manual retry, which resets j.Failures.
 func countFailedAttempts(j *model.Job) (n int) {
 	for i := range j.Attempts {
 		if o := j.Attempts[i].Outcome; o == job.OutcomeFailed || o == job.OutcomeTimedOut {
@@ -45,7 +45,7 @@ func countFailedAttempts(j *model.Job) (n int) {
 }
 
 // recordAttempt counts the attempt that changed a job from old to j, if it failed, was lost or met an outage.
-// It ignores a redriven job, because old dead letters that fail again are not a new problem.
+// It ignores a manually retried job, because old dead letters that fail again are not a new problem.
 func (a *failureRecorder) recordAttempt(old, j *model.Job, c *command.FinishAttempt) {
 	switch pattern := c.ErrorPattern; {
 	case c.Uncounted && c.Outcome == job.OutcomeSnoozed:

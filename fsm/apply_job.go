@@ -32,7 +32,7 @@ func (a *jobController) commands() []commandHandler {
 		withResult(a.expireJob),
 		withResult(a.retryJob),
 		withResult(a.promoteJob),
-		withResult(a.redriveJobs),
+		withResult(a.retryDeadLetters),
 		withResult(a.deleteJobs),
 		withResult(a.pauseOrResumeJob),
 		withResult(a.editWaitingJob),
@@ -183,14 +183,14 @@ func (a *jobController) promoteJob(c *command.Promote, r *command.Result) *job.E
 	return nil
 }
 
-// redriveJobs retries jobs in the dead-letter queue. It skips jobs that cannot be retried:
+// retryDeadLetters retries jobs in the dead-letter queue. It skips jobs that cannot be retried:
 //   - Jobs that execute a workflow step (see errCannotRetryStepJob), and child jobs.
 //   - Jobs whose input was not validated (see errCannotRetryUnvalidatedJob).
 //   - Unique jobs whose key is now held by another job.
 //
-// If checkRedrive rejects any job, no job is redriven.
-func (a *jobController) redriveJobs(c *command.Redrive, r *command.Result) *job.Error {
-	if err := a.checkRedrive(c); err != nil {
+// If checkRetryDeadLetters rejects any job, no job is retried.
+func (a *jobController) retryDeadLetters(c *command.RetryDeadLetters, r *command.Result) *job.Error {
+	if err := a.checkRetryDeadLetters(c); err != nil {
 		return err
 	}
 	if len(c.NewPayload) > 0 {
@@ -201,32 +201,32 @@ func (a *jobController) redriveJobs(c *command.Redrive, r *command.Result) *job.
 	r.Jobs = c.Jobs // returned again if the request is replayed
 	for _, id := range c.Jobs {
 		old := a.jobs.find(id)
-		if !a.canRedrive(old) || a.dedup.jobBlockingRetry(old) != 0 {
+		if !a.canRetryDeadLetter(old) || a.dedup.jobBlockingRetry(old) != 0 {
 			continue
 		}
 		j := a.resetForRetry(old)
-		applyRedriveChanges(j, c)
+		applyRetryChanges(j, c)
 		a.assignResponsibility(j, len(c.NewPayload) > 0 || j.Queue != old.Queue)
 		a.jobs.store(old, j)
 		a.audit.recordRetriedJob(j)
-		a.events.emitJob(job.JobRedriven, j)
+		a.events.emitJob(job.JobRetried, j)
 		r.AffectedCount++
 		a.dependencies.drainRelationUpdates() // give j its unique key back now, so that a later duplicate of j in c.Jobs is detected and skipped
 	}
 	return nil
 }
 
-// canRedrive reports whether j, which may be nil, is a dead letter that this command may redrive.
-func (a *jobController) canRedrive(j *model.Job) bool {
+// canRetryDeadLetter reports whether j, which may be nil, is a dead letter that this command may retry.
+func (a *jobController) canRetryDeadLetter(j *model.Job) bool {
 	if j == nil || j.Namespace != a.namespace {
 		return false
 	}
 	isIndependent := j.RunStep == nil && j.Parent == nil
-	return isIndependent && !j.UnvalidatedInput && model.TransitionAllowed(j.State, model.ActRedrive, job.Pending)
+	return isIndependent && !j.UnvalidatedInput && j.State.DeadLetter()
 }
 
-// applyRedriveChanges sets the new payload and queue of a redrive in j, which must be a copy.
-func applyRedriveChanges(j *model.Job, c *command.Redrive) {
+// applyRetryChanges sets the new payload and queue of a retry in j, which must be a copy.
+func applyRetryChanges(j *model.Job, c *command.RetryDeadLetters) {
 	if len(c.NewPayload) > 0 {
 		own := j.MutableSpec()
 		own.Payload, own.PayloadBytes = c.NewPayload, nil
@@ -236,16 +236,16 @@ func applyRedriveChanges(j *model.Job, c *command.Redrive) {
 	}
 }
 
-// checkRedrive rejects a redrive that would change the payload of a job that has saved progress, or
+// checkRetryDeadLetters rejects a retry that would change the payload of a job that has saved progress, or
 // that would result in a job that the actor may not submit.
-func (a *jobController) checkRedrive(c *command.Redrive) *job.Error {
+func (a *jobController) checkRetryDeadLetters(c *command.RetryDeadLetters) *job.Error {
 	for _, id := range c.Jobs {
 		j := a.jobs.find(id)
-		if !a.canRedrive(j) {
+		if !a.canRetryDeadLetter(j) {
 			continue
 		}
 		next := new(*j)
-		applyRedriveChanges(next, c)
+		applyRetryChanges(next, c)
 		if err := a.checkMayResubmit(j, next.Spec); err != nil {
 			return err
 		}

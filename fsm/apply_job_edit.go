@@ -146,7 +146,7 @@ func (a *jobController) applyJobChange(j *model.Job, c *job.JobChange) (changes 
 	return changes
 }
 
-// checkMayResubmit authorizes an edit, retry or redrive. The actor must be allowed both to act on the
+// checkMayResubmit authorizes an edit or retry. The actor must be allowed both to act on the
 // existing job (old) and to submit the resulting spec (next).
 func (a *jobController) checkMayResubmit(old *model.Job, next *model.Spec) *job.Error {
 	p := a.principalNamed(a.actor)

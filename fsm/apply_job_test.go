@@ -123,13 +123,13 @@ func TestRetry(t *testing.T) {
 	})
 }
 
-func TestRedrive(t *testing.T) {
+func TestRetryDeadLetters(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
 	dead := h.jobInState(job.Failed).ID
 	timed := h.jobInState(job.TimedOut).ID
 	cancelled := h.jobInState(job.Cancelled).ID
-	r := h.mustApply(&command.Redrive{Jobs: []job.ID{dead, timed, cancelled, 99, dead}, NewPayload: job.JSON(`2`), NewQueue: "repaired"})
+	r := h.mustApply(&command.RetryDeadLetters{Jobs: []job.ID{dead, timed, cancelled, 99, dead}, NewPayload: job.JSON(`2`), NewQueue: "repaired"})
 	if r.AffectedCount != 2 {
 		t.Errorf("got AffectedCount %d, want 2", r.AffectedCount)
 	}

@@ -104,9 +104,9 @@ func TestReportedJobMustMatchScheduleToRunAgain(t *testing.T) {
 		if typ := h.job(id).Type; typ != "measure" {
 			t.Errorf("%s: the agent created a job of type %s, which the schedule never had", name, typ)
 		}
-		h.mustApply(&command.Redrive{Jobs: []job.ID{id}})
+		h.mustApply(&command.RetryDeadLetters{Jobs: []job.ID{id}})
 		if state := h.job(id).State; (state == job.Pending) != tt.allowed {
-			t.Errorf("%s: wrong state %s after a redrive", name, state)
+			t.Errorf("%s: wrong state %s after a retry", name, state)
 		}
 	}
 }

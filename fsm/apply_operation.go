@@ -121,9 +121,11 @@ func (a *operationApplier) applyOperationToJob(o *model.Operation, id job.ID) {
 	case job.BulkCancel:
 		err = a.control.cancelJob(&command.Cancel{Job: id, Reason: model.TruncateReason(o.Reason)}, &r)
 	case job.BulkRetry:
-		err = a.control.retryJob(&command.Retry{Job: id}, &r)
-	case job.BulkRedrive:
-		err = a.control.redriveJobs(&command.Redrive{Jobs: []job.ID{id}, NewPayload: o.Set.Payload, NewQueue: o.Set.Queue}, &r)
+		if j := a.jobs.find(id); j != nil && j.State.DeadLetter() {
+			err = a.control.retryDeadLetters(&command.RetryDeadLetters{Jobs: []job.ID{id}, NewPayload: o.Set.Payload, NewQueue: o.Set.Queue}, &r)
+		} else {
+			err = a.control.retryJob(&command.Retry{Job: id}, &r)
+		}
 	case job.BulkDelete:
 		err = a.control.deleteJobs(&command.Delete{Jobs: []job.ID{id}}, &r)
 	case job.BulkSet:

@@ -74,7 +74,7 @@ func (a *queueApplier) deleteQueue(c *command.DeleteQueue) *job.Error {
 }
 
 // checkQueueEmpty returns an error if a queue has jobs that prevent its deletion. Unfinished jobs
-// prevent deletion. So do dead-letter jobs, because they may still be redriven.
+// prevent deletion. So do dead-letter jobs, because they may still be retried.
 func checkQueueEmpty(q *record.QueueInfo) *job.Error {
 	var has []string
 	open, dead := false, false
@@ -92,7 +92,7 @@ func checkQueueEmpty(q *record.QueueInfo) *job.Error {
 		hints = append(hints, "cancel its jobs or wait for them to finish")
 	}
 	if dead {
-		hints = append(hints, "redrive or purge its dead-letter jobs")
+		hints = append(hints, "retry or purge its dead-letter jobs")
 	}
 	return job.Errorf(job.Conflict, "queue_not_empty", "queue %q still has jobs (%s)", q.Name, strings.Join(has, ", ")).
 		WithHint("%s, then delete the queue", strings.Join(hints, ", "))

@@ -64,12 +64,12 @@ func TestDeleteQueue(t *testing.T) {
 			id := h.submitToMailQueue(nil)
 			h.mustApply(&command.StartAttempt{Job: id, Fence: h.dispatch(id)})
 		}, "1 running", "cancel its jobs"},
-		{"a dead-letter job", func(h *harness) { h.dispatchAndFinish(h.submitToMailQueue(nil), job.OutcomeFailed, job.Failed) }, "1 failed", "redrive or purge its dead-letter jobs, then delete the queue"},
+		{"a dead-letter job", func(h *harness) { h.dispatchAndFinish(h.submitToMailQueue(nil), job.OutcomeFailed, job.Failed) }, "1 failed", "retry or purge its dead-letter jobs, then delete the queue"},
 		{"jobs in several states", func(h *harness) {
 			h.dispatchAndFinish(h.submitToMailQueue(nil), job.OutcomeTimedOut, job.TimedOut)
 			h.submitToMailQueue(nil)
 			h.dispatch(h.submitToMailQueue(nil))
-		}, `queue "mail" still has jobs (1 pending, 1 dispatched, 1 timed_out)`, "cancel its jobs or wait for them to finish, redrive or purge its dead-letter jobs, then delete the queue"},
+		}, `queue "mail" still has jobs (1 pending, 1 dispatched, 1 timed_out)`, "cancel its jobs or wait for them to finish, retry or purge its dead-letter jobs, then delete the queue"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -146,10 +146,10 @@ func TestRemovedQueue(t *testing.T) {
 	revive := map[string]func(h *harness, ended job.ID){
 		"a submission": func(h *harness, _ job.ID) { h.submitToMailQueue(nil) },
 		"a retry":      func(h *harness, ended job.ID) { h.mustApply(&command.Retry{Job: ended}) },
-		"a redrive": func(h *harness, _ job.ID) {
+		"a retry into the queue": func(h *harness, _ job.ID) {
 			id := h.mustApply(submitCommand(nil)).Job
 			h.dispatchAndFinish(id, job.OutcomeFailed, job.Failed)
-			h.mustApply(&command.Redrive{Jobs: []job.ID{id}, NewQueue: "mail"})
+			h.mustApply(&command.RetryDeadLetters{Jobs: []job.ID{id}, NewQueue: "mail"})
 		},
 	}
 	for name, do := range revive {

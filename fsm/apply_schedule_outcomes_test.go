@@ -97,7 +97,7 @@ func TestRetriedJobReplacesItsScheduleResult(t *testing.T) {
 		ids = append(ids, h.failScheduledJob(h.tickNow(job.TickFired)))
 	}
 	nine, last := strings.Repeat("failed ", 9), ids[12]
-	h.mustApply(&command.Redrive{Jobs: []job.ID{ids[0], ids[11], last}})
+	h.mustApply(&command.RetryDeadLetters{Jobs: []job.ID{ids[0], ids[11], last}})
 	h.failScheduledJob(ids[0])
 	h.failScheduledJob(ids[11])
 	h.mustApply(&command.Cancel{Job: last})

@@ -330,7 +330,7 @@ func (a *tickApplier) updateScheduleOpenJobs(key model.Key, id job.ID, ended boo
 		if s.Open == 0 && s.Queued != 0 {
 			a.schedulesReadyToFire = append(a.schedulesReadyToFire, s.Key())
 		}
-	} else { // retried or redriven
+	} else { // retried
 		a.addOpenJobToSchedule(s, id)
 	}
 	a.scheduleRows.Put(s.Key(), s)

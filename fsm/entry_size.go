@@ -187,7 +187,7 @@ func copiedBytes(t *tables.Set, it *command.Item) int {
 			size = c.RunSpec.Msgsize()
 		}
 		return max(1, len(c.BackfillTimes)) * size
-	case *command.Redrive:
+	case *command.RetryDeadLetters:
 		return len(c.Jobs) * len(c.NewPayload)
 	}
 	return 0

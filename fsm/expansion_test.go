@@ -28,7 +28,7 @@ func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 		"backfill":         {&command.TriggerSchedule{Schedule: "s", BackfillTimes: make([]job.Time, 5)}, 5},
 		"backfill of runs": {&command.TriggerSchedule{Schedule: "s", BackfillTimes: make([]job.Time, 5), RunSpec: &model.RunSpec{Input: text}}, 5},
 		"local ticks":      {&command.ReportTicks{Schedule: "s", Ticks: []command.LocalTick{fired, {}, fired}}, 3},
-		"redrive":          {&command.Redrive{Jobs: make([]job.ID, 4), NewPayload: text}, 4},
+		"retry":            {&command.RetryDeadLetters{Jobs: make([]job.ID, 4), NewPayload: text}, 4},
 	} {
 		if _, got := h.machine.ItemsFittingInEntry([]command.Item{{Command: c.command}}, MaxRelatedBytes); got/size != c.copies {
 			t.Errorf("%s costs %d bytes, want %d copies of %d", name, got, c.copies, size)

@@ -332,7 +332,7 @@ func TestHistoryCompactionIsDeterministic(t *testing.T) {
 	h.wantSameHashAfterReplay()
 }
 
-func TestErrorGroupSurvivesRedrive(t *testing.T) {
+func TestErrorGroupSurvivesRetry(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
 	fail := func(id job.ID) {
@@ -354,7 +354,7 @@ func TestErrorGroupSurvivesRedrive(t *testing.T) {
 		id = h.mustApply(submitCommand(func(s *model.Spec) { s.Type = fmt.Sprint("t", i) })).Job
 		fail(id)
 		first = h.job(id).FinishedAt
-		h.mustApply(&command.Redrive{Jobs: []job.ID{id}})
+		h.mustApply(&command.RetryDeadLetters{Jobs: []job.ID{id}})
 	}
 	rows := 0
 	h.machine.liveStore.Tables.ErrorGroups.Each(func(model.Key, *record.DeadLetterGroup) { rows++ })

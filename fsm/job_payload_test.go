@@ -75,7 +75,7 @@ func TestLargePayloadFollowsItsJob(t *testing.T) {
 	for _, size := range []int{9000, 100, 9000} {
 		fail()
 		payload := randomJSONString(size)
-		h.mustApply(&command.Redrive{Jobs: []job.ID{id}, NewPayload: payload})
+		h.mustApply(&command.RetryDeadLetters{Jobs: []job.ID{id}, NewPayload: payload})
 		wantRows(size / 9000)
 		q := h.machine.Query()
 		found, _, err := q.ListJobsWithoutTimeout(ctx, model.JobFilter{Text: string(payload[50:70])}, 0, 10)

@@ -90,8 +90,6 @@ func commandForAction(h *harness, a model.JobAction, j *model.Job, next job.Stat
 		return &command.Retry{Job: j.ID}
 	case model.ActPromote:
 		return &command.Promote{Job: j.ID}
-	case model.ActRedrive:
-		return &command.Redrive{Jobs: []job.ID{j.ID}}
 	case model.ActDelete:
 		return &command.Delete{Jobs: []job.ID{j.ID}}
 	case model.ActPause, model.ActResume:
@@ -165,7 +163,7 @@ func (ha *harness) checkTransition(s job.State, a model.JobAction, next job.Stat
 		if errors.Is(err, job.ErrJobNotFound) || after.State != s || after.Rev != j.Rev {
 			ha.t.Errorf("a disallowed action changed the job: %+v, %v", after, err)
 		}
-		many := a == model.ActMakeReady || a == model.ActRedrive || a == model.ActDelete || a == model.ActResume && s == job.Pending
+		many := a == model.ActMakeReady || a == model.ActDelete || a == model.ActResume && s == job.Pending
 		switch {
 		case many && r.AffectedCount != 0:
 			ha.t.Errorf("got AffectedCount %d, want 0", r.AffectedCount)

@@ -295,7 +295,7 @@ func (a *logGenerator) randomCommand() command.Command {
 	case 22:
 		return &command.Promote{Job: a.jobInState(job.Scheduled)}
 	case 23:
-		c := &command.Redrive{Jobs: []job.ID{a.jobInState(job.Failed, job.TimedOut), a.jobInState(job.Failed, job.TimedOut), a.randomJobID()}}
+		c := &command.RetryDeadLetters{Jobs: []job.ID{a.jobInState(job.Failed, job.TimedOut), a.jobInState(job.Failed, job.TimedOut), a.randomJobID()}}
 		if a.oneIn(2) {
 			c.NewQueue, c.NewPayload = a.randomQueue(), a.randomPayload()
 		}
@@ -373,9 +373,9 @@ func (a *logGenerator) operationCommand() command.Command {
 		switch c.Action {
 		case job.BulkSet:
 			c.JobChange = a.randomJobChange()
-		case job.BulkRedrive:
+		case job.BulkRetry:
 			c.JobChange = job.JobChange{Payload: a.randomPayload(), Queue: a.randomQueue()}
-		case job.BulkCancel, job.BulkRetry, job.BulkDelete: // no parameters
+		case job.BulkCancel, job.BulkDelete: // no parameters
 		}
 		return c
 	case n == 18:

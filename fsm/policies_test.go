@@ -23,14 +23,14 @@ func TestOperationOnDuplicateJobs(t *testing.T) {
 		h.mustApply(&command.Cancel{Job: id})
 		ids = append(ids, id)
 	}
-	for _, action := range []job.BulkAction{job.BulkRetry, job.BulkRedrive} {
-		if action == job.BulkRedrive {
+	for _, first := range []job.State{job.Cancelled, job.Failed} {
+		if first == job.Failed {
 			h.dispatchAndFinish(ids[0], job.OutcomeFailed, job.Failed)
 		}
-		id := h.mustApply(&command.StartOperation{Action: action}).Job
+		id := h.mustApply(&command.StartOperation{Action: job.BulkRetry}).Job
 		h.mustApply(h.advanceOperationCommand(id, ids...))
 		if one, two := h.job(ids[0]).State, h.job(ids[1]).State; one != job.Pending || two != job.Cancelled {
-			t.Errorf("after a bulk %s of two duplicates: got states %s and %s, want pending and cancelled", action, one, two)
+			t.Errorf("after a bulk retry of a %s job and its duplicate: got states %s and %s, want pending and cancelled", first, one, two)
 		}
 	}
 	h.checkConsistency()

@@ -20,7 +20,7 @@ var commandsByBound = map[string]string{
 	"limited by the maximum size of an admitted job": "append_log save_checkpoint save_step finish_attempt",
 	"checked against resident_bytes": `pause_queue set_agent set_schedule set_job_type pause_job_type set_retention set_limit
 		pause_limit label_agents change_twin set_secret set_channel set_alert set_resource_owner create_join_token enroll_agent`,
-	"checked against both":           "submit submit_all create_batch edit_job redrive advance_operation set_workflow start_run advance_run start_children",
+	"checked against both":           "submit submit_all create_batch edit_job retry_dead_letters advance_operation set_workflow start_run advance_run start_children",
 	"checked against artifact_quota": "start_upload append_upload",
 	"evicts older rows":              "start_operation stop_operation emit_event record_audit",
 	"adds only what an admitted job or batch declared, and at most MaxAttemptsKept attempts": "dispatch close_batch cancel_batch",
@@ -95,7 +95,7 @@ func TestStoredBytesQuotaRejectsNewInputForExistingWork(t *testing.T) {
 	retry := &command.SendRunMessage{Run: run, Message: model.RunMessage{Kind: model.RunRetry}}
 	for _, c := range []command.Command{
 		retry,
-		&command.Redrive{Jobs: []job.ID{dead}, NewPayload: tenKilobytes},
+		&command.RetryDeadLetters{Jobs: []job.ID{dead}, NewPayload: tenKilobytes},
 		&command.ReportTicks{Schedule: "s", ScheduleID: s.ID, Agent: "edge", Ticks: []command.LocalTick{executedTick(s.TickCursor, s.TickCursor+1, job.Completed)}},
 	} {
 		h.mustExceedQuota(c, job.QuotaStoredBytes)
@@ -179,7 +179,7 @@ func TestResidentQuotaAllowsUrgentAndNeutralChanges(t *testing.T) {
 	want(true, pause, enlarge, patch(func(s *model.ScheduleSpec) { s.RunAs = "someone" }))
 	h.mustApply(&command.PauseQueue{Queue: "old", Paused: true})
 	want(true, patch(func(s *model.ScheduleSpec) { s.Template.Queue = "old" }))
-	want(false, &command.Redrive{NewQueue: "new"}, patch(func(s *model.ScheduleSpec) { s.Template.Payload = tenKilobytes }),
+	want(false, &command.RetryDeadLetters{NewQueue: "new"}, patch(func(s *model.ScheduleSpec) { s.Template.Payload = tenKilobytes }),
 		patch(func(s *model.ScheduleSpec) { s.Template.Queue = "n" }))
 	h.mustApply(&command.SetSecret{Name: "LARGE", Ciphertext: make([]byte, 256<<10)})
 	want(true, &command.SetSecret{Name: "S", Ciphertext: []byte("b")})

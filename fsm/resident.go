@@ -100,7 +100,7 @@ func growsResidentRows(t *tables.Set, it *command.Item) (grows bool) {
 		return t.Channels.Row(key(c.Name)) == nil
 	case *command.StartOperation:
 		return c.JobChange.SetsPayload() || isNewQueue(c.JobChange.Queue)
-	case *command.Redrive:
+	case *command.RetryDeadLetters:
 		return isNewQueue(c.NewQueue)
 	case *command.EditJob:
 		return isNewQueue(c.Change.Queue)

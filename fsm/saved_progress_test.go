@@ -157,17 +157,17 @@ func TestPoliciesKeepSavedProgress(t *testing.T) {
 			h.runBulkOperation(job.BulkSet, job.JobChange{RunAt: 1}, j.ID)
 			wantState(h, j.ID, job.Pending)
 		}},
-		{"redrive with a payload", dead, nil, func(h *harness, j *model.Job) {
+		{"retry with a payload", dead, nil, func(h *harness, j *model.Job) {
 			plain := h.mustApply(submitCommand(nil)).Job
 			h.failJob(plain)
-			h.mustReject(&command.Redrive{Jobs: []job.ID{plain, j.ID}, NewPayload: newPayload}, "job_has_progress")
+			h.mustReject(&command.RetryDeadLetters{Jobs: []job.ID{plain, j.ID}, NewPayload: newPayload}, "job_has_progress")
 			wantState(h, plain, job.Failed)
-			if o := h.runBulkOperation(job.BulkRedrive, job.JobChange{Payload: newPayload}, j.ID); o.Failed != 1 {
+			if o := h.runBulkOperation(job.BulkRetry, job.JobChange{Payload: newPayload}, j.ID); o.Failed != 1 {
 				h.t.Errorf("got operation %+v, want one failure", o)
 			}
 		}},
-		{"redrive", dead, nil, func(h *harness, j *model.Job) {
-			h.mustApply(&command.Redrive{Jobs: []job.ID{j.ID}, NewQueue: "other"})
+		{"retry dead letters", dead, nil, func(h *harness, j *model.Job) {
+			h.mustApply(&command.RetryDeadLetters{Jobs: []job.ID{j.ID}, NewQueue: "other"})
 			wantState(h, j.ID, job.Pending)
 		}},
 		{"retry", dead, nil, func(h *harness, j *model.Job) {
@@ -224,7 +224,7 @@ func TestPoliciesKeepSavedProgress(t *testing.T) {
 			return h.mustApply(c).Job
 		}, func(h *harness, j *model.Job) {
 			h.mustReject(&command.Retry{Job: j.ID}, "job_owned_by_run")
-			h.mustApply(&command.Redrive{Jobs: []job.ID{j.ID}, NewPayload: newPayload}) // skips the job
+			h.mustApply(&command.RetryDeadLetters{Jobs: []job.ID{j.ID}, NewPayload: newPayload}) // skips the job
 			wantState(h, j.ID, j.State)
 		}},
 	}
@@ -337,7 +337,7 @@ func TestStepsOutliveAttemptHistory(t *testing.T) {
 	// A completed job has lost its step results, so it must not run again.
 	f.mustApply(&command.FinishAttempt{Job: f.id, Fence: j.Fence, Outcome: job.OutcomeCompleted, NextState: job.Completed})
 	f.mustReject(&command.Retry{Job: f.id}, "wrong_state")
-	if r := f.mustApply(&command.Redrive{Jobs: []job.ID{f.id}}); r.AffectedCount != 0 {
-		t.Error("a completed job was redriven")
+	if r := f.mustApply(&command.RetryDeadLetters{Jobs: []job.ID{f.id}}); r.AffectedCount != 0 {
+		t.Error("a completed job was retried")
 	}
 }

@@ -80,7 +80,7 @@ func TestTypeCounts(t *testing.T) {
 	h.reopen()
 	h.checkCountersMatchJobs()
 	h.mustApply(&command.EditJob{Job: all[1], Change: job.JobChange{Queue: "mail"}})
-	h.mustApply(&command.Redrive{Jobs: all, NewQueue: "again"})
+	h.mustApply(&command.RetryDeadLetters{Jobs: all, NewQueue: "again"})
 	h.checkCountersMatchJobs()
 	h.mustApply(&command.Delete{Jobs: all})
 	h.checkCountersMatchJobs()

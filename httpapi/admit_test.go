@@ -53,8 +53,8 @@ func TestAdmission(t *testing.T) {
 			{"POST", "/v1/schedules/$S/run", ``, nil},
 			{"POST", "/v1/schedules/$S/backfill", `{"from":"2020-01-01T00:00:00Z","to":"2020-01-03T00:00:00Z"}`, nil},
 			{"PATCH", "/v1/jobs/$W", `{"payload":$P}`, nil},
-			{"POST", "/v1/dead-letters/redrive", `{"ids":[$D],"payload":$P}`, nil},
-			{"POST", "/v1/dead-letters/redrive", `{"filter":{},"payload":$P}`, nil},
+			{"POST", "/v1/dead-letters/retry", `{"ids":[$D],"payload":$P}`, nil},
+			{"POST", "/v1/dead-letters/retry", `{"filter":{},"payload":$P}`, nil},
 			{"POST", "/v1/agents/a2/call/echo", `$P`, nil},
 			{"POST", "/v1/call/echo", `$P`, nil},
 		} {
@@ -95,7 +95,7 @@ func TestAdmissionOfBulkEdit(t *testing.T) {
 		for _, tt := range []struct {
 			action string
 			create func(...func(*model.Spec)) job.ID
-		}{{"set", a.submitJob}, {"redrive", a.createDeadLetter}} {
+		}{{"set", a.submitJob}, {"retry", a.createDeadLetter}} {
 			checked, free := tt.create(), tt.create(untyped)
 			var o api.Operation
 			a.post("/v1/operations", `{"action":"`+tt.action+`","filter":{},"set":{"payload":`+invalidArgvPayload+`}}`).wantStatus(202).decode(&o)
@@ -112,11 +112,11 @@ func TestAdmissionOfBulkEdit(t *testing.T) {
 	})
 }
 
-func TestRejectedRedriveChangesNothing(t *testing.T) {
+func TestRejectedRetryChangesNothing(t *testing.T) {
 	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		a.sendRequest(http.MethodPut, "/v1/types/echo", argvJobTypeJSON).wantStatus(201)
-		// The redrive processes jobs in chunks. The test needs the invalid job to be in a later chunk,
+		// The retry processes jobs in chunks. The test needs the invalid job to be in a later chunk,
 		// so fill the first chunk with large jobs.
 		var ids []string
 		for size := 0; size < rest.MaxPageBytes; size += job.MaxPayloadBytes {
@@ -124,9 +124,9 @@ func TestRejectedRedriveChangesNothing(t *testing.T) {
 		}
 		ids = append(ids, a.createDeadLetter().String())
 		before := a.node.proposedCount()
-		a.post("/v1/dead-letters/redrive", `{"ids":[`+strings.Join(ids, ",")+`],"payload":`+invalidArgvPayload+`}`).wantProblem(400, "invalid_payload")
+		a.post("/v1/dead-letters/retry", `{"ids":[`+strings.Join(ids, ",")+`],"payload":`+invalidArgvPayload+`}`).wantProblem(400, "invalid_payload")
 		if a.node.proposedCount() != before {
-			t.Error("some jobs were redriven")
+			t.Error("some jobs were retried")
 		}
 	})
 }
@@ -147,6 +147,6 @@ func TestNoEditChangesComputedKey(t *testing.T) {
 		}
 
 		dead := a.createDeadLetter(func(s *model.Spec) { s.KeyExpressions = []string{"queue"} })
-		a.post("/v1/dead-letters/redrive", `{"ids":[`+dead.String()+`],"queue":"other"}`).wantProblem(400, "key_changed")
+		a.post("/v1/dead-letters/retry", `{"ids":[`+dead.String()+`],"queue":"other"}`).wantProblem(400, "key_changed")
 	})
 }

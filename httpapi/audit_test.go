@@ -177,7 +177,7 @@ func TestAuditEntriesNeedNoOtherRows(t *testing.T) {
 		}{
 			{a.signInAs("ann", submitterOfMailQueue), "GET", "jobs/1", "", "getJob", "exec"},
 			{a.signInAs("eve", "submitter"), "POST", "jobs", `{"type":"exec","payload":{"argv":["id"]}}`, "submitJob", "exec"},
-			{ops, "POST", "dead-letters/redrive", `{"ids":[1]}`, "retryPrivilegedJob&identity=ops", "type exec"},
+			{ops, "POST", "dead-letters/retry", `{"ids":[1]}`, "retryPrivilegedJob&identity=ops", "type exec"},
 			{ops, "PATCH", "jobs/1", `{"queue":"prod"}`, "changePrivilegedJob&identity=ops", "queue prod"},
 			{ops, "POST", "jobs/1/cancel", "", "cancelJob", "type exec"},
 			{ops, "DELETE", "jobs/1", "", "deleteJob", "type exec"},

@@ -43,7 +43,7 @@ func TestEditorMustBeAbleToSubmitTheJob(t *testing.T) {
 		a.wantJobCreator(exec, "ops")
 
 		dead := a.createDeadLetter(func(s *model.Spec) { s.CreatedBy = "bob" })
-		a.post("/v1/dead-letters/redrive", fmt.Sprintf(`{"ids":[%d],"queue":"prod"}`, dead), ops...).wantStatus(200)
+		a.post("/v1/dead-letters/retry", fmt.Sprintf(`{"ids":[%d],"queue":"prod"}`, dead), ops...).wantStatus(200)
 		a.wantJobCreator(dead, "ops")
 	})
 }
@@ -284,7 +284,7 @@ func TestTicksUseTheSchedulesIdentity(t *testing.T) {
 func TestDeadLetterDenialNamesAlternatives(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		ann := a.signInAs("ann", `{"role":"operator","namespace":"default","queues":["mail"]}`)
-		if hint := decodeProblem(t, a.post("/v1/dead-letters/redrive", `{"ids":[1]}`, ann...).wantStatus(403)).Hint; !strings.Contains(hint, "job retry") {
+		if hint := decodeProblem(t, a.post("/v1/dead-letters/retry", `{"ids":[1]}`, ann...).wantStatus(403)).Hint; !strings.Contains(hint, "job retry") {
 			t.Errorf("got hint %q, want it to suggest job retry", hint)
 		}
 	})

@@ -120,7 +120,7 @@ func TestBackfillCountsWorkflowInput(t *testing.T) {
 	})
 }
 
-func TestRedriveWithLargeNewPayloadSplitsCommands(t *testing.T) {
+func TestRetryWithLargeNewPayloadSplitsCommands(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		const n = rest.MaxPageBytes/job.MaxPayloadBytes + 1
 		for range n {
@@ -128,14 +128,14 @@ func TestRedriveWithLargeNewPayloadSplitsCommands(t *testing.T) {
 		}
 		before := a.node.proposedCount()
 		var got api.DeadLetterResult
-		a.post("/v1/dead-letters/redrive", `{"filter":{},"payload":"`+strings.Repeat("x", job.MaxPayloadBytes-2)+`"}`).wantStatus(200).decode(&got)
+		a.post("/v1/dead-letters/retry", `{"filter":{},"payload":"`+strings.Repeat("x", job.MaxPayloadBytes-2)+`"}`).wantStatus(200).decode(&got)
 		if commands := a.node.proposedCount() - before; got.Changed != n || commands != 2 {
 			t.Errorf("changed %d jobs in %d commands, want %d in 2", got.Changed, commands, n)
 		}
 	})
 }
 
-func TestRedriveWithManyDependenciesSplitsCommands(t *testing.T) {
+func TestRetryWithManyDependenciesSplitsCommands(t *testing.T) {
 	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		const n = 11
@@ -152,7 +152,7 @@ func TestRedriveWithManyDependenciesSplitsCommands(t *testing.T) {
 		}
 		before := a.node.proposedCount()
 		var got api.DeadLetterResult
-		a.post("/v1/dead-letters/redrive", `{"ids":[`+strings.Join(dependents, ",")+`]}`).wantStatus(200).decode(&got)
+		a.post("/v1/dead-letters/retry", `{"ids":[`+strings.Join(dependents, ",")+`]}`).wantStatus(200).decode(&got)
 		if commands := a.node.proposedCount() - before; got.Changed != n || commands != 2 {
 			t.Errorf("changed %d jobs in %d commands, want %d in 2", got.Changed, commands, n)
 		}

@@ -250,7 +250,7 @@ func TestDeadLetters(t *testing.T) {
 			t.Errorf("state=timed_out: got %+v, want no jobs", dead)
 		}
 		var a api.DeadLetterResult
-		b.post("/v1/dead-letters/redrive?dry_run=true", `{"filter":{"type":"mail"}}`).wantStatus(200).decode(&a)
+		b.post("/v1/dead-letters/retry?dry_run=true", `{"filter":{"type":"mail"}}`).wantStatus(200).decode(&a)
 		if !a.DryRun || a.Matched != 3 || a.Changed != 0 || len(a.IDs) != 3 {
 			t.Errorf("%+v", a)
 		}
@@ -259,7 +259,7 @@ func TestDeadLetters(t *testing.T) {
 		if a.Matched != 4 || b.node.proposedCount() != before {
 			t.Errorf("%+v", a)
 		}
-		b.post("/v1/dead-letters/redrive", fmt.Sprintf(`{"ids":[%d,%d,%d,%d,99],"queue":"again","payload":{"a":1}}`, ids[0], ids[1], ids[1], alive)).wantStatus(200).decode(&a)
+		b.post("/v1/dead-letters/retry", fmt.Sprintf(`{"ids":[%d,%d,%d,%d,99],"queue":"again","payload":{"a":1}}`, ids[0], ids[1], ids[1], alive)).wantStatus(200).decode(&a)
 		if a.Matched != 2 || a.Changed != 2 {
 			t.Errorf("%+v", a)
 		}
@@ -287,7 +287,7 @@ func TestDeadLettersInChunks(t *testing.T) {
 			b.finishJob(id, fence, job.Failed)
 		}
 		var a api.DeadLetterResult
-		b.post("/v1/dead-letters/redrive", `{"filter":{}}`, "Orrery-Request-Id", "r").wantStatus(200).decode(&a)
+		b.post("/v1/dead-letters/retry", `{"filter":{}}`, "Orrery-Request-Id", "r").wantStatus(200).decode(&a)
 		if a.Matched != n || a.Changed != n || len(a.IDs) != operationapi.MaxIDsInResponse {
 			t.Errorf("got %d matched, %d changed and %d IDs; want all jobs changed and MaxIDsInResponse IDs", a.Matched, a.Changed, len(a.IDs))
 		}
@@ -303,19 +303,19 @@ func TestDeadLettersBadInput(t *testing.T) {
 			{"an id of a wrong type", "purge", `{"ids":[1,"2"]}`, "wrong_type", "/ids/1"},
 			{"id zero", "purge", `{"ids":[0]}`, "out_of_range", "/ids/0"},
 			{"edits on purge", "purge", `{"ids":[1],"queue":"x"}`, "unknown_field", "/queue"},
-			{"bad queue", "redrive", `{"ids":[1],"queue":"a b"}`, "invalid_value", "/queue"},
-			{"empty queue", "redrive", `{"ids":[1],"queue":""}`, "invalid_value", "/queue"},
-			{"deep payload", "redrive", `{"ids":[1],"payload":` + strings.Repeat("[", 99) + strings.Repeat("]", 99) + `}`, "invalid_value", "/payload"},
-			{"filter of a wrong type", "redrive", `{"filter":7}`, "wrong_type", "/filter"},
-			{"unknown field of the filter", "redrive", `{"filter":{"typ":"a"}}`, "unknown_field", "/filter/typ"},
-			{"value of a wrong type", "redrive", `{"filter":{"type":7}}`, "wrong_type", "/filter/type"},
-			{"bad value", "redrive", `{"filter":{"created_after":"soon"}}`, "invalid_value", "/filter/created_after"},
-			{"bad filter text", "redrive", `{"filter":"typ=a"}`, "unknown_parameter", "/filter/typ"},
-			{"malformed filter text", "redrive", `{"filter":"a=%zz"}`, "invalid_query", "/filter"},
-			{"unfinished states", "redrive", `{"filter":{"state":["failed","pending"]}}`, "invalid_value", "/filter/state"},
-			{"dry_run of a wrong type", "redrive", `{"filter":{},"dry_run":"yes"}`, "wrong_type", "/dry_run"},
-			{"malformed", "redrive", `{`, "invalid_json", "-"},
-			{"no body", "redrive", ``, "unsupported_media_type", "-"},
+			{"bad queue", "retry", `{"ids":[1],"queue":"a b"}`, "invalid_value", "/queue"},
+			{"empty queue", "retry", `{"ids":[1],"queue":""}`, "invalid_value", "/queue"},
+			{"deep payload", "retry", `{"ids":[1],"payload":` + strings.Repeat("[", 99) + strings.Repeat("]", 99) + `}`, "invalid_value", "/payload"},
+			{"filter of a wrong type", "retry", `{"filter":7}`, "wrong_type", "/filter"},
+			{"unknown field of the filter", "retry", `{"filter":{"typ":"a"}}`, "unknown_field", "/filter/typ"},
+			{"value of a wrong type", "retry", `{"filter":{"type":7}}`, "wrong_type", "/filter/type"},
+			{"bad value", "retry", `{"filter":{"created_after":"soon"}}`, "invalid_value", "/filter/created_after"},
+			{"bad filter text", "retry", `{"filter":"typ=a"}`, "unknown_parameter", "/filter/typ"},
+			{"malformed filter text", "retry", `{"filter":"a=%zz"}`, "invalid_query", "/filter"},
+			{"unfinished states", "retry", `{"filter":{"state":["failed","pending"]}}`, "invalid_value", "/filter/state"},
+			{"dry_run of a wrong type", "retry", `{"filter":{},"dry_run":"yes"}`, "wrong_type", "/dry_run"},
+			{"malformed", "retry", `{`, "invalid_json", "-"},
+			{"no body", "retry", ``, "unsupported_media_type", "-"},
 		}
 		for _, tt := range tests {
 			t.Log(tt.name)
@@ -329,7 +329,7 @@ func TestDeadLettersBadInput(t *testing.T) {
 				t.Errorf("%s", r.body)
 			}
 		}
-		a.post("/v1/dead-letters/redrive", `{"ids":[1],"payload":"`+strings.Repeat("x", job.MaxPayloadBytes)+`"}`).wantProblem(413, "too_large")
+		a.post("/v1/dead-letters/retry", `{"ids":[1],"payload":"`+strings.Repeat("x", job.MaxPayloadBytes)+`"}`).wantProblem(413, "too_large")
 		if n := a.node.proposedCount(); n != 0 {
 			t.Errorf("%d commands were proposed, want none", n)
 		}

@@ -93,7 +93,7 @@ func TestOpenAPIListsEveryRoute(t *testing.T) {
 			"POST /v1/queues/{name}/pause", "POST /v1/queues/{name}/resume", "DELETE /v1/queues/{name}",
 			"GET /v1/schedules", "PUT /v1/schedules/{name}", "PATCH /v1/schedules/{name}", "GET /v1/schedules/{name}", "DELETE /v1/schedules/{name}",
 			"POST /v1/schedules/{name}/run", "POST /v1/schedules/{name}/pause", "POST /v1/schedules/{name}/resume", "POST /v1/schedules/{name}/backfill",
-			"GET /v1/schedules/{name}/next", "GET /v1/schedules/{name}/ticks", "POST /v1/schedules/preview", "GET /v1/dead-letters", "POST /v1/dead-letters/redrive",
+			"GET /v1/schedules/{name}/next", "GET /v1/schedules/{name}/ticks", "POST /v1/schedules/preview", "GET /v1/dead-letters", "POST /v1/dead-letters/retry",
 			"POST /v1/dead-letters/purge", "GET /v1/operations", "POST /v1/operations", "GET /v1/operations/{id}", "POST /v1/operations/{id}/cancel",
 			"POST /v1/explain", "GET /v1/limits", "GET /v1/limits/{key}", "PUT /v1/limits/{key}", "DELETE /v1/limits/{key}", "POST /v1/limits/{key}/pause", "POST /v1/limits/{key}/resume", "GET /v1/types", "PUT /v1/types/{name}",
 			"PATCH /v1/jobs/{id}", "DELETE /v1/jobs/{id}", "GET /v1/stats", "GET /v1/overview", "GET /v1/health", "GET /v1/agents", "GET /v1/agents/{id}", "GET /v1/agents/connect", "GET /v1/events", "POST /v1/events", "GET /v1/cluster",

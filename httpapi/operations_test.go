@@ -101,7 +101,8 @@ func TestOperationsBadInput(t *testing.T) {
 			{"a state that the action does not support", `{"action":"retry","filter":{"state":"running"}}`, "invalid_value", "/filter/state", "a job that is running cannot be retried"},
 			{"set without changes", `{"action":"set","filter":{}}`, "invalid_value", "/set", "specify the fields to change"},
 			{"changes with another action", `{"action":"delete","filter":{},"set":{"priority":1}}`, "invalid_value", "/set", "is not allowed with the delete action"},
-			{"a priority for dead letters", `{"action":"redrive","filter":{},"set":{"priority":1}}`, "invalid_value", "/set", "payload and queue"},
+			{"a queue for cancelled jobs", `{"action":"retry","filter":{"state":"cancelled"},"set":{"queue":"q"}}`, "invalid_value", "/filter/state", "new payload or queue"},
+			{"a priority for dead letters", `{"action":"retry","filter":{},"set":{"priority":1}}`, "invalid_value", "/set", "payload and queue"},
 			{"a bad change", `{"action":"set","filter":{},"set":{"priority":10}}`, "out_of_range", "/set/priority", "0 to 9"},
 			{"an unknown filter", `{"action":"cancel","filter":{"color":"red"}}`, "unknown_field", "/filter/color", ""},
 			{"a rate of zero", `{"action":"cancel","filter":{},"per_second":0}`, "out_of_range", "/per_second", ""},
@@ -119,9 +120,9 @@ func TestOperationsBadInput(t *testing.T) {
 	})
 }
 
-// TestLargeRedriveStartsOperation checks that redriving more than MaxInlineDeadLetters jobs starts
+// TestLargeRetryStartsOperation checks that retrying more than MaxInlineDeadLetters jobs starts
 // a background operation.
-func TestLargeRedriveStartsOperation(t *testing.T) {
+func TestLargeRetryStartsOperation(t *testing.T) {
 	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, b *testAPI) {
 		for range operationapi.MaxInlineDeadLetters + 1 {
@@ -130,7 +131,7 @@ func TestLargeRedriveStartsOperation(t *testing.T) {
 		b.startOperationsService()
 		const body = `{"filter":{"type":"echo"},"queue":"again"}`
 		var a, again api.DeadLetterResult
-		b.post("/v1/dead-letters/redrive", body, "Orrery-Request-Id", "a").wantStatus(202).decode(&a)
+		b.post("/v1/dead-letters/retry", body, "Orrery-Request-Id", "a").wantStatus(202).decode(&a)
 		if a.Operation == nil || a.Matched != operationapi.MaxInlineDeadLetters+1 || a.Changed != 0 {
 			t.Fatalf("%+v", a)
 		}
@@ -143,7 +144,7 @@ func TestLargeRedriveStartsOperation(t *testing.T) {
 			t.Errorf("got queue %+v, %v; want all jobs pending in it", q, err)
 		}
 		// Repeating the request returns the same operation, even though no dead letters are left.
-		b.post("/v1/dead-letters/redrive", body, "Orrery-Request-Id", "a").wantStatus(202).decode(&again)
+		b.post("/v1/dead-letters/retry", body, "Orrery-Request-Id", "a").wantStatus(202).decode(&again)
 		if again.Operation == nil || again.Operation.ID != a.Operation.ID {
 			t.Errorf("the repeated request returned %+v, want the same operation", again)
 		}

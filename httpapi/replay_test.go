@@ -71,7 +71,7 @@ func jobReplayCases() []replayCase {
 		{operation: "closeBatch", request: `POST /v1/batches/3/close`},
 		{operation: "cancelBatch", request: `POST /v1/batches/3/cancel`},
 		{operation: "deleteBatch", before: `POST /v1/batches/3/close`, request: `DELETE /v1/batches/3`},
-		{operation: "redriveDeadLetters", request: `POST /v1/dead-letters/redrive {"filter":{},"payload":{}}`, between: addStrictSchema, sameBody: true},
+		{operation: "retryDeadLetters", request: `POST /v1/dead-letters/retry {"filter":{},"payload":{}}`, between: addStrictSchema, sameBody: true},
 		{operation: "purgeDeadLetters", request: `POST /v1/dead-letters/purge {"ids":[2]}`, sameBody: true},
 		{operation: "startOperation", request: `POST /v1/operations {"action":"cancel","filter":{}}`, between: `POST /v1/jobs/1/cancel`},
 		{operation: "cancelOperation", request: `POST /v1/operations/4/cancel`},

@@ -37,7 +37,7 @@ func TestRequestIDReuseIsRejected(t *testing.T) {
 			{"pause a queue", "POST", "/v1/queues/default/pause", ""},
 			{"resume a queue", "POST", "/v1/queues/default/resume", ""},
 			{"remove a queue", "DELETE", "/v1/queues/default", ""},
-			{"redrive", "POST", "/v1/dead-letters/redrive", dead},
+			{"retry dead letters", "POST", "/v1/dead-letters/retry", dead},
 			{"purge", "POST", "/v1/dead-letters/purge", dead},
 			{"purge by id", "POST", "/v1/dead-letters/purge", `{"ids":[3]}`},
 			{"set a schedule", "PUT", "/v1/schedules/s", nightlyScheduleJSON},
@@ -205,7 +205,7 @@ func TestRepeatedRequestAfterJobDeletion(t *testing.T) {
 	})
 }
 
-// TestRepeatedDeadLetterRequest interrupts a redrive partway through, and then repeats it.
+// TestRepeatedDeadLetterRequest interrupts a retry partway through, and then repeats it.
 func TestRepeatedDeadLetterRequest(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)
@@ -221,7 +221,7 @@ func TestRepeatedDeadLetterRequest(t *testing.T) {
 					body = `{"ids":[` + strings.Join(ids, ",") + `]}`
 				}
 				send := func() *testResponse {
-					return a.post("/v1/dead-letters/redrive", body, "Orrery-Request-Id", "r")
+					return a.post("/v1/dead-letters/retry", body, "Orrery-Request-Id", "r")
 				}
 				a.node.failProposalsAfter(1, job.ErrOutcomeUnknown)
 				send().wantProblem(504, "outcome_unknown")

@@ -17,11 +17,11 @@ func TestPayloadOfHalfFinishedJobCannotChange(t *testing.T) {
 
 		before := a.node.proposedCount()
 		for _, query := range []string{"", "?dry_run=true"} {
-			a.post("/v1/dead-letters/redrive"+query, `{"filter":{},"payload":1}`).wantStatus(409)
+			a.post("/v1/dead-letters/retry"+query, `{"filter":{},"payload":1}`).wantStatus(409)
 		}
 		if n := a.node.proposedCount() - before; n != 0 {
-			t.Errorf("the rejected redrive proposed %d commands, want none", n)
+			t.Errorf("the rejected retry proposed %d commands, want none", n)
 		}
-		a.post("/v1/dead-letters/redrive", `{"filter":{},"queue":"other"}`).wantStatus(200)
+		a.post("/v1/dead-letters/retry", `{"filter":{},"queue":"other"}`).wantStatus(200)
 	})
 }

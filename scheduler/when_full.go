@@ -137,7 +137,7 @@ func (wf *whenFullEnforcer) keepNewest(g *readyGroup, c *semaphoreClaim, waiting
 // cancelOldest gives the limit's units to the newest jobs, whether they are running or waiting, and
 // cancels the older jobs.
 //
-// A job's age is determined by its submission. A retry, snooze or redrive does not make a job
+// A job's age is determined by its submission. A retry or snooze does not make a job
 // newer, so a requeued job never displaces a job that was submitted later.
 func (wf *whenFullEnforcer) cancelOldest(g *readyGroup, c *semaphoreClaim, waiting []job.ID, fx *deferredEffects) {
 	all := wf.competingHolders(g, c)

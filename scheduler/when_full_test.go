@@ -22,7 +22,7 @@ func TestRequeuedJobNeverDisplacesANewerOne(t *testing.T) {
 		{"backoff", job.OutcomeFailed, job.Scheduled, nil},
 		{"snooze", job.OutcomeSnoozed, job.Scheduled, nil},
 		{"manual retry", job.OutcomeFailed, job.Failed, func(id job.ID) command.Command { return &command.Retry{Job: id} }},
-		{"redrive", job.OutcomeFailed, job.Failed, func(id job.ID) command.Command { return &command.Redrive{Jobs: []job.ID{id}} }},
+		{"retry dead letters", job.OutcomeFailed, job.Failed, func(id job.ID) command.Command { return &command.RetryDeadLetters{Jobs: []job.ID{id}} }},
 	}
 	for _, policy := range []job.WhenFull{job.CancelOldest, job.KeepNewest} {
 		for _, tt := range cases {

@@ -99,7 +99,7 @@ func exerciseDeadLetters(t *testing.T, c *client.Client) {
 	ctx := t.Context()
 	id := must(c.SubmitAndWait(ctx, api.Submission{Type: "fail", MaxAttempts: 1})).ID
 	equal(t, must(c.DeadLetters(ctx, client.DeadLetterOptions{Linearizable: true})).Total, 1)
-	equal(t, must(c.Redrive(ctx, client.DeadLetterSelection{IDs: []job.ID{id}})).Changed, 1)
+	equal(t, must(c.RetryDeadLetters(ctx, client.DeadLetterSelection{IDs: []job.ID{id}})).Changed, 1)
 	equal(t, must(c.Wait(ctx, id)).State, job.Failed)
 	equal(t, must(c.Purge(ctx, client.DeadLetterSelection{IDs: []job.ID{id}})).Changed, 1)
 }

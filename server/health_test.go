@@ -187,10 +187,10 @@ func TestHealthReportsOnlyNewDeadLetters(t *testing.T) {
 		p.set("health_window", "1s")
 		p.cleared(id)
 
-		p.must(p.Redrive(ctx, client.DeadLetterSelection{IDs: []job.ID{first}, Payload: true}))
+		p.must(p.RetryDeadLetters(ctx, client.DeadLetterSelection{IDs: []job.ID{first}, Payload: true}))
 		p.must(p.Wait(ctx, first))
 		p.set("health_window", "1h")
-		p.reported(id, "critical: 120 jobs") // a redrive does not change the statistics
+		p.reported(id, "critical: 120 jobs") // a retry does not change the statistics
 		p.must(p.Purge(ctx, client.DeadLetterSelection{Filter: &client.Filter{}}))
 		p.cleared(id)
 	})
@@ -209,7 +209,7 @@ func TestHealthOfExpiredJobsAndFailedSteps(t *testing.T) {
 		p.submit(api.Submission{Type: "otp", ExpiresIn: time.Second})
 		p.must(p.PutWorkflow(ctx, "w", []byte("{workflow: w, steps: [{job: mail}]}"), client.Precondition{}))
 		p.must(p.StartRun(ctx, "w", nil, client.RunOptions{}))
-		if fix := p.reported("dead_letters", "1 job").Fix; !strings.Contains(fix, "run retry") || !strings.Contains(fix, "dead redrive") || strings.Contains(fix, "purge") {
+		if fix := p.reported("dead_letters", "1 job").Fix; !strings.Contains(fix, "run retry") || !strings.Contains(fix, "dead retry") || strings.Contains(fix, "purge") {
 			t.Errorf("got the fix %q", fix)
 		}
 		p.reported("jobs_expired/default/default/otp", "warning: 1 job")

@@ -77,10 +77,9 @@ const (
 	JobCancelRequested EventType = "job.cancel_requested"
 	JobCancelled       EventType = "job.cancelled"
 	JobExpired         EventType = "job.expired"
-	// JobRetried, JobPromoted and JobRedriven report actions that a client requested.
+	// JobRetried and JobPromoted report actions that a client requested.
 	JobRetried     EventType = "job.retried"
 	JobPromoted    EventType = "job.promoted"
-	JobRedriven    EventType = "job.redriven"
 	JobDeleted     EventType = "job.deleted"
 	QueuePaused    EventType = "queue.paused"
 	QueueResumed   EventType = "queue.resumed"
@@ -189,7 +188,7 @@ const (
 var builtinEventTypes = [...]EventType{
 	JobSubmitted, JobReady, JobDispatched, JobStarted, JobProgressed, JobCompleted, JobRetrying,
 	JobFailed, JobTimedOut, JobLost, JobRevoked, JobCancelRequested, JobCancelled, JobExpired,
-	JobRetried, JobPromoted, JobRedriven, JobDeleted, QueuePaused, QueueResumed, AgentConnected,
+	JobRetried, JobPromoted, JobDeleted, QueuePaused, QueueResumed, AgentConnected,
 	AgentChanged, AgentOffline, ScheduleSet, ScheduleDeleted, SchedulePaused, ScheduleResumed,
 	ScheduleFired, ScheduleSkipped, ScheduleQueued, SettingsChanged, QueueDeleted, NamespaceSet,
 	NamespaceDeleted, LimitSet, LimitDeleted, JobMerged, JobDependenciesChanged,

@@ -17,17 +17,15 @@ const (
 	// BulkCancel cancels waiting jobs and asks dispatched and running jobs to stop.
 	BulkCancel BulkAction = iota + 1
 	// BulkRetry runs unsuccessful jobs again, and makes scheduled jobs ready immediately.
+	// It can give dead letters a new payload or queue.
 	BulkRetry
-	// BulkRedrive moves jobs out of the dead-letter queue and runs them again, optionally with a
-	// new payload or queue.
-	BulkRedrive
 	// BulkDelete deletes finished jobs.
 	BulkDelete
 	// BulkSet edits waiting jobs.
 	BulkSet
 )
 
-var bulkActionNames = [...]string{"", "cancel", "retry", "redrive", "delete", "set"}
+var bulkActionNames = [...]string{"", "cancel", "retry", "delete", "set"}
 
 // BulkActions returns the names of all bulk actions.
 func BulkActions() []string { return bulkActionNames[1:] }
@@ -43,7 +41,7 @@ func (a *BulkAction) UnmarshalText(b []byte) error {
 	return parseEnum(bulkActionNames[:], "a bulk action", b, a)
 }
 
-// JobChange is an edit to a job that is waiting or being redriven. The zero value changes nothing.
+// JobChange is an edit to a job that is waiting or being retried. The zero value changes nothing.
 type JobChange struct {
 	// Priority is the new priority. Jobs with a higher priority run first.
 	Priority *int `json:"priority,omitempty" msg:"p,omitempty"`

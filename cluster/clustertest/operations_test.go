@@ -16,8 +16,8 @@ import (
 	"github.com/orrery-io/orrery/scheduler/operations"
 )
 
-// TestBulkOperationSurvivesFailovers redrives failed jobs on three nodes while the leader is
-// killed twice. Every job must be redriven exactly once.
+// TestBulkOperationSurvivesFailovers retries failed jobs on three nodes while the leader is
+// killed twice. Every job must be retried exactly once.
 func TestBulkOperationSurvivesFailovers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, testBulkOperationSurvivesFailovers)
@@ -45,12 +45,12 @@ func testBulkOperationSurvivesFailovers(t *testing.T) {
 	ids := createDeadLetters(t, x, n)
 	x.Net.SetAllLinkFaults(LinkFaults{Delay: 5 * time.Millisecond}) // makes each step of the operation take time
 	f := model.JobFilter{}
-	if err := model.RestrictFilterStates(job.BulkRedrive, new(job.JobChange), &f); err != nil {
+	if err := model.RestrictFilterStates(job.BulkRetry, new(job.JobChange), &f); err != nil {
 		t.Fatal(err)
 	}
 	id := x.MustProposeWithRetry(x.AwaitLeader(), command.Item{
-		Request: command.NewIdempotentRequest("redrive"),
-		Command: &command.StartOperation{Action: job.BulkRedrive, Filter: f.String(), MatchedJobCount: n},
+		Request: command.NewIdempotentRequest("retry"),
+		Command: &command.StartOperation{Action: job.BulkRetry, Filter: f.String(), MatchedJobCount: n},
 	})[0].Job
 	for _, done := range []int64{500, 1500} {
 		node := x.AwaitLeader()

@@ -61,7 +61,7 @@ func sampleCommands() []Command {
 		&Expire{Job: 1},
 		&Retry{Job: 1, ExpectedRev: 3},
 		&Promote{Job: 1, ExpectedRev: 3},
-		&Redrive{Jobs: []job.ID{1}, NewPayload: job.JSON(`2`), NewQueue: "q"},
+		&RetryDeadLetters{Jobs: []job.ID{1}, NewPayload: job.JSON(`2`), NewQueue: "q"},
 		&Delete{Jobs: []job.ID{1}, OnlyDeadLetters: true, FinishedBy: 1, Trim: true},
 		&PauseQueue{Queue: "q", Paused: true, Reason: "r", Until: 3},
 		&SetAgent{Agent: model.Agent{

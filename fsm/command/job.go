@@ -274,10 +274,10 @@ type Promote struct {
 // Kind implements Command.
 func (*Promote) Kind() Kind { return KindPromote }
 
-// Redrive moves jobs out of the dead-letter queue and makes them pending with a full set of
+// RetryDeadLetters moves jobs out of the dead-letter queue and makes them pending with a full set of
 // attempts. Jobs that are not in the dead-letter queue are skipped and are not counted in the
 // Result.
-type Redrive struct {
+type RetryDeadLetters struct {
 	Jobs []job.ID `msg:"j"`
 	// NewPayload and NewQueue, if set, replace the payload and queue of each job.
 	NewPayload job.JSON `msg:"p,omitempty,limit=67108864"`
@@ -285,7 +285,7 @@ type Redrive struct {
 }
 
 // Kind implements Command.
-func (*Redrive) Kind() Kind { return KindRedrive }
+func (*RetryDeadLetters) Kind() Kind { return KindRetryDeadLetters }
 
 // Delete deletes finished jobs and their associated data. Unfinished jobs are skipped and are not
 // counted in the Result.

@@ -1907,7 +1907,7 @@ func (z RateRefund) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *Redrive) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *RetryDeadLetters) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(3)
@@ -1950,7 +1950,7 @@ func (z *Redrive) MarshalMsg(b []byte) (o []byte, err error) {
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
-func (z *Redrive) UnmarshalMsg(bts []byte) (o []byte, err error) {
+func (z *RetryDeadLetters) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	var field []byte
 	_ = field
 	var zb0001 uint32
@@ -2044,7 +2044,7 @@ func (z *Redrive) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z *Redrive) Msgsize() (s int) {
+func (z *RetryDeadLetters) Msgsize() (s int) {
 	s = 1 + 2 + msgp.ArrayHeaderSize + (len(z.Jobs) * (msgp.Int64Size)) + 2 + msgp.BytesPrefixSize + len([]byte(z.NewPayload)) + 2 + msgp.StringPrefixSize + len(z.NewQueue)
 	return
 }

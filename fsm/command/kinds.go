@@ -23,7 +23,7 @@ const (
 	KindExpire
 	KindRetry
 	KindPromote
-	KindRedrive
+	KindRetryDeadLetters
 	KindDelete
 	KindPauseQueue
 	KindSetAgent
@@ -157,7 +157,7 @@ var kindTable = [kindEnd]kindInfo{
 	KindExpire:               {"expire", newCommand[Expire], ordinary, 1},
 	KindRetry:                {"retry", newCommand[Retry], ordinary, 1},
 	KindPromote:              {"promote", newCommand[Promote], ordinary, 1},
-	KindRedrive:              {"redrive", newCommand[Redrive], ordinary, 1},
+	KindRetryDeadLetters:     {"retry_dead_letters", newCommand[RetryDeadLetters], ordinary, 1},
 	KindDelete:               {"delete", newCommand[Delete], essential, 1},
 	KindPauseQueue:           {"pause_queue", newCommand[PauseQueue], ordinary, 1},
 	KindSetAgent:             {"set_agent", newCommand[SetAgent], ordinary, 1},

@@ -40,7 +40,7 @@ func ChangedJobs(c Command) []job.ID {
 		id = c.Job
 	case *MarkPending:
 		return c.Jobs
-	case *Redrive:
+	case *RetryDeadLetters:
 		return c.Jobs
 	case *AdvanceOperation:
 		return c.Jobs

@@ -41,7 +41,7 @@ func (c *checker) loadCounters(ctx context.Context, v *dbView) error {
 			return fmt.Errorf("dead-letter group %.40q does not match its key", key)
 		}
 		invalid := g.Count < 0 || !allTimesInRange(g.FirstFailedAt, g.LastFailedAt) || g.NewestJob > c.lastID
-		c.reportByKey("dead-letter group", key, problemIf(invalid, "has a count, timestamp or job ID that is out of range"), "redrive or purge its jobs with `orrery dead`")
+		c.reportByKey("dead-letter group", key, problemIf(invalid, "has a count, timestamp or job ID that is out of range"), "retry or purge its jobs with `orrery dead`")
 		return nil
 	})
 }

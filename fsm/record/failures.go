@@ -8,7 +8,7 @@ package record
 import "github.com/orrery-io/orrery/api/job"
 
 // FailureStats compares the recent failures of a job type in one queue, or of a workflow, with its usual
-// failures. Deleting or redriving jobs does not change it. failure_rules.go updates it.
+// failures. Deleting or retrying jobs does not change it. failure_rules.go updates it.
 type FailureStats struct {
 	FailureSubject `msg:"s"`
 	// Results counts all attempts or runs.

@@ -219,7 +219,7 @@ func (f *JobFilter) Matches(j *Job) bool {
 }
 
 // Retrying reports whether j waits for another attempt because its last one failed, timed out or was
-// lost. A paused job is not retrying, and a redriven job starts afresh.
+// lost. A paused job is not retrying, and a retried dead letter starts afresh.
 func (j *Job) Retrying() bool {
 	if j.Failures+j.Lost == 0 || !j.State.Waiting() || j.Paused != nil {
 		return false

@@ -240,8 +240,7 @@ type Job struct {
 
 	// UnvalidatedInput is set if the job's type or payload came from an agent and was never
 	// validated. This happens when an agent reports a job that it ran for a local schedule, and the
-	// reported type or payload differs from the schedule's. Such a job cannot be retried or
-	// redriven.
+	// reported type or payload differs from the schedule's. Such a job cannot be retried.
 	UnvalidatedInput bool `json:"-" msg:"ua,omitempty"`
 
 	// InlineLogs holds the logs of the attempts that logged only a few lines, encoded by package

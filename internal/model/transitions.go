@@ -44,8 +44,6 @@ const (
 	ActRetry
 	// ActPromote makes a delayed job ready immediately.
 	ActPromote
-	// ActRedrive moves a job out of the dead-letter queue and runs it again.
-	ActRedrive
 	// ActDelete deletes a finished job.
 	ActDelete
 	// ActReplace updates a waiting job from a newer submission.
@@ -66,13 +64,13 @@ const (
 // JobActions lists every action in order.
 var JobActions = []JobAction{
 	ActMakeReady, ActDispatch, ActStart, ActReport, ActComplete, ActFail, ActTimeOut, ActMarkLost,
-	ActRevoke, ActCancel, ActConfirmCancel, ActExpire, ActRetry, ActPromote, ActRedrive, ActDelete,
+	ActRevoke, ActCancel, ActConfirmCancel, ActExpire, ActRetry, ActPromote, ActDelete,
 	ActReplace, ActAbandon, ActPause, ActResume, ActSnooze, ActChange, ActRepin,
 }
 
 var actionNames = [...]string{
 	"", "made ready", "dispatched", "started", "reported on", "completed", "failed", "timed out", "lost",
-	"revoked", "cancelled", "confirmed as cancelled", "expired", "retried", "promoted", "redriven", "deleted",
+	"revoked", "cancelled", "confirmed as cancelled", "expired", "retried", "promoted", "deleted",
 	"replaced", "abandoned", "paused", "resumed", "snoozed", "changed", "repinned",
 }
 
@@ -144,16 +142,14 @@ var stateTransitions = map[job.State]map[JobAction]job.StateSet{
 		ActDelete: job.StatesOf(stateDeleted),
 	},
 	job.Failed: {
-		ActRepin:   job.StatesOf(job.Failed),
-		ActRetry:   scheduledOrPending,
-		ActRedrive: scheduledOrPending,
-		ActDelete:  job.StatesOf(stateDeleted),
+		ActRepin:  job.StatesOf(job.Failed),
+		ActRetry:  scheduledOrPending,
+		ActDelete: job.StatesOf(stateDeleted),
 	},
 	job.TimedOut: {
-		ActRepin:   job.StatesOf(job.TimedOut),
-		ActRetry:   scheduledOrPending,
-		ActRedrive: scheduledOrPending,
-		ActDelete:  job.StatesOf(stateDeleted),
+		ActRepin:  job.StatesOf(job.TimedOut),
+		ActRetry:  scheduledOrPending,
+		ActDelete: job.StatesOf(stateDeleted),
 	},
 	job.Cancelled: {
 		ActRepin:  job.StatesOf(job.Cancelled),
@@ -187,11 +183,10 @@ var bulkActionRules = [...]struct {
 	action JobAction
 	states []job.State
 }{
-	job.BulkCancel:  {ActCancel, []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}},
-	job.BulkRetry:   {ActRetry, []job.State{job.Failed, job.TimedOut}},
-	job.BulkRedrive: {ActRedrive, []job.State{job.Failed, job.TimedOut}},
-	job.BulkDelete:  {ActDelete, []job.State{job.Completed, job.Failed, job.TimedOut, job.Cancelled, job.Expired}},
-	job.BulkSet:     {ActChange, []job.State{job.Scheduled, job.Pending}},
+	job.BulkCancel: {ActCancel, []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}},
+	job.BulkRetry:  {ActRetry, []job.State{job.Failed, job.TimedOut}},
+	job.BulkDelete: {ActDelete, []job.State{job.Completed, job.Failed, job.TimedOut, job.Cancelled, job.Expired}},
+	job.BulkSet:    {ActChange, []job.State{job.Scheduled, job.Pending}},
 }
 
 // RestrictFilterStates makes sure that f selects only job states that allow the bulk action. If f
@@ -211,6 +206,9 @@ func RestrictFilterStates(a job.BulkAction, change *job.JobChange, f *JobFilter)
 	for _, s := range f.States {
 		if !ActionAllowed(s, b.action) {
 			return fmt.Errorf("a job that %s cannot be %s", textutil.StatePhrase(s.String()), b.action)
+		}
+		if a == job.BulkRetry && !change.IsZero() && !s.DeadLetter() {
+			return fmt.Errorf("a job that %s cannot be retried with a new payload or queue", textutil.StatePhrase(s.String()))
 		}
 	}
 	return nil

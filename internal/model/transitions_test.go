@@ -10,7 +10,7 @@ import (
 
 func TestStateTable(t *testing.T) {
 	t.Parallel()
-	t.Run("every state has an exit, and terminal states allow only retry, redrive, repin and delete", func(t *testing.T) {
+	t.Run("every state has an exit, and terminal states allow only retry, repin and delete", func(t *testing.T) {
 		t.Parallel()
 		for _, s := range job.States {
 			if len(stateTransitions[s]) == 0 {
@@ -20,17 +20,9 @@ func TestStateTable(t *testing.T) {
 				if !s.Terminal() || !ActionAllowed(s, a) {
 					continue
 				}
-				if !slices.Contains([]JobAction{ActRetry, ActRedrive, ActRepin, ActDelete}, a) {
+				if !slices.Contains([]JobAction{ActRetry, ActRepin, ActDelete}, a) {
 					t.Errorf("a job in terminal state %s can still be %s", s, a)
 				}
-			}
-		}
-	})
-	t.Run("only dead letters are redriven", func(t *testing.T) {
-		t.Parallel()
-		for _, s := range job.States {
-			if ActionAllowed(s, ActRedrive) != s.DeadLetter() {
-				t.Errorf("%s: redrive allowed = %v, want the opposite", s, ActionAllowed(s, ActRedrive))
 			}
 		}
 	})
@@ -66,8 +58,8 @@ func TestStates(t *testing.T) {
 			"timed out→scheduled|pending|timed_out lost→scheduled|pending|failed|cancelled revoked→pending|cancelled " +
 			"cancelled→running confirmed as cancelled→cancelled snoozed→scheduled"},
 		{job.Completed, "deleted→gone"},
-		{job.Failed, "retried→scheduled|pending redriven→scheduled|pending deleted→gone repinned→failed"},
-		{job.TimedOut, "retried→scheduled|pending redriven→scheduled|pending deleted→gone repinned→timed_out"},
+		{job.Failed, "retried→scheduled|pending deleted→gone repinned→failed"},
+		{job.TimedOut, "retried→scheduled|pending deleted→gone repinned→timed_out"},
 		{job.Cancelled, "retried→scheduled|pending deleted→gone repinned→cancelled"},
 		{job.Expired, "retried→scheduled|pending deleted→gone"},
 	}

@@ -114,7 +114,7 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, s *record.
 		found.Count, found.CountIsLowerBound = dead, true
 		found.Cause = fmt.Sprintf("%s of type %s in queue %s had a new kind of error, and at least %d failed permanently.", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue, dead)
 	}
-	found.Fix = fmt.Sprintf("See the errors with %s. After you fix the cause, run %s. %s.", n.command("dead ls %s", filter), commandIn(n.name, redriveCommand(&found, "type="+s.Type)), c.ownedJobAdvice(ctx, n, found.Job))
+	found.Fix = fmt.Sprintf("See the errors with %s. After you fix the cause, run %s. %s.", n.command("dead ls %s", filter), commandIn(n.name, retryCommand(&found, "type="+s.Type)), c.ownedJobAdvice(ctx, n, found.Job))
 	n.add(found)
 }
 

@@ -178,7 +178,7 @@ func (c *Checker) checkOfflineAgents(_ context.Context, n *namespace) error {
 	return nil
 }
 
-// ownedJobAdvice explains how to retry the dead letters that a redrive skips. They can share a type and
+// ownedJobAdvice explains how to retry the dead letters that a retry skips. They can share a type and
 // queue with ordinary jobs.
 func (c *Checker) ownedJobAdvice(ctx context.Context, n *namespace, example job.ID) string {
 	advice := "For jobs of workflow steps, retry each affected run in " + n.command("run ls --state failed,timed_out")

@@ -38,12 +38,12 @@ func TestSummarize(t *testing.T) {
 	}{
 		"impact": {
 			lists{each(23, "dead_letters", "d@", 1, "no @ here"), each(500, "no_agent", "t@", 400, "because of x"), each(500, "backlog_old", "t@", 400, "")},
-			[]string{`no_agent 1000 200000 jobs of 500 types \(taa, tab, tac, ...\) in queue q cannot start because of x\..*state%3Dpending\+queue%3Dq&`, "21 21 jobs.*various errors.*redrive --error-group GROUP ", "dead_letters 0", "dead_letters 0"},
+			[]string{`no_agent 1000 200000 jobs of 500 types \(taa, tab, tac, ...\) in queue q cannot start because of x\..*state%3Dpending\+queue%3Dq&`, "21 21 jobs.*various errors.*retry --error-group GROUP ", "dead_letters 0", "dead_letters 0"},
 		},
-		"one error": {lists{each(9, "dead_letters", "t@", 2, "dial 10.0.0.1: connection refused")}, []string{`18 jobs.*same error.*redrive --filter "text=connection\+refused&queue=q&finished_after=1970-01-01T00:00:01.500Z" `}},
+		"one error": {lists{each(9, "dead_letters", "t@", 2, "dial 10.0.0.1: connection refused")}, []string{`18 jobs.*same error.*retry --filter "text=connection\+refused&queue=q&finished_after=1970-01-01T00:00:01.500Z" `}},
 		"tree": {
 			lists{each(1, "dead_letters", "leaf", 9, "bad row 7"), each(1, "dead_letters", "root", 1, `step "a": child job 5 failed: error: bad row 8`)},
-			[]string{`10 jobs.*redrive --filter "type=leaf,root&queue=q&finished_after=`},
+			[]string{`10 jobs.*retry --filter "type=leaf,root&queue=q&finished_after=`},
 		},
 		"offline":   {lists{each(1, "agents_offline", "", 9, ""), each(2, "no_agent", "t@", 1, "because "+reasonOffline)}, []string{"no_agent 3"}},
 		"schedules": {lists{each(40, "schedule_failing", "s@", 1, "boom"), each(40, "dead_letters", "s@", 1, "boom")}, []string{`80 40 schedules.*/#/schedules\?`}},

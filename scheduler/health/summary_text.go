@@ -52,7 +52,7 @@ func (p *problem) summary() api.Condition {
 	}
 	if dead := effects[api.ConditionDeadLetters]; dead != nil && s.Kind != api.ConditionScheduleFailing {
 		s.Cause += " " + formatTotal(dead) + " failed permanently."
-		if !strings.Contains(s.Fix, "dead redrive") {
+		if !strings.Contains(s.Fix, "dead retry") {
 			s.Fix += " " + (&problem{members: dead, mixed: p.mixed}).mergeMembers().Fix
 		}
 	}
@@ -82,7 +82,7 @@ func (p *problem) mergeMembers() api.Condition {
 	s.Fix = fmt.Sprintf("List them with %s. For %s: %s", commandIn(s.Namespace, text.list), cmp.Or(first.Schedule, displayName(first.Workflow), first.Type, first.Queue, "the first"), first.Fix)
 	// A failure_rate condition also leads to dead letters if its jobs have no attempts left.
 	if s.Kind == api.ConditionDeadLetters || strings.HasPrefix(first.Page, "/#/dead-letters") {
-		p.adviseRedrive(&s, distinct(names["type"]))
+		p.adviseRetry(&s, distinct(names["type"]))
 	}
 	return s
 }
@@ -130,8 +130,8 @@ const maxTypesInCommand = 5
 // plainPhrase matches a few words that are safe in a shell command and in a filter.
 var plainPhrase = lazyregexp.New(`\w{1,30}( \w{1,30}){0,3}`)
 
-// adviseRedrive sets the fix and the page of a summary of dead letters.
-func (p *problem) adviseRedrive(s *api.Condition, types []string) {
+// adviseRetry sets the fix and the page of a summary of dead letters.
+func (p *problem) adviseRetry(s *api.Condition, types []string) {
 	phrases := append(plainPhrase().FindAllString(ErrorPattern(s.Error), -1), "")
 	phrase := slices.MaxFunc(phrases, func(a, b string) int { return len(a) - len(b) })
 	list, selector, filter := "dead ls", "", ""
@@ -141,13 +141,13 @@ func (p *problem) adviseRedrive(s *api.Condition, types []string) {
 	case !p.mixed && phrase != "":
 		selector, filter = "text="+url.QueryEscape(phrase), term("text", phrase)
 	}
-	redrive := redriveCommand(s, selector)
+	retry := retryCommand(s, selector)
 	if p.mixed || selector == "" || s.Severity == api.SeverityInfo {
-		redrive = "dead redrive --error-group GROUP" // no filter selects the jobs of one cause
+		retry = "dead retry --error-group GROUP" // no filter selects the jobs of one cause
 	}
 	s.Page = listPage(s, "dead-letters", filter+term("queue", s.Queue))
 	s.Fix = fmt.Sprintf("See the errors with %s. After you fix the cause, run %s. For jobs of workflow steps, retry their runs.",
-		commandIn(s.Namespace, list), commandIn(s.Namespace, redrive))
+		commandIn(s.Namespace, list), commandIn(s.Namespace, retry))
 }
 
 func formatTotal(list []*api.Condition) string {
@@ -177,10 +177,10 @@ func distinct(names []string) (list []string) {
 	return list
 }
 
-// redriveCommand returns the command that redrives the matching dead letters of an incident, but no older ones.
-func redriveCommand(c *api.Condition, filter string) string {
+// retryCommand returns the command that retries the matching dead letters of an incident, but no older ones.
+func retryCommand(c *api.Condition, filter string) string {
 	if c.Queue != "" {
 		filter += "&queue=" + c.Queue
 	}
-	return fmt.Sprintf(`dead redrive --filter "%s&finished_after=%s"`, filter, min(c.Since, cmp.Or(c.NewErrorAt, c.Since)))
+	return fmt.Sprintf(`dead retry --filter "%s&finished_after=%s"`, filter, min(c.Since, cmp.Or(c.NewErrorAt, c.Since)))
 }

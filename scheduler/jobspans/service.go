@@ -86,12 +86,15 @@ func (s *Service) record(ctx context.Context, e *model.Event) {
 	}
 }
 
-// endedBefore reports whether the job already has its span, because it was retried or redriven after
+// endedBefore reports whether the job already has its span, because it was retried after
 // it had finished.
 func (s *Service) endedBefore(ctx context.Context, j *model.Job, id job.EventID) bool {
 	if j.LatestAttemptNumber() <= 1 && j.ReadyAt == max(j.CreatedAt, j.RunAt) {
 		return false // retrying would have changed ReadyAt
 	}
 	events, _ := s.Machine.Feed().JobEvents(ctx, j) // at worst, the span is recorded twice
-	return slices.ContainsFunc(events, func(e model.Event) bool { return e.ID.Less(id) && (e.EndsJob() || e.Type == job.JobRedriven) })
+	if len(events) > 0 && events[0].Type == job.JobRetried {
+		return true // a dead letter can outlive the event that ended it
+	}
+	return slices.ContainsFunc(events, func(e model.Event) bool { return e.ID.Less(id) && e.EndsJob() })
 }

@@ -105,15 +105,15 @@ func waitForOperation(t *testing.T, l *fsmtest.FakeRaftLog, id job.ID) *model.Op
 
 func jobCountsByState(l *fsmtest.FakeRaftLog) [10]int64 { return l.Machine.Stats().Jobs }
 
-// TestRedriveCoversAllJobs redrives more failed jobs than fit in one page or step.
-func TestRedriveCoversAllJobs(t *testing.T) {
+// TestRetryCoversAllJobs retries more failed jobs than fit in one page or step.
+func TestRetryCoversAllJobs(t *testing.T) {
 	testenv.SkipIfShort(t)
 	runTest(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		const n = jobSelectionPageSize + 50
 		ids := createDeadLetters(l, n)
 		submitJobs(l, 7, nil)
-		id := startOperation(t, l, command.StartOperation{Action: job.BulkRedrive, MatchedJobCount: n}, model.JobFilter{})
-		later := createDeadLetters(l, 3) // created after the operation started, so not redriven
+		id := startOperation(t, l, command.StartOperation{Action: job.BulkRetry, MatchedJobCount: n}, model.JobFilter{})
+		later := createDeadLetters(l, 3) // created after the operation started, so not retried
 		o := waitForOperation(t, l, id)
 		if o.State != job.OperationCompleted || o.Done != n || o.Skipped != 0 || o.Failed != 0 {
 			t.Errorf("operation = %+v, want completed with every job done", o)

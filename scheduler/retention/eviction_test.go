@@ -132,9 +132,9 @@ func TestSizeLimitKeepsDependencyOfDeadLetter(t *testing.T) {
 		dependent := s.submit(model.Spec{DependsOn: &job.DependsOn{Jobs: []job.ID{dependency}}})
 		s.MustApply(&command.Cancel{Job: dependency})
 		advanceClock(10 * time.Minute)
-		s.MustApply(&command.Redrive{Jobs: []job.ID{dependent}})
+		s.MustApply(&command.RetryDeadLetters{Jobs: []job.ID{dependent}})
 		if j, err := s.Machine.Job(t.Context(), dependent); err != nil || len(j.WaitingFor) != 1 {
-			t.Fatalf("the redriven job does not wait for its dependency: %+v, %v", j, err)
+			t.Fatalf("the retried job does not wait for its dependency: %+v, %v", j, err)
 		}
 		s.MustApply(&command.Cancel{Job: dependent})
 		advanceClock(10 * time.Minute)

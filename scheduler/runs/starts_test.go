@@ -134,7 +134,7 @@ func TestStepJobCannotBeRetriedDirectly(t *testing.T) {
 		h.failingJobTypes["one"] = true
 		h.startRun("{}")
 		id := h.executePendingJobs()[0].ID
-		results, err := h.Propose(h.t.Context(), command.Item{Command: &command.Retry{Job: id}}, command.Item{Command: &command.Redrive{Jobs: []job.ID{id}}})
+		results, err := h.Propose(h.t.Context(), command.Item{Command: &command.Retry{Job: id}}, command.Item{Command: &command.RetryDeadLetters{Jobs: []job.ID{id}}})
 		if err != nil || results[0].Err == nil || results[0].Err.Code != "job_owned_by_run" {
 			h.t.Errorf("got %+v, %v; want a job_owned_by_run error", results, err)
 		}

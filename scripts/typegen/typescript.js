@@ -6,7 +6,7 @@ import { allowShorthand, document, header, isDuration, refName, selectSchemas, w
 
 /** The schemas that the Node.js SDK sends and receives. Schemas that they refer to are included automatically. */
 const requestSchemas = [
-  ...["Submission", "BatchDefinition", "PauseRequest", "RedriveRequest", "WatchTokenRequest"],
+  ...["Submission", "BatchDefinition", "PauseRequest", "DeadLetterRetryRequest", "WatchTokenRequest"],
   ...["ScheduleDefinition", "SchedulePreviewRequest", "BackfillRequest"],
   ...["RunRequest", "RetryRunRequest", "VoteRequest"],
 ];

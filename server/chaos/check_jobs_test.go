@@ -256,7 +256,7 @@ func (l *jobLifecycle) apply(ev job.Event) string {
 			return fmt.Sprintf("got fence %d, want %d (the open attempt)", ev.Fence, l.openAttemptFence)
 		}
 		l.ended, l.openAttemptFence = true, 0
-	case job.JobRetried, job.JobRedriven:
+	case job.JobRetried:
 		if l.openAttemptFence != 0 {
 			return "the job still has an open attempt"
 		}

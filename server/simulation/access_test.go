@@ -238,7 +238,7 @@ func (s *accessSimulation) sendRandomRequest() {
 	case 7:
 		body := change()
 		body["filter"] = jsonObject{"type": pick(b, accessTypes...)}
-		post("/v1/dead-letters/redrive", body)
+		post("/v1/dead-letters/retry", body)
 	case 8:
 		post("/v1/operations", jsonObject{"action": "set", "filter": jsonObject{"type": pick(b, accessTypes...)}, "set": change()})
 	case 9:

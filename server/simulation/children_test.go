@@ -47,7 +47,7 @@ func (c *childChecker) checkEntry(m *fsm.Machine, events []model.Event) (err err
 }
 
 func (c *childChecker) checkJobEvent(e *model.Event) error {
-	if e.Type == job.JobRetried || e.Type == job.JobRedriven {
+	if e.Type == job.JobRetried {
 		c.retries[e.Job]++
 	}
 	switch at := e.Row.Parent; {

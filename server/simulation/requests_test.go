@@ -257,7 +257,7 @@ var bulkRequests = []weightedGenerator{
 	}},
 	{2, func(g *opBuilder) { g.post("/v1/operations/"+g.idPlaceholder("operation")+"/cancel", nil) }},
 	{4, func(g *opBuilder) {
-		g.post("/v1/dead-letters/redrive", withFields(g.randomDeadLetterSelection(), g.randomFields(30, "queue", g.randomQueue(), "payload", g.randomPayload("work"))))
+		g.post("/v1/dead-letters/retry", withFields(g.randomDeadLetterSelection(), g.randomFields(30, "queue", g.randomQueue(), "payload", g.randomPayload("work"))))
 	}},
 	{2, func(g *opBuilder) { g.post("/v1/dead-letters/purge", g.randomDeadLetterSelection()) }},
 }

@@ -64,7 +64,7 @@ var scenarios = append([]weightedGenerator{
 		g.sleep(time.Second)
 		g.post("/v1/jobs/@job:0/retry", nil)
 		g.sleep(time.Second)
-		g.post("/v1/dead-letters/redrive", jsonObject{"ids": []string{"@job:0"}})
+		g.post("/v1/dead-letters/retry", jsonObject{"ids": []string{"@job:0"}})
 	}},
 	{1, func(g *opBuilder) { // a queue, a type and a limit
 		g.post("/v1/queues/spare/pause", jsonObject{"for": "1s"})

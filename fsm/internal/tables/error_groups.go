@@ -17,7 +17,7 @@ const MaxErrorGroups = 10_000
 const maxEmptyGroups = 200
 
 // ErrorGroupTable keeps a running count of the dead letters in each group, so that the groups can
-// be listed without scanning jobs. A group whose last job is redriven remains as an empty group, so
+// be listed without scanning jobs. A group whose last job is retried remains as an empty group, so
 // that its first failure time and trend continue if the jobs fail again.
 type ErrorGroupTable struct {
 	*rowcache.Table[model.Key, record.DeadLetterGroup]

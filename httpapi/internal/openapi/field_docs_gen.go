@@ -1361,9 +1361,9 @@ var fieldDocs = map[string]string{
 
 	"api.DeadLetterGroup.owned": "How many of the jobs can be retried only through their run or root job.",
 
-	"api.DeadLetterGroup.oldest": "When the error was first seen: the earliest finish time of any job in the group. Jobs that have since been redriven or deleted still count.",
+	"api.DeadLetterGroup.oldest": "When the error was first seen: the earliest finish time of any job in the group. Jobs that have since been retried or deleted still count.",
 
-	"api.DeadLetterGroup.newest": "The latest finish time of any job in the group. Jobs that have since been redriven or deleted still count.",
+	"api.DeadLetterGroup.newest": "The latest finish time of any job in the group. Jobs that have since been retried or deleted still count.",
 
 	"api.DeadLetterGroup.trend": "The number of jobs that entered the group in each of the last 48 hours, oldest first. The first hour starts at trend_since, and the last is the current hour.",
 
@@ -1371,19 +1371,19 @@ var fieldDocs = map[string]string{
 
 	"api.PurgeRequest.dry_run": "Count the matching jobs without changing them.",
 
-	"api.RedriveRequest.ids": "The IDs of the jobs to redrive. Jobs that are not in the dead-letter queue are skipped.",
+	"api.DeadLetterRetryRequest.ids": "The IDs of the jobs to retry. Jobs that are not in the dead-letter queue are skipped.",
 
-	"api.RedriveRequest.payload": "A new payload for all redriven jobs.",
+	"api.DeadLetterRetryRequest.payload": "A new payload for all retried jobs.",
 
-	"api.RedriveRequest.queue": "A new queue for all redriven jobs.",
+	"api.DeadLetterRetryRequest.queue": "A new queue for all retried jobs.",
 
-	"api.RedriveRequest.dry_run": "Count the matching jobs without changing them.",
+	"api.DeadLetterRetryRequest.dry_run": "Count the matching jobs without changing them.",
 
 	"api.DeadLetterResult.matched": "The number of dead letters that matched.",
 
-	"api.DeadLetterResult.owned": "The number of jobs that the dry run of a redrive left out of matched, because they can be retried only through their run or root job.",
+	"api.DeadLetterResult.owned": "The number of jobs that the dry run of a retry left out of matched, because they can be retried only through their run or root job.",
 
-	"api.DeadLetterResult.changed": "The number of jobs that were redriven or purged. It is 0 in a dry run.",
+	"api.DeadLetterResult.changed": "The number of jobs that were retried or purged. It is 0 in a dry run.",
 
 	"api.DeadLetterResult.ids": "The IDs of the first 100 matching jobs.",
 
@@ -1767,11 +1767,11 @@ var fieldDocs = map[string]string{
 
 	"api.NamespaceQuotas.quotas": "Every quota, including those that are not set.",
 
-	"api.OperationRequest.action": "The action to apply to each job. The cancel action also asks running jobs to stop. The retry and redrive actions apply to dead letters unless the filter specifies other states. The delete action applies to finished jobs, and the set action edits waiting jobs.",
+	"api.OperationRequest.action": "The action to apply to each job. The cancel action also asks running jobs to stop. The retry and retry actions apply to dead letters unless the filter specifies other states. The delete action applies to finished jobs, and the set action edits waiting jobs.",
 
 	"api.OperationRequest.filter": "The filter that selects the jobs. {} selects all jobs.",
 
-	"api.OperationRequest.set": "The job fields to change when the action is set or redrive. The redrive action can change only the payload and queue fields.",
+	"api.OperationRequest.set": "The job fields to change when the action is set or retry. The retry action can change only the payload and queue fields.",
 
 	"api.OperationRequest.reason": "The reason for the operation. It is stored with the jobs that the operation cancels.",
 
@@ -1789,7 +1789,7 @@ var fieldDocs = map[string]string{
 
 	"api.OperationPreview.matched": "The number of jobs that currently match.",
 
-	"api.OperationPreview.owned": "The number of jobs that a retry or redrive leaves out of matched, because they can be retried only through their run or root job.",
+	"api.OperationPreview.owned": "The number of jobs that a retry leaves out of matched, because they can be retried only through their run or root job.",
 
 	"api.OperationPreview.matched_is_lower_bound": "True if counting stopped after 2 seconds, so more jobs match than reported.",
 

@@ -18,7 +18,7 @@ import (
 // DeadLetterResource returns the routes and documentation for the dead-letter queue.
 func (h *Handler) DeadLetterResource() rest.Resource {
 	return rest.Resource{
-		Tag: "dead-letters", Doc: "List, redrive and purge jobs in the dead-letter queue.",
+		Tag: "dead-letters", Doc: "List, retry and purge jobs in the dead-letter queue.",
 		Routes: h.deadLetterRoutes(),
 	}
 }
@@ -41,17 +41,17 @@ func (h *Handler) deadLetterRoutes() []rest.Route {
 			Handler:     rest.Out(h.listDeadLetters),
 		},
 		{
-			Pattern: "POST /v1/dead-letters/redrive", OperationID: "redriveDeadLetters", Permission: access.Operate,
-			Summary: "Redrive dead letters",
+			Pattern: "POST /v1/dead-letters/retry", OperationID: "retryDeadLetters", Permission: access.Operate,
+			Summary: "Retry dead letters",
 			Description: "Returns the jobs to the pending state with a full set of attempts. You can also replace their payload and queue. " +
 				"You cannot replace the payload of a job that has saved durable steps or a checkpoint (409, job_has_progress).",
 			Params:           dryRunParams,
 			MaxBodyBytes:     rest.MaxSubmissionBodyBytes,
-			RequestBodyType:  reflect.TypeFor[api.RedriveRequest](),
+			RequestBodyType:  reflect.TypeFor[api.DeadLetterRetryRequest](),
 			SuccessResponses: responses,
 			ErrorStatuses:    []int{http.StatusConflict},
-			CurlExample:      `"$ORRERY/v1/dead-letters/redrive?dry_run=true" --json '{"filter":{"type":"email.send"}}'`,
-			Handler:          rest.Raw(h.redriveDeadLetters),
+			CurlExample:      `"$ORRERY/v1/dead-letters/retry?dry_run=true" --json '{"filter":{"type":"email.send"}}'`,
+			Handler:          rest.Raw(h.retryDeadLetters),
 		},
 		{
 			Pattern: "POST /v1/dead-letters/purge", OperationID: "purgeDeadLetters", Permission: access.Operate,

@@ -4,5 +4,5 @@
 //
 //   - operations.go: bulk operations, which the leader runs in the background
 //   - dead_letters.go: lists the dead-letter queue
-//   - redrive.go: redrives and purges dead letters
+//   - dead_letter_actions.go: retries and purges dead letters
 package operationapi

@@ -169,7 +169,7 @@ func (h *Handler) startOperation(x *rest.Exchange) error {
 // previewOperation responds with the number of jobs that c would change.
 func (h *Handler) previewOperation(x *rest.Exchange, c *command.StartOperation, f model.JobFilter) (err error) {
 	p := &api.OperationPreview{DryRun: true, Action: c.Action, Filter: c.Filter, MatchedIsLowerBound: c.TotalIsLowerBound}
-	if c.Action == job.BulkRetry || c.Action == job.BulkRedrive {
+	if c.Action == job.BulkRetry {
 		f.Owned = true
 		if p.Owned, _, err = h.Machine.Query().CountJobsWithin(x.Context(), f, countJobsTimeout); err != nil {
 			return err
@@ -229,18 +229,18 @@ func validateAndRestrictOperation(c *command.StartOperation, f *model.JobFilter,
 	bad := func(pointer, format string, args ...any) error {
 		return rest.InvalidField("invalid_value", pointer, fmt.Sprintf(format, args...))
 	}
-	redriven := c.JobChange
-	redriven.Queue, redriven.Payload = "", nil
+	otherChanges := c.JobChange
+	otherChanges.Queue, otherChanges.Payload = "", nil
 	switch {
 	case c.Action == 0:
-		return bad("/action", "is required; use cancel, retry, redrive, delete or set")
+		return bad("/action", "is required; use cancel, retry, delete or set")
 	case f == nil:
 		return bad("/filter", "is required; use {} to select all jobs")
 	case c.Action == job.BulkSet && c.JobChange.IsZero():
 		return bad("/set", "is required for the set action; specify the fields to change")
-	case c.Action == job.BulkRedrive && !redriven.IsZero():
-		return bad("/set", "may contain only payload and queue for the redrive action")
-	case c.Action != job.BulkSet && c.Action != job.BulkRedrive && !c.JobChange.IsZero():
+	case c.Action == job.BulkRetry && !otherChanges.IsZero():
+		return bad("/set", "may contain only payload and queue for the retry action")
+	case c.Action != job.BulkSet && c.Action != job.BulkRetry && !c.JobChange.IsZero():
 		return bad("/set", "is not allowed with the %s action", c.Action)
 	}
 	f.Namespace = namespace

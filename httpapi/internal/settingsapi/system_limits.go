@@ -27,7 +27,7 @@ func httpRequestLimits() []job.SystemLimit {
 		{Name: "filter_text", Value: rest.MaxSearchTextBytes, Unit: job.UnitSize, Description: "The maximum length of a search string."},
 		{Name: "reason", Value: rest.MaxReasonBytes, Unit: job.UnitSize, Description: "The maximum length of the reason given for an action."},
 		{Name: "request_id", Value: rest.MaxRequestIDBytes, Unit: job.UnitSize, Description: "The maximum length of the " + rest.RequestIDHeader + " header."},
-		{Name: "selected", Value: operationapi.MaxDeadLetterIDsPerRequest, Unit: job.UnitCount, Description: "The maximum number of job IDs in a request to redrive or purge dead letters."},
+		{Name: "selected", Value: operationapi.MaxDeadLetterIDsPerRequest, Unit: job.UnitCount, Description: "The maximum number of job IDs in a request to retry or purge dead letters."},
 		{Name: "wait", Value: int64(job.DurationOf(rest.MaxWait)), Unit: job.UnitDuration, Description: "The maximum time that a request can wait for a job."},
 	}
 }

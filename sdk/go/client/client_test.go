@@ -156,12 +156,12 @@ func TestQueuesAndDeadLetters(t *testing.T) {
 	if a, err := s.client.Purge(t.Context(), client.DeadLetterSelection{Filter: &client.Filter{}, DryRun: true}); err != nil || a.Matched != 2 {
 		t.Fatalf("Purge() dry run = %+v, %v; want 2 matched", a, err)
 	}
-	if a, err := s.client.Redrive(t.Context(), client.DeadLetterSelection{IDs: []job.ID{3, 4}}); err != nil || a.Changed != 2 {
-		t.Fatalf("Redrive() = %+v, %v; want 2 changed", a, err)
+	if a, err := s.client.RetryDeadLetters(t.Context(), client.DeadLetterSelection{IDs: []job.ID{3, 4}}); err != nil || a.Changed != 2 {
+		t.Fatalf("RetryDeadLetters() = %+v, %v; want 2 changed", a, err)
 	}
 	want := []string{
 		"GET /v1/queues ", `POST /v1/queues/a%2Fb/pause {"reason":"deploy"}`, "DELETE /v1/queues/a%2Fb ", "GET /v1/dead-letters ",
-		`POST /v1/dead-letters/purge {"filter":{}}`, `POST /v1/dead-letters/redrive {"ids":[3,4]}`,
+		`POST /v1/dead-letters/purge {"filter":{}}`, `POST /v1/dead-letters/retry {"ids":[3,4]}`,
 	}
 	for i, c := range s.requests() {
 		if got := c.method + " " + c.path + " " + c.body; got != want[i] {

@@ -13,7 +13,7 @@ func TestInvalidFilterIsNotSent(t *testing.T) {
 		s := newFakeServer(t)
 		c, ctx, errs := s.client, t.Context(), map[string]error{}
 		_, errs["Purge"] = c.Purge(ctx, client.DeadLetterSelection{Filter: &f})
-		_, errs["Redrive"] = c.Redrive(ctx, client.DeadLetterSelection{Filter: &f})
+		_, errs["RetryDeadLetters"] = c.RetryDeadLetters(ctx, client.DeadLetterSelection{Filter: &f})
 		_, errs["StartOperation"] = c.StartOperation(ctx, client.Bulk{Action: job.BulkDelete, Filter: f})
 		_, errs["PreviewOperation"] = c.PreviewOperation(ctx, client.Bulk{Action: job.BulkDelete, Filter: f})
 		_, errs["DeadLetters"] = c.DeadLetters(ctx, client.DeadLetterOptions{Filter: f})

@@ -28,7 +28,7 @@ type Bulk struct {
 	// operation matches jobs in every state that the action applies to. The exception is
 	// [job.BulkRetry], which then matches only jobs in the dead-letter queue.
 	Filter Filter
-	// Set holds the changes that [job.BulkSet] applies. [job.BulkRedrive] uses only Set.Payload and
+	// Set holds the changes that [job.BulkSet] applies. [job.BulkRetry] uses only Set.Payload and
 	// Set.Queue.
 	Set api.JobPatch
 	// Reason is stored with each job that the operation cancels.

@@ -33,12 +33,12 @@ func TestEditAndDeleteJob(t *testing.T) {
 func TestOperations(t *testing.T) {
 	s := newFakeServer(t,
 		respondWith(200, `{"dry_run":true,"filter":"state=failed","matched":12,"matched_is_lower_bound":true}`),
-		respondWith(202, `{"id":9,"action":"redrive","filter":"state=failed","state":"running","total":12,"progress":0}`),
-		respondWith(200, `{"operations":[{"id":9,"action":"redrive","state":"running","done":6,"progress":50}]}`),
-		respondWith(200, `{"id":9,"action":"redrive","state":"completed","done":11,"failed":1,"errors":[{"job":3,"message":"no"}],"progress":100}`),
-		respondWith(200, `{"id":9,"action":"redrive","state":"cancelled"}`),
+		respondWith(202, `{"id":9,"action":"retry","filter":"state=failed","state":"running","total":12,"progress":0}`),
+		respondWith(200, `{"operations":[{"id":9,"action":"retry","state":"running","done":6,"progress":50}]}`),
+		respondWith(200, `{"id":9,"action":"retry","state":"completed","done":11,"failed":1,"errors":[{"job":3,"message":"no"}],"progress":100}`),
+		respondWith(200, `{"id":9,"action":"retry","state":"cancelled"}`),
 	)
-	bulk := client.Bulk{Action: job.BulkRedrive, Filter: client.Filter{States: []job.State{job.Failed}}, Set: api.JobPatch{Queue: "again"}, PerSecond: 100}
+	bulk := client.Bulk{Action: job.BulkRetry, Filter: client.Filter{States: []job.State{job.Failed}}, Set: api.JobPatch{Queue: "again"}, PerSecond: 100}
 	if p, err := s.client.PreviewOperation(t.Context(), bulk); err != nil || p.Matched != 12 || !p.MatchedIsLowerBound {
 		t.Fatalf("PreviewOperation() = %+v, %v; want at least 12 matched", p, err)
 	}
@@ -54,7 +54,7 @@ func TestOperations(t *testing.T) {
 	if o, err := s.client.CancelOperation(t.Context(), 9); err != nil || o.State != job.OperationCancelled {
 		t.Fatalf("CancelOperation() = %+v, %v; want a cancelled operation", o, err)
 	}
-	body := `{"action":"redrive","filter":{"state":"failed"},"set":{"queue":"again"},"per_second":100}`
+	body := `{"action":"retry","filter":{"state":"failed"},"set":{"queue":"again"},"per_second":100}`
 	want := []string{
 		"POST /v1/operations?dry_run=true " + body, "POST /v1/operations? " + body, "GET /v1/operations? ",
 		"GET /v1/operations/9?wait=1m ", "POST /v1/operations/9/cancel? ",

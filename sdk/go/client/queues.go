@@ -84,7 +84,7 @@ func (c *Client) DeadLetters(ctx context.Context, opts DeadLetterOptions) (*api.
 type DeadLetterSelection struct {
 	IDs    []job.ID
 	Filter *Filter
-	// Payload and Queue, if set, replace the payload and queue of each job that [Client.Redrive]
+	// Payload and Queue, if set, replace the payload and queue of each job that [Client.RetryDeadLetters]
 	// runs again.
 	Payload any
 	Queue   string
@@ -92,10 +92,10 @@ type DeadLetterSelection struct {
 	DryRun bool
 }
 
-// Redrive moves the selected jobs out of the dead-letter queue and runs them again with a full set
+// RetryDeadLetters moves the selected jobs out of the dead-letter queue and runs them again with a full set
 // of attempts.
-func (c *Client) Redrive(ctx context.Context, s DeadLetterSelection) (api.DeadLetterResult, error) {
-	return c.deadLetterAction(ctx, "redrive", s)
+func (c *Client) RetryDeadLetters(ctx context.Context, s DeadLetterSelection) (api.DeadLetterResult, error) {
+	return c.deadLetterAction(ctx, "retry", s)
 }
 
 // Purge permanently removes the selected jobs from the dead-letter queue.
@@ -107,7 +107,7 @@ func (c *Client) deadLetterAction(ctx context.Context, verb string, s DeadLetter
 	if _, ok := s.Payload.([]byte); ok {
 		return api.DeadLetterResult{}, errors.New("a new payload cannot be binary; for encoded JSON, use json.RawMessage")
 	}
-	body := api.RedriveRequest{IDs: s.IDs, Payload: s.Payload, Queue: s.Queue}
+	body := api.DeadLetterRetryRequest{IDs: s.IDs, Payload: s.Payload, Queue: s.Queue}
 	if s.Filter != nil {
 		var err error
 		if body.Filter, err = s.Filter.body(); err != nil {

@@ -170,7 +170,7 @@ export interface components {
              */
             when_full?: "queue" | "drop" | "cancel_oldest" | "keep_newest";
         };
-        RedriveRequest: {
+        DeadLetterRetryRequest: {
             /** @description Count the matching jobs without changing them. */
             dry_run?: boolean;
             /** @description The filter parameters of GET /v1/jobs, as an object or as a query string such as type=a&queue=b. */
@@ -215,11 +215,11 @@ export interface components {
                 /** @description Only jobs of one of these types. */
                 type?: string | string[];
             } | string;
-            /** @description The IDs of the jobs to redrive. Jobs that are not in the dead-letter queue are skipped. */
+            /** @description The IDs of the jobs to retry. Jobs that are not in the dead-letter queue are skipped. */
             ids?: AnyID[];
-            /** @description A new payload for all redriven jobs. */
+            /** @description A new payload for all retried jobs. */
             payload?: unknown;
-            /** @description A new queue for all redriven jobs. */
+            /** @description A new queue for all retried jobs. */
             queue?: string;
         };
         RetryPolicy: {
@@ -664,7 +664,7 @@ export const fieldKinds: Record<string, Record<string, string>> = {
     "Rate": {
         "per": "duration"
     },
-    "RedriveRequest": {
+    "DeadLetterRetryRequest": {
         "ids": "id"
     },
     "RetryPolicy": {

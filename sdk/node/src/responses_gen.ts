@@ -600,13 +600,13 @@ export interface components {
             message?: string;
             /**
              * Format: date-time
-             * @description The latest finish time of any job in the group. Jobs that have since been redriven or deleted still count.
+             * @description The latest finish time of any job in the group. Jobs that have since been retried or deleted still count.
              * @example 2027-01-31T08:00:00.000Z
              */
             newest: string;
             /**
              * Format: date-time
-             * @description When the error was first seen: the earliest finish time of any job in the group. Jobs that have since been redriven or deleted still count.
+             * @description When the error was first seen: the earliest finish time of any job in the group. Jobs that have since been retried or deleted still count.
              * @example 2027-01-31T08:00:00.000Z
              */
             oldest: string;
@@ -622,7 +622,7 @@ export interface components {
         DeadLetterResult: {
             /**
              * Format: int64
-             * @description The number of jobs that were redriven or purged. It is 0 in a dry run.
+             * @description The number of jobs that were retried or purged. It is 0 in a dry run.
              */
             changed: number;
             dry_run: boolean;
@@ -637,7 +637,7 @@ export interface components {
             operation?: components["schemas"]["Operation"];
             /**
              * Format: int64
-             * @description The number of jobs that the dry run of a redrive left out of matched, because they can be retried only through their run or root job.
+             * @description The number of jobs that the dry run of a retry left out of matched, because they can be retried only through their run or root job.
              */
             owned?: number;
         };
@@ -1129,7 +1129,7 @@ export interface components {
              * @description The action to apply to each job.
              * @enum {string}
              */
-            action: "cancel" | "retry" | "redrive" | "delete" | "set";
+            action: "cancel" | "retry" | "retry" | "delete" | "set";
             /**
              * Format: date-time
              * @description The time at which the operation was started.

@@ -40,7 +40,7 @@ const signatures: [target: object, methods: string, ...args: unknown[]][] = [
 	[client.batches, "add", "1", [job]],
 	[client.batches, "close cancel get wait", "1"],
 	[client.deadLetters, "list summary"],
-	[client.deadLetters, "redrive purge", { filter: {} }],
+	[client.deadLetters, "retry purge", { filter: {} }],
 	[client.queues, "list"],
 	[client.queues, "get pause resume delete", "name"],
 	[client.queues, "setRetention", "name", "1h"],
@@ -135,7 +135,7 @@ it("aborts many waits with one signal and one listener", async () => {
 });
 
 it("rejects an unknown option, or sends it for the node to validate, in every method", async () => {
-	const sentToNode = /\.(enqueue|list|summary|items|start|plan|approve|reject|backfill|redrive|purge)$|Runs.retry|(Queues|Schedules).pause/;
+	const sentToNode = /\.(enqueue|list|summary|items|start|plan|approve|reject|backfill|purge)$|(Runs|DeadLetters).retry|(Queues|Schedules).pause/;
 	for (const { label, args, call } of methods) {
 		await assert.rejects(call(...args, { misspelled: 1 }), sentToNode.test(label) ? /misspelled|OrreryError/ : /unknown option "misspelled"/, label);
 	}

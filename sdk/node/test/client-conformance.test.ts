@@ -49,7 +49,7 @@ it("manages dead letters", async () => {
 	assert.equal((await deadLetters.purge({ ids: [] })).matched, 0);
 	assert.equal((await deadLetters.purge({ filter: {} }, { dry_run: true })).matched, 2);
 	assert.deepEqual((await deadLetters.purge({ filter: { metadata: { n: "1" }, created_after: new Date("2020-01-01") } })).ids, [first.id]);
-	assert.equal((await deadLetters.redrive({ ids: [second.id] }, { queue: "again" })).changed, 1);
+	assert.equal((await deadLetters.retry({ ids: [second.id] }, { queue: "again" })).changed, 1);
 	assert.equal((await client.get(second.id)).queue, "again");
 });
 

@@ -220,10 +220,10 @@ describe("a stored job that cannot be read", () => {
 	});
 });
 
-describe("deadLetters.redrive", () => {
+describe("deadLetters.retry", () => {
 	it("rejects a binary payload", async () => {
 		const client = new Client({ addrs: "http://127.0.0.1:1" });
-		await assert.rejects(client.deadLetters.redrive({ ids: ["1"] }, { payload: new Uint8Array(2) }), TypeError);
+		await assert.rejects(client.deadLetters.retry({ ids: ["1"] }, { payload: new Uint8Array(2) }), TypeError);
 	});
 });
 

@@ -74,7 +74,7 @@ def dead_letters(client: Client) -> None:
     with pytest.raises(ValueError, match="type is empty"):
         client.purge({"type": []})
     assert client.purge({"type": ["fail", "other"], "metadata": {"n": "1"}, "created_after": HOUR}).ids == [first.id]
-    assert client.redrive([second.id], queue="again").changed == 1
+    assert client.retry_dead_letters([second.id], queue="again").changed == 1
     assert client.get(second.id).queue == "again"
 
 

@@ -120,7 +120,7 @@ def test_corrupt_download_leaves_no_file(connect: Connect, proxy: Proxy, tmp_pat
     assert (error.value.code, list(tmp_path.iterdir())) == ("checksum_mismatch", [])
 
 
-@pytest.mark.parametrize("method", ["purge", "redrive"])
+@pytest.mark.parametrize("method", ["purge", "retry_dead_letters"])
 @pytest.mark.parametrize("id", [42, "42", b"42"])
 def test_dead_letter_actions_reject_a_single_id(method: str, id: object) -> None:
     with pytest.raises(TypeError, match=rf"use {method}\(\[id\]\)"):

@@ -1649,13 +1649,13 @@ export interface components {
             message?: string;
             /**
              * Format: date-time
-             * @description The latest finish time of any job in the group. Jobs that have since been redriven or deleted still count.
+             * @description The latest finish time of any job in the group. Jobs that have since been retried or deleted still count.
              * @example 2027-01-31T08:00:00.000Z
              */
             newest: string;
             /**
              * Format: date-time
-             * @description When the error was first seen: the earliest finish time of any job in the group. Jobs that have since been redriven or deleted still count.
+             * @description When the error was first seen: the earliest finish time of any job in the group. Jobs that have since been retried or deleted still count.
              * @example 2027-01-31T08:00:00.000Z
              */
             oldest: string;
@@ -1671,7 +1671,7 @@ export interface components {
         DeadLetterResult: {
             /**
              * Format: int64
-             * @description The number of jobs that were redriven or purged. It is 0 in a dry run.
+             * @description The number of jobs that were retried or purged. It is 0 in a dry run.
              */
             changed: number;
             dry_run: boolean;
@@ -1686,7 +1686,7 @@ export interface components {
             operation?: components["schemas"]["Operation"];
             /**
              * Format: int64
-             * @description The number of jobs that the dry run of a redrive left out of matched, because they can be retried only through their run or root job.
+             * @description The number of jobs that the dry run of a retry left out of matched, because they can be retried only through their run or root job.
              */
             owned?: number;
         };
@@ -3050,7 +3050,7 @@ export interface components {
              * @description The action to apply to each job.
              * @enum {string}
              */
-            action: "cancel" | "retry" | "redrive" | "delete" | "set";
+            action: "cancel" | "retry" | "retry" | "delete" | "set";
             /**
              * Format: date-time
              * @description The time at which the operation was started.
@@ -3143,7 +3143,7 @@ export interface components {
              * @description The action that would be applied to each job.
              * @enum {string}
              */
-            action: "cancel" | "retry" | "redrive" | "delete" | "set";
+            action: "cancel" | "retry" | "retry" | "delete" | "set";
             /** @description Always true. Nothing was changed. */
             dry_run: boolean;
             /** @description The filter as it would be stored, with explicit states and absolute timestamps. */
@@ -3157,16 +3157,16 @@ export interface components {
             matched_is_lower_bound: boolean;
             /**
              * Format: int64
-             * @description The number of jobs that a retry or redrive leaves out of matched, because they can be retried only through their run or root job.
+             * @description The number of jobs that a retry leaves out of matched, because they can be retried only through their run or root job.
              */
             owned?: number;
         };
         OperationRequest: {
             /**
-             * @description The action to apply to each job. The cancel action also asks running jobs to stop. The retry and redrive actions apply to dead letters unless the filter specifies other states. The delete action applies to finished jobs, and the set action edits waiting jobs.
+             * @description The action to apply to each job. The cancel action also asks running jobs to stop. The retry and retry actions apply to dead letters unless the filter specifies other states. The delete action applies to finished jobs, and the set action edits waiting jobs.
              * @enum {string}
              */
-            action: "cancel" | "retry" | "redrive" | "delete" | "set";
+            action: "cancel" | "retry" | "retry" | "delete" | "set";
             /** @description Count the matching jobs without changing them. */
             dry_run?: boolean;
             /** @description The filter that selects the jobs. {} selects all jobs. */
@@ -3218,7 +3218,7 @@ export interface components {
             per_second?: number;
             /** @description The reason for the operation. It is stored with the jobs that the operation cancels. */
             reason?: string;
-            /** @description The job fields to change when the action is set or redrive. The redrive action can change only the payload and queue fields. */
+            /** @description The job fields to change when the action is set or retry. The retry action can change only the payload and queue fields. */
             set?: components["schemas"]["JobPatch"];
         };
         OutdatedType: {
@@ -3640,7 +3640,7 @@ export interface components {
             /** @description The reason for the action. */
             reason?: string;
         };
-        RedriveRequest: {
+        DeadLetterRetryRequest: {
             /** @description Count the matching jobs without changing them. */
             dry_run?: boolean;
             /** @description The filter parameters of GET /v1/jobs, as an object or as a query string such as type=a&queue=b. */
@@ -3685,11 +3685,11 @@ export interface components {
                 /** @description Only jobs of one of these types. */
                 type?: string | string[];
             } | string;
-            /** @description The IDs of the jobs to redrive. Jobs that are not in the dead-letter queue are skipped. */
+            /** @description The IDs of the jobs to retry. Jobs that are not in the dead-letter queue are skipped. */
             ids?: number[];
-            /** @description A new payload for all redriven jobs. */
+            /** @description A new payload for all retried jobs. */
             payload?: unknown;
-            /** @description A new queue for all redriven jobs. */
+            /** @description A new queue for all retried jobs. */
             queue?: string;
         };
         RemoveRequest: {

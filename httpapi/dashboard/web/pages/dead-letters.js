@@ -74,7 +74,7 @@ function toastResult(response, verb) {
  * Opens a form that retries the matching jobs, optionally with a different payload or queue.
  * @param {Query} filter
  */
-async function redriveWithChanges(filter) {
+async function retryWithChanges(filter) {
   try {
     const { jobs, total, owned = 0 } = await get("/v1/dead-letters", { ...filter, limit: 1 });
     const response = await openFormDialog({
@@ -89,10 +89,10 @@ async function redriveWithChanges(filter) {
       },
       value: total === 1 ? { payload: jobs[0]?.payload } : {},
       yes: "Retry",
-      call: (value) => ({ method: "POST", path: "/v1/dead-letters/redrive", body: { filter, ...value } }),
+      call: (value) => ({ method: "POST", path: "/v1/dead-letters/retry", body: { filter, ...value } }),
       cli: ({ payload, queue }) => [
         "dead",
-        "redrive",
+        "retry",
         ...filterFlags(filter),
         ...cliFlags({ payload, to_queue: queue }),
       ],
@@ -156,7 +156,7 @@ export default function DeadLetters({ query }) {
   const owned = all.data?.owned ?? 0;
   const unavailable = !all.data?.total_is_lower_bound && owned >= total && ownerAdvice;
   const which = filterFlags(filter);
-  const redrive = { method: "POST", path: "/v1/dead-letters/redrive", body: { filter } };
+  const retry = { method: "POST", path: "/v1/dead-letters/retry", body: { filter } };
   return html`<${PageHeader} title="Dead-letter queue" note=${all.data && `${formatCount(total, "job")}${all.data.total_is_lower_bound ? " or more" : ""} failed with no attempts left`}>
       ${
         total > 0 &&
@@ -168,17 +168,17 @@ export default function DeadLetters({ query }) {
               needs: "operate",
               primary: true,
               confirm: `${formatCount(total - owned, "job")} will be retried without changes.${skipNotice(owned)}`,
-              call: redrive,
-              cli: ["dead", "redrive", ...which],
+              call: retry,
+              cli: ["dead", "retry", ...which],
               then: (/** @type {any} */ a) => toastResult(a, "retried"),
             },
             {
               label: "Retry with changes",
               unavailable,
               needs: "operate",
-              call: redrive,
-              cli: ["dead", "redrive", ...which, "--payload", "@payload.json"],
-              run: () => void redriveWithChanges(filter),
+              call: retry,
+              cli: ["dead", "retry", ...which, "--payload", "@payload.json"],
+              run: () => void retryWithChanges(filter),
             },
             {
               label: "Delete",
@@ -220,7 +220,7 @@ const retryGroup = (group, filter) =>
     confirm: `This retries the matching ${group.type} jobs that failed with an error like "${group.message ?? group.error_kind}".${skipNotice(group.owned)}`,
     call: {
       method: "POST",
-      path: "/v1/dead-letters/redrive",
+      path: "/v1/dead-letters/retry",
       body: { filter: { ...filter, error_group: group.error_group } },
     },
     then: (response) => toastResult(response, "retried"),

@@ -142,7 +142,7 @@ func TestClientDoesNotSendLossyValues(t *testing.T) {
 		errorOf(c.StartRun(ctx, "w", v, client.RunOptions{})),
 		errorOf(client.Invoke[any](ctx, c, "t", v, client.CallOptions{})),
 		errorOf(client.Invoke[any](ctx, c, "t", []byte{1}, client.CallOptions{Input: http.NoBody})),
-		errorOf(c.Redrive(ctx, client.DeadLetterSelection{IDs: []job.ID{1}, Payload: []byte{1}})),
+		errorOf(c.RetryDeadLetters(ctx, client.DeadLetterSelection{IDs: []job.ID{1}, Payload: []byte{1}})),
 		errorOf(api.JobPatch{Payload: []byte{1}}.MarshalJSON()),
 	} {
 		if err == nil {

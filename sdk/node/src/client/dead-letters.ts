@@ -17,8 +17,8 @@ export interface PurgeOptions extends Abortable {
 	dry_run?: boolean;
 }
 
-/** Options for redriving dead letters. */
-export interface RedriveOptions extends PurgeOptions {
+/** Options for retrying dead letters. */
+export interface DeadLetterRetryOptions extends PurgeOptions {
 	/** Moves the jobs to this queue. */
 	queue?: string;
 	/** Replaces the payload of every selected job with a JSON value. `null` leaves the payloads unchanged. */
@@ -49,11 +49,11 @@ export class DeadLetters {
 	 * Runs dead letters again with a full set of attempts. If the result has an `operation`, the work
 	 * continues in the background.
 	 */
-	async redrive(selection: DeadLetterSelection, options: RedriveOptions = {}): Promise<DeadLetterResult> {
+	async retry(selection: DeadLetterSelection, options: DeadLetterRetryOptions = {}): Promise<DeadLetterResult> {
 		if (options.payload instanceof Uint8Array) {
-			throw new TypeError("redrive cannot set a binary payload: pass a JSON value, or submit a new job");
+			throw new TypeError("retry cannot set a binary payload: pass a JSON value, or submit a new job");
 		}
-		return this.#apply("redrive", selection, options);
+		return this.#apply("retry", selection, options);
 	}
 
 	/** Permanently deletes dead letters. If the result has an `operation`, the work continues in the background. */
@@ -61,7 +61,7 @@ export class DeadLetters {
 		return this.#apply("purge", selection, options);
 	}
 
-	async #apply(action: string, selection: DeadLetterSelection, { signal, ...options }: RedriveOptions): Promise<DeadLetterResult> {
+	async #apply(action: string, selection: DeadLetterSelection, { signal, ...options }: DeadLetterRetryOptions): Promise<DeadLetterResult> {
 		signal?.throwIfAborted();
 		const { ids, filter } = selection;
 		if (Object.keys(selection).length !== 1 || !(Array.isArray(ids) || (filter && typeof filter === "object"))) {
@@ -70,7 +70,7 @@ export class DeadLetters {
 		if (ids?.length === 0) {
 			return { matched: 0, changed: 0, ids: [], dry_run: options.dry_run ?? false };
 		}
-		const body = requestBody("RedriveRequest", { ...options, ids, filter: filter && filterBody(filter) });
+		const body = requestBody("DeadLetterRetryRequest", { ...options, ids, filter: filter && filterBody(filter) });
 		return this.#api.post(`/v1/dead-letters/${action}`, { signal }, body);
 	}
 }

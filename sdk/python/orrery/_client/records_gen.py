@@ -284,11 +284,11 @@ class DeadLetterGroup(Record):
     message: str | None
     """The error message of the newest job in the group."""
     newest: datetime
-    """The latest finish time of any job in the group. Jobs that have since been redriven or deleted still
+    """The latest finish time of any job in the group. Jobs that have since been retried or deleted still
     count."""
     oldest: datetime
     """When the error was first seen: the earliest finish time of any job in the group. Jobs that have since
-    been redriven or deleted still count."""
+    been retried or deleted still count."""
     owned: int | None
     """How many of the jobs can be retried only through their run or root job."""
     trend: list[int]
@@ -299,7 +299,7 @@ class DeadLetterGroup(Record):
 
 class DeadLetterResult(Record):
     changed: int
-    """The number of jobs that were redriven or purged. It is 0 in a dry run."""
+    """The number of jobs that were retried or purged. It is 0 in a dry run."""
     dry_run: bool
     ids: list[int]
     """The IDs of the first 100 matching jobs."""
@@ -309,7 +309,7 @@ class DeadLetterResult(Record):
     """The bulk operation that processes the jobs in the background. Present only if many jobs match. When
     it is present, the changed field is 0 and the ids field is empty."""
     owned: int | None
-    """The number of jobs that the dry run of a redrive left out of matched, because they can be retried
+    """The number of jobs that the dry run of a retry left out of matched, because they can be retried
     only through their run or root job."""
 
 
@@ -655,7 +655,7 @@ class NextTicks(Record):
 
 
 class Operation(Record):
-    action: Literal["cancel", "retry", "redrive", "delete", "set"]
+    action: Literal["cancel", "retry", "retry", "delete", "set"]
     """The action to apply to each job."""
     created_at: datetime
     """The time at which the operation was started."""

@@ -56,7 +56,7 @@ class QueueMethods(BaseClient):
         query = {**filter_query(filter), "limit": limit, "cursor": cursor}
         return DeadLetters(await self._send("GET", "/v1/dead-letters", query=query))
 
-    async def redrive(
+    async def retry_dead_letters(
         self, jobs: Sequence[int] | JobFilter, *, queue: str | None = None, payload: Any = None, dry_run: bool = False
     ) -> DeadLetterResult:
         """Runs dead-letter jobs again with a full set of attempts.
@@ -70,10 +70,10 @@ class QueueMethods(BaseClient):
             payload: A new JSON payload for the jobs.
             dry_run: Counts the jobs without changing them.
         """
-        return await self._dead_letter_action("redrive", jobs, {"queue": queue, "payload": payload, "dry_run": dry_run})
+        return await self._dead_letter_action("retry", jobs, {"queue": queue, "payload": payload, "dry_run": dry_run})
 
     async def purge(self, jobs: Sequence[int] | JobFilter, *, dry_run: bool = False) -> DeadLetterResult:
-        """Permanently deletes dead-letter jobs. See redrive() for the arguments."""
+        """Permanently deletes dead-letter jobs. See retry_dead_letters() for the arguments."""
         return await self._dead_letter_action("purge", jobs, {"dry_run": dry_run})
 
     async def _dead_letter_action(

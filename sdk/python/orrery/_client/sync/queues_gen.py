@@ -58,7 +58,7 @@ class QueueMethods(BaseClient):
         query = {**filter_query(filter), "limit": limit, "cursor": cursor}
         return DeadLetters(self._send("GET", "/v1/dead-letters", query=query))
 
-    def redrive(
+    def retry(
         self, jobs: Sequence[int] | JobFilter, *, queue: str | None = None, payload: Any = None, dry_run: bool = False
     ) -> DeadLetterResult:
         """Runs dead-letter jobs again with a full set of attempts.
@@ -72,10 +72,10 @@ class QueueMethods(BaseClient):
             payload: A new JSON payload for the jobs.
             dry_run: Counts the jobs without changing them.
         """
-        return self._dead_letter_action("redrive", jobs, {"queue": queue, "payload": payload, "dry_run": dry_run})
+        return self._dead_letter_action("retry", jobs, {"queue": queue, "payload": payload, "dry_run": dry_run})
 
     def purge(self, jobs: Sequence[int] | JobFilter, *, dry_run: bool = False) -> DeadLetterResult:
-        """Permanently deletes dead-letter jobs. See redrive() for the arguments."""
+        """Permanently deletes dead-letter jobs. See retry() for the arguments."""
         return self._dead_letter_action("purge", jobs, {"dry_run": dry_run})
 
     def _dead_letter_action(

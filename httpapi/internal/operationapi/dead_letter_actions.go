@@ -19,7 +19,7 @@ import (
 	"github.com/orrery-io/orrery/scheduler/admission"
 )
 
-// deadLetterRequest is a decoded redrive or purge request.
+// deadLetterRequest is a decoded retry or purge request.
 type deadLetterRequest struct {
 	action            job.BulkAction
 	jobIDs            []job.ID
@@ -30,7 +30,7 @@ type deadLetterRequest struct {
 }
 
 // selectsAfter reports whether id follows last in the order of selection. Listed IDs are ascending. A
-// filter selects the newest jobs first, so a retry does not reach jobs that were submitted meanwhile.
+// filter selects the newest jobs first, so a resent request does not reach jobs that were submitted meanwhile.
 func (r *deadLetterRequest) selectsAfter(id, last job.ID) bool {
 	if r.hasIDs {
 		return id > last
@@ -51,10 +51,10 @@ func (r *deadLetterRequest) admitEdit(edit *admission.EditAdmitter, j *model.Job
 	return submission.AdmitEdit(edit, j)
 }
 
-// MaxDeadLetterIDsPerRequest is the maximum number of job IDs in a redrive or purge request.
+// MaxDeadLetterIDsPerRequest is the maximum number of job IDs in a retry or purge request.
 const MaxDeadLetterIDsPerRequest = 10_000
 
-// readDeadLetterRequest decodes a redrive or purge request. For a redrive, the body may
+// readDeadLetterRequest decodes a retry or purge request. For a retry, the body may
 // contain a new payload and queue.
 func (h *Handler) readDeadLetterRequest(x *rest.Exchange, action job.BulkAction) (*deadLetterRequest, error) {
 	request := &deadLetterRequest{action: action, dryRun: x.Query.Boolean("dry_run", false)}
@@ -74,7 +74,7 @@ func (h *Handler) readDeadLetterRequest(x *rest.Exchange, action job.BulkAction)
 			request.hasFilter, request.filter = true, jobapi.DecodeFilter(d, p, value, now)
 		}),
 	}
-	if action == job.BulkRedrive {
+	if action == job.BulkRetry {
 		fields = append(fields, rest.FuncField("payload", func(d *rest.Decoder, _ rest.FieldPath, value []byte) {
 			if payloadSize = len(value); payloadSize <= job.MaxPayloadBytes {
 				request.change.Payload = append(job.JSON(nil), value...)
@@ -100,15 +100,15 @@ func (h *Handler) readDeadLetterRequest(x *rest.Exchange, action job.BulkAction)
 	return request, nil
 }
 
-func (h *Handler) redriveDeadLetters(x *rest.Exchange) error {
-	return h.serveDeadLetterAction(x, job.BulkRedrive)
+func (h *Handler) retryDeadLetters(x *rest.Exchange) error {
+	return h.serveDeadLetterAction(x, job.BulkRetry)
 }
 
 func (h *Handler) purgeDeadLetters(x *rest.Exchange) error {
 	return h.serveDeadLetterAction(x, job.BulkDelete)
 }
 
-// Limits of a redrive or purge request.
+// Limits of a retry or purge request.
 const (
 	// MaxDeadLettersPerCommand is the maximum number of jobs that one command changes.
 	MaxDeadLettersPerCommand = 500
@@ -145,7 +145,7 @@ func (r *deadLetterRequest) command(ids []job.ID) command.Command {
 	if r.action == job.BulkDelete {
 		return &command.Delete{Jobs: ids, OnlyDeadLetters: true}
 	}
-	return &command.Redrive{Jobs: ids, NewPayload: r.change.Payload, NewQueue: r.change.Queue}
+	return &command.RetryDeadLetters{Jobs: ids, NewPayload: r.change.Payload, NewQueue: r.change.Queue}
 }
 
 // serveDeadLetterAction changes the selected dead letters. It starts a background operation instead if a
@@ -178,8 +178,8 @@ func (h *Handler) serveDeadLetterAction(x *rest.Exchange, action job.BulkAction)
 
 // proposeChunks proposes a command for each chunk of the selected IDs, and adds the outcomes to result.
 //
-// Each chunk is a part of the request, and a final, empty chunk marks the request as complete. A retry
-// therefore gets the recorded chunks, whichever jobs it has selected, and continues after their last job.
+// Each chunk is a part of the request, and a final, empty chunk marks the request as complete. A resent
+// request therefore gets the recorded chunks, whichever jobs it has selected, and continues after their last job.
 func (h *Handler) proposeChunks(x *rest.Exchange, request *deadLetterRequest, ids []job.ID, rejection error, result *api.DeadLetterResult) error {
 	for part := uint32(0); ; part++ {
 		chunk := ids[:min(len(ids), MaxDeadLettersPerCommand)]
@@ -214,7 +214,7 @@ func addChunk(result *api.DeadLetterResult, ids []job.ID, changed int) {
 func (h *Handler) selectDeadLetters(ctx context.Context, r *deadLetterRequest, result *api.DeadLetterResult) (ids []job.ID, _ error) {
 	edit := h.Admitter.NewEditAdmitter(&r.change)
 	add := func(j *model.Job) error {
-		if r.dryRun && r.action == job.BulkRedrive && j.Owned() {
+		if r.dryRun && r.action == job.BulkRetry && j.Owned() {
 			result.Owned++
 			return nil
 		}
