@@ -39,6 +39,7 @@ const (
 	ConditionCircuitOpen         = "circuit_open"
 	ConditionJobsExpired         = "jobs_expired"
 	ConditionAgentsOffline       = "agents_offline"
+	ConditionAgentsOldCA         = "agents_old_ca"
 	ConditionScheduleFailing     = "schedule_failing"
 	ConditionScheduleMissed      = "schedule_missed"
 	ConditionScheduleOverrunning = "schedule_overrunning"

@@ -36,6 +36,8 @@ type Agent struct {
 	// Identity is the identity that owns the agent's ID. It is "" for an agent that uses a token from
 	// the token file, or no token.
 	Identity string `json:"identity,omitempty" msg:"idn,omitempty"`
+	// TrustedCAs holds the IDs of the cluster keys whose CAs the agent trusts. It is empty without --tls-auto.
+	TrustedCAs []string `json:"trusted_cas,omitempty" msg:"tc,omitempty"`
 
 	Status job.AgentStatus `json:"status" msg:"st"`
 	// Session identifies the agent's latest connection.

@@ -11,8 +11,8 @@ import (
 func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(22)
-	var zb0001Mask uint32 /* 22 bits */
+	zb0001Len := uint32(23)
+	var zb0001Mask uint32 /* 23 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -30,37 +30,41 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Session == "" {
+	if len(z.TrustedCAs) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x800
+		zb0001Mask |= 0x400
 	}
-	if z.Node == "" {
+	if z.Session == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.SessionLogIndex == 0 {
+	if z.Node == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Cordoned == nil {
+	if z.SessionLogIndex == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x8000
+		zb0001Mask |= 0x4000
 	}
-	if z.PinnedOnly == false {
+	if z.Cordoned == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.PendingStop == nil {
+	if z.PinnedOnly == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if len(z.History) == 0 {
+	if z.PendingStop == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
+	if len(z.History) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80000
+	}
 	if z.DisconnectedAt == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x200000
+		zb0001Mask |= 0x400000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -119,20 +123,28 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa3, 0x69, 0x64, 0x6e)
 			o = msgp.AppendString(o, z.Identity)
 		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "tc"
+			o = append(o, 0xa2, 0x74, 0x63)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.TrustedCAs)))
+			for za0003 := range z.TrustedCAs {
+				o = msgp.AppendString(o, z.TrustedCAs[za0003])
+			}
+		}
 		// string "st"
 		o = append(o, 0xa2, 0x73, 0x74)
 		o = msgp.AppendUint8(o, uint8(z.Status))
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "se"
 			o = append(o, 0xa2, 0x73, 0x65)
 			o = msgp.AppendString(o, z.Session)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "no"
 			o = append(o, 0xa2, 0x6e, 0x6f)
 			o = msgp.AppendString(o, z.Node)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "si"
 			o = append(o, 0xa2, 0x73, 0x69)
 			o = msgp.AppendUint64(o, z.SessionLogIndex)
@@ -144,7 +156,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "ServerLabels")
 			return
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "co"
 			o = append(o, 0xa2, 0x63, 0x6f)
 			if z.Cordoned == nil {
@@ -157,12 +169,12 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "po"
 			o = append(o, 0xa2, 0x70, 0x6f)
 			o = msgp.AppendBool(o, z.PinnedOnly)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "or"
 			o = append(o, 0xa2, 0x6f, 0x72)
 			if z.PendingStop == nil {
@@ -175,14 +187,14 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "hi"
 			o = append(o, 0xa2, 0x68, 0x69)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.History)))
-			for za0003 := range z.History {
-				o, err = z.History[za0003].MarshalMsg(o)
+			for za0004 := range z.History {
+				o, err = z.History[za0004].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "History", za0003)
+					err = msgp.WrapError(err, "History", za0004)
 					return
 				}
 			}
@@ -193,7 +205,7 @@ func (z *Agent) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "ca"
 		o = append(o, 0xa2, 0x63, 0x61)
 		o = msgp.AppendInt64(o, int64(z.ConnectedAt))
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "da"
 			o = append(o, 0xa2, 0x64, 0x61)
 			o = msgp.AppendInt64(o, int64(z.DisconnectedAt))
@@ -306,15 +318,34 @@ func (z *Agent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Identity")
 				return
 			}
+		case "tc":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "TrustedCAs")
+				return
+			}
+			if cap(z.TrustedCAs) >= int(zb0004) {
+				z.TrustedCAs = (z.TrustedCAs)[:zb0004]
+			} else {
+				z.TrustedCAs = make([]string, zb0004)
+			}
+			for za0003 := range z.TrustedCAs {
+				z.TrustedCAs[za0003], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "TrustedCAs", za0003)
+					return
+				}
+			}
 		case "st":
 			{
-				var zb0004 uint8
-				zb0004, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0005 uint8
+				zb0005, bts, err = msgp.ReadUint8Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Status")
 					return
 				}
-				z.Status = job.AgentStatus(zb0004)
+				z.Status = job.AgentStatus(zb0005)
 			}
 		case "se":
 			z.Session, bts, err = msgp.ReadStringBytes(bts)
@@ -381,53 +412,53 @@ func (z *Agent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "hi":
-			var zb0005 uint32
-			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0006 uint32
+			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "History")
 				return
 			}
-			if cap(z.History) >= int(zb0005) {
-				z.History = (z.History)[:zb0005]
+			if cap(z.History) >= int(zb0006) {
+				z.History = (z.History)[:zb0006]
 			} else {
-				z.History = make([]job.AgentChange, zb0005)
+				z.History = make([]job.AgentChange, zb0006)
 			}
-			for za0003 := range z.History {
-				bts, err = z.History[za0003].UnmarshalMsg(bts)
+			for za0004 := range z.History {
+				bts, err = z.History[za0004].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "History", za0003)
+					err = msgp.WrapError(err, "History", za0004)
 					return
 				}
 			}
 		case "fs":
 			{
-				var zb0006 int64
-				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0007 int64
+				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "FirstSeenAt")
 					return
 				}
-				z.FirstSeenAt = job.Time(zb0006)
+				z.FirstSeenAt = job.Time(zb0007)
 			}
 		case "ca":
-			{
-				var zb0007 int64
-				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "ConnectedAt")
-					return
-				}
-				z.ConnectedAt = job.Time(zb0007)
-			}
-		case "da":
 			{
 				var zb0008 int64
 				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
+					err = msgp.WrapError(err, "ConnectedAt")
+					return
+				}
+				z.ConnectedAt = job.Time(zb0008)
+			}
+		case "da":
+			{
+				var zb0009 int64
+				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
 					err = msgp.WrapError(err, "DisconnectedAt")
 					return
 				}
-				z.DisconnectedAt = job.Time(zb0008)
+				z.DisconnectedAt = job.Time(zb0009)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -451,7 +482,11 @@ func (z *Agent) Msgsize() (s int) {
 	for za0002 := range z.Queues {
 		s += msgp.StringPrefixSize + len(z.Queues[za0002])
 	}
-	s += 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Version) + 4 + msgp.StringPrefixSize + len(z.Identity) + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Session) + 3 + msgp.StringPrefixSize + len(z.Node) + 3 + msgp.Uint64Size + 3 + z.ServerLabels.Msgsize() + 3
+	s += 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Version) + 4 + msgp.StringPrefixSize + len(z.Identity) + 3 + msgp.ArrayHeaderSize
+	for za0003 := range z.TrustedCAs {
+		s += msgp.StringPrefixSize + len(z.TrustedCAs[za0003])
+	}
+	s += 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Session) + 3 + msgp.StringPrefixSize + len(z.Node) + 3 + msgp.Uint64Size + 3 + z.ServerLabels.Msgsize() + 3
 	if z.Cordoned == nil {
 		s += msgp.NilSize
 	} else {
@@ -464,8 +499,8 @@ func (z *Agent) Msgsize() (s int) {
 		s += z.PendingStop.Msgsize()
 	}
 	s += 3 + msgp.ArrayHeaderSize
-	for za0003 := range z.History {
-		s += z.History[za0003].Msgsize()
+	for za0004 := range z.History {
+		s += z.History[za0004].Msgsize()
 	}
 	s += 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size
 	return

@@ -24,6 +24,7 @@ func (r *Agent) publicValue() job.Agent {
 		Slots:          r.Slots,
 		Version:        r.Version,
 		Identity:       r.Identity,
+		TrustedCAs:     r.TrustedCAs,
 		Status:         r.Status,
 		Session:        r.Session,
 		Node:           r.Node,

@@ -98,6 +98,8 @@ type Hello struct {
 	// AgentVersion is the version of the agent program, and SDKVersion is the version of its SDK.
 	AgentVersion string `json:"version,omitempty" msg:"version,omitempty"`
 	SDKVersion   string `json:"sdk,omitempty" msg:"sdk,omitempty"`
+	// TrustedCAs holds the ID from each CA named "Orrery HTTPS CA ID" that the agent trusts.
+	TrustedCAs []string `json:"trusted_cas,omitempty" msg:"trusted_cas,omitempty"`
 	// ClusterID comes from the last Welcome, and identifies the cluster that the agent's attempts
 	// belong to. An unrelated cluster rejects the hello with CodeOtherCluster.
 	ClusterID string `json:"cluster,omitempty" msg:"cluster,omitempty"`

@@ -2869,8 +2869,8 @@ func (z HeldAttempt) Msgsize() (s int) {
 func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(17)
-	var zb0001Mask uint32 /* 17 bits */
+	zb0001Len := uint32(18)
+	var zb0001Mask uint32 /* 18 bits */
 	_ = zb0001Mask
 	if z.Name == "" {
 		zb0001Len--
@@ -2896,33 +2896,37 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.ClusterID == "" {
+	if z.TrustedCAs == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.HeldAttempts == nil {
+	if z.ClusterID == "" {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.UnackedResults == nil {
+	if z.HeldAttempts == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.Draining == false {
+	if z.UnackedResults == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.AcceptsMessages == false {
+	if z.Draining == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.HighestDispatchSeq == 0 {
+	if z.AcceptsMessages == false {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.TwinVersion == nil {
+	if z.HighestDispatchSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
+	}
+	if z.TwinVersion == nil {
+		zb0001Len--
+		zb0001Mask |= 0x20000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2986,20 +2990,28 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.SDKVersion)
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "trusted_cas"
+			o = append(o, 0xab, 0x74, 0x72, 0x75, 0x73, 0x74, 0x65, 0x64, 0x5f, 0x63, 0x61, 0x73)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.TrustedCAs)))
+			for za0005 := range z.TrustedCAs {
+				o = msgp.AppendString(o, z.TrustedCAs[za0005])
+			}
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "cluster"
 			o = append(o, 0xa7, 0x63, 0x6c, 0x75, 0x73, 0x74, 0x65, 0x72)
 			o = msgp.AppendString(o, z.ClusterID)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "held"
 			o = append(o, 0xa4, 0x68, 0x65, 0x6c, 0x64)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.HeldAttempts)))
-			for za0005 := range z.HeldAttempts {
+			for za0006 := range z.HeldAttempts {
 				// check for omitted fields
 				zb0002Len := uint32(3)
 				var zb0002Mask uint8 /* 3 bits */
 				_ = zb0002Mask
-				if z.HeldAttempts[za0005].NotStarted == false {
+				if z.HeldAttempts[za0006].NotStarted == false {
 					zb0002Len--
 					zb0002Mask |= 0x4
 				}
@@ -3010,28 +3022,28 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 				if zb0002Len != 0 {
 					// string "job"
 					o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
-					o = msgp.AppendInt64(o, int64(z.HeldAttempts[za0005].Job))
+					o = msgp.AppendInt64(o, int64(z.HeldAttempts[za0006].Job))
 					// string "fence"
 					o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
-					o = msgp.AppendUint64(o, uint64(z.HeldAttempts[za0005].Fence))
+					o = msgp.AppendUint64(o, uint64(z.HeldAttempts[za0006].Fence))
 					if (zb0002Mask & 0x4) == 0 { // if not omitted
 						// string "waiting"
 						o = append(o, 0xa7, 0x77, 0x61, 0x69, 0x74, 0x69, 0x6e, 0x67)
-						o = msgp.AppendBool(o, z.HeldAttempts[za0005].NotStarted)
+						o = msgp.AppendBool(o, z.HeldAttempts[za0006].NotStarted)
 					}
 				}
 			}
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "outbox"
 			o = append(o, 0xa6, 0x6f, 0x75, 0x74, 0x62, 0x6f, 0x78)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.UnackedResults)))
-			for za0006 := range z.UnackedResults {
+			for za0007 := range z.UnackedResults {
 				// check for omitted fields
 				zb0003Len := uint32(3)
 				var zb0003Mask uint8 /* 3 bits */
 				_ = zb0003Mask
-				if z.UnackedResults[za0006].NotStarted == false {
+				if z.UnackedResults[za0007].NotStarted == false {
 					zb0003Len--
 					zb0003Mask |= 0x4
 				}
@@ -3042,34 +3054,34 @@ func (z *Hello) MarshalMsg(b []byte) (o []byte, err error) {
 				if zb0003Len != 0 {
 					// string "job"
 					o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
-					o = msgp.AppendInt64(o, int64(z.UnackedResults[za0006].Job))
+					o = msgp.AppendInt64(o, int64(z.UnackedResults[za0007].Job))
 					// string "fence"
 					o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
-					o = msgp.AppendUint64(o, uint64(z.UnackedResults[za0006].Fence))
+					o = msgp.AppendUint64(o, uint64(z.UnackedResults[za0007].Fence))
 					if (zb0003Mask & 0x4) == 0 { // if not omitted
 						// string "waiting"
 						o = append(o, 0xa7, 0x77, 0x61, 0x69, 0x74, 0x69, 0x6e, 0x67)
-						o = msgp.AppendBool(o, z.UnackedResults[za0006].NotStarted)
+						o = msgp.AppendBool(o, z.UnackedResults[za0007].NotStarted)
 					}
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "draining"
 			o = append(o, 0xa8, 0x64, 0x72, 0x61, 0x69, 0x6e, 0x69, 0x6e, 0x67)
 			o = msgp.AppendBool(o, z.Draining)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "accepts_messages"
 			o = append(o, 0xb0, 0x61, 0x63, 0x63, 0x65, 0x70, 0x74, 0x73, 0x5f, 0x6d, 0x65, 0x73, 0x73, 0x61, 0x67, 0x65, 0x73)
 			o = msgp.AppendBool(o, z.AcceptsMessages)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "last_dispatch_seq"
 			o = append(o, 0xb1, 0x6c, 0x61, 0x73, 0x74, 0x5f, 0x64, 0x69, 0x73, 0x70, 0x61, 0x74, 0x63, 0x68, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendUint64(o, z.HighestDispatchSeq)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "twin"
 			o = append(o, 0xa4, 0x74, 0x77, 0x69, 0x6e)
 			if z.TwinVersion == nil {
@@ -3222,6 +3234,25 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "SDKVersion")
 				return
 			}
+		case "trusted_cas":
+			var zb0005 uint32
+			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "TrustedCAs")
+				return
+			}
+			if cap(z.TrustedCAs) >= int(zb0005) {
+				z.TrustedCAs = (z.TrustedCAs)[:zb0005]
+			} else {
+				z.TrustedCAs = make([]string, zb0005)
+			}
+			for za0005 := range z.TrustedCAs {
+				z.TrustedCAs[za0005], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "TrustedCAs", za0005)
+					return
+				}
+			}
 		case "cluster":
 			z.ClusterID, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -3229,124 +3260,124 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "held":
-			var zb0005 uint32
-			zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0006 uint32
+			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "HeldAttempts")
 				return
 			}
-			if cap(z.HeldAttempts) >= int(zb0005) {
-				z.HeldAttempts = (z.HeldAttempts)[:zb0005]
+			if cap(z.HeldAttempts) >= int(zb0006) {
+				z.HeldAttempts = (z.HeldAttempts)[:zb0006]
 			} else {
-				z.HeldAttempts = make([]HeldAttempt, zb0005)
+				z.HeldAttempts = make([]HeldAttempt, zb0006)
 			}
-			for za0005 := range z.HeldAttempts {
-				var zb0006 uint32
-				zb0006, bts, err = msgp.ReadMapHeaderBytes(bts)
+			for za0006 := range z.HeldAttempts {
+				var zb0007 uint32
+				zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "HeldAttempts", za0005)
+					err = msgp.WrapError(err, "HeldAttempts", za0006)
 					return
 				}
-				for zb0006 > 0 {
-					zb0006--
+				for zb0007 > 0 {
+					zb0007--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "HeldAttempts", za0005)
+						err = msgp.WrapError(err, "HeldAttempts", za0006)
 						return
 					}
 					switch msgp.UnsafeString(field) {
 					case "job":
 						{
-							var zb0007 int64
-							zb0007, bts, err = msgp.ReadInt64Bytes(bts)
+							var zb0008 int64
+							zb0008, bts, err = msgp.ReadInt64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "HeldAttempts", za0005, "Job")
+								err = msgp.WrapError(err, "HeldAttempts", za0006, "Job")
 								return
 							}
-							z.HeldAttempts[za0005].Job = job.ID(zb0007)
+							z.HeldAttempts[za0006].Job = job.ID(zb0008)
 						}
 					case "fence":
 						{
-							var zb0008 uint64
-							zb0008, bts, err = msgp.ReadUint64Bytes(bts)
+							var zb0009 uint64
+							zb0009, bts, err = msgp.ReadUint64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "HeldAttempts", za0005, "Fence")
+								err = msgp.WrapError(err, "HeldAttempts", za0006, "Fence")
 								return
 							}
-							z.HeldAttempts[za0005].Fence = job.Fence(zb0008)
+							z.HeldAttempts[za0006].Fence = job.Fence(zb0009)
 						}
 					case "waiting":
-						z.HeldAttempts[za0005].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
+						z.HeldAttempts[za0006].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "HeldAttempts", za0005, "NotStarted")
+							err = msgp.WrapError(err, "HeldAttempts", za0006, "NotStarted")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "HeldAttempts", za0005)
+							err = msgp.WrapError(err, "HeldAttempts", za0006)
 							return
 						}
 					}
 				}
 			}
 		case "outbox":
-			var zb0009 uint32
-			zb0009, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0010 uint32
+			zb0010, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "UnackedResults")
 				return
 			}
-			if cap(z.UnackedResults) >= int(zb0009) {
-				z.UnackedResults = (z.UnackedResults)[:zb0009]
+			if cap(z.UnackedResults) >= int(zb0010) {
+				z.UnackedResults = (z.UnackedResults)[:zb0010]
 			} else {
-				z.UnackedResults = make([]HeldAttempt, zb0009)
+				z.UnackedResults = make([]HeldAttempt, zb0010)
 			}
-			for za0006 := range z.UnackedResults {
-				var zb0010 uint32
-				zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
+			for za0007 := range z.UnackedResults {
+				var zb0011 uint32
+				zb0011, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "UnackedResults", za0006)
+					err = msgp.WrapError(err, "UnackedResults", za0007)
 					return
 				}
-				for zb0010 > 0 {
-					zb0010--
+				for zb0011 > 0 {
+					zb0011--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "UnackedResults", za0006)
+						err = msgp.WrapError(err, "UnackedResults", za0007)
 						return
 					}
 					switch msgp.UnsafeString(field) {
 					case "job":
 						{
-							var zb0011 int64
-							zb0011, bts, err = msgp.ReadInt64Bytes(bts)
+							var zb0012 int64
+							zb0012, bts, err = msgp.ReadInt64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "UnackedResults", za0006, "Job")
+								err = msgp.WrapError(err, "UnackedResults", za0007, "Job")
 								return
 							}
-							z.UnackedResults[za0006].Job = job.ID(zb0011)
+							z.UnackedResults[za0007].Job = job.ID(zb0012)
 						}
 					case "fence":
 						{
-							var zb0012 uint64
-							zb0012, bts, err = msgp.ReadUint64Bytes(bts)
+							var zb0013 uint64
+							zb0013, bts, err = msgp.ReadUint64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "UnackedResults", za0006, "Fence")
+								err = msgp.WrapError(err, "UnackedResults", za0007, "Fence")
 								return
 							}
-							z.UnackedResults[za0006].Fence = job.Fence(zb0012)
+							z.UnackedResults[za0007].Fence = job.Fence(zb0013)
 						}
 					case "waiting":
-						z.UnackedResults[za0006].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
+						z.UnackedResults[za0007].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "UnackedResults", za0006, "NotStarted")
+							err = msgp.WrapError(err, "UnackedResults", za0007, "NotStarted")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "UnackedResults", za0006)
+							err = msgp.WrapError(err, "UnackedResults", za0007)
 							return
 						}
 					}
@@ -3381,14 +3412,14 @@ func (z *Hello) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.TwinVersion == nil {
 					z.TwinVersion = new(TwinVersion)
 				}
-				var zb0013 uint32
-				zb0013, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0014 uint32
+				zb0014, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "TwinVersion")
 					return
 				}
-				for zb0013 > 0 {
-					zb0013--
+				for zb0014 > 0 {
+					zb0014--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "TwinVersion")
@@ -3439,7 +3470,11 @@ func (z *Hello) Msgsize() (s int) {
 	for za0004 := range z.Queues {
 		s += msgp.StringPrefixSize + len(z.Queues[za0004])
 	}
-	s += 6 + msgp.IntSize + 8 + msgp.StringPrefixSize + len(z.AgentVersion) + 4 + msgp.StringPrefixSize + len(z.SDKVersion) + 8 + msgp.StringPrefixSize + len(z.ClusterID) + 5 + msgp.ArrayHeaderSize + (len(z.HeldAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.ArrayHeaderSize + (len(z.UnackedResults) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 9 + msgp.BoolSize + 17 + msgp.BoolSize + 18 + msgp.Uint64Size + 5
+	s += 6 + msgp.IntSize + 8 + msgp.StringPrefixSize + len(z.AgentVersion) + 4 + msgp.StringPrefixSize + len(z.SDKVersion) + 12 + msgp.ArrayHeaderSize
+	for za0005 := range z.TrustedCAs {
+		s += msgp.StringPrefixSize + len(z.TrustedCAs[za0005])
+	}
+	s += 8 + msgp.StringPrefixSize + len(z.ClusterID) + 5 + msgp.ArrayHeaderSize + (len(z.HeldAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.ArrayHeaderSize + (len(z.UnackedResults) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 9 + msgp.BoolSize + 17 + msgp.BoolSize + 18 + msgp.Uint64Size + 5
 	if z.TwinVersion == nil {
 		s += msgp.NilSize
 	} else {

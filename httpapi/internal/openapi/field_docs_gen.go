@@ -15,6 +15,8 @@ var fieldDocs = map[string]string{
 
 	"job.Agent.identity": "The identity that owns the agent's ID. It is \"\" for an agent that uses a token from the token file, or no token.",
 
+	"job.Agent.trusted_cas": "The IDs of the cluster keys whose CAs the agent trusts. It is empty without --tls-auto.",
+
 	"job.Agent.session": "Identifies the agent's latest connection.",
 
 	"job.Agent.node": "The node that holds the latest connection.",
@@ -1767,11 +1769,11 @@ var fieldDocs = map[string]string{
 
 	"api.NamespaceQuotas.quotas": "Every quota, including those that are not set.",
 
-	"api.OperationRequest.action": "The action to apply to each job. The cancel action also asks running jobs to stop. The retry and retry actions apply to dead letters unless the filter specifies other states. The delete action applies to finished jobs, and the set action edits waiting jobs.",
+	"api.OperationRequest.action": "The action to apply to each job. The cancel action also asks running jobs to stop. The retry action applies to dead letters unless the filter specifies other states. The delete action applies to finished jobs, and the set action edits waiting jobs.",
 
 	"api.OperationRequest.filter": "The filter that selects the jobs. {} selects all jobs.",
 
-	"api.OperationRequest.set": "The job fields to change when the action is set or retry. The retry action can change only the payload and queue fields.",
+	"api.OperationRequest.set": "The job fields to change when the action is set or retry. The retry action can change only the payload and queue of dead letters.",
 
 	"api.OperationRequest.reason": "The reason for the operation. It is stored with the jobs that the operation cancels.",
 
