@@ -21,5 +21,6 @@ func (a *API) registerDocs() func(*rest.Exchange) error {
 		return site.Serve(x)
 	}
 	a.handlePublic("GET /docs/", "", serve)
+	a.handlePublic("GET /llms.txt", "", serve)
 	return serve
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -25,6 +26,8 @@ func TestDocumentationSite(t *testing.T) {
 			{"/docs/api/queues", 200, `id="pauseQueue"`},
 			{"/docs/search?q=enqueue", 200, `<li><a href="../docs/guides/jobs`},
 			{"/docs/search?q=%22%3E%3Cb%3E%ff", 200, `value="&#34;&gt;&lt;b&gt;"`},
+			{"/llms.txt", 200, "\n- [Queues](docs/guides/queues.md)\n"},
+			{"/docs/guides/queues.md", 200, "\n```console\n"},
 			{"/docs/style.css", 200, "--accent:"},
 			{"/docs/images/dashboard-job.webp", 200, "WEBP"},
 			{"/docs/queues.md", 404, `<li><a href="../docs/guides/queues"`},
@@ -42,7 +45,12 @@ func TestDocumentationSite(t *testing.T) {
 				t.Errorf("%s has the content security policy %q", tt.path, policy)
 			}
 		}
-		for path, want := range map[string]string{"/docs/": "../docs", "/docs/guides/jobs.md": "../../docs/guides/jobs", "/docs/api/": "../../docs/api"} {
+		for _, link := range regexp.MustCompile(`\]\((.*)\)`).FindAllSubmatch(a.get("/llms.txt").body, -1) {
+			if r := a.get("/" + string(link[1])).wantStatus(200); !strings.HasPrefix(r.header.Get("Content-Type"), "text/markdown") {
+				t.Errorf("%s is not served as Markdown", link[1])
+			}
+		}
+		for path, want := range map[string]string{"/docs/": "../docs", "/docs/llms.txt": "../llms.txt", "/docs/api/": "../../docs/api"} {
 			if got := a.get(path).wantStatus(302).header.Get("Location"); got != want {
 				t.Errorf("%s redirects to %q, want %q", path, got, want)
 			}

@@ -26,7 +26,7 @@ const pageHeaderFormat = `<!doctype html>
 <header>
 <a class="brand" href="%[2]sdocs"><img src="%[3]s/icon.svg" alt="" width="22" height="22">Orrery docs</a>
 <form action="%[2]sdocs/search" role="search">
-<input type="search" name="q" value="%[4]s" maxlength="100" placeholder="Search the documentation" aria-label="Search the documentation">
+<input type="search" name="q" value="%[4]s" maxlength="200" placeholder="Search the documentation" aria-label="Search the documentation">
 </form>
 <a class="menu" href="#site-navigation">Menu</a>
 <a href="%[2]s./">Dashboard</a>
@@ -61,7 +61,7 @@ func (w *pageWriter) writeHTMLf(format string, args ...string) {
 func (s *Site) layoutPage(p *page, body []byte) []byte {
 	w := newPageWriter(relativeRootURL(p.name), p.title, "")
 	w.buf.Write(body)
-	w.writeHTMLf("</main>\n")
+	w.writeHTMLf(`<p><a href="%s">View as Markdown</a></p></main>`, w.root+pageURL(s.pageFile(p.name)))
 	if len(p.contents) > 0 {
 		w.writeHTMLf(`<nav class="contents" aria-label="On this page"><strong>On this page</strong>`)
 		for _, c := range p.contents {
@@ -76,7 +76,7 @@ func (s *Site) layoutSearch(root, query string, results []searchResult) []byte {
 	w := newPageWriter(root, "Search", query)
 	w.writeHTMLf("<h1>Search</h1>")
 	if query == "" {
-		w.writeHTMLf("<p>Enter a word or phrase in the search box.</p>")
+		w.writeHTMLf("<p>Enter a question or a few words in the search box.</p>")
 	} else if len(results) == 0 {
 		w.writeHTMLf(`<p>No page matches “%s”. Try other words, or browse the <a href="%sdocs">index</a>.</p>`, query, root)
 	}

@@ -47,6 +47,7 @@ type page struct {
 type section struct {
 	heading, anchor string
 	level           int
+	keywords        []string
 	// The section's prose (text) is stored separately from its code blocks (code), so that search
 	// snippets can prefer prose.
 	text, code []byte
@@ -116,7 +117,10 @@ func (b *pageBuilder) visit(n ast.Node, entering bool) (ast.WalkStatus, error) {
 			raw = append(raw, n.ClosureLine.Value(b.source)...)
 		}
 		if m := keywordsPattern().FindSubmatch(raw); m != nil {
-			b.keywords = append(b.keywords, strings.Split(string(m[1]), ",")...)
+			current.keywords = append(current.keywords, strings.Split(string(m[1]), ",")...)
+			if current.level <= 1 {
+				b.keywords = current.keywords
+			}
 		}
 	case *ast.FencedCodeBlock:
 		current.code = appendWords(current.code, string(n.Lines().Value(b.source)))

@@ -2,11 +2,10 @@ package docsite
 
 import (
 	"cmp"
-	"iter"
 	"math"
+	"path"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/orrery-io/orrery/internal/text/textutil"
 )
@@ -14,34 +13,42 @@ import (
 // These constants limit the cost of a search and the size of its response. The limits matter
 // because anyone can search without authentication.
 const (
-	maxQueryRunes = 100
-	maxQueryTerms = 8
-	maxResults    = 15
-	snippetRunes  = 220
+	maxQueryRunes     = 200
+	maxQueryTerms     = 16
+	maxResults        = 15
+	maxResultsPerPage = 2
+	snippetRunes      = 220
 )
 
-// These weights rank the search results. A page can declare search keywords in an HTML comment. If
-// the whole query equals one of those keywords, the page gets exactKeywordScore and outranks pages
-// without such a match.
+// Sections are ranked with BM25F (Robertson and Zaragoza, "The Probabilistic Relevance Framework").
+// A weight is the value of a match, relative to one in the prose of a section of typical length.
 const (
-	exactKeywordScore = 1000
-	titleWeight       = 8
-	keywordWeight     = 5
-	headingWeight     = 4
-	// secondaryPageFactor scales down the score of pages under api/, decisions/ and internals/, so
-	// that they rank below the guides.
-	secondaryPageFactor = 0.4
+	headingWeight = 4.0
+	keywordWeight = 4.0
+	pageWeight    = 1.5 // the page's title and keywords
+	codeWeight    = 0.3
+	synonymWeight = 0.7
+	pairWeight    = 0.4 // two adjacent words in a heading or keyword
+
+	saturation          = 2.0 // k1
+	lengthEffect        = 0.6 // b
+	typicalSectionBytes = 500.0
+
+	// pageKeywordScore puts a page first if the whole query is one of the page's keywords.
+	pageKeywordScore = 1000
 )
 
-// stopWords are ignored in queries and pages.
-var stopWords = strings.Fields("a an and are can do does for how i in is it my of on or the to what with")
+// directoryDiscounts rank guides above other pages. Each is the share of a score that is removed.
+var directoryDiscounts = map[string]float64{
+	"sdks": 0.08, "operations": 0.08, "getting-started": 0.15, "reference": 0.3, "internals": 0.4, "api": 0.45, "decisions": 0.6,
+}
 
-// searchIndex is an inverted index that maps each word stem to the sections that contain it.
+// searchIndex is an inverted index that maps each term to the sections that contain it.
 type searchIndex struct {
 	entries  []indexEntry
 	postings map[string][]posting
-	// byKeyword maps each declared keyword to the pages that declare it. The map key consists of
-	// the keyword's stems, joined by spaces.
+	synonyms map[string][]string
+	// byKeyword maps the stems of a page keyword, joined by spaces, to the pages that declare it.
 	byKeyword map[string][]*page
 }
 
@@ -52,10 +59,10 @@ type indexEntry struct {
 
 type posting struct {
 	entry  int32
-	weight float32
+	weight float32 // from 0 to 1
 }
 
-// searchResult is one search result: a matching page and its highest-scoring section.
+// searchResult is a section that matches a query.
 type searchResult struct {
 	url, title string
 	snippet    []snippetPart
@@ -69,6 +76,10 @@ type snippetPart struct {
 	match bool
 }
 
+func newSearchIndex() *searchIndex {
+	return &searchIndex{postings: map[string][]posting{}, synonyms: loadSynonyms(), byKeyword: map[string][]*page{}}
+}
+
 func (x *searchIndex) addPage(p *page) {
 	for _, keyword := range p.keywords {
 		key := strings.Join(stems(keyword), " ")
@@ -77,74 +88,102 @@ func (x *searchIndex) addPage(p *page) {
 	for _, s := range p.sections {
 		if s.heading != "" || len(s.text)+len(s.code) > 0 {
 			s.text, s.code = slices.Clone(s.text), slices.Clone(s.code) // release the unused capacity
-			x.add(p, s)
+			x.addSection(p, s)
 		}
 	}
 }
 
-func (x *searchIndex) add(p *page, s *section) {
+func (x *searchIndex) addSection(p *page, s *section) {
 	weights := map[string]float64{}
-	for _, term := range stems(s.fullText()) {
-		weights[term]++
-	}
-	for term, count := range weights {
-		weights[term] = 3 * count / (count + 2) // each further occurrence of a term adds less weight than the one before
-	}
-	boost := func(text string, weight float64) {
-		for _, term := range slices.Compact(slices.Sorted(slices.Values(stems(text)))) {
+	add := func(weight float64, terms []string) {
+		for _, term := range terms {
 			weights[term] += weight
 		}
 	}
-	boost(p.title, titleWeight)
-	boost(strings.Join(p.keywords, " "), keywordWeight)
-	boost(s.heading, headingWeight)
+	length := 1 - lengthEffect + lengthEffect*(float64(len(s.text))+codeWeight*float64(len(s.code)))/typicalSectionBytes
+	add(1/length, stems(string(s.text)))
+	add(codeWeight/length, stems(string(s.code)))
+	add(headingWeight, phraseTerms(s.heading))
+	add(keywordWeight, phraseTerms(s.keywords...))
+	add(pageWeight, phraseTerms(append([]string{p.title}, p.keywords...)...))
 	for term, weight := range weights {
 		term = strings.Clone(term) // copy the term, so that the index does not keep the whole text in memory
-		x.postings[term] = append(x.postings[term], posting{int32(len(x.entries)), float32(weight)})
+		x.postings[term] = append(x.postings[term], posting{int32(len(x.entries)), float32(weight / (weight + saturation))})
 	}
 	x.entries = append(x.entries, indexEntry{p, s})
 }
 
-// search returns the best pages for a query. The more query terms a section contains, the higher it
-// ranks.
-func (x *searchIndex) search(query string) []searchResult {
-	terms := stems(textutil.TruncateRunes(query, maxQueryRunes))
-	terms = terms[:min(len(terms), maxQueryTerms)]
-	scores, matched := make([]float64, len(x.entries)), make([]int, len(x.entries))
-	for _, term := range terms {
-		rarity := math.Log(1 + float64(len(x.entries))/float64(1+len(x.postings[term])))
+// phraseTerms returns the distinct stems and pairs in the phrases.
+func phraseTerms(phrases ...string) (all []string) {
+	for _, phrase := range phrases {
+		terms := stems(phrase)
+		all = slices.Concat(all, terms, pairs(terms))
+	}
+	return distinct(all)
+}
+
+func distinct(terms []string) []string { return slices.Compact(slices.Sorted(slices.Values(terms))) }
+
+// rarity returns the inverse document frequency of a term.
+func (x *searchIndex) rarity(term string) float64 {
+	return math.Log(1 + float64(len(x.entries))/float64(1+len(x.postings[term])))
+}
+
+// score returns the score of each entry. A term counts once for an entry, through its best synonym.
+func (x *searchIndex) score(terms []string) []float64 {
+	scores, best := make([]float64, len(x.entries)), make([]float64, len(x.entries))
+	match := func(term string, value float64) {
 		for _, p := range x.postings[term] {
-			scores[p.entry] += rarity * float64(p.weight)
-			matched[p.entry]++
+			gain := max(0, value*float64(p.weight)-best[p.entry])
+			best[p.entry] += gain
+			scores[p.entry] += gain
 		}
 	}
+	for _, term := range distinct(terms) {
+		clear(best)
+		match(term, x.rarity(term))
+		for _, synonym := range x.synonyms[term] {
+			match(synonym, synonymWeight*min(x.rarity(term), x.rarity(synonym)))
+		}
+	}
+	for _, pair := range distinct(pairs(terms)) {
+		clear(best)
+		match(pair, pairWeight*x.rarity(pair))
+	}
+	return scores
+}
+
+// rank returns the sections that match any of the terms, best first.
+func (x *searchIndex) rank(terms []string) (results []searchResult) {
 	declared := x.byKeyword[strings.Join(terms, " ")]
-	var results []searchResult
-	for i, e := range x.entries {
-		if matched[i] == 0 {
-			continue
-		}
-		r := searchResult{indexEntry: e, score: scores[i] * math.Pow(float64(matched[i])/float64(len(terms)), 3)}
+	for i, score := range x.score(terms) {
+		e := x.entries[i]
 		if slices.Contains(declared, e.page) {
-			r.score += exactKeywordScore
-		} else if dir, _, _ := strings.Cut(e.page.name, "/"); dir == "api" || dir == "decisions" || dir == "internals" {
-			r.score *= secondaryPageFactor
+			score += pageKeywordScore
 		}
-		// Keep only the best section of each page. A page's sections are adjacent in the index, so
-		// any earlier result for this page is the last element of results.
-		if last := len(results) - 1; last < 0 || results[last].page != e.page {
-			results = append(results, r)
-		} else if r.score > results[last].score {
-			results[last] = r
+		if score > 0 {
+			results = append(results, searchResult{indexEntry: e, score: score * (1 - directoryDiscounts[path.Dir(e.page.name)])})
 		}
 	}
 	slices.SortStableFunc(results, func(a, b searchResult) int { return cmp.Compare(b.score, a.score) })
-	results = slices.Clone(results[:min(len(results), maxResults)])
-	for i := range results {
-		r := &results[i]
+	return results
+}
+
+// search returns the best sections for a query, which may be a whole question.
+func (x *searchIndex) search(query string) (results []searchResult) {
+	terms := stems(textutil.TruncateRunes(query, maxQueryRunes))
+	terms = terms[:min(len(terms), maxQueryTerms)]
+	perPage := map[*page]int{}
+	for _, r := range x.rank(terms) {
+		if perPage[r.page]++; perPage[r.page] > maxResultsPerPage {
+			continue
+		}
 		r.url, r.title, r.snippet = pageURL(r.page.name), r.page.title, snippet(r.section.fullText(), terms)
 		if r.section.level > 1 {
 			r.url, r.title = r.url+"#"+r.section.anchor, r.title+" › "+r.section.heading
+		}
+		if results = append(results, r); len(results) == maxResults {
+			break
 		}
 	}
 	return results
@@ -172,56 +211,4 @@ func snippet(text string, terms []string) []snippetPart {
 		}
 	}
 	return append(parts, snippetPart{text: text[end:]})
-}
-
-// words yields each word in text together with the word's byte offset. A word is a sequence of
-// letters and digits.
-func words(text string) iter.Seq2[int, string] {
-	return func(yield func(int, string) bool) {
-		start := -1
-		for i, r := range text {
-			inWord := unicode.IsLetter(r) || unicode.IsDigit(r)
-			if inWord && start < 0 {
-				start = i
-			} else if !inWord && start >= 0 {
-				if !yield(start, text[start:i]) {
-					return
-				}
-				start = -1
-			}
-		}
-		if start >= 0 {
-			yield(start, text[start:])
-		}
-	}
-}
-
-func stems(text string) []string {
-	var all []string
-	for _, word := range words(text) {
-		if word = strings.ToLower(word); !slices.Contains(stopWords, word) {
-			all = append(all, stem(word))
-		}
-	}
-	return all
-}
-
-// stem removes common English endings, so that "retry", "retries" and "retrying" are the same term.
-func stem(word string) string {
-	word = strings.ToLower(word)
-	trim := func(suffixes ...string) {
-		for _, suffix := range suffixes {
-			if rest, ok := strings.CutSuffix(word, suffix); ok && len(rest) >= 3 {
-				word = rest
-				return
-			}
-		}
-	}
-	trim("s")
-	trim("ing", "ed", "ion", "e")
-	trim("y", "i")
-	if n := len(word); n > 3 && word[n-1] == word[n-2] {
-		word = word[:n-1]
-	}
-	return word
 }

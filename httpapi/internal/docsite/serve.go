@@ -16,7 +16,10 @@ import (
 // segment of the path adds a "../" to every relative link on that page.
 const maxPathBytes = 120
 
-const mediaHTML = "text/html; charset=utf-8"
+const (
+	mediaHTML = "text/html; charset=utf-8"
+	mediaText = "text/plain; charset=utf-8"
+)
 
 var errTooManySearches = job.Errorf(job.Overloaded, "memory_full", "this node has too many unauthenticated requests in flight").
 	WithHint("retry in a second")
@@ -34,7 +37,8 @@ var mediaTypes = map[string]string{
 	".png": "image/png", ".svg": "image/svg+xml", ".webp": "image/webp",
 }
 
-// Serve responds to a GET or HEAD request for /docs or a path below it.
+// Serve responds to a GET or HEAD request for /llms.txt, /docs or a path below /docs. A page's
+// path with ".md" appended returns its Markdown source.
 func (s *Site) Serve(x *rest.Exchange) error {
 	r := x.Request
 	escaped := r.URL.EscapedPath()
@@ -49,17 +53,19 @@ func (s *Site) Serve(x *rest.Exchange) error {
 
 	file := s.pageFile(pagePath(name))
 	switch {
+	case escaped == "/llms.txt":
+		return s.writeStatic(x, mediaText, name)
+	case name == "llms.txt":
+		return redirect(x, root+name)
+	case file != "" && path.Ext(name) == ".md":
+		return s.writeStatic(x, "text/markdown; charset=utf-8", file)
 	case file != "" && escaped == "/"+pageURL(pagePath(file)):
-		return s.writeStatic(x, mediaHTML, file)
+		return s.writeStatic(x, mediaHTML, pagePath(file))
 	case file != "":
-		// Set the header directly. http.Redirect would make the location absolute, which would drop
-		// a proxy's path prefix.
-		x.Header().Set("Location", root+pageURL(pagePath(file)))
-		x.WriteHeader(http.StatusFound)
-		return nil
+		return redirect(x, root+pageURL(pagePath(file)))
 	case s.fileNames[name] || name == "style.css":
 		x.Header().Set("Content-Security-Policy", fileCSP)
-		return s.writeStatic(x, cmp.Or(mediaTypes[path.Ext(name)], "text/plain; charset=utf-8"), name)
+		return s.writeStatic(x, cmp.Or(mediaTypes[path.Ext(name)], mediaText), name)
 	case name == "search":
 		query := textutil.TruncateRunes(strings.ToValidUTF8(r.URL.Query().Get("q"), ""), maxQueryRunes)
 		results, err := s.search(query)
@@ -73,6 +79,14 @@ func (s *Site) Serve(x *rest.Exchange) error {
 		return err
 	}
 	return writeBudgetedBody(x, http.StatusNotFound, s.layoutNotFound(root, results))
+}
+
+// redirect keeps the location relative. http.Redirect would make it absolute, which would drop a
+// proxy's path prefix.
+func redirect(x *rest.Exchange, location string) error {
+	x.Header().Set("Location", location)
+	x.WriteHeader(http.StatusFound)
+	return nil
 }
 
 func (s *Site) search(query string) ([]searchResult, error) {

@@ -32,7 +32,7 @@ type Site struct {
 	// mu is held while a page is rendered. Rendering takes a lot of memory, so only one request may
 	// render at a time.
 	mu sync.Mutex
-	// responses caches the body of each page and file that has been requested, keyed by file name.
+	// responses caches the body of each page and file that has been requested, keyed by name.
 	// The cache cannot grow larger than the whole rendered documentation.
 	responses map[string][]byte
 }
@@ -76,7 +76,21 @@ func New(fsys fs.FS, apiTags []string, openAPI func() ([]byte, error)) (*Site, e
 		return nil, err
 	}
 	s.nav = append(readme.linkGroups, apiNavigation(apiTags))
+	s.responses["llms.txt"] = s.markdownIndex()
 	return s, nil
+}
+
+// markdownIndex lists the Markdown version of each page, in the format of https://llmstxt.org. Its
+// links are relative to the node's root.
+func (s *Site) markdownIndex() []byte {
+	b := []byte("# Orrery\n\n> Orrery is a job orchestrator in one binary. It runs background jobs, cron schedules and workflows.\n")
+	for _, group := range s.nav {
+		b = fmt.Appendf(b, "\n## %s\n\n", group.title)
+		for _, link := range group.links {
+			b = fmt.Appendf(b, "- [%s](%s.md)\n", link.title, pageURL(link.name))
+		}
+	}
+	return b
 }
 
 // hasFile reports whether file is in the documentation or the API reference.
@@ -120,21 +134,21 @@ func (s *Site) loadPage(file string, body io.Writer) (*page, error) {
 	return p, nil
 }
 
-// responseBody returns the response body for a file. A Markdown file is rendered as an HTML page, and
-// any other file is returned unchanged.
-func (s *Site) responseBody(file string) ([]byte, error) {
+// responseBody returns the response body for a page, which is rendered as HTML, or for a file, which is
+// returned unchanged.
+func (s *Site) responseBody(name string) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if body, ok := s.responses[file]; ok {
+	if body, ok := s.responses[name]; ok {
 		return body, nil
 	}
-	load := s.readFile
-	if path.Ext(file) == ".md" {
-		load = s.pageHTML
+	load, file := s.pageHTML, s.pageFile(name)
+	if file == "" {
+		load, file = s.readFile, name
 	}
 	body, err := load(file)
 	if err == nil {
-		s.responses[file] = body
+		s.responses[name] = body
 	}
 	return body, err
 }
@@ -163,7 +177,7 @@ func (s *Site) buildIndex() (*searchIndex, error) {
 	if err != nil {
 		return nil, err
 	}
-	x := &searchIndex{postings: map[string][]posting{}, byKeyword: map[string][]*page{}}
+	x := newSearchIndex()
 	for _, file := range files {
 		if file == "README.md" {
 			continue // README.md only repeats the titles of other pages
