@@ -6,6 +6,7 @@ import (
 	"os/signal"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
 )
@@ -42,6 +43,10 @@ func (h *SIGHUPHandler) tryReload() bool {
 	return true
 }
 
+// duplicateSignalWindow is how long signals are ignored after the first one. Under a wrapper such
+// as npx, one Ctrl-C arrives twice: from the terminal, and from the wrapper.
+const duplicateSignalWindow = 250 * time.Millisecond
+
 // handleSignals installs the signal handlers. The first SIGINT or SIGTERM cancels the command. If
 // another SIGINT or SIGTERM follows, handleSignals calls exitNow. SIGQUIT keeps Go's default
 // behavior: a stack dump and exit code 2.
@@ -67,8 +72,12 @@ func handleSignals(cancel context.CancelCauseFunc, hangup *SIGHUPHandler, exitNo
 			stop()
 		case <-stopping.Done():
 		}
+		first := time.Now()
 		cancel(exit.ErrInterrupted)
-		<-signals
-		exitNow(exit.Interrupted)
+		for range signals {
+			if time.Since(first) >= duplicateSignalWindow {
+				exitNow(exit.Interrupted)
+			}
+		}
 	}()
 }
