@@ -12,7 +12,7 @@ import { Client } from "../client/client.js";
 
 /** Options for {@link startTestNode}. */
 export interface TestNodeOptions {
-	/** The orrery executable. Defaults to the ORRERY_BINARY environment variable, or else "orrery" on the PATH. */
+	/** The orrery executable. Defaults to the ORRERY_BINARY environment variable, then the orrery-bin package, then "orrery" on the PATH. */
 	binary?: string;
 	/** Additional flags for `orrery server`. */
 	args?: readonly string[];
@@ -41,7 +41,7 @@ const maxLog = 8192;
  */
 export async function startTestNode(options: TestNodeOptions = {}): Promise<TestNode> {
 	checkOptions(options, ["binary", "args", "signal"]);
-	const { binary = process.env["ORRERY_BINARY"] || "orrery", args = [], signal = AbortSignal.timeout(60_000) } = options;
+	const { binary = process.env["ORRERY_BINARY"] || packagedBinary() || "orrery", args = [], signal = AbortSignal.timeout(60_000) } = options;
 	signal.throwIfAborted();
 	const { child, stop } = spawnNode(binary, args);
 	const addr = await readAddress(child, signal).catch(async (error) => {
@@ -58,6 +58,17 @@ export async function startTestNode(options: TestNodeOptions = {}): Promise<Test
 		return { addrs: addr, namespace };
 	};
 	return { addr, client, createNamespace, stop };
+}
+
+/** Returns the binary from orrery-bin, if installed. The package's wrapper command could not forward SIGKILL. */
+function packagedBinary(): string | undefined {
+	let entry: string;
+	try {
+		entry = require.resolve("orrery-bin", { paths: [process.cwd(), __dirname] });
+	} catch {
+		return undefined;
+	}
+	return require(entry).binaryPath();
 }
 
 function spawnNode(binary: string, args: readonly string[]) {
@@ -87,7 +98,7 @@ function readAddress(child: ChildProcessWithoutNullStreams, signal: AbortSignal)
 	child.stderr.on("data", (chunk) => (log = (log + chunk).slice(-maxLog)));
 	return new Promise<string>((resolve, reject) => {
 		unsubscribe = onAbort(signal, () => reject(signal.reason));
-		child.once("error", (cause) => reject(new Error(`cannot run ${child.spawnfile}: add orrery to the PATH, or set ORRERY_BINARY`, { cause })));
+		child.once("error", (cause) => reject(new Error(`cannot run ${child.spawnfile}: install orrery-bin, add orrery to the PATH, or set ORRERY_BINARY`, { cause })));
 		child.once("close", () => reject(new Error(`the node exited during startup:\n${log}`)));
 		createInterface(child.stdout).on("line", (line) => {
 			const addr = /^node ready at ([^\s,]+)/.exec(line)?.[1];

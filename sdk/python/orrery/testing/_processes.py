@@ -12,6 +12,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
+from importlib import metadata
 from pathlib import Path
 
 from ..client import Client
@@ -23,10 +24,13 @@ _STOP_TIMEOUT = 30
 
 @contextlib.contextmanager
 def temporary_node() -> Iterator[str]:
-    """Runs "orrery dev" on a free port with an empty data directory, and yields the node's URL."""
-    name = os.environ.get("ORRERY_BINARY") or "orrery"
+    """Runs "orrery dev" on a free port with an empty data directory, and yields the node's URL.
+
+    The binary comes from ORRERY_BINARY, the orrery-bin package or PATH, in that order.
+    """
+    name = os.environ.get("ORRERY_BINARY") or _packaged_binary() or "orrery"
     if not (binary := shutil.which(name)):
-        raise FileNotFoundError(f"cannot find the program {name!r}; add orrery to PATH or set ORRERY_BINARY")
+        raise FileNotFoundError(f"cannot find {name!r}; install orrery-bin, add orrery to PATH or set ORRERY_BINARY")
     env = {key: value for key, value in os.environ.items() if not key.startswith("ORRERY_")}
     with tempfile.TemporaryDirectory(prefix="orrery-node-") as directory:
         output = Path(directory, "stdout")
@@ -63,6 +67,15 @@ def temporary_worker(app_path: str, address: str, flags: Sequence[str] = ()) -> 
             with contextlib.suppress(subprocess.TimeoutExpired):
                 worker.wait(_STOP_TIMEOUT)
             worker.kill()
+
+
+def _packaged_binary() -> str | None:
+    """Returns the path of orrery-bin's binary, which is on PATH only in an activated environment."""
+    with contextlib.suppress(metadata.PackageNotFoundError):
+        for file in metadata.files("orrery-bin") or []:
+            if file.stem == "orrery":
+                return shutil.which(str(file.locate()))
+    return None
 
 
 def _wait_until_ready(name: str, process: subprocess.Popen[bytes], ready: Callable[[], object]) -> None:
