@@ -4,20 +4,23 @@ project_name: orrery
 
 before:
   hooks:
+    - scripts/release/version.sh {{ if not .IsSnapshot }}{{ .Version }}{{ end }}
     - scripts/release/manuals.sh "{{ .Env.ASSETS }}"
     - scripts/release/notices.sh "{{ .Env.ASSETS }}"
-    - scripts/release/sdks.sh "{{ .Env.ASSETS }}" {{ if not .IsSnapshot }}{{ .Version }}{{ end }}
 
 snapshot:
-  version_template: '{{ envOrDefault "VERSION" (printf "%s-dev.%d" (incpatch .Version) .CommitTimestamp) }}'
+  version_template: "{{ .Env.VERSION }}"
 
 builds:
-  - targets: [linux_amd64, linux_arm64, darwin_amd64, darwin_arm64, windows_amd64]
+  - &build
+    id: orrery
+    targets: [linux_amd64, linux_arm64, darwin_amd64, darwin_arm64, windows_amd64]
     tool: '{{ envOrDefault "BUILD_TOOL" "go" }}'
     env: [CGO_ENABLED=0]
     flags: [-trimpath, -buildvcs=false]
     ldflags: -s -w -X github.com/orrery-io/orrery/cli.releaseVersion=v{{ .Version }}
     mod_timestamp: "{{ .CommitTimestamp }}"
+  - {<<: *build, id: relay, dir: sdk/relay, binary: orrery-relay, ldflags: -s -w}
 
 # Every file has a fixed owner, mode and time, so that the output does not depend on the checkout.
 archives:
@@ -37,6 +40,7 @@ archives:
 
 nfpms:
   - formats: [deb, rpm]
+    ids: [orrery]
     description: |-
       Job orchestrator in one binary
       Contains the Orrery node, agent and command-line client.
@@ -68,15 +72,13 @@ nfpms:
 
 sboms:
   - artifacts: binary
-    documents: ["orrery_{{ .Version }}_{{ .Os }}_{{ .Arch }}.cdx.json"]
+    documents: ['{{ trimsuffix .Binary ".exe" }}_{{ .Version }}_{{ .Os }}_{{ .Arch }}.cdx.json']
     cmd: bash
     env: ["SYFT={{ .Env.SYFT }}"]
     args: ["{{ .Env.PWD }}/scripts/release/sbom.sh", $artifact, $document, "{{ .Version }}"]
 
 checksum:
   name_template: SHA256SUMS
-  extra_files:
-    - glob: "{{ .Env.ASSETS }}/sdks/*"
 
 changelog: {disable: true} # CHANGELOG.md is written by hand
-release: {disable: true} # nothing is published
+release: {disable: true} # see scripts/release/publish.sh

@@ -9,6 +9,7 @@
 #   DIST      the output directory (default: dist), which --clean deletes first
 #   TARGETS   the platforms, such as linux_amd64,darwin_arm64 (default: all)
 #   VERSION   the version of a snapshot, such as 0.1.0
+#   SKIP_SDKS if set, no wheels or npm packages are built
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -22,7 +23,8 @@ dist=${DIST:-dist}
 ASSETS=$(mktemp -d .release.XXXXXX)
 trap 'rm -rf "$ASSETS"' EXIT
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
-export ASSETS SOURCE_DATE_EPOCH SYFT TZ=UTC
+VERSION=${VERSION:-$(scripts/release/version.sh)-dev.$SOURCE_DATE_EPOCH}
+export ASSETS SOURCE_DATE_EPOCH SYFT VERSION TZ=UTC
 
 # GoReleaser does not read the commit or the tag of a repository that has no remote.
 if [[ -z $(git remote) ]]; then
@@ -34,4 +36,4 @@ sed "${TARGETS:+s/targets: .*/targets: [$TARGETS]/}" .goreleaser.yaml >"$ASSETS/
 echo "dist: '$dist'" >>"$ASSETS/config.yaml"
 
 "$goreleaser" "$@" --config "$ASSETS/config.yaml"
-if [[ -e $dist/SHA256SUMS ]]; then find "$ASSETS" -path '*/sdks/*' -exec cp {} "$dist" \;; fi
+if [[ ${1-} == release && -z ${SKIP_SDKS-} ]]; then scripts/release/sdks.sh "$dist" "$ASSETS/NOTICES"; fi

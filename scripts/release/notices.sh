@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 #
-# Writes the licenses and notices of the Go modules and browser libraries in the binary to DIR/NOTICES.
+# Writes the licenses and notices of the Go modules and browser libraries in orrery and
+# orrery-relay to DIR/NOTICES.
 #
 #   scripts/release/notices.sh DIR
 
@@ -13,7 +14,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 	echo "Go $(go env GOROOT)"
 	echo "dashboard httpapi/dashboard/web/vendor"
 	for os in linux darwin windows; do
-		GOOS=$os go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' .
+		for module in . sdk/relay; do
+			GOOS=$os go -C $module list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' .
+		done
 	done
 } | sort -u | while read -r name dir; do
 	for file in "$dir"/{LICENSE,COPYING,NOTICE}*; do

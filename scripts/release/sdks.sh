@@ -1,21 +1,17 @@
 #!/usr/bin/env bash
 #
-# Writes the Python wheel and the npm tarball to DIR/sdks, unless SKIP_SDKS is set. If you pass a
-# version, both SDKs must declare it. A prerelease suffix such as -rc.1 is ignored.
+# Adds the wheels and npm packages to GoReleaser's output in DIST: the two SDKs, and orrery-bin for
+# each platform.
 #
-#   scripts/release/sdks.sh DIR [VERSION]
+#   scripts/release/sdks.sh DIST NOTICES
 
 set -euo pipefail
-mkdir -p "$1/sdks"
-if [[ -n ${SKIP_SDKS-} ]]; then exit; fi
-out=$(realpath "$1/sdks")
+export LC_ALL=C
+dist=$(realpath "$1")
+version=$(scripts/release/version.sh)
+python=$(scripts/python-env.sh)/bin/python
 
-for file in sdk/python/pyproject.toml sdk/node/package.json; do
-	if [[ -n ${2-} ]] && ! grep -qE "^ *\"?version\"? ?[=:] \"${2%%-*}\"" $file; then
-		echo "the version in $file differs from the tag; set it to ${2%%-*}" >&2
-		exit 1
-	fi
-done
+"$python" scripts/release/binary-packages.py "$dist" "$2" "$version"
 
 # Build from a copy of the tracked files, so that stale build output is not packaged.
 tmp=$(mktemp -d)
@@ -23,7 +19,10 @@ trap 'rm -rf "$tmp"' EXIT
 git ls-files -z sdk/python sdk/node | xargs -0 cp --parents --no-preserve=mode -t "$tmp"
 for sdk in python node; do install -m 0644 LICENSE "$tmp/sdk/$sdk"; done
 
-"$(scripts/python-env.sh)/bin/python" -m pip wheel --quiet --no-index --no-deps --no-build-isolation --wheel-dir "$out" "$tmp/sdk/python"
+"$python" -m pip wheel --quiet --no-index --no-deps --no-build-isolation --wheel-dir "$dist" "$tmp/sdk/python"
 cd "$tmp/sdk/node"
 npm ci --ignore-scripts --no-audit --no-fund
-npm pack --pack-destination "$out"
+npm pack --loglevel=warn --pack-destination "$dist"
+
+cd "$dist"
+sha256sum -- *.whl *.tgz >>SHA256SUMS

@@ -1,0 +1,40 @@
+#!/usr/bin/env bash
+#
+# Installs the wheels and npm packages in DIST into clean environments, and tests them with neither
+# Go nor orrery on the PATH. Python's dependencies are linked from scripts/python-env.sh.
+#
+#   scripts/release/test-packages.sh DIST
+
+set -euo pipefail
+dist=$(realpath "$1")
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+repo=$PWD
+python=$(scripts/python-env.sh)/bin/python
+version=$(scripts/release/version.sh)
+
+tmp=$(mktemp -d)
+trap 'rm -rf "$tmp"' EXIT
+cp scripts/release/testdata/*.{py,mjs} "$tmp"
+cd "$tmp"
+mkdir bin
+ln -s "$(node -p process.execPath)" bin/node
+isolated() { timeout -k 10 120 env -i PATH="$tmp/bin" HOME="$tmp" "$@"; }
+
+SECONDS=0
+"$python" -m venv --without-pip .venv
+pip_install() { "$python" -m pip --python .venv/bin/python install --quiet --no-index --find-links "$dist" "$@"; }
+pip_install --no-deps orrery
+"$python" "$repo/scripts/python-link.py" .venv/lib/python*/site-packages orrery pytest
+pip_install 'orrery[bin]'
+pip_install --dry-run --no-deps --target musl --platform "musllinux_1_1_$(uname -m)" orrery-bin
+isolated .venv/bin/orrery --version
+isolated .venv/bin/python -m pytest --quiet -o orrery_app=test_wheel:app test_wheel.py
+echo "pip: installed and tested in ${SECONDS}s"
+
+SECONDS=0
+echo '{}' >package.json
+npm_install() { npm install --ignore-scripts --no-audit --no-fund "$@"; }
+npm_install "$dist/orrery-$version.tgz"
+npm_install --offline "$dist"/orrery-bin{,-"$(node -p 'process.platform + "-" + process.arch')"}-"$version".tgz
+isolated node --test --test-reporter=spec npm.test.mjs
+echo "npm: installed and tested in ${SECONDS}s"

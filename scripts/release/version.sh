@@ -1,0 +1,20 @@
+#!/usr/bin/env bash
+#
+# Prints the version that the packages declare. Fails if they differ from each other or from VERSION.
+#
+#   scripts/release/version.sh [VERSION]
+
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+version=${1:-$(sed -n 's/^version = "\(.*\)"/\1/p' sdk/python/pyproject.toml)}
+
+while read -r file text; do
+	grep -qwF "$text" "$file" || { echo "$file has the wrong version; it must contain: $text" >&2 && exit 1; }
+done <<EOF
+sdk/python/pyproject.toml version = "$version"
+sdk/python/pyproject.toml "orrery-bin==$version"
+sdk/node/package.json "version": "$version"
+deploy/helm/orrery/Chart.yaml version: $version
+deploy/helm/orrery/Chart.yaml appVersion: $version
+EOF
+echo "$version"
