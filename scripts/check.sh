@@ -10,7 +10,7 @@
 # Steps that CI runs (also listed in .github/workflows/ci.yml):
 #   tests            go test ./...
 #   generated        generated code and reference pages are up to date
-#   lint             formatting, golangci-lint, go.mod and merge conflict markers
+#   lint             formatting, golangci-lint, actionlint, go.mod and merge conflict markers
 #   spelling         American spelling in documentation and code
 #   api              api/openapi.json and the public Go packages are compatible with the last release
 #   race             every concurrent package under the race detector (needs a C compiler)
@@ -33,7 +33,7 @@
 #   long-relay       orrery-relay and the outbox helpers, with PostgreSQL, Redis and RabbitMQ
 #   long-dashboard   every test of the dashboard, and every page on states from the simulation
 #   long-docs        every example in the documentation, the fleet examples and scripts/cluster.sh
-#   long-release     every release file is reproducible, and the module works for other programs
+#   long-release     every release file is reproducible, and the packages install with pip, npm and go
 #   long-systemd     the deb and its units under a real systemd (needs root)
 #   long-install     the installation guide, word for word, on five systemd containers (needs root)
 #   long-containers  the container image, the Compose file and the Helm chart (needs root)
@@ -107,6 +107,7 @@ step_lint() {
 	[[ -z $unformatted ]] || fail "$unformatted"$'\n'"to fix: go tool -modfile=tools.mod gofumpt -w FILE"
 	if git grep -nE --untracked '^(<{7}|>{7}) '; then fail "remove the merge conflict markers"; fi
 	go mod tidy -diff || fail "to fix: go mod tidy"
+	"$(scripts/tool.sh actionlint)"
 	# The linter caches findings with their absolute paths, and misapplies the exclusions to findings
 	# from another checkout. Lint a copy at a fixed path, so that all checkouts can share the cache.
 	local linter dir=${XDG_CACHE_HOME:-$HOME/.cache}/orrery/lint

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 #
 # Builds every file of a release from two directories, and checks that the results are identical.
-# TARGETS limits the platforms.
+# Then installs the wheels and npm packages, and does a dry run of publishing. TARGETS limits the platforms.
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -22,7 +22,11 @@ diff "$tmp"/{one,two}/SHA256SUMS
 for suffix in tar.gz deb rpm cdx.json whl tgz; do
 	grep -q "\.$suffix\$" "$tmp/one/SHA256SUMS" || { echo "the release has no .$suffix file" >&2 && exit 1; }
 done
-for sbom in "$tmp"/one/*.cdx.json; do
+for sbom in "$tmp"/one/orrery_*.cdx.json; do
 	grep -q github.com/hashicorp/raft "$sbom" || { echo "$sbom does not list the dependencies" >&2 && exit 1; }
 done
 "$tmp/one/orrery_$(go env GOHOSTOS)_$(go env GOHOSTARCH)"*/orrery --version | grep -F "orrery v$VERSION,"
+for archive in "$tmp"/one/*.tar.gz; do tar -tzf "$archive" orrery orrery-relay; done
+
+scripts/release/test-packages.sh "$tmp/one"
+DIST=$tmp/one scripts/release/publish.sh --dry-run chart pypi npm github # the image needs Buildah

@@ -1,0 +1,101 @@
+#!/usr/bin/env bash
+#
+# Publishes the release in dist/. Each tool must already have its credentials.
+#
+#   scripts/release/publish.sh --dry-run|--upload [image] [chart] [pypi] [npm] [github]
+#
+# The default is every destination. A dry run builds and validates everything, and uploads nothing.
+#
+# Environment variables:
+#   DIST              the release's directory (default: dist)
+#   IMAGE             the image's name without a tag, as HOST/PATH
+#   CHART_REPOSITORY  the OCI repository that receives the chart, as HOST/PATH
+
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+
+fail() {
+	echo "publish.sh: $1" >&2
+	exit 1
+}
+
+# upload COMMAND... runs the command, or only prints it in a dry run.
+upload() { if $dry_run; then echo "dry run: $*"; else "$@"; fi; }
+
+publish_image() {
+	local archive arch list=localhost/orrery-release:$$
+	buildah manifest create "$list"
+	for archive in "$dist"/orrery_*_linux_*.tar.gz; do
+		arch=$(basename "${archive##*_}" .tar.gz)
+		tar -xzf "$archive" -C "$tmp" orrery
+		BUILDER=buildah GOARCH=$arch ORRERY_BINARY=$tmp/orrery scripts/image.sh "$list-$arch"
+		buildah manifest add "$list" "containers-storage:$list-$arch"
+	done
+	buildah manifest inspect "$list"
+	upload buildah manifest push --all "$list" "docker://$IMAGE:$version"
+	buildah manifest rm "$list"
+}
+
+# The published chart uses the published image by default.
+publish_chart() {
+	local helm
+	helm=$(scripts/tool.sh helm)
+	cp -R deploy/helm/orrery "$tmp/chart"
+	sed -i "s|^image: \"\"|image: $IMAGE:$version|" "$tmp/chart/values.yaml"
+	"$helm" package "$tmp/chart" --destination "$tmp"
+	"$helm" template "$tmp/orrery-$version.tgz" --set server.keysSecret=keys | grep -F "$IMAGE:$version"
+	upload "$helm" push "$tmp/orrery-$version.tgz" "oci://$CHART_REPOSITORY"
+}
+
+publish_pypi() {
+	local twine wheels=("$dist"/orrery_bin-*.whl "$dist"/orrery-*.whl)
+	twine=$(scripts/tool.sh twine)
+	"$twine" check --strict "${wheels[@]}"
+	upload "$twine" upload --non-interactive "${wheels[@]}"
+}
+
+# The platform packages go first, because npm silently skips a missing optional dependency.
+publish_npm() {
+	local file published
+	for file in "$dist"/orrery{-bin-*-*,-bin,}-"$version".tgz; do
+		if $dry_run; then
+			npm publish --dry-run --offline --loglevel=error "$file"
+			continue
+		fi
+		# npm rejects a second upload, so skip the files that an earlier attempt published.
+		published=$(npm view --silent "$(basename "$file" "-$version.tgz")@$version" dist.shasum || true)
+		[[ $(sha1sum <"$file") == "$published  -" ]] || npm publish "$file"
+	done
+}
+
+publish_github() {
+	local files
+	awk -v version="$version" '/^## / { found = $2 == version; next } found' CHANGELOG.md >"$tmp/notes"
+	[[ -s $tmp/notes ]] || fail "CHANGELOG.md has no section for $version; add one"
+	mapfile -t files < <(awk '{ print $2 }' "$dist/SHA256SUMS")
+	upload gh release create "v$version" --verify-tag --title "Orrery $version" --notes-file "$tmp/notes" \
+		"$dist/SHA256SUMS" "${files[@]/#/$dist/}"
+}
+
+dist=$(realpath "${DIST:-dist}")
+version=$(scripts/release/version.sh)
+case ${1-} in
+--dry-run)
+	dry_run=true
+	: "${IMAGE:=localhost/orrery}" "${CHART_REPOSITORY:=localhost/charts}"
+	;;
+--upload)
+	dry_run=false
+	: "${IMAGE:?set it to HOST/PATH}" "${CHART_REPOSITORY:?set it to HOST/PATH}"
+	jq -e --arg v "$version" '.version == $v and .tag == "v" + $v' "$dist/metadata.json" >/dev/null ||
+		fail "$dist is not a build of the tag v$version; check out the tag and run: scripts/goreleaser.sh release --clean"
+	;;
+*) fail "the first argument must be --dry-run or --upload" ;;
+esac
+shift
+
+tmp=$(mktemp -d)
+trap 'rm -rf "$tmp"' EXIT
+(cd "$dist" && sha256sum --check --strict --quiet SHA256SUMS)
+(($#)) || set -- image chart pypi npm github
+for destination; do "publish_$destination"; done
