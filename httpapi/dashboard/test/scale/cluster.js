@@ -60,7 +60,7 @@ export async function fill({ url, urls }, { jobs, schedules, agents }, minutes) 
   const done = (/** @type {string} */ stage) =>
     console.log(`${stage} after ${Math.round((Date.now() - began) / 1000)} s`);
   const addr = "--addr=" + urls.join(",");
-  orrery("agent", addr, "--id", "ant", "--exec", "--slots", 64);
+  orrery("agent", "start", addr, "--id", "ant", "--exec", "--slots", 64);
   const examples = await makeExamples(apiClient(url), "some text");
 
   const [waiting, dead] = [Math.ceil(jobs / 50), Math.ceil(jobs / 1000)];
