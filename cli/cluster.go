@@ -136,13 +136,10 @@ func membersOrLocalView(cl *api.ClusterInfo) []api.Member {
 }
 
 func membersTable(w io.Writer, members []api.Member, hasLeader bool, now time.Time) *output.Table {
-	t := output.NewTable(w, "ID", "ROLE", "STATE", "ADDRESS", "API", "VERSION", "APPLIED", "LAG", "MEMORY", "CONTACT")
-	t.DroppableHeaders = []string{"API", "MEMORY", "APPLIED", "ADDRESS"}
+	t := output.NewTable(w, "ID", "ROLE", "STATE", "ADDRESS", "API", "VERSION", "LAG", "MEMORY", "CONTACT")
+	t.DroppableHeaders = []string{"API", "MEMORY", "ADDRESS"}
 	for _, m := range members {
-		applied, lag, memory := "", "", ""
-		if m.Applied > 0 {
-			applied = fmt.Sprint(m.Applied)
-		}
+		lag, memory := "", ""
 		// Show the lag only if the node is reachable and its information is not stale. Stale
 		// information could show a misleading lag, for example after a restore has made the log
 		// index jump ahead.
@@ -156,7 +153,7 @@ func membersTable(w io.Writer, members []api.Member, hasLeader bool, now time.Ti
 		if state == string(api.MemberReady) && !hasLeader {
 			state = "no leader" // do not show "ready", because the node fails its readiness check while there is no leader
 		}
-		t.AddRow(m.ID, memberRole(m), state, m.Address, m.HTTP, m.Version, applied, lag, memory, output.FormatAge(job.TimeOf(m.LastContact), now))
+		t.AddRow(m.ID, memberRole(m), state, m.Address, m.HTTP, m.Version, lag, memory, output.FormatAge(job.TimeOf(m.LastContact), now))
 	}
 	return t
 }

@@ -32,10 +32,10 @@ func TestClusterStatus(t *testing.T) {
 	code, out, errs := f.runCLI("cluster", "status")
 	want := `cluster c-abc, 3 nodes, leader n-one, term 4, cluster version 20
 
-ID       ROLE    STATE  ADDRESS        API                   VERSION  APPLIED  LAG  MEMORY           CONTACT
-n-one    leader  ready  10.0.0.1:7701  http://10.0.0.1:7700  v1       90       0    96 MB of 268 MB  -
-n-two    voter   ready  10.0.0.2:7701  http://10.0.0.2:7700  v1       88       2    -                -
-n-three  voter   ready  10.0.0.3:7701  http://10.0.0.3:7700  v1       90       0    -                -
+ID       ROLE    STATE  ADDRESS        API                   VERSION  LAG  MEMORY           CONTACT
+n-one    leader  ready  10.0.0.1:7701  http://10.0.0.1:7700  v1       0    96 MB of 268 MB  -
+n-two    voter   ready  10.0.0.2:7701  http://10.0.0.2:7700  v1       2    -                -
+n-three  voter   ready  10.0.0.3:7701  http://10.0.0.3:7700  v1       0    -                -
 `
 	if code != 0 || out != want || errs != "" {
 		t.Errorf("got exit code %d and output:\n%s%s\nwant:\n%s", code, out, errs, want)
@@ -153,10 +153,10 @@ func TestClusterStatusWithoutLeader(t *testing.T) {
 	code, out, errs := f.runCLI("cluster", "status")
 	want := `cluster c-abc, 3 nodes, no leader
 
-ID       ROLE   STATE      ADDRESS        API  VERSION  APPLIED  LAG  MEMORY  CONTACT
-n-one    voter  unknown    10.0.0.1:7701  -    -        -        -    -       -
-n-two    voter  no leader  10.0.0.2:7701  -    v1       90       -    -       -
-n-three  voter  unknown    10.0.0.3:7701  -    -        -        -    -       -
+ID       ROLE   STATE      ADDRESS        API  VERSION  LAG  MEMORY  CONTACT
+n-one    voter  unknown    10.0.0.1:7701  -    -        -    -       -
+n-two    voter  no leader  10.0.0.2:7701  -    v1       -    -       -
+n-three  voter  unknown    10.0.0.3:7701  -    -        -    -       -
 
 no leader: writes are unavailable until 2 of the 3 voters can reach each other; start the nodes that are down
 if all node addresses have changed, restart one node with --join and the address of another node

@@ -59,13 +59,13 @@ receives them when it reconnects.`,
 
 func newTwinLsCmd(a *app) *cobra.Command {
 	return newListCmd(a, "List twins and whether they have converged", fromSlice((*client.Client).Twins), output.ListFormat[api.TwinSummary]{
-		Header: []string{"AGENT", "CONVERGED", "DESIRED", "REPORTED", "OBSERVED", "UPDATED", "ERROR"},
+		Header: []string{"AGENT", "CONVERGED", "UPDATED", "ERROR"},
 		RowCells: func(s api.TwinSummary) []any {
 			as := "yes"
 			if s.Differs {
 				as = "no"
 			}
-			return []any{s.Agent, as, output.NumberOrEmpty(s.DesiredVersion), output.NumberOrEmpty(s.ReportedVersion), output.NumberOrEmpty(s.ObservedVersion), output.FormatAge(s.UpdatedAt, time.Now()), s.Error}
+			return []any{s.Agent, as, output.FormatAge(s.UpdatedAt, time.Now()), s.Error}
 		},
 		EmptyMessage: "no twins yet; create one with `orrery twin set AGENT FIELD=VALUE`",
 	})
