@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"syscall"
@@ -46,7 +47,10 @@ func reportError(w io.Writer, err error, rewriteHint func(string) string) int {
 
 // clientErrorHint returns a CLI-specific hint for e if there is one, and otherwise the SDK's hint.
 func clientErrorHint(e *client.Error) string {
+	op, _ := errors.AsType[*net.OpError](e)
 	switch {
+	case op != nil && op.Op == "proxyconnect":
+		return e.Hint
 	case errors.Is(e, syscall.ECONNREFUSED):
 		return "start a node with `orrery dev`, or set --addr or ORRERY_ADDR to the address of a running node"
 	case e.Code == "invalid_token":

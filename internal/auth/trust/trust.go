@@ -244,3 +244,14 @@ func ExplainRefusedConnection(addr string) string {
 	}
 	return text
 }
+
+// ExplainProxyError returns a description of a failure to reach the HTTP proxy for addr, and a hint
+// for fixing it. Both are empty for any other error.
+func ExplainProxyError(addr string, err error) (text, hint string) {
+	op, ok := errors.AsType[*net.OpError](err)
+	if !ok || op.Op != "proxyconnect" {
+		return "", ""
+	}
+	return fmt.Sprintf("cannot connect to the proxy for %s: %s", addr, op.Err),
+		"check HTTP_PROXY and HTTPS_PROXY, or add the node's host to NO_PROXY"
+}

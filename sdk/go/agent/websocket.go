@@ -105,6 +105,9 @@ func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, erro
 // explainDialError returns a short error for a WebSocket handshake that received no response. It
 // strips the prefixes that the networking libraries added to the message.
 func explainDialError(addr string, err error) error {
+	if text, hint := trust.ExplainProxyError(addr, err); text != "" {
+		return fmt.Errorf("%s; %s", text, hint)
+	}
 	if text, hint := trust.ExplainTLSError(addr, err); text != "" {
 		return fmt.Errorf("%s; %s", text, hint)
 	}

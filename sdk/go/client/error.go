@@ -200,6 +200,10 @@ func errorFromResponse(addr string, resp *http.Response) *Error {
 // transportError converts a network or TLS failure to an Error.
 func transportError(addr string, err error) *Error {
 	e := &Error{Code: CodeNoResponse, cause: err}
+	if text, hint := trust.ExplainProxyError(addr, err); text != "" {
+		e.Code, e.Detail, e.Hint = CodeUnreachable, text, hint
+		return e
+	}
 	if text, hint := trust.ExplainTLSError(addr, err); text != "" {
 		e.Code, e.Detail, e.Hint = CodeUntrusted, text, hint
 		return e
