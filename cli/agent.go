@@ -13,6 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
@@ -21,7 +22,7 @@ import (
 const selectorFlagHelp = "select agents with a `selector` such as env=prod,group!=web,cpu<0.5, or a CEL expression"
 
 func newAgentCmd(a *app) *cobra.Command {
-	return asCommandGroup(&cobra.Command{Use: "agent", Short: "Start, list and manage the workers that run jobs"},
+	cmd := asCommandGroup(&cobra.Command{Use: "agent", Short: "Start, list and manage the workers that run jobs"},
 		newAgentStartCmd(a), newAgentLsCmd(a), newAgentShowCmd(a), newAgentLabelCmd(a), newAgentCordonCmd(a), newAgentUncordonCmd(a),
 		newAgentStopCmd(a, job.StopShutdown, "Shut down agents after their jobs finish", ""),
 		newAgentStopCmd(a, job.StopRestart, "Restart agents after their jobs finish", `
@@ -30,6 +31,13 @@ An agent started with "orrery agent start" restarts from the executable that is 
 that time, so you can use this command to upgrade agents.`),
 		newAgentDrainCmd(a), newAgentHistoryCmd(a), newAgentRmCmd(a), newAgentSendCmd(a), newAgentListenCmd(a),
 		newJoinTokenCmd(a), newEnrollmentCmd(a))
+	cmd.Args = func(_ *cobra.Command, args []string) error {
+		if len(args) == 0 && cmd.Flags().NFlag() > 0 {
+			return exit.Usagef("`orrery agent` needs a subcommand").WithHint("to run an agent, use `orrery agent start`")
+		}
+		return nil
+	}
+	return cmd
 }
 
 func newAgentLsCmd(a *app) *cobra.Command {

@@ -115,7 +115,7 @@ With one agent, the exit code is that of the remote command. With several, it is
 command fails on any of them, or if a matching agent is offline. Use --offline to skip
 offline agents or to wait for them.`,
 		Example: `  orrery exec -- uname -a
-  orrery exec --all -- df -h /
+  orrery exec --all -- sh -c 'df -h | grep /srv'
   orrery exec --on group=web --timeout 10m -- systemctl restart nginx
   tar c site | orrery exec --on web-1 -- tar x -C /srv`,
 		Args: requireArgCount(1, -1, "a command to run, after --"),
@@ -127,7 +127,7 @@ offline agents or to wait for them.`,
 			if !targetsMultipleAgents(f.callOptions()) && !a.out.JSONMode {
 				payload["raw"] = true // keep the bytes intact: binary output may be piped to another program
 			}
-			return a.callWithInput(cmd.Context(), "exec", payload, &f)
+			return a.hintAtShell(args, a.callWithInput(cmd.Context(), "exec", payload, &f))
 		},
 	}
 	f.register(cmd)

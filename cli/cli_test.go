@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -141,7 +142,7 @@ func TestUsage(t *testing.T) {
 	}{
 		{"misspelled command", []string{"jbo"}, "did you mean `orrery job`?"},
 		{"misspelled subcommand", []string{"job", "submti"}, "did you mean `orrery job submit`?"},
-		{"unknown subcommand", []string{"queue", "xyzzy"}, "run `orrery queue --help` to list the commands"},
+		{"unknown subcommand", []string{"queue", "xyzzy"}, "its commands are ls, pause,"},
 		{"misspelled agents subcommand", []string{"agent", "lss"}, "did you mean `orrery agent ls`?"},
 		{"unknown flag", []string{"job", "ls", "--zzz"}, "unknown flag --zzz\nhint: run `orrery job ls --help` to list the flags"},
 		{"misspelled flag", []string{"job", "ls", "--queu", "x"}, "unknown flag --queu\nhint: did you mean --queue? run `orrery job ls --help`"},
@@ -162,7 +163,7 @@ func TestUsage(t *testing.T) {
 		{"payload without --payload", []string{"job", "submit", "a", `{"to":"a"}`}, "pass the payload with --payload"},
 		{"rate without a key", []string{"job", "submit", "a", "--rate", "1/1m"}, `--rate: "1/1m" has no limit key; use KEY=N/DURATION`},
 		{"concurrency without a key", []string{"job", "submit", "a", "--concurrency", "5,units=2"}, `--concurrency: "5" has no limit key; use KEY=N`},
-		{"command from another group", []string{"submit", "echo"}, "did you mean `orrery bench submit` or `orrery job submit`?"},
+		{"command from another group", []string{"submit", "echo"}, "did you mean `orrery job submit`?"},
 		{"command synonym", []string{"dead", "requeue", "7"}, "did you mean `orrery dead retry`?"},
 		{"get as synonym for show", []string{"job", "get", "7"}, "did you mean `orrery job show`?"},
 		{"help for unknown command", []string{"help", "jbo"}, "did you mean `orrery job`?"},
@@ -176,7 +177,7 @@ func TestUsage(t *testing.T) {
 		{"empty payload", []string{"job", "submit", "a", "--payload", ""}, "--payload is empty"},
 		{"payload and command", []string{"job", "submit", "exec", "--payload", "1", "--", "ls"}, "not both"},
 		{"missing command after separator", []string{"job", "submit", "exec", "--"}, "missing command after --"},
-		{"unknown state", []string{"job", "ls", "--state", "done"}, `--state: "done" is not a state; it must be scheduled, pending`},
+		{"unknown state", []string{"job", "ls", "--state", "odd"}, `--state: "odd" is not a state; it must be scheduled, pending`},
 		{"misspelled state", []string{"job", "ls", "--state", "pendng"}, `--state: "pendng" is not a state; did you mean "pending"?`},
 		{"misspelled log level", []string{"server", "--log-level", "wran"}, `--log-level: "wran" is not a log level; did you mean "warn"?`},
 		{"misspelled overlap policy", []string{"schedule", "create", "s", "@daily", "--type", "x", "--overlap", "skp"}, `--overlap: "skp" is not an overlap policy; did you mean "skip"?`},
@@ -186,7 +187,7 @@ func TestUsage(t *testing.T) {
 		{"delay and run-at", []string{"job", "submit", "a", "--delay", "1s", "--run-at", "1h"}, "specify --delay or --run-at, not both"},
 		{"metadata without a value", []string{"job", "submit", "a", "--meta", "x"}, `must have the form key=value`},
 		{"push URL without a type", []string{"agent", "start", "--push", "https://u:secret@h"}, `--push: must have the form key=value`},
-		{"two push URLs", []string{"agent", "start", "--push", "a=https://u:secret@h", "--push", "a=b"}, `--push: a key is specified twice, with different values`},
+		{"two push URLs", []string{"agent", "start", "--push", "a=https://u:secret@h", "--push", "a=b"}, `--push: key "a" is specified twice, with different values`},
 		{"negative limit", []string{"job", "ls", "--limit", "-3"}, "it must be 0 (all) or more"},
 		{"event type without prefix", []string{"events", "--type", "completed"}, `did you mean "job.completed"?`},
 		{"invalid event ID", []string{"events", "--after", "x"}, `"x" is not an event ID`},
@@ -239,8 +240,17 @@ func TestHelp(t *testing.T) {
 		if code != exit.OK || out == "" || errs != "" {
 			t.Errorf("%v: got exit code %d and unexpected output:\n%s%s", args, code, out, errs)
 		}
-		if strings.Contains(out, "demo-agent") && len(args) == 0 {
-			t.Error("help lists the hidden demo-agent command")
+	}
+	if _, out, _ := f.runCLI("--help"); strings.Count(out, "\n") > 23 || regexp.MustCompile(`.{80}`).MatchString(out) {
+		t.Errorf("the first screen does not fit a terminal:\n%s", out)
+	}
+	if _, out, _ := f.runCLI("help", "all"); !strings.Contains(out, "  twin ") || strings.Contains(out, "demo-agent") {
+		t.Errorf("want all commands except hidden ones, got:\n%s", out)
+	}
+	for path, flags := range commonFlags {
+		want := regexp.MustCompile(`(?s)Common flags:\s+--` + strings.Fields(flags)[0] + ` .*Other flags:`)
+		if _, out, _ := f.runCLI(strings.Fields(path + " --help")...); !want.MatchString(out) {
+			t.Errorf("%s does not lead with its common flags:\n%s", path, out)
 		}
 	}
 }

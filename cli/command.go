@@ -28,11 +28,12 @@ func asCommandGroup(cmd *cobra.Command, subcommands ...*cobra.Command) *cobra.Co
 	}
 	cmd.AddCommand(subcommands...)
 	cmd.Args = cobra.ArbitraryArgs
+	cmd.Flags().SetInterspersed(false) // report an unknown subcommand, not the flags after it
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return cmd.Help()
 		}
-		return unknownCommandError(cmd, args[0])
+		return unknownCommandError(cmd, args)
 	}
 	return cmd
 }
@@ -177,4 +178,30 @@ func (a *app) confirmUnless(err error, format string, args ...any) error {
 		a.out.PrintfUnlessJSON(format, args...)
 	}
 	return err
+}
+
+// commandPath returns the words that name cmd after "orrery", such as "job submit".
+func commandPath(cmd *cobra.Command) string {
+	_, path, _ := strings.Cut(cmd.CommandPath(), " ")
+	return path
+}
+
+// findCommand returns the subcommand of parent that has the given name or alias, or nil.
+func findCommand(parent *cobra.Command, name string) *cobra.Command {
+	for _, c := range parent.Commands() {
+		if c.Name() == name || c.HasAlias(name) {
+			return c
+		}
+	}
+	return nil
+}
+
+// subcommandNames returns the sorted names of the subcommands that are not hidden.
+func subcommandNames(parent *cobra.Command) (names []string) {
+	for _, c := range parent.Commands() {
+		if !c.Hidden {
+			names = append(names, c.Name())
+		}
+	}
+	return names
 }

@@ -78,7 +78,7 @@ func errNoContext(name string) error {
 // agent must not start with the token of the user who happens to be logged in.
 func ignoresContexts(cmd *cobra.Command) bool {
 	offline := []string{"agent start", "backup ls", "cluster recover", "cluster key", "cluster ca", "secret keygen", "backup keygen", "backup open", "workflow init", "man"}
-	if _, path, _ := strings.Cut(cmd.CommandPath(), " "); slices.Contains(offline, path) {
+	if slices.Contains(offline, commandPath(cmd)) {
 		return true
 	}
 	for cmd.HasParent() && cmd.Parent().HasParent() {

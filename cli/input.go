@@ -24,7 +24,7 @@ import (
 // readLiteralFileOrStdin resolves the value of a flag such as --payload:
 //   - "-" reads stdin.
 //   - "@name" reads the named file.
-//   - Any other value is returned as is.
+//   - Any other value is returned as is, unless it is the name of a JSON file.
 //
 // It returns an error if the file or stdin contains more than maxBytes.
 func (a *app) readLiteralFileOrStdin(text string, maxBytes int64) ([]byte, error) {
@@ -39,6 +39,8 @@ func (a *app) readLiteralFileOrStdin(text string, maxBytes int64) ([]byte, error
 		}
 		defer f.Close()
 		from = f
+	case strings.HasSuffix(text, ".json"):
+		return nil, exit.Usagef("%.200q is a file name, not JSON", text).WithHint(fmt.Sprintf("to read the file, use @%.200s", text))
 	default:
 		return []byte(text), nil
 	}

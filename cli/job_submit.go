@@ -54,9 +54,6 @@ The following flags take comma-separated options. For details, see
   orrery job submit exec --follow -- uname -a
   orrery job submit report.build --payload @report.json --queue slow --delay 10m
   orrery job submit report.build --unique=/customer --payload '{"customer":7}'
-  orrery job submit report.send --depends-on 42
-  orrery job submit charge --concurrency stripe-api=10 --fairness-key acme
-  orrery job submit report.send --queue reports --explain
   cat import.json | orrery job submit import --payload - --idempotency-key import-2027-01-31`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if dash := cmd.ArgsLenAtDash(); dash >= 0 {
@@ -89,7 +86,7 @@ The following flags take comma-separated options. For details, see
 			if f.explainOnly {
 				return a.explainSubmission(cmd.Context(), s)
 			}
-			return a.submitJob(cmd.Context(), s, f)
+			return a.hintAtShell(args, a.submitJob(cmd.Context(), s, f))
 		},
 	}
 	flags := cmd.Flags()

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"strings"
-
 	"github.com/spf13/cobra"
 
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
@@ -16,11 +14,6 @@ func newRootCmd(a *app, args ...string) *cobra.Command {
 		Short: "Run durable jobs on many machines",
 		Long: `Orrery is a job orchestrator in one binary. Nodes store and schedule jobs, agents execute
 them, and clients use an HTTP API.
-
-Get started:
-  orrery demo             Watch jobs survive an agent crash
-  orrery dev --exec       Run a node and an agent on this machine
-  orrery job submit echo --payload '{"hello":"world"}' --wait
 
 Environment variables:
   ORRERY_ADDR             Node addresses (same as --addr)
@@ -62,7 +55,9 @@ Exit codes:
 	flags.StringVar(&a.contextFlag, "context", "", "`name` of the saved context to use (default: the current one, unless an address is set)")
 	flags.BoolVar(&a.out.JSONMode, "json", false, "print JSON instead of human-readable output")
 	addCommands(a, root, args)
-	registerSuggestions(root)
+	root.InitDefaultCompletionCmd()
+	asCommandGroup(findCommand(root, "completion"))
+	a.registerHelp(root)
 	flagtypes.RejectRepeatedFlags(root)
 	root.PersistentPreRunE = a.prepare
 	return root
@@ -71,7 +66,7 @@ Exit codes:
 // constructors maps the names of top-level commands to the functions that build them.
 type constructors map[string]func(*app) *cobra.Command
 
-// helpSection is a list of commands in the root's help. The section without a title comes last.
+// helpSection is a list of commands in `orrery help all`. The section without a title comes last.
 type helpSection struct {
 	title    string
 	commands constructors
@@ -146,7 +141,7 @@ func (a *app) prepare(cmd *cobra.Command, args []string) (err error) {
 // needsClient reports whether a command uses app.client. Other commands work without a cluster or
 // create their own clients, so an unreadable token file must not stop them from starting.
 func needsClient(cmd *cobra.Command) bool {
-	switch strings.TrimPrefix(cmd.CommandPath(), "orrery ") {
+	switch commandPath(cmd) {
 	case "logout", "debug bundle", "workflow test", "job search save", "job search ls", "job search rm":
 		return false
 	case "backup", "events", "settings": // other commands with subcommands only print their help

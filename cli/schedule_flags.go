@@ -92,9 +92,9 @@ func (f *scheduleFlags) fillDefinition(a *app, cmd *cobra.Command, d *api.Schedu
 		}
 		d.Expressions = append(d.Expressions, "@at "+text)
 	}
-	if n := len(d.Expressions); n > 1 && looksLikeUnquotedCron(d.Expressions) {
+	if n := len(words) - 1; n >= 5 && looksLikeUnquotedCron(words[1:]) {
 		return exit.Usagef("the cron expression was split into %d arguments", n).
-			WithHint(fmt.Sprintf("quote it for the shell: '%s'", strings.Join(d.Expressions, " ")))
+			WithHint("quote it, as in '0 9 * * *', so that the shell does not split it or replace * with file names")
 	}
 	if d.Workflow != "" || f.input != "" {
 		return f.fillWorkflowInput(cmd, d)
@@ -124,10 +124,10 @@ func (f *scheduleFlags) fillWorkflowInput(cmd *cobra.Command, d *api.ScheduleDef
 }
 
 // looksLikeUnquotedCron reports whether the user probably forgot to quote a cron expression, so
-// that the shell split it into separate arguments. It returns true if no argument contains a space
-// or "@", because a complete expression contains one of these characters.
+// that the shell split it into separate arguments. A complete expression contains a space or "@".
+// The shell may have substituted file names, so one argument without either is enough.
 func looksLikeUnquotedCron(parts []string) bool {
-	return !strings.ContainsAny(strings.Join(parts, ""), " @")
+	return slices.ContainsFunc(parts, func(part string) bool { return !strings.ContainsAny(part, " @") })
 }
 
 // buildMergePatch returns a JSON merge patch for editing a schedule. For each flag that the user

@@ -72,7 +72,7 @@ func TestScheduleCreate_usageErrors(t *testing.T) {
 		"no job":                    {[]string{"s", "@daily"}, "nothing to run"},
 		"no command":                {[]string{"s", "@daily", "--"}, "missing command after --"},
 		"payload and command":       {[]string{"s", "@daily", "--payload", "1", "--", "ls"}, "not both"},
-		"unquoted expression":       {[]string{"s", "0", "3", "1", "1", "1", "--type", "x"}, "hint: quote it for the shell: '0 3 1 1 1'"},
+		"unquoted expression":       {[]string{"s", "0", "3", "1", "1", "1", "--type", "x"}, "hint: quote it"},
 		"unknown overlap policy":    {[]string{"s", "@daily", "--overlap", "never"}, `--overlap: "never" is not an overlap policy`},
 		"unknown catch-up policy":   {[]string{"s", "@daily", "--catch-up", "never"}, `--catch-up: "never" is not a catch-up policy`},
 		"replace and if-not-exists": {[]string{"s", "@daily", "--type", "x", "--replace", "--if-not-exists"}, "not both"},

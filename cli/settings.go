@@ -30,7 +30,7 @@ immediately. To configure an individual node, use the flags of "orrery server".`
 	asCommandGroup(cmd, newSettingsSetCmd(a), newSettingsResetCmd(a), newSettingsLimitsCmd(a))
 	cmd.RunE = withArgs(func(ctx context.Context, args []string) error {
 		if len(args) > 0 {
-			return unknownCommandError(cmd, args[0])
+			return unknownCommandError(cmd, args)
 		}
 		s, err := a.client.Settings(ctx)
 		switch {

@@ -1,27 +1,20 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/internal/text/textutil"
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 )
-
-// flagSynonyms maps flag names that are common in other tools to the equivalent Orrery flags.
-var flagSynonyms = map[string]string{
-	"output": "json", "format": "json", "o": "json",
-	"server": "addr", "host": "addr", "url": "addr", "address": "addr", "endpoint": "addr",
-	"cacert": "ca-file", "cert": "tls-cert", "key": "tls-key", "token": "token-file", "port": "http", "listen": "http",
-	"args": "payload", "data": "payload", "label": "meta", "metadata": "meta", "count": "limit", "lines": "tail", "force": "yes",
-}
 
 // explainFlagError converts a flag parsing error into a usage error, and suggests a similar flag or
 // value if there is one.
@@ -37,54 +30,32 @@ func explainFlagError(cmd *cobra.Command, err error) error {
 	}
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		e.Message = fmt.Sprintf("--%s: %s", invalid.GetFlag().Name, invalidValueText(invalid))
+		typed := fmt.Sprintf("%s --%s %s", commandPath(cmd), invalid.GetFlag().Name, invalid.GetValue())
+		e.Hint = cmp.Or(advice[typed], e.Hint)
 	}
 	return e
 }
 
 func unknownFlagError(cmd *cobra.Command, e *exit.Error, unknown *pflag.NotExistError) error {
-	name, dashes := unknown.GetSpecifiedName(), "--"
-	if group := unknown.GetSpecifiedShortnames(); group != "" {
-		// The user wrote a single dash, so pflag parsed the word as a group of short flags. There
-		// are two likely mistakes:
-		//   - The user wrote "-payload" instead of "--payload".
-		//   - The user forgot "--" before another program's command line, such as "ls -la".
-		if dashes = "-"; len(group) > 1 {
-			name, _, _ = strings.Cut(group, "=")
-		}
+	typed, shorthands := "--"+unknown.GetSpecifiedName(), unknown.GetSpecifiedShortnames()
+	if shorthands != "" { // pflag parses "-payload" as a group of short flags
+		typed, _, _ = strings.Cut("-"+shorthands, "=")
 	}
-	e.Message = fmt.Sprintf("unknown flag %s%s", dashes, output.CollapseAndTruncate(name, 40))
-	if suggestion := nearestFlag(cmd, name); suggestion != "" && len(name) > 1 {
-		e.Hint = fmt.Sprintf("did you mean --%s? %s", suggestion, e.Hint)
-		return e
+	e.Message = "unknown flag " + output.CollapseAndTruncate(typed, 40)
+	if guess := guessFlag(cmd, typed); guess != "" {
+		e.Hint = fmt.Sprintf("did you mean %s? %s", guess, e.Hint)
 	}
-	if strings.Contains(cmd.Use, "-- ") && dashes == "-" {
-		e.Hint = "put the command to run and its flags after --; " + e.Hint
+	if shorthands != "" && strings.Contains(cmd.Use, "-- ") { // as in "orrery exec ls -la"
+		e.Hint += "; put the command to run and its flags after --"
 	}
-	return e
-}
-
-// nearestFlag returns the flag of cmd whose name is most similar to name. If no flag is similar, it
-// looks name up in flagSynonyms and tries again with the synonym. It returns "" if that also fails.
-func nearestFlag(cmd *cobra.Command, name string) string {
-	var known []string
-	visit := func(f *pflag.Flag) {
-		if !f.Hidden {
-			known = append(known, f.Name)
-		}
-	}
-	cmd.Flags().VisitAll(visit)
-	cmd.InheritedFlags().VisitAll(visit)
-	if suggestion := textutil.ClosestMatch(name, known); suggestion != "" {
-		return suggestion
-	}
-	return textutil.ClosestMatch(flagSynonyms[name], known)
+	return e.WithHint(cmp.Or(advice[commandPath(cmd)+" "+typed], e.Hint))
 }
 
 // invalidValueText explains why a flag's value is invalid.
 func invalidValueText(invalid *pflag.InvalidValueError) string {
 	err, value := invalid.Unwrap(), output.CollapseAndTruncate(invalid.GetValue(), 40)
 	if e, ok := errors.AsType[*job.EnumError](err); ok {
-		return enumErrorText(e)
+		return e.MessageWithSuggestion(guessName(strings.ToLower(e.Value), e.Known))
 	}
 	// The error messages from package strconv are written for programmers. Replace them with
 	// messages for users.
@@ -104,108 +75,77 @@ func invalidValueText(invalid *pflag.InvalidValueError) string {
 	return err.Error()
 }
 
-// enumErrorText formats e and suggests the closest valid value. If no valid value is close, the
-// text lists all valid values instead.
-func enumErrorText(e *job.EnumError) string {
-	return e.MessageWithSuggestion(textutil.ClosestMatch(e.Value, e.Known))
+// unknownCommandError returns the usage error for args, which start with an unknown subcommand of cmd.
+func unknownCommandError(cmd *cobra.Command, args []string) error {
+	word := output.CollapseAndTruncate(args[0], 40)
+	hint := advice[strings.TrimSpace(commandPath(cmd)+" "+word)]
+	switch guess := guessCommand(cmd, args); {
+	case guess != nil && (hint == "" || guess.Parent() != cmd): // a two-word guess is more precise than advice
+		hint = fmt.Sprintf("did you mean `%s`?", guess.CommandPath())
+	case hint != "":
+	case cmd.HasParent():
+		hint = "its commands are " + strings.Join(subcommandNames(cmd), ", ")
+	default:
+		hint = "run `orrery help all` to list the commands"
+	}
+	if commandPath(cmd) == "run" {
+		hint = "start a workflow with `orrery workflow run NAME`, or a job with `orrery job submit TYPE`\n" +
+			"      `orrery run` manages existing runs; " + hint
+	}
+	return exit.Usagef("unknown command %q for `%s`", word, cmd.CommandPath()).WithHint(hint)
 }
 
-// unknownCommandError returns the usage error for an unknown subcommand of cmd, with suggestions.
-func unknownCommandError(cmd *cobra.Command, word string) error {
-	e := exit.Usagef("unknown command %q for `%s`", output.CollapseAndTruncate(word, 40), cmd.CommandPath())
-	e.Hint = fmt.Sprintf("run `%s --help` to list the commands", cmd.CommandPath())
-	if suggestion := nearestCommands(cmd, word); len(suggestion) > 0 {
-		e.Hint = fmt.Sprintf("did you mean `%s`?", strings.Join(suggestion, "` or `"))
-	}
-	return e
-}
-
-// nearestCommands returns the paths of the commands to suggest for an unknown word. It first looks
-// for the subcommand of cmd with the most similar name.
-//
-// If no subcommand is similar, it searches the whole command tree, and returns every command whose
-// name, alias or synonym is exactly the word.
-func nearestCommands(cmd *cobra.Command, word string) []string {
-	root := newRootCmd(newApp(Env{Getenv: func(string) string { return "" }})) // cmd's own tree may be partial
-	for path, names := range commandSynonyms() {
-		mustFindCommand(root, path).SuggestFor = names
-	}
-	if _, path, ok := strings.Cut(cmd.CommandPath(), " "); ok {
-		cmd = mustFindCommand(root, path)
-	} else {
-		cmd = root
+// guessFlag returns the flag that the user probably meant, or "" if there is none. If the user
+// seems to have left out a subcommand, it returns the whole command.
+func guessFlag(cmd *cobra.Command, typed string) string {
+	for _, name := range []string{"ls", "start", "submit"} {
+		if sub := findCommand(cmd, name); sub != nil && sub.Flags().Lookup(strings.TrimLeft(typed, "-")) != nil {
+			return fmt.Sprintf("`%s %s`", sub.CommandPath(), typed)
+		}
 	}
 	var known []string
-	paths := map[string]string{}
-	for _, c := range cmd.Commands() {
-		for _, name := range commandNames(c) {
-			known = append(known, name)
-			paths[name] = c.CommandPath()
-		}
-	}
-	if suggestion := textutil.ClosestMatch(word, known); suggestion != "" {
-		return []string{paths[suggestion]}
-	}
-	var found []string
-	walkCommands(root, func(c *cobra.Command) {
-		if c.HasParent() && slices.Contains(commandNames(c), word) {
-			found = append(found, c.CommandPath())
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if !f.Hidden {
+			known = append(known, "--"+f.Name)
 		}
 	})
-	return found
+	return guessName(typed, known)
 }
 
-// commandNames returns a command's name, aliases and synonyms. It returns nil for a hidden command.
-func commandNames(c *cobra.Command) []string {
-	if c.Hidden {
+// guessCommand returns the command under parent that the user probably meant by args, or nil.
+func guessCommand(parent *cobra.Command, args []string) *cobra.Command {
+	first := guessSubcommand(parent, args[0])
+	if parent.HasParent() {
+		return first
+	}
+	jobs := findCommand(parent, "job")
+	first = cmp.Or(findCommand(jobs, args[0]), first) // "watch" is not a typo of "batch"
+	if len(args) > 1 && !strings.HasPrefix(args[1], "-") {
+		verb := args[0]
+		if verb == "get" && len(args) == 2 {
+			verb = "ls"
+		}
+		nounFirst := guessSubcommand(first, args[1])                         // as in "dlq list"
+		verbFirst := guessSubcommand(guessSubcommand(parent, args[1]), verb) // as in "get jobs"
+		first = cmp.Or(nounFirst, verbFirst, first)
+	}
+	return cmp.Or(first, guessSubcommand(jobs, args[0]))
+}
+
+// guessSubcommand applies guessName to the subcommands of parent, which may be nil.
+func guessSubcommand(parent *cobra.Command, word string) *cobra.Command {
+	if parent == nil {
 		return nil
 	}
-	return slices.Concat([]string{c.Name()}, c.Aliases, c.SuggestFor)
+	return cmp.Or(findCommand(parent, word), findCommand(parent, guessName(word, subcommandNames(parent))))
 }
 
-// commandSynonyms returns a map from the path of an Orrery command to the names that other tools
-// use for the same action.
-func commandSynonyms() map[string][]string {
-	return map[string][]string{
-		"server": {"serve", "start", "node"}, "settings": {"config", "set"}, "schedule": {"cron", "crontab"}, "dead": {"dlq"},
-		"agent start": {"worker"}, "agent ls": {"workers"},
-		"job submit": {"create", "run", "add", "new", "enqueue", "push"}, "job show": {"get", "inspect", "describe", "status", "info"}, "job explain": {"why"},
-		"job cancel": {"kill", "stop", "abort"}, "job set": {"update", "edit", "change"}, "job delete": {"remove"}, "operation cancel": {"stop", "abort"}, "job retry": {"rerun", "restart"}, "job logs": {"output"},
-		"job ls": {"ps"}, "dead retry": {"replay", "requeue"}, "dead purge": {"delete", "rm", "remove", "clear"},
-		"schedule create": {"add", "new", "set"}, "schedule show": {"get", "inspect", "describe", "explain"}, "schedule rm": {"delete", "remove"},
-		"schedule edit": {"update", "change"}, "schedule pause": {"disable", "stop"}, "schedule resume": {"enable", "start"},
-		"schedule run": {"trigger", "fire"}, "schedule ticks": {"history", "runs"}, "schedule next": {"preview"},
-		"queue pause": {"stop"}, "queue resume": {"start", "unpause"}, "cluster members": {"nodes", "ls", "list"}, "cluster remove": {"rm", "delete", "leave"},
-		"cluster recover": {"bootstrap"}, "agent show": {"get", "inspect", "describe"}, "bench": {"benchmark"},
+// hintAtShell returns err, the outcome of running argv. If a command with a pipe or a similar
+// operator failed, it first prints a hint.
+func (a *app) hintAtShell(argv []string, err error) error {
+	isOperator := func(arg string) bool { return slices.Contains([]string{"|", "&&", "||", ">", ">>"}, arg) }
+	if err != nil && slices.ContainsFunc(argv, isOperator) {
+		a.out.StderrPrintf("hint: commands run without a shell; for pipes and redirection, use -- sh -c 'COMMAND'\n")
 	}
-}
-
-// registerSuggestions makes the help and completion commands suggest alternatives for unknown
-// arguments.
-func registerSuggestions(root *cobra.Command) {
-	root.InitDefaultCompletionCmd()
-	asCommandGroup(mustFindCommand(root, "completion"))
-	root.InitDefaultHelpCmd()
-	help := mustFindCommand(root, "help")
-	help.Run = nil
-	help.RunE = func(_ *cobra.Command, args []string) error {
-		about, rest, err := root.Find(args)
-		if err == nil && len(rest) > 0 && about.HasSubCommands() {
-			err = unknownCommandError(about, rest[0])
-		}
-		if err != nil {
-			return err
-		}
-		about.InitDefaultHelpFlag()
-		return about.Help()
-	}
-}
-
-// mustFindCommand returns the command at path under root. It panics if there is none.
-func mustFindCommand(root *cobra.Command, path string) *cobra.Command {
-	cmd, _, err := root.Find(strings.Fields(path))
-	if err != nil || cmd.CommandPath() != root.Name()+" "+path {
-		panic("unknown command path " + path) // a programming error, which the tests catch
-	}
-	return cmd
+	return err
 }

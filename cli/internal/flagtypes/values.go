@@ -147,7 +147,7 @@ func Text(target encoding.TextUnmarshaler) pflag.Value {
 }
 
 // KeyValues returns a flag value that adds one key=value pair to m each time the flag is given.
-// Values may contain commas. Errors omit the text, which may contain credentials.
+// Values may contain commas. Errors omit the values, which may contain credentials.
 func KeyValues(m *map[string]string) pflag.Value {
 	return repeatable{parser{"key=value", func(s string) error {
 		key, value, ok := strings.Cut(s, "=")
@@ -158,7 +158,8 @@ func KeyValues(m *map[string]string) pflag.Value {
 			*m = map[string]string{}
 		}
 		if first, ok := (*m)[key]; ok && first != value {
-			return errors.New("a key is specified twice, with different values")
+			key, _, _ = strings.Cut(key, "://") // a URL is not a key, and may be secret
+			return fmt.Errorf("key %.40q is specified twice, with different values", key)
 		}
 		(*m)[key] = value
 		return nil

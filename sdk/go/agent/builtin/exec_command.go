@@ -142,8 +142,12 @@ func describeStartError(p *payloads.Exec, err error) string {
 			return fmt.Sprintf("cannot start %s: directory %s does not exist on this agent", p.Argv[0], p.Dir)
 		}
 	}
+	text := fmt.Sprintf("cannot start %s: %s", p.Argv[0], err)
 	if errors.Is(err, exec.ErrNotFound) {
-		return fmt.Sprintf("program %s was not found in this agent's PATH", p.Argv[0])
+		text = fmt.Sprintf("program %s was not found in this agent's PATH", p.Argv[0])
 	}
-	return fmt.Sprintf("cannot start %s: %s", p.Argv[0], err)
+	if strings.ContainsAny(p.ArgvStrings()[0], " |;>") {
+		text += "; commands run without a shell, so pass each argument separately or use sh -c 'COMMAND'"
+	}
+	return text
 }
