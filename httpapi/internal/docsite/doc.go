@@ -12,5 +12,6 @@
 //   - layout.go: the HTML around a page, and the search and 404 pages
 //   - api_reference.go: converts the OpenAPI document to Markdown pages
 //   - search.go: the index, ranking and snippets
+//   - terms.go and synonyms.txt: convert text to search terms
 //   - serve.go: pages, files, search results and the 404 page over HTTP
 package docsite

@@ -23,12 +23,12 @@ const (
 // Sections are ranked with BM25F (Robertson and Zaragoza, "The Probabilistic Relevance Framework").
 // A weight is the value of a match, relative to one in the prose of a section of typical length.
 const (
-	headingWeight = 4.0
-	keywordWeight = 4.0
+	headingWeight = 3.0 // the section's heading and keywords
 	pageWeight    = 1.5 // the page's title and keywords
 	codeWeight    = 0.3
-	synonymWeight = 0.7
-	pairWeight    = 0.4 // two adjacent words in a heading or keyword
+	synonymWeight = 0.6
+	phraseWeight  = 0.5 // see phraseScore
+	rarityPower   = 0.7 // below 1, because the rarest word of a question is often incidental
 
 	saturation          = 2.0 // k1
 	lengthEffect        = 0.6 // b
@@ -45,9 +45,9 @@ var directoryDiscounts = map[string]float64{
 
 // searchIndex is an inverted index that maps each term to the sections that contain it.
 type searchIndex struct {
+	vocabulary
 	entries  []indexEntry
 	postings map[string][]posting
-	synonyms map[string][]string
 	// byKeyword maps the stems of a page keyword, joined by spaces, to the pages that declare it.
 	byKeyword map[string][]*page
 }
@@ -55,6 +55,8 @@ type searchIndex struct {
 type indexEntry struct {
 	page    *page
 	section *section
+	// phrases holds the terms of the heading and of each keyword.
+	phrases [][]string
 }
 
 type posting struct {
@@ -77,12 +79,12 @@ type snippetPart struct {
 }
 
 func newSearchIndex() *searchIndex {
-	return &searchIndex{postings: map[string][]posting{}, synonyms: loadSynonyms(), byKeyword: map[string][]*page{}}
+	return &searchIndex{postings: map[string][]posting{}, vocabulary: loadVocabulary(), byKeyword: map[string][]*page{}}
 }
 
 func (x *searchIndex) addPage(p *page) {
 	for _, keyword := range p.keywords {
-		key := strings.Join(stems(keyword), " ")
+		key := strings.Join(x.terms(keyword), " ")
 		x.byKeyword[key] = append(x.byKeyword[key], p)
 	}
 	for _, s := range p.sections {
@@ -101,38 +103,36 @@ func (x *searchIndex) addSection(p *page, s *section) {
 		}
 	}
 	length := 1 - lengthEffect + lengthEffect*(float64(len(s.text))+codeWeight*float64(len(s.code)))/typicalSectionBytes
-	add(1/length, stems(string(s.text)))
-	add(codeWeight/length, stems(string(s.code)))
-	add(headingWeight, phraseTerms(s.heading))
-	add(keywordWeight, phraseTerms(s.keywords...))
-	add(pageWeight, phraseTerms(append([]string{p.title}, p.keywords...)...))
+	add(1/length, x.terms(string(s.text)))
+	add(codeWeight/length, x.terms(string(s.code)))
+	phrases := [][]string{distinct(x.terms(s.heading))}
+	for _, keyword := range s.keywords {
+		phrases = append(phrases, distinct(x.terms(keyword)))
+	}
+	add(headingWeight, distinct(slices.Concat(phrases...)))
+	if s.level > 1 {
+		add(pageWeight, distinct(x.terms(p.title+" "+strings.Join(p.keywords, " "))))
+	}
 	for term, weight := range weights {
 		term = strings.Clone(term) // copy the term, so that the index does not keep the whole text in memory
 		x.postings[term] = append(x.postings[term], posting{int32(len(x.entries)), float32(weight / (weight + saturation))})
 	}
-	x.entries = append(x.entries, indexEntry{p, s})
-}
-
-// phraseTerms returns the distinct stems and pairs in the phrases.
-func phraseTerms(phrases ...string) (all []string) {
-	for _, phrase := range phrases {
-		terms := stems(phrase)
-		all = slices.Concat(all, terms, pairs(terms))
-	}
-	return distinct(all)
+	x.entries = append(x.entries, indexEntry{p, s, phrases})
 }
 
 func distinct(terms []string) []string { return slices.Compact(slices.Sorted(slices.Values(terms))) }
 
-// rarity returns the inverse document frequency of a term.
+// rarity returns the damped inverse document frequency of a term.
 func (x *searchIndex) rarity(term string) float64 {
-	return math.Log(1 + float64(len(x.entries))/float64(1+len(x.postings[term])))
+	return math.Pow(math.Log(1+float64(len(x.entries))/float64(1+len(x.postings[term]))), rarityPower)
 }
 
 // score returns the score of each entry. A term counts once for an entry, through its best synonym.
 func (x *searchIndex) score(terms []string) []float64 {
 	scores, best := make([]float64, len(x.entries)), make([]float64, len(x.entries))
+	values := map[string]float64{}
 	match := func(term string, value float64) {
+		values[term] = max(values[term], value)
 		for _, p := range x.postings[term] {
 			gain := max(0, value*float64(p.weight)-best[p.entry])
 			best[p.entry] += gain
@@ -146,11 +146,49 @@ func (x *searchIndex) score(terms []string) []float64 {
 			match(synonym, synonymWeight*min(x.rarity(term), x.rarity(synonym)))
 		}
 	}
-	for _, pair := range distinct(pairs(terms)) {
-		clear(best)
-		match(pair, pairWeight*x.rarity(pair))
+	for i, e := range x.entries {
+		if scores[i] > 0 {
+			scores[i] += phraseWeight * x.phraseScore(e.phrases, values)
+		}
 	}
 	return scores
+}
+
+// phraseScore rewards the phrase that the query covers best, given the value of each term that the
+// query matches. For "cancel job", it ranks "Cancel a job" above "Cancel jobs instead of waiting".
+func (x *searchIndex) phraseScore(phrases [][]string, values map[string]float64) (best float64) {
+	for _, phrase := range phrases {
+		var matched, total float64
+		for _, term := range phrase {
+			matched += values[term]
+			total += x.rarity(term)
+		}
+		if matched > 0 {
+			best = max(best, matched*matched/total)
+		}
+	}
+	return best
+}
+
+// queryTerms returns the terms that describe a query's subject. It splits names such as
+// removeOnFail into words, unless a page contains the whole name.
+func (x *searchIndex) queryTerms(query string) []string {
+	var subject []string
+	migrating := migrationPattern().MatchString(query)
+	for _, word := range words(labelPattern().ReplaceAllString(query, "")) {
+		if !migrating && slices.Contains(products, strings.ToLower(word)) {
+			continue
+		}
+		if x.postings[stem(word)] == nil {
+			word = camelCasePattern().ReplaceAllString(word, "$1 $2")
+		}
+		subject = append(subject, word)
+	}
+	terms := x.terms(strings.Join(subject, " "))
+	if len(terms) == 0 {
+		terms = x.terms(query)
+	}
+	return terms[:min(len(terms), maxQueryTerms)]
 }
 
 // rank returns the sections that match any of the terms, best first.
@@ -171,14 +209,13 @@ func (x *searchIndex) rank(terms []string) (results []searchResult) {
 
 // search returns the best sections for a query, which may be a whole question.
 func (x *searchIndex) search(query string) (results []searchResult) {
-	terms := stems(textutil.TruncateRunes(query, maxQueryRunes))
-	terms = terms[:min(len(terms), maxQueryTerms)]
+	terms := x.queryTerms(textutil.TruncateRunes(query, maxQueryRunes))
 	perPage := map[*page]int{}
 	for _, r := range x.rank(terms) {
 		if perPage[r.page]++; perPage[r.page] > maxResultsPerPage {
 			continue
 		}
-		r.url, r.title, r.snippet = pageURL(r.page.name), r.page.title, snippet(r.section.fullText(), terms)
+		r.url, r.title, r.snippet = pageURL(r.page.name), r.page.title, x.snippet(r.section.fullText(), terms)
 		if r.section.level > 1 {
 			r.url, r.title = r.url+"#"+r.section.anchor, r.title+" › "+r.section.heading
 		}
@@ -190,11 +227,12 @@ func (x *searchIndex) search(query string) (results []searchResult) {
 }
 
 // snippet returns an excerpt of text that starts a few words before the first match.
-func snippet(text string, terms []string) []snippetPart {
+func (x *searchIndex) snippet(text string, terms []string) []snippetPart {
+	matches := func(word string) bool { return slices.Contains(terms, strings.Join(x.terms(word), "")) }
 	var starts []int
 	for start, word := range words(text) {
 		starts = append(starts, start)
-		if slices.Contains(terms, stem(word)) {
+		if matches(word) {
 			if len(starts) > 10 {
 				text = "… " + text[starts[len(starts)-8]:]
 			}
@@ -205,7 +243,7 @@ func snippet(text string, terms []string) []snippetPart {
 	var parts []snippetPart
 	end := 0
 	for start, word := range words(text) {
-		if slices.Contains(terms, stem(word)) {
+		if matches(word) {
 			parts = append(parts, snippetPart{text: text[end:start]}, snippetPart{text: word, match: true})
 			end = start + len(word)
 		}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -60,20 +61,21 @@ func TestSearchFindsStandardTerms(t *testing.T) {
 	testenv.SkipIfShort(t)
 	s := realSite(t)
 	for query, want := range map[string]string{
-		"enqueue":           "guides/jobs",
-		"worker":            "guides/agents",
-		"rollback":          "guides/workflows",
-		"backoff":           "guides/retries",
-		"dead-letter queue": "guides/dead-letter-queue",
-		"rate limit":        "guides/limits",
-		"deduplication":     "guides/deduplication",
-		"graceful shutdown": "guides/graceful-shutdown",
-		"delayed job":       "guides/jobs",
-		"retries exhausted": "guides/dead-letter-queue",
-		"systemd":           "operations/systemd",
-		"prometheus":        "operations/prometheus",
-		"quorum":            "operations/high-availability",
-		"high availability": "operations/high-availability",
+		"enqueue":                "guides/jobs",
+		"worker":                 "guides/agents",
+		"rollback":               "guides/workflows",
+		"backoff":                "guides/retries",
+		"dead-letter queue":      "guides/dead-letter-queue",
+		"rate limit":             "guides/limits",
+		"deduplication":          "guides/deduplication",
+		"graceful shutdown":      "guides/graceful-shutdown",
+		"delayed job":            "guides/jobs",
+		"retries exhausted":      "guides/dead-letter-queue",
+		"prevent duplicate jobs": "guides/deduplication",
+		"systemd":                "operations/systemd",
+		"prometheus":             "operations/prometheus",
+		"quorum":                 "operations/high-availability",
+		"high availability":      "operations/high-availability",
 	} {
 		var got []string
 		for _, r := range mustSearch(t, s, query) {
@@ -81,6 +83,59 @@ func TestSearchFindsStandardTerms(t *testing.T) {
 		}
 		if len(got) == 0 || got[0] != want {
 			t.Errorf("a search for %q finds %q, want %s first; check the page's <!-- keywords: --> comment", query, got, want)
+		}
+	}
+}
+
+func TestSearchAnswersQuestions(t *testing.T) {
+	testenv.SkipIfShort(t)
+	s := realSite(t)
+	for question, want := range map[string]string{
+		"Can two workers end up running the same task?":    "handlers#make-handlers-idempotent",
+		"[Question] Celery: abort a task that has started": "jobs#cancel-a-job",
+		"My tasks are never picked up":                     "jobs#find-out-why-a-job-is-stuck",
+		"Start a task at a given date":                     "jobs#run-a-job-later",
+		"Fetch the return value of a task":                 "jobs#get-a-jobs-status-and-result",
+		"Modify the args of a queued task":                 "jobs#edit-a-waiting-job",
+		"Clean up succeeded jobs":                          "jobs#control-how-long-jobs-are-kept",
+		"Insert thousands of tasks":                        "jobs#enqueue-many-jobs-in-one-request",
+		"getQueueSize":                                     "queues#check-the-length-of-a-queue",
+		"Prioritize some tasks":                            "queues#run-urgent-jobs-first",
+		"Execute tasks sequentially":                       "queues#run-jobs-in-order",
+		"Flush a queue":                                    "queues#empty-or-delete-a-queue",
+		"Throttle calls to an external API":                "limits#limit-the-rate",
+		"Concurrency per user":                             "limits#set-a-limit-for-each-customer",
+		"Disable automatic retries":                        "retries#limit-the-number-of-attempts",
+		"Fixed interval between retries":                   "retries#configure-the-backoff",
+		"What if a worker is killed?":                      "retries#recover-from-a-crashed-agent",
+		"Hook for the final failure":                       "retries#run-code-when-a-job-fails",
+		"Requeue all failed tasks":                         "dead-letter-queue#retry-dead-letters",
+		"Why doesn't my cron job fire?":                    "schedules#find-out-why-a-schedule-did-not-run",
+		"Temporarily disable a recurring job":              "schedules#pause-a-schedule",
+		"Remove a periodic task in Asynq":                  "schedules#change-or-delete-a-schedule",
+		"Skip a cron job that is still running":            "schedules#prevent-overlapping-jobs",
+		"Callback once all tasks are done":                 "batches#run-a-job-when-the-batch-finishes",
+		"Look up tasks by argument":                        "bulk-operations#search-for-jobs",
+		"Save state between retries":                       "handlers#resume-from-a-checkpoint",
+		"Healthcheck for workers":                          "agents#check-whether-a-worker-is-healthy",
+		"Send a task to a certain host":                    "agents#route-a-job-to-specific-agents",
+		"Serve the UI behind nginx":                        "dashboard#use-a-reverse-proxy",
+		"Ignore an error in one step":                      "workflows#handle-a-failed-step",
+		"Store job definitions in git":                     "guides/apply",
+		"Limit the maximum size of a queue":                "namespaces#set-quotas",
+		"Upgrade without downtime":                         "operations/upgrades",
+		"Can I use MySQL for storage?":                     "concepts#where-jobs-are-stored",
+		"Run only on weekdays":                             "cron#day-of-the-week",
+		"Migrating from Celery":                            "from-celery",
+		"Sidekiq":                                          "from-sidekiq-hangfire",
+	} {
+		var top []string
+		for _, r := range mustSearch(t, s, question) {
+			top = append(top, r.url)
+		}
+		top = top[:min(len(top), 3)]
+		if !slices.ContainsFunc(top, func(url string) bool { return strings.HasSuffix(url, want) }) {
+			t.Errorf("a search for %q finds %q, want %s among them", question, top, want)
 		}
 	}
 }

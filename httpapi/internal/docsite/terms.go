@@ -1,6 +1,7 @@
 package docsite
 
 import (
+	"cmp"
 	_ "embed"
 	"iter"
 	"slices"
@@ -9,28 +10,73 @@ import (
 
 	"github.com/blevesearch/snowballstem"
 	"github.com/blevesearch/snowballstem/english"
+
+	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 
 // stopWords are ignored in queries and pages.
-var stopWords = strings.Fields(`a about am an and any are as at be been being best but by can could did do does doesn don
-	for from has have how i if in into is it its me my need of on or our possible question s should so some support t that the their them
-	there they this to use using via want was way we what when which why will with would you your`)
+var stopWords = strings.Fields(`
+	a ability able about actually am an and any are as at based be been being best bug but by can completely correct correctly could
+	currently did do does e easy feature for from happen happens has have having help how i if in into is issue it its just like me my
+	need of on or our please possibility possible practice practices proper properly proposal q question recommended s should so some
+	something suggestion support t that the their them there they this to use using via want was way we what when which why will with
+	would you your`)
 
-// synonymGroups has one line for each group of words that people use for the same thing.
-//
+// products are names that rarely help to find an answer, unless the query is about migrating.
+var products = strings.Fields(`agenda airflow ansible argo asynq bull bullmq celery dkron dramatiq hangfire hatchet huey inngest
+	kestra oban orrery river rq rundeck salt sidekiq temporal`)
+
+var (
+	// labelPattern matches labels in the title of a support request, such as "[Question]".
+	labelPattern     = lazyregexp.New(`(?i)^\[[^]]*\] |(feature|enhancement) request`)
+	migrationPattern = lazyregexp.New(`(?i)\b(migrat|switch|compar|equivalent|alternative|vs\b)`)
+	camelCasePattern = lazyregexp.New(`(\p{Ll})(\p{Lu})`)
+)
+
 //go:embed synonyms.txt
 var synonymGroups string
 
-// loadSynonyms maps each stem in synonymGroups to the stems in its groups.
-func loadSynonyms() map[string][]string {
-	synonyms := map[string][]string{}
+// vocabulary converts text to search terms, by the rules in synonyms.txt.
+type vocabulary struct {
+	// aliases maps a stem, or two stems joined by a space, to the term that replaces it.
+	aliases  map[string]string
+	synonyms map[string][]string
+}
+
+func loadVocabulary() vocabulary {
+	v := vocabulary{aliases: map[string]string{}, synonyms: map[string][]string{}}
 	for line := range strings.Lines(synonymGroups) {
-		group := stems(line)
+		line, _, _ = strings.Cut(line, "#")
+		if word, aliases, ok := strings.Cut(line, " = "); ok {
+			for alias := range strings.SplitSeq(aliases, ",") {
+				v.aliases[strings.Join(v.terms(alias), " ")] = stem(word)
+			}
+			continue
+		}
+		group := v.terms(line)
 		for _, term := range group {
-			synonyms[term] = append(synonyms[term], group...)
+			v.synonyms[term] = append(v.synonyms[term], group...)
 		}
 	}
-	return synonyms
+	return v
+}
+
+// terms returns the stems of the words in text, without stop words and with aliases replaced.
+func (v vocabulary) terms(text string) (all []string) {
+	previous := ""
+	for _, word := range words(text) {
+		if slices.Contains(stopWords, strings.ToLower(word)) {
+			previous = ""
+			continue
+		}
+		term := stem(word)
+		term = cmp.Or(v.aliases[term], term)
+		if alias, ok := v.aliases[previous+" "+term]; ok {
+			all, term = all[:len(all)-1], alias
+		}
+		all, previous = append(all, term), term
+	}
+	return all
 }
 
 // words yields each word in text together with the word's byte offset. A word is a sequence of
@@ -55,27 +101,9 @@ func words(text string) iter.Seq2[int, string] {
 	}
 }
 
-func stems(text string) []string {
-	var all []string
-	for _, word := range words(text) {
-		if word = strings.ToLower(word); !slices.Contains(stopWords, word) {
-			all = append(all, stem(word))
-		}
-	}
-	return all
-}
-
 // stem removes English endings, so that "retry", "retries" and "retrying" are the same term.
 func stem(word string) string {
 	env := snowballstem.NewEnv(strings.ToLower(word))
 	english.Stem(env)
 	return env.Current()
-}
-
-// pairs returns each two adjacent stems as one term.
-func pairs(terms []string) (all []string) {
-	for i := 1; i < len(terms); i++ {
-		all = append(all, terms[i-1]+" "+terms[i])
-	}
-	return all
 }
