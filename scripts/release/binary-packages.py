@@ -15,7 +15,9 @@ from pathlib import Path
 
 SUMMARY = "The binary of the Orrery job orchestrator"
 HOMEPAGE = "https://github.com/orrery-io/orrery"
-README = "This package provides the `orrery` command. Run `orrery dev` to start a node. The SDK is the package `orrery`.\n"
+README = (
+    "This package provides the `orrery` command. Run `orrery dev` to start a node. The SDK is the package `orrery`.\n"
+)
 
 # The npm os, npm cpu and wheel tags of each Go platform. The Linux binaries are static, so they
 # work with both glibc and musl. Go requires macOS 12.

@@ -35,6 +35,7 @@ SECONDS=0
 echo '{}' >package.json
 npm_install() { npm install --ignore-scripts --no-audit --no-fund "$@"; }
 npm_install "$dist/orrery-$version.tgz"
-npm_install --offline "$dist"/orrery-bin{,-"$(node -p 'process.platform + "-" + process.arch')"}-"$version".tgz
+npm_install --offline --save-optional "$dist"/orrery-bin-*.tgz
+npm ci --offline --dry-run --silent # the lock file is complete
 isolated node --test --test-reporter=spec npm.test.mjs
 echo "npm: installed and tested in ${SECONDS}s"
