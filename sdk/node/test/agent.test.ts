@@ -214,6 +214,17 @@ describe("Agent", () => {
 		);
 	});
 
+	it("matches retry rules against base classes", async () => {
+		class TooLong extends RangeError {}
+		await withAgent(
+			(agent) => agent.handle("subclass", () => Promise.reject(new TooLong("too long"))),
+			async () => {
+				const job = await client.submitAndWait({ type: "subclass", max_attempts: 2, retry: { initial: "10ms", on: ["RangeError"] } });
+				assert.equal(job.attempts?.length, 2);
+			},
+		);
+	});
+
 	it("reports the kind and details of each failure", async () => {
 		await withAgent(
 			(agent) =>

@@ -92,7 +92,8 @@ class AgentTest(unittest.IsolatedAsyncioTestCase):
         error = (await self.run_job("fail")).error
         self.assertEqual(
             error and error.to_json(),
-            {"kind": "smtp", "message": "550 no such user", "permanent": True, "exit_code": 7, "http_status": 404},
+            {"kind": "smtp", "message": "550 no such user", "permanent": True, "exit_code": 7, "http_status": 404}
+            | {"base_kinds": ["Failure", "Exception", "BaseException"]},
         )
         bug = (await self.run_job("fail", "bug", max_attempts=1)).error
         assert bug

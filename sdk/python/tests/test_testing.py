@@ -162,7 +162,7 @@ def test_failure_with_a_numeric_kind_stays_permanent() -> None:
     kind: Any = 404
     outcome = result.build_outcome(None, orrery.Failure("gone", kind=kind, permanent=True), None, "")
     assert outcome is not None
-    assert outcome.fields["error"] == {"kind": "404", "message": "gone", "permanent": True}
+    assert outcome.fields["error"].items() >= {"kind": "404", "message": "gone", "permanent": True}.items()
 
 
 def test_secrets_are_available_but_not_printed() -> None:

@@ -88,6 +88,7 @@ export class StopError extends Error {
 /** An error in the protocol's format. */
 export interface Failure {
 	kind: string;
+	base_kinds?: string[];
 	message: string;
 	stack?: string;
 	exit_code?: number;
@@ -197,6 +198,7 @@ function convertError(error: unknown, cause: StopError | undefined): Outcome | u
 		case "timeout": {
 			const causedByAbort = error === cause || failure.message.includes(cause.message) || (error as Error | undefined)?.name === "AbortError";
 			const message = causedByAbort ? cause.message : truncate(`${cause.message}: ${failure.message}`, maxErrorMessageBytes);
+			delete failure.base_kinds;
 			return { outcome: "timed_out", error: { ...failure, kind: "timeout", message } };
 		}
 		case "cancelled":
@@ -252,6 +254,17 @@ function stackWithCauses(error: unknown): string {
 	return truncate([...stacks.values()].join("\nCaused by: "), maxStackBytes);
 }
 
+/** Returns the names of an error's class and base classes, other than Error and JobError. Retry rules match them. */
+function classNames(error: unknown): string[] {
+	const names: string[] = [];
+	let prototype: unknown = error instanceof Error && Object.getPrototypeOf(error);
+	while (prototype instanceof Error && prototype !== JobError.prototype && names.length < 16) {
+		names.push(truncate(toText(prototype.constructor.name), maxErrorKindBytes));
+		prototype = Object.getPrototypeOf(prototype);
+	}
+	return names;
+}
+
 /** Converts a thrown value to the protocol's error object. */
 function toWireFailure(error: unknown): Failure {
 	const details = findCause(error, JobError);
@@ -259,6 +272,10 @@ function toWireFailure(error: unknown): Failure {
 		kind: truncate(toText(details?.kind ?? "").trim() || "error", maxErrorKindBytes),
 		message: describe(error),
 	};
+	const classes = classNames(error);
+	if (classes.length > 0) {
+		failure.base_kinds = classes;
+	}
 	const stack = details ? "" : stackWithCauses(error);
 	if (stack) {
 		failure.stack = stack;

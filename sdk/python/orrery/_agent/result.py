@@ -124,6 +124,7 @@ def _failed(error: BaseException, cause: StopReason | None, reason: str) -> Outc
     if cause is StopReason.TIMEOUT:
         stopped = isinstance(error, (asyncio.CancelledError, Stopped, TimeoutError, asyncio.TimeoutError))
         message = StopReason.TIMEOUT.value if stopped else f"{StopReason.TIMEOUT.value}: {details['message']}"
+        details.pop("base_kinds", None)
         return Outcome({"outcome": "timed_out", "error": {**details, "kind": "timeout", "message": message}})
     if cause is StopReason.CANCELLED:
         return cancelled(reason)
@@ -160,6 +161,7 @@ def _encode_error(error: BaseException) -> dict[str, Any]:
         # An untyped caller may pass a status code or None, which must not discard `permanent`.
         kind = error.kind if isinstance(error.kind, str) else repr(error.kind) if error.kind else ""
         details: dict[str, Any] = {"kind": _text.truncate(kind.strip(), _MAX_KIND) or "error", "message": message}
+        details["base_kinds"] = _class_names(error)
         if error.permanent:
             details["permanent"] = True
         for name, number in ("exit_code", error.exit_code), ("http_status", error.http_status):
@@ -176,8 +178,10 @@ def _encode_error(error: BaseException) -> dict[str, Any]:
     if isinstance(error, SystemExit):
         message = f"the handler called sys.exit({error.code!r})"
         message = _text.truncate(message, describe.MAX_MESSAGE)
-    return {
-        "kind": _text.truncate(type(error).__name__, _MAX_KIND),
-        "message": message,
-        "stack": describe.stack(error),
-    }
+    kind, *base_kinds = _class_names(error)
+    return {"kind": kind, "base_kinds": base_kinds, "message": message, "stack": describe.stack(error)}
+
+
+def _class_names(error: BaseException) -> list[str]:
+    """Returns the names of an exception's class and base classes, which retry rules match."""
+    return [_text.truncate(cls.__name__, _MAX_KIND) for cls in type(error).__mro__ if cls is not object]

@@ -333,4 +333,4 @@ def _cancelled_by(step: str) -> str:
 def describe_failure(error: BaseException) -> dict[str, Any]:
     outcome = result.build_outcome(None, error, None, "")
     assert outcome is not None
-    return {name: value for name, value in outcome.fields["error"].items() if name != "stack"}
+    return {name: value for name, value in outcome.fields["error"].items() if name not in ("stack", "base_kinds")}
