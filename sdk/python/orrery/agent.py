@@ -209,6 +209,7 @@ class Agent:
         self._functions: dict[str, Callable[..., Any]] = {}
         self._middleware: list[Callable[..., Any]] = []
         self._start_hooks: list[Callable[..., Any]] = []
+        self._exit_hooks: list[Callable[..., Any]] = []
         self._twin_handler: Callable[..., Any] | None = None
         self._pid: int | None = None  # the main process, once the agent has started
 
@@ -271,6 +272,17 @@ class Agent:
         """
         self._check_not_started()
         self._start_hooks.append(function)
+        return function
+
+    def on_worker_exit(self, function: F) -> F:
+        """Registers a function that runs when a worker process is replaced or shut down.
+
+        The function takes no arguments and may be async. Hooks run in reverse order, and share
+        stop_grace seconds. An exception is printed, and the other hooks still run. A worker that
+        crashes or is killed runs no hooks. Without isolation, they run once when the agent stops.
+        """
+        self._check_not_started()
+        self._exit_hooks.append(function)
         return function
 
     def on_desired_state(self, function: F) -> F:
@@ -430,7 +442,9 @@ class Agent:
         handlers = {type: build_handler(function, self._middleware) for type, function in self._functions.items()}
         if self._twin_handler is not None:
             handlers[TWIN_TYPE] = build_twin_handler(self._twin_handler)
-        return WorkerConfig(handlers, self._start_hooks, self._capture_logging, self._max_worker_memory)
+        return WorkerConfig(
+            handlers, self._start_hooks, self._capture_logging, self._max_worker_memory, self._exit_hooks
+        )
 
     def _start_runtime(self, workers: Supervisor | socket.socket, config: WorkerConfig) -> None:
         is_async = {type: handler.is_async for type, handler in config.handlers.items()}

@@ -22,6 +22,7 @@ From a worker:
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import pickle
 import socket
 from collections.abc import Callable
@@ -117,6 +118,10 @@ class Channel:
             self.close()
             self._on_eof()
         return bool(data)
+
+    def send_eof(self) -> None:
+        with contextlib.suppress(OSError):
+            self._socket.shutdown(socket.SHUT_WR)
 
     def close(self) -> None:
         if self._socket.fileno() >= 0:

@@ -175,9 +175,10 @@ class Executor:
             self._remove_attempt(attempt)
             self.request_heartbeat()  # report promptly that the agent no longer holds the attempt
         else:
-            if outcome.fields["outcome"] in ("failed", "timed_out"):
+            logged_by_worker = outcome is attempt.run.outcome and attempt.run.stop_cause is None
+            if outcome.failure_kind() and not logged_by_worker:
                 error = outcome.fields["error"]
-                log.warning("job %d (%s) failed: %s: %s", attempt.id, attempt.type, error["kind"], error["message"])
+                log.error("job %d (%s) failed: %s: %s", attempt.id, attempt.type, error["kind"], error["message"])
             if attempt.run.started_at is not None:
                 outcome.fields["running_us"] = max(1, int((clock.now() - attempt.run.started_at) * 1e6))
             if attempt.log_buffer.seq:

@@ -63,6 +63,7 @@ class _Worker:
         self.assigned = 0
         self.retired = False  # it gets no new runs
         self.drained = False  # it is retired, and all its handlers have returned
+        self.exited = asyncio.Event()
 
     def end_startup(self) -> None:
         """Releases the resources that are needed only until the worker is ready."""
@@ -101,6 +102,14 @@ class Pool:
             if worker.pid:
                 processes.kill_group(worker.pid)
         raise RuntimeError("the process that supervises the workers has died; restart the agent")
+
+    async def end_idle_workers(self) -> None:
+        """Ends the worker processes that have no runs, and waits until they are dead."""
+        idle = [worker for worker in self._workers.values() if self._supervisor and worker.pid and not worker.runs]
+        for worker in idle:
+            self._end(worker)
+        for worker in idle:
+            await worker.exited.wait()
 
     def close(self) -> None:
         for worker in self._workers.values():
@@ -343,21 +352,26 @@ class Pool:
 
     def _end_if_idle(self, worker: _Worker) -> None:
         if not worker.runs:
-            worker.channel.close()  # the worker exits by itself
-            self._loop.call_later(self.config.stop_grace, self._kill, worker)
+            self._end(worker)
         elif all(run.returned for run in worker.runs.values()):
             self._end_leftovers(worker)
 
     def _end_leftovers(self, worker: _Worker) -> None:
-        """Lets the lingering runs cancel their tasks, and kills the worker once they have done so."""
+        """Lets the lingering runs cancel their tasks, and ends the worker once they have done so."""
         if not any(run.lingering for run in worker.runs.values()):
-            self._kill(worker)
+            self._end(worker)
         elif not worker.drained:
             worker.drained = True
             self._retire(worker)
             for run in worker.runs.values():
                 worker.channel.send("drained", run.id)
                 self._limit_grace(worker, run, self.config.stop_grace)
+
+    def _end(self, worker: _Worker) -> None:
+        """Asks a worker to run its exit hooks and exit, and kills it after stop_grace."""
+        self._retire(worker)
+        worker.channel.send_eof()
+        self._loop.call_later(self.config.stop_grace, self._kill, worker)
 
     def _kill(self, worker: _Worker) -> None:
         self._retire(worker)
@@ -369,6 +383,7 @@ class Pool:
 
     def _handle_exit(self, index: int, cause: str | None) -> None:
         worker = self._workers.pop(index)
+        worker.exited.set()
         assert worker.status is not None
         active, worker.status = int(worker.status[ACTIVE_RUN]), None  # a new worker may reuse the index
         self._retire(worker)
@@ -393,7 +408,7 @@ def _outcome_after_exit(run: Run, cause: str | None, innocent: bool) -> result.O
         return None
     if run.stop_cause is not None:
         return result.stopped(run.stop_cause, run.stop_detail)
-    log.error("the worker process of %s %s", _describe(run), cause)
+    log.warning("the worker process of %s %s", _describe(run), cause)
     return result.crashed(cause)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 import os
 import signal
 import sys
@@ -83,6 +84,14 @@ def flush_output() -> None:
     for stream in sys.stdout, sys.stderr:
         with contextlib.suppress(Exception):
             stream.flush()
+
+
+def flush_logging() -> None:
+    """Writes buffered log records, which each forked worker would otherwise write again."""
+    for logger in logging.root, *logging.root.manager.loggerDict.values():
+        for handler in getattr(logger, "handlers", ()):
+            with contextlib.suppress(Exception):
+                handler.flush()
 
 
 def run_and_exit(main: Callable[[], object]) -> NoReturn:

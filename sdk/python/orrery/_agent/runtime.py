@@ -90,6 +90,7 @@ class Runtime:
         e.send_queue.send("bye", reason="the agent is stopping")
         await wait_until(lambda: e.send_queue.flushed, _BYE_TIMEOUT)
         await self._connection.close()
+        await self._pool.end_idle_workers()
 
     def _hello(self) -> dict[str, Any]:
         return {

@@ -67,6 +67,7 @@ class Supervisor:
         self.status = _StatusTable()
         self._commands, commands = socket.socketpair()
         self._exits, exits = socket.socketpair()
+        processes.flush_logging()
         processes.flush_output()
         self._pid = signals.fork_ignoring_shutdown()
         if self._pid == 0:

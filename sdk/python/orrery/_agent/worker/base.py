@@ -6,10 +6,12 @@ import asyncio
 import concurrent.futures
 import contextlib
 import contextvars
+import inspect
 import os
 import socket
 import threading
-from collections.abc import Mapping, Sequence
+import traceback
+from collections.abc import Awaitable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -31,6 +33,15 @@ class WorkerConfig:
     start_hooks: Sequence[Function]
     capture_logging: bool
     max_memory: int | None
+    exit_hooks: Sequence[Function] = ()
+
+
+@contextlib.contextmanager
+def _print_errors() -> Iterator[None]:
+    try:
+        yield
+    except Exception:
+        traceback.print_exc()
 
 
 class Worker:
@@ -91,6 +102,18 @@ class Worker:
 
     def _start(self, invocation: Invocation) -> None:
         raise NotImplementedError
+
+    def _run_exit_hooks(self) -> Iterator[Awaitable[None]]:
+        """Calls the exit hooks in reverse order. It yields the async ones, which the caller must await."""
+
+        async def finish(hook: Awaitable[object]) -> None:
+            with _print_errors():
+                await hook
+
+        for hook in reversed(self._config.exit_hooks):
+            with _print_errors():
+                if inspect.isawaitable(pending := hook()):
+                    yield finish(pending)
 
     def _start_task(self, loop: asyncio.AbstractEventLoop, invocation: Invocation) -> None:
         loop.call_soon_threadsafe(

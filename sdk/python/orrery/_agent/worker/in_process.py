@@ -37,7 +37,7 @@ class InProcessWorker(Worker):
 
     @contextlib.asynccontextmanager
     async def serving(self) -> AsyncIterator[None]:
-        """Runs the start hooks, and then serves the pool until it closes `peer`."""
+        """Runs the start hooks, serves the pool until it closes `peer`, and then runs the exit hooks."""
         threading.Thread(target=self._read, name="orrery-worker", daemon=True).start()
         with contextlib.ExitStack() as on_error:
             on_error.callback(self.peer.close)
@@ -49,7 +49,11 @@ class InProcessWorker(Worker):
         tracking.track_branches(self._loop)
         with capture_logging(self._config.capture_logging):
             self.send("ready", self._pid)
-            yield
+            try:
+                yield
+            finally:
+                for pending in self._run_exit_hooks():
+                    await pending
 
     def must_linger(self, invocation: Invocation) -> bool:
         return False  # this worker cannot be replaced, so waiting would never make a cancellation safe

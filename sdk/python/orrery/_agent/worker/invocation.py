@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import contextvars
 import itertools
+import logging
 import subprocess
 import threading
 from collections.abc import Iterator
@@ -163,7 +164,16 @@ class Invocation(Backend):
         blocked = self.handler.is_async and not self._started and self.stop_cause is StopReason.TIMEOUT
         outcome = None if blocked else result.build_outcome(value, error, self.stop_cause, self._stop_detail)
         self._end_span(outcome.failure_kind() if outcome else "")
+        if outcome and outcome.failure_kind() and self.stop_cause is None:
+            self._log_failure(outcome.fields["error"], error)
         return outcome
+
+    def _log_failure(self, failure: dict[str, Any], error: BaseException | None) -> None:
+        """Logs a job's exception in the handler's context, where error reporters such as Sentry capture it."""
+        if "job" in self.message:
+            details = self.message["job"], self.message["type"], failure["kind"], failure["message"]
+            with contextlib.suppress(BaseException):  # a broken logging handler must not discard the outcome
+                logging.getLogger("orrery.agent").error("job %d (%s) failed: %s: %s", *details, exc_info=error)
 
     async def _linger(self, outcome: result.Outcome | None) -> None:
         """Waits until the handler's leftovers have ended, or no other handler can depend on them.
@@ -200,7 +210,6 @@ class Invocation(Backend):
     # Messages from the agent.
 
     def handle_drained(self) -> None:
-        _tracing.hooks.flush()  # the agent kills this worker next
         self._worker_drained = True
 
     def stop(self, cause: StopReason, detail: str = "") -> None:

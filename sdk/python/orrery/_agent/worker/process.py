@@ -7,6 +7,7 @@ import concurrent.futures
 import contextvars
 import inspect
 import io
+import logging
 import os
 import select
 import signal
@@ -95,7 +96,10 @@ class ProcessWorker(Worker):
                 invocation.new_context(self._context).run(invocation.run)
             if self._loop is not None:
                 run_until_done(self._loop, self._loop.create_task(self._serve_async(self._loop)))
+        for hook in self._run_exit_hooks():
+            thread_loop().run_until_complete(hook)
         _tracing.hooks.flush()
+        logging.shutdown()
 
     def _prepare_process(self) -> None:
         self._socket.setblocking(True)
@@ -204,7 +208,6 @@ class ProcessWorker(Worker):
 
     def _state_after(self, invocation: Invocation, completed: bool) -> int:
         if not completed and self._has_leftovers(invocation):
-            _tracing.hooks.flush()  # the agent may kill this worker
             # A call has no retry, so its response does not have to wait until the worker is dead.
             return channel.TAINTED if "job" in invocation.message else channel.EXHAUSTED
         limit = self._config.max_memory
