@@ -51,7 +51,7 @@ unit_tests=test_imports,test_log,test_loops,test_retries,test_submission,test_te
 
 # The slowest steps start first.
 if [[ ${1-} == --short ]]; then
-	steps=("run test_conformance "{1,2}" 2" types "run test_"{agent,children,client,tasks,values,steps_and_twins} "run $unit_tests" format)
+	steps=("run test_conformance "{1,2}" 2" types "run test_"{agent,app,children,client,tasks,values,steps_and_twins} "run $unit_tests" format)
 elif (($# > 0)); then
 	steps=("${@/#/run }")
 else

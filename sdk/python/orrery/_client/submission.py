@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Generic
 
@@ -27,6 +27,8 @@ class Submission(SubmissionOptions, Generic[R]):
     # Any JSON value, or bytes.
     payload: Any = None
     _decode_result: Callable[[Any], R] | None = field(default=None, kw_only=True, repr=False, compare=False)
+    # The options that the task had before the enqueue hooks ran.
+    _task_options: Mapping[str, Any] = field(default_factory=dict, kw_only=True, repr=False, compare=False)
 
     def body(self) -> dict[str, Any]:
         """Returns the submission as a JSON-compatible request body."""

@@ -4,16 +4,20 @@ from __future__ import annotations
 
 import os
 import ssl
-from collections.abc import Callable, Coroutine, Iterable, Mapping
+from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, overload
 
+from .. import _text
+from .._agent.worker.handlers import is_async
+from .._client.values import to_json_value
 from .._submission_gen import JobOptions
 from ..agent import Agent, check_version
 from ..client import AsyncClient, Client
+from ..records import Submission
 from .clients import Clients
 from .definition import Definition
-from .task import AsyncTask, SyncTask, Task
+from .task import AsyncTask, SyncTask, Task, check_options
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -21,6 +25,8 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 R = TypeVar("R")
 AgentHook = TypeVar("AgentHook", bound=Callable[[Agent], object])
+EnqueueHook = TypeVar("EnqueueHook", bound=Callable[[Submission], object])
+WorkerHook = TypeVar("WorkerHook", bound=Callable[[], object])
 
 
 class TaskDecorator(Protocol):
@@ -61,14 +67,18 @@ class App:
         ssl_context: ssl.SSLContext | None = None,
         insecure: bool | None = None,
         agent_options: Mapping[str, Any] | None = None,
+        task_defaults: JobOptions | None = None,
     ) -> None:
         """Creates an app. The connection arguments and their defaults are those of Client.
 
         Args:
             agent_options: Keyword arguments for the worker's Agent, such as {"slots": 8}. The
                 flags of the worker command override them.
+            task_defaults: Job options for every task, such as {"timeout": 300}. A task's own
+                option replaces the default of the same name.
 
         Raises:
+            TypeError: task_defaults has an unknown option.
             ValueError: addresses is a string with neither a scheme nor a port, such as "tasks".
         """
         if isinstance(addresses, str) and addresses and ":" not in addresses:
@@ -91,6 +101,9 @@ class App:
             raise ValueError(f"queues must be a list of names, not a string; use {{'queues': {queues.split(',')!r}}}")
         self._agent_hooks: list[Callable[[Agent], object]] = []
         self._tasks: dict[str, Task[..., Any]] = {}
+        self._other_queues: set[str] = set()  # used by schedules or a framework
+        self._task_defaults = check_options(task_defaults or {})
+        self._schedules: dict[str, Callable[[], dict[str, Any]]] = {}  # each function returns a definition
 
     @property
     def client(self) -> Client:
@@ -109,8 +122,8 @@ class App:
 
     @property
     def queues(self) -> list[str]:
-        """The queues that a worker serves by default: "default" and those set in @app.task."""
-        declared = {task._options.get("queue") or "default" for task in self.tasks.values()}
+        """The queues that a worker serves by default: "default" and those of the tasks and schedules."""
+        declared = {task._options.get("queue") or "default" for task in self.tasks.values()} | self._other_queues
         return list(self._agent_options.get("queues") or sorted({"default", *declared}))
 
     @overload
@@ -158,16 +171,83 @@ class App:
                     "pass a different name=, or check that the module is not imported under two names"
                 )
             task_class = AsyncTask if definition.is_async else SyncTask
-            task = self._tasks[definition.name] = task_class(definition, self._clients, options)
+            task = self._tasks[definition.name] = task_class(definition, self._clients, self._task_defaults | options)
             task._app_tasks = self._tasks
             return task
 
         return register if function is None else register(function)
 
+    def schedule(
+        self,
+        name: str,
+        expressions: str | Sequence[str],
+        task: Task[..., Any],
+        arguments: Mapping[str, Any] | None = None,
+        **fields: Any,
+    ) -> None:
+        """Declares a schedule for a task. The schedule takes effect when apply_schedules() stores it.
+
+        Args:
+            name: The schedule's name, which must be unique in the namespace.
+            expressions: When the task runs, such as "0 3 * * *" or "@every 5m".
+            arguments: The task's arguments, by parameter name.
+            **fields: Other fields of ScheduleDefinition, such as timezone and overlap.
+
+        Raises:
+            TypeError: `task` is not a task.
+            ValueError: The name is already declared.
+        """
+        if not isinstance(task, Task):
+            raise TypeError(f"schedule {name} needs a function that is decorated with @app.task, not {task!r}")
+        if name in self._schedules:
+            raise ValueError(f"schedule {name} is already declared; choose another name")
+        definition, kwargs = {**to_json_value(fields), "name": name, "expressions": expressions}, dict(arguments or {})
+        self._other_queues.add(task._options.get("queue") or "default")
+        self._schedules[name] = lambda: {**definition, "template": task._serialize((), kwargs).body()}
+
+    def apply_schedules(self, set_name: str) -> list[dict[str, Any]]:
+        """Stores the declared schedules, and deletes everything else in the resource set `set_name`.
+
+        Call it once per deployment, with the operator role and a set name that only this app uses.
+        Paused schedules stay paused. Each returned change has an "action" and a "name".
+
+        Raises:
+            TypeError: A schedule's arguments do not match its task.
+            ValueError: The app declares no schedules.
+            orrery.Error: The request failed. If a schedule is invalid, nothing changes.
+        """
+        _ = self.tasks  # a framework integration imports its task modules here
+        if not self._schedules:
+            raise ValueError("the app declares no schedules; to delete the last one, run `orrery schedule rm NAME`")
+        files = [{"path": name, "content": _text.encode_json(get()).decode()} for name, get in self._schedules.items()]
+        body = {"files": files, "default_kind": "schedule", "set": set_name, "prune": True}
+        return list(self.client.request("POST", "/v1/apply", body)["changes"])
+
+    def on_enqueue(self, hook: EnqueueHook) -> EnqueueHook:
+        """Registers a function that can modify each Submission that a task creates, or raise to reject it.
+
+        Hooks run in order, in the caller of enqueue() or submission(). They do not run for declared
+        schedules. Raises TypeError if the function is async.
+        """
+        if is_async(hook):
+            raise TypeError("an on_enqueue hook cannot be async; define it with def")
+        self._clients.enqueue_hooks.append(hook)
+        return hook
+
+    def on_worker_start(self, hook: WorkerHook) -> WorkerHook:
+        """Registers a function that runs when a worker process starts. See Agent.on_worker_start."""
+        self.configure_agent(lambda agent: agent.on_worker_start(hook))
+        return hook
+
+    def on_worker_exit(self, hook: WorkerHook) -> WorkerHook:
+        """Registers a function that runs before a worker process exits. See Agent.on_worker_exit."""
+        self.configure_agent(lambda agent: agent.on_worker_exit(hook))
+        return hook
+
     def configure_agent(self, hook: AgentHook) -> AgentHook:
         """Registers a function that receives the worker's Agent before the agent starts.
 
-        Use it to add middleware, on_worker_start hooks and plain handlers.
+        Use it to add middleware and plain handlers.
         """
         self._agent_hooks.append(hook)
         return hook

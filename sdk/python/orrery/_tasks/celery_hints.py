@@ -15,6 +15,7 @@ TASK = {
 HANDLE = {"get": "handle.wait()", "ready": "handle.state()", "revoke": "handle.cancel()", "status": "handle.state()"}
 
 OPTIONS = {
+    "autoretry_for": 'retry={"on": ["ClassName"]}',
     "bind": "task.current_job() inside the task",
     "countdown": "delay",
     "eta": "run_at",

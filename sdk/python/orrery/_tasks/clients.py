@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
 from typing import Any, Protocol
 
@@ -37,6 +37,7 @@ class Clients:
     def __init__(self, settings: Mapping[str, Any]) -> None:
         self.settings = settings  # keyword arguments that the clients and Agent have in common
         self.substitutes: tuple[JobClient, AsyncJobClient] | None = None  # set by JobRecorder
+        self.enqueue_hooks: list[Callable[[Submission], object]] = []
 
     def configure(self, settings: Mapping[str, Any]) -> None:
         """Replaces the settings and discards the clients. No request may be in flight."""

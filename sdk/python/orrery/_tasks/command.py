@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from ..agent import RejectedError
+from ..errors import Error
 from . import reloader
 from .app import App
 
@@ -86,6 +87,7 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
     add("--max-jobs-per-worker", "N", "replace a worker process after N jobs (default: no limit)", type=_positive)
     add("--max-worker-memory", "SIZE", "replace a worker process that exceeds SIZE, such as 512MiB", type=_size)
     add("--drain-timeout", "SECONDS", "time to wait for running jobs at shutdown (default: 30)", type=_seconds)
+    add("--apply-schedules", "SET", "store the app's schedules, delete all others in SET (such as shop), and exit")
     levels = ("debug", "info", "warning", "error")
     add("--log-level", "LEVEL", "%(choices)s (default: info)", choices=levels, type=str.lower)
     parser.add_argument(
@@ -103,6 +105,8 @@ def run(load: Callable[[], App], flags: Mapping[str, Any]) -> None:
         sys.exit("orrery-worker: the app has no tasks; import the modules that define them")
     _configure_logging(flags["log_level"])
     app._clients.configure({**app._clients.settings, **_select(flags, _CONNECTION_FLAGS)})
+    if flags["apply_schedules"] is not None:
+        return _apply_schedules(app, flags["apply_schedules"])
     options = {"queues": app.queues, **_select(flags, _AGENT_FLAGS)}
     if "labels" in options:
         options["labels"] = dict(options["labels"])
@@ -112,10 +116,24 @@ def run(load: Callable[[], App], flags: Mapping[str, Any]) -> None:
         log.debug("cannot create the agent", exc_info=True)
         sys.exit(f"orrery-worker: {exc}")
     log.info("queues: %s; tasks: %s", ", ".join(options["queues"]), ", ".join(sorted(app.tasks)))
+    if app._schedules:
+        log.info("schedules: %s; workers do not store them, so run --apply-schedules", ", ".join(app._schedules))
     try:
         agent.run()
     except RejectedError as exc:
         sys.exit(f"orrery-worker: {exc}")
+
+
+def _apply_schedules(app: App, set_name: str) -> None:
+    try:
+        changes = app.apply_schedules(set_name)
+    except (Error, TypeError, ValueError) as exc:
+        sys.exit(f"orrery-worker: {exc}")
+    for change in changes:
+        print(change["action"], change["kind"], change.get("name", ""))
+        for warning in change.get("warnings", ()):
+            print("  warning:", warning)
+    print(f"{len(changes)} changed")
 
 
 def load_app(path: str) -> App:

@@ -38,7 +38,7 @@ class Task(Generic[P, R]):
         self.name = definition.name
         self._definition = definition
         self._clients = clients
-        self._options = _check_options(options)
+        self._options = check_options(options)
         self._overrides: JobOptions = {}  # the options that were set with options()
         self._original = self  # the task that the decorator returned, which can be pickled
         self._app_tasks: Mapping[str, Task[..., Any]] = {}
@@ -72,11 +72,18 @@ class Task(Generic[P, R]):
     def submission(self, /, *args: P.args, **kwargs: P.kwargs) -> Submission[R]:
         """Serializes a call without enqueuing it, for use as a child job or in a batch, a schedule or the outbox.
 
-        Later changes to the arguments do not affect the submission.
+        It runs the app's on_enqueue hooks. Later changes to the arguments do not affect the submission.
 
         Raises:
             TypeError: The arguments do not match the function's signature or annotations.
         """
+        submission = self._serialize(args, kwargs)
+        submission._task_options = self._options
+        for hook in self._clients.enqueue_hooks:
+            hook(submission)
+        return submission
+
+    def _serialize(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Submission[R]:
         codec = self._definition.codec
         try:
             payload = codec.encode_arguments(args, kwargs)
@@ -130,7 +137,7 @@ class Task(Generic[P, R]):
             if job.type != self.name:
                 raise ValueError(f"{self.name} cannot enqueue {job.type}; to mix tasks, use app.client.submit_many()")
             for name, value in self._overrides.items():
-                if getattr(job, name) != value:
+                if job._task_options.get(name, getattr(job, name)) != value:
                     raise ValueError(
                         f"enqueue_many does not apply {name}={value!r} to existing submissions; "
                         "use task.enqueue_many([task.options(...).submission(...)])"
@@ -175,7 +182,7 @@ def _require_job(kind: type[J], task: str) -> J:
     return job
 
 
-def _check_options(options: JobOptions) -> JobOptions:
+def check_options(options: JobOptions) -> JobOptions:
     known = JobOptions.__annotations__.keys()
     if unknown := options.keys() - known:
         hint = celery_hints.OPTIONS.get(name := min(unknown))

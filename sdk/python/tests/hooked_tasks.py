@@ -1,0 +1,37 @@
+"""An app that reports to Sentry, buffers its log in the working directory, and has exit hooks."""
+
+import asyncio
+import logging.handlers
+import threading
+import time
+
+import sentry_sdk
+
+import orrery
+
+app = orrery.App()
+log = logging.getLogger("audit")
+log.addHandler(logging.handlers.MemoryHandler(100, target=logging.FileHandler("audit.log")))
+log.warning("imported")
+
+sentry_sdk.init(auto_enabling_integrations=False, _experiments={"transport_compression_level": 0})
+app.on_worker_exit(sentry_sdk.flush)
+
+
+@app.on_worker_exit
+async def slow_and_broken() -> None:
+    await asyncio.sleep(0.2)  # longer than a worker survives its agent
+    log.warning("exit")
+    raise RuntimeError("the other hooks must still run")
+
+
+@app.task(name="sync")
+def fail(leave_thread: bool = False) -> None:
+    if leave_thread:
+        threading.Thread(target=time.sleep, args=[600]).start()
+    raise KeyError(leave_thread)
+
+
+@app.task(name="async")
+async def fail_async() -> None:
+    raise ValueError

@@ -1,0 +1,115 @@
+"""Tests an app's defaults, hooks, schedules and error reporting."""
+
+from __future__ import annotations
+
+import asyncio
+import http.server
+import json
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import orrery
+from nodes import TIMEOUT, binary
+from orrery.testing import JobRecorder, temporary_worker
+from sample_tasks import add, divide
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    binary()
+    monkeypatch.chdir(tmp_path)
+
+
+def test_defaults_and_enqueue_hooks() -> None:
+    app = orrery.App(task_defaults={"queue": "q", "timeout": 1, "priority": 1})
+    task = app.task(name="t", timeout=2)(lambda: None).options(priority=None, tags=["own"])
+
+    @app.on_enqueue
+    def tag(job: orrery.Submission) -> None:
+        job.tags = [*(job.tags or ()), "hook"]
+
+    with JobRecorder(app) as jobs:
+        task.enqueue()
+        task.enqueue_many([task.submission()])
+    assert jobs.enqueued == 2 * [orrery.Submission("t", {}, queue="q", timeout=2, tags=["own", "hook"])]
+    assert app.queues == ["default", "q"]
+
+
+def test_schedules_follow_the_code(orrery_client: orrery.Client) -> None:
+    def deploy(set_name: str, **schedules: int) -> dict[str, str]:
+        app = orrery.App()
+        for name, x in schedules.items():
+            app.schedule(name, "@daily", add.options(timeout=5), {"x": x}, timezone="Europe/Berlin")
+        return {change["name"]: change["action"] for change in app.apply_schedules(set_name)}
+
+    deploy("other", foreign=1)
+    deploy("shop", same=1, paused=1, removed=1)
+    orrery_client.pause_schedule("paused")
+    assert deploy("shop", same=1, paused=2) == {"paused": "update", "removed": "delete"}
+    schedule = orrery_client.schedule("paused")
+    assert (schedule.state, schedule["template"]["payload"]) == ("paused", {"x": 2})
+    with pytest.raises(orrery.Invalid, match="other"):
+        deploy("shop", foreign=1)
+
+
+@pytest.mark.usefixtures("orrery_worker")
+def test_error_patterns_match_base_classes(orrery_client: orrery.Client) -> None:
+    def attempts(rule: Any) -> int:
+        handle = divide.options(max_attempts=2, retry=rule | {"initial": "10ms"}).enqueue(1, 0)
+        return len(orrery_client.wait(handle.id, timeout=TIMEOUT).attempts)
+
+    assert [attempts({"on": [name]}) for name in ("ArithmeticError", "Exception", "OSError")] == [2, 2, 1]
+    assert attempts({"except": ["ArithmeticError"]}) == 1
+    orrery_client.request(
+        "PUT", f"/v1/types/{divide.name}", {"error_rules": [{"match": "ArithmeticError", "action": "fail"}]}
+    )
+    assert attempts({}) == 1
+    catch = [{"on": ["ArithmeticError"], "steps": [{"set": 1}]}]
+    step = {"job": divide.name, "with": {"x": 1, "y": 0}, "catch": catch}
+    orrery_client.put_workflow("w", {"workflow": "w", "steps": [step]})
+    assert orrery_client.wait_run(orrery_client.start_run("w").id, timeout=TIMEOUT).state == "completed"
+
+
+@pytest.fixture
+def sentry_events(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[Any]]:
+    events: list[Any] = []
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            body = self.rfile.read(int(self.headers["Content-Length"]))
+            events.extend(item for item in map(json.loads, body.splitlines()) if "level" in item)
+            self.send_response(200)
+            self.end_headers()
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=[0.01]).start()
+        monkeypatch.setenv("SENTRY_DSN", f"http://key@127.0.0.1:{server.server_port}/1")
+        monkeypatch.setenv("no_proxy", "127.0.0.1")
+        yield events
+        server.shutdown()
+
+
+def test_exiting_workers_flush_logs_and_sentry(
+    orrery_node: str, orrery_client: orrery.Client, sentry_events: list[Any]
+) -> None:
+    # The first worker is recycled, the second is replaced because of its thread, and the other two are shut down.
+    jobs = [("sync", {}), ("sync", {}), ("sync", {"leave_thread": True}), ("sync", {}), ("async", {})]
+    with temporary_worker("hooked_tasks", orrery_node, ["--slots=1", "--max-jobs-per-worker=2"]):
+        for type, payload in jobs:
+            orrery_client.run(orrery.Submission(type, payload, max_attempts=1))
+    assert Path("audit.log").read_text().split() == ["imported"] + 4 * ["exit"]
+    errors = sorted(event["exception"]["values"][0]["type"] for event in sentry_events)
+    assert errors == 4 * ["KeyError"] + ["ValueError"]
+
+
+def test_exit_hooks_run_in_reverse_without_isolation(orrery_node: str) -> None:
+    agent, calls = orrery.Agent(), list[int]()
+    agent.on_worker_exit(lambda: calls.append(1))
+    agent.on_worker_exit(lambda: asyncio.to_thread(calls.append, 2))
+    agent.drain()
+    asyncio.run(agent.serve())
+    assert calls == [2, 1]
