@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from datetime import datetime, timezone
+from json import JSONDecodeError
 
 import django
 import pytest
 from asgiref.sync import async_to_sync
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connection, connections, transaction
+from django.tasks.exceptions import TaskResultDoesNotExist
 from django.test import TestCase, override_settings
 
 import orrery
@@ -126,3 +129,32 @@ def test_step_inside_a_transaction_fails_before_it_runs() -> None:
     assert run.steps == {"outside": 1}
     assert isinstance(run.error, orrery.Failure) and run.error.permanent
     assert "'inside' is inside transaction.atomic()" in str(run.error)
+
+
+@pytest.mark.usefixtures("orrery_worker")
+def test_tasks_backend_runs_and_retries_tasks(orrery_client: orrery.Client) -> None:
+    from django_project.tasks import parse
+
+    retried, failed = parse.using(queue_name="mail").enqueue(("{", "7")), parse.enqueue(texts=[])
+    for result in retried, failed:
+        orrery_client.wait(result.id, timeout=TIMEOUT)
+        result.refresh()
+    assert (retried.return_value, retried.attempts, retried.errors[0].exception_class) == (7, 2, JSONDecodeError)
+    assert (failed.status, [error.exception_class for error in failed.errors]) == ("FAILED", [IndexError] * 2)
+    later = parse.using(run_after=datetime(2040, 1, 1, tzinfo=timezone.utc))
+    jobs = [orrery_client.get(later.using(priority=p).enqueue([]).id) for p in (-100, -1, 0, 1, 100)]
+    assert [(job.state, job.priority) for job in jobs] == [("scheduled", p) for p in (0, 3, 4, 5, 9)]
+    assert parse.get_result(jobs[0].id).status == "READY"
+    for id in "x", "999", orrery_client.submit("os.system").id:
+        with pytest.raises(TaskResultDoesNotExist):
+            parse.get_result(id)
+
+
+def test_tasks_backend_sends_signals(orrery_jobs: JobRecorder, caplog: pytest.LogCaptureFixture) -> None:
+    from django_project.tasks import parse
+
+    with caplog.at_level("DEBUG", "django.tasks"):  # Django logs each signal
+        result = parse.enqueue(["7"])
+        orrery_jobs.run()
+    events = [record.message.split("=")[-1] for record in caplog.records if record.name == "django.tasks"]
+    assert (events, parse.get_result(result.id).return_value) == (["default", "RUNNING", "SUCCESSFUL"], 7)

@@ -1,8 +1,10 @@
 import asyncio
+import json
 import multiprocessing
 
 from asgiref.sync import sync_to_async
 from django.db import connections, transaction
+from django.tasks import TaskContext, task
 
 from orrery.django import app
 
@@ -44,3 +46,8 @@ def use_in_child(alias: str) -> int:
 @app.task(max_attempts=1)
 def leave_transaction_open(alias: str) -> None:
     transaction.atomic(alias).__enter__()
+
+
+@task(takes_context=True)  # type: ignore[untyped-decorator]
+async def parse(context: TaskContext, texts: list[str]) -> object:
+    return json.loads(texts[context.attempt - 1])
