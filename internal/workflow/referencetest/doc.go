@@ -3,7 +3,8 @@
 //
 // The interpreter is written from docs/reference/workflow-execution.md and imports only the
 // standard library. It executes the steps recursively, in virtual time, and does not persist any
-// state. If the interpreter and the engine disagree, fix the one that contradicts the document.
+// state. If the interpreter and the engine disagree, fix the one that contradicts the document. Where the
+// document omits a rare tie-break, the interpreter defines it.
 //
 //   - program.go, expr.go: the syntax tree, and the behavior of the simulated jobs
 //   - render.go: converts a program to workflow definitions for the engine
