@@ -15,6 +15,7 @@ import (
 const (
 	maxCapabilities   = 1000
 	maxQueuesPerAgent = 100
+	maxTrustedCABytes = 256
 	// maxHelloIdentityBytes limits the total size of the strings that describe an agent. The limit
 	// is needed because every node stores these strings.
 	maxHelloIdentityBytes = 64 << 10
@@ -32,6 +33,9 @@ func validateHello(h *wire.Hello) *closeReason {
 	}
 	if len(h.Queues) == 0 {
 		h.Queues = []string{job.DefaultQueue}
+	}
+	if len(strings.Join(h.TrustedCAs, " ")) > maxTrustedCABytes {
+		h.TrustedCAs = nil // only a health check uses the list, so do not reject the agent
 	}
 	if problem := describeHelloError(h); problem != "" {
 		return fatalViolation("invalid_hello", "hello."+problem)

@@ -15,8 +15,9 @@ func TestOversizedHelloIsRejected(t *testing.T) {
 	for i := range maxCapabilities {
 		h.Capabilities = append(h.Capabilities, job.Capability{Type: fmt.Sprintf("t%d", i), Version: strings.Repeat("v", 60)})
 	}
-	if r := validateHello(h); r != nil {
-		t.Fatalf("hello within the size limit was rejected: %+v", r)
+	h.TrustedCAs = make([]string, 1000)
+	if r := validateHello(h); r != nil || h.TrustedCAs != nil {
+		t.Fatalf("hello within the size limit was rejected, or kept too many CAs: %+v", r)
 	}
 	for i := range h.Capabilities {
 		h.Capabilities[i].Version = strings.Repeat("v", job.MaxVersionBytes)

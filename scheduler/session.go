@@ -267,7 +267,7 @@ func agentRowFromHello(env wire.Envelope) model.Agent {
 	return model.Agent{
 		Namespace: namespace, ID: id, Name: cmp.Or(h.Name, id), Group: h.Group, Labels: job.LabelsOf(h.Labels),
 		Capabilities: h.Capabilities, Queues: queues, Slots: max(1, h.Slots), Version: h.AgentVersion,
-		Identity: env.Identity, Status: status, Session: env.Session, Node: env.Node,
+		TrustedCAs: h.TrustedCAs, Identity: env.Identity, Status: status, Session: env.Session, Node: env.Node,
 	}
 }
 

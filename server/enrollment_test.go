@@ -2,6 +2,8 @@ package server_test
 
 import (
 	"context"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/keyring"
 	"github.com/orrery-io/orrery/internal/auth/trust"
 	"github.com/orrery-io/orrery/internal/sys/chanutil"
 	"github.com/orrery-io/orrery/sdk/go/agent"
@@ -144,5 +147,44 @@ func TestEnrollmentAndRevocationThroughDifferentNodes(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+func TestHealthNamesAgentsWithOldCA(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		oldKey, newKey := keyring.GenerateKey(), keyring.GenerateKey()
+		keyFile := tempFile(t, oldKey+"\n"+newKey)
+		sim.StartStandalone(withToken, func(cfg *server.Config) { cfg.TLSAuto, cfg.ClusterKeyFile = true, keyFile })
+		var cas, pins []string
+		for _, der := range succeeds(keyring.Load(keyFile))(t).HTTPSCAs() {
+			cas = append(cas, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})))
+			pins = append(pins, trust.PublicKeyPin(succeeds(x509.ParseCertificate(der))(t)))
+		}
+		bothCAs := tempFile(t, cas[0]+cas[1])
+		p := healthProbe{t, sim, sim.NewClient(client.Config{Token: tokenA, CAFile: bothCAs})}
+		startAgents := func(suffix, caFile string, pins ...string) (agents []*agent.Agent) {
+			join := succeeds(p.CreateJoinToken(t.Context(), api.JoinTokenRequest{}))(t)
+			for id, cfg := range map[string]agent.Config{
+				"file": {Token: tokenA, CAFile: caFile}, "join": {Token: join.Secret}, "pin": {Token: tokenA, CAFile: bothCAs, Pins: pins},
+			} {
+				cfg.ID, cfg.Addrs, cfg.Dial = id+suffix, sim.URLs(), sim.Host.DialContext
+				a, _, err := tryAgent(t, cfg, "work")
+				mustSucceed(t, err)
+				agents = append(agents, a)
+			}
+			return agents
+		}
+		outdated := startAgents("1", tempFile(t, cas[0]), pins[0])
+		equal(t, isCleared(p.next(), "agents_old_ca"), true)
+
+		mustSucceed(t, os.WriteFile(keyFile, []byte(newKey+"\n"+oldKey+"\n"), 0o600))
+		p.reported("agents_old_ca", "file1, join1")
+		startAgents("2", bothCAs, pins...)
+		equal(t, findCondition(p.next(), "agents_old_ca").Count, 3)
+		for _, a := range outdated {
+			mustSucceed(t, a.Close())
+		}
+		p.cleared("agents_old_ca")
 	})
 }

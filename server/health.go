@@ -10,7 +10,10 @@ import (
 // openHealthChecker creates the health checker. It needs the Raft node, so a leader service must read
 // s.healthChecker only after the node has started.
 func (s *Server) openHealthChecker(context.Context) error {
-	cfg := health.Config{NodeID: s.ID(), Machine: s.stateMachine, Cluster: s.raftNode, Definitions: s.workflowDefinitionCache, LocalStatus: s.nodeStatus, CheckChannel: s.checkChannel}
+	cfg := health.Config{
+		NodeID: s.ID(), Machine: s.stateMachine, Cluster: s.raftNode, Definitions: s.workflowDefinitionCache,
+		LocalStatus: s.nodeStatus, CheckChannel: s.checkChannel, ClusterCAIDs: s.secrets.ClusterCAIDs,
+	}
 	if s.peerNetwork != nil {
 		cfg.CallNode = s.peerNetwork.Mesh().Call
 	}

@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"net"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/auth/trust"
 )
 
 const (
@@ -34,7 +36,7 @@ func deriveHTTPSCA(keyID string, seed, serial []byte) (*httpsCA, error) {
 	if err != nil {
 		return nil, fmt.Errorf("derive the HTTPS CA's key: %w", err)
 	}
-	cert, err := selfSignCA(&x509.Certificate{Subject: pkix.Name{CommonName: "Orrery HTTPS CA " + keyID}}, serial, key)
+	cert, err := selfSignCA(&x509.Certificate{Subject: pkix.Name{CommonName: trust.ClusterCAPrefix + keyID}}, serial, key)
 	return &httpsCA{cert: cert, key: key}, err
 }
 

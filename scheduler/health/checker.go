@@ -32,7 +32,7 @@ type Cluster interface {
 	Members(ctx context.Context) ([]api.Member, error)
 }
 
-// Config configures a Checker. Every field except CallNode is required.
+// Config configures a Checker. Every field except ClusterCAIDs and CallNode is required.
 type Config struct {
 	NodeID      string
 	Machine     *fsm.Machine
@@ -42,6 +42,8 @@ type Config struct {
 	LocalStatus func() NodeStatus
 	// CheckChannel returns an error if this node cannot send to a channel. It must not block or reveal secrets.
 	CheckChannel func(*model.Channel) error
+	// ClusterCAIDs returns the key IDs of the cluster's CAs, starting with the one in use. It is nil without --tls-auto.
+	ClusterCAIDs func() []string
 	// CallNode sends an RPC to another member. It is nil on a standalone node.
 	CallNode func(ctx context.Context, node, method string, body []byte) ([]byte, error)
 }

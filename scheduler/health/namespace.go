@@ -22,6 +22,7 @@ var namespaceChecks = []struct {
 	run   func(*Checker, context.Context, *namespace) error
 }{
 	{[]string{api.ConditionAgentsOffline}, (*Checker).checkOfflineAgents},
+	{[]string{api.ConditionAgentsOldCA}, (*Checker).checkTrustedCAs},
 	{[]string{api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning}, (*Checker).checkSchedules},
 	{[]string{api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionJobsExpired, api.ConditionRunsFailing}, (*Checker).checkFailures},
 	{[]string{api.ConditionCircuitOpen}, (*Checker).checkCircuits},
@@ -174,6 +175,32 @@ func (c *Checker) checkOfflineAgents(_ context.Context, n *namespace) error {
 		Kind: api.ConditionAgentsOffline, Severity: api.SeverityWarning, Count: int64(len(ids)), Since: since, OfflineAgents: all,
 		Cause: fmt.Sprintf("%s went offline unexpectedly: %s.", textutil.FormatCount(len(ids), "agent"), names),
 		Fix:   "Restart the agents with the same --id. If they have new IDs or are no longer needed, delete them and their labels with " + Command(n.name, "agent rm", shown...) + ".",
+	})
+	return nil
+}
+
+// checkTrustedCAs finds the agents that a rotation of the cluster key locks out. It ignores agents
+// that shut down cleanly, because a restarted worker often has a new ID.
+func (c *Checker) checkTrustedCAs(_ context.Context, n *namespace) error {
+	if c.cfg.ClusterCAIDs == nil {
+		return nil
+	}
+	var ids []string
+	current := c.cfg.ClusterCAIDs()[0]
+	for _, a := range n.agents {
+		if a.Status != job.AgentLeft && len(a.TrustedCAs) > 0 && !slices.Contains(a.TrustedCAs, current) {
+			ids = append(ids, a.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	slices.Sort(ids)
+	n.add(api.Condition{
+		Kind: api.ConditionAgentsOldCA, Severity: api.SeverityWarning, Count: int64(len(ids)),
+		Cause: fmt.Sprintf("The cluster's CA has changed, and %s cannot reconnect without the old cluster key: %s.", textutil.FormatCount(len(ids), "agent"), textutil.ListNames(ids)),
+		Fix: "Restart each agent with a new join token, CA file or pin. Until then, keep the old key on the second line of every node's cluster key file. " +
+			"Delete agents that no longer exist with " + n.command("agent rm ID") + ".",
 	})
 	return nil
 }

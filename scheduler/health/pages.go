@@ -38,7 +38,7 @@ func Page(c *api.Condition) string {
 		return itemPage(c, "schedules", c.Schedule)
 	case api.ConditionClusterPaused:
 		return "/#/"
-	case api.ConditionAgentsOffline:
+	case api.ConditionAgentsOffline, api.ConditionAgentsOldCA:
 		return listPage(c, "agents", "")
 	case api.ConditionDeliveryFailing:
 		return listPage(c, "alerts", "")

@@ -69,7 +69,8 @@ func TestSummarize(t *testing.T) {
 func TestEveryNamespaceKindHasPageAndSummary(t *testing.T) {
 	for _, kind := range namespaceKinds() {
 		_, ok := summaryTexts[kind]
-		if !ok && kind != api.ConditionAgentsOffline || Page(&api.Condition{Kind: kind}) == "/#/cluster" {
+		neverMerged := kind == api.ConditionAgentsOffline || kind == api.ConditionAgentsOldCA
+		if !ok && !neverMerged || Page(&api.Condition{Kind: kind}) == "/#/cluster" {
 			t.Errorf("%s lacks a page or a summary", kind)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"crypto/x509"
 	"encoding/hex"
 	"errors"
+	"slices"
+	"strings"
 )
 
 // Fingerprint returns the SHA-256 hash of a DER certificate, in hexadecimal.
@@ -38,4 +40,36 @@ func ClusterTLS(fingerprint string) *tls.Config {
 			return nil
 		},
 	}
+}
+
+// ClusterCAPrefix starts the common name of a cluster's CA. The ID of the cluster key follows it.
+const ClusterCAPrefix = "Orrery HTTPS CA "
+
+// TrustedClusterCAs returns the key IDs of the cluster CAs through which a client verified a
+// connection. Pass the client's Config.Pins, and the fingerprint that it gave to ClusterTLS, if any.
+func TrustedClusterCAs(s *tls.ConnectionState, pins []string, fingerprint string) []string {
+	var roots, pinned []*x509.Certificate
+	for _, chain := range s.VerifiedChains {
+		roots = append(roots, chain[len(chain)-1])
+	}
+	for _, c := range s.PeerCertificates {
+		hash := strings.TrimPrefix(PublicKeyPin(c), "sha256/") // a pin may have curl's prefix
+		if Fingerprint(c.Raw) == fingerprint || strings.Contains(strings.Join(pins, " "), hash) {
+			pinned = append(pinned, c)
+		}
+	}
+	// A client with both a CA file and pins is limited by the narrower of the two.
+	if ids := clusterKeyIDs(roots); len(ids) == 1 || len(pinned) == 0 {
+		return ids
+	}
+	return clusterKeyIDs(pinned)
+}
+
+func clusterKeyIDs(certs []*x509.Certificate) (ids []string) {
+	for _, c := range certs {
+		if id, ok := strings.CutPrefix(c.Subject.CommonName, ClusterCAPrefix); ok && !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }

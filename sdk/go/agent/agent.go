@@ -42,8 +42,9 @@ type Agent struct {
 	// joinCredentials is nil until the agent has read a join token. joinMu is held while it is replaced.
 	joinCredentials  atomic.Pointer[credentials]
 	joinMu           sync.Mutex
-	enrolled         bool // owned by reconnectLoop; reset when a node rejects the agent's key
-	usesDefaultTrust bool // the Config has no TLS settings, so the CA in a join token applies
+	enrolled         bool     // owned by reconnectLoop; reset when a node rejects the agent's key
+	usesDefaultTrust bool     // the Config has no TLS settings, so the CA in a join token applies
+	trustedCAs       []string // owned by reconnectLoop; the cluster CAs that verified the latest connection
 	// localSchedules is nil unless Config.Outbox is set.
 	localSchedules *local.Runner
 	// outboxLockFileWatcher detects whether the lock file in Config.Outbox has been removed or

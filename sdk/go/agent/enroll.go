@@ -26,6 +26,8 @@ type credentials struct {
 	http              *http.Client
 	// joinToken is set if secret is the agent's own key, which is enrolled with this token.
 	joinToken string
+	// caFingerprint is set if http trusts only the CA in the join token.
+	caFingerprint string
 }
 
 // currentCredentials returns the credentials for the current token. If it is a join token, they hold
@@ -57,6 +59,7 @@ func (a *Agent) currentCredentials(ctx context.Context) (*credentials, error) {
 		return c, &RejectedError{Code: "invalid_key_file", Message: "cannot use the key file: " + err.Error()}
 	}
 	if join.CAFingerprint != "" && a.usesDefaultTrust {
+		c.caFingerprint = join.CAFingerprint
 		c.http = a.cfg.newHTTPClient(trust.ClusterTLS(join.CAFingerprint))
 	}
 	a.joinCredentials.Store(c)

@@ -98,6 +98,9 @@ func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, erro
 		_ = ws.CloseNow()
 		return nil, fmt.Errorf("connect to %s: the server does not support any Orrery WebSocket subprotocol", addr)
 	}
+	if resp.TLS != nil {
+		a.trustedCAs = trust.TrustedClusterCAs(resp.TLS, a.cfg.Pins, c.caFingerprint)
+	}
 	ws.SetReadLimit(wire.MaxFrameSize)
 	return &webSocketConn{ws: ws, coalescer: corked, wireFormat: format}, nil
 }

@@ -99,6 +99,58 @@ export interface components {
              */
             when_full?: "queue" | "drop" | "cancel_oldest" | "keep_newest";
         };
+        DeadLetterRetryRequest: {
+            /** @description Count the matching jobs without changing them. */
+            dry_run?: boolean;
+            /** @description The filter parameters of GET /v1/jobs, as an object or as a query string such as type=a&queue=b. */
+            filter?: {
+                /** @description Only jobs whose current or last attempt is on one of these agents. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                agent?: string | string[];
+                /** @description Only jobs in one of these batches. */
+                batch?: string | string[];
+                /** @description Only jobs with this correlation ID. */
+                correlation_id?: string;
+                /** @description Only jobs submitted at or after this time. Use an RFC 3339 timestamp, or a duration before now such as 24h. */
+                created_after?: string;
+                /** @description Only jobs submitted before this time. */
+                created_before?: string;
+                /** @description Only dead-letter jobs in this error group. An error group contains jobs that failed in a similar way. GET /v1/dead-letters lists the groups. */
+                error_group?: string;
+                /** @description Only jobs whose last error is of one of these kinds. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                error_kind?: string | string[];
+                /** @description Only jobs that finished at or after this time. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                finished_after?: string;
+                /** @description Only jobs that finished before this time. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                finished_before?: string;
+                metadata?: {
+                    [key: string]: string;
+                };
+                /** @description Only unsuccessful jobs that can be retried only through their run or root job. */
+                owned?: string;
+                /** @description Only jobs that are pinned to this handler version. Completed jobs are not pinned. */
+                pinned_version?: string;
+                /** @description Only jobs in one of these queues. */
+                queue?: string | string[];
+                /** @description Only jobs that wait for another attempt after a failure. Paused jobs are excluded. */
+                retrying?: string;
+                /** @description Only jobs created by one of these schedules. */
+                schedule?: string | string[];
+                /** @description Only jobs in one of these states. */
+                state?: string | string[];
+                /** @description Only jobs with all of these tags. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                tag?: string | string[];
+                /** @description Only jobs that contain this string in their type, queue, tags, metadata, correlation ID, error or payload. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                text?: string;
+                /** @description Only jobs of one of these types. */
+                type?: string | string[];
+            } | string;
+            /** @description The IDs of the jobs to retry. Jobs that are not in the dead-letter queue are skipped. */
+            ids?: AnyID[];
+            /** @description A new payload for all retried jobs. */
+            payload?: unknown;
+            /** @description A new queue for all retried jobs. */
+            queue?: string;
+        };
         DebouncePolicy: {
             /** @description Submissions with the same type and key are merged into one job. */
             key?: string;
@@ -169,58 +221,6 @@ export interface components {
              * @enum {string}
              */
             when_full?: "queue" | "drop" | "cancel_oldest" | "keep_newest";
-        };
-        DeadLetterRetryRequest: {
-            /** @description Count the matching jobs without changing them. */
-            dry_run?: boolean;
-            /** @description The filter parameters of GET /v1/jobs, as an object or as a query string such as type=a&queue=b. */
-            filter?: {
-                /** @description Only jobs whose current or last attempt is on one of these agents. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
-                agent?: string | string[];
-                /** @description Only jobs in one of these batches. */
-                batch?: string | string[];
-                /** @description Only jobs with this correlation ID. */
-                correlation_id?: string;
-                /** @description Only jobs submitted at or after this time. Use an RFC 3339 timestamp, or a duration before now such as 24h. */
-                created_after?: string;
-                /** @description Only jobs submitted before this time. */
-                created_before?: string;
-                /** @description Only dead-letter jobs in this error group. An error group contains jobs that failed in a similar way. GET /v1/dead-letters lists the groups. */
-                error_group?: string;
-                /** @description Only jobs whose last error is of one of these kinds. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
-                error_kind?: string | string[];
-                /** @description Only jobs that finished at or after this time. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
-                finished_after?: string;
-                /** @description Only jobs that finished before this time. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
-                finished_before?: string;
-                metadata?: {
-                    [key: string]: string;
-                };
-                /** @description Only unsuccessful jobs that can be retried only through their run or root job. */
-                owned?: string;
-                /** @description Only jobs that are pinned to this handler version. Completed jobs are not pinned. */
-                pinned_version?: string;
-                /** @description Only jobs in one of these queues. */
-                queue?: string | string[];
-                /** @description Only jobs that wait for another attempt after a failure. Paused jobs are excluded. */
-                retrying?: string;
-                /** @description Only jobs created by one of these schedules. */
-                schedule?: string | string[];
-                /** @description Only jobs in one of these states. */
-                state?: string | string[];
-                /** @description Only jobs with all of these tags. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
-                tag?: string | string[];
-                /** @description Only jobs that contain this string in their type, queue, tags, metadata, correlation ID, error or payload. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
-                text?: string;
-                /** @description Only jobs of one of these types. */
-                type?: string | string[];
-            } | string;
-            /** @description The IDs of the jobs to retry. Jobs that are not in the dead-letter queue are skipped. */
-            ids?: AnyID[];
-            /** @description A new payload for all retried jobs. */
-            payload?: unknown;
-            /** @description A new queue for all retried jobs. */
-            queue?: string;
         };
         RetryPolicy: {
             /**
@@ -651,6 +651,9 @@ export const fieldKinds: Record<string, Record<string, string>> = {
         "wait": "duration"
     },
     "Concurrency": {},
+    "DeadLetterRetryRequest": {
+        "ids": "id"
+    },
     "DebouncePolicy": {
         "max_wait": "duration",
         "wait": "duration"
@@ -663,9 +666,6 @@ export const fieldKinds: Record<string, Record<string, string>> = {
     },
     "Rate": {
         "per": "duration"
-    },
-    "DeadLetterRetryRequest": {
-        "ids": "id"
     },
     "RetryPolicy": {
         "delays": "duration",

@@ -65,6 +65,8 @@ export interface components {
             state: "ready" | "draining" | "cordoned" | "disconnected" | "lost" | "left";
             /** @enum {string} */
             status: "ready" | "draining" | "disconnected" | "lost" | "left";
+            /** @description The IDs of the cluster keys whose CAs the agent trusts. It is empty without --tls-auto. */
+            trusted_cas?: string[];
             /** @description The version of the agent's program. */
             version?: string;
         };
@@ -756,6 +758,7 @@ export interface components {
             type: string;
         };
         Failure: {
+            base_kinds?: string[];
             /**
              * Format: int64
              * @description The exit code, if the job ran a process.
@@ -1129,7 +1132,7 @@ export interface components {
              * @description The action to apply to each job.
              * @enum {string}
              */
-            action: "cancel" | "retry" | "retry" | "delete" | "set";
+            action: "cancel" | "retry" | "delete" | "set";
             /**
              * Format: date-time
              * @description The time at which the operation was started.
@@ -1713,6 +1716,7 @@ export interface components {
         RunError: {
             /** @description The ID of the target on which the step failed, if it is in a step with an "agents" field. */
             agent?: string;
+            base_kinds?: string[];
             /**
              * Format: int64
              * @description The exit code of the process that failed, if any.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ipaddress
 import os
 import random
+import re
 import ssl
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
@@ -133,6 +134,14 @@ class TlsConfig:
         context = ssl.create_default_context(cadata=der)
         context.check_hostname = False
         self._context = context
+
+    def trusted_cluster_cas(self) -> list[str]:
+        """Returns the cluster key ID in the name of each trusted CA that belongs to a cluster."""
+        try:
+            certificates = self._context.get_ca_certs() if self._context else []
+        except NotImplementedError:  # a context from the truststore package
+            return []
+        return sorted(set(re.findall(r"Orrery HTTPS CA (\w+)", str(certificates))))
 
     def context(self, address: str) -> ssl.SSLContext | None:
         """Returns the SSL context for an HTTPS address, or None for plain HTTP."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import subprocess
 from collections.abc import Callable, Iterator
@@ -65,6 +66,7 @@ def test_agent_enrolls_over_pinned_tls(node: tuple[str, Cli], tmp_path: Path, ca
     run(token[:-64] + "0" * 64, "does not have the CA in the join token")
     assert not key_file.exists()
     run(token, "waiting for approval", "agent enrollment approve w", "job submit work --wait")
+    assert [len(key_id) for key_id in json.loads(cli("agent", "show", "w", "--json"))["trusted_cas"]] == [8]
     assert key_file.stat().st_mode & 0o777 == 0o600
     run(token, "", "job submit work --wait", "agent enrollment revoke w")  # the join token is used up
     with pytest.raises(RejectedError, match="was revoked"):

@@ -41,6 +41,8 @@ type Secrets struct {
 	Certificate *Certificate
 	// ClusterCAs returns the CA certificates of automatic TLS. It is nil unless TLSAuto is set.
 	ClusterCAs func() [][]byte
+	// ClusterCAIDs returns the key ID of each of ClusterCAs. It is nil unless TLSAuto is set.
+	ClusterCAIDs func() []string
 
 	cfg Config
 }

@@ -63,6 +63,8 @@ export interface components {
             state: "ready" | "draining" | "cordoned" | "disconnected" | "lost" | "left";
             /** @enum {string} */
             status: "ready" | "draining" | "disconnected" | "lost" | "left";
+            /** @description The IDs of the cluster keys whose CAs the agent trusts. It is empty without --tls-auto. */
+            trusted_cas?: string[];
             /** @description The version of the agent's program. */
             version?: string;
         };
@@ -1690,6 +1692,58 @@ export interface components {
              */
             owned?: number;
         };
+        DeadLetterRetryRequest: {
+            /** @description Count the matching jobs without changing them. */
+            dry_run?: boolean;
+            /** @description The filter parameters of GET /v1/jobs, as an object or as a query string such as type=a&queue=b. */
+            filter?: {
+                /** @description Only jobs whose current or last attempt is on one of these agents. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                agent?: string | string[];
+                /** @description Only jobs in one of these batches. */
+                batch?: string | string[];
+                /** @description Only jobs with this correlation ID. */
+                correlation_id?: string;
+                /** @description Only jobs submitted at or after this time. Use an RFC 3339 timestamp, or a duration before now such as 24h. */
+                created_after?: string;
+                /** @description Only jobs submitted before this time. */
+                created_before?: string;
+                /** @description Only dead-letter jobs in this error group. An error group contains jobs that failed in a similar way. GET /v1/dead-letters lists the groups. */
+                error_group?: string;
+                /** @description Only jobs whose last error is of one of these kinds. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                error_kind?: string | string[];
+                /** @description Only jobs that finished at or after this time. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                finished_after?: string;
+                /** @description Only jobs that finished before this time. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                finished_before?: string;
+                metadata?: {
+                    [key: string]: string;
+                };
+                /** @description Only unsuccessful jobs that can be retried only through their run or root job. */
+                owned?: string;
+                /** @description Only jobs that are pinned to this handler version. Completed jobs are not pinned. */
+                pinned_version?: string;
+                /** @description Only jobs in one of these queues. */
+                queue?: string | string[];
+                /** @description Only jobs that wait for another attempt after a failure. Paused jobs are excluded. */
+                retrying?: string;
+                /** @description Only jobs created by one of these schedules. */
+                schedule?: string | string[];
+                /** @description Only jobs in one of these states. */
+                state?: string | string[];
+                /** @description Only jobs with all of these tags. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                tag?: string | string[];
+                /** @description Only jobs that contain this string in their type, queue, tags, metadata, correlation ID, error or payload. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
+                text?: string;
+                /** @description Only jobs of one of these types. */
+                type?: string | string[];
+            } | string;
+            /** @description The IDs of the jobs to retry. Jobs that are not in the dead-letter queue are skipped. */
+            ids?: number[];
+            /** @description A new payload for all retried jobs. */
+            payload?: unknown;
+            /** @description A new queue for all retried jobs. */
+            queue?: string;
+        };
         DeadLetters: {
             /** @description The matching jobs grouped by type and error, largest group first. At most 200 groups are listed. */
             groups: components["schemas"]["DeadLetterGroup"][];
@@ -2000,6 +2054,7 @@ export interface components {
             warnings?: string[];
         };
         Failure: {
+            base_kinds?: string[];
             /**
              * Format: int64
              * @description The exit code, if the job ran a process.
@@ -3050,7 +3105,7 @@ export interface components {
              * @description The action to apply to each job.
              * @enum {string}
              */
-            action: "cancel" | "retry" | "retry" | "delete" | "set";
+            action: "cancel" | "retry" | "delete" | "set";
             /**
              * Format: date-time
              * @description The time at which the operation was started.
@@ -3143,7 +3198,7 @@ export interface components {
              * @description The action that would be applied to each job.
              * @enum {string}
              */
-            action: "cancel" | "retry" | "retry" | "delete" | "set";
+            action: "cancel" | "retry" | "delete" | "set";
             /** @description Always true. Nothing was changed. */
             dry_run: boolean;
             /** @description The filter as it would be stored, with explicit states and absolute timestamps. */
@@ -3163,10 +3218,10 @@ export interface components {
         };
         OperationRequest: {
             /**
-             * @description The action to apply to each job. The cancel action also asks running jobs to stop. The retry and retry actions apply to dead letters unless the filter specifies other states. The delete action applies to finished jobs, and the set action edits waiting jobs.
+             * @description The action to apply to each job. The cancel action also asks running jobs to stop. The retry action applies to dead letters unless the filter specifies other states. The delete action applies to finished jobs, and the set action edits waiting jobs.
              * @enum {string}
              */
-            action: "cancel" | "retry" | "retry" | "delete" | "set";
+            action: "cancel" | "retry" | "delete" | "set";
             /** @description Count the matching jobs without changing them. */
             dry_run?: boolean;
             /** @description The filter that selects the jobs. {} selects all jobs. */
@@ -3218,7 +3273,7 @@ export interface components {
             per_second?: number;
             /** @description The reason for the operation. It is stored with the jobs that the operation cancels. */
             reason?: string;
-            /** @description The job fields to change when the action is set or retry. The retry action can change only the payload and queue fields. */
+            /** @description The job fields to change when the action is set or retry. The retry action can change only the payload and queue of dead letters. */
             set?: components["schemas"]["JobPatch"];
         };
         OutdatedType: {
@@ -3640,58 +3695,6 @@ export interface components {
             /** @description The reason for the action. */
             reason?: string;
         };
-        DeadLetterRetryRequest: {
-            /** @description Count the matching jobs without changing them. */
-            dry_run?: boolean;
-            /** @description The filter parameters of GET /v1/jobs, as an object or as a query string such as type=a&queue=b. */
-            filter?: {
-                /** @description Only jobs whose current or last attempt is on one of these agents. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
-                agent?: string | string[];
-                /** @description Only jobs in one of these batches. */
-                batch?: string | string[];
-                /** @description Only jobs with this correlation ID. */
-                correlation_id?: string;
-                /** @description Only jobs submitted at or after this time. Use an RFC 3339 timestamp, or a duration before now such as 24h. */
-                created_after?: string;
-                /** @description Only jobs submitted before this time. */
-                created_before?: string;
-                /** @description Only dead-letter jobs in this error group. An error group contains jobs that failed in a similar way. GET /v1/dead-letters lists the groups. */
-                error_group?: string;
-                /** @description Only jobs whose last error is of one of these kinds. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
-                error_kind?: string | string[];
-                /** @description Only jobs that finished at or after this time. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
-                finished_after?: string;
-                /** @description Only jobs that finished before this time. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
-                finished_before?: string;
-                metadata?: {
-                    [key: string]: string;
-                };
-                /** @description Only unsuccessful jobs that can be retried only through their run or root job. */
-                owned?: string;
-                /** @description Only jobs that are pinned to this handler version. Completed jobs are not pinned. */
-                pinned_version?: string;
-                /** @description Only jobs in one of these queues. */
-                queue?: string | string[];
-                /** @description Only jobs that wait for another attempt after a failure. Paused jobs are excluded. */
-                retrying?: string;
-                /** @description Only jobs created by one of these schedules. */
-                schedule?: string | string[];
-                /** @description Only jobs in one of these states. */
-                state?: string | string[];
-                /** @description Only jobs with all of these tags. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
-                tag?: string | string[];
-                /** @description Only jobs that contain this string in their type, queue, tags, metadata, correlation ID, error or payload. This filter is not indexed, so it requires a scan. See the scanned field of the response. */
-                text?: string;
-                /** @description Only jobs of one of these types. */
-                type?: string | string[];
-            } | string;
-            /** @description The IDs of the jobs to retry. Jobs that are not in the dead-letter queue are skipped. */
-            ids?: number[];
-            /** @description A new payload for all retried jobs. */
-            payload?: unknown;
-            /** @description A new queue for all retried jobs. */
-            queue?: string;
-        };
         RemoveRequest: {
             /** @description Remove the node even if the remaining nodes cannot form a quorum right now. The removal takes effect once enough nodes are reachable. */
             force?: boolean;
@@ -4051,6 +4054,7 @@ export interface components {
         RunError: {
             /** @description The ID of the target on which the step failed, if it is in a step with an "agents" field. */
             agent?: string;
+            base_kinds?: string[];
             /**
              * Format: int64
              * @description The exit code of the process that failed, if any.

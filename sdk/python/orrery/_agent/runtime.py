@@ -93,10 +93,12 @@ class Runtime:
         await self._pool.end_idle_workers()
 
     def _hello(self) -> dict[str, Any]:
+        cas = self._config.connect.tls.trusted_cluster_cas()
         return {
             **self._config.hello,
             **self.executor.attempt_lists(),
             **self.twin.hello_fields(),
+            **({"trusted_cas": cas} if cas else {}),
             "cluster": self.executor.cluster_id,
             "draining": self.executor.draining,
         }

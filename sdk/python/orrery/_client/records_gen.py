@@ -309,8 +309,8 @@ class DeadLetterResult(Record):
     """The bulk operation that processes the jobs in the background. Present only if many jobs match. When
     it is present, the changed field is 0 and the ids field is empty."""
     owned: int | None
-    """The number of jobs that the dry run of a retry left out of matched, because they can be retried
-    only through their run or root job."""
+    """The number of jobs that the dry run of a retry left out of matched, because they can be retried only
+    through their run or root job."""
 
 
 class DeadLetters(Record):
@@ -404,6 +404,7 @@ class Explanation(Record):
 
 
 class FailureRecord(Record):
+    base_kinds: list[str]
     exit_code: int | None
     """The exit code, if the job ran a process."""
     http_status: int | None
@@ -655,7 +656,7 @@ class NextTicks(Record):
 
 
 class Operation(Record):
-    action: Literal["cancel", "retry", "retry", "delete", "set"]
+    action: Literal["cancel", "retry", "delete", "set"]
     """The action to apply to each job."""
     created_at: datetime
     """The time at which the operation was started."""
@@ -1034,6 +1035,7 @@ class RunCause(Record):
 class RunError(Record):
     agent: str | None
     """The ID of the target on which the step failed, if it is in a step with an "agents" field."""
+    base_kinds: list[str]
     exit_code: int | None
     """The exit code of the process that failed, if any."""
     http_status: int | None

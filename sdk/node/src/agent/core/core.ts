@@ -423,7 +423,7 @@ export class Core implements ToCore {
 		const { id, name, group, labels, queues, slots, version } = this.#settings;
 		const { held, outbox } = this.#executor.heldAttempts();
 		const fields = { protocol: 1, id, name, group, labels, capabilities: this.config.capabilities, queues, slots, version };
-		const extra = { sdk: "orrery-node", cluster: this.#executor.clusterID, draining: this.#executor.draining || undefined };
+		const extra = { sdk: "orrery-node", cluster: this.#executor.clusterID, draining: this.#executor.draining || undefined, trusted_cas: this.#enrollment.trustedClusterCAs() };
 		const twin = this.config.callbacks.twin ? `,"twin":{"version":${this.#twin.version}}` : "";
 		return `${JSON.stringify({ ...fields, ...extra }).slice(0, -1)}${twin},"held":${encodeAttemptList(held)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.#heartbeats.lastMessageNumber}}`;
 	}

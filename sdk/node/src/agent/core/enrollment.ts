@@ -39,6 +39,13 @@ export class Enrollment {
 		this.tls = settings.tls ?? {};
 	}
 
+	/** Returns the cluster key ID in the name of each trusted CA that belongs to a cluster, if there are any. */
+	trustedClusterCAs(): string[] | undefined {
+		const blocks = [this.tls.ca ?? []].flat().flatMap((pem) => Buffer.from(pem).toString().split("-----"));
+		const ids = blocks.flatMap((block) => /Orrery HTTPS CA (\w{8})/.exec(Buffer.from(block, "base64").toString("latin1"))?.[1] ?? []);
+		return ids.length > 0 ? ids : undefined;
+	}
+
 	/** Returns the bearer token and the namespace for a connection. Throws while approval is pending. */
 	async credentials(addr: string, token: string, lifetime: AbortSignal): Promise<{ token: string; namespace: string | undefined }> {
 		const s = this.settings;

@@ -58,7 +58,7 @@ class QueueMethods(BaseClient):
         query = {**filter_query(filter), "limit": limit, "cursor": cursor}
         return DeadLetters(self._send("GET", "/v1/dead-letters", query=query))
 
-    def retry(
+    def retry_dead_letters(
         self, jobs: Sequence[int] | JobFilter, *, queue: str | None = None, payload: Any = None, dry_run: bool = False
     ) -> DeadLetterResult:
         """Runs dead-letter jobs again with a full set of attempts.
@@ -75,7 +75,7 @@ class QueueMethods(BaseClient):
         return self._dead_letter_action("retry", jobs, {"queue": queue, "payload": payload, "dry_run": dry_run})
 
     def purge(self, jobs: Sequence[int] | JobFilter, *, dry_run: bool = False) -> DeadLetterResult:
-        """Permanently deletes dead-letter jobs. See retry() for the arguments."""
+        """Permanently deletes dead-letter jobs. See retry_dead_letters() for the arguments."""
         return self._dead_letter_action("purge", jobs, {"dry_run": dry_run})
 
     def _dead_letter_action(
