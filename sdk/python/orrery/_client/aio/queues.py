@@ -80,7 +80,8 @@ class QueueMethods(BaseClient):
         self, verb: str, jobs: Sequence[int] | JobFilter, body: dict[str, Any]
     ) -> DeadLetterResult:
         if isinstance(jobs, (int, str, bytes)):
-            raise TypeError(f"{verb} takes a list of job IDs or a filter, not {jobs!r}; for one job, use {verb}([id])")
+            method = "retry_dead_letters" if verb == "retry" else verb
+            raise TypeError(f"{method} takes a list of job IDs or a filter, not {jobs!r}; for one job, use {method}([id])")
         if isinstance(jobs, Mapping):
             body["filter"] = {name: _filter_value(name, value) for name, value in jobs.items()}
         elif ids := list(jobs):
