@@ -81,7 +81,9 @@ class QueueMethods(BaseClient):
     ) -> DeadLetterResult:
         if isinstance(jobs, (int, str, bytes)):
             method = "retry_dead_letters" if verb == "retry" else verb
-            raise TypeError(f"{method} takes a list of job IDs or a filter, not {jobs!r}; for one job, use {method}([id])")
+            raise TypeError(
+                f"{method} takes a list of job IDs or a filter, not {jobs!r}; for one job, use {method}([id])"
+            )
         if isinstance(jobs, Mapping):
             body["filter"] = {name: _filter_value(name, value) for name, value in jobs.items()}
         elif ids := list(jobs):
