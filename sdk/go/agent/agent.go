@@ -83,7 +83,8 @@ type Agent struct {
 // New validates cfg and returns an agent. The agent does not connect until you call [Agent.Run]. If
 // cfg is invalid, the error lists every problem.
 func New(cfg Config) (*Agent, error) {
-	usesDefaultTrust := cfg.HTTP == nil && cfg.CAFile == "" && len(cfg.Pins) == 0
+	cfg.applyEnvironment()
+	usesDefaultTrust := cfg.usesDefaultTrust()
 	cfg, err := cfg.validateWithDefaults()
 	if err != nil {
 		return nil, err

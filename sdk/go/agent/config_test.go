@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -10,6 +11,7 @@ import (
 )
 
 func TestNew(t *testing.T) {
+	t.Setenv("ORRERY_ADDR", "")
 	t.Run("defaults", func(t *testing.T) {
 		a, err := New(Config{Addrs: []string{" localhost:7700 "}})
 		if err != nil {
@@ -28,7 +30,7 @@ func TestNew(t *testing.T) {
 		cfg  Config
 		want string
 	}{
-		{"no address", Config{}, "Addrs is empty; specify at least one node, such as http://127.0.0.1:7700"},
+		{"no address", Config{}, "Addrs is empty; set it or ORRERY_ADDR to at least one node, such as http://127.0.0.1:7700"},
 		{"an empty address", Config{Addrs: []string{"x", " "}}, "Addrs[1] is empty"},
 		{"an unsupported scheme", Config{Addrs: []string{"ftp://x"}}, `Addrs[0] "ftp://x" has the scheme ftp; it must be http or https`},
 		{"an address without a host", Config{Addrs: []string{"http://"}}, `"http://" is not a valid address`},
@@ -94,6 +96,24 @@ func TestSanitizeName(t *testing.T) {
 	for host, want := range map[string]string{"box-1.example.org": "box-1.example.org", "my box/ä": "my-box--"} {
 		if got := sanitizeName(host); got != want {
 			t.Errorf("sanitizeName(%q) = %q, want %q", host, got, want)
+		}
+	}
+}
+
+func TestConfigFromEnvironment(t *testing.T) {
+	t.Setenv("ORRERY_ADDR", "a,b")
+	t.Setenv("ORRERY_NAMESPACE", "shop")
+	t.Setenv("ORRERY_TOKEN", "secret\n")
+	t.Setenv("ORRERY_TOKEN_FILE", "token")
+	t.Setenv("ORRERY_CA_FILE", "ca.pem")
+	addrs, pins := []string{"a", "b"}, []string{"pin"}
+	for _, tt := range []struct{ cfg, want Config }{
+		{Config{}, Config{Addrs: addrs, Namespace: "shop", Token: "secret", TokenFile: "token", CAFile: "ca.pem"}},
+		{Config{Token: "own", Pins: pins}, Config{Addrs: addrs, Namespace: "shop", Token: "own", Pins: pins}},
+		{Config{Addrs: []string{"c"}}, Config{Addrs: []string{"c"}}},
+	} {
+		if tt.cfg.applyEnvironment(); !reflect.DeepEqual(tt.cfg, tt.want) {
+			t.Errorf("got %+v, want %+v", tt.cfg, tt.want)
 		}
 	}
 }
