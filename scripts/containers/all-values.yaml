@@ -1,5 +1,24 @@
 # Enables every optional part of the chart, so that the API server validates it.
 imagePullSecrets: [{name: pull}]
+global: {team: web}
+nameOverride: jobs
+image: {pullPolicy: Always}
+commonLabels: {team: web}
+podLabels: {tier: backend, app.kubernetes.io/name: ignored}
+priorityClassName: high
+serviceAccount: {create: true, name: shared}
+podSecurityContext: {runAsUser: null}
+affinity:
+  nodeAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: disk, operator: Exists}]}]}
+topologySpreadConstraints: [{maxSkew: 1, topologyKey: zone, whenUnsatisfiable: DoNotSchedule}]
+extraEnv: [{name: ORRERY_CA_FILE, value: /extra/ca.pem}]
+envFrom: [{configMapRef: {name: settings}}]
+extraVolumes: [{name: extra, configMap: {name: extra}}]
+extraVolumeMounts: [{name: extra, mountPath: /extra}]
+initContainers: [{name: init, image: init, securityContext: &restricted {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}}]
+extraContainers: [{name: proxy, image: proxy, securityContext: *restricted}]
+lifecycle: {preStop: {exec: {command: [orrery, version]}}}
 clusterDomain: example.internal
 server:
   replicas: 5
@@ -8,14 +27,21 @@ server:
   tlsNames: ["*.example.com"]
   allowFrom: [{namespaceSelector: {matchLabels: {team: web}}}]
   args: [--backup-keep=7]
-  env: [{name: ORRERY_LOG_LEVEL, value: debug}]
+  serviceAccount: {create: true, annotations: {role: backups}}
   podAnnotations: {owner: platform}
   nodeSelector: {disk: ssd}
   tolerations: [{key: dedicated, operator: Exists}]
-agent:
-  tokenSecret: agent
-  image: localhost/worker:1
-  queues: [default, mail]
-  args: [--exec]
-  env: [{name: TZ, value: UTC}]
-  autoscaling: {enabled: true}
+agentDefaults: {tokenSecret: agent}
+agents:
+  disabled: {enabled: false}
+  external: {}
+  idle: {replicas: 0, serviceAccount: {name: existing, automount: true}}
+  mail:
+    image: {repository: localhost/worker, tag: "1"}
+    queues: [default, mail]
+    replicas: 3
+    autoscaling: {enabled: true}
+    securityContext: {readOnlyRootFilesystem: false}
+    ports: [{name: metrics, containerPort: 9000}]
+    livenessProbe: {tcpSocket: {port: metrics}}
+    podMetricsEndpoints: [{port: metrics}]

@@ -27,15 +27,29 @@ kubectl create namespace jobs
 kubectl label namespace jobs pod-security.kubernetes.io/enforce=restricted
 deploy/create-keys.sh "$work/orrery-keys"
 kubectl create secret generic orrery-keys --from-file "$work/orrery-keys"
-chart=(deploy/helm/orrery --set "image=localhost/orrery:latest,server.keysSecret=orrery-keys")
+chart=(deploy/helm/orrery --set "image.repository=localhost/orrery,server.keysSecret=orrery-keys")
 helm lint --strict --quiet "${chart[@]}"
-for invalid in image= server.keysSecret= server.replicas=2 server.replica=3 agent.autoscaling.enabled=true; do
+for invalid in image.repository= server.keysSecret= server.replicas=2 server.replica=3 podMonitor.enabled=true \
+	agents.a.slots=1 agents.A.tokenSecret=t agents.a.tokenSecret=t,agents.a.{podLabel.a,image.repository}=x; do
 	if helm template "${chart[@]}" --set "$invalid" >/dev/null 2>&1; then fail "the chart accepts $invalid"; fi
 done
-helm template other "${chart[@]}" -f scripts/containers/all-values.yaml | kubectl apply --dry-run=server --validate=strict -f -
+helm template other "${chart[@]}" -f scripts/containers/all-values.yaml |
+	kubectl apply --server-side --dry-run=server --validate=strict -o json -f - >"$work/all.json"
+expect '[.items[] | select(.kind == "ServiceAccount").metadata | [.name, .annotations.role]] == [["other", "backups"], ["shared", null]]' <"$work/all.json"
+expect '[.items[].spec | select(.template) | .selector as $selector | .template
+	| (.metadata.labels | .team and .tier),
+	(.spec | .priorityClassName, .imagePullSecrets, .affinity.nodeAffinity, .initContainers, .containers[1],
+		.securityContext.runAsUser == null, .topologySpreadConstraints[0].labelSelector == $selector),
+	(.spec.containers[0] | .envFrom, .lifecycle, .env[-1].value == "/extra/ca.pem", .volumeMounts[-1].name == "extra")] | all' <"$work/all.json"
+expect '[.items[].spec | select(.template) | [.replicas, (.template.spec | .serviceAccountName, .affinity.podAntiAffinity != null,
+	(.containers[0] | (.image / ":")[0], .command[-1], .securityContext.readOnlyRootFilesystem))]] == [
+	[1, "shared", false, "localhost/orrery", "start", true],
+	[0, "existing", false, "localhost/orrery", "start", true],
+	[1, "shared", false, "localhost/worker", null, false],
+	[5, "other", true, "localhost/orrery", "/usr/bin/orrery", true]]' <"$work/all.json"
 helm create "$work/app" >/dev/null
 cp -r deploy/helm/orrery "$work/app/charts/"
-helm template app "$work/app" --set orrery.enabled=true,orrery.image=x,orrery.server.keysSecret=k |
+helm template app "$work/app" --set orrery.enabled=true,global.team=web,orrery.image.repository=x,orrery.server.keysSecret=k |
 	kubectl create --dry-run=client -o json -f - | jq -s . |
 	expect 'map(select(.kind == "Service").metadata.name) | sort == ["app", "app-orrery", "app-orrery-nodes"]'
 helm template "${chart[@]}" --set fullnameOverride=custom >"$work/custom.yaml"
@@ -47,25 +61,28 @@ kubectl wait pdb/orrery --for 'jsonpath={.status.desiredHealthy}=2' --timeout 2m
 # prepare_pod NAME creates the pod's volumes and container description, as a kubelet would. A Service's
 # name resolves directly to the pods that it selects.
 prepare_pod() {
-	local pod volume secret mode dir key value
+	local pod volume secret mode items dir path value
 	eventually kubectl get pod "$1"
 	pod=$(kubectl get pod "$1" -o json | tee "$work/$1.pod")
-	while read -r volume secret mode; do
+	while read -r volume mode secret items; do
 		dir=$work/$1.$volume
 		install -d -m 2775 -g "$(jq .spec.securityContext.fsGroup <<<"$pod")" "$dir"
 		[[ $secret != null ]] || continue
-		kubectl get secret "$secret" -o json | jq -r '.data | to_entries[] | "\(.key) \(.value)"' | while read -r key value; do
-			base64 -d <<<"$value" >"$dir/$key"
-			chmod "$(printf %o "$mode")" "$dir/$key"
-		done
-	done < <(jq -r '.spec.volumes[] | "\(.name) \(.secret.secretName) \(.secret.defaultMode)"' <<<"$pod")
+		kubectl get secret "$secret" -o json |
+			jq -r --argjson items "$items" '.data as $data | $items // (.data | keys | map({key: ., path: .})) | .[] | "\(.path) \($data[.key])"' |
+			while read -r path value; do
+				base64 -d <<<"$value" >"$dir/$path"
+				chmod "$(printf %o "$mode")" "$dir/$path"
+			done
+	done < <(jq -r '.spec.volumes[] | "\(.name) \((.projected // .secret).defaultMode) "
+		+ (.projected.sources[]?.secret // .secret | "\(.name // .secretName) \(.items)")' <<<"$pod")
 	expect ".spec.securityContext | \"\(.runAsUser):\(.runAsGroup)\" == \"$user\"" <<<"$pod"
 	jq --arg name "$1" --argjson services "$(kubectl get services -o json)" '
 		. as $pod | .spec.containers[0]
 		| ([.env[]? | {(.name): (.value // (.valueFrom.fieldRef.fieldPath as $path | $pod | getpath($path / ".")))}] | add // {}) as $env
 		| [$services.items[] | select($pod.metadata.labels + .spec.selector == $pod.metadata.labels)] as $selecting
 		| {
-			argv: [.command[], .args[] | gsub("\\$\\((?<name>\\w+)\\)"; $env[.name])],
+			argv: [.command[], .args[]? | gsub("\\$\\((?<name>\\w+)\\)"; $env[.name])],
 			env: [$env | to_entries[] | "\(.key)=\(.value)"],
 			names: [
 				($selecting[] | select(.metadata.name == $pod.spec.subdomain and .spec.clusterIP == "None" and .spec.publishNotReadyAddresses)
@@ -100,16 +117,36 @@ inside orrery-0 orrery cluster status --addr https://orrery.jobs.svc.cluster.loc
 
 step "enroll an agent"
 admin agent join-token create --queues default --uses 10000 --expires-in 90d 2>"$work/join.log" |
-	kubectl create secret generic orrery-agent --from-file join-token=/dev/stdin
-helm upgrade orrery deploy/helm/orrery --reuse-values --set 'agent.tokenSecret=orrery-agent,agent.args={--exec}' >"$work/helm.log"
+	kubectl create secret generic orrery-agent --from-file token=/dev/stdin
+admin identity grant workers agent
+admin identity grant workers submitter
+kubectl create secret generic orrery-worker --from-literal "token=$(admin token create workers --expires-in 365d)"
+helm upgrade orrery deploy/helm/orrery --reuse-values -f scripts/containers/testdata/pools.yaml >"$work/helm.log"
 kubectl get statefulset orrery -o json | expect '.status.currentRevision == .status.updateRevision'
-agent_pod() { kubectl get pods -l app.kubernetes.io/component=agent -o 'jsonpath={.items[0].metadata.name}'; }
-eventually agent_pod
-agent=$(agent_pod)
+agent_pod() { kubectl get pods -l "orrery/pool=$1" -o 'jsonpath={.items[0].metadata.name}'; }
+eventually agent_pod builtin
+agent=$(agent_pod builtin)
 prepare_pod "$agent"
+[[ $(ls -m "$work/$agent.orrery") == "ca.pem, token" ]] || fail "the agent can read the cluster's keys"
 start "$agent"
 check_jobs
 admin job submit exec --payload '{"argv": ["orrery", "version"], "files": {"input": "text"}}' --wait >"$work/submit.log" 2>&1
+
+step "run a worker with each SDK"
+for entry in go:default node:default python:mail; do
+	pool=${entry%:*}
+	eventually agent_pod "$pool"
+	name=$(agent_pod "$pool")
+	prepare_pod "$name"
+	# This machine's interpreters and libraries stand in for the worker's image.
+	printf '%s\n' /lib* /usr "$work"/workers/{app:/app,node:/opt/node,python:/opt/python} |
+		jq -Rn --slurpfile spec "$work/$name.json" '$spec[0] | .mounts += [inputs / ":" | {source: first, target: last, mode: "ro"}]' >"$work/$pool.json"
+	start "$pool"
+	admin job submit "$pool" --queue "${entry#*:}" --payload '{}' --wait >"$work/submit.log" 2>&1
+	stop KILL "$pool"
+done
+
+. scripts/containers/podmonitor.sh
 
 step "kill all nodes and change every address"
 restart_all

@@ -41,7 +41,7 @@ publish_chart() {
 	local helm
 	helm=$(scripts/tool.sh helm)
 	cp -R deploy/helm/orrery "$tmp/chart"
-	sed -i "s|^image: \"\"|image: $IMAGE:$version|" "$tmp/chart/values.yaml"
+	sed -i "s|^  repository: \"\"|  repository: $IMAGE|" "$tmp/chart/values.yaml"
 	"$helm" package "$tmp/chart" --destination "$tmp"
 	"$helm" template "$tmp/orrery-$version.tgz" --set server.keysSecret=keys | grep -F "$IMAGE:$version"
 	upload "$helm" push "$tmp/orrery-$version.tgz" "oci://$CHART_REPOSITORY"

@@ -1,11 +1,18 @@
 # See docs/operations/kubernetes.md.
 
-# Required. The name and tag of an image that you built with scripts/image.sh and pushed.
-image: ""
-imagePullSecrets: []
+image:
+  # Required. An image that you built with scripts/image.sh and pushed.
+  repository: ""
+  # The default is the chart's appVersion. To pin a digest, use TAG@sha256:DIGEST.
+  tag: ""
+  pullPolicy: ""
 # The prefix of object names. The default is the release's name, or RELEASE-orrery in a subchart.
 # Do not change it after installation: the nodes would get new, empty volumes.
 fullnameOverride: ""
+# Replaces "orrery" in that default and in the app.kubernetes.io/name label. Do not change it later either.
+nameOverride: ""
+# Labels for every object and pod.
+commonLabels: {}
 # Must match the kubelet's cluster domain.
 clusterDomain: cluster.local
 
@@ -27,41 +34,99 @@ server:
   allowFrom: []
   # Additional flags for `orrery server`, such as --backup-to=s3://BUCKET/PREFIX.
   args: []
-  env: []
-  # To give the nodes access to a bucket, load AWS_* variables from a Secret, or name an existing
-  # service account that has an IAM role.
-  envFrom: []
-  serviceAccountName: ""
   # A node derives its memory budget from the memory limit.
   resources:
     requests: {cpu: 500m, memory: 1Gi}
     limits: {memory: 1Gi}
-  podAnnotations: {}
-  nodeSelector: {}
-  tolerations: []
 
-agent:
-  # A Secret with a join token under the key join-token. Agents are deployed only if you set it.
+# Agent pools by name. Each pool is a Deployment named RELEASE-agent-NAME, and accepts the values in agentDefaults.
+agents: {}
+#  mail:
+#    tokenSecret: orrery-agent
+#    image: {repository: example.com/shop, tag: "1.4"}
+#    command: [orrery-worker, "tasks:app", "--queues=$(ORRERY_QUEUES)", "--slots=$(ORRERY_SLOTS)"]
+#    queues: [mail]
+
+agentDefaults:
+  enabled: true
+  # Required. A Secret with an API token or a join token under the key "token".
   tokenSecret: ""
-  # An image with /usr/bin/orrery and the programs that your jobs run. The default is the nodes' image.
-  image: ""
-  # Ignored if autoscaling is enabled.
-  replicas: 2
+  # A pool without an image or a command runs `orrery agent start`, and args adds flags such as --exec.
+  # Your own image needs a repository and a tag. It runs its entrypoint unless you set a command.
+  image: {}
+  command: []
+  args: []
+  # If replicas is unset, the pool starts with one pod, and Helm leaves the number to your autoscaler.
+  replicas: null
+  # These three values become ORRERY_QUEUES, ORRERY_SLOTS and ORRERY_DRAIN_TIMEOUT, which the built-in agent
+  # reads. An SDK worker needs the same settings in its flags or code.
   queues: [default]
   slots: 4
   # How long a stopping agent waits for its jobs. The pod's grace period is 15 seconds longer.
   drainSeconds: 60
-  # Additional flags for `orrery agent start`, such as --exec.
-  args: []
-  env: []
   resources:
     requests: {cpu: 100m, memory: 128Mi}
-    limits: {memory: 512Mi}
-  podAnnotations: {}
-  nodeSelector: {}
-  tolerations: []
-  # Needs the external metric orrery_backlog. See "Autoscale agents on backlog" in the guide.
+  # Overrides replicas. Needs the external metric orrery_backlog; see "Autoscale workers" in the guide.
   autoscaling:
     enabled: false
     minReplicas: 1
     maxReplicas: 10
+  # Agents listen on no port. The remaining values are for workers that serve their own probes or metrics.
+  ports: []
+  startupProbe: {}
+  livenessProbe: {}
+  readinessProbe: {}
+  # The endpoints of the pool's PodMonitor, such as [{port: metrics}]. Needs podMonitor.enabled.
+  podMetricsEndpoints: []
+
+# Scrapes the nodes with the Prometheus Operator.
+podMonitor:
+  enabled: false
+  # Required. A Secret whose key "token" holds a token with the metrics role, without a final newline.
+  tokenSecret: ""
+  # The labels that your Prometheus selects PodMonitors by.
+  labels: {}
+  interval: 15s
+  # These run after the chart has set job="orrery" and cluster="NAMESPACE/RELEASE".
+  relabelings: []
+  metricRelabelings: []
+
+# The remaining values apply to every pod. You can also set them under server, agentDefaults or one pool.
+# The more specific value wins. Maps are merged, but lists and serviceAccount are replaced.
+# Put credentials for backups under server, so that jobs cannot use them.
+serviceAccount:
+  create: false
+  # A created account is named after its StatefulSet or Deployment by default.
+  name: ""
+  annotations: {}
+  # Mounts a token for the Kubernetes API, which Orrery itself does not need.
+  automount: false
+imagePullSecrets: []
+podLabels: {}
+podAnnotations: {}
+priorityClassName: ""
+nodeSelector: {}
+tolerations: []
+# Your own podAntiAffinity rules replace those from server.antiAffinity.
+affinity: {}
+# A constraint without a labelSelector applies to the pods of the same StatefulSet or Deployment.
+topologySpreadConstraints: []
+extraEnv: []
+envFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+initContainers: []
+extraContainers: []
+lifecycle: {}
+# If your platform assigns user IDs, set the three IDs to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}

@@ -1,71 +1,69 @@
-{{- $agent := .Values.agent }}
-{{- if $agent.tokenSecret }}
+{{- range $pool := include "orrery.pools" . | fromYamlArray }}
+{{- $_ := set $pool "env" (dict
+  "ORRERY_ADDR" (printf "https://%s:7700" (include "orrery.serviceDomain" $))
+  "ORRERY_TOKEN_FILE" "/etc/orrery/token"
+  "ORRERY_CA_FILE" "/etc/orrery/ca.pem"
+  "ORRERY_QUEUES" (join "," $pool.queues)
+  "ORRERY_SLOTS" (toString $pool.slots)
+  "ORRERY_DRAIN_TIMEOUT" (printf "%ds" (int $pool.drainSeconds))
+  "ORRERY_LOG_FORMAT" "json") }}
+---
 apiVersion: apps/v1
 kind: Deployment
-metadata:
-  name: {{ include "orrery.fullname" . }}-agent
-  labels: {{- include "orrery.agentLabels" . | nindent 4 }}
+metadata: {{- include "orrery.metadata" $pool | nindent 2 }}
 spec:
-  {{- if not $agent.autoscaling.enabled }}
-  replicas: {{ $agent.replicas }}
+  {{- if not (or $pool.autoscaling.enabled (eq $pool.replicas nil)) }}
+  replicas: {{ $pool.replicas }}
   {{- end }}
   # An agent has no port to probe. Keep each old pod until its replacement has run for a while without exiting.
   minReadySeconds: 10
   strategy:
     rollingUpdate: {maxUnavailable: 0}
   selector:
-    matchLabels: {{- include "orrery.agentLabels" . | nindent 6 }}
+    matchLabels: {{ toJson $pool.selector }}
   template:
-    metadata:
-      labels: {{- include "orrery.agentLabels" . | nindent 8 }}
-      annotations: {{ toJson $agent.podAnnotations }}
+    metadata: {{- include "orrery.podMetadata" $pool | nindent 6 }}
     spec:
-      {{- include "orrery.pod" (list . $agent) | nindent 6 }}
-      terminationGracePeriodSeconds: {{ add $agent.drainSeconds 15 }}
+      {{- include "orrery.pod" $pool | nindent 6 }}
+      terminationGracePeriodSeconds: {{ add $pool.drainSeconds 15 }}
       # The pause container becomes PID 1 and reaps the processes that jobs leave behind.
       shareProcessNamespace: true
       containers:
         - name: agent
-          image: {{ $agent.image | default (include "orrery.image" .) | quote }}
-          {{- include "orrery.container" $agent | nindent 10 }}
-          args:
-            - agent
-            - start
-            - --addr=https://{{ include "orrery.fullname" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:7700
-            - --token-file=/etc/orrery/join-token
-            - {{ printf "--queues=%s" (join "," $agent.queues) | quote }}
-            - --slots={{ int $agent.slots }}
-            - --drain-timeout={{ int $agent.drainSeconds }}s
-            - --log-format=json
-            {{- range $agent.args }}
-            - {{ quote . }}
-            {{- end }}
-          env: {{ toJson $agent.env }}
+          {{- include "orrery.container" $pool | nindent 10 }}
+          {{- include "orrery.fields" (pick $pool "command" "args" "ports" "startupProbe" "livenessProbe" "readinessProbe") | nindent 10 }}
+          env: {{- include "orrery.env" $pool | nindent 12 }}
           volumeMounts:
-            - {name: token, mountPath: /etc/orrery, readOnly: true}
+            - {name: orrery, mountPath: /etc/orrery, readOnly: true}
             - {name: tmp, mountPath: /tmp}
+            {{- include "orrery.items" $pool.extraVolumeMounts | nindent 12 }}
+        {{- include "orrery.items" $pool.extraContainers | nindent 8 }}
       volumes:
-        - name: token
-          secret:
-            secretName: {{ quote $agent.tokenSecret }}
+        - name: orrery
+          projected:
             defaultMode: 0440
-            items:
-              - {key: join-token, path: join-token}
+            sources:
+              - secret:
+                  name: {{ quote $pool.tokenSecret }}
+                  items: [{key: token, path: token}]
+              # Agents must not receive the other files of this Secret.
+              - secret:
+                  name: {{ quote $.Values.server.keysSecret }}
+                  items: [{key: ca.pem, path: ca.pem}]
         - {name: tmp, emptyDir: {}}
-{{- if $agent.autoscaling.enabled }}
+        {{- include "orrery.items" $pool.extraVolumes | nindent 8 }}
+{{- if $pool.autoscaling.enabled }}
 ---
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
-metadata:
-  name: {{ include "orrery.fullname" . }}-agent
-  labels: {{- include "orrery.agentLabels" . | nindent 4 }}
+metadata: {{- include "orrery.metadata" $pool | nindent 2 }}
 spec:
   scaleTargetRef:
     apiVersion: apps/v1
     kind: Deployment
-    name: {{ include "orrery.fullname" . }}-agent
-  minReplicas: {{ $agent.autoscaling.minReplicas }}
-  maxReplicas: {{ $agent.autoscaling.maxReplicas }}
+    name: {{ $pool.name }}
+  minReplicas: {{ $pool.autoscaling.minReplicas }}
+  maxReplicas: {{ $pool.autoscaling.maxReplicas }}
   metrics:
     - type: External
       external:
@@ -73,12 +71,10 @@ spec:
           name: orrery_backlog
           selector:
             matchExpressions:
-              - {key: queue, operator: In, values: {{ toJson $agent.queues }}}
+              - {key: queue, operator: In, values: {{ toJson $pool.queues }}}
         # Provide one slot for each pending or running job.
         target:
           type: AverageValue
-          averageValue: {{ int $agent.slots | quote }}
+          averageValue: {{ int $pool.slots | quote }}
 {{- end }}
-{{- else if $agent.autoscaling.enabled }}
-{{- fail "agent.autoscaling needs agents; set agent.tokenSecret to a Secret with a join token" }}
 {{- end }}

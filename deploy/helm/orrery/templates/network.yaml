@@ -1,10 +1,9 @@
+{{- $server := include "orrery.server" . | fromYaml }}
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ include "orrery.fullname" . }}
-  labels: {{- include "orrery.serverLabels" . | nindent 4 }}
+metadata: {{- include "orrery.metadata" $server | nindent 2 }}
 spec:
-  selector: {{- include "orrery.serverLabels" . | nindent 4 }}
+  selector: {{ toJson $server.selector }}
   ports:
     - {name: https, port: 7700, appProtocol: https}
 ---
@@ -12,24 +11,23 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "orrery.fullname" . }}-nodes
-  labels: {{- include "orrery.serverLabels" . | nindent 4 }}
+  namespace: {{ quote $server.namespace }}
+  labels: {{ toJson $server.labels }}
 spec:
   clusterIP: None
   # Nodes must find each other before they can become ready.
   publishNotReadyAddresses: true
-  selector: {{- include "orrery.serverLabels" . | nindent 4 }}
+  selector: {{ toJson $server.selector }}
   ports:
     - {name: https, port: 7700, appProtocol: https}
     - {name: cluster, port: 7701}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata:
-  name: {{ include "orrery.fullname" . }}
-  labels: {{- include "orrery.serverLabels" . | nindent 4 }}
+metadata: {{- include "orrery.metadata" $server | nindent 2 }}
 spec:
   podSelector:
-    matchLabels: {{- include "orrery.serverLabels" . | nindent 6 }}
+    matchLabels: {{ toJson $server.selector }}
   policyTypes: [Ingress]
   ingress:
     - ports:
@@ -37,7 +35,7 @@ spec:
         - {port: 7701, protocol: UDP}
       from:
         - podSelector:
-            matchLabels: {{- include "orrery.serverLabels" . | nindent 14 }}
+            matchLabels: {{ toJson $server.selector }}
     - ports:
         - {port: 7700, protocol: TCP}
       {{- with .Values.server.allowFrom }}

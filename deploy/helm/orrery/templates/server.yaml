@@ -1,11 +1,35 @@
-{{- $server := .Values.server }}
+{{- define "orrery.serverDefaults" -}}
+env:
+  POD_NAME: {fieldRef: {fieldPath: metadata.name}}
+  ORRERY_TOKEN_FILE: /etc/orrery/token
+  # For commands that you run with kubectl exec.
+  ORRERY_ADDR: https://127.0.0.1:7700
+  ORRERY_CA_FILE: /etc/orrery/ca.pem
+affinity:
+  podAntiAffinity:
+    {{- if eq .antiAffinity "required" }}
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - topologyKey: kubernetes.io/hostname
+        labelSelector:
+          matchLabels: {{ toJson .selector }}
+    {{- end }}
+    preferredDuringSchedulingIgnoredDuringExecution:
+      {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+      - weight: 100
+        podAffinityTerm:
+          topologyKey: {{ . }}
+          labelSelector:
+            matchLabels: {{ toJson $.selector }}
+      {{- end }}
+{{- end }}
+
+{{- $server := include "orrery.server" . | fromYaml }}
+{{- $server = include "orrery.serverDefaults" $server | fromYaml | merge $server }}
 {{- $domain := include "orrery.nodesDomain" . }}
 {{- $service := printf "%s.%s" (include "orrery.fullname" .) .Release.Namespace }}
 apiVersion: apps/v1
 kind: StatefulSet
-metadata:
-  name: {{ include "orrery.fullname" . }}
-  labels: {{- include "orrery.serverLabels" . | nindent 4 }}
+metadata: {{- include "orrery.metadata" $server | nindent 2 }}
 spec:
   serviceName: {{ include "orrery.fullname" . }}-nodes
   replicas: {{ $server.replicas }}
@@ -14,35 +38,16 @@ spec:
   # Let cached DNS records of a replaced pod expire before the next pod stops.
   minReadySeconds: 30
   selector:
-    matchLabels: {{- include "orrery.serverLabels" . | nindent 6 }}
+    matchLabels: {{ toJson $server.selector }}
   template:
-    metadata:
-      labels: {{- include "orrery.serverLabels" . | nindent 8 }}
-      annotations: {{ toJson $server.podAnnotations }}
+    metadata: {{- include "orrery.podMetadata" $server | nindent 6 }}
     spec:
-      {{- include "orrery.pod" (list . $server) | nindent 6 }}
-      serviceAccountName: {{ $server.serviceAccountName | default "default" | quote }}
+      {{- include "orrery.pod" $server | nindent 6 }}
       terminationGracePeriodSeconds: 45
-      affinity:
-        podAntiAffinity:
-          {{- if eq $server.antiAffinity "required" }}
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{- include "orrery.serverLabels" . | nindent 18 }}
-          {{- end }}
-          preferredDuringSchedulingIgnoredDuringExecution:
-            {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: {{ . }}
-                labelSelector:
-                  matchLabels: {{- include "orrery.serverLabels" $ | nindent 20 }}
-            {{- end }}
       containers:
         - name: server
-          image: {{ include "orrery.image" . | quote }}
           {{- include "orrery.container" $server | nindent 10 }}
+          command: [/usr/bin/orrery]
           args:
             - server
             - --data=/var/lib/orrery/data
@@ -57,7 +62,7 @@ spec:
             - --cluster-key-file=/etc/orrery/cluster.key
             - --secrets-key-file=/etc/orrery/secrets.key
             - --tls-auto
-            - --tls-names={{ include "orrery.fullname" . }},{{ $service }},{{ $service }}.svc,{{ $service }}.svc.{{ .Values.clusterDomain }}
+            - --tls-names={{ include "orrery.fullname" . }},{{ $service }},{{ $service }}.svc,{{ include "orrery.serviceDomain" . }}
             {{- range $server.tlsNames }}
             - {{ printf "--tls-names=%s" . | quote }}
             {{- end }}
@@ -65,18 +70,7 @@ spec:
             {{- range $server.args }}
             - {{ quote . }}
             {{- end }}
-          envFrom: {{ toJson $server.envFrom }}
-          env:
-            - name: POD_NAME
-              valueFrom:
-                fieldRef: {fieldPath: metadata.name}
-            - {name: ORRERY_TOKEN_FILE, value: /etc/orrery/token}
-            # For commands that you run with kubectl exec.
-            - {name: ORRERY_ADDR, value: "https://127.0.0.1:7700"}
-            - {name: ORRERY_CA_FILE, value: /etc/orrery/ca.pem}
-            {{- range $server.env }}
-            - {{ toJson . }}
-            {{- end }}
+          env: {{- include "orrery.env" $server | nindent 12 }}
           ports:
             - {name: https, containerPort: 7700}
             - {name: cluster, containerPort: 7701}
@@ -99,12 +93,15 @@ spec:
             - {name: data, mountPath: /var/lib/orrery}
             - {name: keys, mountPath: /etc/orrery, readOnly: true}
             - {name: tmp, mountPath: /tmp}
+            {{- include "orrery.items" $server.extraVolumeMounts | nindent 12 }}
+        {{- include "orrery.items" $server.extraContainers | nindent 8 }}
       volumes:
         - name: keys
           secret:
-            secretName: {{ required "set server.keysSecret to a Secret with the files from deploy/create-keys.sh" $server.keysSecret | quote }}
+            secretName: {{ $server.keysSecret | quote }}
             defaultMode: 0440
         - {name: tmp, emptyDir: {}}
+        {{- include "orrery.items" $server.extraVolumes | nindent 8 }}
   volumeClaimTemplates:
     # The API server adds apiVersion and kind. Without them, Argo CD would always report a difference.
     - apiVersion: v1
@@ -122,10 +119,8 @@ spec:
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata:
-  name: {{ include "orrery.fullname" . }}
-  labels: {{- include "orrery.serverLabels" . | nindent 4 }}
+metadata: {{- include "orrery.metadata" $server | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{- include "orrery.serverLabels" . | nindent 6 }}
+    matchLabels: {{ toJson $server.selector }}

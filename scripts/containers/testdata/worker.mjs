@@ -1,0 +1,5 @@
+import { Agent } from "./node/dist/index.mjs";
+
+const agent = new Agent({});
+agent.handle("node", () => "done");
+await agent.run();
