@@ -2479,6 +2479,8 @@ var fieldDocs = map[string]string{
 
 	"job.Failure.kind": "The category of the failure: error, panic, timeout, exit, lost, no_handler, dependency, or a kind that the handler defines.",
 
+	"job.Failure.base_kinds": "Lists other kinds that error patterns match, such as the base classes of an exception.",
+
 	"job.Failure.message": "The error message.",
 
 	"job.Failure.stack": "The stack trace of a panic.",
@@ -2634,6 +2636,8 @@ var fieldDocs = map[string]string{
 	"job.RunError.agent": "The ID of the target on which the step failed, if it is in a step with an \"agents\" field.",
 
 	"job.RunError.kind": "A machine-readable error kind.",
+
+	"job.RunError.base_kinds": "Lists other kinds that error patterns match, such as the base classes of an exception.",
 
 	"job.RunError.message": "A human-readable error message.",
 

@@ -758,6 +758,7 @@ export interface components {
             type: string;
         };
         Failure: {
+            /** @description Lists other kinds that error patterns match, such as the base classes of an exception. */
             base_kinds?: string[];
             /**
              * Format: int64
@@ -1716,6 +1717,7 @@ export interface components {
         RunError: {
             /** @description The ID of the target on which the step failed, if it is in a step with an "agents" field. */
             agent?: string;
+            /** @description Lists other kinds that error patterns match, such as the base classes of an exception. */
             base_kinds?: string[];
             /**
              * Format: int64

@@ -2054,6 +2054,7 @@ export interface components {
             warnings?: string[];
         };
         Failure: {
+            /** @description Lists other kinds that error patterns match, such as the base classes of an exception. */
             base_kinds?: string[];
             /**
              * Format: int64
@@ -4054,6 +4055,7 @@ export interface components {
         RunError: {
             /** @description The ID of the target on which the step failed, if it is in a step with an "agents" field. */
             agent?: string;
+            /** @description Lists other kinds that error patterns match, such as the base classes of an exception. */
             base_kinds?: string[];
             /**
              * Format: int64

@@ -405,6 +405,7 @@ class Explanation(Record):
 
 class FailureRecord(Record):
     base_kinds: list[str]
+    """Lists other kinds that error patterns match, such as the base classes of an exception."""
     exit_code: int | None
     """The exit code, if the job ran a process."""
     http_status: int | None
@@ -1036,6 +1037,7 @@ class RunError(Record):
     agent: str | None
     """The ID of the target on which the step failed, if it is in a step with an "agents" field."""
     base_kinds: list[str]
+    """Lists other kinds that error patterns match, such as the base classes of an exception."""
     exit_code: int | None
     """The exit code of the process that failed, if any."""
     http_status: int | None
