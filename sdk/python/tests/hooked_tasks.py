@@ -29,9 +29,11 @@ async def slow_and_broken() -> None:
 def fail(leave_thread: bool = False) -> None:
     if leave_thread:
         threading.Thread(target=time.sleep, args=[600]).start()
+    sentry_sdk.add_breadcrumb(category="job")
     raise KeyError(leave_thread)
 
 
 @app.task(name="async")
 async def fail_async() -> None:
+    sentry_sdk.add_breadcrumb(category="job")
     raise ValueError

@@ -96,14 +96,16 @@ def sentry_events(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[Any]]:
 def test_exiting_workers_flush_logs_and_sentry(
     orrery_node: str, orrery_client: orrery.Client, sentry_events: list[Any]
 ) -> None:
-    # The first worker is recycled, the second is replaced because of its thread, and the other two are shut down.
-    jobs = [("sync", {}), ("sync", {}), ("sync", {"leave_thread": True}), ("sync", {}), ("async", {})]
+    # The first and last workers are recycled, the second is replaced because of its thread, and the third is shut down.
+    jobs = [("sync", {}), ("sync", {}), ("sync", {"leave_thread": True}), ("sync", {})] + 2 * [("async", {})]
     with temporary_worker("hooked_tasks", orrery_node, ["--slots=1", "--max-jobs-per-worker=2"]):
         for type, payload in jobs:
             orrery_client.run(orrery.Submission(type, payload, max_attempts=1))
     assert Path("audit.log").read_text().split() == ["imported"] + 4 * ["exit"]
     errors = sorted(event["exception"]["values"][0]["type"] for event in sentry_events)
-    assert errors == 4 * ["KeyError"] + ["ValueError"]
+    assert errors == 4 * ["KeyError"] + 2 * ["ValueError"]
+    for event in sentry_events:  # no event has the context of an earlier job
+        assert [crumb["category"] for crumb in event["breadcrumbs"]["values"]].count("job") == 1
 
 
 def test_exit_hooks_run_in_reverse_without_isolation(orrery_node: str) -> None:

@@ -12,6 +12,7 @@ import contextvars
 import itertools
 import logging
 import subprocess
+import sys
 import threading
 from collections.abc import Iterator
 from concurrent.futures import CancelledError, Future, InvalidStateError
@@ -63,6 +64,14 @@ async def _wait(futures: set[asyncio.Future[Any]], timeout: float | None = None)
         await asyncio.wait(futures, timeout=timeout)
 
 
+def _fork_sentry_scopes() -> None:
+    """Keeps one job's Sentry user, tags and breadcrumbs out of the events of other jobs."""
+    if sentry := sys.modules.get("sentry_sdk"):
+        with contextlib.suppress(AttributeError):  # these methods need sentry-sdk 2
+            sentry.Scope.set_isolation_scope(sentry.Scope.get_isolation_scope().fork())
+            sentry.Scope.set_current_scope(sentry.Scope.get_current_scope().fork())
+
+
 class Invocation(Backend):
     """Calls a handler, and forwards the operations of its job to the agent. It is thread-safe."""
 
@@ -98,6 +107,7 @@ class Invocation(Backend):
     def new_context(self, base: contextvars.Context) -> contextvars.Context:
         """Returns the context in which to call run() or run_async()."""
         context = base.copy()
+        context.run(_fork_sentry_scopes)
         context.run(_current_job.set, build_job(Job if self.handler.is_async else BlockingJob, self.message, self))
         self._end_span = context.run(_tracing.hooks.start_process, self.message)
         return context
