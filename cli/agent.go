@@ -31,9 +31,11 @@ An agent started with "orrery agent start" restarts from the executable that is 
 that time, so you can use this command to upgrade agents.`),
 		newAgentDrainCmd(a), newAgentHistoryCmd(a), newAgentRmCmd(a), newAgentSendCmd(a), newAgentListenCmd(a),
 		newJoinTokenCmd(a), newEnrollmentCmd(a))
+	// Other groups print their help and succeed, which would hide a mistake in a service's command line.
 	cmd.Args = func(_ *cobra.Command, args []string) error {
-		if len(args) == 0 && cmd.Flags().NFlag() > 0 {
-			return exit.Usagef("`orrery agent` needs a subcommand").WithHint("to run an agent, use `orrery agent start`")
+		if len(args) == 0 {
+			return exit.Usagef("`orrery agent` needs a subcommand").
+				WithHint("to run an agent, use `orrery agent start`; `orrery agent --help` lists the other commands")
 		}
 		return nil
 	}

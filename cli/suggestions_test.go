@@ -16,6 +16,7 @@ func TestGuesses(t *testing.T) {
 		"get worker a":                      "`orrery agent show`?",
 		"agents":                            "`orrery agent ls`?",
 		"agents drain a --wait":             "`orrery agent drain`?",
+		"agent":                             "`orrery agent start`",
 		"agent --exec":                      "`orrery agent start --exec`?",
 		"agent --addr a:1":                  "`orrery agent start`",
 		"agent start --http":                "--http-requests?",
