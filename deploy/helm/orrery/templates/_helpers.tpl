@@ -65,6 +65,9 @@ The argument has the keys root, name, selector, and layers: a list of values, wi
   {{- end }}
   {{- $_ := required (printf "set agents.%s.image.tag" $name) $pool.image.tag }}
   {{- $_ := required (printf "set agents.%s.tokenSecret to a Secret with the key \"token\"" $name) $pool.tokenSecret }}
+  {{- if eq $pool.tokenSecret $.Values.server.keysSecret }}
+    {{- fail (printf "agents.%s.tokenSecret is %s, which holds the administrator's token; create a separate Secret for workers" $name $pool.tokenSecret) }}
+  {{- end }}
 - {{ toJson $pool }}
 {{- end }}
 {{- end }}
