@@ -123,11 +123,12 @@ offline agents or to wait for them.`,
 			if f.inputPath == "" && !f.opts.FireAndForget && isPiped(a.stdin) {
 				f.inputPath = "-"
 			}
+			a.warnAboutShellSyntax(args)
 			payload := map[string]any{"argv": args}
 			if !targetsMultipleAgents(f.callOptions()) && !a.out.JSONMode {
 				payload["raw"] = true // keep the bytes intact: binary output may be piped to another program
 			}
-			return a.hintAtShell(args, a.callWithInput(cmd.Context(), "exec", payload, &f))
+			return a.callWithInput(cmd.Context(), "exec", payload, &f)
 		},
 	}
 	f.register(cmd)

@@ -149,6 +149,7 @@ func (f *jobFlags) fillPayload(a *app, cmd *cobra.Command, s *api.Submission, ar
 		case len(args) == dash:
 			return exit.Usagef("missing command after --")
 		}
+		a.warnAboutShellSyntax(args[dash:])
 		s.Payload = map[string][]string{"argv": args[dash:]}
 		return nil
 	}

@@ -86,7 +86,7 @@ The following flags take comma-separated options. For details, see
 			if f.explainOnly {
 				return a.explainSubmission(cmd.Context(), s)
 			}
-			return a.hintAtShell(args, a.submitJob(cmd.Context(), s, f))
+			return a.submitJob(cmd.Context(), s, f)
 		},
 	}
 	flags := cmd.Flags()

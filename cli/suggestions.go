@@ -140,12 +140,11 @@ func guessSubcommand(parent *cobra.Command, word string) *cobra.Command {
 	return cmp.Or(findCommand(parent, word), findCommand(parent, guessName(word, subcommandNames(parent))))
 }
 
-// hintAtShell returns err, the outcome of running argv. If a command with a pipe or a similar
-// operator failed, it first prints a hint.
-func (a *app) hintAtShell(argv []string, err error) error {
+// warnAboutShellSyntax prints a warning if argv, which must not be empty, seems to contain a pipe or
+// a similar operator. It is not an error, because a program may take such an argument.
+func (a *app) warnAboutShellSyntax(argv []string) {
 	isOperator := func(arg string) bool { return slices.Contains([]string{"|", "&&", "||", ">", ">>"}, arg) }
-	if err != nil && slices.ContainsFunc(argv, isOperator) {
-		a.out.StderrPrintf("hint: commands run without a shell; for pipes and redirection, use -- sh -c 'COMMAND'\n")
+	if strings.ContainsAny(argv[0], "|&;>") || slices.ContainsFunc(argv[:len(argv)-1], isOperator) {
+		a.out.StderrPrintf("warning: commands run without a shell; for pipes and redirection, use -- sh -c 'COMMAND'\n")
 	}
-	return err
 }
