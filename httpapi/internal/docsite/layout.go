@@ -106,6 +106,9 @@ func (w *pageWriter) writeResults(results []searchResult) {
 				w.writeHTMLf("%s", part.text)
 			}
 		}
+		for _, s := range r.more {
+			w.writeHTMLf(`<a href="%s">%s</a>`, w.root+sectionURL(r.page, s), s.heading)
+		}
 		w.writeHTMLf("</p></li>\n")
 	}
 	w.writeHTMLf("</ol></main>\n")

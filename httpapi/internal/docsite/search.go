@@ -13,11 +13,11 @@ import (
 // These constants limit the cost of a search and the size of its response. The limits matter
 // because anyone can search without authentication.
 const (
-	maxQueryRunes     = 200
-	maxQueryTerms     = 16
-	maxResults        = 15
-	maxResultsPerPage = 2
-	snippetRunes      = 220
+	maxQueryRunes   = 200
+	maxQueryTerms   = 16
+	maxResults      = 10
+	maxMoreSections = 2
+	snippetRunes    = 220
 )
 
 // Sections are ranked with BM25F (Robertson and Zaragoza, "The Probabilistic Relevance Framework").
@@ -33,6 +33,11 @@ const (
 	saturation          = 2.0 // k1
 	lengthEffect        = 0.6 // b
 	typicalSectionBytes = 500.0
+
+	// secondSectionWeight is the share of its second-best section's score that a page gains.
+	secondSectionWeight = 0.2
+	// minSectionShare is the share of the best section's score that another needs to be listed.
+	minSectionShare = 0.5
 
 	// pageKeywordScore puts a page first if the whole query is one of the page's keywords.
 	pageKeywordScore = 1000
@@ -64,10 +69,11 @@ type posting struct {
 	weight float32 // from 0 to 1
 }
 
-// searchResult is a section that matches a query.
+// searchResult is a page that matches a query, represented by its best section.
 type searchResult struct {
 	url, title string
 	snippet    []snippetPart
+	more       []*section // the next best sections of the page
 
 	indexEntry
 	score float64
@@ -203,27 +209,58 @@ func (x *searchIndex) rank(terms []string) (results []searchResult) {
 			results = append(results, searchResult{indexEntry: e, score: score * (1 - directoryDiscounts[path.Dir(e.page.name)])})
 		}
 	}
-	slices.SortStableFunc(results, func(a, b searchResult) int { return cmp.Compare(b.score, a.score) })
+	slices.SortStableFunc(results, byScore)
 	return results
 }
 
-// search returns the best sections for a query, which may be a whole question.
-func (x *searchIndex) search(query string) (results []searchResult) {
+func byScore(a, b searchResult) int { return cmp.Compare(b.score, a.score) }
+
+// groupByPage merges ranked sections into one result for each page, best first.
+func groupByPage(ranked []searchResult) (results []searchResult) {
+	sections := map[*page][]searchResult{}
+	for _, r := range ranked {
+		if sections[r.page] == nil {
+			results = append(results, r)
+		}
+		if len(sections[r.page]) <= maxMoreSections {
+			sections[r.page] = append(sections[r.page], r)
+		}
+	}
+	for i, best := range results {
+		others := sections[best.page][1:]
+		if len(others) > 0 {
+			results[i].score += secondSectionWeight * others[0].score
+		}
+		for _, r := range others {
+			if r.score >= minSectionShare*best.score {
+				results[i].more = append(results[i].more, r.section)
+			}
+		}
+	}
+	slices.SortStableFunc(results, byScore)
+	return results
+}
+
+// search returns the best pages for a query, which may be a whole question.
+func (x *searchIndex) search(query string) []searchResult {
 	terms := x.queryTerms(textutil.TruncateRunes(query, maxQueryRunes))
-	perPage := map[*page]int{}
-	for _, r := range x.rank(terms) {
-		if perPage[r.page]++; perPage[r.page] > maxResultsPerPage {
-			continue
-		}
-		r.url, r.title, r.snippet = pageURL(r.page.name), r.page.title, x.snippet(r.section.fullText(), terms)
+	results := groupByPage(x.rank(terms))
+	results = results[:min(len(results), maxResults)]
+	for i := range results {
+		r := &results[i]
+		r.url, r.title, r.snippet = sectionURL(r.page, r.section), r.page.title, x.snippet(r.section.fullText(), terms)
 		if r.section.level > 1 {
-			r.url, r.title = r.url+"#"+r.section.anchor, r.title+" › "+r.section.heading
-		}
-		if results = append(results, r); len(results) == maxResults {
-			break
+			r.title += " › " + r.section.heading
 		}
 	}
 	return results
+}
+
+func sectionURL(p *page, s *section) string {
+	if s.level > 1 {
+		return pageURL(p.name) + "#" + s.anchor
+	}
+	return pageURL(p.name)
 }
 
 // snippet returns an excerpt of text that starts a few words before the first match.

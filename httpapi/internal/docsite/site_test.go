@@ -130,10 +130,13 @@ func TestSearchAnswersQuestions(t *testing.T) {
 		"Sidekiq":                                          "from-sidekiq-hangfire",
 	} {
 		var top []string
-		for _, r := range mustSearch(t, s, question) {
+		results := mustSearch(t, s, question)
+		for _, r := range results[:min(len(results), 3)] {
 			top = append(top, r.url)
+			for _, section := range r.more {
+				top = append(top, sectionURL(r.page, section))
+			}
 		}
-		top = top[:min(len(top), 3)]
 		if !slices.ContainsFunc(top, func(url string) bool { return strings.HasSuffix(url, want) }) {
 			t.Errorf("a search for %q finds %q, want %s among them", question, top, want)
 		}
@@ -232,7 +235,9 @@ func TestRenderPage(t *testing.T) {
 			t.Errorf("the page lacks %s:\n%s", want, got)
 		}
 	}
-	if results := mustSearch(t, s, "yaks"); len(results) != maxResultsPerPage {
-		t.Errorf("a search for a keyword returned %d results", len(results))
+	results := mustSearch(t, s, "yaks")
+	got = string(s.layoutSearch("../", "yaks", results))
+	if len(results) != 1 || strings.Count(got, `href="../docs/guides/a#use-max_lost-again`) != 2 {
+		t.Errorf("a search for a keyword returned %d results, want one that links to both sections:\n%s", len(results), got)
 	}
 }
