@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 #
 # Checks that an OpenTelemetry Collector receives one connected trace from a Python client, a node, a Go
-# agent, a Node.js agent and `orrery agent start`. Needs Python, and Node.js with npm.
+# agent, a Node.js agent and `orrery agent start`, and that all three SDKs record the spans in
+# server/testdata/tracing/spans.txt. Needs Python, and Node.js with npm.
 #
 # ORRERY_BINARY is the binary to test with, and ORRERY_TEST_COLLECTOR is the Collector. Each is built if
 # its variable is not set.

@@ -122,9 +122,14 @@ func (r *spanReceiver) tree(traceID string) string {
 // waitForTree waits until a trace has exactly the given spans.
 func (r *spanReceiver) waitForTree(t *testing.T, traceID, want string) {
 	t.Helper()
-	for deadline := time.Now().Add(simtest.Timeout); r.tree(traceID) != want; time.Sleep(200 * time.Millisecond) {
+	waitForSpans(t, want, func() string { return r.tree(traceID) })
+}
+
+func waitForSpans(t *testing.T, want string, got func() string) {
+	t.Helper()
+	for deadline := time.Now().Add(simtest.Timeout); got() != want; time.Sleep(200 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("trace %q:\n got %s\nwant %s", traceID, r.tree(traceID), want)
+			t.Fatalf("got spans:\n%s\nwant:\n%s", got(), want)
 		}
 	}
 }

@@ -22,6 +22,8 @@ type HandlerOutcome struct {
 	Outcome string
 	// Err is the error that the handler returned, or an error that describes its panic.
 	Err error
+	// ErrorKind is the kind of error, such as "timeout". It is empty unless the handler failed or timed out.
+	ErrorKind string
 	// Duration is how long the handler ran.
 	Duration time.Duration
 }
@@ -40,12 +42,15 @@ func Observe(fn func(ctx context.Context, j *RawJob, o HandlerOutcome)) Middlewa
 					out, err = nil, errorFromPanic(recover())
 				}
 				o := HandlerOutcome{Outcome: "completed", Err: usableError(err), Duration: time.Since(start)}
-				if r := new(wire.Result); err != nil {
-					setErrorOutcome(r, context.Cause(ctx), err)
+				var r wire.Result
+				if err != nil {
+					setErrorOutcome(&r, context.Cause(ctx), err)
 					o.Outcome = r.Outcome
 				}
 				if o.Outcome == "failed" && errors.Is(o.Err, ErrSuspended) {
 					o.Outcome = "snoozed"
+				} else if o.Outcome == "failed" || o.Outcome == "timed_out" {
+					o.ErrorKind = r.Error.Kind
 				}
 				fn(ctx, j, o)
 			}()
@@ -68,7 +73,7 @@ func LogTo(log *slog.Logger) Middleware {
 		if o.Err != nil {
 			attrs = append(attrs, slog.Any("error", o.Err))
 		}
-		if o.Outcome == "failed" || o.Outcome == "timed_out" {
+		if o.ErrorKind != "" {
 			level = slog.LevelWarn
 		}
 		log.LogAttrs(ctx, level, "handler finished", attrs...)

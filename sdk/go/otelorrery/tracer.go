@@ -54,10 +54,10 @@ func (t *Tracer) StartSubmit(ctx context.Context, jobType string) (context.Conte
 // other middleware. The handler's context holds the span, and its job's Traceparent refers to it.
 func (t *Tracer) Middleware(next agent.HandlerFunc) agent.HandlerFunc {
 	observed := agent.Observe(func(ctx context.Context, _ *agent.RawJob, o agent.HandlerOutcome) {
-		span, outcome := trace.SpanFromContext(ctx), cmp.Or(o.Outcome, "lost")
-		span.SetAttributes(attribute.String("orrery.outcome", outcome))
-		if outcome == "failed" || outcome == "timed_out" {
-			setError(span, outcome)
+		span := trace.SpanFromContext(ctx)
+		span.SetAttributes(attribute.String("orrery.outcome", cmp.Or(o.Outcome, "lost")))
+		if o.ErrorKind != "" {
+			setError(span, o.ErrorKind)
 		}
 	})(next)
 	return func(ctx context.Context, j *agent.RawJob) (any, error) {

@@ -23,11 +23,14 @@ export function instrument(options: InstrumentOptions = {}): void {
 }
 
 const traceSend: TracingHooks["send"] = async (submission, submit) => {
+	if (submission.traceparent) {
+		return submit(submission);
+	}
 	const span = startSpan("send", submission, context.active());
 	try {
 		const traceparent = traceparentOf(span);
 		const job = await submit(traceparent ? { ...submission, traceparent } : submission);
-		span.setAttribute("messaging.message.id", job.id);
+		span.setAttributes({ "messaging.message.id": job.id, "messaging.destination.name": job.queue });
 		return job;
 	} catch (error) {
 		markFailed(span, error instanceof OrreryError ? error.code : "error");
@@ -40,20 +43,20 @@ const traceSend: TracingHooks["send"] = async (submission, submit) => {
 const traceProcess: TracingHooks["process"] = async ({ dispatch, call }, run) => {
 	// An untraced job must not join the span that was active when the agent started.
 	const span = startSpan("process", dispatch ?? call!, ROOT_CONTEXT);
-	span.setAttributes({ "messaging.message.id": dispatch?.job, "orrery.job.attempt": dispatch?.attempt });
+	span.setAttributes({ "messaging.message.id": dispatch?.job, "messaging.destination.name": dispatch?.queue, "orrery.job.attempt": dispatch?.attempt });
 	const outcome = await context.with(trace.setSpan(ROOT_CONTEXT, span), run);
 	if (outcome?.outcome === "failed" || outcome?.outcome === "timed_out") {
 		markFailed(span, outcome.error?.kind ?? "error");
 	}
-	span.end();
+	span.setAttribute("orrery.outcome", outcome?.outcome ?? "lost").end();
 	return outcome;
 };
 
 /** Starts a span whose parent is the job's traceparent, or else the span in `base`. */
-function startSpan(operation: "send" | "process", job: { type: string; queue?: string | undefined; traceparent?: string | undefined }, base: Context): Span {
+function startSpan(operation: "send" | "process", job: { type: string; traceparent?: string | undefined }, base: Context): Span {
 	const [, traceId = "", spanId = "", flags = ""] = job.traceparent?.split("-") ?? [];
 	const parent = { traceId, spanId, traceFlags: parseInt(flags, 16), isRemote: true };
-	const attributes = { "messaging.system": "orrery", "messaging.operation.type": operation, "messaging.destination.name": job.queue, "orrery.job.type": job.type };
+	const attributes = { "messaging.system": "orrery", "messaging.operation.name": operation, "messaging.operation.type": operation, "orrery.job.type": job.type };
 	const kind = operation === "send" ? SpanKind.PRODUCER : SpanKind.CONSUMER;
 	return trace.getTracer("orrery").startSpan(`${operation} ${job.type}`, { kind, attributes }, isSpanContextValid(parent) ? trace.setSpanContext(base, parent) : base);
 }

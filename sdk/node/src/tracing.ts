@@ -6,7 +6,7 @@ import type { Job, Submission } from "./types.js";
 export interface TracingHooks {
 	/** Returns the W3C trace context of the active span, if there is one. */
 	traceparent(): string | undefined;
-	/** Calls `submit` in a new span, which becomes the job's parent. */
+	/** Calls `submit` in a new span, which becomes the job's parent, unless the job has one already. */
 	send(submission: Submission, submit: (submission: Submission) => Promise<Job>): Promise<Job>;
 	/** Runs a handler in a new span. */
 	process(assignment: { dispatch?: Dispatch | undefined; call?: Call | undefined }, run: () => Promise<Outcome | undefined>): Promise<Outcome | undefined>;

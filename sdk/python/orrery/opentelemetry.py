@@ -43,6 +43,8 @@ class _Hooks(_tracing.Hooks):
             _set_parent(carrier, trace.get_current_span())
 
     def start_send(self, submission: dict[str, Any]) -> _tracing.EndSpan:
+        if submission.get("traceparent"):
+            return super().start_send(submission)
         span = self._start("send", trace.SpanKind.PRODUCER, submission, context.get_current())
         _set_parent(submission, span)
         return functools.partial(_end, span)
@@ -50,6 +52,9 @@ class _Hooks(_tracing.Hooks):
     def start_process(self, message: Mapping[str, Any]) -> _tracing.EndSpan:
         # An untraced job must not join the span that was current when the agent started.
         span = self._start("process", trace.SpanKind.CONSUMER, message, context.Context())
+        if "job" in message:
+            _set_job(span, message["job"], message["queue"])
+            span.set_attribute("orrery.job.attempt", message["attempt"])
         context.attach(trace.set_span_in_context(span))
         return functools.partial(_end, span)
 
@@ -63,15 +68,12 @@ class _Hooks(_tracing.Hooks):
     def _start(self, operation: str, kind: trace.SpanKind, job: Mapping[str, Any], base: context.Context) -> trace.Span:
         attributes = {
             "messaging.system": "orrery",
+            "messaging.operation.name": operation,
             "messaging.operation.type": operation,
-            "messaging.destination.name": job.get("queue"),
-            "messaging.message.id": str(job.get("job", "")),
-            "orrery.job.type": job.get("type"),
-            "orrery.job.attempt": job.get("attempt"),
+            "orrery.job.type": job.get("type", ""),
         }
         parent = _W3C.extract({"traceparent": job.get("traceparent", "")}, base)
-        known = {name: value for name, value in attributes.items() if value}
-        return self._tracer.start_span(f"{operation} {job.get('type')}", parent, kind, known)
+        return self._tracer.start_span(f"{operation} {job.get('type')}", parent, kind, attributes)
 
 
 def _set_parent(carrier: dict[str, Any], span: trace.Span) -> None:
@@ -81,7 +83,15 @@ def _set_parent(carrier: dict[str, Any], span: trace.Span) -> None:
         carrier["traceparent"] = headers["traceparent"]
 
 
-def _end(span: trace.Span, error_kind: str) -> None:
+def _set_job(span: trace.Span, id: int, queue: str) -> None:
+    span.set_attributes({"messaging.message.id": str(id), "messaging.destination.name": queue})
+
+
+def _end(span: trace.Span, error_kind: str, job: Mapping[str, Any]) -> None:
+    if "id" in job:
+        _set_job(span, job["id"], job["queue"])
+    if "outcome" in job:
+        span.set_attribute("orrery.outcome", job["outcome"])
     if error_kind:  # the error's message is omitted, because it may contain a secret
         span.set_attribute("error.type", error_kind)
         span.set_status(trace.StatusCode.ERROR)

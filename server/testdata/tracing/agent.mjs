@@ -1,6 +1,6 @@
 import { OTLPTraceExporter } from "@opentelemetry/exporter-trace-otlp-proto";
 import { NodeTracerProvider, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-node";
-import { Agent } from "orrery";
+import { Agent, Client, JobError } from "orrery";
 import { instrument } from "orrery/opentelemetry";
 
 new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(new OTLPTraceExporter())] }).register();
@@ -8,4 +8,15 @@ instrument();
 
 const agent = new Agent({ id: "node" });
 agent.handle("ship", () => "shipped");
+agent.handle("node.leaf", (job) => {
+	if (job.payload === "fail") throw new JobError("hunter2", { kind: "broken", permanent: true });
+});
+agent.handle("node.parent", async (job) => {
+	const client = new Client();
+	await client.submit({ type: "node.leaf", payload: "fail" });
+	await client.submit({ type: "node.leaf", queue: "not valid" }).catch(() => {});
+	await job.step("call", () => client.invoke("node.leaf", "ok"));
+	await job.detach("child", "node.leaf", "ok");
+	await job.sleep("sleep", "1h");
+});
 await agent.run();

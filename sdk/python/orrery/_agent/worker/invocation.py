@@ -173,7 +173,12 @@ class Invocation(Backend):
         # It is not a failure if other code blocked the event loop until the timeout.
         blocked = self.handler.is_async and not self._started and self.stop_cause is StopReason.TIMEOUT
         outcome = None if blocked else result.build_outcome(value, error, self.stop_cause, self._stop_detail)
-        self._end_span(outcome.failure_kind() if outcome else "")
+        if self.stop_cause is StopReason.SUSPENDED:
+            self._end_span("", {"outcome": "snoozed"})
+        elif outcome:
+            self._end_span(outcome.failure_kind(), outcome.fields)
+        else:
+            self._end_span("", {"outcome": "lost"})
         if outcome and outcome.failure_kind() and self.stop_cause is None:
             self._log_failure(outcome.fields["error"], error)
         return outcome

@@ -41,9 +41,9 @@ class JobMethods(BaseClient):
             transport = self._transports.get()
             stored = transport.batcher.submit(body)
         except BaseException as exc:
-            end_span(type(exc).__name__)
+            end_span(getattr(exc, "code", "") or "error", {})
             raise
-        end_span("")
+        end_span("", stored)
         return JobRecord(stored)
 
     def submit_many(self, jobs: Sequence[Submission], *, atomic: bool = False) -> list[JobRecord | Error]:
