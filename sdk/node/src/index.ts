@@ -18,9 +18,10 @@ export type { Twins } from "./client/twins.js";
 export type { WorkflowSource, Workflows } from "./client/workflows.js";
 export type { ClientOptions, ConnectOptions } from "./client/transport.js";
 export type { BatchFilter, CallOptions, EventOptions, JobFilter, ListOptions, LogOptions, ReadOptions } from "./client/queries.js";
-export { CallError, JobEndedError, OrreryError, type ErrorKind } from "./errors.js";
+export { CallError, JobEndedError, OrreryError, RejectedError, type ErrorKind } from "./errors.js";
 export type { AnyID, Duration, ID, Time } from "./scalars.js";
 export { defineTask, type JobOptions, type Task, type TaskDefaults } from "./task.js";
+export { App, type ScheduleChange, type ScheduleOptions } from "./app.js";
 export { child, workflow, type Child, type ChildTarget, type WorkflowRef } from "./child.js";
 export { PayloadError, type PayloadIssue, type Schema, type Serialized } from "./payload.js";
 export { hasEnded } from "./types.js";
@@ -33,4 +34,3 @@ export { ChildError, type ChildResult, type ChildStepOptions, type MapOptions, t
 export { NoSignalError, StepError, type SleepOptions, type WaitOptions } from "./agent/host/steps.js";
 export type { AgentHooks, AgentOptions } from "./agent/options.js";
 export type { Logger } from "./agent/logger.js";
-export { RejectedError } from "./errors.js";

@@ -71,7 +71,7 @@ const alternatives = [
 	["fairness_key", "fairness_key_from"],
 ];
 
-function withDefaults(options: JobOptions, defaults: TaskDefaults): JobOptions {
+export function withDefaults(options: JobOptions, defaults: TaskDefaults): JobOptions {
 	const explicit = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
 	const replaced = alternatives.filter((pair) => pair.some((name) => name in explicit)).flat();
 	return { ...Object.fromEntries(Object.entries(defaults).filter(([name]) => !replaced.includes(name))), ...explicit };

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, it } from "node:test";
 
-import { Agent, defineTask, JobEndedError, PayloadError } from "orrery";
+import { Agent, App, defineTask, JobEndedError, PayloadError } from "orrery";
 import { enqueuedJobs, startTestNode } from "orrery/testing";
 import * as v from "valibot";
 import { z } from "zod";
@@ -83,4 +83,35 @@ it("builds submissions for batches and schedules", async () => {
 	assert.equal((await client.batches.wait(batch.id)).state, "succeeded");
 	await client.schedules.put("yearly", { expressions: "@yearly", template });
 	assert.equal(await client.job(length, (await client.schedules.run("yearly")).id).result(), 4);
+});
+
+it("applies an app's defaults and enqueue hooks", async () => {
+	const app = new App({ taskDefaults: { queue: "app", priority: 1, max_attempts: 2, tags: ["app"] } });
+	const task = app.task("hooked", { schema: z.number(), priority: 2, max_attempts: 3 }).returns<void>();
+	app.onEnqueue((job) => (job.tags as string[]).push(`n${job.payload}`));
+	await client.enqueue(task, 1);
+	const job = await (await client.enqueue(task, 2, { max_attempts: 4 })).get();
+	assert.deepEqual([job.queue, job.priority, job.max_attempts, job.tags], ["app", 2, 4, ["app", "n2"]]);
+	await assert.rejects(task.submission("one" as never), PayloadError);
+	app.onEnqueue(async () => {});
+	await assert.rejects(client.enqueue(task, 3), /use a synchronous function/);
+});
+
+it("stores an app's schedules, and deletes those that it no longer declares", async () => {
+	const apply = async (names: string[], payload = 1) => {
+		const app = new App({ taskDefaults: { timeout: 60_000 } });
+		app.onEnqueue(() => assert.fail("a hook ran"));
+		const task = app.task("report", { schema: z.number().positive() });
+		names.forEach((name) => app.schedule(name, "@yearly", task, payload, { timezone: "Asia/Tokyo", job: { priority: 9 } }));
+		return (await app.applySchedules(client, "shop")).map(({ action, name }) => `${action} ${name}`).sort();
+	};
+	assert.deepEqual(await apply(["a", "b"]), ["create a", "create b"]);
+	await client.schedules.pause("a");
+	assert.deepEqual(await apply(["a"], 2), ["delete b", "update a"]);
+	assert.deepEqual(await apply(["a"], 2), []);
+	const { state, timezone, template } = await client.schedules.get("a");
+	assert.deepEqual([state, timezone, template?.priority], ["paused", "Asia/Tokyo", 9]);
+	await assert.rejects(apply(["a"], -1), PayloadError);
+	await assert.rejects(apply(["a", "a"]), /already declared/);
+	await assert.rejects(apply([]), /declares no schedules/);
 });
