@@ -2,24 +2,22 @@
 
 import { context, isSpanContextValid, ROOT_CONTEXT, SpanKind, SpanStatusCode, trace, type Context, type Span } from "@opentelemetry/api";
 
-import { checkMilliseconds, checkOptions } from "./check-options.js";
+import { onWorkerExit } from "./agent/host/hooks.js";
+import { isFailure } from "./agent/outcomes.js";
 import { OrreryError } from "./errors.js";
+import { withTimeout } from "./timers.js";
 import { tracing, type TracingHooks } from "./tracing.js";
 
-/** Options for {@link instrument}. */
-export interface InstrumentOptions {
-	/** How long a worker process may spend exporting spans before it ends, in milliseconds. Defaults to 500. */
-	flushTimeout?: number;
-}
+/** How long an exiting worker waits for the exporter, in milliseconds. */
+const flushTimeout = 500;
 
 /**
  * Traces every client and agent in this process with the global tracer provider. Module handlers run
  * in worker processes, so call it in a file that those load too. See docs/sdks/tracing.md.
  */
-export function instrument(options: InstrumentOptions = {}): void {
-	checkOptions(options, ["flushTimeout"]);
-	checkMilliseconds("flushTimeout", options.flushTimeout);
-	tracing.hooks = { traceparent: () => traceparentOf(trace.getActiveSpan()), send: traceSend, process: traceProcess, flush: () => flush(options.flushTimeout ?? 500) };
+export function instrument(): void {
+	onWorkerExit(flush);
+	tracing.hooks = { traceparent: () => traceparentOf(trace.getActiveSpan()), send: traceSend, process: traceProcess };
 }
 
 const traceSend: TracingHooks["send"] = async (submission, submit) => {
@@ -45,8 +43,8 @@ const traceProcess: TracingHooks["process"] = async ({ dispatch, call }, run) =>
 	const span = startSpan("process", dispatch ?? call!, ROOT_CONTEXT);
 	span.setAttributes({ "messaging.message.id": dispatch?.job, "messaging.destination.name": dispatch?.queue, "orrery.job.attempt": dispatch?.attempt });
 	const outcome = await context.with(trace.setSpan(ROOT_CONTEXT, span), run);
-	if (outcome?.outcome === "failed" || outcome?.outcome === "timed_out") {
-		markFailed(span, outcome.error?.kind ?? "error");
+	if (isFailure(outcome)) {
+		markFailed(span, outcome.error.kind);
 	}
 	span.setAttribute("orrery.outcome", outcome?.outcome ?? "lost").end();
 	return outcome;
@@ -78,11 +76,7 @@ interface Provider {
 	forceFlush?(): Promise<void>;
 }
 
-async function flush(timeout: number): Promise<void> {
+async function flush(): Promise<void> {
 	const provider = trace.getTracerProvider() as Provider;
-	try {
-		await Promise.race([(provider.getDelegate?.() ?? provider).forceFlush?.(), new Promise((resolve) => setTimeout(resolve, timeout))]);
-	} catch {
-		// A failed export must not affect the job.
-	}
+	await withTimeout(flushTimeout, Promise.resolve((provider.getDelegate?.() ?? provider).forceFlush?.()));
 }

@@ -10,8 +10,6 @@ export interface TracingHooks {
 	send(submission: Submission, submit: (submission: Submission) => Promise<Job>): Promise<Job>;
 	/** Runs a handler in a new span. */
 	process(assignment: { dispatch?: Dispatch | undefined; call?: Call | undefined }, run: () => Promise<Outcome | undefined>): Promise<Outcome | undefined>;
-	/** Exports the finished spans of a worker process that is about to end. It never rejects. */
-	flush(): Promise<void>;
 }
 
 // The key is global because a bundled agent and its handler modules may load separate copies of the SDK.

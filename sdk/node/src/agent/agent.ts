@@ -7,10 +7,12 @@ import { checkOptions } from "../check-options.js";
 import { withEnvironment } from "../environment.js";
 import { RejectedError } from "../errors.js";
 import type { Task } from "../task.js";
+import { withTimeout } from "../timers.js";
 import { Callbacks, encodeTwinState } from "./callbacks.js";
 import { LeaseClock } from "./clock.js";
 import { entryFile, startThread } from "./entry-files.js";
 import { compose, loadMiddleware, type Handler, type Middleware, type Parser } from "./host/handlers.js";
+import { runExitHooks } from "./host/hooks.js";
 import { Host } from "./host/host.js";
 import type { CoreConfig, Modules, ToApplication, ToCore } from "./messages.js";
 import { checkName, optionNames, resolveOptions, type AgentOptions, type Settings } from "./options.js";
@@ -213,6 +215,7 @@ export class Agent {
 			}
 			await this.#runCore(this.#modules(), await this.#functionHandlers());
 		} finally {
+			await withTimeout(this.#settings.stopGrace, runExitHooks());
 			removeListeners();
 			this.#release();
 		}

@@ -62,8 +62,8 @@ export interface ToHost {
 	run(key: number, assignment: Assignment): void;
 	renew(key: number, lease: LeaseDeadline): void;
 	stop(key: number, reason: StopReason, detail: string): void;
-	/** Asks an idle worker process to exit. */
-	exit(): void;
+	/** Asks a worker process to run its exit hooks and exit. With `awaitKill`, it sends `flushed` instead of exiting. */
+	exit(awaitKill: boolean): void;
 }
 
 /** Messages from a host to the core. */
@@ -83,6 +83,8 @@ export interface FromWorker {
 	crashing(message: string, stack: string): void;
 	/** The worker will start no more handlers. `lastStarted` is the key of the last one that it started, or 0. */
 	closed(lastStarted: number): void;
+	/** The worker has run its exit hooks, and is waiting to be killed. */
+	flushed(): void;
 }
 
 /** Messages from the core to a worker's watchdog thread. */

@@ -39,6 +39,7 @@ export interface AgentOptions extends ConnectOptions {
 	/**
 	 * How long a module handler has to return after a timeout, a cancellation or `drainTimeout` before
 	 * its process is killed, in milliseconds. Defaults to 2,000. A lost lease shortens it.
+	 * It also limits the `onWorkerExit` hooks.
 	 */
 	stopGrace?: number;
 	/** Replaces a worker process after this many jobs and calls. The default is no limit. */
@@ -62,7 +63,7 @@ export interface AgentOptions extends ConnectOptions {
 	gauges?: () => Record<string, number>;
 	/** Callbacks for connection and result events. */
 	hooks?: AgentHooks;
-	/** Receives the agent's own log. By default, warnings go to stderr. */
+	/** Receives the agent's own log, including connections and failed attempts. Defaults to stderr. */
 	logger?: Logger;
 }
 

@@ -108,6 +108,9 @@ export interface Outcome {
 	waits?: string[];
 }
 
+/** Reports whether a handler failed or timed out. */
+export const isFailure = (outcome: Outcome | undefined): outcome is Outcome & { error: Failure } => outcome?.outcome === "failed" || outcome?.outcome === "timed_out";
+
 const maxErrorKindBytes = 100;
 export const maxErrorMessageBytes = 8 << 10;
 const maxStackBytes = 32 << 10;

@@ -1,4 +1,4 @@
-import { outcomeFromError, type Outcome } from "../outcomes.js";
+import { isFailure, outcomeFromError, type Outcome } from "../outcomes.js";
 import { encodeAttemptMessage, type Dispatch, type AttemptRef, type Message } from "../protocol.js";
 import { Attempt, type AttemptOwner } from "./attempt.js";
 import type { Runner } from "./invocation.js";
@@ -194,6 +194,9 @@ export class Executor implements AttemptOwner {
 	#handleFinished(attempt: Attempt, outcome: Outcome | undefined): void {
 		if (!outcome && !attempt.revoked && attempt.invocation.startedAt === undefined) {
 			this.reject(attempt, this.now() > attempt.startDeadline ? missedStartDeadline : "the handler could not be started");
+		}
+		if (isFailure(outcome)) {
+			this.events.warn(`job ${attempt.job} (${attempt.type}) failed on attempt ${attempt.dispatch!.attempt}: ${outcome.error.message}`);
 		}
 		attempt.logBuffer.close();
 		this.running--;

@@ -135,7 +135,7 @@ export class WorkerPool implements Runner {
 
 	/** Finishes the invocation of a dead worker, or queues it for another worker. */
 	#finish(invocation: Invocation, worker: WorkerProcess, error: Failure): void {
-		const { lease, dispatch, call } = invocation.assignment!;
+		const { lease, dispatch } = invocation.assignment!;
 		if (lease && this.clock.now() >= lease.killAt) {
 			invocation.stop("lease_lost"); // the watchdog killed the worker while this process was paused
 		}
@@ -149,8 +149,6 @@ export class WorkerPool implements Runner {
 			invocation.finish(worker.outcome);
 			return;
 		}
-		const hint = worker.reused ? " (the worker ran other jobs first; to rule out their callbacks, set maxJobsPerWorker to 1)" : "";
-		this.logger.warn(`${dispatch ? `job ${dispatch.job}` : `a call to ${call!.type}`} failed: ${error.message}${hint}`);
 		invocation.finish({ outcome: "failed", error });
 	}
 

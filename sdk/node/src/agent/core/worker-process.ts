@@ -61,6 +61,7 @@ export class WorkerProcess {
 				ready: () => this.#becomeIdle(),
 				exhausted: () => (this.#jobsLeft = 0),
 				closed: (lastStarted) => this.#handleClosed(lastStarted),
+				flushed: () => this.killAfter(0),
 				crashing: (message, stack) => (this.#crash = { message, stack }),
 			},
 			(message) => this.#send(message),
@@ -159,9 +160,9 @@ export class WorkerProcess {
 		this.#timers.push(setTimeout(() => this.#tree?.kill(), ms));
 	}
 
-	/** Ends a worker that is not running a handler. */
+	/** Ends a worker that is not running a handler, after its exit hooks. */
 	retire(): void {
-		this.host.notify("exit");
+		this.host.notify("exit", this.invocation !== undefined);
 		this.killAfter(this.ready ? this.config.settings.stopGrace : 0);
 	}
 
@@ -197,7 +198,7 @@ export class WorkerProcess {
 			if (stopped && !invocation.stopCause) {
 				invocation.stop("lease_lost"); // the only reason that a worker detects by itself
 			}
-			this.killAfter(0);
+			this.retire();
 			return;
 		}
 		if (invocation.startedAt !== undefined) {

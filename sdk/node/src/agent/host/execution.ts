@@ -3,7 +3,7 @@ import { types } from "node:util";
 import { catchRejection } from "../../promises.js";
 import type { Progress } from "../../types.js";
 import type { Assignment, LeaseDeadline, Reporter } from "../messages.js";
-import { encodeChunk, outcomeFromError, StopError, type Outcome, type StopReason } from "../outcomes.js";
+import { encodeChunk, isFailure, JobError, outcomeFromError, StopError, type Outcome, type StopReason } from "../outcomes.js";
 import type { Dispatch, Step, StepAck } from "../protocol.js";
 import { Backlog } from "./backlog.js";
 import type { Handler } from "./handlers.js";
@@ -18,6 +18,8 @@ export interface Environment {
 	now(): number;
 	/** Handles the messages that have arrived from the core, without waiting for the event loop. */
 	poll(): void;
+	/** Receives the error of a handler that failed or timed out. */
+	reportError?(error: unknown, job: RunningJob): void;
 }
 
 /** One run of a handler, in the thread that runs it. */
@@ -43,13 +45,14 @@ export class Execution implements HandlerSink {
 	 */
 	async run(handler: Handler): Promise<Outcome | undefined> {
 		this.#startedAt = performance.now();
+		const job = new RunningJob(jobDetails(this.assignment), this);
 		let outcome: Outcome | undefined;
 		let thrown: unknown;
 		try {
 			if (this.assignment.dispatch?.more_steps) {
 				await this.steps.readHistory();
 			}
-			outcome = await RunningJob.callHandler(handler, new RunningJob(jobDetails(this.assignment), this));
+			outcome = await RunningJob.callHandler(handler, job);
 		} catch (error) {
 			thrown = error;
 			this.checkStopped();
@@ -59,6 +62,9 @@ export class Execution implements HandlerSink {
 			outcome = (await this.#steps.finish(thrown)) ?? outcome;
 		}
 		this.#returned = true;
+		if (isFailure(outcome)) {
+			this.environment.reportError?.(thrown ?? new JobError(outcome.error.message, outcome.error), job);
+		}
 		return outcome;
 	}
 

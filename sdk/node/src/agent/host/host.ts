@@ -7,11 +7,10 @@ import type { Outcome, StopReason } from "../outcomes.js";
 import { Peer, type PeerMessage } from "../peer.js";
 import { Execution, type Environment } from "./execution.js";
 import type { Handler } from "./handlers.js";
+import { runErrorHooks } from "./hooks.js";
 
 export interface HostConfig {
 	clock: LeaseClock;
-	/** Whether the host is a worker process rather than the application's thread. */
-	isWorker?: boolean;
 	/** Delivers the core's messages. Unlike a pipe, it can be read while a handler blocks the event loop. */
 	port: MessagePort;
 	/** Sends messages to the core without using the event loop. */
@@ -20,12 +19,15 @@ export interface HostConfig {
 	onStart?(key: number, lease: LeaseDeadline | undefined): void;
 	/** Called just before the core is notified that an assignment has finished. */
 	onFinished?(completion: Completion): void;
+	/** Ends a worker process. */
+	onExit?(awaitKill: boolean): void;
 }
 
 /** Runs the core's assignments on the current thread. */
 export class Host implements ToHost, Environment {
 	handlers = new Map<string, Handler>();
 	readonly core: Peer<ToHost, FromHost & FromWorker>;
+	readonly reportError = runErrorHooks;
 	readonly #executions = new Map<number, Execution>();
 	/** Keeps messages in order if an abort listener causes a `poll`. */
 	#receiving = false;
@@ -70,8 +72,8 @@ export class Host implements ToHost, Environment {
 		this.#executions.get(key)?.stop(reason, detail);
 	}
 
-	exit(): void {
-		void Promise.resolve(tracing.hooks?.flush()).then(() => process.exit(0));
+	exit(awaitKill: boolean): void {
+		this.config.onExit?.(awaitKill);
 	}
 
 	/** Releases the port after the core has ended. Handlers are still running only if the core has crashed. */
@@ -106,9 +108,6 @@ export class Host implements ToHost, Environment {
 			completion.outcome = await (tracing.hooks?.process(execution.assignment, run) ?? run());
 			completion.stopped = execution.stopCause && true;
 			completion.abandoned = (dispatch && mayAbandonWork(completion.outcome)) || undefined;
-		}
-		if (tracing.hooks && this.config.isWorker && (completion.stopped || completion.abandoned)) {
-			await tracing.hooks.flush(); // the agent kills this process as soon as it has the outcome
 		}
 		this.#executions.delete(key);
 		this.config.onFinished?.(completion);

@@ -7,6 +7,7 @@ import { MessageChannel } from "node:worker_threads";
 import { LeaseClock } from "../clock.js";
 import { startThread } from "../entry-files.js";
 import { compose, loadMiddleware, loadModule, type Handler } from "../host/handlers.js";
+import { runExitHooks } from "../host/hooks.js";
 import { Host } from "../host/host.js";
 import { workerInputFD, workerOutputFD, type Modules, type WorkerConfig } from "../messages.js";
 import { outcomeFromError } from "../outcomes.js";
@@ -23,11 +24,12 @@ async function main(): Promise<void> {
 	const gate = new StartGate();
 	const watchdog = startThread("worker/watchdog", { port: port2, cells: sharedLease.cells, gateCell: gate.cell } satisfies WatchdogConfig, [port2]);
 	const [{ modules, clockOrigin, maxMemory = Infinity }] = (await once(watchdog, "message")) as [WorkerConfig];
+	let exiting: Promise<void> | undefined;
 	const host: Host = new Host({
 		clock: new LeaseClock(clockOrigin),
-		isWorker: true,
 		port,
 		write,
+		onExit: (awaitKill) => void (exiting ??= exit(host, awaitKill)),
 		onStart(key, lease) {
 			gate.enter(key);
 			if (lease) {
@@ -63,9 +65,26 @@ function write(batch: string): void {
 		writeFileSync(workerOutputFD, `${batch}\n`);
 	} catch {
 		// The agent has died. Leave the watchdog time to kill the descendants of this process.
-		Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10_000);
+		waitForKill();
 		process.exit(1);
 	}
+}
+
+function waitForKill(): void {
+	Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10_000);
+}
+
+async function exit(host: Host, awaitKill: boolean): Promise<void> {
+	await runExitHooks();
+	if (awaitKill) {
+		// This listener runs after those of logging libraries. Exiting would orphan the handler's
+		// subprocesses, and the agent cannot find every orphan.
+		process.on("exit", () => {
+			host.core.notify("flushed");
+			waitForKill();
+		});
+	}
+	process.exit(0);
 }
 
 /** Reports why the process exits, and which handler it started last. */

@@ -1,0 +1,57 @@
+import type { RunningJob } from "./job.js";
+
+type ErrorHook = (error: unknown, job: RunningJob) => unknown;
+
+const empty = { error: new Set<ErrorHook>(), exit: new Set<() => unknown>(), pending: new Set<Promise<unknown>>() };
+
+// The key is global because a bundled agent and its handler modules may load separate copies of the SDK.
+const key = Symbol.for("orrery.hooks");
+const hooks = ((globalThis as { [key]?: typeof empty })[key] ??= empty);
+
+/**
+ * Registers a function that receives the error of each handler that fails or times out in this process.
+ * It is not called for snoozes, suspensions and cancellations, or if the process crashes or is killed.
+ * If it returns a promise, the process waits for that promise before its {@link onWorkerExit} hooks.
+ *
+ * For module handlers, call `onError` in a file that the worker processes load.
+ */
+export function onError(hook: ErrorHook): void {
+	hooks.error.add(hook);
+}
+
+/**
+ * Registers a function that runs before this worker process exits. In the agent's own process, it runs
+ * when `Agent.run` finishes. Hooks may be async, run in reverse order of registration, and share the
+ * agent's `stopGrace`. If one throws, the error is printed and the others still run.
+ */
+export function onWorkerExit(hook: () => unknown): void {
+	hooks.exit.add(hook);
+}
+
+export function runErrorHooks(error: unknown, job: RunningJob): void {
+	for (const hook of hooks.error) {
+		const done = guard("onError", () => hook(error, job)).finally(() => hooks.pending.delete(done));
+		hooks.pending.add(done);
+	}
+}
+
+/** Runs the exit hooks, and then flushes stdout and stderr. It never rejects. */
+export async function runExitHooks(): Promise<void> {
+	await Promise.all(hooks.pending);
+	for (const hook of [...hooks.exit].reverse()) {
+		await guard("onWorkerExit", hook);
+	}
+	for (const stream of [process.stdout, process.stderr]) {
+		if (stream.writableLength > 0) {
+			await new Promise((resolve) => stream.write("", resolve));
+		}
+	}
+}
+
+async function guard(name: string, hook: () => unknown): Promise<void> {
+	try {
+		await hook();
+	} catch (error) {
+		console.error(`orrery: an ${name} hook failed:`, error);
+	}
+}

@@ -1,0 +1,35 @@
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { it } from "node:test";
+import { promisify } from "node:util";
+
+import { startTestNode } from "orrery/testing";
+
+import { binary } from "./cluster.js";
+
+const node = await startTestNode({ binary: binary() });
+
+const program = `
+	import { Agent, Client } from ${JSON.stringify(import.meta.resolve("orrery"))};
+	const [type, addrs, url] = process.argv.slice(1);
+	const agent = new Agent({ addrs, slots: 1, stopGrace: 60_000 });
+	agent.handle(type, type === "module" ? url : (await import(url)).default);
+	new Client({ addrs }).submitAndWait({ type, retry: { initial: 1 } }).then(() => agent.stop());
+	await agent.run();
+	process.exit();
+`;
+
+const exit = "second hook\nfirst hook\n1 MiB\n";
+const failure = "RangeError: too far in attempt 1\n";
+
+// A worker is replaced after the failure and after the snooze.
+for (const [type, want] of Object.entries({ function: failure + exit, module: failure + exit.repeat(3) })) {
+	it(`logs failures, runs hooks and flushes the output of a ${type} handler`, async () => {
+		const args = ["--input-type=module", "-e", program, type, node.addr, import.meta.resolve("./hooks-handler.js")];
+		const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { maxBuffer: Infinity });
+		assert.equal(stdout.replace(/x+/g, (text) => `${text.length / 2 ** 20} MiB`), want);
+		assert.match(stderr, /orrery: connected to http/);
+		assert.deepEqual(stderr.match(/(?<=orrery: job \d+ ).*/g), [`(${type}) failed on attempt 1: too far`]);
+		assert.match(stderr, /onWorkerExit hook failed: Error: broken/);
+	});
+}
