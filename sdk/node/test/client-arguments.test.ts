@@ -78,7 +78,7 @@ const methods = signatures.flatMap(([target, names, ...args]) =>
 it("lists every method in the signature table", () => {
 	const all = [client, ...Object.values(client)].flatMap(({ constructor }) => Object.getOwnPropertyNames(constructor.prototype).map((name) => `${constructor.name}.${name}`));
 	const missing = all.filter((label) => !label.endsWith(".constructor") && !methods.some((method) => method.label === label));
-	assert.deepEqual(missing.sort(), ["Client.addrs", "Client.close", "Client.job", "Client.submitted"]);
+	assert.deepEqual(missing.sort(), ["Client.addrs", "Client.close", "Client.job"]);
 });
 
 it("rejects with the abort reason in every method", async () => {

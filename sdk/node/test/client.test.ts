@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { subscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import * as http from "node:http";
 import type { AddressInfo } from "node:net";
@@ -147,7 +148,8 @@ describe("Client", () => {
 	});
 
 	it("batches concurrent submissions and settles each independently", async () => {
-		const before = client.submitted;
+		let requests = 0;
+		subscribe("http.client.request.start", () => requests++);
 		const jobs = await Promise.allSettled(
 			Array.from({ length: 200 }, (_, i) => client.submit({ type: i === 100 ? "not a name" : "shared", payload: i })),
 		);
@@ -162,7 +164,7 @@ describe("Client", () => {
 			}
 		});
 		assert.equal(ids.size, 199);
-		assert(client.submitted.requests - before.requests <= 4, `${client.submitted.requests - before.requests} requests`);
+		assert(requests > 0 && requests <= 4, `${requests} requests`);
 	});
 
 	it("creates each job once when a request is retried after a lost response", async () => {

@@ -38,14 +38,12 @@ export interface Submitter {
 export class SubmissionBatcher {
 	#inFlight = 0;
 	#pending: PendingSubmission[] = [];
-	/** The number of submission requests sent, and the total number of jobs in them. */
-	readonly stats = { requests: 0, jobs: 0 };
 
 	constructor(readonly submitter: Submitter) {}
 
 	submit(body: string, signal: AbortSignal | undefined): Promise<Job> {
 		if (body.length > maxBatchedJobSize) {
-			return this.#submitOne(body, signal);
+			return this.submitter.submitOne(body, signal);
 		}
 		return new Promise((resolve, reject) => {
 			if (signal?.aborted) {
@@ -105,7 +103,6 @@ export class SubmissionBatcher {
 		const cleanups = batch.map(({ signal }) => onAbort(signal, () => --remaining === 0 && batchAbort.abort()));
 		let result: BatchResult | undefined;
 		try {
-			this.#countRequest(batch.length);
 			result = await this.submitter.submitBatch(`[${batch.map((submission) => submission.body).join()}]`, batch.length, batchAbort.signal);
 		} catch (error) {
 			if (!isClientError(error)) {
@@ -139,7 +136,7 @@ export class SubmissionBatcher {
 	 */
 	async #resolveIndividually(submission: PendingSubmission, id?: string): Promise<void> {
 		try {
-			submission.resolve(await (id ? this.submitter.get(id, submission.signal) : this.#submitOne(submission.body, submission.signal)));
+			submission.resolve(await (id ? this.submitter.get(id, submission.signal) : this.submitter.submitOne(submission.body, submission.signal)));
 		} catch (error) {
 			if (id && error instanceof OrreryError) {
 				// The read's own error, such as "unavailable", would wrongly mean that no job was created.
@@ -149,16 +146,6 @@ export class SubmissionBatcher {
 				submission.reject(error);
 			}
 		}
-	}
-
-	#submitOne(body: string, signal: AbortSignal | undefined): Promise<Job> {
-		this.#countRequest(1);
-		return this.submitter.submitOne(body, signal);
-	}
-
-	#countRequest(jobs: number): void {
-		this.stats.requests++;
-		this.stats.jobs += jobs;
 	}
 }
 

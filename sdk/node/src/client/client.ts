@@ -91,11 +91,6 @@ export class Client {
 		return this.#transport.addrs;
 	}
 
-	/** The number of requests that `submit` has sent, and the total number of jobs in them. */
-	get submitted(): { requests: number; jobs: number } {
-		return { ...this.#batcher.stats };
-	}
-
 	/**
 	 * Closes all connections, including those of requests in flight. The client can still be used
 	 * afterward. Closing is optional, because idle connections do not keep the process alive.
