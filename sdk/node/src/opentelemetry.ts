@@ -4,6 +4,7 @@ import { context, isSpanContextValid, ROOT_CONTEXT, SpanKind, SpanStatusCode, tr
 
 import { onWorkerExit } from "./agent/host/hooks.js";
 import { isFailure } from "./agent/outcomes.js";
+import { markerVariable } from "./agent/worker/process-tree.js";
 import { OrreryError } from "./errors.js";
 import { withTimeout } from "./timers.js";
 import { tracing, type TracingHooks } from "./tracing.js";
@@ -16,7 +17,9 @@ const flushTimeout = 500;
  * in worker processes, so call it in a file that those load too. See docs/sdks/tracing.md.
  */
 export function instrument(): void {
-	onWorkerExit(flush);
+	if (process.env[markerVariable]) {
+		onWorkerExit(flush); // in the application's process, a stalled export would delay the exit
+	}
 	tracing.hooks = { traceparent: () => traceparentOf(trace.getActiveSpan()), send: traceSend, process: traceProcess };
 }
 
