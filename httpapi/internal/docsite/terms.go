@@ -17,7 +17,7 @@ import (
 // stopWords are ignored in queries and pages.
 var stopWords = strings.Fields(`
 	a ability able about actually am an and any are as at based be been being best bug but by can completely correct correctly could
-	currently did do does e easy feature for from happen happens has have having help how i if in into is issue it its just like me my
+	currently did do does e easy feature for from happen happens has have having help here how i if in into is issue it its just like me must my
 	need of on or our please possibility possible practice practices proper properly proposal q question recommended s should so some
 	something suggestion support t that the their them there they this to use using via want was way we what when which why will with
 	would you your`)
@@ -28,7 +28,7 @@ var products = strings.Fields(`agenda airflow ansible argo asynq bull bullmq cel
 
 var (
 	// labelPattern matches labels in the title of a support request, such as "[Question]".
-	labelPattern     = lazyregexp.New(`(?i)^\[[^]]*\] |(feature|enhancement) request`)
+	labelPattern     = lazyregexp.New(`(?i)^\[[^]]*\]|^(feat|idea|docs)\S*:|(feature|enhancement|documentation) request|(add|provide) (an? |the )?(support|ability|capability|option|way)\b`)
 	migrationPattern = lazyregexp.New(`(?i)\b(migrat|switch|compar|equivalent|alternative|vs\b)`)
 	camelCasePattern = lazyregexp.New(`(\p{Ll})(\p{Lu})`)
 )
