@@ -40,14 +40,16 @@ def test_defaults_and_enqueue_hooks() -> None:
 
 
 def test_schedules_follow_the_code(orrery_client: orrery.Client) -> None:
-    def deploy(set_name: str, **schedules: int) -> dict[str, str]:
+    def deploy(app_name: str, **schedules: int) -> dict[str, str]:
         app = orrery.App()
         for name, x in schedules.items():
             app.schedule(name, "@daily", add.options(timeout=5), {"x": x}, timezone="Europe/Berlin")
-        return {change["name"]: change["action"] for change in app.apply_schedules(set_name)}
+        return {change["name"]: change["action"] for change in app.apply_schedules(app_name)}
 
     deploy("other", foreign=1)
     deploy("shop", same=1, paused=1, removed=1)
+    files = [{"path": "limits.yaml", "content": "{kind: limit, name: smtp, concurrency: 5}"}]
+    orrery_client.request("POST", "/v1/apply", {"files": files, "set": "shop", "prune": True})
     orrery_client.pause_schedule("paused")
     assert deploy("shop", same=1, paused=2) == {"paused": "update", "removed": "delete"}
     schedule = orrery_client.schedule("paused")

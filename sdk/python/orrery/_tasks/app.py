@@ -205,10 +205,11 @@ class App:
         self._other_queues.add(task._options.get("queue") or "default")
         self._schedules[name] = lambda: {**definition, "template": task._serialize((), kwargs).body()}
 
-    def apply_schedules(self, set_name: str) -> list[dict[str, Any]]:
-        """Stores the declared schedules, and deletes everything else in the resource set `set_name`.
+    def apply_schedules(self, app_name: str) -> list[dict[str, Any]]:
+        """Stores the declared schedules, and deletes those that the app no longer declares.
 
-        Call it once per deployment, with the operator role and a set name that only this app uses.
+        Call it once per deployment, with the operator role and a name that only this app uses.
+        The schedules belong to the resource set "<app_name>.schedules".
         Paused schedules stay paused. Each returned change has an "action" and a "name".
 
         Raises:
@@ -220,7 +221,7 @@ class App:
         if not self._schedules:
             raise ValueError("the app declares no schedules; to delete the last one, run `orrery schedule rm NAME`")
         files = [{"path": name, "content": _text.encode_json(get()).decode()} for name, get in self._schedules.items()]
-        body = {"files": files, "default_kind": "schedule", "set": set_name, "prune": True}
+        body = {"files": files, "default_kind": "schedule", "set": f"{app_name}.schedules", "prune": True}
         return list(self.client.request("POST", "/v1/apply", body)["changes"])
 
     def on_enqueue(self, hook: EnqueueHook) -> EnqueueHook:

@@ -87,7 +87,7 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
     add("--max-jobs-per-worker", "N", "replace a worker process after N jobs (default: no limit)", type=_positive)
     add("--max-worker-memory", "SIZE", "replace a worker process that exceeds SIZE, such as 512MiB", type=_size)
     add("--drain-timeout", "SECONDS", "time to wait for running jobs at shutdown (default: 30)", type=_seconds)
-    add("--apply-schedules", "SET", "store the app's schedules, delete all others in SET (such as shop), and exit")
+    add("--apply-schedules", "NAME", "replace the stored schedules of the app NAME (such as shop), and exit")
     levels = ("debug", "info", "warning", "error")
     add("--log-level", "LEVEL", "%(choices)s (default: info)", choices=levels, type=str.lower)
     parser.add_argument(
@@ -124,9 +124,9 @@ def run(load: Callable[[], App], flags: Mapping[str, Any]) -> None:
         sys.exit(f"orrery-worker: {exc}")
 
 
-def _apply_schedules(app: App, set_name: str) -> None:
+def _apply_schedules(app: App, app_name: str) -> None:
     try:
-        changes = app.apply_schedules(set_name)
+        changes = app.apply_schedules(app_name)
     except (Error, TypeError, ValueError) as exc:
         sys.exit(f"orrery-worker: {exc}")
     for change in changes:
