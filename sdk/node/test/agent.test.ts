@@ -219,8 +219,10 @@ describe("Agent", () => {
 		await withAgent(
 			(agent) => agent.handle("subclass", () => Promise.reject(new TooLong("too long"))),
 			async () => {
-				const job = await client.submitAndWait({ type: "subclass", max_attempts: 2, retry: { initial: "10ms", on: ["RangeError"] } });
-				assert.equal(job.attempts?.length, 2);
+				for (const [name, attempts] of Object.entries({ RangeError: 2, Error: 2, TypeError: 1 })) {
+					const job = await client.submitAndWait({ type: "subclass", max_attempts: 2, retry: { initial: "10ms", on: [name] } });
+					assert.equal(job.attempts?.length, attempts, name);
+				}
 			},
 		);
 	});
@@ -244,7 +246,7 @@ describe("Agent", () => {
 			async () => {
 				const wait = (type: string) => client.submitAndWait({ type, max_attempts: 1 });
 				const [fail, bug, later, large, checked] = await Promise.all(["fail", "bug", "later", "large", "checked"].map(wait));
-				assert.deepEqual(fail!.error, { kind: "smtp", message: "no such user", exit_code: 3, http_status: 404, permanent: true });
+				assert.deepEqual(fail!.error, { kind: "smtp", base_kinds: ["JobError", "Error"], message: "no such user", exit_code: 3, http_status: 404, permanent: true });
 				assert.equal(bug!.error?.kind, "error");
 				assert.match(bug!.error?.stack ?? "", /agent\.test/);
 				assert.deepEqual([later!.state, later!.result, later!.attempts?.[0]?.error?.message], ["completed", 1, "not there yet"]);

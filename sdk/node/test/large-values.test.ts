@@ -95,5 +95,5 @@ it("appends an error's causes to its stack, even if they form a cycle", () => {
 
 it("keeps a JobError with a numeric kind permanent", () => {
 	const outcome = outcomeFromError(new JobError("gone", { kind: 404 as never, permanent: true }), undefined);
-	assert.deepEqual(outcome?.error, { kind: "404", message: "gone", permanent: true });
+	assert.deepEqual(outcome?.error, { kind: "404", base_kinds: ["JobError", "Error"], message: "gone", permanent: true });
 });

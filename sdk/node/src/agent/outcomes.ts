@@ -257,15 +257,15 @@ function stackWithCauses(error: unknown): string {
 	return truncate([...stacks.values()].join("\nCaused by: "), maxStackBytes);
 }
 
-/** Returns the names of an error's class and base classes, other than Error and JobError. Retry rules match them. */
+/** Returns the names of an error's class and base classes. Retry rules match them. */
 function classNames(error: unknown): string[] {
 	const names: string[] = [];
 	let prototype: unknown = error instanceof Error && Object.getPrototypeOf(error);
-	while (prototype instanceof Error && prototype !== JobError.prototype && names.length < 16) {
+	while (prototype instanceof Error && names.length < 15) {
 		names.push(truncate(toText(prototype.constructor.name), maxErrorKindBytes));
 		prototype = Object.getPrototypeOf(prototype);
 	}
-	return names;
+	return error instanceof Error ? [...names, "Error"] : names;
 }
 
 /** Converts a thrown value to the protocol's error object. */
