@@ -58,16 +58,17 @@ export class App {
 	}
 
 	/**
-	 * Stores the declared schedules, and deletes everything else in the resource set `set`. Call it once
-	 * per deployment, with the operator role and a set name that only this app uses. Paused schedules stay
+	 * Stores the declared schedules, and deletes those that the app no longer declares. Call it once
+	 * per deployment, with the operator role and a name that only this app uses. Paused schedules stay
 	 * paused. It rejects without making changes if a schedule is invalid or none is declared.
+	 * The schedules belong to the resource set `<appName>.schedules`.
 	 */
-	async applySchedules(client: Client, set: string): Promise<ScheduleChange[]> {
+	async applySchedules(client: Client, appName: string): Promise<ScheduleChange[]> {
 		if (this.#schedules.size === 0) {
 			throw new Error("the app declares no schedules; to delete the last one, run `orrery schedule rm NAME`");
 		}
 		const files = await Promise.all([...this.#schedules].map(async ([path, define]) => ({ path, content: requestBody("ScheduleDefinition", await define()) })));
-		const body = { set, prune: true, default_kind: "schedule", files };
+		const body = { set: `${appName}.schedules`, prune: true, default_kind: "schedule", files };
 		return (await client.request<{ changes: ScheduleChange[] }>("POST", "/v1/apply", { body })).changes;
 	}
 

@@ -106,6 +106,8 @@ it("stores an app's schedules, and deletes those that it no longer declares", as
 		return (await app.applySchedules(client, "shop")).map(({ action, name }) => `${action} ${name}`).sort();
 	};
 	assert.deepEqual(await apply(["a", "b"]), ["create a", "create b"]);
+	const files = [{ path: "limits.yaml", content: "{kind: limit, name: smtp, concurrency: 5}" }];
+	await client.request("POST", "/v1/apply", { body: { files, set: "shop", prune: true } });
 	await client.schedules.pause("a");
 	assert.deepEqual(await apply(["a"], 2), ["delete b", "update a"]);
 	assert.deepEqual(await apply(["a"], 2), []);
