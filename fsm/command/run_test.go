@@ -12,5 +12,5 @@ var _ = registerSamples(
 	&SendRunMessage{Run: 1, Message: model.RunMessage{Kind: model.RunSignal, Name: "go", Payload: job.JSON(`1`)}},
 	&ClaimRequest{Run: 1, Step: "a", AttemptID: 2, Release: true},
 	&AdvanceTriggerCursor{ThroughIndex: 7, Errors: []TriggerError{{Workflow: "w", Text: "t", SuppressEvent: true}}},
-	&DeleteRuns{Runs: []job.ID{1}, AllNamespaces: true, OldestRun: 2},
+	&DeleteRuns{FinishedBy: 5, Runs: []job.ID{1}, AllNamespaces: true, OldestRun: 2},
 )
