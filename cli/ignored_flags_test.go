@@ -28,7 +28,7 @@ func TestIneffectiveFlagsAreRejected(t *testing.T) {
 		"exec --on= -- true":                                        "--on is empty",
 		"exec --selector= --all -- true":                            "--selector is empty",
 		"job submit a --requires=":                                  "--requires is empty",
-		"queue rm q --namespace=":                                  "--namespace is empty",
+		"queue rm q --namespace=":                                   "--namespace is empty",
 		"rollout start --on=id=* --health-command= -- true":         "--health-command is empty",
 		"rollout start --on=id=* --batch= -- true":                  "--batch is empty",
 		"job set 1 --priority=3 --queue=":                           "--queue is empty",

@@ -103,7 +103,14 @@ func words(text string) iter.Seq2[int, string] {
 
 // stem removes English endings, so that "retry", "retries" and "retrying" are the same term.
 func stem(word string) string {
-	env := snowballstem.NewEnv(strings.ToLower(word))
+	word = strings.ToLower(word)
+	if singular := strings.TrimSuffix(word, "s"); slices.Contains(unstemmed, singular) {
+		return singular
+	}
+	env := snowballstem.NewEnv(word)
 	english.Stem(env)
 	return env.Current()
 }
+
+// unstemmed are nouns whose stem is an unrelated word.
+var unstemmed = strings.Fields("container customer exception identity")
