@@ -106,6 +106,7 @@ func (f *deadLetterFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar(&f.bulk.filterExprs, "filter", nil, "select dead letters with a `filter` such as type=email.send&text=timeout, or @NAME for a saved search")
 }
 
+// deadLetterStates matches a comma-separated list that contains only the states of dead letters.
 var deadLetterStates = regexp.MustCompile(`^((failed|timed_out),?)+$`)
 
 // runDeadLetterBulkByFilter starts a bulk operation that retries or purges the dead letters
@@ -141,7 +142,7 @@ confirmation.`,
   orrery dead retry --filter 'type=email.send&text=old.example'
   orrery dead retry --all --yes`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.retryOrPurgeDeadLetters(cmd, f, args, "retried", (*client.Client).RetryDeadLetters)
+			return a.retryOrPurgeDeadLetters(cmd, f, args)
 		},
 	}
 	f.register(cmd)
@@ -161,22 +162,23 @@ Unless you pass IDs or --yes, the command shows how many match and asks for conf
   orrery dead purge --type import --error-kind panic
   orrery dead purge --all --dry-run`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.retryOrPurgeDeadLetters(cmd, f, args, "permanently deleted", (*client.Client).Purge)
+			return a.retryOrPurgeDeadLetters(cmd, f, args)
 		},
 	}
 	f.register(cmd)
 	return cmd
 }
 
-type retryOrPurgeFunc func(*client.Client, context.Context, client.DeadLetterSelection) (api.DeadLetterResult, error)
-
-// retryOrPurgeDeadLetters implements the retry and purge commands. The callback performs the
-// action. The done argument is the verb to use in messages, such as "retried".
+// retryOrPurgeDeadLetters implements the retry and purge commands.
 //
 // The user selects dead letters either with job IDs in args or with flags. With flags, the command
 // shows the number of matches and asks for confirmation first. The --yes flag skips the
 // confirmation.
-func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []string, done string, do retryOrPurgeFunc) error {
+func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []string) error {
+	do, done, explain := a.client.Purge, "permanently deleted", explainUnpurgedJob
+	if f.action == job.BulkRetry {
+		do, done, explain = a.client.RetryDeadLetters, "retried", explainOwnedJob
+	}
 	ids, err := parseIDs("job", args)
 	if err != nil {
 		return err
@@ -210,7 +212,7 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 	}
 	if f.dryRun || sel.Filter != nil && !f.skipConfirmation {
 		sel.DryRun = true
-		r, err := do(a.client, cmd.Context(), sel)
+		r, err := do(cmd.Context(), sel)
 		if err != nil {
 			return err
 		}
@@ -228,7 +230,7 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 		}
 		sel.DryRun = false
 	}
-	r, err := do(a.client, cmd.Context(), sel)
+	r, err := do(cmd.Context(), sel)
 	if err != nil {
 		return err
 	}
@@ -238,8 +240,8 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 	if err := a.out.PrintResult(r, "%s %s\n", textutil.FormatCount(r.Changed, "dead letter"), done); err != nil {
 		return err
 	}
-	if sel.Filter != nil && cmd.Name() == "retry" && r.Matched > r.Changed {
-		a.out.StderrPrintf("%d skipped: %s\n", r.Matched-r.Changed, retrySkips)
+	if sel.Filter != nil && f.action == job.BulkRetry && r.Matched > r.Changed {
+		a.out.StderrPrintf("%d skipped: %s\n", r.Matched-r.Changed, retrySkipReasons)
 	}
 	if missed := int64(len(ids)) - r.Changed; missed > 0 {
 		subject := fmt.Sprintf("%d of the %d jobs were", missed, len(ids))
@@ -247,10 +249,6 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 			subject = fmt.Sprintf("job %d was", ids[0])
 		} else if missed == 1 {
 			subject = fmt.Sprintf("1 of the %d jobs was", len(ids))
-		}
-		explain := explainUnpurgedJob
-		if cmd.Name() == "retry" {
-			explain = explainOwnedJob
 		}
 		if err := explain(cmd.Context(), a.client, ids); err != nil {
 			return err
@@ -260,15 +258,15 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 	return nil
 }
 
-// noteOwnedJobs explains why the count of a retry leaves out n jobs.
+// noteOwnedJobs explains why n matching jobs will not be retried.
 func (a *app) noteOwnedJobs(n int64) {
 	if n > 0 {
 		a.out.StderrPrintf("skipping %s that can be retried only through a run or root job; see `orrery job ls --filter owned=true`\n", textutil.FormatCount(n, "job"))
 	}
 }
 
-// retrySkips gives the usual reasons why a retry changes fewer jobs than its filter matches.
-const retrySkips = "a child job runs again only with the job at the top of its tree, and the job of a workflow step only with `orrery run retry`; " +
+// retrySkipReasons lists the usual reasons why a retry changes fewer jobs than its filter matches.
+const retrySkipReasons = "a child job runs again only with the job at the top of its tree, and the job of a workflow step only with `orrery run retry`; " +
 	"duplicates of unique jobs are also skipped"
 
 // explainOwnedJob returns an error for the first of the jobs that has a parent or executed a workflow

@@ -146,7 +146,7 @@ func (a *app) followOperation(ctx context.Context, o *api.Operation, done string
 
 func skippedAndFailedSuffix(o *api.Operation) (text string) {
 	if o.Skipped > 0 && o.Action == job.BulkRetry {
-		text += fmt.Sprintf(", %d skipped (%s)", o.Skipped, retrySkips)
+		text += fmt.Sprintf(", %d skipped (%s)", o.Skipped, retrySkipReasons)
 	} else if o.Skipped > 0 {
 		text += fmt.Sprintf(", %d skipped because they changed in the meantime", o.Skipped)
 	}
