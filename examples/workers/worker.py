@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """A worker for `orrery agent start --worker worker.py`: counts the words of texts."""
+
 import json
 import os
 import sys

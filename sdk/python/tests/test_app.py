@@ -99,7 +99,7 @@ def test_exiting_workers_flush_logs_and_sentry(
     orrery_node: str, orrery_client: orrery.Client, sentry_events: list[Any]
 ) -> None:
     # The first and last workers are recycled, the second is replaced because of its thread, and the third is shut down.
-    jobs = [("sync", {}), ("sync", {}), ("sync", {"leave_thread": True}), ("sync", {})] + 2 * [("async", {})]
+    jobs = [("sync", {}), ("sync", {}), ("sync", {"leave_thread": True}), ("sync", {}), ("async", {}), ("async", {})]
     with temporary_worker("hooked_tasks", orrery_node, ["--slots=1", "--max-jobs-per-worker=2"]):
         for type, payload in jobs:
             orrery_client.run(orrery.Submission(type, payload, max_attempts=1))

@@ -90,12 +90,7 @@ async function retryWithChanges(filter) {
       value: total === 1 ? { payload: jobs[0]?.payload } : {},
       yes: "Retry",
       call: (value) => ({ method: "POST", path: "/v1/dead-letters/retry", body: { filter, ...value } }),
-      cli: ({ payload, queue }) => [
-        "dead",
-        "retry",
-        ...filterFlags(filter),
-        ...cliFlags({ payload, to_queue: queue }),
-      ],
+      cli: ({ payload, queue }) => ["dead", "retry", ...filterFlags(filter), ...cliFlags({ payload, to_queue: queue })],
     });
     if (response) toastResult(response, "retried");
   } catch (err) {
