@@ -5,10 +5,11 @@
 // Subcommands that change a resource are often in RESOURCE_actions.go. The shared files are:
 //
 //   - root.go: the command tree and the global flags
+//   - help.go: the first help screen, and the layout of each command's help
 //   - app.go: state shared by all commands, and the client configuration
 //   - command.go: building blocks for groups and for list, show and action commands
 //   - args.go, input.go, apply.go: arguments, payloads, prompts and definition files
-//   - errors.go, hints.go, suggestions.go: error messages, hints and "did you mean"
+//   - errors.go, hints.go, suggestions.go, synonyms.go: error messages, hints and "did you mean"
 //   - completion.go: shell completion
 //   - node.go, daemon.go, signals.go: running a node or an agent as a process
 //

@@ -90,7 +90,7 @@ func TestDeadLs(t *testing.T) {
 	}
 }
 
-func TestAgents(t *testing.T) {
+func TestAgentLs(t *testing.T) {
 	f := newFixture(t)
 	f.stubResponse("GET /v1/agents", 200, `{"agents":[{"id":"a1","name":"n","status":"ready","slots":4,"queues":["default"],"capabilities":[{"type":"echo"},{"type":"exec"}],`+
 		`"load":{"held":3,"waiting":1,"credit":0,"backoff":{"reason":"lost","failures":3,"window":1}}},{"id":"a2","status":"lost","slots":2}]}`)

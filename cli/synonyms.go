@@ -83,7 +83,7 @@ failed: failure error
 cancelled: revoked
 `
 
-// advice holds the hints for guesses that no other name can correct.
+// advice holds the hints for mistakes that a synonym cannot correct, keyed by the words that the user typed.
 var advice = map[string]string{
 	"agents":                 "did you mean `orrery agent ls`?",
 	"worker":                 "did you mean `orrery agent start`?",

@@ -112,7 +112,7 @@ func TestAdmissionOfBulkEdit(t *testing.T) {
 	})
 }
 
-func TestRejectedRetryChangesNothing(t *testing.T) {
+func TestRejectedDeadLetterRetryChangesNothing(t *testing.T) {
 	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		a.sendRequest(http.MethodPut, "/v1/types/echo", argvJobTypeJSON).wantStatus(201)

@@ -120,7 +120,7 @@ func TestBackfillCountsWorkflowInput(t *testing.T) {
 	})
 }
 
-func TestRetryWithLargeNewPayloadSplitsCommands(t *testing.T) {
+func TestDeadLetterRetryWithLargeNewPayloadSplitsCommands(t *testing.T) {
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		const n = rest.MaxPageBytes/job.MaxPayloadBytes + 1
 		for range n {
@@ -135,7 +135,7 @@ func TestRetryWithLargeNewPayloadSplitsCommands(t *testing.T) {
 	})
 }
 
-func TestRetryWithManyDependenciesSplitsCommands(t *testing.T) {
+func TestDeadLetterRetryWithManyDependenciesSplitsCommands(t *testing.T) {
 	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, a *testAPI) {
 		const n = 11

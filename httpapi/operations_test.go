@@ -120,9 +120,9 @@ func TestOperationsBadInput(t *testing.T) {
 	})
 }
 
-// TestLargeRetryStartsOperation checks that retrying more than MaxInlineDeadLetters jobs starts
+// TestLargeDeadLetterRetryStartsOperation checks that retrying more than MaxInlineDeadLetters jobs starts
 // a background operation.
-func TestLargeRetryStartsOperation(t *testing.T) {
+func TestLargeDeadLetterRetryStartsOperation(t *testing.T) {
 	testenv.SkipIfShort(t)
 	withAPI(t, func(t *testing.T, b *testAPI) {
 		for range operationapi.MaxInlineDeadLetters + 1 {

@@ -205,7 +205,7 @@ func TestRepeatedRequestAfterJobDeletion(t *testing.T) {
 	})
 }
 
-// TestRepeatedDeadLetterRequest interrupts a retry partway through, and then repeats it.
+// TestRepeatedDeadLetterRequest interrupts a request to retry dead letters, and then resends it.
 func TestRepeatedDeadLetterRequest(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)

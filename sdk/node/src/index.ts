@@ -10,7 +10,7 @@ export type { PutOptions, ReasonOptions, UpdateOptions } from "./client/api.js";
 export type { JobHandle, StoredResult, TaskJob } from "./client/job-handle.js";
 export type { Artifacts, UploadOptions } from "./client/artifacts.js";
 export type { Batches, FromAttempt } from "./client/batches.js";
-export type { DeadLetterSelection, DeadLetters, PurgeOptions, DeadLetterRetryOptions } from "./client/dead-letters.js";
+export type { DeadLetterRetryOptions, DeadLetterSelection, DeadLetters, PurgeOptions } from "./client/dead-letters.js";
 export type { Queues, RetentionPolicy } from "./client/queues.js";
 export type { RunFilter, Runs } from "./client/runs.js";
 export type { MergePatch, ScheduleFilter, Schedules } from "./client/schedules.js";

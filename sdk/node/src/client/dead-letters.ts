@@ -51,7 +51,7 @@ export class DeadLetters {
 	 */
 	async retry(selection: DeadLetterSelection, options: DeadLetterRetryOptions = {}): Promise<DeadLetterResult> {
 		if (options.payload instanceof Uint8Array) {
-			throw new TypeError("retry cannot set a binary payload: pass a JSON value, or submit a new job");
+			throw new TypeError("deadLetters.retry cannot set a binary payload: pass a JSON value, or submit a new job");
 		}
 		return this.#apply("retry", selection, options);
 	}
