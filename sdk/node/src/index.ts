@@ -30,7 +30,7 @@ export { Agent, type HandlerOptions, type ModuleLocation, type RunOptions } from
 export { JobError, Snooze, StopError, type StopReason } from "./agent/outcomes.js";
 export { RunningJob, type JobDetails, type Level } from "./agent/host/job.js";
 export type { Handler, HandlerOf, Middleware } from "./agent/host/handlers.js";
-export { onError, onWorkerExit } from "./agent/host/hooks.js";
+export { onError, onWorkerExit, useSentry } from "./agent/host/hooks.js";
 export { ChildError, type ChildResult, type ChildStepOptions, type MapOptions, type Settled } from "./agent/host/children.js";
 export { NoSignalError, StepError, type SleepOptions, type WaitOptions } from "./agent/host/steps.js";
 export type { AgentHooks, AgentOptions } from "./agent/options.js";

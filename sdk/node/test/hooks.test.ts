@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { execFile } from "node:child_process";
 import { it } from "node:test";
 import { promisify } from "node:util";
 
+import { Agent, Client, useSentry } from "orrery";
 import { startTestNode } from "orrery/testing";
 
 import { binary } from "./cluster.js";
@@ -33,3 +35,19 @@ for (const [type, want] of Object.entries({ function: failure + exit, module: fa
 		assert.match(stderr, /onWorkerExit hook failed: Error: broken/);
 	});
 }
+
+it("reports each error in the Sentry scope of its own job", async () => {
+	const scope = new AsyncLocalStorage<unknown[]>();
+	const events: unknown[] = [];
+	useSentry({ withIsolationScope: (run) => scope.run([], run), captureException: () => events.push(scope.getStore()), flush() {} });
+	const agent = new Agent({ addrs: node.addr }).handle("scoped", (job) => {
+		scope.getStore()?.push(job.payload);
+		throw new Error("failed");
+	});
+	const running = agent.run();
+	for (const payload of ["ada", "bob"]) {
+		await new Client({ addrs: node.addr }).submitAndWait({ type: "scoped", payload, max_attempts: 1 });
+	}
+	await Promise.all([agent.stop(), running]);
+	assert.deepEqual(events, [["ada"], ["bob"]]);
+});

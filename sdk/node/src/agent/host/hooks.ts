@@ -2,7 +2,14 @@ import type { RunningJob } from "./job.js";
 
 type ErrorHook = (error: unknown, job: RunningJob) => unknown;
 
-const empty = { error: new Set<ErrorHook>(), exit: new Set<() => unknown>(), pending: new Set<Promise<unknown>>() };
+/** The functions of `@sentry/node` that {@link useSentry} calls. */
+interface Sentry {
+	withIsolationScope<T>(run: () => T): T;
+	captureException(error: unknown): unknown;
+	flush(): unknown;
+}
+
+const empty = { sentry: undefined as Sentry | undefined, error: new Set<ErrorHook>(), exit: new Set<() => unknown>(), pending: new Set<Promise<unknown>>() };
 
 // The key is global because a bundled agent and its handler modules may load separate copies of the SDK.
 const key = Symbol.for("orrery.hooks");
@@ -26,6 +33,22 @@ export function onError(hook: ErrorHook): void {
  */
 export function onWorkerExit(hook: () => unknown): void {
 	hooks.exit.add(hook);
+}
+
+/**
+ * Sends the errors that {@link onError} describes to Sentry, and gives each job its own Sentry user, tags
+ * and breadcrumbs. Call it once, with the `@sentry/node` module (version 8 or later).
+ */
+export function useSentry(sentry: Sentry): void {
+	hooks.sentry = sentry;
+	onError((error) => {
+		sentry.captureException(error);
+		return sentry.flush();
+	});
+}
+
+export function withSentryScope<T>(run: () => T): T {
+	return hooks.sentry ? hooks.sentry.withIsolationScope(run) : run();
 }
 
 export function runErrorHooks(error: unknown, job: RunningJob): void {

@@ -7,7 +7,7 @@ import type { Outcome, StopReason } from "../outcomes.js";
 import { Peer, type PeerMessage } from "../peer.js";
 import { Execution, type Environment } from "./execution.js";
 import type { Handler } from "./handlers.js";
-import { runErrorHooks } from "./hooks.js";
+import { runErrorHooks, withSentryScope } from "./hooks.js";
 
 export interface HostConfig {
 	clock: LeaseClock;
@@ -104,7 +104,7 @@ export class Host implements ToHost, Environment {
 				this.core.notify("started", key);
 			}
 			this.config.onStart?.(key, execution.assignment.lease);
-			const run = () => execution.run(this.handlers.get((dispatch ?? call!).type)!);
+			const run = () => withSentryScope(() => execution.run(this.handlers.get((dispatch ?? call!).type)!));
 			completion.outcome = await (tracing.hooks?.process(execution.assignment, run) ?? run());
 			completion.stopped = execution.stopCause && true;
 			completion.abandoned = (dispatch && mayAbandonWork(completion.outcome)) || undefined;
