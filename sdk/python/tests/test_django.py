@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Iterator
 from datetime import datetime, timezone
 from json import JSONDecodeError
@@ -10,6 +11,7 @@ import django
 import pytest
 from asgiref.sync import async_to_sync
 from django.core.exceptions import ImproperlyConfigured
+from django.core.management import call_command
 from django.db import connection, connections, transaction
 from django.tasks.exceptions import TaskResultDoesNotExist
 from django.test import TestCase, override_settings
@@ -158,3 +160,9 @@ def test_tasks_backend_sends_signals(orrery_jobs: JobRecorder, caplog: pytest.Lo
         orrery_jobs.run()
     events = [record.message.split("=")[-1] for record in caplog.records if record.name == "django.tasks"]
     assert (events, parse.get_result(result.id).return_value) == (["default", "RUNNING", "SUCCESSFUL"], 7)
+
+
+def test_worker_removes_the_duplicate_console_handler(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("orrery._tasks.command.run", lambda *_: None)
+    call_command("orrery_worker")
+    assert [handler.name for handler in logging.getLogger("django").handlers] == ["mail_admins"]

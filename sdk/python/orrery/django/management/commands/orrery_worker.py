@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import argparse
+import logging
 from typing import Any
 
+from django.conf import settings
 from django.core.management.base import BaseCommand
 
 from orrery._tasks import command
@@ -21,4 +23,8 @@ class Command(BaseCommand):
         command.add_flags(parser)
 
     def handle(self, *args: str, **options: Any) -> None:
+        if not settings.LOGGING:
+            # The worker prints every record, so Django's default console handler would print duplicates.
+            logger = logging.getLogger("django")
+            logger.handlers = [handler for handler in logger.handlers if handler.name != "console"]
         command.run(lambda: app, options)
