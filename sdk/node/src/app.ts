@@ -64,6 +64,9 @@ export class App {
 	 * The schedules belong to the resource set `<appName>.schedules`.
 	 */
 	async applySchedules(client: Client, appName: string): Promise<ScheduleChange[]> {
+		if (!appName) {
+			throw new TypeError('the app name is missing; pass a name that only this app uses, such as "shop"');
+		}
 		if (this.#schedules.size === 0) {
 			throw new Error("the app declares no schedules; to delete the last one, run `orrery schedule rm NAME`");
 		}

@@ -108,6 +108,7 @@ it("stores an app's schedules, and deletes those that it no longer declares", as
 	assert.deepEqual(await apply(["a", "b"]), ["create a", "create b"]);
 	const files = [{ path: "limits.yaml", content: "{kind: limit, name: smtp, concurrency: 5}" }];
 	await client.request("POST", "/v1/apply", { body: { files, set: "shop", prune: true } });
+	await assert.rejects(new App().applySchedules(client, undefined as never), /app name is missing/);
 	await client.schedules.pause("a");
 	assert.deepEqual(await apply(["a"], 2), ["delete b", "update a"]);
 	assert.deepEqual(await apply(["a"], 2), []);

@@ -46,6 +46,8 @@ def test_schedules_follow_the_code(orrery_client: orrery.Client) -> None:
             app.schedule(name, "@daily", add.options(timeout=5), {"x": x}, timezone="Europe/Berlin")
         return {change["name"]: change["action"] for change in app.apply_schedules(app_name)}
 
+    with pytest.raises(ValueError, match="app name is missing"):
+        deploy("", unnamed=1)
     deploy("other", foreign=1)
     deploy("shop", same=1, paused=1, removed=1)
     files = [{"path": "limits.yaml", "content": "{kind: limit, name: smtp, concurrency: 5}"}]

@@ -214,10 +214,12 @@ class App:
 
         Raises:
             TypeError: A schedule's arguments do not match its task.
-            ValueError: The app declares no schedules.
+            ValueError: The name is empty, or the app declares no schedules.
             orrery.Error: The request failed. If a schedule is invalid, nothing changes.
         """
         _ = self.tasks  # a framework integration imports its task modules here
+        if not app_name:
+            raise ValueError('the app name is missing; pass a name that only this app uses, such as "shop"')
         if not self._schedules:
             raise ValueError("the app declares no schedules; to delete the last one, run `orrery schedule rm NAME`")
         files = [{"path": name, "content": _text.encode_json(get()).decode()} for name, get in self._schedules.items()]
