@@ -11,6 +11,8 @@ func TestGuesses(t *testing.T) {
 	for line, want := range map[string]string{
 		"enqueue mail --payload 1":          "`orrery job submit`?",
 		"dlq --help":                        "`orrery dead`?",
+		"purge":                             "`orrery job cancel --filter",
+		"purge -Q mail":                     "`orrery job cancel --filter",
 		"watch 7":                           "`orrery job watch`?",
 		"get jobs":                          "`orrery job ls`?",
 		"get worker a":                      "`orrery agent show`?",

@@ -38,7 +38,7 @@ pause: stop disable suspend
 retry: redrive rerun replay requeue restart
 rollback: undo
 rm: remove
-delete: remove purge clean
+delete: remove clean
 purge: rm delete remove clean clear
 revoke: rm delete remove
 remove: rm delete leave
@@ -83,6 +83,8 @@ failed: failure error
 cancelled: revoked
 `
 
+const purgeAdvice = "cancel the waiting jobs with `orrery job cancel --filter 'queue=NAME&state=pending,scheduled'`"
+
 // advice holds the hints for mistakes that a synonym cannot correct, keyed by the words that the user typed.
 var advice = map[string]string{
 	"agents":                 "did you mean `orrery agent ls`?",
@@ -91,7 +93,9 @@ var advice = map[string]string{
 	"settings ls":            "`orrery settings` lists the settings",
 	"settings get":           "`orrery settings` lists the settings",
 	"queue create":           "a queue is created by its first job: `orrery job submit TYPE --queue NAME`",
-	"queue purge":            "cancel the waiting jobs with `orrery job cancel --filter 'queue=NAME&state=pending,scheduled'`",
+	"queue purge":            purgeAdvice,
+	"purge":                  purgeAdvice,
+	"job purge":              purgeAdvice,
 	"job ls --state dead":    "list the dead-letter queue with `orrery dead ls`, or use --state failed,timed_out",
 	"job submit --retries":   "use --max-attempts, which also counts the first attempt",
 	"job submit --type":      "the job type is an argument: `orrery job submit TYPE`",
