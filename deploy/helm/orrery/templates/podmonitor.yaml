@@ -10,6 +10,9 @@ spec:
 
 {{- $monitor := .Values.podMonitor }}
 {{- if $monitor.enabled }}
+{{- if eq $monitor.tokenSecret .Values.server.keysSecret }}
+  {{- fail (printf "podMonitor.tokenSecret is %s, which holds the administrator's token; create a separate Secret for metrics" $monitor.tokenSecret) }}
+{{- end }}
 {{- $server := include "orrery.server" . | fromYaml }}
 {{ include "orrery.podMonitor" $server }}
   podMetricsEndpoints:
