@@ -41,12 +41,10 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        destination: [image, chart, pypi, npm, github]
+        destination: [image, chart, pypi, npm]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     environment: release
-    permissions:
-      contents: write
     steps:
       - uses: actions/checkout@v4
         with: {persist-credentials: false}
@@ -73,5 +71,22 @@ jobs:
           npm config set "${registry#*:}:_authToken" "$TOKEN"
       - run: scripts/release/publish.sh --upload ${{ matrix.destination }}
         env:
-          GH_TOKEN: ${{ matrix.destination == 'github' && github.token || '' }}
           TWINE_PASSWORD: ${{ matrix.destination == 'pypi' && secrets.PYPI_TOKEN || '' }}
+
+  # Only this job can write to the repository.
+  publish-github:
+    if: github.event_name == 'push'
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    environment: release
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v4
+        with: {persist-credentials: false}
+      - uses: actions/download-artifact@v4
+        with: {name: dist, path: dist}
+      - run: scripts/release/publish.sh --upload github
+        env:
+          GH_TOKEN: ${{ github.token }}
