@@ -27,7 +27,8 @@ func TestWatchdogChild(t *testing.T) {
 	if mode == "" {
 		t.Skip("runs as a child of TestWatchdog only")
 	}
-	n, disk, ended := startWithFaultyLog(t, Config{WatchdogTimeout: childWatchdogTimeout, LogWriteTimeout: time.Hour})
+	cfg := Config{WatchdogTimeout: childWatchdogTimeout, LogWriteTimeout: childWatchdogTimeout}
+	n, disk, ended := startWithFaultyLog(t, cfg)
 	if _, err := n.Propose(t.Context(), newSubmitItem("1")); err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +52,7 @@ func TestWatchdogChild(t *testing.T) {
 		disk.writeGate.Store(&hold)
 		go func() { _, _ = n.Propose(t.Context(), newSubmitItem("2")) }()
 		signalReady()
-		<-ended // blocks until the process is killed
+		time.Sleep(time.Hour) // the write times out, and the process fails to exit
 	case "failed":
 		n.lifecycle.fail(errors.New("fatal error"))
 		<-ended
@@ -64,7 +65,7 @@ func TestWatchdogChild(t *testing.T) {
 		}
 		// Start a second node in this process. The watchdog timer of the first node, which has
 		// stopped, must not kill the process.
-		n, _, _ = startWithFaultyLog(t, Config{WatchdogTimeout: childWatchdogTimeout, LogWriteTimeout: time.Hour})
+		n, _, _ = startWithFaultyLog(t, cfg)
 		fallthrough
 	case "healthy":
 		// Run for longer than the watchdog timeout, both before and after the node is closed.
