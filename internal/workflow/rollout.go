@@ -208,7 +208,7 @@ func (ev *evaluator) pauseOverBudget(s *step) {
 func (ev *evaluator) advanceGate(s *step, stop stopRequest) bool {
 	switch list := ev.advanceLists(s.gate(), stop); {
 	case list.open: // the gate is still running
-	case list.failure != nil && isFailedRollback(ev.stepState(s).Error): // no step may handle this error
+	case (list.failure != nil || list.stopped) && isFailedRollback(ev.stepState(s).Error): // no step may handle this error
 		ev.failStep(s, job.StepFailed, ev.stepState(s).Error)
 	case list.failure != nil:
 		ev.failStep(s, job.StepFailed, list.failure.Error)

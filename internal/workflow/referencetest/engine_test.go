@@ -87,9 +87,9 @@ func TestEngineAgreesWithReference(t *testing.T) {
 	}
 }
 
-// In these programs, a rollout's gate fails after the rollback of one of its targets has failed.
+// In these programs, a rollout's gate fails or is stopped after the rollback of one of its targets has failed.
 func TestFailedGateDoesNotHideFailedRollback(t *testing.T) {
-	for _, seed := range []uint64{86087, 94258} {
+	for _, seed := range []uint64{60239, 86087, 94258} {
 		p := referencetest.Generate(seed)
 		got, err := runOnEngine(p)
 		if verdict, want := referencetest.CheckTrace(p, got, searchTries); err != nil || verdict != referencetest.Legal {
