@@ -21,6 +21,9 @@ import (
 type node struct {
 	*simtest.Node
 	process atomic.Pointer[nodeProcess] // nil while the node is down
+	// crashing is set while Crash shuts down the server. A standalone node may still commit entries
+	// then, but Crash discards them.
+	crashing atomic.Bool
 }
 
 // nodeProcess gives access to the internals of a running server.
@@ -60,7 +63,7 @@ func (e *episode) addNode() *node {
 	n.Overrides.NewNode = func(cfg cluster.Config) (*cluster.Node, error) {
 		machine := cfg.Machine.(*fsm.Machine)
 		if e.log != nil {
-			cfg.Machine = recordingMachine{machine, e.log}
+			cfg.Machine = recordingMachine{machine, e.log, n}
 		}
 		cfg.OnLeadership = e.suspendable(cfg.OnLeadership)
 		cfg.TrailingLogs = 8 // a lagging follower soon needs a snapshot
@@ -119,7 +122,10 @@ func (e *episode) injectFault(o operation) {
 		n.stop()
 	case doCrash:
 		n.process.Store(nil)
+		synctest.Wait()
+		n.crashing.Store(true)
 		n.Crash()
+		n.crashing.Store(false)
 	}
 	if len(e.running()) == 0 {
 		e.heal()

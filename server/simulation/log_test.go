@@ -92,7 +92,8 @@ const commitLatency = time.Millisecond
 // recordingMachine is a node's state machine. It reports every entry and restore to the log.
 type recordingMachine struct {
 	*fsm.Machine
-	log *recordedLog
+	log  *recordedLog
+	node *node
 }
 
 func (m recordingMachine) Apply(entries []fsm.Entry) (results [][]command.Result, err error) {
@@ -104,7 +105,9 @@ func (m recordingMachine) Apply(entries []fsm.Entry) (results [][]command.Result
 		}
 		r := &logRecord{Index: entry.Index, Term: entry.Term, Data: slices.Clone(entry.Data)}
 		r.applyOutcome, err = applyLogRecord(m.Machine, r)
-		m.log.observe(m.Machine, r)
+		if !m.node.crashing.Load() {
+			m.log.observe(m.Machine, r)
+		}
 		if err != nil {
 			m.log.failTest("apply entry %d: %v", r.Index, err)
 			return nil, err
