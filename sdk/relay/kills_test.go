@@ -29,7 +29,7 @@ func TestKillsYieldExactlyOneJobPerMessage(t *testing.T) {
 func TestMutantsAreDetected(t *testing.T) {
 	requireEnv(t, "ORRERY_TEST_LONG")
 	const ackEarly = `for _, m := range batch { m.outcome = accepted }
-		_ = src.Settle(ctx, batch)
+		if err := src.Settle(ctx, batch); err != nil { return err }
 		for _, m := range batch { m.outcome = pending }
 		if r.deliver(ctx, batch); true { return nil }`
 	for _, mutant := range []struct {
