@@ -43,7 +43,7 @@ func TestLargeArtifact(t *testing.T) {
 	follower.Kill()
 	follower.dataDir = newDataDir(t)
 	follower.spawn(withJoin(nodes...), withBootstrapExpect(3), withTunedGC)
-	follower.waitForOutput("snapshot received")
+	follower.waitForOutput("snapshot installed")
 	c.eventually("ready after the replacement", follower.probeReadyz)
 	follower.checkServesArtifact(digest)
 
