@@ -181,7 +181,7 @@ func (x *searchIndex) phraseScore(phrases [][]string, values map[string]float64)
 func (x *searchIndex) queryTerms(query string) []string {
 	var subject []string
 	migrating := migrationPattern().MatchString(query)
-	for _, word := range words(labelPattern().ReplaceAllString(query, "")) {
+	for _, word := range words(query) {
 		if !migrating && slices.Contains(products, strings.ToLower(word)) {
 			continue
 		}
@@ -194,11 +194,7 @@ func (x *searchIndex) queryTerms(query string) []string {
 	if len(terms) == 0 {
 		terms = x.terms(query)
 	}
-	terms = terms[:min(len(terms), maxQueryTerms)]
-	for i, term := range terms {
-		terms[i] = x.correctSpelling(term)
-	}
-	return terms
+	return terms[:min(len(terms), maxQueryTerms)]
 }
 
 // rank returns the sections that match any of the terms, best first.
@@ -290,21 +286,4 @@ func (x *searchIndex) snippet(text string, terms []string) []snippetPart {
 		}
 	}
 	return append(parts, snippetPart{text: text[end:]})
-}
-
-// correctSpelling replaces a long term that no page contains with the most common term that is one
-// edit away, if there is one.
-func (x *searchIndex) correctSpelling(term string) string {
-	const minLength = 6
-	if len(term) < minLength || x.postings[term] != nil || x.synonyms[term] != nil {
-		return term
-	}
-	best := term
-	for known, postings := range x.postings {
-		better := cmp.Or(len(postings)-len(x.postings[best]), strings.Compare(best, known)) > 0
-		if better && strings.HasPrefix(known, term[:2]) && textutil.EditDistance(term, known) == 1 {
-			best = known
-		}
-	}
-	return best
 }

@@ -74,7 +74,6 @@ func TestSearchFindsStandardTerms(t *testing.T) {
 		"prevent duplicate jobs": "guides/deduplication",
 		"systemd":                "operations/systemd",
 		"prometheus":             "operations/prometheus",
-		"promethus":              "operations/prometheus",
 		"quorum":                 "operations/high-availability",
 		"high availability":      "operations/high-availability",
 	} {

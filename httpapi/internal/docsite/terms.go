@@ -27,8 +27,6 @@ var products = strings.Fields(`agenda airflow ansible argo asynq bull bullmq cel
 	kestra oban orrery river rq rundeck salt sidekiq temporal`)
 
 var (
-	// labelPattern matches labels in the title of a support request, such as "[Question]".
-	labelPattern     = lazyregexp.New(`(?i)^\[[^]]*\]|^(feat|idea|docs)\S*:|(feature|enhancement|documentation) request|(add|provide) (an? |the )?(support|ability|capability|option|way)\b`)
 	migrationPattern = lazyregexp.New(`(?i)\b(migrat|switch|compar|equivalent|alternative|vs\b)`)
 	camelCasePattern = lazyregexp.New(`(\p{Ll})(\p{Lu})`)
 )
