@@ -62,7 +62,8 @@ func Observe(fn func(ctx context.Context, j *RawJob, o HandlerOutcome)) Middlewa
 }
 
 // LogTo returns middleware that writes one record to log after each handler finishes. The level is
-// warn if the attempt failed or timed out, and info otherwise.
+// warn if the attempt failed or timed out, and info otherwise. If the job has secrets, the record omits
+// the error's message.
 func LogTo(log *slog.Logger) Middleware {
 	return Observe(func(ctx context.Context, j *RawJob, o HandlerOutcome) {
 		level := slog.LevelInfo
@@ -70,7 +71,9 @@ func LogTo(log *slog.Logger) Middleware {
 		if !j.IsCall() {
 			attrs = append(attrs, slog.Int64("job_id", int64(j.ID)), slog.Int("attempt", j.Attempt))
 		}
-		if o.Err != nil {
+		if o.Err != nil && j.secrets != nil {
+			attrs = append(attrs, slog.String("error", "*** (may contain a secret; see `orrery job show`)"))
+		} else if o.Err != nil {
 			attrs = append(attrs, slog.Any("error", o.Err))
 		}
 		if o.ErrorKind != "" {

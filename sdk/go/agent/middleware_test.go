@@ -83,4 +83,9 @@ level=WARN msg="handler finished" type=mail outcome=failed job_id=7 attempt=2 er
 	if out.String() != want {
 		t.Errorf("got\n%s", out.String())
 	}
+	leak := func(_ context.Context, j *RawJob) (any, error) { return nil, errors.New(j.Secret("KEY")) }
+	_, _ = mw(leak)(t.Context(), &RawJob{secrets: &map[string]string{"KEY": "hunter2"}})
+	if strings.Contains(out.String(), "hunter2") {
+		t.Errorf("the log contains a secret:\n%s", out.String())
+	}
 }

@@ -13,10 +13,10 @@ const node = await startTestNode({ binary: binary() });
 
 const program = `
 	import { Agent, Client } from ${JSON.stringify(import.meta.resolve("orrery"))};
-	const [type, addrs, url] = process.argv.slice(1);
+	const [type, addrs, url, ...secrets] = process.argv.slice(1);
 	const agent = new Agent({ addrs, slots: 1, stopGrace: 60_000 });
 	agent.handle(type, type === "module" ? url : (await import(url)).default);
-	new Client({ addrs }).submitAndWait({ type, retry: { initial: 1 } }).then(() => agent.stop());
+	new Client({ addrs }).submitAndWait({ type, secrets, max_attempts: 2, retry: { initial: 1 } }).then(() => agent.stop());
 	await agent.run();
 	process.exit();
 `;
@@ -33,6 +33,14 @@ for (const [type, want] of Object.entries({ function: failure + exit, module: fa
 		assert.match(stderr, /orrery: connected to http/);
 		assert.deepEqual(stderr.match(/(?<=orrery: job \d+ ).*/g), [`(${type}) failed on attempt 1: too far`]);
 		assert.match(stderr, /onWorkerExit hook failed: Error: broken/);
+	});
+
+	it(`keeps the secrets of a ${type} handler out of the log and Sentry`, async () => {
+		await node.client.request("PUT", "/v1/secrets/KEY", { body: { value: "hunter2" } });
+		const args = ["--input-type=module", "-e", program, type, node.addr, import.meta.resolve("./secrets-handler.js"), "KEY"];
+		const { stderr } = await promisify(execFile)(process.execPath, args);
+		assert.doesNotMatch(stderr, /hunter2/);
+		assert.match(stderr, /event .*RangeError.*\n +at .*leak/);
 	});
 }
 

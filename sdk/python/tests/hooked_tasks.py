@@ -37,3 +37,12 @@ def fail(leave_thread: bool = False) -> None:
 async def fail_async() -> None:
     sentry_sdk.add_breadcrumb(category="job")
     raise ValueError
+
+
+@app.task(name="leak")
+def leak(seconds: int) -> None:
+    password = leak.current_job().secrets["KEY"]
+    try:
+        time.sleep(seconds)
+    finally:
+        raise KeyError(password) from ValueError(password)

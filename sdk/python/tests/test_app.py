@@ -112,6 +112,18 @@ def test_exiting_workers_flush_logs_and_sentry(
         assert [crumb["category"] for crumb in event["breadcrumbs"]["values"]].count("job") == 1
 
 
+def test_secrets_stay_out_of_the_log_and_sentry(
+    orrery_node: str, orrery_client: orrery.Client, sentry_events: list[Any], capfd: pytest.CaptureFixture[str]
+) -> None:
+    orrery_client.request("PUT", "/v1/secrets/KEY", {"value": "hunter2"})
+    with temporary_worker("hooked_tasks", orrery_node, ["--slots=1"]):
+        for seconds, timeout in (0, TIMEOUT), (600, 0.2):  # the main process logs a timeout
+            job = orrery.Submission("leak", {"seconds": seconds}, secrets=["KEY"], timeout=timeout, max_attempts=1)
+            orrery_client.run(job)
+    for text in capfd.readouterr().err, json.dumps(sentry_events):
+        assert "hunter2" not in text and "raise KeyError(password)" in text
+
+
 def test_exit_hooks_run_in_reverse_without_isolation(orrery_node: str) -> None:
     agent, calls = orrery.Agent(), list[int]()
     agent.on_worker_exit(lambda: calls.append(1))

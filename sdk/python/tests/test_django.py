@@ -162,6 +162,16 @@ def test_tasks_backend_sends_signals(orrery_jobs: JobRecorder, caplog: pytest.Lo
     assert (events, parse.get_result(result.id).return_value) == (["default", "RUNNING", "SUCCESSFUL"], 7)
 
 
+def test_django_logs_no_exception_of_a_job_with_secrets(
+    orrery_app: orrery.App, caplog: pytest.LogCaptureFixture
+) -> None:
+    task = orrery_app.tasks["django_project.tasks.parse"]
+    for secrets in {}, {"KEY": "hunter2"}:
+        caplog.clear()
+        run_handler(task, {"args": [[]], "kwargs": {}}, secrets=secrets)
+        assert ("IndexError" in caplog.text) == (not secrets)
+
+
 def test_worker_removes_the_duplicate_console_handler(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("orrery._tasks.command.run", lambda *_: None)
     call_command("orrery_worker")

@@ -17,6 +17,7 @@ import { Host } from "./host/host.js";
 import type { CoreConfig, Modules, ToApplication, ToCore } from "./messages.js";
 import { checkName, optionNames, resolveOptions, type AgentOptions, type Settings } from "./options.js";
 import { describe } from "./outcomes.js";
+import { loggable } from "./secrets.js";
 import { Peer, unbatched } from "./peer.js";
 
 /** A file URL, or a path that is absolute or relative to the working directory. */
@@ -261,7 +262,7 @@ export class Agent {
 			process.off("SIGTERM", interrupt).off("SIGINT", interrupt);
 			this.close();
 		};
-		const logRejection = (error: unknown) => this.#callbacks.log("warn", `unhandled promise rejection; check for a missing await: ${describe(error)}`);
+		const logRejection = (error: unknown) => this.#callbacks.log("warn", `unhandled promise rejection; check for a missing await: ${describe(loggable(error))}`);
 		signal?.addEventListener("abort", stop);
 		if (signal?.aborted) {
 			stop();

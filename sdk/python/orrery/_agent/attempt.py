@@ -27,6 +27,7 @@ class AttemptState:
         self.id: int = dispatch["job"]
         self.type: str = dispatch["type"]
         self.fence: int = dispatch["fence"]
+        self.has_secrets = bool(dispatch.get("secrets"))
         self.key = {"job": self.id, "fence": self.fence}
         self.lease = ms_to_seconds(dispatch.get("lease_ms"))  # the job's own lease in seconds, or 0 if none
         self.phase = Phase.QUEUED

@@ -10,6 +10,9 @@ from .. import _text
 MAX_MESSAGE = 8 << 10
 _MAX_STACK = 32 << 10
 
+# Logged instead of the error message of a job that has secrets. Only nodes can mask a secret in all its encodings.
+HIDDEN_MESSAGE = "*** (may contain a secret; see `orrery job show`)"
+
 
 def message(error: BaseException) -> str:
     """Returns an exception's message, or its class name if it has no readable message."""

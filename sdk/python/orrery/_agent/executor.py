@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from ..outcomes import StopReason
-from . import clock, result
+from . import clock, describe, result
 from .attempt import AttemptState, Phase
 from .attempt_registry import AttemptRegistry
 from .attempt_sink import AttemptSink
@@ -177,8 +177,8 @@ class Executor:
         else:
             logged_by_worker = outcome is attempt.run.outcome and attempt.run.stop_cause is None
             if outcome.failure_kind() and not logged_by_worker:
-                error = outcome.fields["error"]
-                log.error("job %d (%s) failed: %s: %s", attempt.id, attempt.type, error["kind"], error["message"])
+                text = describe.HIDDEN_MESSAGE if attempt.has_secrets else outcome.fields["error"]["message"]
+                log.error("job %d (%s) failed: %s: %s", attempt.id, attempt.type, outcome.failure_kind(), text)
             if attempt.run.started_at is not None:
                 outcome.fields["running_us"] = max(1, int((clock.now() - attempt.run.started_at) * 1e6))
             if attempt.log_buffer.seq:

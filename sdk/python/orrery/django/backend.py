@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import logging
 import math
 import re
 import traceback
@@ -17,13 +18,22 @@ from django.utils import timezone
 from django.utils.json import normalize_json
 
 from ..errors import Invalid, NotFound
-from ..job import BlockingJob
+from ..job import BlockingJob, _current_job
 from ..outcomes import Snooze
 from ..records import FailureRecord, JobRecord
 from ._app import app
 
 # The declared tasks, by job type. A job can never name any other function.
 _tasks: dict[str, Task] = {}
+
+
+def _is_safe_to_log(record: logging.LogRecord) -> bool:
+    """Rejects Django's record of an exception that may contain a secret. The worker logs that failure itself."""
+    job = _current_job.get()
+    return not (record.exc_info and job and job.secrets)
+
+
+logging.getLogger("django.tasks").addFilter(_is_safe_to_log)
 
 
 class OrreryBackend(BaseTaskBackend):

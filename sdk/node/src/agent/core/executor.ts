@@ -1,5 +1,6 @@
 import { isFailure, outcomeFromError, type Outcome } from "../outcomes.js";
 import { encodeAttemptMessage, type Dispatch, type AttemptRef, type Message } from "../protocol.js";
+import { hasSecrets, hiddenMessage, noteSecrets } from "../secrets.js";
 import { Attempt, type AttemptOwner } from "./attempt.js";
 import type { Runner } from "./invocation.js";
 import type { Lease } from "./lease.js";
@@ -186,6 +187,7 @@ export class Executor implements AttemptOwner {
 	#start(attempt: Attempt): void {
 		attempt.phase = "running";
 		this.running++;
+		noteSecrets(attempt.dispatch);
 		const startBy = attempt.startDeadline < Infinity ? attempt.startDeadline : undefined;
 		const assignment = { dispatch: attempt.dispatch, lease: this.lease.deadline(attempt.lease), startBy };
 		attempt.invocation.start(this.runners.get(attempt.type)!, assignment, (outcome) => this.#handleFinished(attempt, outcome));
@@ -196,7 +198,8 @@ export class Executor implements AttemptOwner {
 			this.reject(attempt, this.now() > attempt.startDeadline ? missedStartDeadline : "the handler could not be started");
 		}
 		if (isFailure(outcome)) {
-			this.events.warn(`job ${attempt.job} (${attempt.type}) failed on attempt ${attempt.dispatch!.attempt}: ${outcome.error.message}`);
+			const text = hasSecrets(attempt.dispatch) ? `${outcome.error.kind}: ${hiddenMessage}` : outcome.error.message;
+			this.events.warn(`job ${attempt.job} (${attempt.type}) failed on attempt ${attempt.dispatch!.attempt}: ${text}`);
 		}
 		attempt.logBuffer.close();
 		this.running--;

@@ -4,6 +4,7 @@ import type { LeaseClock } from "../clock.js";
 import type { Logger } from "../logger.js";
 import type { CoreConfig, LeaseDeadline } from "../messages.js";
 import type { Failure, StopReason } from "../outcomes.js";
+import { loggable } from "../secrets.js";
 import type { Invocation, Runner } from "./invocation.js";
 import { checkInterval, WorkerProcess } from "./worker-process.js";
 
@@ -141,7 +142,7 @@ export class WorkerPool implements Runner {
 		}
 		// Retry only after a reused worker. If a new worker fails, its replacement would probably fail too.
 		if (worker.reused && worker.neverStarted && !invocation.stopCause) {
-			this.logger.warn(`replacing a worker; check for callbacks that an earlier job left behind: ${error.message}`);
+			this.logger.warn(`replacing a worker; check for callbacks that an earlier job left behind: ${loggable(error.message)}`);
 			this.#queue.unshift(invocation);
 			return;
 		}

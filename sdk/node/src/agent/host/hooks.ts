@@ -1,3 +1,4 @@
+import { hasSecrets, hiddenMessage, loggable, redact } from "../secrets.js";
 import type { RunningJob } from "./job.js";
 
 type ErrorHook = (error: unknown, job: RunningJob) => unknown;
@@ -38,11 +39,12 @@ export function onWorkerExit(hook: () => unknown): void {
 /**
  * Sends the errors that {@link onError} describes to Sentry, and gives each job its own Sentry user, tags
  * and breadcrumbs. Call it once, with the `@sentry/node` module (version 8 or later).
+ * If the job has secrets, Sentry receives only the error's name and stack frames.
  */
 export function useSentry(sentry: Sentry): void {
 	hooks.sentry = sentry;
-	onError((error) => {
-		sentry.captureException(error);
+	onError((error, job) => {
+		sentry.captureException(hasSecrets(job) ? redact(error, hiddenMessage) : error);
 		return sentry.flush();
 	});
 }
@@ -75,6 +77,6 @@ async function guard(name: string, hook: () => unknown): Promise<void> {
 	try {
 		await hook();
 	} catch (error) {
-		console.error(`orrery: an ${name} hook failed:`, error);
+		console.error(`orrery: an ${name} hook failed:`, loggable(error));
 	}
 }

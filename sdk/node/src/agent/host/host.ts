@@ -5,6 +5,7 @@ import type { LeaseClock } from "../clock.js";
 import type { Assignment, Completion, FromHost, FromWorker, LeaseDeadline, Reporter, ToHost } from "../messages.js";
 import type { Outcome, StopReason } from "../outcomes.js";
 import { Peer, type PeerMessage } from "../peer.js";
+import { noteSecrets } from "../secrets.js";
 import { Execution, type Environment } from "./execution.js";
 import type { Handler } from "./handlers.js";
 import { runErrorHooks, withSentryScope } from "./hooks.js";
@@ -57,6 +58,7 @@ export class Host implements ToHost, Environment {
 	}
 
 	run(key: number, assignment: Assignment): void {
+		noteSecrets(assignment.dispatch);
 		const execution = new Execution(assignment, this.#reporter(key), this);
 		this.#executions.set(key, execution);
 		this.#starting++;

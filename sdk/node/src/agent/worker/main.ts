@@ -11,6 +11,7 @@ import { runExitHooks } from "../host/hooks.js";
 import { Host } from "../host/host.js";
 import { workerInputFD, workerOutputFD, type Modules, type WorkerConfig } from "../messages.js";
 import { outcomeFromError } from "../outcomes.js";
+import { loggable } from "../secrets.js";
 import { readPipe } from "./lines.js";
 import { SharedLease } from "./shared-lease.js";
 import { StartGate } from "./start-gate.js";
@@ -54,7 +55,7 @@ async function main(): Promise<void> {
 		process.exit(1);
 	}
 	// The promise may belong to an earlier job, so its rejection must not fail the current one.
-	process.on("unhandledRejection", (error) => console.error("orrery: unhandled promise rejection; check for a missing await:", error));
+	process.on("unhandledRejection", (error) => console.error("orrery: unhandled promise rejection; check for a missing await:", loggable(error)));
 	readPipe(workerInputFD, (batch) => host.receive(batch));
 	host.core.notify("ready");
 }

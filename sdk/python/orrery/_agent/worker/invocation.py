@@ -14,14 +14,15 @@ import logging
 import subprocess
 import sys
 import threading
+import traceback
 from collections.abc import Iterator
 from concurrent.futures import CancelledError, Future, InvalidStateError
 from typing import Any, Protocol
 
 from ... import _tracing
 from ...job import Attempt, BlockingJob, Job, _current_job
-from ...outcomes import Stopped, StopReason
-from .. import channel, clock, result
+from ...outcomes import Failure, Stopped, StopReason
+from .. import channel, clock, describe, result
 from .backend import Backend, current_branch
 from .dispatch import build_job
 from .handlers import Handler
@@ -185,10 +186,15 @@ class Invocation(Backend):
 
     def _log_failure(self, failure: dict[str, Any], error: BaseException | None) -> None:
         """Logs a job's exception in the handler's context, where error reporters such as Sentry capture it."""
-        if "job" in self.message:
-            details = self.message["job"], self.message["type"], failure["kind"], failure["message"]
-            with contextlib.suppress(BaseException):  # a broken logging handler must not discard the outcome
-                logging.getLogger("orrery.agent").error("job %d (%s) failed: %s: %s", *details, exc_info=error)
+        if "job" not in self.message:
+            return
+        with contextlib.suppress(BaseException):  # a broken logging handler must not discard the outcome
+            text = failure["message"]
+            if self.message.get("secrets"):  # the exception's causes and local variables may contain them too
+                frames = "" if error is None else "".join(traceback.format_tb(error.__traceback__))
+                text, error = describe.HIDDEN_MESSAGE, Failure(f"{failure['kind']} in {self.message['type']}\n{frames}")
+            details = self.message["job"], self.message["type"], failure["kind"], text
+            logging.getLogger("orrery.agent").error("job %d (%s) failed: %s: %s", *details, exc_info=error)
 
     async def _linger(self, outcome: result.Outcome | None) -> None:
         """Waits until the handler's leftovers have ended, or no other handler can depend on them.

@@ -1,0 +1,12 @@
+// A handler that puts a secret in its errors. Its Sentry events go to stderr.
+import { setImmediate } from "node:timers/promises";
+
+import { useSentry, type RunningJob } from "orrery";
+
+useSentry({ withIsolationScope: (run) => run(), captureException: (error) => console.error("event", error), flush() {} });
+
+export default async function leak({ secrets }: RunningJob): Promise<void> {
+	void Promise.reject(new Error(secrets.KEY));
+	await setImmediate();
+	throw new RangeError(secrets.KEY, { cause: secrets });
+}
