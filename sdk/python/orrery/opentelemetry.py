@@ -21,21 +21,20 @@ __all__ = ["instrument"]
 # Orrery stores W3C trace contexts, whichever propagators the application has configured.
 _W3C = TraceContextTextMapPropagator()
 
+# Seconds that an exiting worker waits for the exporter.
+_FLUSH_TIMEOUT = 0.5
 
-def instrument(*, flush_timeout: float = 0.5) -> None:
+
+def instrument() -> None:
     """Traces every client and agent in this process with the global tracer provider.
 
-    Call it before the agent starts. Calling it again replaces the options.
-
-    Args:
-        flush_timeout: The number of seconds that a worker process may spend exporting spans before it ends.
+    Call it before the agent starts.
     """
-    _tracing.hooks = _Hooks(flush_timeout)
+    _tracing.hooks = _Hooks()
 
 
 class _Hooks(_tracing.Hooks):
-    def __init__(self, flush_timeout: float) -> None:
-        self._flush_timeout = flush_timeout
+    def __init__(self) -> None:
         self._tracer = trace.get_tracer("orrery")
 
     def inject(self, carrier: dict[str, Any]) -> None:
@@ -63,7 +62,7 @@ class _Hooks(_tracing.Hooks):
             # force_flush ignores its timeout while the exporter retries.
             thread = threading.Thread(target=force_flush, daemon=True)
             contextvars.Context().run(thread.start)  # the thread does not belong to a handler
-            thread.join(self._flush_timeout)
+            thread.join(_FLUSH_TIMEOUT)
 
     def _start(self, operation: str, kind: trace.SpanKind, job: Mapping[str, Any], base: context.Context) -> trace.Span:
         attributes = {

@@ -26,7 +26,8 @@ class FileExporter(SpanExporter):
 provider = TracerProvider()
 provider.add_span_processor(BatchSpanProcessor(FileExporter(), schedule_delay_millis=3_600_000))
 trace.set_tracer_provider(provider)
-orrery.opentelemetry.instrument(flush_timeout=30 if os.environ["SPANS_FILE"] else 0.1)
+orrery.opentelemetry.instrument()
+orrery.opentelemetry._FLUSH_TIMEOUT = 30 if os.environ["SPANS_FILE"] else 0.1
 
 app = orrery.App()
 
