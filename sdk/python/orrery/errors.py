@@ -120,10 +120,13 @@ def error_from_problem(problem: dict[str, Any], status: int = 0, retry_after: fl
         detail += ": " + "; ".join(
             f"{error.get('pointer', '').lstrip('/')} {error.get('detail', '')}".strip() for error in field_errors
         ).replace("?; ", "? ")
+    hint = str(problem.get("hint", ""))
+    if problem.get("code") == "idempotency_key_reused":
+        hint += "; metadata counts too, so an enqueue hook must not add a changing value to a job that has a key"
     return kind(
         detail,
         code=str(problem.get("code", "")),
-        hint=str(problem.get("hint", "")),
+        hint=hint,
         status=status,
         title=str(problem.get("title", "")),
         job=int(problem.get("job") or 0),
