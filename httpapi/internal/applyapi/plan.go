@@ -192,7 +192,8 @@ func (p *plan) save(ctx context.Context, d *document) (err error) {
 		return err
 	}
 	if inOtherSet := owner != "" && owner != p.set; inOtherSet && p.set != "" && !p.request.TakeOver {
-		return conflictf("the set %s manages it; remove it from these files, or use --take-over to move it to %s", p.describeSet(owner), p.set)
+		return conflictf("the set %s manages it; use another name, or move it with `orrery apply -f FILE --set %s --take-over` "+
+			"(if you have no file, copy only this definition from `orrery export`)", p.describeSet(owner), p.request.Set)
 	}
 	if name := omittedRetention(before, d.fields); name != "" {
 		return conflictf("omitting %s would reset it, which can delete stored data; add its current value, or set it to null to reset it", name)
