@@ -1,6 +1,6 @@
 import { spawn, type ChildProcessWithoutNullStreams } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import type { Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -75,7 +75,9 @@ function spawnNode(binary: string, args: readonly string[]) {
 	const dir = mkdtempSync(join(tmpdir(), "orrery-test-"));
 	// The server reads its flags from ORRERY_ variables, which could make it join a real cluster.
 	const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("ORRERY_")));
-	const child = spawn(binary, ["server", "--http", "127.0.0.1:0", "--data", dir, ...args], { env });
+	const keyFile = join(dir, "secrets.key");
+	writeFileSync(keyFile, randomBytes(32).toString("base64"), { mode: 0o600 });
+	const child = spawn(binary, ["server", "--http", "127.0.0.1:0", "--data", join(dir, "data"), "--secrets-key-file", keyFile, ...args], { env });
 	const exited = new Promise((resolve) => child.once("exit", resolve).once("error", resolve));
 	const destroy = () => {
 		child.kill("SIGKILL");
