@@ -107,7 +107,7 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 	flags.IntVar(&cfg.BootstrapExpect, "bootstrap-expect", 0, "bootstrap a new cluster with this `number` of new nodes, including this node; "+
 		"if you set this flag to 1, use it only for the first start, and use --join instead afterward")
 	flags.StringVar(&cfg.ClusterKeyFile, "cluster-key-file", "", "`file` with the cluster key, which must be the same on every node; see \"orrery cluster key\"")
-	flags.DurationVar(&cfg.ElectionTimeout, "election-timeout", 500*time.Millisecond, "how long a follower waits without contact from the leader before it starts an election")
+	flags.DurationVar(&cfg.ElectionTimeout, "election-timeout", time.Second, "how long a follower waits without contact from the leader before it starts an election")
 	flags.Var(flagtypes.ByteSize(&cfg.Memory, memory.MinBudgetBytes), "memory", "memory limit as a `size` such as 512MB; new jobs are rejected near the limit "+
 		"(default: the cgroup limit, or 75% of the machine's memory)")
 	flags.Var(flagtypes.ByteSize(&cfg.DiskReserve, 8<<20), "disk-reserve", "disk space to reserve for finishing accepted work, as a `size` such as 2GB; new work is rejected when "+

@@ -159,7 +159,7 @@ type Config struct {
 	MinVotersAfterCleanup int
 
 	// ElectionTimeout is how long a follower waits for the leader, a candidate for votes, and a leader for
-	// contact with a quorum. Reads do not rely on it. The default is 500ms. A candidate waits longer if
+	// contact with a quorum. Reads do not rely on it. The default is 1s. A candidate waits longer if
 	// the disk is too slow to store the votes in that time.
 	ElectionTimeout time.Duration
 	// LeaderWaitTimeout is how long a call waits for a leader to become available. The default is
@@ -290,7 +290,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	}
 	cfg.Clock = cmp.Or(cfg.Clock, new(wallclock.Clock))
 	cfg.newestSchemaVersion = cmp.Or(cfg.newestSchemaVersion, schema.NewestSupportedVersion)
-	cfg.ElectionTimeout = cmp.Or(cfg.ElectionTimeout, 500*time.Millisecond)
+	cfg.ElectionTimeout = cmp.Or(cfg.ElectionTimeout, time.Second)
 	cfg.MinVotersAfterCleanup = cmp.Or(cfg.MinVotersAfterCleanup, 3)
 	cfg.LeaderWaitTimeout = cmp.Or(cfg.LeaderWaitTimeout, 5*time.Second)
 	cfg.LogWriteTimeout = cmp.Or(cfg.LogWriteTimeout, 5*time.Second)

@@ -1,13 +1,44 @@
 package cluster
 
 import (
+	"context"
+	"crypto/sha256"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/hashicorp/raft"
+
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 )
+
+// runElectionTimer makes a follower start an election as soon as the leader has been silent for the
+// election timeout. The Raft library checks only every one to two timeouts, so it would need up to
+// three. Detecting a failure promptly lets the timeout be long enough to ride out an overload.
+func (n *Node) runElectionTimer(ctx context.Context, r *raft.Raft) {
+	timeout := n.cfg.ElectionTimeout
+	for wait := timeout; n.cfg.Transport != nil && ctxutil.Sleep(ctx, wait); {
+		if wait = timeout - time.Since(r.LastContact()); wait > 0 {
+			continue
+		}
+		wait = timeout
+		if r.State() == raft.Follower {
+			// The library checks immediately whenever its heartbeat timeout is lowered.
+			n.reconfigureRaft(r, func(c *raft.ReloadableConfig) { c.HeartbeatTimeout = timeout })
+			n.reconfigureRaft(r, func(c *raft.ReloadableConfig) { c.HeartbeatTimeout = timeout - time.Nanosecond })
+		}
+	}
+}
+
+// preVoteDelay returns how long a candidate waits before it requests pre-votes for a term. The fixed
+// part is the longest interval between heartbeats. It lets the other followers time out too, because
+// they reject the request until then. The pseudorandom part prevents split votes.
+func preVoteDelay(timeout time.Duration, nodeID string, term uint64) time.Duration {
+	hash := sha256.Sum256(fmt.Append(nil, nodeID, term))
+	return timeout/5 + timeout/2*time.Duration(hash[0])/256
+}
 
 // electionTimeoutWriteFactor sets the minimum election timeout, as a multiple of the time for one
 // write to Raft's stable store.
@@ -45,13 +76,5 @@ func (e *electionTimeoutTuner) observeStableWrite(took time.Duration) {
 			slog.Duration("vote_write", write), slog.Duration("configured", n.cfg.ElectionTimeout), slog.Duration("suggested", timeout.Round(time.Millisecond)))
 	}
 	e.slowDiskWarningLogged = slow
-	// This update can race with Node.takeSnapshot, which also changes Raft's configuration. One of
-	// the two updates may then be lost. That is acceptable, because the next stable-store write or
-	// snapshot repeats the lost update.
-	if conf := r.ReloadableConfig(); conf.ElectionTimeout != timeout {
-		conf.ElectionTimeout = timeout
-		if err := r.ReloadConfig(conf); err != nil {
-			n.log.Error("cannot change the election timeout", obs.Err(err))
-		}
-	}
+	n.reconfigureRaft(r, func(c *raft.ReloadableConfig) { c.ElectionTimeout = timeout })
 }

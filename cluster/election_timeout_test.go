@@ -1,10 +1,12 @@
 package cluster
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
+
 	"github.com/orrery-io/orrery/cluster/logstore"
 )
 
@@ -23,6 +25,36 @@ func (s slowStableStore) Set(key, value []byte) error {
 func (s slowStableStore) SetUint64(key []byte, value uint64) error {
 	time.Sleep(2 * s.fsyncDuration)
 	return s.Backend.SetUint64(key, value)
+}
+
+// A failover takes little more than one election timeout, and a shorter outage causes none.
+func TestElectionTiming(t *testing.T) {
+	t.Parallel()
+	runSynctestCase(t, "default timeout", func(t *testing.T) {
+		c := newMemCluster(t, 3, nil)
+		var failovers []time.Duration
+		for range 9 {
+			leader := c.awaitLeader()
+			term := leader.raft.Load().CurrentTerm()
+			c.setIsolated(leader.cfg.ID, true)
+			time.Sleep(500 * time.Millisecond)
+			c.setIsolated(leader.cfg.ID, false)
+			time.Sleep(3 * time.Second)
+			if now := c.awaitLeader().raft.Load().CurrentTerm(); now != term {
+				t.Fatalf("a short outage changed the term from %d to %d", term, now)
+			}
+
+			start := time.Now()
+			c.setIsolated(leader.cfg.ID, true)
+			c.awaitLeader(leader.cfg.ID)
+			failovers = append(failovers, time.Since(start))
+			c.setIsolated(leader.cfg.ID, false)
+			time.Sleep(3 * time.Second)
+		}
+		if slices.Sort(failovers); failovers[len(failovers)/2] > 1700*time.Millisecond {
+			t.Errorf("failovers took %v, want a median of at most 1.7s", failovers)
+		}
+	})
 }
 
 func TestElectionOnSlowDisks(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/transport"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
@@ -217,6 +218,9 @@ func (g *guardedTransport) RequestPreVote(id raft.ServerID, target raft.ServerAd
 	t, ok := g.Transport.(raft.WithPreVote)
 	if !ok {
 		return fmt.Errorf("%T does not support pre-vote", g.Transport)
+	}
+	if n := g.node; !ctxutil.Sleep(n.runCtx(), preVoteDelay(n.cfg.ElectionTimeout, n.cfg.ID, req.Term)) {
+		return raft.ErrRaftShutdown
 	}
 	return t.RequestPreVote(id, target, req, resp)
 }

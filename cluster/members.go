@@ -43,7 +43,7 @@ func (n *Node) Members(ctx context.Context) (list []api.Member, err error) {
 	timeoutCtx, cancel := context.WithTimeoutCause(ctx, listMembersTimeout, job.ErrNotLeader)
 	defer cancel()
 	var wait time.Duration
-	if len(n.Servers()) > 0 && n.LeaderlessFor() <= 4*n.cfg.ElectionTimeout {
+	if len(n.Servers()) > 0 && n.LeaderlessFor() <= 2*n.cfg.ElectionTimeout {
 		wait = 500 * time.Millisecond // an election may be about to finish
 	}
 	err = n.retryWithLeader(timeoutCtx, wait, func(leader string) error {

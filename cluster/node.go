@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,6 +40,7 @@ type Node struct {
 	divergenceDetector *divergenceDetector
 
 	raft             atomic.Pointer[raft.Raft]         // nil until Run has started Raft
+	raftConfigMu     sync.Mutex                        // held by reconfigureRaft
 	activeLeaderTerm atomic.Uint64                     // this node's term while it is the leader and accepts proposals; zero otherwise
 	voteFloor        atomic.Pointer[logstore.Position] // see vote_floor.go; nil if there is no floor
 	shippedIndex     atomic.Uint64                     // see backup_log.go

@@ -94,6 +94,7 @@ func (n *Node) run(ctx context.Context) error {
 	termDone := make(chan struct{})
 	work.Go(func() { defer close(termDone); n.leaderLoop.run(ctx, r) })
 	work.Go(func() { n.runClockSync(ctx) })
+	work.Go(func() { n.runElectionTimer(ctx, r) })
 	work.Go(func() { n.runSnapshotLoop(ctx, r) })
 	work.Go(func() { n.lifecycle.stallDetector.run(ctx, r) })
 	work.Go(func() { n.membership.RunAnnouncer(ctx, r) })
@@ -144,7 +145,7 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 	conf.LocalID = raft.ServerID(n.cfg.ID)
 	conf.HeartbeatTimeout = n.cfg.ElectionTimeout
 	conf.ElectionTimeout = n.cfg.ElectionTimeout
-	conf.LeaderLeaseTimeout = n.cfg.ElectionTimeout
+	conf.LeaderLeaseTimeout = n.cfg.ElectionTimeout - time.Nanosecond // see runElectionTimer
 	conf.MaxAppendEntries = n.cfg.MaxAppendEntries
 	conf.BatchApplyCh = true
 	conf.NoSnapshotRestoreOnStart = true // the database already contains the snapshot
@@ -165,6 +166,17 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 	n.logStore.MarkRaftStarted()
 	n.raft.Store(r)
 	return r, nil
+}
+
+// reconfigureRaft changes the settings of a running Raft instance. It is safe for concurrent use.
+func (n *Node) reconfigureRaft(r *raft.Raft, change func(*raft.ReloadableConfig)) {
+	n.raftConfigMu.Lock()
+	defer n.raftConfigMu.Unlock()
+	conf := r.ReloadableConfig()
+	change(&conf)
+	if err := r.ReloadConfig(conf); err != nil {
+		n.log.Error("cannot change Raft's settings", obs.Err(err))
+	}
 }
 
 // electSelfIfSoleVoter makes a standalone node the leader without waiting for the heartbeat
@@ -222,16 +234,13 @@ func (n *Node) Snapshot(context.Context) (index uint64, err error) {
 func (n *Node) takeSnapshot(r *raft.Raft) error {
 	n.refreshShippedIndex()
 	size, entries := n.logStore.TakeWriteCounters()
-	conf := r.ReloadableConfig()
-	conf.TrailingLogs = singleNodeTrailingLogs
+	trailing := uint64(singleNodeTrailingLogs)
 	if len(r.GetConfiguration().Configuration().Servers) > 1 {
-		conf.TrailingLogs = n.cfg.TrailingLogs
+		trailing = n.cfg.TrailingLogs
 	}
 	average := max(size/max(entries, 1), 1)
-	conf.TrailingLogs = min(conf.TrailingLogs, max(minTrailingLogs, uint64(n.cfg.SnapshotThresholdBytes/2/average))) //nolint:gosec // positive
-	if err := r.ReloadConfig(conf); err != nil {
-		return err
-	}
+	trailing = min(trailing, max(minTrailingLogs, uint64(n.cfg.SnapshotThresholdBytes/2/average))) //nolint:gosec // positive
+	n.reconfigureRaft(r, func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing })
 	err := r.Snapshot().Error()
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) || errors.Is(err, raft.ErrRaftShutdown) {
 		return nil

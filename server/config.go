@@ -77,7 +77,7 @@ type Config struct {
 	// required if Cluster is set.
 	ClusterKeyFile string
 	// ElectionTimeout is how long a follower waits without contact from the leader before it starts
-	// an election. Zero means 500ms.
+	// an election. Zero means 1s.
 	ElectionTimeout time.Duration
 	// BackupEvery is the interval between automatic local backups. Zero means 24h, and a negative
 	// value disables them. BackupKeep is the number of backups to keep. Zero means 3.

@@ -24,7 +24,7 @@ var (
 	fleetSize            = flag.Int("fleet-size", 30_000, "number of agents in TestNodeLossExpiresNoLease")
 	fleetNodes           = flag.Int("fleet-nodes", 3, "number of nodes in TestNodeLossExpiresNoLease")
 	fleetMemory          = flag.Int64("fleet-memory", 2, "each node's memory budget in GiB in TestNodeLossExpiresNoLease")
-	fleetElectionTimeout = flag.Duration("fleet-election-timeout", 500*time.Millisecond, "election timeout in TestNodeLossExpiresNoLease")
+	fleetElectionTimeout = flag.Duration("fleet-election-timeout", time.Second, "election timeout in TestNodeLossExpiresNoLease")
 	fleetLease           = flag.Duration("fleet-lease", 15*time.Second, "lease duration in TestNodeLossExpiresNoLease")
 )
 
