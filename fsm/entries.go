@@ -52,7 +52,7 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 	a, clusterID := m.state.applier, m.ClusterID()
 	a.begin(e.Index, decoded.LeaderTime)
 	defer a.end()
-	results, events, jobs, err := m.applyLocked(e, a, decoded.Items)
+	results, events, flushSoon, err := m.applyLocked(e, a, decoded.Items)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,10 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 		m.logSignals.For(id.String()).Broadcast()
 	}
 	m.metrics.appliedEntries.Inc()
-	m.wakeFlusher(jobs)
+	chanutil.Notify(m.flusher.wakeCh)
+	if flushSoon {
+		chanutil.Notify(m.flusher.urgentWakeCh)
+	}
 	// Store a new cluster ID immediately, because a node that restarts without one joins as a new member.
 	if a.verifyRequested || m.ClusterID() != clusterID || m.state.schemaVersion != int(m.liveStore.CurrentSchemaVersion.Load()) {
 		if err := m.flushAndVerify(a); err != nil {
@@ -81,12 +84,8 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 }
 
 // applyLocked applies the items while holding ApplyMu, so that a flush never sees a partly applied
-// entry.
-//
-// The dirtyJobs result is normally the number of unflushed jobs. wakeFlusher uses it to decide
-// whether a flush is urgent. If the unflushed data exceeds half of MaxDirtyBytes, dirtyJobs is
-// MaxDirtyJobs instead, so that a few large rows also make a flush urgent.
-func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (_ []command.Result, events *feed.Entry, dirtyJobs int, err error) {
+// entry. It also reports whether a flush has become urgent.
+func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (_ []command.Result, events *feed.Entry, flushSoon bool, err error) {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
 	defer func() {
@@ -95,15 +94,15 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 		}
 	}()
 	if e.Term < m.state.appliedTerm {
-		return nil, nil, 0, fmt.Errorf("log entry %d has term %d, but term %d was already applied: the log does not belong to this database", e.Index, e.Term, m.state.appliedTerm)
+		return nil, nil, false, fmt.Errorf("log entry %d has term %d, but term %d was already applied: the log does not belong to this database", e.Index, e.Term, m.state.appliedTerm)
 	}
 	a.advanceClock(e.Term)
 	results, err := a.applyItems(items)
 	if err != nil {
-		return nil, nil, 0, fmt.Errorf("apply entry %d: %w", e.Index, err)
+		return nil, nil, false, fmt.Errorf("apply entry %d: %w", e.Index, err)
 	}
 	if err := m.state.requestLog.FinishEntry(e.Index, a.now); err != nil {
-		return nil, nil, 0, err
+		return nil, nil, false, err
 	}
 	m.state.lastEntryTime = a.now
 	m.state.extendDigest(e, results, a.events.events)
@@ -117,21 +116,17 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 		m.state.unflushedFeedEntries = append(m.state.unflushedFeedEntries, events)
 		m.state.unflushedFeedBytes += events.UnsharedMemoryBytes
 	}
-	jobs, bytes := m.state.dirtyJobsAndBytes()
-	if bytes > m.cfg.MaxDirtyBytes/2 {
-		jobs = m.cfg.MaxDirtyJobs
-	}
-	return results, events, jobs, nil
+	return results, events, m.flushIsUrgent(), nil
 }
 
-// wakeFlusher notifies the flusher that there are dirty rows. If the number of dirty jobs has
-// reached half of MaxDirtyJobs, it also interrupts the flusher's pause between flushes.
-func (m *Machine) wakeFlusher(jobs int) {
-	chanutil.Notify(m.flusher.wakeCh)
-	if jobs < m.cfg.MaxDirtyJobs/2 {
-		return
-	}
-	chanutil.Notify(m.flusher.urgentWakeCh)
+// urgentArtifactBytes is small because artifact chunks are written once, so waiting saves no writes.
+const urgentArtifactBytes = 1 << 20
+
+// flushIsUrgent reports whether the flusher should skip its pause. The caller holds ApplyMu.
+func (m *Machine) flushIsUrgent() bool {
+	jobs, bytes := m.state.dirtyJobsAndBytes()
+	artifactBytes := m.state.tables.ArtifactChunks.Stats.DirtyBytes()
+	return jobs >= m.cfg.MaxDirtyJobs/2 || bytes > m.cfg.MaxDirtyBytes/2 || artifactBytes > urgentArtifactBytes
 }
 
 // flushIfOverBudget applies backpressure by flushing synchronously when MaxDirtyJobs or

@@ -34,7 +34,7 @@ const (
 // often. Buffers contain no pointers, so they add little to the cost of a collection. With
 // MaxGCPercent, they would add five times their size to the heap.
 const (
-	bufferGCPercent = 150
+	bufferGCPercent = minGCPercent
 	// bufferWindowBytes is how much the process allocates between two decisions.
 	bufferWindowBytes = 8 << 20
 )
