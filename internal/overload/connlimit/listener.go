@@ -81,7 +81,7 @@ func (l *Listener) Stats() Stats {
 
 // Accept implements net.Listener.
 func (l *Listener) Accept() (net.Conn, error) {
-	netpoll.Pace(int(l.acceptCalls.Add(1))) // a reconnecting fleet must not delay Raft
+	netpoll.PaceAccepts(int(l.acceptCalls.Add(1))) // a reconnecting fleet must not delay Raft
 	inner, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
