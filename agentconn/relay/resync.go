@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"encoding/binary"
+	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/sys/chanutil"
@@ -135,6 +136,8 @@ func (r *Relay) markNodeNeedsResync(node string) {
 func (r *Relay) Run(ctx context.Context) error {
 	retry := time.NewTimer(0)
 	defer retry.Stop()
+	var current announcement
+	defer current.stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -145,7 +148,7 @@ func (r *Relay) Run(ctx context.Context) error {
 		case <-r.resyncNow:
 		case <-retry.C:
 		}
-		if r.sendPendingAnnouncements(ctx) {
+		if r.sendPendingAnnouncements(ctx, &current) {
 			retry.Reset(resyncRetryInterval)
 		}
 	}
@@ -155,7 +158,7 @@ func (r *Relay) Run(ctx context.Context) error {
 // sessions to the leader. The leader asks other nodes to announce their sessions. If the link to a
 // node is down, the message for that node stays pending. The method returns true if the caller
 // should try again later.
-func (r *Relay) sendPendingAnnouncements(ctx context.Context) bool {
+func (r *Relay) sendPendingAnnouncements(ctx context.Context, current *announcement) bool {
 	r.mu.Lock()
 	l := *r.leadershipSnapshot.Load()
 	reachable := l.leaderID == r.nodeID || !r.isLocal(l.leaderID) && r.mesh.Connected(l.leaderID)
@@ -177,9 +180,29 @@ func (r *Relay) sendPendingAnnouncements(ctx context.Context) bool {
 		}
 	}
 	if announce {
-		r.hub.ReannounceSessions(ctx)
+		current.restart(ctx, r.hub.ReannounceSessions)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.needsAnnounceToLeader && l.leaderID != "" || len(r.nodesNeedingResync) > 0
+}
+
+// announcement announces a node's sessions in the background. That takes seconds with a large fleet,
+// so a new leader must not have to wait for the announcement that was meant for the previous one.
+type announcement struct {
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+func (a *announcement) restart(ctx context.Context, announce func(context.Context)) {
+	a.stop()
+	ctx, a.cancel = context.WithCancel(ctx)
+	a.running.Go(func() { announce(ctx) })
+}
+
+func (a *announcement) stop() {
+	if a.cancel != nil {
+		a.cancel()
+		a.running.Wait()
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
@@ -68,6 +69,30 @@ func TestElectionDoesNotInvolveQuietAgents(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		if running.Load() != 3 || c.welcomes.Load() != 0 {
 			c.t.Errorf("got %d uninterrupted jobs and %d welcomes, want 3 and 0", running.Load(), c.welcomes.Load())
+		}
+	})
+}
+
+// slowHub takes as long to announce its sessions as the hub of a large fleet.
+type slowHub struct{ countingHub }
+
+func (h *slowHub) ReannounceSessions(ctx context.Context) {
+	h.announcements.Add(1)
+	ctxutil.Sleep(ctx, 10*time.Second)
+}
+
+func TestElectionRestartsAnnouncement(t *testing.T) {
+	runSimCluster(t, 3, func(c *simCluster) {
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		hub := &slowHub{countingHub{Hub: c.nodes[2].hub}}
+		c.nodes[2].relay.hub = hub
+		for _, leader := range []int{1, 2, 0} {
+			c.setLeader(c.nodes[leader])
+			time.Sleep(time.Second)
+			if hub.announcements.Swap(0) == 0 {
+				c.t.Errorf("node %d became the leader, but had to wait for the previous announcement", leader)
+			}
 		}
 	})
 }
