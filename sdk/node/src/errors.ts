@@ -59,7 +59,7 @@ export class OrreryError extends Error {
 	readonly retryAfter: number;
 
 	constructor(problem: Problem, options: { cause?: unknown; retryAfter?: number } = {}) {
-		if (problem.code === "idempotency_key_reused") {
+		if (problem.code === "idempotency_key_reused" && problem.hint) {
 			problem = { ...problem, hint: `${problem.hint}; metadata counts too, so an enqueue hook must not add a changing value to a job that has a key` };
 		}
 		super(formatProblem(problem), options.cause === undefined ? undefined : { cause: options.cause });

@@ -5,7 +5,10 @@ import { useSentry, type RunningJob } from "orrery";
 
 useSentry({ withIsolationScope: (run) => run(), captureException: (error) => console.error("event", error), flush() {} });
 
-export default async function leak({ secrets }: RunningJob): Promise<void> {
+export default async function leak({ secrets, type, attempt }: RunningJob): Promise<void> {
+	if (type === "module" && attempt === 2) {
+		process.nextTick(() => new URL(secrets.KEY!)); // crashes the worker process
+	}
 	void Promise.reject(new Error(secrets.KEY));
 	await setImmediate();
 	throw new RangeError(secrets.KEY, { cause: secrets });

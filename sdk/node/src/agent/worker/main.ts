@@ -93,6 +93,10 @@ function reportExits(host: Host, gate: StartGate): void {
 	process.on("uncaughtExceptionMonitor", (error) => {
 		if (process.listenerCount("uncaughtException") === 0) {
 			reportCrash(host, error);
+			if (loggable(error) !== error) {
+				console.error(loggable(error));
+				process.exit(1); // before Node.js prints the message, which may contain a secret
+			}
 		}
 	});
 	process.on("exit", () => {
