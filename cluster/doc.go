@@ -92,7 +92,7 @@
 //   - node.go, config.go: construction, status and configuration.
 //   - members.go: joining, removal and leadership transfer, implemented by package membership.
 //   - leader_tracker.go, leader_rpc.go: tracking the leader and sending RPCs to it.
-//   - election_timeout.go: longer elections on slow disks.
+//   - election_timeout.go: when elections start, and how long they may take.
 //   - snapshot_demand.go: copying the database only when a reachable follower needs it.
 //   - restore_upload.go, restore_replication.go: sending a backup to the leader, and abandoning a
 //     restore that no majority accepts.

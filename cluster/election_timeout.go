@@ -18,8 +18,11 @@ import (
 // election timeout. The Raft library checks only every one to two timeouts, so it would need up to
 // three. Detecting a failure promptly lets the timeout be long enough to ride out an overload.
 func (n *Node) runElectionTimer(ctx context.Context, r *raft.Raft) {
+	if n.cfg.Transport == nil {
+		return
+	}
 	timeout := n.cfg.ElectionTimeout
-	for wait := timeout; n.cfg.Transport != nil && ctxutil.Sleep(ctx, wait); {
+	for wait := timeout; ctxutil.Sleep(ctx, wait); {
 		if wait = timeout - time.Since(r.LastContact()); wait > 0 {
 			continue
 		}

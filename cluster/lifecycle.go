@@ -95,7 +95,7 @@ func (l *lifecycle) setPhase(p int32) {
 const (
 	// resignTimeout is how long a leader tries to transfer leadership. It then stops regardless,
 	// and the other nodes hold an election.
-	resignTimeout = time.Second
+	resignTimeout = 2 * time.Second
 	// inflightDrainTimeout is how long shutdown waits for calls that were forwarded to another
 	// node.
 	inflightDrainTimeout = 250 * time.Millisecond
