@@ -30,17 +30,14 @@ const (
 	gcTuneInterval  = 500 * time.Millisecond
 )
 
-// A node that mostly allocates large buffers, for example during an artifact upload, collects more
-// often. Buffers contain no pointers, so they add little to the cost of a collection. With
-// MaxGCPercent, they would add five times their size to the heap.
-const (
-	bufferGCPercent = minGCPercent
-	// bufferWindowBytes is how much the process allocates between two decisions.
-	bufferWindowBytes = 8 << 20
-)
+// bufferWindowBytes is how much the process allocates between two decisions of a bufferDetector.
+const bufferWindowBytes = 8 << 20
 
 // bufferDetector detects whether large buffers account for most of the recently allocated bytes. A
 // buffer is large if it exceeds the runtime's size classes, which end at 32 KiB.
+//
+// Such a node, for example during an artifact upload, collects more often. Buffers contain no pointers,
+// so they are cheap to collect, and with MaxGCPercent they would add five times their size to the heap.
 type bufferDetector struct {
 	totalBytes, smallBytes float64 // allocated as of the last decision
 	mostlyBuffers          bool
@@ -57,7 +54,7 @@ func (d *bufferDetector) maxGCPercent(allocated uint64, bySize *metrics.Float64H
 		*d = bufferDetector{totalBytes: total, smallBytes: small, mostlyBuffers: small-d.smallBytes < (total-d.totalBytes)/3}
 	}
 	if d.mostlyBuffers {
-		return bufferGCPercent
+		return minGCPercent
 	}
 	return MaxGCPercent
 }

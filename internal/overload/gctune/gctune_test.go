@@ -35,8 +35,8 @@ func TestBufferDetector(t *testing.T) {
 		want        int
 	}{
 		{"many small objects", 100_000, 200, MaxGCPercent},
-		{"an upload", 80, 256 << 10, bufferGCPercent},
-		{"a pause in the upload", 100, 200, bufferGCPercent},
+		{"an upload", 80, 256 << 10, minGCPercent},
+		{"a pause in the upload", 100, 200, minGCPercent},
 		{"small objects again", 100_000, 200, MaxGCPercent},
 	} {
 		for range step.count {
