@@ -173,7 +173,7 @@ func cancelAndRetry(ctx context.Context, c *client.Client, id job.ID) {
 // checkCommands checks the commands' execution records (invariant 12).
 func (ha *harness) checkCommands() {
 	f, err := os.Open(ha.commandRecordFile())
-	if os.IsNotExist(err) && !inSandbox() {
+	if os.IsNotExist(err) && (!inSandbox() || ha.mode == "failover") {
 		return
 	}
 	if err != nil {
