@@ -12,8 +12,8 @@ import (
 // ReannounceSessions pauses after each group of sessions that can wait, so that a new leader serves the
 // failed node's agents first.
 const (
-	announceGroupSize = 128
-	announcePause     = 200 * time.Millisecond
+	announceGroupSize = 32
+	announcePause     = 50 * time.Millisecond
 )
 
 // announceBurstBytes is the size of the hellos after which ReannounceSessions lets the link to the
@@ -111,13 +111,13 @@ func (s *session) offerResumption(env *wire.Envelope) {
 
 type dueSession struct {
 	*session
-	announceBy time.Time // when 60% of the lease has passed; long ago for a new session
+	announceBy time.Time // when half of the lease has passed; long ago for a new session
 }
 
 func (h *Hub) sessionsByUrgency() (due []dueSession) {
 	for _, s := range h.listSessions() {
 		s.mu.Lock()
-		due = append(due, dueSession{s, s.heartbeats.lastAckedAt.Add(time.Duration(s.resume.leaseMillis) * time.Millisecond * 3 / 5)})
+		due = append(due, dueSession{s, s.heartbeats.lastAckedAt.Add(time.Duration(s.resume.leaseMillis) * time.Millisecond / 2)})
 		s.mu.Unlock()
 	}
 	slices.SortFunc(due, func(a, b dueSession) int { return a.announceBy.Compare(b.announceBy) })

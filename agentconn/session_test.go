@@ -590,7 +590,7 @@ func TestAnnouncementsStartWithTheOldestLease(t *testing.T) {
 			if took := time.Since(start); took != pause {
 				t.Errorf("the announcements took %s, want %s", took, pause)
 			}
-			time.Sleep(lease * 3 / 5)
+			time.Sleep(lease / 2)
 		}
 	})
 }
