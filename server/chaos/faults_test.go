@@ -295,8 +295,8 @@ func networkFaults() []fault {
 			}
 			// A new term is a violation only if the test machine itself did not stall. A stall
 			// delays Raft's heartbeats, which can cause an election that has nothing to do with
-			// gossip.
-			if after := h.watcher.highestTerm(); after != before && stall < 200*time.Millisecond {
+			// gossip. The term is 0 until the watcher has polled a node.
+			if after := h.watcher.highestTerm(); before != 0 && after != before && stall < 200*time.Millisecond {
 				h.violations.add(0, "the term changed from %d to %d while only gossip was blocked", before, after)
 			}
 			return nil
