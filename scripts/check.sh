@@ -165,7 +165,7 @@ step_demo() {
 	timeout --foreground -k 10 300 go run . demo --exit
 }
 
-step_long_tests() { ORRERY_TEST_LONG=1 go test -tags long -p 1 -timeout 90m ./...; }
+step_long_tests() { ORRERY_TEST_LONG=1 go test -tags long -p 1 -count 1 -timeout 90m ./...; }
 step_long_race() { race_test; }
 step_long_dashboard() { use_binary && scripts/dashboard.sh && ORRERY_TEST_LONG=1 scripts/dashboard.sh --simulated; }
 step_long_release() { scripts/release/reproduce.sh && scripts/module.sh; }
