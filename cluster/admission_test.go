@@ -50,7 +50,7 @@ func TestThrottle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var th throttle
 		for _, step := range []struct {
-			name              string
+			name, process     string
 			after, queueDelay time.Duration
 			lag               uint64
 			down              bool
@@ -67,9 +67,12 @@ func TestThrottle(t *testing.T) {
 			{name: "returns", lag: 2 * maxFollowerLag},
 			{name: "keeps up with a slow leader", queueDelay: 2 * maxQueueDelay, want: errProposalBacklog},
 			{name: "has yet to receive a restore", lag: 1 << 40},
+			{name: "receives the restore"},
+			{name: "restarts before it counts as down", process: "second", lag: 2 * maxFollowerLag},
 		} {
 			time.Sleep(step.after)
 			f := membership.Follower{Server: api.Server{ID: "n2"}, Alive: !step.down, LagAtLastContact: step.lag}
+			f.LastReport.ProcessInstanceID = step.process
 			th.update(slog.New(slog.DiscardHandler), []membership.Follower{f}, step.queueDelay)
 			if got := th.rejection.Load(); got != step.want {
 				t.Errorf("the follower %s: got %v, want %v", step.name, got, step.want)

@@ -32,8 +32,8 @@ var errProposalBacklog = job.Errorf(job.Overloaded, "overloaded", "the leader is
 // leaves behind a follower that exceeds maxFollowerWait.
 type throttle struct {
 	rejection atomic.Pointer[job.Error] // nil while new work is accepted
-	// waitUntil has an element for each live follower that has caught up. The time is zero unless the
-	// follower has since exceeded maxFollowerLag.
+	// waitUntil has an element for each live follower process that has caught up. The time is zero
+	// unless the follower has since exceeded maxFollowerLag.
 	waitUntil map[string]time.Time
 }
 
@@ -55,19 +55,20 @@ func (t *throttle) update(log *slog.Logger, followers []membership.Follower, que
 func (t *throttle) laggingFollower(followers []membership.Follower) (id string) {
 	next := map[string]time.Time{}
 	for _, f := range followers {
-		until, hadCaughtUp := t.waitUntil[f.ID]
+		process := f.ID + "/" + f.LastReport.ProcessInstanceID // a quick restart leaves f.Alive true
+		until, hadCaughtUp := t.waitUntil[process]
 		switch {
 		case !f.Alive || f.LastReport.Stopping:
 		case f.LagAtLastContact > 8*maxFollowerLag: // it needs a snapshot anyway, as after a restore
 		case f.LagAtLastContact <= maxFollowerLag/2:
-			next[f.ID] = time.Time{}
+			next[process] = time.Time{}
 		case !hadCaughtUp:
 		case f.LagAtLastContact > maxFollowerLag && until.IsZero():
-			next[f.ID] = time.Now().Add(maxFollowerWait)
+			next[process] = time.Now().Add(maxFollowerWait)
 		default:
-			next[f.ID] = until
+			next[process] = until
 		}
-		if time.Now().Before(next[f.ID]) {
+		if time.Now().Before(next[process]) {
 			id = f.ID
 		}
 	}
