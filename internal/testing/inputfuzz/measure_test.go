@@ -15,8 +15,9 @@ import (
 
 const maxMemory = 64 << 20
 
-// maxCPU is the limit for one operation. The default run allows for a slow or busy machine.
-var maxCPU = testenv.NormalOrLong(5*time.Second, time.Second)
+// maxCPU is the limit for one operation. The most expensive known input takes 1.2 s on a 2 GHz Xeon.
+// The default run also allows for a busy machine.
+var maxCPU = testenv.NormalOrLong(5*time.Second, 2*time.Second)
 
 // resourceUsage is the CPU time and memory that one operation used.
 type resourceUsage struct {
