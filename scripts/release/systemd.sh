@@ -105,6 +105,12 @@ check() {
 	await property_is orrery-server NRestarts 2
 	ls /tmp/orrery-rescue-*/*.db
 
+	: The node recovers from its log.
+	systemctl stop orrery-server
+	runuser -u orrery -- orrery cluster recover --data /var/lib/orrery --yes
+	systemctl start orrery-server
+	await orrery job show 1
+
 	: Purging the package stops the node and keeps its data.
 	dpkg --purge orrery
 	property_is orrery-server ActiveState inactive
