@@ -13,13 +13,14 @@ from asgiref.sync import async_to_sync
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import call_command
 from django.db import connection, connections, transaction
-from django.tasks.exceptions import TaskResultDoesNotExist
 from django.test import TestCase, override_settings
 
 import orrery
 from nodes import TIMEOUT, binary
 from orrery import Submission
 from orrery.testing import JobRecorder, run_handler, run_handler_async
+
+needs_django_6 = pytest.mark.skipif(django.VERSION < (6, 0), reason="django.tasks is new in Django 6.0")
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -134,7 +135,10 @@ def test_step_inside_a_transaction_fails_before_it_runs() -> None:
 
 
 @pytest.mark.usefixtures("orrery_worker")
+@needs_django_6
 def test_tasks_backend_runs_and_retries_tasks(orrery_client: orrery.Client) -> None:
+    from django.tasks.exceptions import TaskResultDoesNotExist
+
     from django_project.tasks import parse
 
     retried, failed = parse.using(queue_name="mail").enqueue(("{", "7")), parse.enqueue(texts=[])
@@ -152,6 +156,7 @@ def test_tasks_backend_runs_and_retries_tasks(orrery_client: orrery.Client) -> N
             parse.get_result(id)
 
 
+@needs_django_6
 def test_tasks_backend_sends_signals(orrery_jobs: JobRecorder, caplog: pytest.LogCaptureFixture) -> None:
     from django_project.tasks import parse
 
@@ -162,6 +167,7 @@ def test_tasks_backend_sends_signals(orrery_jobs: JobRecorder, caplog: pytest.Lo
     assert (events, parse.get_result(result.id).return_value) == (["default", "RUNNING", "SUCCESSFUL"], 7)
 
 
+@needs_django_6
 def test_django_logs_no_exception_of_a_job_with_secrets(
     orrery_app: orrery.App, caplog: pytest.LogCaptureFixture
 ) -> None:

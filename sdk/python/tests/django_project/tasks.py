@@ -2,9 +2,9 @@ import asyncio
 import json
 import multiprocessing
 
+import django
 from asgiref.sync import sync_to_async
 from django.db import connections, transaction
-from django.tasks import TaskContext, task
 
 from orrery.django import app
 
@@ -48,6 +48,9 @@ def leave_transaction_open(alias: str) -> None:
     transaction.atomic(alias).__enter__()
 
 
-@task(takes_context=True)  # type: ignore[untyped-decorator]
-async def parse(context: TaskContext, texts: list[str]) -> object:
-    return json.loads(texts[context.attempt - 1])
+if django.VERSION >= (6, 0):
+    from django.tasks import TaskContext, task
+
+    @task(takes_context=True)  # type: ignore[untyped-decorator]
+    async def parse(context: TaskContext, texts: list[str]) -> object:
+        return json.loads(texts[context.attempt - 1])
