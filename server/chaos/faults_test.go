@@ -115,7 +115,7 @@ func processFaults() []fault {
 				return err
 			}
 			lease := []time.Duration{3 * time.Second, 6 * time.Second, 15 * time.Second}[r.IntN(3)]
-			if err := h.cluster.setLease(ctx, lease, 10*time.Second); err != nil {
+			if err := h.cluster.applySettings(ctx, lease, 10*time.Second); err != nil {
 				return err
 			}
 			// Kill the leader. The next leader must then work out from the replicated state alone

@@ -199,14 +199,15 @@ func (c *cluster) requestDirect(ctx context.Context, n *node, method, path strin
 	return json.Unmarshal(body, out)
 }
 
-// setLease changes the cluster's lease setting. It tries the nodes in turn until one succeeds or
-// the time limit has passed.
-func (c *cluster) setLease(ctx context.Context, lease time.Duration, limit time.Duration) error {
+// applySettings sets the lease and the other settings that a run needs. It turns retention_size off,
+// because the checks would report evicted jobs as lost. It tries the nodes in turn until one
+// succeeds or the time limit has passed.
+func (c *cluster) applySettings(ctx context.Context, lease time.Duration, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for i := 0; ; i++ {
 		n := c.nodes[i%len(c.nodes)]
-		body := strings.NewReader(fmt.Sprintf(`{"lease":%q,"cancel_grace":"1s"}`, lease))
+		body := strings.NewReader(fmt.Sprintf(`{"lease":%q,"cancel_grace":"1s","retention_size":"off"}`, lease))
 		req, err := http.NewRequestWithContext(ctx, http.MethodPatch, "https://"+n.httpAddr+"/v1/settings", body)
 		if err != nil {
 			return err
@@ -222,7 +223,7 @@ func (c *cluster) setLease(ctx context.Context, lease time.Duration, limit time.
 			err = fmt.Errorf("%s", resp.Status)
 		}
 		if ctx.Err() != nil {
-			return fmt.Errorf("set the lease to %s: %w", lease, err)
+			return fmt.Errorf("apply the settings with a lease of %s: %w", lease, err)
 		}
 		ctxutil.Sleep(ctx, 200*time.Millisecond)
 	}

@@ -160,7 +160,7 @@ func (ha *harness) setUp(ctx context.Context) error {
 			return fmt.Errorf("%w; its log ends with: %s", err, lastLines(n.logFile, 5))
 		}
 	}
-	if err := ha.cluster.setLease(ctx, ha.cluster.lease, 30*time.Second); err != nil {
+	if err := ha.cluster.applySettings(ctx, ha.cluster.lease, 30*time.Second); err != nil {
 		return err
 	}
 	if err := ha.issueCredentials(ctx); err != nil {
