@@ -4,6 +4,7 @@ import (
 	"embed"
 	"fmt"
 	"path"
+	"regexp"
 	"strings"
 )
 
@@ -14,7 +15,11 @@ type Case struct {
 	// RuleDescription describes the behavior that the case requires of the agent.
 	RuleDescription string
 	steps           []scriptStep
+	hasLargeFrames  bool
 }
+
+// largeStringPattern matches a script's shorthand for a string of at least 100 kB.
+var largeStringPattern = regexp.MustCompile(`"\d{6,} × `)
 
 // scriptStep is one line of a case's script, joined with its continuation lines.
 type scriptStep struct {
@@ -50,7 +55,7 @@ func LoadCases() ([]Case, error) {
 // parseCase parses the script of a case. The script's leading comment, before the first step,
 // becomes the case's RuleDescription.
 func parseCase(name, text string) (Case, error) {
-	c := Case{Name: name}
+	c := Case{Name: name, hasLargeFrames: strings.HasPrefix(name, "hostile-") || largeStringPattern.MatchString(text)}
 	var rule []string
 	for i, line := range strings.Split(strings.TrimRight(text, "\n"), "\n") {
 		switch mark, text, _ := strings.Cut(line, " "); mark {

@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"runtime"
-	"strings"
 	"sync"
 	"time"
 )
@@ -62,7 +61,7 @@ func Run(ctx context.Context, cfg Config, cases []Case) error {
 	// the short heartbeat deadlines of the other cases.
 	var small, large []Case
 	for _, c := range cases {
-		if c.Name == "large-frames" || strings.HasPrefix(c.Name, "hostile-") {
+		if c.hasLargeFrames {
 			large = append(large, c)
 		} else {
 			small = append(small, c)
