@@ -101,6 +101,10 @@ func blockLogs(ctx context.Context, h *harness, r *rand.Rand, duration time.Dura
 	}
 	h.net.heal()
 	ctxutil.Sleep(ctx, duration)
+	// The follower may need a snapshot. Until it has caught up, there is no quorum without the leader.
+	if err := h.cluster.waitReady(ctx, follower, 30*time.Second); err != nil {
+		return err
+	}
 	leader, err := h.waitForLeader(ctx)
 	if err != nil {
 		return err
