@@ -188,16 +188,14 @@ func corruptFileFault(pattern string) func(context.Context, *harness, *rand.Rand
 			return err
 		}
 		n.allowExit()
-		if err := h.cluster.waitReady(ctx, n, 15*time.Second); err == nil {
+		if err := h.cluster.waitReady(ctx, n, time.Minute); err == nil {
 			h.logf("  %s started despite the corruption", n.name)
 			return h.checkEqualAfterCorruption(ctx, n, st.Node, description)
 		}
 		if n.process().alive() {
-			h.logf("  %s is running but not ready: %s", n.name, lastLines(n.logFile, 2))
-			h.killNode(n)
-		} else {
-			h.logf("  %s failed to start: %s", n.name, lastLines(n.logFile, 1))
+			return fmt.Errorf("%s neither recovered nor exited: %s", n.name, lastLines(n.logFile, 2))
 		}
+		h.logf("  %s failed to start: %s", n.name, lastLines(n.logFile, 1))
 		return h.replaceNode(ctx, n, st.Node)
 	}
 }

@@ -69,7 +69,7 @@ func runChaos(t *testing.T, o runOptions) {
 	h.printSummary()
 }
 
-// reportViolations fails the test and saves the history if there were any violations.
+// reportViolations fails the test if there were any violations. It saves the history of a failed test.
 func (ha *harness) reportViolations(t *testing.T) {
 	for request := range deniedRequests.Range {
 		ha.violations.add(26, "%s", request)
@@ -79,12 +79,16 @@ func (ha *harness) reportViolations(t *testing.T) {
 		ha.debugLog.write("violation", v)
 		t.Error(v)
 	}
-	if len(list) == 0 {
+	if !t.Failed() {
 		return
 	}
 	to, err := ha.saveFailureArtifacts()
 	if err != nil {
 		t.Error(err)
+	}
+	if len(list) == 0 {
+		t.Logf("history in %s", to)
+		return
 	}
 	t.Errorf("RED: seed %d, invariants%s; history in %s", ha.seed, summary, to)
 }
