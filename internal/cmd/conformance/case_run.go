@@ -44,7 +44,7 @@ type caseRun struct {
 	// lastMatchedSeq is the seq field of the message that the script matched last. It is the default
 	// seq of a step_ack or twin_ack. previousSeq is that of the message before it.
 	lastMatchedSeq, previousSeq any
-	// digest is the digest of the map that the script matched last.
+	// digest is the digest of the child step that the script matched last.
 	digest string
 	// welcomeLeaseFields holds the lease_ms, margin_ms and heartbeat_ms values of the latest
 	// welcome message. They are the defaults for the next welcome message in the script.
@@ -56,6 +56,8 @@ type caseRun struct {
 	// While autoWelcome is set, the nodes automatically respond to each hello with a welcome
 	// message. Otherwise, the script has to send the welcome message.
 	leaderless, autoWelcome bool
+	// scriptedPolls is true if the script responds to polls. Otherwise, each gets an empty page.
+	scriptedPolls bool
 	// exitAllowed is true if the agent may exit without failing the case.
 	exitAllowed bool
 	// processSuspended is true between SIGSTOP and SIGCONT.
@@ -274,7 +276,7 @@ func decodeFrameStrictly(c *agentConn, frame []byte) ([]*agentMessage, error) {
 }
 
 // handleMessage checks a message from the agent and queues the message so that a script step can
-// match it. If the message is a heartbeat, handleMessage also acknowledges it.
+// match it. If the message is a heartbeat or poll, handleMessage also acknowledges it.
 func (s *caseRun) handleMessage(ctx context.Context, m *agentMessage, at time.Time) error {
 	c := m.conn
 	switch {
@@ -307,6 +309,9 @@ func (s *caseRun) handleMessage(ctx context.Context, m *agentMessage, at time.Ti
 	s.unmatchedMessages = append(s.unmatchedMessages, m)
 	if m.decoded.Heartbeat != nil {
 		return s.ackHeartbeat(ctx, c, m.decoded.Heartbeat.Seq, at)
+	}
+	if step := m.decoded.Step; step != nil && step.Poll != nil && !s.scriptedPolls {
+		s.ackPoll(ctx, c, step)
 	}
 	return nil
 }
@@ -363,7 +368,7 @@ func (s *caseRun) expectMessage(ctx context.Context, want scriptMessage, timeout
 				s.unmatchedMessages = slices.Delete(s.unmatchedMessages, i, i+1)
 				s.previousSeq, s.lastMatchedSeq = s.lastMatchedSeq, m.jsonFields["seq"]
 				if step := m.decoded.Step; step != nil && step.Children != nil {
-					s.digest = step.Children.Digest
+					s.digest = step.Digest
 				}
 				return true, nil
 			case slices.Contains(skippableMessageKinds, m.kind):

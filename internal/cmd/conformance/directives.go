@@ -51,6 +51,8 @@ var directives = []struct {
 	{`the leader is lost`, func(_ context.Context, s *caseRun, _ []string) error { s.leaderless = true; return nil }},
 	{`the leader is back`, restoreLeader},
 
+	{`the script responds to polls`, func(_ context.Context, s *caseRun, _ []string) error { s.scriptedPolls = true; return nil }},
+
 	{`the connection breaks`, func(_ context.Context, s *caseRun, _ []string) error { return s.currentConn.ws.CloseNow() }},
 	{`the node closes the connection with (\d+)`, closeConnWithStatus},
 	{`the agent closes the connection`, expectAgentClose},

@@ -15,11 +15,12 @@
 //	!  from here on, the agent must not send a matching message
 //	-- a directive from the table in directives.go
 //
-// In a pattern, "*" matches any non-empty value. "$digest" stands for the digest of the map that was
-// matched last, and "$previous_seq" for the seq of the last matched message but one.
+// In a pattern, "*" matches any non-empty value. "$digest" stands for the digest of the child step that
+// was matched last, and "$previous_seq" for the seq of the last matched message but one.
 //
 // The agent is started and welcomed before the first step, unless the script does that itself.
-// Heartbeats are acknowledged unless the script removes the leader.
+// Heartbeats are acknowledged unless the script removes the leader. Polls get an empty page unless
+// the script responds to them.
 //
 // case_run.go runs a script, node.go simulates a node, and match.go compares messages. invariants.go
 // checks every message against the rules that apply in all cases, such as acknowledging a job

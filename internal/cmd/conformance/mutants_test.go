@@ -117,7 +117,7 @@ var mutants = map[string]*mutant{
 		return forwardUnchanged(m)
 	}},
 	"sends too many children": {detectingCase: "children-pages", mutateFromAgent: func(_ *proxyState, m wire.Message) (_, _ []wire.Message) {
-		if m.Step != nil && m.Step.Children.Offset == 500 {
+		if m.Step != nil && m.Step.Children != nil && m.Step.Children.Offset == 500 {
 			m.Step.Children.Jobs = []byte("[{}" + strings.Repeat(",{}", 500) + "]")
 		}
 		return forwardUnchanged(m)

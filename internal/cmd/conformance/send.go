@@ -132,3 +132,12 @@ func (s *caseRun) ackHeartbeat(ctx context.Context, c *agentConn, seq uint64, re
 	}
 	return nil
 }
+
+// ackPoll responds that no step has ended. Agents differ in when they poll, so most scripts leave
+// polls out.
+func (s *caseRun) ackPoll(ctx context.Context, c *agentConn, m *wire.Step) {
+	body := map[string]any{"job": m.Job, "fence": m.Fence, "seq": m.Seq, "page": map[string]any{"offset": m.Poll.Seen}}
+	if err := s.writeFrame(ctx, c, []scriptMessage{{"step_ack", body}}, time.Now()); err != nil {
+		s.appendTranscript("cannot respond to the poll: %v", err)
+	}
+}
