@@ -29,6 +29,8 @@ type Parent struct {
 	Root ID `json:"root" msg:"r"`
 	// Depth is the number of jobs above the child.
 	Depth int `json:"depth" msg:"d"`
+	// Pinned reports whether the child inherited a pinned version, which applies from its first attempt.
+	Pinned bool `json:"pinned,omitempty" msg:"p,omitempty"`
 }
 
 // Children summarizes the children of a step. The counts stop changing when the step ends.
@@ -43,10 +45,10 @@ type Children struct {
 	Failed int `json:"failed" msg:"f,omitempty"`
 	// Child is the ID of the job or run that produced the step's result, or else of the first that failed.
 	Child ID `json:"child,omitempty" msg:"c,omitempty"`
-	// Index is the position of that child in the step.
+	// Index is the position of that child in the step. The signals and timers of a race follow its children.
 	Index int `json:"index,omitempty" msg:"i,omitempty"`
-	// Digest identifies the inputs of a map.
-	Digest string `json:"digest,omitempty" msg:"d,omitempty"`
+	// Stored is the number of children on record. After a retry of the job, it can exceed `created`.
+	Stored int `json:"stored" msg:"so,omitempty"`
 }
 
 // ChildStepState is the state of a ChildStep.
@@ -56,11 +58,22 @@ type ChildStepState string
 const (
 	// ChildStepWaiting means that the step creates its children or waits for them.
 	ChildStepWaiting ChildStepState = "waiting"
-	// ChildStepFailed means that the step failed or timed out. The failure becomes final, and the step
-	// moves to Steps.Done, if the handler starts another step after receiving it.
-	ChildStepFailed ChildStepState = "failed"
 	// ChildStepCancelled means that the job finished before the step did.
 	ChildStepCancelled ChildStepState = "cancelled"
+)
+
+// ChildReuse is how a retried step treats the children that it already has.
+type ChildReuse string
+
+// The values of ChildReuse.
+const (
+	// ReuseRecorded resumes the children with their recorded input, whatever the handler passes.
+	ReuseRecorded ChildReuse = "recorded"
+	// ReuseResumable replaces the children that cannot be resumed. The job was retried from this step.
+	ReuseResumable ChildReuse = "resumable"
+	// ReuseUnchanged follows ReuseResumable if the handler passes new input. It also replaces the children
+	// whose input has changed.
+	ReuseUnchanged ChildReuse = "unchanged"
 )
 
 // ChildStep is an invoke, map or race step that has no final outcome yet.
@@ -69,7 +82,7 @@ type ChildStep struct {
 	Name string `json:"name" msg:"n"`
 	// Kind is invoke, map or race.
 	Kind StepKind `json:"kind" msg:"k"`
-	// State is waiting, failed or cancelled.
+	// State is waiting or cancelled.
 	State ChildStepState `json:"state" msg:"st"`
 	// Children counts the step's children.
 	Children Children `json:"children" msg:"c"`
@@ -77,21 +90,30 @@ type ChildStep struct {
 	StartedAt Time `json:"started_at" msg:"sa"`
 	// Until is when the step times out. Omitted if it has no timeout.
 	Until Time `json:"until,omitempty,omitzero" msg:"u,omitempty"`
-	// At is when the step failed or was cancelled.
+	// At is when the step was cancelled.
 	At Time `json:"at,omitempty,omitzero" msg:"a,omitempty"`
-	// Error is the error of the first child that failed, or why the step itself failed.
+	// Error is the error of the first child that failed.
 	Error *Failure `json:"error,omitempty" msg:"e,omitempty"`
 	// Blocked is why the remaining children cannot be created yet, such as a quota.
 	Blocked string `json:"blocked,omitempty" msg:"b,omitempty"`
 	// Awaited reports whether the job was waiting for this step when it was last suspended.
 	Awaited bool `json:"awaited,omitempty" msg:"aw,omitempty"`
-	// Stored is the number of children on record. After a retry of the job, it can exceed children.created.
-	Stored int `json:"stored" msg:"so,omitempty"`
+	// Waits holds the signals and timers of a race.
+	Waits []StepWait `json:"waits,omitempty" msg:"ws,omitempty"`
+	// After is as in a finished step.
+	After int `json:"after,omitempty" msg:"af,omitempty"`
+	// Digest is as in a finished step.
+	Digest string `json:"digest,omitempty" msg:"dg,omitempty"`
+	// Reopened is true from a retry of the job until its handler reaches the step again.
+	Reopened bool `json:"reopened,omitempty" msg:"ro,omitempty"`
+	// Reuse is how a retry of the job treats the children on record. Omitted for a plain retry, which keeps
+	// the completed children and resumes the others.
+	Reuse ChildReuse `json:"reuse,omitempty" msg:"ru,omitempty"`
 }
 
 // AsStep returns the record of s without a result.
 func (s *ChildStep) AsStep() Step {
-	return Step{Name: s.Name, Kind: s.Kind, Children: new(s.Children), Error: s.Error, StartedAt: s.StartedAt, At: s.At}
+	return Step{Name: s.Name, Kind: s.Kind, After: s.After, Digest: s.Digest, Children: new(s.Children), Error: s.Error, StartedAt: s.StartedAt, At: s.At}
 }
 
 // Child is a parent's record of one child. It is kept as long as the parent, even if the child is deleted.
@@ -116,6 +138,8 @@ type Child struct {
 	Binary bool `json:"binary,omitempty" msg:"b,omitempty"`
 	// Error is why the child did not succeed, or why its result was not stored. A long message is truncated.
 	Error *Failure `json:"error,omitempty" msg:"e,omitempty"`
+	// HasProgress reports whether an unsuccessful child may have completed work that a new child would repeat.
+	HasProgress bool `json:"has_progress,omitempty" msg:"p,omitempty"`
 	// InputHash is a checksum of the child's type and payload. A retry of the parent compares it.
 	InputHash uint32 `json:"input_hash" msg:"h,omitempty"`
 }

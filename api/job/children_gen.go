@@ -10,8 +10,8 @@ import (
 func (z *Child) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(11)
-	var zb0001Mask uint16 /* 11 bits */
+	zb0001Len := uint32(12)
+	var zb0001Mask uint16 /* 12 bits */
 	_ = zb0001Mask
 	if z.Index == 0 {
 		zb0001Len--
@@ -41,9 +41,13 @@ func (z *Child) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.InputHash == 0 {
+	if z.HasProgress == false {
 		zb0001Len--
 		zb0001Mask |= 0x400
+	}
+	if z.InputHash == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x800
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -103,6 +107,11 @@ func (z *Child) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "p"
+			o = append(o, 0xa1, 0x70)
+			o = msgp.AppendBool(o, z.HasProgress)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "h"
 			o = append(o, 0xa1, 0x68)
 			o = msgp.AppendUint32(o, z.InputHash)
@@ -220,6 +229,12 @@ func (z *Child) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "p":
+			z.HasProgress, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "HasProgress")
+				return
+			}
 		case "h":
 			z.InputHash, bts, err = msgp.ReadUint32Bytes(bts)
 			if err != nil {
@@ -246,7 +261,35 @@ func (z *Child) Msgsize() (s int) {
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 2 + msgp.Uint32Size
+	s += 2 + msgp.BoolSize + 2 + msgp.Uint32Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z ChildReuse) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	o = msgp.AppendString(o, string(z))
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *ChildReuse) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	{
+		var zb0001 string
+		zb0001, bts, err = msgp.ReadStringBytes(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		(*z) = ChildReuse(zb0001)
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z ChildReuse) Msgsize() (s int) {
+	s = msgp.StringPrefixSize + len(string(z))
 	return
 }
 
@@ -254,8 +297,8 @@ func (z *Child) Msgsize() (s int) {
 func (z *ChildStep) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(11)
-	var zb0001Mask uint16 /* 11 bits */
+	zb0001Len := uint32(15)
+	var zb0001Mask uint16 /* 15 bits */
 	_ = zb0001Mask
 	if z.Until == 0 {
 		zb0001Len--
@@ -277,9 +320,25 @@ func (z *ChildStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Stored == 0 {
+	if len(z.Waits) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
+	}
+	if z.After == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x800
+	}
+	if z.Digest == "" {
+		zb0001Len--
+		zb0001Mask |= 0x1000
+	}
+	if z.Reopened == false {
+		zb0001Len--
+		zb0001Mask |= 0x2000
+	}
+	if z.Reuse == "" {
+		zb0001Len--
+		zb0001Mask |= 0x4000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -339,9 +398,36 @@ func (z *ChildStep) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.Awaited)
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
-			// string "so"
-			o = append(o, 0xa2, 0x73, 0x6f)
-			o = msgp.AppendInt(o, z.Stored)
+			// string "ws"
+			o = append(o, 0xa2, 0x77, 0x73)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Waits)))
+			for za0001 := range z.Waits {
+				o, err = z.Waits[za0001].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Waits", za0001)
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "af"
+			o = append(o, 0xa2, 0x61, 0x66)
+			o = msgp.AppendInt(o, z.After)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "dg"
+			o = append(o, 0xa2, 0x64, 0x67)
+			o = msgp.AppendString(o, z.Digest)
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "ro"
+			o = append(o, 0xa2, 0x72, 0x6f)
+			o = msgp.AppendBool(o, z.Reopened)
+		}
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+			// string "ru"
+			o = append(o, 0xa2, 0x72, 0x75)
+			o = msgp.AppendString(o, string(z.Reuse))
 		}
 	}
 	return
@@ -456,11 +542,52 @@ func (z *ChildStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Awaited")
 				return
 			}
-		case "so":
-			z.Stored, bts, err = msgp.ReadIntBytes(bts)
+		case "ws":
+			var zb0007 uint32
+			zb0007, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Stored")
+				err = msgp.WrapError(err, "Waits")
 				return
+			}
+			if cap(z.Waits) >= int(zb0007) {
+				z.Waits = (z.Waits)[:zb0007]
+			} else {
+				z.Waits = make([]StepWait, zb0007)
+			}
+			for za0001 := range z.Waits {
+				bts, err = z.Waits[za0001].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Waits", za0001)
+					return
+				}
+			}
+		case "af":
+			z.After, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "After")
+				return
+			}
+		case "dg":
+			z.Digest, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Digest")
+				return
+			}
+		case "ro":
+			z.Reopened, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Reopened")
+				return
+			}
+		case "ru":
+			{
+				var zb0008 string
+				zb0008, bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Reuse")
+					return
+				}
+				z.Reuse = ChildReuse(zb0008)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -482,7 +609,11 @@ func (z *ChildStep) Msgsize() (s int) {
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 2 + msgp.StringPrefixSize + len(z.Blocked) + 3 + msgp.BoolSize + 3 + msgp.IntSize
+	s += 2 + msgp.StringPrefixSize + len(z.Blocked) + 3 + msgp.BoolSize + 3 + msgp.ArrayHeaderSize
+	for za0001 := range z.Waits {
+		s += z.Waits[za0001].Msgsize()
+	}
+	s += 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.Digest) + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(string(z.Reuse))
 	return
 }
 
@@ -545,7 +676,7 @@ func (z *Children) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Digest == "" {
+	if z.Stored == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
@@ -585,9 +716,9 @@ func (z *Children) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt(o, z.Index)
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
-			// string "d"
-			o = append(o, 0xa1, 0x64)
-			o = msgp.AppendString(o, z.Digest)
+			// string "so"
+			o = append(o, 0xa2, 0x73, 0x6f)
+			o = msgp.AppendInt(o, z.Stored)
 		}
 	}
 	return
@@ -651,10 +782,10 @@ func (z *Children) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Index")
 				return
 			}
-		case "d":
-			z.Digest, bts, err = msgp.ReadStringBytes(bts)
+		case "so":
+			z.Stored, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Digest")
+				err = msgp.WrapError(err, "Stored")
 				return
 			}
 		default:
@@ -671,7 +802,7 @@ func (z *Children) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Children) Msgsize() (s int) {
-	s = 1 + 2 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Digest)
+	s = 1 + 2 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.Int64Size + 2 + msgp.IntSize + 3 + msgp.IntSize
 	return
 }
 
@@ -679,12 +810,16 @@ func (z *Children) Msgsize() (s int) {
 func (z *Parent) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(5)
-	var zb0001Mask uint8 /* 5 bits */
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
 	if z.Index == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
+	}
+	if z.Pinned == false {
+		zb0001Len--
+		zb0001Mask |= 0x20
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -708,6 +843,11 @@ func (z *Parent) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "d"
 		o = append(o, 0xa1, 0x64)
 		o = msgp.AppendInt(o, z.Depth)
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "p"
+			o = append(o, 0xa1, 0x70)
+			o = msgp.AppendBool(o, z.Pinned)
+		}
 	}
 	return
 }
@@ -768,6 +908,12 @@ func (z *Parent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Depth")
 				return
 			}
+		case "p":
+			z.Pinned, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Pinned")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -782,6 +928,6 @@ func (z *Parent) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Parent) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.IntSize + 2 + msgp.Int64Size + 2 + msgp.IntSize
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.IntSize + 2 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.BoolSize
 	return
 }

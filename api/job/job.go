@@ -136,6 +136,8 @@ type Failure struct {
 	HTTPStatus int `json:"http_status,omitempty" msg:"h,omitempty"`
 	// Permanent reports whether the handler marked the failure as not retryable.
 	Permanent bool `json:"permanent,omitempty" msg:"p,omitempty"`
+	// Step is the durable step that caused the failure, if any.
+	Step string `json:"step,omitempty" msg:"st,omitempty"`
 }
 
 // Progress is the progress that a handler reported.

@@ -267,8 +267,8 @@ func (z *Attempt) Msgsize() (s int) {
 func (z *Failure) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(8)
+	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
 	if len(z.BaseKinds) == 0 {
 		zb0001Len--
@@ -293,6 +293,10 @@ func (z *Failure) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Permanent == false {
 		zb0001Len--
 		zb0001Mask |= 0x40
+	}
+	if z.Step == "" {
+		zb0001Len--
+		zb0001Mask |= 0x80
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -338,6 +342,11 @@ func (z *Failure) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "p"
 			o = append(o, 0xa1, 0x70)
 			o = msgp.AppendBool(o, z.Permanent)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "st"
+			o = append(o, 0xa2, 0x73, 0x74)
+			o = msgp.AppendString(o, z.Step)
 		}
 	}
 	return
@@ -427,6 +436,12 @@ func (z *Failure) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Permanent")
 				return
 			}
+		case "st":
+			z.Step, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Step")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -451,7 +466,7 @@ func (z *Failure) Msgsize() (s int) {
 	} else {
 		s += msgp.IntSize
 	}
-	s += 2 + msgp.IntSize + 2 + msgp.BoolSize
+	s += 2 + msgp.IntSize + 2 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Step)
 	return
 }
 

@@ -3,6 +3,7 @@ package job
 //go:generate go run ../../internal/cmd/msgpgen steps.go
 
 //msgp:replace Time with:int64
+//msgp:replace Duration with:int64
 //msgp:replace JSON with:[]byte
 
 import "slices"
@@ -22,6 +23,20 @@ const (
 	// MaxSignals is the maximum number of buffered signals per job, not counting those that
 	// the job is waiting for. A signal is buffered until a step consumes it.
 	MaxSignals = 100
+	// MaxRaceWaits is the maximum number of signals and timers in one race.
+	MaxRaceWaits = 32
+)
+
+// The kinds of errors that durable steps produce.
+const (
+	// StepCancelledKind marks a step that its own handler has cancelled.
+	StepCancelledKind = "step_cancelled"
+	// JobCancelledKind marks the steps through which a handler received the cancellation of its job.
+	JobCancelledKind = "job_cancelled"
+	// DivergedKind marks a job whose handler no longer matches its recorded steps.
+	DivergedKind = "diverged"
+	// CleanupTimeoutKind marks a cancelled job whose handler did not clean up in time.
+	CleanupTimeoutKind = "cleanup_timeout"
 )
 
 // StepKind is what a durable step does. A recorded step satisfies only a step of the same kind.
@@ -34,7 +49,7 @@ const (
 	StepSignal   StepKind = "wait"   // waits for a signal
 	StepInvoke   StepKind = "invoke" // waits for one child
 	StepMap      StepKind = "map"    // waits for all its children
-	StepRace     StepKind = "race"   // waits for the first child that succeeds
+	StepRace     StepKind = "race"   // waits for the first successful child, signal or timer
 	StepDetach   StepKind = "detach" // starts an independent job or run
 )
 
@@ -46,7 +61,7 @@ type Steps struct {
 	More int `json:"more,omitempty" msg:"m,omitempty"`
 	// ChildSteps holds the invoke, map and race steps that have no final outcome yet.
 	ChildSteps []ChildStep `json:"child_steps,omitempty" msg:"cs,omitempty"`
-	// Waits holds the sleeps and waits that have started and not yet ended.
+	// Waits holds the sleeps and waits that have started and not yet ended, and the steps that wait for a retry.
 	Waits []StepWait `json:"waits,omitempty" msg:"ws,omitempty"`
 	// Unfinished sleeps and waits that the handler was not waiting for when the job was last suspended. They
 	// keep their deadlines, but do not wake the job.
@@ -59,6 +74,20 @@ type Steps struct {
 	Suspended bool `json:"suspended,omitempty" msg:"su,omitempty"`
 	// Signals that have been received but not yet consumed by a step.
 	Signals []Signal `json:"signals,omitempty" msg:"s,omitempty"`
+	// Continuations is the number of times that the job has continued as new.
+	Continuations int `json:"continuations,omitempty" msg:"cn,omitempty"`
+	// Cleanup is set if the handler has asked to clean up when the job is cancelled.
+	Cleanup *Cleanup `json:"cleanup,omitempty" msg:"cl,omitempty"`
+}
+
+// Cleanup describes a job whose handler receives cancellation as an error, and may then run more steps.
+type Cleanup struct {
+	// Timeout is how long the handler may take to clean up.
+	Timeout Duration `json:"timeout" msg:"t"`
+	// Until is when the cancellation is forced. Omitted until the job is cancelled.
+	Until Time `json:"until,omitempty,omitzero" msg:"u,omitempty"`
+	// Step is the first step that failed because of the cancellation. Omitted until there is one.
+	Step string `json:"step,omitempty" msg:"s,omitempty"`
 }
 
 // Step is a finished durable step. Later attempts of the job reuse the stored result instead of
@@ -70,7 +99,13 @@ type Step struct {
 	Kind StepKind `json:"kind" msg:"k"`
 	// Number is the step's position in the order of finishing, starting at 1.
 	Number int `json:"number" msg:"i"`
-	// Signal is the name of the signal that a wait was for.
+	// After is the number of the latest step whose outcome the handler had received when it began this one.
+	After int `json:"after,omitempty" msg:"af,omitempty"`
+	// Attempts is the number of times that the step's function ran to its end. Omitted if it was not retried.
+	Attempts int `json:"attempts,omitempty" msg:"na,omitempty"`
+	// Digest identifies the step's input. Its format depends on the SDK.
+	Digest string `json:"digest,omitempty" msg:"dg,omitempty"`
+	// Signal is the name of the signal that a wait was for, or that won a race.
 	Signal string `json:"signal,omitempty" msg:"s,omitempty"`
 	// Children counts the children of an invoke, map or race.
 	Children *Children `json:"children,omitempty" msg:"c,omitempty"`
@@ -79,16 +114,20 @@ type Step struct {
 	Result JSON `json:"result,omitempty" msg:"r,omitempty"`
 	// Binary reports whether the child returned bytes, in which case result is a base64 string.
 	Binary bool `json:"binary,omitempty" msg:"b,omitempty"`
-	// Error is the failure that the handler recorded for the step. For a wait that received no signal, the
+	// Error is the step's final failure. For a wait that received no signal, the
 	// kind is `timeout`.
 	Error *Failure `json:"error,omitempty" msg:"e,omitempty"`
 	// StartedAt is when the step began.
 	StartedAt Time `json:"started_at" msg:"sa"`
 	// At is when the step finished.
 	At Time `json:"at" msg:"a"`
+	// Epoch is part of the idempotency key of a failed function, which a manual retry keeps.
+	Epoch int `json:"epoch,omitempty" msg:"ep,omitempty"`
+	// Previous is the name of the step with the preceding number. Omitted for the steps in a job's `done` list.
+	Previous string `json:"previous,omitempty" msg:"pv,omitempty"`
 }
 
-// StepWait is a step that waits for a signal or a given time.
+// StepWait is a step that waits for a signal, for a given time or for its next attempt.
 type StepWait struct {
 	// Step is the name of the waiting step.
 	Step string `json:"step" msg:"n"`
@@ -98,10 +137,29 @@ type StepWait struct {
 	StartedAt Time `json:"started_at" msg:"sa"`
 	// Until is when the sleep ends or the wait for the signal times out. Omitted if there is no deadline.
 	Until Time `json:"until,omitempty,omitzero" msg:"u,omitempty"`
+	// After is as in a finished step.
+	After int `json:"after,omitempty" msg:"af,omitempty"`
+	// Retry is set if the step's function has failed, and runs again at `until`.
+	Retry *StepRetry `json:"retry,omitempty" msg:"r,omitempty"`
 }
 
-// Kind returns StepSleep or StepSignal.
+// StepRetry counts the unsuccessful attempts of a step's function.
+type StepRetry struct {
+	// Attempts is the number of attempts so far, including those that were snoozed.
+	Attempts int `json:"attempts" msg:"n,omitempty"`
+	// Failures is the number of attempts that count toward the step's max_attempts.
+	Failures int `json:"failures" msg:"f,omitempty"`
+	// Error is the error of the last attempt. A long message is truncated.
+	Error *Failure `json:"error,omitempty" msg:"e,omitempty"`
+	// Epoch is part of the step's idempotency key.
+	Epoch int `json:"epoch,omitempty" msg:"ep,omitempty"`
+}
+
+// Kind returns StepFunction, StepSleep or StepSignal.
 func (w StepWait) Kind() StepKind {
+	if w.Retry != nil {
+		return StepFunction
+	}
 	if w.Signal == "" {
 		return StepSleep
 	}
@@ -148,3 +206,19 @@ func (s *Steps) ChildStep(name string) *ChildStep {
 
 // IsSuspended returns s.Suspended, or false if s is nil.
 func (s *Steps) IsSuspended() bool { return s != nil && s.Suspended }
+
+// FinishedCount returns the number of finished steps, or zero if s is nil.
+func (s *Steps) FinishedCount() int {
+	if s == nil {
+		return 0
+	}
+	return len(s.Done) + s.More
+}
+
+// CleanupDeadline returns s.Cleanup.Until, or zero if s is nil or the job has no cleanup to do.
+func (s *Steps) CleanupDeadline() Time {
+	if s == nil || s.Cleanup == nil {
+		return 0
+	}
+	return s.Cleanup.Until
+}

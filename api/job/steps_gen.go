@@ -7,6 +7,105 @@ import (
 )
 
 // MarshalMsg implements msgp.Marshaler
+func (z Cleanup) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.Until == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.Step == "" {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "t"
+		o = append(o, 0xa1, 0x74)
+		o = msgp.AppendInt64(o, int64(z.Timeout))
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "u"
+			o = append(o, 0xa1, 0x75)
+			o = msgp.AppendInt64(o, int64(z.Until))
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendString(o, z.Step)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *Cleanup) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "t":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Timeout")
+					return
+				}
+				z.Timeout = Duration(zb0002)
+			}
+		case "u":
+			{
+				var zb0003 int64
+				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Until")
+					return
+				}
+				z.Until = Time(zb0003)
+			}
+		case "s":
+			z.Step, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Step")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z Cleanup) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Step)
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *Signal) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -112,28 +211,48 @@ func (z *Signal) Msgsize() (s int) {
 func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(15)
+	var zb0001Mask uint16 /* 15 bits */
 	_ = zb0001Mask
-	if z.Signal == "" {
+	if z.After == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Children == nil {
+	if z.Attempts == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if len(z.Result) == 0 {
+	if z.Digest == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Binary == false {
+	if z.Signal == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Error == nil {
+	if z.Children == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if len(z.Result) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if z.Binary == false {
+		zb0001Len--
+		zb0001Mask |= 0x200
+	}
+	if z.Error == nil {
+		zb0001Len--
+		zb0001Mask |= 0x400
+	}
+	if z.Epoch == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2000
+	}
+	if z.Previous == "" {
+		zb0001Len--
+		zb0001Mask |= 0x4000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -150,11 +269,26 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x69)
 		o = msgp.AppendInt(o, z.Number)
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "af"
+			o = append(o, 0xa2, 0x61, 0x66)
+			o = msgp.AppendInt(o, z.After)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "na"
+			o = append(o, 0xa2, 0x6e, 0x61)
+			o = msgp.AppendInt(o, z.Attempts)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "dg"
+			o = append(o, 0xa2, 0x64, 0x67)
+			o = msgp.AppendString(o, z.Digest)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
 			o = msgp.AppendString(o, z.Signal)
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
 			if z.Children == nil {
@@ -167,17 +301,17 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendBytes(o, []byte(z.Result))
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "b"
 			o = append(o, 0xa1, 0x62)
 			o = msgp.AppendBool(o, z.Binary)
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			if z.Error == nil {
@@ -196,6 +330,16 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "a"
 		o = append(o, 0xa1, 0x61)
 		o = msgp.AppendInt64(o, int64(z.At))
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "ep"
+			o = append(o, 0xa2, 0x65, 0x70)
+			o = msgp.AppendInt(o, z.Epoch)
+		}
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+			// string "pv"
+			o = append(o, 0xa2, 0x70, 0x76)
+			o = msgp.AppendString(o, z.Previous)
+		}
 	}
 	return
 }
@@ -238,6 +382,24 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Number, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Number")
+				return
+			}
+		case "af":
+			z.After, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "After")
+				return
+			}
+		case "na":
+			z.Attempts, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Attempts")
+				return
+			}
+		case "dg":
+			z.Digest, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Digest")
 				return
 			}
 		case "s":
@@ -316,6 +478,18 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.At = Time(zb0005)
 			}
+		case "ep":
+			z.Epoch, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Epoch")
+				return
+			}
+		case "pv":
+			z.Previous, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Previous")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -330,7 +504,7 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Step) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(string(z.Kind)) + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Signal) + 2
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(string(z.Kind)) + 2 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.Digest) + 2 + msgp.StringPrefixSize + len(z.Signal) + 2
 	if z.Children == nil {
 		s += msgp.NilSize
 	} else {
@@ -342,7 +516,7 @@ func (z *Step) Msgsize() (s int) {
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 2 + msgp.Int64Size
+	s += 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.Previous)
 	return
 }
 
@@ -375,11 +549,148 @@ func (z StepKind) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z *StepWait) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *StepRetry) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
 	zb0001Len := uint32(4)
 	var zb0001Mask uint8 /* 4 bits */
+	_ = zb0001Mask
+	if z.Attempts == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.Failures == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.Error == nil {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.Epoch == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "n"
+			o = append(o, 0xa1, 0x6e)
+			o = msgp.AppendInt(o, z.Attempts)
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "f"
+			o = append(o, 0xa1, 0x66)
+			o = msgp.AppendInt(o, z.Failures)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "e"
+			o = append(o, 0xa1, 0x65)
+			if z.Error == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Error.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Error")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "ep"
+			o = append(o, 0xa2, 0x65, 0x70)
+			o = msgp.AppendInt(o, z.Epoch)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *StepRetry) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "n":
+			z.Attempts, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Attempts")
+				return
+			}
+		case "f":
+			z.Failures, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Failures")
+				return
+			}
+		case "e":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Error = nil
+			} else {
+				if z.Error == nil {
+					z.Error = new(Failure)
+				}
+				bts, err = z.Error.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Error")
+					return
+				}
+			}
+		case "ep":
+			z.Epoch, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Epoch")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *StepRetry) Msgsize() (s int) {
+	s = 1 + 2 + msgp.IntSize + 2 + msgp.IntSize + 2
+	if z.Error == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Error.Msgsize()
+	}
+	s += 3 + msgp.IntSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *StepWait) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
 	if z.Signal == "" {
 		zb0001Len--
@@ -388,6 +699,14 @@ func (z *StepWait) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Until == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if z.After == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	if z.Retry == nil {
+		zb0001Len--
+		zb0001Mask |= 0x20
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -409,6 +728,24 @@ func (z *StepWait) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "u"
 			o = append(o, 0xa1, 0x75)
 			o = msgp.AppendInt64(o, int64(z.Until))
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "af"
+			o = append(o, 0xa2, 0x61, 0x66)
+			o = msgp.AppendInt(o, z.After)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			if z.Retry == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Retry.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Retry")
+					return
+				}
+			}
 		}
 	}
 	return
@@ -464,6 +801,29 @@ func (z *StepWait) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Until = Time(zb0003)
 			}
+		case "af":
+			z.After, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "After")
+				return
+			}
+		case "r":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Retry = nil
+			} else {
+				if z.Retry == nil {
+					z.Retry = new(StepRetry)
+				}
+				bts, err = z.Retry.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Retry")
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -478,7 +838,12 @@ func (z *StepWait) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *StepWait) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.StringPrefixSize + len(z.Signal) + 3 + msgp.Int64Size + 2 + msgp.Int64Size
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.StringPrefixSize + len(z.Signal) + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.IntSize + 2
+	if z.Retry == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Retry.Msgsize()
+	}
 	return
 }
 
@@ -486,8 +851,8 @@ func (z *StepWait) Msgsize() (s int) {
 func (z *Steps) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(9)
+	var zb0001Mask uint16 /* 9 bits */
 	_ = zb0001Mask
 	if len(z.Done) == 0 {
 		zb0001Len--
@@ -516,6 +881,14 @@ func (z *Steps) MarshalMsg(b []byte) (o []byte, err error) {
 	if len(z.Signals) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
+	}
+	if z.Continuations == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80
+	}
+	if z.Cleanup == nil {
+		zb0001Len--
+		zb0001Mask |= 0x100
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -588,6 +961,24 @@ func (z *Steps) MarshalMsg(b []byte) (o []byte, err error) {
 				o, err = z.Signals[za0005].MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Signals", za0005)
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "cn"
+			o = append(o, 0xa2, 0x63, 0x6e)
+			o = msgp.AppendInt(o, z.Continuations)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "cl"
+			o = append(o, 0xa2, 0x63, 0x6c)
+			if z.Cleanup == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Cleanup.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Cleanup")
 					return
 				}
 			}
@@ -721,6 +1112,29 @@ func (z *Steps) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "cn":
+			z.Continuations, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Continuations")
+				return
+			}
+		case "cl":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Cleanup = nil
+			} else {
+				if z.Cleanup == nil {
+					z.Cleanup = new(Cleanup)
+				}
+				bts, err = z.Cleanup.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Cleanup")
+					return
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -754,6 +1168,12 @@ func (z *Steps) Msgsize() (s int) {
 	s += 3 + msgp.BoolSize + 2 + msgp.ArrayHeaderSize
 	for za0005 := range z.Signals {
 		s += z.Signals[za0005].Msgsize()
+	}
+	s += 3 + msgp.IntSize + 3
+	if z.Cleanup == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Cleanup.Msgsize()
 	}
 	return
 }

@@ -38,9 +38,10 @@ type Submit struct {
 	CallerAttempt *AttemptRef `msg:"f,omitempty"`
 	// RunStep is the workflow step that the job executes, or nil if the job is not part of a run.
 	RunStep *job.StepRef `msg:"of,omitempty"`
-	// The state machine sets Parent and Initiators for the children in a StartChildren.
-	Parent     *job.Parent `msg:"pa,omitempty"`
-	Initiators []string    `msg:"in,omitempty"`
+	// The state machine sets the remaining fields for the children in a StartChildren.
+	PinnedVersion string      `msg:"pv,omitempty"`
+	Parent        *job.Parent `msg:"pa,omitempty"`
+	Initiators    []string    `msg:"in,omitempty"`
 }
 
 // Kind implements Command.
@@ -216,6 +217,8 @@ type FinishAttempt struct {
 	// Waits names the job's pending sleeps and waits if the attempt ended with a suspension.
 	// NextState is then Scheduled, and RunAt is zero.
 	Waits []string `msg:"ws,omitempty"`
+	// Replay is set if the attempt was snoozed only so that the handler starts again. It is not counted.
+	Replay bool `msg:"rp,omitempty"`
 	// NextTransition, if not nil, advances the job's workflow run in the same log entry. The leader
 	// computed it on the assumption that this job's result is the only message in the run's inbox.
 	// If the inbox has other messages, or the run has advanced in the meantime, NextTransition is
@@ -237,6 +240,8 @@ type Cancel struct {
 	Reason string `msg:"r,omitempty"`
 	// ExpectedRev, if nonzero, rejects the command unless the job has this revision.
 	ExpectedRev uint64 `msg:"v,omitempty"`
+	// Force skips the cleanup of the job and its descendants.
+	Force bool `msg:"f,omitempty"`
 	// AgentUnreachable is set if the job is waiting for a rollout's target that has stayed offline. The
 	// job's step then fails instead of being cancelled.
 	AgentUnreachable bool `msg:"u,omitempty"`
@@ -257,6 +262,9 @@ func (*Expire) Kind() Kind { return KindExpire }
 // job gets a full set of attempts again.
 type Retry struct {
 	Job job.ID `msg:"j"`
+	// From and UseRecorded are explained in retryplan.Options.
+	From        string `msg:"s,omitempty"`
+	UseRecorded bool   `msg:"u,omitempty"`
 	// ExpectedRev, if nonzero, rejects the command unless the job has this revision.
 	ExpectedRev uint64 `msg:"v,omitempty"`
 }

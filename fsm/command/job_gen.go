@@ -449,8 +449,8 @@ func (z AttemptRef) Msgsize() (s int) {
 func (z *Cancel) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
 	if z.Reason == "" {
 		zb0001Len--
@@ -460,9 +460,13 @@ func (z *Cancel) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.AgentUnreachable == false {
+	if z.Force == false {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if z.AgentUnreachable == false {
+		zb0001Len--
+		zb0001Mask |= 0x10
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -483,6 +487,11 @@ func (z *Cancel) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendUint64(o, z.ExpectedRev)
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "f"
+			o = append(o, 0xa1, 0x66)
+			o = msgp.AppendBool(o, z.Force)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
 			o = msgp.AppendBool(o, z.AgentUnreachable)
@@ -535,6 +544,12 @@ func (z *Cancel) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ExpectedRev")
 				return
 			}
+		case "f":
+			z.Force, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Force")
+				return
+			}
 		case "u":
 			z.AgentUnreachable, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -555,7 +570,7 @@ func (z *Cancel) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Cancel) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Reason) + 2 + msgp.Uint64Size + 2 + msgp.BoolSize
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Reason) + 2 + msgp.Uint64Size + 2 + msgp.BoolSize + 2 + msgp.BoolSize
 	return
 }
 
@@ -932,8 +947,8 @@ func (z Expire) Msgsize() (s int) {
 func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(16)
-	var zb0001Mask uint16 /* 16 bits */
+	zb0001Len := uint32(17)
+	var zb0001Mask uint32 /* 17 bits */
 	_ = zb0001Mask
 	if z.RunAt == 0 {
 		zb0001Len--
@@ -975,13 +990,17 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.NextTransition == nil {
+	if z.Replay == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if len(z.RateRefunds) == 0 {
+	if z.NextTransition == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000
+	}
+	if len(z.RateRefunds) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1065,6 +1084,11 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+			// string "rp"
+			o = append(o, 0xa2, 0x72, 0x70)
+			o = msgp.AppendBool(o, z.Replay)
+		}
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "th"
 			o = append(o, 0xa2, 0x74, 0x68)
 			if z.NextTransition == nil {
@@ -1077,7 +1101,7 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "rr"
 			o = append(o, 0xa2, 0x72, 0x72)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.RateRefunds)))
@@ -1289,6 +1313,12 @@ func (z *FinishAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "rp":
+			z.Replay, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Replay")
+				return
+			}
 		case "th":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -1390,7 +1420,7 @@ func (z *FinishAttempt) Msgsize() (s int) {
 	for za0001 := range z.Waits {
 		s += msgp.StringPrefixSize + len(z.Waits[za0001])
 	}
-	s += 3
+	s += 3 + msgp.BoolSize + 3
 	if z.NextTransition == nil {
 		s += msgp.NilSize
 	} else {
@@ -1907,15 +1937,23 @@ func (z RateRefund) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z Retry) MarshalMsg(b []byte) (o []byte, err error) {
+func (z *Retry) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(2)
-	var zb0001Mask uint8 /* 2 bits */
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
-	if z.ExpectedRev == 0 {
+	if z.From == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2
+	}
+	if z.UseRecorded == false {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.ExpectedRev == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1926,6 +1964,16 @@ func (z Retry) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x6a)
 		o = msgp.AppendInt64(o, int64(z.Job))
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendString(o, z.From)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "u"
+			o = append(o, 0xa1, 0x75)
+			o = msgp.AppendBool(o, z.UseRecorded)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendUint64(o, z.ExpectedRev)
@@ -1966,6 +2014,18 @@ func (z *Retry) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Job = job.ID(zb0002)
 			}
+		case "s":
+			z.From, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "From")
+				return
+			}
+		case "u":
+			z.UseRecorded, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "UseRecorded")
+				return
+			}
 		case "v":
 			z.ExpectedRev, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
@@ -1985,8 +2045,8 @@ func (z *Retry) UnmarshalMsg(bts []byte) (o []byte, err error) {
 }
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z Retry) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size
+func (z *Retry) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.From) + 2 + msgp.BoolSize + 2 + msgp.Uint64Size
 	return
 }
 
@@ -2446,8 +2506,8 @@ func (z StartAttempt) Msgsize() (s int) {
 func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(11)
+	var zb0001Mask uint16 /* 11 bits */
 	_ = zb0001Mask
 	if z.Delay == 0 {
 		zb0001Len--
@@ -2477,13 +2537,17 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Parent == nil {
+	if z.PinnedVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if len(z.Initiators) == 0 {
+	if z.Parent == nil {
 		zb0001Len--
 		zb0001Mask |= 0x200
+	}
+	if len(z.Initiators) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -2580,6 +2644,11 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "pv"
+			o = append(o, 0xa2, 0x70, 0x76)
+			o = msgp.AppendString(o, z.PinnedVersion)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "pa"
 			o = append(o, 0xa2, 0x70, 0x61)
 			if z.Parent == nil {
@@ -2592,7 +2661,7 @@ func (z *Submit) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "in"
 			o = append(o, 0xa2, 0x69, 0x6e)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Initiators)))
@@ -2796,6 +2865,12 @@ func (z *Submit) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "pv":
+			z.PinnedVersion, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PinnedVersion")
+				return
+			}
 		case "pa":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -2868,7 +2943,7 @@ func (z *Submit) Msgsize() (s int) {
 	} else {
 		s += z.RunStep.Msgsize()
 	}
-	s += 3
+	s += 3 + msgp.StringPrefixSize + len(z.PinnedVersion) + 3
 	if z.Parent == nil {
 		s += msgp.NilSize
 	} else {

@@ -117,6 +117,10 @@ const (
 	KindPruneWatchTokens
 	KindRecordTokenUse
 	KindResumeCluster
+	KindStartWait
+	KindEndWaits
+	KindAllowCleanup
+	KindContinueJob
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -205,6 +209,10 @@ var kindTable = [kindEnd]kindInfo{
 	KindChangeTwin:           {"change_twin", newCommand[ChangeTwin], newWork, 1},
 	KindDeleteTwin:           {"delete_twin", newCommand[DeleteTwin], essential, 1},
 	KindSaveStep:             {"save_step", newCommand[SaveStep], ordinary, 1},
+	KindStartWait:            {"start_wait", newCommand[StartWait], ordinary, 1},
+	KindEndWaits:             {"end_waits", newCommand[EndWaits], ordinary, 1},
+	KindAllowCleanup:         {"allow_cleanup", newCommand[AllowCleanup], ordinary, 1},
+	KindContinueJob:          {"continue_job", newCommand[ContinueJob], ordinary, 1},
 	KindStartChildren:        {"start_children", newCommand[StartChildren], newWork, 1},
 	KindStopChildren:         {"stop_children", newCommand[StopChildren], ordinary, 1},
 	KindSignalJob:            {"signal_job", newCommand[SignalJob], ordinary, 1},

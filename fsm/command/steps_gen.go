@@ -9,11 +9,93 @@ import (
 )
 
 // MarshalMsg implements msgp.Marshaler
+func (z AllowCleanup) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 3
+	// string "j"
+	o = append(o, 0x83, 0xa1, 0x6a)
+	o = msgp.AppendInt64(o, int64(z.Job))
+	// string "f"
+	o = append(o, 0xa1, 0x66)
+	o = msgp.AppendUint64(o, uint64(z.Fence))
+	// string "t"
+	o = append(o, 0xa1, 0x74)
+	o = msgp.AppendInt64(o, int64(z.Timeout))
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *AllowCleanup) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "j":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Job")
+					return
+				}
+				z.Job = job.ID(zb0002)
+			}
+		case "f":
+			{
+				var zb0003 uint64
+				zb0003, bts, err = msgp.ReadUint64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Fence")
+					return
+				}
+				z.Fence = job.Fence(zb0003)
+			}
+		case "t":
+			{
+				var zb0004 int64
+				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Timeout")
+					return
+				}
+				z.Timeout = job.Duration(zb0004)
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z AllowCleanup) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *Child) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(2)
-	var zb0001Mask uint8 /* 2 bits */
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
 	_ = zb0001Mask
 	if z.Job == nil {
 		zb0001Len--
@@ -22,6 +104,10 @@ func (z *Child) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Run == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2
+	}
+	if z.PinnedVersion == "" {
+		zb0001Len--
+		zb0001Mask |= 0x4
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -53,6 +139,11 @@ func (z *Child) MarshalMsg(b []byte) (o []byte, err error) {
 					return
 				}
 			}
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "v"
+			o = append(o, 0xa1, 0x76)
+			o = msgp.AppendString(o, z.PinnedVersion)
 		}
 	}
 	return
@@ -110,6 +201,12 @@ func (z *Child) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "v":
+			z.PinnedVersion, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PinnedVersion")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -136,6 +233,232 @@ func (z *Child) Msgsize() (s int) {
 	} else {
 		s += z.Run.Msgsize()
 	}
+	s += 2 + msgp.StringPrefixSize + len(z.PinnedVersion)
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *ContinueJob) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 3
+	// string "j"
+	o = append(o, 0x83, 0xa1, 0x6a)
+	o = msgp.AppendInt64(o, int64(z.Job))
+	// string "f"
+	o = append(o, 0xa1, 0x66)
+	o = msgp.AppendUint64(o, uint64(z.Fence))
+	// string "n"
+	o = append(o, 0xa1, 0x6e)
+	o, err = z.Next.MarshalMsg(o)
+	if err != nil {
+		err = msgp.WrapError(err, "Next")
+		return
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *ContinueJob) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "j":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Job")
+					return
+				}
+				z.Job = job.ID(zb0002)
+			}
+		case "f":
+			{
+				var zb0003 uint64
+				zb0003, bts, err = msgp.ReadUint64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Fence")
+					return
+				}
+				z.Fence = job.Fence(zb0003)
+			}
+		case "n":
+			bts, err = z.Next.UnmarshalMsg(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Next")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *ContinueJob) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + z.Next.Msgsize()
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *EndWaits) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
+	_ = zb0001Mask
+	if z.Seen == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if len(z.Waits) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	if z.Cancel == false {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "j"
+		o = append(o, 0xa1, 0x6a)
+		o = msgp.AppendInt64(o, int64(z.Job))
+		// string "f"
+		o = append(o, 0xa1, 0x66)
+		o = msgp.AppendUint64(o, uint64(z.Fence))
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendInt(o, z.Seen)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "w"
+			o = append(o, 0xa1, 0x77)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Waits)))
+			for za0001 := range z.Waits {
+				o = msgp.AppendString(o, z.Waits[za0001])
+			}
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "c"
+			o = append(o, 0xa1, 0x63)
+			o = msgp.AppendBool(o, z.Cancel)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *EndWaits) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "j":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Job")
+					return
+				}
+				z.Job = job.ID(zb0002)
+			}
+		case "f":
+			{
+				var zb0003 uint64
+				zb0003, bts, err = msgp.ReadUint64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Fence")
+					return
+				}
+				z.Fence = job.Fence(zb0003)
+			}
+		case "s":
+			z.Seen, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Seen")
+				return
+			}
+		case "w":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Waits")
+				return
+			}
+			if cap(z.Waits) >= int(zb0004) {
+				z.Waits = (z.Waits)[:zb0004]
+			} else {
+				z.Waits = make([]string, zb0004)
+			}
+			for za0001 := range z.Waits {
+				z.Waits[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Waits", za0001)
+					return
+				}
+			}
+		case "c":
+			z.Cancel, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Cancel")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *EndWaits) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.Waits {
+		s += msgp.StringPrefixSize + len(z.Waits[za0001])
+	}
+	s += 2 + msgp.BoolSize
 	return
 }
 
@@ -143,8 +466,8 @@ func (z *Child) Msgsize() (s int) {
 func (z *SaveStep) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(12)
+	var zb0001Mask uint16 /* 12 bits */
 	_ = zb0001Mask
 	if len(z.Result) == 0 {
 		zb0001Len--
@@ -158,21 +481,29 @@ func (z *SaveStep) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if len(z.Handled) == 0 {
+	if z.After == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.IsWait == false {
+	if z.Digest == "" {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Signal == "" {
+	if z.Attempt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Timeout == 0 {
+	if z.RetryAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
+	}
+	if z.Snoozed == false {
+		zb0001Len--
+		zb0001Mask |= 0x400
+	}
+	if z.ErrorPattern == "" {
+		zb0001Len--
+		zb0001Mask |= 0x800
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -212,27 +543,34 @@ func (z *SaveStep) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.RunTime))
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
-			// string "h"
-			o = append(o, 0xa1, 0x68)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Handled)))
-			for za0001 := range z.Handled {
-				o = msgp.AppendString(o, z.Handled[za0001])
-			}
+			// string "af"
+			o = append(o, 0xa2, 0x61, 0x66)
+			o = msgp.AppendInt(o, z.After)
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
-			// string "w"
-			o = append(o, 0xa1, 0x77)
-			o = msgp.AppendBool(o, z.IsWait)
+			// string "dg"
+			o = append(o, 0xa2, 0x64, 0x67)
+			o = msgp.AppendString(o, z.Digest)
 		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
-			// string "s"
-			o = append(o, 0xa1, 0x73)
-			o = msgp.AppendString(o, z.Signal)
+			// string "a"
+			o = append(o, 0xa1, 0x61)
+			o = msgp.AppendInt(o, z.Attempt)
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
-			// string "t"
-			o = append(o, 0xa1, 0x74)
-			o = msgp.AppendInt64(o, int64(z.Timeout))
+			// string "ra"
+			o = append(o, 0xa2, 0x72, 0x61)
+			o = msgp.AppendInt64(o, int64(z.RetryAt))
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "sn"
+			o = append(o, 0xa2, 0x73, 0x6e)
+			o = msgp.AppendBool(o, z.Snoozed)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "pt"
+			o = append(o, 0xa2, 0x70, 0x74)
+			o = msgp.AppendString(o, z.ErrorPattern)
 		}
 	}
 	return
@@ -319,46 +657,45 @@ func (z *SaveStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.RunTime = job.Duration(zb0005)
 			}
-		case "h":
-			var zb0006 uint32
-			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
+		case "af":
+			z.After, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Handled")
+				err = msgp.WrapError(err, "After")
 				return
 			}
-			if cap(z.Handled) >= int(zb0006) {
-				z.Handled = (z.Handled)[:zb0006]
-			} else {
-				z.Handled = make([]string, zb0006)
-			}
-			for za0001 := range z.Handled {
-				z.Handled[za0001], bts, err = msgp.ReadStringBytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Handled", za0001)
-					return
-				}
-			}
-		case "w":
-			z.IsWait, bts, err = msgp.ReadBoolBytes(bts)
+		case "dg":
+			z.Digest, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "IsWait")
+				err = msgp.WrapError(err, "Digest")
 				return
 			}
-		case "s":
-			z.Signal, bts, err = msgp.ReadStringBytes(bts)
+		case "a":
+			z.Attempt, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Signal")
+				err = msgp.WrapError(err, "Attempt")
 				return
 			}
-		case "t":
+		case "ra":
 			{
-				var zb0007 int64
-				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0006 int64
+				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Timeout")
+					err = msgp.WrapError(err, "RetryAt")
 					return
 				}
-				z.Timeout = job.Duration(zb0007)
+				z.RetryAt = job.Time(zb0006)
+			}
+		case "sn":
+			z.Snoozed, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Snoozed")
+				return
+			}
+		case "pt":
+			z.ErrorPattern, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ErrorPattern")
+				return
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -380,11 +717,7 @@ func (z *SaveStep) Msgsize() (s int) {
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 2 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
-	for za0001 := range z.Handled {
-		s += msgp.StringPrefixSize + len(z.Handled[za0001])
-	}
-	s += 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Signal) + 2 + msgp.Int64Size
+	s += 2 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.Digest) + 2 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.ErrorPattern)
 	return
 }
 
@@ -494,8 +827,8 @@ func (z *SignalJob) Msgsize() (s int) {
 func (z *StartChildren) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(11)
+	var zb0001Mask uint16 /* 11 bits */
 	_ = zb0001Mask
 	if z.Count == 0 {
 		zb0001Len--
@@ -509,17 +842,21 @@ func (z *StartChildren) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if len(z.Handled) == 0 {
+	if z.After == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Offset == 0 {
+	if len(z.Waits) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if len(z.Children) == 0 {
+	if z.Offset == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
+	}
+	if len(z.Children) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -554,19 +891,51 @@ func (z *StartChildren) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.Timeout))
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
-			// string "h"
-			o = append(o, 0xa1, 0x68)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Handled)))
-			for za0001 := range z.Handled {
-				o = msgp.AppendString(o, z.Handled[za0001])
-			}
+			// string "af"
+			o = append(o, 0xa2, 0x61, 0x66)
+			o = msgp.AppendInt(o, z.After)
 		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "w"
+			o = append(o, 0xa1, 0x77)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Waits)))
+			for za0001 := range z.Waits {
+				// check for omitted fields
+				zb0002Len := uint32(2)
+				var zb0002Mask uint8 /* 2 bits */
+				_ = zb0002Mask
+				if z.Waits[za0001].Signal == "" {
+					zb0002Len--
+					zb0002Mask |= 0x1
+				}
+				if z.Waits[za0001].Timeout == 0 {
+					zb0002Len--
+					zb0002Mask |= 0x2
+				}
+				// variable map header, size zb0002Len
+				o = append(o, 0x80|uint8(zb0002Len))
+
+				// skip if no fields are to be emitted
+				if zb0002Len != 0 {
+					if (zb0002Mask & 0x1) == 0 { // if not omitted
+						// string "s"
+						o = append(o, 0xa1, 0x73)
+						o = msgp.AppendString(o, z.Waits[za0001].Signal)
+					}
+					if (zb0002Mask & 0x2) == 0 { // if not omitted
+						// string "t"
+						o = append(o, 0xa1, 0x74)
+						o = msgp.AppendInt64(o, int64(z.Waits[za0001].Timeout))
+					}
+				}
+			}
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
 			o = msgp.AppendInt(o, z.Offset)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "ch"
 			o = append(o, 0xa2, 0x63, 0x68)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Children)))
@@ -658,23 +1027,62 @@ func (z *StartChildren) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Timeout = job.Duration(zb0005)
 			}
-		case "h":
+		case "af":
+			z.After, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "After")
+				return
+			}
+		case "w":
 			var zb0006 uint32
 			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Handled")
+				err = msgp.WrapError(err, "Waits")
 				return
 			}
-			if cap(z.Handled) >= int(zb0006) {
-				z.Handled = (z.Handled)[:zb0006]
+			if cap(z.Waits) >= int(zb0006) {
+				z.Waits = (z.Waits)[:zb0006]
 			} else {
-				z.Handled = make([]string, zb0006)
+				z.Waits = make([]Wait, zb0006)
 			}
-			for za0001 := range z.Handled {
-				z.Handled[za0001], bts, err = msgp.ReadStringBytes(bts)
+			for za0001 := range z.Waits {
+				var zb0007 uint32
+				zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Handled", za0001)
+					err = msgp.WrapError(err, "Waits", za0001)
 					return
+				}
+				for zb0007 > 0 {
+					zb0007--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Waits", za0001)
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "s":
+						z.Waits[za0001].Signal, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Waits", za0001, "Signal")
+							return
+						}
+					case "t":
+						{
+							var zb0008 int64
+							zb0008, bts, err = msgp.ReadInt64Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "Waits", za0001, "Timeout")
+								return
+							}
+							z.Waits[za0001].Timeout = job.Duration(zb0008)
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Waits", za0001)
+							return
+						}
+					}
 				}
 			}
 		case "o":
@@ -684,16 +1092,16 @@ func (z *StartChildren) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "ch":
-			var zb0007 uint32
-			zb0007, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0009 uint32
+			zb0009, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Children")
 				return
 			}
-			if cap(z.Children) >= int(zb0007) {
-				z.Children = (z.Children)[:zb0007]
+			if cap(z.Children) >= int(zb0009) {
+				z.Children = (z.Children)[:zb0009]
 			} else {
-				z.Children = make([]Child, zb0007)
+				z.Children = make([]Child, zb0009)
 			}
 			for za0002 := range z.Children {
 				bts, err = z.Children[za0002].UnmarshalMsg(bts)
@@ -716,14 +1124,185 @@ func (z *StartChildren) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *StartChildren) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(string(z.StepKind)) + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Digest) + 2 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
-	for za0001 := range z.Handled {
-		s += msgp.StringPrefixSize + len(z.Handled[za0001])
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.StringPrefixSize + len(string(z.StepKind)) + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Digest) + 2 + msgp.Int64Size + 3 + msgp.IntSize + 2 + msgp.ArrayHeaderSize
+	for za0001 := range z.Waits {
+		s += 1 + 2 + msgp.StringPrefixSize + len(z.Waits[za0001].Signal) + 2 + msgp.Int64Size
 	}
 	s += 2 + msgp.IntSize + 3 + msgp.ArrayHeaderSize
 	for za0002 := range z.Children {
 		s += z.Children[za0002].Msgsize()
 	}
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *StartWait) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
+	_ = zb0001Mask
+	if z.After == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "j"
+		o = append(o, 0xa1, 0x6a)
+		o = msgp.AppendInt64(o, int64(z.Job))
+		// string "f"
+		o = append(o, 0xa1, 0x66)
+		o = msgp.AppendUint64(o, uint64(z.Fence))
+		// string "n"
+		o = append(o, 0xa1, 0x6e)
+		o = msgp.AppendString(o, z.Name)
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "af"
+			o = append(o, 0xa2, 0x61, 0x66)
+			o = msgp.AppendInt(o, z.After)
+		}
+		// string "w"
+		o = append(o, 0xa1, 0x77)
+		// check for omitted fields
+		zb0002Len := uint32(2)
+		var zb0002Mask uint8 /* 2 bits */
+		_ = zb0002Mask
+		if z.Wait.Signal == "" {
+			zb0002Len--
+			zb0002Mask |= 0x1
+		}
+		if z.Wait.Timeout == 0 {
+			zb0002Len--
+			zb0002Mask |= 0x2
+		}
+		// variable map header, size zb0002Len
+		o = append(o, 0x80|uint8(zb0002Len))
+
+		// skip if no fields are to be emitted
+		if zb0002Len != 0 {
+			if (zb0002Mask & 0x1) == 0 { // if not omitted
+				// string "s"
+				o = append(o, 0xa1, 0x73)
+				o = msgp.AppendString(o, z.Wait.Signal)
+			}
+			if (zb0002Mask & 0x2) == 0 { // if not omitted
+				// string "t"
+				o = append(o, 0xa1, 0x74)
+				o = msgp.AppendInt64(o, int64(z.Wait.Timeout))
+			}
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *StartWait) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "j":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Job")
+					return
+				}
+				z.Job = job.ID(zb0002)
+			}
+		case "f":
+			{
+				var zb0003 uint64
+				zb0003, bts, err = msgp.ReadUint64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Fence")
+					return
+				}
+				z.Fence = job.Fence(zb0003)
+			}
+		case "n":
+			z.Name, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Name")
+				return
+			}
+		case "af":
+			z.After, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "After")
+				return
+			}
+		case "w":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Wait")
+				return
+			}
+			for zb0004 > 0 {
+				zb0004--
+				field, bts, err = msgp.ReadMapKeyZC(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Wait")
+					return
+				}
+				switch msgp.UnsafeString(field) {
+				case "s":
+					z.Wait.Signal, bts, err = msgp.ReadStringBytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Wait", "Signal")
+						return
+					}
+				case "t":
+					{
+						var zb0005 int64
+						zb0005, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Wait", "Timeout")
+							return
+						}
+						z.Wait.Timeout = job.Duration(zb0005)
+					}
+				default:
+					bts, err = msgp.Skip(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Wait")
+						return
+					}
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *StartWait) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.Name) + 3 + msgp.IntSize + 2 + 1 + 2 + msgp.StringPrefixSize + len(z.Wait.Signal) + 2 + msgp.Int64Size
 	return
 }
 
@@ -780,5 +1359,91 @@ func (z *StopChildren) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z StopChildren) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z Wait) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	if z.Signal == "" {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.Timeout == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendString(o, z.Signal)
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "t"
+			o = append(o, 0xa1, 0x74)
+			o = msgp.AppendInt64(o, int64(z.Timeout))
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *Wait) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "s":
+			z.Signal, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Signal")
+				return
+			}
+		case "t":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Timeout")
+					return
+				}
+				z.Timeout = job.Duration(zb0002)
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z Wait) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Signal) + 2 + msgp.Int64Size
 	return
 }

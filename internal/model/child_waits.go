@@ -2,6 +2,7 @@ package model
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 )
@@ -23,6 +24,8 @@ func DescribeChildWait(s *job.ChildStep) string {
 	left := c.Count - c.Completed - c.Failed
 	text := fmt.Sprintf("waiting for %d of %d children of %s", left, c.Count, s.Name)
 	switch {
+	case len(s.Waits) > 0:
+		text = fmt.Sprintf("waiting for %s in %s", describeBranches(s), s.Name)
 	case c.Count == 1:
 		text = "waiting for the child of " + s.Name
 	case s.Kind == job.StepRace:
@@ -35,4 +38,21 @@ func DescribeChildWait(s *job.ChildStep) string {
 		text += fmt.Sprintf("; %d cannot be created yet: %s", c.Count-c.Created, s.Blocked)
 	}
 	return text
+}
+
+// describeBranches lists what can win a race, as in "a child or signal approved or a timer".
+func describeBranches(s *job.ChildStep) string {
+	var branches []string
+	if s.Children.Count > 0 {
+		branches = append(branches, "a child")
+	}
+	for _, w := range s.Waits {
+		if w.Signal != "" {
+			branches = append(branches, "signal "+w.Signal)
+		}
+	}
+	if ChildStepDeadline(s) != 0 {
+		branches = append(branches, "a timer")
+	}
+	return strings.Join(branches, " or ")
 }

@@ -27,20 +27,6 @@ func DurableStepCount(s *job.Steps) int {
 	return len(s.Done) + s.More + len(s.ChildSteps) + len(s.Waits) + len(s.AbandonedWaits)
 }
 
-// SignalForWait returns the index of the stored signal that w would consume, or -1. A signal that
-// arrived after the wait's deadline remains for a later wait.
-func SignalForWait(s *job.Steps, w job.StepWait, now job.Time) int {
-	isOpen := w.Until == 0 || now < w.Until
-	return slices.IndexFunc(s.Signals, func(x job.Signal) bool {
-		return x.Name == w.Signal && (isOpen || x.At <= w.Until)
-	})
-}
-
-// IsWaitOver reports whether w has reached its deadline or can consume a signal.
-func IsWaitOver(s *job.Steps, w job.StepWait, now job.Time) bool {
-	return w.Until != 0 && w.Until <= now || SignalForWait(s, w, now) >= 0
-}
-
 const (
 	// maxStepSummaryBytes is the maximum size of a result of SummarizeSteps. A run stores a summary
 	// for each of its jobs.
@@ -62,14 +48,22 @@ func SummarizeSteps(s *job.Steps) *job.Steps {
 		return nil
 	}
 	summary := &job.Steps{Waits: slices.Clone(s.Waits[:min(len(s.Waits), maxSummaryWaits)]), More: s.More, Suspended: s.Suspended}
+	for i, w := range summary.Waits {
+		if w.Retry != nil {
+			summary.Waits[i].Retry = &job.StepRetry{Attempts: w.Retry.Attempts, Failures: w.Retry.Failures}
+		}
+	}
 	for _, step := range awaited[:min(len(awaited), maxSummaryWaits)] {
 		short := *step
 		short.Error = nil
+		short.Digest = ""
+		short.Waits = slices.Clone(step.Waits[:min(len(step.Waits), 1)])
 		summary.ChildSteps = append(summary.ChildSteps, short)
 	}
 	size := stepSummarySize(summary)
 	for _, step := range slices.Backward(s.Done) {
 		step.Result = nil
+		step.Digest = ""
 		if step.Error != nil {
 			step.Error = &job.Failure{Kind: step.Error.Kind}
 		}
@@ -93,11 +87,15 @@ func DurableStepsSize(s *job.Steps) (n int) {
 	}
 	for _, waits := range [][]job.StepWait{s.Waits, s.AbandonedWaits} {
 		for _, w := range waits {
-			n += len(w.Step) + len(w.Signal)
+			n += waitSize(w)
 		}
 	}
 	for i := range s.ChildSteps {
-		n += childCountsBytes + len(s.ChildSteps[i].Name) + failureSize(s.ChildSteps[i].Error)
+		c := &s.ChildSteps[i]
+		n += childCountsBytes + len(c.Name) + len(c.Digest) + failureSize(c.Error)
+		for _, w := range c.Waits {
+			n += stepOverheadBytes + waitSize(w)
+		}
 	}
 	for i := range s.Signals {
 		n += len(s.Signals[i].Name) + len(s.Signals[i].Payload)
@@ -105,8 +103,16 @@ func DurableStepsSize(s *job.Steps) (n int) {
 	return n
 }
 
+func waitSize(w job.StepWait) int {
+	n := len(w.Step) + len(w.Signal)
+	if w.Retry != nil {
+		n += failureSize(w.Retry.Error)
+	}
+	return n
+}
+
 func finishedStepSize(s *job.Step) int {
-	n := len(s.Name) + len(s.Signal) + len(s.Result) + failureSize(s.Error)
+	n := len(s.Name) + len(s.Previous) + len(s.Digest) + len(s.Signal) + len(s.Result) + failureSize(s.Error)
 	if s.Children != nil {
 		n += childCountsBytes
 	}

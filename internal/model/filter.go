@@ -221,7 +221,13 @@ func (f *JobFilter) Matches(j *Job) bool {
 // Retrying reports whether j waits for another attempt because its last one failed, timed out or was
 // lost. A paused job is not retrying, and a retried dead letter starts afresh.
 func (j *Job) Retrying() bool {
-	if j.Failures+j.Lost == 0 || !j.State.Waiting() || j.Paused != nil {
+	if !j.State.Waiting() || j.Paused != nil {
+		return false
+	}
+	if j.Steps.IsSuspended() {
+		return slices.ContainsFunc(j.Steps.Waits, func(w job.StepWait) bool { return w.Retry != nil && w.Retry.Failures > 0 })
+	}
+	if j.Failures+j.Lost == 0 {
 		return false
 	}
 	for i := range slices.Backward(j.Attempts) {

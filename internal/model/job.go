@@ -281,18 +281,20 @@ func (j *Job) LatestAttemptNumber() int {
 }
 
 // HasSavedProgress reports whether the job is half-finished: its next attempt would resume from a
-// recorded step, a pending sleep or wait, or a checkpoint. Stored signals are not progress.
+// recorded step, a pending sleep or wait, a continuation or a checkpoint. Stored signals are not progress.
 //
 // Saved progress is valid only for the job's current payload. Policies treat a waiting job that has
 // saved progress like a running job.
 func (j *Job) HasSavedProgress() bool {
-	return j.State != job.Completed && (j.Checkpoint != nil || DurableStepCount(j.Steps) > 0)
+	hasContinued := j.Steps != nil && j.Steps.Continuations > 0
+	return j.State != job.Completed && (j.Checkpoint != nil || DurableStepCount(j.Steps) > 0 || hasContinued || j.CleaningUp())
 }
 
 // RequiredVersion returns the handler version that the job's saved progress is pinned to, or "". It differs
 // from PinnedVersion only during an attempt that has yet to save the job's first progress.
 func (j *Job) RequiredVersion() string {
-	if j.PinnedVersion == "" || !j.HasSavedProgress() {
+	isInherited := j.Parent != nil && j.Parent.Pinned && j.State != job.Completed
+	if j.PinnedVersion == "" || !isInherited && !j.HasSavedProgress() {
 		return ""
 	}
 	return j.PinnedVersion

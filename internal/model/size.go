@@ -56,6 +56,9 @@ func JobHistorySize(j *Job) int {
 	if j.Steps != nil {
 		n += 200 + 80*(DurableStepCount(j.Steps)-j.Steps.More+len(j.Steps.Signals)) + DurableStepsSize(j.Steps)
 	}
+	if j.Ledger != nil && j.Ledger.Next != nil {
+		n += len(j.Ledger.Next.Payload) + len(j.Ledger.Next.PayloadBytes)
+	}
 	if j.Parent != nil {
 		n += 64 + len(j.Parent.Step)
 	}
@@ -69,7 +72,7 @@ func failureSize(f *job.Failure) int {
 	if f == nil {
 		return 0
 	}
-	return len(f.Kind) + stringsSize(f.BaseKinds) + len(f.Message) + len(f.Stack)
+	return len(f.Kind) + stringsSize(f.BaseKinds) + len(f.Message) + len(f.Stack) + len(f.Step)
 }
 
 // RunErrorSize returns the total length of the error's strings, or zero if e is nil.

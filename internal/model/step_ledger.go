@@ -1,6 +1,7 @@
 package model
 
 //go:generate go run ../cmd/msgpgen step_ledger.go
+//msgp:replace job.JSON with:[]byte
 
 import (
 	"slices"
@@ -21,7 +22,31 @@ type StepLedger struct {
 	Cancellations []Cancellation `msg:"x,omitempty"`
 	// Digests holds the first artifact digests in the job's rows, so that the job refers to them.
 	Digests []string `msg:"g,omitempty"`
+	// LastStep names the latest finished step. Step.Previous leads from there to the others in job_steps.
+	LastStep string `msg:"l,omitempty"`
+	// Epoch counts the continuations and the retries from a step. It is part of each step's idempotency key.
+	Epoch int `msg:"e,omitempty"`
+	// Rewritten is set once finished steps have been removed, so that their names and numbers can recur.
+	Rewritten bool `msg:"w,omitempty"`
+	// CaughtUp is set while the job is suspended and its handler has received every finished step. Only then
+	// is it certain that the handler still waits for the steps that it named.
+	CaughtUp bool `msg:"u,omitempty"`
+	// MustReach is explained in wire.Dispatch.
+	MustReach string `msg:"m,omitempty"`
+	// ForceCancel is set if the job's cancellation was forced, and its children's must be too.
+	ForceCancel bool `msg:"f,omitempty"`
+	// Next is set if the job continues as new when its current attempt ends.
+	Next *Continuation `msg:"n,omitempty"`
 }
+
+// Continuation is the input with which a job continues as new. If it is empty, the job keeps its payload.
+type Continuation struct {
+	Payload      job.JSON `msg:"p,omitempty"`
+	PayloadBytes []byte   `msg:"b,omitempty"`
+}
+
+// SetsPayload reports whether c replaces the job's payload.
+func (c *Continuation) SetsPayload() bool { return len(c.Payload)+len(c.PayloadBytes) > 0 }
 
 // Cancellation is the range of a step's children from Next to End, exclusive.
 type Cancellation struct {
@@ -29,6 +54,10 @@ type Cancellation struct {
 	Next   int    `msg:"n,omitempty"`
 	End    int    `msg:"e"`
 	Reason string `msg:"r"`
+	// Force skips the children's cleanup.
+	Force bool `msg:"f,omitempty"`
+	// Discard also deletes the records of the children, because their step has been removed.
+	Discard bool `msg:"d,omitempty"`
 }
 
 // HistoryLimitErrorKind is the kind of the error of a child whose result did not fit into its parent's history.
@@ -50,12 +79,34 @@ func (j *Job) EditSteps() *Job {
 // CancellingChildren reports whether the job has children that it has yet to cancel.
 func (j *Job) CancellingChildren() bool { return j.Ledger != nil && len(j.Ledger.Cancellations) > 0 }
 
-// ChildDeadline returns the earliest time at which one of the job's child steps times out, or zero.
-func (j *Job) ChildDeadline() (at job.Time) {
+// CleaningUp reports whether the job was cancelled, and remains unfinished so that its handler can clean up.
+func (j *Job) CleaningUp() bool { return j.Steps.CleanupDeadline() != 0 && !j.State.Terminal() }
+
+// CancellationUndelivered reports whether the job is cleaning up, but no step has failed because of that yet.
+func (j *Job) CancellationUndelivered() bool { return j.CleaningUp() && j.Steps.Cleanup.Step == "" }
+
+// Stopping reports whether the job was cancelled and has not finished yet.
+func (j *Job) Stopping() bool { return j.CancelRequested || j.CleaningUp() }
+
+// StepDeadline returns the earliest time at which the cluster must act even if no agent runs the job: a
+// child step or the cleanup times out, or a timer wins a race. It returns zero if there is none.
+func (j *Job) StepDeadline() (at job.Time) {
 	for i := 0; j.Steps != nil && i < len(j.Steps.ChildSteps); i++ {
 		if s := &j.Steps.ChildSteps[i]; s.State == job.ChildStepWaiting {
-			at = EarlierDeadline(at, s.Until)
+			at = EarlierDeadline(at, ChildStepDeadline(s))
 		}
+	}
+	if j.CleaningUp() && !j.CancelRequested {
+		at = EarlierDeadline(at, j.Steps.CleanupDeadline())
+	}
+	return at
+}
+
+// ChildStepDeadline returns when s times out or its first timer expires, or zero.
+func ChildStepDeadline(s *job.ChildStep) job.Time {
+	at := s.Until
+	for _, w := range s.Waits {
+		at = EarlierDeadline(at, w.Until)
 	}
 	return at
 }
@@ -88,23 +139,7 @@ func CheckStepKind(name string, stored, reached job.StepKind) *job.Error {
 		WithHint("give the new step another name, or pin the handler's jobs to its version")
 }
 
-// ErrMapInputsChanged returns the error for a map whose results belong to other inputs.
-func ErrMapInputsChanged(name string) *job.Error {
-	return job.Errorf(job.Conflict, "step_changed", "the inputs of step %q differ from those of an earlier attempt", name).
-		WithHint("compute the inputs in a step, so that every attempt gets the same ones")
-}
-
-// CheckChildStep returns an error unless a handler's request matches the stored step s. A step that a
-// retry has reopened has no inputs yet.
-func CheckChildStep(s *job.Step, kind job.StepKind, count int, digest string) *job.Error {
-	if err := CheckStepKind(s.Name, s.Kind, kind); err != nil {
-		return err
-	}
-	if c := s.Children; c == nil || c.Count == 0 && s.At == 0 {
-		return nil
-	}
-	if s.Children.Count != count || s.Children.Digest != digest {
-		return ErrMapInputsChanged(s.Name)
-	}
-	return nil
+// AcceptsInput reports whether a handler that passes the given digest may continue s.
+func AcceptsInput(s *job.ChildStep, digest string) bool {
+	return s.Digest == "" || s.Digest == digest || s.Reopened && s.Reuse == job.ReuseResumable
 }

@@ -3,6 +3,7 @@
 package model
 
 import (
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -10,12 +11,20 @@ import (
 func (z *Cancellation) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
 	if z.Next == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2
+	}
+	if z.Force == false {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	if z.Discard == false {
+		zb0001Len--
+		zb0001Mask |= 0x20
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -36,6 +45,16 @@ func (z *Cancellation) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "r"
 		o = append(o, 0xa1, 0x72)
 		o = msgp.AppendString(o, z.Reason)
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "f"
+			o = append(o, 0xa1, 0x66)
+			o = msgp.AppendBool(o, z.Force)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "d"
+			o = append(o, 0xa1, 0x64)
+			o = msgp.AppendBool(o, z.Discard)
+		}
 	}
 	return
 }
@@ -82,6 +101,18 @@ func (z *Cancellation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Reason")
 				return
 			}
+		case "f":
+			z.Force, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Force")
+				return
+			}
+		case "d":
+			z.Discard, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Discard")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -96,7 +127,93 @@ func (z *Cancellation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Cancellation) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Reason)
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Reason) + 2 + msgp.BoolSize + 2 + msgp.BoolSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *Continuation) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	if len(z.Payload) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if len(z.PayloadBytes) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "p"
+			o = append(o, 0xa1, 0x70)
+			o = msgp.AppendBytes(o, []byte(z.Payload))
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "b"
+			o = append(o, 0xa1, 0x62)
+			o = msgp.AppendBytes(o, z.PayloadBytes)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *Continuation) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "p":
+			{
+				var zb0002 []byte
+				zb0002, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Payload))
+				if err != nil {
+					err = msgp.WrapError(err, "Payload")
+					return
+				}
+				z.Payload = job.JSON(zb0002)
+			}
+		case "b":
+			z.PayloadBytes, bts, err = msgp.ReadBytesBytes(bts, z.PayloadBytes)
+			if err != nil {
+				err = msgp.WrapError(err, "PayloadBytes")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *Continuation) Msgsize() (s int) {
+	s = 1 + 2 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 2 + msgp.BytesPrefixSize + len(z.PayloadBytes)
 	return
 }
 
@@ -104,8 +221,8 @@ func (z *Cancellation) Msgsize() (s int) {
 func (z *StepLedger) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(13)
+	var zb0001Mask uint16 /* 13 bits */
 	_ = zb0001Mask
 	if z.ResultBytes == 0 {
 		zb0001Len--
@@ -130,6 +247,34 @@ func (z *StepLedger) MarshalMsg(b []byte) (o []byte, err error) {
 	if len(z.Digests) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.LastStep == "" {
+		zb0001Len--
+		zb0001Mask |= 0x40
+	}
+	if z.Epoch == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80
+	}
+	if z.Rewritten == false {
+		zb0001Len--
+		zb0001Mask |= 0x100
+	}
+	if z.CaughtUp == false {
+		zb0001Len--
+		zb0001Mask |= 0x200
+	}
+	if z.MustReach == "" {
+		zb0001Len--
+		zb0001Mask |= 0x400
+	}
+	if z.ForceCancel == false {
+		zb0001Len--
+		zb0001Mask |= 0x800
+	}
+	if z.Next == nil {
+		zb0001Len--
+		zb0001Mask |= 0x1000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -174,6 +319,72 @@ func (z *StepLedger) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Digests)))
 			for za0002 := range z.Digests {
 				o = msgp.AppendString(o, z.Digests[za0002])
+			}
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "l"
+			o = append(o, 0xa1, 0x6c)
+			o = msgp.AppendString(o, z.LastStep)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "e"
+			o = append(o, 0xa1, 0x65)
+			o = msgp.AppendInt(o, z.Epoch)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "w"
+			o = append(o, 0xa1, 0x77)
+			o = msgp.AppendBool(o, z.Rewritten)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "u"
+			o = append(o, 0xa1, 0x75)
+			o = msgp.AppendBool(o, z.CaughtUp)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "m"
+			o = append(o, 0xa1, 0x6d)
+			o = msgp.AppendString(o, z.MustReach)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "f"
+			o = append(o, 0xa1, 0x66)
+			o = msgp.AppendBool(o, z.ForceCancel)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "n"
+			o = append(o, 0xa1, 0x6e)
+			if z.Next == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				// check for omitted fields
+				zb0002Len := uint32(2)
+				var zb0002Mask uint8 /* 2 bits */
+				_ = zb0002Mask
+				if len(z.Next.Payload) == 0 {
+					zb0002Len--
+					zb0002Mask |= 0x1
+				}
+				if len(z.Next.PayloadBytes) == 0 {
+					zb0002Len--
+					zb0002Mask |= 0x2
+				}
+				// variable map header, size zb0002Len
+				o = append(o, 0x80|uint8(zb0002Len))
+
+				// skip if no fields are to be emitted
+				if zb0002Len != 0 {
+					if (zb0002Mask & 0x1) == 0 { // if not omitted
+						// string "p"
+						o = append(o, 0xa1, 0x70)
+						o = msgp.AppendBytes(o, []byte(z.Next.Payload))
+					}
+					if (zb0002Mask & 0x2) == 0 { // if not omitted
+						// string "b"
+						o = append(o, 0xa1, 0x62)
+						o = msgp.AppendBytes(o, z.Next.PayloadBytes)
+					}
+				}
 			}
 		}
 	}
@@ -260,6 +471,92 @@ func (z *StepLedger) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "l":
+			z.LastStep, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "LastStep")
+				return
+			}
+		case "e":
+			z.Epoch, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Epoch")
+				return
+			}
+		case "w":
+			z.Rewritten, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Rewritten")
+				return
+			}
+		case "u":
+			z.CaughtUp, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CaughtUp")
+				return
+			}
+		case "m":
+			z.MustReach, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "MustReach")
+				return
+			}
+		case "f":
+			z.ForceCancel, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ForceCancel")
+				return
+			}
+		case "n":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Next = nil
+			} else {
+				if z.Next == nil {
+					z.Next = new(Continuation)
+				}
+				var zb0004 uint32
+				zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Next")
+					return
+				}
+				for zb0004 > 0 {
+					zb0004--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Next")
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "p":
+						{
+							var zb0005 []byte
+							zb0005, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Next.Payload))
+							if err != nil {
+								err = msgp.WrapError(err, "Next", "Payload")
+								return
+							}
+							z.Next.Payload = job.JSON(zb0005)
+						}
+					case "b":
+						z.Next.PayloadBytes, bts, err = msgp.ReadBytesBytes(bts, z.Next.PayloadBytes)
+						if err != nil {
+							err = msgp.WrapError(err, "Next", "PayloadBytes")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Next")
+							return
+						}
+					}
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -281,6 +578,12 @@ func (z *StepLedger) Msgsize() (s int) {
 	s += 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Digests {
 		s += msgp.StringPrefixSize + len(z.Digests[za0002])
+	}
+	s += 2 + msgp.StringPrefixSize + len(z.LastStep) + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.MustReach) + 2 + msgp.BoolSize + 2
+	if z.Next == nil {
+		s += msgp.NilSize
+	} else {
+		s += 1 + 2 + msgp.BytesPrefixSize + len([]byte(z.Next.Payload)) + 2 + msgp.BytesPrefixSize + len(z.Next.PayloadBytes)
 	}
 	return
 }

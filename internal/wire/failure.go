@@ -24,6 +24,9 @@ func (f *Failure) Public() *job.Failure {
 	if f.HTTPStatus >= 100 && f.HTTPStatus <= 599 {
 		public.HTTPStatus = f.HTTPStatus
 	}
+	if len(f.Step) <= job.MaxNameBytes && utf8.ValidString(f.Step) {
+		public.Step = f.Step
+	}
 	return public
 }
 
@@ -32,5 +35,5 @@ func FailureOf(f *job.Failure) *Failure {
 	if f == nil {
 		return nil
 	}
-	return &Failure{Kind: f.Kind, BaseKinds: f.BaseKinds, Message: f.Message, Stack: f.Stack, ExitCode: f.ExitCode, Permanent: f.Permanent, HTTPStatus: f.HTTPStatus}
+	return &Failure{Kind: f.Kind, BaseKinds: f.BaseKinds, Message: f.Message, Stack: f.Stack, ExitCode: f.ExitCode, Permanent: f.Permanent, HTTPStatus: f.HTTPStatus, Step: f.Step}
 }

@@ -201,6 +201,17 @@ type Dispatch struct {
 	Parent job.ID `json:"parent,omitempty" msg:"parent,omitempty"`
 	// PendingWaits names the sleeps, waits and child steps that earlier attempts were still waiting for.
 	PendingWaits []string `json:"waits,omitempty" msg:"waits,omitempty"`
+	// StepRetries lists the steps whose functions have failed and must run again.
+	StepRetries []StepRetry `json:"retries,omitempty" msg:"retries,omitempty"`
+	// Epoch is part of each step's idempotency key. It grows when the job continues as new or is retried from a step.
+	Epoch int `json:"epoch,omitempty" msg:"epoch,omitempty"`
+	// CleanupMillis is the value of the last Step.CleanupMillis.
+	CleanupMillis int64 `json:"cleanup_ms,omitempty" msg:"cleanup_ms,omitempty"`
+	// CancelRequested is set if the job was cancelled, and its handler is to receive that through StepPoll.Cancel.
+	CancelRequested bool `json:"cancel_requested,omitempty" msg:"cancel_requested,omitempty"`
+	// MustReach names the last step of an attempt that failed with an unrecorded error. The step may have
+	// compensated for that error, so a handler that now takes another path has diverged.
+	MustReach string `json:"must_reach,omitempty" msg:"must_reach,omitempty"`
 	// DispatchSeq increases with each dispatch to an agent, even across connections and leaders. It
 	// lets the leader distinguish a lost attempt from a dispatch that is still in transit.
 	//
@@ -420,6 +431,8 @@ type Result struct {
 	// Waits suspends a snoozed job until one of the named sleeps or waits can end. SnoozeMillis is then
 	// ignored.
 	Waits []string `json:"waits,omitempty" msg:"waits,omitempty"`
+	// Replay makes a snoozed job run again immediately, without counting as a snooze.
+	Replay bool `json:"replay,omitempty" msg:"replay,omitempty"`
 	// HasChildren is set if the attempt has sent a Step with Children. If a restore may have discarded those
 	// children, the leader runs the job again instead of recording the result.
 	HasChildren bool `json:"has_children,omitempty" msg:"has_children,omitempty"`
@@ -451,6 +464,8 @@ type Failure struct {
 	HTTPStatus int `json:"http_status,omitempty" msg:"http_status,omitempty"`
 	// RetryAfterMillis overrides the retry policy's delay before the next attempt.
 	RetryAfterMillis int64 `json:"retry_after_ms,omitempty" msg:"retry_after_ms,omitempty"`
+	// Step is the durable step that caused the failure, if any.
+	Step string `json:"step,omitempty" msg:"step,omitempty"`
 }
 
 // ResultAck confirms that a result was recorded or permanently rejected. In both cases, the agent

@@ -1295,8 +1295,8 @@ func (z *Credit) Msgsize() (s int) {
 func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(29)
-	var zb0001Mask uint32 /* 29 bits */
+	zb0001Len := uint32(34)
+	var zb0001Mask uint64 /* 34 bits */
 	_ = zb0001Mask
 	if z.Priority == 0 {
 		zb0001Len--
@@ -1382,9 +1382,29 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.DispatchSeq == 0 {
+	if z.StepRetries == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
+	}
+	if z.Epoch == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x20000000
+	}
+	if z.CleanupMillis == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40000000
+	}
+	if z.CancelRequested == false {
+		zb0001Len--
+		zb0001Mask |= 0x80000000
+	}
+	if z.MustReach == "" {
+		zb0001Len--
+		zb0001Mask |= 0x100000000
+	}
+	if z.DispatchSeq == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1539,6 +1559,38 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+			// string "retries"
+			o = append(o, 0xa7, 0x72, 0x65, 0x74, 0x72, 0x69, 0x65, 0x73)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.StepRetries)))
+			for za0008 := range z.StepRetries {
+				o, err = z.StepRetries[za0008].MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "StepRetries", za0008)
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+			// string "epoch"
+			o = append(o, 0xa5, 0x65, 0x70, 0x6f, 0x63, 0x68)
+			o = msgp.AppendInt(o, z.Epoch)
+		}
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+			// string "cleanup_ms"
+			o = append(o, 0xaa, 0x63, 0x6c, 0x65, 0x61, 0x6e, 0x75, 0x70, 0x5f, 0x6d, 0x73)
+			o = msgp.AppendInt64(o, z.CleanupMillis)
+		}
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+			// string "cancel_requested"
+			o = append(o, 0xb0, 0x63, 0x61, 0x6e, 0x63, 0x65, 0x6c, 0x5f, 0x72, 0x65, 0x71, 0x75, 0x65, 0x73, 0x74, 0x65, 0x64)
+			o = msgp.AppendBool(o, z.CancelRequested)
+		}
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+			// string "must_reach"
+			o = append(o, 0xaa, 0x6d, 0x75, 0x73, 0x74, 0x5f, 0x72, 0x65, 0x61, 0x63, 0x68)
+			o = msgp.AppendString(o, z.MustReach)
+		}
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "dispatch_seq"
 			o = append(o, 0xac, 0x64, 0x69, 0x73, 0x70, 0x61, 0x74, 0x63, 0x68, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendUint64(o, z.DispatchSeq)
@@ -1840,6 +1892,49 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "retries":
+			var zb0013 uint32
+			zb0013, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "StepRetries")
+				return
+			}
+			if cap(z.StepRetries) >= int(zb0013) {
+				z.StepRetries = (z.StepRetries)[:zb0013]
+			} else {
+				z.StepRetries = make([]StepRetry, zb0013)
+			}
+			for za0008 := range z.StepRetries {
+				bts, err = z.StepRetries[za0008].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "StepRetries", za0008)
+					return
+				}
+			}
+		case "epoch":
+			z.Epoch, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Epoch")
+				return
+			}
+		case "cleanup_ms":
+			z.CleanupMillis, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CleanupMillis")
+				return
+			}
+		case "cancel_requested":
+			z.CancelRequested, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CancelRequested")
+				return
+			}
+		case "must_reach":
+			z.MustReach, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "MustReach")
+				return
+			}
 		case "dispatch_seq":
 			z.DispatchSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
@@ -1886,7 +1981,11 @@ func (z *Dispatch) Msgsize() (s int) {
 	for za0007 := range z.PendingWaits {
 		s += msgp.StringPrefixSize + len(z.PendingWaits[za0007])
 	}
-	s += 13 + msgp.Uint64Size
+	s += 8 + msgp.ArrayHeaderSize
+	for za0008 := range z.StepRetries {
+		s += z.StepRetries[za0008].Msgsize()
+	}
+	s += 6 + msgp.IntSize + 11 + msgp.Int64Size + 17 + msgp.BoolSize + 11 + msgp.StringPrefixSize + len(z.MustReach) + 13 + msgp.Uint64Size
 	return
 }
 
@@ -2076,8 +2175,8 @@ func (z *Error) Msgsize() (s int) {
 func (z *Failure) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(9)
+	var zb0001Mask uint16 /* 9 bits */
 	_ = zb0001Mask
 	if z.Message == "" {
 		zb0001Len--
@@ -2106,6 +2205,10 @@ func (z *Failure) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.RetryAfterMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
+	}
+	if z.Step == "" {
+		zb0001Len--
+		zb0001Mask |= 0x100
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -2156,6 +2259,11 @@ func (z *Failure) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "retry_after_ms"
 			o = append(o, 0xae, 0x72, 0x65, 0x74, 0x72, 0x79, 0x5f, 0x61, 0x66, 0x74, 0x65, 0x72, 0x5f, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, z.RetryAfterMillis)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "step"
+			o = append(o, 0xa4, 0x73, 0x74, 0x65, 0x70)
+			o = msgp.AppendString(o, z.Step)
 		}
 	}
 	return
@@ -2251,6 +2359,12 @@ func (z *Failure) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "RetryAfterMillis")
 				return
 			}
+		case "step":
+			z.Step, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Step")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2275,7 +2389,7 @@ func (z *Failure) Msgsize() (s int) {
 	for za0001 := range z.BaseKinds {
 		s += msgp.StringPrefixSize + len(z.BaseKinds[za0001])
 	}
-	s += 12 + msgp.IntSize + 15 + msgp.Int64Size
+	s += 12 + msgp.IntSize + 15 + msgp.Int64Size + 5 + msgp.StringPrefixSize + len(z.Step)
 	return
 }
 
@@ -6221,8 +6335,8 @@ func (z *Reply) Msgsize() (s int) {
 func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(12)
-	var zb0001Mask uint16 /* 12 bits */
+	zb0001Len := uint32(13)
+	var zb0001Mask uint16 /* 13 bits */
 	_ = zb0001Mask
 	if z.Result == nil {
 		zb0001Len--
@@ -6248,17 +6362,21 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.HasChildren == false {
+	if z.Replay == false {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.LastLogSeq == 0 {
+	if z.HasChildren == false {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.TotalOutputBytes == 0 {
+	if z.LastLogSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
+	}
+	if z.TotalOutputBytes == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -6316,16 +6434,21 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "replay"
+			o = append(o, 0xa6, 0x72, 0x65, 0x70, 0x6c, 0x61, 0x79)
+			o = msgp.AppendBool(o, z.Replay)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "has_children"
 			o = append(o, 0xac, 0x68, 0x61, 0x73, 0x5f, 0x63, 0x68, 0x69, 0x6c, 0x64, 0x72, 0x65, 0x6e)
 			o = msgp.AppendBool(o, z.HasChildren)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "log_seq"
 			o = append(o, 0xa7, 0x6c, 0x6f, 0x67, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendInt64(o, z.LastLogSeq)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "output_size"
 			o = append(o, 0xab, 0x6f, 0x75, 0x74, 0x70, 0x75, 0x74, 0x5f, 0x73, 0x69, 0x7a, 0x65)
 			o = msgp.AppendInt64(o, z.TotalOutputBytes)
@@ -6442,6 +6565,12 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "replay":
+			z.Replay, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Replay")
+				return
+			}
 		case "has_children":
 			z.HasChildren, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -6484,7 +6613,7 @@ func (z *Result) Msgsize() (s int) {
 	for za0001 := range z.Waits {
 		s += msgp.StringPrefixSize + len(z.Waits[za0001])
 	}
-	s += 13 + msgp.BoolSize + 8 + msgp.Int64Size + 12 + msgp.Int64Size
+	s += 7 + msgp.BoolSize + 13 + msgp.BoolSize + 8 + msgp.Int64Size + 12 + msgp.Int64Size
 	return
 }
 

@@ -17,12 +17,14 @@ const (
 // CompletedStep is the recorded outcome of a durable step, or of one child of a map. An empty Result
 // means null.
 type CompletedStep struct {
-	// Name and Kind are empty for the child of a map.
-	Name string       `json:"name,omitempty" msg:"name,omitempty"`
-	Kind job.StepKind `json:"kind,omitempty" msg:"kind,omitempty"`
+	// Number is the step's position in the job's history, starting at 1. Number, Name and Kind are empty for
+	// the child of a map.
+	Number int          `json:"number,omitempty" msg:"number,omitempty"`
+	Name   string       `json:"name,omitempty" msg:"name,omitempty"`
+	Kind   job.StepKind `json:"kind,omitempty" msg:"kind,omitempty"`
 	// Signal is the name of the signal that a wait was for.
 	Signal string `json:"signal,omitempty" msg:"signal,omitempty"`
-	// Digest is the StepChildren.Digest of a map.
+	// Digest is the recorded Step.Digest. An empty one matches any input.
 	Digest string   `json:"digest,omitempty" msg:"digest,omitempty"`
 	Result job.JSON `json:"result,omitempty" msg:"result,omitempty"`
 	// Binary is set if a child returned bytes. Result is then a base64 string.
@@ -32,6 +34,19 @@ type CompletedStep struct {
 	// is zero if the step timed out.
 	Child job.ID `json:"child,omitempty" msg:"child,omitempty"`
 	Index int    `json:"index,omitempty" msg:"index,omitempty"`
+	// Count is the number of children. In a race, an Index from Count on refers to StepChildren.Waits.
+	Count int `json:"count,omitempty" msg:"count,omitempty"`
+}
+
+// StepRetry describes a step whose function has failed and must run again.
+type StepRetry struct {
+	Name string `json:"name" msg:"name"`
+	// Attempts is the number of earlier attempts.
+	Attempts int `json:"attempts,omitempty" msg:"attempts,omitempty"`
+	// RemainingMillis is the rest of the backoff.
+	RemainingMillis int64 `json:"remaining_ms,omitempty" msg:"remaining_ms,omitempty"`
+	// Epoch replaces Dispatch.Epoch in the step's idempotency key.
+	Epoch int `json:"epoch,omitempty" msg:"epoch,omitempty"`
 }
 
 // Step is a request about a durable step. The agent resends it until a StepAck arrives.
@@ -44,16 +59,48 @@ type Step struct {
 	Seq uint64 `json:"seq,omitempty" msg:"seq,omitempty"`
 	// RunMillis is how long the step's function ran.
 	RunMillis int64 `json:"run_ms,omitempty" msg:"run_ms,omitempty"`
-	// Handled names the child steps whose failures the handler had received when it began this step.
-	// Those failures become final, so a retry of the job does not run the children again.
-	Handled []string `json:"handled,omitempty" msg:"handled,omitempty"`
+	// After is the highest number of an outcome that the handler had received when it began this step.
+	After int `json:"after,omitempty" msg:"after,omitempty"`
+	// Digest identifies the step's input, in at most MaxDigestBytes.
+	Digest string `json:"digest,omitempty" msg:"digest,omitempty"`
+	// Attempt numbers the calls of the step's function, starting at 1.
+	Attempt int `json:"attempt,omitempty" msg:"attempt,omitempty"`
+	// MaxAttempts and Retry accompany an Error, and override the job's policy. Retry is a job.Retry in JSON.
+	MaxAttempts int      `json:"max_attempts,omitempty" msg:"max_attempts,omitempty"`
+	Retry       job.JSON `json:"retry,omitempty" msg:"retry,omitempty"`
+	// SnoozeMillis accompanies an Error, and asks for a retry that does not count as a failure.
+	SnoozeMillis int64 `json:"snooze_ms,omitempty" msg:"snooze_ms,omitempty"`
 
-	// The first of these fields that is set determines the request. Error and Result record an outcome.
-	Read     *StepRead     `json:"read,omitempty" msg:"read,omitempty"`
-	Children *StepChildren `json:"children,omitempty" msg:"children,omitempty"`
-	Wait     *StepWait     `json:"wait,omitempty" msg:"wait,omitempty"`
-	Error    *Failure      `json:"error,omitempty" msg:"error,omitempty"`
-	Result   job.JSON      `json:"result,omitempty" msg:"result,omitempty"`
+	// The first of these fields that is set determines the request. Poll, Continue and CleanupMillis need no
+	// Name. CleanupMillis sets job.Cleanup.Timeout. Error and Result report how the step's function ended.
+	Read          *StepRead     `json:"read,omitempty" msg:"read,omitempty"`
+	Poll          *StepPoll     `json:"poll,omitempty" msg:"poll,omitempty"`
+	Continue      *StepContinue `json:"continue,omitempty" msg:"continue,omitempty"`
+	CleanupMillis int64         `json:"cleanup_ms,omitempty" msg:"cleanup_ms,omitempty"`
+	Children      *StepChildren `json:"children,omitempty" msg:"children,omitempty"`
+	Wait          *StepWait     `json:"wait,omitempty" msg:"wait,omitempty"`
+	Error         *Failure      `json:"error,omitempty" msg:"error,omitempty"`
+	Result        job.JSON      `json:"result,omitempty" msg:"result,omitempty"`
+}
+
+// MaxDigestBytes is the maximum size of Step.Digest.
+const MaxDigestBytes = 1024
+
+// StepPoll ends the waits that are due, and asks for the outcomes that the agent does not have yet.
+type StepPoll struct {
+	// Seen is the number of outcomes that the agent has. A signal or a cancellation is delivered only if there
+	// are no others, because any outcome could make the handler stop waiting.
+	Seen int `json:"seen" msg:"seen"`
+	// Waits names the steps that the handler is waiting for, in the order in which it began them.
+	Waits []string `json:"waits,omitempty" msg:"waits,omitempty"`
+	// Cancel delivers the job's cancellation to those steps, which need not have been registered.
+	Cancel bool `json:"cancel,omitempty" msg:"cancel,omitempty"`
+}
+
+// StepContinue makes the job continue as new when the attempt ends. If it is empty, the job keeps its payload.
+type StepContinue struct {
+	Payload      job.JSON `json:"payload,omitempty" msg:"payload,omitempty"`
+	PayloadBytes []byte   `json:"payload_bytes,omitempty" msg:"payload_bytes,omitempty"`
 }
 
 // StepRead asks for a page of the outcomes of a finished map's children. If Step.Name is empty, it asks
@@ -69,8 +116,8 @@ type StepChildren struct {
 	Kind job.StepKind `json:"kind" msg:"kind"`
 	// Count is the total number of children.
 	Count int `json:"count" msg:"count"`
-	// Digest identifies the inputs of a map. It has at most 64 bytes.
-	Digest string `json:"digest,omitempty" msg:"digest,omitempty"`
+	// Waits holds the signals and timers of a race. Each has only one of its fields.
+	Waits []StepWait `json:"waits,omitempty" msg:"waits,omitempty"`
 	// TimeoutMillis limits the whole step, counting from its first message. Zero means no limit.
 	TimeoutMillis int64 `json:"timeout_ms,omitempty" msg:"timeout_ms,omitempty"`
 	// Jobs is an array of the children from position Offset on, or empty. A child is a body for
@@ -79,7 +126,7 @@ type StepChildren struct {
 	Jobs   job.JSON `json:"jobs,omitempty" msg:"jobs,omitempty"`
 }
 
-// StepWait starts a sleep or a wait for a signal, or asks whether it has ended.
+// StepWait registers a sleep or a wait for a signal. A StepPoll ends it.
 type StepWait struct {
 	// Signal is the name of the signal to wait for. If it is empty, the step only sleeps.
 	Signal string `json:"signal,omitempty" msg:"signal,omitempty"`
@@ -89,7 +136,7 @@ type StepWait struct {
 }
 
 // StepAck is the response to a Step. The leader also sends one, without Seq, when a running attempt's
-// child step finishes.
+// child step finishes or its job is cancelled.
 type StepAck struct {
 	Job   job.ID    `json:"job" msg:"job"`
 	Fence job.Fence `json:"fence" msg:"fence"`
@@ -97,22 +144,26 @@ type StepAck struct {
 	Seq   uint64    `json:"seq,omitempty" msg:"seq,omitempty"`
 	// RejectionReason is set if the step was permanently rejected.
 	RejectionReason string `json:"reason,omitempty" msg:"reason,omitempty"`
-	// Pending is set if a sleep, wait or child step has not ended. RemainingMillis is the time until
-	// the deadline of a sleep or wait, or zero if it has none.
+	// Pending is set if the step has not ended. RemainingMillis is the time until
+	// the deadline of a sleep, wait, race or backoff, or zero if it has none.
 	Pending         bool  `json:"pending,omitempty" msg:"pending,omitempty"`
 	RemainingMillis int64 `json:"remaining_ms,omitempty" msg:"remaining_ms,omitempty"`
-	// Result and Error are the stored outcome of a wait or a failed step, as in CompletedStep.
-	Result job.JSON `json:"result,omitempty" msg:"result,omitempty"`
-	Error  *Failure `json:"error,omitempty" msg:"error,omitempty"`
+	// Replay asks the agent to end the attempt with Result.Replay, because a restore may have discarded
+	// outcomes that the handler has received.
+	Replay bool `json:"replay,omitempty" msg:"replay,omitempty"`
+	// CancelRequested is explained in Dispatch.
+	CancelRequested bool `json:"cancel_requested,omitempty" msg:"cancel_requested,omitempty"`
+	// Digest is the recorded digest of a pending child step, if it differs from the request's.
+	Digest string `json:"digest,omitempty" msg:"digest,omitempty"`
 	// Created is the number of children that a pending child step has, and the offset of its next page.
 	Created int `json:"created,omitempty" msg:"created,omitempty"`
-	// Outcome is set if a child step has finished.
+	// Outcome is set if the step has finished. It omits the result of a function.
 	Outcome *CompletedStep `json:"outcome,omitempty" msg:"outcome,omitempty"`
-	// Page is the response to a StepRead.
+	// Page is the response to a StepRead or StepPoll.
 	Page *StepPage `json:"page,omitempty" msg:"page,omitempty"`
 }
 
-// StepPage holds consecutive outcomes, from Offset on. It is empty if a restore has removed them.
+// StepPage holds consecutive outcomes, from Offset on.
 type StepPage struct {
 	Offset   int             `json:"offset" msg:"offset"`
 	Outcomes []CompletedStep `json:"outcomes,omitempty" msg:"outcomes,omitempty"`
@@ -123,11 +174,18 @@ func (m *Step) Ack() *StepAck {
 	return &StepAck{Job: m.Job, Fence: m.Fence, Name: m.Name, Seq: m.Seq}
 }
 
-// CompletedStepOf converts a stored step.
+// CompletedStepOf converts a stored step. It leaves out what only operators need, such as a stack trace.
 func CompletedStepOf(s *job.Step) CompletedStep {
-	done := CompletedStep{Name: s.Name, Kind: s.Kind, Signal: s.Signal, Result: s.Result, Binary: s.Binary, Error: FailureOf(s.Error)}
+	done := CompletedStep{Number: s.Number, Name: s.Name, Kind: s.Kind, Digest: s.Digest, Result: s.Result, Binary: s.Binary, Error: FailureOf(s.Error)}
+	if done.Error != nil {
+		done.Error.Stack = ""
+	}
 	if c := s.Children; c != nil {
-		done.Digest, done.Child, done.Index = c.Digest, c.Child, c.Index
+		done.Child = c.Child
+		done.Index = c.Index
+		done.Count = c.Count
+	} else {
+		done.Signal = s.Signal
 	}
 	return done
 }
@@ -139,14 +197,10 @@ func (a *StepAck) Reject(cause *job.Error) {
 	}
 }
 
-// ReportChildStep describes the state of a child step, whose At is zero while it waits.
-func (a *StepAck) ReportChildStep(s *job.Step) {
-	switch a.Pending = s.At == 0; {
-	case a.Pending:
-		a.Created = s.Children.Created
-	case s.Error != nil && s.Children.Child == 0 && s.Error.Kind != "timeout": // a limit, which the handler cannot catch
-		a.RejectionReason = s.Error.Message
-	default:
-		a.Outcome = new(CompletedStepOf(s))
+// ReportPending describes an unfinished step. A zero deadline means none.
+func (a *StepAck) ReportPending(deadline, now job.Time) {
+	a.Pending = true
+	if deadline != 0 {
+		a.RemainingMillis = max(1, int64(deadline.Sub(now)))
 	}
 }

@@ -11,44 +11,52 @@ import (
 func (z *CompletedStep) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(9)
-	var zb0001Mask uint16 /* 9 bits */
+	zb0001Len := uint32(11)
+	var zb0001Mask uint16 /* 11 bits */
 	_ = zb0001Mask
-	if z.Name == "" {
+	if z.Number == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.Kind == "" {
+	if z.Name == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.Signal == "" {
+	if z.Kind == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.Digest == "" {
+	if z.Signal == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if len(z.Result) == 0 {
+	if z.Digest == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.Binary == false {
+	if len(z.Result) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Error == nil {
+	if z.Binary == false {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Child == 0 {
+	if z.Error == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Index == 0 {
+	if z.Child == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
+	}
+	if z.Index == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200
+	}
+	if z.Count == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -56,36 +64,41 @@ func (z *CompletedStep) MarshalMsg(b []byte) (o []byte, err error) {
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
 		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "number"
+			o = append(o, 0xa6, 0x6e, 0x75, 0x6d, 0x62, 0x65, 0x72)
+			o = msgp.AppendInt(o, z.Number)
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "name"
 			o = append(o, 0xa4, 0x6e, 0x61, 0x6d, 0x65)
 			o = msgp.AppendString(o, z.Name)
 		}
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "kind"
 			o = append(o, 0xa4, 0x6b, 0x69, 0x6e, 0x64)
 			o = msgp.AppendString(o, string(z.Kind))
 		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "signal"
 			o = append(o, 0xa6, 0x73, 0x69, 0x67, 0x6e, 0x61, 0x6c)
 			o = msgp.AppendString(o, z.Signal)
 		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "digest"
 			o = append(o, 0xa6, 0x64, 0x69, 0x67, 0x65, 0x73, 0x74)
 			o = msgp.AppendString(o, z.Digest)
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "result"
 			o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74)
 			o = msgp.AppendBytes(o, []byte(z.Result))
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "binary"
 			o = append(o, 0xa6, 0x62, 0x69, 0x6e, 0x61, 0x72, 0x79)
 			o = msgp.AppendBool(o, z.Binary)
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "error"
 			o = append(o, 0xa5, 0x65, 0x72, 0x72, 0x6f, 0x72)
 			if z.Error == nil {
@@ -98,15 +111,20 @@ func (z *CompletedStep) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "child"
 			o = append(o, 0xa5, 0x63, 0x68, 0x69, 0x6c, 0x64)
 			o = msgp.AppendInt64(o, int64(z.Child))
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "index"
 			o = append(o, 0xa5, 0x69, 0x6e, 0x64, 0x65, 0x78)
 			o = msgp.AppendInt(o, z.Index)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "count"
+			o = append(o, 0xa5, 0x63, 0x6f, 0x75, 0x6e, 0x74)
+			o = msgp.AppendInt(o, z.Count)
 		}
 	}
 	return
@@ -130,6 +148,12 @@ func (z *CompletedStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			return
 		}
 		switch msgp.UnsafeString(field) {
+		case "number":
+			z.Number, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Number")
+				return
+			}
 		case "name":
 			z.Name, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -207,6 +231,12 @@ func (z *CompletedStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Index")
 				return
 			}
+		case "count":
+			z.Count, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Count")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -221,13 +251,13 @@ func (z *CompletedStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *CompletedStep) Msgsize() (s int) {
-	s = 1 + 5 + msgp.StringPrefixSize + len(z.Name) + 5 + msgp.StringPrefixSize + len(string(z.Kind)) + 7 + msgp.StringPrefixSize + len(z.Signal) + 7 + msgp.StringPrefixSize + len(z.Digest) + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 7 + msgp.BoolSize + 6
+	s = 1 + 7 + msgp.IntSize + 5 + msgp.StringPrefixSize + len(z.Name) + 5 + msgp.StringPrefixSize + len(string(z.Kind)) + 7 + msgp.StringPrefixSize + len(z.Signal) + 7 + msgp.StringPrefixSize + len(z.Digest) + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 7 + msgp.BoolSize + 6
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 6 + msgp.Int64Size + 6 + msgp.IntSize
+	s += 6 + msgp.Int64Size + 6 + msgp.IntSize + 6 + msgp.IntSize
 	return
 }
 
@@ -235,8 +265,8 @@ func (z *CompletedStep) Msgsize() (s int) {
 func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(11)
-	var zb0001Mask uint16 /* 11 bits */
+	zb0001Len := uint32(19)
+	var zb0001Mask uint32 /* 19 bits */
 	_ = zb0001Mask
 	if z.Seq == 0 {
 		zb0001Len--
@@ -246,32 +276,64 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if len(z.Handled) == 0 {
+	if z.After == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.Read == nil {
+	if z.Digest == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.Children == nil {
+	if z.Attempt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Wait == nil {
+	if z.MaxAttempts == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Error == nil {
+	if len(z.Retry) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if len(z.Result) == 0 {
+	if z.SnoozeMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
+	if z.Read == nil {
+		zb0001Len--
+		zb0001Mask |= 0x800
+	}
+	if z.Poll == nil {
+		zb0001Len--
+		zb0001Mask |= 0x1000
+	}
+	if z.Continue == nil {
+		zb0001Len--
+		zb0001Mask |= 0x2000
+	}
+	if z.CleanupMillis == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4000
+	}
+	if z.Children == nil {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
+	if z.Wait == nil {
+		zb0001Len--
+		zb0001Mask |= 0x10000
+	}
+	if z.Error == nil {
+		zb0001Len--
+		zb0001Mask |= 0x20000
+	}
+	if len(z.Result) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40000
+	}
 	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
+	o = msgp.AppendMapHeader(o, zb0001Len)
 
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
@@ -295,14 +357,36 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.RunMillis)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
-			// string "handled"
-			o = append(o, 0xa7, 0x68, 0x61, 0x6e, 0x64, 0x6c, 0x65, 0x64)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Handled)))
-			for za0001 := range z.Handled {
-				o = msgp.AppendString(o, z.Handled[za0001])
-			}
+			// string "after"
+			o = append(o, 0xa5, 0x61, 0x66, 0x74, 0x65, 0x72)
+			o = msgp.AppendInt(o, z.After)
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "digest"
+			o = append(o, 0xa6, 0x64, 0x69, 0x67, 0x65, 0x73, 0x74)
+			o = msgp.AppendString(o, z.Digest)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "attempt"
+			o = append(o, 0xa7, 0x61, 0x74, 0x74, 0x65, 0x6d, 0x70, 0x74)
+			o = msgp.AppendInt(o, z.Attempt)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "max_attempts"
+			o = append(o, 0xac, 0x6d, 0x61, 0x78, 0x5f, 0x61, 0x74, 0x74, 0x65, 0x6d, 0x70, 0x74, 0x73)
+			o = msgp.AppendInt(o, z.MaxAttempts)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "retry"
+			o = append(o, 0xa5, 0x72, 0x65, 0x74, 0x72, 0x79)
+			o = msgp.AppendBytes(o, []byte(z.Retry))
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "snooze_ms"
+			o = append(o, 0xa9, 0x73, 0x6e, 0x6f, 0x6f, 0x7a, 0x65, 0x5f, 0x6d, 0x73)
+			o = msgp.AppendInt64(o, z.SnoozeMillis)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "read"
 			o = append(o, 0xa4, 0x72, 0x65, 0x61, 0x64)
 			if z.Read == nil {
@@ -314,7 +398,61 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt(o, z.Read.Offset)
 			}
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "poll"
+			o = append(o, 0xa4, 0x70, 0x6f, 0x6c, 0x6c)
+			if z.Poll == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.Poll.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "Poll")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "continue"
+			o = append(o, 0xa8, 0x63, 0x6f, 0x6e, 0x74, 0x69, 0x6e, 0x75, 0x65)
+			if z.Continue == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				// check for omitted fields
+				zb0003Len := uint32(2)
+				var zb0003Mask uint8 /* 2 bits */
+				_ = zb0003Mask
+				if len(z.Continue.Payload) == 0 {
+					zb0003Len--
+					zb0003Mask |= 0x1
+				}
+				if len(z.Continue.PayloadBytes) == 0 {
+					zb0003Len--
+					zb0003Mask |= 0x2
+				}
+				// variable map header, size zb0003Len
+				o = append(o, 0x80|uint8(zb0003Len))
+
+				// skip if no fields are to be emitted
+				if zb0003Len != 0 {
+					if (zb0003Mask & 0x1) == 0 { // if not omitted
+						// string "payload"
+						o = append(o, 0xa7, 0x70, 0x61, 0x79, 0x6c, 0x6f, 0x61, 0x64)
+						o = msgp.AppendBytes(o, []byte(z.Continue.Payload))
+					}
+					if (zb0003Mask & 0x2) == 0 { // if not omitted
+						// string "payload_bytes"
+						o = append(o, 0xad, 0x70, 0x61, 0x79, 0x6c, 0x6f, 0x61, 0x64, 0x5f, 0x62, 0x79, 0x74, 0x65, 0x73)
+						o = msgp.AppendBytes(o, z.Continue.PayloadBytes)
+					}
+				}
+			}
+		}
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+			// string "cleanup_ms"
+			o = append(o, 0xaa, 0x63, 0x6c, 0x65, 0x61, 0x6e, 0x75, 0x70, 0x5f, 0x6d, 0x73)
+			o = msgp.AppendInt64(o, z.CleanupMillis)
+		}
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "children"
 			o = append(o, 0xa8, 0x63, 0x68, 0x69, 0x6c, 0x64, 0x72, 0x65, 0x6e)
 			if z.Children == nil {
@@ -327,35 +465,35 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "wait"
 			o = append(o, 0xa4, 0x77, 0x61, 0x69, 0x74)
 			if z.Wait == nil {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0003Len := uint32(2)
-				var zb0003Mask uint8 /* 2 bits */
-				_ = zb0003Mask
+				zb0004Len := uint32(2)
+				var zb0004Mask uint8 /* 2 bits */
+				_ = zb0004Mask
 				if z.Wait.Signal == "" {
-					zb0003Len--
-					zb0003Mask |= 0x1
+					zb0004Len--
+					zb0004Mask |= 0x1
 				}
 				if z.Wait.TimeoutMillis == 0 {
-					zb0003Len--
-					zb0003Mask |= 0x2
+					zb0004Len--
+					zb0004Mask |= 0x2
 				}
-				// variable map header, size zb0003Len
-				o = append(o, 0x80|uint8(zb0003Len))
+				// variable map header, size zb0004Len
+				o = append(o, 0x80|uint8(zb0004Len))
 
 				// skip if no fields are to be emitted
-				if zb0003Len != 0 {
-					if (zb0003Mask & 0x1) == 0 { // if not omitted
+				if zb0004Len != 0 {
+					if (zb0004Mask & 0x1) == 0 { // if not omitted
 						// string "signal"
 						o = append(o, 0xa6, 0x73, 0x69, 0x67, 0x6e, 0x61, 0x6c)
 						o = msgp.AppendString(o, z.Wait.Signal)
 					}
-					if (zb0003Mask & 0x2) == 0 { // if not omitted
+					if (zb0004Mask & 0x2) == 0 { // if not omitted
 						// string "timeout_ms"
 						o = append(o, 0xaa, 0x74, 0x69, 0x6d, 0x65, 0x6f, 0x75, 0x74, 0x5f, 0x6d, 0x73)
 						o = msgp.AppendInt64(o, z.Wait.TimeoutMillis)
@@ -363,7 +501,7 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "error"
 			o = append(o, 0xa5, 0x65, 0x72, 0x72, 0x6f, 0x72)
 			if z.Error == nil {
@@ -376,7 +514,7 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "result"
 			o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74)
 			o = msgp.AppendBytes(o, []byte(z.Result))
@@ -441,24 +579,45 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "RunMillis")
 				return
 			}
-		case "handled":
-			var zb0004 uint32
-			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+		case "after":
+			z.After, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Handled")
+				err = msgp.WrapError(err, "After")
 				return
 			}
-			if cap(z.Handled) >= int(zb0004) {
-				z.Handled = (z.Handled)[:zb0004]
-			} else {
-				z.Handled = make([]string, zb0004)
+		case "digest":
+			z.Digest, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Digest")
+				return
 			}
-			for za0001 := range z.Handled {
-				z.Handled[za0001], bts, err = msgp.ReadStringBytes(bts)
+		case "attempt":
+			z.Attempt, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Attempt")
+				return
+			}
+		case "max_attempts":
+			z.MaxAttempts, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "MaxAttempts")
+				return
+			}
+		case "retry":
+			{
+				var zb0004 []byte
+				zb0004, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Retry))
 				if err != nil {
-					err = msgp.WrapError(err, "Handled", za0001)
+					err = msgp.WrapError(err, "Retry")
 					return
 				}
+				z.Retry = job.JSON(zb0004)
+			}
+		case "snooze_ms":
+			z.SnoozeMillis, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "SnoozeMillis")
+				return
 			}
 		case "read":
 			if msgp.IsNil(bts) {
@@ -500,6 +659,79 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 				}
 			}
+		case "poll":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Poll = nil
+			} else {
+				if z.Poll == nil {
+					z.Poll = new(StepPoll)
+				}
+				bts, err = z.Poll.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Poll")
+					return
+				}
+			}
+		case "continue":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.Continue = nil
+			} else {
+				if z.Continue == nil {
+					z.Continue = new(StepContinue)
+				}
+				var zb0006 uint32
+				zb0006, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Continue")
+					return
+				}
+				for zb0006 > 0 {
+					zb0006--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Continue")
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "payload":
+						{
+							var zb0007 []byte
+							zb0007, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Continue.Payload))
+							if err != nil {
+								err = msgp.WrapError(err, "Continue", "Payload")
+								return
+							}
+							z.Continue.Payload = job.JSON(zb0007)
+						}
+					case "payload_bytes":
+						z.Continue.PayloadBytes, bts, err = msgp.ReadBytesBytes(bts, z.Continue.PayloadBytes)
+						if err != nil {
+							err = msgp.WrapError(err, "Continue", "PayloadBytes")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Continue")
+							return
+						}
+					}
+				}
+			}
+		case "cleanup_ms":
+			z.CleanupMillis, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CleanupMillis")
+				return
+			}
 		case "children":
 			if msgp.IsNil(bts) {
 				bts, err = msgp.ReadNilBytes(bts)
@@ -528,14 +760,14 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Wait == nil {
 					z.Wait = new(StepWait)
 				}
-				var zb0006 uint32
-				zb0006, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0008 uint32
+				zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Wait")
 					return
 				}
-				for zb0006 > 0 {
-					zb0006--
+				for zb0008 > 0 {
+					zb0008--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Wait")
@@ -582,13 +814,13 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "result":
 			{
-				var zb0007 []byte
-				zb0007, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Result))
+				var zb0009 []byte
+				zb0009, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Result))
 				if err != nil {
 					err = msgp.WrapError(err, "Result")
 					return
 				}
-				z.Result = job.JSON(zb0007)
+				z.Result = job.JSON(zb0009)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -604,17 +836,25 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Step) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 4 + msgp.Uint64Size + 7 + msgp.Int64Size + 8 + msgp.ArrayHeaderSize
-	for za0001 := range z.Handled {
-		s += msgp.StringPrefixSize + len(z.Handled[za0001])
-	}
-	s += 5
+	s = 3 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 4 + msgp.Uint64Size + 7 + msgp.Int64Size + 6 + msgp.IntSize + 7 + msgp.StringPrefixSize + len(z.Digest) + 8 + msgp.IntSize + 13 + msgp.IntSize + 6 + msgp.BytesPrefixSize + len([]byte(z.Retry)) + 10 + msgp.Int64Size + 5
 	if z.Read == nil {
 		s += msgp.NilSize
 	} else {
 		s += 1 + 7 + msgp.IntSize
 	}
+	s += 5
+	if z.Poll == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.Poll.Msgsize()
+	}
 	s += 9
+	if z.Continue == nil {
+		s += msgp.NilSize
+	} else {
+		s += 1 + 8 + msgp.BytesPrefixSize + len([]byte(z.Continue.Payload)) + 14 + msgp.BytesPrefixSize + len(z.Continue.PayloadBytes)
+	}
+	s += 11 + msgp.Int64Size + 9
 	if z.Children == nil {
 		s += msgp.NilSize
 	} else {
@@ -640,8 +880,8 @@ func (z *Step) Msgsize() (s int) {
 func (z *StepAck) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(12)
-	var zb0001Mask uint16 /* 12 bits */
+	zb0001Len := uint32(13)
+	var zb0001Mask uint16 /* 13 bits */
 	_ = zb0001Mask
 	if z.Seq == 0 {
 		zb0001Len--
@@ -659,25 +899,29 @@ func (z *StepAck) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if len(z.Result) == 0 {
+	if z.Replay == false {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.Error == nil {
+	if z.CancelRequested == false {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.Created == 0 {
+	if z.Digest == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Outcome == nil {
+	if z.Created == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Page == nil {
+	if z.Outcome == nil {
 		zb0001Len--
 		zb0001Mask |= 0x800
+	}
+	if z.Page == nil {
+		zb0001Len--
+		zb0001Mask |= 0x1000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -714,29 +958,26 @@ func (z *StepAck) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.RemainingMillis)
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
-			// string "result"
-			o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74)
-			o = msgp.AppendBytes(o, []byte(z.Result))
+			// string "replay"
+			o = append(o, 0xa6, 0x72, 0x65, 0x70, 0x6c, 0x61, 0x79)
+			o = msgp.AppendBool(o, z.Replay)
 		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
-			// string "error"
-			o = append(o, 0xa5, 0x65, 0x72, 0x72, 0x6f, 0x72)
-			if z.Error == nil {
-				o = msgp.AppendNil(o)
-			} else {
-				o, err = z.Error.MarshalMsg(o)
-				if err != nil {
-					err = msgp.WrapError(err, "Error")
-					return
-				}
-			}
+			// string "cancel_requested"
+			o = append(o, 0xb0, 0x63, 0x61, 0x6e, 0x63, 0x65, 0x6c, 0x5f, 0x72, 0x65, 0x71, 0x75, 0x65, 0x73, 0x74, 0x65, 0x64)
+			o = msgp.AppendBool(o, z.CancelRequested)
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "digest"
+			o = append(o, 0xa6, 0x64, 0x69, 0x67, 0x65, 0x73, 0x74)
+			o = msgp.AppendString(o, z.Digest)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "created"
 			o = append(o, 0xa7, 0x63, 0x72, 0x65, 0x61, 0x74, 0x65, 0x64)
 			o = msgp.AppendInt(o, z.Created)
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "outcome"
 			o = append(o, 0xa7, 0x6f, 0x75, 0x74, 0x63, 0x6f, 0x6d, 0x65)
 			if z.Outcome == nil {
@@ -749,7 +990,7 @@ func (z *StepAck) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "page"
 			o = append(o, 0xa4, 0x70, 0x61, 0x67, 0x65)
 			if z.Page == nil {
@@ -858,32 +1099,23 @@ func (z *StepAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "RemainingMillis")
 				return
 			}
-		case "result":
-			{
-				var zb0004 []byte
-				zb0004, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Result))
-				if err != nil {
-					err = msgp.WrapError(err, "Result")
-					return
-				}
-				z.Result = job.JSON(zb0004)
+		case "replay":
+			z.Replay, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Replay")
+				return
 			}
-		case "error":
-			if msgp.IsNil(bts) {
-				bts, err = msgp.ReadNilBytes(bts)
-				if err != nil {
-					return
-				}
-				z.Error = nil
-			} else {
-				if z.Error == nil {
-					z.Error = new(Failure)
-				}
-				bts, err = z.Error.UnmarshalMsg(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "Error")
-					return
-				}
+		case "cancel_requested":
+			z.CancelRequested, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "CancelRequested")
+				return
+			}
+		case "digest":
+			z.Digest, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Digest")
+				return
 			}
 		case "created":
 			z.Created, bts, err = msgp.ReadIntBytes(bts)
@@ -919,14 +1151,14 @@ func (z *StepAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Page == nil {
 					z.Page = new(StepPage)
 				}
-				var zb0005 uint32
-				zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0004 uint32
+				zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Page")
 					return
 				}
-				for zb0005 > 0 {
-					zb0005--
+				for zb0004 > 0 {
+					zb0004--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Page")
@@ -940,16 +1172,16 @@ func (z *StepAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							return
 						}
 					case "outcomes":
-						var zb0006 uint32
-						zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
+						var zb0005 uint32
+						zb0005, bts, err = msgp.ReadArrayHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Page", "Outcomes")
 							return
 						}
-						if cap(z.Page.Outcomes) >= int(zb0006) {
-							z.Page.Outcomes = (z.Page.Outcomes)[:zb0006]
+						if cap(z.Page.Outcomes) >= int(zb0005) {
+							z.Page.Outcomes = (z.Page.Outcomes)[:zb0005]
 						} else {
-							z.Page.Outcomes = make([]CompletedStep, zb0006)
+							z.Page.Outcomes = make([]CompletedStep, zb0005)
 						}
 						for za0001 := range z.Page.Outcomes {
 							bts, err = z.Page.Outcomes[za0001].UnmarshalMsg(bts)
@@ -981,13 +1213,7 @@ func (z *StepAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *StepAck) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 4 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.RejectionReason) + 8 + msgp.BoolSize + 13 + msgp.Int64Size + 7 + msgp.BytesPrefixSize + len([]byte(z.Result)) + 6
-	if z.Error == nil {
-		s += msgp.NilSize
-	} else {
-		s += z.Error.Msgsize()
-	}
-	s += 8 + msgp.IntSize + 8
+	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 4 + msgp.Uint64Size + 7 + msgp.StringPrefixSize + len(z.RejectionReason) + 8 + msgp.BoolSize + 13 + msgp.Int64Size + 7 + msgp.BoolSize + 17 + msgp.BoolSize + 7 + msgp.StringPrefixSize + len(z.Digest) + 8 + msgp.IntSize + 8
 	if z.Outcome == nil {
 		s += msgp.NilSize
 	} else {
@@ -1012,7 +1238,7 @@ func (z *StepChildren) MarshalMsg(b []byte) (o []byte, err error) {
 	zb0001Len := uint32(6)
 	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
-	if z.Digest == "" {
+	if len(z.Waits) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
@@ -1040,9 +1266,39 @@ func (z *StepChildren) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa5, 0x63, 0x6f, 0x75, 0x6e, 0x74)
 		o = msgp.AppendInt(o, z.Count)
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "digest"
-			o = append(o, 0xa6, 0x64, 0x69, 0x67, 0x65, 0x73, 0x74)
-			o = msgp.AppendString(o, z.Digest)
+			// string "waits"
+			o = append(o, 0xa5, 0x77, 0x61, 0x69, 0x74, 0x73)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Waits)))
+			for za0001 := range z.Waits {
+				// check for omitted fields
+				zb0002Len := uint32(2)
+				var zb0002Mask uint8 /* 2 bits */
+				_ = zb0002Mask
+				if z.Waits[za0001].Signal == "" {
+					zb0002Len--
+					zb0002Mask |= 0x1
+				}
+				if z.Waits[za0001].TimeoutMillis == 0 {
+					zb0002Len--
+					zb0002Mask |= 0x2
+				}
+				// variable map header, size zb0002Len
+				o = append(o, 0x80|uint8(zb0002Len))
+
+				// skip if no fields are to be emitted
+				if zb0002Len != 0 {
+					if (zb0002Mask & 0x1) == 0 { // if not omitted
+						// string "signal"
+						o = append(o, 0xa6, 0x73, 0x69, 0x67, 0x6e, 0x61, 0x6c)
+						o = msgp.AppendString(o, z.Waits[za0001].Signal)
+					}
+					if (zb0002Mask & 0x2) == 0 { // if not omitted
+						// string "timeout_ms"
+						o = append(o, 0xaa, 0x74, 0x69, 0x6d, 0x65, 0x6f, 0x75, 0x74, 0x5f, 0x6d, 0x73)
+						o = msgp.AppendInt64(o, z.Waits[za0001].TimeoutMillis)
+					}
+				}
+			}
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "timeout_ms"
@@ -1097,11 +1353,53 @@ func (z *StepChildren) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Count")
 				return
 			}
-		case "digest":
-			z.Digest, bts, err = msgp.ReadStringBytes(bts)
+		case "waits":
+			var zb0003 uint32
+			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Digest")
+				err = msgp.WrapError(err, "Waits")
 				return
+			}
+			if cap(z.Waits) >= int(zb0003) {
+				z.Waits = (z.Waits)[:zb0003]
+			} else {
+				z.Waits = make([]StepWait, zb0003)
+			}
+			for za0001 := range z.Waits {
+				var zb0004 uint32
+				zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Waits", za0001)
+					return
+				}
+				for zb0004 > 0 {
+					zb0004--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Waits", za0001)
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "signal":
+						z.Waits[za0001].Signal, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Waits", za0001, "Signal")
+							return
+						}
+					case "timeout_ms":
+						z.Waits[za0001].TimeoutMillis, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Waits", za0001, "TimeoutMillis")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Waits", za0001)
+							return
+						}
+					}
+				}
 			}
 		case "timeout_ms":
 			z.TimeoutMillis, bts, err = msgp.ReadInt64Bytes(bts)
@@ -1117,13 +1415,13 @@ func (z *StepChildren) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "jobs":
 			{
-				var zb0003 []byte
-				zb0003, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Jobs))
+				var zb0005 []byte
+				zb0005, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Jobs))
 				if err != nil {
 					err = msgp.WrapError(err, "Jobs")
 					return
 				}
-				z.Jobs = job.JSON(zb0003)
+				z.Jobs = job.JSON(zb0005)
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -1139,7 +1437,97 @@ func (z *StepChildren) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *StepChildren) Msgsize() (s int) {
-	s = 1 + 5 + msgp.StringPrefixSize + len(string(z.Kind)) + 6 + msgp.IntSize + 7 + msgp.StringPrefixSize + len(z.Digest) + 11 + msgp.Int64Size + 7 + msgp.IntSize + 5 + msgp.BytesPrefixSize + len([]byte(z.Jobs))
+	s = 1 + 5 + msgp.StringPrefixSize + len(string(z.Kind)) + 6 + msgp.IntSize + 6 + msgp.ArrayHeaderSize
+	for za0001 := range z.Waits {
+		s += 1 + 7 + msgp.StringPrefixSize + len(z.Waits[za0001].Signal) + 11 + msgp.Int64Size
+	}
+	s += 11 + msgp.Int64Size + 7 + msgp.IntSize + 5 + msgp.BytesPrefixSize + len([]byte(z.Jobs))
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *StepContinue) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	if len(z.Payload) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if len(z.PayloadBytes) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "payload"
+			o = append(o, 0xa7, 0x70, 0x61, 0x79, 0x6c, 0x6f, 0x61, 0x64)
+			o = msgp.AppendBytes(o, []byte(z.Payload))
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "payload_bytes"
+			o = append(o, 0xad, 0x70, 0x61, 0x79, 0x6c, 0x6f, 0x61, 0x64, 0x5f, 0x62, 0x79, 0x74, 0x65, 0x73)
+			o = msgp.AppendBytes(o, z.PayloadBytes)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *StepContinue) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "payload":
+			{
+				var zb0002 []byte
+				zb0002, bts, err = msgp.ReadBytesBytes(bts, []byte(z.Payload))
+				if err != nil {
+					err = msgp.WrapError(err, "Payload")
+					return
+				}
+				z.Payload = job.JSON(zb0002)
+			}
+		case "payload_bytes":
+			z.PayloadBytes, bts, err = msgp.ReadBytesBytes(bts, z.PayloadBytes)
+			if err != nil {
+				err = msgp.WrapError(err, "PayloadBytes")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *StepContinue) Msgsize() (s int) {
+	s = 1 + 8 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 14 + msgp.BytesPrefixSize + len(z.PayloadBytes)
 	return
 }
 
@@ -1243,6 +1631,117 @@ func (z *StepPage) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z *StepPoll) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if len(z.Waits) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.Cancel == false {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "seen"
+		o = append(o, 0xa4, 0x73, 0x65, 0x65, 0x6e)
+		o = msgp.AppendInt(o, z.Seen)
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "waits"
+			o = append(o, 0xa5, 0x77, 0x61, 0x69, 0x74, 0x73)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Waits)))
+			for za0001 := range z.Waits {
+				o = msgp.AppendString(o, z.Waits[za0001])
+			}
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "cancel"
+			o = append(o, 0xa6, 0x63, 0x61, 0x6e, 0x63, 0x65, 0x6c)
+			o = msgp.AppendBool(o, z.Cancel)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *StepPoll) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "seen":
+			z.Seen, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Seen")
+				return
+			}
+		case "waits":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Waits")
+				return
+			}
+			if cap(z.Waits) >= int(zb0002) {
+				z.Waits = (z.Waits)[:zb0002]
+			} else {
+				z.Waits = make([]string, zb0002)
+			}
+			for za0001 := range z.Waits {
+				z.Waits[za0001], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Waits", za0001)
+					return
+				}
+			}
+		case "cancel":
+			z.Cancel, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Cancel")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *StepPoll) Msgsize() (s int) {
+	s = 1 + 5 + msgp.IntSize + 6 + msgp.ArrayHeaderSize
+	for za0001 := range z.Waits {
+		s += msgp.StringPrefixSize + len(z.Waits[za0001])
+	}
+	s += 7 + msgp.BoolSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z StepRead) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 1
@@ -1291,6 +1790,112 @@ func (z *StepRead) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z StepRead) Msgsize() (s int) {
 	s = 1 + 7 + msgp.IntSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *StepRetry) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
+	_ = zb0001Mask
+	if z.Attempts == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.RemainingMillis == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.Epoch == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "name"
+		o = append(o, 0xa4, 0x6e, 0x61, 0x6d, 0x65)
+		o = msgp.AppendString(o, z.Name)
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "attempts"
+			o = append(o, 0xa8, 0x61, 0x74, 0x74, 0x65, 0x6d, 0x70, 0x74, 0x73)
+			o = msgp.AppendInt(o, z.Attempts)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "remaining_ms"
+			o = append(o, 0xac, 0x72, 0x65, 0x6d, 0x61, 0x69, 0x6e, 0x69, 0x6e, 0x67, 0x5f, 0x6d, 0x73)
+			o = msgp.AppendInt64(o, z.RemainingMillis)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "epoch"
+			o = append(o, 0xa5, 0x65, 0x70, 0x6f, 0x63, 0x68)
+			o = msgp.AppendInt(o, z.Epoch)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *StepRetry) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "name":
+			z.Name, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Name")
+				return
+			}
+		case "attempts":
+			z.Attempts, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Attempts")
+				return
+			}
+		case "remaining_ms":
+			z.RemainingMillis, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "RemainingMillis")
+				return
+			}
+		case "epoch":
+			z.Epoch, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Epoch")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *StepRetry) Msgsize() (s int) {
+	s = 1 + 5 + msgp.StringPrefixSize + len(z.Name) + 9 + msgp.IntSize + 13 + msgp.Int64Size + 6 + msgp.IntSize
 	return
 }
 
