@@ -52,7 +52,7 @@ func (c *Client) AddToBatch(ctx context.Context, id job.ID, jobs []api.Submissio
 		return nil, err
 	}
 	r := post(batchPath(id)+"/jobs", jsonArray(encoded)).with(params{"from_job": opts.From.Job, "fence": uint64(opts.From.Fence), "atomic": opts.Atomic})
-	return c.submitBatch(ctx, len(jobs), r)
+	return c.submitCallersBatch(ctx, len(jobs), r)
 }
 
 // CloseBatch closes an open batch. A closed batch finishes when its last job finishes.

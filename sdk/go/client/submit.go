@@ -12,6 +12,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/text/jsonscan"
+	"github.com/orrery-io/orrery/sdk/go/internal/currentjob"
 	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
 
@@ -22,6 +23,11 @@ const (
 	maxPollWait = 10 * time.Second
 	minPollWait = 500 * time.Millisecond
 )
+
+// ErrDuplicateOfCaller is returned if a job's handler submits a job, using its own context, and the
+// cluster deduplicates the submission into that same job. If the handler returns the error, the job
+// fails permanently. In a batch, the other jobs are still submitted.
+var ErrDuplicateOfCaller = currentjob.ErrDuplicate
 
 // Submit enqueues a job and returns it as stored by the cluster. It does not wait for the job to
 // run. When Submit returns without an error, the job is durable. The Payload of a new job is the
@@ -36,7 +42,15 @@ func (c *Client) Submit(ctx context.Context, s api.Submission) (j *job.Job, err 
 	if err != nil {
 		return nil, err
 	}
-	return c.batcher.submit(ctx, body)
+	j, err = c.batcher.submit(ctx, body)
+	if err == nil && mayDeduplicate(&s) && currentjob.Is(ctx, j.ID) {
+		return nil, ErrDuplicateOfCaller
+	}
+	return j, err
+}
+
+func mayDeduplicate(s *api.Submission) bool {
+	return s.IdempotencyKey != "" || s.Unique != nil || s.Debounce != nil || s.Collect != nil
 }
 
 // SubmitWithOutcome is like [Client.Submit] but also returns a deduplication outcome. The outcome
@@ -59,6 +73,9 @@ func (c *Client) SubmitWithOutcome(ctx context.Context, s api.Submission) (*job.
 		_ = outcome.UnmarshalText([]byte(text)) // if the value is not recognized, outcome stays zero
 	} else if heads.Get("Content-Location") != "" { // the node sends this header only if the job already existed
 		outcome = job.DedupReturned
+	}
+	if outcome != 0 && currentjob.Is(ctx, j.ID) {
+		return nil, 0, ErrDuplicateOfCaller
 	}
 	return j, outcome, nil
 }
@@ -172,7 +189,21 @@ func (c *Client) SubmitBatchJSON(ctx context.Context, jobs [][]byte, opts BatchO
 		return &api.BatchResult{}, nil
 	}
 	r := post("/v1/jobs/batch", jsonArray(jobs)).with(params{"atomic": opts.Atomic})
-	return c.submitBatch(ctx, len(jobs), r)
+	return c.submitCallersBatch(ctx, len(jobs), r)
+}
+
+// submitCallersBatch is like submitBatch, for jobs that all come from the caller that owns ctx.
+func (c *Client) submitCallersBatch(ctx context.Context, n int, r request) (*api.BatchResult, error) {
+	res, err := c.submitBatch(ctx, n, r)
+	if err != nil {
+		return nil, err
+	}
+	for i, item := range res.Items {
+		if item.Existing && currentjob.Is(ctx, item.ID) {
+			return res, fmt.Errorf("job %d of the batch: %w", i, ErrDuplicateOfCaller)
+		}
+	}
+	return res, nil
 }
 
 // submitBatch sends a request that submits n jobs, and checks that the response has n items.
