@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -61,6 +62,15 @@ func (s stepSpec) mapSettled(ctx context.Context) ([]any, error) {
 	return outcomes, err
 }
 
+func (s stepSpec) race(ctx context.Context) (value any, err error) {
+	branches := agent.Branches{}
+	for i, child := range s.children() {
+		branches[fmt.Sprintf("%06d", i)] = child.Into(&value)
+	}
+	_, err = agent.Race(ctx, s.Name, branches)
+	return value, err
+}
+
 // Run is a handler that runs the steps in its payload and returns their outcomes.
 func Run(ctx context.Context, j *agent.Job[struct{ Steps []stepSpec }]) ([]any, error) {
 	outcomes := []any{}
@@ -89,7 +99,7 @@ func (s stepSpec) run(ctx context.Context) (any, error) {
 	case s.Map != nil:
 		return agent.Map(ctx, s.Name, s.children(), s.options()...)
 	case s.Race != nil:
-		return agent.Race(ctx, s.Name, s.children(), s.options()...)
+		return s.race(ctx)
 	case s.Detach != nil:
 		_, err := agent.Detach(ctx, s.Name, s.Detach.child())
 		return "detached", err
@@ -102,7 +112,7 @@ func (s stepSpec) run(ctx context.Context) (any, error) {
 	case d > 0:
 		return nil, agent.Sleep(ctx, s.Name, d)
 	case s.Fail != "":
-		return agent.TryStep(ctx, s.Name, func(context.Context) (any, error) { return nil, errors.New(s.Fail) })
+		return agent.Step(ctx, s.Name, func(context.Context) (any, error) { return nil, errors.New(s.Fail) })
 	}
 	return agent.Step(ctx, s.Name, func(context.Context) (any, error) { return s.Value, nil })
 }

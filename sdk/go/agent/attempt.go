@@ -81,9 +81,11 @@ type resultDelivery struct {
 func newAttempt(d *wire.Dispatch, e *executor) *attempt {
 	at := &attempt{executor: e, sendQueue: e.sendQueue, leaseDuration: durationFromMillis(d.LeaseMillis), dispatchAck: wire.Ack{Job: d.Job, Fence: d.Fence}}
 	at.clusterEpoch = e.sendQueue.clusterEpoch.Load()
-	at.steps.completedEarlier, at.steps.pendingEarlier = d.CompletedSteps, d.PendingWaits
-	at.steps.unreadSteps = d.MoreSteps
-	at.steps.holdsOnlySlot = e.slotCount == 1
+	at.steps.at = at
+	at.steps.dispatch = d
+	if len(d.StepRetries) > 0 {
+		at.steps.dispatchedAt = time.Now()
+	}
 	at.rawJob = newRawJob(d, at)
 	return at
 }
@@ -110,21 +112,22 @@ func (at *attempt) execute(h HandlerFunc) {
 		defer stop()
 		at.ctx = ctx
 	}
-	at.handlerCtx, at.steps.cancelHandler = attemptContext{at.ctx, at}, at.cancelHandler
-	at.steps.deadline, _ = at.ctx.Deadline()
-	var waits []string
+	at.handlerCtx = attemptContext{at.ctx, at}
 	runHandler(at.ctx, func() (any, error) {
-		if err := at.readHistory(); err != nil {
+		if err := at.steps.load(); err != nil {
 			return nil, err
 		}
-		out, err := h(&at.handlerCtx, &at.rawJob)
-		waits, err = at.steps.outcome(err)
-		return out, err
+		return h(&at.handlerCtx, &at.rawJob)
 	}, func(r *wire.Result) {
+		r = at.steps.conclude(r)
 		if r != nil {
-			r.Job, r.Fence, r.HasChildren = at.id(), at.fence(), at.steps.sentChildren.Load()
-			if waits != nil && r.Outcome == "failed" {
-				r.Outcome, r.Error, r.Waits = "snoozed", nil, waits
+			r.Job = at.id()
+			r.Fence = at.fence()
+			r.HasChildren = at.steps.sentChildren.Load()
+		}
+		if r != nil && !r.Replay && len(r.Waits) == 0 {
+			for _, line := range at.steps.logs.unmute() {
+				at.appendLogLine(line)
 			}
 		}
 		at.executor.finishAttempt(at, r)

@@ -30,7 +30,8 @@
 //
 // # Results, errors and retries
 //
-// A handler that returns a nil error completes the job, even if its context has been cancelled. An
+// A handler that returns a nil error completes the job, even if its context has been cancelled,
+// unless that has interrupted a durable step. An
 // error fails the attempt, and the job is retried according to its retry policy. A panic fails the
 // attempt and records the stack trace. To change how an error is handled:
 //
@@ -54,9 +55,11 @@
 //
 // # Long-running jobs
 //
-// [RawJob.Checkpoint] and [Step] save progress, so that a retry can resume where the previous
-// attempt stopped. [Sleep] and [WaitFor] suspend a job without occupying a slot. [Invoke], [Map],
-// [Race] and [Detach] run child jobs, which you define with [Task].
+// [RawJob.Checkpoint] saves progress, so that a retry can resume where the previous attempt stopped.
+// [Step] retries a function and records its final outcome. [Sleep], [WaitFor] and [Race] suspend a job
+// without occupying a slot, and the handler is later replayed from the beginning with the recorded
+// outcomes. [Invoke], [Map] and [Detach] run child jobs, which you define with [Task]. [AllowCleanup] lets
+// a cancelled job compensate, and [Job.ContinueAsNew] lets a job run forever.
 //
 // # Middleware
 //

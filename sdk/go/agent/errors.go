@@ -10,12 +10,14 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/currentjob"
 )
 
 // These errors explain why a handler's context was cancelled. Test for them with
 // errors.Is(context.Cause(ctx), err).
 var (
-	// ErrCancelled means that the job or call was cancelled.
+	// ErrCancelled means that the job or call was cancelled. After [AllowCleanup], the handler receives
+	// it from a step instead.
 	ErrCancelled = errors.New("the job was cancelled")
 	// ErrTimeout means that the attempt exceeded the job's timeout.
 	ErrTimeout = errors.New("the attempt took longer than its timeout")
@@ -157,8 +159,11 @@ func toWireFailure(err error) *wire.Failure {
 		f.Kind = "panic"
 		f.Stack = truncateText(string(p.stack), maxStackBytes)
 	}
-	if _, ok := errors.AsType[*permanentError](err); ok {
+	if _, ok := errors.AsType[*permanentError](err); ok || errors.Is(err, currentjob.ErrDuplicate) {
 		f.Permanent = true
+	}
+	if a, ok := errors.AsType[*attributedError](err); ok {
+		f.Step = a.step
 	}
 	if r, ok := errors.AsType[*retryAfterError](err); ok {
 		// Round the delay up to at least 1 ms. The cluster treats zero as "not set" and would use

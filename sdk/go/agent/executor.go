@@ -233,7 +233,6 @@ func (e *executor) finishAttempt(at *attempt, result *wire.Result) {
 		result.LastLogSeq, result.TotalOutputBytes = at.logBuffer.lastLineSeq, at.outputStream.nextByteOffset
 	}
 	at.cancelHandler(nil)
-	at.steps.waitForFuncs()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.runningHandlerCount--

@@ -59,6 +59,9 @@ type logBuffer struct {
 
 // appendLogLine implements handlerSink.
 func (at *attempt) appendLogLine(l wire.LogLine) {
+	if at.steps.logs.withhold(l) {
+		return
+	}
 	b, cost := &at.logBuffer, logLineSize(&l)
 	b.mu.Lock()
 	for b.unsentBytes+cost > maxUnsentLogBytes && !b.closed && at.waitForLogSpace() {

@@ -47,7 +47,7 @@ func Observe(fn func(ctx context.Context, j *RawJob, o HandlerOutcome)) Middlewa
 					setErrorOutcome(&r, context.Cause(ctx), err)
 					o.Outcome = r.Outcome
 				}
-				if o.Outcome == "failed" && errors.Is(o.Err, ErrSuspended) {
+				if errors.Is(context.Cause(ctx), ErrSuspended) {
 					o.Outcome = "snoozed"
 				} else if o.Outcome == "failed" || o.Outcome == "timed_out" {
 					o.ErrorKind = r.Error.Kind

@@ -3,8 +3,6 @@ package agent
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 
 	"github.com/orrery-io/orrery/api"
@@ -97,17 +95,4 @@ func encodePage[Out any](children []Child[Out], offset int, traceparent string) 
 	}
 	page[len(page)-1] = ']'
 	return page, nil
-}
-
-// digestInputs hashes the children's types and payloads. Their options may differ between attempts.
-func digestInputs[Out any](children []Child[Out]) (string, error) {
-	h := sha256.New()
-	for i, c := range children {
-		input, err := jsonvalue.Encode(c.input)
-		if err != nil {
-			return "", fmt.Errorf("child %d cannot be encoded as JSON: %w", i, err)
-		}
-		_, _ = fmt.Fprintf(h, "%q%s\n", c.name, input)
-	}
-	return hex.EncodeToString(h.Sum(nil)[:16]), nil
 }

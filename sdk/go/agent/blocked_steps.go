@@ -1,0 +1,59 @@
+package agent
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// blockedSteps is a snapshot of the steps that a handler is waiting for. Using it requires stepState.mu.
+type blockedSteps struct {
+	calls []*stepCall
+	// deadline is when the first timer in the cluster is due, and retryAt is when the first backoff ends.
+	deadline, retryAt time.Time
+	// othersActive is set if a step in progress is not blocked.
+	othersActive bool
+	// isUnsettled is set if such a step is about to change the set of waits.
+	isUnsettled bool
+}
+
+func findBlockedSteps(calls map[string]*stepCall) (b blockedSteps) {
+	for _, c := range calls {
+		switch {
+		case c.isLeftBehind():
+		case !c.phase.isBlocked() || c.ctx.Err() != nil:
+			b.othersActive = true
+			b.isUnsettled = b.isUnsettled || c.phase == stepRegistering || c.outcome != nil
+		case c.phase == stepBackingOff:
+			b.calls = append(b.calls, c)
+			b.retryAt = earliest(b.retryAt, c.wakeAt)
+		default:
+			b.calls = append(b.calls, c)
+			b.deadline = earliest(b.deadline, c.wakeAt)
+		}
+	}
+	return b
+}
+
+func (b *blockedSteps) has(phase stepPhase) bool {
+	return slices.ContainsFunc(b.calls, func(c *stepCall) bool { return c.phase == phase })
+}
+
+// names lists the steps in the given phases, or all of them, in the order in which they began.
+func (b *blockedSteps) names(phases ...stepPhase) (names []string) {
+	slices.SortFunc(b.calls, func(x, y *stepCall) int { return cmp.Compare(x.position, y.position) })
+	for _, c := range b.calls {
+		if len(phases) == 0 || slices.Contains(phases, c.phase) {
+			names = append(names, c.name)
+		}
+	}
+	return names
+}
+
+// earliest returns the earlier of two times, where zero means never.
+func earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}

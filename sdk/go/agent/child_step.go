@@ -1,0 +1,114 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/digest"
+)
+
+// traceparentKey is the context key for the trace context that middleware gave to the handler.
+type traceparentKey struct{}
+
+// childStep is an invoke, map, race or detach step in progress.
+type childStep[Out any] struct {
+	*stepCall
+	children []Child[Out]
+	input    digest.Builder
+	// request has no page. Its Offset is the number of children that the cluster has created.
+	request wire.StepChildren
+}
+
+// beginChildStep claims the step's name. If it succeeds, the caller must call finish.
+func beginChildStep[Out any](ctx context.Context, name string, kind job.StepKind, children []Child[Out], options []StepOption) (*childStep[Out], error) {
+	at := attemptFromContext(ctx)
+	if at == nil {
+		return nil, Permanent(errors.New("agent: child jobs and races require the context of a job's handler; calls and local schedules cannot have children"))
+	}
+	c, err := at.steps.begin(ctx, name, kind)
+	if err != nil {
+		return nil, err
+	}
+	s := &childStep[Out]{stepCall: c, children: children, request: wire.StepChildren{Kind: kind}}
+	for _, o := range options {
+		s.request.TimeoutMillis = o.timeoutMillis
+	}
+	return s, nil
+}
+
+// run creates the children that do not exist yet, and returns like stepCall.resolve.
+func (s *childStep[Out]) run() (*wire.CompletedStep, error) {
+	s.request.Count = len(s.children)
+	if s.kind == job.StepMap {
+		s.input.AddProperty("count", strconv.Itoa(len(s.children)))
+	}
+	// The digest leaves out the children's options, which may differ between attempts.
+	for i, child := range s.children {
+		s.input.AddProperty("type", child.name)
+		if err := s.input.AddPayload(i, child.input); err != nil {
+			return nil, s.failJob("step %q: child %d cannot be encoded as JSON: %w", s.name, i, err)
+		}
+	}
+	s.digest = s.input.String()
+	return s.resolve(s.advance)
+}
+
+// advance sends the next page, and then waits unless another page can follow immediately.
+func (s *childStep[Out]) advance() {
+	ack := s.sendPage()
+	if ack == nil {
+		return
+	}
+	if err := s.checkDigest(ack.Digest); err != nil {
+		s.steps.endAttempt(err)
+		return
+	}
+	waiting := stepWaitingForChildren
+	if len(s.request.Waits) > 0 {
+		waiting = stepWaiting
+	}
+	switch {
+	case ack.Created >= s.request.Count:
+		s.setPhase(waiting, wakeTime(ack))
+		s.wait(nil)
+	case ack.Created == s.request.Offset: // a quota or a similar limit blocks the remaining children
+		s.setPhase(waiting, wakeTime(ack))
+		s.wait(time.After(waitPollInterval))
+	default:
+		s.setPhase(stepActive, time.Time{})
+		s.request.Offset = max(0, ack.Created)
+	}
+}
+
+// sendPage returns nil if the attempt is ending.
+func (s *childStep[Out]) sendPage() *wire.StepAck {
+	traceparent, _ := s.ctx.Value(traceparentKey{}).(string)
+	jobs, err := encodePage(s.children, s.request.Offset, traceparent)
+	if err != nil {
+		s.steps.endAttempt(mistakeAt(s.name, "step %q: %w", s.name, err))
+		return nil
+	}
+	s.steps.sentChildren.Store(true)
+	request := s.request
+	request.Jobs = jobs
+	return s.send(wire.Step{Children: &request})
+}
+
+// decodeResult follows the rules of client.Result.
+func (s *childStep[Out]) decodeResult(o *wire.CompletedStep, into any) error {
+	switch raw, wantsBytes := into.(*[]byte); {
+	case wantsBytes == o.Binary:
+		if err := decodeStepResult(o.Result, into); err != nil {
+			return s.failJob("the result of step %q %w", s.name, err)
+		}
+	case o.Binary:
+		return s.failJob("step %q: the result of child job %d is raw bytes; declare it as []byte", s.name, o.Child)
+	case string(o.Result) != "null":
+		*raw = o.Result
+	}
+	return nil
+}

@@ -1,0 +1,50 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// AllowCleanup lets the handler clean up if its job is cancelled later. A cancellation then leaves the
+// handler's context alone. Running steps finish, and the steps that the handler is waiting for, or begins
+// next, return a recorded error that matches [ErrCancelled]. Steps after that run normally:
+//
+//	if err := agent.Sleep(ctx, "lease", 8*time.Hour); errors.Is(err, agent.ErrCancelled) {
+//		_, releaseErr := agent.Step(ctx, "release", release)
+//		return nil, cmp.Or(releaseErr, err)
+//	}
+//
+// The job becomes cancelled when the handler returns that error or nil. If the cleanup takes longer than
+// the timeout, or someone forces the cancellation, the handler's context is cancelled as usual. A timeout
+// of zero or less means one hour.
+//
+// In the handler of a call and in the job of a local schedule, AllowCleanup does nothing.
+func AllowCleanup(ctx context.Context, timeout time.Duration) error {
+	at := attemptFromContext(ctx)
+	if at == nil {
+		return nil
+	}
+	s := &at.steps
+	if findCaller(ctx) == fromStepFunction {
+		return s.failJob(ctx, "", "AllowCleanup %w", errNested)
+	}
+	millis := cmp.Or(ceilMillis(timeout), time.Hour.Milliseconds())
+	s.mu.Lock()
+	needsRequest := s.cleanupMillis != millis && s.end.err == nil
+	s.mu.Unlock()
+	if needsRequest {
+		s.request(at.ctx, wire.Step{CleanupMillis: millis}, nil)
+	}
+	s.mu.Lock()
+	s.cleanupMillis = millis
+	s.endIfStopped()
+	isEnding := s.end.err != nil
+	s.mu.Unlock()
+	if isEnding {
+		return s.awaitEnd()
+	}
+	return nil
+}

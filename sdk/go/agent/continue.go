@@ -1,0 +1,78 @@
+package agent
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// ContinueAsNew restarts the job with new arguments and no recorded steps, so that it can run forever. It
+// always returns an error, normally [ErrSuspended], for the handler to return:
+//
+//	return nil, j.ContinueAsNew(ctx, Subscription{Customer: j.Args.Customer, Month: j.Args.Month + 1})
+//
+// The job keeps its ID, its keys and the signals that it has not received yet. Its checkpoint is deleted, its
+// unfinished children are cancelled, and each [StepKey] changes. Running steps finish first.
+//
+// In the handler of a call and in the job of a local schedule, ContinueAsNew returns a permanent error.
+func (j *Job[In]) ContinueAsNew(ctx context.Context, args In) error {
+	at := attemptFromContext(ctx)
+	if at == nil {
+		return Permanent(errors.New("agent: ContinueAsNew requires the context of a job's handler; calls and local schedules cannot continue as new"))
+	}
+	s := &at.steps
+	if findCaller(ctx) == fromStepFunction {
+		return s.failJob(ctx, "", "ContinueAsNew %w", errNested)
+	}
+	next, err := encodeContinuation(args)
+	if err != nil {
+		return s.failJob(ctx, "", "the payload for ContinueAsNew %w", err)
+	}
+	if s.beginContinuation() {
+		s.finishContinuation(s.request(at.ctx, wire.Step{Continue: next}, nil))
+	}
+	return s.awaitEnd()
+}
+
+func encodeContinuation(args any) (*wire.StepContinue, error) {
+	raw, isBinary := args.([]byte)
+	switch {
+	case !isBinary:
+		payload, err := encodeStepResult(args)
+		return &wire.StepContinue{Payload: payload}, err
+	case len(raw) == 0 || len(raw) > job.MaxPayloadBytes:
+		return nil, fmt.Errorf("is %d bytes; a binary payload must have 1 to %d", len(raw), job.MaxPayloadBytes)
+	}
+	return &wire.StepContinue{PayloadBytes: bytes.Clone(raw)}, nil
+}
+
+// beginContinuation keeps further steps from starting, and waits for the running functions. It returns false
+// if the attempt is ending for another reason.
+func (s *stepState) beginContinuation() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.checkMustReach()
+	s.endIfStopped()
+	if s.end.err != nil || s.handlerReturned {
+		return false
+	}
+	s.end.holds++
+	s.endLocked(ErrSuspended)
+	for s.end.holds > 1 {
+		s.awaitChange(nil)
+	}
+	return true
+}
+
+func (s *stepState) finishContinuation(ack *wire.StepAck) {
+	defer s.releaseHold()
+	if ack != nil && ack.RejectionReason != "" {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.end.err = mistakeAt("", "the job cannot continue as new: %s", ack.RejectionReason)
+	}
+}

@@ -1,0 +1,204 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/digest"
+)
+
+// stepPhase is what a step in progress is doing.
+type stepPhase uint8
+
+const (
+	stepActive             stepPhase = iota // runs its function, sends or reads pages, or returns
+	stepRegistering                         // registers a sleep or a wait
+	stepWaiting                             // waits for a signal or a timer, which only a poll can end
+	stepWaitingForChildren                  // waits for an outcome that the leader pushes
+	stepBackingOff                          // waits for a local timer, and then runs its function again
+	stepParked                              // has not started, because the job is being cancelled
+)
+
+func (p stepPhase) isBlocked() bool { return p >= stepWaiting }
+
+// stepCall is a step of any kind, from when the handler begins it until it returns.
+type stepCall struct {
+	steps          *stepState
+	ctx            context.Context //nolint:containedctx // the value lives only as long as the call
+	name           string
+	kind           job.StepKind
+	signal, digest string
+	isConcurrent   bool
+	// position orders the calls of an attempt, and after is wire.Step.After.
+	position, after int
+	// ended is closed when an outcome arrives.
+	ended chan struct{}
+
+	// The following fields are guarded by steps.mu.
+	outcome *wire.CompletedStep
+	phase   stepPhase
+	wakeAt  time.Time // zero if the phase has no deadline
+	// inCancelPoll is set once the cluster may have recorded the job's cancellation for this step.
+	inCancelPoll bool
+}
+
+// resolve calls advance until the step has a final outcome. It returns that outcome and its error. If the
+// attempt ends first, it returns only an error.
+func (c *stepCall) resolve(advance func()) (*wire.CompletedStep, error) {
+	s := c.steps
+	for {
+		// Read this first. If a stop has cancelled the context, endIfStopped then sees the stop.
+		isCancelled := c.ctx.Err() != nil
+		s.mu.Lock()
+		outcome := c.outcome
+		if outcome == nil && !c.isLeftBehind() {
+			s.endIfStopped()
+		}
+		mustEnd := s.end.err != nil || outcome == nil && c.isLeftBehind()
+		mustPark := c.mustPark()
+		s.mu.Unlock()
+		switch {
+		case mustEnd:
+			return nil, s.awaitEnd()
+		case outcome != nil:
+			return c.deliver(outcome)
+		case isCancelled:
+			c.recordCancellation()
+		case mustPark:
+			c.park()
+		default:
+			advance()
+		}
+	}
+}
+
+// isLeftBehind reports whether the attempt can end without this step's outcome. The caller holds steps.mu.
+func (c *stepCall) isLeftBehind() bool { return c.steps.handlerReturned && c.kind != job.StepFunction }
+
+// mustPark reports whether the step must wait for the job's cancellation. The caller holds steps.mu.
+func (c *stepCall) mustPark() bool { return c.steps.isCancelling() || c.inCancelPoll }
+
+// park waits briefly. The step may still start, if the cancellation is delivered to other steps only.
+func (c *stepCall) park() {
+	c.setPhase(stepParked, time.Time{})
+	c.wait(time.After(waitPollInterval))
+}
+
+func (c *stepCall) deliver(o *wire.CompletedStep) (*wire.CompletedStep, error) {
+	s := c.steps
+	if err := c.checkRecord(o); err != nil {
+		s.endAttempt(err)
+		return nil, s.awaitEnd()
+	}
+	if c.isConcurrent {
+		c.awaitTurn(o)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if o.Error != nil {
+		s.history.failures = append(s.history.failures, o)
+	}
+	return o, s.history.errorOf(o)
+}
+
+// checkRecord returns an error if the outcome belongs to a different step with the same name.
+func (c *stepCall) checkRecord(o *wire.CompletedStep) error {
+	const advice = "give the step a new name, or pin jobs to the handler's version with Config.Pinned"
+	switch {
+	case endedWith(o, job.StepCancelledKind), endedWith(o, job.JobCancelledKind):
+		return nil // the cluster may know only the name of a cancelled step
+	case o.Kind != c.kind:
+		return divergedAt(c.name, "was recorded with the kind %q, but now has the kind %q; %s", o.Kind, c.kind, advice)
+	case o.Signal != c.signal:
+		return divergedAt(c.name, "was recorded as a wait for the signal %q, but now waits for %q; %s", o.Signal, c.signal, advice)
+	}
+	return c.checkDigest(o.Digest)
+}
+
+func (c *stepCall) checkDigest(recorded string) error {
+	if recorded == "" || c.digest == "" || recorded == c.digest {
+		return nil
+	}
+	return divergedAt(c.name, "differs from an earlier attempt in %s; compute the value in a step, so that every replay passes the same input", digest.Difference(c.digest, recorded))
+}
+
+// recordCancellation records that the handler has cancelled the step, so that no replay runs it. If the
+// step has already ended, for example by consuming a signal, the cluster returns that outcome instead.
+func (c *stepCall) recordCancellation() {
+	c.setPhase(stepActive, time.Time{})
+	cause := toWireFailure(context.Cause(c.ctx))
+	failure := &wire.Failure{Kind: job.StepCancelledKind, Message: c.ctx.Err().Error()}
+	c.steps.mu.Lock()
+	failure.Step = c.steps.history.causeOf(cause)
+	c.steps.mu.Unlock()
+	if failure.Step != "" {
+		failure.Message = fmt.Sprintf("cancelled because step %q failed", failure.Step)
+	}
+	c.requireOutcome(c.send(wire.Step{Error: failure}))
+}
+
+// send sends a request about the step, and returns the response, or nil if the attempt was interrupted. It
+// ignores the step's own context, because the handler must not continue with an unknown outcome.
+func (c *stepCall) send(m wire.Step) *wire.StepAck {
+	return c.steps.request(c.steps.at.ctx, c.identify(m), nil)
+}
+
+func (c *stepCall) identify(m wire.Step) wire.Step {
+	m.Name = c.name
+	m.After = c.after
+	m.Digest = c.digest
+	return m
+}
+
+// requireOutcome keeps a malformed response from making resolve repeat a step.
+func (c *stepCall) requireOutcome(ack *wire.StepAck) {
+	if ack != nil && ack.Outcome == nil {
+		c.steps.endAttempt(fmt.Errorf("agent: the cluster returned no outcome for step %q", c.name))
+	}
+}
+
+func (c *stepCall) setPhase(phase stepPhase, wakeAt time.Time) {
+	s := c.steps
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c.outcome != nil || c.phase == phase {
+		return
+	}
+	c.phase = phase
+	c.wakeAt = wakeAt
+	s.noteProgress()
+	if phase.isBlocked() && !s.hasMonitor {
+		s.hasMonitor = true
+		go newStepMonitor(s).run()
+	}
+}
+
+// wait blocks until the step has an outcome, a context ends or the timer fires. The timer may be nil.
+func (c *stepCall) wait(timer <-chan time.Time) {
+	select {
+	case <-c.ended:
+	case <-c.ctx.Done():
+	case <-c.steps.at.ctx.Done():
+	case <-timer:
+	}
+}
+
+func (c *stepCall) failJob(format string, args ...any) error {
+	return c.steps.failJob(c.ctx, c.name, format, args...)
+}
+
+// finish records that the step is returning to the handler.
+func (c *stepCall) finish() {
+	s := c.steps
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.calls, c.name)
+	s.noteProgress()
+	if c.outcome != nil {
+		s.history.delivered.add(c.outcome.Number)
+		s.order.release(s.history.delivered.prefix + 1)
+	}
+}

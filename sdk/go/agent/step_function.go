@@ -1,0 +1,145 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// lateAckTimeout is how long a stopped attempt waits for the cluster to record a step that has succeeded.
+const lateAckTimeout = 2 * time.Second
+
+// functionStep runs the attempts of a [Step]. The leader decides whether and when a failure is retried.
+type functionStep struct {
+	*stepCall
+	// call runs the user's function, and decode stores a result as the value that Step returns.
+	call   func(context.Context) (any, error)
+	decode func(job.JSON) error
+
+	options         RetryOption
+	attempts, epoch int
+	retryAt         time.Time
+	hasResult       bool
+}
+
+func newFunctionStep(c *stepCall, options []RetryOption) *functionStep {
+	d := c.steps.dispatch
+	f := &functionStep{stepCall: c, epoch: d.Epoch}
+	for _, o := range options {
+		f.options.maxAttempts = cmp.Or(o.maxAttempts, f.options.maxAttempts)
+		f.options.err = cmp.Or(o.err, f.options.err)
+		if o.policy != nil {
+			f.options.policy = o.policy
+		}
+	}
+	for _, retry := range d.StepRetries {
+		if retry.Name == c.name {
+			f.attempts = retry.Attempts
+			f.epoch = retry.Epoch
+			f.retryAt = c.steps.dispatchedAt.Add(durationFromMillis(retry.RemainingMillis))
+		}
+	}
+	return f
+}
+
+// run returns the step's final error, or nil once its result has been decoded.
+func (f *functionStep) run() error {
+	if f.options.err != nil {
+		return f.failJob("the retry policy of step %q is invalid: %w", f.name, f.options.err)
+	}
+	outcome, err := f.resolve(f.advance)
+	if err != nil || f.hasResult && len(outcome.Result) == 0 {
+		return err
+	}
+	if err := f.decode(outcome.Result); err != nil {
+		return f.failJob("the result of step %q %w", f.name, err)
+	}
+	return nil
+}
+
+// advance waits for the rest of the backoff, or else makes one attempt.
+func (f *functionStep) advance() {
+	if backoff := time.Until(f.retryAt); backoff > 0 {
+		f.setPhase(stepBackingOff, f.retryAt)
+		f.wait(time.After(backoff))
+		return
+	}
+	if !f.steps.startFunction(f.stepCall) {
+		return
+	}
+	defer f.steps.releaseHold()
+	f.attempts++
+	start := time.Now()
+	out, err := f.callFunction()
+	m := wire.Step{Attempt: f.attempts, RunMillis: time.Since(start).Milliseconds()}
+	switch {
+	case err == nil:
+		f.reportSuccess(m, out)
+	case f.ctx.Err() != nil, f.steps.at.ctx.Err() != nil:
+		// The function did not fail by itself. The caller handles the cancellation.
+	case errors.Is(err, ErrLeaseLost):
+		f.steps.endAttempt(err)
+	case errors.Is(err, errNested):
+		// Leave the step unrecorded, so that a corrected handler can run it.
+	default:
+		f.reportFailure(m, err)
+	}
+}
+
+//go:noinline
+func (f *functionStep) callFunction() (out any, err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = errorFromPanic(v)
+		}
+	}()
+	out, err = f.call(context.WithValue(f.ctx, runningStepKey{}, runningStep{f.name, f.epoch, f.attempts}))
+	return out, usableError(err)
+}
+
+func (f *functionStep) reportSuccess(m wire.Step, out any) {
+	result, err := encodeStepResult(out)
+	if err == nil {
+		err = f.decode(result) // don't record a result that no replay could read
+	}
+	if err != nil {
+		f.steps.endAttempt(mistakeAt(f.name, "the result of step %q %w", f.name, err))
+		return
+	}
+	f.hasResult = true
+	m.Result = result
+	ack := f.send(m)
+	if ack == nil {
+		ack = f.sendAfterStop(m)
+	}
+	f.requireOutcome(ack)
+}
+
+// sendAfterStop tries to record a success although the attempt was stopped, so that the work is not repeated.
+func (f *functionStep) sendAfterStop(m wire.Step) *wire.StepAck {
+	stopped := f.steps.at.ctx
+	if cause := context.Cause(stopped); errors.Is(cause, ErrLeaseLost) || errors.Is(cause, ErrDropped) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(stopped), lateAckTimeout)
+	defer cancel()
+	return f.steps.request(ctx, f.identify(m), nil)
+}
+
+func (f *functionStep) reportFailure(m wire.Step, err error) {
+	m.Error = toWireFailure(err)
+	m.MaxAttempts = f.options.maxAttempts
+	m.Retry = f.options.policy
+	if snooze, ok := errors.AsType[*snoozeError](err); ok && !m.Error.Permanent {
+		m.SnoozeMillis = max(1, ceilMillis(snooze.delay))
+	}
+	if ack := f.send(m); ack != nil && ack.Pending {
+		f.retryAt = wakeTime(ack)
+	} else {
+		f.requireOutcome(ack)
+	}
+}

@@ -1,0 +1,88 @@
+package agent
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// stepHistory holds the final outcomes of a job's steps, and tracks which of them the handler has received.
+type stepHistory struct {
+	byName map[string]*wire.CompletedStep
+	// known and delivered hold the numbers of outcomes.
+	known, delivered numberSet
+	// failures holds the failed outcomes that the handler has received, oldest first.
+	failures []*wire.CompletedStep
+	// hasCancellation is set once the job's cancellation has ended a step. Later steps are the cleanup.
+	hasCancellation bool
+}
+
+// add stores an outcome, and reports whether it is new.
+func (h *stepHistory) add(o *wire.CompletedStep) bool {
+	h.known.add(o.Number)
+	if h.byName[o.Name] != nil {
+		return false
+	}
+	if h.byName == nil {
+		h.byName = make(map[string]*wire.CompletedStep)
+	}
+	h.byName[o.Name] = o
+	h.hasCancellation = h.hasCancellation || endedWith(o, job.JobCancelledKind)
+	return true
+}
+
+// errorOf returns the error that the handler receives for an outcome, or nil.
+func (h *stepHistory) errorOf(o *wire.CompletedStep) error {
+	if o.Error == nil {
+		return nil
+	}
+	// An errgroup keeps the first error. In a replay, that may come from a step that the group had cancelled.
+	if cause := h.byName[o.Error.Step]; endedWith(o, job.StepCancelledKind) && cause != nil && cause.Error != nil {
+		return recordedError(cause)
+	}
+	return recordedError(o)
+}
+
+// causeOf returns the step that caused a failure, or "". It also recognizes an error that was formatted
+// into another instead of wrapped.
+func (h *stepHistory) causeOf(f *wire.Failure) string {
+	if f.Step != "" {
+		return f.Step
+	}
+	quoted := ""
+	for _, o := range slices.Backward(h.failures) {
+		if strings.Contains(f.Message, recordedError(o).Error()) {
+			return o.Name
+		}
+		if o.Error.Message != "" && strings.Contains(f.Message, o.Error.Message) {
+			quoted = cmp.Or(quoted, o.Name)
+		}
+	}
+	return quoted
+}
+
+// numberSet is a set of positive numbers that are added roughly in order.
+type numberSet struct {
+	// The set has all numbers up to prefix, and those in beyond.
+	prefix, highest int
+	beyond          map[int]bool
+}
+
+func (s *numberSet) add(n int) {
+	s.highest = max(s.highest, n)
+	if n > s.prefix+1 {
+		if s.beyond == nil {
+			s.beyond = make(map[int]bool)
+		}
+		s.beyond[n] = true
+		return
+	}
+	s.prefix = max(s.prefix, n)
+	for s.beyond[s.prefix+1] {
+		s.prefix++
+		delete(s.beyond, s.prefix)
+	}
+}

@@ -1,0 +1,177 @@
+package agent
+
+import (
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// A job is suspended when its handler has nothing to do but sleep or wait. Go cannot report whether
+// all of a handler's goroutines are blocked. The agent therefore suspends a job once it has had
+// pending waits, and no running step, for a grace period.
+const (
+	// sequentialGracePeriod applies if all steps and waits ran on the handler's own goroutine. It
+	// leaves time for a goroutine that was just started to reach its first step.
+	sequentialGracePeriod = 50 * time.Millisecond
+	// concurrentGracePeriod leaves time for the code between the steps of other goroutines.
+	concurrentGracePeriod = 2 * time.Second
+	// Children may need their parent's slot, and wake the parent when they finish. If a job waits only
+	// for children, childrenGracePeriod replaces concurrentGracePeriod. On an agent with one slot,
+	// onlySlotGracePeriod also replaces sequentialGracePeriod.
+	childrenGracePeriod = 200 * time.Millisecond
+	onlySlotGracePeriod = 5 * time.Millisecond
+	// replayGracePeriod applies while the handler has not reached a wait that an earlier attempt was
+	// waiting for. That wait may be the reason why the job woke up.
+	replayGracePeriod = 30 * time.Second
+	// maxUnsuspendedWait is the longest remaining time for which a job is not suspended.
+	maxUnsuspendedWait = time.Second
+)
+
+const (
+	// waitPollInterval is how often a running attempt asks the leader about its pending steps.
+	waitPollInterval = 500 * time.Millisecond
+	// reactionTime lets the goroutines of a handler begin or cancel their waits before the next poll.
+	reactionTime = 5 * time.Millisecond
+)
+
+// stepMonitor watches the blocked steps of an attempt. It polls for all of them together, so that the
+// cluster can end them in the order in which they became due. When the handler is idle, it suspends the job
+// or delivers its cancellation.
+type stepMonitor struct {
+	steps *stepState
+	// version is the latest known stepState.version. If it is still current at idleAt, the handler is idle.
+	version           int
+	changedAt, idleAt time.Time
+	// The latest poll that was answered described polledVersion.
+	polledVersion int
+	polledAt      time.Time
+	polledCancel  bool
+}
+
+func newStepMonitor(s *stepState) *stepMonitor { return &stepMonitor{steps: s} }
+
+// run returns when the handler's context ends.
+func (m *stepMonitor) run() {
+	s := m.steps
+	for s.at.ctx.Err() == nil {
+		s.mu.Lock()
+		poll, recheckAt := m.decide(time.Now())
+		changed := s.nextChange()
+		s.mu.Unlock()
+		if poll != nil {
+			m.send(poll)
+			continue
+		}
+		var timer <-chan time.Time
+		if !recheckAt.IsZero() {
+			timer = time.After(time.Until(recheckAt))
+		}
+		select {
+		case <-changed:
+		case <-timer:
+		case <-s.at.ctx.Done():
+		}
+	}
+}
+
+// decide suspends the job, or returns a poll to send now, or returns when to decide again if nothing changes.
+func (m *stepMonitor) decide(now time.Time) (poll *wire.StepPoll, recheckAt time.Time) {
+	s := m.steps
+	b := findBlockedSteps(s.calls)
+	if s.end.err != nil || len(b.calls) == 0 {
+		m.polledAt = time.Time{}
+		return nil, time.Time{}
+	}
+	if m.polledAt.IsZero() {
+		m.polledAt = now // the interval counts from when the first step blocks
+	}
+	if m.version != s.version {
+		m.version = s.version
+		m.changedAt = now
+		m.idleAt = now.Add(m.gracePeriod(&b))
+	}
+	isIdle := !b.othersActive && !now.Before(m.idleAt)
+	pollAt := m.nextPollTime(&b)
+	switch {
+	case isIdle && s.isCancelling() && (!m.polledCancel || m.polledVersion != m.version || !now.Before(pollAt)):
+		for _, c := range b.calls {
+			c.inCancelPoll = true
+		}
+		return &wire.StepPoll{Seen: s.history.known.prefix, Waits: b.names(), Cancel: true}, now
+	case isIdle && m.maySuspend(&b, now):
+		s.end.waits = b.names()
+		s.endLocked(ErrSuspended)
+		return nil, time.Time{}
+	case !now.Before(pollAt) && s.isCancelling():
+		return &wire.StepPoll{Seen: s.history.known.prefix}, now // no wait may end before the cancellation
+	case !now.Before(pollAt):
+		return &wire.StepPoll{Seen: s.history.known.prefix, Waits: b.names(stepWaiting, stepWaitingForChildren)}, now
+	case now.Before(m.idleAt):
+		return nil, earliest(pollAt, m.idleAt)
+	}
+	return nil, pollAt
+}
+
+func (m *stepMonitor) maySuspend(b *blockedSteps, now time.Time) bool {
+	wakeAt := earliest(b.deadline, b.retryAt)
+	wakesSoon := !wakeAt.IsZero() && wakeAt.Sub(now) <= m.steps.limitByTimeout(maxUnsuspendedWait)
+	needsPoll := b.has(stepWaiting) && m.polledVersion != m.version
+	return !wakesSoon && !needsPoll && !b.has(stepParked) && !m.steps.isCancelling()
+}
+
+func (m *stepMonitor) nextPollTime(b *blockedSteps) time.Time {
+	at := m.polledAt.Add(waitPollInterval)
+	if !b.has(stepWaiting) || b.isUnsettled {
+		return at
+	}
+	if m.polledVersion != m.version {
+		if !m.steps.isConcurrent {
+			return m.changedAt
+		}
+		// Use the regular time only if the handler has been too busy for a pause since the last poll.
+		return earliest(at, m.changedAt.Add(reactionTime))
+	}
+	if overdue := m.polledAt.Sub(b.deadline); !b.deadline.IsZero() && overdue >= 0 {
+		return earliest(at, m.polledAt.Add(overdue+reactionTime)) // the leader's clock is behind
+	}
+	return earliest(at, b.deadline)
+}
+
+func (m *stepMonitor) gracePeriod(b *blockedSteps) time.Duration {
+	s := m.steps
+	onlyChildren := !slices.ContainsFunc(b.calls, func(c *stepCall) bool { return c.phase != stepWaitingForChildren })
+	grace := sequentialGracePeriod
+	switch {
+	case slices.ContainsFunc(s.dispatch.PendingWaits, func(name string) bool { return s.unreached[name] }):
+		grace = replayGracePeriod
+	case s.isConcurrent && onlyChildren:
+		grace = childrenGracePeriod
+	case s.isConcurrent:
+		grace = concurrentGracePeriod
+	case s.at.executor.slotCount == 1 && onlyChildren:
+		grace = onlySlotGracePeriod
+	}
+	return s.limitByTimeout(grace)
+}
+
+// send waits for the response to a poll. It never resends a poll that is out of date, because a wait that
+// the handler has given up could consume a signal.
+func (m *stepMonitor) send(poll *wire.StepPoll) {
+	s := m.steps
+	sentAt := time.Now()
+	ack := s.request(s.at.ctx, wire.Step{Poll: poll}, func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.version != m.version
+	})
+	if ack == nil {
+		return
+	}
+	m.polledAt = sentAt
+	m.polledCancel = poll.Cancel
+	m.polledVersion = m.version
+	if ack.Page != nil && len(ack.Page.Outcomes) > 0 {
+		m.polledVersion = 0 // the cluster delivers no signal to a poll that lacks outcomes
+	}
+}

@@ -1,0 +1,64 @@
+package agent
+
+import (
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// maxOrderDelay is how long an outcome waits for earlier ones, which a changed handler may never reach.
+const maxOrderDelay = 250 * time.Millisecond
+
+// deliveryOrder makes concurrent steps return in the order of their outcomes, so that a replay resembles the
+// first run. This is a best effort, because the Go scheduler decides what happens after they return.
+type deliveryOrder struct {
+	// turns holds a channel for each outcome that waits for earlier ones, by number.
+	turns map[int]chan struct{}
+	// isAbandoned is set after a delay has expired, so that an attempt pays for at most one.
+	isAbandoned bool
+}
+
+func (d *deliveryOrder) enqueue(number int) <-chan struct{} {
+	if d.turns == nil {
+		d.turns = make(map[int]chan struct{})
+	}
+	d.turns[number] = make(chan struct{})
+	return d.turns[number]
+}
+
+func (d *deliveryOrder) release(number int) {
+	if turn := d.turns[number]; turn != nil {
+		close(turn)
+		delete(d.turns, number)
+	}
+}
+
+// awaitTurn waits until the events that preceded an outcome have also happened in this attempt.
+func (c *stepCall) awaitTurn(o *wire.CompletedStep) {
+	s := c.steps
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if o.Number > s.history.delivered.prefix+1 {
+		s.awaitEarlierEvent(s.order.enqueue(o.Number))
+	}
+	// The cancelled loser of a select must not return before the handler has seen the winner.
+	if endedWith(o, job.StepCancelledKind) && !missedDeadline(o) {
+		s.awaitEarlierEvent(c.ctx.Done())
+	}
+}
+
+// awaitEarlierEvent releases s.mu until the event has happened or is overdue.
+func (s *stepState) awaitEarlierEvent(event <-chan struct{}) {
+	if s.order.isAbandoned {
+		return
+	}
+	s.mu.Unlock()
+	select {
+	case <-event:
+		s.mu.Lock()
+	case <-time.After(s.limitByTimeout(maxOrderDelay)):
+		s.mu.Lock()
+		s.order.isAbandoned = true
+	}
+}
