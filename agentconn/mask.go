@@ -174,11 +174,13 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 func (k *attemptMask) describeUnsafeStep(m *wire.Step) string {
 	hasChildren := m.Children != nil && len(m.Children.Jobs) > 0
 	switch {
-	case k.masker == nil && (hasChildren || len(m.Result) > 0):
+	case k.masker == nil && (hasChildren || m.Continue != nil || len(m.Result) > 0):
 		k.rejectedProgress = true
 		return "the step is " + withheldText
 	case hasChildren && k.masker.Contains(m.Children.Jobs):
 		return "a child contains the value of a secret; list the secret's name in the child's secrets option instead"
+	case m.Continue != nil && (k.masker.Contains(m.Continue.Payload) || k.masker.Contains(m.Continue.PayloadBytes)):
+		return "the new payload contains the value of a secret; leave it out, because the job keeps its secrets"
 	}
 	return ""
 }

@@ -3,7 +3,6 @@ package agentconn
 import (
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -145,42 +144,6 @@ func (s *session) markDraining() {
 	s.announcedHello = &hello
 }
 
-// describeDurableStepError describes the problem with a step message, or returns "" if it is valid.
-// It leaves exactly one of the fields Read, Children, Wait, Error and Result set.
-func describeDurableStepError(m *wire.Step) string {
-	m.RunMillis = min(max(m.RunMillis, 0), int64(job.MaxDuration))
-	m.Handled = m.Handled[max(0, len(m.Handled)-job.MaxPendingSteps):]
-	switch {
-	case m.Read != nil:
-		*m = wire.Step{Job: m.Job, Fence: m.Fence, Name: m.Name, Seq: m.Seq, Read: &wire.StepRead{Offset: min(max(m.Read.Offset, 0), job.MaxChildren)}}
-	case m.Children != nil:
-		m.Wait, m.Result, m.Error = nil, nil, nil
-	case m.Wait != nil:
-		m.Result, m.Error = nil, nil
-		m.Wait.TimeoutMillis = min(max(m.Wait.TimeoutMillis, 0), int64(job.MaxDuration))
-	case m.Error != nil:
-		m.Result, m.Error.BaseKinds, m.Error.Stack = nil, nil, ""
-		sanitizeFailure(m.Error)
-	case len(m.Result) == 0:
-		m.Result = job.JSON("null") // decoding turns a JSON null into an empty value; restore the null
-	}
-	switch {
-	case m.Read != nil && m.Name == "":
-	case model.ValidateStepName(m.Name) != "":
-		return "step.name " + model.ValidateStepName(m.Name)
-	case m.Wait != nil && m.Wait.Signal != "" && job.ValidateName(m.Wait.Signal) != "":
-		return "step.wait.signal " + job.ValidateName(m.Wait.Signal)
-	case m.Children != nil:
-		return describeChildrenError(m.Children)
-	case m.Result == nil:
-	case len(m.Result) > job.MaxStepResultBytes:
-		return fmt.Sprintf("step.result has %d bytes; the limit is %d", len(m.Result), job.MaxStepResultBytes)
-	case !m.Result.Valid() || m.Result.Depth() > job.MaxJSONDepth:
-		return fmt.Sprintf("step.result must be valid JSON and nested at most %d levels deep", job.MaxJSONDepth)
-	}
-	return ""
-}
-
 // recordTwinVersion records which version of the desired state the agent has received. The version
 // is stored in the session's hello, so that a new leader learns it when the session is announced
 // again.
@@ -197,10 +160,8 @@ func (s *session) recordTwinVersion(version uint64) {
 // sanitizeResult normalizes a result in place, and converts an invalid result to a permanent
 // failure. It returns the error kind of that failure, or "" if the result was valid.
 func sanitizeResult(r *wire.Result) string {
-	isInvalidName := func(name string) bool { return model.ValidateStepName(name) != "" }
-	hasValidNames := len(r.Waits) <= job.MaxPendingSteps && !slices.ContainsFunc(r.Waits, isInvalidName)
-	if !hasValidNames || len(r.Waits) > 0 && r.Outcome != job.OutcomeSnoozed.String() {
-		return replaceWithPermanentFailure(r, errorKindResultInvalid, "the result has an invalid waits field; the field requires the outcome snoozed, and may list at most %d step names", job.MaxPendingSteps)
+	if !areStepNames(r.Waits) || len(r.Waits) > 0 && r.Outcome != job.OutcomeSnoozed.String() {
+		return replaceWithPermanentFailure(r, errorKindResultInvalid, "the result has an invalid waits field; the field requires the outcome snoozed, and may list at most %d step names", job.MaxSteps)
 	}
 	r.LastLogSeq, r.SnoozeMillis = min(max(r.LastLogSeq, 0), maxLogSeq), min(max(r.SnoozeMillis, 0), int64(job.MaxDuration))
 	r.RunMicros = min(max(r.RunMicros, 0), job.MaxDuration.Duration().Microseconds())

@@ -44,6 +44,7 @@ func (a *entryApplier) end() {
 	a.revokedWatchTokens, a.loggedJobs = nil, a.loggedJobs[:0]
 	a.dependencies.dependencyWork, a.batches.notifyCost = dependencyWork{}, 0
 	a.children.childWork = childWork{}
+	a.children.history.cancelling = nil
 }
 
 // advanceClock moves the state to the time of the entry, which has the given Raft term.

@@ -112,6 +112,7 @@ func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Resu
 	if c.Outcome == 0 || int(c.Outcome) >= len(actionByOutcome) {
 		return job.Errorf(job.Invalid, "invalid_outcome", "invalid attempt outcome %d", c.Outcome)
 	}
+	c = a.adjustForSteps(old, c)
 	action, next := actionByOutcome[c.Outcome], c.NextState
 	if old.CancelRequested && next.Waiting() {
 		// The leader decided to run the job again, but a cancellation request was applied before
@@ -142,6 +143,7 @@ func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Resu
 		}
 	}
 	setResultOrError(j, c)
+	a.steps.endAttempt(j, c)
 	j.PinnedVersion = j.RequiredVersion()
 	a.jobs.assignErrorGroup(j, c.ErrorPattern)
 	a.jobs.failures.recordAttempt(old, j, c)
@@ -156,6 +158,22 @@ func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Resu
 	}
 	// If the job has finished, jobs.store has added its result to the run's inbox (apply_run_job.go).
 	return a.transitions.applyPrepared(c.NextTransition, j.RunStep.Run, r)
+}
+
+// adjustForSteps returns c, or a copy with the changes that follow from the job's recorded steps.
+func (a *attemptApplier) adjustForSteps(j *model.Job, c *command.FinishAttempt) *command.FinishAttempt {
+	if j.Steps == nil {
+		return c
+	}
+	c = new(*c)
+	c.Error = a.steps.withStepStack(j, c.Error)
+	if cause := a.steps.cleanupResult(j, c); cause != nil {
+		c.Outcome = job.OutcomeCancelled
+		c.NextState = job.Cancelled
+		c.Error = cause
+		c.NextTransition = nil // it was planned for another outcome
+	}
+	return c
 }
 
 func (a *attemptApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
@@ -173,7 +191,7 @@ func (a *attemptApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
 	last.OutputBytes = c.OutputBytes
 	a.history.recordAttempt(j, len(j.Attempts)-1)
 	shortenOldErrors(j.Attempts)
-	if suspended := c.Outcome == job.OutcomeSnoozed && len(c.Waits) > 0; !suspended && !c.Uncounted {
+	if suspended := c.Outcome == job.OutcomeSnoozed && (len(c.Waits) > 0 || c.Replay); !suspended && !c.Uncounted {
 		incrementOutcomeCounter(j, c.Outcome)
 	}
 }
@@ -242,7 +260,7 @@ func setResultOrError(j *model.Job, c *command.FinishAttempt) {
 		j.Error = c.Error
 	}
 	j.CancelRequested = false
-	if j.State != job.Cancelled {
+	if j.State != job.Cancelled && !j.CleaningUp() {
 		j.CancelReason = ""
 	}
 }

@@ -3,7 +3,6 @@ package fsm
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -22,6 +21,7 @@ type childTracker struct {
 	jobs    *jobStore
 	runs    *runStore
 	history *stepHistory
+	steps   *durableStepApplier
 	control *jobController
 	inbox   *runInbox
 
@@ -32,8 +32,7 @@ type childTracker struct {
 // be editing the rows that it affects.
 type childWork struct {
 	finished   []finishedChild
-	cancelling []job.ID // parents with cancellations
-	cancelCost int      // limited by maxNotifyCostPerEntry
+	cancelCost int // limited by maxNotifyCostPerEntry
 }
 
 type finishedChild struct {
@@ -48,25 +47,21 @@ func (a *childTracker) commands() []commandHandler {
 	return []commandHandler{noResult(a.stopChildren)}
 }
 
-// trackJob reacts to a job that finishes or is retried. next must not have been stored yet.
+// trackJob reacts to a job that finishes. next must not have been stored yet.
 func (a *childTracker) trackJob(old, next *model.Job) {
-	finishes := next.State.Terminal()
-	if finishes == old.State.Terminal() {
+	if old.State.Terminal() || !next.State.Terminal() {
 		return
 	}
-	if finishes && next.Parent != nil {
+	if next.Parent != nil {
 		a.finished = append(a.finished, finishedChild{next.Parent, childOfJob(next)})
 	}
 	if next.Steps == nil || len(next.Steps.ChildSteps) == 0 {
 		return
 	}
 	for i := range next.EditSteps().Steps.ChildSteps {
-		switch s := &next.Steps.ChildSteps[i]; {
-		case !finishes: // the handler sends the children again; see addPage
-			*s = job.ChildStep{Name: s.Name, Kind: s.Kind, State: job.ChildStepWaiting, StartedAt: s.StartedAt, Stored: s.Stored}
-		case s.State == job.ChildStepWaiting:
+		if s := &next.Steps.ChildSteps[i]; s.State == job.ChildStepWaiting {
 			s.State = job.ChildStepCancelled
-			a.stopWaiting(next, s, fmt.Sprintf("its parent, job %d, finished (state: %s)", next.ID, next.State))
+			a.history.stopWaiting(next, s, fmt.Sprintf("its parent, job %d, finished (state: %s)", next.ID, next.State))
 		}
 	}
 }
@@ -82,7 +77,7 @@ func (a *childTracker) trackRun(old, next *model.Run) {
 func childOfJob(j *model.Job) *job.Child {
 	c := &job.Child{
 		Index: j.Parent.Index, ID: j.ID, Type: j.Type, State: j.State, CreatedAt: j.CreatedAt, FinishedAt: j.FinishedAt,
-		InputHash: inputHash(j.Type, j.Payload, j.PayloadBytes),
+		InputHash: inputHash(j.Type, j.Payload, j.PayloadBytes), HasProgress: j.State.Terminal() && j.HasSavedProgress(),
 	}
 	switch {
 	case !j.State.Terminal():
@@ -102,7 +97,7 @@ func childOfJob(j *model.Job) *job.Child {
 func childOfRun(r *model.Run) *job.Child {
 	c := &job.Child{
 		Index: r.ParentJob.Index, ID: r.ID, Workflow: r.Workflow, State: job.Failed, CreatedAt: r.CreatedAt, FinishedAt: r.FinishedAt,
-		InputHash: inputHash(r.Workflow, r.Input, nil),
+		InputHash: inputHash(r.Workflow, r.Input, nil), HasProgress: r.State != job.RunCompleted,
 	}
 	switch {
 	case !r.State.Ended():
@@ -129,13 +124,13 @@ func childFailure(kind, message string) *job.Failure {
 
 // drain does the queued work and the work that it causes. It reports whether there was any.
 func (a *childTracker) drain() (worked bool) {
-	for ; len(a.finished)+len(a.cancelling) > 0; worked = true {
+	for ; len(a.finished)+len(a.history.cancelling) > 0; worked = true {
 		for _, f := range a.finished {
 			a.notifyParent(f.parent, f.outcome)
 		}
 		a.finished = a.finished[:0]
-		parents := a.cancelling
-		a.cancelling = nil
+		parents := a.history.cancelling
+		a.history.cancelling = nil
 		for _, id := range parents {
 			a.cancelChildren(id)
 		}
@@ -149,23 +144,30 @@ func (a *childTracker) notifyParent(ref *job.Parent, outcome *job.Child) {
 	if old == nil || old.Trimmed {
 		return
 	}
-	// A job finishes only while its record is pending, so the record need not be read. A run can also be
-	// retried on its own, which must not change an outcome that the parent may have seen.
+	// A job finishes only while its record is pending, so the record need not be read, unless it may have
+	// been discarded. A run can also be retried on its own, which must not change an outcome that the parent
+	// may have seen.
 	pending := &job.Child{Type: outcome.Type}
-	if outcome.Workflow != "" {
-		if pending = a.history.child(ref.Job, ref.Step, ref.Index); pending.ID != outcome.ID || pending.State.Terminal() {
+	if outcome.Workflow != "" || copyOrZero(old.Ledger).Rewritten {
+		pending = a.history.findChild(ref.Job, ref.Step, ref.Index)
+		if pending == nil || pending.ID != outcome.ID || pending.State.Terminal() {
 			return
 		}
 	}
 	j := new(*old).EditSteps()
-	if j.Steps.ChildStep(ref.Step) == nil {
-		outcome.Result = nil // the step has its final outcome
+	if j.AwaitingStep(ref) != nil {
+		a.steps.endEarlierWaits(j, ref.Step)
+	}
+	if j.Steps.ChildStep(ref.Step) == nil && copyOrZero(a.history.finished(j, ref.Step)).Error == nil {
+		outcome.Result = nil // the step has succeeded without this child, so not even a retry needs it
 	}
 	outcome = a.recordOutcome(j, ref.Step, pending, outcome)
+	hasEndedWaits := j.Steps.FinishedCount() > old.Steps.FinishedCount()
 	s := j.AwaitingStep(ref)
 	// A step that continues without unfinished children needs the handler to send more.
-	if s != nil && (a.countChild(j, s, outcome) || !hasUnfinishedChildren(s)) {
-		a.storeAndWake(old, j, s)
+	needsHandler := s != nil && (a.countChild(j, s, outcome) || !hasUnfinishedChildren(s))
+	if needsHandler || hasEndedWaits {
+		a.storeAndWake(old, j, ref.Step, hasEndedWaits || s.Awaited)
 	} else {
 		a.jobs.put(old, j)
 	}
@@ -192,15 +194,17 @@ func (a *childTracker) countChild(j *model.Job, s *job.ChildStep, c *job.Child) 
 		s.Children.Completed++
 	case c.Error == nil: // move the result to the step, so that a replay need not read the child's record
 		s.Children.Completed++
-		s.Children.Child, s.Children.Index, s.Error = c.ID, c.Index, nil
-		a.stopWaiting(j, s, fmt.Sprintf("another child won step %q of job %d", s.Name, j.ID))
-		step, emptied := s.AsStep(), *c
+		step, emptied := a.history.win(j, s, c.ID, c.Index), *c
 		step.Result, step.Binary, emptied.Result = c.Result, c.Binary, nil
 		a.history.putChild(j, s.Name, c, &emptied)
 		a.history.finalize(j, step)
 		return true
 	case c.State == job.Completed && c.Error.Kind == model.HistoryLimitErrorKind:
-		a.failStep(j, s, c.Error)
+		// The child has done its work, so the handler must not compensate for a failure. The step gets no
+		// outcome, and the handler's next request about it is rejected.
+		s.State = job.ChildStepCancelled
+		s.Error = c.Error
+		a.history.stopWaiting(j, s, fmt.Sprintf("the history of its parent, job %d, is full", j.ID))
 		return true
 	default:
 		s.Children.Failed++
@@ -213,65 +217,52 @@ func (a *childTracker) countChild(j *model.Job, s *job.ChildStep, c *job.Child) 
 
 // endIfAllFinished ends s if all its children have finished, and reports whether it did.
 func (a *childTracker) endIfAllFinished(j *model.Job, s *job.ChildStep) bool {
-	if s.Children.Completed+s.Children.Failed < s.Children.Count {
+	if s.Children.Completed+s.Children.Failed < s.Children.Count || s.Children.Count == 0 && len(s.Waits) > 0 {
 		return false
 	}
 	s.At, s.Blocked = a.now, ""
-	if s.Error != nil {
-		s.State = job.ChildStepFailed
-	} else {
-		a.history.finalize(j, s.AsStep())
-	}
+	a.history.finalize(j, s.AsStep())
 	return true
 }
 
-// failStep ends s for a reason other than the failure of a child.
-func (a *childTracker) failStep(j *model.Job, s *job.ChildStep, cause *job.Failure) {
-	s.State, s.Error, s.Children.Child, s.Children.Index = job.ChildStepFailed, cause, 0, 0
-	a.stopWaiting(j, s, fmt.Sprintf("%s in parent job %d, step %q", cause.Kind, j.ID, s.Name))
-}
-
-// stopWaiting records the end of s, and queues the cancellation of its unfinished children.
-func (a *childTracker) stopWaiting(j *model.Job, s *job.ChildStep, reason string) {
-	s.At, s.Blocked = a.now, ""
-	if !hasUnfinishedChildren(s) {
-		return
-	}
-	j.Ledger.Cancellations = append(j.Ledger.Cancellations, model.Cancellation{Step: s.Name, End: s.Children.Created, Reason: reason})
-	if !slices.Contains(a.cancelling, j.ID) {
-		a.cancelling = append(a.cancelling, j.ID)
-	}
-}
-
-// storeAndWake stores j after its step s has changed. If j was suspended for s, it becomes ready.
-func (a *childTracker) storeAndWake(old, j *model.Job, s *job.ChildStep) {
-	if s.Awaited && j.Steps.Suspended && j.State == job.Scheduled {
+// storeAndWake stores j after one of its child steps has changed. If wakes is set, a suspended job becomes ready.
+func (a *childTracker) storeAndWake(old, j *model.Job, step string, wakes bool) {
+	if wakes && j.Steps.Suspended && j.State == job.Scheduled {
 		a.jobs.makeReadyUnlessPaused(j)
 	}
 	a.jobs.store(old, j)
 	if j.State != old.State {
 		a.events.emitJob(job.JobReady, j)
 	}
-	a.events.emitJob(job.JobChildrenChanged, j).Detail = s.Name
+	a.events.emitJob(job.JobChildrenChanged, j).Detail = step
 }
 
 func (a *childTracker) stopChildren(c *command.StopChildren) *job.Error {
 	old, err := a.jobs.require(c.Job)
-	if err != nil || old.Steps == nil {
+	if err != nil {
 		return err
 	}
-	a.cancelling = append(a.cancelling, c.Job)
-	for i, due := range old.Steps.ChildSteps {
-		if due.State == job.ChildStepWaiting && due.Until != 0 && due.Until <= a.leaderClock {
-			j := new(*old).EditSteps()
-			s := &j.Steps.ChildSteps[i]
-			unfinished := s.Children.Count - s.Children.Completed - s.Children.Failed
-			a.failStep(j, s, childFailure("timeout", fmt.Sprintf("%d of %d children had not finished by the step's deadline", unfinished, s.Children.Count)))
-			a.storeAndWake(old, j, s)
-			old = j
+	a.history.cancelling = append(a.history.cancelling, c.Job)
+	if a.steps.cleanupTimeout(old) != nil && !old.CancelRequested {
+		return a.control.stop(old, &command.Cancel{})
+	}
+	for _, s := range copyOrZero(old.Steps).ChildSteps {
+		if at := model.ChildStepDeadline(&s); s.State == job.ChildStepWaiting && at != 0 && at <= a.leaderClock {
+			a.expireStep(a.jobs.find(c.Job), s.Name)
 		}
 	}
 	return nil
+}
+
+// expireStep ends a child step whose timeout or timer has expired.
+func (a *childTracker) expireStep(old *model.Job, name string) {
+	j := new(*old).EditSteps()
+	a.steps.endEarlierWaits(j, name)
+	if s := j.Steps.ChildStep(name); s != nil {
+		unfinished := s.Children.Count - s.Children.Completed - s.Children.Failed
+		a.history.failChildStep(j, s, childFailure("timeout", fmt.Sprintf("%d of %d children had not finished by the step's deadline", unfinished, s.Children.Count)))
+	}
+	a.storeAndWake(old, j, name, true)
 }
 
 // cancelChildren works on a job's cancellations until the entry has reached its limit.
@@ -280,30 +271,41 @@ func (a *childTracker) cancelChildren(parent job.ID) {
 	if old == nil || !old.CancellingChildren() {
 		return
 	}
-	j := new(*old).EditSteps()
+	j, discarded := new(*old).EditSteps(), 0
 	for ; j.CancellingChildren() && a.cancelCost < maxNotifyCostPerEntry; a.cancelCost++ {
 		x := &j.Ledger.Cancellations[0]
-		a.cancelChild(a.history.child(parent, x.Step, x.Next), x.Reason)
-		if x.Next++; x.Next == x.End {
-			j.Ledger.Cancellations = withoutElement(j.Ledger.Cancellations, 0)
+		child := a.history.child(parent, x.Step, x.Next)
+		a.cancelChild(child, x)
+		if x.Discard {
+			a.history.deleteChild(j, x.Step, child)
+			discarded++
 		}
+		x.Next++
+		if x.Next == x.End {
+			j.Ledger.Cancellations = j.Ledger.Cancellations[1:]
+		}
+	}
+	if discarded > 0 && j.Parent != nil {
+		a.countDescendants(j, j.Parent.Root, -discarded)
 	}
 	if j.CancellingChildren() {
 		j.EventIndexes = appendEventIndex(j.EventIndexes, a.index)
 		a.events.emitJob(job.JobChildrenChanged, j).Detail = j.Ledger.Cancellations[0].Step
+	} else {
+		j.Ledger.Cancellations = nil
 	}
 	a.jobs.put(old, j)
 }
 
-func (a *childTracker) cancelChild(c *job.Child, reason string) {
+func (a *childTracker) cancelChild(c *job.Child, x *model.Cancellation) {
 	switch {
 	case c.State.Terminal():
 	case c.Workflow != "":
-		a.inbox.append(c.ID, &model.RunMessage{Kind: model.RunCancel, Text: reason}, model.RunCancel.String())
+		a.inbox.append(c.ID, &model.RunMessage{Kind: model.RunCancel, Text: x.Reason}, model.RunCancel.String())
 	default:
 		if j := a.jobs.find(c.ID); j != nil {
 			a.cancelCost += record.JobSize(j) / bytesPerNotifyCost
-			_ = a.control.cancel(j, &command.Cancel{Reason: model.TruncateReason(reason)}) // it may have just finished
+			_ = a.control.cancel(j, &command.Cancel{Reason: model.TruncateReason(x.Reason), Force: x.Force}) // it may have just finished
 		}
 	}
 }

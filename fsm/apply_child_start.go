@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -57,7 +58,7 @@ func (a *childStarter) lineageOf(j *model.Job) lineage {
 func (a *childStarter) startChildren(c *command.StartChildren) *job.Error {
 	old, err := a.jobs.requireCallerAttempt(&command.AttemptRef{Job: c.Job, Fence: c.Fence})
 	// A restore may have discarded the steps from which an older attempt computed these children.
-	if err != nil || uint64(c.Fence) < a.settings.RestoreIndex || a.history.finished(old, c.Name) != nil {
+	if err != nil || a.steps.predatesRestore(c.Fence) || a.history.finished(old, c.Name) != nil {
 		return err
 	}
 	j, from := new(*old).EditSteps(), a.lineageOf(old)
@@ -67,29 +68,69 @@ func (a *childStarter) startChildren(c *command.StartChildren) *job.Error {
 	if c.StepKind == job.StepDetach {
 		return a.detach(c, from)
 	}
-	if j.Steps.ChildStep(c.Name) == nil {
+	begins := j.Steps.ChildStep(c.Name) == nil
+	if begins {
 		j.Steps.ChildSteps = append(j.Steps.ChildSteps, job.ChildStep{Name: c.Name, Kind: c.StepKind, State: job.ChildStepWaiting, StartedAt: a.now})
 	}
 	s := j.Steps.ChildStep(c.Name)
-	if s.State != job.ChildStepWaiting || c.Offset != s.Children.Created {
+	if s.State != job.ChildStepWaiting || c.Offset != s.Children.Created || !model.AcceptsInput(s, c.Digest) {
 		return nil
 	}
-	if err := cmp.Or(a.checkTreeLimits(j, c.Count-s.Stored, from), a.checkPage(j, s, c)); err != nil {
+	if model.IgnoresInput(s, c.Digest) {
+		c = recordedPage(s, c)
+	}
+	begins = begins || s.Reopened
+	if begins {
+		a.begin(j, s, c)
+	}
+	if err := cmp.Or(a.checkTreeLimits(j, c.Count-s.Children.Stored, from), a.checkPage(j, s, c)); err != nil {
 		return err
 	}
-	begins := s.Children.Count == 0
-	s.Children.Count, s.Children.Digest = c.Count, c.Digest
-	if begins && c.Timeout > 0 {
-		s.Until = a.leaderClock.Add(c.Timeout)
-	}
-	a.history.finalizeHandled(j, c.Handled)
-	ended := a.addPage(j, c, from)
+	a.steps.endEarlierWaits(j, c.Name) // a stored signal wins a race before any child starts
+	ended := j.Steps.ChildStep(c.Name) == nil || a.addPage(j, c, from)
 	a.countDescendants(j, from.root, j.Ledger.Children-copyOrZero(old.Ledger).Children)
 	a.jobs.store(old, j)
 	if begins || ended {
 		a.events.emitJob(job.JobChildrenChanged, j).Detail = c.Name
 	}
 	return nil
+}
+
+// begin stores the parameters of a step that is new, or that a retry has reopened.
+func (a *childStarter) begin(j *model.Job, s *job.ChildStep, c *command.StartChildren) {
+	if s.Reuse == job.ReuseResumable && s.Digest != c.Digest {
+		s.Reuse = job.ReuseUnchanged
+	}
+	s.Reopened = false
+	s.Children.Count = c.Count
+	s.Digest = c.Digest
+	s.After = max(s.After, clampAfter(j, c.After))
+	if c.Timeout > 0 {
+		s.Until = a.leaderClock.Add(c.Timeout)
+	}
+	if len(s.Waits) != len(c.Waits) || restartsChildren(s) { // otherwise, the timers keep their deadlines
+		s.Waits = nil
+		for _, w := range c.Waits {
+			s.Waits = append(s.Waits, a.steps.newWait(s.Name, w))
+		}
+	}
+}
+
+// restartsChildren reports whether an operator has allowed s to repeat the work of its children.
+func restartsChildren(s *job.ChildStep) bool {
+	return s.Reuse == job.ReuseResumable || s.Reuse == job.ReuseUnchanged
+}
+
+// maxRecordedPage limits the children that one command resumes with their recorded input.
+const maxRecordedPage = 100
+
+// recordedPage replaces the handler's children with zero values, which stand for the children on record.
+func recordedPage(s *job.ChildStep, c *command.StartChildren) *command.StartChildren {
+	page := *c
+	page.Count = s.Children.Count
+	page.Digest = ""
+	page.Children = make([]command.Child, min(maxRecordedPage, page.Count-page.Offset))
+	return &page
 }
 
 // checkStep rejects a command that contradicts the job's unfinished steps, or would exceed their limits.
@@ -101,13 +142,7 @@ func (a *childStarter) checkStep(j *model.Job, c *command.StartChildren) *job.Er
 			}
 		}
 	}
-	if w, ok := findWait(j.Steps, c.Name); ok {
-		return model.CheckStepKind(c.Name, w.Kind(), c.StepKind)
-	}
-	if s := j.Steps.ChildStep(c.Name); s != nil {
-		return model.CheckChildStep(new(s.AsStep()), c.StepKind, c.Count, c.Digest)
-	}
-	return checkNewStep(j, c.StepKind)
+	return checkStepKind(j, c.Name, c.StepKind)
 }
 
 // checkTreeLimits returns an error unless j may have n more children.
@@ -116,7 +151,7 @@ func (a *childStarter) checkTreeLimits(j *model.Job, n int, from lineage) *job.E
 	switch {
 	case n <= 0:
 	case from.depth > job.MaxChildDepth:
-		return job.Errorf(job.TooLarge, "children_too_deep", "the children would exceed the child_depth limit of %d levels; check for endless recursion, or continue in a detached job", job.MaxChildDepth)
+		return job.Errorf(job.TooLarge, "children_too_deep", "the children would exceed the child_depth limit of %d levels; check for endless recursion, or use continue-as-new", job.MaxChildDepth)
 	case j.Ledger.Children+n > job.MaxChildren:
 		return job.Errorf(job.TooLarge, "too_many_children", "the job would exceed the children limit of %d; give each child a chunk of the items", job.MaxChildren)
 	case copyOrZero(root.Ledger).Descendants+n > job.MaxDescendants:
@@ -125,19 +160,50 @@ func (a *childStarter) checkTreeLimits(j *model.Job, n int, from lineage) *job.E
 	return nil
 }
 
-// checkPage rejects a child that could cancel its own parent, or whose stored result is for another input.
+// checkPage rejects a child that could cancel its own parent, or that a retry cannot resume.
 func (a *childStarter) checkPage(j *model.Job, s *job.ChildStep, c *command.StartChildren) *job.Error {
+	if c.Count != s.Children.Count {
+		return job.Errorf(job.Conflict, "step_changed", "step %q was recorded with %d children, but now has %d", s.Name, s.Children.Count, c.Count).
+			WithHint("compute the inputs in a step, so that every attempt gets the same ones")
+	}
 	for i, child := range c.Children {
 		if key := displacingKey(j.Spec, child.Job); key != "" {
 			return job.Errorf(job.Invalid, "invalid_child", "a child shares the concurrency key %q with its parent, and when_full would cancel one of them; use different keys", key)
 		}
-		if index := c.Offset + i; index < s.Stored && s.Kind == job.StepMap {
-			if old := a.history.child(j.ID, s.Name, index); old.State == job.Completed && old.InputHash != inputHashOf(child) {
-				return model.ErrMapInputsChanged(s.Name)
-			}
+		if err := a.checkResumable(j, s, c.Offset+i, child); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// checkResumable checks what addPage would do with the child that s already has at an index, if any.
+func (a *childStarter) checkResumable(j *model.Job, s *job.ChildStep, index int, child command.Child) *job.Error {
+	if index < s.Children.Stored {
+		old := a.history.child(j.ID, s.Name, index)
+		if old.State == job.Completed || replacesChild(s, old, child) {
+			return nil
+		}
+		if refusal := retryplan.CheckChild(retrySource{a.steps}, j.ID, s.Name, old); refusal != nil && !restartsChildren(s) {
+			return refusal.Err
+		}
+		if old.Workflow != "" {
+			return nil
+		}
+		if failed := a.jobs.find(old.ID); failed != nil {
+			return a.principalNamed(a.actor).Check(access.Submit, access.JobTarget(a.namespace, failed.Spec))
+		}
+	}
+	if child.Job == nil && child.Run == nil {
+		return job.Errorf(job.Conflict, retryplan.CodeNeedsStep, "the recorded input of child %d in step %q is not stored", index, s.Name).
+			WithHint("to use the new input, run `orrery job retry %d --from %q`", j.ID, s.Name)
+	}
+	return nil
+}
+
+// replacesChild reports whether a child on record is for other input than the handler now passes.
+func replacesChild(s *job.ChildStep, old *job.Child, c command.Child) bool {
+	return s.Reuse == job.ReuseUnchanged && old.InputHash != inputHashOf(c)
 }
 
 // displacingKey returns a concurrency key that parent and child share, and for which one of them does
@@ -171,14 +237,14 @@ func (a *childStarter) addPage(j *model.Job, c *command.StartChildren, from line
 	for _, child := range c.Children {
 		ref := &job.Parent{Job: j.ID, Step: s.Name, Index: s.Children.Created, Root: from.root, Depth: from.depth}
 		var old *job.Child
-		if ref.Index < s.Stored {
+		if ref.Index < s.Children.Stored {
 			var resumed bool
 			if old, resumed = a.refreshChild(j, ref); resumed {
 				s.Children.Created++
 				continue
 			}
 		}
-		if old != nil && old.State == job.Completed {
+		if old != nil && old.State == job.Completed && !replacesChild(s, old, child) {
 			s.Children.Created++
 			if a.countChild(j, s, old) {
 				return true
@@ -190,11 +256,11 @@ func (a *childStarter) addPage(j *model.Job, c *command.StartChildren, from line
 		}
 		s.Children.Created++
 		if old == nil {
-			s.Stored++
+			s.Children.Stored++
 			j.Ledger.Children++
 		}
 		a.quotas.countSubmissions(a.namespace, 1)
-		a.history.putChild(j, s.Name, old, a.startChild(child, old, ref, from))
+		a.history.putChild(j, s.Name, old, a.startChild(s, child, old, ref, from))
 	}
 	return a.endIfAllFinished(j, s)
 }
@@ -207,6 +273,9 @@ func (a *childStarter) refreshChild(j *model.Job, ref *job.Parent) (_ *job.Child
 		return old, false
 	}
 	if run := a.runs.find(old.ID); run != nil {
+		if run.HasUnprocessedRetry() {
+			return old, false // see blocker
+		}
 		return a.recordOutcome(j, ref.Step, old, childOfRun(run)), old.State.Terminal() && !run.State.Ended()
 	}
 	return old, false
@@ -217,7 +286,12 @@ func (a *childStarter) refreshChild(j *model.Job, ref *job.Parent) (_ *job.Child
 func (a *childStarter) blocker(j *model.Job, s *job.ChildStep, old *job.Child, c command.Child) string {
 	isCancelling := slices.ContainsFunc(j.Ledger.Cancellations, func(x model.Cancellation) bool { return x.Step == s.Name })
 	if isCancelling || old != nil && !old.State.Terminal() {
-		return "the children from before the retry are still stopping"
+		return "the step's earlier children are still stopping"
+	}
+	if old != nil && old.Workflow != "" {
+		if run := a.runs.find(old.ID); run != nil && run.HasUnprocessedRetry() {
+			return "a workflow run is being retried"
+		}
 	}
 	err := a.quotas.checkStoredBytes(a.namespace, storageAcceptedWork)
 	if err == nil && hasUnfinishedChildren(s) {
@@ -236,27 +310,40 @@ func (a *childStarter) checkQuotas(c command.Child) *job.Error {
 	return a.quotas.check(a.namespace, 1, 0)
 }
 
-// startChild creates a child and returns its record. If old is the record of an unsuccessful job with the
-// same input, that job is retried instead, so that it keeps its own steps and children.
-func (a *childStarter) startChild(c command.Child, old *job.Child, ref *job.Parent, from lineage) *job.Child {
+// startChild creates a child and returns its record. If old is the record of an unsuccessful job, that job is
+// retried instead, so that it keeps its own steps and children.
+func (a *childStarter) startChild(s *job.ChildStep, c command.Child, old *job.Child, ref *job.Parent, from lineage) *job.Child {
 	if c.Run != nil {
 		return childOfRun(a.startRun(c.Run, ref, from))
 	}
-	if old != nil && old.InputHash == inputHashOf(c) {
-		if failed := a.jobs.find(old.ID); failed != nil && a.principalNamed(a.actor).Can(access.Submit, access.JobTarget(a.namespace, failed.Spec)) {
-			return childOfJob(a.retryChild(failed, c.Job))
+	if old != nil && !replacesChild(s, old, c) {
+		if failed := a.jobs.find(old.ID); failed != nil {
+			return childOfJob(a.retryChild(failed, c))
 		}
 	}
-	c.Job.Parent, c.Job.Initiators = ref, from.initiators
+	ref.Pinned = c.PinnedVersion != ""
+	c.Job.Parent = ref
+	c.Job.Initiators = from.initiators
+	c.Job.PinnedVersion = c.PinnedVersion
 	id, _ := a.submissions.insertJob(c.Job, 0, nil)
 	return childOfJob(a.jobs.find(id))
 }
 
-// retryChild runs a job again with the options of a new submission.
-func (a *childStarter) retryChild(old *model.Job, c *command.Submit) *model.Job {
-	a.jobs.resolveDelays(c)
-	j := a.control.resetForRetry(old)
-	j.Spec = new(c.Spec)
+// retryChild runs a job again. It gets the options of the new submission in c, unless its saved progress is
+// for another payload.
+func (a *childStarter) retryChild(old *model.Job, c command.Child) *model.Job {
+	j := a.control.resetForRetry(retryplan.Resume(retrySource{a.steps}, old))
+	if c.Job != nil && c.Job.Spec.Type == old.Type {
+		if !old.HasSavedProgress() || inputHashOf(c) == inputHash(old.Type, old.Payload, old.PayloadBytes) {
+			a.jobs.resolveDelays(c.Job)
+			j.Spec = new(c.Job.Spec)
+		}
+		if !j.HasSavedProgress() {
+			j.PinnedVersion = c.PinnedVersion
+			j.Parent = new(*j.Parent)
+			j.Parent.Pinned = c.PinnedVersion != ""
+		}
+	}
 	if !old.EverStarted() && j.RunAt > a.leaderClock {
 		j.State, j.ReadyAt = job.Scheduled, j.RunAt
 	}
@@ -277,12 +364,12 @@ func (a *childStarter) startRun(spec *model.RunSpec, ref *job.Parent, from linea
 }
 
 // countDescendants adds n new children of j, which has not been stored yet, to the total in their root.
-func (a *childStarter) countDescendants(j *model.Job, root job.ID, n int) {
+func (a *childTracker) countDescendants(j *model.Job, root job.ID, n int) {
 	if root == j.ID {
 		j.Ledger.Descendants += n
 	} else if old := a.jobs.find(root); old != nil && old.Ledger != nil {
 		next := new(*old).EditSteps()
-		next.Ledger.Descendants += n
+		next.Ledger.Descendants = max(0, next.Ledger.Descendants+n)
 		a.jobs.put(old, next)
 	}
 }
@@ -302,6 +389,9 @@ func (a *childStarter) detach(c *command.StartChildren, from lineage) *job.Error
 		return err
 	case child.Run != nil:
 		r.Job = a.startRun(child.Run, nil, from).ID
+	case r.Job == c.Job, r.Job == 0 && a.mergesInto(child.Job, c.Job):
+		return job.Errorf(job.Conflict, "duplicate_of_caller", "the detached job has the same unique or idempotency key as job %d, which starts it, so it would never run", c.Job).
+			WithHint("use continue-as-new, which keeps the job and its keys, or set unique.on_conflict to replace")
 	case r.Job == 0: // no job has its idempotency key
 		child.Job.Initiators = from.initiators
 		a.submissions.recordSubmission(child.Job, &r)
@@ -309,8 +399,13 @@ func (a *childStarter) detach(c *command.StartChildren, from lineage) *job.Error
 	a.quotas.countSubmissions(a.namespace, 1)
 	old := a.jobs.find(c.Job) // a submission that depends on the job has changed its row
 	j := new(*old).EditSteps()
-	a.history.finalizeHandled(j, c.Handled)
-	a.history.append(j, job.Step{Name: c.Name, Kind: job.StepDetach, Result: job.JSON(r.Job.String()), StartedAt: a.now, At: a.now})
+	a.history.append(j, job.Step{Name: c.Name, Kind: job.StepDetach, After: clampAfter(j, c.After), Digest: c.Digest, Result: job.JSON(r.Job.String()), StartedAt: a.now, At: a.now})
 	a.jobs.put(old, j)
 	return nil
+}
+
+// mergesInto reports whether a submission would be dropped as a duplicate of the given job.
+func (a *childStarter) mergesInto(c *command.Submit, id job.ID) bool {
+	m := a.submissions.dedup.findDuplicate(&c.Spec)
+	return m.existingID == id && m.outcome != 0
 }

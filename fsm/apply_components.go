@@ -30,8 +30,8 @@ func newEntryApplier(s *state) *entryApplier {
 	dedup := &deduplicator{entryContext: ctx, keys: t.IdempotencyAndDedupKeys, audit: audit, jobs: jobs}
 	batches := &batchApplier{entryContext: ctx, rows: t.Batches, storedBytes: t.StoredBytes, audit: audit, jobs: jobs}
 	dependencies := &dependencyApplier{entryContext: ctx, jobs: jobs, dedup: dedup, batches: batches}
-	stepRows := &stepHistory{t.JobSteps, t.JobChildren, t.FinishedStep}
-	steps := &durableStepApplier{ctx, jobs, quotas, stepRows}
+	stepRows := &stepHistory{entryContext: ctx, steps: t.JobSteps, children: t.JobChildren, lookUp: t.FinishedStep}
+	steps := &durableStepApplier{ctx, jobs, runs, quotas, stepRows}
 	dispatcher := &dispatchApplier{ctx, t.Queues, t.StickyKeys, t.TypePaused, jobs, runs, limits, logs}
 	submissions := &submissionApplier{ctx, t.IdempotencyAndDedupKeys, t.Queues, audit, jobs, quotas, dedup, batches, dependencies, dispatcher}
 	control := &jobController{ctx, t.IdempotencyAndDedupKeys, audit, jobs, quotas, logs, dedup, dependencies, steps}
@@ -47,7 +47,7 @@ func newEntryApplier(s *state) *entryApplier {
 	attempts := &attemptApplier{ctx, history, jobs, limits, logs, steps, transitions}
 
 	// Child jobs and runs.
-	children := &childTracker{entryContext: ctx, jobs: jobs, runs: runs, history: stepRows, control: control, inbox: inbox}
+	children := &childTracker{entryContext: ctx, jobs: jobs, runs: runs, history: stepRows, steps: steps, control: control, inbox: inbox}
 	childStarts := &childStarter{children, audit, quotas, submissions, workflows}
 
 	// Schedules.

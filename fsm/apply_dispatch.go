@@ -103,7 +103,7 @@ func movedToOtherQueue(j *model.Job, c *command.Dispatch) bool {
 // It does not cancel j. The step's run has not received the cancellation yet, and would treat a
 // cancelled job as a failure of the step.
 func (a *dispatchApplier) checkRunNotStopping(j *model.Job) *job.Error {
-	if j.RunStep == nil {
+	if j.RunStep == nil || j.CleaningUp() {
 		return nil
 	}
 	run := a.runs.find(j.RunStep.Run)
@@ -114,14 +114,16 @@ func (a *dispatchApplier) checkRunNotStopping(j *model.Job) *job.Error {
 	return job.Errorf(job.Conflict, CodeRunStopping, "job %d cannot start because run %d is cancelling it", j.ID, blocker.ID)
 }
 
-// checkAncestorsWait returns a rejection if a cancellation is on its way from one of j's ancestors.
+// checkAncestorsWait returns a rejection if a cancellation is on its way from one of j's ancestors. It ends at a
+// job that is cleaning up, which has already received that cancellation.
 func (a *dispatchApplier) checkAncestorsWait(j *model.Job) *job.Error {
-	for ref := j.Parent; ref != nil; {
+	for child := j; child.Parent != nil && !child.CleaningUp(); {
+		ref := child.Parent
 		parent := a.jobs.find(ref.Job)
 		if parent.AwaitingStep(ref) == nil || parent.CancelRequested {
 			return job.Errorf(job.Conflict, CodeRunStopping, "job %d cannot start because job %d is cancelling it", j.ID, ref.Job)
 		}
-		ref = parent.Parent
+		child = parent
 	}
 	return nil
 }

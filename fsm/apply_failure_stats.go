@@ -34,9 +34,13 @@ func exampleOf(j *model.Job, pattern string) record.FailureExample {
 	return record.FailureExample{ID: j.ID, Error: record.TruncateEventDetail(err.Message), Group: group, Final: j.State.Terminal()}
 }
 
-// countFailedAttempts includes the attempts before a manual retry, which resets j.Failures.
+// countFailedAttempts includes the attempts before a manual retry, which resets j.Failures. It leaves
+// out those before the last successful step.
 func countFailedAttempts(j *model.Job) (n int) {
 	for i := range j.Attempts {
+		if j.Ledger != nil && j.Attempts[i].Number < j.Ledger.ProgressAttempt {
+			continue
+		}
 		if o := j.Attempts[i].Outcome; o == job.OutcomeFailed || o == job.OutcomeTimedOut {
 			n++
 		}
@@ -55,6 +59,13 @@ func (a *failureRecorder) recordAttempt(old, j *model.Job, c *command.FinishAtte
 	case j.Failures > old.Failures && countFailedAttempts(j) <= j.Failures:
 		a.addFailure(subjectOf(j), record.Failure{FailureExample: exampleOf(j, pattern), Class: record.FailedAttempts, Repeated: old.Failures > 0})
 	}
+}
+
+// recordStepRetry counts a failure of a step that will run again, like a failed attempt of its job.
+func (a *failureRecorder) recordStepRetry(j *model.Job, retry *job.StepRetry, pattern string) {
+	failed := *j
+	failed.Error = retry.Error
+	a.addFailure(subjectOf(j), record.Failure{FailureExample: exampleOf(&failed, pattern), Class: record.FailedAttempts, Repeated: retry.Failures > 1})
 }
 
 // recordJob counts a job that has finished. old is nil for a new job.

@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -36,6 +37,7 @@ func (a *jobController) commands() []commandHandler {
 		withResult(a.deleteJobs),
 		withResult(a.pauseOrResumeJob),
 		withResult(a.editWaitingJob),
+		noResult(a.continueJob),
 	}
 }
 
@@ -62,7 +64,8 @@ func (a *jobController) markJobsReady(c *command.MarkPending, r *command.Result)
 	return nil
 }
 
-// cancelJob cancels a waiting job immediately, or requests the cancellation of an active job.
+// cancelJob cancels a waiting job immediately, or requests the cancellation of a job that is active or
+// must clean up.
 func (a *jobController) cancelJob(c *command.Cancel, r *command.Result) *job.Error {
 	old, err := a.jobs.requireAtRev(c.Job, c.ExpectedRev)
 	if err != nil {
@@ -73,11 +76,34 @@ func (a *jobController) cancelJob(c *command.Cancel, r *command.Result) *job.Err
 }
 
 func (a *jobController) cancel(old *model.Job, c *command.Cancel) *job.Error {
-	j := new(*old)
+	if c.Force || c.AgentUnreachable || !wantsCleanup(old) {
+		return a.stop(old, c)
+	}
+	if old.CleaningUp() {
+		return nil
+	}
+	j := new(*old).EditSteps()
 	j.CancelReason = c.Reason
+	a.steps.requestCleanup(j)
+	a.jobs.store(old, j)
+	if j.State != old.State {
+		a.events.emitJob(job.JobReady, j)
+	}
+	a.events.emitJob(job.JobCancelRequested, j).Detail = record.TruncateEventDetail(c.Reason)
+	return nil
+}
+
+// stop cancels a job without letting its handler run more steps.
+func (a *jobController) stop(old *model.Job, c *command.Cancel) *job.Error {
+	j := new(*old)
+	j.CancelReason = cmp.Or(c.Reason, old.CancelReason)
+	if c.Force && j.Ledger != nil && !old.State.Terminal() {
+		a.steps.forceCancellation(j.EditSteps())
+	}
 	switch {
 	case model.TransitionAllowed(old.State, model.ActCancel, job.Cancelled):
 		j.State, j.FinishedAt = job.Cancelled, a.now
+		j.Error = cmp.Or(a.steps.cleanupTimeout(old), j.Error)
 		if c.AgentUnreachable {
 			j.Error = &job.Failure{Kind: model.AgentUnreachableErrorKind, Message: c.Reason}
 		}
@@ -85,7 +111,10 @@ func (a *jobController) cancel(old *model.Job, c *command.Cancel) *job.Error {
 		a.events.emitJob(job.JobCancelled, j).Detail = record.TruncateEventDetail(c.Reason)
 	case model.TransitionAllowed(old.State, model.ActCancel, old.State):
 		if old.CancelRequested {
-			return nil // already requested
+			if j.Ledger != old.Ledger { // the repeated request is forced, which matters to the children
+				a.jobs.put(old, j)
+			}
+			return nil
 		}
 		j.CancelRequested = true
 		a.jobs.store(old, j)
@@ -125,39 +154,73 @@ func (a *jobController) retryJob(c *command.Retry, r *command.Result) *job.Error
 	if err := cmp.Or(a.checkMayResubmit(old, old.Spec), checkAction(old, model.ActRetry), rejectIfPaused(old)); err != nil {
 		return err
 	}
-	if old.RunStep != nil && old.State.Terminal() {
-		return errCannotRetryStepJob(old)
+	plan, err := a.planRetry(old, retryplan.Options{From: c.From, UseRecorded: c.UseRecorded})
+	if err != nil {
+		return err
 	}
-	if old.Parent != nil && old.State.Terminal() {
-		return errCannotRetryChild(old)
+	descendants, root := plan.Jobs[:len(plan.Jobs)-1], plan.Jobs[len(plan.Jobs)-1]
+	if err := a.checkRetry(root.Job); err != nil {
+		return err
 	}
-	if old.UnvalidatedInput {
-		return errCannotRetryUnvalidatedJob(old)
+	for _, p := range descendants { // they stay finished until their parents reach them
+		a.jobs.store(p.Job, a.steps.rewind(p))
 	}
-	if other := a.dedup.jobBlockingRetry(old); other != 0 {
-		return a.dedup.errUniqueKeyHeld(other, "prevents job "+old.ID.String()+" from being retried")
-	}
-	j := a.resetForRetry(old)
+	j := a.resetForRetry(root)
 	a.assignResponsibility(j, false)
-	a.jobs.store(old, j)
+	a.jobs.store(root.Job, j)
 	a.audit.recordRetriedJob(j)
 	a.events.emitJob(job.JobRetried, j)
 	r.Job = j.ID
 	return nil
 }
 
-// resetForRetry returns a copy of a job, prepared to run again. If the job had finished, the copy
+func (a *jobController) planRetry(j *model.Job, o retryplan.Options) (*retryplan.Plan, *job.Error) {
+	switch isPlain := o == (retryplan.Options{}); {
+	case !j.State.Terminal() && isPlain:
+		return &retryplan.Plan{Jobs: []*retryplan.JobPlan{{Job: j}}}, nil
+	case !j.State.Terminal():
+		return nil, job.Errorf(job.Conflict, "wrong_state", "job %d has not finished, so its recorded steps cannot be changed", j.ID).
+			WithHint("cancel the job first")
+	case j.RunStep != nil:
+		return nil, errCannotRetryStepJob(j)
+	case j.Parent != nil && isPlain:
+		return nil, errCannotRetryChild(j)
+	}
+	return a.steps.planRetry(j, o)
+}
+
+// checkRetry checks the job that a retry runs directly, which is the root if a descendant was requested.
+func (a *jobController) checkRetry(j *model.Job) *job.Error {
+	if j.RunStep != nil && j.State.Terminal() {
+		return errCannotRetryStepJob(j)
+	}
+	if j.UnvalidatedInput {
+		return errCannotRetryUnvalidatedJob(j)
+	}
+	if other := a.dedup.jobBlockingRetry(j); other != 0 {
+		return a.dedup.errUniqueKeyHeld(other, "prevents job "+j.ID.String()+" from being retried")
+	}
+	return a.checkMayResubmit(j, j.Spec)
+}
+
+// resetForRetry returns a copy of p.Job, prepared to run again. If the job had finished, the copy
 // has its attempt counters reset but keeps the attempt history. If the job finished while it was
 // waiting for dependencies, the copy waits for those dependencies again.
-func (a *jobController) resetForRetry(old *model.Job) *model.Job {
-	j := new(*old)
-	j.State, j.ReadyAt = job.Pending, a.now
+func (a *jobController) resetForRetry(p *retryplan.JobPlan) *model.Job {
+	old := p.Job
 	if !old.State.Terminal() {
+		j := new(*old)
+		j.State, j.ReadyAt = job.Pending, a.now
+		a.steps.skipBackoffs(j)
 		return j
 	}
+	j := a.steps.rewind(p)
+	j.State, j.ReadyAt = job.Pending, a.now
 	j.FinishedAt = 0
 	j.Failures, j.Lost, j.Snoozed = 0, 0, 0
-	j.CancelReason = ""
+	if !j.CleaningUp() {
+		j.CancelReason = ""
+	}
 	if j.ExpiresAt != 0 && j.ExpiresAt <= a.leaderClock {
 		j.MutableSpec().ExpiresAt = 0 // otherwise the job would expire immediately
 	}
@@ -187,6 +250,7 @@ func (a *jobController) promoteJob(c *command.Promote, r *command.Result) *job.E
 //   - Jobs that execute a workflow step (see errCannotRetryStepJob), and child jobs.
 //   - Jobs whose input was not validated (see errCannotRetryUnvalidatedJob).
 //   - Unique jobs whose key is now held by another job.
+//   - Jobs that must be retried from a step (see retryplan.Refusal).
 //
 // If checkRetryDeadLetters rejects any job, no job is retried.
 func (a *jobController) retryDeadLetters(c *command.RetryDeadLetters, r *command.Result) *job.Error {
@@ -204,7 +268,11 @@ func (a *jobController) retryDeadLetters(c *command.RetryDeadLetters, r *command
 		if !a.canRetryDeadLetter(old) || a.dedup.jobBlockingRetry(old) != 0 {
 			continue
 		}
-		j := a.resetForRetry(old)
+		plan, refusal := a.steps.planRetry(old, retryplan.Options{})
+		if refusal != nil {
+			continue
+		}
+		j := a.resetForRetry(plan.Jobs[0])
 		applyRetryChanges(j, c)
 		a.assignResponsibility(j, len(c.NewPayload) > 0 || j.Queue != old.Queue)
 		a.jobs.store(old, j)

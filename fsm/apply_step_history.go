@@ -16,9 +16,13 @@ import (
 // stepHistory stores the finished steps of jobs and the records of their children. Its methods modify a
 // job on which EditSteps was called, and the caller then stores that job.
 type stepHistory struct {
+	*entryContext
 	steps    *rowcache.Table[tables.StepKey, job.Step]
 	children *rowcache.Table[tables.StepKey, job.Child]
 	lookUp   func(context.Context, *model.Job, string) (*job.Step, error)
+
+	// cancelling lists the jobs whose new cancellations childTracker has yet to work on in this entry.
+	cancelling []job.ID
 }
 
 // maxInlineStepBytes limits the finished steps in a job's row, which travel with each dispatch.
@@ -40,19 +44,38 @@ func resultFits(j *model.Job, result job.JSON) bool {
 func checkNewStep(j *model.Job, kind job.StepKind) *job.Error {
 	switch total := model.DurableStepCount(j.Steps); {
 	case total >= job.MaxSteps:
-		return job.Errorf(job.TooLarge, "too_many_steps", "the job has reached the steps limit of %d, which includes sleeps and waits; continue in a detached job", job.MaxSteps)
+		return job.Errorf(job.TooLarge, "too_many_steps", "the job has reached the steps limit of %d, which includes sleeps and waits; use continue-as-new to start a new history", job.MaxSteps)
 	case kind != job.StepFunction && total-len(j.Steps.Done)-j.Steps.More >= job.MaxPendingSteps:
 		return job.Errorf(job.TooLarge, "too_many_steps", "the job has reached the pending_steps limit of %d unfinished sleeps, waits and child steps; use map to wait for many children", job.MaxPendingSteps)
 	}
 	return nil
 }
 
-// append adds a finished step.
+// append adds a step that has just finished.
 func (h *stepHistory) append(j *model.Job, step job.Step) {
-	s, size := j.Steps, model.StepSize(&step)
-	step.Number = len(s.Done) + s.More + 1
+	j.Ledger.CaughtUp = false
+	if step.Error == nil {
+		recordProgress(j)
+	}
+	h.store(j, step)
+}
+
+// recordProgress gives j all its attempts back, so that unrelated failures do not add up in a long job.
+func recordProgress(j *model.Job) {
+	j.Failures = 0
+	j.Lost = 0
+	j.Snoozed = 0
+	j.Ledger.ProgressAttempt = j.LatestAttemptNumber()
+}
+
+// store numbers a step and puts it at the end of the history.
+func (h *stepHistory) store(j *model.Job, step job.Step) {
+	s, previous := j.Steps, j.Ledger.LastStep
+	step.Number = s.FinishedCount() + 1
+	step.Previous = ""
+	j.Ledger.LastStep = step.Name
 	j.Ledger.ResultBytes += len(step.Result)
-	inline := size
+	inline := model.StepSize(&step)
 	for i := 0; s.More == 0 && i < len(s.Done); i++ {
 		inline += model.StepSize(&s.Done[i])
 	}
@@ -61,30 +84,100 @@ func (h *stepHistory) append(j *model.Job, step job.Step) {
 		return
 	}
 	s.More++
-	j.Ledger.RowBytes += size
+	step.Previous = previous
+	j.Ledger.RowBytes += model.StepSize(&step)
 	j.Ledger.Digests = expiry.AppendDigests(j.Ledger.Digests, step.Result)
-	h.steps.Insert(tables.StepKey{Job: j.ID, Step: step.Name}, &step)
+	h.steps.Put(tables.StepKey{Job: j.ID, Step: step.Name}, &step)
+}
+
+// pop removes and returns the latest finished step, which must exist. It leaves the step's children.
+func (h *stepHistory) pop(j *model.Job) *job.Step {
+	s, step := j.Steps, h.finished(j, j.Ledger.LastStep)
+	if step == nil {
+		abort(fmt.Errorf("the record of step %q of job %d is missing", j.Ledger.LastStep, j.ID))
+	}
+	j.Ledger.Rewritten = true
+	j.Ledger.ResultBytes -= len(step.Result)
+	j.Ledger.LastStep = step.Previous
+	switch n := len(s.Done) - 1; {
+	case s.More > 0:
+		s.More--
+		j.Ledger.RowBytes -= model.StepSize(step)
+		h.steps.Remove(tables.StepKey{Job: j.ID, Step: step.Name})
+	case n == 0:
+		s.Done = nil
+	default:
+		s.Done = slices.Clip(s.Done[:n])
+		j.Ledger.LastStep = s.Done[n-1].Name
+	}
+	return step
 }
 
 // finalize replaces a child step with its final record.
 func (h *stepHistory) finalize(j *model.Job, step job.Step) {
-	i := slices.IndexFunc(j.Steps.ChildSteps, func(s job.ChildStep) bool { return s.Name == step.Name })
-	j.Steps.ChildSteps = withoutElement(j.Steps.ChildSteps, i)
+	removeChildStep(j, step.Name)
 	h.append(j, step)
 }
 
-// finalizeHandled makes the failures of the named child steps final, because the handler has acted on them.
-func (h *stepHistory) finalizeHandled(j *model.Job, names []string) {
-	for _, name := range names {
-		if s := j.Steps.ChildStep(name); s != nil && s.State == job.ChildStepFailed {
-			h.finalize(j, s.AsStep())
-		}
+func removeChildStep(j *model.Job, name string) {
+	if i := slices.IndexFunc(j.Steps.ChildSteps, func(s job.ChildStep) bool { return s.Name == name }); i >= 0 {
+		j.Steps.ChildSteps = withoutElement(j.Steps.ChildSteps, i)
 	}
+}
+
+// win stops the other branches of s, and returns its record without a result. child is zero if a signal or
+// timer has won.
+func (h *stepHistory) win(j *model.Job, s *job.ChildStep, child job.ID, index int) job.Step {
+	s.Children.Child, s.Children.Index = child, index
+	s.Error = nil
+	h.stopWaiting(j, s, fmt.Sprintf("another branch won step %q of job %d", s.Name, j.ID))
+	return s.AsStep()
+}
+
+// failChildStep ends s for a reason other than the failure of a child.
+func (h *stepHistory) failChildStep(j *model.Job, s *job.ChildStep, cause *job.Failure) {
+	s.Children.Child, s.Children.Index = 0, 0
+	s.Error = cause
+	h.stopWaiting(j, s, fmt.Sprintf("%s in parent job %d, step %q", cause.Kind, j.ID, s.Name))
+	h.finalize(j, s.AsStep())
+}
+
+// stopWaiting records the end of s, and queues the cancellation of its unfinished children.
+func (h *stepHistory) stopWaiting(j *model.Job, s *job.ChildStep, reason string) {
+	s.At = h.now
+	s.Blocked = ""
+	if hasUnfinishedChildren(s) {
+		h.cancelChildren(j, model.Cancellation{Step: s.Name, End: s.Children.Created, Reason: reason, Force: j.Ledger.ForceCancel})
+	}
+}
+
+// discardChildren queues the cancellation and deletion of the children of a step that has been removed.
+func (h *stepHistory) discardChildren(j *model.Job, step *job.Step, reason string) {
+	if step.Children != nil {
+		j.Ledger.Rewritten = true
+		j.Ledger.Children -= step.Children.Stored
+		h.cancelChildren(j, model.Cancellation{Step: step.Name, End: step.Children.Stored, Reason: reason, Discard: true})
+	}
+}
+
+func (h *stepHistory) cancelChildren(j *model.Job, x model.Cancellation) {
+	if x.End == 0 {
+		return
+	}
+	j.Ledger.Cancellations = append(j.Ledger.Cancellations, x)
+	if !slices.Contains(h.cancelling, j.ID) {
+		h.cancelling = append(h.cancelling, j.ID)
+	}
+}
+
+// findChild returns the record of a child, or nil.
+func (h *stepHistory) findChild(parent job.ID, step string, index int) *job.Child {
+	return load(h.children.Get, tables.StepKey{Job: parent, Step: step, Index: index})
 }
 
 // child returns the record of a child, which must exist.
 func (h *stepHistory) child(parent job.ID, step string, index int) *job.Child {
-	c := load(h.children.Get, tables.StepKey{Job: parent, Step: step, Index: index})
+	c := h.findChild(parent, step, index)
 	if c == nil {
 		abort(fmt.Errorf("the record of child %d in step %q of job %d is missing", index, step, parent))
 	}
@@ -97,6 +190,13 @@ func (h *stepHistory) putChild(j *model.Job, step string, old, next *job.Child) 
 	j.Ledger.ResultBytes += len(next.Result) - len(copyOrZero(old).Result)
 	j.Ledger.Digests = expiry.AppendDigests(j.Ledger.Digests, next.Result)
 	h.children.Put(tables.StepKey{Job: j.ID, Step: step, Index: next.Index}, next)
+}
+
+// deleteChild deletes the record of a child.
+func (h *stepHistory) deleteChild(j *model.Job, step string, c *job.Child) {
+	j.Ledger.RowBytes -= record.StoredChildSize(step, c)
+	j.Ledger.ResultBytes -= len(c.Result)
+	h.children.Remove(tables.StepKey{Job: j.ID, Step: step, Index: c.Index})
 }
 
 // withoutElement returns a copy of list without element i. Like a list that was decoded from disk, the

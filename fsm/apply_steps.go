@@ -1,249 +1,187 @@
 package fsm
 
 import (
-	"cmp"
-	"slices"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
-// durableStepApplier owns the durable steps, waits and signals of jobs.
+// durableStepApplier owns the durable steps, waits and signals of jobs. Its methods that take a job
+// modify it, so that job must be a new version on which EditSteps was called.
 type durableStepApplier struct {
 	*entryContext
 	jobs    *jobStore
+	runs    *runStore
 	quotas  *quotaApplier
 	history *stepHistory
 }
 
 func (a *durableStepApplier) commands() []commandHandler {
-	return []commandHandler{noResult(a.saveDurableStep), withResult(a.signalJob)}
+	return []commandHandler{
+		noResult(a.saveDurableStep), noResult(a.startWait), noResult(a.endWaits), withResult(a.signalJob), noResult(a.allowCleanup),
+	}
 }
 
-// A sleep or wait ends only when a running attempt asks about it, or when the job is promoted. The
-// deadline is stored with the wait. A job can therefore be dispatched early, for example after a
-// retry or an edit, without shortening a sleep. A wait that the handler has abandoned consumes no
-// signal.
+// Stack traces are kept only while they cannot make a job much larger.
+const (
+	maxStepStackBytes   = 8 << 10
+	maxWaitsWithStack   = 8
+	maxRowBytesForStack = 1 << 20
+)
 
-// saveDurableStep stores the outcome of a durable step, or starts or ends a wait. Like
-// saveCheckpoint, it emits no event and keeps the job's revision.
+// saveDurableStep stores the outcome of a durable step, or its next retry. Like saveCheckpoint, it emits no
+// event and keeps the job's revision.
 func (a *durableStepApplier) saveDurableStep(c *command.SaveStep) *job.Error {
 	old, err := a.jobs.requireAttempt(c.Job, c.Fence)
-	if err != nil {
+	if err != nil || a.history.finished(old, c.Name) != nil {
 		return err
-	}
-	step := job.Step{Name: c.Name, Kind: job.StepFunction, Result: c.Result, Error: c.Error, StartedAt: a.now.Add(-c.RunTime), At: a.now}
-	if c.IsWait {
-		step.Kind = job.StepWait{Signal: c.Signal}.Kind()
-	}
-	if done := a.history.finished(old, c.Name); done != nil { // a duplicate, or an error that came too late to cancel a wait
-		if c.Error != nil || done.Error != nil && done.Kind == job.StepFunction {
-			return nil
-		}
-		return model.CheckStepKind(c.Name, done.Kind, step.Kind)
 	}
 	j := new(*old).EditSteps()
-	wait, isPending := findWait(j.Steps, c.Name)
-	if isPending && c.Error != nil { // the error cancels the wait
-		step.Kind, step.Signal, step.StartedAt = wait.Kind(), wait.Signal, wait.StartedAt
+	if c.Error != nil && c.Error.Kind == job.StepCancelledKind && a.interrupt(j, c.Name, c.Error) {
+		a.jobs.put(old, j)
+		return nil
 	}
-	if err := checkSavedStep(j, &step); err != nil {
+	if err := checkStepKind(j, c.Name, job.StepFunction); err != nil {
 		return err
 	}
-	a.history.finalizeHandled(j, c.Handled)
-	j.Steps.Waits, j.Steps.AbandonedWaits = withoutWait(j.Steps.Waits, c.Name), withoutWait(j.Steps.AbandonedWaits, c.Name)
-	if c.IsWait {
-		a.pollWait(j, c, wait)
+	if !resultFits(j, c.Result) {
+		return errHistoryTooLarge
+	}
+	w, isRetry := model.FindWait(j.Steps, c.Name)
+	if !isRetry {
+		w = job.StepWait{Step: c.Name, StartedAt: a.now.Add(-c.RunTime), Retry: &job.StepRetry{Epoch: j.Ledger.Epoch}}
+	}
+	if c.Error != nil && isRetry && c.Attempt <= w.Retry.Attempts {
+		return nil // a duplicate
+	}
+	w.After = max(w.After, clampAfter(j, c.After))
+	removeWait(j, c.Name)
+	if c.RetryAt != 0 {
+		a.scheduleRetry(j, w, c)
 	} else {
-		a.history.append(j, step)
+		a.history.append(j, a.functionOutcome(j, w, c))
 	}
 	a.jobs.put(old, j)
 	return nil
 }
 
-// withoutWait returns a copy of waits without the named wait. Like a list that was decoded from disk,
-// the copy is nil if it is empty.
-func withoutWait(waits []job.StepWait, name string) (rest []job.StepWait) {
-	for _, w := range waits {
-		if w.Step != name {
-			rest = append(rest, w)
+// clampAfter limits what an agent claims to have received to the outcomes that exist.
+func clampAfter(j *model.Job, after int) int { return min(max(after, 0), j.Steps.FinishedCount()) }
+
+func (a *durableStepApplier) scheduleRetry(j *model.Job, w job.StepWait, c *command.SaveStep) {
+	retry := *w.Retry
+	retry.Attempts = max(retry.Attempts+1, c.Attempt)
+	cause := copyOrZero(c.Error)
+	retry.Error = childFailure(cause.Kind, cause.Message)
+	if len(j.Steps.Waits)+len(j.Steps.AbandonedWaits) < maxWaitsWithStack {
+		retry.Error.Stack = textutil.ValidUTF8Prefix(cause.Stack, maxStepStackBytes)
+	}
+	if !c.Snoozed {
+		retry.Failures++
+		a.jobs.failures.recordStepRetry(j, &retry, c.ErrorPattern)
+	}
+	w.Until = c.RetryAt
+	w.Retry = &retry
+	j.Steps.Waits = append(j.Steps.Waits, w)
+}
+
+func (a *durableStepApplier) functionOutcome(j *model.Job, w job.StepWait, c *command.SaveStep) job.Step {
+	step := a.outcomeOf(w)
+	step.Result = c.Result
+	step.Digest = c.Digest
+	if step.Attempts > 0 {
+		step.Attempts++
+	}
+	if c.Error != nil {
+		step.Error = new(*c.Error)
+		step.Error.Stack = ""
+		if j.Ledger.RowBytes < maxRowBytesForStack {
+			step.Error.Stack = textutil.ValidUTF8Prefix(c.Error.Stack, maxStepStackBytes)
 		}
 	}
-	return rest
+	return step
 }
 
-// endWait records the outcome of a wait, and consumes its signal if there is one. The caller removes
-// the wait from j.Steps.Waits.
-func (a *durableStepApplier) endWait(j *model.Job, w job.StepWait) {
-	done := job.Step{Name: w.Step, Kind: w.Kind(), Signal: w.Signal, StartedAt: w.StartedAt, At: a.now}
-	if i := model.SignalForWait(j.Steps, w, a.leaderClock); i >= 0 {
-		done.Result, j.Steps.Signals = j.Steps.Signals[i].Payload, withoutElement(j.Steps.Signals, i)
-	} else if w.Signal != "" {
-		done.Error = &job.Failure{Kind: "timeout", Message: "no signal was received"}
-	}
-	a.history.append(j, done)
-}
-
-// signalJob stores a signal. If the job is suspended and waits for that signal, the job becomes due.
-func (a *durableStepApplier) signalJob(c *command.SignalJob, r *command.Result) *job.Error {
-	old, err := a.jobs.requireAtRev(c.Job, c.ExpectedRev)
-	if err != nil {
-		return err
-	}
-	if old.State.Terminal() {
-		return job.Errorf(job.Conflict, "wrong_state", "job %d has finished (state: %s) and cannot receive signals", old.ID, old.State)
-	}
-	j := new(*old)
-	j.Steps = model.CopyDurableSteps(old)
-	if unclaimedSignalCount(j.Steps, c.Name) > job.MaxSignals {
-		return job.Errorf(job.TooLarge, "too_many_signals", "job %d already has %d signals that it is not waiting for, which is the limit", old.ID, job.MaxSignals)
-	}
-	j.Steps.Signals = append(j.Steps.Signals, job.Signal{Name: c.Name, Payload: c.Payload, At: a.now, By: a.actor})
-	if size := model.DurableStepsSize(&job.Steps{Signals: j.Steps.Signals}); size > job.MaxSignalBytes {
-		return job.Errorf(job.TooLarge, "signals_too_large", "the job's stored signals would total %d bytes, but the limit is %d", size, job.MaxSignalBytes)
-	}
-	if exceeded := a.quotas.checkSignalStorage(j.Namespace, c.Payload); exceeded != nil {
-		return exceeded
-	}
-	isAwaited := slices.ContainsFunc(j.Steps.Waits, func(w job.StepWait) bool { return w.Signal == c.Name })
-	isAsleep := j.State == job.Scheduled && (j.ReadyAt == 0 || j.ReadyAt > a.leaderClock)
-	if isAwaited && j.Steps.Suspended && isAsleep {
-		j.ReadyAt = a.leaderClock
-	}
-	a.jobs.store(old, j)
-	a.events.emitJob(job.JobSignaled, j).Detail = c.Name
-	r.Job = j.ID
-	return nil
-}
-
-// unclaimedSignalCount returns how many signals no pending wait would consume, if a signal with the
-// given name were added to s.
-func unclaimedSignalCount(s *job.Steps, added string) int {
-	counts, n := map[string]int{added: 1}, 1+len(s.Signals)
-	for i := range s.Signals {
-		counts[s.Signals[i].Name]++
-	}
-	for _, w := range s.Waits {
-		if counts[w.Signal] > 0 {
-			counts[w.Signal]--
-			n--
-		}
-	}
-	return n
-}
-
-// suspendJob makes j, which has not been stored yet, wait until the first of the named steps can
-// continue. The job's other waits become abandoned.
-func (a *durableStepApplier) suspendJob(j *model.Job, names []string) {
-	steps := j.EditSteps().Steps
-	j.ReadyAt = 0
-	isNamed := make(map[string]bool, len(names))
-	for _, name := range names {
-		isNamed[name] = true
-		j.ReadyAt = model.EarlierDeadline(j.ReadyAt, a.wakeTime(j, name))
-	}
-	waits := steps.Waits
-	steps.Waits = nil
-	for _, w := range waits {
-		if isNamed[w.Step] {
-			steps.Waits, steps.Suspended = append(steps.Waits, w), true
-		} else {
-			steps.AbandonedWaits = append(steps.AbandonedWaits, w)
-		}
-	}
-	for i := range steps.ChildSteps {
-		s := &steps.ChildSteps[i]
-		s.Awaited = isNamed[s.Name]
-		steps.Suspended = steps.Suspended || s.Awaited
+// outcomeOf returns the record of a wait or backoff that ends now, without a result or an error.
+func (a *durableStepApplier) outcomeOf(w job.StepWait) job.Step {
+	retry := copyOrZero(w.Retry)
+	return job.Step{
+		Name: w.Step, Kind: w.Kind(), Signal: w.Signal, After: w.After, StartedAt: w.StartedAt, At: a.now,
+		Attempts: retry.Attempts, Epoch: retry.Epoch,
 	}
 }
 
-// endSuspension records that j, which has not been stored yet, is no longer suspended.
-func endSuspension(j *model.Job) {
-	if j.Steps.IsSuspended() {
-		j.Steps = model.CopyDurableSteps(j)
-		j.Steps.Suspended = false
+// interrupt fails an unfinished step of any kind. It reports whether j has such a step.
+func (a *durableStepApplier) interrupt(j *model.Job, name string, cause *job.Failure) bool {
+	cause = &job.Failure{Kind: cause.Kind, Message: cause.Message, Step: cause.Step}
+	if s := j.Steps.ChildStep(name); s != nil {
+		a.history.failChildStep(j, s, cause)
+		return true
 	}
+	w, ok := model.FindWait(j.Steps, name)
+	if ok {
+		removeWait(j, name)
+		step := a.outcomeOf(w)
+		step.Error = cause
+		a.history.append(j, step)
+	}
+	return ok
 }
 
-// endWaitsEarly ends all sleeps and waits of a suspended job, which has not been stored yet. Its child
-// steps keep waiting.
-func (a *durableStepApplier) endWaitsEarly(j *model.Job) {
-	if !j.Steps.IsSuspended() {
+// checkStepKind rejects a step that contradicts an unfinished one, or a new one that would exceed a limit.
+func checkStepKind(j *model.Job, name string, kind job.StepKind) *job.Error {
+	if w, ok := model.FindWait(j.Steps, name); ok {
+		return model.CheckStepKind(name, w.Kind(), kind)
+	}
+	if s := j.Steps.ChildStep(name); s != nil {
+		return model.CheckStepKind(name, s.Kind, kind)
+	}
+	return checkNewStep(j, kind)
+}
+
+// endAttempt updates the steps of j, which has not been stored yet, for the attempt that c has finished.
+func (a *durableStepApplier) endAttempt(j *model.Job, c *command.FinishAttempt) {
+	if j.Ledger == nil || j.Steps == nil {
 		return
 	}
-	j.EditSteps().Steps.Suspended = false
-	for _, w := range j.Steps.Waits {
-		a.endWait(j, w)
+	j.EditSteps()
+	switch {
+	case j.Ledger.Next != nil && j.State != job.Completed:
+		a.continueAsNew(j)
+	case len(c.Waits) > 0:
+		j.Ledger.MustReach = ""
+	case c.Outcome == job.OutcomeFailed && c.Error != nil && c.Error.Step == "":
+		if last := a.history.finished(j, j.Ledger.LastStep); last != nil && last.At >= j.DispatchedAt() {
+			j.Ledger.MustReach = last.Name
+		}
 	}
-	j.Steps.Waits = nil
+	j.Ledger.Next = nil
 }
 
-// checkSavedStep rejects a step that contradicts an unfinished one, or that would exceed a limit.
-func checkSavedStep(j *model.Job, step *job.Step) *job.Error {
-	if w, ok := findWait(j.Steps, step.Name); ok {
-		return model.CheckStepKind(step.Name, w.Kind(), step.Kind)
+// withStepStack adds the stack trace of the step that caused an attempt's failure. The handler's own trace
+// shows only where it received the recorded error.
+func (a *durableStepApplier) withStepStack(j *model.Job, f *job.Failure) *job.Failure {
+	if f == nil || f.Step == "" {
+		return f
 	}
-	if s := j.Steps.ChildStep(step.Name); s != nil {
-		return model.CheckStepKind(step.Name, s.Kind, step.Kind)
+	step := a.history.finished(j, f.Step)
+	if step == nil || step.Error == nil || step.Error.Stack == "" {
+		return f
 	}
-	if !resultFits(j, step.Result) {
-		return errHistoryTooLarge
-	}
-	return checkNewStep(j, step.Kind)
-}
-
-// pollWait ends a wait if it is over, and otherwise makes it pending. For a new wait, w is the zero value.
-func (a *durableStepApplier) pollWait(j *model.Job, c *command.SaveStep, w job.StepWait) {
-	if w.Step == "" && (c.Timeout > 0 || c.Signal == "") {
-		// The clock is truncated to milliseconds, so add one. Otherwise, a sleep could end early.
-		w.Until = a.leaderClock.Add(c.Timeout + min(c.Timeout, 1))
-	}
-	w.Step, w.Signal, w.StartedAt = c.Name, c.Signal, cmp.Or(w.StartedAt, a.now)
-	// An attempt that started before a restore may already have received the stored signal at an
-	// earlier wait. Leave the wait pending, so that the job suspends and replays its waits in order.
-	mayRepeatSignal := uint64(c.Fence) < a.settings.RestoreIndex && model.SignalForWait(j.Steps, w, a.leaderClock) >= 0
-	if model.IsWaitOver(j.Steps, w, a.leaderClock) && !mayRepeatSignal {
-		a.endWait(j, w)
-	} else {
-		j.Steps.Waits = append(j.Steps.Waits, w)
-	}
-}
-
-// findWait returns the pending or abandoned wait with the given name.
-func findWait(s *job.Steps, name string) (job.StepWait, bool) {
-	if i := slices.IndexFunc(s.AbandonedWaits, func(w job.StepWait) bool { return w.Step == name }); i >= 0 {
-		return s.AbandonedWaits[i], true
-	}
-	return s.PendingWait(name)
-}
-
-// blockedStepDelay is how long a job is suspended if a quota or overload keeps it from creating children.
-const blockedStepDelay = 2 * job.Second
-
-// wakeTime returns when the named step can continue, or zero if only a signal or a child can wake it.
-func (a *durableStepApplier) wakeTime(j *model.Job, name string) job.Time {
-	if w, ok := j.Steps.PendingWait(name); ok && !model.IsWaitOver(j.Steps, w, a.leaderClock) {
-		return w.Until
-	}
-	_, isWait := findWait(j.Steps, name)
-	switch s := j.Steps.ChildStep(name); {
-	case isWait, uint64(j.Fence) < a.settings.RestoreIndex:
-		return a.leaderClock
-	case s == nil && a.history.finished(j, name) != nil, s != nil && s.State != job.ChildStepWaiting:
-		return a.leaderClock // it ended while the handler was returning
-	case s == nil || s.Children.Created < max(s.Children.Count, 1):
-		return a.leaderClock.Add(blockedStepDelay)
-	}
-	return 0
+	f = new(*f)
+	f.Stack = step.Error.Stack + "\n" + f.Stack
+	return f
 }
 
 // dropWaitsAndSignals removes what the completed job j, which has not been stored yet, can no longer use.
 func dropWaitsAndSignals(j *model.Job) {
-	if s := j.Steps; s != nil {
-		if j.Steps = (&job.Steps{Done: s.Done, More: s.More, ChildSteps: s.ChildSteps}); model.DurableStepCount(j.Steps) == 0 {
-			j.Steps = nil
-		}
+	s := j.Steps
+	if s == nil {
+		return
+	}
+	j.Steps = &job.Steps{Done: s.Done, More: s.More, ChildSteps: s.ChildSteps, Continuations: s.Continuations}
+	if model.DurableStepCount(j.Steps)+s.Continuations == 0 {
+		j.Steps = nil
 	}
 }

@@ -232,6 +232,7 @@ func (a *submissionApplier) insertJob(c *command.Submit, predecessor job.ID, run
 	}
 	j.RunStep = c.RunStep
 	j.Parent, j.Initiators = c.Parent, c.Initiators
+	j.PinnedVersion = c.PinnedVersion
 	if run != nil {
 		j.Schedule, j.Tick = run.Schedule, run.Tick
 	}

@@ -64,8 +64,6 @@ type attempt struct {
 	// unackedKiB is the size of the dispatch. It counts toward the bytes in flight until the agent
 	// acknowledges the dispatch.
 	unackedKiB int
-	// waitProposals is the number of proposals in flight that start or end a durable wait.
-	waitProposals int
 
 	heldListState
 	// startedAt is when the handler is known to have started, or zero.
@@ -220,7 +218,7 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 		SnoozeCount: row.Snoozed, Checkpoint: row.CheckpointData(),
 		DispatchSeq: att.dispatchSeq, StartWithinMillis: startWithinMillis, Secrets: secrets,
 	}
-	addSteps(d, row)
+	addSteps(d, row, t.scheduler.machine.Now)
 	fx.sendToAgent(a, wire.Message{Dispatch: d})
 	if att.cancelRequested {
 		t.sendCancel(att, now, fx)

@@ -5,8 +5,26 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
 )
+
+// handleCancelEvent stops the attempt of a cancelled job, or notifies it if its handler cleans up.
+func (t *leaderTerm) handleCancelEvent(e *model.Event, now time.Duration, fx *deferredEffects) {
+	att := t.attempts.byJobID[e.Job]
+	switch {
+	case e.Fence == 0: // only a request to stop names the attempt
+		t.dueJobProcessor.expiryAlarm.wakeNoLaterThan(e.Time)
+		if att != nil && att.phase.mayHaveReachedAgent() {
+			fx.sendToAgent(att.agent, wire.Message{StepAck: &wire.StepAck{Job: e.Job, Fence: att.fence, CancelRequested: true}})
+		}
+	case att == nil:
+	case e.Row != nil:
+		t.handleCancelRequest(att, e.Row.CancelReason, now, fx)
+	default:
+		t.handleCancelRequest(att, e.Detail, now, fx)
+	}
+}
 
 // handleCancelRequest asks the agent to stop a job that was cancelled. If the agent is
 // disconnected, the request is sent when the agent reconnects. If the agent's lease expires first,

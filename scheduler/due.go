@@ -103,6 +103,9 @@ func (p *dueJobProcessor) expiryLoop(ctx context.Context) {
 // watchExpiry schedules a wake-up at the job's start deadline. It does nothing if the job has no
 // deadline or has already started once.
 func (p *dueJobProcessor) watchExpiry(row *model.Job) {
+	if row.CleaningUp() {
+		p.expiryAlarm.wakeNoLaterThan(row.Steps.CleanupDeadline())
+	}
 	if hasStartDeadline(row) {
 		p.expiryAlarm.wakeNoLaterThan(row.ExpiresAt)
 	}
@@ -157,7 +160,7 @@ func (p *dueJobProcessor) findExpiredJobs(ctx context.Context, now job.Time) (it
 			p.log.WarnContext(ctx, "cannot read job to check its expiry", obs.JobID(id), obs.Err(err))
 		case row.NotifyingDependents():
 			items = append(items, command.Item{Command: &command.NotifyDependents{Job: id}})
-		case row.CancellingChildren(), row.ChildDeadline() != 0:
+		case row.CancellingChildren(), row.StepDeadline() != 0:
 			items = append(items, command.Item{Command: &command.StopChildren{Job: id}})
 		case row.State.Waiting() && hasStartDeadline(row) && row.ExpiresAt <= now:
 			items = append(items, command.Item{Command: &command.Expire{Job: id}})

@@ -141,7 +141,7 @@ func (t *leaderTerm) handleFeedEvent(events []model.Event, i int, now time.Durat
 	if e.Subject.Kind != job.KindJob {
 		return
 	}
-	if e.Type == job.JobChanged || e.Type == job.JobMerged && e.Row != nil {
+	if e.Type == job.JobChanged || e.Type == job.JobCancelRequested || e.Type == job.JobMerged && e.Row != nil {
 		k := groupKeyOfEvent(e)
 		k.queue = e.Subject.KeyFor(cmp.Or(e.FromQueue, e.Queue))
 		t.readyGroups.removeJob(k, e.Job)
@@ -212,13 +212,7 @@ func (t *leaderTerm) handleActiveJobEvent(e *model.Event, now time.Duration, fx 
 			att.advancePhase(onStartRecorded)
 		}
 	case job.JobCancelRequested:
-		reason := e.Detail
-		if e.Row != nil {
-			reason = e.Row.CancelReason
-		}
-		if att := t.attempts.byJobID[e.Job]; att != nil {
-			t.handleCancelRequest(att, reason, now, fx)
-		}
+		t.handleCancelEvent(e, now, fx)
 	default:
 	}
 }

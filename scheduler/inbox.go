@@ -87,7 +87,7 @@ func (t *leaderTerm) handleMessage(env *wire.Envelope, m *wire.Message, now time
 	case m.Checkpoint != nil:
 		t.reportProposer.handleCheckpoint(a, m.Checkpoint, fx)
 	case m.Step != nil:
-		t.reportProposer.handleStep(a, m.Step, fx)
+		t.reportProposer.handleStep(a, m.Step, &t.outcomePolicy, fx)
 	case m.Twin != nil && newest:
 		t.reportProposer.handleTwinReport(a, m.Twin, fx)
 	case m.TwinAck != nil && newest:

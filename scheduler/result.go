@@ -69,7 +69,7 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 		a.recordHandlerReady(att, res)
 		fin = t.outcomePolicy.finishFromResult(att, res)
 	}
-	if res.HasChildren && len(res.Waits) == 0 && t.reportProposer.predatesRestore(res.Fence) {
+	if res.HasChildren && len(res.Waits) == 0 && !res.Replay && t.reportProposer.predatesRestore(res.Fence) {
 		cause := &job.Failure{Kind: "snoozed", Message: "a restore may have discarded the attempt's children"}
 		fin = t.outcomePolicy.finishAsSnoozed(att, job.OutcomeFailed, cause, 0)
 	}

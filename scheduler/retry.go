@@ -50,6 +50,9 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 		// applyCancelRequest cancels the job. If not, the attempt counts as failed.
 		return op.finishAfterInterruption(att, job.OutcomeFailed, failure, retryAfter)
 	case job.OutcomeSnoozed.String():
+		if res.Replay {
+			return &command.FinishAttempt{Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, Replay: true}
+		}
 		if len(res.Waits) > 0 {
 			op.circuits.recordSuspension(att)
 			// The handler is sleeping or waiting for a signal, which does not count toward max_snoozes.

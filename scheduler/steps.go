@@ -1,7 +1,9 @@
 package scheduler
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -10,88 +12,120 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// handleStep proposes the outcome of a durable step, or the start or end of a wait, and acknowledges
-// it. A duplicate has no effect.
-func (buf *reportProposer) handleStep(a *agent, m *wire.Step, fx *deferredEffects) {
-	att := buf.attempts.findUnfinished(a, m.Job, m.Fence)
+// handleStep proposes how a step's function has ended, and acknowledges it. A duplicate has no effect.
+func (buf *reportProposer) handleStep(a *agent, m *wire.Step, policy *outcomePolicy, fx *deferredEffects) {
+	att, ack := buf.attempts.findUnfinished(a, m.Job, m.Fence), m.Ack()
 	if att == nil {
 		return
 	}
-	if m.Wait == nil && buf.predatesRestore(m.Fence) {
+	if buf.predatesRestore(m.Fence) {
 		// The restore may have discarded steps that this attempt recorded earlier. Storing a later
 		// step would leave a gap: a replay would repeat the earlier step, and skip this one, which
-		// used the earlier step's first result. So let the attempt continue without storing the step.
-		fx.sendToAgent(a, wire.Message{StepAck: m.Ack()})
+		// used the earlier step's first result. So let a successful attempt continue without storing the step.
+		ack.Replay = m.Error != nil
+		if !ack.Replay {
+			ack.Outcome = &wire.CompletedStep{Name: m.Name, Kind: job.StepFunction}
+		}
+		fx.sendToAgent(a, wire.Message{StepAck: ack})
 		return
 	}
-	c := &command.SaveStep{Job: m.Job, Fence: m.Fence, Name: m.Name, Result: m.Result, RunTime: job.Duration(m.RunMillis), Handled: m.Handled}
-	c.Error, _ = failureFromWire(m.Error)
-	if m.Wait != nil {
-		// Polling a wait does not write to the log. The exception is a poll that follows a proposal in
-		// flight. That proposal could still consume a signal, so the poll must not overtake it.
-		if ack, mayEnd := buf.storedWaitAck(m); ack != nil && !mayEnd && att.waitProposals == 0 {
-			fx.sendToAgent(a, wire.Message{StepAck: ack})
+	c := &command.SaveStep{
+		Job: m.Job, Fence: m.Fence, Name: m.Name, Result: m.Result, RunTime: job.Duration(m.RunMillis),
+		After: m.After, Digest: m.Digest, Attempt: m.Attempt,
+	}
+	if m.Error != nil {
+		row := buf.activeRow(att)
+		if row == nil {
 			return
 		}
-		c.IsWait, c.Signal, c.Timeout = true, m.Wait.Signal, job.Duration(m.Wait.TimeoutMillis)
+		policy.decideStepRetry(att, row, m, c)
 	}
 	size := c.Msgsize()
 	if !buf.fits(size) {
 		return
 	}
 	buf.usedBytes += size
-	if c.IsWait {
-		att.waitProposals++
-	}
-	seq := m.Seq
 	fx.queueProposal(c, func(r command.Result, err error, fx *deferredEffects) {
 		buf.usedBytes -= size
-		if c.IsWait {
-			att.waitProposals--
-		}
-		ack := &wire.StepAck{Job: c.Job, Fence: c.Fence, Name: c.Name, Seq: seq}
 		switch {
 		case err != nil:
 			return
 		case r.Err != nil:
 			ack.Reject(r.Err)
-		case c.IsWait || c.Error != nil: // a failure can cancel a wait, unless that wait has already ended
-			ack, _ = buf.storedWaitAck(&wire.Step{Job: c.Job, Fence: c.Fence, Name: c.Name, Seq: seq, Wait: &wire.StepWait{Signal: c.Signal}})
+		case !buf.reportStep(att, buf.activeRow(att), ack):
+			return
+		case ack.Outcome != nil && c.Error == nil:
+			ack.Outcome.Result = nil // the agent has it
 		}
-		if ack != nil {
-			fx.sendToAgent(a, wire.Message{StepAck: ack})
-		}
+		fx.sendToAgent(a, wire.Message{StepAck: ack})
 	})
 }
 
-// storedWaitAck describes the stored state of the wait m. It returns nil if the wait is not stored.
-// mayEnd is set if the wait is pending, and proposing m could change that.
-func (buf *reportProposer) storedWaitAck(m *wire.Step) (ack *wire.StepAck, mayEnd bool) {
-	row, err := buf.store.Job(context.Background(), m.Job) // an active job is usually cached, so this rarely reads from disk
-	if err != nil || row.Steps == nil || !row.State.Active() {
-		return nil, false
+// activeRow returns the job of an attempt, or nil if the attempt has ended or the job cannot be read. The
+// agent then resends its request. An active job is usually cached, so this rarely reads from disk.
+func (buf *reportProposer) activeRow(att *attempt) *model.Job {
+	row, err := buf.store.Job(context.Background(), att.jobID)
+	if err != nil || row.Fence != att.fence || !row.State.Active() {
+		return nil
 	}
-	ack = m.Ack()
-	w, isPending := row.Steps.PendingWait(m.Name)
-	if !isPending {
-		done, _ := buf.store.JobStep(context.Background(), row, m.Name)
-		if done == nil || done.Children != nil {
-			return nil, false
-		}
-		ack.Result, ack.Error = done.Result, wire.FailureOf(done.Error)
-		return ack, done.Signal != m.Wait.Signal // the state machine rejects a step that has changed
+	return row
+}
+
+// reportStep puts the outcome or the backoff of a step into its ack, and reports whether there is one. row
+// may be nil.
+func (buf *reportProposer) reportStep(att *attempt, row *model.Job, ack *wire.StepAck) bool {
+	if row == nil {
+		return false
 	}
-	now := buf.store.Now()
-	ack.Pending = true
-	if buf.predatesRestore(m.Fence) && model.SignalForWait(row.Steps, w, now) >= 0 {
-		// An attempt that started before a restore receives no signals, so this wait cannot end until
-		// the job is suspended. Omit the deadline, because agents do not suspend a wait that ends soon.
-		return ack, w.Signal != m.Wait.Signal
+	ack.CancelRequested = row.CancellationUndelivered()
+	if w, ok := model.FindWait(row.Steps, ack.Name); ok {
+		ack.ReportPending(w.Until, buf.store.Now())
+		return true
 	}
-	if w.Until != 0 {
-		ack.RemainingMillis = max(1, int64(w.Until.Sub(now)))
+	step, err := buf.store.JobStep(context.Background(), row, ack.Name)
+	if err != nil || step == nil || step.Number == 0 {
+		return false
 	}
-	return ack, w.Signal != m.Wait.Signal || model.IsWaitOver(row.Steps, w, now)
+	ack.Outcome = new(wire.CompletedStepOf(step))
+	// A successful step has reset these counts.
+	att.failureCount = min(att.failureCount, row.Failures)
+	att.lostAttemptCount = min(att.lostAttemptCount, row.Lost)
+	att.snoozeCount = min(att.snoozeCount, row.Snoozed)
+	return true
+}
+
+// decideStepRetry completes the command for a failed step. The rules for a job's attempts apply, with the
+// step's own counts and options.
+func (op *outcomePolicy) decideStepRetry(att *attempt, row *model.Job, m *wire.Step, c *command.SaveStep) {
+	failure, retryAfter := failureFromWire(m.Error)
+	c.Error = failure
+	if failure.Kind == job.StepCancelledKind {
+		return
+	}
+	step := &attempt{fence: att.fence, jobType: att.jobType, queue: att.queue, agent: att.agent}
+	step.previousFence = att.previousFence
+	step.maxAttempts = cmp.Or(m.MaxAttempts, att.maxAttempts)
+	step.retryPolicy = att.retryPolicy
+	if len(m.Retry) > 0 {
+		step.retryPolicy, _ = model.ParseStepRetry(m.Retry) // the agent's node has validated it
+	}
+	if w, _ := model.FindWait(row.Steps, m.Name); w.Retry != nil {
+		step.failureCount = w.Retry.Failures
+		step.snoozeCount = w.Retry.Attempts - w.Retry.Failures
+		step.previousFence = cmp.Or(att.previousFence, att.fence) // a circuit counts each step once
+	}
+	var fin *command.FinishAttempt
+	if m.SnoozeMillis > 0 {
+		fin = op.finishAsSnoozed(step, job.OutcomeFailed, failure, job.Duration(m.SnoozeMillis))
+	} else {
+		fin = op.finishAfterFailure(step, job.OutcomeFailed, failure, retryAfter)
+	}
+	c.Error = fin.Error
+	if fin.NextState.Waiting() {
+		c.RetryAt = cmp.Or(fin.RunAt, op.store.Now())
+		c.Snoozed = fin.Outcome == job.OutcomeSnoozed
+		c.ErrorPattern = model.NormalizeErrorMessage(failure.Message)
+	}
 }
 
 // handleChildrenChanged watches a job's child steps for timeouts and cancellations. It also tells a running
@@ -106,15 +140,14 @@ func (t *leaderTerm) handleChildrenChanged(e *model.Event, fx *deferredEffects) 
 	if att == nil || att.fence != e.Row.Fence || t.reportProposer.predatesRestore(att.fence) {
 		return
 	}
-	if step, _ := t.reportProposer.store.JobStep(context.Background(), e.Row, e.Detail); step != nil && step.At != 0 && e.State.Active() {
-		ack := &wire.StepAck{Job: e.Job, Fence: att.fence, Name: step.Name}
-		ack.ReportChildStep(step)
+	ack := &wire.StepAck{Job: e.Job, Fence: att.fence, Name: e.Detail}
+	if t.reportProposer.reportStep(att, t.reportProposer.activeRow(att), ack) && ack.Outcome != nil {
 		fx.sendToAgent(att.agent, wire.Message{StepAck: ack})
 	}
 }
 
 // addSteps adds a job's parent and the progress of its earlier attempts to a dispatch.
-func addSteps(d *wire.Dispatch, row *model.Job) {
+func addSteps(d *wire.Dispatch, row *model.Job, clock func() job.Time) {
 	if row.Parent != nil {
 		d.Parent = row.Parent.Job
 	}
@@ -122,16 +155,23 @@ func addSteps(d *wire.Dispatch, row *model.Job) {
 	if s == nil {
 		return
 	}
+	now := clock()
 	d.MoreSteps = s.More
 	for i := range s.Done {
 		d.CompletedSteps = append(d.CompletedSteps, wire.CompletedStepOf(&s.Done[i]))
 	}
-	for _, w := range s.Waits {
-		d.PendingWaits = append(d.PendingWaits, w.Step)
-	}
-	for i := range s.ChildSteps {
-		if s.ChildSteps[i].Awaited {
-			d.PendingWaits = append(d.PendingWaits, s.ChildSteps[i].Name)
+	d.PendingWaits = model.AwaitedSteps(s)
+	for _, w := range slices.Concat(s.Waits, s.AbandonedWaits) {
+		if r := w.Retry; r != nil {
+			d.StepRetries = append(d.StepRetries, wire.StepRetry{Name: w.Step, Attempts: r.Attempts, Epoch: r.Epoch, RemainingMillis: max(0, int64(w.Until.Sub(now)))})
 		}
+	}
+	if s.Cleanup != nil {
+		d.CleanupMillis = int64(s.Cleanup.Timeout)
+		d.CancelRequested = row.CancellationUndelivered()
+	}
+	if row.Ledger != nil {
+		d.Epoch = row.Ledger.Epoch
+		d.MustReach = row.Ledger.MustReach
 	}
 }

@@ -16,6 +16,14 @@ func ChangedJobs(c Command) []job.ID {
 		id = c.Job
 	case *SaveStep:
 		id = c.Job
+	case *StartWait:
+		id = c.Job
+	case *EndWaits:
+		id = c.Job
+	case *AllowCleanup:
+		id = c.Job
+	case *ContinueJob:
+		id = c.Job
 	case *StartChildren:
 		id = c.Job
 	case *StopChildren:

@@ -41,6 +41,14 @@ func (rd *Reader) JobSteps(ctx context.Context, j *model.Job, offset, limit int)
 	if limit = min(limit, len(s.Done)+s.More-offset); limit <= 0 {
 		return nil, nil
 	}
+	if s.FinishedCount()-offset <= min(limit, maxRecentSteps) {
+		return rd.recentSteps(ctx, j, offset)
+	}
+	if j.Ledger.Rewritten { // SQLite may still have removed steps with the same numbers
+		if err := rd.flush(ctx); err != nil {
+			return nil, err
+		}
+	}
 	page, err := readStepPage[job.Step](ctx, rd, sqlJobSteps, j.ID, offset, limit)
 	if err == nil && len(page) == 0 {
 		if err = rd.flush(ctx); err == nil {
@@ -48,6 +56,31 @@ func (rd *Reader) JobSteps(ctx context.Context, j *model.Job, offset, limit int)
 		}
 	}
 	return page, err
+}
+
+// maxRecentSteps is the number of steps that JobSteps reads one by one. A running attempt keeps asking for
+// the latest steps, which a query would find only after a flush.
+const maxRecentSteps = 8
+
+func (rd *Reader) recentSteps(ctx context.Context, j *model.Job, offset int) ([]job.Step, error) {
+	return readLocked(rd, func() (page []job.Step, _ error) {
+		src := &rowSource{ctx: ctx, tables: rd.live.Tables}
+		for step := range model.StepsBackward(j, src.Step) {
+			page = append(page, *step)
+			if len(page) == j.Steps.FinishedCount()-offset {
+				break
+			}
+		}
+		slices.Reverse(page)
+		size := 0
+		for i := range page {
+			size += page[i].Msgsize()
+			if size > maxStepPageBytes && i > 0 {
+				return page[:i], src.err
+			}
+		}
+		return page, src.err
+	})
 }
 
 // JobChildren is like JobSteps for the children of a step, in input order.

@@ -120,7 +120,7 @@ func ExpiryOrNotifyTime(j *model.Job) job.Time {
 	if j.NotifyingDependents() || j.CancellingChildren() {
 		return 1
 	}
-	return cmp.Or(StartDeadline(j), j.ChildDeadline())
+	return cmp.Or(StartDeadline(j), j.StepDeadline())
 }
 
 // StartDeadline returns the time at which a waiting job expires, or 0 if no deadline applies.

@@ -57,17 +57,17 @@ func (s *Spec) HasLimitKeys() bool { return len(s.Concurrency)+len(s.Rate) > 0 |
 // limit's policy is also replaced after a revoked attempt, which may have used up the limit itself.
 //
 // Only finished attempts count, so that a dispatch does not change the job's key, unless it pins a job
-// that already has saved progress.
+// that already has saved progress. A job that is cleaning up has already been cancelled, so it always waits.
 func (j *Job) ConstraintKey() ConstraintKey {
 	hasRun := j.AttemptsDropped > 0 || j.HasSavedProgress() ||
 		slices.ContainsFunc(j.Attempts, func(a job.Attempt) bool { return a.Outcome != 0 && a.Outcome != job.OutcomeRevoked })
 	if !hasRun && (len(j.Attempts) == 0 || j.Attempts[0].Outcome == 0) {
-		return ConstraintKeyOf(j.Spec)
+		return constraintKey(j.Spec, j.RequiredVersion())
 	}
 	s := *j.Spec
 	s.Concurrency, s.Rate = slices.Clone(s.Concurrency), slices.Clone(s.Rate)
 	for i := range s.Concurrency {
-		if c := &s.Concurrency[i]; hasRun && c.WhenFull != job.CancelOldest {
+		if c := &s.Concurrency[i]; hasRun && c.WhenFull != job.CancelOldest || j.CleaningUp() {
 			c.WhenFull = job.QueueWhenFull
 		}
 	}

@@ -35,14 +35,21 @@ func DueWaits(s *job.Steps, names []string, now job.Time) (due []DueWait) {
 	if s == nil {
 		return nil
 	}
-	for _, name := range names {
-		var branches []job.StepWait
-		if w, ok := FindWait(s, name); ok && w.Retry == nil {
-			branches = []job.StepWait{w}
-		} else if race := s.ChildStep(name); race != nil && race.State == job.ChildStepWaiting {
-			branches = race.Waits
+	branches := make(map[string][]job.StepWait)
+	for _, waits := range [][]job.StepWait{s.Waits, s.AbandonedWaits} {
+		for i, w := range waits {
+			if w.Retry == nil {
+				branches[w.Step] = waits[i : i+1]
+			}
 		}
-		for i, w := range branches {
+	}
+	for i := range s.ChildSteps {
+		if race := &s.ChildSteps[i]; len(race.Waits) > 0 && race.State == job.ChildStepWaiting && !race.Reopened {
+			branches[race.Name] = race.Waits
+		}
+	}
+	for _, name := range names {
+		for i, w := range branches[name] {
 			if signal := SignalForWait(s, w, now); signal >= 0 {
 				due = append(due, DueWait{name, i, s.Signals[signal].At, signal})
 			} else if w.Until != 0 && w.Until <= now {
@@ -75,4 +82,14 @@ func AwaitedSteps(s *job.Steps) (names []string) {
 		}
 	}
 	return names
+}
+
+// HasWaits reports whether s has a pending sleep, wait or backoff, or a race with a signal or timer.
+func HasWaits(s *job.Steps) bool {
+	for i := range s.ChildSteps {
+		if len(s.ChildSteps[i].Waits) > 0 {
+			return true
+		}
+	}
+	return len(s.Waits) > 0
 }

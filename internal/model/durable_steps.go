@@ -1,6 +1,7 @@
 package model
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -25,6 +26,45 @@ func DurableStepCount(s *job.Steps) int {
 		return 0
 	}
 	return len(s.Done) + s.More + len(s.ChildSteps) + len(s.Waits) + len(s.AbandonedWaits)
+}
+
+// StepsBackward iterates over the finished steps of j, starting with the latest. It calls find for those
+// that are not in j's row, and stops if find returns nil.
+func StepsBackward(j *Job, find func(j *Job, name string) *job.Step) iter.Seq[*job.Step] {
+	return func(yield func(*job.Step) bool) {
+		if j.Steps.FinishedCount() == 0 {
+			return
+		}
+		name := j.Ledger.LastStep
+		for range j.Steps.More {
+			step := find(j, name)
+			if step == nil || !yield(step) {
+				return
+			}
+			name = step.Previous
+		}
+		for i := range slices.Backward(j.Steps.Done) {
+			if !yield(&j.Steps.Done[i]) {
+				return
+			}
+		}
+	}
+}
+
+// UnfinishedSteps returns the steps of all kinds that have no outcome yet. Their numbers are zero.
+func UnfinishedSteps(s *job.Steps) (steps []job.Step) {
+	for _, w := range slices.Concat(s.Waits, s.AbandonedWaits) {
+		steps = append(steps, job.Step{Name: w.Step, Kind: w.Kind(), Signal: w.Signal, After: w.After})
+	}
+	for i := range s.ChildSteps {
+		steps = append(steps, s.ChildSteps[i].AsStep())
+	}
+	return steps
+}
+
+// DeliveredCancellation reports whether a finished step failed because its own job was cancelled.
+func DeliveredCancellation(s *job.Step) bool {
+	return s.Error != nil && s.Error.Kind == job.JobCancelledKind && (s.Children == nil || s.Children.Child == 0)
 }
 
 const (

@@ -31,6 +31,11 @@ type StepLedger struct {
 	// CaughtUp is set while the job is suspended and its handler has received every finished step. Only then
 	// is it certain that the handler still waits for the steps that it named.
 	CaughtUp bool `msg:"u,omitempty"`
+	// Reacted is the number of the latest outcome that a step depended on at the last manual retry. It
+	// outlasts that step, which the retry may have removed.
+	Reacted int `msg:"a,omitempty"`
+	// ProgressAttempt is the latest attempt in which a step succeeded. Earlier failures no longer count.
+	ProgressAttempt int `msg:"p,omitempty"`
 	// MustReach is explained in wire.Dispatch.
 	MustReach string `msg:"m,omitempty"`
 	// ForceCancel is set if the job's cancellation was forced, and its children's must be too.
@@ -104,6 +109,9 @@ func (j *Job) StepDeadline() (at job.Time) {
 
 // ChildStepDeadline returns when s times out or its first timer expires, or zero.
 func ChildStepDeadline(s *job.ChildStep) job.Time {
+	if s.Reopened {
+		return 0
+	}
 	at := s.Until
 	for _, w := range s.Waits {
 		at = EarlierDeadline(at, w.Until)
@@ -141,5 +149,10 @@ func CheckStepKind(name string, stored, reached job.StepKind) *job.Error {
 
 // AcceptsInput reports whether a handler that passes the given digest may continue s.
 func AcceptsInput(s *job.ChildStep, digest string) bool {
-	return s.Digest == "" || s.Digest == digest || s.Reopened && s.Reuse == job.ReuseResumable
+	return s.Digest == "" || s.Digest == digest || s.Reopened && s.Reuse != ""
+}
+
+// IgnoresInput reports whether s resumes its recorded children instead of those with the given digest.
+func IgnoresInput(s *job.ChildStep, digest string) bool {
+	return s.Reuse == job.ReuseRecorded && s.Digest != digest
 }

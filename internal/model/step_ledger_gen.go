@@ -221,8 +221,8 @@ func (z *Continuation) Msgsize() (s int) {
 func (z *StepLedger) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(13)
-	var zb0001Mask uint16 /* 13 bits */
+	zb0001Len := uint32(15)
+	var zb0001Mask uint16 /* 15 bits */
 	_ = zb0001Mask
 	if z.ResultBytes == 0 {
 		zb0001Len--
@@ -264,17 +264,25 @@ func (z *StepLedger) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.MustReach == "" {
+	if z.Reacted == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.ForceCancel == false {
+	if z.ProgressAttempt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Next == nil {
+	if z.MustReach == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000
+	}
+	if z.ForceCancel == false {
+		zb0001Len--
+		zb0001Mask |= 0x2000
+	}
+	if z.Next == nil {
+		zb0001Len--
+		zb0001Mask |= 0x4000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -342,16 +350,26 @@ func (z *StepLedger) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.CaughtUp)
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "a"
+			o = append(o, 0xa1, 0x61)
+			o = msgp.AppendInt(o, z.Reacted)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "p"
+			o = append(o, 0xa1, 0x70)
+			o = msgp.AppendInt(o, z.ProgressAttempt)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "m"
 			o = append(o, 0xa1, 0x6d)
 			o = msgp.AppendString(o, z.MustReach)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendBool(o, z.ForceCancel)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
 			if z.Next == nil {
@@ -495,6 +513,18 @@ func (z *StepLedger) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "CaughtUp")
 				return
 			}
+		case "a":
+			z.Reacted, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Reacted")
+				return
+			}
+		case "p":
+			z.ProgressAttempt, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ProgressAttempt")
+				return
+			}
 		case "m":
 			z.MustReach, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -579,7 +609,7 @@ func (z *StepLedger) Msgsize() (s int) {
 	for za0002 := range z.Digests {
 		s += msgp.StringPrefixSize + len(z.Digests[za0002])
 	}
-	s += 2 + msgp.StringPrefixSize + len(z.LastStep) + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.MustReach) + 2 + msgp.BoolSize + 2
+	s += 2 + msgp.StringPrefixSize + len(z.LastStep) + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.MustReach) + 2 + msgp.BoolSize + 2
 	if z.Next == nil {
 		s += msgp.NilSize
 	} else {

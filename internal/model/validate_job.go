@@ -1,7 +1,9 @@
 package model
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"math"
 	"slices"
@@ -66,6 +68,28 @@ func ValidateSpec(s *Spec) []job.FieldError {
 	errs = append(errs, validateLimitKeys(s)...)
 	errs = append(errs, validateDeduplication(s)...)
 	return append(errs, validateDependencies(s)...)
+}
+
+// maxStepRetryBytes limits the retry policy of a durable step, which the leader decodes for each failure.
+const maxStepRetryBytes = 4 << 10
+
+// ParseStepRetry decodes and validates the retry policy of a durable step. The problem is "" if it is valid.
+func ParseStepRetry(text job.JSON) (r job.Retry, problem string) {
+	if len(text) > maxStepRetryBytes {
+		return r, fmt.Sprintf("retry has %d bytes; the limit is %d", len(text), maxStepRetryBytes)
+	}
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&r); err != nil {
+		return r, "retry is invalid: " + err.Error()
+	}
+	if r.Backoff == 0 && len(r.Delays) > 0 {
+		r.Backoff = job.BackoffList
+	}
+	if errs := validateRetry(&r); len(errs) > 0 {
+		return r, "retry" + errs[0].Pointer + " " + errs[0].Detail
+	}
+	return r, ""
 }
 
 func validateRetry(r *job.Retry) (errs fieldErrors) {

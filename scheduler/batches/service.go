@@ -106,7 +106,7 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 		}
 		var items []command.Item
 		for _, j := range jobs {
-			if j.CallbackOf == 0 && !j.CancelRequested {
+			if j.CallbackOf == 0 && !j.Stopping() {
 				items = append(items, command.Item{Namespace: b.Namespace, Command: &command.Cancel{Job: j.ID, Reason: model.TruncateReason(b.CancelReason)}})
 			}
 		}

@@ -105,7 +105,7 @@ func (t *leaderTerm) runAfterJob(c *command.FinishAttempt) *model.Run {
 	if j == nil || j.RunStep == nil || j.RunStep.Item > 0 { // items are not in memory
 		return nil
 	}
-	if j.Fence != c.Fence || j.CancelRequested {
+	if j.Fence != c.Fence || j.Stopping() {
 		return nil
 	}
 	row := t.Machine.RunInMemory(j.RunStep.Run)

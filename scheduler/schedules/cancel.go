@@ -89,7 +89,7 @@ func (t *leaderTerm) jobsToCancel(ctx context.Context, row *model.Schedule, afte
 	open := []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}
 	jobs, next, err := t.machine.Query().ListJobsWithoutTimeout(ctx, model.JobFilter{Namespace: row.Namespace, States: open, Schedules: []string{row.Name}}, after, cancelPageSize)
 	for _, j := range jobs {
-		if j.ID > row.ID && !j.CancelRequested {
+		if j.ID > row.ID && !j.Stopping() {
 			cancels = append(cancels, &command.Cancel{Job: j.ID, Reason: replacedByTickReason(row)})
 		}
 	}

@@ -177,7 +177,7 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 // because a schedule can be edited to start a workflow instead of a job, or the reverse.
 func (t *leaderTerm) isCancelling(ctx context.Context, id job.ID) bool {
 	if j, err := t.machine.Job(ctx, id); err == nil {
-		return j.CancelRequested
+		return j.Stopping()
 	}
 	r, err := t.machine.WorkflowRun(ctx, id)
 	return err == nil && r.State == job.RunStopping

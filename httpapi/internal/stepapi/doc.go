@@ -1,3 +1,4 @@
-// Package stepapi serves the requests with which a running attempt creates child jobs and reads outcomes.
-// They arrive on the agent's WebSocket, but pass the same admission as a submission over HTTP.
+// Package stepapi serves the requests with which a running attempt waits, creates child jobs, reads
+// outcomes and continues as new.
+// They arrive on the agent's WebSocket, but new input passes the same admission as a submission over HTTP.
 package stepapi

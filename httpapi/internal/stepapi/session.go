@@ -10,6 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -56,12 +57,12 @@ func (s *Session) Serve(ctx context.Context, m *wire.Step) *wire.StepAck {
 	if s.Machine.WaitApplied(ctx, uint64(m.Fence)) != nil {
 		return nil
 	}
-	serve := s.startChildren
-	if m.Read != nil {
-		serve = s.read
-	}
 	ack := m.Ack()
-	err := serve(ctx, m, ack)
+	if s.predatesRestore(m) {
+		ack.Replay = true
+		return ack
+	}
+	err := s.serve(ctx, m, ack)
 	if err == nil {
 		return ack
 	}
@@ -71,6 +72,9 @@ func (s *Session) Serve(ctx context.Context, m *wire.Step) *wire.StepAck {
 	}
 	switch problem.Kind {
 	case job.Overloaded: // the job is suspended, and tries again later
+		if m.Children == nil {
+			return nil
+		}
 		ack.Pending = true
 	case job.Invalid, job.TooLarge, job.Forbidden, job.NotFound, job.Conflict, job.IdempotencyMismatch:
 		ack = m.Ack()
@@ -81,17 +85,52 @@ func (s *Session) Serve(ctx context.Context, m *wire.Step) *wire.StepAck {
 	return ack
 }
 
-// load returns the job of m, and its step if that is stored.
-func (s *Session) load(ctx context.Context, m *wire.Step) (*model.Job, *job.Step, error) {
+func (s *Session) serve(ctx context.Context, m *wire.Step, ack *wire.StepAck) error {
+	j, err := s.load(ctx, m)
+	if err != nil {
+		return err
+	}
+	ack.CancelRequested = j.CancellationUndelivered()
+	switch {
+	case m.Read != nil:
+		return s.read(ctx, m, ack)
+	case m.Poll != nil:
+		return s.poll(ctx, m, ack)
+	case m.Continue != nil:
+		return s.continueJob(ctx, j, m)
+	case m.CleanupMillis > 0:
+		return s.commit(ctx, &command.AllowCleanup{Job: m.Job, Fence: m.Fence, Timeout: job.Duration(m.CleanupMillis)})
+	case m.Children != nil:
+		return s.startChildren(ctx, j, m, ack)
+	}
+	return s.startWait(ctx, j, m, ack)
+}
+
+// load returns the job of m, if the attempt is still current.
+func (s *Session) load(ctx context.Context, m *wire.Step) (*model.Job, error) {
 	j, err := s.Machine.Job(ctx, m.Job)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	if j.Namespace != s.namespace || j.Fence != m.Fence || !j.State.Active() {
-		return nil, nil, job.ErrStaleFence
+	if j.Namespace != s.namespace || j.Fence != m.Fence || !j.State.Active() || s.predatesRestore(m) {
+		return nil, job.ErrStaleFence
 	}
-	step, err := s.Machine.Query().JobStep(ctx, j, m.Name)
-	return j, step, err
+	return j, nil
+}
+
+// loadWhen is like load, but waits until the job is ready. The leader can report an outcome to the agent
+// before this node has applied it.
+func (s *Session) loadWhen(ctx context.Context, m *wire.Step, isReady func(*model.Job) bool) (*model.Job, error) {
+	for {
+		applied, _ := s.Machine.AppliedPosition()
+		j, err := s.load(ctx, m)
+		if err != nil || isReady(j) {
+			return j, err
+		}
+		if err := s.Machine.WaitApplied(ctx, applied+1); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // predatesRestore reports whether the attempt may have seen steps that the cluster no longer has. It then
@@ -100,51 +139,36 @@ func (s *Session) predatesRestore(m *wire.Step) bool {
 	return uint64(m.Fence) < s.Machine.Settings().EffectiveSettings().RestoreIndex
 }
 
-// startChildren proposes the page in m if it is the next one, and reports the state of the step.
-func (s *Session) startChildren(ctx context.Context, m *wire.Step, ack *wire.StepAck) error {
-	if s.predatesRestore(m) {
-		ack.Pending, ack.Created = true, m.Children.Offset
-		return nil
+// reportOutcome puts the outcome of the step into ack, if the step has one.
+func (s *Session) reportOutcome(ctx context.Context, j *model.Job, ack *wire.StepAck) error {
+	step, err := s.Machine.Query().JobStep(ctx, j, ack.Name)
+	if step != nil && step.Number > 0 {
+		ack.Outcome = new(wire.CompletedStepOf(step))
 	}
-	j, err := s.report(ctx, m, ack)
-	addsChildren := len(m.Children.Jobs) > 0 && m.Children.Offset == ack.Created || m.Children.Count == 0
-	if err != nil || !ack.Pending || !addsChildren {
-		return err
-	}
-	if err := s.propose(ctx, j, m); err != nil {
-		return err
-	}
-	_, err = s.report(ctx, m, ack)
 	return err
 }
 
-// report describes the stored state of a child step in ack.
-func (s *Session) report(ctx context.Context, m *wire.Step, ack *wire.StepAck) (*model.Job, error) {
-	j, step, err := s.load(ctx, m)
-	ack.Pending = true
-	if err != nil || step == nil {
-		return j, err
+// continueJob admits the new payload like an edit. Unlike an edit, it may differ in the fields from which
+// the job's keys were computed, because the job keeps those keys.
+func (s *Session) continueJob(ctx context.Context, j *model.Job, m *wire.Step) error {
+	next := model.Continuation{Payload: m.Continue.Payload, PayloadBytes: m.Continue.PayloadBytes}
+	if next.SetsPayload() {
+		keyless := *j
+		keyless.MutableSpec().Unique = nil
+		keyless.KeyExpressions = nil
+		edit := s.Admitter.NewEditAdmitter(&job.JobChange{Payload: next.Payload, PayloadBytes: next.PayloadBytes})
+		if err := submission.AdmitEdit(edit, &keyless); err != nil {
+			return err
+		}
 	}
-	if err := model.CheckChildStep(step, m.Children.Kind, m.Children.Count, m.Children.Digest); err != nil {
-		return nil, err
-	}
-	ack.ReportChildStep(step)
-	return j, nil
+	return s.commitAs(ctx, access.Resolve(s.Machine, s.identity), &command.ContinueJob{Job: m.Job, Fence: m.Fence, Next: next})
 }
 
-func (s *Session) propose(ctx context.Context, parent *model.Job, m *wire.Step) error {
-	by, page := access.Resolve(s.Machine, s.identity), m.Children
-	children, err := s.admitPage(ctx, by, parent, page)
-	if err != nil {
-		return err
-	}
+// commitAs commits a command that needs the permissions of the agent's identity.
+func (s *Session) commitAs(ctx context.Context, by access.Principal, c command.Command) error {
 	item := command.Item{
-		Namespace: s.namespace, Actor: s.identity,
+		Namespace: s.namespace, Actor: s.identity, Command: c,
 		Audit: &model.AuditEntry{Identity: s.client.Identity, TokenID: s.client.TokenID, Address: s.client.Address},
-		Command: &command.StartChildren{
-			Job: m.Job, Fence: m.Fence, Name: m.Name, StepKind: page.Kind, Count: page.Count, Digest: page.Digest,
-			Timeout: job.Duration(page.TimeoutMillis), Handled: m.Handled, Offset: page.Offset, Children: children,
-		},
 	}
 	if s.tokenID != "" {
 		item.Credential = access.Credential(s.tokenID, by)
@@ -152,55 +176,19 @@ func (s *Session) propose(ctx context.Context, parent *model.Job, m *wire.Step) 
 	if err := s.CheckRelatedJobsSize(item); err != nil {
 		return err
 	}
+	return s.commitItem(ctx, item)
+}
+
+// commit commits a command that any holder of the attempt may send.
+func (s *Session) commit(ctx context.Context, c command.Command) error {
+	return s.commitItem(ctx, command.Item{Namespace: s.namespace, Command: c})
+}
+
+// commitItem returns when this node has applied the item.
+func (s *Session) commitItem(ctx context.Context, item command.Item) error {
 	results, err := s.Node.Propose(ctx, item)
 	if err != nil {
 		return err
 	}
 	return cmp.Or(results[0].Error(), s.Machine.WaitApplied(ctx, results[0].Index))
-}
-
-// read returns a page of the job's steps, or of the outcomes of a map.
-func (s *Session) read(ctx context.Context, m *wire.Step, ack *wire.StepAck) error {
-	ack.Page = &wire.StepPage{Offset: m.Read.Offset}
-	for !s.predatesRestore(m) {
-		applied, _ := s.Machine.AppliedPosition()
-		j, step, err := s.load(ctx, m)
-		if err != nil {
-			return err
-		}
-		if m.Name == "" || step != nil && step.At != 0 {
-			return s.fillPage(ctx, j, step, ack.Page)
-		}
-		// The leader has reported the end of the map before this node applied it.
-		if err := s.Machine.WaitApplied(ctx, applied+1); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// fillPage reads the children of a finished step, or the job's steps if step is nil.
-func (s *Session) fillPage(ctx context.Context, j *model.Job, step *job.Step, page *wire.StepPage) error {
-	select {
-	case s.readers <- struct{}{}:
-		defer func() { <-s.readers }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	if step == nil {
-		steps, err := s.Machine.Query().JobSteps(ctx, j, page.Offset, maxPageEntries)
-		for i := range steps {
-			page.Outcomes = append(page.Outcomes, wire.CompletedStepOf(&steps[i]))
-		}
-		return err
-	}
-	if step.Kind != job.StepMap || step.Children.Completed+step.Children.Failed < step.Children.Count {
-		return job.Errorf(job.Invalid, "invalid_step", "step %q is not a map whose children have all finished", step.Name)
-	}
-	limit := min(maxPageEntries, max(0, step.Children.Count-page.Offset))
-	children, err := s.Machine.Query().JobChildren(ctx, j.ID, step.Name, page.Offset, limit)
-	for _, c := range children {
-		page.Outcomes = append(page.Outcomes, wire.CompletedStep{Child: c.ID, Index: c.Index, Result: c.Result, Binary: c.Binary, Error: wire.FailureOf(c.Error)})
-	}
-	return err
 }

@@ -1,0 +1,125 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// A job whose handler has asked to clean up passes through three phases after it is cancelled:
+//
+//  1. Requested (Cleanup.Until is set). The handler finishes its running steps and starts no others.
+//  2. Delivered (Cleanup.Step is set). Every step that the handler was blocked on has failed with
+//     job.JobCancelledKind. That is part of the history, so each replay is cancelled at the same place.
+//     Later steps run normally.
+//  3. Finished. The handler has returned, or the cancellation was forced by an operator or the deadline.
+
+func (a *durableStepApplier) allowCleanup(c *command.AllowCleanup) *job.Error {
+	old, err := a.jobs.requireAttempt(c.Job, c.Fence)
+	if err != nil {
+		return err
+	}
+	j := new(*old).EditSteps()
+	editCleanup(j).Timeout = c.Timeout
+	a.jobs.put(old, j)
+	return nil
+}
+
+// editCleanup replaces j.Steps.Cleanup with a copy, and returns the copy.
+func editCleanup(j *model.Job) *job.Cleanup {
+	j.Steps.Cleanup = copyOrZero(j.Steps.Cleanup)
+	return j.Steps.Cleanup
+}
+
+// wantsCleanup reports whether a cancellation that is not forced goes to j's handler.
+func wantsCleanup(j *model.Job) bool {
+	return j.Steps != nil && j.Steps.Cleanup != nil && !j.State.Terminal() && !j.CancelRequested
+}
+
+func (a *durableStepApplier) restartCleanupDeadline(j *model.Job) {
+	cleanup := editCleanup(j)
+	cleanup.Until = a.leaderClock.Add(cleanup.Timeout)
+}
+
+// requestCleanup begins the cancellation of j, and wakes it if necessary.
+func (a *durableStepApplier) requestCleanup(j *model.Job) {
+	a.restartCleanupDeadline(j)
+	if j.Steps.Suspended && j.Ledger.CaughtUp {
+		a.deliverCancellation(j, model.AwaitedSteps(j.Steps)) // stop the children even if no agent is free
+	}
+	if j.State == job.Scheduled {
+		j.State = job.Pending
+		j.ReadyAt = a.now
+	}
+}
+
+// deliverCancellation fails the named steps, which need not be stored, and all other unfinished steps.
+func (a *durableStepApplier) deliverCancellation(j *model.Job, names []string) {
+	cause := &job.Failure{Kind: job.JobCancelledKind, Message: cmp.Or(j.CancelReason, "the job was cancelled")}
+	seen := j.Steps.FinishedCount()
+	names = slices.Clone(names)
+	for _, step := range model.UnfinishedSteps(j.Steps) {
+		names = append(names, step.Name)
+	}
+	for _, name := range names {
+		if a.history.finished(j, name) != nil {
+			continue
+		}
+		if !a.interrupt(j, name, cause) {
+			a.history.append(j, job.Step{Name: name, Kind: job.StepFunction, After: seen, Epoch: j.Ledger.Epoch, Error: cause, StartedAt: a.now, At: a.now})
+		}
+		if j.CancellationUndelivered() {
+			editCleanup(j).Step = name
+			a.restartCleanupDeadline(j)
+		}
+	}
+}
+
+// forceCancellation makes the children of j skip their cleanup, including those that have already begun it.
+func (a *durableStepApplier) forceCancellation(j *model.Job) {
+	j.Ledger.ForceCancel = true
+	if !j.CleaningUp() || j.CancellationUndelivered() {
+		return
+	}
+	for step := range model.StepsBackward(j, a.history.finished) {
+		if step.Children != nil && model.DeliveredCancellation(step) {
+			a.history.cancelChildren(j, model.Cancellation{Step: step.Name, End: step.Children.Created, Reason: j.CancelReason, Force: true})
+		}
+		if step.Name == j.Steps.Cleanup.Step {
+			return
+		}
+	}
+}
+
+// cleanupTimeout returns the error of a job whose cleanup is overdue, or nil.
+func (a *durableStepApplier) cleanupTimeout(j *model.Job) *job.Failure {
+	if !j.CleaningUp() || j.Steps.CleanupDeadline() > a.leaderClock {
+		return nil
+	}
+	return &job.Failure{Kind: job.CleanupTimeoutKind, Message: fmt.Sprintf("the handler did not finish its cleanup within %s", j.Steps.Cleanup.Timeout)}
+}
+
+// cleanupResult returns the error with which c ends the cleanup of j, or nil if c is an ordinary outcome. If
+// the cleanup itself fails, the job fails like any other, so that an operator is alerted.
+func (a *durableStepApplier) cleanupResult(j *model.Job, c *command.FinishAttempt) *job.Failure {
+	if !j.CleaningUp() {
+		return nil
+	}
+	if j.CancelRequested && c.Outcome != job.OutcomeCompleted {
+		return a.cleanupTimeout(j)
+	}
+	cancellation := a.history.finished(j, j.Steps.Cleanup.Step)
+	if cancellation == nil {
+		return nil
+	}
+	cause := a.history.finished(j, copyOrZero(c.Error).Step)
+	isRethrown := cause != nil && model.DeliveredCancellation(cause) && c.Error.Kind != job.DivergedKind
+	if isRethrown || c.Outcome == job.OutcomeCompleted || j.Ledger.Next != nil {
+		return &job.Failure{Kind: job.JobCancelledKind, Message: cancellation.Error.Message, Step: cancellation.Name}
+	}
+	return nil
+}

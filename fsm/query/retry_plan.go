@@ -1,0 +1,53 @@
+package query
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/retryplan"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// RetryPlan returns what a retry of the finished job j would do now. It returns the errors of retryplan.Build.
+func (rd *Reader) RetryPlan(ctx context.Context, j *model.Job, o retryplan.Options) (*retryplan.Plan, error) {
+	var rejection error
+	plan, err := readLocked(rd, func() (plan *retryplan.Plan, _ error) {
+		src := &rowSource{ctx: ctx, tables: rd.live.Tables}
+		plan, rejection = retryplan.Build(src, j, o)
+		return plan, src.err
+	})
+	return plan, cmp.Or(err, rejection)
+}
+
+// rowSource implements retryplan.Source, and keeps the first read error. SwapMu must be held.
+type rowSource struct {
+	ctx    context.Context //nolint:containedctx // the value lives for one call
+	tables *tables.Set
+	err    error
+}
+
+func (s *rowSource) Job(id job.ID) *model.Job {
+	row, err := s.tables.Jobs.Get(s.ctx, id)
+	s.err = cmp.Or(s.err, err)
+	return row
+}
+
+func (s *rowSource) Run(id job.ID) *model.Run {
+	row, err := s.tables.Runs.Get(s.ctx, id)
+	s.err = cmp.Or(s.err, err)
+	return row
+}
+
+func (s *rowSource) Step(j *model.Job, name string) *job.Step {
+	row, err := s.tables.FinishedStep(s.ctx, j, name)
+	s.err = cmp.Or(s.err, err)
+	return row
+}
+
+func (s *rowSource) Child(parent job.ID, step string, index int) *job.Child {
+	row, err := s.tables.JobChildren.Get(s.ctx, tables.StepKey{Job: parent, Step: step, Index: index})
+	s.err = cmp.Or(s.err, err)
+	return row
+}

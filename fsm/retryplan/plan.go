@@ -1,0 +1,87 @@
+// Package retryplan determines what a manual retry does to the durable steps of a finished job. The state
+// machine carries out the plan, and the API shows it in advance.
+//
+// A retry may remove an outcome only together with every step that could depend on it. Each step records
+// how much of the history its handler had received when it began (job.Step.After). A step whose After is
+// at least the number of a failure counts as a reaction to that failure.
+//
+// Plans are part of applying a command, so they must be a pure function of the stored rows.
+//
+//   - plan.go: plans for a tree of jobs
+//   - steps.go: the fate of each step of one job
+//   - refusal.go: retries that cannot help
+package retryplan
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// Source reads stored rows. Each method returns nil if the row does not exist. The Source is responsible
+// for read errors, which invalidate the plan.
+type Source interface {
+	Job(id job.ID) *model.Job
+	Run(id job.ID) *model.Run
+	Step(j *model.Job, name string) *job.Step
+	Child(parent job.ID, step string, index int) *job.Child
+}
+
+// Options selects the kind of retry. The zero value is a plain retry, which repeats no completed work.
+type Options struct {
+	// From names a step that runs again, with all steps that began after it had ended.
+	From string
+	// UseRecorded keeps the recorded input of existing steps, even if the handler now passes other input.
+	UseRecorded bool
+}
+
+// Plan describes a retry.
+type Plan struct {
+	// Jobs holds the requested job, followed by its ancestors. Only the last one is retried directly. Its
+	// handler resumes the others when it reaches their steps.
+	Jobs []*JobPlan
+}
+
+// Build plans a retry of the finished job j. The error is a *Refusal or a *job.Error.
+func Build(src Source, j *model.Job, o Options) (*Plan, error) {
+	if o.From != "" && src.Step(j, o.From) == nil && !isUnfinished(j, o.From) {
+		return nil, job.Errorf(job.Invalid, "unknown_step", "job %d has no step named %q", j.ID, o.From).
+			WithHint("`orrery job show %d` lists its steps", j.ID)
+	}
+	first := planJob(src, j, o, true)
+	plan := &Plan{Jobs: []*JobPlan{first}}
+	for child := j; child.Parent != nil; {
+		parent := src.Job(child.Parent.Job)
+		if !canResume(src, parent, child) {
+			return nil, job.Errorf(job.Conflict, "job_owned_by_parent", "job %d cannot be retried because its parent, job %d, has not failed or no longer needs it", child.ID, child.Parent.Job).
+				WithHint("submit a new job")
+		}
+		plan.Jobs = append(plan.Jobs, planJob(src, parent, Options{From: child.Parent.Step}, false))
+		child = parent
+	}
+	c := checker{src: src, budget: maxCheckedChildren}
+	if refusal := c.check(first); refusal != nil {
+		return nil, refusal
+	}
+	return plan, nil
+}
+
+// Resume plans a plain retry of one job, without checking whether it can help.
+func Resume(src Source, j *model.Job) *JobPlan { return planJob(src, j, Options{}, false) }
+
+func isUnfinished(j *model.Job, step string) bool {
+	_, isWait := model.FindWait(j.Steps, step)
+	return isWait || j.Steps.ChildStep(step) != nil
+}
+
+// canResume reports whether a retry of parent, which may be nil, could use a new outcome of child.
+func canResume(src Source, parent, child *model.Job) bool {
+	if parent == nil || !parent.State.Terminal() || parent.State == job.Completed {
+		return false
+	}
+	ref := child.Parent
+	if record := src.Child(ref.Job, ref.Step, ref.Index); record == nil || record.ID != child.ID {
+		return false
+	}
+	step := src.Step(parent, ref.Step)
+	return step != nil && step.Error != nil || isUnfinished(parent, ref.Step)
+}

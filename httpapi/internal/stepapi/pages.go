@@ -1,0 +1,54 @@
+package stepapi
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// read returns a page of the job's steps, or of the outcomes of a map.
+func (s *Session) read(ctx context.Context, m *wire.Step, ack *wire.StepAck) error {
+	ack.Page = &wire.StepPage{Offset: m.Read.Offset}
+	var step *job.Step
+	var readErr error
+	j, err := s.loadWhen(ctx, m, func(j *model.Job) bool {
+		if m.Name == "" {
+			return j.Steps.FinishedCount() > m.Read.Offset
+		}
+		step, readErr = s.Machine.Query().JobStep(ctx, j, m.Name)
+		return readErr != nil || step != nil && step.Number > 0
+	})
+	if err := cmp.Or(err, readErr); err != nil {
+		return err
+	}
+	return s.fillPage(ctx, j, step, ack.Page)
+}
+
+// fillPage reads the children of a finished step, or the job's steps if step is nil.
+func (s *Session) fillPage(ctx context.Context, j *model.Job, step *job.Step, page *wire.StepPage) error {
+	select {
+	case s.readers <- struct{}{}:
+		defer func() { <-s.readers }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if step == nil {
+		steps, err := s.Machine.Query().JobSteps(ctx, j, page.Offset, maxPageEntries)
+		for i := range steps {
+			page.Outcomes = append(page.Outcomes, wire.CompletedStepOf(&steps[i]))
+		}
+		return err
+	}
+	if step.Kind != job.StepMap || step.Children.Completed+step.Children.Failed < step.Children.Count {
+		return job.Errorf(job.Invalid, "invalid_step", "step %q is not a map whose children have all finished", step.Name)
+	}
+	limit := min(maxPageEntries, max(0, step.Children.Count-page.Offset))
+	children, err := s.Machine.Query().JobChildren(ctx, j.ID, step.Name, page.Offset, limit)
+	for _, c := range children {
+		page.Outcomes = append(page.Outcomes, wire.CompletedStep{Child: c.ID, Index: c.Index, Result: c.Result, Binary: c.Binary, Error: wire.FailureOf(c.Error)})
+	}
+	return err
+}
