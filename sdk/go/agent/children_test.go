@@ -54,8 +54,12 @@ func TestChildSteps(t *testing.T) {
 		},
 		"completed [6,1,24]": func(ctx context.Context) (any, error) { return agent.Map(ctx, "s", numbers(3, 0, 4)) },
 		"completed []":       func(ctx context.Context) (any, error) { return agent.Map(ctx, "s", numbers()) },
-		"completed 120":      func(ctx context.Context) (any, error) { return agent.Race(ctx, "s", numbers(-1, -2, 5)) },
-		"completed 2":        func(ctx context.Context) (any, error) { return agent.Detach(ctx, "s", factorial.With(-1)) },
+		"completed 120": func(ctx context.Context) (any, error) {
+			var n int
+			_, err := agent.Race(ctx, "s", agent.Branches{"a": factorial.With(-1).Into(&n), "b": factorial.With(-2).Into(nil), "c": factorial.With(5).Into(&n)})
+			return n, err
+		},
+		"completed 2": func(ctx context.Context) (any, error) { return agent.Detach(ctx, "s", factorial.With(-1)) },
 		"completed true": func(ctx context.Context) (any, error) { // several pages, by count and by size
 			inputs := append(slices.Repeat([][]byte{{255}}, 501), make([]byte, job.MaxPayloadBytes), make([]byte, job.MaxPayloadBytes))
 			results, err := agent.Map(ctx, "s", echoBytes.Each(inputs))
@@ -72,7 +76,7 @@ func TestChildSteps(t *testing.T) {
 			return agent.MapSettled(ctx, "s", numbers(0, -2), agent.StepTimeout(time.Hour))
 		},
 		"snoozed":                   func(ctx context.Context) (any, error) { return agent.Map(ctx, "s", numbers(0, -2)) },
-		"has no children":           func(ctx context.Context) (any, error) { return agent.Race(ctx, "s", numbers()) },
+		"has no branches":           func(ctx context.Context) (any, error) { return agent.Race(ctx, "s", nil) },
 		"child 0 cannot be encoded": func(ctx context.Context) (any, error) { return agent.Invoke(ctx, "s", describe.With("\xff")) },
 		"child 0 is too large": func(ctx context.Context) (any, error) {
 			return agent.Invoke(ctx, "s", echoBytes.With(make([]byte, 2<<20)))
@@ -97,7 +101,7 @@ func TestChildSteps(t *testing.T) {
 	}
 }
 
-func TestChildErrorCancelsSiblingsWithoutRecording(t *testing.T) {
+func TestChildErrorCancelsSiblings(t *testing.T) {
 	t.Parallel()
 	runSteps(t, agenttest.Job{Children: registerChildren}, func(ctx context.Context) error {
 		var g sync.WaitGroup
@@ -105,7 +109,7 @@ func TestChildErrorCancelsSiblingsWithoutRecording(t *testing.T) {
 		g.Go(func() { _, err := agent.Invoke(group, "fails", factorial.With(-1)); cancel(err) })
 		g.Go(func() { _, err := agent.Invoke(group, "waits", factorial.With(-2)); cancel(err) })
 		g.Go(func() {
-			_, err := agent.TryStep(group, "runs", func(ctx context.Context) (int, error) { <-ctx.Done(); return 0, ctx.Err() })
+			_, err := agent.Step(group, "runs", func(ctx context.Context) (int, error) { <-ctx.Done(); return 0, ctx.Err() })
 			cancel(err)
 		})
 		g.Wait()
@@ -115,8 +119,8 @@ func TestChildErrorCancelsSiblingsWithoutRecording(t *testing.T) {
 		_, _ = agent.Invoke(group, "too late", factorial.With(0))
 		return constantStep(ctx, "refund", 1)
 	}, func(t *testing.T, o agenttest.Outcome) {
-		if o.State != "completed" || !slices.Equal(o.Steps, []string{"fails", "refund"}) || len(o.Children) != 2 {
-			t.Errorf("got %+v, %+v; want two children, the failure and the refund", o, o.Failure)
+		if o.State != "completed" || !slices.Equal(slices.Sorted(slices.Values(o.Steps)), []string{"fails", "refund", "runs", "too late", "waits"}) || len(o.Children) != 2 {
+			t.Errorf("got %+v, %+v; want two children, the failure, the cancellations and the refund", o, o.Failure)
 		}
 	})
 }
@@ -125,7 +129,7 @@ func TestChildStopsWithTheTestedJob(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		o := agenttest.Run(t, func(ctx context.Context, j *agent.Job[any]) (any, error) {
+		at := agenttest.Start(t, func(ctx context.Context, j *agent.Job[any]) (any, error) {
 			j.Logf("job %d", j.ID)
 			if j.Parent == 0 {
 				return agent.Invoke(ctx, "s", agent.Task[any, any]{Type: j.Type}.With(nil))
@@ -133,9 +137,11 @@ func TestChildStopsWithTheTestedJob(t *testing.T) {
 			j.Logf("waiting")
 			<-ctx.Done()
 			return nil, ctx.Err()
-		}, agenttest.Job{Timeout: 3 * time.Second})
-		if o.State != "timed_out" || len(o.Logs) != 1 || time.Since(start) > 4*time.Second {
-			t.Errorf("got %+v after %s, want a prompt timeout with only the parent's log", o, time.Since(start))
+		}, agenttest.Job{})
+		time.Sleep(3 * time.Second)
+		at.Cancel("")
+		if o := at.Wait(); o.State != "cancelled" || len(o.Logs) != 1 || time.Since(start) > 4*time.Second {
+			t.Errorf("got %+v after %s, want a prompt cancellation with only the parent's log", o, time.Since(start))
 		}
 	})
 }

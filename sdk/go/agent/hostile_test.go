@@ -35,7 +35,7 @@ func TestHostileStep(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := startAgent(t, Config{}, func(a *Agent) {
 					Handle(a, "t", func(ctx context.Context, _ *Job[job.JSON]) (any, error) {
-						return TryStep(ctx, "s", func(context.Context) (any, error) { return f() })
+						return Step(ctx, "s", func(context.Context) (any, error) { return f() })
 					})
 				}).acceptAndWelcome()
 				c.send(dispatchMessage(1, 10, "t"))

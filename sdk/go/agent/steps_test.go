@@ -16,7 +16,7 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent/agenttest"
 )
 
-// runSteps runs one attempt of a handler in virtual time, and passes its outcome to check.
+// runSteps runs a handler in virtual time, and passes its outcome to check.
 func runSteps(t *testing.T, j agenttest.Job, handler func(context.Context) error, check func(*testing.T, agenttest.Outcome)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -49,7 +49,10 @@ func TestStepMistakeFailsJobEvenIfIgnored(t *testing.T) {
 		},
 		`"nap" is nested`:   nested(func(ctx context.Context) error { return agent.Sleep(ctx, "nap", time.Hour) }),
 		`"inner" is nested`: nested(func(ctx context.Context) error { return constantStep(ctx, "inner", 1) }),
-		"1 to 200 bytes":    func(ctx context.Context) error { return agent.Sleep(ctx, "", time.Hour) },
+		`"captured" is nested`: func(ctx context.Context) error {
+			return nested(func(context.Context) error { return constantStep(ctx, "captured", 1) })(ctx)
+		},
+		"1 to 200 bytes": func(ctx context.Context) error { return agent.Sleep(ctx, "", time.Hour) },
 		"signal name": func(ctx context.Context) error {
 			_, err := agent.WaitFor(ctx, "w", "")
 			return err
@@ -120,48 +123,16 @@ func TestSequentialHandlerIsSuspendedPromptly(t *testing.T) {
 	})
 }
 
-func TestNoFallbackAfterUnrecordedFailure(t *testing.T) {
-	t.Parallel()
-	runSteps(t, agenttest.Job{}, func(ctx context.Context) error {
-		limited, cancel := context.WithCancel(ctx)
-		time.AfterFunc(time.Second, cancel)
-		_, _ = agent.TryStep(limited, "card", func(ctx context.Context) (int, error) { <-ctx.Done(); return 0, ctx.Err() })
-		return constantStep(ctx, "invoice", 1)
-	}, func(t *testing.T, o agenttest.Outcome) {
-		if o.Failure == nil || o.Failure.Permanent || !strings.Contains(o.Failure.Message, "before its outcome was recorded") || len(o.Steps) > 0 {
-			t.Errorf("got failure %+v and steps %q, want a retryable failure without steps", o.Failure, o.Steps)
-		}
-	})
-}
-
-func TestTryStepRecordsItsDeadline(t *testing.T) {
+func TestStepRecordsItsDeadline(t *testing.T) {
 	t.Parallel()
 	runSteps(t, agenttest.Job{}, func(ctx context.Context) error {
 		limited, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		_, _ = agent.TryStep(limited, "flight", func(ctx context.Context) (int, error) { <-ctx.Done(); return 0, ctx.Err() })
+		_, _ = agent.Step(limited, "flight", func(ctx context.Context) (int, error) { <-ctx.Done(); return 0, ctx.Err() })
 		return constantStep(ctx, "refund", 1)
 	}, func(t *testing.T, o agenttest.Outcome) {
 		if o.State != "completed" || !slices.Equal(o.Steps, []string{"flight", "refund"}) {
 			t.Errorf("got failure %+v and steps %q, want both steps recorded", o.Failure, o.Steps)
-		}
-	})
-}
-
-func TestFailureOutranksSuspensionOfAnotherGoroutine(t *testing.T) {
-	t.Parallel()
-	runSteps(t, agenttest.Job{}, func(ctx context.Context) error {
-		var wg sync.WaitGroup
-		var errs [2]error
-		wg.Go(func() { _, errs[0] = agent.WaitFor(ctx, "approval", "ok") })
-		wg.Go(func() {
-			_, errs[1] = agent.Step(ctx, "ask", func(context.Context) (int, error) { return 0, errors.New("mail is down") })
-		})
-		wg.Wait()
-		return errors.Join(errs[:]...)
-	}, func(t *testing.T, o agenttest.Outcome) {
-		if o.State != "failed" || !strings.Contains(o.Failure.Message, "mail is down") {
-			t.Errorf("got state %s and failure %+v, want the step's failure", o.State, o.Failure)
 		}
 	})
 }
@@ -182,10 +153,10 @@ func TestJobIsSuspendedBeforeItsTimeout(t *testing.T) {
 func TestReturnedStepErrorIsPermanent(t *testing.T) {
 	t.Parallel()
 	runSteps(t, agenttest.Job{}, func(ctx context.Context) error {
-		_, err := agent.TryStep(ctx, "card", func(context.Context) (int, error) { return 0, &agent.Error{Kind: "declined", HTTPStatus: 402} })
+		_, err := agent.Step(ctx, "card", func(context.Context) (int, error) { return 0, &agent.Error{Kind: "declined", HTTPStatus: 402} })
 		return err
 	}, func(t *testing.T, o agenttest.Outcome) {
-		if f := o.Failure; f == nil || !f.Permanent || f.Kind != "declined" || f.HTTPStatus != 402 {
+		if f := o.Failure; f == nil || !f.Permanent || f.Kind != "declined" || f.HTTPStatus != 402 || f.Step != "card" {
 			t.Errorf("got failure %+v, want the step's failure as a permanent one", f)
 		}
 	})
@@ -200,7 +171,7 @@ func TestNullSignalIsNotATimeout(t *testing.T) {
 		_, err := agent.WaitForTimeout(ctx, "second", "ok", -time.Hour)
 		return err
 	}, func(t *testing.T, o agenttest.Outcome) {
-		if o.Failure == nil || o.Failure.Message != agent.ErrNoSignal.Error() {
+		if o.Failure == nil || o.Failure.Kind != "no_signal" || !o.Failure.Permanent || o.Failure.Step != "second" {
 			t.Errorf("got failure %+v, want ErrNoSignal", o.Failure)
 		}
 	})

@@ -38,16 +38,22 @@ type Job struct {
 	// LastCheckpoint is the checkpoint saved by an earlier attempt.
 	LastCheckpoint []byte
 	// Signals holds the payloads of the signals that the job has received, by signal name and oldest
-	// first. Payloads are encoded with encoding/json. In a test, sleeps end immediately. A wait that
-	// finds no signal times out immediately. If it has no timeout, it suspends the job, and
-	// Outcome.State is "snoozed".
+	// first. Payloads are encoded with encoding/json. Wrap a payload in [After] to deliver it later. If
+	// nothing can end the job's waits, Outcome.State is "snoozed".
 	Signals map[string][]any
+	// CancelAfter cancels the job when it has run for this much virtual time. Zero means never.
+	CancelAfter time.Duration
+	// Continuations is how many times the job may continue as new. The next time, the test ends, and
+	// Outcome.State is "continued".
+	Continuations int
+	// Retry is the job's retry policy. Together with MaxAttempts, it is the default for the job's steps.
+	Retry job.Retry
 	// Children registers real or fake handlers for the job's descendants. To fake a workflow, register a
 	// handler under its name. Descendants share Signals and Secrets with the job.
 	//
-	// The children of a step run in input order, with one attempt each, so the first that succeeds wins a
-	// race. Detached children do not run. If a child snoozes or is suspended, its step times out, or
-	// suspends the parent if it has no timeout.
+	// Children run one at a time, in input order, until they finish or are suspended. Their steps are retried,
+	// but their handlers are not. A child that snoozes never finishes, and a cancelled child does not clean up.
+	// Detached children do not run.
 	Children func(*agent.Agent)
 	// Attempt defaults to 1, and MaxAttempts defaults to 5.
 	Attempt, MaxAttempts int
@@ -83,7 +89,7 @@ type Job struct {
 
 // Outcome holds the data that a cluster would record for the attempt.
 type Outcome struct {
-	// State is "completed", "failed", "timed_out", "cancelled" or "snoozed".
+	// State is "completed", "failed", "timed_out", "cancelled", "snoozed" or "continued".
 	//
 	// State is empty if the agent reported no result. This happens when the agent loses the attempt
 	// or is stopped. A cluster would count such an attempt as lost.
@@ -105,6 +111,12 @@ type Outcome struct {
 	Progress []job.Progress
 	// Steps lists the names of the durable steps, sleeps and waits that ended, in order.
 	Steps []string
+	// Replays is how many times the handler was called again after its first call.
+	Replays int
+	// Elapsed is the virtual time that the job spent in sleeps, waits and backoffs.
+	Elapsed time.Duration
+	// NextPayload is the JSON payload with which the job continues if State is "continued".
+	NextPayload job.JSON
 	// Children lists the jobs and runs that the handler started, including detached ones, in order.
 	Children []Child
 	// Checkpoint is the last checkpoint that the handler saved.
@@ -135,6 +147,8 @@ type Failure struct {
 	// [agent.Error], or the agent assigns one of these values: "error", "panic", "timeout",
 	// "cancelled", "snoozed", "bad_payload", "bad_result" or "result_too_large".
 	Kind, Message string
+	// Step is the durable step that caused the failure, if any.
+	Step string
 	// Stack is the stack trace if the handler panicked.
 	Stack    string
 	ExitCode *int
@@ -176,8 +190,8 @@ func Result[R any](o Outcome) (R, error) {
 	return r, nil
 }
 
-// Run executes one attempt of j with the handler fn, waits for it to finish and returns its
-// outcome.
+// Run executes j with the handler fn and returns its outcome. It replays the handler after each
+// suspension, but does not retry a handler that fails.
 func Run[In, Out any](t testing.TB, fn func(context.Context, *agent.Job[In]) (Out, error), j Job) Outcome {
 	t.Helper()
 	return Start(t, fn, j).Wait()
@@ -189,9 +203,9 @@ type Attempt struct {
 	t     testing.TB
 	agent *agent.Agent
 	node  *fakeNode
-	// handlerStarted is closed when the handler is called, and handlerReturned when it returns.
-	handlerStarted, handlerReturned chan struct{}
-	startedOnce, returnedOnce       sync.Once
+	// handlerStarted is closed when the handler is first called. handlerSlot is full while it runs.
+	handlerStarted, handlerSlot chan struct{}
+	startedOnce                 sync.Once
 	// requestDrain cancels the context that was passed to Agent.Run. agentDone is closed when
 	// Agent.Run returns.
 	requestDrain context.CancelFunc
@@ -215,21 +229,16 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 	if err != nil {
 		t.Fatalf("agenttest: encode the payload: %v", err)
 	}
-	at := &Attempt{
-		t: t, node: newFakeNode(d, j.IsCall, cmp.Or(j.Lease, 15*time.Second)),
-		handlerStarted: make(chan struct{}), handlerReturned: make(chan struct{}), agentDone: make(chan struct{}),
+	c, err := newCluster(&j, d)
+	if err != nil {
+		t.Fatalf("agenttest: %v", err)
 	}
-	for name, payloads := range j.Signals {
-		for _, payload := range payloads {
-			encoded, err := jsonvalue.Encode(payload)
-			if err != nil {
-				t.Fatalf("agenttest: encode signal %s: %v", name, err)
-			}
-			at.node.steps.signals = append(at.node.steps.signals, job.Signal{Name: name, Payload: encoded})
-		}
+	at := &Attempt{
+		t: t, node: newFakeNode(d, c, j.IsCall, cmp.Or(j.Lease, 15*time.Second)),
+		handlerStarted: make(chan struct{}), handlerSlot: make(chan struct{}, 1), agentDone: make(chan struct{}),
 	}
 	cfg.Addrs = []string{"http://agenttest"}
-	cfg.Slots = 10_000 // parents keep their slots
+	cfg.Slots = 10_000 // a parent with a running step keeps its slot
 	cfg.ID = cmp.Or(cfg.ID, "agenttest")
 	cfg.HTTP = &http.Client{Transport: at.node}
 	if cfg.Log == nil {
@@ -260,24 +269,20 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 	return at
 }
 
-// trackHandler is the outermost middleware. It signals when the handler starts and returns, and
-// then cancels the descendants.
+// trackHandler is the outermost middleware. It observes the handler of the job under test.
 func (at *Attempt) trackHandler(next agent.HandlerFunc) agent.HandlerFunc {
 	return func(ctx context.Context, j *agent.RawJob) (any, error) {
 		if j.ID > at.node.jobDispatch.Job {
-			ctx, cancel := context.WithCancelCause(ctx)
-			defer cancel(nil)
-			go func() {
-				select {
-				case <-at.handlerReturned:
-					cancel(agent.ErrCancelled)
-				case <-ctx.Done():
-				}
-			}()
 			return next(ctx, j)
 		}
+		at.handlerSlot <- struct{}{}
+		defer func() { <-at.handlerSlot }()
 		at.startedOnce.Do(func() { close(at.handlerStarted) })
-		defer at.returnedOnce.Do(func() { close(at.handlerReturned) })
+		context.AfterFunc(ctx, func() {
+			if errors.Is(context.Cause(ctx), agent.ErrLeaseLost) { // also if the handler returned that error
+				at.node.halt()
+			}
+		})
 		return next(ctx, j)
 	}
 }
@@ -286,7 +291,7 @@ func (at *Attempt) trackHandler(next agent.HandlerFunc) agent.HandlerFunc {
 func (at *Attempt) Started() <-chan struct{} { return at.handlerStarted }
 
 // Cancel cancels the job or call, so that the handler's context is cancelled with the cause
-// [agent.ErrCancelled]. The reason may be empty.
+// [agent.ErrCancelled]. After [agent.AllowCleanup], a step returns that error instead. The reason may be empty.
 //
 // Cancel, Drop, LoseLease and Stop all wait for the handler to start first.
 func (at *Attempt) Cancel(reason string) {
@@ -308,6 +313,7 @@ func (at *Attempt) waitForStart() {
 // context is cancelled with the cause [agent.ErrDropped].
 func (at *Attempt) Drop() {
 	at.waitForStart()
+	at.node.halt()
 	at.node.sendCancel("", true)
 }
 
@@ -316,6 +322,7 @@ func (at *Attempt) Drop() {
 // passed since the last heartbeat.
 func (at *Attempt) LoseLease() {
 	at.waitForStart()
+	at.node.halt()
 	at.node.partition()
 }
 
@@ -323,6 +330,7 @@ func (at *Attempt) LoseLease() {
 // [agent.ErrStopped], and the handler has 10 seconds to return.
 func (at *Attempt) Stop() {
 	at.waitForStart()
+	at.node.halt()
 	_ = at.agent.Close()
 }
 
@@ -334,9 +342,15 @@ func (at *Attempt) Stop() {
 func (at *Attempt) Wait() Outcome {
 	at.t.Helper()
 	select {
-	case <-at.handlerReturned:
+	case <-at.node.resultReady:
+	case <-at.node.haltedCh:
 	case <-at.node.jobRejectedCh:
 		at.t.Fatalf("agenttest: the agent rejected the job: %s", at.node.getRejectReason())
+	case <-at.agentDone:
+	}
+	select {
+	case at.handlerSlot <- struct{}{}:
+		<-at.handlerSlot
 	case <-at.agentDone:
 	}
 	if at.node.isCall {

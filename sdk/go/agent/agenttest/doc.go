@@ -15,11 +15,14 @@
 // let its lease expire or stop the agent. Use [StartAgent] to test middleware, several handlers or
 // the handlers of package builtin.
 //
-// Set Job.Children to run a parent with real or fake children. Durable sleeps end immediately.
+// As on a cluster, the job is suspended at every sleep, wait, child step and backoff, and its handler is
+// then replayed from the beginning, up to 1,000 times. A virtual clock skips the time in between. Set
+// Job.Children to run a parent with real or fake children.
 //
 // Set Job.IsCall to invoke the handler as a call. Outcome.Parts then holds the values that it
 // streamed.
 //
 // The package works inside a [testing/synctest] bubble, where timeouts and leases take no real
-// time.
+// time. Outside a bubble, the agent takes 50 ms for each suspension, or up to two seconds if the handler
+// runs steps in several goroutines.
 package agenttest

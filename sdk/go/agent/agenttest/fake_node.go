@@ -31,6 +31,8 @@ type fakeNode struct {
 	connWG    sync.WaitGroup
 	// jobRejectedCh is closed when the agent rejects the job.
 	jobRejectedCh chan struct{}
+	// haltedCh is closed by the halt method.
+	haltedCh chan struct{}
 
 	mu sync.Mutex
 	// currentConn is nil while the agent is disconnected.
@@ -44,14 +46,17 @@ type fakeNode struct {
 	// jobDispatched is set once the job has been sent, and hasResult once its result has arrived.
 	jobDispatched, hasResult bool
 	rejectReason             string
-	lastLogSeq               int64
-	recordedOutcome          Outcome
-	steps                    *stepRunner
+	// lastLogSeq is the number of the last log line of each attempt.
+	lastLogSeq      map[job.Fence]int64
+	recordedOutcome Outcome
+	cluster         *cluster
 }
 
-func newFakeNode(d *wire.Dispatch, isCall bool, lease time.Duration) *fakeNode {
+func newFakeNode(d *wire.Dispatch, c *cluster, isCall bool, lease time.Duration) *fakeNode {
 	n := &fakeNode{jobDispatch: d, isCall: isCall, resultReady: make(chan struct{}), leaseDuration: lease, jobRejectedCh: make(chan struct{}), sessionReadyCh: make(chan struct{})}
-	n.steps = newStepRunner(d)
+	n.cluster = c
+	n.haltedCh = make(chan struct{})
+	n.lastLogSeq = make(map[job.Fence]int64)
 	n.ctx, n.cancelCtx = context.WithCancel(context.Background())
 	return n
 }
@@ -134,9 +139,7 @@ func (n *fakeNode) send(ws *websocket.Conn, msgs ...wire.Message) {
 func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire.Message {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if responses, ok := n.steps.handleMessage(m); ok {
-		return append(replies, responses...)
-	}
+	root := n.jobDispatch.Job
 	switch {
 	case m.Hello != nil:
 		ms := n.leaseDuration.Milliseconds()
@@ -151,15 +154,22 @@ func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire
 	case m.Heartbeat != nil:
 		replies = append(replies, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: m.Heartbeat.Seq}})
 	case m.Log != nil:
-		n.recordLogLines(m.Log.Lines)
-		replies = append(replies, wire.Message{LogAck: &wire.LogAck{Job: m.Log.Job, Fence: m.Log.Fence, AckedThroughSeq: n.lastLogSeq}})
+		if m.Log.Job == root {
+			n.recordLogLines(m.Log.Fence, m.Log.Lines)
+		}
+		replies = append(replies, wire.Message{LogAck: &wire.LogAck{Job: m.Log.Job, Fence: m.Log.Fence, AckedThroughSeq: m.Log.Lines[len(m.Log.Lines)-1].Seq}})
+	case m.Step != nil:
+		n.cluster.handleStep(m.Step)
 	case m.Checkpoint != nil:
-		n.recordedOutcome.Checkpoint = m.Checkpoint.Data
+		n.cluster.jobs[m.Checkpoint.Job].dispatch.Checkpoint = m.Checkpoint.Data
+		if m.Checkpoint.Job == root {
+			n.recordedOutcome.Checkpoint = m.Checkpoint.Data
+		}
 		replies = append(replies, wire.Message{CheckpointAck: &wire.CheckpointAck{Job: m.Checkpoint.Job, Fence: m.Checkpoint.Fence, Seq: m.Checkpoint.Seq}})
-	case m.Progress != nil:
+	case m.Progress != nil && m.Progress.Job == root:
 		n.recordProgress(m.Progress)
 	case m.Result != nil:
-		n.recordResult(m.Result)
+		n.cluster.handleResult(m.Result)
 		replies = append(replies, wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: m.Result.Fence, Accepted: true}})
 	case m.Chunk != nil:
 		n.recordChunk(m.Chunk)
@@ -167,13 +177,24 @@ func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire
 	case m.Reply != nil:
 		r := m.Reply
 		n.recordResult(&wire.Result{Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Error: r.Error})
+	case m.Reject != nil && (m.Reject.Job != root || m.Reject.Fence != n.jobDispatch.Fence):
+		n.cluster.handleReject(m.Reject)
 	case m.Reject != nil:
 		if n.rejectReason == "" {
 			n.rejectReason = m.Reject.Reason
 			close(n.jobRejectedCh)
 		}
 	}
-	return replies
+	return append(replies, n.flushCluster()...)
+}
+
+// flushCluster returns the cluster's messages, and records the job's result once it has one.
+func (n *fakeNode) flushCluster() []wire.Message {
+	messages := n.cluster.flush()
+	if r := n.cluster.root.result; r != nil {
+		n.recordResult(r)
+	}
+	return messages
 }
 
 // dispatchOrCallMessage returns the message that sends the job or call to the agent.
@@ -193,8 +214,8 @@ func (n *fakeNode) recordChunk(c *wire.Chunk) {
 	switch {
 	case c.LogLine != nil:
 		line := *c.LogLine
-		line.Seq = n.lastLogSeq + 1
-		n.recordLogLines([]wire.LogLine{line})
+		line.Seq = n.lastLogSeq[0] + 1
+		n.recordLogLines(0, []wire.LogLine{line})
 	case c.Progress != nil:
 		n.recordProgress(c.Progress)
 	default:
@@ -207,12 +228,12 @@ func (n *fakeNode) recordProgress(p *wire.Progress) {
 }
 
 // recordLogLines records log lines, skipping those that were already received.
-func (n *fakeNode) recordLogLines(lines []wire.LogLine) {
+func (n *fakeNode) recordLogLines(fence job.Fence, lines []wire.LogLine) {
 	for _, l := range lines {
-		if l.Seq <= n.lastLogSeq {
+		if l.Seq <= n.lastLogSeq[fence] {
 			continue
 		}
-		n.lastLogSeq = l.Seq
+		n.lastLogSeq[fence] = l.Seq
 		n.recordedOutcome.Logs = append(n.recordedOutcome.Logs, job.LogLine{
 			Seq: l.Seq, Time: job.Time(l.UnixMillis), Level: l.Level, Text: l.Text, Continued: l.Continued, DroppedLines: l.DroppedLinesBefore, DroppedBytes: l.DroppedBytesBefore,
 		})
@@ -231,7 +252,7 @@ func (n *fakeNode) recordResult(r *wire.Result) {
 	if f := r.Error; f != nil {
 		n.recordedOutcome.Failure = &Failure{
 			Kind: f.Kind, Message: f.Message, Stack: f.Stack, ExitCode: f.ExitCode, HTTPStatus: f.HTTPStatus,
-			Permanent: f.Permanent, RetryAfter: time.Duration(f.RetryAfterMillis) * time.Millisecond,
+			Step: f.Step, Permanent: f.Permanent, RetryAfter: time.Duration(f.RetryAfterMillis) * time.Millisecond,
 		}
 	}
 }
@@ -280,13 +301,31 @@ func (n *fakeNode) sendCancel(reason string, drop bool) {
 	}
 	n.mu.Lock()
 	ws := n.currentConn
+	messages := n.cancelMessages(reason, drop)
 	n.mu.Unlock()
-	switch {
-	case ws == nil:
+	if ws != nil && len(messages) > 0 {
+		n.send(ws, messages...)
+	}
+}
+
+func (n *fakeNode) cancelMessages(reason string, drop bool) []wire.Message {
+	switch d := &n.cluster.root.dispatch; {
 	case n.isCall:
-		n.send(ws, wire.Message{CancelCall: &wire.CancelCall{CallID: 1, Reason: reason}})
-	default:
-		n.send(ws, wire.Message{Cancel: &wire.Cancel{Job: n.jobDispatch.Job, Fence: n.jobDispatch.Fence, Reason: reason, Revoked: drop}})
+		return []wire.Message{{CancelCall: &wire.CancelCall{CallID: 1, Reason: reason}}}
+	case drop:
+		return []wire.Message{{Cancel: &wire.Cancel{Job: d.Job, Fence: d.Fence, Revoked: true}}}
+	}
+	n.cluster.cancel(reason)
+	return n.flushCluster()
+}
+
+// halt makes the current attempt the last one, because the agent may not report its result.
+func (n *fakeNode) halt() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.cluster.isHalted {
+		n.cluster.isHalted = true
+		close(n.haltedCh)
 	}
 }
 
@@ -321,8 +360,16 @@ func (n *fakeNode) getRejectReason() string {
 func (n *fakeNode) outcome() Outcome {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.recordedOutcome.Steps, n.recordedOutcome.Children = n.steps.rootSteps, n.steps.rootChildren
-	return n.recordedOutcome
+	root := n.cluster.root
+	o := n.recordedOutcome
+	o.Steps = root.endedSteps
+	o.Children = root.children
+	o.Replays = root.replays
+	o.Elapsed = n.cluster.now
+	if root.continuation != nil {
+		o.NextPayload = root.continuation.Payload
+	}
+	return o
 }
 
 // close closes all connections and waits for their goroutines to exit.

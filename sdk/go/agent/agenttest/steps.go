@@ -2,205 +2,206 @@ package agenttest
 
 import (
 	"cmp"
-	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// stepRunner plays the cluster's part in the durable steps of a job and its descendants. It runs the
-// children of a step one at a time, and withholds its response meanwhile, so that their parent is not
-// suspended.
-type stepRunner struct {
-	root *wire.Dispatch
-	// signals are the signals that no wait has consumed.
-	signals []job.Signal
-	steps   map[stepKey]*step
-	// running holds the step of each running child.
-	running map[job.ID]*step
-	lastID  job.ID
-	// rootSteps and rootChildren become Outcome.Steps and Outcome.Children.
-	rootSteps    []string
-	rootChildren []Child
-}
+// stallTime is longer than an agent takes to suspend an idle handler. If an attempt has waited this long, a
+// running step keeps it from being suspended, so its waits have to end in real time.
+const stallTime = 5 * time.Second
 
-type stepKey struct {
-	job  job.ID
-	name string
-}
-
+// step is a durable step of any kind.
 type step struct {
-	request  *wire.Step    // the latest message
-	response *wire.StepAck // nil until it is decided
-	children []childSpec
-	outcomes []wire.CompletedStep
-	// isStuck is set if a child was suspended or snoozed, and so will never finish.
-	isStuck bool
+	owner                *simJob
+	name, digest, signal string
+	kind                 job.StepKind
+	// waits holds the step's signals and timers, including a backoff or a timeout. They count from startedAt.
+	waits     []wire.StepWait
+	startedAt time.Duration
+	// requestedAt is the real time of the latest request.
+	requestedAt        time.Time
+	attempts, failures int
+
+	count, finishedChildren int
+	children                []*simJob
+	firstFailure            *wire.CompletedStep
+
+	// isClosed is set when the step has an outcome or was discarded.
+	isClosed bool
+	outcome  *wire.CompletedStep
 }
 
-// childSpec holds the fields of a child that affect its handler.
-type childSpec struct {
-	Type, Queue, Workflow string
-	Payload, Input        job.JSON
-	PayloadBytes          []byte `json:"payload_bytes"`
-	Timeout               job.Duration
-	Metadata              map[string]string
-	Tags, Secrets         []string
-}
-
-func newStepRunner(root *wire.Dispatch) *stepRunner {
-	return &stepRunner{root: root, lastID: root.Job, steps: make(map[stepKey]*step), running: make(map[job.ID]*step)}
-}
-
-// handleMessage returns the responses to m if it is about a step or a descendant, and false otherwise.
-func (r *stepRunner) handleMessage(m *wire.Message) ([]wire.Message, bool) {
-	switch root := r.root.Job; {
-	case m.Step != nil:
-		return r.handleStep(m.Step), true
-	case m.Result != nil && m.Result.Job != root:
-		return append(r.handleResult(m.Result), wire.Message{ResultAck: &wire.ResultAck{Job: m.Result.Job, Fence: 1, Accepted: true}}), true
-	case m.Reject != nil && m.Reject.Job != root:
-		return r.handleReject(m.Reject), true
-	case m.Log != nil && m.Log.Job != root:
-		return []wire.Message{{LogAck: &wire.LogAck{Job: m.Log.Job, Fence: 1, AckedThroughSeq: m.Log.Lines[len(m.Log.Lines)-1].Seq}}}, true
-	case m.Checkpoint != nil && m.Checkpoint.Job != root:
-		return []wire.Message{{CheckpointAck: &wire.CheckpointAck{Job: m.Checkpoint.Job, Fence: 1, Seq: m.Checkpoint.Seq}}}, true
+// step returns the named step, and creates it if necessary.
+func (j *simJob) step(name string) *step {
+	if j.steps[name] == nil {
+		j.steps[name] = &step{owner: j, name: name}
 	}
-	return nil, m.Progress != nil && m.Progress.Job != r.root.Job
+	return j.steps[name]
 }
 
-func (r *stepRunner) handleStep(m *wire.Step) []wire.Message {
-	key := stepKey{m.Job, m.Name}
-	s := cmp.Or(r.steps[key], new(step))
-	r.steps[key] = s
-	s.request = m
+func (c *cluster) handleStep(m *wire.Step) {
+	j := c.runningJob(m.Job, m.Fence)
+	if j == nil {
+		return
+	}
+	ack := m.Ack()
+	ack.CancelRequested = j.dispatch.CancelRequested
 	switch {
+	case m.Read != nil && m.Name != "":
+		ack.Page = &wire.StepPage{Offset: m.Read.Offset, Outcomes: []wire.CompletedStep{j.step(m.Name).children[m.Read.Offset].outcome()}}
 	case m.Read != nil:
-		return s.ack(wire.StepAck{Page: &wire.StepPage{Offset: m.Read.Offset, Outcomes: s.outcomes[m.Read.Offset:][:1]}})
-	case s.response != nil && (!s.response.Pending || m.Error == nil):
-		return s.ack(*s.response)
+		ack.Page = j.historyPage(m.Read.Offset)
+	case m.Poll != nil:
+		c.poll(j, m.Poll)
+		ack.Page = j.historyPage(m.Poll.Seen)
+	case m.Continue != nil:
+		j.continuation = m.Continue
+	case m.CleanupMillis > 0:
+		j.dispatch.CleanupMillis = m.CleanupMillis
+	case j.steps[m.Name] == nil && len(j.steps) >= job.MaxSteps:
+		ack.RejectionReason = fmt.Sprintf("a job can have at most %d steps; continue as new", job.MaxSteps)
+	default:
+		c.updateStep(j.step(m.Name), m, ack)
+	}
+	c.outbox = append(c.outbox, wire.Message{StepAck: ack})
+}
+
+func (j *simJob) historyPage(offset int) *wire.StepPage {
+	end := offset
+	for size := 0; end < len(j.history) && size < wire.MaxChildPageBytes; end++ {
+		size += j.history[end].Msgsize()
+	}
+	return &wire.StepPage{Offset: offset, Outcomes: j.history[offset:end]}
+}
+
+// poll normally ends no wait, so that the job is suspended and replayed.
+func (c *cluster) poll(j *simJob, p *wire.StepPoll) {
+	if p.Seen < len(j.history) {
+		return
+	}
+	if p.Cancel {
+		c.deliverCancellation(j, p.Waits)
+		return
+	}
+	if !slices.ContainsFunc(p.Waits, func(name string) bool { return time.Since(j.step(name).requestedAt) >= stallTime }) {
+		return
+	}
+	if c.active == j {
+		c.active = nil // let the children run
+	}
+	if e, ok := c.nextEvent(j, p.Waits); ok && e.at <= c.now+time.Since(e.step.requestedAt) {
+		c.fire(e)
+	}
+}
+
+func (c *cluster) updateStep(s *step, m *wire.Step, ack *wire.StepAck) {
+	if s.kind == "" {
+		c.beginStep(s, m)
+	}
+	s.requestedAt = time.Now()
+	var err error
+	switch {
+	case s.isClosed, m.Wait != nil:
+	case m.Children != nil && m.Digest != s.digest:
+		ack.Digest = s.digest
 	case m.Children != nil:
-		return r.addChildren(s, m.Children)
-	case m.Wait != nil && m.Wait.Signal != "":
-		return r.decide(s, r.consumeSignal(m.Wait))
-	}
-	return r.decide(s, wire.StepAck{Error: m.Error})
-}
-
-func (s *step) ack(ack wire.StepAck) []wire.Message {
-	m := s.request
-	ack.Job, ack.Fence, ack.Name, ack.Seq = m.Job, m.Fence, m.Name, m.Seq
-	ack.Created = len(s.children)
-	return []wire.Message{{StepAck: &ack}}
-}
-
-func (r *stepRunner) decide(s *step, response wire.StepAck) []wire.Message {
-	s.response = &response
-	if s.request.Job == r.root.Job && !response.Pending {
-		r.rootSteps = append(r.rootSteps, s.request.Name)
-	}
-	return s.ack(response)
-}
-
-// consumeSignal ends a wait, unless it has no timeout and the test did not supply its signal.
-func (r *stepRunner) consumeSignal(w *wire.StepWait) (ack wire.StepAck) {
-	switch i := slices.IndexFunc(r.signals, func(s job.Signal) bool { return s.Name == w.Signal }); {
-	case i >= 0:
-		ack.Result = r.signals[i].Payload
-		r.signals = slices.Delete(r.signals, i, i+1)
-	case w.TimeoutMillis > 0:
-		ack.Error = &wire.Failure{Kind: "timeout"}
+		err = c.addChildren(s, m.Children)
+		ack.Created = len(s.children)
+	case m.Error != nil && m.Error.Kind != job.StepCancelledKind:
+		err = c.failAttempt(s, m)
+		ack.RemainingMillis = c.backoffMillis(s)
 	default:
-		ack.Pending = true
+		c.endStep(s, wire.CompletedStep{Result: m.Result, Error: m.Error})
 	}
-	return ack
+	if err != nil {
+		ack.RejectionReason = err.Error()
+	}
+	ack.Outcome = s.outcome
+	ack.Pending = s.outcome == nil
 }
 
-func (r *stepRunner) addChildren(s *step, request *wire.StepChildren) []wire.Message {
-	if request.Offset < len(s.children) {
-		return nil // a resent page
-	}
-	var page []childSpec
-	if err := json.Unmarshal(request.Jobs, &page); err != nil && request.Count > 0 {
-		return r.decide(s, wire.StepAck{RejectionReason: err.Error()})
-	}
-	for _, c := range page {
-		if c.Workflow != "" {
-			c.Type, c.Payload = c.Workflow, c.Input
-		}
-		s.children = append(s.children, c)
-		if s.request.Job == r.root.Job {
-			r.rootChildren = append(r.rootChildren, Child{Step: s.request.Name, Type: c.Type, Payload: c.Payload, PayloadBytes: c.PayloadBytes})
-		}
-	}
+func (c *cluster) beginStep(s *step, m *wire.Step) {
+	s.startedAt = c.now
+	s.digest = m.Digest
 	switch {
-	case len(s.children) < request.Count:
-		return s.ack(wire.StepAck{Pending: true})
-	case request.Kind == job.StepDetach:
-		r.lastID++
-		return r.decide(s, wire.StepAck{Outcome: &wire.CompletedStep{Result: job.JSON(r.lastID.String())}})
-	}
-	return r.advance(s)
-}
-
-// advance starts the step's next child, or decides the step if none remains.
-func (r *stepRunner) advance(s *step) []wire.Message {
-	var outcome wire.CompletedStep
-	switch {
-	case len(s.outcomes) < len(s.children):
-		return []wire.Message{{Dispatch: r.dispatch(s, &s.children[len(s.outcomes)])}}
-	case s.isStuck && s.request.Children.TimeoutMillis == 0:
-		return r.decide(s, wire.StepAck{Pending: true})
-	case s.isStuck:
-		outcome.Error = &wire.Failure{Kind: "timeout", Message: "the step timed out"}
+	case m.Wait != nil:
+		s.kind = job.StepWait{Signal: m.Wait.Signal}.Kind()
+		s.signal = m.Wait.Signal
+		s.waits = []wire.StepWait{*m.Wait}
+	case m.Children != nil:
+		s.kind = m.Children.Kind
+		s.count = m.Children.Count
+		s.waits = m.Children.Waits
+		if m.Children.TimeoutMillis > 0 {
+			s.waits = []wire.StepWait{{TimeoutMillis: m.Children.TimeoutMillis}}
+		}
 	default:
-		if i := slices.IndexFunc(s.outcomes, func(o wire.CompletedStep) bool { return o.Error != nil }); i >= 0 {
-			outcome = s.outcomes[i]
+		s.kind = job.StepFunction
+	}
+}
+
+// failAttempt starts a backoff, without jitter, or makes the failure final.
+func (c *cluster) failAttempt(s *step, m *wire.Step) error {
+	if m.Attempt <= s.attempts {
+		return nil // a resent message
+	}
+	policy := s.owner.retry
+	if len(m.Retry) > 0 {
+		policy = job.Retry{}
+		if err := json.Unmarshal(m.Retry, &policy); err != nil {
+			return err
 		}
 	}
-	return r.decide(s, wire.StepAck{Outcome: &outcome})
+	s.attempts = m.Attempt
+	delay := max(m.SnoozeMillis, time.Second.Milliseconds())
+	if m.SnoozeMillis == 0 {
+		s.failures++
+		delay = cmp.Or(m.Error.RetryAfterMillis, int64(policy.Delay(s.failures)))
+		if m.Error.Permanent || !policy.Allows(m.Error.Public()) || s.failures >= cmp.Or(m.MaxAttempts, s.owner.maxAttempts) {
+			c.endStep(s, wire.CompletedStep{Error: m.Error})
+		}
+	}
+	s.startedAt = c.now
+	s.waits = []wire.StepWait{{TimeoutMillis: delay}}
+	return nil
 }
 
-func (r *stepRunner) dispatch(s *step, c *childSpec) *wire.Dispatch {
-	r.lastID++
-	r.running[r.lastID] = s
-	secrets := make(map[string]string)
-	for _, name := range c.Secrets {
-		secrets[name] = r.root.Secrets[name]
+// backoffMillis returns the rest of a step's backoff. It exaggerates a short one, so that the agent suspends
+// the job.
+func (c *cluster) backoffMillis(s *step) int64 {
+	e, ok := c.nextEvent(s.owner, []string{s.name})
+	if !ok || e.at <= c.now {
+		return 0
 	}
-	return &wire.Dispatch{
-		Job: r.lastID, Fence: 1, Parent: s.request.Job, Type: c.Type, Queue: cmp.Or(c.Queue, job.DefaultQueue),
-		Attempt: 1, MaxAttempts: 1, CreatedUnixMillis: time.Now().UnixMilli(), TimeoutMillis: int64(c.Timeout),
-		Payload: c.Payload, PayloadBytes: c.PayloadBytes, Metadata: c.Metadata, Tags: c.Tags, Secrets: secrets,
-		CorrelationID: r.root.CorrelationID, Traceparent: r.root.Traceparent,
-	}
+	return max(e.at-c.now, stallTime).Milliseconds()
 }
 
-// handleResult continues the step of a child that has finished. It ignores a resent result.
-func (r *stepRunner) handleResult(result *wire.Result) []wire.Message {
-	s := r.running[result.Job]
-	if s == nil {
-		return nil
+// endStep adds a step's outcome to the history, unless the step is closed.
+func (c *cluster) endStep(s *step, outcome wire.CompletedStep) {
+	if s.isClosed {
+		return
 	}
-	delete(r.running, result.Job)
-	outcome := wire.CompletedStep{Child: result.Job, Index: len(s.outcomes), Result: result.Result, Error: result.Error}
-	if len(result.ResultBytes) > 0 {
-		outcome.Binary = true
-		outcome.Result = job.JSON(strconv.Quote(base64.StdEncoding.EncodeToString(result.ResultBytes)))
-	}
-	if result.Outcome == "completed" && s.request.Children.Kind != job.StepMap {
-		return r.decide(s, wire.StepAck{Outcome: &outcome})
-	}
-	s.outcomes = append(s.outcomes, outcome)
-	s.isStuck = s.isStuck || result.Outcome == "snoozed"
-	return r.advance(s)
+	j := s.owner
+	outcome.Number = len(j.history) + 1
+	outcome.Name = s.name
+	outcome.Kind = s.kind
+	outcome.Signal = s.signal
+	outcome.Digest = s.digest
+	outcome.Count = s.count
+	s.outcome = &outcome
+	j.history = append(j.history, outcome)
+	j.endedSteps = append(j.endedSteps, s.name)
+	c.closeStep(s)
 }
 
-// handleReject fails the parent of a child that the agent has rejected.
-func (r *stepRunner) handleReject(m *wire.Reject) []wire.Message {
-	return r.decide(r.running[m.Job], wire.StepAck{RejectionReason: m.Reason + "; register children in agenttest.Job.Children"})
+func (c *cluster) closeStep(s *step) {
+	s.isClosed = true
+	for _, child := range s.children {
+		c.finish(child, &wire.Result{Outcome: "cancelled"})
+	}
 }

@@ -1,0 +1,106 @@
+package agenttest
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
+	"strconv"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// childSpec holds the fields of a child that affect its handler.
+type childSpec struct {
+	Type, Queue, Workflow string
+	Payload, Input        job.JSON
+	PayloadBytes          []byte `json:"payload_bytes"`
+	Priority              *int
+	MaxAttempts           int `json:"max_attempts"`
+	Retry                 job.Retry
+	Timeout               job.Duration
+	Metadata              map[string]string
+	Tags, Secrets         []string
+}
+
+func (c *cluster) addChildren(s *step, request *wire.StepChildren) error {
+	if request.Offset < len(s.children) {
+		return nil // a resent page
+	}
+	var page []childSpec
+	if err := json.Unmarshal(request.Jobs, &page); err != nil && request.Offset < request.Count {
+		return err
+	}
+	for _, spec := range page {
+		if spec.Workflow != "" {
+			spec.Type = spec.Workflow
+			spec.Payload = spec.Input
+		}
+		c.lastID++
+		s.owner.children = append(s.owner.children, Child{Step: s.name, Type: spec.Type, Payload: spec.Payload, PayloadBytes: spec.PayloadBytes})
+		if s.kind == job.StepDetach {
+			c.endStep(s, wire.CompletedStep{Result: job.JSON(c.lastID.String())})
+		} else {
+			c.createChild(s, c.lastID, &spec)
+		}
+	}
+	if s.kind == job.StepMap && s.count == 0 {
+		c.endStep(s, wire.CompletedStep{})
+	}
+	return nil
+}
+
+func (c *cluster) createChild(s *step, id job.ID, spec *childSpec) {
+	parent := &s.owner.dispatch
+	secrets := make(map[string]string)
+	for _, name := range spec.Secrets {
+		secrets[name] = c.root.dispatch.Secrets[name]
+	}
+	child := &simJob{
+		parent: s, index: len(s.children), steps: make(map[string]*step),
+		maxAttempts: cmp.Or(spec.MaxAttempts, job.DefaultMaxAttempts), retry: spec.Retry,
+		dispatch: wire.Dispatch{
+			Job: id, Fence: 1, Parent: parent.Job, Type: spec.Type, Queue: cmp.Or(spec.Queue, job.DefaultQueue),
+			Attempt: 1, MaxAttempts: 1, CreatedUnixMillis: time.Now().UnixMilli(), TimeoutMillis: int64(spec.Timeout),
+			Payload: spec.Payload, PayloadBytes: spec.PayloadBytes, Metadata: spec.Metadata, Tags: spec.Tags, Secrets: secrets,
+			Priority: *cmp.Or(spec.Priority, &parent.Priority), CorrelationID: parent.CorrelationID, Traceparent: parent.Traceparent,
+		},
+	}
+	s.children = append(s.children, child)
+	c.jobs[id] = child
+	c.ready = append(c.ready, child)
+}
+
+// outcome describes a finished child to its parent.
+func (j *simJob) outcome() wire.CompletedStep {
+	o := wire.CompletedStep{Child: j.dispatch.Job, Index: j.index, Result: j.result.Result, Error: j.result.Error}
+	if len(j.result.ResultBytes) > 0 {
+		o.Binary = true
+		o.Result = job.JSON(strconv.Quote(base64.StdEncoding.EncodeToString(j.result.ResultBytes)))
+	}
+	return o
+}
+
+// reportChild ends the step of a finished child, if that child decides it.
+func (c *cluster) reportChild(child *simJob) {
+	s := child.parent
+	outcome := child.outcome()
+	s.finishedChildren++
+	if outcome.Error != nil && s.firstFailure == nil {
+		s.firstFailure = &outcome
+	}
+	switch {
+	case outcome.Error == nil && s.kind != job.StepMap:
+		c.endStep(s, outcome)
+	case s.finishedChildren == s.count:
+		c.endStep(s, *cmp.Or(s.firstFailure, new(wire.CompletedStep)))
+	}
+}
+
+// handleReject fails the job under test if the agent has no handler for a descendant.
+func (c *cluster) handleReject(m *wire.Reject) {
+	if !c.isHalted {
+		c.finish(c.root, failedResult("failed", "error", m.Reason+"; register children in agenttest.Job.Children"))
+	}
+}

@@ -1,0 +1,270 @@
+package agenttest
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/wire"
+)
+
+// maxReplays bounds the test of a handler that never ends.
+const maxReplays = 1000
+
+// cluster simulates the leader for a job and its descendants. It runs one attempt at a time, and advances
+// its virtual clock when every job is suspended.
+type cluster struct {
+	root *simJob
+	jobs map[job.ID]*simJob
+	// ready holds the jobs that can run, in order, and active is the one that does.
+	ready, suspended []*simJob
+	active           *simJob
+	lastID           job.ID
+	// now is the virtual time since the start of the test.
+	now time.Duration
+	// signals holds the signals that no wait has consumed, in order of arrival.
+	signals []signal
+	// cancelAt is when the root is cancelled, or when its cleanup times out. Zero means never.
+	cancelAt time.Duration
+	// continuations is how many more times the root may continue as new.
+	continuations int
+	// isHalted is set once the test has interrupted the agent. No job is dispatched after that.
+	isHalted bool
+	// outbox holds the messages for the agent.
+	outbox []wire.Message
+}
+
+// simJob is the job under test or one of its descendants.
+type simJob struct {
+	// dispatch describes the latest attempt, without its steps.
+	dispatch wire.Dispatch
+	// maxAttempts and retry are the defaults for the job's steps.
+	maxAttempts int
+	retry       job.Retry
+	parent      *step
+	index       int
+
+	history []wire.CompletedStep
+	steps   map[string]*step
+	// awaited names the steps that the job was last suspended for.
+	awaited      []string
+	continuation *wire.StepContinue
+	cancelReason string
+	isRunning    bool
+	replays      int
+	// result is set when the job has finished.
+	result *wire.Result
+	// endedSteps and children become Outcome.Steps and Outcome.Children.
+	endedSteps []string
+	children   []Child
+}
+
+func newCluster(j *Job, d *wire.Dispatch) (*cluster, error) {
+	signals, err := encodeSignals(j.Signals)
+	if err != nil {
+		return nil, err
+	}
+	root := &simJob{dispatch: *d, maxAttempts: d.MaxAttempts, retry: j.Retry, steps: make(map[string]*step), isRunning: true}
+	return &cluster{
+		root: root, active: root, jobs: map[job.ID]*simJob{d.Job: root}, lastID: d.Job,
+		signals: signals, cancelAt: j.CancelAfter, continuations: j.Continuations,
+	}, nil
+}
+
+// runningJob returns nil for a message that an earlier attempt has resent.
+func (c *cluster) runningJob(id job.ID, fence job.Fence) *simJob {
+	if j := c.jobs[id]; j != nil && j.isRunning && j.dispatch.Fence == fence {
+		return j
+	}
+	return nil
+}
+
+func (c *cluster) handleResult(r *wire.Result) {
+	j := c.runningJob(r.Job, r.Fence)
+	if j == nil {
+		return
+	}
+	c.stopRunning(j)
+	switch {
+	case j.cancelReason != "" && !j.dispatch.CancelRequested && r.Outcome == "snoozed",
+		j.dispatch.CancelRequested && r.Error != nil && r.Error.Kind == job.JobCancelledKind,
+		j.hasReceivedCancellation() && (r.Outcome == "completed" || r.Replay):
+		c.finish(j, failedResult("cancelled", "cancelled", j.cancelReason))
+	case r.Replay && j.continuation != nil:
+		c.continueAsNew(j)
+	case len(r.Waits) > 0 && !c.isHalted:
+		j.awaited = r.Waits
+		c.suspended = append(c.suspended, j)
+	case r.Outcome == "snoozed" && j != c.root:
+		// A child that snoozes never finishes.
+	default:
+		c.finish(j, r)
+	}
+}
+
+func failedResult(outcome, kind, message string) *wire.Result {
+	return &wire.Result{Outcome: outcome, Error: &wire.Failure{Kind: kind, Message: message, Permanent: outcome == "failed"}}
+}
+
+func (c *cluster) stopRunning(j *simJob) {
+	j.isRunning = false
+	if c.active == j {
+		c.active = nil
+	}
+}
+
+// finish ends a job and its unfinished descendants.
+func (c *cluster) finish(j *simJob, r *wire.Result) {
+	if j.result != nil {
+		return
+	}
+	if j.isRunning {
+		c.outbox = append(c.outbox, wire.Message{Cancel: &wire.Cancel{Job: j.dispatch.Job, Fence: j.dispatch.Fence}})
+		c.stopRunning(j)
+	}
+	j.result = r
+	c.suspended = slices.DeleteFunc(c.suspended, func(other *simJob) bool { return other == j })
+	c.discardSteps(j)
+	if j.parent != nil {
+		c.reportChild(j)
+	}
+}
+
+func (c *cluster) discardSteps(j *simJob) {
+	for _, s := range j.steps {
+		c.closeStep(s)
+	}
+	clear(j.steps)
+	j.history = nil
+	j.awaited = nil
+}
+
+func (c *cluster) continueAsNew(j *simJob) {
+	if j == c.root {
+		if c.continuations <= 0 {
+			c.finish(j, &wire.Result{Outcome: "continued"})
+			return
+		}
+		c.continuations--
+	}
+	c.discardSteps(j)
+	j.dispatch.Payload = j.continuation.Payload
+	j.dispatch.PayloadBytes = j.continuation.PayloadBytes
+	j.dispatch.Checkpoint = nil
+	j.dispatch.Epoch++
+	j.continuation = nil
+	c.replay(j)
+}
+
+// replay queues the next attempt of a job.
+func (c *cluster) replay(j *simJob) {
+	if j.replays == maxReplays {
+		message := fmt.Sprintf("agenttest: job %d was replayed %d times; end its loop with Job.Signals or Job.CancelAfter", j.dispatch.Job, maxReplays)
+		c.finish(c.root, failedResult("failed", "error", message))
+		return
+	}
+	j.replays++
+	j.dispatch.Fence++
+	j.dispatch.Attempt++
+	j.dispatch.MaxAttempts++
+	c.ready = slices.Insert(c.ready, 0, j)
+}
+
+// flush dispatches the next attempt if none is active, and returns the messages for the agent.
+func (c *cluster) flush() []wire.Message {
+	for c.active == nil && c.root.result == nil && !c.isHalted {
+		if c.wakeJob() {
+			continue
+		}
+		if len(c.ready) > 0 {
+			c.startNextJob()
+			continue
+		}
+		if c.hasRunningJobs() {
+			break
+		}
+		c.advanceClock()
+	}
+	messages := c.outbox
+	c.outbox = nil
+	return messages
+}
+
+func (c *cluster) hasRunningJobs() bool {
+	for _, j := range c.jobs {
+		if j.isRunning {
+			return true
+		}
+	}
+	return false
+}
+
+// wakeJob replays a suspended job that can continue now, and reports whether there was one.
+func (c *cluster) wakeJob() bool {
+	for _, j := range slices.Clone(c.suspended) {
+		if c.canResume(j) {
+			c.suspended = slices.DeleteFunc(c.suspended, func(other *simJob) bool { return other == j })
+			c.replay(j)
+			return true
+		}
+	}
+	return false
+}
+
+// canResume ends the job's awaited steps as far as the clock or a cancellation allows.
+func (c *cluster) canResume(j *simJob) bool {
+	if slices.ContainsFunc(j.awaited, func(name string) bool { return j.step(name).isClosed }) {
+		return true
+	}
+	if j.dispatch.CancelRequested && !j.hasReceivedCancellation() {
+		c.deliverCancellation(j, j.awaited)
+		return true
+	}
+	e, ok := c.nextEvent(j, j.awaited)
+	if !ok || e.at > c.now {
+		return false
+	}
+	c.fire(e)
+	return true
+}
+
+func (c *cluster) startNextJob() {
+	j := c.ready[0]
+	c.ready = c.ready[1:]
+	if j.result != nil {
+		return
+	}
+	d := j.dispatch
+	d.MoreSteps = len(j.history)
+	for name, s := range j.steps {
+		if !s.isClosed && slices.Contains(j.awaited, name) {
+			d.PendingWaits = append(d.PendingWaits, name)
+		}
+		if !s.isClosed && s.attempts > 0 {
+			d.StepRetries = append(d.StepRetries, wire.StepRetry{Name: name, Attempts: s.attempts, Epoch: d.Epoch, RemainingMillis: c.backoffMillis(s)})
+		}
+	}
+	j.isRunning = true
+	c.active = j
+	c.outbox = append(c.outbox, wire.Message{Dispatch: &d})
+}
+
+// advanceClock moves to the next event. If there is none, the test ends with the root suspended.
+func (c *cluster) advanceClock() {
+	var times []time.Duration
+	for _, j := range c.suspended {
+		if e, ok := c.nextEvent(j, j.awaited); ok {
+			times = append(times, e.at)
+		}
+	}
+	switch {
+	case c.cancelAt > 0 && (len(times) == 0 || c.cancelAt < slices.Min(times)):
+		c.now = c.cancelAt
+		c.cancelOnSchedule()
+	case len(times) > 0:
+		c.now = slices.Min(times)
+	default:
+		c.finish(c.root, &wire.Result{Outcome: "snoozed"})
+	}
+}
