@@ -97,7 +97,7 @@ func (g generator) addChildren(s *Step, depth int) {
 	default:
 		s.Race = g.children(s.Name, 2+g.IntN(2), depth)
 	}
-	if s.ending() == hangs && g.oneIn(2) {
+	if s.ending() == hangs && g.oneIn(2) && s.Race == nil {
 		s.TimeoutMS = g.millis()
 	}
 	s.Catch = !g.oneIn(3)

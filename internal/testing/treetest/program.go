@@ -28,8 +28,8 @@ type Program struct {
 // Name identifies the program by the name of its first step.
 func (p Program) Name() string { return p.Steps[0].Name }
 
-// Step is one durable step. TimeoutMS may be set only if the step would otherwise never finish, and a
-// wait may have MS only if its signal is Never.
+// Step is one durable step. TimeoutMS may be set only on an invoke or map that would otherwise never finish,
+// and a wait may have MS only if its signal is Never.
 type Step struct {
 	Name      string  `json:"name"`
 	Invoke    *Child  `json:"invoke,omitempty"`
