@@ -64,7 +64,10 @@ func TestAbandonedRequestsAreBounded(t *testing.T) {
 	for name, request := range map[string]func(context.Context, *RawJob, int){
 		"Checkpoint": func(ctx context.Context, j *RawJob, _ int) { _ = j.Checkpoint(ctx, data) },
 		"Step": func(ctx context.Context, _ *RawJob, i int) {
-			_, _ = Step(ctx, strconv.Itoa(i), func(context.Context) ([]byte, error) { return data[:150<<10], nil })
+			go func() { // a step never returns with an unknown outcome
+				_, _ = Step(ctx, strconv.Itoa(i), func(context.Context) ([]byte, error) { return data[:150<<10], nil })
+			}()
+			<-ctx.Done()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -39,10 +39,16 @@ func TestHostileStep(t *testing.T) {
 					})
 				}).acceptAndWelcome()
 				c.send(dispatchMessage(1, 10, "t"))
-				synctest.Wait()
-				c.send(wire.Message{StepAck: &wire.StepAck{Job: 1, Fence: 10, Name: "s"}})
-				if r := c.takeOnlyResult(); r.Error == nil || !strings.Contains(r.Error.Message, want) {
-					t.Errorf("got the error %+v, want it to contain %q", r.Error, want)
+				var got *wire.Failure
+				for _, m := range c.takeMessages() {
+					if m.Step != nil {
+						got = m.Step.Error
+					} else if m.Result != nil {
+						got = m.Result.Error
+					}
+				}
+				if got == nil || !strings.Contains(got.Message, want) {
+					t.Errorf("got the error %+v, want it to contain %q", got, want)
 				}
 			})
 		})

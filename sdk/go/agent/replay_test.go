@@ -175,6 +175,36 @@ func TestReminderLoopReceivesItsSignal(t *testing.T) {
 	})
 }
 
+func TestLoserOfSelectCannotSwallowASignal(t *testing.T) {
+	t.Parallel()
+	j := agenttest.Job{Signals: map[string][]any{"stop": {agenttest.After(30*time.Hour, nil)}}}
+	for want, cancelsLoser := range map[string]bool{"completed": true, `failed [day 0 remind 0] 24h0m0s error at "stop 1"`: false} {
+		expectRun(t, j, want, func(ctx context.Context) error {
+			for i := range 3 {
+				round, cancel := context.WithCancel(ctx)
+				context.AfterFunc(ctx, cancel)
+				stopped, due := make(chan error, 1), make(chan error, 1)
+				go func() {
+					_, err := agent.WaitFor(round, fmt.Sprint("stop ", i), "stop")
+					stopped <- err
+				}()
+				go func() { due <- agent.Sleep(round, fmt.Sprint("day ", i), day) }()
+				select {
+				case err := <-stopped:
+					return err
+				case <-due:
+				}
+				if cancelsLoser {
+					cancel()
+				}
+				time.Sleep(time.Millisecond) // a real step takes time
+				_ = constantStep(ctx, fmt.Sprint("remind ", i), 1)
+			}
+			return errors.New("the signal was lost")
+		})
+	}
+}
+
 func TestChangedInputIsADivergence(t *testing.T) {
 	t.Parallel()
 	calls := 0

@@ -98,6 +98,9 @@ func (c *stepCall) deliver(o *wire.CompletedStep) (*wire.CompletedStep, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if c.isConcurrent && c.kind == job.StepSleep {
+		s.hasSleptConcurrently = true
+	}
 	if o.Error != nil {
 		s.history.failures = append(s.history.failures, o)
 	}

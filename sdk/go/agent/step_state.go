@@ -33,6 +33,8 @@ type stepState struct {
 	unreached map[string]bool
 	// isConcurrent is set once a step has begun outside the handler's own goroutine.
 	isConcurrent bool
+	// hasSleptConcurrently is set once a sleep has ended in such a goroutine.
+	hasSleptConcurrently bool
 	// version grows whenever a step begins, changes its phase or finishes.
 	version         int
 	hasMonitor      bool

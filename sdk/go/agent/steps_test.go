@@ -166,7 +166,7 @@ func TestNullSignalIsNotATimeout(t *testing.T) {
 	t.Parallel()
 	runSteps(t, agenttest.Job{Signals: map[string][]any{"ok": {nil}}}, func(ctx context.Context) error {
 		if payload, err := agent.WaitForTimeout(ctx, "first", "ok", time.Hour); string(payload) != "null" || err != nil {
-			t.Errorf("the first wait returned %s, %v; want null", payload, err)
+			return fmt.Errorf("the first wait returned %q instead of null: %w", payload, err)
 		}
 		_, err := agent.WaitForTimeout(ctx, "second", "ok", -time.Hour)
 		return err

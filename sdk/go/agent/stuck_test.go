@@ -102,6 +102,7 @@ func TestAttemptIsHeldUntilStepsReturn(t *testing.T) {
 		expectEqual(t, "held attempts while the step runs", len(c.lastHeartbeat().HeldAttempts), 1)
 		c.takeMessages()
 		unblock()
+		c.respond(c.takeLastStep(), wire.StepAck{Outcome: succeeded(1, "slow")})
 		expectEqual(t, "outcome", c.takeOnlyResult().Outcome, "cancelled")
 	})
 }

@@ -86,7 +86,9 @@ func (at *attempt) wait(ctx context.Context, name string, w wire.StepWait) (job.
 		return nil, err
 	}
 	defer c.finish()
-	c.signal = w.Signal
+	if loser := c.listenFor(w.Signal); loser != "" {
+		return nil, c.failJob("step %q waits for the signal %q, but the earlier wait %q would consume it; use Race instead of select, or cancel the earlier wait's context", name, w.Signal, loser)
+	}
 	outcome, err := c.resolve(func() {
 		c.setPhase(stepRegistering, time.Time{})
 		if ack := c.send(wire.Step{Wait: &w}); ack != nil {
@@ -98,6 +100,27 @@ func (at *attempt) wait(ctx context.Context, name string, w wire.StepWait) (job.
 		return nil, err
 	}
 	return orJSONNull(outcome.Result), nil
+}
+
+// listenFor sets the wait's signal, which is empty for a sleep. It returns the name of a wait for the same
+// signal that appears to have lost a select against a sleep, or "". Nothing would receive that wait's signal.
+func (c *stepCall) listenFor(signal string) (loser string) {
+	s := c.steps
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c.signal = signal
+	if signal == "" || c.outcome != nil || !s.hasSleptConcurrently {
+		return ""
+	}
+	// Replayed outcomes arrive so quickly that they can fall between waits that begin together.
+	replayed := len(s.dispatch.CompletedSteps) + s.dispatch.MoreSteps
+	for _, other := range s.calls {
+		isPending := other.signal == signal && other.outcome == nil && other.ctx.Err() == nil
+		if isPending && c.after > max(other.after, replayed) {
+			return other.name
+		}
+	}
+	return ""
 }
 
 // wakeTime returns the deadline of a pending step, or zero if it has none.
