@@ -1,4 +1,5 @@
 import type { PayloadArguments } from "./payload.js";
+import type { Duration } from "./scalars.js";
 import type { JobOptions, Task } from "./task.js";
 
 /** A stored workflow that a handler can run as a child. Create one with {@link workflow}. */
@@ -27,3 +28,23 @@ export interface Child<Result = unknown> {
 export function child<Result, Input = unknown>(target: ChildTarget<Input, Result>, ...[payload, options]: PayloadArguments<NoInfer<Input>, JobOptions>): Child<Result> {
 	return { target, payload, options };
 }
+
+/** A branch of `job.race` that wins when a signal arrives. Create one with {@link signal}. */
+export interface SignalBranch<Payload = unknown> {
+	readonly signal: string;
+	/** Never set. It carries the type. */
+	readonly "~payload"?: [Payload];
+}
+
+/** A branch of `job.race` that wins after a delay. Create one with {@link timer}. */
+export interface TimerBranch {
+	readonly timer: Duration;
+}
+
+export type RaceBranch = Child | SignalBranch | TimerBranch;
+
+/** Describes a signal for `job.race`. The signal is consumed only if it wins. */
+export const signal = <Payload = unknown>(name: string): SignalBranch<Payload> => ({ signal: name });
+
+/** Describes a deadline for `job.race`, in milliseconds or as a string such as "2d". It starts when the job first reaches the race. */
+export const timer = (duration: Duration): TimerBranch => ({ timer: duration });

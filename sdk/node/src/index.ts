@@ -6,7 +6,7 @@
 export { Client } from "./client/client.js";
 export * as outbox from "./outbox.js";
 export type { Abortable } from "./client/abort.js";
-export type { PutOptions, ReasonOptions, UpdateOptions } from "./client/api.js";
+export type { CancelOptions, PutOptions, ReasonOptions, RetryOptions, UpdateOptions } from "./client/api.js";
 export type { JobHandle, StoredResult, TaskJob } from "./client/job-handle.js";
 export type { Artifacts, UploadOptions } from "./client/artifacts.js";
 export type { Batches, FromAttempt } from "./client/batches.js";
@@ -22,7 +22,7 @@ export { CallError, JobEndedError, OrreryError, RejectedError, type ErrorKind } 
 export type { AnyID, Duration, ID, Time } from "./scalars.js";
 export { defineTask, type JobOptions, type Task, type TaskDefaults } from "./task.js";
 export { App, type ScheduleChange, type ScheduleOptions } from "./app.js";
-export { child, workflow, type Child, type ChildTarget, type WorkflowRef } from "./child.js";
+export { child, signal, timer, workflow, type Child, type ChildTarget, type RaceBranch, type SignalBranch, type TimerBranch, type WorkflowRef } from "./child.js";
 export { PayloadError, type PayloadIssue, type Schema, type Serialized } from "./payload.js";
 export { hasEnded } from "./types.js";
 export type * from "./types.js";
@@ -31,7 +31,7 @@ export { JobError, Snooze, StopError, type StopReason } from "./agent/outcomes.j
 export { RunningJob, type JobDetails, type Level } from "./agent/host/job.js";
 export type { Handler, HandlerOf, Middleware } from "./agent/host/handlers.js";
 export { onError, onWorkerExit, useSentry } from "./agent/host/hooks.js";
-export { ChildError, type ChildResult, type ChildStepOptions, type MapOptions, type Settled } from "./agent/host/children.js";
-export { NoSignalError, StepError, type SleepOptions, type WaitOptions } from "./agent/host/steps.js";
+export { ChildError, JobCancelledError, NoSignalError, StepError } from "./agent/steps/errors.js";
+export type { Cancellable, ChildResult, ChildStepOptions, CleanupOptions, MapOptions, RaceBranches, RaceOptions, Settled, StepContext, StepOptions, WaitOptions, Winner } from "./agent/steps/options.js";
 export type { AgentHooks, AgentOptions } from "./agent/options.js";
 export type { Logger } from "./agent/logger.js";

@@ -49,3 +49,6 @@ export function toText(value: unknown): string {
 	catchRejection(value);
 	return String(value);
 }
+
+/** Returns a promise that never settles. A shared one would keep all the functions that await it in memory. */
+export const never = (): Promise<never> => new Promise(() => {});

@@ -3,6 +3,7 @@
  *
  * @packageDocumentation
  */
-export { runHandler, type HandlerRun, type RecordedChild, type RecordedStep, type RunHandlerOptions } from "./agent/run-handler.js";
+export type { HandlerRun, RecordedChild, RecordedStep, RunHandlerOptions } from "./testing/handler-run.js";
+export { runHandler } from "./testing/run-handler.js";
 export { assertEnqueued, enqueuedJobs } from "./testing/enqueued.js";
 export { startTestNode, type TestNode, type TestNodeOptions } from "./testing/node.js";

@@ -43,8 +43,8 @@ export interface Reporter {
 	send(chunk: Chunk): Promise<void>;
 	/** Resolves with the next part of a call's input, or with null at the end. */
 	readInput(): Promise<InputChunk | null>;
-	/** With `poll`, repeats a pending child step until it has finished or its number of children has changed. */
-	step(step: Step, poll: boolean): Promise<StepAck>;
+	/** Sends a step message once. Acknowledgments arrive through `ToHost.stepAck`. */
+	step(step: Step): void;
 }
 
 /** Describes how a host finished an assignment. */
@@ -62,6 +62,7 @@ export interface ToHost {
 	run(key: number, assignment: Assignment): void;
 	renew(key: number, lease: LeaseDeadline): void;
 	stop(key: number, reason: StopReason, detail: string): void;
+	stepAck(key: number, ack: StepAck): void;
 	/** Asks a worker process to run its exit hooks and exit. With `awaitKill`, it sends `flushed` instead of exiting. */
 	exit(awaitKill: boolean): void;
 }

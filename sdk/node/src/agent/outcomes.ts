@@ -59,7 +59,7 @@ export class Snooze extends Error {
  * - "lease_lost": the agent lost contact with the cluster for longer than its lease.
  * - "dropped": the cluster reassigned or finished the job.
  * - "stopped": the agent is shutting down.
- * - "suspended": the job continues in a later attempt, when a sleep, wait or child step ends.
+ * - "suspended": the job continues in a later attempt, because it is waiting for a step or has called `continueAsNew`.
  *
  * After "lease_lost" or "dropped", stop immediately, because another agent may be running the job.
  */
@@ -71,7 +71,7 @@ const stopMessages: Record<StopReason, string> = {
 	lease_lost: "the agent lost contact with the cluster for longer than its lease",
 	dropped: "the job no longer belongs to this agent",
 	stopped: "the agent is stopping",
-	suspended: "the job is suspended until a sleep, wait or child step ends",
+	suspended: "the job is suspended and continues in a later attempt",
 };
 
 /** The value of `job.signal.reason` after a handler is aborted. */
@@ -95,6 +95,8 @@ export interface Failure {
 	http_status?: number;
 	permanent?: boolean;
 	retry_after_ms?: number;
+	/** The step that caused the error. */
+	step?: string;
 }
 
 /** The outcome of an attempt or call. `result` is already encoded as JSON. */
@@ -106,6 +108,8 @@ export interface Outcome {
 	snooze_ms?: number;
 	/** The steps that can wake a suspended job. */
 	waits?: string[];
+	/** Asks the cluster to dispatch the job again immediately. */
+	replay?: boolean;
 }
 
 /** Reports whether a handler failed or timed out. */

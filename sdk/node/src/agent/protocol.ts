@@ -1,4 +1,5 @@
 import { parseExact } from "../json.js";
+import type { Retry } from "../types.js";
 import type { Failure } from "./outcomes.js";
 
 // The messages that an agent receives, as specified in docs/reference/agent-protocol.md.
@@ -53,6 +54,11 @@ export interface Dispatch {
 	steps?: StepOutcome[];
 	more_steps?: number;
 	waits?: string[];
+	retries?: { name: string; attempts?: number; remaining_ms?: number; epoch?: number }[];
+	epoch?: number;
+	cleanup_ms?: number;
+	cancel_requested?: boolean;
+	must_reach?: string;
 	dispatch_seq?: number | string;
 }
 
@@ -78,10 +84,12 @@ export type StepKind = "step" | "sleep" | "wait" | ChildStepKind;
 
 /** The outcome of a step, or of one child of a map. */
 export interface StepOutcome {
+	number?: number;
 	name?: string;
 	kind?: StepKind;
 	signal?: string;
 	digest?: string;
+	count?: number;
 	result?: unknown;
 	binary?: boolean;
 	error?: Failure;
@@ -89,10 +97,21 @@ export interface StepOutcome {
 	index?: number;
 }
 
+export interface StepWait {
+	signal?: string;
+	timeout_ms?: number;
+}
+
+export interface StepPoll {
+	seen: number;
+	waits: string[];
+	cancel?: boolean;
+}
+
 export interface StepChildren {
 	kind: ChildStepKind;
 	count: number;
-	digest?: string;
+	waits?: StepWait[];
 	timeout_ms?: number;
 	offset: number;
 	/** An array that is already encoded as JSON. */
@@ -100,24 +119,38 @@ export interface StepChildren {
 }
 
 export interface Step extends Pick<StepOutcome, "result" | "error"> {
+	/** Empty in a request about the whole job. */
 	name: string;
+	seq?: number;
+	after?: number;
+	digest?: string;
 	run_ms?: number;
-	handled?: string[];
-	wait?: { signal?: string; timeout_ms?: number };
+	attempt?: number;
+	max_attempts?: number;
+	retry?: Retry;
+	snooze_ms?: number;
+	wait?: StepWait;
+	poll?: StepPoll;
+	cleanup_ms?: number;
+	continue?: { payload?: unknown; payload_bytes?: string };
 	children?: StepChildren;
 	read?: { offset: number };
 }
 
-/** How often a pending step is polled, in milliseconds. */
+/** How often pending steps are polled, in milliseconds. */
 export const pollInterval = 500;
 
-export interface StepAck extends Pick<StepOutcome, "result" | "error"> {
+export interface StepAck {
+	name?: string;
 	seq?: number;
 	created?: number;
 	outcome?: StepOutcome;
 	page?: { offset?: number; outcomes?: StepOutcome[] };
 	pending?: boolean;
 	remaining_ms?: number;
+	digest?: string;
+	replay?: boolean;
+	cancel_requested?: boolean;
 	/** Why the step was rejected. */
 	reason?: string;
 }
@@ -142,7 +175,7 @@ export interface Message {
 	result_ack?: AttemptRef & { accepted?: boolean; reason?: string };
 	log_ack?: AttemptRef & { seq?: number; resend?: boolean };
 	checkpoint_ack?: AttemptRef & { seq: number; reason?: string };
-	step_ack?: AttemptRef & StepAck & { name: string };
+	step_ack?: AttemptRef & StepAck;
 	twin?: { version?: number | string; desired?: unknown };
 	twin_ack?: { seq?: number; reason?: string };
 	cancel?: AttemptRef & { reason?: string; grace_ms?: number; drop?: boolean };
@@ -187,8 +220,8 @@ export function encodeAttemptMessage(kind: string, { job, fence }: AttemptRef, f
 	return `{"${kind}":{"job":${job},"fence":${fence}${more === "{}" ? "" : `,${more.slice(1, -1)}`}}}`;
 }
 
-export function encodeStep(attempt: AttemptRef, { children, ...step }: Step, seq: number): string {
-	const text = encodeAttemptMessage("step", attempt, { ...step, seq, children: children && { ...children, jobs: undefined } });
+export function encodeStep(attempt: AttemptRef, { children, ...step }: Step): string {
+	const text = encodeAttemptMessage("step", attempt, { ...step, children: children && { ...children, jobs: undefined } });
 	return children?.jobs ? `${text.slice(0, -3)},"jobs":${children.jobs}}}}` : text;
 }
 

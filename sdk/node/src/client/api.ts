@@ -14,6 +14,20 @@ export interface ReasonOptions extends Abortable {
 	reason?: string;
 }
 
+/** Options for cancelling a job. */
+export interface CancelOptions extends ReasonOptions {
+	/** Stops the handler even if it has called `job.allowCleanup`. Defaults to false. */
+	force?: boolean;
+}
+
+/** Options for retrying a job that has durable steps. */
+export interface RetryOptions extends Abortable {
+	/** Runs this step again, and the steps that started after it had finished. They get new keys, and stored signals are discarded. */
+	from?: string;
+	/** Resumes a job that failed with the kind "diverged", and keeps the recorded inputs and results. Defaults to false. */
+	useRecorded?: boolean;
+}
+
 /** Options for a conditional update. If the condition fails, the error's kind is "conflict". */
 export interface UpdateOptions extends Abortable {
 	/** Applies the change only if the resource has this `revision`. For a twin, pass the state's `version`. */

@@ -1,4 +1,5 @@
 import { checkMilliseconds, checkOptions } from "../check-options.js";
+import { checkNotCurrentJob } from "../current-job.js";
 import { checkIsData, requestBody, submissionBody, submissionsBody, toMilliseconds } from "../encode.js";
 import { withEnvironment } from "../environment.js";
 import { CallError, OrreryError } from "../errors.js";
@@ -10,7 +11,7 @@ import { tracing } from "../tracing.js";
 import { hasEnded, type AgentInfo, type BatchResult, type CallPart, type Event, type Job, type JobPart, type LogLine, type Submission, type WatchToken, type WatchTokenRequest } from "../types.js";
 import { encodeData } from "../value.js";
 import type { Abortable } from "./abort.js";
-import { API, segment, type ReasonOptions, type UpdateOptions } from "./api.js";
+import { API, segment, type CancelOptions, type RetryOptions, type UpdateOptions } from "./api.js";
 import { Artifacts } from "./artifacts.js";
 import { SubmissionBatcher } from "./batcher.js";
 import { Batches } from "./batches.js";
@@ -156,12 +157,15 @@ export class Client {
 	 * independently.
 	 *
 	 * @throws {@link OrreryError} of kind "invalid" if the submission fails validation, or of kind "unknown" if the job may have been created.
+	 * @throws `JobError` if a handler submits a duplicate of its own job.
 	 */
 	async submit<P>(submission: Submission<P>, options: Abortable = {}): Promise<Job<P>> {
 		checkOptions(options, ["signal"]);
 		checkIsData(submission, "Submission");
 		const submit = (job: Submission) => this.#batcher.submit(submissionBody(job), options.signal);
-		return (tracing.hooks?.send(submission, submit) ?? submit(submission)) as Promise<Job<P>>;
+		const job = await (tracing.hooks?.send(submission, submit) ?? submit(submission));
+		checkNotCurrentJob(job.id, job.type);
+		return job as Job<P>;
 	}
 
 	/**
@@ -184,7 +188,9 @@ export class Client {
 			return { items: [], accepted: 0, rejected: 0 };
 		}
 		const query = new URLSearchParams(atomic ? { atomic: "true" } : {});
-		return this.#api.postJobs("/v1/jobs/batch", jobs.length, options, { query, body: submissionsBody(jobs) });
+		const result = await this.#api.postJobs("/v1/jobs/batch", jobs.length, options, { query, body: submissionsBody(jobs) });
+		result.items.filter(({ existing }) => existing).forEach(({ id }) => checkNotCurrentJob(id));
+		return result;
 	}
 
 	/**
@@ -220,8 +226,8 @@ export class Client {
 	 * Cancels a job and returns its current state. A job that has not started is cancelled
 	 * immediately. A running job is asked to stop, so it may still be running.
 	 */
-	async cancel(id: AnyID, options: ReasonOptions = {}): Promise<Job> {
-		return this.#api.postReason(`${jobPath(id)}/cancel`, options);
+	async cancel(id: AnyID, { reason, force, ...options }: CancelOptions = {}): Promise<Job> {
+		return this.#api.post(`${jobPath(id)}/cancel`, options, JSON.stringify({ reason, force }));
 	}
 
 	/**
@@ -237,9 +243,11 @@ export class Client {
 	/**
 	 * Runs a finished job again. You can also retry a job that is waiting between attempts, which
 	 * skips the rest of its backoff delay.
+	 *
+	 * @throws {@link OrreryError} with code "retry_needs_step" if the handler has reacted to a step's failure. Set `from` in that case.
 	 */
-	async retry(id: AnyID, options: Abortable = {}): Promise<Job> {
-		return this.#api.post(`${jobPath(id)}/retry`, options);
+	async retry(id: AnyID, { from, useRecorded, ...options }: RetryOptions = {}): Promise<Job> {
+		return this.#api.post(`${jobPath(id)}/retry`, options, JSON.stringify({ from, use_recorded: useRecorded }));
 	}
 
 	/** Yields the jobs that match a filter, newest first, fetching pages as needed. */

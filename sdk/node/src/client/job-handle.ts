@@ -4,7 +4,7 @@ import type { Serialized } from "../payload.js";
 import type { AnyID, ID } from "../scalars.js";
 import type { Job } from "../types.js";
 import type { Abortable } from "./abort.js";
-import type { ReasonOptions } from "./api.js";
+import type { CancelOptions } from "./api.js";
 import type { ReadOptions } from "./queries.js";
 
 /** The type that a producer receives when a handler returns `Result`. */
@@ -17,7 +17,7 @@ export type TaskJob<Payload, Result> = Job<Payload, Serialized<Result>>;
 interface JobClient {
 	get(id: ID, options: ReadOptions): Promise<Job>;
 	wait(id: ID, options: Abortable): Promise<Job>;
-	cancel(id: ID, options: ReasonOptions): Promise<Job>;
+	cancel(id: ID, options: CancelOptions): Promise<Job>;
 	signal(id: ID, name: string, payload: unknown, options: Abortable): Promise<Job>;
 }
 
@@ -71,7 +71,7 @@ export class JobHandle<Result = unknown, Payload = unknown> {
 	}
 
 	/** Cancels the job. A running job may still be stopping when this resolves. */
-	async cancel(options: ReasonOptions = {}): Promise<TaskJob<Payload, Result>> {
+	async cancel(options: CancelOptions = {}): Promise<TaskJob<Payload, Result>> {
 		await this.#checkType(options);
 		return this.#typed(await this.#client.cancel(this.id, options));
 	}

@@ -30,5 +30,6 @@ export function applicationRunner(port: MessagePort, unread: Int32Array): Runner
 		},
 		renew: ({ key }, lease) => host.notify("renew", key, lease),
 		stop: ({ key }, reason, detail) => host.notify("stop", key, reason, detail),
+		stepAck: ({ key }, ack) => host.notify("stepAck", key, ack),
 	};
 }

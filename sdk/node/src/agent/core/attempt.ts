@@ -1,17 +1,18 @@
 import type { Progress } from "../../types.js";
 import type { Reporter } from "../messages.js";
 import type { Chunk } from "../outcomes.js";
-import { encodeAttemptMessage, encodeStep, pollInterval, type AttemptRef, type Dispatch, type Message, type Step, type StepAck } from "../protocol.js";
+import { encodeAttemptMessage, encodeStep, type AttemptRef, type Dispatch, type Message, type Step, type StepAck } from "../protocol.js";
 import { Invocation } from "./invocation.js";
 import { LogBuffer, type LogUsage } from "./log-buffer.js";
 import { JobOutput } from "./streams.js";
 
 /**
- * How long to wait for an acknowledgment before resending a checkpoint or step, in milliseconds. The
+ * How long to wait for an acknowledgment before resending a checkpoint, in milliseconds. The
  * message can be lost in a disconnect or leader change.
  */
 const resendInterval = 1000;
-const checkpointKey = Symbol("checkpoint");
+
+type CheckpointAck = NonNullable<Message["checkpoint_ack"]>;
 
 /** The parts of the executor that an attempt uses. */
 export interface AttemptOwner {
@@ -56,13 +57,12 @@ export class Attempt implements AttemptRef, Reporter {
 	result: string | undefined;
 	sentAt = 0;
 	outboxSeq = 0;
-	/** The checkpoint and steps that are waiting for an acknowledgment. */
-	#unacked: Map<string | symbol, { accepts(ack: StepAck): boolean; settle(ack?: StepAck): void }> | undefined;
-	/** The unfinished child steps, each with its outcome if the leader pushed it between two requests. */
-	#childSteps: Map<string, StepAck | undefined> | undefined;
+	/** True if the attempt has sent a child step. */
+	hasChildren: true | undefined;
+	/** Ends the wait for the latest checkpoint's acknowledgment. */
+	#settleCheckpoint: ((ack?: CheckpointAck) => void) | undefined;
 	#lastCheckpoint: Promise<unknown> | undefined;
 	#checkpointSeq = 0;
-	#stepSeq = 0;
 
 	constructor(
 		/** Cleared when the handler returns, to free the payload. */
@@ -87,7 +87,7 @@ export class Attempt implements AttemptRef, Reporter {
 	#interrupt(): void {
 		this.logBuffer.signalSpace();
 		this.output.waiters.wake();
-		this.#unacked?.forEach(({ settle }) => settle());
+		this.#settleCheckpoint?.();
 	}
 
 	writeLogLine(level: string, text: string, continued: boolean): void {
@@ -115,64 +115,44 @@ export class Attempt implements AttemptRef, Reporter {
 
 	async checkpoint(data: string): Promise<void> {
 		// Chain the saves so that only one checkpoint is in flight.
-		const save = () => {
-			const seq = ++this.#checkpointSeq;
-			return this.#sendUntilAcked(checkpointKey, encodeAttemptMessage("checkpoint", this, { seq, data }), (ack) => ack.seq === seq);
-		};
+		const save = () => this.#saveCheckpoint(data);
 		const { reason } = await (this.#lastCheckpoint = this.#lastCheckpoint?.then(save, save) ?? save());
 		if (reason) {
 			throw new Error(`the checkpoint was rejected: ${reason}`);
 		}
 	}
 
-	async step(step: Step, poll: boolean): Promise<StepAck> {
-		const { name, children, read } = step;
-		const seq = ++this.#stepSeq;
-		const send = (accepts: (ack: StepAck) => boolean) => this.#sendUntilAcked(name, encodeStep(this, step, seq), accepts, poll);
-		if (read) {
-			return send(({ page, reason }) => (page ? (page.offset ?? 0) === read.offset : Boolean(reason)));
-		}
-		if (!children) {
-			return send((ack) => ack.seq === seq);
-		}
-		const isUnchanged = (ack: StepAck) => poll && ack.pending && (ack.created ?? 0) === children.offset;
-		const open = (this.#childSteps ??= new Map());
-		const pushed = open.get(name);
-		open.set(name, undefined);
-		const ack = pushed ?? (await send((ack) => ack.outcome !== undefined || (ack.seq === seq && !isUnchanged(ack))));
-		if (!ack.pending) {
-			open.delete(name);
-		}
-		return ack;
-	}
-
-	/** True if the attempt has sent a child step. */
-	get hasChildren(): true | undefined {
-		return this.#childSteps && true;
-	}
-
-	/** Handles the acknowledgment of a checkpoint or step. */
-	handleAck(ack: NonNullable<Message["checkpoint_ack" | "step_ack"]>): void {
-		if ("outcome" in ack && this.#childSteps?.has(ack.name)) {
-			this.#childSteps.set(ack.name, ack);
-		}
-		const pending = this.#unacked?.get("name" in ack ? ack.name : checkpointKey);
-		if (pending?.accepts(ack)) {
-			pending.settle(ack);
-		}
-	}
-
-	async #sendUntilAcked(key: string | symbol, message: string, accepts: (ack: StepAck) => boolean, poll = false): Promise<StepAck> {
+	async #saveCheckpoint(data: string): Promise<CheckpointAck> {
 		this.invocation.checkActive();
-		if (!poll) {
-			this.#owner.send(message);
-		}
-		const timer = setInterval(() => this.#owner.send(message), poll ? pollInterval : resendInterval);
-		const unacked = (this.#unacked ??= new Map());
-		const ack = await new Promise<StepAck | undefined>((settle) => unacked.set(key, { accepts, settle }));
+		const message = encodeAttemptMessage("checkpoint", this, { seq: ++this.#checkpointSeq, data });
+		this.#owner.send(message);
+		const timer = setInterval(() => this.#owner.send(message), resendInterval);
+		const ack = await new Promise<CheckpointAck | undefined>((settle) => (this.#settleCheckpoint = settle));
 		clearInterval(timer);
-		unacked.delete(key);
 		this.invocation.checkActive();
 		return ack!;
+	}
+
+	handleCheckpointAck(ack: CheckpointAck): void {
+		if (ack.seq === this.#checkpointSeq) {
+			this.#settleCheckpoint?.(ack);
+		}
+	}
+
+	step(step: Step): void {
+		if (step.children) {
+			this.hasChildren = true;
+		}
+		if (!this.revoked) {
+			this.#owner.send(encodeStep(this, step));
+		}
+	}
+
+	handleStepAck(ack: StepAck): void {
+		// The handler may not have started yet.
+		if (ack.cancel_requested && this.dispatch) {
+			this.dispatch.cancel_requested = true;
+		}
+		this.invocation.runner?.stepAck(this.invocation, ack);
 	}
 }

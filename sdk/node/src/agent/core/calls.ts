@@ -1,7 +1,7 @@
 import type { Progress } from "../../types.js";
 import type { Reporter } from "../messages.js";
 import type { Chunk, Outcome } from "../outcomes.js";
-import type { Call, InputChunk, Message, StepAck } from "../protocol.js";
+import type { Call, InputChunk, Message } from "../protocol.js";
 import { Invocation, type Runner } from "./invocation.js";
 import { CallInput, chunkOverhead } from "./streams.js";
 
@@ -228,7 +228,5 @@ class ActiveCall implements Reporter {
 	async checkpoint(): Promise<void> {}
 
 	/** Records nothing, for the same reason. */
-	async step(): Promise<StepAck> {
-		return {};
-	}
+	step(): void {}
 }

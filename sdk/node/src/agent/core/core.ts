@@ -336,9 +336,9 @@ export class Core implements ToCore {
 		} else if (m.log_ack) {
 			exec.handleLogAck(m.log_ack);
 		} else if (m.checkpoint_ack) {
-			exec.find(m.checkpoint_ack)?.handleAck(m.checkpoint_ack);
+			exec.find(m.checkpoint_ack)?.handleCheckpointAck(m.checkpoint_ack);
 		} else if (m.step_ack) {
-			exec.find(m.step_ack)?.handleAck(m.step_ack);
+			exec.find(m.step_ack)?.handleStepAck(m.step_ack);
 		} else if (m.twin && this.config.callbacks.twin) {
 			this.#twin.handleDesired(m.twin);
 		} else if (m.twin_ack) {

@@ -1,6 +1,7 @@
 import { maxTimerDelay } from "../../timers.js";
 import type { Assignment, FromHost, LeaseDeadline, Reporter } from "../messages.js";
 import { outcomeFromError, StopError, type Outcome, type StopReason } from "../outcomes.js";
+import type { StepAck } from "../protocol.js";
 
 /** Passes invocations to a host, and calls their `finish` method once none of their code can run. */
 export interface Runner {
@@ -9,6 +10,7 @@ export interface Runner {
 	start(invocation: Invocation): void;
 	renew(invocation: Invocation, lease: LeaseDeadline): void;
 	stop(invocation: Invocation, reason: StopReason, detail: string): void;
+	stepAck(invocation: Invocation, ack: StepAck): void;
 }
 
 let lastKey = 0;

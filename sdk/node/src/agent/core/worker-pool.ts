@@ -4,6 +4,7 @@ import type { LeaseClock } from "../clock.js";
 import type { Logger } from "../logger.js";
 import type { CoreConfig, LeaseDeadline } from "../messages.js";
 import type { Failure, StopReason } from "../outcomes.js";
+import type { StepAck } from "../protocol.js";
 import { loggable } from "../secrets.js";
 import type { Invocation, Runner } from "./invocation.js";
 import { checkInterval, WorkerProcess } from "./worker-process.js";
@@ -58,6 +59,10 @@ export class WorkerPool implements Runner {
 
 	renew(invocation: Invocation, lease: LeaseDeadline): void {
 		this.#workerOf(invocation)?.host.notify("renew", invocation.key, lease);
+	}
+
+	stepAck(invocation: Invocation, ack: StepAck): void {
+		this.#workerOf(invocation)?.host.notify("stepAck", invocation.key, ack);
 	}
 
 	stop(invocation: Invocation, reason: StopReason, detail: string): void {

@@ -5,10 +5,13 @@ import type { Progress } from "../../types.js";
 import type { Assignment, LeaseDeadline, Reporter } from "../messages.js";
 import { encodeChunk, isFailure, JobError, outcomeFromError, StopError, type Outcome, type StopReason } from "../outcomes.js";
 import type { Dispatch, Step, StepAck } from "../protocol.js";
+import { type AttemptContext, type Ending } from "../steps/context.js";
+import { Steps } from "../steps/steps.js";
+import type { GracePeriods } from "../steps/suspension.js";
 import { Backlog } from "./backlog.js";
+import { Cleanup } from "./cleanup.js";
 import type { Handler } from "./handlers.js";
 import { RunningJob, type HandlerSink, type JobDetails } from "./job.js";
-import { Steps } from "./steps.js";
 
 const maxCheckpointBytes = 256 << 10;
 
@@ -20,16 +23,26 @@ export interface Environment {
 	poll(): void;
 	/** Receives the error of a handler that failed or timed out. */
 	reportError?(error: unknown, job: RunningJob): void;
+	/** Overrides how long a blocked handler keeps its slot. */
+	readonly gracePeriods?: GracePeriods;
 }
 
 /** One run of a handler, in the thread that runs it. */
-export class Execution implements HandlerSink {
+export class Execution implements HandlerSink, AttemptContext {
 	/** The reason why the agent has told the handler to stop, if it has. */
 	stopCause: StopError | undefined;
+	timeoutAt = Infinity;
+	readonly token = Symbol("attempt");
+	readonly cleanup = new Cleanup(this.token, (text) => this.warn(text));
+	readonly unawaitedSteps = new Set<Promise<unknown>>();
+	/** Resolves the promise that `run` waits for. */
+	end: (ending: Ending) => void = () => {};
 	readonly #abort = new AbortController();
 	readonly #backlog = new Backlog();
 	#steps: Steps | undefined;
-	#startedAt = 0;
+	#job: RunningJob | undefined;
+	#handlerSettled = false;
+	/** Set when the attempt is over, including its cleanup. */
 	#returned = false;
 	#lostOwnership = false;
 
@@ -44,40 +57,63 @@ export class Execution implements HandlerSink {
 	 * The cluster uses the fencing token to decide whether the result still counts.
 	 */
 	async run(handler: Handler): Promise<Outcome | undefined> {
-		this.#startedAt = performance.now();
+		this.timeoutAt = performance.now() + (this.assignment.dispatch?.timeout_ms || Infinity);
 		const job = new RunningJob(jobDetails(this.assignment), this);
-		let outcome: Outcome | undefined;
-		let thrown: unknown;
-		try {
-			if (this.assignment.dispatch?.more_steps) {
-				await this.steps.readHistory();
-			}
-			outcome = await RunningJob.callHandler(handler, job);
-		} catch (error) {
-			thrown = error;
-			this.checkStopped();
-			outcome = outcomeFromError(error, this.stopCause);
+		this.#job = job;
+		const { outcome, error } = await new Promise<Ending>((resolve) => {
+			this.end = resolve;
+			void this.#call(handler, job);
+		});
+		if (!this.#handlerSettled) {
+			this.#abort.abort(error); // stop the work that other branches do outside steps
 		}
-		if (this.#steps) {
-			outcome = (await this.#steps.finish(thrown)) ?? outcome;
-		}
+		await this.cleanup.run(error);
+		RunningJob.flushOutputs(job);
 		this.#returned = true;
 		if (isFailure(outcome)) {
-			this.environment.reportError?.(thrown ?? new JobError(outcome.error.message, outcome.error), job);
+			this.reportError(error ?? new JobError(outcome.error.message, outcome.error));
 		}
 		return outcome;
+	}
+
+	/** Calls the handler. If its steps end the attempt, this method never finishes. */
+	async #call(handler: Handler, job: RunningJob): Promise<void> {
+		let ending: Ending;
+		try {
+			const { steps, more_steps, waits, retries, must_reach } = this.assignment.dispatch ?? {};
+			if (steps || more_steps || waits || retries || must_reach) {
+				await this.steps.scheduler.load();
+			}
+			ending = { outcome: await RunningJob.callHandler(handler, job) };
+		} catch (error) {
+			this.checkStopped();
+			ending = { outcome: outcomeFromError(error, this.stopCause), error };
+		}
+		this.#handlerSettled = true;
+		if (this.#steps) {
+			this.#steps.handleReturn(ending);
+		} else {
+			this.end(ending);
+		}
+	}
+
+	get gracePeriods(): GracePeriods | undefined {
+		return this.environment.gracePeriods;
 	}
 
 	get signal(): AbortSignal {
 		return this.#abort.signal;
 	}
 
+	/** Created on demand, because most jobs have no steps. Calls must not read it. */
 	get steps(): Steps {
-		if (this.#returned && !this.#steps) {
-			throw new Error("cannot start a step after the handler has returned");
+		if (!this.#steps) {
+			this.#steps = new Steps(this.assignment.dispatch!, this, this.unawaitedSteps);
+			if (this.#handlerSettled) {
+				this.#steps.handleReturn({ outcome: undefined });
+			}
 		}
-		const { dispatch } = this.assignment;
-		return (this.#steps ??= new Steps(dispatch, this.#startedAt + (dispatch?.timeout_ms || Infinity), this));
+		return this.#steps;
 	}
 
 	/** Extends the lease. A worker receives each renewal on two paths, so an older one can arrive late. */
@@ -89,15 +125,13 @@ export class Execution implements HandlerSink {
 
 	stop(reason: StopReason, detail?: string): void {
 		this.#lostOwnership ||= reason === "lease_lost" || reason === "dropped";
-		this.abort((this.stopCause ??= new StopError(reason, detail)));
-	}
-
-	abort(reason: unknown): void {
-		this.#abort.abort(reason);
+		this.#steps?.scheduler.handleStop(this.#lostOwnership);
+		this.stopCause ??= new StopError(reason, detail);
+		this.#abort.abort(this.stopCause);
 	}
 
 	checkStopped(): void {
-		if (this.leaseLeft() <= 0 && this.assignment.lease && !this.#returned) {
+		if (this.leaseLeft() <= 0 && this.assignment.lease && !this.#returned && !this.#lostOwnership) {
 			this.stop("lease_lost");
 		}
 	}
@@ -112,7 +146,20 @@ export class Execution implements HandlerSink {
 	}
 
 	writeLogLine(level: string, text: string, continued: boolean): void {
-		this.reporter.writeLogLine(level, text, continued);
+		const write = () => this.reporter.writeLogLine(level, text, continued);
+		if (this.#steps) {
+			this.#steps.scheduler.replay.log(write);
+		} else {
+			write();
+		}
+	}
+
+	warn(text: string): void {
+		this.#job!.log(text, "warn");
+	}
+
+	reportError(error: unknown): void {
+		this.environment.reportError?.(error, this.#job!);
 	}
 
 	waitForLogSpace(): Promise<void> {
@@ -148,8 +195,16 @@ export class Execution implements HandlerSink {
 		}
 	}
 
-	sendStep(step: Step, poll: boolean): Promise<StepAck> {
-		return this.#request(() => this.reporter.step(step, poll));
+	sendStep(step: Step): void {
+		this.reporter.step(step);
+	}
+
+	handleStepAck(ack: StepAck): void {
+		if (this.#steps) {
+			this.#steps.scheduler.handleAck(ack);
+		} else if (ack.cancel_requested) {
+			this.assignment.dispatch!.cancel_requested = true;
+		}
 	}
 
 	/** Sends a request to the core. If it fails because the handler was aborted, the error is the signal's reason. */

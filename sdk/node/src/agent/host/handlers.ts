@@ -3,7 +3,7 @@ import { pathToFileURL } from "node:url";
 import type { Task } from "../../task.js";
 import { mayIgnore, trackUnawaited } from "../../promises.js";
 import { describe, JobError } from "../outcomes.js";
-import type { RunningJob } from "./job.js";
+import { RunningJob } from "./job.js";
 
 /**
  * Runs one attempt of a job, or serves a call. The return value becomes the result, which may be up
@@ -21,6 +21,10 @@ export type HandlerOf<T> = T extends Task<infer Payload, infer Result, never> ? 
  * still running, the attempt ends only when the handler has returned too. If the middleware
  * ignores the promise from `next`, or returns nothing before that promise settles, the handler's result
  * or error applies.
+ *
+ * If the attempt ends while the handler is waiting for a step, `next` rejects. For a suspension, the error is
+ * a `StopError` with the reason "suspended". The middleware then has two seconds to release its resources,
+ * and cannot change the outcome.
  */
 export type Middleware = (job: RunningJob, next: () => Promise<unknown>) => unknown;
 
@@ -49,10 +53,12 @@ function withMiddleware(handler: Handler, middleware: Middleware): Handler {
 		const unawaited = new Set<Promise<unknown>>();
 		let running = 0;
 		let returned = false;
+		let markFinished = () => {};
+		const finished = new Promise<void>((resolve) => (markFinished = resolve));
 		const run = async () => {
 			running++;
 			try {
-				return await handler(job);
+				return await RunningJob.cleanupOf(job).callNext(() => handler(job), finished);
 			} finally {
 				running--;
 			}
@@ -76,6 +82,7 @@ function withMiddleware(handler: Handler, middleware: Middleware): Handler {
 			return value;
 		} finally {
 			returned = true;
+			markFinished();
 			await Promise.allSettled(started);
 		}
 	};

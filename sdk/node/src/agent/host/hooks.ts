@@ -17,7 +17,8 @@ const key = Symbol.for("orrery.hooks");
 const hooks = ((globalThis as { [key]?: typeof empty })[key] ??= empty);
 
 /**
- * Registers a function that receives the error of each handler that fails or times out in this process.
+ * Registers a function that receives the error of each handler that fails or times out in this process,
+ * and of each failed attempt of a step's function.
  * It is not called for snoozes, suspensions and cancellations, or if the process crashes or is killed.
  * If it returns a promise, the process waits for that promise before its {@link onWorkerExit} hooks.
  *

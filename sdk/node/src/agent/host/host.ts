@@ -1,10 +1,12 @@
 import { receiveMessageOnPort, type MessagePort } from "node:worker_threads";
 
+import { withCurrentJob } from "../../current-job.js";
 import { tracing } from "../../tracing.js";
 import type { LeaseClock } from "../clock.js";
 import type { Assignment, Completion, FromHost, FromWorker, LeaseDeadline, Reporter, ToHost } from "../messages.js";
 import type { Outcome, StopReason } from "../outcomes.js";
 import { Peer, type PeerMessage } from "../peer.js";
+import type { StepAck } from "../protocol.js";
 import { noteSecrets } from "../secrets.js";
 import { Execution, type Environment } from "./execution.js";
 import type { Handler } from "./handlers.js";
@@ -74,6 +76,10 @@ export class Host implements ToHost, Environment {
 		this.#executions.get(key)?.stop(reason, detail);
 	}
 
+	stepAck(key: number, ack: StepAck): void {
+		this.#executions.get(key)?.handleStepAck(ack);
+	}
+
 	exit(awaitKill: boolean): void {
 		this.config.onExit?.(awaitKill);
 	}
@@ -106,7 +112,9 @@ export class Host implements ToHost, Environment {
 				this.core.notify("started", key);
 			}
 			this.config.onStart?.(key, execution.assignment.lease);
-			const run = () => withSentryScope(() => execution.run(this.handlers.get((dispatch ?? call!).type)!));
+			const { type } = dispatch ?? call!;
+			const execute = () => execution.run(this.handlers.get(type)!);
+			const run = () => withSentryScope(() => withCurrentJob(dispatch?.job ?? "0", type, execute));
 			completion.outcome = await (tracing.hooks?.process(execution.assignment, run) ?? run());
 			completion.stopped = execution.stopCause && true;
 			completion.abandoned = (dispatch && mayAbandonWork(completion.outcome)) || undefined;
@@ -125,12 +133,12 @@ export class Host implements ToHost, Environment {
 			checkpoint: (data) => request("checkpoint", data),
 			send: (chunk) => request("send", chunk),
 			readInput: () => request("readInput"),
-			step: (step, poll) => request("step", step, poll),
+			step: (step) => this.core.notify("report", key, "step", step),
 		};
 	}
 }
 
 /** A suspension waits for its running steps, and an invalid payload never reaches the handler. */
 function mayAbandonWork(outcome: Outcome | undefined): boolean {
-	return outcome !== undefined && outcome.outcome !== "completed" && !outcome.waits && outcome.error?.kind !== "bad_payload";
+	return outcome !== undefined && outcome.outcome !== "completed" && !outcome.waits && !outcome.replay && outcome.error?.kind !== "bad_payload";
 }

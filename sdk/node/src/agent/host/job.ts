@@ -8,11 +8,17 @@ import type { Duration, ID } from "../../scalars.js";
 import type { JobOptions } from "../../task.js";
 import type { Progress } from "../../types.js";
 import { JobError, outcomeFromValue, toWireInteger, truncate, type Outcome } from "../outcomes.js";
+import { sleepInCall, stepInCall } from "../steps/call-steps.js";
+import { DetachStep, InvokeStep, MapStep, RaceStep } from "../steps/child-steps.js";
+import { FunctionStep, type StepOwner } from "../steps/function-step.js";
+import type { Operation } from "../steps/open-step.js";
+import type { Cancellable, ChildResult, ChildStepOptions, CleanupOptions, MapOptions, RaceBranches, RaceOptions, StepFunction, StepOptions, WaitOptions, Winner } from "../steps/options.js";
+import type { Steps } from "../steps/steps.js";
+import { sleepStep, waitStep } from "../steps/wait-steps.js";
 import { BacklogFullError } from "./backlog.js";
-import type { ChildResult, ChildStepOptions, MapOptions } from "./children.js";
+import type { Cleanup } from "./cleanup.js";
 import { abridge, splitLines } from "./log-text.js";
 import { LogLineWriter, maxWaitingWrites } from "./log-writer.js";
-import type { SleepOptions, Steps, WaitOptions } from "./steps.js";
 
 /** The level of a log line. Use "stdout" and "stderr" for the output of a subprocess. */
 export type Level = "debug" | "info" | "warn" | "error" | "stdout" | "stderr";
@@ -26,6 +32,9 @@ const knownLevel = (level: Level): Level => (levels.includes(level) ? level : "i
 export interface HandlerSink {
 	readonly signal: AbortSignal;
 	readonly steps: Steps;
+	/** The steps whose promises the handler has not used. */
+	readonly unawaitedSteps: Set<Promise<unknown>>;
+	readonly cleanup: Cleanup;
 	/**
 	 * Adds a log entry. If `continued` is true, `text` is only part of a line, and the next entry
 	 * continues the same line.
@@ -101,7 +110,6 @@ export class RunningJob<Payload = unknown> {
 	/** Set once a chunk was dropped because too many were waiting. No later chunk is sent. */
 	#overflow: BacklogFullError | undefined;
 	readonly #pendingSends = new Set<Promise<void>>();
-	readonly #unawaitedSteps = new Set<Promise<unknown>>();
 	/** When the job last yielded to the event loop, as returned by `performance.now`. */
 	#yieldedAt = performance.now();
 
@@ -113,33 +121,42 @@ export class RunningJob<Payload = unknown> {
 	}
 
 	/**
-	 * Calls a handler, encodes its result, and waits for the steps and sends that it did not await. It also
-	 * logs the partial lines of the output streams. Rejects if the handler or such a step throws, or if the handler has
-	 * filled its backlog of chunks.
+	 * Calls a handler, encodes its result, and waits for the steps and sends that it did not await.
+	 * Rejects if the handler or such a step throws, or if the handler has filled its backlog of chunks.
 	 *
 	 * @internal
 	 */
 	static async callHandler(handler: (job: RunningJob) => unknown, job: RunningJob): Promise<Outcome> {
-		try {
-			const outcome = outcomeFromValue(await handler(job));
-			if (job.#unawaitedSteps.size > 0) {
-				await Promise.all(job.#unawaitedSteps);
-			}
-			if (job.#pendingSends.size > 0) {
-				await Promise.allSettled(job.#pendingSends);
-			}
-			if (job.#overflow) {
-				throw job.#overflow;
-			}
-			return outcome;
-		} finally {
-			job.#partialOutputs.forEach((output) => output.endLine());
+		const outcome = outcomeFromValue(await handler(job));
+		if (job.#sink.unawaitedSteps.size > 0) {
+			await Promise.all(job.#sink.unawaitedSteps);
 		}
+		if (job.#pendingSends.size > 0) {
+			await Promise.allSettled(job.#pendingSends);
+		}
+		if (job.#overflow) {
+			throw job.#overflow;
+		}
+		return outcome;
+	}
+
+	/**
+	 * Logs the partial lines of the output streams.
+	 *
+	 * @internal
+	 */
+	static flushOutputs(job: RunningJob): void {
+		job.#partialOutputs.forEach((output) => output.endLine());
+	}
+
+	/** @internal */
+	static cleanupOf(job: RunningJob): Cleanup {
+		return job.#sink.cleanup;
 	}
 
 	/**
 	 * Runs an operation of the sink, and then yields to the event loop if the time slice is used
-	 * up. Everything that a handler can await must use this method. An operation may settle without
+	 * up. Everything that a handler can await, except a step, must use this method. An operation may settle without
 	 * any I/O, for example while the agent is disconnected. A loop of such operations would block
 	 * all timers and sockets, including those that stop the handler.
 	 */
@@ -163,9 +180,17 @@ export class RunningJob<Payload = unknown> {
 		});
 	}
 
-	/** Performs a step that `callHandler` awaits if the handler does not. */
-	#track<T>(operation: (steps: Steps) => Promise<unknown>): Promise<T> {
-		return trackUnawaited(this.#perform(() => operation(this.#sink.steps)), this.#unawaitedSteps) as Promise<T>;
+	#start<T>(name: string, create: (owner: StepOwner) => Operation): Promise<T> {
+		return this.isCall ? this.#rejectInCall("wait for signals or have children") : (this.#sink.steps.start(name, create) as Promise<T>);
+	}
+
+	/** Performs a step of a call, which `callHandler` awaits if the handler does not. */
+	#performInCall<T>(operation: () => Promise<unknown>): Promise<T> {
+		return trackUnawaited(this.#perform(operation), this.#sink.unawaitedSteps) as Promise<T>;
+	}
+
+	#rejectInCall(action: string): Promise<never> {
+		return this.#performInCall(() => Promise.reject(new Error(`a call cannot ${action}; submit a job instead`)));
 	}
 
 	/**
@@ -243,43 +268,41 @@ export class RunningJob<Payload = unknown> {
 	}
 
 	/**
-	 * Runs `fn` as a durable step, and resolves when the cluster has recorded its result. Later
-	 * attempts get that result without calling `fn`. If `fn` throws, or the agent crashes before the
-	 * result is recorded, the next attempt calls `fn` again, so make it idempotent.
+	 * Runs `fn` as a durable step, and resolves when the cluster has recorded its result. A replay gets
+	 * that result without calling `fn`. If `fn` throws, it is retried with the step's own attempts and
+	 * backoff, and a long backoff suspends the job like {@link sleep}. `fn` also runs again if the agent
+	 * crashes before the result is recorded, so pass its `key` to the services that it calls.
 	 *
 	 * Every attempt, including the first, gets a JSON copy of the result: a Date becomes a string, and
 	 * undefined becomes null. A result may have 1 MiB, and a job 10,000 steps with 64 MiB of results.
-	 * In a call, nothing is recorded.
+	 * In a call, nothing is recorded or retried.
 	 *
 	 * An invalid or repeated name, a step inside a step, or a result that cannot be recorded fails the
-	 * job permanently, even if the handler catches the error.
+	 * job permanently. The handler cannot catch that failure.
 	 *
 	 * @param name - 1 to 200 bytes, unique among the job's steps, sleeps and waits.
-	 * @throws {@link StopError} if the handler is aborted.
+	 * @throws {@link StepError} if the last attempt of `fn` fails, or if `fn` throws a permanent {@link JobError}.
 	 */
-	step<T>(name: string, fn: () => T | PromiseLike<T>): Promise<Serialized<T>> {
-		return this.#track((steps) => steps.run(name, fn, false));
-	}
-
-	/**
-	 * Like {@link step}, but also records a failure. Use it if the handler continues after the failure.
-	 *
-	 * @throws {@link StepError} if `fn` throws, in this attempt and in all later ones.
-	 */
-	tryStep<T>(name: string, fn: () => T | PromiseLike<T>): Promise<Serialized<T>> {
-		return this.#track((steps) => steps.run(name, fn, true));
+	step<T>(name: string, fn: StepFunction<T>, options: StepOptions = {}): Promise<Serialized<T>> {
+		if (this.isCall) {
+			return this.#performInCall(() => stepInCall(name, fn, options, this.signal));
+		}
+		return this.#start(name, (owner) => new FunctionStep(name, fn, options, owner));
 	}
 
 	/**
 	 * Sleeps durably. If more than a second remains and no step is running, the job is suspended and
 	 * frees its slot. A later attempt runs the handler from the start, and this sleep then resolves.
+	 * In the suspended attempt, the promise never settles, so release local resources with {@link defer}.
 	 * The rules of {@link step} for names and nesting apply. In a call, it is an ordinary sleep.
 	 *
 	 * @param duration - Milliseconds, or a string such as "30d". Later attempts ignore it.
-	 * @throws {@link StopError} if the job is suspended or the handler is aborted. Let it propagate.
 	 */
-	sleep(name: string, duration: Duration, options: SleepOptions = {}): Promise<void> {
-		return this.#perform(() => this.#sink.steps.sleep(name, duration, options));
+	sleep(name: string, duration: Duration, options: Cancellable = {}): Promise<void> {
+		if (this.isCall) {
+			return this.#perform(() => sleepInCall(name, duration, options, this.signal));
+		}
+		return this.#start(name, () => sleepStep(duration, options));
 	}
 
 	/**
@@ -288,30 +311,27 @@ export class RunningJob<Payload = unknown> {
 	 * {@link sleep}. Calls cannot wait for signals.
 	 *
 	 * @throws {@link NoSignalError} if the timeout passes or the suspended job is promoted.
-	 * @throws {@link StopError} if the job is suspended or the handler is aborted. Let it propagate.
 	 */
 	waitFor<T = unknown>(name: string, signalName: string, options: WaitOptions = {}): Promise<T> {
-		return this.#perform(() => this.#sink.steps.waitFor(name, signalName, options)) as Promise<T>;
+		return this.#start(name, () => waitStep(name, signalName, options));
 	}
 
 	/**
 	 * Runs a child job or workflow, and resolves with its result. The child is created exactly once, and is
 	 * cancelled if this job finishes first. While it runs, this job is suspended as by {@link sleep}.
 	 *
-	 * The rules of {@link step} for names and nesting apply. An invalid child fails this job permanently,
-	 * even if the handler catches the error. Calls cannot have children.
+	 * The rules of {@link step} for names and nesting apply. This job fails permanently if the child is invalid,
+	 * or, with the kind "diverged", if a replay passes another task or payload. Calls cannot have children.
 	 *
 	 * @throws {@link ChildError} if the child fails or the step times out.
-	 * @throws {@link StopError} if the job is suspended or the handler is aborted. Let it propagate.
 	 */
 	invoke<Result, Input = unknown>(name: string, target: ChildTarget<Input, Result>, ...[payload, options]: PayloadArguments<NoInfer<Input>, ChildStepOptions>): Promise<StoredResult<Result>> {
-		return this.#track((steps) => steps.runChildren(name, "invoke", [{ target, payload }], options));
+		return this.#start(name, () => new InvokeStep(name, { target, payload }, options));
 	}
 
 	/**
 	 * Like {@link invoke}, but runs one child per payload concurrently, and resolves with the results in
-	 * input order. A job can have 100,000 children. If a later attempt passes different payloads, the job
-	 * fails permanently.
+	 * input order. A job can have 100,000 children.
 	 *
 	 * @throws {@link ChildError} if the step times out. Without `settled`, it also throws the first failure
 	 * of a child, after all children have finished.
@@ -320,27 +340,63 @@ export class RunningJob<Payload = unknown> {
 	/** Runs children with different tasks or options, as in `job.map("both", [child(resize, url), child(scan, url)])`. */
 	map<Children extends readonly Child[] | [], IsSettled extends boolean = false>(name: string, children: Children, options?: MapOptions<IsSettled>): Promise<{ -readonly [I in keyof Children]: ChildResult<Children[I], IsSettled> }>;
 	map(name: string, target: ChildTarget | Child[], payloads?: Iterable<unknown> | MapOptions, options?: MapOptions): Promise<unknown> {
-		return this.#track((steps) => {
+		return this.#start(name, () => {
 			if (Array.isArray(target)) {
-				return steps.map(name, [...target], payloads as MapOptions);
+				return new MapStep(name, [...target], payloads as MapOptions);
 			}
-			return steps.map(name, [...(payloads as Iterable<unknown>)].map((payload) => ({ target, payload })), options);
+			return new MapStep(name, [...(payloads as Iterable<unknown>)].map((payload) => ({ target, payload })), options);
 		});
 	}
 
 	/**
-	 * Like {@link invoke}, but runs one or more children concurrently, resolves with the result of the
-	 * first that succeeds, and cancels the others.
+	 * Waits for the first of several children, signals and timers, and cancels the others. A child wins only
+	 * by succeeding. A race can have 32 signals and timers. The rules of {@link invoke} apply.
 	 *
-	 * @throws {@link ChildError} if all children fail or the step times out.
+	 * @example
+	 * const { key, value } = await job.race("decision", { approved: signal("approve"), expired: timer("2d") });
+	 *
+	 * @throws {@link ChildError} if the race has children and all of them fail.
 	 */
-	race<Children extends readonly Child[]>(name: string, children: Children, options?: ChildStepOptions): Promise<ChildResult<Children[number]>> {
-		return this.#track((steps) => steps.runChildren(name, "race", [...children], options));
+	race<Branches extends RaceBranches>(name: string, branches: Branches, options?: RaceOptions): Promise<Winner<Branches>> {
+		return this.#start(name, () => new RaceStep(name, branches, options));
 	}
 
 	/** Starts an independent job or run exactly once, and resolves with its ID. `options` override the task's defaults. */
 	detach<Result, Input = unknown>(name: string, target: ChildTarget<Input, Result>, ...[payload, options]: PayloadArguments<NoInfer<Input>, JobOptions>): Promise<ID> {
-		return this.#track((steps) => steps.runChildren(name, "detach", [{ target, payload, options }]));
+		return this.#start(name, () => new DetachStep(name, [{ target, payload, options }]));
+	}
+
+	/**
+	 * Lets the handler run steps after the job is cancelled, for example to refund a payment. A cancellation
+	 * then does not abort {@link signal}. Running step functions finish, and the steps that the handler waits
+	 * for next throw a {@link JobCancelledError}. A forced cancellation, or the end of the timeout, stops the
+	 * handler. In a call, this method does nothing.
+	 */
+	allowCleanup(options: CleanupOptions = {}): Promise<void> {
+		return this.isCall ? Promise.resolve() : this.#sink.steps.allowCleanup(options);
+	}
+
+	/**
+	 * Restarts the job without its steps and checkpoint, so that it can run forever. The job keeps its ID,
+	 * its idempotency and unique keys, and its unread signals. Unfinished children are cancelled. The promise
+	 * never resolves, so write `return job.continueAsNew(next)`.
+	 *
+	 * @typeParam Input - Set it if the task's schema transforms the payload.
+	 * @param payload - A JSON value or a Uint8Array of up to 1 MiB. The default is the current payload.
+	 */
+	continueAsNew<Input = Payload>(payload?: NoInfer<Input>): Promise<never> {
+		return this.isCall ? this.#rejectInCall("continue as new") : this.#sink.steps.continueAsNew(payload);
+	}
+
+	/**
+	 * Registers a function that releases a local resource, such as a connection, when this attempt ends.
+	 * Unlike a `finally` block, it also runs if the job is suspended or stopped while it waits for a step.
+	 *
+	 * The functions run in reverse order, and the attempt waits for each. They cannot start steps. An
+	 * error is written to the job's log and does not change the outcome.
+	 */
+	defer(fn: () => unknown): void {
+		this.#sink.cleanup.defer(fn);
 	}
 
 	/**

@@ -1,0 +1,27 @@
+// A call is never stored or replayed, so its steps and sleeps are ordinary code.
+
+import { randomBytes } from "node:crypto";
+
+import type { Duration } from "../../scalars.js";
+import { maxTimerDelay, sleep } from "../../timers.js";
+import { outcomeFromError } from "../outcomes.js";
+import { cancelledByHandler, StepError } from "./errors.js";
+import { copyResult, eitherSignal } from "./function-step.js";
+import { parseDuration, type Cancellable, type StepFunction } from "./options.js";
+
+/** Runs a step's function once. `stop` is the call's signal. */
+export async function stepInCall(name: string, fn: StepFunction, options: Cancellable, stop: AbortSignal): Promise<unknown> {
+	const signal = eitherSignal(stop, options.signal);
+	try {
+		signal.throwIfAborted();
+		return copyResult(name, await fn({ key: randomBytes(16).toString("hex"), attempt: 1, signal }));
+	} catch (error) {
+		stop.throwIfAborted();
+		throw new StepError(name, signal.aborted ? cancelledByHandler : outcomeFromError(error, undefined)!.error!);
+	}
+}
+
+export async function sleepInCall(name: string, duration: Duration, options: Cancellable, stop: AbortSignal): Promise<void> {
+	const ms = Math.min(parseDuration(duration), maxTimerDelay);
+	await stepInCall(name, ({ signal }) => sleep(ms, signal), options, stop);
+}

@@ -1,0 +1,19 @@
+/** What the async stack trace shows about the code that waits for a step. */
+export interface Callers {
+	/** Whether the trace leads to `RunningJob.callHandler`. It ends early at a promise that has settled or has several reactions. */
+	awaited: boolean;
+	/** Whether the trace passes through Promise.all or a similar method. */
+	combined: boolean;
+}
+
+/** Inspects the async stack trace. Await it from the async function that the handler awaits. */
+export async function inspectCallers(): Promise<Callers> {
+	// The chain of promises is complete only when no microtask is left. A tick that is
+	// requested from a microtask runs at that point.
+	await new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
+	const limit = Error.stackTraceLimit;
+	Reflect.set(Error, "stackTraceLimit", 64);
+	const [stack = "", outer] = String(new Error().stack).split("callHandler");
+	Reflect.set(Error, "stackTraceLimit", limit);
+	return { awaited: outer !== undefined, combined: /\bPromise\.(all|any)/.test(stack) };
+}

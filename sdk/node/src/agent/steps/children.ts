@@ -1,0 +1,62 @@
+import type { Child } from "../../child.js";
+import { submissionBody } from "../../encode.js";
+import { defineTask, type JobOptions } from "../../task.js";
+import { withTraceparent } from "../../tracing.js";
+import { encodeData } from "../../value.js";
+import { describe } from "../outcomes.js";
+import type { ChildInput } from "./digest.js";
+
+const maxPageChildren = 500;
+const maxPageBytes = 512 << 10;
+export const maxPayloadBytes = 1 << 20;
+/** Keeps a message with one child below the size limit of a frame. */
+const maxChildBytes = maxPayloadBytes + maxPageBytes;
+
+/** Returns each child as JSON, and the input that the handler passed to it. Rejects if a child is invalid. */
+export async function encodeChildren(step: string, children: Iterable<Child>, shared: JobOptions | undefined): Promise<{ bodies: string[]; inputs: ChildInput[] }> {
+	const bodies: string[] = [];
+	const inputs: ChildInput[] = [];
+	for (const child of children) {
+		try {
+			const payload: unknown = JSON.parse(encodeData(child.payload) ?? "null");
+			const { body, type } = await encodeChild(child, shared);
+			if (Buffer.byteLength(body) > maxChildBytes) {
+				throw new RangeError(`it is too large; a payload can have ${maxPayloadBytes} bytes`);
+			}
+			inputs.push({ type, payload });
+			bodies.push(body);
+		} catch (cause) {
+			throw new TypeError(`step "${step}": child ${bodies.length} is invalid: ${describe(cause)}`);
+		}
+		if (bodies.length % maxPageChildren === 0) {
+			await new Promise(setImmediate); // let other handlers run
+		}
+	}
+	return { bodies, inputs };
+}
+
+async function encodeChild({ target, payload, options }: Child, shared: JobOptions | undefined): Promise<{ body: string; type: string }> {
+	const task = typeof target === "string" ? defineTask(target) : target;
+	if (!task) {
+		throw new TypeError("it has no task; in a list of children, use child(task, payload)");
+	}
+	if ("workflow" in task) {
+		return { body: encodeData(withTraceparent({ ...shared, ...options, workflow: task.workflow, input: payload }))!, type: `workflow ${task.workflow}` };
+	}
+	const submission = await task.submission(payload, { ...shared, ...options });
+	return { body: submissionBody(withTraceparent(submission)), type: task.type };
+}
+
+/** Returns the JSON array of the children from `offset` on that fit in one message, or undefined if none remain. */
+export function pageAt(bodies: readonly string[], offset: number): string | undefined {
+	const page: string[] = [];
+	let bytes = 1;
+	for (const body of bodies.slice(offset, offset + maxPageChildren)) {
+		bytes += Buffer.byteLength(body) + 1;
+		if (bytes > maxPageBytes && page.length > 0) {
+			break;
+		}
+		page.push(body);
+	}
+	return page.length > 0 ? `[${page.join()}]` : undefined;
+}

@@ -1,0 +1,43 @@
+import { describe, JobError, outcomeFromError, StopError, type Outcome } from "../outcomes.js";
+import type { Step } from "../protocol.js";
+import type { GracePeriods } from "./suspension.js";
+
+/** How an attempt ends. */
+export interface Ending {
+	/** Undefined if there is nothing to report to the cluster. */
+	outcome: Outcome | undefined;
+	/** What the handler threw, or why it was abandoned. */
+	error?: unknown;
+}
+
+/** The parts of an execution that its steps use. */
+export interface AttemptContext {
+	/** Identifies the attempt without keeping it alive. */
+	readonly token: symbol;
+	readonly signal: AbortSignal;
+	readonly stopCause: StopError | undefined;
+	/** The attempt's deadline, in milliseconds on the `performance.now` clock. */
+	readonly timeoutAt: number;
+	readonly gracePeriods: GracePeriods | undefined;
+	/** Updates `stopCause` without waiting for the event loop. */
+	checkStopped(): void;
+	sendStep(step: Step): void;
+	warn(text: string): void;
+	/** Passes the error of a step's function to the error hooks. */
+	reportError(error: unknown): void;
+	/** Ends the attempt, whether or not the handler has returned. */
+	end(ending: Ending): void;
+}
+
+/** Suspends the job until one of the steps in `waits` is due, or dispatches it again immediately. */
+export const suspended = (until: { waits: string[] } | { replay: true }): Ending => ({ outcome: { outcome: "snoozed", ...until }, error: new StopError("suspended") });
+
+export const stopped = (cause: StopError): Ending => ({ outcome: outcomeFromError(cause, cause), error: cause });
+
+/** Fails the job permanently. */
+export function failed(cause: unknown, step?: string): Ending {
+	const error = cause instanceof JobError && cause.permanent ? cause : new JobError(describe(cause), { permanent: true });
+	return { outcome: { outcome: "failed", error: { ...outcomeFromError(error, undefined)!.error!, step } }, error };
+}
+
+export const rejected = (reason: string, step?: string): Ending => failed(step ? `step "${step}" was not recorded: ${reason}` : `the cluster rejected the handler's request: ${reason}`, step);

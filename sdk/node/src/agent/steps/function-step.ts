@@ -1,0 +1,120 @@
+import { createHash } from "node:crypto";
+
+import { checkOptions } from "../../check-options.js";
+import { requestBody } from "../../encode.js";
+import { catchRejection } from "../../promises.js";
+import { toJSON, TooLargeError } from "../../value.js";
+import { describe, maxResultBytes, outcomeFromError } from "../outcomes.js";
+import type { Dispatch, Step, StepOutcome } from "../protocol.js";
+import type { AttemptContext } from "./context.js";
+import { StepError } from "./errors.js";
+import type { Operation, Pause, Send } from "./open-step.js";
+import type { StepContext, StepFunction, StepOptions } from "./options.js";
+import { withoutSteps } from "./scope.js";
+
+/** The attempt that a function step belongs to. */
+export interface StepOwner {
+	readonly dispatch: Dispatch;
+	readonly context: AttemptContext;
+	/** When the attempt started, as returned by `performance.now`. */
+	readonly startedAt: number;
+}
+
+/** Runs a function until it succeeds or the leader declares its failure final. */
+export class FunctionStep implements Operation {
+	readonly kind = "step";
+	readonly cancel: AbortSignal | undefined;
+	readonly firstPause: Pause | undefined;
+	readonly #policy: Pick<Step, "max_attempts" | "retry">;
+	readonly #epoch: number;
+	#attempt: number;
+	/** The result of this attempt's call, which the acknowledgment does not repeat. */
+	#result: unknown;
+
+	constructor(
+		private readonly name: string,
+		private readonly fn: StepFunction,
+		options: StepOptions,
+		private readonly owner: StepOwner,
+	) {
+		checkArguments(name, fn, options);
+		const { max_attempts, retry, signal } = options;
+		const earlier = owner.dispatch.retries?.find((step) => step.name === name);
+		this.cancel = signal;
+		this.firstPause = earlier && { phase: "backoff", ms: owner.startedAt + (earlier.remaining_ms ?? 0) - performance.now() };
+		this.#policy = { max_attempts, retry: retry && JSON.parse(requestBody("RetryPolicy", retry)) };
+		this.#epoch = (earlier ?? owner.dispatch).epoch ?? 0;
+		this.#attempt = earlier?.attempts ?? 0;
+	}
+
+	async advance(send: Send): Promise<Pause> {
+		this.#attempt++;
+		const startedAt = performance.now();
+		const report = await this.#call();
+		const ack = report && (await send({ ...report, attempt: this.#attempt, run_ms: Math.round(performance.now() - startedAt) }));
+		return ack?.pending ? { phase: "backoff", ms: ack.remaining_ms ?? 0 } : { phase: "ready" };
+	}
+
+	decode({ result, error }: StepOutcome): unknown {
+		if (error) {
+			throw new StepError(this.name, error);
+		}
+		return result ?? this.#result ?? null;
+	}
+
+	/** Returns what to report, or undefined if the function was interrupted. */
+	async #call(): Promise<Partial<Step> | undefined> {
+		let value: unknown;
+		try {
+			value = await withoutSteps(this.owner.context.token, `step "${this.name}"`, () => this.fn.call(undefined, this.#argument()));
+		} catch (error) {
+			return this.#describeFailure(error);
+		}
+		this.#result = copyResult(this.name, value);
+		return { result: this.#result };
+	}
+
+	#describeFailure(thrown: unknown): Partial<Step> | undefined {
+		const { context } = this.owner;
+		context.checkStopped();
+		if (context.stopCause || this.cancel?.aborted) {
+			return undefined;
+		}
+		const { error, snooze_ms } = outcomeFromError(thrown, undefined)!;
+		if (snooze_ms !== undefined) {
+			return { ...this.#policy, error, snooze_ms: Math.max(1, snooze_ms) };
+		}
+		context.reportError(thrown);
+		return { ...this.#policy, error };
+	}
+
+	#argument(): StepContext {
+		const { dispatch, context } = this.owner;
+		const key = createHash("sha256").update(`${dispatch.job}/${dispatch.created_at_ms}/${this.#epoch}/${this.name}`).digest("hex").slice(0, 32);
+		return { key, attempt: this.#attempt, signal: eitherSignal(context.signal, this.cancel) };
+	}
+}
+
+export const eitherSignal = (stop: AbortSignal, cancel: AbortSignal | undefined): AbortSignal => (cancel ? AbortSignal.any([stop, cancel]) : stop);
+
+function checkArguments(name: string, fn: StepFunction, options: StepOptions): void {
+	if (typeof fn !== "function") {
+		catchRejection(fn);
+		throw new TypeError(`step "${name}" needs a function, as in job.step(name, () => charge(order))`);
+	}
+	checkOptions(options, ["max_attempts", "retry", "signal"]);
+	const { max_attempts = 1 } = options;
+	if (!Number.isSafeInteger(max_attempts) || max_attempts < 1) {
+		throw new TypeError(`max_attempts of step "${name}" is ${max_attempts}; use a positive integer`);
+	}
+}
+
+/** Returns a function's result as a replay will receive it. */
+export function copyResult(name: string, value: unknown): unknown {
+	try {
+		return JSON.parse(toJSON(value, maxResultBytes) ?? "null");
+	} catch (error) {
+		const problem = error instanceof TooLargeError ? `${error.message}; store it elsewhere and return a reference` : `cannot be recorded: ${describe(error)}`;
+		throw new TypeError(`the result of step "${name}" ${problem}`);
+	}
+}

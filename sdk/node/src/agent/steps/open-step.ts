@@ -1,0 +1,104 @@
+import type { Step, StepAck, StepKind, StepOutcome } from "../protocol.js";
+import type { Callers } from "./callers.js";
+import type { Listeners } from "./listeners.js";
+
+/**
+ * - "busy": the step is encoding its input or waiting for an acknowledgment.
+ * - "running": its function is running, or the function's outcome is being recorded.
+ * - "ready": it can start, or send its next message.
+ * - "backoff": its function runs again at `dueAt`.
+ * - "throttled": a quota blocks some of its children, which it sends again at `dueAt`.
+ * - "waiting": the cluster will end it, by `dueAt` at the latest.
+ * - "ended": its outcome can be delivered to the handler.
+ *
+ * The scheduler resumes a step from each of the last five phases, which makes it busy or running.
+ */
+export type Phase = "busy" | "running" | Pause["phase"];
+
+export interface Pause {
+	phase: "ready" | "backoff" | "throttled" | "waiting" | "ended";
+	/** The milliseconds until `dueAt`. The default is no limit. */
+	ms?: number;
+}
+
+/** Sends a message about one step. It resolves with undefined if the attempt is ending. */
+export type Send = (request: Omit<Step, "name">) => Promise<StepAck | undefined>;
+
+/** The behavior of one kind of step. An error from any method but `decode` fails the job permanently. */
+export interface Operation {
+	readonly kind: StepKind;
+	/** The names of the signals that the step can receive. */
+	readonly signals?: readonly string[];
+	/** Whether only a poll can end the step. The leader pushes the outcomes of children. */
+	readonly needsPoll?: boolean;
+	/** The handler's means of cancelling the step. */
+	readonly cancel?: AbortSignal;
+	/** The pause before the first `advance`. The default is "ready". */
+	readonly firstPause?: Pause;
+	/** Runs first, even if the step is recorded. */
+	prepare?(): Promise<void>;
+	/** Does the next piece of work. The returned pause applies unless the step then has an outcome. */
+	advance(send: Send): Promise<Pause>;
+	/** Checks the outcome, and fetches the rest of the result. */
+	load?(outcome: StepOutcome, send: Send): Promise<void>;
+	/** Returns or throws what the handler receives. */
+	decode(outcome: StepOutcome): unknown;
+}
+
+/** A step that the handler has called, and whose outcome it has not received. */
+export class OpenStep {
+	phase: Phase = "busy";
+	/** In milliseconds on the `performance.now` clock. */
+	dueAt = Infinity;
+	outcome: StepOutcome | undefined;
+	/** Set once the step has blocked the handler. */
+	callers: Callers | undefined;
+	#paused: { resolve(): void; reject(reason: unknown): void } | undefined;
+
+	constructor(
+		readonly name: string,
+		readonly operation: Operation,
+		readonly listeners: Listeners,
+	) {}
+
+	/** The outcome's position in the history. After a restore, an outcome can have none, and is delivered first. */
+	get number(): number {
+		return this.outcome?.number ?? 0;
+	}
+
+	get active(): boolean {
+		return this.phase === "busy" || this.phase === "running";
+	}
+
+	get cancelled(): boolean {
+		return this.operation.cancel?.aborted ?? false;
+	}
+
+	/** Whether this is a sleep or wait that has lost a race. It must not consume a signal or wake the job. */
+	get dormant(): boolean {
+		return (this.operation.kind === "sleep" || this.operation.kind === "wait") && this.listeners.abandoned;
+	}
+
+	/** Whether the step must reach its outcome even after the handler has returned. */
+	get outlivesHandler(): boolean {
+		return this.operation.kind === "step" || this.operation.kind === "detach";
+	}
+
+	/** Resolves on `resume`. If the attempt ends first, the handler is garbage collected together with this step. */
+	pause({ phase, ms = Infinity }: Pause): Promise<void> {
+		this.phase = phase;
+		this.dueAt = performance.now() + ms;
+		return new Promise((resolve, reject) => (this.#paused = { resolve, reject }));
+	}
+
+	resume(): void {
+		const callsFunction = this.operation.kind === "step" && !this.outcome && !this.cancelled;
+		this.phase = callsFunction ? "running" : "busy";
+		this.#paused?.resolve();
+	}
+
+	/** Rejects the current pause, if there is one. */
+	interrupt(reason: unknown): void {
+		this.#paused?.reject(reason);
+	}
+}

@@ -1,0 +1,346 @@
+import { never } from "../../promises.js";
+import { maxTimerDelay } from "../../timers.js";
+import type { Dispatch, Step, StepAck, StepOutcome } from "../protocol.js";
+import { inspectCallers } from "./callers.js";
+import { Channel } from "./channel.js";
+import { failed, rejected, stopped, suspended, type AttemptContext, type Ending } from "./context.js";
+import { diverged } from "./errors.js";
+import { History } from "./history.js";
+import type { OpenStep, Pause } from "./open-step.js";
+import { Poller } from "./poller.js";
+import { Replay } from "./replay.js";
+import { SuspensionPolicy } from "./suspension.js";
+
+/** How long an ending attempt waits for its functions before it suspects that they await other steps, in milliseconds. */
+const deadlockTimeout = 5000;
+
+/**
+ * - "running": the handler has not returned.
+ * - "returned": the steps that outlive the handler are finishing. They can still suspend the job.
+ * - "ending": the outcome is fixed, and only functions that are already running finish.
+ * - "closed": the attempt is over.
+ */
+type State = { phase: "running" } | { phase: "returned"; ending: Ending } | { phase: "ending"; ending: Ending; lastRequest?: Step } | { phase: "closed" };
+
+/**
+ * Decides when the steps of one attempt start, when the handler receives their outcomes, and when the
+ * attempt ends. Events only change state and call `wake`. Decisions are made in `#turn`, at most once per
+ * iteration of the event loop, so the handler has always reacted to the previous outcome.
+ */
+export class Scheduler {
+	readonly channel: Channel;
+	readonly replay: Replay;
+	/** The highest number of an outcome that the handler has received. */
+	delivered = 0;
+	readonly #history: History;
+	readonly #poller: Poller;
+	readonly #policy: SuspensionPolicy;
+	/** In call order. */
+	readonly #open = new Map<string, OpenStep>();
+	/** The open steps that have an outcome, in the order of the history. */
+	readonly #ended: OpenStep[] = [];
+	/** A signal can outlive the attempt, and its listener would keep the handler in memory. */
+	readonly #cancelSignals = new Set<AbortSignal>();
+	#state: State = { phase: "running" };
+	#cancelRequested: boolean;
+	/** The number of `configure` calls that have not returned. */
+	#configuring = 0;
+	#turnQueued = false;
+	#timer: NodeJS.Timeout | undefined;
+
+	constructor(
+		private readonly dispatch: Dispatch,
+		private readonly context: AttemptContext,
+	) {
+		this.channel = new Channel((step) => context.sendStep(step));
+		this.replay = new Replay(dispatch);
+		this.#history = new History(this.channel);
+		this.#poller = new Poller(this.channel, this.wake);
+		this.#policy = new SuspensionPolicy(this.replay, context.timeoutAt, context.gracePeriods);
+		this.#cancelRequested = dispatch.cancel_requested ?? false;
+	}
+
+	get phase(): State["phase"] {
+		return this.#state.phase;
+	}
+
+	/** Loads the history. It rejects if the attempt is ending, whose outcome then overrides the error. */
+	async load(): Promise<void> {
+		const { steps = [], more_steps = 0 } = this.dispatch;
+		steps.forEach((outcome) => this.#history.add(outcome));
+		const loaded = more_steps === 0 || (await this.#history.readUntil(steps.length + more_steps));
+		if (!loaded) {
+			throw new Error("the job's steps could not be read");
+		}
+		this.replay.begin(this.#history.outcomes());
+	}
+
+	readonly wake = (): void => {
+		this.#poller.invalidate();
+		if (!this.#turnQueued) {
+			this.#turnQueued = true;
+			setImmediate(() => this.#turn());
+		}
+	};
+
+	add(step: OpenStep): void {
+		this.#open.set(step.name, step);
+		this.replay.reach(step.name);
+		this.#policy.noteActivity(this.#open.size);
+		const { cancel } = step.operation;
+		if (cancel) {
+			cancel.addEventListener("abort", this.wake);
+			this.#cancelSignals.add(cancel);
+		}
+		const outcome = this.#history.get(step.name);
+		if (outcome) {
+			this.#queueDelivery(step, outcome);
+		}
+	}
+
+	/** Resolves when the step can continue, or has received its outcome. */
+	async pause(step: OpenStep, pause: Pause): Promise<void> {
+		const blocksHandler = pause.phase === "ready" ? this.#isParked(step) : pause.phase !== "ended";
+		if (blocksHandler && !step.callers) {
+			step.callers = await inspectCallers();
+		}
+		if (step.outcome && pause.phase !== "ended") {
+			return;
+		}
+		if (pause.phase !== "throttled") {
+			this.#policy.noteActivity(this.#open.size);
+		}
+		this.wake();
+		await step.pause(pause);
+	}
+
+	/** Sends a request about the whole job. No step starts meanwhile. Like a step, it never settles if the attempt ends. */
+	async configure(request: Step): Promise<void> {
+		this.#configuring++;
+		this.wake();
+		await this.channel.send(request);
+		this.wake();
+		if (this.context.stopCause || this.phase === "ending" || this.phase === "closed") {
+			return never();
+		}
+		this.#configuring--;
+	}
+
+	handleAck(ack: StepAck): void {
+		this.#cancelRequested ||= ack.cancel_requested ?? false;
+		if (ack.reason) {
+			this.end(rejected(ack.reason, ack.name));
+		} else if (ack.replay) {
+			this.end(suspended({ replay: true }));
+		} else if (ack.outcome) {
+			this.#record({ name: ack.name, ...ack.outcome });
+		} else if (!ack.name) {
+			ack.page?.outcomes?.forEach((outcome) => this.#record(outcome));
+		}
+		this.channel.handleAck(ack);
+		this.wake();
+	}
+
+	handleStop(lostOwnership: boolean): void {
+		if (lostOwnership) {
+			this.channel.close();
+		} else {
+			this.channel.stopResending();
+		}
+		this.wake();
+	}
+
+	/** Called when the handler has returned or thrown. */
+	handleReturn(ending: Ending): void {
+		if (ending.outcome?.outcome === "completed") {
+			this.checkReached();
+		}
+		if (this.phase === "running") {
+			this.replay.end();
+			this.#state = { phase: "returned", ending };
+			this.wake();
+		}
+	}
+
+	/** Fails the job if the handler has skipped the step with which an earlier attempt reacted to an unrecorded error. */
+	checkReached(): void {
+		const step = this.replay.mustReach;
+		if (step) {
+			const message = `an earlier attempt ran step "${step}" and then failed outside a step, but this attempt took another path; move the code that failed into a step`;
+			this.end(failed(diverged(message), step));
+		}
+	}
+
+	/** Fixes the attempt's outcome, unless it is fixed already. `lastRequest` is sent once no function is running. */
+	end(ending: Ending, lastRequest?: Step): void {
+		if (this.phase === "running" || this.phase === "returned") {
+			const { stopCause } = this.context;
+			this.#state = stopCause ? { phase: "ending", ending: stopped(stopCause) } : { phase: "ending", ending, lastRequest };
+		}
+		this.wake();
+	}
+
+	#record(outcome: StepOutcome): void {
+		this.#history.add(outcome);
+		const step = this.#open.get(outcome.name!);
+		if (step && !step.outcome) {
+			this.#queueDelivery(step, outcome);
+		}
+	}
+
+	#queueDelivery(step: OpenStep, outcome: StepOutcome): void {
+		step.outcome = outcome;
+		const position = this.#ended.findLastIndex((other) => other.number <= step.number) + 1;
+		this.#ended.splice(position, 0, step);
+		if (!step.active) {
+			step.resume();
+		}
+	}
+
+	#turn(): void {
+		this.#turnQueued = false;
+		clearTimeout(this.#timer);
+		if (this.phase === "closed") {
+			return;
+		}
+		this.context.checkStopped();
+		const [next] = this.#ended;
+		this.replay.advance(next?.number);
+		if (this.#state.phase === "ending") {
+			this.#drain(this.#state.ending, this.#state.lastRequest);
+		} else if (this.#state.phase === "returned" && this.#liveSteps().length === 0) {
+			void this.#close(this.#state.ending);
+		} else if (this.context.stopCause) {
+			this.#abandonIfBlocked();
+		} else if (next) {
+			this.#deliver(next);
+		} else if (this.#configuring === 0) {
+			const steps = this.#liveSteps();
+			const startAt = this.#startSteps(steps);
+			const pollAt = this.#poll(steps);
+			const blockedAt = this.#handleBlocked(steps);
+			this.#wakeAt(Math.min(startAt, pollAt, blockedAt));
+		}
+	}
+
+	/** Returns the open steps that the attempt still has to work on. */
+	#liveSteps(): OpenStep[] {
+		return [...this.#open.values()].filter((step) => step.cancelled || (this.phase === "returned" ? step.outlivesHandler : !step.dormant));
+	}
+
+	#deliver(step: OpenStep): void {
+		if (step.number > this.#history.length) {
+			this.#history.fillGaps();
+		} else if (step.phase === "ended") {
+			this.#ended.shift();
+			this.#open.delete(step.name);
+			this.delivered = Math.max(this.delivered, step.number);
+			this.#policy.noteActivity(this.#open.size);
+			step.resume();
+			this.wake();
+		}
+	}
+
+	get #cancelling(): boolean {
+		return this.#cancelRequested && !this.#history.hasCancellation;
+	}
+
+	#isParked(step: OpenStep): boolean {
+		return this.#cancelling || (this.replay.mustReach !== undefined && !this.replay.wasStarted(step.name));
+	}
+
+	/** Resumes the steps that are due, and returns when the next one is. */
+	#startSteps(steps: readonly OpenStep[]): number {
+		const now = performance.now();
+		let nextAt = Infinity;
+		for (const step of steps.filter(({ active }) => !active)) {
+			const startAt = this.#startTime(step);
+			if (startAt > now) {
+				nextAt = Math.min(nextAt, startAt);
+				continue;
+			}
+			step.resume();
+			if (step.phase === "running" || !this.replay.wasStarted(step.name)) {
+				this.replay.end();
+			}
+		}
+		return nextAt;
+	}
+
+	#startTime(step: OpenStep): number {
+		if (step.cancelled) {
+			return 0;
+		}
+		if (step.phase === "waiting" || this.#isParked(step)) {
+			return Infinity;
+		}
+		return step.phase === "ready" ? 0 : step.dueAt;
+	}
+
+	/** Polls the waiting steps, and returns when the next poll is due. */
+	#poll(steps: readonly OpenStep[]): number {
+		const waiting = steps.filter(({ phase }) => phase === "waiting");
+		// A wait that is still being registered may be due before the others.
+		if (waiting.length === 0 || this.#cancelling || steps.some(({ phase }) => phase === "busy")) {
+			return Infinity;
+		}
+		const urgent = waiting.some(({ operation }) => operation.needsPoll);
+		const deadline = Math.min(...waiting.map(({ dueAt }) => dueAt));
+		return this.#poller.update({ seen: this.#history.length, waits: waiting.map(({ name }) => name) }, urgent, deadline);
+	}
+
+	/** Cancels, fails or suspends a handler that cannot continue. Returns when to check again. */
+	#handleBlocked(steps: readonly OpenStep[]): number {
+		const returned = this.phase === "returned";
+		if (steps.some(({ active }) => active) || (!returned && steps.every(({ listeners }) => listeners.abandoned))) {
+			return Infinity;
+		}
+		const blockedAt = returned ? 0 : this.#policy.blockedAt(steps);
+		if (blockedAt > performance.now()) {
+			return blockedAt;
+		}
+		const waits = steps.map(({ name }) => name);
+		if (this.#cancelling) {
+			return this.#poller.update({ seen: this.#history.length, waits, cancel: true }, true);
+		}
+		if (steps.some((step) => this.#isParked(step))) {
+			this.checkReached();
+		} else if (!this.#poller.inFlight && !this.#policy.isDueSoon(steps)) {
+			this.end(suspended({ waits }));
+		}
+		return Infinity;
+	}
+
+	/** Ends an attempt that must stop. A handler that is working outside steps keeps its slot until it returns or awaits a step. */
+	#abandonIfBlocked(): void {
+		const awaitsStep = [...this.#open.values()].some(({ listeners }) => listeners.used && !listeners.abandoned);
+		if (awaitsStep || this.#configuring > 0 || this.phase === "returned") {
+			this.end(stopped(this.context.stopCause!));
+		}
+	}
+
+	#drain(ending: Ending, lastRequest: Step | undefined): void {
+		const steps = [...this.#open.values()];
+		if (steps.some(({ phase }) => phase === "running")) {
+			// A function that awaits another step's promise would otherwise hold the slot forever.
+			this.#timer = setTimeout(() => steps.forEach((step) => step.interrupt(ending.error)), deadlockTimeout);
+		} else {
+			void this.#close(ending, lastRequest);
+		}
+	}
+
+	async #close(ending: Ending, lastRequest?: Step): Promise<void> {
+		this.#state = { phase: "closed" };
+		this.#cancelSignals.forEach((signal) => signal.removeEventListener("abort", this.wake));
+		this.replay.end();
+		const ack = lastRequest && (await this.channel.send(lastRequest));
+		this.channel.close();
+		this.context.end(ack?.reason ? rejected(ack.reason) : ending);
+	}
+
+	#wakeAt(time: number): void {
+		if (time < Infinity) {
+			this.#timer = setTimeout(this.wake, Math.min(Math.max(1, Math.ceil(time - performance.now())), maxTimerDelay));
+		}
+	}
+}

@@ -1,0 +1,220 @@
+import { checkOptions } from "../../check-options.js";
+import { mayIgnore, never } from "../../promises.js";
+import { encodeData } from "../../value.js";
+import { describe, JobError, truncate } from "../outcomes.js";
+import type { Dispatch, Step, StepOutcome } from "../protocol.js";
+import { Attribution } from "./attribution.js";
+import { inspectCallers } from "./callers.js";
+import { maxPayloadBytes } from "./children.js";
+import { failed, suspended, type AttemptContext, type Ending } from "./context.js";
+import { cancellationOf, cancelledByHandler, diverged, JobCancelledError, StepError, type RecordedError } from "./errors.js";
+import type { StepOwner } from "./function-step.js";
+import { Listeners } from "./listeners.js";
+import { OpenStep, type Operation, type Pause, type Send } from "./open-step.js";
+import { parseTimeout, type CleanupOptions } from "./options.js";
+import { Scheduler } from "./scheduler.js";
+import { enclosingFunction } from "./scope.js";
+import { SignalGuard } from "./signal-guard.js";
+
+/**
+ * Runs the steps of one attempt. The handler receives only recorded outcomes. If the attempt must end
+ * first, the step's promise stays unsettled, so that no `catch` or `finally` block mistakes that for a failure.
+ */
+export class Steps implements StepOwner {
+	readonly startedAt = performance.now();
+	readonly scheduler: Scheduler;
+	readonly #usedNames = new Set<string>();
+	readonly #attribution = new Attribution();
+	readonly #signalGuard = new SignalGuard();
+	#cleanupTimeout: number | undefined;
+
+	constructor(
+		readonly dispatch: Dispatch,
+		readonly context: AttemptContext,
+		/** Holds the promises of function and child steps until the handler uses them. */
+		private readonly unawaited: Set<Promise<unknown>>,
+	) {
+		this.scheduler = new Scheduler(dispatch, context);
+		this.#cleanupTimeout = dispatch.cleanup_ms;
+	}
+
+	/** Starts or replays a step. `create` validates the handler's arguments. */
+	start(name: string, create: (owner: StepOwner) => Operation): Promise<unknown> {
+		return this.#admit(`step "${truncate(name, 200)}"`, () => {
+			this.#claim(name);
+			const operation = create(this);
+			const listeners = new Listeners(() => {
+				this.unawaited.delete(promise);
+				this.scheduler.wake();
+			});
+			const step = new OpenStep(name, operation, listeners);
+			this.#signalGuard.begin(name, operation.signals ?? []);
+			this.scheduler.add(step);
+			const promise: Promise<unknown> = listeners.observe(this.#run(step));
+			if (operation.kind !== "sleep" && operation.kind !== "wait") {
+				this.unawaited.add(promise);
+			}
+			return promise;
+		});
+	}
+
+	allowCleanup(options: CleanupOptions): Promise<void> {
+		return this.#admit("allowCleanup", () => {
+			checkOptions(options, ["timeout"]);
+			const timeout = parseTimeout(options.timeout ?? "1h");
+			if (timeout === this.#cleanupTimeout) {
+				return Promise.resolve();
+			}
+			this.#cleanupTimeout = timeout;
+			return this.scheduler.configure({ name: "", cleanup_ms: timeout });
+		});
+	}
+
+	continueAsNew(payload: unknown): Promise<never> {
+		return this.#admit("continueAsNew", () => {
+			const request = { name: "", continue: encodeContinuation(payload) };
+			const end = () => {
+				this.scheduler.checkReached();
+				this.scheduler.end(suspended({ replay: true }), request);
+				return never();
+			};
+			if (this.unawaited.size === 0) {
+				return end();
+			}
+			// As on a return, a missing await must not skip a step or hide its failure.
+			const continued = mayIgnore(() => Promise.all(this.unawaited).then(end));
+			this.unawaited.add(continued);
+			return continued;
+		});
+	}
+
+	/** Called when the handler has returned or thrown. */
+	handleReturn({ outcome, error }: Ending): void {
+		if (outcome?.outcome === "failed") {
+			outcome.error = this.#attribution.annotate(outcome.error!, error);
+		}
+		this.scheduler.handleReturn({ outcome, error });
+	}
+
+	/** Calls `begin` if the handler may start something now. If `begin` throws, the job fails permanently. */
+	#admit<T>(what: string, begin: () => Promise<T>): Promise<T> {
+		const outer = enclosingFunction(this.context.token);
+		if (outer) {
+			const error = new JobError(`${what} is nested in ${outer}; move it out of that function`, { permanent: true });
+			this.scheduler.end(failed(error));
+			// The attempt waits for the outer function, so this promise must settle.
+			return mayIgnore(() => new Promise((_, reject) => setImmediate(reject, error)));
+		}
+		if (this.scheduler.phase === "returned") {
+			this.context.warn(`${what} did not start, because the handler had already finished`);
+		}
+		try {
+			return this.scheduler.phase === "running" ? begin() : never();
+		} catch (error) {
+			this.scheduler.end(failed(error));
+			return never();
+		}
+	}
+
+	#claim(name: string): void {
+		if (typeof name !== "string" || name === "" || Buffer.byteLength(name) > 200 || /\p{Surrogate}/u.test(name)) {
+			throw new TypeError(`the step name "${truncate(name, 100)}" must be a string of 1 to 200 bytes of valid UTF-8`);
+		}
+		if (this.#usedNames.has(name)) {
+			throw new Error(`the name "${name}" is used twice; give each step, sleep and wait its own name, and in a loop add an index`);
+		}
+		this.#usedNames.add(name);
+	}
+
+	async #run(step: OpenStep): Promise<unknown> {
+		try {
+			await this.#reachOutcome(step);
+			await this.scheduler.pause(step, { phase: "ended" });
+			this.#signalGuard.end(step.name, step.operation.kind === "wait" ? await lostSignal(step) : undefined);
+		} catch (error) {
+			if (!step.active) {
+				throw error; // the scheduler has interrupted the pause
+			}
+			this.scheduler.end(failed(error, step.name));
+			await step.pause({ phase: "ended" }); // an ending attempt delivers nothing
+		}
+		try {
+			return decode(step, step.outcome!);
+		} catch (error) {
+			this.#attribution.add(error as RecordedError);
+			throw error;
+		}
+	}
+
+	async #reachOutcome(step: OpenStep): Promise<void> {
+		const { name, operation } = step;
+		const after = this.scheduler.delivered || undefined;
+		const send: Send = (request) => this.scheduler.channel.send({ name, after, ...request });
+		if (operation.kind === "wait") {
+			step.callers = await inspectCallers(); // before another step can win a race
+		}
+		await operation.prepare?.();
+		let pause: Pause = operation.firstPause ?? { phase: "ready" };
+		while (!step.outcome) {
+			await this.scheduler.pause(step, pause);
+			if (!step.outcome) {
+				pause = await (step.cancelled ? this.#cancel(operation, send) : operation.advance(send));
+			}
+		}
+		if (!cancellationOf(step.outcome)) {
+			checkKind(step, step.outcome);
+			await operation.load?.(step.outcome, send);
+		}
+	}
+
+	async #cancel(operation: Operation, send: Send): Promise<Pause> {
+		await send({ error: { ...cancelledByHandler, step: this.#attribution.stepOf(operation.cancel!.reason) } });
+		return { phase: "ready" };
+	}
+}
+
+function decode({ name, operation }: OpenStep, outcome: StepOutcome): unknown {
+	switch (cancellationOf(outcome)) {
+		case "step_cancelled":
+			throw new StepError(name, outcome.error!);
+		case "job_cancelled":
+			throw new JobCancelledError(name, outcome.error!);
+		default:
+			return operation.decode(outcome);
+	}
+}
+
+/** Returns the signal that a wait has received, if the handler awaited the wait at first and no longer does. */
+async function lostSignal({ outcome, callers, listeners, operation }: OpenStep): Promise<string | undefined> {
+	// The stack trace of a promise that is used more than once is always incomplete.
+	if (outcome!.error || !callers!.awaited || listeners.reused) {
+		return undefined;
+	}
+	const { awaited } = await inspectCallers();
+	return awaited ? undefined : operation.signals![0];
+}
+
+const describeKind = (kind: string, signal: string | undefined) => (kind === "wait" ? `"wait" for the signal "${signal}"` : `"${kind}"`);
+
+function checkKind({ name, operation }: OpenStep, { kind, signal }: StepOutcome): void {
+	const current = describeKind(operation.kind, operation.signals?.[0]);
+	const recorded = kind ? describeKind(kind, signal) : current;
+	if (recorded !== current) {
+		throw diverged(`step "${name}" was recorded as ${recorded}, but is now ${current}; give the step a new name, or pin jobs to the handler's version`);
+	}
+}
+
+function encodeContinuation(payload: unknown): Step["continue"] {
+	try {
+		const data = payload instanceof Uint8Array ? payload : encodeData(payload);
+		if (data === undefined) {
+			return {};
+		}
+		if (Buffer.byteLength(data) > maxPayloadBytes) {
+			throw new RangeError(`it is larger than the limit of ${maxPayloadBytes} bytes`);
+		}
+		return typeof data === "string" ? { payload: JSON.parse(data) } : { payload_bytes: Buffer.from(data).toString("base64") };
+	} catch (error) {
+		throw new TypeError(`the payload of continueAsNew is invalid: ${describe(error)}`);
+	}
+}

@@ -1,0 +1,66 @@
+import type { StepOutcome, StepWait } from "../agent/protocol.js";
+import type { RecordedStep } from "./handler-run.js";
+import { earliest, type Simulation } from "./simulation.js";
+
+/** The parts of a child job that its parent uses. */
+export interface ChildJob {
+	cancel(): void;
+}
+
+/** One way in which a pending step can end. */
+export interface StepEnd {
+	at: number;
+	/** Returns the outcome, and consumes the signal that causes it. */
+	take(): RecordedStep;
+}
+
+/** A sleep, wait or child step that the simulated cluster has not ended. */
+export class PendingStep {
+	readonly children: ChildJob[] = [];
+	/** In the order in which the children finished. */
+	readonly #finished: StepOutcome[] = [];
+	readonly #startedAt: number;
+
+	constructor(
+		private readonly simulation: Simulation,
+		/** The fields that its outcome has in any case. */
+		readonly identity: RecordedStep,
+		readonly waits: readonly StepWait[],
+		private readonly count = 0,
+	) {
+		this.#startedAt = simulation.now;
+	}
+
+	/** Returns the step's outcome if this child decides it. */
+	finishChild(child: StepOutcome): RecordedStep | undefined {
+		this.#finished.push(child);
+		const isMap = this.identity.kind === "map";
+		if (!isMap && !child.error) {
+			return { ...this.identity, ...child };
+		}
+		if (this.#finished.length < this.count) {
+			return undefined;
+		}
+		const outcome = { ...this.identity, ...this.#finished.find(({ error }) => error) };
+		return isMap ? { ...outcome, count: this.count, outcomes: this.#finished.toSorted((a, b) => a.index! - b.index!) } : outcome;
+	}
+
+	/** Returns the first signal or deadline that ends the step. */
+	nextEnd(): StepEnd | undefined {
+		return earliest(this.waits.flatMap((wait, i) => this.#endsOf(wait, this.identity.kind === "race" ? this.count + i : undefined)));
+	}
+
+	#endsOf({ signal: name, timeout_ms = Infinity }: StepWait, index: number | undefined): StepEnd[] {
+		const error = name ? { kind: "timeout", message: "no signal was received" } : undefined;
+		const deadline = { at: this.#startedAt + timeout_ms, take: () => ({ ...this.identity, index, error }) };
+		const signal = this.simulation.nextSignal(name);
+		if (!signal) {
+			return [deadline];
+		}
+		const take = () => {
+			this.simulation.consume(signal);
+			return { ...this.identity, index, result: signal.payload };
+		};
+		return [deadline, { at: signal.arrivesAt, take }];
+	}
+}

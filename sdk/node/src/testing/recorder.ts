@@ -1,0 +1,51 @@
+import type { Level } from "../agent/host/job.js";
+import type { Reporter } from "../agent/messages.js";
+import { encodeResult, type Chunk } from "../agent/outcomes.js";
+import type { InputChunk, Step } from "../agent/protocol.js";
+import type { Progress } from "../types.js";
+import { encodeData } from "../value.js";
+import type { HandlerRun } from "./handler-run.js";
+
+export const copy = <T>(value: T): T => JSON.parse(encodeData(value)!) as T;
+
+export const decodeValue = ({ data, bytes }: InputChunk) => (bytes === undefined ? data : Buffer.from(bytes, "base64"));
+
+export function encodeValue(value: unknown): InputChunk {
+	const { result, result_bytes: bytes } = encodeResult(value);
+	return { data: result && JSON.parse(result), bytes };
+}
+
+/** Collects the output of one attempt in a `HandlerRun`. */
+export class Recorder implements Reporter {
+	readonly #input: InputChunk[];
+
+	constructor(
+		private readonly run: HandlerRun,
+		input: readonly unknown[],
+		readonly step: (step: Step) => void,
+	) {
+		this.#input = input.map(encodeValue);
+	}
+
+	writeLogLine(level: string, text: string): void {
+		this.run.logs.push({ level: level as Level, text });
+	}
+
+	async waitForLogSpace(): Promise<void> {}
+
+	progress(progress: Progress): void {
+		this.run.progress.push(copy(progress));
+	}
+
+	async checkpoint(base64: string): Promise<void> {
+		this.run.checkpoint = Buffer.from(base64, "base64");
+	}
+
+	async send({ field }: Chunk): Promise<void> {
+		this.run.output.push(decodeValue(JSON.parse(`{${field}}`)));
+	}
+
+	async readInput(): Promise<InputChunk | null> {
+		return this.#input.shift() ?? null;
+	}
+}

@@ -1,0 +1,43 @@
+import type { Handler, Parser } from "../agent/host/handlers.js";
+import { StopError } from "../agent/outcomes.js";
+import { parseDuration } from "../agent/steps/options.js";
+import { checkOptions } from "../check-options.js";
+import type { HandlerRun, RunHandlerOptions } from "./handler-run.js";
+import { SimulatedJob } from "./simulated-job.js";
+import { Simulation } from "./simulation.js";
+
+/**
+ * Runs a job on the current thread, without a node. The payload, result and steps are converted to JSON
+ * as in a real job. A failure of the handler is returned, not thrown.
+ *
+ * The job is suspended at every sleep, wait, child step and backoff, and the handler then runs again from
+ * the top. Time is virtual, so a long sleep ends immediately. Steps are retried, but an error or snooze
+ * outside a step ends the run.
+ *
+ * Children run one at a time, under the same rules. A child without a handler in `children` fails its
+ * parent, unless it is detached.
+ */
+export function runHandler<Payload, Result>(handler: Handler<Payload, Result>, payload?: Payload, options?: RunHandlerOptions<Payload>): Promise<HandlerRun<Awaited<Result>>>;
+/** With `parse`, the payload is the producer's input, and the handler receives the output of `parse`. */
+export function runHandler<Payload, Result>(
+	handler: Handler<Payload, Result>,
+	payload: unknown,
+	options: RunHandlerOptions<Payload> & { parse: Parser<Payload> | undefined },
+): Promise<HandlerRun<Awaited<Result>>>;
+export async function runHandler<Payload, Result>(handler: Handler<Payload, Result>, payload?: unknown, options: RunHandlerOptions<Payload> = {}): Promise<HandlerRun<Awaited<Result>>> {
+	checkOptions(options, ["job", "steps", "children", "signals", "retry", "cancelAfter", "maxContinuations", "maxReplays", "input", "signal", "parse", "middleware"]);
+	const { signal, signals = [], cancelAfter } = options;
+	const simulation = new Simulation(signals);
+	const job = new SimulatedJob(simulation, handler as Handler, payload, options);
+	if (cancelAfter !== undefined) {
+		simulation.after(parseDuration(cancelAfter), () => job.cancel());
+	}
+	const stop = () => (signal!.reason instanceof StopError ? job.stop(signal!.reason.reason) : job.cancel());
+	signal?.addEventListener("abort", stop);
+	if (signal?.aborted) {
+		stop();
+	}
+	await simulation.run(job);
+	signal?.removeEventListener("abort", stop);
+	return job.run as HandlerRun<Awaited<Result>>;
+}

@@ -1,0 +1,225 @@
+import { isDeepStrictEqual } from "node:util";
+
+import { Execution, type Environment } from "../agent/host/execution.js";
+import { compose, type Handler, type Parser } from "../agent/host/handlers.js";
+import { outcomeFromError, StopError, type Outcome, type StopReason } from "../agent/outcomes.js";
+import { pollInterval, type Dispatch, type InputChunk, type Step, type StepAck, type StepOutcome, type StepPoll } from "../agent/protocol.js";
+import type { Retry } from "../types.js";
+import type { HandlerRun, RecordedChild, RunHandlerOptions } from "./handler-run.js";
+import type { ChildJob } from "./pending-step.js";
+import { copy, decodeValue, encodeValue, Recorder } from "./recorder.js";
+import type { Process, Simulation } from "./simulation.js";
+import { StepStore, type StoreOwner } from "./step-store.js";
+
+/** Grace periods pass in real time, so they are short. */
+const environment: Environment = { now: () => 0, poll() {}, gracePeriods: { sequential: 0, concurrent: 25, replay: 1000 } };
+
+/** Dispatches a job until it finishes, as a cluster would. */
+export class SimulatedJob implements Process, StoreOwner, ChildJob {
+	readonly run: HandlerRun = { outcome: "suspended", logs: [], progress: [], output: [], steps: [], children: [], sleeps: [], continuations: [], replays: 0, elapsed: 0 };
+	readonly maxAttempts: number;
+	readonly retry: Retry;
+	readonly #id: string;
+	readonly #createdAt: number;
+	readonly #startedAt: number;
+	#payload: InputChunk;
+	#store: StepStore;
+	#finished = false;
+	#attempts = 0;
+	/** The running attempt, with its latest poll. */
+	#current: { execution: Execution; poll?: StepPoll } | undefined;
+	/** The steps of the last suspension. */
+	#waits: string[] = [];
+	#continuation: Step["continue"];
+	#cleanupTimeout: number | undefined;
+	#cancelRequested = false;
+	#stopReason: StopReason | undefined;
+
+	constructor(
+		private readonly simulation: Simulation,
+		private readonly handler: Handler,
+		payload: unknown,
+		private readonly options: RunHandlerOptions,
+		/** Set if this job is a child. */
+		private readonly notifyParent?: (outcome: StepOutcome) => void,
+	) {
+		const { job = {}, retry = {}, steps } = options;
+		this.maxAttempts = job.maxAttempts ?? 5;
+		this.retry = retry;
+		this.#id = job.id ?? simulation.newID();
+		this.#createdAt = job.createdAt?.getTime() ?? Date.now();
+		this.#startedAt = simulation.now;
+		this.#payload = encodeValue(payload);
+		this.#store = new StepStore(simulation, this, 0, steps);
+		simulation.add(this);
+	}
+
+	dueAt(): number {
+		return this.#waits.length === 0 ? 0 : Math.min(...this.#waits.map((name) => this.#store.dueAt(name)));
+	}
+
+	async resume(): Promise<void> {
+		this.run.replays = this.#attempts++;
+		this.run.steps = this.#store.history;
+		const outcome = await this.#runAttempt();
+		this.run.elapsed = this.simulation.now - this.#startedAt;
+		this.#waits = outcome?.waits ?? [];
+		if (this.#continuation) {
+			this.#continueAsNew(this.#continuation);
+		} else if (!outcome?.waits) {
+			this.#finish(outcome);
+		} else if (this.run.replays >= (this.options.maxReplays ?? 1000)) {
+			this.simulation.remove(this);
+		}
+	}
+
+	cancel(): void {
+		if (this.#cleanupTimeout === undefined) {
+			this.stop("cancelled");
+			return;
+		}
+		if (this.#finished || this.#cancelRequested) {
+			return;
+		}
+		this.#cancelRequested = true;
+		this.simulation.after(this.#cleanupTimeout, () => this.stop("cancelled"));
+		if (this.#current) {
+			this.#current.execution.handleStepAck({ cancel_requested: true });
+		} else if (this.dueAt() > this.simulation.now) {
+			this.#store.poll({ seen: this.#store.history.length, waits: this.#waits, cancel: true });
+		}
+	}
+
+	stop(reason: StopReason): void {
+		this.#stopReason = reason;
+		// A test can abort its job in advance, to see how the handler reacts.
+		const startsAborted = this.#attempts === 0 && !this.notifyParent;
+		if (this.#current) {
+			this.#current.execution.stop(reason);
+		} else if (!this.#finished && !startsAborted) {
+			this.#finish(stoppedOutcome(reason));
+		}
+	}
+
+	startChild(child: RecordedChild, onFinished: (outcome: StepOutcome) => void): ChildJob | undefined {
+		const { children, middleware, maxContinuations, maxReplays } = this.options;
+		const entry = children?.find(([target]) => {
+			const named: Partial<RecordedChild> = typeof target === "string" ? { type: target } : target;
+			return named.type === child.type && named.workflow === child.workflow;
+		});
+		if (!entry) {
+			return undefined;
+		}
+		const [target, handler] = entry;
+		const { parse } = target as { parse?: Parser };
+		const { type = child.workflow, queue = "default", priority = this.options.job?.priority ?? 0, metadata = {}, tags = [], retry } = child;
+		const job = { type, queue, priority, metadata, tags, maxAttempts: child.max_attempts, parent: this.#id };
+		const options = { job, retry, parse, children, middleware, maxContinuations, maxReplays };
+		const simulated = new SimulatedJob(this.simulation, handler, child.payload ?? child.input, options, onFinished);
+		child.run = simulated.run;
+		return simulated;
+	}
+
+	async #runAttempt(): Promise<Outcome | undefined> {
+		const { parse, middleware = [], input = [], job = {} } = this.options;
+		const acknowledge = (step: Step) => execution.handleStepAck(copy({ ...this.#handle(step), name: step.name, seq: step.seq }));
+		const execution: Execution = new Execution({ dispatch: this.#dispatch() }, new Recorder(this.run, input, acknowledge), environment);
+		this.#current = { execution };
+		if (this.#stopReason) {
+			execution.stop(this.#stopReason);
+		}
+		// The dispatch has the current values of the fields that change between attempts.
+		const { attempt, maxAttempts, snoozed, lastCheckpoint, ...constants } = job;
+		const composed = compose(this.handler, parse, middleware);
+		const outcome = await execution.run((running) => composed(Object.assign(running, constants)));
+		this.#current = undefined;
+		return outcome;
+	}
+
+	#dispatch(): Dispatch {
+		const { attempt = 1, snoozed = 0, lastCheckpoint } = this.options.job ?? {};
+		const { replays, continuations, checkpoint = continuations.length === 0 ? lastCheckpoint : undefined } = this.run;
+		return copy({
+			...this.#store.describe(this.#waits),
+			job: this.#id,
+			fence: String(this.#attempts),
+			type: "test",
+			queue: "default",
+			attempt: attempt + replays,
+			max_attempts: this.maxAttempts + replays,
+			snoozed: snoozed + replays,
+			created_at_ms: this.#createdAt,
+			payload: this.#payload.data,
+			payload_bytes: this.#payload.bytes,
+			checkpoint: checkpoint?.toString("base64"),
+			cleanup_ms: this.#cleanupTimeout,
+			cancel_requested: this.#cancelRequested,
+		});
+	}
+
+	#handle(step: Step): StepAck {
+		if (step.name) {
+			return this.#store.handle(step);
+		}
+		if (step.poll) {
+			this.#poll(step.poll);
+		}
+		this.#cleanupTimeout = step.cleanup_ms ?? this.#cleanupTimeout;
+		this.#continuation ??= step.continue;
+		const offset = step.poll?.seen ?? step.read?.offset;
+		return offset === undefined ? {} : { page: { offset, outcomes: this.#store.history.slice(offset) } };
+	}
+
+	/** A wait ends only after it has suspended the job. If a slow function prevents that, the poll is repeated, and real time passes. */
+	#poll(poll: StepPoll): void {
+		const current = this.#current!;
+		const isRepeated = isDeepStrictEqual(poll, current.poll);
+		current.poll = poll;
+		if (isRepeated) {
+			this.simulation.now += pollInterval;
+		}
+		if (isRepeated || poll.cancel || poll.waits.every((name) => this.#waits.includes(name))) {
+			this.#store.poll(poll);
+		}
+	}
+
+	#continueAsNew({ payload: data, payload_bytes: bytes }: NonNullable<Step["continue"]>): void {
+		this.#continuation = undefined;
+		if (this.#cancelRequested) {
+			this.stop("cancelled");
+			return;
+		}
+		if (data !== undefined || bytes !== undefined) {
+			this.#payload = { data, bytes };
+		}
+		this.run.continuations.push(decodeValue(this.#payload));
+		delete this.run.checkpoint;
+		this.#store.close();
+		this.#store = new StepStore(this.simulation, this, this.run.continuations.length);
+		if (this.run.continuations.length > (this.options.maxContinuations ?? 10)) {
+			this.run.outcome = "continued";
+			this.simulation.remove(this);
+		}
+	}
+
+	#finish(reported: Outcome | undefined): void {
+		const cleanedUp = this.#cancelRequested && (reported?.outcome === "completed" || reported?.error?.kind === "job_cancelled");
+		const { outcome = "abandoned", result, result_bytes: bytes, error } = (cleanedUp ? stoppedOutcome("cancelled") : reported) ?? {};
+		const data: unknown = result && JSON.parse(result);
+		this.#finished = true;
+		this.run.outcome = outcome;
+		this.run.result = decodeValue({ data, bytes });
+		this.run.error = error && copy(error);
+		this.run.elapsed = this.simulation.now - this.#startedAt;
+		this.simulation.remove(this);
+		this.#store.close();
+		if (outcome !== "snoozed") {
+			this.notifyParent?.({ child: this.#id, result: bytes ?? data, binary: bytes !== undefined, error });
+		}
+	}
+}
+
+function stoppedOutcome(reason: StopReason): Outcome | undefined {
+	const cause = new StopError(reason);
+	return outcomeFromError(cause, cause);
+}

@@ -1,0 +1,158 @@
+import type { Failure } from "../agent/outcomes.js";
+import type { Dispatch, Step, StepAck, StepChildren, StepOutcome, StepPoll, StepWait } from "../agent/protocol.js";
+import type { Retry } from "../types.js";
+import type { HandlerRun, RecordedChild, RecordedStep } from "./handler-run.js";
+import { PendingStep, type ChildJob } from "./pending-step.js";
+import { copy } from "./recorder.js";
+import { backoffDelay, isRetryable } from "./retry-policy.js";
+import { earliest, type Simulation } from "./simulation.js";
+
+/** The backoff that is reported in place of the virtual one, in milliseconds. It is long enough to cause a suspension. */
+const reportedBackoff = 3000;
+
+/** The parts of a simulated job that its steps use. */
+export interface StoreOwner {
+	readonly run: HandlerRun;
+	readonly maxAttempts: number;
+	readonly retry: Retry;
+	/** Returns undefined if the test has no handler for the child. */
+	startChild(child: RecordedChild, onFinished: (outcome: StepOutcome) => void): ChildJob | undefined;
+}
+
+/** Plays the leader's part in the step protocol for one job. */
+export class StepStore {
+	readonly history: RecordedStep[] = [];
+	readonly #recorded = new Map<string, RecordedStep>();
+	readonly #pending = new Map<string, PendingStep>();
+	readonly #retries = new Map<string, { attempts: number; failures: number; dueAt: number }>();
+
+	constructor(
+		private readonly simulation: Simulation,
+		private readonly owner: StoreOwner,
+		private readonly epoch: number,
+		steps: readonly RecordedStep[] = [],
+	) {
+		steps.forEach((step) => this.#record(step));
+	}
+
+	/** Returns the fields of a dispatch for a job that was suspended with `waits`. */
+	describe(waits: readonly string[]): Partial<Dispatch> {
+		const { epoch } = this;
+		const retries = [...this.#retries].map(([name, { attempts, dueAt }]) => ({ name, attempts, epoch, remaining_ms: dueAt > this.simulation.now ? reportedBackoff : 0 }));
+		return { steps: this.history, epoch, retries, waits: waits.filter((name) => !this.#recorded.has(name)) };
+	}
+
+	/** Returns when a step wakes a job that waits for it. */
+	dueAt(name: string): number {
+		return this.#recorded.has(name) ? 0 : (this.#retries.get(name)?.dueAt ?? this.#pending.get(name)?.nextEnd()?.at ?? Infinity);
+	}
+
+	/** Handles a message that has a name. */
+	handle(step: Step): StepAck {
+		const { name, read, wait, children, result, error } = step;
+		const recorded = this.#recorded.get(name);
+		if (recorded) {
+			return read ? { page: { outcomes: recorded.outcomes } } : { outcome: recorded };
+		}
+		if (wait) {
+			return this.#register(name, wait);
+		}
+		if (children) {
+			return this.#addChildren(step, children);
+		}
+		if (error && error.kind !== "step_cancelled") {
+			return this.#fail(step, error);
+		}
+		return { outcome: this.#record(error ? { name, error } : { name, kind: "step", result }) };
+	}
+
+	/** Ends the first of the polled steps that is due, or cancels all of them. */
+	poll({ seen, waits, cancel }: StepPoll): void {
+		if (seen < this.history.length) {
+			return;
+		}
+		if (cancel) {
+			waits.forEach((name) => this.#record({ name, error: { kind: "job_cancelled", message: "the job was cancelled" } }));
+			return;
+		}
+		const end = earliest(waits.flatMap((name) => this.#pending.get(name)?.nextEnd() ?? []));
+		if (end && end.at <= this.simulation.now) {
+			this.#record(end.take());
+		}
+	}
+
+	/** Cancels the unfinished children. */
+	close(): void {
+		const children = [...this.#pending.values()].flatMap((step) => step.children);
+		this.#pending.clear();
+		children.forEach((child) => child.cancel());
+	}
+
+	/** The acknowledgment has no deadline, so that even a short sleep suspends the job. */
+	#register(name: string, wait: StepWait): StepAck {
+		if (!this.#pending.has(name)) {
+			this.#pending.set(name, new PendingStep(this.simulation, { name, kind: wait.signal ? "wait" : "sleep", signal: wait.signal }, [wait]));
+		}
+		return { pending: true };
+	}
+
+	#fail({ name, attempt = 1, snooze_ms, max_attempts = this.owner.maxAttempts, retry = this.owner.retry }: Step, error: Failure): StepAck {
+		const failures = (this.#retries.get(name)?.failures ?? 0) + (snooze_ms ? 0 : 1);
+		if (!snooze_ms && (failures >= max_attempts || !isRetryable(error, retry))) {
+			return { outcome: this.#record({ name, kind: "step", error }) };
+		}
+		const delay = snooze_ms ?? error.retry_after_ms ?? backoffDelay(failures, retry);
+		this.#retries.set(name, { attempts: attempt, failures, dueAt: this.simulation.now + delay });
+		return { pending: true, remaining_ms: reportedBackoff };
+	}
+
+	#addChildren({ name, digest }: Step, children: StepChildren): StepAck {
+		const { kind, count, offset, jobs = "[]" } = children;
+		const step = this.#pending.get(name) ?? this.#beginChildStep({ name, kind, digest }, children);
+		const page: object[] = offset === step.children.length ? JSON.parse(jobs) : [];
+		for (const fields of page) {
+			const child: RecordedChild = { step: name, ...fields };
+			this.owner.run.children.push(child);
+			if (kind === "detach") {
+				return { outcome: this.#record({ name, child: this.simulation.newID() }) };
+			}
+			const index = step.children.length;
+			const job = this.owner.startChild(child, (outcome) => this.#endIfPending(step.finishChild({ ...outcome, index })));
+			if (!job) {
+				return { reason: `${child.type ?? child.workflow} has no handler; add one to the children option of runHandler` };
+			}
+			step.children.push(job);
+		}
+		return kind === "map" && count === 0 ? { outcome: this.#record({ name }) } : { pending: true, created: step.children.length, digest: step.identity.digest };
+	}
+
+	#beginChildStep(identity: RecordedStep, { count, waits = [], timeout_ms }: StepChildren): PendingStep {
+		const step = new PendingStep(this.simulation, identity, waits, count);
+		this.#pending.set(identity.name, step);
+		if (timeout_ms) {
+			this.simulation.after(timeout_ms, () => this.#endIfPending({ ...identity, error: { kind: "timeout", message: "the step timed out" } }));
+		}
+		return step;
+	}
+
+	#endIfPending(outcome: RecordedStep | undefined): void {
+		if (outcome && this.#pending.has(outcome.name)) {
+			this.#record(outcome);
+		}
+	}
+
+	#record(fields: RecordedStep): RecordedStep {
+		const { name } = fields;
+		const pending = this.#pending.get(name);
+		const outcome = copy({ ...pending?.identity, ...fields, number: this.history.length + 1 });
+		this.history.push(outcome);
+		this.#recorded.set(name, outcome);
+		this.#pending.delete(name);
+		this.#retries.delete(name);
+		pending?.children.forEach((child) => child.cancel());
+		if (pending?.identity.kind === "sleep" && !outcome.error) {
+			this.owner.run.sleeps.push({ name, duration: pending.waits[0]!.timeout_ms! });
+		}
+		return outcome;
+	}
+}
