@@ -62,7 +62,7 @@ rm -rf dist test/dist                                  # tsc does not remove the
 npm pack --loglevel=warn --pack-destination "$tmp" >&2 # this also compiles the SDK
 node_modules/.bin/tsc -p test
 if [[ ${1-} == --short ]]; then
-	node --test --test-concurrency=2 --test-reporter=spec test/dist/{agent,browser,children,client,client-arguments,imports,json,probe,steps,task,testing,values}.test.js
+	node --test --test-concurrency=2 --test-reporter=spec test/dist/{agent,browser,children,client,client-arguments,durable,imports,json,probe,steps,task,testing,values}.test.js
 	conformance functions
 	exit
 fi

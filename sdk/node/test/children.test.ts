@@ -24,7 +24,7 @@ async function useEveryStep(job: RunningJob): Promise<string> {
 	assert.deepEqual(await job.map("mixed", [child(double, 2), child(year, new Date(0))]), [4, Buffer.from("1970")]);
 	assert.deepEqual((await job.map("settled", double, [1, -1], { settled: true })).map((c) => (c.ok ? c.value : c.error.kind)), [2, "negative"]);
 	assert.deepEqual(await job.map("failed", double, [1, -1]).catch(caught), ["negative", 1]);
-	assert.equal(await job.race("race", [child(double, -1), child(double, 4)]), 8);
+	assert.deepEqual(await job.race("race", [child(double, -1), child(double, 4)]), { key: 1, value: 8 });
 	assert.deepEqual(await job.map("pages", double, range(501)), range(501).map((i) => 2 * i));
 	return job.detach("detached", double, 5);
 }
@@ -66,18 +66,6 @@ describe("child jobs on one slot", { timeout: 120_000 }, () => {
 		assert.deepEqual([await node.client.result(id), calls], [[["error", 0], null], ["handled", "fatal", "fatal"]]);
 	});
 
-	it("keeps an uncaught failure retryable if a sibling is about to begin a step", async () => {
-		let calls = 0;
-		const failOnce = handlers.push(() => assert(++calls > 1, new JobError("down", { permanent: true }))) - 1;
-		const id = await submit((job) => {
-			const failing = job.invoke("a", "parent", failOnce);
-			return Promise.all([failing, Promise.allSettled([failing]).then(() => job.step("b", () => 1))]);
-		});
-		assert.equal((await node.client.wait(id)).state, "failed");
-		await node.client.retry(id);
-		assert.deepEqual(await node.client.result(id), [null, 1]);
-	});
-
 	it("replays a long history after a suspension", async () => {
 		let calls = 0;
 		const suspensions = await result(async (job) => {
@@ -104,11 +92,9 @@ describe("runHandler with children", () => {
 		assert.equal((await runHandler(useEveryStep, null, { steps: run.steps })).result, run.result);
 	});
 
-	it("suspends a Promise.all of children without the grace period for branches", async (t) => {
-		const timers = t.mock.method(globalThis, "setTimeout");
+	it("delivers signals to suspended children", async () => {
 		const handler: Handler = (job) => Promise.all(["a", "b"].map((name) => job.invoke(name, workflow("review"))));
 		assert.equal((await runHandler(handler, null, { children })).outcome, "suspended");
-		assert(!timers.mock.calls.some((call) => call.arguments[1] === 2000));
 		assert.deepEqual((await runHandler(handler, null, { children, signals: [1, 2].map((payload) => ({ name: "vote", payload })) })).result, [1, 2]);
 	});
 

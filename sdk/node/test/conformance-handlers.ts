@@ -111,7 +111,7 @@ function runChildStep(job: RunningJob, { name, invoke, map, race, detach, repeat
 		const { target, payload, options } = toChild(invoke ?? detach!);
 		return invoke ? job.invoke(name, target, payload, { timeout, job: options }) : job.detach(name, target, payload, options).then(() => "detached");
 	}
-	return race && job.race(name, race.map(toChild), { timeout });
+	return race && job.race(name, race.map(toChild)).then(({ value }) => value);
 }
 
 function runStep(job: RunningJob, { name, signal, ms, fail, value, abort }: Step): Promise<unknown> {
@@ -125,7 +125,7 @@ function runStep(job: RunningJob, { name, signal, ms, fail, value, abort }: Step
 		return job.sleep(name, ms);
 	}
 	if (fail) {
-		return job.tryStep(name, () => Promise.reject(new Error(fail))).catch((error) => (error instanceof StepError ? "failed" : Promise.reject(error)));
+		return job.step(name, () => Promise.reject(new Error(fail))).catch((error) => (error instanceof StepError ? "failed" : Promise.reject(error)));
 	}
 	return job.step(name, () => value);
 }

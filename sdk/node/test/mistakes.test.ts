@@ -11,7 +11,7 @@ const charge = (job: RunningJob) => job.step("charge", () => Promise.reject(new 
 
 it("fails the attempt if an unawaited step fails before or after the handler returns", async () => {
 	for (const rest of [() => {}, () => setImmediate()]) {
-		assert.equal((await runHandler((job) => (void charge(job), rest()))).error?.message, "declined");
+		assert.equal((await runHandler((job) => (void charge(job), rest()))).error?.message, 'step "charge" failed: declined');
 	}
 });
 

@@ -7,8 +7,6 @@ import { runHandler } from "orrery/testing";
 
 import { run, startNode, until, type Node } from "./cluster.js";
 
-const retryOnce = (job: RunningJob) => assert(job.attempt > 1, new JobError("retry", { retryAfter: 1 }));
-
 describe("durable steps and twins", { concurrency: true, timeout: 120_000 }, () => {
 	const handlers: Handler[] = [];
 	let node: Node, client: Client, agent: Agent, running: Promise<void>;
@@ -31,7 +29,7 @@ describe("durable steps and twins", { concurrency: true, timeout: 120_000 }, () 
 		let calls = 0;
 		const id = await submit(async (job) => {
 			const date = await job.step("date", () => (calls++, new Date(0)));
-			const kind = await job.tryStep("card", () => (calls++, Promise.reject(new JobError("no", { kind: "declined" })))).catch((e: StepError) => e.kind);
+			const kind = await job.step("card", () => (calls++, Promise.reject(new JobError("no", { kind: "declined", permanent: true })))).catch((e: StepError) => e.kind);
 			return [date, kind, await job.waitFor("packing", "packed").catch(() => "the suspension was ignored")];
 		});
 		await suspended(id);
@@ -44,11 +42,6 @@ describe("durable steps and twins", { concurrency: true, timeout: 120_000 }, () 
 		await suspended(id);
 		cli("job", "promote", id);
 		assert.deepEqual(await client.result(id), [null, 1]);
-	});
-
-	it("records a running step before it reports another branch's failure", async () => {
-		const id = await submit((job) => Promise.all([job.step("slow", () => sleep(300, job.attempt)), job.step("flaky", () => retryOnce(job))]));
-		assert.deepEqual(await client.result(id), [1, null]);
 	});
 
 	it("keeps the winner of a race, and does not consume the cancelled loser's signal", async () => {
@@ -94,21 +87,23 @@ describe("runHandler", () => {
 		};
 		assert.deepEqual(await runHandler(handler, { n: 1 }, { job: { attempt: 2 }, input: ["part"], signals: [{ name: "approved", payload: 3 }] }), {
 			outcome: "completed",
-			result: [1, 2, 3],
+			result: [1, 4, 3],
 			error: undefined,
 			logs: [{ level: "info", text: "hello" }],
-			progress: [{ percent: 50 }],
-			output: ["part"],
+			progress: Array(3).fill({ percent: 50 }),
+			output: Array(3).fill("part"),
 			checkpoint: Buffer.from("saved"),
-			steps: [{ name: "trial", kind: "sleep" }, { name: "approval", kind: "wait", signal: "approved", result: 3 }],
+			steps: [{ number: 1, name: "trial", kind: "sleep" }, { number: 2, name: "approval", kind: "wait", signal: "approved", result: 3 }],
 			children: [],
 			sleeps: [{ name: "trial", duration: 86_400_000 }],
+			continuations: [],
+			replays: 2,
+			elapsed: 86_400_000,
 		});
 	});
 
-	it("suspends a sequential handler without the grace period for branches, and resumes it", async (t) => {
+	it("resumes a suspended run from its steps", async () => {
 		let calls = 0;
-		const timers = t.mock.method(globalThis, "setTimeout");
 		const handler: Handler = async (job) => {
 			await job.step("count", () => ++calls);
 			await assert.rejects(job.waitFor("check", "stop", { timeout: "1h" }), NoSignalError);
@@ -116,7 +111,6 @@ describe("runHandler", () => {
 		};
 		const { outcome, steps } = await runHandler(handler, null, { parse: (p) => p, middleware: [(_, next) => next()] });
 		assert.equal(outcome, "suspended");
-		assert(timers.mock.calls.some((call) => call.arguments[1] === 50));
 		assert.deepEqual([(await runHandler(handler, null, { steps, signals: [{ name: "go", payload: 5 }] })).result, calls], [5, 1]);
 	});
 
@@ -147,7 +141,7 @@ describe("runHandler", () => {
 	it("fails the job for a misused step, even if the handler catches the error", async () => {
 		const mistakes: [RegExp, (job: RunningJob) => Promise<unknown>][] = [
 			[/used twice/, (job) => Promise.all([job.sleep("a", 1), job.sleep("a", 1)])],
-			[/nested/, (job) => job.tryStep("a", () => sleep(1).then(() => job.sleep("b", 1)))],
+			[/nested/, (job) => job.step("a", () => sleep(1).then(() => job.sleep("b", 1)))],
 			[/step name/, (job) => job.step("", () => 1)],
 			[/signal name/, (job) => job.waitFor("a", "a b")],
 			[/invalid duration/, (job) => job.sleep("a", "3 days")],
@@ -155,8 +149,12 @@ describe("runHandler", () => {
 			[/"a" is larger than the limit of 1048576 bytes; store it elsewhere/, (job) => job.step("a", () => "€".repeat(400_000))],
 			[/recorded as "sleep", but is now "wait" for the signal "go"/, (job) => job.waitFor("slept", "go")],
 			[/signal "go", but is now "wait" for the signal "stop"/, (job) => job.waitFor("waited", "stop")],
-			[/compute the inputs in a step/, (job) => job.map("mapped", "t", [1])],
-			[/at least one child/, (job) => job.race("a", [])],
+			[/compute the value in a step/, (job) => job.map("mapped", "t", [1])],
+			[/at least one branch/, (job) => job.race("a", [])],
+			[/use child\(task, payload\), signal/, (job) => job.race("a", [Promise.resolve() as never])],
+			[/needs a function/, (job) => job.step("a", Promise.resolve() as never)],
+			[/unknown option "retries"/, (job) => job.step("a", () => 1, { retries: 1 } as never)],
+			[/continueAsNew is nested in step "a"/, (job) => job.step("a", () => job.continueAsNew())],
 			[/child 1 is invalid/, (job) => job.map("a", "t", [1, 2n])],
 			[/too large/, (job) => job.invoke("a", "t", "x".repeat(2 << 20))],
 			[/t has no handler/, (job) => job.invoke("a", "t")],

@@ -23,6 +23,7 @@ function directRunner(handler: (job: Job) => unknown): Runner {
 			void execution.run(handler).then((outcome) => invocation.finish(outcome));
 		},
 		renew() {},
+		stepAck() {},
 		stop: (_, reason) => execution.stop(reason),
 	};
 }
@@ -34,7 +35,7 @@ async function startJob(state: string): Promise<Job> {
 		connected: state !== "disconnected",
 		send(message) {
 			const { checkpoint } = JSON.parse(message);
-			queueMicrotask(() => (checkpoint ? attempt.handleAck(checkpoint) : attempt.output.addCredit(100)));
+			queueMicrotask(() => (checkpoint ? attempt.handleCheckpointAck(checkpoint) : attempt.output.addCredit(100)));
 		},
 		queueLogs: () => void (owner.connected && attempt.logBuffer.takeLines(Infinity)),
 	};

@@ -33,3 +33,7 @@ if [[ -n ${ORRERY_TEST_LONG-} ]]; then
 	"$current" "${flags[@]}" --module nodenext
 fi
 echo "consumers compile with TypeScript 5 and the current version"
+
+cp "$sdk"/../../examples/saga/*.mts .
+"$current" --strict --target es2022 --types node --module nodenext saga.test.mts worker.mts
+node --test saga.test.mjs

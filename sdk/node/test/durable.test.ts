@@ -1,0 +1,315 @@
+// Handlers as users write them. Most run both on a node and in runHandler, which must agree.
+
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { once } from "node:events";
+import { describe, it } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { child, JobCancelledError, JobError, signal, Snooze, StepError, timer, type Handler, type RunningJob, type StepContext } from "orrery";
+import { runHandler } from "orrery/testing";
+
+import { until } from "./cluster.js";
+import { startFixture } from "./durable-fixture.js";
+
+const { client, submit, suspended, logs } = await startFixture({ slots: 64 });
+
+/** A wait that is long enough to suspend a sequential handler on a node. */
+const long = 1500;
+const decline = () => Promise.reject(new JobError("no funds", { kind: "declined", permanent: true }));
+const failOnce = ({ attempt }: StepContext) => (attempt > 1 ? attempt : Promise.reject(new Error("unavailable")));
+
+/** What happens once the job is suspended for a long time. */
+type Event = "cancel" | { name: string; payload?: unknown };
+type Run = (handler: Handler<any>, event?: Event) => Promise<{ outcome: string; result?: unknown; error?: { kind?: string; message: string; step?: string }; lines(): Promise<string[]> }>;
+
+const onNode: Run = async (handler, event) => {
+	const id = await submit(handler);
+	if (event) {
+		await suspended(id);
+		await (event === "cancel" ? client.cancel(id) : client.signal(id, event.name, event.payload));
+	}
+	const job = await client.wait(id);
+	return { ...job, outcome: job.state, lines: () => logs(id) };
+};
+
+const simulated: Run = async (handler, event) => {
+	const options = event === "cancel" ? { cancelAfter: "1m" } : { signals: event && [{ ...event, after: "1m" }] };
+	const run = await runHandler(handler, undefined, { ...options, children: [["echo", (job) => job.payload], ["stuck", (job) => job.waitFor("forever", "none")]] });
+	return { ...run, lines: async () => run.logs.map(({ text }) => text) };
+};
+
+function saga(effects: string[], ship: (job: RunningJob) => Promise<unknown>): Handler {
+	return async (job) => {
+		await job.allowCleanup();
+		await job.step("charge", () => effects.push("charge"));
+		try {
+			return await ship(job);
+		} catch (error) {
+			await job.invoke("ask the bank", "echo");
+			await job.step("refund", () => effects.push(error instanceof JobCancelledError ? "refund cancelled order" : "refund"));
+			throw error;
+		} finally {
+			await job.step("audit", () => effects.push("audit"));
+		}
+	};
+}
+
+/** Sends two reminders, and then waits for a long time. `unsubscribed` races the signal against a delay. */
+function reminders(unsubscribed: (job: RunningJob, day: number, delay: number) => Promise<unknown>): Handler {
+	return async (job) => {
+		let day = 0;
+		while (day < 3 && !(await unsubscribed(job, day, day < 2 ? 10 : 3_600_000))) {
+			await job.step(`remind ${day++}`, () => {});
+		}
+		return day;
+	};
+}
+
+for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]] as const) {
+	describe(`durable handlers ${where}`, { concurrency: run === onNode, timeout: 90_000 }, () => {
+		it("hides a transient failure and its suspension from catch and finally", async () => {
+			const effects: string[] = [];
+			const { result } = await run(saga(effects, (job) => job.step("ship", failOnce, { retry: { initial: long, no_jitter: true } })));
+			assert.deepEqual([result, effects], [2, ["charge", "audit"]]);
+		});
+
+		it("compensates once after a step's last attempt", async () => {
+			const effects: string[] = [];
+			const ship = () => assert.fail(`failure ${effects.push("ship") - 1}`);
+			const { error } = await run(saga(effects, (job) => job.step("ship", ship, { max_attempts: 2 })));
+			assert.deepEqual(effects, ["charge", "ship", "ship", "refund", "audit"]);
+			assert.deepEqual([error?.step, error?.message], ["ship", 'step "ship" failed: failure 2']);
+		});
+
+		it("compensates after a cancellation", async () => {
+			const effects: string[] = [];
+			const { outcome } = await run(saga(effects, (job) => Promise.all([job.sleep("packing", "1h"), job.invoke("label", "stuck")])), "cancel");
+			assert.deepEqual([outcome, effects], ["cancelled", ["charge", "refund cancelled order", "audit"]]);
+		});
+
+		it("follows a step's retry rules, and does not count a snooze", async () => {
+			const { result } = await run(async (job) => [
+				await job.step("snoozing", ({ attempt }) => (attempt > 1 ? attempt : Promise.reject(new Snooze(1))), { max_attempts: 1 }),
+				await job.step("excluded", failOnce, { retry: { except: ["Error: unav*"] } }).catch((error: StepError) => error.detail),
+			]);
+			assert.deepEqual(result, [2, "unavailable"]);
+		});
+
+		it("finishes a retrying sibling after the handler has thrown, but starts no new step", async () => {
+			const effects: string[] = [];
+			const branch = async (job: RunningJob) => {
+				await job.step("flaky", async (step) => effects.push(`attempt ${await failOnce(step)}`), { retry: { initial: 3000 } });
+				await job.step("next", () => effects.push("next"));
+			};
+			const { error } = await run((job) => Promise.all([job.step("card", decline), branch(job)]));
+			assert.deepEqual([error?.kind, effects], ["declined", ["attempt 2"]]);
+		});
+
+		it("names the step whose error the handler wraps or quotes", async () => {
+			const wrappers = [(cause: StepError) => new Error("failed", { cause }), (cause: StepError) => new AggregateError([cause]), (cause: StepError) => new JobError(`sorry: ${cause.detail}`, { permanent: true })];
+			for (const wrap of wrappers) {
+				const { error } = await run((job) => job.step("card", decline).catch((cause) => Promise.reject(wrap(cause))));
+				assert.equal(error?.step, "card");
+			}
+		});
+
+		it("keeps the winner of Promise.race in a replay", async () => {
+			const winners: string[] = [];
+			await run(async (job) => {
+				const fast = async () => job.step("fast", () => "fast");
+				const slow = () => until("the race is decided", () => winners.length > 0).then(() => "slow");
+				winners.push(await Promise.race([job.step("slow", slow), fast()]));
+				await job.waitFor("pause", "go");
+			}, { name: "go" });
+			assert.deepEqual(winners, ["fast", "fast"]);
+		});
+
+		it("races signals, timers and children", async () => {
+			const { result } = await run(async (job) => [
+				await job.race("deadline", { ok: signal("approve"), late: timer(10) }),
+				await job.race("approval", { late: timer("1h"), ok: signal("approve"), done: child("stuck") }),
+				await job.race("child", [timer("1h"), child("echo", 7)]),
+			], { name: "approve", payload: "ann" });
+			assert.deepEqual(result, [{ key: "late", value: null }, { key: "ok", value: "ann" }, { key: 1, value: 7 }]);
+		});
+
+		const stop = { name: "stop", payload: true };
+		const loops: Record<string, Handler> = {
+			"Promise.race": reminders((job, day, delay) => Promise.race([job.waitFor(`stop ${day}`, "stop"), job.sleep(`day ${day}`, delay)])),
+			"Promise.any and then": reminders((job, day, delay) => Promise.any([job.waitFor(`stop ${day}`, "stop").then(() => true), job.sleep(`day ${day}`, delay).then(() => false)])),
+			"one shared wait": (job) => {
+				const stopped = job.waitFor("stop", "stop");
+				return reminders((_, day, delay) => Promise.race([stopped, job.sleep(`day ${day}`, delay)]))(job);
+			},
+		};
+		for (const [style, loop] of Object.entries(loops)) {
+			it(`receives the signal in a reminder loop with ${style}`, async () => assert.equal((await run(loop, stop)).result, 2));
+		}
+
+		it("fails if a loser that an async function hides takes the signal", async () => {
+			const wait = async (job: RunningJob, day: number) => await job.waitFor(`stop ${day}`, "stop");
+			const { error } = await run(reminders((job, day, delay) => Promise.race([wait(job, day), job.sleep(`day ${day}`, delay)])), stop);
+			assert.match(error!.message, /"stop 0" received the signal .* use job\.race/);
+		});
+
+		it("cancels steps of every kind with an AbortSignal", async () => {
+			const { result } = await run(async (job) => {
+				const losers = new AbortController();
+				const options = { signal: losers.signal };
+				const endless = job.step("running", ({ signal }) => sleep(60_000, null, { signal }), options);
+				const steps = Promise.allSettled([endless, job.step("backoff", failOnce, { ...options, retry: { initial: "5m" } }), job.invoke("child", "stuck", null, options)]);
+				await job.sleep("deadline", 100);
+				losers.abort();
+				return (await steps).map((step) => step.status === "rejected" && step.reason.kind);
+			});
+			assert.deepEqual(result, Array(3).fill("step_cancelled"));
+		});
+
+		it("reports the field of a child's input that has changed", async () => {
+			const { error } = await run(async (job) => {
+				await job.invoke("mail", "echo", { subject: "hi", to: job.attempt }).catch(() => {});
+				await job.sleep("pause", long);
+			});
+			assert.deepEqual([error?.kind, error?.step], ["diverged", "mail"]);
+			assert.match(error!.message, /the field "to"/);
+		});
+
+		it("bills a subscription with one failure and one key in each month", async () => {
+			const keys: string[] = [];
+			const { result } = await run(async (job) => {
+				const month = job.payload ?? 1;
+				await job.step("bill", (step) => (keys.push(step.key), failOnce(step)));
+				return month === 7 ? month : job.continueAsNew(month + 1);
+			});
+			assert.deepEqual([result, keys.length, new Set(keys).size], [7, 14, 7]);
+		});
+
+		it("logs each line once", async () => {
+			const { lines } = await run(async (job) => {
+				job.log("start");
+				await job.step("first", () => job.log("inside"));
+				job.log("between");
+				await job.sleep("pause", long);
+				job.log("awake");
+				await job.invoke("child", "echo");
+				job.log("end");
+			});
+			await until("the last line is stored", async () => (await lines()).includes("end"));
+			assert.deepEqual(await lines(), ["start", "inside", "between", "awake", "end"]);
+		});
+	});
+}
+
+describe("durable handlers and clients", { concurrency: true, timeout: 90_000 }, () => {
+	it("gives concurrent waits for one signal a payload each", async () => {
+		const id = await submit((job) => Promise.all([job.waitFor("a", "vote"), job.waitFor("b", "vote")]));
+		await client.signal(id, "vote", 1);
+		await client.signal(id, "vote", 2);
+		assert.deepEqual(await client.result(id), [1, 2]);
+	});
+
+	it("derives a step's key as the other SDKs do", async () => {
+		const id = await submit(async (job) => [await job.step("a", ({ key }) => key), job.createdAt.getTime()]);
+		const [key, createdAt] = await client.result<[string, number]>(id);
+		assert.equal(key, createHash("sha256").update(`${id}/${createdAt}/0/a`).digest("hex").slice(0, 32));
+	});
+
+	it("does not ship after it has refunded because of an error outside a step", async () => {
+		const effects: string[] = [];
+		let calls = 0;
+		const { error } = await onNode(async (job) => {
+			try {
+				assert(++calls > 1);
+				await job.step("ship", () => effects.push("ship"));
+			} catch (error) {
+				await job.step("refund", () => effects.push("refund"));
+				throw error;
+			}
+		});
+		assert.deepEqual([error?.kind, error?.step, effects], ["diverged", "refund", ["refund"]]);
+	});
+
+	it("lets a running function finish before the cleanup", async () => {
+		const effects: string[] = [];
+		const { outcome } = await onNode(saga(effects, async (job) => {
+			await job.step("pack", () => client.cancel(job.id).then(() => effects.push("pack")));
+			await job.step("ship", () => effects.push("ship"));
+		}));
+		assert.deepEqual([outcome, effects], ["cancelled", ["charge", "pack", "refund cancelled order", "audit"]]);
+	});
+
+	it("skips the cleanup after a forced cancellation", async () => {
+		const effects: string[] = [];
+		const id = await submit(saga(effects, (job) => job.sleep("packing", "1h")));
+		await suspended(id);
+		await client.cancel(id, { force: true });
+		assert.deepEqual([(await client.wait(id)).state, effects], ["cancelled", ["charge"]]);
+	});
+
+	it("hides a timeout from the handler, and records a function that succeeds anyway", async () => {
+		const id = await submit((job) => {
+			const stubborn = job.step("stubborn", ({ signal }) => once(signal, "abort").then(() => job.attempt));
+			const obedient = job.step("obedient", ({ signal, attempt }) => sleep(job.attempt === 1 ? 60_000 : 0, attempt, { signal }));
+			return Promise.all([stubborn, obedient]).catch(() => "swallowed");
+		}, { timeout: 2000 });
+		assert.deepEqual(await client.result(id), [1, 1]);
+	});
+
+	it("ends a stopped attempt whose function awaits another step", async () => {
+		const id = await submit((job) => {
+			const wait = job.waitFor("wait", "go");
+			return job.step("outer", () => wait);
+		}, { timeout: 500, max_attempts: 1 });
+		assert.equal((await client.wait(id)).state, "timed_out");
+	});
+
+	it("retries a compensated job from a step", async () => {
+		const effects: string[] = [];
+		const id = await submit(saga(effects, (job) => job.step("ship", () => (effects.includes("refund") ? "shipped" : decline()))));
+		await client.wait(id);
+		await assert.rejects(client.retry(id), { code: "retry_needs_step" });
+		await client.retry(id, { from: "charge" });
+		assert.deepEqual([await client.result(id), effects], ["shipped", ["charge", "refund", "audit", "charge", "audit"]]);
+	});
+
+	it("resumes a diverged job with the recorded input", async () => {
+		const id = await submit(async (job) => {
+			const results = await job.map("all", "echo", job.attempt === 1 ? [1, 2] : [3]);
+			await job.sleep("pause", long);
+			return results;
+		});
+		assert.equal((await client.wait(id)).error?.kind, "diverged");
+		await client.retry(id, { useRecorded: true });
+		assert.deepEqual(await client.result(id), [1, 2]);
+	});
+
+	it("rejects a submission that is deduplicated into the calling job", async () => {
+		for (const bulk of [false, true]) {
+			const successor = { type: "test", payload: bulk, unique: {} };
+			const id = await submit(() => (bulk ? client.submitBatch([successor]) : client.submit(successor)), successor);
+			assert.match((await client.wait(id)).error!.message, /duplicate of itself.*continueAsNew/);
+		}
+	});
+
+	it("gives children the parent's priority unless they set one", async () => {
+		const id = await submit((job) => {
+			const { metadata } = job;
+			return job.parent ? job.priority : job.map("both", [child("test", null, { metadata }), child("test", null, { metadata, priority: 0 })]);
+		}, { priority: 7 });
+		assert.deepEqual(await client.result(id), [7, 0]);
+	});
+});
+
+it("bounds endless handlers in runHandler", async () => {
+	const subscription: Handler<number> = (job) => job.sleep("month", "30d").then(() => job.continueAsNew(job.payload + 1));
+	const { outcome, continuations, elapsed } = await runHandler(subscription, 1, { maxContinuations: 1 });
+	assert.deepEqual([outcome, continuations, elapsed], ["continued", [2, 3], 60 * 86_400_000]);
+
+	const run = await runHandler(async (job) => {
+		for (let i = 0; ; i++) {
+			await job.sleep(`tick ${i}`, 1);
+		}
+	}, null, { maxReplays: 3 });
+	assert.deepEqual([run.outcome, run.sleeps.length], ["suspended", 3]);
+});
