@@ -1,0 +1,39 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { runHandler } from "orrery/testing";
+
+import { fulfillWith, type Shop } from "./saga.mjs";
+
+/** Runs an order in a shop whose services fail the given number of times. */
+async function runOrder(failures: Partial<Record<keyof Shop, number>>, cancelAfter?: string) {
+	const effects: string[] = [];
+	const keys = new Set<string>();
+	const service = (name: keyof Shop) => async (_: unknown, key: string) => {
+		keys.add(key);
+		if (failures[name]) {
+			failures[name]--;
+			throw new Error(`${name} is unavailable`);
+		}
+		effects.push(name);
+		return name;
+	};
+	const shop = { charge: service("charge"), refund: service("refund"), reserve: service("reserve"), release: service("release"), ship: service("ship") };
+	const { outcome } = await runHandler(fulfillWith(shop), { id: "A1", address: "1 Main St" }, { cancelAfter });
+	return { outcome, effects, keys };
+}
+
+test("retries each step with its own key", async () => {
+	const { outcome, effects, keys } = await runOrder({ charge: 4, ship: 4 });
+	assert.deepEqual([outcome, effects, keys.size], ["completed", ["charge", "reserve", "ship"], 3]);
+});
+
+test("refunds an order that cannot be shipped, even if the release fails", async () => {
+	const { outcome, effects } = await runOrder({ ship: Infinity, release: Infinity, refund: 1 });
+	assert.deepEqual([outcome, effects], ["failed", ["charge", "reserve", "refund"]]);
+});
+
+test("undoes an order that is cancelled during packing", async () => {
+	const { outcome, effects } = await runOrder({}, "5s");
+	assert.deepEqual([outcome, effects], ["cancelled", ["charge", "reserve", "release", "refund"]]);
+});
