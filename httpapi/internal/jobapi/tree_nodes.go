@@ -118,7 +118,7 @@ func openSteps(j *model.Job) (steps []treeStep) {
 	for i := range j.Steps.ChildSteps {
 		open := &j.Steps.ChildSteps[i]
 		s := finishedStep(new(open.AsStep()))
-		s.State, s.Omitted = string(open.State), cmp.Or(s.Omitted, open.Stored) // a retry resets the counts
+		s.State, s.Omitted = string(open.State), cmp.Or(s.Omitted, open.Children.Stored) // a retry resets the counts
 		if open.Blocked != "" && open.State == job.ChildStepWaiting {
 			s.Detail = model.DescribeChildWait(open)
 		}
