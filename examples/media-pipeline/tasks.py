@@ -19,7 +19,7 @@ def publish(video: str) -> str:
     segments = job.invoke("split", split.submission(video))
     parts = job.map("encode", [encode.submission(segment) for segment in segments], timeout=3600)
     film = job.invoke("join", join.submission(video, parts))
-    link = job.race("upload", [upload.submission(film, region) for region in ("eu", "us")])
+    link = job.race("upload", [upload.submission(film, region) for region in ("eu", "us")]).value
     job.detach("notify", notify.submission(link))
     return link
 

@@ -37,8 +37,9 @@ from .errors import (
     Unavailable,
 )
 from .job import BlockingJob, Job, LogHandler, current_job
-from .outcomes import ChildError, Failure, NoSignal, Snooze, StepError, Stopped, StopReason
+from .outcomes import ChildError, Failure, JobCancelled, NoSignal, Snooze, StepError, Stopped, StopReason
 from .records import Batch, CallPart, JobRecord, Submission
+from .steps import Step, Winner, signal, timer
 
 __version__ = "0.1.0"
 
@@ -64,6 +65,7 @@ __all__ = [
     "Internal",
     "Invalid",
     "Job",
+    "JobCancelled",
     "JobFailed",
     "JobFilter",
     "JobHandle",
@@ -82,6 +84,7 @@ __all__ = [
     "ScheduleDefinition",
     "ScheduleTemplate",
     "Snooze",
+    "Step",
     "StepError",
     "StopReason",
     "Stopped",
@@ -92,8 +95,11 @@ __all__ = [
     "Unauthorized",
     "Unavailable",
     "UniquePolicy",
+    "Winner",
     "current_job",
     "outbox",
     "records",
+    "signal",
+    "timer",
     "workflow",
 ]

@@ -23,9 +23,10 @@ from ._agent.run import TWIN_TYPE
 from ._agent.runtime import RuntimeConfig, RuntimeThread
 from ._agent.session import FatalError
 from ._agent.signals import handle_shutdown
+from ._agent.steps.introspection import current_task
 from ._agent.supervisor import Supervisor
 from ._agent.twin import encode_state
-from ._agent.worker.backend import Backend, current_task
+from ._agent.worker.backend import Backend
 from ._agent.worker.base import WorkerConfig
 from ._agent.worker.handlers import build_handler, build_twin_handler
 from ._agent.worker.in_process import InProcessWorker

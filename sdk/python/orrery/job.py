@@ -3,27 +3,32 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import contextvars
 import inspect
 import logging
-import math
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator
+import uuid
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
-from typing import Any, Literal, ParamSpec, TypeVar, cast, overload
+from typing import Any, Literal, NoReturn, ParamSpec, TypeVar, cast, overload
 
 from . import _text
 from ._agent.chunks import EncodedChunk
 from ._agent.log_buffer import MAX_PROGRESS_BYTES
+from ._agent.result import seconds_to_ms
+from ._agent.steps import digest, reports
+from ._agent.steps.children import Children, Race, encode_body
+from ._agent.steps.operations import RunningStep, Steps, running_step
+from ._agent.steps.step import StepState
 from ._agent.worker.backend import Backend
-from ._agent.worker.children import Children
 from ._agent.worker.offline import OfflineBackend
-from ._agent.worker.steps import Steps, describe_failure
 from ._client.submission import Submission
+from ._client.values import json_object, payload_fields
 from ._submission_gen import Duration
 from .outcomes import ChildError, Failure, StepError, Stopped, StopReason
+from .steps import Step, Wait, Winner, _seconds, _timeout_ms
 
+K = TypeVar("K")
 P = ParamSpec("P")
 T = TypeVar("T")
 
@@ -31,6 +36,8 @@ T = TypeVar("T")
 MAX_CHECKPOINT = 256 << 10
 
 _LOG_LEVELS = {level: level for level in ("debug", "info", "warn", "error", "stdout", "stderr")}
+
+_DEFAULT_CLEANUP_TIMEOUT = timedelta(hours=1)
 
 _LINES_PER_MESSAGE = 256
 # A handler checks for log buffer space after about this many bytes, including each line's overhead.
@@ -41,8 +48,8 @@ _DRAIN_BYTES, _LINE_OVERHEAD = 32 << 10, 64
 class Attempt:
     """The base class of Job and BlockingJob. It describes one attempt of a job, or a call.
 
-    To unit test a handler, create a Job or BlockingJob directly. Its methods work without a
-    node, and its sleeps end immediately. To inspect logs or supply signals, use orrery.testing.
+    To unit test a simple handler, create a Job or BlockingJob directly. Its steps run once, and its
+    sleeps end immediately. For replays, signals, children and logs, use orrery.testing.
     """
 
     type: str
@@ -93,18 +100,44 @@ class Attempt:
         """The reason why the handler was asked to stop, or None."""
         return self._backend.stop_cause
 
+    @property
+    def step_key(self) -> str:
+        """The idempotency key of the step whose function is running, as 32 hex digits.
+
+        It is the same in every retry and replay, and changes after continue_as_new() or a retry
+        from an earlier step. Outside a step's function, it raises RuntimeError.
+        """
+        return self._running_step().key
+
+    @property
+    def step_attempt(self) -> int:
+        """The attempt of the step whose function is running, from 1. Elsewhere, it raises RuntimeError."""
+        return self._running_step().step.attempts
+
+    def _running_step(self) -> RunningStep:
+        running = running_step.get()
+        if running is None or running.owner is not self._backend:
+            raise RuntimeError(
+                "step_key and step_attempt exist only inside a step's function; "
+                "use job.step(name, lambda: charge(key=job.step_key))"
+            )
+        return running
+
     def log(self, text: str, level: str = "info") -> None:
         """Writes text to the job's log.
 
         Lines are buffered until the cluster has stored them. If the buffer overflows, lines
         in the middle of the buffer are dropped, and the log records how many were dropped.
         If the text exceeds about 1 MiB or 16,384 lines, only its start and end are logged.
+        A replay does not repeat the lines that an earlier attempt logged between its steps.
 
         Args:
             text: The text to log. Each line becomes a separate log entry.
             level: "debug", "info", "warn" or "error", or "stdout" or "stderr" for the
                 output of a subprocess. Any other level becomes "info".
         """
+        if self._backend.is_replaying():
+            return
         lines = [str.__str__(line) for line in _text.split_lines(text)]
         self._undrained_bytes += len(text) + _LINE_OVERHEAD * len(lines)
         for start in range(0, len(lines), _LINES_PER_MESSAGE):
@@ -147,41 +180,87 @@ class Attempt:
     async def _send(self, part: Any) -> None:
         await self._call("send", EncodedChunk.encode(part))
 
-    @property
-    def _steps(self) -> Steps:
-        state = vars(self._backend)  # setdefault is atomic, unlike functools.cached_property
-        return cast(Steps, state.get("_steps") or state.setdefault("_steps", Steps(self._backend)))
+    def _require_steps(self, action: str) -> Steps:
+        if steps := self._backend.steps():
+            return steps
+        if self.is_call:
+            raise Failure(f"a call cannot {action}; submit a job instead", permanent=True)
+        raise Failure(f"a job without an agent cannot {action}; use orrery.testing.run_handler", permanent=True)
 
-    async def _step(self, name: str, function: Callable[[], Any], records_failure: bool) -> Any:
+    async def _step(
+        self, name: str | Step, function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> Any:
         async def call() -> Any:
-            value = function()
+            value = function(*args, **kwargs)
             return await value if isinstance(self, Job) and inspect.isawaitable(value) else value
 
-        if not self.is_call:
-            return await self._steps.run(self._call, name, call, records_failure)
+        options = {}
+        if isinstance(name, Step):
+            options = json_object({"max_attempts": name.max_attempts, "retry": name.retry})
+            name = name.name
+        steps = self._backend.steps()
+        if steps is None:
+            return await self._unrecorded_step(name, call)
+        inputs = digest.of_arguments(args, kwargs, self.secrets.values())
+        return await steps.run(StepState(name, "step", digest=inputs), call, options)
+
+    async def _unrecorded_step(self, name: str, call: Callable[[], Awaitable[Any]]) -> Any:
+        token = running_step.set(RunningStep(self._backend, uuid.uuid4().hex, StepState(name, "step", attempts=1)))
         try:
             return await call()
         except Exception as exc:
-            if records_failure:
-                raise StepError(name, describe_failure(exc)) from exc
-            raise
+            raise StepError(name, reports.failure(exc)["error"]) from exc
+        finally:
+            running_step.reset(token)
 
-    async def _durable_sleep(self, name: str, duration: float | timedelta) -> None:
-        seconds = _wait_seconds(duration)
-        await (self._call("sleep", seconds) if self.is_call else self._steps.sleep(self._call, name, seconds))
+    async def _durable_sleep(self, name: str, duration: Duration) -> None:
+        if steps := self._backend.steps():
+            await steps.wait(StepState(name, "sleep", {"timeout_ms": seconds_to_ms(_seconds(duration))}))
+        else:
+            await self._call("sleep", _seconds(duration))
 
-    async def _wait_for(self, name: str, signal: str, timeout: float | timedelta | None) -> Any:
-        if self.is_call:
-            raise Failure("a call cannot wait for a signal; submit a job instead", permanent=True)
-        return await self._steps.wait_for(self._call, name, signal, None if timeout is None else _wait_seconds(timeout))
+    async def _wait_for(self, name: str, signal: str, timeout: Duration | None) -> Any:
+        step = StepState(name, "wait", {"signal": signal, **_timeout_field(timeout)})
+        return (await self._require_steps("wait for a signal").wait(step)).get("result")
 
     async def _children(
-        self, name: str, kind: str, children: Iterable[Submission], timeout: Duration | None, settled: bool = False
+        self, name: str, kind: str, submissions: Iterable[Submission], timeout: Duration | None, settled: bool = False
     ) -> Any:
-        if self.is_call:
-            raise Failure("a call cannot have children; submit a job instead", permanent=True)
-        seconds = None if timeout is None else _wait_seconds(timeout)
-        return await self._steps.run_children(self._call, name, kind, Children(name, children), seconds, settled)
+        children = Children(name, submissions)
+        request = {"kind": kind, "count": len(children), **_timeout_field(timeout)}
+        step = StepState(name, kind, request, children.digest, children, settled)
+        outcome = await self._require_steps("have children").wait(step)
+        if kind == "map":
+            return [children.decode(index, child) for index, child in enumerate(step.results)]
+        return outcome.get("result") if kind == "detach" else children.decode(0, outcome)
+
+    async def _race(self, name: str, branches: Iterable[Any]) -> Winner[Any, Any]:
+        steps = self._require_steps("run a race")
+        race = Race(name, branches)
+        request = {"kind": "race", "count": len(race), "waits": race.waits}
+        outcome = await steps.wait(StepState(name, "race", request, race.digest, race))
+        if outcome.get("index", 0) >= len(race.keys):
+            await steps.fail(name, f"the race {name!r} no longer has the branch that won; restore it", "diverged")
+        return race.winner(outcome)
+
+    async def _allow_cleanup(self, timeout: Duration) -> None:
+        if steps := self._backend.steps():
+            await steps.allow_cleanup(_timeout_ms(timeout))
+
+    async def _continue_as_new(self, payload: Any) -> NoReturn:
+        steps = self._require_steps("continue as new")
+        try:
+            fields = {} if payload is ... else self._encode_next_payload(payload)
+        except (TypeError, ValueError) as exc:
+            await steps.fail("", f"invalid payload for continue_as_new: {exc}")
+        await steps.continue_as_new(fields)
+
+    def _encode_next_payload(self, payload: Any) -> dict[str, Any]:
+        if isinstance(payload, Submission):
+            if payload.type != self.type:
+                raise ValueError(f"{self.type} cannot continue as {payload.type}; use detach to start another task")
+            payload = payload.payload
+        return dict(_text.decode_json(encode_body(payload_fields(payload))))
 
 
 class Job(Attempt):
@@ -242,49 +321,35 @@ class Job(Attempt):
                 await self._yield_to_loop()
 
     @overload
-    async def step(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    async def step(
+        self, name: str | Step, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> T: ...
 
     @overload
-    async def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    async def step(self, name: str | Step, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
 
-    async def step(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    async def step(self, name: str | Step, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Calls function(*args, **kwargs) as a durable step, and returns once its result is recorded.
 
-        Later attempts get the recorded result without calling the function. If the function
-        raises, or the agent crashes first, nothing is recorded, so make the function idempotent.
-        In a call, the function runs and nothing is recorded.
+        A replay gets the recorded outcome without calling the function. If the function raises, the
+        step is retried with its own attempts and backoff, during which the job may be suspended.
+        The function also runs again after a crash, so pass step_key to the services that it calls.
+        In a call, the function runs once and nothing is recorded.
+
+        The job fails permanently if the name or result is invalid, the step is nested in another
+        step, or a replay passes other arguments. Only plain data is compared, not other objects.
 
         Args:
-            name: 1 to 200 bytes, unique among the job's steps, sleeps and waits.
+            name: 1 to 200 bytes, unique among the job's steps, sleeps and waits. To override the
+                job's max_attempts or retry policy, pass an orrery.Step.
             function: A function that runs on the event loop and may be async. It must return a
                 JSON value. Every attempt gets the decoded copy, so a tuple becomes a list. The
                 result may have 1 MiB. A job may have 10,000 steps with 64 MiB of results.
 
         Raises:
-            Failure: The name or result is invalid, or the step is nested in another step. The job
-                fails permanently, even if you catch the exception.
+            StepError: The function failed its last attempt.
         """
-        return await self._step(name, lambda: function(*args, **kwargs), records_failure=False)
-
-    @overload
-    async def try_step(
-        self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs
-    ) -> T: ...
-
-    @overload
-    async def try_step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
-
-    async def try_step(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
-        """Like step(), but also records a failure. Use it if the handler continues with a fallback.
-
-        Put any timeout inside the function. If you cancel the step from outside, the attempt
-        fails, unless another step's StepError caused the cancellation.
-
-        Raises:
-            StepError: The function raised an exception other than Snooze, in this attempt or an
-                earlier one.
-        """
-        return await self._step(name, lambda: function(*args, **kwargs), records_failure=True)
+        return await self._step(name, function, args, kwargs)
 
     async def durable_sleep(self, name: str, duration: float | timedelta) -> None:
         """Waits for a duration, in seconds or as a timedelta, which can be years.
@@ -304,7 +369,7 @@ class Job(Attempt):
         Raises:
             NoSignal: The job was promoted, or `timeout` (seconds or a timedelta) has passed since
                 an attempt first reached this wait.
-            Failure: The handler is serving a call, or a name is invalid.
+            Failure: The handler is serving a call.
         """
         return await self._wait_for(name, signal, timeout)
 
@@ -312,7 +377,8 @@ class Job(Attempt):
         """Runs a child job as a durable step, and returns its result.
 
         The child is created exactly once, has its own retries, and is cancelled if this job finishes
-        first. Meanwhile, this job is suspended as in durable_sleep().
+        first. Meanwhile, this job is suspended as in durable_sleep(). If a replay passes another type
+        or payload, the job fails permanently, so compute changing values in a step.
 
         Args:
             name: The step's name, which follows the rules of step().
@@ -322,7 +388,7 @@ class Job(Attempt):
 
         Raises:
             ChildError: The child did not succeed, or the timeout has passed.
-            Failure: The child is invalid or not permitted, or the handler is serving a call.
+            Failure: The child is invalid, or the handler is serving a call.
         """
         return cast(T, await self._children(name, "invoke", [child], timeout))
 
@@ -348,22 +414,58 @@ class Job(Attempt):
 
         It waits for all children, and then raises the first failure. With `settled`, the list holds a
         ChildError for each failed child instead, and only the timeout raises.
-
-        Every attempt must pass the same types and payloads in the same order, or the job fails
-        permanently. If the inputs can change, compute them in a step.
         """
         return await self._children(name, "map", children, timeout, settled)
 
-    async def race(self, name: str, children: Iterable[Submission[T]], *, timeout: Duration | None = None) -> T:
-        """Like invoke(), but returns the result of the first child that succeeds, and cancels the others.
+    @overload
+    async def race(self, name: str, branches: Mapping[K, Submission[T]]) -> Winner[K, T]: ...
 
-        It needs at least one child, and raises ChildError if all fail.
+    @overload
+    async def race(self, name: str, branches: Mapping[K, Submission | Wait]) -> Winner[K, Any]: ...
+
+    @overload
+    async def race(self, name: str, branches: Iterable[Submission[T]]) -> Winner[Any, T]: ...
+
+    @overload
+    async def race(self, name: str, branches: Iterable[Submission | Wait]) -> Winner[Any, Any]: ...
+
+    async def race(self, name: str, branches: Iterable[Any]) -> Winner[Any, Any]:
+        """Waits for the first of several children, signals and timers, and cancels the others.
+
+        Args:
+            name: The step's name, which follows the rules of step().
+            branches: A dict or list of submissions, and of up to 32 orrery.signal() and orrery.timer().
+
+        Raises:
+            ChildError: All children failed. A failed child never wins.
+
+        Example:
+            winner = await job.race("decision", {"ok": orrery.signal("approved"), "late": orrery.timer(3600)})
         """
-        return cast(T, await self._children(name, "race", children, timeout))
+        return await self._race(name, branches)
 
     async def detach(self, name: str, child: Submission) -> int:
         """Starts an independent job or workflow run exactly once, and returns its ID without waiting."""
         return cast(int, await self._children(name, "detach", [child], None))
+
+    async def allow_cleanup(self, timeout: Duration = _DEFAULT_CLEANUP_TIMEOUT) -> None:
+        """Makes a later cancellation raise JobCancelled from the pending steps, instead of stopping the handler.
+
+        Running step functions finish first. The handler can then run more steps, until `timeout`
+        (seconds or a timedelta) has passed or the job is cancelled with force. In a call, it has no effect.
+        """
+        await self._allow_cleanup(timeout)
+
+    async def continue_as_new(self, payload: Any = ...) -> NoReturn:
+        """Ends the attempt like a suspension, and restarts the job without its steps and checkpoint.
+
+        The job keeps its ID, options, keys and undelivered signals. Its unfinished children are cancelled.
+
+        Args:
+            payload: The new payload, or task.submission(...) of the job's own task, of which only the
+                arguments are used. By default, the job keeps its payload.
+        """
+        await self._continue_as_new(payload)
 
     async def desired_state(self) -> dict[str, Any] | None:
         """Returns the twin's last known desired state, or None. It requires Agent.on_desired_state."""
@@ -431,13 +533,9 @@ class BlockingJob(Attempt):
         while parts := self._backend.call("read_input"):
             yield from parts
 
-    def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    def step(self, name: str | Step, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Runs a durable step. This is the blocking version of Job.step."""
-        return cast(T, _complete(self._step(name, lambda: function(*args, **kwargs), records_failure=False)))
-
-    def try_step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
-        """Runs a durable step and also records a failure. This is the blocking version of Job.try_step."""
-        return cast(T, _complete(self._step(name, lambda: function(*args, **kwargs), records_failure=True)))
+        return cast(T, _complete(self._step(name, function, args, kwargs)))
 
     def durable_sleep(self, name: str, duration: float | timedelta) -> None:
         """Sleeps like Job.durable_sleep. It raises Stopped when the job is suspended."""
@@ -472,26 +570,41 @@ class BlockingJob(Attempt):
         """Runs children and returns their results in order. This is the blocking version of Job.map."""
         return _complete(self._children(name, "map", children, timeout, settled))
 
-    def race(self, name: str, children: Iterable[Submission[T]], *, timeout: Duration | None = None) -> T:
-        """Returns the result of the first child that succeeds. This is the blocking version of Job.race."""
-        return cast(T, _complete(self._children(name, "race", children, timeout)))
+    @overload
+    def race(self, name: str, branches: Mapping[K, Submission[T]]) -> Winner[K, T]: ...
+
+    @overload
+    def race(self, name: str, branches: Mapping[K, Submission | Wait]) -> Winner[K, Any]: ...
+
+    @overload
+    def race(self, name: str, branches: Iterable[Submission[T]]) -> Winner[Any, T]: ...
+
+    @overload
+    def race(self, name: str, branches: Iterable[Submission | Wait]) -> Winner[Any, Any]: ...
+
+    def race(self, name: str, branches: Iterable[Any]) -> Winner[Any, Any]:
+        """Waits for the first child, signal or timer. This is the blocking version of Job.race."""
+        return _complete(self._race(name, branches))
 
     def detach(self, name: str, child: Submission) -> int:
         """Starts an independent job and returns its ID. This is the blocking version of Job.detach."""
         return cast(int, _complete(self._children(name, "detach", [child], None)))
+
+    def allow_cleanup(self, timeout: Duration = _DEFAULT_CLEANUP_TIMEOUT) -> None:
+        """Lets the handler run steps after a cancellation. This is the blocking version of Job.allow_cleanup."""
+        _complete(self._allow_cleanup(timeout))
+
+    def continue_as_new(self, payload: Any = ...) -> NoReturn:
+        """Restarts the job with an empty history. This is the blocking version of Job.continue_as_new."""
+        _complete(self._continue_as_new(payload))
 
     def desired_state(self) -> dict[str, Any] | None:
         """Returns the twin's desired state. This is the blocking version of Job.desired_state."""
         return cast("dict[str, Any] | None", self._backend.call("desired_state"))
 
 
-def _wait_seconds(duration: float | timedelta) -> float:
-    if isinstance(duration, timedelta):
-        return duration.total_seconds()
-    with contextlib.suppress(TypeError, ValueError):
-        if not math.isnan(seconds := float(duration)):
-            return seconds
-    raise Failure(f"invalid duration {duration!r:.100}; use a number of seconds or a timedelta", permanent=True)
+def _timeout_field(timeout: Duration | None) -> dict[str, int]:
+    return {} if timeout is None else {"timeout_ms": _timeout_ms(timeout)}
 
 
 def _complete(coroutine: Coroutine[Any, Any, T]) -> T:

@@ -18,7 +18,7 @@ class StopReason(enum.Enum):
     LEASE_LOST = "the agent lost contact with the cluster for longer than its lease"
     DROPPED = "the job no longer belongs to this agent"
     SHUTDOWN = "the agent is stopping"  # or is replacing the handler's worker process
-    SUSPENDED = "the job is suspended until a sleep, wait or child step ends"
+    SUSPENDED = "the job is suspended and will be replayed"
     STEP_FAILED = "a durable step was invalid or could not be recorded"
 
 
@@ -72,31 +72,47 @@ class Failure(Exception):
         self.http_status = http_status
 
 
-class StepError(Failure):
-    """The recorded failure of try_step. It is the same in every attempt.
+class RecordedError(Failure):
+    """The base class of the errors that a step raises. It is built from the record, so every replay gets the same.
 
-    If it propagates out of the handler, the job fails permanently, because a retry would get the
-    same failure.
+    If it propagates out of the handler, the job fails permanently.
 
     Attributes:
         step: The name of the step.
-        message: The message of the original exception.
-        kind: The class name of the original exception, or its kind if it was a Failure.
+        kind: The kind of the recorded error.
+        message: The message of the recorded error.
     """
 
     def __init__(self, step: str, error: Mapping[str, Any]) -> None:
         self.step = step
         self.message: str = error.get("message", "")
+        self._record = error
         super().__init__(
-            f"step {step!r} failed: {self.message}",
+            self._describe(),
             kind=error.get("kind", "error"),
             permanent=True,
             exit_code=error.get("exit_code"),
             http_status=error.get("http_status"),
         )
 
+    def _describe(self) -> str:
+        return f'step "{self.step}": {self.message}'
 
-class ChildError(Failure):
+
+class StepError(RecordedError):
+    """A step's function failed its last attempt.
+
+    Attributes:
+        step: The name of the step.
+        kind: The class name of the original exception, or its kind if it was a Failure.
+        message: The message of the original exception.
+    """
+
+    def _describe(self) -> str:
+        return f'step "{self.step}" failed: {self.message}'
+
+
+class ChildError(RecordedError):
     """A child finished without succeeding, after any retries, or its step timed out.
 
     If it propagates out of the handler, the job fails permanently with the error kind "child_failed".
@@ -110,14 +126,24 @@ class ChildError(Failure):
     """
 
     def __init__(self, step: str, error: Mapping[str, Any], child: int = 0, index: int = 0) -> None:
-        self.step, self.child, self.index = step, child, index
-        self.message: str = error.get("message", "")
-        cause = f"child job {child} failed: {self.message}" if child else self.message
-        super().__init__(f'step "{step}": {cause}', kind=error.get("kind", "error"), permanent=True)
+        self.child = child
+        self.index = index
+        super().__init__(step, error)
+
+    def _describe(self) -> str:
+        cause = f"child job {self.child} failed: {self.message}" if self.child else self.message
+        return f'step "{self.step}": {cause}'
 
 
-class NoSignal(Exception):
+class NoSignal(RecordedError):
     """Raised by wait_for if its timeout expires, or if someone promotes the suspended job."""
+
+
+class JobCancelled(RecordedError):
+    """Raised by the pending steps of a cancelled job whose handler has called allow_cleanup().
+
+    Later steps run normally. The job ends as cancelled if the handler re-raises this error or returns.
+    """
 
 
 class Snooze(Exception):

@@ -101,7 +101,7 @@ async def run_children(job: orrery.Job, step: dict[str, Any]) -> Any:
     if "invoke" in step:
         return await job.invoke(name, child(step["invoke"]), timeout=timeout)
     if "race" in step:
-        return await job.race(name, map(child, step["race"]), timeout=timeout)
+        return (await job.race(name, map(child, step["race"]))).value
     if "map" in step:
         children = map(child, step["map"] * step.get("repeat", 1))
         results = await job.map(name, children, settled=step.get("settled", False), timeout=timeout)
@@ -125,7 +125,7 @@ async def run_step(job: orrery.Job, step: dict[str, Any]) -> Any:
         if "ms" in step:
             return await job.durable_sleep(name, seconds)
         if "fail" in step:
-            return await job.try_step(name, fail)
+            return await job.step(name, fail)
         return await job.step(name, lambda: step.get("value"))
     except orrery.NoSignal:
         return "no signal"

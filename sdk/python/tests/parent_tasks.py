@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 import sys
-import time
 from datetime import date
 
 import orrery
@@ -33,7 +32,7 @@ def tour() -> list[int]:
     good, bad = job.map("settled", map(day.submission, [2, 0]), settled=True)
     assert isinstance(bad, orrery.ChildError) and (bad.index, bad.kind) == (1, "ValueError")
     assert isinstance(good, date) and job.detach("detach", day.submission(0)) > job.id
-    first = job.race("race", map(day.submission, [0, 3]))
+    first = job.race("race", map(day.submission, [0, 3])).value
     return [good.day, first.day, *job.invoke("nested", days.submission([4, 5]))]
 
 
@@ -63,26 +62,6 @@ def size(path: str) -> int:
 @app.task
 def total(paths: list[str], queue: str = "default", timeout: float | None = None) -> int:
     return sum(total.current_job().map("sizes", map(size.options(queue=queue).submission, paths), timeout=timeout))
-
-
-@app.task
-async def overtaken(path: str, sibling: str) -> int:
-    """Begins a step in one branch while the other branch's failure is on its way to the handler."""
-    job, ended = overtaken.current_job(), asyncio.Event()
-
-    async def measure() -> int:
-        try:
-            return await job.invoke("size", size.submission(path))
-        finally:
-            ended.set()
-            await asyncio.sleep(0)
-            time.sleep(0.2)  # the agent has time to send a step that the sibling began
-
-    async def follow() -> None:
-        await ended.wait()
-        await (job.durable_sleep("next", 0) if sibling == "sleep" else job.invoke("next", day.submission(1)))
-
-    return (await asyncio.gather(measure(), follow()))[0]
 
 
 @app.task

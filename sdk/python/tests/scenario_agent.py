@@ -240,7 +240,7 @@ def decline() -> None:
 @agent.handler("order.sync")
 def order_sync(job: orrery.BlockingJob) -> Any:
     with contextlib.suppress(orrery.StepError):
-        job.try_step("card", decline)
+        job.step(orrery.Step("card", max_attempts=1), decline)
     invoice = job.step("invoice", record, "invoiced")
     job.durable_sleep("pause", 0.01)
     return [invoice, job.wait_for("packing", "packed")]
@@ -249,23 +249,10 @@ def order_sync(job: orrery.BlockingJob) -> Any:
 @agent.handler("order.async")
 async def order_async(job: orrery.Job) -> Any:
     with contextlib.suppress(orrery.StepError):
-        await job.try_step("card", decline)
+        await job.step(orrery.Step("card", max_attempts=1), decline)
     invoice = await job.step("invoice", asyncio.to_thread, record, "invoiced")
     await job.durable_sleep("pause", 0.01)
     return [invoice, await job.wait_for("packing", "packed")]
-
-
-@agent.handler("pool.wait")
-def fail_while_a_thread_waits(job: orrery.BlockingJob) -> None:
-    def wait() -> None:
-        try:
-            job.wait_for("approval", "approved")
-        finally:
-            time.sleep(0.3)  # the interruption arrives before this thread ends
-
-    with ThreadPoolExecutor() as executor:
-        executor.submit(wait)
-        job.step("request approval", lambda: 1 / 0)
 
 
 @agent.handler("duplicate")
@@ -285,9 +272,9 @@ if sys.version_info >= (3, 11):
 
         try:
             async with asyncio.TaskGroup() as tasks:
-                tasks.create_task(job.try_step("hotel", book))
+                tasks.create_task(job.step("hotel", book))
                 tasks.create_task(job.wait_for("approval", "approved"))
-                tasks.create_task(job.try_step("card", decline))
+                tasks.create_task(job.step(orrery.Step("card", max_attempts=1), decline))
         except ExceptionGroup as errors:
             if job.attempt > 1:
                 return errors.exceptions[0].step

@@ -49,7 +49,8 @@ async def children(job: orrery.Job, blocking: orrery.BlockingJob) -> None:
     assert_type(await job.invoke("a", greet.submission(name="Ada")), str)
     assert_type(await job.map("b", (add.submission(n) for n in range(3))), list[int])
     assert_type(blocking.map("c", [add.submission(1)], settled=True), list[int | orrery.ChildError])
-    assert_type(blocking.race("d", [add.options(delay=5).submission(1)]), int)
+    assert_type(blocking.race("d", [add.options(delay=5).submission(1)]).value, int)
+    assert_type(blocking.race("e", {"sum": add.submission(1), "late": orrery.timer(1)}).key, str)
     assert_type(blocking.invoke("e", orrery.Submission("resize")), Any)
     assert_type(blocking.invoke("f", orrery.workflow("review")), Any)
     blocking.invoke("g", add(1))  # type: ignore[arg-type]

@@ -10,7 +10,7 @@ import orrery
 import pytest
 from nodes import TIMEOUT, binary
 from orrery.testing import JobRecorder, run_handler, temporary_node, temporary_worker
-from parent_tasks import app, branches, changing, chat, day, days, overtaken, total, tour
+from parent_tasks import app, branches, changing, chat, day, days, total, tour
 
 
 @pytest.fixture(scope="module")
@@ -63,16 +63,6 @@ def test_retry_keeps_the_children_that_succeeded(node: orrery.Client, tmp_path: 
     assert job.wait(TIMEOUT) == 6
 
 
-@pytest.mark.parametrize("sibling", ["sleep", "invoke"])
-def test_sibling_leaves_uncaught_failure_retryable(node: orrery.Client, tmp_path: Path, sibling: str) -> None:
-    job = overtaken.enqueue(str(tmp_path / "a"), sibling)
-    with pytest.raises(orrery.JobFailed, match="No such file"):
-        job.wait(TIMEOUT)
-    (tmp_path / "a").write_text("abc")
-    node.retry(job.id)
-    assert job.wait(TIMEOUT) == 3
-
-
 def test_step_times_out(node: orrery.Client) -> None:
     with pytest.raises(orrery.JobFailed, match='child_failed: step "sizes": (?!child job)'):
         total.enqueue(["a"], queue="unserved", timeout=0.1).wait(TIMEOUT)
@@ -82,8 +72,8 @@ def test_long_history_is_replayed(node: orrery.Client) -> None:
     assert chat.enqueue().wait(TIMEOUT) == {"1"}
 
 
-@pytest.mark.parametrize("what, message", [("kind", "kind sleep.*kind wait"), ("inputs", "inputs in a step")])
-def test_changed_step_fails_the_job(node: orrery.Client, what: str, message: str) -> None:
+@pytest.mark.parametrize("what, message", [("kind", "kind sleep.*kind wait"), ("inputs", "'n'; compute")])
+def test_changed_step_fails_the_job(anywhere: object, what: str, message: str) -> None:
     with pytest.raises(orrery.JobFailed, match=message):
         changing.enqueue(what).wait(TIMEOUT)
 

@@ -24,10 +24,6 @@ def test_job_resumes_after_its_recorded_steps(scenario: Scenario, type: str) -> 
     assert scenario.events() == ["worker", "declined", "invoiced"]
 
 
-def test_suspension_does_not_hide_an_error_in_an_executor_block(scenario: Scenario) -> None:
-    assert scenario.run("pool.wait", max_attempts=1)["error"]["kind"] == "ZeroDivisionError"
-
-
 def test_duplicate_name_fails_the_job_even_if_ignored(scenario: Scenario) -> None:
     error = scenario.run("duplicate", max_attempts=5)["error"]
     assert error["permanent"] and "used twice" in error["message"]

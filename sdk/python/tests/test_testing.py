@@ -24,7 +24,7 @@ def order(job: orrery.BlockingJob) -> Any:
     job.send(b"x")
     job.checkpoint(b"saved")
     with pytest.raises(orrery.StepError, match="zero"):
-        job.try_step("card", lambda: 1 / (job.attempt - 1))
+        job.step(orrery.Step("card", max_attempts=1), lambda: 1 / (job.attempt - 1))
     paid = job.step("invoice", lambda: (job.attempt,))
     job.durable_sleep("trial", 86400)
     with pytest.raises(orrery.NoSignal):
@@ -36,7 +36,7 @@ def test_attempts_can_be_chained() -> None:
     first = run_handler(order)
     assert (first.outcome, first.awaited_signal, first.sleeps) == ("suspended", "packed", {"trial": 86400})
     assert (first.logs[0].text, first.progress[0]["percent"]) == ("attempt 1", 50)
-    assert (first.output, first.checkpoint) == ([b"x"], b"saved")
+    assert (first.output, first.checkpoint) == ([b"x"] * 3, b"saved")
     assert run_handler(order, attempt=2, steps=first.steps, signals={"packed": ["DHL"]}).result == [[1], "DHL"]
 
 
@@ -51,13 +51,13 @@ def test_jobs_work_without_an_agent() -> None:
         (lambda job: {1}, "cannot be encoded"),
         (lambda job: job.step("a", set), "cannot be encoded"),
         (lambda job: job.step("a", dataclasses.make_dataclass("Receipt", [])), "Receipt.*asdict"),
-        (lambda job: job.try_step("a", lambda: [pydantic.create_model("Receipt")()]), "Receipt.*model_dump"),
+        (lambda job: job.step("a", lambda: [pydantic.create_model("Receipt")()]), "Receipt.*model_dump"),
         (lambda job: job.step("a", asyncio.sleep, 0), "never awaited.*async def"),
         (lambda job: job.step("a", lambda: "x" * 2_000_000), "1048576.*store it elsewhere"),
         (lambda job: job.step("", int), "1 to 200 bytes"),
-        (lambda job: job.try_step("a", job.step, "b", int), "nested"),
+        (lambda job: job.step("a", job.step, "b", int), "nested"),
         (lambda job: job.wait_for("a", "b c"), "signal name"),
-        (lambda job: job.race("a", []), "no children"),
+        (lambda job: job.race("a", []), "no branches"),
         (lambda job: job.invoke("a", "resize"), "task.submission"),
         (lambda job: job.invoke("a", orrery.Submission("t", "x" * 2_000_000)), "limited to 1048576 bytes"),
         (lambda job: job.invoke("a", orrery.workflow("review")), "no handler for 'review'.*children"),
@@ -118,26 +118,26 @@ def test_step_failure_in_an_unawaited_task_fails_the_attempt(pause: float | None
         if pause is not None:
             await asyncio.sleep(pause)
 
-    assert str(run_handler(handler).error) == "declined"
+    assert str(run_handler(handler).error) == 'step "charge" failed: declined'
 
 
 def test_handled_or_cancelled_steps_do_not_fail_the_attempt() -> None:
     async def handler(job: orrery.Job) -> None:
         loser = asyncio.create_task(job.step("loser", asyncio.sleep, 60))
-        await asyncio.gather(job.step("a", decline), job.try_step("b", decline), return_exceptions=True)
-        with pytest.raises(ValueError):
+        await asyncio.gather(job.step("a", decline), job.step("b", decline), return_exceptions=True)
+        with pytest.raises(orrery.StepError):
             await asyncio.create_task(job.step("c", decline))
-        with pytest.raises(ZeroDivisionError):
+        with pytest.raises(orrery.StepError):
             await asyncio.gather(job.step("d", decline), job.step("e", lambda: 1 / 0))
         loser.cancel()
 
-    assert run_handler(handler).outcome == "completed"
+    assert run_handler(handler, max_attempts=1).outcome == "completed"
 
 
 def test_recorded_cancellation_is_replayed_as_a_cancellation(monkeypatch: pytest.MonkeyPatch) -> None:
     async def handler(job: orrery.Job) -> None:
         optional = asyncio.create_task(job.step("optional", asyncio.sleep, 60))
-        await asyncio.gather(job.try_step("card", decline), return_exceptions=True)
+        await asyncio.gather(job.step(orrery.Step("card", max_attempts=1), decline), return_exceptions=True)
         if job.payload == "cancel":
             optional.cancel()
         with contextlib.suppress(asyncio.CancelledError):
@@ -145,7 +145,7 @@ def test_recorded_cancellation_is_replayed_as_a_cancellation(monkeypatch: pytest
 
     steps = run_handler(handler, "cancel").steps
     assert run_handler(handler, "cancel", steps=steps).outcome == "completed"
-    monkeypatch.setattr("orrery._agent.worker.steps._CANCELLATION_TIMEOUT", 0)
+    monkeypatch.setattr("orrery._agent.steps.coordinator._RECANCEL_DELAY", 0)
     assert isinstance(run_handler(handler, "keep", steps=steps).error, orrery.StepError)
 
 

@@ -13,7 +13,7 @@ from opentelemetry.sdk.trace import TracerProvider
 import orrery
 from nodes import SDK, TIMEOUT, binary
 from orrery import _tracing, outbox
-from orrery._agent.worker.children import Children
+from orrery._agent.steps.children import Children
 from orrery.opentelemetry import instrument
 from orrery.testing import temporary_node, temporary_worker
 

@@ -9,7 +9,7 @@ from .chunks import CREDIT_WINDOW
 from .lease import ms_to_seconds
 from .log_buffer import LogBuffer, LogUsage
 from .run import Run
-from .step_tracker import StepTracker
+from .step_relay import StepRelay
 
 
 class Phase(enum.Enum):
@@ -31,7 +31,7 @@ class AttemptState:
         self.key = {"job": self.id, "fence": self.fence}
         self.lease = ms_to_seconds(dispatch.get("lease_ms"))  # the job's own lease in seconds, or 0 if none
         self.phase = Phase.QUEUED
-        self.steps: StepTracker | None = None  # created when the handler first uses a step
+        self.steps: StepRelay | None = None  # created when the handler first uses a step
         self.received_at = received_at
         # The latest time at which the handler may start, or None if there is no deadline.
         self.start_deadline: float | None = None

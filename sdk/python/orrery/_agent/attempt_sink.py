@@ -14,7 +14,7 @@ from .notifier import Notifier
 from .pool import Pool
 from .run import RESEND_INTERVAL, Sink
 from .send_queue import SendQueue
-from .step_tracker import StepTracker
+from .step_relay import StepRelay
 
 
 class _Executor(Protocol):
@@ -37,16 +37,16 @@ class AttemptSink(Sink):
         return asyncio.Lock()  # allows only one checkpoint in flight
 
     @property
-    def steps(self) -> StepTracker:
+    def steps(self) -> StepRelay:
         attempt = self._attempt
         if attempt.steps is None:
-            attempt.steps = StepTracker(attempt.run, self._executor.pool, self._send_step)
+            attempt.steps = StepRelay(attempt.run, self._executor.pool, self._send_step)
         return attempt.steps
 
-    def _send_step(self, position: int, step: dict[str, Any]) -> int:
+    def _send_step(self, position: int, message: bytes) -> int:
         if self._attempt.revoked:
             return position
-        return self._executor.send_queue.replace(position, _text.encode_json({"step": {**self._attempt.key, **step}}))
+        return self._executor.send_queue.replace(position, message)
 
     def confirm_start(self, in_time: bool) -> None:
         """Records whether a worker has reached a rate-limited attempt before its start deadline."""

@@ -8,6 +8,7 @@ To a worker:
     ("stop", run, StopReason, detail)
     ("drained", run): the worker has no running handlers and will get no more
     ("reply", run, request, value, exception)
+    ("step_ack", run, acknowledgment)
 
 From a worker:
     ("ready", process ID)

@@ -225,8 +225,8 @@ class Executor:
 
     def handle_step_ack(self, ack: dict[str, Any]) -> None:
         attempt = self.attempts.find(ack["job"], ack["fence"])
-        if attempt is not None and attempt.steps is not None:
-            attempt.steps.handle_ack(ack)
+        if attempt is not None and attempt.phase is not Phase.FINISHED:
+            self.pool.forward_step_ack(attempt.run, ack)
 
     def handle_credit(self, credit: dict[str, Any]) -> None:
         """Adds flow control credit for an attempt's output."""

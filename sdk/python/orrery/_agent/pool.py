@@ -182,6 +182,12 @@ class Pool:
         if (timeout_ms := run.message.get("timeout_ms") or 0) > 0:
             run.timers.append(self._loop.call_later(timeout_ms / 1000, self.stop, run, StopReason.TIMEOUT))
 
+    def forward_step_ack(self, run: Run, ack: dict[str, Any]) -> None:
+        if run.started_at is not None and run in self._worker_of:
+            self._worker_of[run].channel.send("step_ack", run.id, ack)
+        elif ack.get("cancel_requested"):  # a worker that starts later can ask for everything else
+            run.message["cancel_requested"] = True
+
     # Leases.
 
     def publish_deadlines(self) -> None:

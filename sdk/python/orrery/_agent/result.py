@@ -7,11 +7,12 @@ import base64
 import contextlib
 import math
 import sys
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from .. import _text
-from ..outcomes import ChildError, Failure, Snooze, Stopped, StopReason
+from ..outcomes import ChildError, Failure, RecordedError, Snooze, Stopped, StopReason
 from . import describe
 
 # The maximum size of an error's kind, in bytes.
@@ -118,8 +119,6 @@ def build_outcome(value: Any, error: BaseException | None, cause: StopReason | N
 def _failed(error: BaseException, cause: StopReason | None, reason: str) -> Outcome | None:
     if cause in (StopReason.LEASE_LOST, StopReason.DROPPED, StopReason.SHUTDOWN):
         return None
-    if cause is StopReason.SUSPENDED and not isinstance(error, Exception):
-        return None
     details = _encode_error(error)
     if cause is StopReason.TIMEOUT:
         stopped = isinstance(error, (asyncio.CancelledError, Stopped, TimeoutError, asyncio.TimeoutError))
@@ -130,6 +129,8 @@ def _failed(error: BaseException, cause: StopReason | None, reason: str) -> Outc
         return cancelled(reason)
     if isinstance(error, Snooze):
         return Outcome({"outcome": "snoozed", "snooze_ms": seconds_to_ms(error.delay), "error": details})
+    if recorded := _find_cause(error):
+        details.setdefault("step", recorded.step)
     return Outcome({"outcome": "failed", "error": details})
 
 
@@ -144,16 +145,43 @@ def seconds_to_ms(seconds: float) -> int:
     return math.ceil(min(max(seconds, 0), _MAX_DELAY_SECONDS) * 1000) if seconds == seconds else 0
 
 
-def _find_child_error(error: BaseException) -> ChildError | None:
+def _members(error: BaseException) -> Sequence[BaseException]:
     if sys.version_info >= (3, 11) and isinstance(error, BaseExceptionGroup):  # from an asyncio.TaskGroup
-        return next(filter(None, map(_find_child_error, error.exceptions)), None)
-    return error if isinstance(error, ChildError) else None
+        return error.exceptions
+    return ()
+
+
+def _find_uncaught(error: BaseException) -> RecordedError | None:
+    """Returns the error of a step that an exception is, or that an exception group contains."""
+    return error if isinstance(error, RecordedError) else next(filter(None, map(_find_uncaught, _members(error))), None)
+
+
+def _find_cause(error: BaseException) -> RecordedError | None:
+    """Returns the nearest error of a step among an exception's members, causes and contexts."""
+    queue = [error]
+    seen = {id(error)}
+    for current in queue:
+        if isinstance(current, RecordedError):
+            return current
+        for linked in *_members(current), current.__cause__, current.__context__:
+            if linked is not None and id(linked) not in seen:
+                seen.add(id(linked))
+                queue.append(linked)
+    return None
+
+
+def _encode_recorded(error: RecordedError) -> dict[str, Any]:
+    details = {"message": describe.message(error), "permanent": True, "step": error.step}
+    if isinstance(error, ChildError):
+        return {"kind": "child_failed", **details}
+    original = {name: error._record[name] for name in ("stack", "exit_code", "http_status") if name in error._record}
+    return {"kind": error.kind, **original, **details}
 
 
 def _encode_error(error: BaseException) -> dict[str, Any]:
     """Converts an exception to the protocol's error object."""
-    if child_error := _find_child_error(error):
-        return {"kind": "child_failed", "message": describe.message(child_error), "permanent": True}
+    if recorded := _find_uncaught(error):
+        return _encode_recorded(recorded)
     message = describe.message(error)
     if isinstance(error, Snooze):
         return {"kind": "snoozed", "message": message}

@@ -29,6 +29,8 @@ class Submission(SubmissionOptions, Generic[R]):
     _decode_result: Callable[[Any], R] | None = field(default=None, kw_only=True, repr=False, compare=False)
     # The options that the task had before the enqueue hooks ran.
     _task_options: Mapping[str, Any] = field(default_factory=dict, kw_only=True, repr=False, compare=False)
+    # The payload without the defaults that models filled in, if it has any.
+    _explicit_payload: Any = field(default=None, kw_only=True, repr=False, compare=False)
 
     def body(self) -> dict[str, Any]:
         """Returns the submission as a JSON-compatible request body."""

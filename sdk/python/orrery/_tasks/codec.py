@@ -13,7 +13,7 @@ from inspect import Parameter
 from types import GenericAlias
 from typing import Any
 
-from pydantic import ConfigDict, PydanticSchemaGenerationError, RootModel, TypeAdapter, ValidationError
+from pydantic import BaseModel, ConfigDict, PydanticSchemaGenerationError, RootModel, TypeAdapter, ValidationError
 from typing_extensions import TypedDict
 
 from .. import _text
@@ -46,6 +46,13 @@ class TaskCodec:
     def encode_arguments(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> dict[str, Any]:
         """Returns the payload for a call. It shares no mutable objects with the arguments."""
         return self._arguments.encode(self._signature.bind(*args, **kwargs).arguments)
+
+    def explicit_arguments(self, args: tuple[Any, ...], kwargs: Mapping[str, Any], payload: dict[str, Any]) -> Any:
+        """Returns a call's payload without the defaults of Pydantic models, or None if it has none."""
+        if all(type(value) in _text.SCALARS for value in payload.values()):
+            return None
+        explicit = _without_defaults(self._signature.bind(*args, **kwargs).arguments, payload)
+        return None if explicit == payload else explicit
 
     def decode_arguments(self, payload: Any) -> tuple[tuple[Any, ...], dict[str, Any]]:
         """Returns the positional and keyword arguments in a payload."""
@@ -126,6 +133,16 @@ class _ObjectCodec:
         except ValueError as exc:
             raise TypeError(_describe(exc)) from None
         return values
+
+
+def _without_defaults(value: Any, encoded: Any) -> Any:
+    if isinstance(encoded, list) and isinstance(value, (list, tuple)):
+        return list(map(_without_defaults, value, encoded))
+    if not isinstance(encoded, dict):
+        return encoded
+    unset = type(value).model_fields.keys() - value.model_fields_set if isinstance(value, BaseModel) else set()
+    fields = value if isinstance(value, Mapping) else compare.fields(value) or {}
+    return {name: _without_defaults(fields.get(name), item) for name, item in encoded.items() if name not in unset}
 
 
 def _sort_sets(value: Any, encoded: Any) -> None:

@@ -89,17 +89,20 @@ class JobHandle(Generic[R]):
         """The async version of state()."""
         return self._check_type(await self._clients.async_job_client.get(self.id)).state
 
-    def cancel(self, reason: str = "") -> None:
-        """Cancels the job, unless it has finished. It does not wait for a running job to stop."""
+    def cancel(self, reason: str = "", *, force: bool = False) -> None:
+        """Cancels the job, unless it has finished. It does not wait for a running job to stop.
+
+        `force` skips or interrupts the cleanup that the task requested with allow_cleanup().
+        """
         self.state()  # checks the job's type
         with contextlib.suppress(Conflict):
-            self._clients.job_client.cancel(self.id, reason)
+            self._clients.job_client.cancel(self.id, reason, force=force)
 
-    async def cancel_async(self, reason: str = "") -> None:
+    async def cancel_async(self, reason: str = "", *, force: bool = False) -> None:
         """The async version of cancel()."""
         await self.state_async()  # checks the job's type
         with contextlib.suppress(Conflict):
-            await self._clients.async_job_client.cancel(self.id, reason)
+            await self._clients.async_job_client.cancel(self.id, reason, force=force)
 
     def _result(self, job: JobRecord) -> R:
         if not self._check_type(job).completed:

@@ -89,7 +89,13 @@ class Task(Generic[P, R]):
             payload = codec.encode_arguments(args, kwargs)
         except TypeError as exc:
             raise TypeError(f"invalid arguments for {self.name}: {exc}") from None
-        return Submission(self.name, payload, _decode_result=self._original._decode, **copy.deepcopy(self._options))
+        return Submission(
+            self.name,
+            payload,
+            _decode_result=self._original._decode,
+            _explicit_payload=codec.explicit_arguments(args, kwargs, payload),
+            **copy.deepcopy(self._options),
+        )
 
     def enqueue(self, /, *args: P.args, **kwargs: P.kwargs) -> JobHandle[R]:
         """Creates a job that calls the function, and returns once the job is stored durably.

@@ -10,7 +10,7 @@ from asgiref.sync import async_to_sync, sync_to_async
 from django.apps import apps
 from django.utils.module_loading import autodiscover_modules
 
-from .._agent.worker.steps import step_checks
+from .._agent.steps.operations import step_checks
 from .._agent.worker.tracking import thread_cleanups
 from .._tasks.app import App
 from .._tasks.task import AsyncTask, Task

@@ -9,20 +9,21 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from .. import _text
-from .._agent.worker.steps import describe_failure
+from .._agent.steps import reports
 from .._tasks.app import App
 from .._tasks.task import Task
 from ..errors import Invalid, NotFound, TooLarge
 from ..records import JobRecord, Submission
 from ._children import JOB_FIELDS
-from ._handlers import HandlerResult, run_handler, run_handler_async
+from ._handlers import run_handler, run_handler_async
+from ._result import HandlerResult
 
 
 class JobRecorder:
     """A context manager that records the jobs that an app's tasks enqueue, instead of sending them.
 
     Jobs run when you call run() or wait for their handles. Each job runs once, as in run_handler,
-    without the agent's middleware. Options such as delays, retries and uniqueness have no effect.
+    without the agent's middleware. Only steps are retried, and delays and uniqueness have no effect.
     A job that snoozes or waits for a signal stays unfinished. Children run as part of their parent.
 
     Attributes:
@@ -99,7 +100,7 @@ class _JobStore:
             raise TimeoutError(f"job {id} is {job.state}, and the recorder runs each job only once; use a real node")
         return job
 
-    def cancel(self, id: int, reason: str) -> JobRecord:
+    def cancel(self, id: int, reason: str, *, force: bool) -> JobRecord:
         if not self.get(id).ended:
             self._job(id).update(state="cancelled", error={"kind": "cancelled", "message": reason})
         return self.get(id)
@@ -136,7 +137,7 @@ class _JobStore:
         job, error = self._job(id), attempt.error
         if error is not None and attempt.outcome == "failed":
             stack = "".join(traceback.format_exception(error))
-            job.update(state="failed", error={**describe_failure(error), "stack": stack})
+            job.update(state="failed", error={**reports.failure(error)["error"], "stack": stack})
             return error
         if attempt.outcome == "completed":
             job.update(state="completed", result=attempt.result)
@@ -165,5 +166,5 @@ class _AsyncJobStore:
             await self._store.run_async(id)
         return self._store.wait(id, timeout=timeout)
 
-    async def cancel(self, id: int, reason: str) -> JobRecord:
-        return self._store.cancel(id, reason)
+    async def cancel(self, id: int, reason: str, *, force: bool) -> JobRecord:
+        return self._store.cancel(id, reason, force=force)

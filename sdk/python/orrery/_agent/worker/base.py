@@ -7,6 +7,7 @@ import concurrent.futures
 import contextlib
 import contextvars
 import inspect
+import math
 import os
 import socket
 import threading
@@ -23,6 +24,7 @@ from .invocation import Invocation
 _MESSAGE_HANDLERS: dict[str, Function] = {
     "stop": Invocation.stop,
     "reply": Invocation.handle_reply,
+    "step_ack": Invocation.handle_step_ack,
     "drained": Invocation.handle_drained,
 }
 
@@ -82,10 +84,13 @@ class Worker:
             except OSError:
                 pass  # the agent is gone, which _receive detects
 
-    def wait(self, future: concurrent.futures.Future[Any]) -> None:
-        """Blocks until a request is done."""
-        with contextlib.suppress(concurrent.futures.CancelledError):
-            future.exception()
+    def poll(self) -> None:
+        """Handles the messages that have arrived, if no thread is dedicated to reading them."""
+
+    def wait(self, future: concurrent.futures.Future[Any], timeout: float = math.inf) -> None:
+        """Blocks until a future is done, or for `timeout` seconds."""
+        with contextlib.suppress(concurrent.futures.CancelledError, concurrent.futures.TimeoutError):
+            future.exception(min(timeout, threading.TIMEOUT_MAX))
 
     def finish(self, invocation: Invocation, outcome: Outcome | None) -> None:
         del self._invocations[invocation.id]

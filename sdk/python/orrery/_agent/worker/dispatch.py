@@ -13,7 +13,7 @@ from .backend import Backend
 J = TypeVar("J", bound=Attempt)
 
 
-def _decode_payload(message: dict[str, Any]) -> Any:
+def decode_payload(message: dict[str, Any]) -> Any:
     """Returns the payload of a dispatch or call as a JSON value, bytes or None."""
     raw = message.get("payload_bytes")
     return base64.b64decode(raw) if raw else message.get("payload")
@@ -27,7 +27,7 @@ def build_job(cls: type[J], d: dict[str, Any], backend: Backend) -> J:
     saved = d.get("checkpoint")
     return cls(
         type=d["type"],
-        payload=_decode_payload(d),
+        payload=decode_payload(d),
         id=d.get("job", 0),
         fence=d.get("fence", 0),
         queue=d.get("queue", ""),

@@ -39,8 +39,6 @@ def build_handler(function: Function, middleware: Sequence[Function]) -> Handler
     asynchronous = is_async(function)
     if inspect.isasyncgenfunction(function) or inspect.isgeneratorfunction(function):
         function = functools.partial(_stream_async if asynchronous else _stream, function)
-    if asynchronous:
-        function = functools.partial(_join_steps, function)
     for layer in reversed(middleware):
         if is_async(layer):
             layer = functools.partial(_require_await, layer)
@@ -60,13 +58,6 @@ def build_twin_handler(function: Function) -> Handler:
         return validate(await function(job.payload))
 
     return Handler(apply, True) if is_async(function) else Handler(lambda job: validate(function(job.payload)), False)
-
-
-async def _join_steps(function: Function, job: Job) -> Any:
-    value = await function(job)
-    if job._backend.other_tasks() or hasattr(job._backend, "_steps"):  # most handlers use neither
-        await job._steps.join()
-    return value
 
 
 def _stream(function: Function, job: BlockingJob) -> None:

@@ -15,22 +15,29 @@ import subprocess
 import sys
 import threading
 import traceback
+from collections import deque
 from collections.abc import Iterator
 from concurrent.futures import CancelledError, Future, InvalidStateError
 from typing import Any, Protocol
 
-from ... import _tracing
-from ...job import Attempt, BlockingJob, Job, _current_job
+from ... import _text, _tracing
+from ...job import Attempt, BlockingJob, Job, _complete, _current_job
 from ...outcomes import Failure, Stopped, StopReason
 from .. import channel, clock, describe, result
-from .backend import Backend, current_branch
+from ..steps.host import SuspensionDelays
+from ..steps.introspection import context_value, current_branch, current_task
+from ..steps.operations import Steps
+from .backend import Backend
 from .dispatch import build_job
 from .handlers import Handler
 from .loops import is_ctrl_c
 
 # Requests that save progress are not cancelled when the handler is asked to stop. The main process
 # limits their duration.
-_SAVING = {"save_checkpoint", "steps.record"}
+_SAVING = {"save_checkpoint"}
+
+# The fields of a dispatch which show that an earlier attempt has used steps.
+_REPLAY_FIELDS = frozenset({"steps", "more_steps", "waits", "retries"})
 
 # Seconds between checks of whether a failed handler's leftovers have ended.
 _LEFTOVER_POLL_INTERVAL = 0.1
@@ -48,7 +55,9 @@ class _Worker(Protocol):
 
     def send(self, *message: Any) -> None: ...
 
-    def wait(self, future: Future[Any]) -> None: ...
+    def poll(self) -> None: ...
+
+    def wait(self, future: Future[Any], timeout: float = ...) -> None: ...
 
     def must_linger(self, invocation: Invocation) -> bool: ...
 
@@ -76,10 +85,16 @@ def _fork_sentry_scopes() -> None:
 class Invocation(Backend):
     """Calls a handler, and forwards the operations of its job to the agent. It is thread-safe."""
 
+    suspension_delays = SuspensionDelays()
+
     def __init__(self, worker: _Worker, id: int, handler: Handler, message: Any, start_deadline: float | None) -> None:
         self.id, self.handler, self.message = id, handler, message
-        self.recorded_steps: list[dict[str, Any]] = message.get("steps") or []
-        self._history_length = len(self.recorded_steps) + message.get("more_steps", 0)
+        self.received_at = clock.now()
+        self.uninterrupted = worker.uninterrupted
+        self.step_acks: deque[dict[str, Any]] = deque()
+        self._steps: Steps | None = None  # most handlers use none
+        self._steps_lock = threading.Lock()
+        self._ending: result.Outcome | None = None  # replaces the handler's outcome
         # Whether Stopped or CancelledError may be raised in the handler. It is false after the first
         # such exception, so that a second one cannot interrupt the handler's cleanup.
         self.interruptible = False
@@ -118,10 +133,7 @@ class Invocation(Backend):
         value = error = None
         try:
             try:
-                job = self._begin()
-                while (offset := len(self.recorded_steps)) < self._history_length:
-                    self.recorded_steps += self.call("steps.read_history", offset)
-                value = self.handler.function(job)
+                value = self._call_handler()
             finally:
                 self.interruptible = False
         except BaseException as exc:
@@ -134,10 +146,7 @@ class Invocation(Backend):
         value = error = None
         try:
             try:
-                job = self._begin()
-                while (offset := len(self.recorded_steps)) < self._history_length:
-                    self.recorded_steps += await self.call_async("steps.read_history", offset)
-                value = await self.handler.function(job)
+                value = await self._call_async_handler()
             finally:
                 self.interruptible = False
         except BaseException as exc:
@@ -155,6 +164,27 @@ class Invocation(Backend):
             await _wait(self.executor_calls)
         self._finish(outcome)
 
+    def _call_handler(self) -> Any:
+        returned = False
+        try:
+            value = self.handler.function(self._begin())
+            returned = True
+            return value
+        finally:
+            if self._steps is not None and not self._worker.in_forked_child:
+                _complete(self._steps.finish(returned))
+
+    async def _call_async_handler(self) -> Any:
+        returned = False
+        try:
+            value = await self.handler.function(self._begin())
+            returned = True
+            return value
+        finally:
+            may_have_steps = self._steps or self.tasks  # a new task may be about to begin one
+            if may_have_steps and not self._worker.in_forked_child and (steps := self.steps()):
+                await steps.finish(returned)
+
     def has_completed(self, outcome: result.Outcome | None) -> bool:
         return outcome is not None and outcome.fields["outcome"] == "completed" and self.stop_cause is None
 
@@ -167,25 +197,33 @@ class Invocation(Backend):
         self.interruptible = True
         self.check()
         self._started = True
+        if not _REPLAY_FIELDS.isdisjoint(self.message):
+            self.steps()
         return _current_job.get()
 
     def _encode(self, value: Any, error: BaseException | None) -> result.Outcome | None:
         self._worker.exit_if_forked(error)
         # It is not a failure if other code blocked the event loop until the timeout.
         blocked = self.handler.is_async and not self._started and self.stop_cause is StopReason.TIMEOUT
-        outcome = None if blocked else result.build_outcome(value, error, self.stop_cause, self._stop_detail)
-        if self.stop_cause is StopReason.SUSPENDED:
-            self._end_span("", {"outcome": "snoozed"})
-        elif outcome:
+        outcome = None if blocked else self._build_outcome(value, error)
+        if outcome:
             self._end_span(outcome.failure_kind(), outcome.fields)
         else:
             self._end_span("", {"outcome": "lost"})
         if outcome and outcome.failure_kind() and self.stop_cause is None:
-            self._log_failure(outcome.fields["error"], error)
+            self.log_failure(outcome.fields["error"], error)
         return outcome
 
-    def _log_failure(self, failure: dict[str, Any], error: BaseException | None) -> None:
-        """Logs a job's exception in the handler's context, where error reporters such as Sentry capture it."""
+    def _build_outcome(self, value: Any, error: BaseException | None) -> result.Outcome | None:
+        outcome = self._ending or result.build_outcome(value, error, self.stop_cause, self._stop_detail)
+        if self._steps and outcome and outcome.fields["outcome"] == "failed":
+            failure = outcome.fields["error"]
+            if step := self._steps.quoted_step(failure["message"]):
+                failure.setdefault("step", step)
+        return outcome
+
+    def log_failure(self, failure: dict[str, Any], error: BaseException | None, step: str = "") -> None:
+        """Logs an exception in the handler's context, where error reporters such as Sentry capture it."""
         if "job" not in self.message:
             return
         with contextlib.suppress(BaseException):  # a broken logging handler must not discard the outcome
@@ -193,8 +231,12 @@ class Invocation(Backend):
             if self.message.get("secrets"):  # the exception's causes and local variables may contain them too
                 frames = "" if error is None else "".join(traceback.format_tb(error.__traceback__))
                 text, error = describe.HIDDEN_MESSAGE, Failure(f"{failure['kind']} in {self.message['type']}\n{frames}")
+            logger = logging.getLogger("orrery.agent")
             details = self.message["job"], self.message["type"], failure["kind"], text
-            logging.getLogger("orrery.agent").error("job %d (%s) failed: %s: %s", *details, exc_info=error)
+            if step:
+                logger.error("step %r of job %d (%s) failed: %s: %s", step, *details, exc_info=error)
+            else:
+                logger.error("job %d (%s) failed: %s: %s", *details, exc_info=error)
 
     async def _linger(self, outcome: result.Outcome | None) -> None:
         """Waits until the handler's leftovers have ended, or no other handler can depend on them.
@@ -226,6 +268,7 @@ class Invocation(Backend):
         self._finished, self._task, self.main_branch = True, None, None
         for _, future in list(self._requests.values()):
             future.cancel()
+        self._steps = None  # frees the history without waiting for the garbage collector
         self._worker.finish(self, outcome)
 
     # Messages from the agent.
@@ -253,6 +296,13 @@ class Invocation(Backend):
         for method, future in list(self._requests.values()):
             if method not in _SAVING:
                 future.cancel()
+        if steps := self._steps:
+            steps.driver.release_all()
+
+    def handle_step_ack(self, ack: dict[str, Any]) -> None:
+        self.step_acks.append(ack)
+        if steps := self._steps:
+            steps.driver.wake()
 
     def handle_reply(self, request: int, value: Any, error: BaseException | None) -> None:
         with contextlib.suppress(KeyError, InvalidStateError):  # the request was cancelled
@@ -263,6 +313,28 @@ class Invocation(Backend):
                 future.cancel()
             else:
                 future.set_exception(error)
+
+    # These methods implement steps.host.Host.
+
+    def send_step(self, step: dict[str, Any]) -> None:
+        message = {"step": {"job": self.message["job"], "fence": self.message["fence"], **step}}
+        self.notify("steps.send", step["name"], _text.encode_json(message), "children" in step)
+
+    def end(self, cause: StopReason, outcome: result.Outcome) -> None:
+        """Stops the handler, and ends the attempt with this outcome whatever the handler does."""
+        self._ending = outcome
+        self.notify("steps.end", cause, outcome)
+        self.stop(cause)
+
+    def poll(self) -> None:
+        self._worker.poll()
+
+    def wait(self, future: Future[Any], timeout: float) -> None:
+        self._worker.wait(future, timeout)
+
+    def owns(self, callback: asyncio.Handle) -> bool:
+        job = context_value(callback, _current_job)
+        return job is not None and job._backend is self
 
     # The remaining methods implement Backend.
 
@@ -285,8 +357,18 @@ class Invocation(Backend):
         with self._request(method, args) as future:
             return await asyncio.wrap_future(future)
 
-    def other_tasks(self) -> set[asyncio.Future[Any]]:
-        return self.tasks
+    def steps(self) -> Steps | None:
+        self._reject_forked_child()
+        if self._steps is None and "job" in self.message:
+            if self._finished:  # the caller is a leftover
+                raise asyncio.CancelledError if current_task() else Stopped(StopReason.DROPPED)
+            with self.uninterrupted, self._steps_lock:
+                self._steps = self._steps or Steps(self)
+        return self._steps
+
+    def is_replaying(self) -> bool:
+        steps = self._steps
+        return steps is not None and steps.replaying
 
     def check(self) -> None:
         if self.stop_cause is not None:
@@ -296,8 +378,7 @@ class Invocation(Backend):
 
     @contextlib.contextmanager
     def _request(self, method: str, args: tuple[Any, ...]) -> Iterator[Future[Any]]:
-        if self._worker.in_forked_child:
-            raise RuntimeError("a job's methods cannot be used in a child process; call them in the handler")
+        self._reject_forked_child()
         id, future = next(_request_ids), Future[Any]()
         self._requests[id] = method, future
         try:
@@ -309,3 +390,7 @@ class Invocation(Backend):
         finally:
             if self._requests.pop(id, None):
                 self._worker.send("cancel", self.id, id)
+
+    def _reject_forked_child(self) -> None:
+        if self._worker.in_forked_child:
+            raise RuntimeError("a job's methods cannot be used in a child process; call them in the handler")

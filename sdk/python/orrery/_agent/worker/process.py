@@ -8,6 +8,7 @@ import contextvars
 import inspect
 import io
 import logging
+import math
 import os
 import select
 import signal
@@ -22,9 +23,9 @@ from ... import _tracing
 from ...outcomes import Failure, Stopped, StopReason
 from .. import channel, clock, describe, processes, signals
 from ..lease import ms_to_seconds
+from ..steps.introspection import current_task
 from ..supervisor import JOB_LEASE, STOP_AT
 from . import tracking
-from .backend import current_task
 from .base import Worker, WorkerConfig
 from .handlers import Handler
 from .invocation import Invocation, current_invocation
@@ -33,15 +34,6 @@ from .loops import run_until_done, thread_loop
 
 # Milliseconds after which a waiting thread checks whether another thread has read its reply.
 _REPLY_POLL_MS = 20
-
-
-def _executor_delays_error() -> bool:
-    """Reports whether this thread is leaving an executor's `with` block because of an exception."""
-    return any(
-        frame.f_code is concurrent.futures.Executor.__exit__.__code__
-        and isinstance(frame.f_locals.get("exc_val"), Exception)
-        for frame, _ in traceback.walk_stack(inspect.currentframe())
-    )
 
 
 class _SignalGate:
@@ -149,7 +141,7 @@ class ProcessWorker(Worker):
         closed = asyncio.Event()
 
         def read() -> None:
-            self._poll()
+            self.poll()
             if self.closed:
                 loop.remove_reader(self._socket)
                 closed.set()
@@ -159,7 +151,7 @@ class ProcessWorker(Worker):
         while self._invocations:  # the agent has died, and the supervisor limits this wait
             await asyncio.sleep(_REPLY_POLL_MS / 1000)
 
-    def _poll(self) -> None:
+    def poll(self) -> None:
         """Handles the messages that have arrived, unless another thread is already reading them."""
         with self._gate:
             if self._read_lock.acquire(blocking=False):
@@ -170,14 +162,15 @@ class ProcessWorker(Worker):
                     self._read_lock.release()
             self._check_lease()
 
-    def wait(self, future: concurrent.futures.Future[Any]) -> None:
+    def wait(self, future: concurrent.futures.Future[Any], timeout: float = math.inf) -> None:
         if self._loop is not None:
-            return super().wait(future)
+            return super().wait(future, timeout)
         readable = select.poll()
         readable.register(self._socket, select.POLLIN)
-        while not future.done():
-            readable.poll(_REPLY_POLL_MS)
-            self._poll()
+        deadline = clock.now() + timeout
+        while not future.done() and (remaining := deadline - clock.now()) > 0:
+            readable.poll(min(_REPLY_POLL_MS, remaining * 1000))
+            self.poll()
 
     def _check_lease(self) -> None:
         """Stops the jobs whose lease has expired, in case the main process is dead or frozen."""
@@ -193,12 +186,10 @@ class ProcessWorker(Worker):
         """Raises an exception in the handler that occupies the main thread, if it must stop."""
         if self.in_forked_child:
             return
-        self._poll()
+        self.poll()
         invocation = current_invocation()
         if invocation is None or invocation.stop_cause is None or not invocation.interruptible:
             return
-        if invocation.stop_cause is StopReason.SUSPENDED and _executor_delays_error():
-            return  # the suspension ends the threads' waits, and Stopped would replace the error
         if self._loop is None or current_task() is invocation.main_branch:
             invocation.interruptible, invocation.interrupted = False, True
             raise asyncio.CancelledError if self._loop else Stopped(invocation.stop_cause)

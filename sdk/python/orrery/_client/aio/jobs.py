@@ -13,7 +13,8 @@ from ...errors import Error, OutcomeUnknown, error_from_problem
 from ...records import Explanation, JobRecord, LogLine, Submission
 from ..request import api_path
 from ..submission import as_submission
-from ..values import filter_query
+from ..successor import reject_current_job
+from ..values import filter_query, json_object
 from .base import BaseClient
 
 _LOG_PAGE_SIZE = 10_000  # lines
@@ -31,6 +32,7 @@ class JobMethods(BaseClient):
             Invalid: The submission failed validation.
             OutcomeUnknown: The job may or may not have been created. Resubmitting is safe
                 if the submission has an idempotency key.
+            Failure: A handler's submission was deduplicated into the handler's own job.
         """
         submission = as_submission(job, payload).body()
         end_span = _tracing.hooks.start_send(submission)
@@ -42,7 +44,7 @@ class JobMethods(BaseClient):
             end_span(getattr(exc, "code", "") or "error", {})
             raise
         end_span("", stored)
-        return JobRecord(stored)
+        return reject_current_job(JobRecord(stored))
 
     async def submit_many(self, jobs: Sequence[Submission], *, atomic: bool = False) -> list[JobRecord | Error]:
         """Submits up to 10,000 jobs in one request.
@@ -72,9 +74,9 @@ class JobMethods(BaseClient):
         if item.get("problem"):
             return error_from_problem(item["problem"])
         if item.get("job"):
-            return JobRecord(item["job"])
+            return reject_current_job(JobRecord(item["job"]))
         try:
-            return await self.get(item["id"])
+            return reject_current_job(await self.get(item["id"]))
         except Error as exc:  # NotFound or Unavailable would wrongly mean that no job was created
             detail = f"job {item['id']} was stored, but reading it failed: {exc}"
             error = OutcomeUnknown(detail, code=exc.code, job=item["id"])
@@ -104,21 +106,30 @@ class JobMethods(BaseClient):
         submitted = await self.submit(job, payload)
         return submitted if submitted.ended else await self.wait(submitted.id, timeout=timeout)
 
-    async def cancel(self, id: int, reason: str = "") -> JobRecord:
+    async def cancel(self, id: int, reason: str = "", *, force: bool = False) -> JobRecord:
         """Cancels a job and returns its current state.
 
         A job that has not started is cancelled immediately. A running job is asked to stop,
-        so it may still be running when this method returns.
+        so it may still be running when this method returns. `force` skips or interrupts the
+        cleanup that the handler requested with allow_cleanup().
         """
-        return await self._job_action(id, "cancel", {"reason": reason})
+        return await self._job_action(id, "cancel", {"reason": reason, "force": force})
 
-    async def retry(self, id: int) -> JobRecord:
+    async def retry(self, id: int, *, from_step: str | None = None, use_recorded: bool = False) -> JobRecord:
         """Runs a finished job again.
 
         You can also retry a job that is waiting between attempts, which skips the rest of its
         backoff delay.
+
+        Args:
+            id: The job's ID.
+            from_step: Discards this step and the steps that began after it ended, so that they run again.
+            use_recorded: Resumes a job that failed as "diverged" with the recorded input of its steps.
+
+        Raises:
+            Conflict: With the code "retry_needs_step", the retry cannot succeed without `from_step`.
         """
-        return await self._job_action(id, "retry")
+        return await self._job_action(id, "retry", json_object({"from": from_step, "use_recorded": use_recorded}))
 
     async def promote(self, id: int) -> JobRecord:
         """Makes a delayed job ready to run immediately."""

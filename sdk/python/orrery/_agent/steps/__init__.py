@@ -1,0 +1,7 @@
+"""Durable steps. This code runs in the worker, next to the handler.
+
+A job's methods call `operations`, which registers each step with the `coordinator` and blocks. The
+coordinator is a state machine that never blocks: it starts steps, hands their outcomes to the
+handler in recorded order, and ends the attempt. One of the `drivers` advances it, from the event
+loop or from the handler's blocked threads.
+"""

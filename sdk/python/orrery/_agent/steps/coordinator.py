@@ -1,0 +1,398 @@
+"""Decides when steps start, when the handler receives their outcomes, and when the attempt ends."""
+
+from __future__ import annotations
+
+import heapq
+import math
+from collections import deque
+from typing import Protocol
+
+from ...outcomes import StopReason
+from .. import clock
+from ..result import Outcome
+from .history import STEP_CANCELLED, History, Message, has_error
+from .host import Host
+from .poller import POLL_INTERVAL, Poller
+from .requests import JOB, Requests
+from .step import StepState, Waiter
+
+_GAP_DELAY = 0.005  # seconds for other acknowledgments to fill a gap in the history
+_RECANCEL_DELAY = 1.0  # seconds for a replay to cancel a step that an earlier attempt cancelled
+
+
+class Branches(Protocol):
+    """Describes the handler's tasks or threads."""
+
+    concurrent: bool  # a branch other than the handler's own has used steps
+    cancellable: bool
+
+    def idle(self) -> bool:
+        """Reports whether the handler can do nothing until a step ends."""
+
+    def has_timers(self) -> bool: ...
+
+
+class Coordinator:
+    """The state machine of one attempt's steps. The driver's lock guards it.
+
+    Methods that return a float return the time at which they must run again.
+    """
+
+    def __init__(self, host: Host, branches: Branches) -> None:
+        self.history = History(host.message)
+        self.failures: list[Message] = []  # the failed outcomes that were delivered
+        # The steps on which the handler is blocked, in call order. Each is also in one of the next
+        # four collections, or has a request in flight.
+        self.active: dict[str, StepState] = {}
+        self._unstarted: dict[str, StepState] = {}
+        self._running: set[str] = set()
+        self._pending: dict[str, StepState] = {}
+        self._ended: list[tuple[int, str]] = []  # a heap of numbers and names
+        self._cancelling: dict[str, StepState] = {}  # cancelled by the handler, and without an outcome
+
+        self._host = host
+        self._branches = branches
+        self._requests = Requests(host.send_step)
+        self._poller = Poller(self.history, self._requests)
+        self._job_requests: deque[tuple[Message, Waiter]] = deque()
+        self._deadline: float = host.received_at + (host.message.get("timeout_ms") or math.inf) / 1000
+        self._cancel_requested = bool(host.message.get("cancel_requested"))
+        self.delivered = 0  # the highest number
+        self._reacting = False  # the handler has not blocked since the last delivery
+        self._changed_at = clock.now()
+        self._closer: Waiter | None = None  # set once the handler has returned or raised
+        self._ending: Outcome | None = None
+        self._continuation: Message | None = None  # the request to send before the attempt ends
+
+    # Events from the handler.
+
+    def reach(self, step: StepState) -> None:
+        if self._closer or self._ending:
+            return  # the caller stays blocked until the attempt ends
+        self._changed_at = clock.now()
+        self.history.reach(step.name)
+        self.active[step.name] = step
+        step.after = self.delivered
+        retry = self.history.retries.get(step.name)
+        step.epoch = (retry or self._host.message).get("epoch", 0)
+        if step.name in self.history.outcomes:
+            self._queue_delivery(step.name)
+        elif retry and step.kind == "step":
+            step.attempts = retry.get("attempts", 0)
+            self._back_off(step, self._host.received_at + retry.get("remaining_ms", 0) / 1000)
+        else:
+            self._unstarted[step.name] = step
+
+    def report(self, step: StepState, fields: Message) -> None:
+        """Sends the result or error of a step's function."""
+        self._running.discard(step.name)
+        step.waiter = Waiter()
+        self._send(step, {**fields, "attempt": step.attempts})
+
+    def cancel(self, step: StepState) -> None:
+        """Records that the handler has cancelled a step. No other step starts until that is stored."""
+        if self.active.get(step.name) is not step and step.outcome is None:
+            return
+        self.drop(step)
+        step.cancelled_by_timing = not self._reacting or step.outcome is not None
+        if step.name in self.history.outcomes:
+            self._check_cancellation(step)
+            return
+        step.cancellation = {"kind": STEP_CANCELLED, "message": "the handler cancelled the step"}
+        if self.failures and self.failures[-1].get("number", 0) > step.after:
+            step.cancellation["step"] = self.failures[-1]["name"]
+        self._cancelling[step.name] = step
+        if "attempt" not in self._requests.get(step.name):  # the function's own outcome takes precedence
+            self._send(step, {"error": step.cancellation})
+
+    def drop(self, step: StepState) -> None:
+        """Stops tracking a step, without recording anything."""
+        self._changed_at = clock.now()
+        self._running.discard(step.name)
+        for steps in self.active, self._unstarted, self._pending:
+            steps.pop(step.name, None)
+
+    def request(self, fields: Message, waiter: Waiter) -> None:
+        """Queues a request that concerns the whole job. Its acknowledgment releases the waiter."""
+        self._job_requests.append((fields, waiter))
+
+    def continue_as_new(self, payload: Message) -> None:
+        self.require_earlier_path()
+        if not (self._ending or self._closer):
+            self._continuation = {"continue": payload}
+            self._replay()
+
+    def fail(self, name: str, message: str, kind: str = "error") -> None:
+        """Fails the job permanently, whatever the handler does next."""
+        error = {"kind": kind, "message": message, "permanent": True, "step": name}
+        self._ending = self._ending or Outcome({"outcome": "failed", "error": error})
+
+    def require_earlier_path(self) -> None:
+        """Fails the job if the handler has skipped a step with which a failed attempt ended."""
+        if name := self._skipped_step():
+            message = (
+                f"an earlier attempt ran step {name!r} and then failed outside any step, but this attempt "
+                "skipped that step; move the code that failed into a step"
+            )
+            self.fail(name, message, "diverged")
+
+    def close(self, waiter: Waiter) -> None:
+        """Accepts no more steps, and releases the waiter once those that outlive the handler have ended."""
+        self._closer = waiter
+        for step in list(self.active.values()):
+            if not step.outlives_handler:
+                self.drop(step)
+                self._requests.discard(step.name)
+
+    # Acknowledgments.
+
+    def _handle_ack(self, ack: Message) -> None:
+        name = ack.get("name", JOB)
+        self._cancel_requested |= bool(ack.get("cancel_requested"))
+        if outcome := ack.get("outcome"):
+            self._handle_outcome({"name": name, **outcome})
+        elif name == JOB:
+            for outcome in ack.get("page", {}).get("outcomes") or ():
+                self._handle_outcome(outcome)
+        if ack.get("replay"):
+            self._replay()
+        request = self._requests.acknowledge(name, ack.get("seq", 0))
+        if request and ack.get("reason"):
+            self._handle_rejection(name, request, ack["reason"])
+        elif request and name == JOB:
+            self._handle_job_ack(request)
+        elif request and not ack.get("replay"):
+            self._handle_step_ack(name, ack)
+
+    def _handle_outcome(self, outcome: Message) -> None:
+        name = outcome["name"]
+        known = name in self.history.outcomes
+        request = self._requests.get(name)
+        if "result" in request and not outcome.get("error"):
+            outcome.setdefault("result", request["result"])  # an acknowledgment does not echo it
+        if "read" not in request:
+            self._requests.discard(name)
+        self.history.add(outcome)
+        if name in self._cancelling:
+            self._check_cancellation(self._cancelling.pop(name))
+        elif name in self.active and not known:
+            self._queue_delivery(name)
+
+    def _handle_rejection(self, name: str, request: Message, reason: str) -> None:
+        if request is self._continuation:
+            self._continuation = self._ending = None
+        subject = f"step {name!r}" if name else f"the job's {next(iter(request))} request"
+        self.fail(name, f"{subject} was rejected: {reason}")
+
+    def _handle_job_ack(self, request: Message) -> None:
+        if "poll" in request:
+            self._poller.handle_answer(request["poll"])
+        elif request is self._continuation:
+            self._continuation = None
+        elif "read" not in request:
+            _, waiter = self._job_requests.popleft()
+            waiter.release()
+
+    def _handle_step_ack(self, name: str, ack: Message) -> None:
+        step = self.active.get(name) or self._cancelling.get(name)
+        if step is None:
+            return
+        if step.cancellation:  # the function failed just before it was cancelled
+            self._send(step, {"error": step.cancellation})
+        elif "page" in ack:
+            step.results += ack["page"].get("outcomes") or ()
+        elif problem := step.divergence(ack):
+            self.fail(name, problem, "diverged")
+        elif step.kind == "step":
+            self._changed_at = clock.now()
+            self._back_off(step, clock.now() + ack.get("remaining_ms", 0) / 1000)
+        else:
+            self._handle_registration(step, ack)
+
+    def _handle_registration(self, step: StepState, ack: Message) -> None:
+        offset = step.created
+        step.created = ack.get("created", 0)
+        step.due_at = clock.now() + (ack.get("remaining_ms") or math.inf) / 1000
+        if step.created >= step.request.get("count", 0):
+            self._changed_at = clock.now()
+            self._pending[step.name] = step
+        elif step.created == offset:  # the cluster has no capacity for more children
+            step.restart_at = clock.now() + POLL_INTERVAL
+            self._pending[step.name] = step
+        else:
+            self._send(step, step.registration())
+
+    def _check_cancellation(self, step: StepState) -> None:
+        """Replays the handler if it saw a cancellation where later attempts would see the real outcome."""
+        if step.started and step.cancelled_by_timing:
+            if not has_error(self.history.outcomes[step.name], STEP_CANCELLED):
+                self._replay()
+
+    # Progress.
+
+    def advance(self) -> float:
+        """Does what is due, and delivers at most one outcome. Call it when the handler has reacted to the last."""
+        self._reacting = False
+        while self._host.step_acks:
+            self._handle_ack(self._host.step_acks.popleft())
+        if self._host.stop_cause is not None:
+            return self._await_last_reports()
+        self._requests.resend()
+        wake_at = math.inf if self._ending else min(self._send_job_request(), self._advance_steps())
+        if self._ending:
+            self._end_attempt(self._ending)
+        return min(wake_at, self._requests.resend_at)
+
+    def _advance_steps(self) -> float:
+        while self._ended and self._ended[0][1] not in self.active:
+            heapq.heappop(self._ended)
+        if self._ended:
+            return self._deliver(*self._ended[0])
+        if self._cancelling:
+            return math.inf
+        if self._closer and not self.active:
+            self._closer.release()
+            return math.inf
+        if self.history.has_gap:  # a missing outcome may belong to a step that looks new
+            return math.inf
+        restart_at = math.inf if self._must_cancel() else self._start_steps()
+        return math.inf if self._ending else min(restart_at, self._await_pending())
+
+    def _send_job_request(self) -> float:
+        if self._requests.get(JOB):
+            return math.inf
+        if self._job_requests:
+            self._requests.send(JOB, self._job_requests[0][0])
+        elif self.history.has_gap:
+            if self.history.loaded and clock.now() < self._changed_at + _GAP_DELAY:
+                return self._changed_at + _GAP_DELAY
+            self._requests.send(JOB, {"read": {"offset": self.history.seen}})
+        return math.inf
+
+    def _queue_delivery(self, name: str) -> None:
+        self._changed_at = clock.now()
+        self._unstarted.pop(name, None)
+        self._pending.pop(name, None)
+        heapq.heappush(self._ended, (self.history.outcomes[name].get("number", 0), name))
+
+    def _deliver(self, number: int, name: str) -> float:
+        step = self.active[name]
+        outcome = self.history.outcomes[name]
+        if number > self.history.seen or name in self._running:
+            return math.inf
+        if problem := step.divergence(outcome):
+            self.fail(name, problem, "diverged")
+            return math.inf
+        if step.returns_results(outcome) and len(step.results) < outcome.get("count", 0):
+            if not self._requests.get(name):
+                self._requests.send(name, {"read": {"offset": len(step.results)}})
+            return math.inf
+        if has_error(outcome, STEP_CANCELLED) and self._may_cancel_again():
+            return clock.now() + _RECANCEL_DELAY
+        self.drop(step)
+        self.delivered = max(self.delivered, number)
+        self._reacting = True
+        if outcome.get("error"):
+            self.failures.append(outcome)
+        step.outcome = outcome
+        step.waiter.release()
+        return 0 if self.active or self._closer else math.inf
+
+    def _may_cancel_again(self) -> bool:
+        """Reports whether to wait for the cause of a recorded cancellation, such as asyncio.timeout, to recur."""
+        recent = clock.now() < self._changed_at + _RECANCEL_DELAY
+        return self._branches.cancellable and (recent or self._branches.has_timers())
+
+    def _start_steps(self) -> float:
+        if not self.history.resumed.issuperset(self._unstarted):
+            self.history.end_replay()
+            if self._skipped_step() and self._branches.idle():
+                self.require_earlier_path()
+                return math.inf
+        now = clock.now()
+        due = [step for step in self._pending.values() if step.restart_at <= now]
+        for step in [*due, *self._unstarted.values()]:
+            self._start(step)
+        self._unstarted.clear()
+        return min((step.restart_at for step in self._pending.values()), default=math.inf)
+
+    def _start(self, step: StepState) -> None:
+        self._pending.pop(step.name, None)
+        step.started = True
+        step.restart_at = math.inf
+        if step.kind == "step":
+            step.attempts += 1
+            self._running.add(step.name)
+            step.waiter.release()
+        else:
+            self._send(step, step.registration())
+
+    def _back_off(self, step: StepState, until: float) -> None:
+        step.due_at = step.restart_at = until
+        self._pending[step.name] = step
+
+    def _send(self, step: StepState, fields: Message) -> None:
+        digest = {"digest": step.digest} if step.digest else {}
+        self._requests.send(step.name, {"after": step.after, **digest, **fields})
+
+    def _skipped_step(self) -> str:
+        name: str = self._host.message.get("must_reach", "")
+        return "" if name in self.history.reached else name
+
+    def _must_cancel(self) -> bool:
+        """Reports whether the job was cancelled, and the handler's cleanup has not begun."""
+        return self._cancel_requested and not self.history.has_job_cancellation
+
+    # Waiting, and ending the attempt.
+
+    def _await_pending(self) -> float:
+        """Polls the pending steps. If nothing else is left to do, it cancels them or suspends the job."""
+        blocked = len(self._pending) + len(self._unstarted)
+        if not blocked or any("wait" in request or "children" in request for request in self._requests):
+            return math.inf
+        # A wait that nothing awaits must not consume a signal.
+        awaited = [step for step in self.active.values() if not (step.signals and step.lost_native_race())]
+        polled = [step for step in awaited if step.name in self._pending and math.isinf(step.restart_at)]
+        now = clock.now()
+        if not awaited or blocked < len(self.active) or self._job_requests:
+            return min(self._poller.poll(polled), now + POLL_INTERVAL)
+        suspend_at = self._changed_at + min(self._suspension_delay(), (self._deadline - self._changed_at) / 2)
+        if now < suspend_at:
+            return min(self._poller.poll(polled), suspend_at)
+        if self._must_cancel():
+            return self._poller.cancel(awaited)
+        soon = now + min(self._host.suspension_delays.short_wait, (self._deadline - now) / 2)
+        if not self._poller.is_current(polled) or any(step.due_at <= soon for step in awaited):
+            return self._poller.poll(polled)
+        self._ending = Outcome({"outcome": "snoozed", "waits": [step.name for step in awaited]})
+        return math.inf
+
+    def _suspension_delay(self) -> float:
+        delays = self._host.suspension_delays
+        if self._closer:
+            return delays.idle
+        if self.history.unreached_waits:
+            return delays.replay
+        return delays.concurrent if self._branches.concurrent and not self._branches.idle() else delays.idle
+
+    def _replay(self) -> None:
+        self._ending = self._ending or Outcome({"outcome": "snoozed", "replay": True})
+
+    def _end_attempt(self, outcome: Outcome) -> None:
+        if self._running or self._is_reporting():
+            return
+        if self._continuation is None:
+            self._host.end(StopReason.STEP_FAILED if outcome.failure_kind() else StopReason.SUSPENDED, outcome)
+        elif not self._requests.get(JOB):
+            self._requests.send(JOB, self._continuation)
+
+    def _await_last_reports(self) -> float:
+        """Gives the results that a stopped attempt has sent one resend interval to be stored."""
+        if self._is_reporting() and clock.now() < self._requests.resend_at:
+            return self._requests.resend_at
+        if self._closer:
+            self._closer.release()
+        return math.inf
+
+    def _is_reporting(self) -> bool:
+        return any("result" in request or "error" in request for request in self._requests)

@@ -1,0 +1,67 @@
+"""The ordered list of a job's final outcomes."""
+
+from __future__ import annotations
+
+from typing import Any
+
+Message = dict[str, Any]  # a JSON object of the agent protocol
+
+STEP_CANCELLED = "step_cancelled"
+JOB_CANCELLED = "job_cancelled"
+
+
+def has_error(outcome: Message, kind: str) -> bool:
+    """Reports whether the step itself, and not one of its children, ended with this kind of error."""
+    return (outcome.get("error") or {}).get("kind") == kind and not outcome.get("child")
+
+
+class History:
+    """The outcomes that the attempt has received, in any order, and how far the handler has replayed them."""
+
+    def __init__(self, dispatch: Message) -> None:
+        recorded = dispatch.get("steps") or []
+        self.outcomes: dict[str, Message] = {}
+        self.seen = 0  # the length of the prefix that has no gaps
+        self.has_job_cancellation = False
+        self.retries: dict[str, Message] = {retry["name"]: retry for retry in dispatch.get("retries") or ()}
+        # The steps that an earlier attempt began, and that had no outcome at the dispatch.
+        self.resumed = frozenset([*(dispatch.get("waits") or ()), *self.retries])
+        self.reached: set[str] = set()
+        self.unreached_waits = set(dispatch.get("waits") or ())
+        self._dispatched_length: int = len(recorded) + dispatch.get("more_steps", 0)
+        self._names: dict[int, str] = {}  # by number
+        self._caught_up = False
+        for outcome in recorded:
+            self.add(outcome)
+
+    def add(self, outcome: Message) -> None:
+        self.outcomes.setdefault(outcome["name"], outcome)
+        self.has_job_cancellation |= has_error(outcome, JOB_CANCELLED)
+        if number := outcome.get("number"):  # after a restore, a function's outcome has none
+            self._names[number] = outcome["name"]
+        while self.seen + 1 in self._names:
+            self.seen += 1
+
+    def reach(self, name: str) -> None:
+        self.reached.add(name)
+        self.unreached_waits.discard(name)
+
+    def end_replay(self) -> None:
+        self._caught_up = True
+
+    @property
+    def loaded(self) -> bool:
+        """Whether all outcomes of earlier attempts have been read."""
+        return self.seen >= self._dispatched_length
+
+    @property
+    def has_gap(self) -> bool:
+        return not self.loaded or len(self._names) > self.seen
+
+    @property
+    def replaying(self) -> bool:
+        """Whether the handler is running code that an earlier attempt has run."""
+        if self._caught_up:
+            return False
+        reached_last = not self._dispatched_length or self._names.get(self._dispatched_length) in self.reached
+        return not (reached_last and self.resumed <= self.reached)

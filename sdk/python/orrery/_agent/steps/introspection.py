@@ -1,0 +1,83 @@
+"""Finds out what a handler's tasks are doing.
+
+asyncio has no public API for most of this, so only this module reads its private attributes. Each
+function has a conservative result for an implementation that lacks them, such as uvloop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from typing import Any
+
+
+def current_task() -> asyncio.Task[Any] | None:
+    try:
+        return asyncio.current_task()
+    except RuntimeError:  # no event loop is running
+        return None
+
+
+def current_branch() -> object:
+    return current_task() or threading.get_ident()
+
+
+def ready_callbacks(loop: Any) -> list[asyncio.Handle] | None:
+    """Returns the callbacks that are about to run, or None if they are unknown."""
+    return list(loop._ready) if hasattr(loop, "_ready") else None
+
+
+def timers(loop: Any) -> list[asyncio.Handle]:
+    return [timer for timer in getattr(loop, "_scheduled", ()) if not timer.cancelled()]
+
+
+def context_value(callback: asyncio.Handle, variable: Any) -> Any:
+    return getattr(callback, "_context", {}).get(variable)
+
+
+def cancel_requests(task: Any) -> int | None:
+    """Returns Task.cancelling(), or None in Python 3.10 and outside a task."""
+    return task.cancelling() if hasattr(task, "cancelling") else None
+
+
+def has_unretrieved_exception(task: Any) -> bool:
+    return getattr(task, "_log_traceback", False)
+
+
+def is_awaited(task: Any) -> bool:
+    """Reports whether anything waits for a task, apart from the SDK's own tracking."""
+    return any(name != "set.discard" for name in _callback_names(task))
+
+
+def is_in_as_completed(task: Any) -> bool:
+    return any(name.startswith(("as_completed.", "_AsCompletedIterator.")) for name in _callback_names(task))
+
+
+def _callback_names(task: Any) -> list[str]:
+    return [getattr(callback, "__qualname__", "") for callback, _ in getattr(task, "_callbacks", None) or ()]
+
+
+def is_blocked(task: Any) -> bool:
+    awaited = getattr(task, "_fut_waiter", None)
+    return awaited is not None and not awaited.done()
+
+
+def joins(task: Any, tasks: set[Any]) -> bool:
+    """Reports whether a task can continue only after one of `tasks` has ended."""
+    return is_blocked(task) and (_is_made_of(task._fut_waiter, tasks) or _calls_join(task.get_coro(), tasks))
+
+
+def _is_made_of(future: Any, tasks: set[Any]) -> bool:
+    gathered = [child for child in getattr(future, "_children", ()) if not child.done()]
+    return all(_is_made_of(child, tasks) for child in gathered) if gathered else future in tasks
+
+
+def _calls_join(coroutine: Any, tasks: set[Any]) -> bool:
+    """Reports whether a coroutine is leaving a TaskGroup, or is in asyncio.wait without a timeout."""
+    while coroutine := getattr(coroutine, "cr_await", None):
+        if getattr(coroutine, "__qualname__", "") == "TaskGroup.__aexit__":
+            return True
+        if getattr(coroutine, "cr_code", None) is asyncio.wait.__code__:
+            arguments = coroutine.cr_frame.f_locals
+            return arguments["timeout"] is None and all(f.done() or _is_made_of(f, tasks) for f in arguments["fs"])
+    return False

@@ -1,0 +1,301 @@
+"""The durable operations of a job.
+
+Job and BlockingJob share these coroutines. For a BlockingJob, the driver blocks the thread, so they
+finish without an event loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import hashlib
+import re
+from collections.abc import Awaitable, Callable, Iterator
+from typing import Any, NamedTuple, NoReturn
+
+from ... import _text
+from ...outcomes import ChildError, Failure, JobCancelled, NoSignal, RecordedError, StepError, Stopped, StopReason
+from .. import clock, result
+from . import escape, introspection, reports
+from .coordinator import Coordinator
+from .drivers import LoopDriver, ThreadDriver
+from .history import JOB_CANCELLED, STEP_CANCELLED, Message, has_error
+from .host import Host
+from .introspection import current_branch, current_task
+from .step import StepState, Waiter
+
+_MAX_NAME_BYTES = 200
+_SIGNAL_NAME = re.compile(r"[A-Za-z0-9._:/@-]{1,200}")
+# A branch that has caught the end of its attempt this many times is assumed to be in an endless loop.
+_MAX_IGNORED_STOPS = 100
+
+# Checks that framework integrations add. Each runs on the step's thread before the step's function,
+# and returns the reason why the step must not run, or None.
+step_checks: list[Callable[[], str | None]] = []
+
+
+class RunningStep(NamedTuple):
+    owner: object  # the job's backend
+    key: str
+    step: StepState
+
+
+running_step: contextvars.ContextVar[RunningStep | None] = contextvars.ContextVar("orrery_step", default=None)
+
+
+def recorded_error(outcome: Message, kind: str) -> RecordedError:
+    """Returns the exception for the failed outcome of a step of the given kind."""
+    name, error = outcome["name"], outcome["error"]
+    if has_error(outcome, JOB_CANCELLED):
+        return JobCancelled(name, error)
+    if kind in ("step", "sleep") or has_error(outcome, STEP_CANCELLED):
+        return StepError(name, error)
+    if kind == "wait":
+        return NoSignal(name, error)
+    return ChildError(name, error, outcome.get("child", 0), outcome.get("index", 0))
+
+
+class Steps:
+    """The steps, sleeps, waits and child steps of one attempt. It is thread-safe."""
+
+    def __init__(self, host: Host) -> None:
+        main = host.main_branch
+        self.driver = LoopDriver(host, main) if isinstance(main, asyncio.Task) else ThreadDriver(host)
+        self._host = host
+        self._history = self.driver.coordinator.history
+        self._cleanup_ms = host.message.get("cleanup_ms")
+        self._failed_steps: list[StepState] = []  # those that ran in a task of their own
+        self._stops: dict[object, int] = {}  # how often each branch has received the end of the attempt
+        self._finished = False
+
+    @property
+    def replaying(self) -> bool:
+        """Whether an earlier attempt has already run the calling code, or a later one will run it again."""
+        repeated = self._history.replaying or self._host.stop_cause is StopReason.SUSPENDED
+        return repeated and self._enclosing_step() is None
+
+    async def run(self, step: StepState, function: Callable[[], Awaitable[Any]], options: Message) -> Any:
+        """Calls a function until it has a final outcome, and returns its result."""
+        with self._recording_cancellation(step):
+            await self._reach(step)
+            while step.outcome is None:
+                await self._execute(step, function, options)
+                await self._block(step.waiter)
+        return self._unwrap(step).get("result")
+
+    async def wait(self, step: StepState) -> Message:
+        """Returns the outcome of a sleep, wait or child step."""
+        with self._recording_cancellation(step):
+            await self._reach(step)
+        return self._unwrap(step)
+
+    async def allow_cleanup(self, timeout_ms: int) -> None:
+        if timeout_ms != self._cleanup_ms:
+            waiter = Waiter()
+            with self._locked() as coordinator:
+                coordinator.request({"cleanup_ms": timeout_ms}, waiter)
+            await self._block(waiter)
+            self._cleanup_ms = timeout_ms
+
+    async def continue_as_new(self, payload: Message) -> NoReturn:
+        if outer := self._enclosing_step():
+            await self.fail(outer.name, f"continue_as_new was called in step {outer.name!r}; call it after the step")
+        with self._locked() as coordinator:
+            coordinator.continue_as_new(payload)
+        await self._await_end()
+
+    async def fail(self, name: str, message: str, kind: str = "error") -> NoReturn:
+        """Fails the job permanently. The handler cannot catch the failure."""
+        with self._locked() as coordinator:
+            coordinator.fail(name if _is_valid_name(name) else "", message, kind)
+            if outer := self._enclosing_step():  # the attempt must not wait for the caller's own function
+                coordinator.drop(outer)
+        await self._await_end()
+
+    async def finish(self, returned: bool) -> None:
+        """Waits for the steps that the handler left behind. Raises if the handler's outcome does not count."""
+        waiter = Waiter()
+        try:
+            await self.driver.settle()  # a new task has not reached its step yet
+            with self._locked() as coordinator:
+                if returned:
+                    coordinator.require_earlier_path()
+                coordinator.close(waiter)
+                if self._host.stop_cause is None:
+                    self.driver.expect(waiter)
+            with self._blocking():
+                await self.driver.block(waiter)
+                if returned and (self._stops or coordinator.active):
+                    self._check_stop()
+        finally:
+            self._finished = True
+            self.driver.close()
+        if returned:
+            self._raise_ignored_failure()
+
+    def quoted_step(self, message: str) -> str | None:
+        """Returns the name of the latest failed step whose error an error message contains."""
+        for outcome in reversed(self.driver.coordinator.failures):
+            quote = outcome["error"].get("message")
+            if quote and quote in message:
+                return str(outcome["name"])
+        return None
+
+    async def _reach(self, step: StepState) -> None:
+        self._check_stop()
+        if current_branch() != self._host.main_branch:
+            self.driver.concurrent = True
+            step.task = current_task()
+            step.lost_native_race()  # notes whether the task is awaited
+        with self._locked() as coordinator:
+            problem = self._find_misuse(step)
+            if problem is None:
+                step.name = str.__str__(step.name)  # the name may be an enum member
+                coordinator.reach(step)
+        if problem:
+            await self.fail(step.name, problem)
+        await self._block(step.waiter)
+
+    def _find_misuse(self, step: StepState) -> str | None:
+        name = step.name
+        if not _is_valid_name(name):
+            return f"the step name {name!r:.100} must be a string of 1 to {_MAX_NAME_BYTES} bytes"
+        if outer := self._enclosing_step():
+            return f"{name!r} is nested in step {outer.name!r}; move it out of that step's function"
+        if name in self._history.reached:
+            return (
+                f"the name {name!r} is used twice; give each step, sleep and wait its own name, "
+                "and in a loop add an index"
+            )
+        if step.kind not in ("sleep", "wait") and name not in self._history.outcomes:
+            for check in step_checks:
+                if problem := check():
+                    return f"step {name!r} {problem}"
+        return next(filter(None, map(self._find_signal_misuse, step.signals)), None)
+
+    def _find_signal_misuse(self, signal: str) -> str | None:
+        if not isinstance(signal, str) or not _SIGNAL_NAME.fullmatch(signal):
+            return f"the signal name {signal!r:.100} must have 1 to 200 letters, digits or any of ._-:/@"
+        # Unlike asyncio.wait, as_completed leaves no trace when the handler stops listening.
+        coordinator = self.driver.coordinator
+        for older in coordinator.active.values():
+            left_behind = older.after < coordinator.delivered and introspection.is_in_as_completed(older.task)
+            if left_behind and signal in older.signals:
+                return (
+                    f"wait {older.name!r} is still pending in asyncio.as_completed, and would consume the "
+                    f"signal {signal!r}; use job.race, which cancels the losers"
+                )
+        return None
+
+    async def _execute(self, step: StepState, function: Callable[[], Awaitable[Any]], options: Message) -> None:
+        """Calls a step's function once, and reports its result or error."""
+        self._host.poll()  # a stop message may be waiting behind code that blocked the event loop
+        self._check_stop()
+        started_at = clock.now()
+        cancel_requests = introspection.cancel_requests(current_task())
+        token = running_step.set(RunningStep(self._host, self._key(step), step))
+        try:
+            value = await function()
+        except (Exception, SystemExit, asyncio.CancelledError) as exc:
+            if isinstance(exc, asyncio.CancelledError) and (cancel_requests is None or _cancelled(cancel_requests)):
+                raise
+            self._check_stop()  # the stop may have caused the error
+            report = {**reports.failure(exc), **options}
+            if "snooze_ms" not in report:
+                self._host.log_failure(report["error"], exc, step.name)
+        else:
+            try:
+                report = reports.success(step.name, value)
+            except Failure as exc:
+                await self.fail(step.name, str(exc))
+        finally:
+            running_step.reset(token)
+        with self._locked() as coordinator:
+            coordinator.report(step, {**report, "run_ms": result.seconds_to_ms(clock.now() - started_at)})
+        if _cancelled(cancel_requests):  # the function caught the cancellation, which a replay cannot do
+            raise asyncio.CancelledError
+
+    def _key(self, step: StepState) -> str:
+        dispatch = self._host.message
+        text = f"{dispatch['job']}/{dispatch.get('created_at_ms', 0)}/{step.epoch}/{step.name}"
+        return hashlib.sha256(text.encode()).hexdigest()[:32]
+
+    def _unwrap(self, step: StepState) -> Message:
+        assert step.outcome is not None
+        if not step.outcome.get("error") or step.returns_results(step.outcome):
+            return step.outcome
+        error = recorded_error(step.outcome, step.kind)
+        if step.task and isinstance(error, (StepError, ChildError)) and not step.lost_native_race():
+            self._failed_steps.append(step)
+        raise error
+
+    def _raise_ignored_failure(self) -> None:
+        for step in self._failed_steps:
+            if step.task and introspection.has_unretrieved_exception(step.task):
+                step.task.result()
+
+    def _enclosing_step(self) -> StepState | None:
+        running = running_step.get()
+        return running.step if running and running.owner is self._host else None
+
+    @contextlib.contextmanager
+    def _recording_cancellation(self, step: StepState) -> Iterator[None]:
+        try:
+            yield
+        except BaseException as exc:
+            with self._locked() as coordinator:
+                if self._stopped():
+                    self._stops.setdefault(current_branch(), 0)
+                elif isinstance(exc, asyncio.CancelledError):
+                    coordinator.cancel(step)
+                else:
+                    coordinator.drop(step)
+            self.driver.wake()
+            raise
+
+    @contextlib.contextmanager
+    def _locked(self) -> Iterator[Coordinator]:
+        with self._host.uninterrupted, self.driver.lock:
+            yield self.driver.coordinator
+
+    def _blocking(self) -> contextlib.AbstractContextManager[None]:
+        """Defers the signal that interrupts a synchronous handler. A blocked step notices the stop itself."""
+        return self._host.uninterrupted if isinstance(self.driver, ThreadDriver) else contextlib.nullcontext()
+
+    async def _block(self, waiter: Waiter) -> None:
+        with self._blocking():
+            self.driver.expect(waiter)
+            if self._stopped():
+                waiter.release()
+            await self.driver.block(waiter)
+            self._check_stop()
+
+    async def _await_end(self) -> NoReturn:
+        await self._block(Waiter())
+        raise AssertionError("only the end of the attempt releases the waiter")
+
+    def _stopped(self) -> bool:
+        return self._finished or self._host.stop_cause is not None
+
+    def _check_stop(self) -> None:
+        """Raises Stopped, or CancelledError in a task, if the attempt has ended."""
+        if not self._stopped():
+            return
+        in_task = self.driver.cancellable and current_task() is not None
+        branch = current_branch()
+        self._stops[branch] = self._stops.get(branch, 0) + 1
+        with contextlib.suppress(Stopped):
+            self._host.check()  # prevents a second exception, which would interrupt the handler's cleanup
+        error = asyncio.CancelledError() if in_task else Stopped(self._host.stop_cause or StopReason.DROPPED)
+        if self._stops[branch] >= _MAX_IGNORED_STOPS:
+            escape.raise_after_lines(error, self._stops[branch] % _MAX_IGNORED_STOPS)
+        raise error
+
+
+def _is_valid_name(name: object) -> bool:
+    return isinstance(name, str) and name != "" and _text.truncate(name, _MAX_NAME_BYTES) == name
+
+
+def _cancelled(earlier_requests: int | None) -> bool:
+    return (introspection.cancel_requests(current_task()) or 0) > (earlier_requests or 0)

@@ -1,0 +1,101 @@
+"""The state of a step that the handler has reached."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+from . import digest, introspection
+from .children import Children
+from .history import JOB_CANCELLED, STEP_CANCELLED, Message, has_error
+
+
+class Waiter:
+    """Blocks one task or thread until the coordinator releases it."""
+
+    def __init__(self) -> None:
+        self.released = False
+        self.wake: Callable[[], object] = lambda: None
+
+    def release(self) -> None:
+        self.released = True
+        self.wake()
+
+
+@dataclass(eq=False)
+class StepState:
+    """A function step, sleep, wait or child step. Times are values of clock.now()."""
+
+    name: str
+    kind: str
+    request: Message = field(default_factory=dict)  # the protocol's "wait" or "children" object
+    digest: str = ""
+    children: Children | None = None
+    settled: bool = False  # a map that returns its children's failures
+
+    # The waiter is released when the function must run, and when the outcome is delivered.
+    waiter: Waiter = field(default_factory=Waiter)
+    task: asyncio.Task[Any] | None = None  # None for the handler's own task, and for threads
+    after: int = 0  # the highest number that had been delivered when the handler reached the step
+    started: bool = False  # in this attempt
+    outcome: Message | None = None  # set on delivery
+    results: list[Message] = field(default_factory=list)  # of a map's children
+    attempts: int = 0
+    epoch: int = 0
+    created: int = 0  # the number of children that exist
+    due_at: float = math.inf  # the end of the timeout or backoff
+    restart_at: float = math.inf  # when to call the function again, or to resend a page of children
+    cancellation: Message | None = None  # the error to record, once the handler has cancelled the step
+    cancelled_by_timing: bool = False  # no outcome caused the cancellation, so a replay may not repeat it
+    _was_awaited: bool = False
+
+    @property
+    def signals(self) -> set[str]:
+        return {wait["signal"] for wait in self.request.get("waits", [self.request]) if "signal" in wait}
+
+    @property
+    def outlives_handler(self) -> bool:
+        """Whether the step must still reach its outcome after the handler has returned or raised."""
+        return self.kind in ("step", "detach")
+
+    def lost_native_race(self) -> bool:
+        """Reports whether the handler has stopped awaiting the step's task, as after asyncio.wait."""
+        awaited = self.task is None or introspection.is_awaited(self.task)
+        self._was_awaited |= awaited
+        return self._was_awaited and not awaited
+
+    def registration(self) -> Message:
+        """Returns the request that registers a sleep or wait, or creates the next page of children."""
+        if self.children is None:
+            return {"wait": self.request}
+        return {"children": {**self.request, "offset": self.created, "jobs": self.children.page(self.created)}}
+
+    def returns_results(self, outcome: Message) -> bool:
+        """Reports whether the step is a map that returns a list, instead of raising."""
+        return self.kind == "map" and (not outcome.get("error") or (self.settled and outcome.get("child", 0) > 0))
+
+    def divergence(self, recorded: Message) -> str | None:
+        """Describes how the step differs from its record, if it does."""
+        if has_error(recorded, STEP_CANCELLED) or has_error(recorded, JOB_CANCELLED):
+            return None
+        signal: str = self.request.get("signal", "")
+        old = _describe_kind(recorded.get("kind", self.kind), recorded.get("signal", signal))
+        new = _describe_kind(self.kind, signal)
+        if old != new:
+            return (
+                f"step {self.name!r} was recorded with the kind {old}, but now has the kind {new}; "
+                "give the changed step a new name, or pin jobs to the handler's version"
+            )
+        if changed := digest.difference(recorded.get("digest", ""), self.digest):
+            return (
+                f"the input of step {self.name!r} differs from its recorded input in {changed}; "
+                "compute that value in a step, so that every replay gets the same one"
+            )
+        return None
+
+
+def _describe_kind(kind: str, signal: str) -> str:
+    return f"wait (for the signal {signal!r})" if kind == "wait" else kind

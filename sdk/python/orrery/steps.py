@@ -1,0 +1,82 @@
+"""The values that describe a job's durable steps and races."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+from dataclasses import KW_ONLY, dataclass
+from datetime import timedelta
+from typing import Any, Generic, TypeVar
+
+from typing_extensions import NamedTuple
+
+from ._agent.result import seconds_to_ms
+from ._submission_gen import Duration, RetryPolicy
+from .outcomes import Failure
+
+K = TypeVar("K")
+T = TypeVar("T", covariant=True)
+
+
+@dataclass(frozen=True)
+class Step:
+    """The name of a step, with options. Pass it to job.step in place of the name.
+
+    Attributes:
+        max_attempts: How often the function may fail. The default is the job's max_attempts.
+        retry: The errors to retry and the backoff. The default is the job's retry policy.
+
+    Example:
+        job.step(orrery.Step("ship", max_attempts=10, retry={"initial": "1m"}), ship, order)
+    """
+
+    name: str
+    _: KW_ONLY
+    max_attempts: int | None = None
+    retry: RetryPolicy | None = None
+
+    def __post_init__(self) -> None:
+        if self.max_attempts is not None and (type(self.max_attempts) is not int or self.max_attempts < 1):
+            raise ValueError(f"max_attempts is {self.max_attempts!r}; use an integer of at least 1")
+
+
+class Winner(NamedTuple, Generic[K, T]):
+    """The branch that won a race.
+
+    Attributes:
+        key: The branch's key, or its position if the branches were a list.
+        value: The child's result, the signal's payload, or None for a timer.
+    """
+
+    key: K
+    value: T
+
+
+@dataclass(frozen=True)
+class Wait:
+    """A branch of a race that is not a child. Create one with signal() or timer()."""
+
+    _request: dict[str, Any]
+
+
+def signal(name: str) -> Wait:
+    """Returns a branch for job.race that wins when the job has this signal. If it loses, it consumes none."""
+    return Wait({"signal": name})
+
+
+def timer(duration: Duration) -> Wait:
+    """Returns a branch for job.race that wins after a duration, in seconds or as a timedelta."""
+    return Wait({"timeout_ms": _timeout_ms(duration)})
+
+
+def _timeout_ms(duration: Duration) -> int:
+    return max(1, seconds_to_ms(_seconds(duration)))  # in the protocol, zero means no timeout
+
+
+def _seconds(duration: Duration) -> float:
+    if isinstance(duration, timedelta):
+        return duration.total_seconds()
+    with contextlib.suppress(TypeError, ValueError):
+        if not math.isnan(seconds := float(duration)):
+            return seconds
+    raise Failure(f"invalid duration {duration!r:.100}; use a number of seconds or a timedelta", permanent=True)

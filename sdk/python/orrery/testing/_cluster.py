@@ -1,0 +1,199 @@
+"""The cluster's side of the step protocol for one job, in virtual time."""
+
+from __future__ import annotations
+
+import itertools
+import math
+from collections import Counter
+from collections.abc import Collection
+from typing import Any
+
+from .._agent.steps.history import JOB_CANCELLED, STEP_CANCELLED, Message
+from .._agent.steps.poller import POLL_INTERVAL
+from ..steps import Winner
+from . import _backoff
+from ._children import encode_outcome, job_fields
+from ._waits import NEVER, Ending, PendingStep, Signal
+
+_child_ids = itertools.count(1_000_001)  # above the IDs of a JobRecorder
+
+
+class SimulatedJob:
+    """A job's durable state. Times are milliseconds since its submission.
+
+    Args:
+        job: The fields that every dispatch has, and the job's "retry" policy.
+        child_types: The types of children that the test can run.
+    """
+
+    def __init__(self, job: Message, signals: list[Signal], child_types: Collection[str]) -> None:
+        self.now: float = 0
+        self.history: dict[str, Message] = {}
+        self.pending: dict[str, PendingStep] = {}
+        self.new_child_steps: list[PendingStep] = []  # whose children have not run
+        self.map_results: dict[str, list[Message]] = {}
+        self.race_keys: dict[str, list[Any]] = {}  # the protocol has only the positions of branches
+        self.sleeps: dict[str, float] = {}
+        self.step_attempts: dict[str, int] = {}
+        self.continuation: Message | None = None
+        self.cleanup_ms = 0
+        self._job = job
+        self._signals = sorted(signals, key=lambda signal: signal.at)
+        self._child_types = child_types
+        self._retry_at: dict[str, float] = {}
+        self._failures: Counter[str] = Counter()
+        self._given_winners: dict[str, Winner[Any, Any]] = {}
+        self._awaited: list[str] = []
+        self._last_poll: Message = {}
+        self._epoch = 0
+
+    def assume(self, name: str, value: Any) -> None:
+        """Records a value of HandlerResult.steps as the outcome of an earlier attempt."""
+        if isinstance(value, Winner):
+            self._given_winners[name] = value
+            return
+        self._record(name, encode_outcome(value))
+        if isinstance(value, list):  # the step may be a map
+            self.history[name]["count"] = len(value)
+            self.map_results[name] = list(map(encode_outcome, value))
+            self.history[name] |= next((child for child in self.map_results[name] if "error" in child), {})
+
+    def dispatch(self) -> Message:
+        self._last_poll = {}
+        retries = [
+            {"name": name, "attempts": self.step_attempts[name], "remaining_ms": at - self.now, "epoch": self._epoch}
+            for name, at in self._retry_at.items()
+        ]
+        return {
+            **self._job,
+            "steps": list(self.history.values()),
+            "waits": [name for name in self._awaited if name not in self.history],
+            "retries": retries,
+            "epoch": self._epoch,
+            "cleanup_ms": self.cleanup_ms,
+        }
+
+    # Between attempts.
+
+    def resume(self, waits: list[str], deadline: float) -> bool:
+        """Advances to the next event of a suspended job. Returns False if there is none before the deadline."""
+        self._awaited = waits
+        retry_at = min((self._retry_at.get(name, math.inf) for name in waits), default=math.inf)
+        due_at = min(retry_at, self._next_ending(waits)[1].at)
+        if due_at >= deadline:
+            return False
+        self.now = max(self.now, due_at)
+        self._end_next(waits)
+        return True
+
+    def cancel_waits(self) -> None:
+        for name in self._awaited:
+            self._record(name, {"error": {"kind": JOB_CANCELLED, "message": "the job was cancelled"}})
+
+    def continue_as_new(self) -> None:
+        self._epoch += 1
+        self.continuation = None
+        self.cleanup_ms = 0
+        self._awaited = []
+        for state in self.history, self.pending, self.map_results, self.step_attempts, self._retry_at, self._failures:
+            state.clear()
+
+    # Step messages.
+
+    def handle(self, message: Message) -> Message:
+        """Returns the acknowledgment of a step message."""
+        name = message["name"]
+        match message:
+            case {"poll": poll}:
+                return self._poll(poll)
+            case {"read": {"offset": offset}}:
+                return self._page(name, offset)
+            case {"cleanup_ms": timeout}:
+                self.cleanup_ms = timeout
+                return {}
+            case {"continue": payload}:
+                self.continuation = payload
+                return {}
+            case _ if name in self.history:
+                return {"outcome": self.history[name]}
+            case {"wait": wait}:
+                return self._register_wait(name, wait)
+            case {"children": children}:
+                return self._create_children(name, children, message["digest"])
+            case {"error": error} if error["kind"] == STEP_CANCELLED:
+                return self._record(name, {"error": error})
+        return self._report(name, message)
+
+    def _report(self, name: str, message: Message) -> Message:
+        self.step_attempts[name] = message["attempt"]
+        if "error" in message:
+            self._failures[name] += "snooze_ms" not in message
+            if delay := message.get("snooze_ms") or self._retry_delay(message, self._failures[name]):
+                self._retry_at[name] = self.now + delay
+                return {"pending": True, "remaining_ms": delay}
+        fields = {key: message[key] for key in ("result", "error", "digest") if key in message}
+        return self._record(name, {"kind": "step", **fields})
+
+    def _retry_delay(self, message: Message, failures: int) -> int | None:
+        policy = message.get("retry") or self._job["retry"]
+        exhausted = failures >= (message.get("max_attempts") or self._job["max_attempts"])
+        if exhausted or not _backoff.is_retryable(policy, message["error"]):
+            return None
+        return message["error"].get("retry_after_ms") or max(1, _backoff.delay_ms(policy, failures))
+
+    def _register_wait(self, name: str, wait: Message) -> Message:
+        kind = "wait" if "signal" in wait else "sleep"
+        if kind == "sleep":
+            self.sleeps.setdefault(name, wait["timeout_ms"] / 1000)
+        self.pending.setdefault(name, PendingStep(wait, {"kind": kind, "signal": wait.get("signal", "")}, self.now))
+        return {"pending": True}
+
+    def _create_children(self, name: str, request: Message, digest: str) -> Message:
+        identity = {"name": name, "kind": request["kind"], "digest": digest}
+        step = self.pending.setdefault(name, PendingStep(request, identity, self.now))
+        if name in self._given_winners:
+            key, value = self._given_winners.pop(name)
+            return self._record(name, {**encode_outcome(value), "index": self.race_keys[name].index(key)})
+        if request["offset"] == len(step.jobs):
+            jobs = [{**job_fields(body), "id": next(_child_ids)} for body in request["jobs"]]
+            if unknown := [job["type"] for job in jobs if job["type"] not in self._child_types]:
+                return {"reason": f"the test has no handler for {unknown[0]!r}; add one to `children`"}
+            step.jobs += jobs
+            if len(step.jobs) == request["count"]:
+                self.new_child_steps.append(step)
+        if step.kind == "detach":
+            return self._record(name, {"result": step.jobs[0]["id"]})
+        return {"pending": True, "created": len(step.jobs), "digest": step.identity["digest"]}
+
+    def _poll(self, poll: Message) -> Message:
+        # Waits normally end between attempts. A repeated poll means that a running function
+        # prevents the suspension, so time passes at its real speed.
+        if poll == self._last_poll:
+            self.now += POLL_INTERVAL * 1000
+            self._end_next(poll["waits"])
+        self._last_poll = poll
+        return self._page("", poll["seen"])
+
+    def _page(self, name: str, offset: int) -> Message:
+        outcomes = self.map_results[name] if name else list(self.history.values())
+        return {"page": {"offset": offset, "outcomes": outcomes[offset:]}}
+
+    def _next_ending(self, waits: list[str]) -> tuple[str, Ending]:
+        endings = [(name, self.pending[name].ending(self._signals)) for name in waits if name in self.pending]
+        return min(endings, key=lambda pair: pair[1].at, default=("", NEVER))
+
+    def _end_next(self, waits: list[str]) -> None:
+        name, ending = self._next_ending(waits)
+        if ending.at > self.now:
+            return
+        if ending.consumes:
+            self._signals.remove(ending.consumes)
+        if self.pending[name].kind == "map" and "count" in ending.outcome:
+            self.map_results[name] = [child.outcome for child in self.pending[name].children]
+        self._record(name, ending.outcome)
+
+    def _record(self, name: str, fields: Message) -> Message:
+        self._retry_at.pop(name, None)
+        identity = self.pending.pop(name).identity if name in self.pending else {}
+        self.history[name] = {"number": len(self.history) + 1, "name": name, **identity, **fields}
+        return {"outcome": self.history[name]}

@@ -1,0 +1,69 @@
+"""What run_handler returns."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Any, Literal, NamedTuple
+
+OutcomeName = Literal["completed", "failed", "snoozed", "suspended", "cancelled", "continued"]
+
+
+class LogLine(NamedTuple):
+    level: str
+    text: str
+
+
+@dataclass(frozen=True)
+class HandlerResult:
+    """What a handler did, over all its replays.
+
+    Attributes:
+        outcome: How the run ended. It is "suspended" if the job waits for a signal that never
+            arrives, and "continued" if the job has exceeded max_continuations.
+        error: The exception that ended the handler. A StepError has the original exception as its cause.
+        logs: The lines from job.log and from the logging module, at level INFO and above.
+        progress: Each update, as a dict with "percent" and "message", and possibly "step" and "steps".
+        output: The values that the handler sent or yielded.
+        checkpoint: The last checkpoint that the handler saved.
+        steps: The result or exception of each recorded step, by name and in order. Pass it as the
+            `steps` argument to test a retry. It omits a last step whose error failed the job, so
+            that step runs again.
+        step_attempts: How often each step's function ran, by name.
+        children: What the children of each invoke, map, race and detach did, by step name.
+        sleeps: The duration of each durable sleep in seconds, by name.
+        elapsed: The virtual time that has passed.
+        replays: How often the handler was started again.
+        continuations: The job's payload after each call of continue_as_new.
+        awaited_signal: The signal for which the job remains suspended.
+        reported: The twin's state that the handler reported.
+    """
+
+    outcome: OutcomeName
+    error: BaseException | None
+    logs: list[LogLine]
+    progress: list[dict[str, Any]]
+    output: list[Any]
+    checkpoint: bytes | None
+    steps: dict[str, Any]
+    step_attempts: dict[str, int]
+    children: dict[str, list[HandlerResult]]
+    sleeps: dict[str, float]
+    elapsed: timedelta
+    replays: int
+    continuations: list[Any]
+    awaited_signal: str | None
+    reported: dict[str, Any]
+    _value: Any
+
+    @property
+    def result(self) -> Any:
+        """The return value as a client would receive it.
+
+        If the handler did not complete, this raises `error`, or AssertionError if there is none.
+        """
+        if self.awaited_signal:
+            raise AssertionError(f"the job is waiting for {self.awaited_signal!r}; add it to `signals`")
+        if self.outcome != "completed":
+            raise self.error or AssertionError(f"the job has no result, because it was {self.outcome}")
+        return self._value

@@ -1,0 +1,72 @@
+"""Works out when and how a simulated sleep, wait or child step ends. Times are virtual milliseconds."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from .._agent.steps.history import Message
+
+
+class Signal(NamedTuple):
+    at: float
+    name: str
+    payload: Any
+
+
+class Ending(NamedTuple):
+    at: float
+    outcome: Message
+    consumes: Signal | None = None
+
+
+NEVER = Ending(math.inf, {})
+
+
+@dataclass
+class PendingStep:
+    request: Message  # the protocol's "wait" or "children" object
+    identity: Message  # the fields that every outcome of the step has
+    started_at: float
+    jobs: list[Message] = field(default_factory=list)
+    children: list[Ending] = field(default_factory=list)  # of the jobs that have run
+    awaited_by_children: list[str] = field(default_factory=list)  # signal names
+
+    @property
+    def kind(self) -> str:
+        return str(self.identity["kind"])
+
+    @property
+    def awaited_signals(self) -> list[str]:
+        own = [wait["signal"] for wait in self.request.get("waits", [self.request]) if "signal" in wait]
+        return own + self.awaited_by_children
+
+    def ending(self, signals: list[Signal]) -> Ending:
+        """Returns the earliest way in which the step can end. A timer loses a tie."""
+        candidates = [self._children_ending(), self._signal_ending(self.request, signals, {})]
+        branches = list(enumerate(self.request.get("waits", ()), len(self.jobs)))
+        candidates += [self._signal_ending(wait, signals, {"index": index}) for index, wait in branches]
+        candidates += [self._timer_ending(wait, {"index": index}) for index, wait in branches]
+        message = "no signal was received in time" if self.kind == "wait" else "the step timed out"
+        timeout = {} if self.kind == "sleep" else {"error": {"kind": "timeout", "message": message}}
+        return min(*candidates, self._timer_ending(self.request, timeout), key=lambda ending: ending.at)
+
+    def _timer_ending(self, wait: Message, outcome: Message) -> Ending:
+        return Ending(self.started_at + wait.get("timeout_ms", math.inf), outcome)
+
+    def _signal_ending(self, wait: Message, signals: list[Signal], outcome: Message) -> Ending:
+        for signal in signals:
+            if signal.name == wait.get("signal"):
+                return Ending(signal.at, {**outcome, "result": signal.payload}, signal)
+        return NEVER
+
+    def _children_ending(self) -> Ending:
+        failures = [child.outcome for child in self.children if "error" in child.outcome]
+        successes = [child for child in self.children if "error" not in child.outcome]
+        if successes and self.kind != "map":
+            return min(successes, key=lambda child: child.at)
+        if len(self.children) < len(self.jobs) or not (failures or self.kind == "map"):
+            return NEVER
+        last = max((child.at for child in self.children), default=self.started_at)
+        return Ending(last, {"count": len(self.jobs), **(failures[0] if failures else {})})
