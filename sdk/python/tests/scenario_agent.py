@@ -262,25 +262,6 @@ def duplicate(job: orrery.BlockingJob) -> None:
             job.step("same", int)
 
 
-if sys.version_info >= (3, 11):
-
-    @agent.handler("group")
-    async def group(job: orrery.Job) -> str:
-        async def book() -> None:
-            record("booking")
-            await asyncio.sleep(FOREVER)
-
-        try:
-            async with asyncio.TaskGroup() as tasks:
-                tasks.create_task(job.step("hotel", book))
-                tasks.create_task(job.wait_for("approval", "approved"))
-                tasks.create_task(job.step(orrery.Step("card", max_attempts=1), decline))
-        except ExceptionGroup as errors:
-            if job.attempt > 1:
-                return errors.exceptions[0].step
-        raise orrery.Failure("try again", retry_after=0)
-
-
 @agent.on_desired_state
 async def apply(desired: dict[str, Any]) -> dict[str, Any]:
     return desired

@@ -12,6 +12,7 @@ import unittest
 from typing import Any
 
 import orrery
+import pytest
 from nodes import TIMEOUT, ROOT, Cluster, AgentProcess, binary
 from orrery import Submission
 from scenarios import until
@@ -84,10 +85,11 @@ class InferenceDemoTest(unittest.TestCase):
         self.assertEqual(output, "gpu-2: Why is the sky blue?\n")
 
 
-def test_media_pipeline() -> None:
+@pytest.mark.parametrize("example", ["media-pipeline", "saga"])
+def test_example_passes_its_own_tests(example: str) -> None:
     command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-p", "orrery.pytest_plugin"]
     env = {**os.environ, "ORRERY_BINARY": binary(), "PYTHONPATH": os.pathsep.join(sys.path)}
-    subprocess.run(command, cwd=ROOT / "examples" / "media-pipeline", env=env, check=True)
+    subprocess.run(command, cwd=ROOT / "examples" / example, env=env, check=True)
 
 
 if __name__ == "__main__":

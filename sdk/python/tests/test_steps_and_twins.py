@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from typing import Any
 
 import pytest
@@ -27,12 +26,6 @@ def test_job_resumes_after_its_recorded_steps(scenario: Scenario, type: str) -> 
 def test_duplicate_name_fails_the_job_even_if_ignored(scenario: Scenario) -> None:
     error = scenario.run("duplicate", max_attempts=5)["error"]
     assert error["permanent"] and "used twice" in error["message"]
-
-
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="requires asyncio.TaskGroup")
-def test_step_cancelled_by_a_recorded_failure_never_runs_again(scenario: Scenario) -> None:
-    assert scenario.run("group", max_attempts=2)["result"] == "card"
-    assert sorted(scenario.events()) == ["booking", "declined", "worker"]
 
 
 def test_reports_are_merged_with_the_applied_state(scenario: Scenario) -> None:

@@ -9,6 +9,8 @@ import dataclasses
 import functools
 import itertools
 import logging
+import uuid
+from datetime import timedelta
 from typing import Any
 
 import orrery
@@ -170,3 +172,53 @@ def test_secrets_are_available_but_not_printed() -> None:
         return [job.secrets["KEY"], "hunter2" in repr(job)]
 
     assert run_handler(handler, secrets={"KEY": "hunter2"}).result == ["hunter2", False]
+
+
+@pytest.mark.parametrize(
+    "retry, seconds",
+    [
+        (None, 1 + 2 + 4 + 8),
+        ({"backoff": "linear", "initial": timedelta(minutes=1), "max": "2m30s"}, 60 + 120 + 150 + 150),
+        ({"backoff": "list", "delays": ["1s", "10s"], "on": ["ArithmeticError: *zero"]}, 31),
+        ({"except": ["Zero*"]}, 0),
+        ({"on": ["http:5xx"]}, 0),
+    ],
+)
+def test_steps_follow_the_retry_policy(retry: Any, seconds: int) -> None:
+    run = run_handler(lambda job: job.step("divide", lambda: 1 / 0), retry=retry)
+    assert run.elapsed.total_seconds() == seconds
+    assert run.error and isinstance(run.error.__cause__, ZeroDivisionError)
+
+
+@pytest.mark.parametrize("seconds, winner", [(59, "child"), (61, "late")])
+def test_child_races_in_virtual_time(seconds: int, winner: str) -> None:
+    branches = {"late": orrery.timer(60), "child": orrery.Submission("pack")}
+    children = {"pack": lambda job: job.durable_sleep("packing", seconds)}
+    assert run_handler(lambda job: job.race("race", branches).key, children=children).result == winner
+
+
+def test_endless_task_stops_at_the_limit() -> None:
+    @orrery.App().task
+    async def bill(month: int) -> None:
+        await bill.current_job().continue_as_new(bill.submission(month + 1))
+
+    run = run_handler(bill, {"month": 1}, max_continuations=1)
+    assert (run.outcome, run.continuations) == ("continued", [{"month": 2}, {"month": 3}])
+
+
+class Mail(pydantic.BaseModel):
+    to: str
+    id: uuid.UUID = pydantic.Field(default_factory=uuid.uuid4)
+
+
+def test_defaults_order_options_and_objects_are_not_compared() -> None:
+    @orrery.App().task
+    def send(mails: list[Mail]) -> None: ...
+
+    def handler(job: orrery.BlockingJob) -> None:
+        keys = "ab" if job.attempt == 1 else "ba"
+        job.step("step", lambda *_: None, dict.fromkeys(keys), object())
+        job.invoke("send", send.options(priority=job.attempt).submission([Mail(to="ada")]))
+
+    run = run_handler(handler, children={send: send})
+    assert (run.outcome, run.replays) == ("completed", 1)

@@ -60,7 +60,7 @@ def test_every_submission_joins_the_current_trace(orrery_client: orrery.Client) 
         row = outbox._encode(job)
         traced = Children("step", [job])
     trace_id = f"{span.get_span_context().trace_id:032x}"
-    assert trace_id in row and trace_id in traced.page(0).decode()
+    assert trace_id in row and trace_id in traced.page(0)[0]["traceparent"]
     assert traced.digest == Children("step", [job]).digest
     for record in records:
         assert isinstance(record, orrery.JobRecord) and trace_id in str(record.traceparent)

@@ -1,0 +1,269 @@
+"""Handlers that use durable steps in ordinary ways. Each appends its effects to a file in the job's metadata."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import sys
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any, TypeVar
+
+import orrery
+from orrery import BlockingJob, Job
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+DAY = 86400
+SUSPENSION = 1.3  # the seconds of a sleep that suspends the job on a node
+
+HANDLERS: dict[str, Callable[..., Any]] = {}
+
+
+def handler(function: F) -> F:
+    HANDLERS[function.__name__] = function
+    return function
+
+
+def do(job: Job | BlockingJob, effect: str, failures: int = 0) -> str:
+    """Records an effect. Its first calls fail instead, and record the effect with an exclamation mark."""
+    path = Path(job.metadata["effects"])
+    fails = path.read_text().split().count(f"{effect}!") < failures
+    with path.open("a") as file:
+        file.write(f"{effect}!\n" if fails else f"{effect}\n")
+    if fails:
+        raise ConnectionError(f"{effect} is unavailable")
+    return effect
+
+
+def step(job: Job | BlockingJob, name: str, failures: int = 0, **options: Any) -> Any:
+    return job.step(orrery.Step(name, **options), do, job, name, failures)
+
+
+@handler
+def saga(job: BlockingJob) -> None:
+    job.allow_cleanup()
+    step(job, "charge")
+    try:
+        job.durable_sleep("packing", job.payload["packing"])
+        step(job, "ship", job.payload["failures"], max_attempts=2)
+    except Exception:
+        step(job, "refund", 1)
+        raise
+    finally:
+        step(job, "notify")
+
+
+@handler
+async def async_saga(job: Job) -> None:
+    await job.allow_cleanup()
+    await step(job, "charge")
+    try:
+        await asyncio.gather(*(job.durable_sleep(name, job.payload["packing"]) for name in ("packing", "label")))
+        await step(job, "ship", job.payload["failures"], max_attempts=2)
+    except Exception:
+        await step(job, "refund", 1)
+        raise
+    finally:
+        await step(job, "notify")
+
+
+@handler
+def cancelled_while_charging(job: BlockingJob) -> None:
+    def charge() -> None:
+        with orrery.Client() as client:
+            client.cancel(job.id)
+        job.sleep(0.1)
+        do(job, "charge")
+
+    job.allow_cleanup()
+    job.step("charge", charge)
+    try:
+        step(job, "ship")
+    except orrery.JobCancelled:
+        step(job, "refund")
+
+
+@handler
+async def siblings(job: Job) -> None:
+    async def book() -> None:
+        await step(job, "hotel", 1, retry={"initial": f"{SUSPENSION}s", "no_jitter": True})
+        await step(job, "car")
+
+    await asyncio.gather(step(job, "flight", 1, max_attempts=1), book())
+
+
+@handler
+def threads(job: BlockingJob) -> list[str]:
+    with ThreadPoolExecutor() as executor:
+        return list(executor.map(lambda name: step(job, name, 1), "abcd"))
+
+
+@handler
+async def task_group(job: Job) -> None:
+    async def book() -> None:
+        do(job, "booking")
+        await asyncio.sleep(DAY)
+
+    if sys.version_info >= (3, 11):
+        try:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(job.step("hotel", book))
+                group.create_task(job.wait_for("approval", "approved"))
+                group.create_task(step(job, "flight", 1, max_attempts=1))
+        except ExceptionGroup:
+            await job.durable_sleep("replay", SUSPENSION)
+            await step(job, "refund")
+            raise
+
+
+@handler
+async def native_race(job: Job) -> None:
+    decided = asyncio.Event()
+    slow = asyncio.create_task(job.step("slow", decided.wait))
+    fast = asyncio.create_task(job.durable_sleep("fast", 0.01))
+    done, _ = await asyncio.wait([slow, fast], return_when=asyncio.FIRST_COMPLETED)
+    await step(job, "ship" if slow in done else "refund")
+    decided.set()
+    await job.durable_sleep("replay", SUSPENSION)
+
+
+@handler
+async def native_timeout(job: Job) -> None:
+    try:
+        await asyncio.wait_for(job.step("slow", asyncio.sleep, DAY), 0.1)
+    except asyncio.TimeoutError:
+        await step(job, "refund")
+    await job.durable_sleep("replay", SUSPENSION)
+
+
+@handler
+def approval(job: BlockingJob) -> Any:
+    winner = job.race("decision", {"ok": orrery.signal("go"), "late": orrery.timer(job.payload)})
+    return [*winner, job.wait_for("afterward", "go")]
+
+
+@handler
+async def reminders(job: Job) -> None:
+    for day, seconds in enumerate([0.01, 0.01, DAY]):
+        if day == 0 or job.payload != "reuse":
+            stop = asyncio.create_task(job.wait_for(f"stop {day}", "go"))
+        tasks = [stop, asyncio.create_task(job.durable_sleep(f"day {day}", seconds))]
+        if job.payload == "as_completed":
+            await next(iter(asyncio.as_completed(tasks)))
+        else:
+            await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        if stop.done():
+            return
+        if job.payload == "cancel":
+            stop.cancel()
+        await step(job, f"remind{day}")
+
+
+@handler
+async def two_approvals(job: Job) -> Any:
+    return await asyncio.gather(job.wait_for("first", "go"), job.wait_for("second", "go"))
+
+
+@handler
+def subscription(job: BlockingJob) -> int:
+    job.step("bill", lambda: do(job, job.step_key, failures=1))
+    job.durable_sleep("month", 0.01)
+    if job.payload < 7:
+        job.continue_as_new(job.payload + 1)
+    return int(job.payload)
+
+
+@handler
+def stubborn(job: BlockingJob) -> Any:
+    while True:
+        try:
+            return job.wait_for("approval", "go")
+        except BaseException:
+            if job.payload == "return":
+                return "ignored"
+            if job.payload == "raise":
+                raise ValueError("reworded")
+
+
+@handler
+async def async_stubborn(job: Job) -> Any:
+    while True:
+        with contextlib.suppress(BaseException):
+            return await job.wait_for("approval", "go")
+
+
+@handler
+def ignores_timeout(job: BlockingJob) -> None:
+    with contextlib.suppress(orrery.Stopped):
+        job.step("slow", job.sleep, DAY)
+    with contextlib.suppress(orrery.Stopped):
+        step(job, "refund")
+
+
+@handler
+def changing(job: BlockingJob) -> Any:
+    with contextlib.suppress(BaseException):
+        sent = job.step("mail", dict, subject="hello", row=job.attempt)
+        job.durable_sleep("replay", SUSPENSION)
+        return sent
+
+
+@handler
+def flaky_outside_step(job: BlockingJob) -> None:
+    try:
+        do(job, "lookup", failures=1)
+        step(job, "ship")
+    except ConnectionError:
+        step(job, "refund")
+        raise
+
+
+@handler
+def rewords(job: BlockingJob) -> None:
+    try:
+        step(job, "ship", 1, max_attempts=1)
+    except orrery.StepError as error:
+        if job.payload == "wrap":
+            raise orrery.Failure("no delivery", permanent=True) from error
+        message = error.message
+    raise orrery.Failure(f"no delivery: {message}", permanent=True)
+
+
+@handler
+def snoozes(job: BlockingJob) -> int:
+    def poll() -> int:
+        if job.step_attempt < 3:
+            raise orrery.Snooze(0.01)
+        return job.step_attempt
+
+    return job.step(orrery.Step("poll", max_attempts=1), poll)
+
+
+@handler
+def logs(job: BlockingJob) -> None:
+    job.log("first")
+    job.step("step", job.log, "inside")
+    job.log("between")
+    job.wait_for("approval", "go")
+    job.log("last")
+
+
+@handler
+def resubmits(job: BlockingJob) -> None:
+    successor = orrery.Submission(job.type, job.payload, queue=job.queue, unique=True)
+    with orrery.Client() as client:
+        if job.payload == "bulk":
+            client.submit_many([successor])
+        else:
+            client.submit(successor)
+
+
+if __name__ == "__main__":
+    mode = os.environ["ORRERY_AGENT_ID"]
+    agent = orrery.Agent(id=mode, queues=[mode], isolate=mode == "isolated")
+    for name, function in HANDLERS.items():
+        agent.handler(name)(function)
+    agent.run()

@@ -1,0 +1,228 @@
+"""Checks that durable steps behave the same on a real node, with and without isolation, and in run_handler."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import durable_agent as handlers
+import orrery
+import pytest
+from durable_agent import DAY, SUSPENSION
+from nodes import TIMEOUT, AgentProcess, Cluster
+from orrery._agent.steps import reports
+from orrery.testing import After, run_handler
+from scenarios import cluster, until
+
+Handler = Callable[..., Any]
+
+on_node = pytest.mark.parametrize("runner", ["isolated", "in-process"], indirect=True)
+sagas = pytest.mark.parametrize("saga", [handlers.saga, handlers.async_saga])
+
+
+class Ending(NamedTuple):
+    state: str
+    effects: str
+    result: Any
+    error: Any
+    logs: list[str]
+
+
+class Runner:
+    """Runs a job in run_handler."""
+
+    def __init__(self, effects: Path) -> None:
+        effects.touch()
+        self._effects = effects
+        self.options: dict[str, Any] = {"metadata": {"effects": str(effects)}, "retry": {"initial": "10ms"}}
+
+    def effects(self) -> str:
+        return " ".join(self._effects.read_text().split())
+
+    def run(self, handler: Handler, payload: Any = None, signals: Sequence[Any] = (), cancel: bool = False) -> Ending:
+        """Runs a job. It receives the signals or the cancellation once it is suspended."""
+        events = {"cancel_after": 60} if cancel else {"signals": {"go": [After(60, value) for value in signals]}}
+        run = run_handler(handler, payload, **events, **self.options)
+        result = run.result if run.outcome == "completed" else None
+        error = run.error and reports.failure(run.error)["error"]
+        return Ending(run.outcome, self.effects(), result, error, [line.text for line in run.logs])
+
+
+class NodeRunner(Runner):
+    def __init__(self, effects: Path, client: orrery.Client, queue: str) -> None:
+        super().__init__(effects)
+        self.client = client
+        self.options["queue"] = queue
+
+    def run(self, handler: Handler, payload: Any = None, signals: Sequence[Any] = (), cancel: bool = False) -> Ending:
+        self.submit(handler, payload)
+        if signals or cancel:
+            self.await_suspension()
+        for value in signals:
+            self.client.signal(self.id, "go", value)
+        if cancel:
+            self.client.cancel(self.id)
+        return self.wait()
+
+    def submit(self, handler: Handler, payload: Any) -> None:
+        self.id = self.client.submit(orrery.Submission(handler.__name__, payload, **self.options)).id
+
+    def await_suspension(self) -> None:
+        until(lambda: self.client.get(self.id).state == "scheduled")
+
+    def wait(self) -> Ending:
+        job = self.client.wait(self.id, timeout=TIMEOUT)
+        logs = [line.text for line in self.client.logs(self.id)]
+        return Ending(job.state, self.effects(), job.result, job.to_json().get("error"), logs)
+
+
+@pytest.fixture(scope="module")
+def client(cluster: Cluster) -> Iterator[orrery.Client]:
+    with (
+        closing(AgentProcess(cluster.addresses, "isolated", "durable_agent.py")),
+        closing(AgentProcess(cluster.addresses, "in-process", "durable_agent.py")),
+        orrery.Client(cluster.addresses) as client,
+    ):
+        yield client
+
+
+@pytest.fixture(params=["isolated", "in-process", "simulated"])
+def runner(request: pytest.FixtureRequest, tmp_path: Path) -> Runner:
+    if request.param == "simulated":
+        return Runner(tmp_path / "effects")
+    return NodeRunner(tmp_path / "effects", request.getfixturevalue("client"), request.param)
+
+
+@sagas
+def test_transient_error_and_suspension_do_not_compensate(runner: Runner, saga: Handler) -> None:
+    assert runner.run(saga, {"packing": SUSPENSION, "failures": 1})[:2] == ("completed", "charge ship! ship notify")
+
+
+@sagas
+def test_final_error_compensates_once(runner: Runner, saga: Handler) -> None:
+    job = runner.run(saga, {"packing": 0, "failures": 2})
+    assert job[:2] == ("failed", "charge ship! ship! refund! refund notify")
+    assert job.error["kind"] == "ConnectionError" and "raise ConnectionError" in job.error["stack"]
+
+
+@sagas
+def test_cancellation_compensates(runner: Runner, saga: Handler) -> None:
+    assert runner.run(saga, {"packing": DAY}, cancel=True)[:2] == ("cancelled", "charge refund! refund notify")
+
+
+@on_node
+def test_cancellation_lets_the_running_step_finish(runner: Runner) -> None:
+    assert runner.run(handlers.cancelled_while_charging)[:2] == ("cancelled", "charge refund")
+
+
+@on_node
+def test_forced_cancellation_skips_the_cleanup(runner: NodeRunner) -> None:
+    runner.submit(handlers.saga, {"packing": DAY})
+    runner.await_suspension()
+    runner.client.cancel(runner.id, force=True)
+    assert runner.wait()[:2] == ("cancelled", "charge")
+
+
+@on_node
+def test_compensated_job_is_retried_from_a_step(runner: NodeRunner) -> None:
+    failed = runner.run(handlers.saga, {"packing": 0, "failures": 2})
+    with pytest.raises(orrery.Conflict, match="ship"):
+        runner.client.retry(runner.id)
+    runner.client.retry(runner.id, from_step="charge")
+    assert runner.wait()[:2] == ("completed", f"{failed.effects} charge ship notify")
+
+
+def test_sibling_reaches_its_outcome_but_no_new_step_starts(runner: Runner) -> None:
+    assert runner.run(handlers.siblings)[:2] == ("failed", "flight! hotel! hotel")
+
+
+def test_threads_retry_their_own_steps(runner: Runner) -> None:
+    assert runner.run(handlers.threads).result == list("abcd")
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="requires asyncio.TaskGroup")
+def test_step_that_a_task_group_cancelled_never_runs_again(runner: Runner) -> None:
+    job = runner.run(handlers.task_group)
+    assert job[:2] == ("failed", "booking flight! refund")
+    assert job.error["permanent"] and "flight" in job.error["message"]
+
+
+@pytest.mark.parametrize("handler", [handlers.native_race, handlers.native_timeout])
+def test_replay_keeps_the_winner(runner: Runner, handler: Handler) -> None:
+    assert runner.run(handler)[:2] == ("completed", "refund")
+
+
+def test_race_consumes_a_signal_only_if_it_wins(runner: Runner) -> None:
+    assert runner.run(handlers.approval, DAY, signals=[1, 2]).result == ["ok", 1, 2]
+    assert runner.run(handlers.approval, 0.01, signals=[1]).result == ["late", None, 1]
+
+
+@pytest.mark.parametrize("loser", ["abandon", "cancel", "reuse"])
+def test_reminder_loop_receives_its_signal(runner: Runner, loser: str) -> None:
+    assert runner.run(handlers.reminders, loser, signals=[None])[:2] == ("completed", "remind0 remind1")
+
+
+def test_wait_left_in_as_completed_is_rejected(runner: Runner) -> None:
+    assert "job.race" in runner.run(handlers.reminders, "as_completed").error["message"]
+
+
+def test_concurrent_waits_share_a_signal_name(runner: Runner) -> None:
+    assert runner.run(handlers.two_approvals, signals=[1, 2]).result == [1, 2]
+
+
+def test_key_survives_a_retry_but_not_a_continuation(runner: Runner) -> None:
+    job = runner.run(handlers.subscription, 1)
+    keys = job.effects.replace("!", "").split()
+    assert job.result == len(set(keys)) == 7
+    assert keys[::2] == keys[1::2]
+
+
+@pytest.mark.parametrize("reaction", ["return", "raise", "loop", "async loop"])
+def test_suspension_always_wins(runner: Runner, reaction: str) -> None:
+    runner.options["max_attempts"] = 1
+    handler = handlers.async_stubborn if reaction == "async loop" else handlers.stubborn
+    assert runner.run(handler, reaction, signals=["approved"]).result == "approved"
+
+
+@on_node
+def test_ignored_timeout_neither_starts_a_step_nor_completes(runner: Runner) -> None:
+    runner.options.update(timeout=0.2, max_attempts=1)
+    assert runner.run(handlers.ignores_timeout)[:2] == ("timed_out", "")
+
+
+def test_changed_argument_fails_the_job(runner: Runner) -> None:
+    error = runner.run(handlers.changing).error
+    assert error["kind"] == "diverged" and "'mail' differs from its recorded input in 'row';" in error["message"]
+    if isinstance(runner, NodeRunner):
+        runner.client.retry(runner.id, use_recorded=True)
+        assert runner.wait().result["row"] == 1
+
+
+@on_node
+def test_retry_cannot_skip_a_compensation(runner: Runner) -> None:
+    job = runner.run(handlers.flaky_outside_step)
+    assert (job.effects, job.error["kind"], job.error["step"]) == ("lookup! refund lookup", "diverged", "refund")
+
+
+@on_node
+@pytest.mark.parametrize("style", ["wrap", "quote"])
+def test_reworded_error_names_its_step(runner: Runner, style: str) -> None:
+    assert runner.run(handlers.rewords, style).error["step"] == "ship"
+
+
+def test_snooze_is_not_a_failure_of_the_step(runner: Runner) -> None:
+    assert runner.run(handlers.snoozes).result == 3
+
+
+def test_each_line_is_logged_once(runner: Runner) -> None:
+    assert runner.run(handlers.logs, signals=[None]).logs == ["first", "inside", "between", "last"]
+
+
+@on_node
+@pytest.mark.parametrize("style", ["single", "bulk"])
+def test_job_is_not_deduplicated_into_itself(runner: Runner, style: str) -> None:
+    runner.options["unique"] = True
+    assert "continue_as_new" in runner.run(handlers.resubmits, style).error["message"]
