@@ -10,7 +10,7 @@ from asgiref.sync import async_to_sync, sync_to_async
 from django.apps import apps
 from django.utils.module_loading import autodiscover_modules
 
-from .._agent.steps.operations import step_checks
+from .._agent.steps.operations import retry_hooks, step_checks
 from .._agent.worker.tracking import thread_cleanups
 from .._tasks.app import App
 from .._tasks.task import AsyncTask, Task
@@ -46,3 +46,4 @@ class DjangoApp(App):
 
 app: App = DjangoApp(**_settings.app_arguments())
 step_checks.append(_connections.check_step)
+retry_hooks.append(_connections.prepare_step_retry)

@@ -9,6 +9,7 @@ from typing import Any
 from asgiref.sync import ThreadSensitiveContext, sync_to_async
 from django.db import close_old_connections, connections, reset_queries
 
+from .._agent.steps.introspection import current_task
 from ..job import BlockingJob, Job
 
 # Connections and pools that belong to the parent process. These references prevent their
@@ -75,6 +76,20 @@ def check_step() -> str | None:
                 "end the transaction first, or open it inside a step's function"
             )
     return None
+
+
+async def prepare_step_retry() -> None:
+    """Closes broken connections, on which every retry within the same attempt would fail."""
+    if current_task():
+        await sync_to_async(_close_broken_connections)()
+    else:
+        _close_broken_connections()
+
+
+def _close_broken_connections() -> None:
+    for connection in connections.all(initialized_only=True):
+        if connection.errors_occurred and not connection.in_atomic_block:
+            connection.close_if_unusable_or_obsolete()
 
 
 def prepare_for_fork() -> None:

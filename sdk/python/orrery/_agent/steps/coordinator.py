@@ -7,9 +7,8 @@ import math
 from collections import deque
 from typing import Protocol
 
-from ...outcomes import StopReason
 from .. import clock
-from ..result import Outcome
+from .ending import Ending
 from .history import STEP_CANCELLED, History, Message, has_error
 from .host import Host
 from .poller import POLL_INTERVAL, Poller
@@ -61,13 +60,12 @@ class Coordinator:
         self._reacting = False  # the handler has not blocked since the last delivery
         self._changed_at = clock.now()
         self._closer: Waiter | None = None  # set once the handler has returned or raised
-        self._ending: Outcome | None = None
-        self._continuation: Message | None = None  # the request to send before the attempt ends
+        self.ending = Ending(host, self._requests)
 
     # Events from the handler.
 
     def reach(self, step: StepState) -> None:
-        if self._closer or self._ending:
+        if self._closer or self.ending.decided:
             return  # the caller stays blocked until the attempt ends
         self._changed_at = clock.now()
         self.history.reach(step.name)
@@ -118,14 +116,8 @@ class Coordinator:
 
     def continue_as_new(self, payload: Message) -> None:
         self.require_earlier_path()
-        if not (self._ending or self._closer):
-            self._continuation = {"continue": payload}
-            self._replay()
-
-    def fail(self, name: str, message: str, kind: str = "error") -> None:
-        """Fails the job permanently, whatever the handler does next."""
-        error = {"kind": kind, "message": message, "permanent": True, "step": name}
-        self._ending = self._ending or Outcome({"outcome": "failed", "error": error})
+        if not self._closer:
+            self.ending.continue_as_new(payload)
 
     def require_earlier_path(self) -> None:
         """Fails the job if the handler has skipped a step with which a failed attempt ended."""
@@ -134,7 +126,7 @@ class Coordinator:
                 f"an earlier attempt ran step {name!r} and then failed outside any step, but this attempt "
                 "skipped that step; move the code that failed into a step"
             )
-            self.fail(name, message, "diverged")
+            self.ending.fail(name, message, "diverged")
 
     def close(self, waiter: Waiter) -> None:
         """Accepts no more steps, and releases the waiter once those that outlive the handler have ended."""
@@ -155,10 +147,13 @@ class Coordinator:
             for outcome in ack.get("page", {}).get("outcomes") or ():
                 self._handle_outcome(outcome)
         if ack.get("replay"):
-            self._replay()
+            self.ending.replay()
         request = self._requests.acknowledge(name, ack.get("seq", 0))
-        if request and ack.get("reason"):
-            self._handle_rejection(name, request, ack["reason"])
+        if "continue" in request:
+            self.ending.handle_continue_ack(ack)
+        elif request and ack.get("reason"):
+            subject = f"step {name!r}" if name else f"the job's {next(iter(request))} request"
+            self.ending.fail(name, f"{subject} was rejected: {ack['reason']}")
         elif request and name == JOB:
             self._handle_job_ack(request)
         elif request and not ack.get("replay"):
@@ -178,17 +173,9 @@ class Coordinator:
         elif name in self.active and not known:
             self._queue_delivery(name)
 
-    def _handle_rejection(self, name: str, request: Message, reason: str) -> None:
-        if request is self._continuation:
-            self._continuation = self._ending = None
-        subject = f"step {name!r}" if name else f"the job's {next(iter(request))} request"
-        self.fail(name, f"{subject} was rejected: {reason}")
-
     def _handle_job_ack(self, request: Message) -> None:
         if "poll" in request:
             self._poller.handle_answer(request["poll"])
-        elif request is self._continuation:
-            self._continuation = None
         elif "read" not in request:
             _, waiter = self._job_requests.popleft()
             waiter.release()
@@ -202,7 +189,7 @@ class Coordinator:
         elif "page" in ack:
             step.results += ack["page"].get("outcomes") or ()
         elif problem := step.divergence(ack):
-            self.fail(name, problem, "diverged")
+            self.ending.fail(name, problem, "diverged")
         elif step.kind == "step":
             self._changed_at = clock.now()
             self._back_off(step, clock.now() + ack.get("remaining_ms", 0) / 1000)
@@ -226,7 +213,7 @@ class Coordinator:
         """Replays the handler if it saw a cancellation where later attempts would see the real outcome."""
         if step.started and step.cancelled_by_timing:
             if not has_error(self.history.outcomes[step.name], STEP_CANCELLED):
-                self._replay()
+                self.ending.replay()
 
     # Progress.
 
@@ -238,9 +225,12 @@ class Coordinator:
         if self._host.stop_cause is not None:
             return self._await_last_reports()
         self._requests.resend()
-        wake_at = math.inf if self._ending else min(self._send_job_request(), self._advance_steps())
-        if self._ending:
-            self._end_attempt(self._ending)
+        wake_at = math.inf
+        if not self.ending.decided:
+            read_at = self._send_job_request()
+            wake_at = min(read_at, self._advance_steps())
+        if not self._running:
+            self.ending.advance()
         return min(wake_at, self._requests.resend_at)
 
     def _advance_steps(self) -> float:
@@ -256,7 +246,7 @@ class Coordinator:
         if self.history.has_gap:  # a missing outcome may belong to a step that looks new
             return math.inf
         restart_at = math.inf if self._must_cancel() else self._start_steps()
-        return math.inf if self._ending else min(restart_at, self._await_pending())
+        return math.inf if self.ending.decided else min(restart_at, self._await_pending())
 
     def _send_job_request(self) -> float:
         if self._requests.get(JOB):
@@ -281,7 +271,7 @@ class Coordinator:
         if number > self.history.seen or name in self._running:
             return math.inf
         if problem := step.divergence(outcome):
-            self.fail(name, problem, "diverged")
+            self.ending.fail(name, problem, "diverged")
             return math.inf
         if step.returns_results(outcome) and len(step.results) < outcome.get("count", 0):
             if not self._requests.get(name):
@@ -343,12 +333,12 @@ class Coordinator:
         """Reports whether the job was cancelled, and the handler's cleanup has not begun."""
         return self._cancel_requested and not self.history.has_job_cancellation
 
-    # Waiting, and ending the attempt.
+    # Waiting.
 
     def _await_pending(self) -> float:
         """Polls the pending steps. If nothing else is left to do, it cancels them or suspends the job."""
         blocked = len(self._pending) + len(self._unstarted)
-        if not blocked or any("wait" in request or "children" in request for request in self._requests):
+        if not blocked or self._requests.has_registrations:
             return math.inf
         # A wait that nothing awaits must not consume a signal.
         awaited = [step for step in self.active.values() if not (step.signals and step.lost_native_race())]
@@ -364,7 +354,7 @@ class Coordinator:
         soon = now + min(self._host.suspension_delays.short_wait, (self._deadline - now) / 2)
         if not self._poller.is_current(polled) or any(step.due_at <= soon for step in awaited):
             return self._poller.poll(polled)
-        self._ending = Outcome({"outcome": "snoozed", "waits": [step.name for step in awaited]})
+        self.ending.suspend([step.name for step in awaited])
         return math.inf
 
     def _suspension_delay(self) -> float:
@@ -375,24 +365,10 @@ class Coordinator:
             return delays.replay
         return delays.concurrent if self._branches.concurrent and not self._branches.idle() else delays.idle
 
-    def _replay(self) -> None:
-        self._ending = self._ending or Outcome({"outcome": "snoozed", "replay": True})
-
-    def _end_attempt(self, outcome: Outcome) -> None:
-        if self._running or self._is_reporting():
-            return
-        if self._continuation is None:
-            self._host.end(StopReason.STEP_FAILED if outcome.failure_kind() else StopReason.SUSPENDED, outcome)
-        elif not self._requests.get(JOB):
-            self._requests.send(JOB, self._continuation)
-
     def _await_last_reports(self) -> float:
         """Gives the results that a stopped attempt has sent one resend interval to be stored."""
-        if self._is_reporting() and clock.now() < self._requests.resend_at:
+        if self._requests.has_reports and clock.now() < self._requests.resend_at:
             return self._requests.resend_at
         if self._closer:
             self._closer.release()
         return math.inf
-
-    def _is_reporting(self) -> bool:
-        return any("result" in request or "error" in request for request in self._requests)

@@ -33,6 +33,9 @@ _MAX_IGNORED_STOPS = 100
 # Checks that framework integrations add. Each runs on the step's thread before the step's function,
 # and returns the reason why the step must not run, or None.
 step_checks: list[Callable[[], str | None]] = []
+# Functions that framework integrations add. Each runs before a step's function is called again. It
+# may suspend only inside a task.
+retry_hooks: list[Callable[[], Awaitable[None]]] = []
 
 
 class RunningStep(NamedTuple):
@@ -108,7 +111,7 @@ class Steps:
     async def fail(self, name: str, message: str, kind: str = "error") -> NoReturn:
         """Fails the job permanently. The handler cannot catch the failure."""
         with self._locked() as coordinator:
-            coordinator.fail(name if _is_valid_name(name) else "", message, kind)
+            coordinator.ending.fail(name if _is_valid_name(name) else "", message, kind)
             if outer := self._enclosing_step():  # the attempt must not wait for the caller's own function
                 coordinator.drop(outer)
         await self._await_end()
@@ -196,6 +199,9 @@ class Steps:
         cancel_requests = introspection.cancel_requests(current_task())
         token = running_step.set(RunningStep(self._host, self._key(step), step))
         try:
+            if step.attempts > 1:
+                for hook in retry_hooks:
+                    await hook()
             value = await function()
         except (Exception, SystemExit, asyncio.CancelledError) as exc:
             if isinstance(exc, asyncio.CancelledError) and (cancel_requests is None or _cancelled(cancel_requests)):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter, OrderedDict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import NamedTuple
 
 from .. import clock
@@ -29,8 +29,13 @@ class Requests:
         self._seqs: Counter[str] = Counter()
         self._in_flight: OrderedDict[str, _Request] = OrderedDict()  # ordered by resend_at
 
-    def __iter__(self) -> Iterator[Message]:
-        return (request.fields for request in self._in_flight.values())
+    @property
+    def has_reports(self) -> bool:
+        return any("result" in request.fields or "error" in request.fields for request in self._in_flight.values())
+
+    @property
+    def has_registrations(self) -> bool:
+        return any("wait" in request.fields or "children" in request.fields for request in self._in_flight.values())
 
     def get(self, name: str) -> Message:
         """Returns the request in flight, or an empty dict."""
