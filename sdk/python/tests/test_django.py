@@ -9,7 +9,7 @@ from json import JSONDecodeError
 
 import django
 import pytest
-from asgiref.sync import async_to_sync
+from asgiref.sync import async_to_sync, sync_to_async
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import call_command
 from django.db import connection, connections, transaction
@@ -112,6 +112,25 @@ def test_run_handler_shares_the_connection_of_the_test() -> None:
     for run in run_handler, async_to_sync(run_handler_async):
         before = count_uses("default")
         assert [run(task, {"alias": "default"}).result for task in (use, use_async)] == [before + 1, before + 2]
+
+
+@pytest.mark.parametrize("asynchronous", [False, True])
+def test_step_is_retried_on_a_new_connection(asynchronous: bool) -> None:
+    def query(job: orrery.Job | orrery.BlockingJob) -> int:
+        if job.step_attempt == 1:
+            connection.ensure_connection()
+            connection.connection.close()
+        with connection.cursor() as cursor:
+            cursor.execute("SELECT 1")
+        return job.step_attempt
+
+    def handler(job: orrery.BlockingJob) -> int:
+        return job.step("query", query, job)
+
+    async def async_handler(job: orrery.Job) -> int:
+        return await job.step("query", sync_to_async(query), job)
+
+    assert run_handler(async_handler if asynchronous else handler).result == 2
 
 
 def test_step_inside_a_transaction_fails_before_it_runs() -> None:

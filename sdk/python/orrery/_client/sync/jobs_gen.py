@@ -115,7 +115,7 @@ class JobMethods(BaseClient):
         so it may still be running when this method returns. `force` skips or interrupts the
         cleanup that the handler requested with allow_cleanup().
         """
-        return self._job_action(id, "cancel", {"reason": reason, "force": force})
+        return self._job_action(id, "cancel", json_object({"reason": reason, "force": force or None}))
 
     def retry(self, id: int, *, from_step: str | None = None, use_recorded: bool = False) -> JobRecord:
         """Runs a finished job again.
@@ -131,7 +131,7 @@ class JobMethods(BaseClient):
         Raises:
             Conflict: With the code "retry_needs_step", the retry cannot succeed without `from_step`.
         """
-        return self._job_action(id, "retry", json_object({"from": from_step, "use_recorded": use_recorded}))
+        return self._job_action(id, "retry", json_object({"from": from_step, "use_recorded": use_recorded or None}))
 
     def promote(self, id: int) -> JobRecord:
         """Makes a delayed job ready to run immediately."""
