@@ -25,5 +25,7 @@ function matchesPattern({ kind, base_kinds = [], message, exit_code, http_status
 	}
 	const literals = pattern.split("*").map((text) => text.replace(/\W/g, "\\$&"));
 	const glob = new RegExp(`^${literals.join(".*")}$`, "s");
-	return [kind, ...base_kinds].some((name) => glob.test(name) || glob.test(`${name}: ${message}`));
+	// A base kind matches only by its exact name.
+	const name = base_kinds.find((base) => base === pattern.split(": ")[0]) ?? kind;
+	return glob.test(name) || glob.test(`${name}: ${message}`);
 }

@@ -29,11 +29,7 @@ export class Channel {
 
 	handleAck(ack: StepAck): void {
 		const request = this.#requests.get(ack.name ?? "");
-		if (!request) {
-			return;
-		}
-		// The leader pushes a child step's outcome without a sequence number.
-		if (ack.seq === request.step.seq || (ack.outcome && request.step.children)) {
+		if (request && acknowledges(ack, request.step)) {
 			request.settle(ack);
 		}
 	}
@@ -65,4 +61,12 @@ export class Channel {
 		this.#requests.delete(step.name);
 		return ack;
 	}
+}
+
+function acknowledges(ack: StepAck, { seq, read, children }: Step): boolean {
+	if (read && ack.page) {
+		return ack.seq === seq && (ack.page.offset ?? 0) === read.offset;
+	}
+	// The leader pushes a child step's outcome without a sequence number.
+	return ack.seq === seq || (ack.outcome !== undefined && children !== undefined);
 }
