@@ -49,8 +49,8 @@ async def branches(style: str, numbers: list[int]) -> list[int]:
             tasks = [group.create_task(invocation) for invocation in invocations]
         return [task.result().day for task in tasks]
     results = asyncio.gather(*invocations)
-    if style == "busy":
-        await asyncio.sleep(0.3)
+    if style == "busy" and branches.current_job().attempt == 1:
+        await asyncio.sleep(2)
     return [d.day for d in await results]
 
 

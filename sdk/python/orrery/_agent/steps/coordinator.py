@@ -148,7 +148,7 @@ class Coordinator:
                 self._handle_outcome(outcome)
         if ack.get("replay"):
             self.ending.replay()
-        request = self._requests.acknowledge(name, ack.get("seq", 0))
+        request = self._requests.acknowledge(name, ack)
         if "continue" in request:
             self.ending.handle_continue_ack(ack)
         elif request and ack.get("reason"):

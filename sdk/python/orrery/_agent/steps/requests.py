@@ -48,11 +48,16 @@ class Requests:
     def discard(self, name: str) -> None:
         self._in_flight.pop(name, None)
 
-    def acknowledge(self, name: str, seq: int) -> Message:
+    def acknowledge(self, name: str, ack: Message) -> Message:
         """Removes and returns the acknowledged request. Returns an empty dict for a stale acknowledgment."""
-        if name in self._in_flight and seq >= self._in_flight[name].first_seq:
-            return self._in_flight.pop(name).fields
-        return {}
+        request = self._in_flight.get(name)
+        if request is None or ack.get("seq", 0) < request.first_seq:
+            return {}
+        read = request.fields.get("read")
+        if read and "page" in ack and ack["page"].get("offset", 0) != read["offset"]:
+            return {}
+        del self._in_flight[name]
+        return request.fields
 
     @property
     def resend_at(self) -> float:
