@@ -32,6 +32,8 @@ type stepCall struct {
 	kind           job.StepKind
 	signal, digest string
 	isConcurrent   bool
+	// isResumed is set if an earlier attempt began the step.
+	isResumed bool
 	// position orders the calls of an attempt, and after is wire.Step.After.
 	position, after int
 	// ended is closed when an outcome arrives.
@@ -151,7 +153,11 @@ func (c *stepCall) send(m wire.Step) *wire.StepAck {
 
 func (c *stepCall) identify(m wire.Step) wire.Step {
 	m.Name = c.name
-	m.After = c.after
+	// In a replay, a goroutine can return to its step after a sibling has received a later outcome. The step
+	// is no reaction to that outcome, so the cluster keeps the value that it has.
+	if !c.isResumed || !c.isConcurrent {
+		m.After = c.after
+	}
 	m.Digest = c.digest
 	return m
 }

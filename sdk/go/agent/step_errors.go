@@ -14,8 +14,8 @@ var (
 	// the job. It is also the cancellation cause of the handler's context. Treat it like any other error:
 	// from then on no step starts, and the handler's return values are ignored.
 	ErrSuspended = errors.New("the job is suspended, and continues in a later attempt")
-	// ErrNoSignal matches the error of [WaitForTimeout] if no signal arrives in time, and that of any wait
-	// for a signal if someone promotes the suspended job. If the handler returns that error, the job fails
+	// ErrNoSignal matches the error of [WaitForTimeout] if no signal arrives in time, and that of
+	// [WaitFor] if someone promotes the suspended job. If the handler returns that error, the job fails
 	// permanently.
 	ErrNoSignal = errors.New("no signal was received")
 )
@@ -105,7 +105,7 @@ func recordedError(o *wire.CompletedStep) error {
 		return &StepError{Step: o.Name, Failure: failure}
 	case o.Kind == job.StepFunction:
 		return &StepError{Step: o.Name, Failure: failure}
-	case o.Kind == job.StepSignal, o.Kind == job.StepRace && o.Count == 0:
+	case o.Kind == job.StepSignal:
 		return failedAt(o.Name, &Error{Kind: "no_signal", Err: fmt.Errorf("step %q: %w", o.Name, ErrNoSignal)})
 	}
 	return newChildError(o.Name, o)

@@ -78,6 +78,21 @@ func TestReplayLetsRunningStepsFinish(t *testing.T) {
 	})
 }
 
+func TestResumedSiblingIsNoReactionToAnOutcome(t *testing.T) {
+	for name, want := range map[string]int{"resumed": 0, "new": 1} {
+		synctest.Test(t, func(t *testing.T) {
+			c := startSteps(t, func(ctx context.Context) error {
+				_ = slowStep(ctx, "recorded", 0)
+				return isolate(func() error { return slowStep(ctx, name, 0) })
+			}, func(d *wire.Dispatch) {
+				d.CompletedSteps = []wire.CompletedStep{*succeeded(1, "recorded")}
+				d.StepRetries = []wire.StepRetry{{Name: "resumed", Attempts: 1}}
+			})
+			expectEqual(t, "after, for the step "+name, c.takeLastStep().After, want)
+		})
+	}
+}
+
 func TestCancelledWaitReturnsTheSignalThatItConsumed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startSteps(t, func(ctx context.Context) error {

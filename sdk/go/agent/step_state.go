@@ -100,6 +100,7 @@ func (s *stepState) admit(c *stepCall) bool {
 	if isNew && s.handlerReturned {
 		return false
 	}
+	c.isResumed = !isNew
 	c.after = s.history.delivered.highest
 	if isNew {
 		s.checkMustReach()
