@@ -88,7 +88,7 @@ func TestJobTree(t *testing.T) {
 		want(firstBranch(succeeds(narrowed.JobTree(ctx, film))(t)), "store failed +1", "!upload")
 		want(explain(admin, part), "/jobs/1/retry", "!/jobs/552/retry")
 
-		wantSequence(t, admin.JobSteps(ctx, film), 600, func(s job.Step) int { return s.Number - 1 })
+		wantSequence(t, admin.JobSteps(ctx, film), 601, func(s job.Step) int { return s.Number - 1 })
 		index := func(c job.Child) int { return c.Index }
 		wantSequence(t, narrowed.JobChildren(ctx, film, "encode/all"), 600, index)
 		wantSequence(t, admin.JobChildren(ctx, part, "store"), 1, index)
