@@ -43,6 +43,8 @@ type stepCall struct {
 	outcome *wire.CompletedStep
 	phase   stepPhase
 	wakeAt  time.Time // zero if the phase has no deadline
+	// lastSeq identifies the latest request. An outcome answers it, however that outcome arrives.
+	lastSeq uint64
 	// inCancelPoll is set once the cluster may have recorded the job's cancellation for this step.
 	inCancelPoll bool
 }

@@ -37,6 +37,9 @@ func (r *stepRequests) complete(seq uint64, ack *wire.StepAck) {
 func (s *stepState) request(ctx context.Context, m wire.Step, isStale func() bool) *wire.StepAck {
 	s.mu.Lock()
 	seq, response := s.requests.add()
+	if c := s.calls[m.Name]; c != nil {
+		c.lastSeq = seq
+	}
 	s.mu.Unlock()
 	m.Job = s.at.id()
 	m.Fence = s.at.fence()

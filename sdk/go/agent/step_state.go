@@ -159,6 +159,7 @@ func (s *stepState) record(o *wire.CompletedStep) {
 		c.outcome = o
 		c.phase = stepActive
 		close(c.ended)
+		s.requests.complete(c.lastSeq, &wire.StepAck{Outcome: o})
 		s.noteProgress()
 	}
 }
