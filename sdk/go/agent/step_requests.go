@@ -12,31 +12,41 @@ import (
 // sequence, so a late response is never mistaken for that of a later request.
 type stepRequests struct {
 	lastSeq  uint64
-	inFlight map[uint64]chan *wire.StepAck
+	inFlight map[uint64]stepRequest
 }
 
-func (r *stepRequests) add() (seq uint64, response <-chan *wire.StepAck) {
+type stepRequest struct {
+	read     *wire.StepRead
+	response chan *wire.StepAck
+}
+
+func (r *stepRequests) add(m *wire.Step) (seq uint64, response <-chan *wire.StepAck) {
 	if r.inFlight == nil {
-		r.inFlight = make(map[uint64]chan *wire.StepAck)
+		r.inFlight = make(map[uint64]stepRequest)
 	}
+	request := stepRequest{m.Read, make(chan *wire.StepAck, 1)}
 	r.lastSeq++
-	r.inFlight[r.lastSeq] = make(chan *wire.StepAck, 1)
-	return r.lastSeq, r.inFlight[r.lastSeq]
+	r.inFlight[r.lastSeq] = request
+	return r.lastSeq, request.response
 }
 
-// complete ends a request, unless it has already ended.
+// complete ends a request, unless it has already ended or asked for another page.
 func (r *stepRequests) complete(seq uint64, ack *wire.StepAck) {
-	if response := r.inFlight[seq]; response != nil {
-		response <- ack
-		delete(r.inFlight, seq)
+	request, ok := r.inFlight[seq]
+	isWrongPage := request.read != nil && ack.Page != nil && ack.Page.Offset != request.read.Offset
+	if ok && !isWrongPage {
+		request.response <- ack
+		r.remove(seq)
 	}
 }
+
+func (r *stepRequests) remove(seq uint64) { delete(r.inFlight, seq) }
 
 // request sends m, and resends it until it is acknowledged. It returns nil if ctx ends first, or if the
 // optional function isStale returns true before a resend.
 func (s *stepState) request(ctx context.Context, m wire.Step, isStale func() bool) *wire.StepAck {
 	s.mu.Lock()
-	seq, response := s.requests.add()
+	seq, response := s.requests.add(&m)
 	if c := s.calls[m.Name]; c != nil {
 		c.lastSeq = seq
 	}
@@ -57,7 +67,7 @@ func (s *stepState) request(ctx context.Context, m wire.Step, isStale func() boo
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.requests.complete(seq, nil)
+	s.requests.remove(seq)
 	return nil
 }
 
