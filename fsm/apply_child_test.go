@@ -14,7 +14,7 @@ import (
 
 // childPage returns a command that starts all n children of the step "s".
 func (f stepsFixture) childPage(kind job.StepKind, n int) *command.StartChildren {
-	c := &command.StartChildren{Job: f.id, Fence: f.job(f.id).Fence, Name: "s", StepKind: kind, Count: n}
+	c := &command.StartChildren{Job: f.id, Fence: f.job(f.id).Fence, Name: "s", StepKind: kind, Count: n, Digest: "d"}
 	for i := range n {
 		c.Children = append(c.Children, command.Child{Job: submitCommand(func(s *model.Spec) { s.Payload = job.JSON(strconv.Itoa(i)) })})
 	}
@@ -136,7 +136,9 @@ func TestRetryRerunsOnlyUnsuccessfulDescendants(t *testing.T) {
 	middle.dispatch()
 	reordered := middle.childPage(job.StepMap, 3)
 	slices.Reverse(reordered.Children)
-	f.mustReject(reordered, "step_changed")
+	reordered.Digest = "reordered"
+	f.mustApply(reordered)
+	f.wantJobState(leaves[1], job.Failed)
 	want := []job.ID{leaves[0], leaves[1], leaves[2] + 1}
 	if got := middle.spawn(middle.childPage(job.StepMap, 3)); !slices.Equal(got, want) {
 		t.Fatalf("got children %v, want %v", got, want)
@@ -152,7 +154,7 @@ func TestHandledFailureSurvivesRetry(t *testing.T) {
 	f := newStepsFixture(t)
 	child := f.child(f.spawn(f.childPage(job.StepInvoke, 1))[0])
 	child.fail()
-	f.mustApply(&command.SaveStep{Job: f.id, Fence: f.job(f.id).Fence, Name: "refund", Result: job.JSON(`1`), Handled: []string{"s"}})
+	f.mustApply(&command.SaveStep{Job: f.id, Fence: f.job(f.id).Fence, Name: "refund", Result: job.JSON(`1`), After: 1})
 	f.fail()
 	f.retry()
 	f.spawn(f.childPage(job.StepInvoke, 1))
@@ -191,11 +193,8 @@ func TestChildLimitsAndKinds(t *testing.T) {
 		f = f.child(id)
 	}
 	f.mustReject(f.childPage(job.StepInvoke, 1), "children_too_deep")
-	f.wantWait("over", "", 0, "")
 	f.wantWait("pending", "", job.Day, "pending")
-	for _, name := range []string{"over", "pending"} {
-		f.mustReject(&command.SaveStep{Job: f.id, Fence: f.job(f.id).Fence, Name: name, IsWait: true, Signal: "approved"}, "step_changed")
-	}
+	f.mustReject(&command.StartWait{Job: f.id, Fence: f.fence(), Name: "pending", Wait: command.Wait{Signal: "approved"}}, "step_changed")
 }
 
 func TestArtifactsInChildResultsAreReferenced(t *testing.T) {

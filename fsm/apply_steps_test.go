@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // stepsFixture is a job that has been dispatched.
@@ -32,7 +33,8 @@ func (f stepsFixture) dispatch() {
 
 // wait starts or polls a wait, and returns its outcome: "pending", "timeout" or the result.
 func (f stepsFixture) wait(name, signal string, timeout job.Duration) string {
-	f.mustApply(&command.SaveStep{Job: f.id, Fence: f.job(f.id).Fence, Name: name, IsWait: true, Signal: signal, Timeout: timeout})
+	f.mustApply(&command.StartWait{Job: f.id, Fence: f.fence(), Name: name, After: f.seen(), Wait: command.Wait{Signal: signal, Timeout: timeout}})
+	f.poll(name)
 	switch done := must(f.machine.Query().JobStep(f.t.Context(), f.job(f.id), name)); {
 	case done == nil:
 		return "pending"
@@ -41,6 +43,10 @@ func (f stepsFixture) wait(name, signal string, timeout job.Duration) string {
 	default:
 		return string(done.Result)
 	}
+}
+
+func (f stepsFixture) poll(waits ...string) {
+	f.mustApply(&command.EndWaits{Job: f.id, Fence: f.fence(), Seen: f.seen(), Waits: waits})
 }
 
 func (f stepsFixture) wantWait(name, signal string, timeout job.Duration, want string) {
@@ -161,7 +167,7 @@ func TestStepAndSignalLimits(t *testing.T) {
 	for entry := range slices.Chunk(steps, 500) {
 		f.apply(entry...)
 	}
-	f.mustReject(&command.SaveStep{Job: f.id, Fence: fence, Name: "one more", IsWait: true}, "too_many_steps")
+	f.mustReject(&command.StartWait{Job: f.id, Fence: fence, Name: "one more"}, "too_many_steps")
 	f.wantWait("w", "go", 0, "1")
 }
 
@@ -183,4 +189,51 @@ func TestAttemptThatOutlivesRestoreReplaysBeforeConsumingSignals(t *testing.T) {
 		f.wantWait("w1", "go", 0, `"A"`)
 		f.wantWait("w2", "go", 0, `"B"`)
 	})
+}
+
+func TestLateSignalLosesToExpiredTimerAndIsKept(t *testing.T) {
+	f := newStepsFixture(t)
+	f.wantWait("approval", "ok", 0, "pending")
+	f.wantWait("deadline", "", job.Minute, "pending")
+	race := f.childPage(job.StepRace, 0)
+	race.Waits = []command.Wait{{Signal: "ok"}, {Timeout: 2 * job.Minute}}
+	f.spawn(race)
+	f.suspend("approval", "deadline", "s")
+	f.now = f.now.Add(job.Hour)
+	f.signal("ok", "1")
+	f.dispatch()
+	poll := &command.EndWaits{Job: f.id, Fence: f.fence(), Waits: []string{"approval", "s", "deadline"}}
+	f.mustApply(poll)
+	f.mustApply(poll) // a resent poll predates the handler's reaction to the timers
+	f.wantHistory("deadline", "s")
+	f.wantWait("next", "ok", 0, "1")
+}
+
+func TestLateChildLosesToUnpolledSignal(t *testing.T) {
+	f := newStepsFixture(t)
+	child := f.child(f.spawn(f.childPage(job.StepInvoke, 1))[0])
+	f.wantWait("abort", "stop", 0, "pending")
+	f.suspend("s", "abort")
+	f.signal("stop", "1")
+	child.complete("1")
+	f.wantHistory("abort", "s")
+}
+
+func TestContinuedJobIgnoresItsEarlierChildren(t *testing.T) {
+	f := newStepsFixture(t)
+	f.steps("bill")
+	old := f.child(f.spawn(f.childPage(job.StepInvoke, 1))[0])
+	f.signal("stop", "1")
+	f.mustApply(&command.ContinueJob{Job: f.id, Fence: f.fence(), Next: model.Continuation{Payload: job.JSON(`2`)}})
+	f.flush()
+	f.mustApply(&command.FinishAttempt{Job: f.id, Fence: f.fence(), Outcome: job.OutcomeLost, NextState: job.Pending})
+	if j := f.job(f.id); string(j.Payload) != "2" || j.Ledger.RowBytes+j.Ledger.ResultBytes+j.Ledger.Children != 0 {
+		t.Errorf("got the payload %s and the ledger %+v", j.Payload, j.Ledger)
+	}
+	f.dispatch()
+	f.spawn(f.childPage(job.StepInvoke, 1))
+	old.complete("1")
+	f.wantHistory()
+	f.wantWait("w", "stop", 0, "1")
+	f.checkConsistency()
 }

@@ -263,7 +263,12 @@ func (a *logGenerator) randomCommand() command.Command {
 		}
 		if a.oneIn(3) {
 			if a.oneIn(2) {
-				return &command.SaveStep{Job: id, Fence: a.randomFence(id), Name: a.randomKey(), IsWait: true, Signal: a.randomKey(), Timeout: job.Duration(a.rng.IntN(3))}
+				return pick[command.Command](a,
+					&command.StartWait{Job: id, Fence: a.randomFence(id), Name: a.randomKey(), Wait: command.Wait{Signal: a.randomKey(), Timeout: job.Duration(a.rng.IntN(3))}},
+					&command.EndWaits{Job: id, Fence: a.randomFence(id), Waits: []string{a.randomKey()}, Cancel: true},
+					&command.AllowCleanup{Job: id, Fence: a.randomFence(id), Timeout: job.Second},
+					&command.ContinueJob{Job: id, Fence: a.randomFence(id), Next: model.Continuation{Payload: a.randomPayload()}},
+				)
 			}
 			return &command.SaveStep{Job: id, Fence: a.randomFence(id), Name: a.randomKey(), Result: a.randomPayload()}
 		}

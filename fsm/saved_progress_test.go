@@ -41,7 +41,7 @@ func (ha *harness) halfFinish(id job.ID, c halfFinishedCase) *model.Job {
 	case "step":
 		ha.mustApply(&command.SaveStep{Job: id, Fence: end.Fence, Name: "charge", Result: job.JSON(`1`)})
 	case "wait":
-		ha.mustApply(&command.SaveStep{Job: id, Fence: end.Fence, Name: "nap", IsWait: true, Timeout: job.Day})
+		ha.mustApply(&command.StartWait{Job: id, Fence: end.Fence, Name: "nap", Wait: command.Wait{Timeout: job.Day}})
 		end.Waits = []string{"nap"}
 	case "checkpoint":
 		ha.mustApply(&command.SaveCheckpoint{Job: id, Fence: end.Fence, Seq: 1, Data: []byte("row 10")})

@@ -201,6 +201,8 @@ func runJobScript(ctx context.Context, j *agent.Job[job.JSON]) (result any, err 
 		result, err = agent.Step(ctx, "first", func(context.Context) ([]string, error) { return slices.Collect(strings.Lines(text)), nil })
 	case "sleep":
 		err = agent.Sleep(ctx, "pause", 3*time.Second)
+	case "saga":
+		err = runSaga(ctx, j)
 	case "signal":
 		result, err = agent.WaitFor(ctx, "approval", "go")
 	case "block": // ignores cancellation for a while

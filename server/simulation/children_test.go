@@ -1,9 +1,11 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -11,15 +13,19 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testing/treetest"
+	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
 // childChecker checks these rules after every log entry:
 //
 //   - A child that has completed never runs again, and is never replaced.
 //   - Any other child is rerun or replaced only after it has finished, and its parent has been retried.
+//
+// A parent that continues as new, or is retried from a step, starts over.
 type childChecker struct {
 	positions map[job.Parent]trackedChild
 	retries   map[job.ID]int
+	epochs    map[job.ID]int
 	// owners maps each job or run to the job or run that waits for it.
 	owners       map[job.ID]job.ID
 	replacedRuns map[job.ID]bool
@@ -32,7 +38,7 @@ type trackedChild struct {
 }
 
 func newChildChecker() *childChecker {
-	return &childChecker{positions: map[job.Parent]trackedChild{}, retries: map[job.ID]int{}, owners: map[job.ID]job.ID{}, replacedRuns: map[job.ID]bool{}}
+	return &childChecker{positions: map[job.Parent]trackedChild{}, retries: map[job.ID]int{}, epochs: map[job.ID]int{}, owners: map[job.ID]job.ID{}, replacedRuns: map[job.ID]bool{}}
 }
 
 func (c *childChecker) checkEntry(m *fsm.Machine, events []model.Event) (err error) {
@@ -49,6 +55,10 @@ func (c *childChecker) checkEntry(m *fsm.Machine, events []model.Event) (err err
 func (c *childChecker) checkJobEvent(e *model.Event) error {
 	if e.Type == job.JobRetried {
 		c.retries[e.Job]++
+	}
+	if l := e.Row.Ledger; l != nil && l.Epoch != c.epochs[e.Job] {
+		c.epochs[e.Job] = l.Epoch
+		maps.DeleteFunc(c.positions, func(at job.Parent, _ trackedChild) bool { return at.Job == e.Job })
 	}
 	switch at := e.Row.Parent; {
 	case e.Row.RunStep != nil:
@@ -139,7 +149,34 @@ func (b *opBuilder) randomChildStep() jsonObject {
 		return b.randomSubmission()
 	})
 	page := jsonObject{"kind": pick(b, "invoke", "map", "race", "detach"), "count": len(children), "jobs": children, "timeout_ms": pick(b, 0, 0, 1, 2000)}
-	return jsonObject{"step": jsonObject{"name": pick(b, "w", "w", "a"), "children": page, "handled": []string{"a", "w"}}}
+	page["waits"] = b.randomList(2, func() jsonObject { return pick(b, jsonObject{"signal": "go"}, jsonObject{"timeout_ms": 500}) })
+	return jsonObject{"step": jsonObject{"name": pick(b, "w", "w", "a"), "children": page, "after": pick(b, 0, 2), "digest": pick(b, "x", "x", "y")}}
+}
+
+func (b *opBuilder) randomRetryBody() jsonObject {
+	return b.randomFields(50, "from", pick(b, "w", "a"), "use_recorded", true)
+}
+
+// runSaga retries a step, runs a race, continues as new once, and cleans up if it is cancelled.
+func runSaga(ctx context.Context, j *agent.Job[jobScript]) error {
+	if err := agent.AllowCleanup(ctx, 5*time.Second); err != nil {
+		return err
+	}
+	child := agent.Task[jobScript, any]{Type: "work"}
+	_, err := agent.Step(ctx, "a", func(ctx context.Context) (bool, error) {
+		if agent.StepAttempt(ctx) == 1 {
+			return false, errPlanned
+		}
+		return true, nil
+	})
+	if err == nil {
+		_, err = agent.Race(ctx, "w", agent.Branches{"late": agent.Timer(2 * time.Second), "done": child.With(jobScript{RunMillis: 2000}).Into(nil)})
+	}
+	if err != nil {
+		_, undoErr := agent.Invoke(ctx, "undo", child.With(jobScript{}))
+		return cmp.Or(undoErr, err)
+	}
+	return j.ContinueAsNew(ctx, jobScript{Action: "step"})
 }
 
 func (b *opBuilder) submitTree() {
@@ -166,6 +203,15 @@ var childRequests = []weightedGenerator{
 		g.sleep(10 * commitLatency)
 		g.get(pick(g, "/v1/jobs?limit=4", "/v1/runs?limit=2"))
 	}},
+	{6, func(g *opBuilder) {
+		g.post("/v1/jobs", withFields(g.randomPolicies(), jsonObject{"type": "work", "payload": jsonObject{"do": "saga"}}))
+		g.sleep(pick(g, 5*commitLatency, 300*time.Millisecond, 4*time.Second))
+		g.maybeInterrupt()
+		g.post("/v1/jobs/@job:0/cancel", jsonObject{"force": g.chance(20)})
+		g.sleep(pick(g, 5*commitLatency, 2*time.Second))
+		g.post("/v1/jobs/@job:0/retry", g.randomRetryBody())
+	}},
+	{3, func(g *opBuilder) { g.post("/v1/jobs/"+g.idPlaceholder("job")+"/retry", g.randomRetryBody()) }},
 	{1, func(g *opBuilder) { // checkLiveness lifts the quota if the second request fails
 		g.put("/v1/namespaces/default/quotas", jsonObject{"submissions_per_minute": 2})
 		g.submitTree()

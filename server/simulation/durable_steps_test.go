@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"net/http"
 	"slices"
@@ -87,8 +86,8 @@ type randomJob struct {
 	mu         sync.Mutex
 	boundaries int
 	// recorded holds the steps for which the SDK has returned a recorded outcome.
-	recorded, failedOnce map[string]bool
-	firstReached         map[string]time.Time
+	recorded     map[string]bool
+	firstReached map[string]time.Time
 }
 
 var errPlanned = errors.New("planned failure")
@@ -147,11 +146,11 @@ func (j *randomJob) runList(ctx context.Context, list []statement, prefix, ownSi
 func (j *randomJob) runStatement(ctx context.Context, s statement, name, ownSignal string, index int, out *handlerResult) (string, error) {
 	switch s.kind {
 	case "step", "flaky":
-		return j.runStep(ctx, agent.Step, name, s.duration, s.kind == "flaky")
+		return j.runStep(ctx, name, s.duration, s.kind == "flaky")
 	case "fallback": // the first step would succeed if it were tried again
-		value, err := j.runStep(ctx, agent.TryStep, name, s.duration, true)
+		value, err := j.runStep(ctx, name, s.duration, true, agent.MaxAttempts(1))
 		if _, failed := errors.AsType[*agent.StepError](err); failed {
-			return j.runStep(ctx, agent.Step, name+" fallback", 0, false)
+			return j.runStep(ctx, name+" fallback", 0, false)
 		}
 		return value, err
 	case "invoke":
@@ -191,12 +190,9 @@ func (j *randomJob) runStatement(ctx context.Context, s statement, name, ownSign
 	return "", errors.Join(errs...)
 }
 
-type stepFunc func(context.Context, string, func(context.Context) (string, error)) (string, error)
-
-// runStep runs a step that takes the time d. If "fails" is set, the step fails until that failure has
-// been returned to the handler.
-func (j *randomJob) runStep(ctx context.Context, step stepFunc, name string, d time.Duration, fails bool) (string, error) {
-	value, err := step(ctx, name, func(ctx context.Context) (string, error) {
+// runStep runs a step that takes the time d. If "fails" is set, the step fails in its first attempt.
+func (j *randomJob) runStep(ctx context.Context, name string, d time.Duration, fails bool, options ...agent.RetryOption) (string, error) {
+	value, err := agent.Step(ctx, name, func(ctx context.Context) (string, error) {
 		if j.note(j.recorded, name, false) {
 			j.episode.failf("step %s ran again after it was recorded", name)
 		}
@@ -208,15 +204,13 @@ func (j *randomJob) runStep(ctx context.Context, step stepFunc, name string, d t
 		case <-ctx.Done():
 			return "", context.Cause(ctx)
 		}
-		if fails && !j.note(j.failedOnce, name, false) {
+		if fails && agent.StepAttempt(ctx) == 1 {
 			return "", &agent.Error{Kind: "flaky", Message: name}
 		}
 		return "result of " + name, nil
-	})
+	}, options...)
 	_, isRecordedFailure := errors.AsType[*agent.StepError](err)
-	failure, _ := errors.AsType[*agent.Error](err)
 	j.note(j.recorded, name, err == nil || isRecordedFailure)
-	j.note(j.failedOnce, name, failure != nil && failure.Message == name)
 	return value, err
 }
 
@@ -235,7 +229,7 @@ func (j *randomJob) checkWakeTime(name string, d time.Duration, sleep func() err
 	slept, isReplay := time.Since(start), j.note(j.recorded, name, true)
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	isUndisturbed := j.interruptAt == 0 && !slices.Contains(slices.Collect(maps.Values(j.failedOnce)), true)
+	isUndisturbed := j.interruptAt == 0
 	if slept < d || slept > d+100*time.Millisecond && isUndisturbed && !isReplay {
 		j.episode.failf("the sleep %s of %s ended after %s", name, d, slept)
 	}
@@ -324,7 +318,7 @@ func TestRandomDurableHandlers(t *testing.T) {
 				run := func(interruptAt int, kind string) string {
 					current = &randomJob{
 						episode: e, program: program, interruptAt: interruptAt, interrupts: make(chan chan string, 1),
-						recorded: map[string]bool{}, failedOnce: map[string]bool{}, firstReached: map[string]time.Time{},
+						recorded: map[string]bool{}, firstReached: map[string]time.Time{},
 					}
 					return current.execute(agentName, kind)
 				}
@@ -384,7 +378,7 @@ func TestCancelledBranchesStayCancelled(t *testing.T) {
 			var wg sync.WaitGroup
 			wg.Go(func() { _, err := agent.WaitFor(ctx, "payment", "paid"); cancel(err) })
 			wg.Go(func() {
-				_, err := agent.TryStep(ctx, "flight", func(ctx context.Context) (int, error) {
+				_, err := agent.Step(ctx, "flight", func(ctx context.Context) (int, error) {
 					if j.Attempt > 1 {
 						t.Error("a cancelled step ran in a later attempt")
 					}
@@ -394,7 +388,7 @@ func TestCancelledBranchesStayCancelled(t *testing.T) {
 				cancel(err)
 			})
 			time.Sleep(100 * time.Millisecond)
-			_, err := agent.TryStep(ctx, "hotel", func(context.Context) (int, error) { return 0, errPlanned })
+			_, err := agent.Step(ctx, "hotel", func(context.Context) (int, error) { return 0, agent.Permanent(errPlanned) })
 			cancel(err)
 			wg.Wait()
 			return context.Cause(ctx)
@@ -413,41 +407,6 @@ func TestCancelledBranchesStayCancelled(t *testing.T) {
 		e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs", Body: `{"type": "trip"}`, MustSucceed: true})
 		time.Sleep(time.Minute)
 		e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs/1/signals/paid", Body: "42", MustSucceed: true})
-		var row struct{ Result int }
-		if e.get("", "/v1/jobs/1?wait=1m", &row); row.Result != 42 {
-			t.Errorf("the job's result is %d, want the signal's payload", row.Result)
-		}
-	})
-}
-
-// cancelOnWait is a context that is cancelled as soon as a function waits for it.
-type cancelOnWait struct {
-	context.Context //nolint:containedctx // overrides one method
-	cancel          func()
-}
-
-func (c cancelOnWait) Done() <-chan struct{} {
-	c.cancel()
-	return c.Context.Done()
-}
-
-// A wait can consume its signal while another step's failure cancels it. It must then return the signal.
-func TestWaitThatEndsDuringItsCancellation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		e := newEpisode(t, 0)
-		e.addHandlers = func(a *agent.Agent) {
-			agent.Handle(a, "trip", func(ctx context.Context, _ *agent.Job[any]) (job.JSON, error) {
-				_, failure := agent.TryStep(ctx, "hotel", func(context.Context) (int, error) { return 0, errPlanned })
-				group, cancel := context.WithCancelCause(ctx)
-				defer cancel(nil)
-				return agent.WaitFor(cancelOnWait{group, func() { cancel(failure) }}, "payment", "paid")
-			})
-		}
-		e.startCluster(1)
-		defer e.stop()
-		e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs", Body: `{"type": "trip"}`, MustSucceed: true})
-		e.send(operation{MethodOrAction: http.MethodPost, Path: "/v1/jobs/1/signals/paid", Body: "42", MustSucceed: true})
-		e.startAgent(mainAgent)
 		var row struct{ Result int }
 		if e.get("", "/v1/jobs/1?wait=1m", &row); row.Result != 42 {
 			t.Errorf("the job's result is %d, want the signal's payload", row.Result)

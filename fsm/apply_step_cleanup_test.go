@@ -1,0 +1,62 @@
+package fsm
+
+import (
+	"testing"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/retryplan"
+)
+
+// sleepWithCleanup suspends a job that cleans up when it is cancelled.
+func (f stepsFixture) sleepWithCleanup() {
+	f.mustApply(&command.AllowCleanup{Job: f.id, Fence: f.fence(), Timeout: job.Minute})
+	f.wantWait("nap", "", job.Day, "pending")
+	f.suspend("nap")
+}
+
+func TestChildCleansUpAfterItsParentIsCancelled(t *testing.T) {
+	f := newStepsFixture(t)
+	child := f.child(f.spawn(f.childPage(job.StepInvoke, 1))[0])
+	f.suspend("s")
+	child.sleepWithCleanup()
+	f.mustApply(&command.Cancel{Job: f.id})
+	child.dispatch()
+	child.wantWait("nap", "", job.Day, job.JobCancelledKind)
+	refund := child.childPage(job.StepInvoke, 1)
+	refund.After = child.seen()
+	f.child(child.spawn(refund)[0]).complete("1")
+	child.complete("1")
+	f.wantJobState(child.id, job.Cancelled)
+	f.mustReject(&command.Retry{Job: f.id}, retryplan.CodeNeedsStep)
+	f.checkConsistency()
+}
+
+func TestForcedCancellationStopsCleanupOfChildren(t *testing.T) {
+	f := newStepsFixture(t)
+	child := f.child(f.spawn(f.childPage(job.StepInvoke, 1))[0])
+	f.sleepWithCleanup()
+	child.sleepWithCleanup()
+	f.mustApply(&command.Cancel{Job: f.id})
+	f.wantJobState(child.id, job.Pending)
+	f.mustApply(&command.Cancel{Job: f.id, Force: true})
+	f.wantJobState(f.id, job.Cancelled)
+	f.wantJobState(child.id, job.Cancelled)
+}
+
+func TestRetryResumesCleanupThatTimedOut(t *testing.T) {
+	f := newStepsFixture(t)
+	f.sleepWithCleanup()
+	f.mustApply(&command.Cancel{Job: f.id})
+	f.now = f.now.Add(job.Hour)
+	f.mustApply(&command.StopChildren{Job: f.id})
+	if j := f.job(f.id); !j.State.Terminal() || j.Error.Kind != job.CleanupTimeoutKind {
+		t.Fatalf("the job is %s with the error %+v", j.State, j.Error)
+	}
+	f.retry()
+	f.mustApply(&command.StopChildren{Job: f.id})
+	f.wantWait("nap", "", job.Day, job.JobCancelledKind)
+	if j := f.job(f.id); !j.CleaningUp() || j.CancelRequested {
+		t.Errorf("the cleanup did not get a new deadline: %+v", j.Steps.Cleanup)
+	}
+}
