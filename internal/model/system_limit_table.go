@@ -65,6 +65,7 @@ func SystemLimits() []job.SystemLimit {
 		size("operation_filter", job.MaxFilterBytes, "The maximum length of a bulk operation's filter."),
 		size("short_reason", job.MaxShortReasonBytes, "The maximum length of the reason that a bulk or batch cancellation stores in each job."),
 		count("steps", job.MaxSteps, "The maximum number of durable steps in a job."),
+		count("race_waits", job.MaxRaceWaits, "The maximum number of signals and timers in one race."),
 		count("pending_steps", job.MaxPendingSteps, "The maximum number of unfinished sleeps, waits and child steps in a job."),
 		size("step_result", job.MaxStepResultBytes, "The maximum size of a durable step's result."),
 		size("history_size", job.MaxHistoryBytes, "The maximum total size of the results of a job's steps and children."),

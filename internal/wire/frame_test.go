@@ -74,7 +74,7 @@ func messagesOfEveryKind() []Message {
 		{Drain: &Drain{Reason: "r"}},
 		{Bye: &Bye{Reason: "r", Reconnect: true}},
 		{Step: &Step{Job: 1, Fence: 2, Name: "charge", Result: job.JSON(`{"a":1}`), Error: &Failure{Kind: "k", Message: "m"}, Wait: &StepWait{Signal: "n", TimeoutMillis: 5}}},
-		{StepAck: &StepAck{Job: 1, Fence: 2, Name: "charge", RejectionReason: "r", Pending: true, RemainingMillis: 5, Result: job.JSON(`1`), Error: &Failure{Kind: "k", Message: "m"}}},
+		{StepAck: &StepAck{Job: 1, Fence: 2, Name: "charge", RejectionReason: "r", Pending: true, RemainingMillis: 5, Replay: true, Outcome: &CompletedStep{Number: 1, Result: job.JSON(`1`), Error: &Failure{Kind: "k", Message: "m", Step: "s"}}}},
 		{Result: &Result{Job: 1, Fence: 2, Outcome: "snoozed", SnoozeMillis: 5, Waits: []string{"s"}}},
 		{Twin: &Twin{DesiredVersion: 7, Desired: job.JSON(`{"a":1}`), Difference: job.JSON(`{"a":1}`)}},
 		{Twin: &Twin{DesiredVersion: 7, ReportSeq: 1, Reported: job.JSON(`{"a":[1]}`), ReplaceReported: true, Error: "e"}},

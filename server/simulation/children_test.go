@@ -158,7 +158,7 @@ func (b *opBuilder) randomRetryBody() jsonObject {
 }
 
 // runSaga retries a step, runs a race, continues as new once, and cleans up if it is cancelled.
-func runSaga(ctx context.Context, j *agent.Job[jobScript]) error {
+func runSaga(ctx context.Context, j *agent.Job[job.JSON]) error {
 	if err := agent.AllowCleanup(ctx, 5*time.Second); err != nil {
 		return err
 	}
@@ -176,7 +176,7 @@ func runSaga(ctx context.Context, j *agent.Job[jobScript]) error {
 		_, undoErr := agent.Invoke(ctx, "undo", child.With(jobScript{}))
 		return cmp.Or(undoErr, err)
 	}
-	return j.ContinueAsNew(ctx, jobScript{Action: "step"})
+	return j.ContinueAsNew(ctx, job.JSON(`{"do": "step"}`))
 }
 
 func (b *opBuilder) submitTree() {

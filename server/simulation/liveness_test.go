@@ -246,6 +246,11 @@ func (v *unfinishedWorkView) jobWaitCauses(j *model.Job) (causes []string) {
 		for _, w := range j.Steps.Waits {
 			causes = append(causes, w.Signal)
 		}
+		for _, race := range model.AwaitedChildSteps(j.Steps) {
+			if len(race.Waits) > 0 && model.ChildStepDeadline(race) == 0 {
+				causes = append(causes, race.Name)
+			}
+		}
 		return append(causes, v.childWaitCauses(j)...)
 	case j.ReadyAt > v.now:
 		return []string{j.ReadyAt.String()}
