@@ -14,7 +14,7 @@ import (
 // suspendFor ends an attempt as a handler does when it sleeps.
 func (f *fakeAgent) suspendFor(d *wire.Dispatch, sleep job.Duration) {
 	f.harness.t.Helper()
-	f.sendMessages(wire.Message{Step: &wire.Step{Job: d.Job, Fence: d.Fence, Name: "nap", Wait: &wire.StepWait{TimeoutMillis: int64(sleep)}}})
+	f.harness.mustApply(&command.StartWait{Job: d.Job, Fence: d.Fence, Name: "nap", Wait: command.Wait{Timeout: sleep}})
 	f.releaseAttempt(d.Job)
 	f.sendMessages(wire.Message{Result: &wire.Result{Job: d.Job, Fence: d.Fence, Outcome: job.OutcomeSnoozed.String(), Waits: []string{"nap"}}})
 	f.harness.wantJobState(d.Job, job.Scheduled)

@@ -90,7 +90,12 @@ func (c *checker) checkChildren(parent job.ID, step *job.Step) *Refusal {
 			return refusal
 		}
 		// A child that has cleaned up after its cancellation would only be cancelled again.
-		if child := c.src.Job(record.ID); child != nil && child.State == job.Cancelled {
+		child := c.src.Job(record.ID)
+		if child != nil && child.CleaningUp() {
+			err := job.Errorf(job.Conflict, CodeNeedsStep, "job %d, a child in step %q of job %d, is still cleaning up", child.ID, step.Name, parent)
+			return &Refusal{Job: parent, Step: step.Name, Err: err.WithHint("wait for it with `orrery job wait %d`", child.ID)}
+		}
+		if child != nil && !child.State.DeadLetter() {
 			if refusal := c.check(Resume(c.src, child)); refusal != nil {
 				return refusal
 			}
@@ -113,7 +118,7 @@ func CheckChild(src Source, parent job.ID, step string, c *job.Child) *Refusal {
 	case run == nil:
 		r.Err = job.Errorf(job.Conflict, CodeNeedsStep, "child %d in step %q of job %d has been deleted, and a new child would repeat its completed steps", c.ID, step, parent).
 			WithHint("to repeat them, run `orrery job retry %d --from %q`", parent, step)
-	case !run.State.Ended(), run.State == job.RunCompleted, run.HasUnprocessedRetry():
+	case c.State.Terminal() && !run.State.Ended(), run.State == job.RunCompleted, run.HasUnprocessedRetry(): // an operator has resumed it
 		return nil
 	default:
 		r.Run = run.ID

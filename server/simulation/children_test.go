@@ -26,9 +26,6 @@ type childChecker struct {
 	positions map[job.Parent]trackedChild
 	retries   map[job.ID]int
 	epochs    map[job.ID]int
-	// owners maps each job or run to the job or run that waits for it.
-	owners       map[job.ID]job.ID
-	replacedRuns map[job.ID]bool
 }
 
 type trackedChild struct {
@@ -38,7 +35,7 @@ type trackedChild struct {
 }
 
 func newChildChecker() *childChecker {
-	return &childChecker{positions: map[job.Parent]trackedChild{}, retries: map[job.ID]int{}, epochs: map[job.ID]int{}, owners: map[job.ID]job.ID{}, replacedRuns: map[job.ID]bool{}}
+	return &childChecker{positions: map[job.Parent]trackedChild{}, retries: map[job.ID]int{}, epochs: map[job.ID]int{}}
 }
 
 func (c *childChecker) checkEntry(m *fsm.Machine, events []model.Event) (err error) {
@@ -61,8 +58,6 @@ func (c *childChecker) checkJobEvent(e *model.Event) error {
 		maps.DeleteFunc(c.positions, func(at job.Parent, _ trackedChild) bool { return at.Job == e.Job })
 	}
 	switch at := e.Row.Parent; {
-	case e.Row.RunStep != nil:
-		c.owners[e.Job] = e.Row.RunStep.Run
 	case at == nil:
 	case e.EndsJob():
 		c.noteEnd(at, e.Job, e.State)
@@ -76,7 +71,6 @@ func (c *childChecker) checkRunEvent(m *fsm.Machine, e *model.Event) error {
 	switch r, _ := m.WorkflowRun(context.Background(), e.Subject.ID); {
 	case r == nil || r.ParentJob == nil:
 	case e.Type == job.RunSubmitted:
-		c.replacedRuns[c.positions[*r.ParentJob].id] = true
 		return c.checkStart(r.ParentJob, r.ID)
 	case !r.State.Ended() || c.hasEnded(r.ParentJob): // the parent gets only the first outcome
 	case r.State == job.RunCompleted:
@@ -98,7 +92,7 @@ func (c *childChecker) noteEnd(at *job.Parent, id job.ID, state job.State) {
 
 func (c *childChecker) checkStart(at *job.Parent, id job.ID) error {
 	old, exists := c.positions[*at]
-	c.positions[*at], c.owners[id] = trackedChild{id, job.Pending, c.retries[at.Job]}, at.Job
+	c.positions[*at] = trackedChild{id, job.Pending, c.retries[at.Job]}
 	switch {
 	case !exists:
 	case old.state == job.Completed || !old.state.Terminal():
@@ -107,11 +101,6 @@ func (c *childChecker) checkStart(at *job.Parent, id job.ID) error {
 		return fmt.Errorf("%d starts as the child %+v after %d, although the parent was not retried", id, *at, old.id)
 	}
 	return nil
-}
-
-// isInReplacedRun reports whether a job descends from a run that a retry has replaced.
-func (c *childChecker) isInReplacedRun(id job.ID) bool {
-	return id != 0 && (c.replacedRuns[id] || c.isInReplacedRun(c.owners[id]))
 }
 
 // childWaitCauses returns the steps in which j waits for an unfinished child.

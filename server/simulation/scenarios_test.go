@@ -44,6 +44,10 @@ var scenarios = append([]weightedGenerator{
 		g.add(operation{MethodOrAction: doTransfer})
 		g.sleep(5 * time.Second)
 	}},
+	{1, func(g *opBuilder) { // a job that allows cleanup, and continues as new
+		g.post("/v1/jobs", jsonObject{"type": "work", "retry": jsonObject{"initial": "100ms"}, "payload": jsonObject{"do": "saga"}})
+		g.sleep(5 * time.Second)
+	}},
 	{1, func(g *opBuilder) { // a child step that times out
 		step := jsonObject{"name": "all", "map": []jsonObject{{"type": "work"}, {"type": "orphan"}}, "timeout_ms": 500}
 		g.post("/v1/jobs", jsonObject{"type": treetest.JobType, "payload": jsonObject{"steps": []jsonObject{step}}})

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/internal/testing/treetest"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/server/simtest"
@@ -52,9 +53,8 @@ func TestRandomTrees(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
 					r := &treeRun{episode: newEpisode(t, seed), rand: rand.New(rand.NewPCG(seed, 3)), slots: []int{1, 8}[seed%2]}
-					for !hasEveryFeature(r.tree) {
-						r.tree = randomTree(r.rand)
-					}
+					// A plain retry does not resume runs; see TestRetryAdoptsResumedRun.
+					r.tree = treeWithEveryFeature(r.rand, interruption.name != "retry")
 					r.startCluster(interruption.nodes)
 					defer r.stop()
 					r.interruptAtBoundaries(interruption.inject)
@@ -72,11 +72,20 @@ func randomTree(r *rand.Rand) treetest.Program {
 	return tree
 }
 
-// hasEveryFeature selects the small trees that are worth hundreds of runs.
-func hasEveryFeature(tree treetest.Program) bool {
-	text := encodeJSON(tree)
-	features := []string{"invoke", "map", "race", "detach", "workflow", "timeout_ms", "abort", "signal", "ms"}
-	return len(text) < 2500 && !slices.ContainsFunc(features, func(f string) bool { return !strings.Contains(text, strconv.Quote(f)) })
+// treeWithEveryFeature returns a small tree that is worth hundreds of runs.
+func treeWithEveryFeature(r *rand.Rand, withWorkflows bool) treetest.Program {
+	for {
+		tree := treetest.Generate(r, "t", 3)
+		features := []string{"invoke", "map", "race", "detach", "timeout_ms", "abort", "signal", "ms"}
+		if withWorkflows {
+			treetest.UseWorkflows(r, tree)
+			features = append(features, "workflow")
+		}
+		text := encodeJSON(tree)
+		if len(text) < 2500 && !slices.ContainsFunc(features, func(f string) bool { return !strings.Contains(text, strconv.Quote(f)) }) {
+			return tree
+		}
+	}
 }
 
 func (r *treeRun) interruptAtBoundaries(inject func(*treeRun)) {
@@ -129,7 +138,7 @@ func (r *treeRun) checkAndDelete() {
 	r.heal()
 	r.checkConvergence()
 	jobs := listAll[*job.Job](r.episode, "", "/v1/jobs?limit=500", "jobs")
-	if err := treetest.Check(r.withoutReplacedRuns(jobs), r.tree); err != nil {
+	if err := treetest.Check(jobs, r.tree); err != nil {
 		r.failf("%v", err)
 		return
 	}
@@ -139,18 +148,6 @@ func (r *treeRun) checkAndDelete() {
 	for _, run := range listAll[runSummary](r.episode, "", "/v1/runs?limit=500", "runs") {
 		r.must(http.MethodDelete, fmt.Sprint("/v1/runs/", run.ID), "") // fails if the run is unfinished
 	}
-}
-
-// withoutReplacedRuns omits the descendants of unsuccessful runs that a retry has replaced.
-func (r *treeRun) withoutReplacedRuns(jobs []*job.Job) (kept []*job.Job) {
-	r.log.mu.Lock()
-	defer r.log.mu.Unlock()
-	for _, j := range jobs {
-		if !j.State.Terminal() || !r.log.children.isInReplacedRun(j.ID) {
-			kept = append(kept, j)
-		}
-	}
-	return kept
 }
 
 func (r *treeRun) must(method, path, body string) string {
@@ -199,7 +196,11 @@ func (r *treeRun) cancelAndRetry() {
 	var root job.Job
 	if r.get("", r.rootPath+"?wait=1m", &root); root.State != job.Completed {
 		r.pause()
-		r.must(http.MethodPost, r.rootPath+"/retry", "")
+		res := r.send(operation{MethodOrAction: http.MethodPost, Path: r.rootPath + "/retry"})
+		isHopeless := root.State == job.Failed && strings.Contains(res.Body.String(), retryplan.CodeNeedsStep)
+		if res.Code != http.StatusOK && !isHopeless {
+			r.failf("the retry failed: %s", res.Body)
+		}
 	}
 }
 
