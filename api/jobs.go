@@ -90,10 +90,10 @@ type JobEvents struct {
 	Events []job.Event `json:"events"`
 }
 
-// JobLog is a page of an attempt's log.
+// JobLog is a page of a job's log.
 type JobLog struct {
 	Job job.ID `json:"job"`
-	// Attempt is the number of the attempt that logged the lines, or 0 if the job has no attempts yet.
+	// Attempt is the number of the last attempt that the request covers, or 0 if the job has no attempts yet.
 	Attempt int `json:"attempt"`
 	// State is the job's current state.
 	State job.State `json:"state"`
@@ -103,9 +103,8 @@ type JobLog struct {
 	// are totals for all gaps, and gap.after is the position of the first gap. To find each gap, look for log
 	// lines that have a dropped_lines field.
 	Gap *LogGap `json:"gap,omitempty"`
-	// Present if there are more lines. To get the next page, pass this value as the 'after' parameter, and
-	// also set the 'attempt' parameter.
-	NextAfter int64 `json:"next_after,omitempty"`
+	// Pass this value as the cursor parameter to get the next page. Absent on the last page.
+	NextCursor string `json:"next_cursor,omitempty"`
 }
 
 // LogLine is one line of a job's log.

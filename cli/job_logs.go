@@ -18,8 +18,9 @@ func newJobLogsCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "logs ID",
 		Short: "Show the log of a job",
-		Long: `Show the log of a job's latest attempt. With --follow, stream the log of that attempt and
-any later attempts until the job finishes. The exit code is then 3 unless the job completed.`,
+		Long: `Show the log of a job's latest attempt. For a job with durable steps, show what all its steps
+logged. With --follow, stream the log until the job finishes. The exit code is then 3 unless
+the job completed.`,
 		Example: `  orrery job logs 42 --tail 100
   orrery job logs 42 --follow
   orrery job logs 42 --attempt 1 --raw > output.txt`,
@@ -44,7 +45,7 @@ any later attempts until the job finishes. The exit code is then 3 unless the jo
 	flags := cmd.Flags()
 	flags.BoolVarP(&opts.Follow, "follow", "f", false, "stream the log until the job finishes")
 	flags.IntVar(&opts.Tail, "tail", 0, "`number` of lines to show from the end of the log")
-	flags.IntVar(&opts.Attempt, "attempt", 0, "`number` of the attempt to show, starting at 1 (default: the latest)")
+	flags.IntVar(&opts.Attempt, "attempt", 0, "`number` of the only attempt to show, starting at 1")
 	flags.BoolVar(&raw, "raw", false, "print the text unchanged, without timestamps or levels; fail if lines were dropped")
 	return cmd
 }
@@ -61,7 +62,8 @@ func (a *app) showLog(ctx context.Context, id job.ID, opts client.LogOptions, ra
 		}
 		a.out.StderrPrintf("… %s (%d bytes) dropped\n", textutil.FormatCount(cut.Lines, "line"), cut.Bytes)
 	}
-	attempt, n := 0, 0
+	marker := attemptMarker{app: a, job: id, wantsAll: opts.Attempt == 0 && opts.Tail == 0}
+	n := 0
 	for l, err := range a.client.Logs(ctx, id, opts) {
 		if err != nil {
 			if ctx.Err() != nil {
@@ -81,10 +83,7 @@ func (a *app) showLog(ctx context.Context, id job.ID, opts client.LogOptions, ra
 				a.out.Printf("\n")
 			}
 		default:
-			if attempt != 0 && attempt != l.Attempt {
-				a.out.StderrPrintf("attempt %d\n", l.Attempt)
-			}
-			attempt = l.Attempt
+			marker.mark(ctx, l.Attempt)
 			more := ""
 			if l.Continued {
 				more = " …"
@@ -99,6 +98,33 @@ func (a *app) showLog(ctx context.Context, id job.ID, opts client.LogOptions, ra
 		return a.explainEmptyLog(ctx, id, opts.Attempt)
 	}
 	return gapErr
+}
+
+// attemptMarker marks where a log starts over with a new attempt. The attempts of a job with durable steps
+// continue each other, so they get no marks.
+type attemptMarker struct {
+	*app
+	job      job.ID
+	wantsAll bool // whether the user asked for the whole log
+	current  int
+	durable  bool
+}
+
+// mark must be called before each line is printed.
+func (m *attemptMarker) mark(ctx context.Context, attempt int) {
+	previous := m.current
+	m.current = attempt
+	if attempt == previous || attempt == 1 || m.durable {
+		return
+	}
+	j, err := m.client.Get(ctx, m.job)
+	m.durable = err == nil && j.Steps != nil
+	switch {
+	case !m.durable && previous != 0:
+		m.out.StderrPrintf("attempt %d\n", attempt)
+	case m.durable && previous == 0 && m.wantsAll && j.AttemptsDropped > 0:
+		m.out.StderrPrintf("… a job keeps only the log of its last %d attempts and suspensions\n", job.MaxAttemptsKept)
+	}
 }
 
 // prepareToFollowLog prints a note if the job has not started yet, and reports whether its log can be
@@ -129,7 +155,7 @@ func (a *app) explainEmptyLog(ctx context.Context, id job.ID, attempt int) error
 		a.out.StderrPrintf("job %d never started, so it has no log; run `orrery job show %d` for details\n", id, id)
 	case newest && j.State.Active():
 		a.out.StderrPrintf("job %d is %s and has no log output yet; use --follow to stream it\n", id, j.State)
-	case attempt == 0 && j.LatestAttemptNumber() > 1:
+	case attempt == 0 && j.Steps == nil && j.LatestAttemptNumber() > 1:
 		a.out.StderrPrintf("attempt %d of job %d has no log output; use --attempt to show an earlier attempt\n", j.LatestAttemptNumber(), id)
 	default:
 		a.out.StderrPrintf("job %d has no log output\n", id)

@@ -54,8 +54,8 @@ func TestLogs(t *testing.T) {
 			}
 		}
 		a.get(target + "?limit=3").wantStatus(200).decode(&log)
-		if log.NextAfter != 3 {
-			t.Errorf("got next_after %d, want 3", log.NextAfter)
+		if log.NextCursor != "1.3" {
+			t.Errorf("got next_cursor %q, want 1.3", log.NextCursor)
 		}
 		r := a.get(target, "Accept", "text/plain").wantStatus(200)
 		if want := "2027-01-15T08:00:00.000Z info   two\\nlines\n"; !strings.Contains(string(r.body), want) || strings.Count(string(r.body), "\n") != 4 {
@@ -249,5 +249,44 @@ func TestLogsFollow(t *testing.T) {
 		if err != nil || strings.Count(string(all), "\n") != 3 {
 			t.Errorf("got %q, %v; want 3 lines", all, err)
 		}
+	})
+}
+
+func TestLogOfDurableJobSpansAttempts(t *testing.T) {
+	withAPI(t, func(t *testing.T, a *testAPI) {
+		id := a.submitJob()
+		for i, texts := range [][]string{{"a", "b"}, {}, {"c", strings.Repeat("d", 9000)}, {"e"}, {}} {
+			fence := a.dispatchJob(id)
+			a.propose(&command.SaveStep{Job: id, Fence: fence, Name: fmt.Sprint("step ", i), Result: job.JSON("1")})
+			a.propose(&command.AppendLog{Job: id, Fence: fence, Lines: makeLogLines(1, texts...)})
+			a.propose(&command.FinishAttempt{Job: id, Fence: fence, Outcome: job.OutcomeSnoozed, NextState: job.Scheduled})
+			a.propose(&command.Promote{Job: id})
+		}
+		a.propose(&command.Cancel{Job: id})
+		target := fmt.Sprintf("/v1/jobs/%d/logs?", id)
+		for query, want := range map[string]string{
+			"limit=9": "abcde", "limit=1": "abcde", "limit=2": "abcde", "attempt=3&limit=1": "cd",
+			"tail=1": "e", "tail=2": "de", "tail=4&limit=3": "bcde", "tail=9": "abcde",
+		} {
+			var paged, followed strings.Builder
+			for next := query; ; {
+				var page api.JobLog
+				a.get(target + next).wantStatus(200).decode(&page)
+				for _, l := range page.Lines {
+					paged.WriteByte(l.Text[0])
+				}
+				if page.NextCursor == "" {
+					break
+				}
+				next = query + "&cursor=" + page.NextCursor
+			}
+			for line := range strings.Lines(string(a.get(target+query+"&follow=true", "Accept", "text/plain").wantStatus(200).body)) {
+				followed.WriteByte(strings.Fields(line)[2][0])
+			}
+			if paged.String() != want || followed.String() != want {
+				t.Errorf("%s: got %q in pages and %q in a stream, want %q", query, &paged, &followed, want)
+			}
+		}
+		a.get(target + "cursor=x").wantStatus(400)
 	})
 }

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -26,8 +27,8 @@ func TestLogPagesAreLimitedInBytes(t *testing.T) {
 		for query, first := range map[string]int64{"": 1, "?tail=90": 11, "?tail=60&before=71": 11} {
 			var page api.JobLog
 			a.get(path + query).wantStatus(200).decode(&page)
-			if n := int64(len(page.Lines)); n == 0 || n > 50 || page.Lines[0].Seq != first || page.NextAfter != first+n-1 {
-				t.Errorf("%q returns %d lines and next_after %d", query, n, page.NextAfter)
+			if n := int64(len(page.Lines)); n == 0 || n > 50 || page.Lines[0].Seq != first || page.NextCursor != fmt.Sprint("1.", first+n-1) {
+				t.Errorf("%q returns %d lines and next_cursor %q", query, n, page.NextCursor)
 			}
 		}
 		for query, want := range map[string]int{"": 100, "?tail=90": 90, "?limit=70": 70, "?tail=60&before=71": 60} {

@@ -75,7 +75,34 @@ func (rd *Reader) openLog(ctx context.Context, j *model.Job, i int) (*record.Log
 	}
 	lines, err := record.InlineLog(j, i)
 	getChunk := func(context.Context, int64) (*model.LogChunk, error) { return &model.LogChunk{Lines: lines}, nil }
-	return &record.LogManifest{Chunks: make([]record.LogChunkRef, 1)}, getChunk, err
+	return &record.LogManifest{Chunks: []record.LogChunkRef{{LineCount: len(lines)}}}, getChunk, err
+}
+
+// FindLogTail finds where the last n lines of all attempts together start. It returns the attempt's number,
+// and how many of the lines to take from the end of that attempt's log.
+func (rd *Reader) FindLogTail(ctx context.Context, j *model.Job, n int) (attempt, lines int, _ error) {
+	rd.live.SwapMu.RLock()
+	defer rd.live.SwapMu.RUnlock()
+	for i, a := range slices.Backward(j.Attempts) {
+		attempt, lines = a.Number, n
+		if !a.HasLog {
+			continue
+		}
+		head, _, err := rd.openLog(ctx, j, i)
+		if err != nil {
+			return 0, 0, rd.live.HandleReadError(err)
+		}
+		if head == nil {
+			continue // the attempt was dropped after j was read
+		}
+		for _, c := range head.Chunks {
+			n -= c.LineCount
+		}
+		if n <= 0 {
+			break
+		}
+	}
+	return attempt, lines, nil
 }
 
 // seqBeforeTail finds where the last q.TailLines lines of a log begin. It returns the sequence

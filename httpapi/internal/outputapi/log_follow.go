@@ -115,8 +115,8 @@ func (t *logTailer) catchUpFromStoredLog(ctx context.Context) (j *model.Job, fin
 		return nil, false, err
 	}
 	newest := j.LatestAttemptNumber()
-	if t.currentAttempt == 0 {
-		t.currentAttempt = newest
+	if t.currentAttempt == 0 { // the job had not started when the stream did
+		t.currentAttempt = oldestAttempt(j)
 	}
 	for t.currentAttempt > 0 {
 		if err := t.sendStoredLines(ctx, j); err != nil {
@@ -140,14 +140,14 @@ func minimalJobCopy(j *model.Job) *model.Job {
 	skeleton := &model.Job{ID: j.ID, State: j.State, Attempts: make([]job.Attempt, len(j.Attempts))}
 	for i := range j.Attempts {
 		at := &j.Attempts[i]
-		skeleton.Attempts[i] = job.Attempt{Number: at.Number, Fence: at.Fence, FinishedAt: at.FinishedAt, OutputBytes: at.OutputBytes}
+		skeleton.Attempts[i] = job.Attempt{Number: at.Number, Fence: at.Fence, FinishedAt: at.FinishedAt, OutputBytes: at.OutputBytes, HasLog: at.HasLog}
 	}
 	return skeleton
 }
 
 // sendStoredLines sends the stored lines of the current attempt, one page at a time.
 func (t *logTailer) sendStoredLines(ctx context.Context, j *model.Job) error {
-	req := logRequest{attempt: t.currentAttempt, afterSeq: t.lastSentSeq, tailLineCount: t.initialTailLineCount, maxLines: math.MaxInt}
+	req := logRequest{attempt: t.currentAttempt, lastAttempt: t.currentAttempt, afterSeq: t.lastSentSeq, tailLineCount: t.initialTailLineCount, maxLines: math.MaxInt}
 	t.initialTailLineCount = 0
 	return t.h.eachStoredLine(ctx, j, req, t.sendLine)
 }

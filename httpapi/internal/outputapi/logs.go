@@ -1,9 +1,8 @@
 package outputapi
 
 import (
-	"cmp"
 	"context"
-	"math"
+	"fmt"
 	"net/http"
 	"reflect"
 	"slices"
@@ -47,13 +46,15 @@ func (h *Handler) logRoutes() []rest.Route {
 			Pattern: "GET /v1/jobs/{id}/logs", OperationID: "getJobLogs", Permission: access.View,
 			Summary: "Get or stream a job's log",
 			Description: "Log lines are streamed live and stored up to a limit for each attempt. " +
+				"The log of a job with durable steps covers all its stored attempts, because each continues the previous one. For other jobs, it starts with the latest attempt. " +
 				"With follow=true, the stream continues through later attempts until the job finishes. Set the attempt parameter to follow a single attempt.",
 			Params: []rest.Param{
-				{Name: "attempt", Kind: "integer", Doc: "The attempt number. Defaults to the latest attempt."},
+				{Name: "attempt", Kind: "integer", Doc: "Return only the lines of the attempt with this number."},
 				{Name: "tail", Kind: "integer", Doc: "Start this many lines before the end, from 1 to 10000."},
-				{Name: "after", Kind: "integer", Doc: "Start after the line with this sequence number."},
-				{Name: "before", Kind: "integer", Doc: "Stop before the line with this sequence number. Combine it with the tail parameter to page backward."},
-				{Name: "limit", Kind: "integer", DefaultValue: 1000, Doc: "The maximum number of lines, 1 to 10000. A JSON page also ends after about 1 MiB of text. To get the next page, pass the response's next_after value as the after parameter."},
+				{Name: "after", Kind: "integer", Doc: "Start after the line with this sequence number, in the given attempt or the latest."},
+				{Name: "before", Kind: "integer", Doc: "Stop before the line with this sequence number, in the given attempt or the latest. Combine it with the tail parameter to page backward."},
+				{Name: "limit", Kind: "integer", DefaultValue: 1000, Doc: "The maximum number of lines, 1 to 10000. A JSON page also ends after about 1 MiB of text."},
+				{Name: "cursor", Doc: "The next_cursor value of the previous page. It overrides the tail and after parameters."},
 				follow,
 				resume,
 			},
@@ -97,46 +98,14 @@ type jobEndEvent struct {
 // maxLogLinesPerResponse limits the number of lines in one response.
 const maxLogLinesPerResponse = 10_000
 
-// logRequest selects the log lines to return.
-type logRequest struct {
-	jobID         job.ID
-	attempt       int
-	afterSeq      int64
-	beforeSeq     int64
-	tailLineCount int
-	maxLines      int
-	// singleAttempt restricts the request to one attempt. Without it, a stream that follows the log
-	// continues with the job's later attempts.
-	singleAttempt bool
-}
-
 func (h *Handler) getLogs(x *rest.Exchange) error {
-	q := x.Query
 	format, follow, err := x.NegotiateFollow(rest.MediaSSE, rest.MediaNDJSON, rest.MediaText)
 	if err != nil {
 		return err
 	}
-	req := logRequest{
-		jobID:         x.ID,
-		attempt:       int(q.Integer("attempt", 0, 1, math.MaxInt32)),
-		afterSeq:      q.Integer("after", 0, 0, math.MaxInt64),
-		beforeSeq:     q.Integer("before", 0, 1, math.MaxInt64),
-		tailLineCount: int(q.Integer("tail", 0, 1, maxLogLinesPerResponse)),
-		maxLines:      int(q.Integer("limit", 1000, 1, maxLogLinesPerResponse)),
-	}
-	req.singleAttempt = req.attempt != 0
-	if req.beforeSeq > 0 && follow {
-		q.AddErrorf("invalid_value", "before", "cannot be combined with follow")
-	}
-	resume, err := h.resumePosition(x, "1.42")
-	if err := cmp.Or(err, q.Err()); err != nil {
+	req, err := h.parseLogRequest(x, follow)
+	if err != nil {
 		return err
-	}
-	if len(resume) > 0 {
-		if req.singleAttempt && int(resume[0]) != req.attempt {
-			return rest.InvalidHeader("Last-Event-ID", "belongs to a different attempt than the one in the \"attempt\" query parameter; omit the header or the parameter")
-		}
-		req.attempt, req.afterSeq, req.tailLineCount = int(resume[0]), resume[1], 0
 	}
 	j, err := h.FindJob(x, x.ID)
 	if err != nil {
@@ -146,6 +115,9 @@ func (h *Handler) getLogs(x *rest.Exchange) error {
 		return errJobTrimmed(x.ID, "log")
 	}
 	if err := checkAttemptExists(j, req.attempt); err != nil {
+		return err
+	}
+	if err := h.selectAttempts(x.Context(), j, &req); err != nil {
 		return err
 	}
 	if follow {
@@ -181,19 +153,38 @@ func (h *Handler) streamStoredLog(x *rest.Exchange, format string, j *model.Job,
 // logStreamPageBytes is how much log text a stream reads at a time.
 const logStreamPageBytes = 128 << 10
 
-// readLogPage reads a page of one attempt's stored log lines. It stops adding lines once their
-// total size exceeds maxBytes. The size of a line is the length of its text when encoded as JSON.
+// readLogLines reads the stored lines for a page. If the log continues, it returns at least one line too many.
+func (h *Handler) readLogLines(ctx context.Context, j *model.Job, req logRequest, maxBytes int) (rows []query.JobLogLine, _ error) {
+	size := 0
+	for _, at := range j.Attempts {
+		if !at.HasLog || at.Number < req.attempt || at.Number > req.lastAttempt {
+			continue
+		}
+		q := query.LogQuery{AttemptNumber: at.Number, BeforeSeq: req.beforeSeq, Limit: req.maxLines + 1 - len(rows), MaxBytes: max(1, maxBytes-size)}
+		if at.Number == req.attempt {
+			q.AfterSeq = req.afterSeq
+			q.TailLines = req.tailLineCount
+		}
+		lines, err := h.Machine.Query().JobLog(ctx, j.ID, q)
+		if err != nil {
+			return nil, err
+		}
+		for _, l := range lines {
+			rows = append(rows, l)
+			if len(rows) > req.maxLines || size > maxBytes {
+				return rows, nil
+			}
+			size += len(l.Text)
+		}
+	}
+	return rows, nil
+}
+
+// readLogPage reads a page of stored log lines. It stops adding lines once their total size exceeds
+// maxBytes. The size of a line is the length of its text when encoded as JSON.
 func (h *Handler) readLogPage(ctx context.Context, j *model.Job, req logRequest, maxBytes int) (*api.JobLog, error) {
-	page := &api.JobLog{Job: j.ID, Attempt: req.attempt, State: j.State, Lines: []api.LogLine{}}
-	if page.Attempt == 0 {
-		page.Attempt = j.LatestAttemptNumber()
-	}
-	if page.Attempt == 0 {
-		return page, nil
-	}
-	rows, err := h.Machine.Query().JobLog(ctx, j.ID, query.LogQuery{
-		AttemptNumber: page.Attempt, AfterSeq: req.afterSeq, BeforeSeq: req.beforeSeq, TailLines: req.tailLineCount, Limit: req.maxLines + 1, MaxBytes: maxBytes,
-	})
+	page := &api.JobLog{Job: j.ID, Attempt: req.lastAttempt, State: j.State, Lines: []api.LogLine{}}
+	rows, err := h.readLogLines(ctx, j, req, maxBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -202,7 +193,8 @@ func (h *Handler) readLogPage(ctx context.Context, j *model.Job, req logRequest,
 		size += rest.EstimateJSONStringSize(rows[n].Text)
 	}
 	if n < len(rows) {
-		rows, page.NextAfter = rows[:n], rows[n-1].Seq
+		rows = rows[:n]
+		page.NextCursor = fmt.Sprintf(logCursorFormat, rows[n-1].Attempt, rows[n-1].Seq)
 	}
 	for i := range rows {
 		row := &rows[i]
@@ -258,7 +250,7 @@ func AttemptOf(j *model.Job, number int) job.Attempt {
 	return job.Attempt{}
 }
 
-// eachStoredLine calls send for up to req.maxLines lines of one attempt. It reads one small page at a time.
+// eachStoredLine calls send for up to req.maxLines lines. It reads one small page at a time.
 func (h *Handler) eachStoredLine(ctx context.Context, j *model.Job, req logRequest, send func(api.LogLine) error) error {
 	for remaining := req.maxLines; ; {
 		req.maxLines = min(remaining, 1000)
@@ -271,9 +263,10 @@ func (h *Handler) eachStoredLine(ctx context.Context, j *model.Job, req logReque
 				return err
 			}
 		}
-		if remaining -= len(page.Lines); remaining == 0 || page.NextAfter == 0 {
+		if remaining -= len(page.Lines); remaining == 0 || page.NextCursor == "" {
 			return nil
 		}
-		req.afterSeq, req.tailLineCount = page.NextAfter, 0
+		last := page.Lines[len(page.Lines)-1]
+		req.resumeAfter(last.Attempt, last.Seq)
 	}
 }

@@ -12,9 +12,9 @@ import (
 )
 
 // LogOptions holds the options for [Client.Logs]. The zero value reads the whole log of the latest
-// attempt.
+// attempt, or of all attempts if the job has durable steps.
 type LogOptions struct {
-	// Attempt is the number of the attempt to read. Zero means the latest attempt.
+	// Attempt, if nonzero, is the number of the only attempt to read.
 	Attempt int
 	// After skips lines whose sequence number is less than or equal to this value.
 	After int64
@@ -83,14 +83,10 @@ func (c *Client) readLog(ctx context.Context, id job.ID, opts LogOptions, yield 
 			}
 		}
 		left -= len(page.Lines)
-		if page.NextAfter == 0 || opts.Limit > 0 && left <= 0 {
+		if page.NextCursor == "" || opts.Limit > 0 && left <= 0 {
 			return
 		}
-		// Request the remaining pages from the same attempt. Otherwise, if the job started a new
-		// attempt in the meantime, the next page would come from the new attempt's log.
-		q.Set("attempt", strconv.Itoa(page.Attempt))
-		q.Set("after", strconv.FormatInt(page.NextAfter, 10))
-		q.Del("tail")
+		q.Set("cursor", page.NextCursor)
 	}
 }
 

@@ -214,7 +214,7 @@ func TestLogs_read(t *testing.T) {
 
 func TestLogs_pages(t *testing.T) {
 	s := newFakeServer(t,
-		respondWith(200, `{"attempt":2,"lines":[`+logLineJSON(2, 20, 5)+`],"next_after":5}`),
+		respondWith(200, `{"attempt":2,"lines":[`+logLineJSON(2, 20, 5)+`],"next_cursor":"2.5"}`),
 		respondWith(200, `{"attempt":2,"lines":[`+logLineJSON(2, 20, 6)+`]}`),
 	)
 	n := 0
@@ -225,8 +225,8 @@ func TestLogs_pages(t *testing.T) {
 		n++
 	}
 	first, second := s.requests()[0].query, s.requests()[1].query
-	if n != 2 || first.Get("tail") != "2" || second.Get("after") != "5" || second.Get("attempt") != "2" || second.Has("tail") {
-		t.Errorf("got %d lines with queries %v and %v; want 2 lines, with after and attempt replacing tail", n, first, second)
+	if n != 2 || first.Get("tail") != "2" || second.Get("cursor") != "2.5" {
+		t.Errorf("got %d lines with queries %v and %v; want 2 lines, and the cursor in the second query", n, first, second)
 	}
 }
 

@@ -52,12 +52,12 @@ class ResponseTest(unittest.TestCase):
 
 
 class LogPagingTest(unittest.IsolatedAsyncioTestCase):
-    async def test_later_pages_use_same_attempt(self) -> None:
-        pages = [{"attempt": 2, "lines": [{"seq": 1}], "next_after": 1}, {"attempt": 2, "lines": [{"seq": 2}]}]
+    async def test_later_pages_use_cursor(self) -> None:
+        pages = [{"lines": [{"seq": 1}], "next_cursor": "2.1"}, {"lines": [{"seq": 2}]}]
         client = AsyncClient()
         with mock.patch.object(client, "_send", side_effect=pages) as request:
             self.assertEqual([line.seq for line in await client.logs(7)], [1, 2])
-        self.assertEqual(request.call_args.kwargs["query"].get("attempt"), 2)
+        self.assertEqual(request.call_args.kwargs["query"].get("cursor"), "2.1")
 
 
 class LeaseTest(unittest.TestCase):

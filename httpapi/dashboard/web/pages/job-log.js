@@ -8,7 +8,7 @@ import { Icon } from "../lib/icons.js";
 import { useCommands } from "../lib/shortcuts.js";
 import { Card, ErrorMessage, Loading } from "../lib/components.js";
 import { toastError } from "../lib/toast.js";
-import { formatCount, formatNumber } from "../lib/format.js";
+import { formatCount } from "../lib/format.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -38,11 +38,12 @@ const formatLogTime = (at) =>
  * @param {Line[]} lines
  * @param {string} find
  * @param {number} before  The attempt number of the line that precedes these lines.
+ * @param {boolean} marksAttempts
  */
-const renderLines = (lines, find, before) =>
+const renderLines = (lines, find, before, marksAttempts) =>
   html`<div class="lines">
     ${lines.map((l, i) => {
-      const opens = l.attempt !== (lines[i - 1]?.attempt ?? before);
+      const opens = marksAttempts && l.attempt !== (lines[i - 1]?.attempt ?? before);
       if (find && !stripAnsi(l.text).toLowerCase().includes(find)) return null;
       return html`${opens && html`<p class="gap">Attempt ${l.attempt}</p>`}
         ${l.dropped_lines && html`<p class="gap">${formatCount(l.dropped_lines, "line")} dropped</p>`}
@@ -60,11 +61,12 @@ const renderLines = (lines, find, before) =>
 async function downloadLog(job, attempt) {
   const texts = [];
   for (const a of attempt ? [attempt] : (job.attempts ?? []).map((/** @type {any} */ x) => x.number)) {
-    for (let after = 0; ;) {
-      const log = await get(path`/v1/jobs/${job.id}/logs`, { attempt: a, after, limit: 10_000 });
+    for (let cursor = null; ;) {
+      /** @type {Api<"JobLog">} */
+      const log = await get(path`/v1/jobs/${job.id}/logs`, { attempt: a, cursor, limit: 10_000 });
       texts.push(...log.lines.map((/** @type {any} */ l) => `${l.time} ${l.level.padEnd(6)} ${stripAnsi(l.text)}\n`));
-      if (!log.next_after) break;
-      after = log.next_after;
+      if (!log.next_cursor) break;
+      cursor = log.next_cursor;
     }
   }
   const a = document.createElement("a");
@@ -90,7 +92,7 @@ export function Log({ job, feed, attempt, onAttempt }) {
   const find = search.toLowerCase();
   // Cache the rendered output for each group of lines. A full group never changes, so when new
   // lines arrive, only the last group must be rendered again.
-  const drawn = useMemo(() => new WeakMap(), [find]);
+  const drawn = useMemo(() => new WeakMap(), [find, !job.steps]);
   const { groups } = feed;
   const found = useMemo(
     () => (find ? groups.flat().filter((l) => stripAnsi(l.text).toLowerCase().includes(find)).length : 0),
@@ -106,7 +108,8 @@ export function Log({ job, feed, attempt, onAttempt }) {
     const b = box.current;
     if (b) setFollows(b.scrollHeight - b.scrollTop - b.clientHeight < 30);
   };
-  const attempts = (job.attempts ?? []).toReversed();
+  // The attempts of a job with durable steps form one log.
+  const attempts = job.steps ? [] : (job.attempts ?? []).toReversed();
   const tools = html`<div class="actions">
     ${
       attempts.length > 1 &&
@@ -193,9 +196,9 @@ export function Log({ job, feed, attempt, onAttempt }) {
         ref=${box}
         onScroll=${onScroll}
       >
-        ${feed.earlier && !find && html`<button type="button" onClick=${feed.earlier}>Load earlier lines (${formatNumber((groups[0]?.[0]?.seq ?? 1) - 1)})</button>`}
+        ${feed.earlier && !find && html`<button type="button" onClick=${feed.earlier}>Load earlier lines</button>`}
         ${groups.map((g, i) => {
-          if (!drawn.has(g)) drawn.set(g, renderLines(g, find, groups[i - 1]?.at(-1)?.attempt ?? g[0]?.attempt ?? 0));
+          if (!drawn.has(g)) drawn.set(g, renderLines(g, find, groups[i - 1]?.at(-1)?.attempt ?? g[0]?.attempt ?? 0, !job.steps));
           return drawn.get(g);
         })}
       </div>`

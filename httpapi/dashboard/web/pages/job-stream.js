@@ -91,7 +91,8 @@ export function useJobStream(job, attempt) {
       if (end.signal.aborted) return;
       set((s) => ({ ...s, loading: false, groups: appendLines([], log.lines) }));
       if (attempt || finished) return;
-      const from = log.attempt ? `${log.attempt}.${log.lines.at(-1)?.seq ?? 0}.0` : "";
+      const last = log.lines.at(-1);
+      const from = log.attempt ? `${log.attempt}.${last?.attempt === log.attempt ? last.seq : 0}.0` : "";
       await followNdjson(
         path`/v1/jobs/${id}/stream`,
         { drop_if_slow: true },
@@ -105,13 +106,25 @@ export function useJobStream(job, attempt) {
     read().catch((error) => end.signal.aborted || set((s) => ({ ...s, loading: false, error })));
     return () => end.abort();
   }, [key]);
-  const first = state.groups[0]?.[0];
+  const query = earlierLinesQuery(job, state.groups[0]?.[0]);
   const earlier = async () => {
-    if (!first) return;
-    const log = await readTail(id, { attempt: first.attempt, before: first.seq });
+    if (!query) return;
+    const log = await readTail(id, query);
     set((s) => ({ ...s, groups: [...appendLines([], log.lines), ...s.groups] }));
   };
-  return { ...state, earlier: first && first.seq > 1 ? () => void earlier() : null };
+  return { ...state, earlier: query ? () => void earlier() : null };
+}
+
+/**
+ * Returns the query for the lines that precede a line, or undefined if there are none.
+ * @param {Api<"Job">} job
+ * @param {Line | undefined} line
+ */
+function earlierLinesQuery(job, line) {
+  if (!line) return undefined;
+  if (line.seq > 1 + (line.dropped_lines ?? 0)) return { attempt: line.attempt, before: line.seq };
+  const previous = job.steps && job.attempts?.findLast((a) => a.has_log && a.number < line.attempt);
+  return previous && { attempt: previous.number };
 }
 
 /**
@@ -124,10 +137,10 @@ async function readTail(id, query) {
   const logs = path`/v1/jobs/${id}/logs`;
   const log = await get(logs, { ...query, tail: initialLines, limit: initialLines });
   const lines = [...log.lines];
-  for (let after = log.next_after; after && lines.length < initialLines;) {
-    const page = await get(logs, { ...query, attempt: log.attempt, after, limit: initialLines - lines.length });
+  for (let cursor = log.next_cursor; cursor && lines.length < initialLines;) {
+    const page = await get(logs, { ...query, cursor, limit: initialLines - lines.length });
     lines.push(...page.lines);
-    after = page.next_after;
+    cursor = page.next_cursor;
   }
   return { ...log, lines };
 }

@@ -304,14 +304,12 @@ export class Client {
 			return;
 		}
 		for (;;) {
-			const page = await this.#transport.json<{ attempt: number; lines?: LogLine[]; next_after?: number }>(r);
+			const page = await this.#transport.json<{ lines?: LogLine[]; next_cursor?: string }>(r);
 			yield* page.lines ?? [];
-			if (!page.next_after) {
+			if (!page.next_cursor) {
 				return;
 			}
-			query.set("attempt", String(page.attempt));
-			query.set("after", String(page.next_after));
-			query.delete("tail");
+			query.set("cursor", page.next_cursor);
 		}
 	}
 

@@ -63,7 +63,7 @@ export interface ListOptions extends ReadOptions {
 
 /** Options for `Client.logs`. */
 export interface LogOptions {
-	/** The attempt number. Defaults to the latest attempt. */
+	/** The attempt number. Defaults to the latest attempt, or to all if the job has durable steps. */
 	attempt?: number;
 	/** Returns only the lines with a sequence number greater than this. */
 	after?: number;
