@@ -47,8 +47,8 @@ type JobPatch struct {
 	// PayloadBytes is the payload as base64-encoded bytes, instead of the payload field.
 	PayloadBytes []byte `json:"payload_bytes,omitempty"`
 	// PinnedVersion is the handler version that must continue the job, or "none" to let any version continue
-	// it. Only a job that has saved durable steps or a checkpoint can be pinned.
-	PinnedVersion string `json:"pinned_version,omitempty" maxLength:"100"`
+	// it. Only a job that has saved durable steps or a checkpoint, or has inherited a pin, can be pinned.
+	PinnedVersion string `json:"pinned_version,omitempty" maxLength:"301"`
 }
 
 // ReasonRequest is the body of an action that takes only a reason, such as a cancellation.

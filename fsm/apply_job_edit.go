@@ -70,7 +70,8 @@ func checkEditable(j *model.Job, c *job.JobChange) *job.Error {
 	if err := checkAction(j, action); err != nil {
 		return err.WithHint("only scheduled or pending jobs can be edited; cancel the job or wait for it to finish")
 	}
-	if c.PinnedVersion != "" && c.PinnedVersion != job.Unpinned && !j.HasSavedProgress() {
+	keepsPin := j.HasSavedProgress() || j.Parent != nil && j.Parent.Pinned
+	if c.PinnedVersion != "" && c.PinnedVersion != job.Unpinned && !keepsPin {
 		return job.Errorf(job.Conflict, "job_has_no_progress", "cannot pin job %d because it has no saved steps or checkpoint", j.ID).
 			WithHint("any version can start the job; to choose a version, cordon the agents of the other versions")
 	}
@@ -98,6 +99,15 @@ func checkOwnedJobEdit(j *model.Job, c *job.JobChange) *job.Error {
 		WithHint("you can change only the priority, start time and pinned version of a job that executes a step; for other changes, cancel the run and start a new run")
 }
 
+// unpin removes the pin of j, which must be a copy. A pin from a later dispatch then needs saved progress again.
+func unpin(j *model.Job) {
+	j.PinnedVersion = ""
+	if j.Parent != nil {
+		j.Parent = new(*j.Parent)
+		j.Parent.Pinned = false
+	}
+}
+
 // applyJobChange applies c to j, which must be a copy. It returns a description of
 // each field that changed.
 func (a *jobController) applyJobChange(j *model.Job, c *job.JobChange) (changes []string) {
@@ -119,7 +129,7 @@ func (a *jobController) applyJobChange(j *model.Job, c *job.JobChange) (changes 
 		addChange("pinned version %s (was %s)", c.PinnedVersion, was)
 		j.PinnedVersion = c.PinnedVersion
 		if c.PinnedVersion == job.Unpinned {
-			j.PinnedVersion = ""
+			unpin(j)
 		}
 	}
 	at := c.RunAt

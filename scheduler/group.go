@@ -110,9 +110,9 @@ type agentRequirement struct {
 }
 
 // needsPool reports whether the requirement needs its own pool of agents. A pool is needed if the
-// requirement has a selector, a placement strategy or a specific agent.
+// requirement has a selector, a placement strategy, a specific agent or an ancestor's pin.
 func (r *agentRequirement) needsPool() bool {
-	return r.selectorText != "" || r.placement != "" || r.onlyAgentID != ""
+	return r.selectorText != "" || r.placement != "" || r.onlyAgentID != "" || model.MayNameAncestor(r.pinnedVersion)
 }
 
 // groupClassLink connects a group of pending jobs to a class of agents that can run them. The class

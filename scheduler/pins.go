@@ -8,7 +8,8 @@ import (
 
 // A handler can pin its jobs to its version. The dispatch stores the pin, and the job keeps it if it saves
 // progress. The pin is then part of the job's group key, and only the agent classes with that version serve
-// the group. Pinned jobs need no pool, so they share a fair queue with the other jobs.
+// the group. Pinned jobs need no pool, so they share a fair queue with the other jobs. The exception is a
+// child with a model.AncestorPin, because a class would otherwise need a key for each pair of handlers.
 
 // handlerKey identifies the jobs of a type that are pinned to a version, or its unpinned jobs.
 type handlerKey struct{ jobType, pinnedVersion string }

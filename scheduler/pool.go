@@ -161,7 +161,8 @@ func (c *agentClass) isPoolCandidate(a *agent) bool {
 	if c.selectorIsInvalid || r.onlyAgentID != "" && r.onlyAgentID != a.id {
 		return false
 	}
-	if r.restoredAgentID == a.id { // the class of a cordoned agent serves nothing
+	// The class of a cordoned agent serves nothing, and no class lists the pins that name an ancestor.
+	if r.restoredAgentID == a.id || model.MayNameAncestor(r.pinnedVersion) && a.registration.AcceptsJobs(true) {
 		namespace, queue := r.queue.Split()
 		return namespace == a.namespace && a.registration.ServesVersion(queue, r.jobType, r.pinnedVersion)
 	}

@@ -152,11 +152,9 @@ type PendingStop struct {
 // Serves reports whether the agent takes jobs from a queue and has a handler for a job type.
 func (a *Agent) Serves(queue, jobType string) bool { return a.ServesVersion(queue, jobType, "") }
 
-// ServesVersion is like Serves, but the handler must have exactly the given version, unless that is "".
-func (a *Agent) ServesVersion(queue, jobType, version string) bool {
-	return slices.Contains(a.Queues, queue) && slices.ContainsFunc(a.Capabilities, func(c job.Capability) bool {
-		return c.Type == jobType && (version == "" || c.Version == version)
-	})
+// ServesVersion is like Serves, but the agent must also satisfy the pin.
+func (a *Agent) ServesVersion(queue, jobType, pin string) bool {
+	return slices.Contains(a.Queues, queue) && a.SatisfiesPin(jobType, pin)
 }
 
 // CanContinue reports whether the agent is connected and serves j's queue, type and pinned version.

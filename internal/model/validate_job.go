@@ -297,8 +297,8 @@ func ValidateJobEdit(c *job.JobChange) []job.FieldError {
 		errs.add("/delay", "cannot be combined with run_at; set only one of them")
 	}
 	errs.checkDuration("/delay", c.Delay)
-	if len(c.PinnedVersion) > job.MaxVersionBytes || !isPrintable(c.PinnedVersion) {
-		errs.add("/pinned_version", "must be at most %d printable bytes", job.MaxVersionBytes)
+	if len(c.PinnedVersion) > MaxPinBytes || !isPrintable(c.PinnedVersion) {
+		errs.add("/pinned_version", "must be at most %d printable bytes", MaxPinBytes)
 	}
 	return errs
 }

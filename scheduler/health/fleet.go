@@ -50,6 +50,10 @@ func (n *namespace) pools(queue string, h handler) []*pool {
 	if f.poolsByQueue[queue] == nil {
 		f.poolsByQueue[queue] = newPools(f.agentsByQueue[queue])
 	}
+	if model.MayNameAncestor(h.version) {
+		ofType := slices.Clone(f.poolsByQueue[queue][handler{jobType: h.jobType}])
+		return slices.DeleteFunc(ofType, func(p *pool) bool { return !p.agents[0].SatisfiesPin(h.jobType, h.version) })
+	}
 	return f.poolsByQueue[queue][h]
 }
 

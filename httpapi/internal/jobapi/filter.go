@@ -75,7 +75,7 @@ func ParseFilter(q *rest.Query, now job.Time) (f model.JobFilter) {
 	f.Metadata = parseMetadataFilter(q)
 	f.ErrorGroup = q.NonEmptyString("error_group", job.MaxKeyBytes)
 	f.CorrelationID = q.NonEmptyString("correlation_id", job.MaxKeyBytes)
-	f.PinnedVersion = q.NonEmptyString("pinned_version", job.MaxVersionBytes)
+	f.PinnedVersion = q.NonEmptyString("pinned_version", model.MaxPinBytes)
 	f.Text = q.NonEmptyString("text", rest.MaxSearchTextBytes)
 	f.CreatedAfter = q.Timestamp("created_after", now)
 	f.CreatedBefore = q.Timestamp("created_before", now)

@@ -1639,7 +1639,7 @@ var fieldDocs = map[string]string{
 
 	"api.JobPatch.payload_bytes": "The payload as base64-encoded bytes, instead of the payload field.",
 
-	"api.JobPatch.pinned_version": "The handler version that must continue the job, or \"none\" to let any version continue it. Only a job that has saved durable steps or a checkpoint can be pinned.",
+	"api.JobPatch.pinned_version": "The handler version that must continue the job, or \"none\" to let any version continue it. Only a job that has saved durable steps or a checkpoint, or has inherited a pin, can be pinned.",
 
 	"api.ReasonRequest.reason": "The reason for the action.",
 
@@ -1659,7 +1659,7 @@ var fieldDocs = map[string]string{
 
 	"api.JobEvents.events": "The job's events, oldest first. Events that have been dropped from the event feed are omitted.",
 
-	"api.JobLog.attempt": "The number of the attempt that logged the lines, or 0 if the job has no attempts yet.",
+	"api.JobLog.attempt": "The number of the last attempt that the request covers, or 0 if the job has no attempts yet.",
 
 	"api.JobLog.state": "The job's current state.",
 
@@ -1667,7 +1667,7 @@ var fieldDocs = map[string]string{
 
 	"api.JobLog.gap": "A summary of the log lines that are missing from this page. The gap.lines and gap.bytes fields are totals for all gaps, and gap.after is the position of the first gap. To find each gap, look for log lines that have a dropped_lines field.",
 
-	"api.JobLog.next_after": "Present if there are more lines. To get the next page, pass this value as the 'after' parameter, and also set the 'attempt' parameter.",
+	"api.JobLog.next_cursor": "Pass this value as the cursor parameter to get the next page. Absent on the last page.",
 
 	"api.LogLine.attempt": "The number of the attempt that logged the line.",
 
@@ -2363,6 +2363,8 @@ var fieldDocs = map[string]string{
 
 	"job.Parent.depth": "The number of jobs above the child.",
 
+	"job.Parent.pinned": "Whether the child inherited a pinned version, which applies from its first attempt.",
+
 	"job.Children.count": "The number of children that the handler asked for.",
 
 	"job.Children.created": "The number of children that have been created.",
@@ -2373,15 +2375,15 @@ var fieldDocs = map[string]string{
 
 	"job.Children.child": "The ID of the job or run that produced the step's result, or else of the first that failed.",
 
-	"job.Children.index": "The position of that child in the step.",
+	"job.Children.index": "The position of that child in the step. The signals and timers of a race follow its children.",
 
-	"job.Children.digest": "Identifies the inputs of a map.",
+	"job.Children.stored": "The number of children on record. After a retry of the job, it can exceed `created`.",
 
 	"job.ChildStep.name": "The name of the step.",
 
 	"job.ChildStep.kind": "Invoke, map or race.",
 
-	"job.ChildStep.state": "Waiting, failed or cancelled.",
+	"job.ChildStep.state": "Waiting or cancelled.",
 
 	"job.ChildStep.children": "Counts the step's children.",
 
@@ -2389,15 +2391,23 @@ var fieldDocs = map[string]string{
 
 	"job.ChildStep.until": "When the step times out. Omitted if it has no timeout.",
 
-	"job.ChildStep.at": "When the step failed or was cancelled.",
+	"job.ChildStep.at": "When the step was cancelled.",
 
-	"job.ChildStep.error": "The error of the first child that failed, or why the step itself failed.",
+	"job.ChildStep.error": "The error of the first child that failed.",
 
 	"job.ChildStep.blocked": "Why the remaining children cannot be created yet, such as a quota.",
 
 	"job.ChildStep.awaited": "Whether the job was waiting for this step when it was last suspended.",
 
-	"job.ChildStep.stored": "The number of children on record. After a retry of the job, it can exceed children.created.",
+	"job.ChildStep.waits": "The signals and timers of a race.",
+
+	"job.ChildStep.after": "As in a finished step.",
+
+	"job.ChildStep.digest": "As in a finished step.",
+
+	"job.ChildStep.reopened": "True from a retry of the job until its handler reaches the step again.",
+
+	"job.ChildStep.reuse": "How a retry of the job treats the children on record. Omitted for a plain retry, which keeps the completed children and resumes the others.",
 
 	"job.Child.index": "The child's position in its step, starting at 0.",
 
@@ -2418,6 +2428,8 @@ var fieldDocs = map[string]string{
 	"job.Child.binary": "Whether the child returned bytes, in which case result is a base64 string.",
 
 	"job.Child.error": "Why the child did not succeed, or why its result was not stored. A long message is truncated.",
+
+	"job.Child.has_progress": "Whether an unsuccessful child may have completed work that a new child would repeat.",
 
 	"job.Child.input_hash": "A checksum of the child's type and payload. A retry of the parent compares it.",
 
@@ -2490,6 +2502,8 @@ var fieldDocs = map[string]string{
 	"job.Failure.http_status": "The status code of the HTTP response that caused the failure, if the handler reported one.",
 
 	"job.Failure.permanent": "Whether the handler marked the failure as not retryable.",
+
+	"job.Failure.step": "The durable step that caused the failure, if any.",
 
 	"job.Progress.percent": "The percentage complete, from 0 to 100.",
 
@@ -2725,7 +2739,7 @@ var fieldDocs = map[string]string{
 
 	"job.Steps.child_steps": "The invoke, map and race steps that have no final outcome yet.",
 
-	"job.Steps.waits": "The sleeps and waits that have started and not yet ended.",
+	"job.Steps.waits": "The sleeps and waits that have started and not yet ended, and the steps that wait for a retry.",
 
 	"job.Steps.abandoned_waits": "Unfinished sleeps and waits that the handler was not waiting for when the job was last suspended. They keep their deadlines, but do not wake the job.",
 
@@ -2733,13 +2747,29 @@ var fieldDocs = map[string]string{
 
 	"job.Steps.signals": "Signals that have been received but not yet consumed by a step.",
 
+	"job.Steps.continuations": "The number of times that the job has continued as new.",
+
+	"job.Steps.cleanup": "Set if the handler has asked to clean up when the job is cancelled.",
+
+	"job.Cleanup.timeout": "How long the handler may take to clean up.",
+
+	"job.Cleanup.until": "When the cancellation is forced. Omitted until the job is cancelled.",
+
+	"job.Cleanup.step": "The first step that failed because of the cancellation. Omitted until there is one.",
+
 	"job.Step.name": "The name of the step.",
 
 	"job.Step.kind": "Step, sleep, wait, invoke, map, race or detach.",
 
 	"job.Step.number": "The step's position in the order of finishing, starting at 1.",
 
-	"job.Step.signal": "The name of the signal that a wait was for.",
+	"job.Step.after": "The number of the latest step whose outcome the handler had received when it began this one.",
+
+	"job.Step.attempts": "The number of times that the step's function ran to its end. Omitted if it was not retried.",
+
+	"job.Step.digest": "Identifies the step's input. Its format depends on the SDK.",
+
+	"job.Step.signal": "The name of the signal that a wait was for, or that won a race.",
 
 	"job.Step.children": "Counts the children of an invoke, map or race.",
 
@@ -2747,11 +2777,15 @@ var fieldDocs = map[string]string{
 
 	"job.Step.binary": "Whether the child returned bytes, in which case result is a base64 string.",
 
-	"job.Step.error": "The failure that the handler recorded for the step. For a wait that received no signal, the kind is `timeout`.",
+	"job.Step.error": "The step's final failure. For a wait that received no signal, the kind is `timeout`.",
 
 	"job.Step.started_at": "When the step began.",
 
 	"job.Step.at": "When the step finished.",
+
+	"job.Step.epoch": "Part of the idempotency key of a failed function, which a manual retry keeps.",
+
+	"job.Step.previous": "The name of the step with the preceding number. Omitted for the steps in a job's `done` list.",
 
 	"job.StepWait.step": "The name of the waiting step.",
 
@@ -2760,6 +2794,18 @@ var fieldDocs = map[string]string{
 	"job.StepWait.started_at": "When the sleep or wait began.",
 
 	"job.StepWait.until": "When the sleep ends or the wait for the signal times out. Omitted if there is no deadline.",
+
+	"job.StepWait.after": "As in a finished step.",
+
+	"job.StepWait.retry": "Set if the step's function has failed, and runs again at `until`.",
+
+	"job.StepRetry.attempts": "The number of attempts so far, including those that were snoozed.",
+
+	"job.StepRetry.failures": "The number of attempts that count toward the step's max_attempts.",
+
+	"job.StepRetry.error": "The error of the last attempt. A long message is truncated.",
+
+	"job.StepRetry.epoch": "Part of the step's idempotency key.",
 
 	"job.Signal.name": "The name of the signal.",
 

@@ -75,6 +75,9 @@ func (s *Session) admitChild(ctx context.Context, by access.Principal, work *bud
 	}
 	t := sub.Template()
 	t.CorrelationID = cmp.Or(t.CorrelationID, parent.CorrelationID)
+	if t.OmittedFields&model.FieldPriority != 0 {
+		t.Priority = parent.Priority // the field stays omitted, so a default of the job type overrides it
+	}
 	submit, rejection := s.Admitter.WithBudget(work).AdmitJob(by, s.namespace, &t, s.Machine.Now())
 	if rejection != nil {
 		return c, submission.RejectionError(rest.FieldPath{}, rejection)

@@ -28,6 +28,9 @@ func (s *Session) startChildren(ctx context.Context, j *model.Job, m *wire.Step,
 	if c.Children, err = s.admitPage(ctx, by, j, page); err != nil {
 		return err
 	}
+	if j.PinnedVersion != "" && page.Kind != job.StepDetach {
+		pinChildren(j, c.Children, s.AgentsInNamespace(s.namespace))
+	}
 	if err := s.commitAs(ctx, by, c); err != nil {
 		return err
 	}
