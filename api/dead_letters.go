@@ -79,6 +79,9 @@ type DeadLetterResult struct {
 	Owned int64 `json:"owned,omitempty"`
 	// Changed is the number of jobs that were retried or purged. It is 0 in a dry run.
 	Changed int64 `json:"changed"`
+	// NeedStep holds the IDs of the first 100 jobs that a retry skips because they can be retried only from a
+	// step. GET /v1/jobs/{id}/explain names the step.
+	NeedStep []job.ID `json:"need_step,omitempty"`
 	// IDs holds the IDs of the first 100 matching jobs.
 	IDs []job.ID `json:"ids"`
 	// Operation is the bulk operation that processes the jobs in the background. Present only if many jobs

@@ -57,6 +57,14 @@ type ReasonRequest struct {
 	Reason string `json:"reason,omitempty" maxLength:"500"`
 }
 
+// JobCancelRequest is the body of POST /v1/jobs/{id}/cancel.
+type JobCancelRequest struct {
+	// Reason is the reason for the cancellation.
+	Reason string `json:"reason,omitempty" maxLength:"500"`
+	// Force skips or interrupts the cleanup that the job and its descendants have asked for.
+	Force bool `json:"force,omitempty"`
+}
+
 // PauseRequest is the body of a request to pause a job, queue, type, schedule or limit.
 type PauseRequest struct {
 	// Reason is the reason for the pause.
@@ -81,6 +89,8 @@ type Explanation struct {
 	// Warnings holds the reasons that an operator caused, even if they end automatically: a paused queue, type
 	// or limit, or cordons on all eligible agents.
 	Warnings []string `json:"warnings,omitempty"`
+	// Retry is the retry that can recover an unsuccessful job. Omitted if there is none.
+	Retry *RetryAdvice `json:"retry,omitempty"`
 }
 
 // JobEvents lists the events of one job.

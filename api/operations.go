@@ -15,6 +15,8 @@ type OperationRequest struct {
 	Set JobPatch `json:"set,omitzero"`
 	// Reason is the reason for the operation. It is stored with the jobs that the operation cancels.
 	Reason string `json:"reason,omitempty" maxLength:"500"`
+	// Force makes the cancel action skip the cleanup that handlers have asked for.
+	Force bool `json:"force,omitempty"`
 	// PerSecond is the maximum number of jobs to change per second. By default, the operation runs as fast as
 	// it can without delaying other work.
 	PerSecond int `json:"per_second,omitempty" minimum:"1" maximum:"1000000"`

@@ -203,7 +203,27 @@ func auditDetail(c command.Command, r *command.Result) string {
 	if r.AffectedCount > 0 {
 		text += fmt.Sprintf(", %d affected", r.AffectedCount)
 	}
-	return text
+	return text + clause(", ", auditedOption(c))
+}
+
+// auditedOption names an option that makes a command repeat or skip work, or returns "".
+func auditedOption(c command.Command) string {
+	switch c := c.(type) {
+	case *command.Retry:
+		if c.UseRecorded {
+			return "with recorded input"
+		}
+		return clause("from step ", c.From)
+	case *command.Cancel:
+		if c.Force {
+			return "forced"
+		}
+	case *command.StartOperation:
+		if c.Force {
+			return "forced"
+		}
+	}
+	return ""
 }
 
 func labelsText(labels job.Labels) string { return strings.Join(labelPairs(labels), " ") }

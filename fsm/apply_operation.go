@@ -9,6 +9,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -48,7 +49,7 @@ func (a *operationApplier) startOperation(c *command.StartOperation, r *command.
 	}
 	id := a.issueID()
 	o := &model.Operation{
-		ID: id, Namespace: a.namespace, Action: c.Action, Filter: c.Filter, Set: c.JobChange, Reason: c.Reason, PerSecond: c.MaxJobsPerSecond,
+		ID: id, Namespace: a.namespace, Action: c.Action, Filter: c.Filter, Set: c.JobChange, Reason: c.Reason, Force: c.Force, PerSecond: c.MaxJobsPerSecond,
 		State: job.OperationRunning, Rev: 1, CreatedAt: a.now, CreatedBy: a.actor, MaxJobID: id - 1, Total: c.MatchedJobCount, TotalIsLowerBound: c.TotalIsLowerBound,
 	}
 	a.rows.Put(o.Key(), o)
@@ -119,13 +120,9 @@ func (a *operationApplier) applyOperationToJob(o *model.Operation, id job.ID) {
 	eventCount := len(a.events.events)
 	switch o.Action {
 	case job.BulkCancel:
-		err = a.control.cancelJob(&command.Cancel{Job: id, Reason: model.TruncateReason(o.Reason)}, &r)
+		err = a.control.cancelJob(&command.Cancel{Job: id, Reason: model.TruncateReason(o.Reason), Force: o.Force}, &r)
 	case job.BulkRetry:
-		if j := a.jobs.find(id); j != nil && j.State.DeadLetter() {
-			err = a.control.retryDeadLetters(&command.RetryDeadLetters{Jobs: []job.ID{id}, NewPayload: o.Set.Payload, NewQueue: o.Set.Queue}, &r)
-		} else {
-			err = a.control.retryJob(&command.Retry{Job: id}, &r)
-		}
+		err = a.retry(o, id)
 	case job.BulkDelete:
 		err = a.control.deleteJobs(&command.Delete{Jobs: []job.ID{id}}, &r)
 	case job.BulkSet:
@@ -139,6 +136,24 @@ func (a *operationApplier) applyOperationToJob(o *model.Operation, id job.ID) {
 	default:
 		recordOperationFailure(o, id, err.Message)
 	}
+}
+
+// retry retries one job. A dead letter that must be retried from a step is a failure of the operation, so
+// that the operator sees its ID.
+func (a *operationApplier) retry(o *model.Operation, id job.ID) *job.Error {
+	var r command.Result
+	j := a.jobs.find(id)
+	if j == nil || !j.State.DeadLetter() {
+		return a.control.retryJob(&command.Retry{Job: id}, &r)
+	}
+	err := a.control.retryDeadLetters(&command.RetryDeadLetters{Jobs: []job.ID{id}, NewPayload: o.Set.Payload, NewQueue: o.Set.Queue}, &r)
+	if err != nil || r.AffectedCount > 0 || !a.control.canRetryDeadLetter(j) {
+		return err
+	}
+	if _, refusal := a.control.planRetry(j, retryplan.Options{}); refusal != nil {
+		return job.Errorf(refusal.Kind, refusal.Code, "the job can be retried only with --from; `orrery job explain %d` names the step", id)
+	}
+	return nil
 }
 
 // recordOperationFailure records that an operation could not change a job.

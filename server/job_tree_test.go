@@ -51,6 +51,16 @@ func firstBranch(n *api.TreeNode) string {
 	return text
 }
 
+// wantParts checks that got contains each part, except those that start with "!".
+func wantParts(t *testing.T, got string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if text, unwanted := strings.CutPrefix(part, "!"); strings.Contains(got, text) == unwanted {
+			t.Errorf("got %s\nwant %s", got, part)
+		}
+	}
+}
+
 func TestJobTree(t *testing.T) {
 	t.Parallel()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
@@ -61,14 +71,6 @@ func TestJobTree(t *testing.T) {
 		sim.StartAgent(agent.Config{ID: "a1", Slots: 50, Token: tokenA, Queues: []string{"default"}}, handleFilms)
 		succeeds(admin.Submit(ctx, filmTask.Submission(nil)))(t)
 		explain := func(c *client.Client, id job.ID) string { return fmt.Sprintf("%+v", succeeds(c.Explain(ctx, id))(t)) }
-		want := func(got string, parts ...string) {
-			t.Helper()
-			for _, part := range parts {
-				if text, unwanted := strings.CutPrefix(part, "!"); strings.Contains(got, text) == unwanted {
-					t.Errorf("got %s\nwant %s", got, part)
-				}
-			}
-		}
 
 		sim.Eventually("only the upload remains", func() error {
 			if got := explain(admin, film); !strings.Contains(got, "waiting for 1 of 600 children of encode/all job 602 (upload): ") {
@@ -76,17 +78,17 @@ func TestJobTree(t *testing.T) {
 			}
 			return nil
 		})
-		want(explain(admin, film), "Stuck:true", "serves queue vault", "!promote")
-		want(explain(narrowed, film), "job 552 (part)", "!upload", "!vault", "!602")
+		wantParts(t, explain(admin, film), "Stuck:true", "serves queue vault", "!promote")
+		wantParts(t, explain(narrowed, film), "job 552 (part)", "!upload", "!vault", "!602")
 		steps := succeeds(admin.JobTree(ctx, film))(t).Nodes
-		want(firstBranch(steps[0]), "s571 completed")
-		want(firstBranch(steps[29]), "encode/all waiting +595 > part waiting +0 > store waiting +0 > upload pending")
+		wantParts(t, firstBranch(steps[0]), "s571 completed")
+		wantParts(t, firstBranch(steps[29]), "encode/all waiting +595 > part waiting +0 > store waiting +0 > upload pending")
 
 		succeeds(admin.Cancel(ctx, upload, ""))(t)
 		succeeds(admin.Wait(ctx, film))(t)
-		want(firstBranch(succeeds(admin.JobTree(ctx, film))(t)), "film failed +571 > encode/all failed +595 > part failed +0 > store failed +0 > upload cancelled")
-		want(firstBranch(succeeds(narrowed.JobTree(ctx, film))(t)), "store failed +1", "!upload")
-		want(explain(admin, part), "/jobs/1/retry", "!/jobs/552/retry")
+		wantParts(t, firstBranch(succeeds(admin.JobTree(ctx, film))(t)), "film failed +571 > encode/all failed +595 > part failed +0 > store failed +0 > upload cancelled")
+		wantParts(t, firstBranch(succeeds(narrowed.JobTree(ctx, film))(t)), "store failed +1", "!upload")
+		wantParts(t, explain(admin, part), "/jobs/1/retry", "!/jobs/552/retry")
 
 		wantSequence(t, admin.JobSteps(ctx, film), 601, func(s job.Step) int { return s.Number - 1 })
 		index := func(c job.Child) int { return c.Index }

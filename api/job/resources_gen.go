@@ -880,6 +880,8 @@ type Operation struct {
 	Set JobChange `json:"set,omitzero"`
 	// Reason is the reason given when the operation was started.
 	Reason string `json:"reason,omitempty"`
+	// Force reports whether the jobs that the operation cancels skip their cleanup.
+	Force bool `json:"force,omitempty"`
 	// PerSecond is the maximum number of jobs to change per second.
 	PerSecond int `json:"per_second,omitempty"`
 

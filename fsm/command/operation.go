@@ -27,6 +27,7 @@ type StartOperation struct {
 	Filter            string         `msg:"f,omitempty"`
 	JobChange         job.JobChange  `msg:"s"`
 	Reason            string         `msg:"r,omitempty"`
+	Force             bool           `msg:"fo,omitempty"`
 	MaxJobsPerSecond  int            `msg:"ps,omitempty"`
 	MatchedJobCount   int64          `msg:"n,omitempty"`
 	TotalIsLowerBound bool           `msg:"al,omitempty"`

@@ -428,8 +428,8 @@ func (z *PruneOperations) Msgsize() (s int) {
 func (z *StartOperation) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(7)
-	var zb0001Mask uint8 /* 7 bits */
+	zb0001Len := uint32(8)
+	var zb0001Mask uint8 /* 8 bits */
 	_ = zb0001Mask
 	if z.Filter == "" {
 		zb0001Len--
@@ -439,17 +439,21 @@ func (z *StartOperation) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.MaxJobsPerSecond == 0 {
+	if z.Force == false {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.MatchedJobCount == 0 {
+	if z.MaxJobsPerSecond == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.TotalIsLowerBound == false {
+	if z.MatchedJobCount == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
+	}
+	if z.TotalIsLowerBound == false {
+		zb0001Len--
+		zb0001Mask |= 0x80
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -477,16 +481,21 @@ func (z *StartOperation) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.Reason)
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "fo"
+			o = append(o, 0xa2, 0x66, 0x6f)
+			o = msgp.AppendBool(o, z.Force)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "ps"
 			o = append(o, 0xa2, 0x70, 0x73)
 			o = msgp.AppendInt(o, z.MaxJobsPerSecond)
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
 			o = msgp.AppendInt64(o, z.MatchedJobCount)
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "al"
 			o = append(o, 0xa2, 0x61, 0x6c)
 			o = msgp.AppendBool(o, z.TotalIsLowerBound)
@@ -545,6 +554,12 @@ func (z *StartOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Reason")
 				return
 			}
+		case "fo":
+			z.Force, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Force")
+				return
+			}
 		case "ps":
 			z.MaxJobsPerSecond, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
@@ -577,7 +592,7 @@ func (z *StartOperation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *StartOperation) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Filter) + 2 + z.JobChange.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.BoolSize
+	s = 1 + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Filter) + 2 + z.JobChange.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 2 + msgp.Int64Size + 3 + msgp.BoolSize
 	return
 }
 

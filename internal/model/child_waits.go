@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -55,4 +56,23 @@ func describeBranches(s *job.ChildStep) string {
 		branches = append(branches, "a timer")
 	}
 	return strings.Join(branches, " or ")
+}
+
+// DescribeWait describes a sleep, a wait for a signal or a step's backoff. The deadline is w.Until in the
+// caller's format, or "" to leave it out.
+func DescribeWait(w job.StepWait, deadline string) string {
+	text := "sleeping"
+	switch {
+	case w.Retry != nil:
+		text = fmt.Sprintf("waiting for attempt %d", w.Retry.Attempts+1)
+	case w.Signal != "":
+		text = "waiting for signal " + w.Signal
+	}
+	if w.Until != 0 && deadline != "" {
+		text += " until " + deadline
+	}
+	if w.Retry != nil && w.Retry.Error != nil {
+		text += "; last error: " + cmp.Or(w.Retry.Error.Message, w.Retry.Error.Kind)
+	}
+	return text
 }

@@ -31,6 +31,8 @@ type Operation struct {
 	Set job.JobChange `json:"set,omitzero" msg:"c"`
 	// Reason is the reason given when the operation was started.
 	Reason string `json:"reason,omitempty" msg:"r,omitempty"`
+	// Force reports whether the jobs that the operation cancels skip their cleanup.
+	Force bool `json:"force,omitempty" msg:"fo,omitempty"`
 	// PerSecond is the maximum number of jobs to change per second.
 	//
 	// If it is zero, the operation runs as fast as it can without delaying other work.

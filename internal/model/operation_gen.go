@@ -11,8 +11,8 @@ import (
 func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(22)
-	var zb0001Mask uint32 /* 22 bits */
+	zb0001Len := uint32(23)
+	var zb0001Mask uint32 /* 23 bits */
 	_ = zb0001Mask
 	if z.Namespace == "" {
 		zb0001Len--
@@ -26,53 +26,57 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.PerSecond == 0 {
+	if z.Force == false {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.CreatedBy == "" {
+	if z.PerSecond == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x400
+		zb0001Mask |= 0x80
 	}
-	if z.FinishedAt == 0 {
+	if z.CreatedBy == "" {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Position == 0 {
+	if z.FinishedAt == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x2000
+		zb0001Mask |= 0x1000
 	}
-	if len(z.JobsToRevisit) == 0 {
+	if z.Position == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Total == 0 {
+	if len(z.JobsToRevisit) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.TotalIsLowerBound == false {
+	if z.Total == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Done == 0 {
+	if z.TotalIsLowerBound == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.Skipped == 0 {
+	if z.Done == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.Failed == 0 {
+	if z.Skipped == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if len(z.Errors) == 0 {
+	if z.Failed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.Error == "" {
+	if len(z.Errors) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000
+	}
+	if z.Error == "" {
+		zb0001Len--
+		zb0001Mask |= 0x400000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -108,6 +112,11 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.Reason)
 		}
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "fo"
+			o = append(o, 0xa2, 0x66, 0x6f)
+			o = msgp.AppendBool(o, z.Force)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "ps"
 			o = append(o, 0xa2, 0x70, 0x73)
 			o = msgp.AppendInt(o, z.PerSecond)
@@ -121,12 +130,12 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "ca"
 		o = append(o, 0xa2, 0x63, 0x61)
 		o = msgp.AppendInt64(o, int64(z.CreatedAt))
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "cb"
 			o = append(o, 0xa2, 0x63, 0x62)
 			o = msgp.AppendString(o, z.CreatedBy)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "fa"
 			o = append(o, 0xa2, 0x66, 0x61)
 			o = msgp.AppendInt64(o, int64(z.FinishedAt))
@@ -134,12 +143,12 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 		// string "t"
 		o = append(o, 0xa1, 0x74)
 		o = msgp.AppendInt64(o, int64(z.MaxJobID))
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "p"
 			o = append(o, 0xa1, 0x70)
 			o = msgp.AppendInt64(o, int64(z.Position))
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "ag"
 			o = append(o, 0xa2, 0x61, 0x67)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.JobsToRevisit)))
@@ -147,32 +156,32 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt64(o, int64(z.JobsToRevisit[za0001]))
 			}
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
 			o = msgp.AppendInt64(o, z.Total)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "al"
 			o = append(o, 0xa2, 0x61, 0x6c)
 			o = msgp.AppendBool(o, z.TotalIsLowerBound)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "d"
 			o = append(o, 0xa1, 0x64)
 			o = msgp.AppendInt64(o, z.Done)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "sk"
 			o = append(o, 0xa2, 0x73, 0x6b)
 			o = msgp.AppendInt64(o, z.Skipped)
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "fl"
 			o = append(o, 0xa2, 0x66, 0x6c)
 			o = msgp.AppendInt64(o, z.Failed)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Errors)))
@@ -184,7 +193,7 @@ func (z *Operation) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "er"
 			o = append(o, 0xa2, 0x65, 0x72)
 			o = msgp.AppendString(o, z.Error)
@@ -253,6 +262,12 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.Reason, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Reason")
+				return
+			}
+		case "fo":
+			z.Force, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Force")
 				return
 			}
 		case "ps":
@@ -415,7 +430,7 @@ func (z *Operation) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Operation) Msgsize() (s int) {
-	s = 3 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Filter) + 2 + z.Set.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.IntSize + 3 + msgp.Uint8Size + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.JobsToRevisit) * (msgp.Int64Size)) + 2 + msgp.Int64Size + 3 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
+	s = 3 + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Filter) + 2 + z.Set.Msgsize() + 2 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.Uint8Size + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.CreatedBy) + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize + (len(z.JobsToRevisit) * (msgp.Int64Size)) + 2 + msgp.Int64Size + 3 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.ArrayHeaderSize
 	for za0002 := range z.Errors {
 		s += z.Errors[za0002].Msgsize()
 	}

@@ -681,6 +681,7 @@ func (r *Operation) publicValue() job.Operation {
 		Filter:            r.Filter,
 		Set:               r.Set,
 		Reason:            r.Reason,
+		Force:             r.Force,
 		PerSecond:         r.PerSecond,
 		State:             r.State,
 		Rev:               r.Rev,

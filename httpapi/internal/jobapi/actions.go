@@ -12,12 +12,12 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-func (h *Handler) cancelJob(x *rest.Exchange, body rest.Body[api.ReasonRequest]) (*model.Job, error) {
-	reason, err := body.Reason()
-	if err != nil {
+func (h *Handler) cancelJob(x *rest.Exchange, body rest.Body[api.JobCancelRequest]) (*model.Job, error) {
+	c := &command.Cancel{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev}
+	if err := body.Decode(rest.Fields{rest.ReasonField(&c.Reason), rest.BoolField("force", &c.Force)}); err != nil {
 		return nil, err
 	}
-	return backend.Change(h.Backend, x, &command.Cancel{Job: x.ID, Reason: reason, ExpectedRev: x.Precondition.ExpectedRev}, h.getJob)
+	return backend.Change(h.Backend, x, c, h.getJob)
 }
 
 func (h *Handler) jobPauseRoutes() []rest.Route {
@@ -79,10 +79,6 @@ func (h *Handler) revision(x *rest.Exchange) uint64 {
 		return row.Rev
 	}
 	return 0
-}
-
-func (h *Handler) retryJob(x *rest.Exchange) (*model.Job, error) {
-	return backend.Change(h.Backend, x, &command.Retry{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev}, h.getJob)
 }
 
 func (h *Handler) promoteJob(x *rest.Exchange) (*model.Job, error) {

@@ -50,38 +50,6 @@ func (e *Explainer) addNextStep(format string, args ...any) {
 	e.Suggestions = append(e.Suggestions, fmt.Sprintf(format, args...))
 }
 
-// maxExplainedWaits is the number of a suspended job's waits that are described individually.
-const maxExplainedWaits = 10
-
-// explainSuspension explains a job whose handler is sleeping or waiting for a signal.
-func (e *Explainer) explainSuspension(j *model.Job, now job.Time) {
-	earliest := job.Time(0)
-	for i, w := range j.Steps.Waits {
-		until := ""
-		if w.Until != 0 {
-			until, earliest = fmt.Sprintf(" until %s (in %s)", w.Until, max(0, w.Until.Sub(now)).Short()), min(cmp.Or(earliest, w.Until), w.Until)
-		}
-		switch {
-		case i >= maxExplainedWaits:
-		case w.Signal == "":
-			e.AddReason("step %q of the job's handler is sleeping%s", w.Step, until)
-		default:
-			e.AddReason("step %q of the job's handler is waiting for signal %s%s", w.Step, w.Signal, until)
-			e.addNextStep("POST /v1/jobs/%d/signals/%s sends the signal", j.ID, w.Signal)
-		}
-	}
-	if more := len(j.Steps.Waits) - maxExplainedWaits; more > 0 {
-		e.AddReason("%d more steps are sleeping or waiting", more)
-	}
-	isTimeout := slices.ContainsFunc(j.Steps.ChildSteps, func(s job.ChildStep) bool { return s.Until == j.ReadyAt })
-	if j.ReadyAt > now && j.ReadyAt != earliest && !isTimeout {
-		e.AddReason("the job was rescheduled; it will be ready at %s (in %s)", j.ReadyAt, j.ReadyAt.Sub(now).Short())
-	}
-	if len(j.Steps.Waits) > 0 {
-		e.suggestJobAction(j, "promote", "ends the sleeps and waits, and runs the job now")
-	}
-}
-
 // explainRetryFilters explains why j failed even though it had attempts left. It adds a reason only
 // if the job's retry filters excluded the last attempt's error.
 func (e *Explainer) explainRetryFilters(j *model.Job) {
@@ -115,6 +83,8 @@ func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Ex
 		e.AddReason("the job finished with state %s", j.State) // keep this reason first, because the dashboard relies on its position to hide it
 		if j.State.DeadLetter() {
 			e.explainRetryFilters(j)
+		}
+		if j.State.DeadLetter() || j.State == job.Cancelled && j.Steps != nil {
 			h.suggestRetry(ctx, p, e, j)
 		}
 	case j.State.Active():
@@ -144,6 +114,7 @@ func (h *Handler) ExplainJobState(ctx context.Context, p access.Principal, e *Ex
 		reasons, err := h.Scheduler.Explain(ctx, j.ID)
 		e.ExplainPending(j, VisibleReasons(p, j, reasons), err)
 	}
+	e.explainCleanup(j, now)
 	if j.PinnedVersion != "" && j.State != job.Pending && !j.State.Active() {
 		e.explainPin(j, h.AgentsInNamespace(j.Namespace))
 	}
@@ -197,6 +168,8 @@ func (h *Handler) explainActiveJob(ctx context.Context, e *Explainer, j *model.J
 	switch {
 	case j.CancelRequested:
 		e.AddReason("cancellation was requested, and agent %s has not stopped the job yet", j.Agent)
+	case j.Steps != nil: // the attempt's number would count the suspensions
+		e.AddReason("the job has been on agent %s for %s", j.Agent, elapsed)
 	case j.StartedAt == 0:
 		e.AddReason("attempt %d was dispatched to agent %s %s ago", j.LatestAttemptNumber(), j.Agent, elapsed)
 	default:

@@ -2,7 +2,6 @@ package jobapi
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -21,9 +20,14 @@ func (h *Handler) explainChildSteps(ctx context.Context, p access.Principal, e *
 	for _, s := range steps[:min(len(steps), maxExplainedWaits)] {
 		timeout := ""
 		if s.Until != 0 {
-			timeout = fmt.Sprintf("; the step times out at %s (in %s)", s.Until, max(0, s.Until.Sub(now)).Short())
+			timeout = "; the step times out at " + describeDeadline(s.Until, now)
+		} else if at := model.ChildStepDeadline(s); at != 0 {
+			timeout = "; the timer expires at " + describeDeadline(at, now)
 		}
 		e.AddReason("the job is %s%s", model.DescribeChildWait(s), timeout)
+		for _, w := range s.Waits {
+			e.suggestSignal(j, w)
+		}
 	}
 	if more := len(steps) - maxExplainedWaits; more > 0 {
 		e.AddReason("%d more steps are waiting for children", more)
@@ -71,22 +75,4 @@ func (r *treeReader) awaitedDescendant(ctx context.Context, j *model.Job) descen
 		}
 	}
 	return descendant{job: j}
-}
-
-// suggestRetry suggests how to run a dead job again.
-func (h *Handler) suggestRetry(ctx context.Context, p access.Principal, e *Explainer, j *model.Job) {
-	switch {
-	case j.Parent != nil:
-		e.AddReason("a child job can be retried only through its root, job %d", j.Parent.Root)
-		root, err := h.Machine.Job(ctx, j.Parent.Root)
-		if err == nil && root.State.DeadLetter() && p.Can(access.View, access.JobTarget(root.Namespace, root.Spec)) {
-			h.suggestRetry(ctx, p, e, root)
-		}
-	case j.RunStep != nil:
-		e.addNextStep("GET /v1/runs/%d/explain explains the run, through which you can retry the job", j.RunStep.Run)
-	case j.Steps != nil && len(j.Steps.ChildSteps) > 0:
-		e.suggestJobAction(j, "retry", "retries the failed children, and keeps those that completed")
-	default:
-		e.suggestJobAction(j, "retry", "runs the job again")
-	}
 }

@@ -35,7 +35,7 @@ type Handler struct {
 func (h *Handler) Resource() rest.Resource {
 	return rest.Resource{
 		Tag: "jobs", Doc: "Submit, watch and control jobs. " + builtinHandlersDoc,
-		Routes: slices.Concat(h.jobRoutes(), h.jobEditRoutes(), h.jobPauseRoutes(), h.explainRoutes(), h.signalRoutes(), h.stepRoutes()),
+		Routes: slices.Concat(h.jobRoutes(), h.retryRoutes(), h.jobEditRoutes(), h.jobPauseRoutes(), h.explainRoutes(), h.signalRoutes(), h.stepRoutes()),
 		SchemaAliases: map[reflect.Type]reflect.Type{
 			reflect.TypeFor[api.JobFilter](): reflect.TypeFor[jobFilterSchema](),
 			reflect.TypeFor[job.Retry]():     reflect.TypeFor[api.RetryPolicy](),
@@ -84,25 +84,13 @@ func (h *Handler) jobRoutes() []rest.Route {
 			Pattern: "POST /v1/jobs/{id}/cancel", OperationID: "cancelJob", Permission: access.Submit,
 			Summary: "Cancel a job",
 			Description: "A waiting job is cancelled immediately. For a running job, cancel_requested is set and the agent is asked to stop it. " +
-				"The job becomes cancelled when the agent has stopped it or the grace period has expired. Its unfinished descendants are then cancelled too.",
+				"The job becomes cancelled when the agent has stopped it or the grace period has expired. Its unfinished descendants are then cancelled too. " +
+				"If the handler allows cleanup, steps.cleanup.until is set instead, and the job first runs its cleanup steps.",
 			Revision: h.revision, BodyOptional: true,
 			Returns:       "The job.",
 			ErrorStatuses: []int{http.StatusConflict},
 			CurlExample:   `$ORRERY/v1/jobs/42/cancel --json '{"reason":"no longer needed"}'`,
 			Handler:       rest.InOut(h.cancelJob),
-		},
-		{
-			Pattern: "POST /v1/jobs/{id}/retry", OperationID: "retryJob", Permission: access.Submit,
-			Summary: "Retry a job",
-			Description: "Runs a finished job again, or starts the next attempt of a job that is in backoff. " +
-				"A job that has exhausted its attempts gets its full number of attempts again. " +
-				"A finished child job can be retried only through its root job (409, job_owned_by_parent). " +
-				"Returns 409 (schedule_mismatch) if the job belongs to a local schedule and the job's type or payload differs from that schedule's template.",
-			Revision:      h.revision,
-			Returns:       "The job.",
-			ErrorStatuses: []int{http.StatusConflict},
-			CurlExample:   `-X POST $ORRERY/v1/jobs/42/retry`,
-			Handler:       rest.Out(h.retryJob),
 		},
 		{
 			Pattern: "POST /v1/jobs/{id}/promote", OperationID: "promoteJob", Permission: access.Submit,

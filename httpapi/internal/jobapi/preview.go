@@ -22,6 +22,8 @@ func (h *Handler) preview(x *rest.Exchange, j *model.Job, handled func() map[str
 	}
 	switch {
 	case j.Paused != nil:
+	case j.State.Waiting() && j.CleaningUp():
+		p.Waiting = "cleaning up after cancellation"
 	case j.State == job.Scheduled:
 		p.Waiting = scheduledReason(j)
 	case j.State == job.Pending:
@@ -33,6 +35,11 @@ func (h *Handler) preview(x *rest.Exchange, j *model.Job, handled func() map[str
 func scheduledReason(j *model.Job) string {
 	switch {
 	case j.Steps.IsSuspended():
+		for _, w := range j.Steps.Waits {
+			if w.Retry != nil {
+				return "step " + w.Step + " is " + model.DescribeWait(w, "")
+			}
+		}
 		for _, w := range j.Steps.Waits {
 			if w.Signal != "" {
 				return "waiting for signal " + w.Signal

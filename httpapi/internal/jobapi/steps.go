@@ -62,13 +62,11 @@ func (h *Handler) listSteps(x *rest.Exchange) (*api.JobSteps, error) {
 	}
 	steps, err := h.Machine.Query().JobSteps(x.Context(), j, offset, limit)
 	page := &api.JobSteps{Steps: append([]job.Step{}, steps...)}
-	if next := offset + len(steps); len(steps) > 0 && next < finishedStepCount(j.Steps) {
+	if next := offset + len(steps); len(steps) > 0 && next < j.Steps.FinishedCount() {
 		page.NextOffset = next
 	}
 	return page, err
 }
-
-func finishedStepCount(s *job.Steps) int { return len(s.Done) + s.More }
 
 func (h *Handler) listChildren(x *rest.Exchange) (*api.JobChildren, error) {
 	offset, limit := int(x.Query.Integer("offset", 0, 0, job.MaxChildren)), countParam(x, "limit", defaultStepPage)

@@ -88,7 +88,7 @@ func (r *treeReader) addSteps(ctx context.Context, n *api.TreeNode, j *model.Job
 
 // latestSteps returns the last finished steps, newest first. It reads one at a time, because results can be large.
 func (r *treeReader) latestSteps(ctx context.Context, j *model.Job, limit int) (steps []treeStep) {
-	count, byteLimit := finishedStepCount(j.Steps), r.bytes+maxStepBytes
+	count, byteLimit := j.Steps.FinishedCount(), r.bytes+maxStepBytes
 	for len(steps) < min(limit, count) && r.bytes < byteLimit {
 		page, err := r.machine.Query().JobSteps(ctx, j, count-len(steps)-1, 1)
 		if !r.check(err) || len(page) == 0 {
@@ -169,7 +169,7 @@ func (r *treeReader) visibleJob(ctx context.Context, c *job.Child) *model.Job {
 		return nil
 	}
 	r.bytes += j.Msgsize()
-	if !r.viewer.Can(access.View, access.JobTarget(j.Namespace, j.Spec)) {
+	if !mayView(r.viewer, j) {
 		return nil
 	}
 	return j

@@ -28,16 +28,18 @@ func jobNode(j *model.Job, now job.Time) *api.TreeNode {
 	n := &api.TreeNode{Kind: api.TreeJob, Name: j.Type, ID: j.ID, State: j.State.String(), StartedAt: j.CreatedAt, FinishedAt: j.FinishedAt}
 	n.Periods, n.RunTimeMS = backend.SummarizePeriods(backend.AttemptPeriods(j), now)
 	if s := j.Steps; s != nil {
-		n.Omitted = finishedStepCount(s) + len(s.ChildSteps) + len(s.Waits)
+		n.Omitted = s.FinishedCount() + len(s.ChildSteps) + len(s.Waits)
 	}
 	switch {
 	case j.Paused != nil:
 		n.Detail = "paused"
+	case j.CleaningUp():
+		n.Detail = "cleaning up after cancellation"
 	case j.State == job.Scheduled && j.Steps.IsSuspended():
 		n.State = stepWaiting
 	case j.State == job.Completed:
 		n.Detail = outcomeDetail(j.Result, nil)
-	case j.State == job.Cancelled:
+	case j.State == job.Cancelled && !cleanupTimedOut(j):
 		n.Detail = textutil.Truncate(j.CancelReason, maxDetailBytes)
 	case j.State.Active():
 		n.Detail = "on " + j.Agent
@@ -74,16 +76,23 @@ func (s treeStep) rank(j *model.Job) int {
 	return 1
 }
 
+func stepState(s *job.Step) string {
+	switch {
+	case s.Error == nil:
+		return stepCompleted
+	case s.Error.Kind == job.StepCancelledKind, model.DeliveredCancellation(s):
+		return stepCancelled
+	}
+	return stepFailed
+}
+
 func finishedStep(s *job.Step) treeStep {
 	n := &api.TreeNode{
-		Kind: string(s.Kind), Name: s.Name, Number: s.Number, State: stepCompleted,
+		Kind: string(s.Kind), Name: s.Name, Number: s.Number, State: stepState(s),
 		Detail: outcomeDetail(s.Result, s.Error), StartedAt: s.StartedAt, FinishedAt: s.At,
 	}
-	if s.Error != nil {
-		n.State = stepFailed
-		if s.Error.Kind == "step_cancelled" {
-			n.State = stepCancelled
-		}
+	if s.Attempts > 1 {
+		n.Detail = labeled(fmt.Sprint("attempt ", s.Attempts), n.Detail)
 	}
 	if s.Kind == job.StepFunction {
 		n.Periods, n.RunTimeMS = backend.SummarizePeriods([]api.TimelinePeriod{{StartedAt: s.StartedAt, FinishedAt: s.At, Failed: s.Error != nil}}, s.At)
@@ -94,10 +103,28 @@ func finishedStep(s *job.Step) treeStep {
 	return treeStep{n, s.Children}
 }
 
+func labeled(label, detail string) string {
+	if detail == "" {
+		return label
+	}
+	return label + ": " + detail
+}
+
+// raceDetail describes the winner of a race.
+func raceDetail(s *job.Step) string {
+	switch {
+	case s.Children.Index < s.Children.Count:
+		return outcomeDetail(s.Result, nil)
+	case s.Signal != "":
+		return labeled("signal "+s.Signal+" won", outcomeDetail(s.Result, nil))
+	}
+	return "the timer won"
+}
+
 // childrenDetail counts the children of a step, or shows the result of a race. A child's error is in its own node.
 func childrenDetail(s *job.Step) string {
-	if s.Kind == job.StepRace && s.Children.Completed > 0 {
-		return outcomeDetail(s.Result, nil)
+	if s.Kind == job.StepRace && s.Number != 0 && s.Error == nil {
+		return raceDetail(s)
 	}
 	var parts []string
 	c := s.Children
@@ -118,20 +145,17 @@ func openSteps(j *model.Job) (steps []treeStep) {
 	for i := range j.Steps.ChildSteps {
 		open := &j.Steps.ChildSteps[i]
 		s := finishedStep(new(open.AsStep()))
-		s.State, s.Omitted = string(open.State), cmp.Or(s.Omitted, open.Children.Stored) // a retry resets the counts
-		if open.Blocked != "" && open.State == job.ChildStepWaiting {
+		s.State = string(open.State)
+		if open.State == job.ChildStepWaiting && (open.Blocked != "" || len(open.Waits) > 0) {
 			s.Detail = model.DescribeChildWait(open)
+			if at := model.ChildStepDeadline(open); at != 0 {
+				s.Detail += " until " + at.String()
+			}
 		}
 		steps = append(steps, s)
 	}
 	for _, w := range j.Steps.Waits {
-		n := &api.TreeNode{Kind: string(w.Kind()), Name: w.Step, State: stepWaiting, Detail: "sleeping", StartedAt: w.StartedAt}
-		if w.Signal != "" {
-			n.Detail = "waiting for signal " + w.Signal
-		}
-		if w.Until != 0 {
-			n.Detail += " until " + w.Until.String()
-		}
+		n := &api.TreeNode{Kind: string(w.Kind()), Name: w.Step, State: stepWaiting, Detail: model.DescribeWait(w, w.Until.String()), StartedAt: w.StartedAt}
 		if j.State.Terminal() {
 			n.State, n.Detail, n.FinishedAt = stepCancelled, "", j.FinishedAt
 		}

@@ -545,6 +545,8 @@ var fieldDocs = map[string]string{
 
 	"job.Operation.reason": "The reason given when the operation was started.",
 
+	"job.Operation.force": "Whether the jobs that the operation cancels skip their cleanup.",
+
 	"job.Operation.per_second": "The maximum number of jobs to change per second.",
 
 	"job.Operation.state": "The operation's current state.",
@@ -1387,6 +1389,8 @@ var fieldDocs = map[string]string{
 
 	"api.DeadLetterResult.changed": "The number of jobs that were retried or purged. It is 0 in a dry run.",
 
+	"api.DeadLetterResult.need_step": "The IDs of the first 100 jobs that a retry skips because they can be retried only from a step. GET /v1/jobs/{id}/explain names the step.",
+
 	"api.DeadLetterResult.ids": "The IDs of the first 100 matching jobs.",
 
 	"api.DeadLetterResult.operation": "The bulk operation that processes the jobs in the background. Present only if many jobs match. When it is present, the changed field is 0 and the ids field is empty.",
@@ -1565,6 +1569,24 @@ var fieldDocs = map[string]string{
 
 	"api.DurationStats.count": "The number of samples.",
 
+	"api.JobRetryRequest.from": "A durable step to run again, together with the steps that began after it ended. They get new idempotency keys, and the job's buffered signals are dropped.",
+
+	"api.JobRetryRequest.use_recorded": "Resumes a job that has diverged. Its recorded steps keep their input and their outcomes.",
+
+	"api.RetryAdvice.job": "The job to retry, which can be an ancestor or a descendant of the explained job.",
+
+	"api.RetryPlan.revision": "The job's revision. Send it in the retry's If-Match header.",
+
+	"api.RetryPlan.jobs": "The jobs whose steps the retry changes.",
+
+	"api.RetriedJob.steps": "The steps that run again if the handler reaches them.",
+
+	"api.RetriedJob.dropped_signals": "The names of the buffered signals that are dropped.",
+
+	"api.RetriedStep.kind": "Step, sleep, wait, invoke, map, race or detach.",
+
+	"api.RetriedStep.state": "Completed, failed or cancelled.",
+
 	"api.JobSteps.next_offset": "Pass this value as the offset parameter to get the next page. Absent on the last page.",
 
 	"api.JobChildren.next_offset": "Pass this value as the offset parameter to get the next page. Absent on the last page.",
@@ -1643,6 +1665,10 @@ var fieldDocs = map[string]string{
 
 	"api.ReasonRequest.reason": "The reason for the action.",
 
+	"api.JobCancelRequest.reason": "The reason for the cancellation.",
+
+	"api.JobCancelRequest.force": "Skips or interrupts the cleanup that the job and its descendants have asked for.",
+
 	"api.PauseRequest.reason": "The reason for the pause.",
 
 	"api.PauseRequest.until": "When to resume automatically. If you omit both this field and the 'for' field, the pause lasts until you resume manually.",
@@ -1656,6 +1682,8 @@ var fieldDocs = map[string]string{
 	"api.Explanation.suggestions": "Suggested actions, one sentence each. Empty if no action is needed.",
 
 	"api.Explanation.warnings": "The reasons that an operator caused, even if they end automatically: a paused queue, type or limit, or cordons on all eligible agents.",
+
+	"api.Explanation.retry": "The retry that can recover an unsuccessful job. Omitted if there is none.",
 
 	"api.JobEvents.events": "The job's events, oldest first. Events that have been dropped from the event feed are omitted.",
 
@@ -1776,6 +1804,8 @@ var fieldDocs = map[string]string{
 	"api.OperationRequest.set": "The job fields to change when the action is set or retry. The retry action can change only the payload and queue of dead letters.",
 
 	"api.OperationRequest.reason": "The reason for the operation. It is stored with the jobs that the operation cancels.",
+
+	"api.OperationRequest.force": "Makes the cancel action skip the cleanup that handlers have asked for.",
 
 	"api.OperationRequest.per_second": "The maximum number of jobs to change per second. By default, the operation runs as fast as it can without delaying other work.",
 

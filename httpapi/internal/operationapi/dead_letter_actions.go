@@ -11,6 +11,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/httpapi/internal/jobapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
@@ -218,6 +219,9 @@ func (h *Handler) selectDeadLetters(ctx context.Context, r *deadLetterRequest, r
 			result.Owned++
 			return nil
 		}
+		if r.action == job.BulkRetry && len(result.NeedStep) < MaxIDsInResponse && h.needsStep(ctx, j) {
+			result.NeedStep = append(result.NeedStep, j.ID)
+		}
 		ids = append(ids, j.ID)
 		return r.admitEdit(edit, j)
 	}
@@ -247,4 +251,13 @@ func (h *Handler) selectDeadLetters(ctx context.Context, r *deadLetterRequest, r
 			return ids, err
 		}
 	}
+}
+
+// needsStep reports whether the state machine will skip j because it can be retried only from a step.
+func (h *Handler) needsStep(ctx context.Context, j *model.Job) bool {
+	if j.Steps == nil || j.Owned() {
+		return false
+	}
+	_, err := h.Machine.Query().RetryPlan(ctx, j, retryplan.Options{})
+	return errors.As(err, new(*retryplan.Refusal))
 }

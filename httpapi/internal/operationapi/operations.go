@@ -205,6 +205,7 @@ func (h *Handler) readOperationRequest(x *rest.Exchange, c *command.StartOperati
 		rest.FuncField("filter", func(d *rest.Decoder, p rest.FieldPath, value []byte) { f = new(jobapi.DecodeFilter(d, p, value, now)) }),
 		rest.ValueField("set", &c.JobChange, jobapi.DecodeJobPatch),
 		rest.ReasonField(&c.Reason),
+		rest.BoolField("force", &c.Force),
 		rest.IntField("per_second", &c.MaxJobsPerSecond, 1, job.MaxOperationRate),
 		dryRunField(&dryRun),
 	})
@@ -236,6 +237,8 @@ func validateAndRestrictOperation(c *command.StartOperation, f *model.JobFilter,
 		return bad("/action", "is required; use cancel, retry, delete or set")
 	case f == nil:
 		return bad("/filter", "is required; use {} to select all jobs")
+	case c.Force && c.Action != job.BulkCancel:
+		return bad("/force", "is allowed only with the cancel action")
 	case c.Action == job.BulkSet && c.JobChange.IsZero():
 		return bad("/set", "is required for the set action; specify the fields to change")
 	case c.Action == job.BulkRetry && !otherChanges.IsZero():

@@ -75,7 +75,13 @@ func pollUntilFinished[T any](ctx context.Context, get func(poll time.Duration) 
 // only asked to stop, and may still be running when Cancel returns. Check the State of the returned
 // job to see which case applies. The optional reason is stored with the job.
 func (c *Client) Cancel(ctx context.Context, id job.ID, reason string, opts ...ActionOption) (*job.Job, error) {
-	return c.jobAction(ctx, id, "cancel", api.ReasonRequest{Reason: reason}, opts)
+	return c.jobAction(ctx, id, "cancel", api.JobCancelRequest{Reason: reason}, opts)
+}
+
+// ForceCancel is like [Client.Cancel], but skips or interrupts the cleanup that the job and its
+// descendants have asked for.
+func (c *Client) ForceCancel(ctx context.Context, id job.ID, reason string, opts ...ActionOption) (*job.Job, error) {
+	return c.jobAction(ctx, id, "cancel", api.JobCancelRequest{Reason: reason, Force: true}, opts)
 }
 
 // Signal sends a named signal to a job. The payload is encoded as JSON. The signal is delivered to
@@ -86,9 +92,21 @@ func (c *Client) Signal(ctx context.Context, id job.ID, name string, payload any
 }
 
 // Retry runs a finished job again. If the job is waiting for its next attempt, Retry skips the rest
-// of the backoff delay.
+// of the backoff delay. It never repeats a completed durable step, and fails with the code
+// "retry_needs_step" if that is the only way to recover the job.
 func (c *Client) Retry(ctx context.Context, id job.ID, opts ...ActionOption) (*job.Job, error) {
 	return c.jobAction(ctx, id, "retry", nil, opts)
+}
+
+// RetryWith retries a job from one of its durable steps, or with the recorded input of its steps.
+// Both need the operate permission for every job that the retry changes.
+func (c *Client) RetryWith(ctx context.Context, id job.ID, how api.JobRetryRequest, opts ...ActionOption) (*job.Job, error) {
+	return c.jobAction(ctx, id, "retry", how, opts)
+}
+
+// PlanRetry returns what a retry from a durable step would run again. It changes nothing.
+func (c *Client) PlanRetry(ctx context.Context, id job.ID, from string) (*api.RetryPlan, error) {
+	return fetch[api.RetryPlan](ctx, c, get(jobPath(id)+"/retry-plan", url.Values{"from": {from}}))
 }
 
 // Promote makes a delayed job ready to run immediately.

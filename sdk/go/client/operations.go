@@ -33,6 +33,8 @@ type Bulk struct {
 	Set api.JobPatch
 	// Reason is stored with each job that the operation cancels.
 	Reason string
+	// Force makes [job.BulkCancel] act like [Client.ForceCancel].
+	Force bool
 	// PerSecond is the maximum number of jobs to change per second. If it is zero, the cluster
 	// chooses a rate that does not slow down other requests.
 	PerSecond int
@@ -40,7 +42,7 @@ type Bulk struct {
 
 func (b *Bulk) body() (api.OperationRequest, error) {
 	filter, err := b.Filter.body()
-	return api.OperationRequest{Action: b.Action, Filter: filter, Set: b.Set, Reason: b.Reason, PerSecond: b.PerSecond}, err
+	return api.OperationRequest{Action: b.Action, Filter: filter, Set: b.Set, Reason: b.Reason, Force: b.Force, PerSecond: b.PerSecond}, err
 }
 
 // PreviewOperation counts the jobs that a bulk operation would match if it started now. It does not

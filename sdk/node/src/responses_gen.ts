@@ -415,8 +415,13 @@ export interface components {
         };
         ChildStep: {
             /**
+             * Format: int64
+             * @description As in a finished step.
+             */
+            after?: number;
+            /**
              * Format: date-time
-             * @description When the step failed or was cancelled.
+             * @description When the step was cancelled.
              * @example 2027-01-31T08:00:00.000Z
              */
             at?: string;
@@ -426,31 +431,34 @@ export interface components {
             blocked?: string;
             /** @description Counts the step's children. */
             children: components["schemas"]["Children"];
-            /** @description The error of the first child that failed, or why the step itself failed. */
+            /** @description As in a finished step. */
+            digest?: string;
+            /** @description The error of the first child that failed. */
             error?: components["schemas"]["Failure"];
             /** @description Invoke, map or race. */
             kind: string;
             /** @description The name of the step. */
             name: string;
+            /** @description True from a retry of the job until its handler reaches the step again. */
+            reopened?: boolean;
+            /** @description How a retry of the job treats the children on record. Omitted for a plain retry, which keeps the completed children and resumes the others. */
+            reuse?: string;
             /**
              * Format: date-time
              * @description When the step began.
              * @example 2027-01-31T08:00:00.000Z
              */
             started_at: string;
-            /** @description Waiting, failed or cancelled. */
+            /** @description Waiting or cancelled. */
             state: string;
-            /**
-             * Format: int64
-             * @description The number of children on record. After a retry of the job, it can exceed children.created.
-             */
-            stored: number;
             /**
              * Format: date-time
              * @description When the step times out. Omitted if it has no timeout.
              * @example 2027-01-31T08:00:00.000Z
              */
             until?: string;
+            /** @description The signals and timers of a race. */
+            waits?: components["schemas"]["StepWait"][];
         };
         Children: {
             /**
@@ -473,8 +481,6 @@ export interface components {
              * @description The number of children that have been created.
              */
             created: number;
-            /** @description Identifies the inputs of a map. */
-            digest?: string;
             /**
              * Format: int64
              * @description The number of children that finished in any other state.
@@ -482,9 +488,29 @@ export interface components {
             failed: number;
             /**
              * Format: int64
-             * @description The position of that child in the step.
+             * @description The position of that child in the step. The signals and timers of a race follow its children.
              */
             index?: number;
+            /**
+             * Format: int64
+             * @description The number of children on record. After a retry of the job, it can exceed `created`.
+             */
+            stored: number;
+        };
+        Cleanup: {
+            /** @description The first step that failed because of the cancellation. Omitted until there is one. */
+            step?: string;
+            /**
+             * @description How long the handler may take to clean up.
+             * @example 1h30m
+             */
+            timeout: string;
+            /**
+             * Format: date-time
+             * @description When the cancellation is forced. Omitted until the job is cancelled.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            until?: string;
         };
         CollectPolicy: {
             /** @description Submissions with the same type, queue and key are merged into one job. */
@@ -635,6 +661,8 @@ export interface components {
              * @description The number of dead letters that matched.
              */
             matched: number;
+            /** @description The IDs of the first 100 jobs that a retry skips because they can be retried only from a step. GET /v1/jobs/{id}/explain names the step. */
+            need_step?: number[];
             /** @description The bulk operation that processes the jobs in the background. Present only if many jobs match. When it is present, the changed field is 0 and the ids field is empty. */
             operation?: components["schemas"]["Operation"];
             /**
@@ -778,6 +806,8 @@ export interface components {
             permanent?: boolean;
             /** @description The stack trace of a panic. */
             stack?: string;
+            /** @description The durable step that caused the failure, if any. */
+            step?: string;
         };
         FieldError: {
             /** @description A description of the error. */
@@ -1164,6 +1194,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             finished_at?: string;
+            /** @description Whether the jobs that the operation cancels skip their cleanup. */
+            force?: boolean;
             /**
              * Format: int64
              * @description The operation's ID, from the same sequence as job IDs.
@@ -1241,6 +1273,8 @@ export interface components {
              * @description The ID of the parent job.
              */
             job: ID;
+            /** @description Whether the child inherited a pinned version, which applies from its first attempt. */
+            pinned?: boolean;
             /**
              * Format: int64
              * @description The ID of the job at the top of the tree.
@@ -2165,16 +2199,33 @@ export interface components {
         };
         Step: {
             /**
+             * Format: int64
+             * @description The number of the latest step whose outcome the handler had received when it began this one.
+             */
+            after?: number;
+            /**
              * Format: date-time
              * @description When the step finished.
              * @example 2027-01-31T08:00:00.000Z
              */
             at: string;
+            /**
+             * Format: int64
+             * @description The number of times that the step's function ran to its end. Omitted if it was not retried.
+             */
+            attempts?: number;
             /** @description Whether the child returned bytes, in which case result is a base64 string. */
             binary?: boolean;
             /** @description Counts the children of an invoke, map or race. */
             children?: components["schemas"]["Children"];
-            /** @description The failure that the handler recorded for the step. For a wait that received no signal, the kind is `timeout`. */
+            /** @description Identifies the step's input. Its format depends on the SDK. */
+            digest?: string;
+            /**
+             * Format: int64
+             * @description Part of the idempotency key of a failed function, which a manual retry keeps.
+             */
+            epoch?: number;
+            /** @description The step's final failure. For a wait that received no signal, the kind is `timeout`. */
             error?: components["schemas"]["Failure"];
             /** @description Step, sleep, wait, invoke, map, race or detach. */
             kind: string;
@@ -2185,9 +2236,11 @@ export interface components {
              * @description The step's position in the order of finishing, starting at 1.
              */
             number: number;
+            /** @description The name of the step with the preceding number. Omitted for the steps in a job's `done` list. */
+            previous?: string;
             /** @description The value that the step or its child returned, the payload of its signal, or the ID of its detached job or run. Omitted for a sleep, a map and a failure. */
             result?: unknown;
-            /** @description The name of the signal that a wait was for. */
+            /** @description The name of the signal that a wait was for, or that won a race. */
             signal?: string;
             /**
              * Format: date-time
@@ -2210,7 +2263,33 @@ export interface components {
             /** @description The step's ID. */
             step: string;
         };
+        StepRetry: {
+            /**
+             * Format: int64
+             * @description The number of attempts so far, including those that were snoozed.
+             */
+            attempts: number;
+            /**
+             * Format: int64
+             * @description Part of the step's idempotency key.
+             */
+            epoch?: number;
+            /** @description The error of the last attempt. A long message is truncated. */
+            error?: components["schemas"]["Failure"];
+            /**
+             * Format: int64
+             * @description The number of attempts that count toward the step's max_attempts.
+             */
+            failures: number;
+        };
         StepWait: {
+            /**
+             * Format: int64
+             * @description As in a finished step.
+             */
+            after?: number;
+            /** @description Set if the step's function has failed, and runs again at `until`. */
+            retry?: components["schemas"]["StepRetry"];
             /** @description The name of the awaited signal. Omitted if the step is only sleeping. */
             signal?: string;
             /**
@@ -2233,6 +2312,13 @@ export interface components {
             abandoned_waits?: components["schemas"]["StepWait"][];
             /** @description The invoke, map and race steps that have no final outcome yet. */
             child_steps?: components["schemas"]["ChildStep"][];
+            /** @description Set if the handler has asked to clean up when the job is cancelled. */
+            cleanup?: components["schemas"]["Cleanup"];
+            /**
+             * Format: int64
+             * @description The number of times that the job has continued as new.
+             */
+            continuations?: number;
             /** @description The first finished steps, in order, up to about 32 KiB. GET /v1/jobs/{id}/steps lists all. */
             done?: components["schemas"]["Step"][];
             /**
@@ -2244,7 +2330,7 @@ export interface components {
             signals?: components["schemas"]["Signal"][];
             /** @description True from the time an attempt ends because of `waits` until the next attempt begins. */
             suspended?: boolean;
-            /** @description The sleeps and waits that have started and not yet ended. */
+            /** @description The sleeps and waits that have started and not yet ended, and the steps that wait for a retry. */
             waits?: components["schemas"]["StepWait"][];
         };
         Subject: {

@@ -1194,6 +1194,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             finished_at?: string;
+            /** @description Whether an unsuccessful child may have completed work that a new child would repeat. */
+            has_progress?: boolean;
             /**
              * Format: int64
              * @description The ID of the job or run.
@@ -1223,8 +1225,13 @@ export interface components {
         };
         ChildStep: {
             /**
+             * Format: int64
+             * @description As in a finished step.
+             */
+            after?: number;
+            /**
              * Format: date-time
-             * @description When the step failed or was cancelled.
+             * @description When the step was cancelled.
              * @example 2027-01-31T08:00:00.000Z
              */
             at?: string;
@@ -1234,31 +1241,34 @@ export interface components {
             blocked?: string;
             /** @description Counts the step's children. */
             children: components["schemas"]["Children"];
-            /** @description The error of the first child that failed, or why the step itself failed. */
+            /** @description As in a finished step. */
+            digest?: string;
+            /** @description The error of the first child that failed. */
             error?: components["schemas"]["Failure"];
             /** @description Invoke, map or race. */
             kind: string;
             /** @description The name of the step. */
             name: string;
+            /** @description True from a retry of the job until its handler reaches the step again. */
+            reopened?: boolean;
+            /** @description How a retry of the job treats the children on record. Omitted for a plain retry, which keeps the completed children and resumes the others. */
+            reuse?: string;
             /**
              * Format: date-time
              * @description When the step began.
              * @example 2027-01-31T08:00:00.000Z
              */
             started_at: string;
-            /** @description Waiting, failed or cancelled. */
+            /** @description Waiting or cancelled. */
             state: string;
-            /**
-             * Format: int64
-             * @description The number of children on record. After a retry of the job, it can exceed children.created.
-             */
-            stored: number;
             /**
              * Format: date-time
              * @description When the step times out. Omitted if it has no timeout.
              * @example 2027-01-31T08:00:00.000Z
              */
             until?: string;
+            /** @description The signals and timers of a race. */
+            waits?: components["schemas"]["StepWait"][];
         };
         Children: {
             /**
@@ -1281,8 +1291,6 @@ export interface components {
              * @description The number of children that have been created.
              */
             created: number;
-            /** @description Identifies the inputs of a map. */
-            digest?: string;
             /**
              * Format: int64
              * @description The number of children that finished in any other state.
@@ -1290,9 +1298,29 @@ export interface components {
             failed: number;
             /**
              * Format: int64
-             * @description The position of that child in the step.
+             * @description The position of that child in the step. The signals and timers of a race follow its children.
              */
             index?: number;
+            /**
+             * Format: int64
+             * @description The number of children on record. After a retry of the job, it can exceed `created`.
+             */
+            stored: number;
+        };
+        Cleanup: {
+            /** @description The first step that failed because of the cancellation. Omitted until there is one. */
+            step?: string;
+            /**
+             * @description How long the handler may take to clean up.
+             * @example 1h30m
+             */
+            timeout: string;
+            /**
+             * Format: date-time
+             * @description When the cancellation is forced. Omitted until the job is cancelled.
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            until?: string;
         };
         ClusterInfo: {
             /**
@@ -1684,6 +1712,8 @@ export interface components {
              * @description The number of dead letters that matched.
              */
             matched: number;
+            /** @description The IDs of the first 100 jobs that a retry skips because they can be retried only from a step. GET /v1/jobs/{id}/explain names the step. */
+            need_step?: number[];
             /** @description The bulk operation that processes the jobs in the background. Present only if many jobs match. When it is present, the changed field is 0 and the ids field is empty. */
             operation?: components["schemas"]["Operation"];
             /**
@@ -2044,6 +2074,8 @@ export interface components {
             job: number;
             /** @description Sentences that explain why the job is not running, or how it finished. */
             reasons: string[];
+            /** @description The retry that can recover an unsuccessful job. Omitted if there is none. */
+            retry?: components["schemas"]["RetryAdvice"];
             /** @enum {string} */
             state: "scheduled" | "pending" | "dispatched" | "running" | "completed" | "failed" | "timed_out" | "cancelled" | "expired";
             /** @description True if the job cannot make progress until an operator intervenes or a suitable agent connects. */
@@ -2074,6 +2106,8 @@ export interface components {
             permanent?: boolean;
             /** @description The stack trace of a panic. */
             stack?: string;
+            /** @description The durable step that caused the failure, if any. */
+            step?: string;
         };
         FieldError: {
             /** @description A description of the error. */
@@ -2466,6 +2500,12 @@ export interface components {
             /** @description The dependencies that the job is still waiting for, or was waiting for when it finished. */
             waiting_for?: number[];
         };
+        JobCancelRequest: {
+            /** @description Skips or interrupts the cleanup that the job and its descendants have asked for. */
+            force?: boolean;
+            /** @description The reason for the cancellation. */
+            reason?: string;
+        };
         JobChange: {
             /**
              * @description The new start delay, measured from the time at which each job is changed.
@@ -2528,7 +2568,7 @@ export interface components {
         JobLog: {
             /**
              * Format: int64
-             * @description The number of the attempt that logged the lines, or 0 if the job has no attempts yet.
+             * @description The number of the last attempt that the request covers, or 0 if the job has no attempts yet.
              */
             attempt: number;
             /** @description A summary of the log lines that are missing from this page. The gap.lines and gap.bytes fields are totals for all gaps, and gap.after is the position of the first gap. To find each gap, look for log lines that have a dropped_lines field. */
@@ -2537,11 +2577,8 @@ export interface components {
             job: number;
             /** @description The log lines, in order. */
             lines: components["schemas"]["LogLine"][];
-            /**
-             * Format: int64
-             * @description Present if there are more lines. To get the next page, pass this value as the 'after' parameter, and also set the 'attempt' parameter.
-             */
-            next_after?: number;
+            /** @description Pass this value as the cursor parameter to get the next page. Absent on the last page. */
+            next_cursor?: string;
             /**
              * @description The job's current state.
              * @enum {string}
@@ -2558,7 +2595,7 @@ export interface components {
             payload?: unknown;
             /** @description The payload as base64-encoded bytes, instead of the payload field. */
             payload_bytes?: string;
-            /** @description The handler version that must continue the job, or "none" to let any version continue it. Only a job that has saved durable steps or a checkpoint can be pinned. */
+            /** @description The handler version that must continue the job, or "none" to let any version continue it. Only a job that has saved durable steps or a checkpoint, or has inherited a pin, can be pinned. */
             pinned_version?: string;
             /**
              * Format: int64
@@ -2579,6 +2616,12 @@ export interface components {
             payload?: string;
             /** @description A short description of what a pending or scheduled job is waiting for. Omitted if the job itself is paused. */
             waiting?: string;
+        };
+        JobRetryRequest: {
+            /** @description A durable step to run again, together with the steps that began after it ended. They get new idempotency keys, and the job's buffered signals are dropped. */
+            from?: string;
+            /** @description Resumes a job that has diverged. Its recorded steps keep their input and their outcomes. */
+            use_recorded?: boolean;
         };
         JobSteps: {
             /**
@@ -3137,6 +3180,8 @@ export interface components {
              * @example 2027-01-31T08:00:00.000Z
              */
             finished_at?: string;
+            /** @description Whether the jobs that the operation cancels skip their cleanup. */
+            force?: boolean;
             /**
              * Format: int64
              * @description The operation's ID, from the same sequence as job IDs.
@@ -3267,6 +3312,8 @@ export interface components {
                 /** @description Only jobs of one of these types. */
                 type?: string | string[];
             } | string;
+            /** @description Makes the cancel action skip the cleanup that handlers have asked for. */
+            force?: boolean;
             /**
              * Format: int64
              * @description The maximum number of jobs to change per second. By default, the operation runs as fast as it can without delaying other work.
@@ -3303,6 +3350,8 @@ export interface components {
              * @description The ID of the parent job.
              */
             job: number;
+            /** @description Whether the child inherited a pinned version, which applies from its first attempt. */
+            pinned?: boolean;
             /**
              * Format: int64
              * @description The ID of the job at the top of the tree.
@@ -3758,6 +3807,42 @@ export interface components {
              * @example 1h30m
              */
             timed_out?: string;
+        };
+        RetriedJob: {
+            /** @description The names of the buffered signals that are dropped. */
+            dropped_signals?: string[];
+            /** Format: int64 */
+            id: number;
+            /** @description The steps that run again if the handler reaches them. */
+            steps: components["schemas"]["RetriedStep"][];
+            type: string;
+        };
+        RetriedStep: {
+            /** @description Step, sleep, wait, invoke, map, race or detach. */
+            kind: string;
+            name: string;
+            /** @description Completed, failed or cancelled. */
+            state: string;
+        };
+        RetryAdvice: {
+            /** @description A durable step to run again, together with the steps that began after it ended. They get new idempotency keys, and the job's buffered signals are dropped. */
+            from?: string;
+            /**
+             * Format: int64
+             * @description The job to retry, which can be an ancestor or a descendant of the explained job.
+             */
+            job: number;
+            /** @description Resumes a job that has diverged. Its recorded steps keep their input and their outcomes. */
+            use_recorded?: boolean;
+        };
+        RetryPlan: {
+            /** @description The jobs whose steps the retry changes. */
+            jobs: components["schemas"]["RetriedJob"][];
+            /**
+             * Format: int64
+             * @description The job's revision. Send it in the retry's If-Match header.
+             */
+            revision: number;
         };
         RetryPolicy: {
             /**
@@ -4979,16 +5064,33 @@ export interface components {
         };
         Step: {
             /**
+             * Format: int64
+             * @description The number of the latest step whose outcome the handler had received when it began this one.
+             */
+            after?: number;
+            /**
              * Format: date-time
              * @description When the step finished.
              * @example 2027-01-31T08:00:00.000Z
              */
             at: string;
+            /**
+             * Format: int64
+             * @description The number of times that the step's function ran to its end. Omitted if it was not retried.
+             */
+            attempts?: number;
             /** @description Whether the child returned bytes, in which case result is a base64 string. */
             binary?: boolean;
             /** @description Counts the children of an invoke, map or race. */
             children?: components["schemas"]["Children"];
-            /** @description The failure that the handler recorded for the step. For a wait that received no signal, the kind is `timeout`. */
+            /** @description Identifies the step's input. Its format depends on the SDK. */
+            digest?: string;
+            /**
+             * Format: int64
+             * @description Part of the idempotency key of a failed function, which a manual retry keeps.
+             */
+            epoch?: number;
+            /** @description The step's final failure. For a wait that received no signal, the kind is `timeout`. */
             error?: components["schemas"]["Failure"];
             /** @description Step, sleep, wait, invoke, map, race or detach. */
             kind: string;
@@ -4999,9 +5101,11 @@ export interface components {
              * @description The step's position in the order of finishing, starting at 1.
              */
             number: number;
+            /** @description The name of the step with the preceding number. Omitted for the steps in a job's `done` list. */
+            previous?: string;
             /** @description The value that the step or its child returned, the payload of its signal, or the ID of its detached job or run. Omitted for a sleep, a map and a failure. */
             result?: unknown;
-            /** @description The name of the signal that a wait was for. */
+            /** @description The name of the signal that a wait was for, or that won a race. */
             signal?: string;
             /**
              * Format: date-time
@@ -5024,7 +5128,33 @@ export interface components {
             /** @description The step's ID. */
             step: string;
         };
+        StepRetry: {
+            /**
+             * Format: int64
+             * @description The number of attempts so far, including those that were snoozed.
+             */
+            attempts: number;
+            /**
+             * Format: int64
+             * @description Part of the step's idempotency key.
+             */
+            epoch?: number;
+            /** @description The error of the last attempt. A long message is truncated. */
+            error?: components["schemas"]["Failure"];
+            /**
+             * Format: int64
+             * @description The number of attempts that count toward the step's max_attempts.
+             */
+            failures: number;
+        };
         StepWait: {
+            /**
+             * Format: int64
+             * @description As in a finished step.
+             */
+            after?: number;
+            /** @description Set if the step's function has failed, and runs again at `until`. */
+            retry?: components["schemas"]["StepRetry"];
             /** @description The name of the awaited signal. Omitted if the step is only sleeping. */
             signal?: string;
             /**
@@ -5047,6 +5177,13 @@ export interface components {
             abandoned_waits?: components["schemas"]["StepWait"][];
             /** @description The invoke, map and race steps that have no final outcome yet. */
             child_steps?: components["schemas"]["ChildStep"][];
+            /** @description Set if the handler has asked to clean up when the job is cancelled. */
+            cleanup?: components["schemas"]["Cleanup"];
+            /**
+             * Format: int64
+             * @description The number of times that the job has continued as new.
+             */
+            continuations?: number;
             /** @description The first finished steps, in order, up to about 32 KiB. GET /v1/jobs/{id}/steps lists all. */
             done?: components["schemas"]["Step"][];
             /**
@@ -5058,7 +5195,7 @@ export interface components {
             signals?: components["schemas"]["Signal"][];
             /** @description True from the time an attempt ends because of `waits` until the next attempt begins. */
             suspended?: boolean;
-            /** @description The sleeps and waits that have started and not yet ended. */
+            /** @description The sleeps and waits that have started and not yet ended, and the steps that wait for a retry. */
             waits?: components["schemas"]["StepWait"][];
         };
         Subject: {

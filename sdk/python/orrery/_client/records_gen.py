@@ -199,28 +199,37 @@ class Checkpoint(Record):
 
 
 class ChildStep(Record):
+    after: int | None
+    """As in a finished step."""
     at: datetime | None
-    """When the step failed or was cancelled."""
+    """When the step was cancelled."""
     awaited: bool
     """Whether the job was waiting for this step when it was last suspended."""
     blocked: str | None
     """Why the remaining children cannot be created yet, such as a quota."""
     children: Children
     """Counts the step's children."""
+    digest: str | None
+    """As in a finished step."""
     error: FailureRecord | None
-    """The error of the first child that failed, or why the step itself failed."""
+    """The error of the first child that failed."""
     kind: str
     """Invoke, map or race."""
     name: str
     """The name of the step."""
+    reopened: bool
+    """True from a retry of the job until its handler reaches the step again."""
+    reuse: str | None
+    """How a retry of the job treats the children on record. Omitted for a plain retry, which keeps the
+    completed children and resumes the others."""
     started_at: datetime
     """When the step began."""
     state: str
-    """Waiting, failed or cancelled."""
-    stored: int
-    """The number of children on record. After a retry of the job, it can exceed children.created."""
+    """Waiting or cancelled."""
     until: datetime | None
     """When the step times out. Omitted if it has no timeout."""
+    waits: list[StepWait]
+    """The signals and timers of a race."""
 
 
 class Children(Record):
@@ -232,12 +241,21 @@ class Children(Record):
     """The number of children that the handler asked for."""
     created: int
     """The number of children that have been created."""
-    digest: str | None
-    """Identifies the inputs of a map."""
     failed: int
     """The number of children that finished in any other state."""
     index: int | None
-    """The position of that child in the step."""
+    """The position of that child in the step. The signals and timers of a race follow its children."""
+    stored: int
+    """The number of children on record. After a retry of the job, it can exceed `created`."""
+
+
+class Cleanup(Record):
+    step: str | None
+    """The first step that failed because of the cancellation. Omitted until there is one."""
+    timeout: timedelta
+    """How long the handler may take to clean up."""
+    until: datetime | None
+    """When the cancellation is forced. Omitted until the job is cancelled."""
 
 
 class CollectPolicy(Record):
@@ -305,6 +323,9 @@ class DeadLetterResult(Record):
     """The IDs of the first 100 matching jobs."""
     matched: int
     """The number of dead letters that matched."""
+    need_step: list[int]
+    """The IDs of the first 100 jobs that a retry skips because they can be retried only from a step. GET
+    /v1/jobs/{id}/explain names the step."""
     operation: Operation | None
     """The bulk operation that processes the jobs in the background. Present only if many jobs match. When
     it is present, the changed field is 0 and the ids field is empty."""
@@ -393,6 +414,8 @@ class Explanation(Record):
     job: int
     reasons: list[str]
     """Sentences that explain why the job is not running, or how it finished."""
+    retry: RetryAdvice | None
+    """The retry that can recover an unsuccessful job. Omitted if there is none."""
     state: Literal["scheduled", "pending", "dispatched", "running", "completed", "failed", "timed_out", "cancelled", "expired"]
     stuck: bool
     """True if the job cannot make progress until an operator intervenes or a suitable agent connects."""
@@ -419,6 +442,8 @@ class FailureRecord(Record):
     """Whether the handler marked the failure as not retryable."""
     stack: str | None
     """The stack trace of a panic."""
+    step: str | None
+    """The durable step that caused the failure, if any."""
 
 
 class FieldError(Record):
@@ -675,6 +700,8 @@ class Operation(Record):
     """The filter that selects the jobs, in the query syntax of GET /v1/jobs."""
     finished_at: datetime | None
     """The time at which the operation finished."""
+    force: bool
+    """Whether the jobs that the operation cancels skip their cleanup."""
     id: int
     """The operation's ID, from the same sequence as job IDs."""
     max_job_id: int
@@ -711,6 +738,8 @@ class Parent(Record):
     """The child's position in the step, starting at 0."""
     job: int
     """The ID of the parent job."""
+    pinned: bool
+    """Whether the child inherited a pinned version, which applies from its first attempt."""
     root: int
     """The ID of the job at the top of the tree."""
     step: str
@@ -865,6 +894,16 @@ class Retention(Record):
     timed_out: timedelta | None
     """How long to keep jobs in the timed_out state. If omitted, the period is inherited from a broader
     retention policy."""
+
+
+class RetryAdvice(Record):
+    from_: str | None
+    """A durable step to run again, together with the steps that began after it ended. They get new
+    idempotency keys, and the job's buffered signals are dropped."""
+    job: int
+    """The job to retry, which can be an ancestor or a descendant of the explained job."""
+    use_recorded: bool
+    """Resumes a job that has diverged. Its recorded steps keep their input and their outcomes."""
 
 
 class RetryPolicy(Record):
@@ -1311,26 +1350,35 @@ class StartRunResult(Record):
 
 
 class Step(Record):
+    after: int | None
+    """The number of the latest step whose outcome the handler had received when it began this one."""
     at: datetime
     """When the step finished."""
+    attempts: int | None
+    """The number of times that the step's function ran to its end. Omitted if it was not retried."""
     binary: bool
     """Whether the child returned bytes, in which case result is a base64 string."""
     children: Children | None
     """Counts the children of an invoke, map or race."""
+    digest: str | None
+    """Identifies the step's input. Its format depends on the SDK."""
+    epoch: int | None
+    """Part of the idempotency key of a failed function, which a manual retry keeps."""
     error: FailureRecord | None
-    """The failure that the handler recorded for the step. For a wait that received no signal, the kind is
-    `timeout`."""
+    """The step's final failure. For a wait that received no signal, the kind is `timeout`."""
     kind: str
     """Step, sleep, wait, invoke, map, race or detach."""
     name: str
     """The name of the step."""
     number: int
     """The step's position in the order of finishing, starting at 1."""
+    previous: str | None
+    """The name of the step with the preceding number. Omitted for the steps in a job's `done` list."""
     result: Any
     """The value that the step or its child returned, the payload of its signal, or the ID of its detached
     job or run. Omitted for a sleep, a map and a failure."""
     signal: str | None
-    """The name of the signal that a wait was for."""
+    """The name of the signal that a wait was for, or that won a race."""
     started_at: datetime
     """When the step began."""
 
@@ -1344,7 +1392,22 @@ class StepRef(Record):
     """The step's ID."""
 
 
+class StepRetry(Record):
+    attempts: int
+    """The number of attempts so far, including those that were snoozed."""
+    epoch: int | None
+    """Part of the step's idempotency key."""
+    error: FailureRecord | None
+    """The error of the last attempt. A long message is truncated."""
+    failures: int
+    """The number of attempts that count toward the step's max_attempts."""
+
+
 class StepWait(Record):
+    after: int | None
+    """As in a finished step."""
+    retry: StepRetry | None
+    """Set if the step's function has failed, and runs again at `until`."""
     signal: str | None
     """The name of the awaited signal. Omitted if the step is only sleeping."""
     started_at: datetime
@@ -1361,6 +1424,10 @@ class Steps(Record):
     They keep their deadlines, but do not wake the job."""
     child_steps: list[ChildStep]
     """The invoke, map and race steps that have no final outcome yet."""
+    cleanup: Cleanup | None
+    """Set if the handler has asked to clean up when the job is cancelled."""
+    continuations: int | None
+    """The number of times that the job has continued as new."""
     done: list[Step]
     """The first finished steps, in order, up to about 32 KiB. GET /v1/jobs/{id}/steps lists all."""
     more: int | None
@@ -1370,7 +1437,7 @@ class Steps(Record):
     suspended: bool
     """True from the time an attempt ends because of `waits` until the next attempt begins."""
     waits: list[StepWait]
-    """The sleeps and waits that have started and not yet ended."""
+    """The sleeps and waits that have started and not yet ended, and the steps that wait for a retry."""
 
 
 class Subject(Record):

@@ -153,17 +153,15 @@ class JobMethods(BaseClient):
         return Explanation(self._send("GET", api_path("jobs", id, "explain")))
 
     def logs(self, id: int) -> list[LogLine]:
-        """Returns the log of a job's latest attempt."""
+        """Returns the log of a job's latest attempt, or of all attempts if the job has durable steps."""
         lines: list[LogLine] = []
-        query = {"limit": _LOG_PAGE_SIZE, "after": 0}
+        query = {"limit": _LOG_PAGE_SIZE}
         while True:
             page = self._send("GET", api_path("jobs", id, "logs"), query=query)
             lines += map(LogLine, page["lines"])
-            if not page.get("next_after"):
+            if not page.get("next_cursor"):
                 return lines
-            # Request the same attempt for every page, because a new attempt may start between
-            # pages.
-            query = {**query, "attempt": page["attempt"], "after": page["next_after"]}
+            query = {**query, "cursor": page["next_cursor"]}
 
     def jobs(
         self,

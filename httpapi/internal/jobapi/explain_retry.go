@@ -1,0 +1,111 @@
+package jobapi
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/retryplan"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// suggestRetry suggests the kind of retry that can recover an unsuccessful job, if there is one.
+func (h *Handler) suggestRetry(ctx context.Context, p access.Principal, e *Explainer, j *model.Job) {
+	switch {
+	case j.Parent != nil:
+		e.AddReason("a child job can be retried only together with its root, job %d", j.Parent.Root)
+		root, err := h.Machine.Job(ctx, j.Parent.Root)
+		if err == nil && isUnsuccessful(root) && mayView(p, root) {
+			h.suggestRetry(ctx, p, e, root)
+		}
+	case j.RunStep != nil:
+		e.addNextStep("GET /v1/runs/%d/explain explains the run, through which you can retry the job", j.RunStep.Run)
+	default:
+		h.suggestRetryOfRoot(ctx, p, e, j)
+	}
+}
+
+func (h *Handler) suggestRetryOfRoot(ctx context.Context, p access.Principal, e *Explainer, root *model.Job) {
+	_, err := h.Machine.Query().RetryPlan(ctx, root, retryplan.Options{})
+	refusal, isRefused := errors.AsType[*retryplan.Refusal](err)
+	switch origin, step := h.originOfFailure(ctx, root); {
+	case origin.Error != nil && origin.Error.Kind == job.DivergedKind:
+		if h.checkVisible(ctx, p, e, origin.ID) {
+			e.explainDivergence(origin, step)
+		}
+	case isRefused:
+		if h.checkVisible(ctx, p, e, refusal.Job) {
+			e.explainRefusal(refusal)
+		}
+	case err != nil:
+		e.AddReason("a retry cannot be planned: %s", err)
+	case root.Steps != nil:
+		e.advise(api.RetryAdvice{Job: root.ID}, "resumes the job, and keeps the steps and children that completed")
+	default:
+		e.advise(api.RetryAdvice{Job: root.ID}, "runs the job again")
+	}
+}
+
+// originOfFailure follows the children that failed their parents. It returns the last job, and the recorded
+// step that its error names, or nil.
+func (h *Handler) originOfFailure(ctx context.Context, j *model.Job) (*model.Job, *job.Step) {
+	if j.Error == nil || j.Error.Step == "" {
+		return j, nil
+	}
+	step, _ := h.Machine.Query().JobStep(ctx, j, j.Error.Step) // on error, the advice is less specific
+	if step != nil && step.Children != nil && j.Error.Kind != job.DivergedKind {
+		if child, err := h.Machine.Job(ctx, step.Children.Child); err == nil && child.State.DeadLetter() {
+			return h.originOfFailure(ctx, child)
+		}
+	}
+	return j, step
+}
+
+// checkVisible reports whether p may view the job that prevents a plain retry, and adds a reason if not.
+func (h *Handler) checkVisible(ctx context.Context, p access.Principal, e *Explainer, id job.ID) bool {
+	if j, err := h.Machine.Job(ctx, id); err == nil && mayView(p, j) {
+		return true
+	}
+	e.AddReason("a plain retry cannot help, because of a descendant that you may not view")
+	return false
+}
+
+func (e *Explainer) explainDivergence(j *model.Job, step *job.Step) {
+	e.AddReason("the handler of job %d no longer matches its recorded step %q, so a plain retry helps only after you fix the handler", j.ID, j.Error.Step)
+	// Recorded input cannot help a step that has none, or that the handler has skipped.
+	if step == nil || step.Digest == "" || j.Ledger.MustReach == step.Name {
+		e.adviseRetryFrom(j.ID, j.Error.Step)
+		return
+	}
+	advice := api.RetryAdvice{Job: j.ID}
+	advice.UseRecorded = true
+	e.advise(advice, "resumes the job with the recorded input")
+}
+
+func (e *Explainer) explainRefusal(r *retryplan.Refusal) {
+	e.AddReason("%s", r.Err.Message)
+	if r.Run != 0 {
+		e.addNextStep("GET /v1/runs/%d/explain explains the run; after you retry the run, a plain retry of the job keeps the run's steps", r.Run)
+	}
+	e.adviseRetryFrom(r.Job, r.Step)
+}
+
+func (e *Explainer) adviseRetryFrom(id job.ID, step string) {
+	advice := api.RetryAdvice{Job: id}
+	advice.From = step
+	e.advise(advice, "runs that step and the later steps again")
+	e.addNextStep("if the handler has reversed earlier steps, as with a refund, retry from the first step that it reversed")
+}
+
+// advise records a retry for programs, and suggests it to people.
+func (e *Explainer) advise(advice api.RetryAdvice, effect string) {
+	e.Retry = &advice
+	if advice.JobRetryRequest != (api.JobRetryRequest{}) {
+		body, _ := json.Marshal(advice.JobRetryRequest) // a string and a bool always encode
+		effect = string(body) + " " + effect
+	}
+	e.addNextStep("POST /v1/jobs/%d/retry %s", advice.Job, effect)
+}

@@ -1,0 +1,113 @@
+package jobapi
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/retryplan"
+	"github.com/orrery-io/orrery/httpapi/internal/backend"
+	"github.com/orrery-io/orrery/httpapi/internal/rest"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+func (h *Handler) retryRoutes() []rest.Route {
+	return []rest.Route{
+		{
+			Pattern: "POST /v1/jobs/{id}/retry", OperationID: "retryJob", Permission: access.Submit,
+			Summary: "Retry a job",
+			Description: "Runs a finished job again, or starts the next attempt of a job that is in backoff. " +
+				"A job that has exhausted its attempts gets its full number of attempts again. " +
+				"A plain retry repeats no completed durable step, and returns 409 (retry_needs_step) if it cannot help. " +
+				"It reaches a finished child job only through the root job (409, job_owned_by_parent). " +
+				"With from or use_recorded, the retry includes the job's ancestors, and needs the operate permission for all of them. " +
+				"Returns 409 (schedule_mismatch) if the job belongs to a local schedule and the job's type or payload differs from that schedule's template.",
+			Revision: h.revision, BodyOptional: true,
+			Returns:       "The job. A child keeps its state until its parent resumes it.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `-X POST $ORRERY/v1/jobs/42/retry`,
+			Handler:       rest.InOut(h.retryJob),
+		},
+		{
+			Pattern: "GET /v1/jobs/{id}/retry-plan", OperationID: "getJobRetryPlan", Permission: access.View,
+			Summary:       "Preview the retry of a finished job",
+			Description:   "Changes nothing. You need the view permission for the job's ancestors too.",
+			Params:        []rest.Param{{Name: "from", Doc: "The durable step to retry from. Omit it for a plain retry."}},
+			Returns:       "The steps that would run again, and the signals that would be dropped.",
+			ErrorStatuses: []int{http.StatusConflict},
+			CurlExample:   `"$ORRERY/v1/jobs/42/retry-plan?from=charge"`,
+			Handler:       rest.Out(h.getRetryPlan),
+		},
+	}
+}
+
+// retryJob leaves the permissions for from and use_recorded to the state machine, which has the final plan.
+func (h *Handler) retryJob(x *rest.Exchange, body rest.Body[api.JobRetryRequest]) (*model.Job, error) {
+	c := &command.Retry{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev}
+	if err := body.Decode(rest.Fields{rest.StringField("from", &c.From), rest.BoolField("use_recorded", &c.UseRecorded)}); err != nil {
+		return nil, err
+	}
+	if problem := model.ValidateStepName(c.From); c.From != "" && problem != "" {
+		return nil, rest.InvalidField("invalid_value", "/from", problem)
+	}
+	if c.From != "" && c.UseRecorded {
+		return nil, rest.InvalidField("invalid_value", "/use_recorded", "cannot be combined with from")
+	}
+	return backend.Change(h.Backend, x, c, h.getJob)
+}
+
+func (h *Handler) getRetryPlan(x *rest.Exchange) (*api.RetryPlan, error) {
+	from, _ := x.Query.String("from")
+	if err := cmp.Or(x.Query.Err(), h.CatchUpOnce(x)); err != nil {
+		return nil, err
+	}
+	j, err := h.FindJob(x, x.ID)
+	if err != nil {
+		return nil, err
+	}
+	if !isUnsuccessful(j) {
+		return nil, job.Errorf(job.Conflict, "wrong_state", "job %d is %s, and only an unsuccessful job can run its steps again", j.ID, j.State).
+			WithHint("cancel an unfinished job first, or submit a new job")
+	}
+	plan, err := h.Machine.Query().RetryPlan(x.Context(), j, retryplan.Options{From: from})
+	if err != nil {
+		return nil, err
+	}
+	view := &api.RetryPlan{Revision: j.Rev}
+	for _, p := range plan.Jobs {
+		if !mayView(x.Principal, p.Job) {
+			return nil, x.Principal.DeniedFor(access.View, "job "+p.Job.ID.String())
+		}
+		view.Jobs = append(view.Jobs, retriedJob(p))
+	}
+	return view, nil
+}
+
+func retriedJob(p *retryplan.JobPlan) api.RetriedJob {
+	view := api.RetriedJob{ID: p.Job.ID, Type: p.Job.Type, Steps: []api.RetriedStep{}}
+	for _, c := range slices.Concat(p.Finished, p.Unfinished) {
+		state := stepState(&c.Step)
+		if c.Step.Number == 0 { // the job ended before the step did
+			state = stepCancelled
+		}
+		if c.Fate != retryplan.Keep {
+			view.Steps = append(view.Steps, api.RetriedStep{Name: c.Step.Name, Kind: c.Step.Kind, State: state})
+		}
+	}
+	if p.Rewinds() {
+		for _, s := range p.Job.Steps.Signals {
+			view.DroppedSignals = append(view.DroppedSignals, s.Name)
+		}
+	}
+	return view
+}
+
+func isUnsuccessful(j *model.Job) bool { return j.State.Terminal() && j.State != job.Completed }
+
+func mayView(p access.Principal, j *model.Job) bool {
+	return p.Can(access.View, access.JobTarget(j.Namespace, j.Spec))
+}
