@@ -105,3 +105,64 @@ export async function steps_a_signal_and_output(t) {
   leave();
   assert.deepEqual((await api("GET", `/v1/jobs/${id}`)).result, { by: "ann" });
 }
+
+/**
+ * Handles jobs of type "saga". The first shipment fails and is refunded. A later one waits in a race.
+ * @param {Tools} t
+ */
+function takeSagas(t) {
+  const error = { kind: "error", message: "no truck", permanent: true, step: "ship" };
+  const race = { kind: "race", count: 0, waits: [{ signal: "delivered" }, { timeout_ms: 3_600_000 }] };
+  let isRetry = false;
+  return connectAgent(t, "saga", ({ dispatch, step_ack }, reply) => {
+    if (dispatch) {
+      isRetry = !!dispatch.epoch;
+      return reply("step", { name: "", seq: 1, cleanup_ms: 60_000 });
+    }
+    switch (step_ack.name) {
+      case "charge":
+        return reply("step", {
+          after: 1,
+          ...(isRetry ? { name: "delivery", children: race } : { name: "ship", attempt: 1, error }),
+        });
+      case "ship":
+        return reply("step", { name: "refund", after: 2, result: "re_7" });
+      case "refund":
+        return reply("result", { outcome: "failed", error });
+      case "delivery":
+        return reply("result", { outcome: "snoozed", waits: ["delivery"] });
+      default:
+        return reply("step", { name: "charge", result: "ch_7" });
+    }
+  });
+}
+
+/** @param {Tools} t */
+export async function retry_from_a_step_and_force_a_cancellation(t) {
+  const { page, api, visit, button, confirm, state, expectText } = t;
+  const { id } = await api("POST", "/v1/jobs", { type: "saga" });
+  await api("POST", `/v1/jobs/${id}/signals/approved`, {});
+  await visit(`jobs/${id}`);
+  let leave = await takeSagas(t);
+  await button("Retry from step").waitFor();
+  leave();
+  assert.equal(await button(/^Retry$/).count(), 0);
+  await button("Retry from step").click();
+  const dialog = page.locator("dialog");
+  await dialog.getByText("dropped: approved").waitFor();
+  assert.match((await dialog.locator("li").allInnerTexts()).join(), /^ship\s+failed,refund\s+completed$/i);
+  await dialog.getByRole("combobox").selectOption("charge");
+  await dialog.locator("li").getByText("charge").waitFor();
+  await dialog.getByRole("button", { name: "Retry" }).click();
+
+  leave = await takeSagas(t);
+  await state("scheduled");
+  leave();
+  await button("Send delivered").waitFor();
+  assert.equal(await page.locator(".attempts li").count(), 1);
+  await api("POST", `/v1/jobs/${id}/cancel`, {});
+  await expectText("may clean up until");
+  await button("Force cancel").click();
+  await confirm();
+  await state("cancelled");
+}

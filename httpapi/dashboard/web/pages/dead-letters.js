@@ -65,7 +65,9 @@ function toastResult(response, verb) {
     toast({
       kind: response.changed ? "done" : "error",
       text: `${formatNumber(response.changed)} of ${formatCount(response.matched, "job")} retried`,
-      detail: `${ownerAdvice} A job is also skipped if another job has its unique key.`,
+      detail: response.need_step
+        ? `Open these jobs to retry them from a step: ${response.need_step.join(", ")}.`
+        : `${ownerAdvice} A job is also skipped if another job has its unique key.`,
     });
   else toast({ text: `${formatCount(response.changed, "job")} ${verb}` });
 }

@@ -7,6 +7,7 @@ import { submissionFromJob } from "../lib/resubmit.js";
 import { navigate, link } from "../lib/router.js";
 import { toast } from "../lib/toast.js";
 import { submitCommand } from "../lib/submit-command.js";
+import { retryFromAction, retryRecordedAction } from "./job-retry.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -15,6 +16,12 @@ import { submitCommand } from "../lib/submit-command.js";
  * @param {Api<"Job">} job
  */
 const isOwned = (job) => !!(job.run_step ?? job.parent);
+
+/**
+ * Reports whether the handler of a cancelled job may still run steps.
+ * @param {Api<"Job">} job
+ */
+export const isCleaningUp = (job) => !!job.steps?.cleanup?.until && !job.finished_at && !job.cancel_requested;
 
 /**
  * Reports, for each action that also exists in bulk, whether a job's state allows it.
@@ -62,8 +69,10 @@ const jobPatchSchema = {
  * @param {object} fields
  */
 function editableFields(job, fields) {
-  const { done, more, waits, child_steps } = job.steps ?? {};
-  const keepsPayload = [job.parent, job.collected, job.checkpoint, done, more, waits, child_steps].some(Boolean);
+  const { done, more, waits, child_steps, continuations } = job.steps ?? {};
+  const keepsPayload = [job.parent, job.collected, job.checkpoint, done, more, waits, child_steps, continuations].some(
+    Boolean,
+  );
   const fixed = job.run_step ? ["queue", "payload"] : keepsPayload ? ["payload"] : [];
   return Object.fromEntries(Object.entries(fields).filter(([name]) => !fixed.includes(name)));
 }
@@ -101,39 +110,47 @@ async function repinJob({ id, pinned_version }) {
 
 /**
  * @param {Api<"Job">} job
+ * @param {Api<"RetryAdvice">} [advice]
  * @returns {(import("../lib/action.js").Action | false)[]}
  */
-export function jobActions(job) {
+export function jobActions(job, advice) {
   const { id, state } = job;
   const waits = jobAllows.set(job);
-  const hasChildren = job.steps?.child_steps?.some((s) => s.state === "waiting");
-  const waitsOnlyForChildren = job.steps?.suspended && !job.steps.waits;
+  const hasChildren = job.steps?.child_steps?.some((s) => s.state === "waiting" && s.children.count);
+  const waitsOnlyForChildren =
+    job.steps?.suspended && !job.steps.waits && !job.steps.child_steps?.some((s) => s.waits?.some((w) => w.until));
+  const isRetrying = job.steps?.suspended ? job.steps.waits?.some((w) => w.retry) : job.failures || job.lost;
+  const cleanup = job.steps?.cleanup;
   const cancelEffects = [
-    !waits && "The agent will be asked to stop the job, and has a grace period to do so.",
+    cleanup && `The handler has up to ${cleanup.timeout} to clean up.`,
+    !waits && !cleanup && "The agent will be asked to stop the job, and has a grace period to do so.",
     hasChildren && "The job's unfinished descendants will be cancelled too.",
     job.parent && `Its parent, job ${job.parent.job}, will see it as a failed child.`,
   ];
   const post = (/** @type {string} */ verb) => ({ method: "POST", path: path`/v1/jobs/${id}` + "/" + verb });
   return [
+    !!advice?.use_recorded && retryRecordedAction(advice.job),
     !!job.finished_at &&
+      !advice?.from &&
       jobAllows.retry(job) && {
         label: "Retry",
         needs: "submit",
         on: executionTarget(job),
-        primary: true,
+        primary: !advice?.use_recorded,
         call: post("retry"),
         cli: ["job", "retry", id],
         done: `Job ${id} will be retried`,
       },
+    !!advice && !!(advice.from ?? job.steps) && retryFromAction(advice.from ? advice.job : id, advice.from),
     state === "scheduled" &&
       !waitsOnlyForChildren &&
       jobAllows.retry(job) && {
         label: "Run now",
         needs: "submit",
-        on: job.failures || job.lost ? executionTarget(job) : jobTarget(job),
+        on: isRetrying ? executionTarget(job) : jobTarget(job),
         primary: true,
-        call: post(job.failures || job.lost ? "retry" : "promote"),
-        cli: ["job", job.failures || job.lost ? "retry" : "promote", id],
+        call: post(isRetrying ? "retry" : "promote"),
+        cli: ["job", isRetrying ? "retry" : "promote", id],
         done: `Job ${id} will run as soon as an agent is available`,
       },
     waits &&
@@ -172,16 +189,28 @@ export function jobActions(job) {
         call: { method: "PATCH", path: path`/v1/jobs/${id}`, body: { pinned_version: "VERSION" } },
         cli: ["job", "set", id, "--pinned-version", "VERSION"],
       },
-    jobAllows.cancel(job) && {
-      label: "Cancel",
-      needs: "submit",
-      danger: true,
-      reason: true,
-      confirm: cancelEffects.filter(Boolean).join(" "),
-      call: post("cancel"),
-      cli: ["job", "cancel", id],
-      done: waits ? `Job ${id} cancelled` : `Cancellation requested for job ${id}`,
-    },
+    jobAllows.cancel(job) &&
+      !isCleaningUp(job) && {
+        label: "Cancel",
+        needs: "submit",
+        danger: true,
+        reason: true,
+        confirm: cancelEffects.filter(Boolean).join(" "),
+        call: post("cancel"),
+        cli: ["job", "cancel", id],
+        done: waits && !cleanup ? `Job ${id} cancelled` : `Cancellation requested for job ${id}`,
+      },
+    jobAllows.cancel(job) &&
+      !!cleanup && {
+        label: "Force cancel",
+        needs: "submit",
+        danger: true,
+        reason: true,
+        confirm: "The job and its descendants stop without finishing their cleanup.",
+        call: { ...post("cancel"), body: { force: true } },
+        cli: ["job", "cancel", id, "--force"],
+        done: waits ? `Job ${id} cancelled` : `Cancellation requested for job ${id}`,
+      },
     !job.trimmed && {
       label: "Duplicate",
       needs: "submit",

@@ -8,9 +8,13 @@ import { Link } from "../lib/link.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
+/** A job with durable steps shows its work on their timeline, and lists only the attempts that went wrong. */
+const wentWrong = (/** @type {Api<"Attempt">} */ a) => a.outcome && !["snoozed", "completed"].includes(a.outcome);
+
 /** @param {{job: Api<"Job">}} props */
 export function Attempts({ job }) {
-  const attempts = /** @type {any[]} */ (job.attempts ?? []);
+  const attempts = /** @type {any[]} */ (job.attempts ?? []).filter((a) => !job.steps || wentWrong(a));
+  const dropped = job.steps ? 0 : (job.attempts_dropped ?? 0);
   const [from, setFrom] = useState(-10);
   if (!attempts.length) return null;
   const shown = attempts.slice(from);
@@ -22,10 +26,10 @@ export function Attempts({ job }) {
     const stop = (a.finished_at ? Date.parse(a.finished_at) : end) - begin;
     return { insetInlineStart: `${(99 * start) / span}%`, width: `${(99 * Math.max(0, stop - start)) / span}%` };
   };
-  const hidden = attempts.length - shown.length + (job.attempts_dropped ?? 0);
+  const hidden = attempts.length - shown.length + dropped;
   return html`<${Card}
-    title=${`${formatCount(attempts.length + (job.attempts_dropped ?? 0), "attempt")} in ${formatDuration(span)}`}
-    actions=${hidden > (job.attempts_dropped ?? 0) && html`<button type="button" onClick=${() => setFrom(-attempts.length)}>Show ${hidden} older</button>`}
+    title=${`${formatCount(attempts.length + dropped, job.steps ? "unsuccessful attempt" : "attempt")} in ${formatDuration(span)}`}
+    actions=${hidden > dropped && html`<button type="button" onClick=${() => setFrom(-attempts.length)}>Show ${hidden} older</button>`}
   >
     <ol class="attempts">
       ${shown.map(

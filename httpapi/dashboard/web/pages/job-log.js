@@ -198,7 +198,8 @@ export function Log({ job, feed, attempt, onAttempt }) {
       >
         ${feed.earlier && !find && html`<button type="button" onClick=${feed.earlier}>Load earlier lines</button>`}
         ${groups.map((g, i) => {
-          if (!drawn.has(g)) drawn.set(g, renderLines(g, find, groups[i - 1]?.at(-1)?.attempt ?? g[0]?.attempt ?? 0, !job.steps));
+          if (!drawn.has(g))
+            drawn.set(g, renderLines(g, find, groups[i - 1]?.at(-1)?.attempt ?? g[0]?.attempt ?? 0, !job.steps));
           return drawn.get(g);
         })}
       </div>`

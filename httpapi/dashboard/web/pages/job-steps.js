@@ -40,6 +40,7 @@ export function Steps({ job }) {
   const signals = job.steps.signals?.map((s) => s.name).join(", ");
   return html`<${TimelineCard} axis=${axis}>
     <${Tree} owner=${{ id: job.id, job }} finishedAt=${job.finished_at} axis=${axis} />
+    ${job.steps.continuations && html`<p class="dim">The job has continued as new ${formatCount(job.steps.continuations, "time")}. Earlier steps are not kept.</p>`}
     ${signals && html`<p class="dim">Signals received but not yet consumed: ${signals}</p>`}
   </>`;
 }
@@ -105,7 +106,7 @@ function NodeRow({ node: n, owner, axis }) {
   // An error is spelled out only where it began, because each ancestor repeats it.
   const isCause =
     hasFailed(n) && !n.nodes?.some((below) => hasFailed(below) && (!n.id || n.detail?.includes(below.name)));
-  const isWait = n.state === "waiting" && !n.id && !isGroup;
+  const isWait = n.state === "waiting" && !n.id && (!isGroup || n.kind === "race");
   const detail = isCause || isWait || (n.id && hasFailed(n)) ? "" : n.detail;
   const note = [n.deleted && "deleted", !["job", "step"].includes(n.kind) && n.kind, detail]
     .filter(Boolean)
@@ -148,8 +149,10 @@ function Outcome({ node, owner }) {
 
 /** @param {NodeProps} props */
 function Wait({ node, owner: { id, job } }) {
-  const signal = job?.steps?.waits?.find((w) => w.step === node.name)?.signal ?? "";
-  const send = () =>
+  const race = job?.steps?.child_steps?.find((s) => s.name === node.name);
+  const waits = race?.waits ?? job?.steps?.waits?.filter((w) => w.step === node.name) ?? [];
+  const signals = new Set(waits.flatMap((w) => w.signal ?? []));
+  const send = (/** @type {string} */ signal) =>
     openFormDialog({
       title: `Send signal ${signal}`,
       schema: null,
@@ -157,7 +160,7 @@ function Wait({ node, owner: { id, job } }) {
       call: (payload) => ({ method: "POST", path: path`/v1/jobs/${id}/signals/${signal}`, body: payload ?? null }),
       cli: (payload) => ["job", "signal", id, signal, ...cliFlags({ payload })],
     });
-  const maySend = job && signal && hasPermission("submit", jobTarget(job));
+  const maySend = job && hasPermission("submit", jobTarget(job));
   return html`<span class="dim"><${TextWithTimes} text=${node.detail ?? ""} /> </span>
-    ${maySend && html`<button type="button" class="small" onClick=${send}>Send signal</button>`}`;
+    ${maySend && [...signals].map((signal) => html`<button type="button" class="small" onClick=${() => send(signal)}>Send ${race ? signal : "signal"}</button>${" "}`)}`;
 }

@@ -10,7 +10,7 @@ import { link } from "../lib/router.js";
 import { Card, DetailList, PageHeader, Loaded, Loading, StateBadge } from "../lib/components.js";
 import { formatBytes, formatDuration, now, Sentence, Time } from "../lib/format.js";
 import { Link } from "../lib/link.js";
-import { jobActions } from "./job-actions.js";
+import { isCleaningUp, jobActions } from "./job-actions.js";
 import { Attempts } from "./job-attempts.js";
 import { waitTime } from "./jobs-columns.js";
 import { useJobStream } from "./job-stream.js";
@@ -39,6 +39,9 @@ export default function Job({ params }) {
 function JobPage({ job }) {
   const [attempt, setAttempt] = useState(0);
   const feed = useJobStream(job, attempt);
+  const isStopping = job.cancel_requested || isCleaningUp(job);
+  const fine = job.state === "completed" || (["running", "dispatched"].includes(job.state) && !isStopping);
+  const why = useResource(fine ? null : path`/v1/jobs/${job.id}/explain`, { watch: [`job:${job.id}`], every: 5000 });
   return html`<${PageHeader}
       title=${html`${job.type} <span class="dim">#${job.id}</span> <${StateBadge} of=${job.state} />`}
       note=${html`Queue <${Link} href=${link("jobs", { filter: `queue=${job.queue}` })}>${job.queue}</>, created${" "}
@@ -47,10 +50,10 @@ function JobPage({ job }) {
           ago
         />${job.created_by && ` by ${job.created_by}`}${job.finished_at && html`, finished <${Time} at=${job.finished_at} ago />`}${job.parent && html`<br />Child of <${Ancestors} of=${job.parent} />`}`}
     >
-      <${Actions} of=${jobActions(job)} on=${jobTarget(job)} />
+      <${Actions} of=${jobActions(job, job.finished_at && !fine ? why.data?.retry : undefined)} on=${jobTarget(job)} />
     </>
     <${Progress} job=${job} />
-    <${Explanation} job=${job} />
+    ${!fine && html`<${Explanation} job=${job} why=${why} />`}
     <${Steps} key=${job.id} job=${job} />
     <${Attempts} job=${job} />
     ${job.trimmed ? html`<${TrimmedNotice} />` : html`<${Log} job=${job} feed=${feed} attempt=${attempt} onAttempt=${setAttempt} />`}
@@ -86,12 +89,9 @@ function Progress({ job }) {
 
 /**
  * Explains why the job is not running, and suggests what to do about it.
- * @param {{job: Api<"Job">}} props
+ * @param {{job: Api<"Job">, why: ReturnType<typeof useResource>}} props
  */
-function Explanation({ job }) {
-  const fine = job.state === "completed" || (["running", "dispatched"].includes(job.state) && !job.cancel_requested);
-  const why = useResource(fine ? null : path`/v1/jobs/${job.id}/explain`, { watch: [`job:${job.id}`], every: 5000 });
-  if (fine) return null;
+function Explanation({ job, why }) {
   if (why.loading) return html`<${Loading} />`;
   const { data } = why;
   const bad = ["failed", "timed_out"].includes(job.state);
@@ -166,6 +166,7 @@ function Details({ job }) {
         ["Wait time", job.started_at && formatDuration(waitTime(job) ?? 0)],
         ["Priority", job.priority],
         ["Failed attempts", `${job.failures} of ${job.max_attempts} allowed` + (job.lost ? `, ${job.lost} lost` : "")],
+        ["Continuations", job.steps?.continuations],
         ["Timeout", job.timeout],
         ["Agent selector", job.requires],
         ["Expires", job.expires_at && html`<${Time} at=${job.expires_at} />`],

@@ -16,14 +16,15 @@ const maxRetryingRows = 3;
 
 /**
  * Groups a page of retrying jobs by type and error kind. Only dead letters have stored error groups.
- * @param {{jobs: Api<"Job">[], next_cursor?: string}} page
+ * @param {Api<"JobList">} page
  */
-function retryingRows({ jobs, next_cursor }) {
-  /** @type {Map<string, {job: Api<"Job">, count: number}>} */
+function retryingRows({ jobs, previews, next_cursor }) {
+  /** @type {Map<string, {job: Api<"Job">, message: string | undefined, count: number}>} */
   const groups = new Map();
-  for (const job of jobs) {
+  for (const [i, job] of jobs.entries()) {
+    const message = job.error ? job.error.message : previews?.[i]?.waiting; // only the preview has the error of a step
     const filter = withTerm(`retrying=true type=${job.type}`, "error_kind", job.error?.kind ?? "");
-    const group = groups.get(filter) ?? { job, count: 0 };
+    const group = groups.get(filter) ?? { job, message, count: 0 };
     group.count++;
     groups.set(filter, group);
   }
@@ -31,11 +32,9 @@ function retryingRows({ jobs, next_cursor }) {
     .sort(([, a], [, b]) => b.count - a.count)
     .slice(0, maxRetryingRows)
     .map(
-      ([filter, { job, count }]) =>
+      ([filter, { job, message, count }]) =>
         html`<li>
-          <a href=${link("jobs", { filter })} title=${job.error?.message}
-            >${job.error?.message || "No error message"}</a
-          >
+          <a href=${link("jobs", { filter })} title=${message}>${message || "No error message"}</a>
           <small>${job.type}</small>
           <span class="state waiting">${count}${next_cursor && "+"} retrying</span>
         </li>`,

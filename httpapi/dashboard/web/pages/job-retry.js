@@ -1,0 +1,108 @@
+// The retries of a job with durable steps: from a step, or with the recorded input.
+
+import { html, useState } from "../lib/ui.js";
+import { mutate } from "../lib/action.js";
+import { path } from "../lib/api.js";
+import { ErrorMessage, Loaded, StateBadge } from "../lib/components.js";
+import { openDialog } from "../lib/dialog.js";
+import { useResource } from "../lib/resource.js";
+import { toast } from "../lib/toast.js";
+
+/** @import { Api } from "../lib/api_gen.js" */
+/** @import { Action } from "../lib/action.js" */
+
+/**
+ * @param {number} id
+ * @param {object} body
+ */
+const retryCall = (id, body) => ({ method: "POST", path: path`/v1/jobs/${id}/retry`, body });
+
+/**
+ * @param {number} id
+ * @param {string} [from]  The step that the job needs to be retried from, if any.
+ * @returns {Action}
+ */
+export const retryFromAction = (id, from) => ({
+  label: "Retry from step",
+  needs: "operate",
+  primary: !!from,
+  run: () =>
+    void openDialog(
+      `Retry job ${id} from a step`,
+      (close) => html`<${RetryForm} id=${id} from=${from} close=${close} />`,
+    ),
+  call: retryCall(id, { from: from ?? "STEP" }),
+  cli: ["job", "retry", id, "--from", from ?? "STEP"],
+});
+
+/**
+ * @param {number} id
+ * @returns {Action}
+ */
+export const retryRecordedAction = (id) => ({
+  label: "Retry with recorded input",
+  needs: "operate",
+  primary: true,
+  confirm: "The recorded steps keep their input and their outcomes, even if the handler now passes other input.",
+  call: retryCall(id, { use_recorded: true }),
+  cli: ["job", "retry", id, "--use-recorded"],
+  done: `Job ${id} will be retried`,
+});
+
+/** @param {{id: number, from?: string, close: () => void}} props */
+function RetryForm({ id, from = "", close }) {
+  const [step, setStep] = useState(from);
+  const tree = useResource(path`/v1/jobs/${id}/tree`, { query: { steps: 500, children: 1 } });
+  /** @type {Api<"TreeNode">[]} */
+  const nodes = tree.data?.nodes ?? [];
+  const names = new Set([...nodes.map((n) => n.name), from]);
+  return html`<label class="field">
+      <span>Step</span>
+      <select onChange=${(/** @type {any} */ e) => setStep(e.target.value)}>
+        ${[...names].map((name) => html`<option key=${name} value=${name} selected=${name === step} hidden=${!name}>${name || "Choose a step"}</option>`)}
+      </select>
+      <small
+        >If the handler has reversed earlier steps, as with a refund, choose the first step that it reversed.</small
+      >
+    </label>
+    ${tree.error && html`<${ErrorMessage} error=${tree.error} />`}
+    ${step && html`<${Plan} key=${step} id=${id} from=${step} close=${close} />`}`;
+}
+
+/**
+ * Shows what a retry from a step runs again, and asks for confirmation.
+ * @param {{id: number, from: string, close: () => void}} props
+ */
+function Plan({ id, from, close }) {
+  const plan = useResource(path`/v1/jobs/${id}/retry-plan`, { query: { from } });
+  const [problem, setProblem] = useState(/** @type {unknown} */ (null));
+  const [busy, setBusy] = useState(false);
+  const submit = async (/** @type {Event} */ e) => {
+    e.preventDefault();
+    setBusy(true);
+    try {
+      await mutate({ ...retryCall(id, { from }), headers: { "If-Match": `"${plan.data.revision}"` } });
+      toast({ text: `Job ${id} will run again from step ${from}` });
+      close();
+    } catch (err) {
+      setProblem(err);
+      setBusy(false);
+    }
+  };
+  return html`<form onSubmit=${submit}>
+    <${Loaded} of=${plan}>${(/** @type {Api<"RetryPlan">} */ p) => p.jobs.map(retriedJob)}</>
+    ${problem && html`<${ErrorMessage} error=${problem} />`}
+    <footer>
+      <button type="button" onClick=${() => close()}>Cancel</button>
+      <button class="danger" disabled=${busy || !plan.data}>Retry</button>
+    </footer>
+  </form>`;
+}
+
+/** @param {Api<"RetriedJob">} job */
+const retriedJob = ({ id, type, steps, dropped_signals }) =>
+  html`<p>These steps of ${type} #${id} run again if the handler reaches them:</p>
+    <ul>
+      ${steps.map((s) => html`<li key=${s.name}>${s.name} <${StateBadge} of=${s.state} /></li>`)}
+    </ul>
+    ${dropped_signals && html`<p>These buffered signals are dropped: ${dropped_signals.join(", ")}</p>`}`;
