@@ -217,6 +217,9 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 			return err
 		}
 		a.noteOwnedJobs(r.Owned)
+		if len(r.NeedStep) > 0 {
+			a.out.StderrPrintf("%v\n", needStepError(r.NeedStep))
+		}
 		switch {
 		case f.dryRun && a.out.JSONMode:
 			return a.out.PrintJSON(r)
@@ -240,8 +243,11 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 	if err := a.out.PrintResult(r, "%s %s\n", textutil.FormatCount(r.Changed, "dead letter"), done); err != nil {
 		return err
 	}
-	if sel.Filter != nil && f.action == job.BulkRetry && r.Matched > r.Changed {
-		a.out.StderrPrintf("%d skipped: %s\n", r.Matched-r.Changed, retrySkipReasons)
+	if skipped := r.Matched - r.Changed - int64(len(r.NeedStep)); sel.Filter != nil && f.action == job.BulkRetry && skipped > 0 {
+		a.out.StderrPrintf("%d skipped: %s\n", skipped, retrySkipReasons)
+	}
+	if len(r.NeedStep) > 0 {
+		return needStepError(r.NeedStep)
 	}
 	if missed := int64(len(ids)) - r.Changed; missed > 0 {
 		subject := fmt.Sprintf("%d of the %d jobs were", missed, len(ids))

@@ -3,6 +3,7 @@ package cli
 import (
 	"net/url"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/orrery-io/orrery/internal/text/lazyregexp"
@@ -18,6 +19,8 @@ var requestToCommandRules = []struct {
 	{lazyregexp.New(`GET /v1/jobs/(\d+)/explain`), "orrery job explain $1"},
 	{lazyregexp.New(`GET /v1/jobs/(\d+)`), "orrery job show $1"},
 	{lazyregexp.New(`POST /v1/jobs/(\d+)/signals/(\S+)`), "orrery job signal $1 $2"},
+	{lazyregexp.New(`POST /v1/jobs/(\d+)/retry \{"use_recorded":true\}`), "orrery job retry $1 --use-recorded"},
+	{lazyregexp.New(`POST /v1/jobs/(\d+)/cancel \{"force":true\}`), "orrery job cancel $1 --force"},
 	{lazyregexp.New(`POST /v1/jobs/(\d+)/(retry|promote|resume|cancel)`), "orrery job $2 $1"},
 	{lazyregexp.New(`PATCH /v1/jobs/(\d+) \{"pinned_version":"VERSION"\}`), "orrery job set $1 --pinned-version VERSION"},
 	{lazyregexp.New(`GET /v1/jobs\?batch=(\d+)&state=([a-z_,]+)`), "orrery job ls --batch $1 --state $2"},
@@ -42,11 +45,24 @@ var requestToCommandRules = []struct {
 	{lazyregexp.New(`GET /v1/(job|queue|type|schedule|operation|limit|workflow)s`), "orrery $1 ls"},
 }
 
+// retryFromRequest needs more than a rule, because a step name can contain any character.
+var retryFromRequest = lazyregexp.New(`POST /v1/jobs/(\d+)/retry \{"from":("(?:[^"\\]|\\.)*")\}`)
+
+func retryFromCommand(request string) string {
+	match := retryFromRequest().FindStringSubmatch(request)
+	step, err := strconv.Unquote(match[2])
+	if err != nil {
+		step = "STEP"
+	}
+	return "`orrery job retry " + match[1] + " --from " + quoteForShell(step) + "`"
+}
+
 // rewriteRequestsAsCommands replaces the API requests in text with the equivalent commands.
 func rewriteRequestsAsCommands(text string) string {
 	if !strings.Contains(text, " /v1/") {
 		return text
 	}
+	text = retryFromRequest().ReplaceAllStringFunc(text, retryFromCommand)
 	for _, x := range requestToCommandRules {
 		text = x.request().ReplaceAllStringFunc(text, func(request string) string {
 			command := x.request().ReplaceAllString(request, x.command)

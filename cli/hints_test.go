@@ -12,6 +12,9 @@ func TestRewriteRequestsAsCommands(t *testing.T) {
 		{"filtered list", "GET /v1/jobs?batch=7&state=failed,timed_out lists the failed jobs", "`orrery job ls --batch 7 --state failed,timed_out` lists the failed jobs"},
 		{"explain run", "GET /v1/runs/7/explain shows why", "`orrery run explain 7` shows why"},
 		{"list workflows", "list them with GET /v1/workflows", "list them with `orrery workflow ls`"},
+		{"retry from", `POST /v1/jobs/7/retry {"from":"pay \"$1\" %20"} runs it`, "`orrery job retry 7 --from 'pay \"$1\" %20'` runs it"},
+		{"use recorded", `POST /v1/jobs/7/retry {"use_recorded":true}`, "`orrery job retry 7 --use-recorded`"},
+		{"force", `POST /v1/jobs/7/cancel {"force":true}`, "`orrery job cancel 7 --force`"},
 		{"two", "GET /v1/jobs/7 shows it, GET /v1/jobs lists all", "`orrery job show 7` shows it, `orrery job ls` lists all"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -16,31 +16,20 @@ func newJobCancelCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cancel [ID...]",
 		Short: "Cancel jobs",
-		Long:  "Cancel jobs. A waiting job is cancelled immediately, and a running job is asked to stop." + bulkFilterHelp,
+		Long: `Cancel jobs. A waiting job is cancelled immediately, and a running job is asked to stop.
+If the handler allows cleanup, the job first runs its cleanup steps.` + bulkFilterHelp,
 		Example: `  orrery job cancel 42 43 --reason "wrong input"
   orrery job cancel --filter "queue=import&state=pending" --dry-run`,
 		RunE: a.applyToEachJob(func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+			if bulk.Force {
+				return c.ForceCancel(ctx, id, bulk.Reason)
+			}
 			return c.Cancel(ctx, id, bulk.Reason)
 		}),
 	}
 	cmd.Flags().StringVar(&bulk.Reason, "reason", "", "reason to record on the job")
+	cmd.Flags().BoolVar(&bulk.Force, "force", false, "skip or interrupt the cleanup of the jobs and their descendants")
 	return a.allowFilter(cmd, &bulk, "cancelled")
-}
-
-func newJobRetryCmd(a *app) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "retry [ID...]",
-		Short: "Retry unsuccessful jobs, or skip a retry delay",
-		Long: `Retry jobs that failed, timed out, expired or were cancelled. A job that is waiting between
-two attempts skips the rest of its backoff delay.` + bulkFilterHelp + ` If the filter has no
-state parameter, only failed and timed-out jobs are retried.`,
-		Example: `  orrery job retry 42
-  orrery job retry --filter "type=email.send&error_kind=smtp" --per-second 50`,
-		RunE: a.applyToEachJob(func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
-			return c.Retry(ctx, id)
-		}),
-	}
-	return a.allowFilter(cmd, &client.Bulk{Action: job.BulkRetry}, "retried")
 }
 
 func newJobPromoteCmd(a *app) *cobra.Command {

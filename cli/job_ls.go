@@ -101,7 +101,7 @@ func (a *app) listJobs(cmd *cobra.Command, opts client.ListOptions) error {
 func attemptsOfMaxText(j *job.Job) string {
 	n := j.LatestAttemptNumber()
 	if j.Steps != nil { // suspensions do not count toward the limit
-		n = min(n, j.Failures+1, j.MaxAttempts)
+		n = min(attemptCount(j), j.Failures+1, j.MaxAttempts)
 	}
 	return fmt.Sprintf("%d/%d", n, j.MaxAttempts)
 }
@@ -119,6 +119,10 @@ func jobNoteColumn(j *job.Job, now time.Time) string {
 	switch {
 	case j.Paused != nil:
 		return "paused " + pauseText(j.Paused.At, j.Paused.By, j.Paused.Until, j.Paused.Reason, now)
+	case isCleaningUp(j):
+		return "cleanup times out " + output.FormatAge(j.Steps.CleanupDeadline(), now)
+	case cleanupTimedOut(j):
+		return j.Error.Message
 	case j.State == job.Scheduled && j.Steps.IsSuspended():
 		return suspensionText(j.Steps, now)
 	case j.State == job.Scheduled && j.ReadyAt == 0:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 func newJobShowCmd(a *app) *cobra.Command {
@@ -89,6 +90,7 @@ func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []
 		"callback of batch", output.NumberOrEmpty(int(j.CallbackOf)),
 		"priority", j.Priority,
 		"attempts", attemptSummaryText(j),
+		"continued", continuationsText(j.Steps),
 		"created", output.FormatTimestampWithAge(j.CreatedAt, now),
 		"created by", j.CreatedBy,
 		"ready", readyAtText(j, now),
@@ -109,19 +111,8 @@ func (a *app) showJob(ctx context.Context, j *job.Job, now time.Time, reasons []
 	if err != nil {
 		return err
 	}
-	if len(j.Attempts) > 0 {
-		a.out.Printf("\n")
-		t := a.out.NewTable("ATTEMPT", "OUTCOME", "AGENT", "STARTED", "DURATION", "ERROR")
-		for _, at := range j.Attempts {
-			outcome := at.Outcome.String()
-			if at.Outcome == 0 {
-				outcome = "in progress"
-			}
-			t.AddRow(at.Number, outcome, at.Agent, output.FormatAge(at.StartedAt, now), attemptDurationText(at, now), failureText(at.Error))
-		}
-		if err := t.Flush(); err != nil {
-			return err
-		}
+	if err := a.showAttempts(j, now); err != nil {
+		return err
 	}
 	if j.Steps != nil {
 		if err := a.showJobTree(ctx, j.ID, now); err != nil {
@@ -160,21 +151,29 @@ func jobStateText(j *job.Job) string {
 	if j.CancelRequested && j.State.Active() {
 		return j.State.String() + ", cancellation requested"
 	}
+	if isCleaningUp(j) {
+		return j.State.String() + ", cleaning up after cancellation"
+	}
 	if j.Paused != nil {
 		return "paused" + untilSuffix(j.Paused.Until)
 	}
 	return j.State.String()
 }
 
-func attemptSummaryText(j *job.Job) string {
-	text := fmt.Sprintf("%d total, %d failed (limit %d)", j.LatestAttemptNumber(), j.Failures, j.MaxAttempts)
-	if j.Lost > 0 {
-		text += fmt.Sprintf(", %d lost", j.Lost)
+// isCleaningUp reports whether the handler of a cancelled job may still run steps.
+func isCleaningUp(j *job.Job) bool {
+	return j.Steps.CleanupDeadline() != 0 && !j.State.Terminal() && !j.CancelRequested
+}
+
+func cleanupTimedOut(j *job.Job) bool {
+	return j.State == job.Cancelled && j.Error != nil && j.Error.Kind == job.CleanupTimeoutKind
+}
+
+func continuationsText(s *job.Steps) string {
+	if s == nil || s.Continuations == 0 {
+		return ""
 	}
-	if j.Snoozed > 0 {
-		text += fmt.Sprintf(", %d snoozed", j.Snoozed)
-	}
-	return text
+	return textutil.FormatCount(s.Continuations, "time")
 }
 
 func readyAtText(j *job.Job, now time.Time) string {

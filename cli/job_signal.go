@@ -55,14 +55,14 @@ func suspensionText(s *job.Steps, now time.Time) string {
 	return strings.Join(waits, "")
 }
 
-// stepWaitText describes what a step is waiting for: either the end of a sleep or a signal.
+// stepWaitText describes what a step is waiting for: the end of a sleep, a signal or its next attempt.
 func stepWaitText(w job.StepWait, now time.Time) string {
-	text := "sleeping"
-	if w.Signal != "" {
-		text = "waiting for signal " + w.Signal
+	if w.Retry == nil {
+		return model.DescribeWait(w, output.FormatTimestampWithAge(w.Until, now))
 	}
-	if w.Until != 0 {
-		text += " until " + output.FormatTimestampWithAge(w.Until, now)
+	text := fmt.Sprintf("step %s retries %s (attempt %d)", w.Step, output.FormatAge(w.Until, now), w.Retry.Attempts+1)
+	if w.Retry.Error != nil {
+		text += "; " + w.Retry.Error.Message
 	}
 	return text
 }

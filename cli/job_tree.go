@@ -45,7 +45,7 @@ func (t treeTable) addNodes(parent *api.TreeNode, indent string) {
 			name += " +" + textutil.FormatCount(n.Omitted, "step")
 		}
 		elapsed := cmp.Or(n.FinishedAt, t.end).Sub(n.StartedAt).Duration()
-		t.AddRow(indent+name, n.State, t.bar(n), output.FormatElapsed(elapsed), output.CollapseAndTruncate(n.Detail, 80))
+		t.AddRow(indent+name, n.State, t.bar(n), output.FormatElapsed(elapsed), output.CollapseAndTruncate(n.Detail, 120))
 		t.addNodes(n, indent+"│ ")
 	}
 	switch {
@@ -116,5 +116,5 @@ func parentText(p *job.Parent) string {
 }
 
 func childRetryHint(p *job.Parent) string {
-	return fmt.Sprintf("a child is retried through its root job; if `orrery job show %d` shows that it failed, run `orrery job retry %d`", p.Root, p.Root)
+	return fmt.Sprintf("a child is retried through its root job; if that has failed, `orrery job explain %d` shows how", p.Root)
 }

@@ -69,8 +69,8 @@ func (a *app) reportJobOutcome(j *job.Job, shown bool) error {
 		case j.Parent != nil:
 			e.Hint = childRetryHint(j.Parent)
 		case j.Error == nil:
-		case j.Error.Kind == "child_failed":
-			e.Hint = fmt.Sprintf("find the failed child with `orrery job show %d`, or retry the failed children with `orrery job retry %d`", j.ID, j.ID)
+		case j.Error.Step != "" || j.Error.Kind == "child_failed":
+			e.Hint = fmt.Sprintf("find the failed step with `orrery job show %d`, and how to retry it with `orrery job explain %d`", j.ID, j.ID)
 		case j.Error.Kind == "bad_payload":
 			e.Hint = fmt.Sprintf("retry it with a corrected payload: `orrery dead retry %d --payload JSON`", j.ID)
 		case j.Error.Stack != "":
@@ -94,6 +94,8 @@ func jobStatePhrase(s job.State) string {
 // prefix such as "job 7".
 func jobFailureText(j *job.Job) string {
 	switch {
+	case cleanupTimedOut(j):
+		return "was cancelled, and its cleanup timed out"
 	case j.State == job.Cancelled && j.CancelReason != "":
 		return "was cancelled: " + j.CancelReason
 	case j.State == job.Cancelled:
@@ -115,7 +117,7 @@ func jobElapsedSuffix(j *job.Job) string {
 }
 
 func retryAttemptSuffix(j *job.Job) string {
-	if n := j.LatestAttemptNumber(); n > 1 {
+	if n := attemptCount(j); n > 1 {
 		return fmt.Sprintf(" on attempt %d", n)
 	}
 	return ""

@@ -248,7 +248,7 @@ func (a *app) reportRunOutcome(r *api.Run) error {
 		return e.WithHint(childRetryHint(r.ParentJob))
 	}
 	if r.ParentJob != nil {
-		return e.WithHint(fmt.Sprintf("`orrery job retry %d` on the failed root job starts a new run; to keep this run's completed steps, first run `orrery run retry %d`", r.ParentJob.Root, r.ID))
+		return e.WithHint(fmt.Sprintf("run `orrery run retry %d`; if the root job has failed, then run `orrery job retry %d`", r.ID, r.ParentJob.Root))
 	}
 	if isTerminated(r) {
 		return e.WithHint("a terminated run cannot be retried; start a new run")

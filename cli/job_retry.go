@@ -1,0 +1,117 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/sdk/go/client"
+)
+
+func newJobRetryCmd(a *app) *cobra.Command {
+	var how api.JobRetryRequest
+	cmd := &cobra.Command{
+		Use:   "retry [ID...]",
+		Short: "Retry unsuccessful jobs, or skip a retry delay",
+		Long: `Retry jobs that failed, timed out, expired or were cancelled. A job that is waiting between
+two attempts skips the rest of its backoff delay.
+
+Completed durable steps run again only with --from, which lists them and asks for
+confirmation. "orrery job explain" shows which kind of retry a job needs.` + bulkFilterHelp + ` If the filter has no
+state parameter, only failed and timed-out jobs are retried.`,
+		Example: `  orrery job retry 42
+  orrery job retry 42 --from charge
+  orrery job retry --filter "type=email.send&error_kind=smtp" --per-second 50`,
+		RunE: a.applyToEachJob(func(ctx context.Context, c *client.Client, id job.ID) (*job.Job, error) {
+			if how.UseRecorded {
+				return c.RetryWith(ctx, id, how)
+			}
+			return c.Retry(ctx, id)
+		}),
+	}
+	a.allowFilter(cmd, &client.Bulk{Action: job.BulkRetry}, "retried")
+	flags := cmd.Flags()
+	flags.StringVar(&how.From, "from", "", "run this durable `step` and the steps after it again")
+	flags.BoolVar(&how.UseRecorded, "use-recorded", false, "resume a job that has diverged, with the recorded input of its steps")
+	flags.Lookup("dry-run").Usage = "with --filter or --from, show what would be retried without changing it"
+	for _, bulkFlag := range []string{"filter", "background", "per-second"} {
+		cmd.MarkFlagsMutuallyExclusive("from", "use-recorded", bulkFlag)
+	}
+	retryJobs := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if flags.Changed("from") {
+			return a.retryFromStep(cmd, args, how)
+		}
+		return retryJobs(cmd, args)
+	}
+	return cmd
+}
+
+// retryFromStep shows what a retry from a step runs again, asks for confirmation and retries the job.
+func (a *app) retryFromStep(cmd *cobra.Command, args []string, how api.JobRetryRequest) error {
+	ids, err := parseIDs("job", args)
+	if err != nil {
+		return err
+	}
+	if len(ids) != 1 {
+		return exit.Usagef("--from takes exactly one job ID")
+	}
+	ctx, id := cmd.Context(), ids[0]
+	dryRun, _ := cmd.Flags().GetBool("dry-run")
+	confirmed, _ := cmd.Flags().GetBool("yes")
+	plan, err := a.client.PlanRetry(ctx, id, how.From)
+	switch {
+	case err != nil:
+	case !a.out.JSONMode:
+		err = a.showRetryPlan(plan)
+	case dryRun:
+		err = a.out.PrintJSON(plan)
+	}
+	if err != nil || dryRun {
+		return err
+	}
+	if !confirmed {
+		if err := a.requireConfirmation(ctx, fmt.Sprintf("Job %d will run again from step %q. Continue?", id, how.From)); err != nil {
+			return err
+		}
+	}
+	j, err := a.client.RetryWith(ctx, id, how, client.AtRevision(plan.Revision))
+	if err != nil {
+		return err
+	}
+	return a.out.PrintResult(j, "job %d will run again from step %q\n", id, how.From)
+}
+
+func (a *app) showRetryPlan(plan *api.RetryPlan) error {
+	t := a.out.NewTable("JOB", "TYPE", "STEP TO RUN AGAIN", "KIND", "LAST OUTCOME")
+	var signals []string
+	for _, j := range plan.Jobs {
+		for _, s := range j.Steps {
+			t.AddRow(j.ID, j.Type, s.Name, s.Kind, s.State)
+		}
+		for _, name := range j.DroppedSignals {
+			signals = append(signals, fmt.Sprintf("%s (job %d)", name, j.ID))
+		}
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	a.out.PrintSection("signals to drop", strings.Join(signals, "\n"))
+	return nil
+}
+
+// needStepError reports the dead letters that a retry has skipped because they need --from.
+func needStepError(ids []job.ID) error {
+	names := make([]string, len(ids))
+	for i, id := range slices.Sorted(slices.Values(ids)) {
+		names[i] = id.String()
+	}
+	hint := fmt.Sprintf("`orrery job explain %s` names the step", names[0])
+	return exit.Failuref(hint, "these jobs can be retried only with `orrery job retry ID --from STEP`: %s", strings.Join(names, ", "))
+}

@@ -1,0 +1,63 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestCommandsForDurableJobs(t *testing.T) {
+	const (
+		suspensions = `"attempts":[{"number":1,"outcome":"snoozed"},{"number":2,"outcome":"snoozed"},{"number":3,"outcome":"completed"}]`
+		later       = `"2099-01-01T00:00:00Z"`
+		completed   = `"state":"completed","steps":{"continuations":2},` + suspensions
+		failed      = `"state":"failed"`
+		inBackoff   = `"state":"scheduled","steps":{"suspended":true,"waits":[{"step":"ship","until":` + later + `,"retry":{"attempts":2,"error":{"message":"no truck"}}}]}`
+		cleaningUp  = `"state":"running","steps":{"cleanup":{"until":` + later + `}}`
+		timedOut    = `"state":"cancelled","error":{"kind":"cleanup_timeout"}`
+	)
+	for _, tt := range []struct {
+		command, stdin, job string
+		code                int
+		want                []string // in the output or the requests, or in neither after a "!"
+	}{
+		{"job show 7", "", completed, 0, []string{"1 total", "2 times", "!snoozed"}},
+		{"job wait 7", "", completed, 0, []string{"job 7 completed", "!attempt"}},
+		{"job logs 7", "", completed, 0, []string{"charged", "shipped", "!attempt"}},
+		{"job logs 7", "", failed, 0, []string{"attempt 3"}},
+		{"job ls", "", inBackoff, 0, []string{"step ship retries in", "(attempt 3); no truck"}},
+		{"job cancel 7", "", cleaningUp, 0, []string{"cleaning up", "!force"}},
+		{"job cancel 7 --force", "", cleaningUp, 0, []string{`{"force":true}`}},
+		{"job wait 7", "", timedOut, 3, []string{"cleanup timed out"}},
+		{"job retry 7 --from charge --dry-run", "", failed, 0, []string{"refund", "approved (job 7)", "!POST"}},
+		{"job retry 7 --from charge", "n\n", failed, 1, []string{"refund", "!POST"}},
+		{"job retry 7 --from charge", "y\n", failed, 0, []string{`{"from":"charge"}`}},
+		{"job retry 7 --from charge --yes", "", failed, 0, []string{`{"from":"charge"}`}},
+		{"job retry 7 --from= --yes", "", failed, 2, []string{"!POST"}},
+		{"job retry --filter type=a --from charge", "", failed, 2, []string{"!POST"}},
+		{"job retry 7 --use-recorded", "", failed, 0, []string{`{"use_recorded":true}`}},
+		{"dead retry 7", "", failed, 1, []string{"--from STEP`: 7", "job explain 7"}},
+	} {
+		t.Run(tt.command, func(t *testing.T) {
+			f := newFixture(t)
+			f.stdin = strings.NewReader(tt.stdin)
+			row := `{"id":7,"type":"order",` + tt.job + `}`
+			f.stubResponse("GET /v1/jobs", 200, `{"jobs":[`+row+`]}`)
+			f.stubResponse("GET /v1/jobs/7", 200, row)
+			f.stubResponse("POST /v1/jobs/7/{action}", 200, row)
+			f.stubResponse("GET /v1/jobs/7/tree", 200, `{"id":7}`)
+			f.stubResponse("GET /v1/jobs/7/logs", 200, `{"lines":[{"attempt":1,"text":"charged"},{"attempt":3,"text":"shipped"}]}`)
+			f.stubResponse("GET /v1/jobs/7/retry-plan", 200, `{"jobs":[{"id":7,"steps":[{"name":"refund"}],"dropped_signals":["approved"]}]}`)
+			f.stubResponse("POST /v1/dead-letters/retry", 200, `{"matched":1,"need_step":[7]}`)
+			code, out, errs := f.runCLI(strings.Fields(tt.command)...)
+			got := out + errs + strings.Join(f.requests(), "\n")
+			if code != tt.code {
+				t.Errorf("got exit code %d, want %d:\n%s", code, tt.code, got)
+			}
+			for _, part := range tt.want {
+				if text, unwanted := strings.CutPrefix(part, "!"); strings.Contains(got, text) == unwanted {
+					t.Errorf("got %s\nwant %s", got, part)
+				}
+			}
+		})
+	}
+}
