@@ -155,6 +155,7 @@ describe("runHandler", () => {
 			[/needs a function/, (job) => job.step("a", Promise.resolve() as never)],
 			[/unknown option "retries"/, (job) => job.step("a", () => 1, { retries: 1 } as never)],
 			[/continueAsNew is nested in step "a"/, (job) => job.step("a", () => job.continueAsNew())],
+			[/null or empty/, (job) => job.continueAsNew(null)],
 			[/child 1 is invalid/, (job) => job.map("a", "t", [1, 2n])],
 			[/too large/, (job) => job.invoke("a", "t", "x".repeat(2 << 20))],
 			[/t has no handler/, (job) => job.invoke("a", "t")],

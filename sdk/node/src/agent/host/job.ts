@@ -382,7 +382,7 @@ export class RunningJob<Payload = unknown> {
 	 * never resolves, so write `return job.continueAsNew(next)`.
 	 *
 	 * @typeParam Input - Set it if the task's schema transforms the payload.
-	 * @param payload - A JSON value or a Uint8Array of up to 1 MiB. The default is the current payload.
+	 * @param payload - A JSON value other than null, or a Uint8Array, of up to 1 MiB. The default is the current payload.
 	 */
 	continueAsNew<Input = Payload>(payload?: NoInfer<Input>): Promise<never> {
 		return this.isCall ? this.#rejectInCall("continue as new") : this.#sink.steps.continueAsNew(payload);

@@ -32,9 +32,9 @@ export interface Operation {
 	/** Whether only a poll can end the step. The leader pushes the outcomes of children. */
 	readonly needsPoll?: boolean;
 	/** The handler's means of cancelling the step. */
-	readonly cancel?: AbortSignal;
+	readonly cancel?: AbortSignal | undefined;
 	/** The pause before the first `advance`. The default is "ready". */
-	readonly firstPause?: Pause;
+	readonly firstPause?: Pause | undefined;
 	/** Runs first, even if the step is recorded. */
 	prepare?(): Promise<void>;
 	/** Does the next piece of work. The returned pause applies unless the step then has an outcome. */

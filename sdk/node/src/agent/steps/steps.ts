@@ -210,6 +210,10 @@ function encodeContinuation(payload: unknown): Step["continue"] {
 		if (data === undefined) {
 			return {};
 		}
+		if (data === "null" || data.length === 0) {
+			// The protocol cannot distinguish these from a missing payload, which keeps the current one.
+			throw new TypeError("it is null or empty; wrap it in an object, or omit it to keep the current payload");
+		}
 		if (Buffer.byteLength(data) > maxPayloadBytes) {
 			throw new RangeError(`it is larger than the limit of ${maxPayloadBytes} bytes`);
 		}
