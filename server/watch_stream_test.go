@@ -7,7 +7,6 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptrace"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -84,12 +83,7 @@ func TestWatchResumesAcrossNodesAndAttempts(t *testing.T) {
 			agent.Handle(a, "story", func(ctx context.Context, j *agent.Job[job.JSON]) (string, error) {
 				j.Logf("private")
 				for _, word := range []string{"one", "two"} {
-					_, err := agent.Step(ctx, word, func(context.Context) (any, error) {
-						if errors.Join(j.Send(word), <-proceed) != nil {
-							runtime.Goexit() // fails the attempt, whereas an error would retry only the step
-						}
-						return word, nil
-					})
+					_, err := agent.Step(ctx, word, func(context.Context) (any, error) { return nil, errors.Join(j.Send(word), <-proceed) })
 					if err == nil {
 						err = agent.Sleep(ctx, "after-"+word, time.Minute/2)
 					}
