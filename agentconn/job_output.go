@@ -225,13 +225,18 @@ func (s *session) endOutput(a attemptKey) {
 	if r.outputCount.Load() == 0 {
 		return
 	}
-	r.mu.Lock()
-	o := r.byAttempt[a]
-	wrote := o != nil && o.agentKey == s.agentKey // possibly in an earlier session
-	r.mu.Unlock()
-	if held || wrote && s.mayUseAgentID() {
+	if held || s.hasOutput(a) && s.mayUseAgentID() {
 		r.markAttemptEnded(a)
 	}
+}
+
+// hasOutput reports whether the agent has sent output of an attempt to this node, possibly in an earlier session.
+func (s *session) hasOutput(a attemptKey) bool {
+	r := &s.hub.jobOutputs
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	o := r.byAttempt[a]
+	return o != nil && o.agentKey == s.agentKey
 }
 
 // markAttemptEnded marks the end of an attempt's output and schedules its removal.

@@ -256,7 +256,7 @@ func (a *attemptApplier) setNextReadyTime(j *model.Job, c *command.FinishAttempt
 func setResultOrError(j *model.Job, c *command.FinishAttempt) {
 	if c.Outcome == job.OutcomeCompleted {
 		j.Result, j.ResultBytes, j.Error = c.Result, c.ResultBytes, nil
-	} else if c.Error != nil {
+	} else if c.Error != nil && !c.Replay {
 		j.Error = c.Error
 	}
 	j.CancelRequested = false

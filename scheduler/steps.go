@@ -45,6 +45,7 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, policy *outcomePol
 		return
 	}
 	buf.usedBytes += size
+	hasOutput := m.HasOutput
 	fx.queueProposal(c, func(r command.Result, err error, fx *deferredEffects) {
 		buf.usedBytes -= size
 		switch {
@@ -56,6 +57,9 @@ func (buf *reportProposer) handleStep(a *agent, m *wire.Step, policy *outcomePol
 			return
 		case ack.Outcome != nil && c.Error == nil:
 			ack.Outcome.Result = nil // the agent has it
+		case ack.Pending && hasOutput: // clients can discard the output of an attempt, but not of a step
+			ack.Replay = true
+			att.outputReplaced = true
 		}
 		fx.sendToAgent(a, wire.Message{StepAck: ack})
 	})

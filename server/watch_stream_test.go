@@ -96,7 +96,7 @@ func TestWatchResumesAcrossNodesAndAttempts(t *testing.T) {
 			})
 		})
 		defer close(proceed)
-		id := succeeds(sim.Client().Submit(t.Context(), api.Submission{Type: "story", MaxAttempts: 3}))(t).ID
+		id := succeeds(sim.Client().Submit(t.Context(), api.Submission{Type: "story", MaxAttempts: 3, Retry: api.RetryPolicy{Initial: time.Millisecond}}))(t).ID
 		p := newWatchPage(t, sim, api.WatchTokenRequest{Job: id, Output: true, Result: true})
 		p.request("GET", nodes[0], 200)
 		p.expect(`output {"data":"one"}`)

@@ -70,6 +70,8 @@ type Step struct {
 	Retry       job.JSON `json:"retry,omitempty" msg:"retry,omitempty"`
 	// SnoozeMillis accompanies an Error, and asks for a retry that does not count as a failure.
 	SnoozeMillis int64 `json:"snooze_ms,omitempty" msg:"snooze_ms,omitempty"`
+	// HasOutput is set by the agent's node if the attempt has streamed output before an Error.
+	HasOutput bool `json:"-" msg:"has_output,omitempty"`
 
 	// The first of these fields that is set determines the request. Poll, Continue and CleanupMillis need no
 	// Name. CleanupMillis sets job.Cleanup.Timeout. Error and Result report how the step's function ended.
@@ -149,7 +151,7 @@ type StepAck struct {
 	Pending         bool  `json:"pending,omitempty" msg:"pending,omitempty"`
 	RemainingMillis int64 `json:"remaining_ms,omitempty" msg:"remaining_ms,omitempty"`
 	// Replay asks the agent to end the attempt with Result.Replay, because a restore may have discarded
-	// outcomes that the handler has received.
+	// outcomes that the handler has received, or because the retry of a step repeats its output.
 	Replay bool `json:"replay,omitempty" msg:"replay,omitempty"`
 	// CancelRequested is explained in Dispatch.
 	CancelRequested bool `json:"cancel_requested,omitempty" msg:"cancel_requested,omitempty"`
@@ -204,3 +206,7 @@ func (a *StepAck) ReportPending(deadline, now job.Time) {
 		a.RemainingMillis = max(1, int64(deadline.Sub(now)))
 	}
 }
+
+// OutputReplacedKind is the error kind of an attempt that ended so that the retry of a step could start the
+// job's streamed output again.
+const OutputReplacedKind = "step_retried"

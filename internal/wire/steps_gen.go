@@ -265,8 +265,8 @@ func (z *CompletedStep) Msgsize() (s int) {
 func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(19)
-	var zb0001Mask uint32 /* 19 bits */
+	zb0001Len := uint32(20)
+	var zb0001Mask uint32 /* 20 bits */
 	_ = zb0001Mask
 	if z.Seq == 0 {
 		zb0001Len--
@@ -300,37 +300,41 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Read == nil {
+	if z.HasOutput == false {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Poll == nil {
+	if z.Read == nil {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.Continue == nil {
+	if z.Poll == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.CleanupMillis == 0 {
+	if z.Continue == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Children == nil {
+	if z.CleanupMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.Wait == nil {
+	if z.Children == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Error == nil {
+	if z.Wait == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if len(z.Result) == 0 {
+	if z.Error == nil {
 		zb0001Len--
 		zb0001Mask |= 0x40000
+	}
+	if len(z.Result) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -387,6 +391,11 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.SnoozeMillis)
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "has_output"
+			o = append(o, 0xaa, 0x68, 0x61, 0x73, 0x5f, 0x6f, 0x75, 0x74, 0x70, 0x75, 0x74)
+			o = msgp.AppendBool(o, z.HasOutput)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "read"
 			o = append(o, 0xa4, 0x72, 0x65, 0x61, 0x64)
 			if z.Read == nil {
@@ -398,7 +407,7 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendInt(o, z.Read.Offset)
 			}
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "poll"
 			o = append(o, 0xa4, 0x70, 0x6f, 0x6c, 0x6c)
 			if z.Poll == nil {
@@ -411,7 +420,7 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "continue"
 			o = append(o, 0xa8, 0x63, 0x6f, 0x6e, 0x74, 0x69, 0x6e, 0x75, 0x65)
 			if z.Continue == nil {
@@ -447,12 +456,12 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "cleanup_ms"
 			o = append(o, 0xaa, 0x63, 0x6c, 0x65, 0x61, 0x6e, 0x75, 0x70, 0x5f, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, z.CleanupMillis)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "children"
 			o = append(o, 0xa8, 0x63, 0x68, 0x69, 0x6c, 0x64, 0x72, 0x65, 0x6e)
 			if z.Children == nil {
@@ -465,7 +474,7 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "wait"
 			o = append(o, 0xa4, 0x77, 0x61, 0x69, 0x74)
 			if z.Wait == nil {
@@ -501,7 +510,7 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "error"
 			o = append(o, 0xa5, 0x65, 0x72, 0x72, 0x6f, 0x72)
 			if z.Error == nil {
@@ -514,7 +523,7 @@ func (z *Step) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "result"
 			o = append(o, 0xa6, 0x72, 0x65, 0x73, 0x75, 0x6c, 0x74)
 			o = msgp.AppendBytes(o, []byte(z.Result))
@@ -617,6 +626,12 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.SnoozeMillis, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "SnoozeMillis")
+				return
+			}
+		case "has_output":
+			z.HasOutput, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "HasOutput")
 				return
 			}
 		case "read":
@@ -836,7 +851,7 @@ func (z *Step) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Step) Msgsize() (s int) {
-	s = 3 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 4 + msgp.Uint64Size + 7 + msgp.Int64Size + 6 + msgp.IntSize + 7 + msgp.StringPrefixSize + len(z.Digest) + 8 + msgp.IntSize + 13 + msgp.IntSize + 6 + msgp.BytesPrefixSize + len([]byte(z.Retry)) + 10 + msgp.Int64Size + 5
+	s = 3 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 5 + msgp.StringPrefixSize + len(z.Name) + 4 + msgp.Uint64Size + 7 + msgp.Int64Size + 6 + msgp.IntSize + 7 + msgp.StringPrefixSize + len(z.Digest) + 8 + msgp.IntSize + 13 + msgp.IntSize + 6 + msgp.BytesPrefixSize + len([]byte(z.Retry)) + 10 + msgp.Int64Size + 11 + msgp.BoolSize + 5
 	if z.Read == nil {
 		s += msgp.NilSize
 	} else {

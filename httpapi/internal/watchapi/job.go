@@ -128,9 +128,11 @@ func (w *jobWatch) skipTo(offset int64) error {
 func firstCurrentAttempt(j *model.Job) int {
 	n := j.LatestAttemptNumber()
 	for ; ; n-- {
-		outcome := outputapi.AttemptOf(j, n-1).Outcome
-		suspended := outcome == job.OutcomeSnoozed && model.DurableStepCount(j.Steps) > 0
-		if !suspended && outcome != job.OutcomeRevoked {
+		previous := outputapi.AttemptOf(j, n-1)
+		isReplaced := previous.Error != nil && previous.Error.Kind == wire.OutputReplacedKind
+		hasSteps := j.Steps != nil && model.DurableStepCount(j.Steps)+j.Steps.Continuations > 0
+		suspended := previous.Outcome == job.OutcomeSnoozed && hasSteps && !isReplaced
+		if !suspended && previous.Outcome != job.OutcomeRevoked {
 			return n
 		}
 	}
