@@ -260,6 +260,8 @@ class Attempt:
             if payload.type != self.type:
                 raise ValueError(f"{self.type} cannot continue as {payload.type}; use detach to start another task")
             payload = payload.payload
+        if payload is None or payload == b"":  # the cluster would keep the old payload
+            raise ValueError(f'{payload!r} cannot replace a payload; wrap it, as in {{"cursor": None}}')
         return dict(_text.decode_json(encode_body(payload_fields(payload))))
 
 

@@ -59,6 +59,7 @@ def test_jobs_work_without_an_agent() -> None:
         (lambda job: job.step("", int), "1 to 200 bytes"),
         (lambda job: job.step("a", job.step, "b", int), "nested"),
         (lambda job: job.wait_for("a", "b c"), "signal name"),
+        (lambda job: job.continue_as_new(None), "cannot replace a payload"),
         (lambda job: job.race("a", []), "no branches"),
         (lambda job: job.invoke("a", "resize"), "task.submission"),
         (lambda job: job.invoke("a", orrery.Submission("t", "x" * 2_000_000)), "limited to 1048576 bytes"),

@@ -131,7 +131,8 @@ class JobMethods(BaseClient):
         Raises:
             Conflict: With the code "retry_needs_step", the retry cannot succeed without `from_step`.
         """
-        return self._job_action(id, "retry", json_object({"from": from_step, "use_recorded": use_recorded or None}))
+        body = json_object({"from": from_step, "use_recorded": use_recorded or None})
+        return self._job_action(id, "retry", body)
 
     def promote(self, id: int) -> JobRecord:
         """Makes a delayed job ready to run immediately."""
