@@ -280,7 +280,8 @@ func TestLogOfDurableJobSpansAttempts(t *testing.T) {
 				}
 				next = query + "&cursor=" + page.NextCursor
 			}
-			for line := range strings.Lines(string(a.get(target+query+"&follow=true", "Accept", "text/plain").wantStatus(200).body)) {
+			unlimited, _, _ := strings.Cut(query, "limit=")
+			for line := range strings.Lines(string(a.get(target+"follow=true&"+unlimited, "Accept", "text/plain").wantStatus(200).body)) {
 				followed.WriteByte(strings.Fields(line)[2][0])
 			}
 			if paged.String() != want || followed.String() != want {

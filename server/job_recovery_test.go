@@ -28,7 +28,7 @@ type recoveryTest struct {
 	sim *simtest.Cluster
 }
 
-func runRecoveryTest(t *testing.T, child func(context.Context) error, test func(*testing.T, recoveryTest)) {
+func runOperatorTest(t *testing.T, child func(context.Context) error, test func(*testing.T, recoveryTest)) {
 	t.Helper()
 	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
 		r := recoveryTest{sim.StartStandalone(withToken).Client, t, sim}
@@ -89,7 +89,7 @@ func TestOperatorRetriesFromStep(t *testing.T) {
 	var fixed atomic.Bool
 	succeed := func(context.Context) (int, error) { return 0, nil }
 	ship := func(context.Context) (int, error) { return 0, errUnless(fixed.Load(), "no truck") }
-	runRecoveryTest(t, func(ctx context.Context) error {
+	runOperatorTest(t, func(ctx context.Context) error {
 		_, _ = agent.Step(ctx, "charge", succeed)
 		_, err := agent.Step(ctx, "ship", ship, agent.MaxAttempts(2), agent.Retry(api.RetryPolicy{Initial: time.Hour}))
 		if err != nil {
@@ -119,7 +119,7 @@ func TestOperatorRetriesFromStep(t *testing.T) {
 func TestOperatorResumesDivergedJob(t *testing.T) {
 	t.Parallel()
 	var replays atomic.Int64
-	runRecoveryTest(t, func(ctx context.Context) error {
+	runOperatorTest(t, func(ctx context.Context) error {
 		_, err := agent.Detach(ctx, "mail", agent.Task[int64, any]{Type: "mail"}.With(replays.Add(1)))
 		return errors.Join(err, agent.Sleep(ctx, "pause", time.Minute))
 	}, func(t *testing.T, r recoveryTest) {
@@ -154,7 +154,7 @@ func TestOperatorSeesRacesAndCleanup(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runRecoveryTest(t, child, func(t *testing.T, r recoveryTest) {
+			runOperatorTest(t, child, func(t *testing.T, r recoveryTest) {
 				r.wantShown("race0 waiting waiting for signal approved or a timer", "the timer expires at", "/signals/approved", "!rescheduled")
 				succeeds(r.Signal(t.Context(), recoveryChild, "approved", 7))(t)
 				r.wantShown("race0 completed signal approved won: 7")

@@ -89,7 +89,7 @@ function Progress({ job }) {
 
 /**
  * Explains why the job is not running, and suggests what to do about it.
- * @param {{job: Api<"Job">, why: ReturnType<typeof useResource>}} props
+ * @param {{job: Api<"Job">, why: {loading: boolean, data: Api<"Explanation"> | undefined}}} props
  */
 function Explanation({ job, why }) {
   if (why.loading) return html`<${Loading} />`;
