@@ -32,6 +32,10 @@ func (j *Job[In]) ContinueAsNew(ctx context.Context, args In) error {
 	if err != nil {
 		return s.failJob(ctx, "", "the payload for ContinueAsNew %w", err)
 	}
+	// On a JSON connection, the cluster would take null to mean that the payload stays the same.
+	if string(next.Payload) == "null" && string(orJSONNull(s.dispatch.Payload)) != "null" {
+		return s.failJob(ctx, "", "ContinueAsNew cannot replace a payload with null; pass a struct or an empty value instead")
+	}
 	if s.beginContinuation() {
 		s.finishContinuation(s.request(at.ctx, wire.Step{Continue: next}, nil))
 	}

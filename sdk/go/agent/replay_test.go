@@ -250,6 +250,18 @@ func TestStepKeyChangesOnlyWhenTheJobContinuesAsNew(t *testing.T) {
 	})
 }
 
+func TestNullCannotReplaceAPayload(t *testing.T) {
+	t.Parallel()
+	for want, payload := range map[string]any{"continued": nil, "failed": "cursor"} {
+		o := agenttest.Run(t, func(ctx context.Context, j *agent.Job[*string]) (any, error) {
+			return nil, j.ContinueAsNew(ctx, nil)
+		}, agenttest.Job{Payload: payload})
+		if o.State != want {
+			t.Errorf("got %s for the payload %v, want %s", summarize(o), payload, want)
+		}
+	}
+}
+
 func TestEachLineIsLoggedOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
