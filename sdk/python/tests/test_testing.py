@@ -137,6 +137,17 @@ def test_handled_or_cancelled_steps_do_not_fail_the_attempt() -> None:
     assert run_handler(handler, max_attempts=1).outcome == "completed"
 
 
+def test_error_in_cleanup_fails_the_job() -> None:
+    async def handler(job: orrery.Job) -> None:
+        await job.allow_cleanup()
+        try:
+            await job.wait_for("approval", "approved")
+        except orrery.JobCancelled:
+            await job.step("refund", str, job.payload["charge"])
+
+    assert run_handler(handler, {}, cancel_after=60).outcome == "failed"
+
+
 def test_recorded_cancellation_is_replayed_as_a_cancellation(monkeypatch: pytest.MonkeyPatch) -> None:
     async def handler(job: orrery.Job) -> None:
         optional = asyncio.create_task(job.step("optional", asyncio.sleep, 60))

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from .. import _text
-from ..outcomes import ChildError, Failure, RecordedError, Snooze, Stopped, StopReason
+from ..outcomes import ChildError, Failure, JobCancelled, RecordedError, Snooze, Stopped, StopReason
 from . import describe
 
 # The maximum size of an error's kind, in bytes.
@@ -163,7 +163,9 @@ def _find_cause(error: BaseException) -> RecordedError | None:
     for current in queue:
         if isinstance(current, RecordedError):
             return current
-        for linked in *_members(current), current.__cause__, current.__context__:
+        # An error in cleanup code has the cancellation as its context. Blaming that would hide the error.
+        context = None if isinstance(current.__context__, JobCancelled) else current.__context__
+        for linked in *_members(current), current.__cause__, context:
             if linked is not None and id(linked) not in seen:
                 seen.add(id(linked))
                 queue.append(linked)

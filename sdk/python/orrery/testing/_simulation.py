@@ -11,7 +11,7 @@ from typing import Any
 
 from .. import _text
 from .._agent.steps import reports
-from .._agent.steps.history import JOB_CANCELLED, Message
+from .._agent.steps.history import JOB_CANCELLED, Message, has_error
 from .._agent.steps.operations import recorded_error
 from .._agent.worker.dispatch import decode_payload
 from .._agent.worker.handlers import build_handler
@@ -136,10 +136,15 @@ class Simulation:
             return self._resume(attempt.report["waits"])
         if attempt.report.get("replay"):
             return None
-        if self._cleaning_up and (not attempt.error or attempt.report["error"]["kind"] == JOB_CANCELLED):
+        if self._cleaning_up and (not attempt.error or self._is_cancellation(attempt.report["error"])):
             return "cancelled"
         outcome: OutcomeName = attempt.report["outcome"]
         return outcome
+
+    def _is_cancellation(self, error: Message) -> bool:
+        """Like the cluster, decides by the step that an error blames."""
+        cause = self._cluster.history.get(error.get("step", ""), {})
+        return has_error(cause, JOB_CANCELLED) and error["kind"] != "diverged"
 
     def _continue(self, request: Message) -> OutcomeName | None:
         if self._cleaning_up:
