@@ -36,6 +36,10 @@ connection_cases=(
 # conformance HANDLERS [FLAG...] runs the conformance suite with "functions" or "modules".
 conformance() { "$tmp/conformance" "${@:2}" -- node test/dist/conformance-agent.js "$1"; }
 
+random_handlers() {
+	CGO_ENABLED=0 go test -trimpath -count 1 -timeout 30m -run TestAgentProcess ../../server/replaytest -args node "$PWD/test/dist/replay-agent.js"
+}
+
 check_conformance() {
 	local name flags=()
 	for name in $("$tmp/conformance" --list | grep '^[a-z]'); do
@@ -64,6 +68,7 @@ node_modules/.bin/tsc -p test
 if [[ ${1-} == --short ]]; then
 	node --test --test-concurrency=2 --test-reporter=spec test/dist/{agent,browser,children,client,client-arguments,durable,imports,json,probe,steps,task,testing,values}.test.js
 	conformance functions
+	random_handlers
 	exit
 fi
 
@@ -74,6 +79,7 @@ nice test/consumer/check.sh "$tmp"/orrery-*.tgz "$tmp/consumer" >"$tmp/consumer.
 pids+=($!)
 status=0
 npm test --silent || status=1
+random_handlers || status=1
 for pid in "${pids[@]}"; do wait "$pid" || status=1; done
 cat "$tmp"/*.log
 exit $status

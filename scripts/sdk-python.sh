@@ -37,6 +37,9 @@ format() {
 	}
 }
 types() { mypy --cache-dir "${XDG_CACHE_HOME:-$HOME/.cache}/orrery/mypy-$(git hash-object --stdin <<<"$PWD")" .; }
+random_handlers() {
+	PYTHONPATH=$PWD CGO_ENABLED=0 go test -trimpath -count 1 -timeout 30m -run TestAgentProcess ../../server/replaytest -args python "$PWD/tests/replay_agent.py"
+}
 
 # run NAME[,NAME...] [I N] runs test files in one process, or only shard I of N.
 run() {
@@ -51,11 +54,11 @@ unit_tests=test_imports,test_log,test_loops,test_retries,test_submission,test_te
 
 # The slowest steps start first.
 if [[ ${1-} == --short ]]; then
-	steps=("run test_conformance "{1,2}" 2" types "run test_"{agent,app,children,client,tasks,values,steps_and_twins} "run $unit_tests" format)
+	steps=("run test_conformance "{1,2}" 2" random_handlers types "run test_"{agent,app,children,client,tasks,values,steps_and_twins} "run $unit_tests" format)
 elif (($# > 0)); then
 	steps=("${@/#/run }")
 else
-	steps=("run test_conformance "{1,2}" 2" types "run test_"{faults,isolation}" "{1,2}" 2")
+	steps=("run test_conformance "{1,2}" 2" random_handlers types "run test_"{faults,isolation}" "{1,2}" 2")
 	steps+=("run test_"{task_worker,leftovers} format "run $unit_tests")
 	for file in tests/test_*.py; do
 		name=$(basename "$file" .py)
@@ -73,7 +76,7 @@ report() {
 	fi
 }
 export tmp
-export -f format types run report
+export -f format types random_handlers run report
 
 # The steps spend much of their time waiting. Running all of them together would starve the agents
 # of CPU time, and their short leases would expire.

@@ -1,0 +1,89 @@
+package replaytest
+
+const (
+	jobType = "replay.program"
+	// rootAttempts is the max_attempts of a submitted program. A child has one attempt.
+	rootAttempts = 3
+	// neverMillis is a duration that no test outlasts.
+	neverMillis = 3_600_000
+)
+
+// A program is the payload of a job. Its result is its trace: the values and errors that the handler
+// has received, separated by spaces.
+type program struct {
+	// ID identifies the program in effects. A parent sets it to its own ID, a slash and the step's name.
+	ID           string      `json:"id,omitempty"`
+	AllowCleanup bool        `json:"allow_cleanup,omitempty"`
+	Body         []statement `json:"body,omitempty"`
+	// Next is the payload with which the job continues as new.
+	Next *program `json:"next,omitempty"`
+}
+
+type op string
+
+// Each of these statements is one durable step, and adds its value to the trace.
+const (
+	opStep   op = "step"   // reports an effect, with up to MaxAttempts and a backoff of Millis
+	opSleep  op = "sleep"  // sleeps for Millis
+	opWait   op = "wait"   // waits for Signal, with a timeout of Millis
+	opInvoke op = "invoke" // runs Child
+	opRace   op = "race"   // races the sleeps, waits and invokes in Body, as branches of one step
+)
+
+// These statements use the constructs of the handler's language.
+const (
+	opThrow  op = "throw"  // throws Name
+	opTry    op = "try"    // runs Body, Catch and Finally, and treats an error as OnError specifies
+	opLoop   op = "loop"   // runs Body Count times, and adds the iteration to the names of its steps
+	opAll    op = "all"    // runs Body concurrently, and throws the leftmost error when all have ended
+	opGather op = "gather" // runs the steps in Body concurrently, and throws as soon as one fails
+	opFirst  op = "first"  // races the steps in Body natively, runs Then, and treats the rest as Losers specifies
+)
+
+type statement struct {
+	Op          op          `json:"op"`
+	Name        string      `json:"name"`
+	Millis      int         `json:"ms,omitempty"`
+	Signal      string      `json:"signal,omitempty"`
+	Count       int         `json:"count,omitempty"`
+	MaxAttempts int         `json:"max_attempts,omitempty"`
+	Permanent   bool        `json:"permanent,omitempty"` // applies to the error of a step or throw
+	OnError     string      `json:"on_error,omitempty"`  // swallow, rethrow or reword
+	Losers      string      `json:"losers,omitempty"`    // await, cancel or abandon
+	Child       *program    `json:"child,omitempty"`
+	Body        []statement `json:"body,omitempty"`
+	Then        []statement `json:"then,omitempty"`
+	Catch       []statement `json:"catch,omitempty"`
+	Finally     []statement `json:"finally,omitempty"`
+
+	// The remaining fields describe the outside world, and handlers ignore them. Each event has a cause
+	// in the program, so that no outcome depends on the machine's speed.
+
+	// Failures is the number of calls of a step's function that fail.
+	Failures int `json:"failures,omitempty"`
+	// WhileRunning occurs in a step's function.
+	WhileRunning event `json:"while_running,omitzero"`
+	// WhenSuspended occurs when the agent first suspends the job for this step.
+	WhenSuspended event `json:"when_suspended,omitzero"`
+	// AfterDeadline occurs when the step's timer of 1 ms has expired, but before the agent can poll.
+	AfterDeadline event `json:"after_deadline,omitzero"`
+}
+
+// An event is a client's request about a job. A signal's payload is the name of the step that caused it.
+type event struct {
+	Signal string `json:"signal,omitempty"`
+	Cancel bool   `json:"cancel,omitempty"`
+}
+
+// A stepID identifies a step among all jobs.
+type stepID struct {
+	Program string `json:"program"`
+	Step    string `json:"step"`
+}
+
+// An effect is one call of a step's function.
+type effect struct {
+	stepID
+	Attempt int    `json:"attempt"`
+	Trace   string `json:"trace"`
+}
