@@ -30,6 +30,19 @@ fail_control() {
 	exit 1
 }
 
+# with_python_agent COMMAND... passes the Python agent of server/replaytest to a go test command. The
+# agent uses a copy of the SDK, which includes the changed files if a mutant is active.
+with_python_agent() {
+	local file changed
+	mkdir -p "$tmp/sdk/python"
+	cp -r sdk/python/orrery "$tmp/sdk/python"
+	for file in $(git ls-files sdk/python/orrery); do
+		changed=$tmp/sources/${file//\//_}
+		if [[ -n ${CHAOS_MUTANT-} && -f $changed ]]; then cp "$changed" "$tmp/$file"; fi
+	done
+	PYTHONPATH=$tmp/sdk/python "$@" -args "$(scripts/python-env.sh)/bin/python" "$PWD/sdk/python/tests/replay_agent.py"
+}
+
 while IFS='|' read -r name what expect faults duration pkg test needs scenarios; do
 	[[ -n $name ]] || continue
 	if ((${#wanted[@]})) && [[ " ${wanted[*]} " != *" $name "* ]]; then
@@ -45,6 +58,7 @@ while IFS='|' read -r name what expect faults duration pkg test needs scenarios;
 	if [[ -n $test ]]; then
 		echo "=== mutant $name ($what), $test in $pkg"
 		check=(go test -vet=off -failfast -timeout 5m -overlay "$overlay" -run "^$test" "$pkg")
+		[[ $test != TestAgentProcess ]] || check=(with_python_agent "${check[@]}" -count 1)
 		"${check[@]}" </dev/null >"$tmp/out" 2>&1 || fail_control
 		if CHAOS_MUTANT=$name "${check[@]}" -count 1 </dev/null >"$tmp/out" 2>&1; then
 			echo "    not detected"

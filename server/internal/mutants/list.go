@@ -316,7 +316,7 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 		testPackage: "./server/simulation", testNamePrefix: "TestRandomTrees",
 		sourceEdits: []sourceEdit{
 			{"fsm/apply_child_start.go", "c.Offset != s.Children.Created", "!MUTATED && c.Offset != s.Children.Created"},
-			{"httpapi/internal/stepapi/session.go", "m.Children.Offset == ack.Created", "(MUTATED || m.Children.Offset == ack.Created)"},
+			{"httpapi/internal/stepapi/children.go", "page.Offset == ack.Created", "(MUTATED || page.Offset == ack.Created)"},
 		},
 	},
 	{
@@ -327,12 +327,38 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 	{
 		name: "child-orphan", removedSafeguard: "a parent that finishes leaves its children running",
 		testPackage: "./server/simulation", testNamePrefix: "TestRandomTrees",
-		sourceEdits: []sourceEdit{{"fsm/apply_child.go", "case s.State == job.ChildStepWaiting:", "case !MUTATED && s.State == job.ChildStepWaiting:"}},
+		sourceEdits: []sourceEdit{{"fsm/apply_child.go", "s.State == job.ChildStepWaiting {", "!MUTATED && s.State == job.ChildStepWaiting {"}},
 	},
 	{
 		name: "child-restore", removedSafeguard: "a job completes although a restore has discarded its children",
 		testPackage: "./server/simulation", testNamePrefix: "TestRestoreKeepsDetachedJob",
 		sourceEdits: []sourceEdit{{"scheduler/result.go", "if res.HasChildren", "if !MUTATED && res.HasChildren"}},
+	},
+	{
+		name: "step-retry", removedSafeguard: "a handler sees a step's transient error, as if only jobs were retried",
+		testPackage: "./server/replaytest", testNamePrefix: "TestGoHandlers",
+		sourceEdits: []sourceEdit{{"scheduler/steps.go", `if fin.NextState.Waiting() {`, `if !MUTATED && fin.NextState.Waiting() {`}},
+	},
+	{
+		name: "step-suspend", removedSafeguard: "a handler's own result or error overrides its suspension",
+		testPackage: "./server/replaytest", testNamePrefix: "TestGoHandlers",
+		sourceEdits: []sourceEdit{{"sdk/go/agent/attempt_end.go", `	case errors.Is(s.end.err, ErrSuspended) &&`, `	case MUTATED && r != nil && (r.Error == nil || r.Error.Permanent) && errors.Is(s.end.err, ErrSuspended):
+	case errors.Is(s.end.err, ErrSuspended) &&`}},
+	},
+	{
+		name: "race-order", removedSafeguard: "Python replays outcomes in call order, so a race can change its winner",
+		testPackage: "./server/replaytest", testNamePrefix: "TestAgentProcess",
+		sourceEdits: []sourceEdit{{"sdk/python/orrery/_agent/steps/coordinator.py", "*self._ended[0]", "*next(e for n in self.active for e in self._ended if e[1] == n)"}},
+	},
+	{
+		name: "race-late", removedSafeguard: "a late signal beats an expired timer",
+		testPackage: "./server/replaytest", testNamePrefix: "TestGoHandlers",
+		sourceEdits: []sourceEdit{{"internal/model/due_waits.go", `(isOpen ||`, `(MUTATED || isOpen ||`}},
+	},
+	{
+		name: "race-losers", removedSafeguard: "the children that lose a race keep running",
+		testPackage: "./server/replaytest", testNamePrefix: "TestGoHandlers",
+		sourceEdits: []sourceEdit{{"fsm/apply_step_history.go", `if hasUnfinishedChildren(s) {`, `if !(MUTATED && s.Kind == job.StepRace) && hasUnfinishedChildren(s) {`}},
 	},
 	{
 		name: "rollout-order", removedSafeguard: "a rollout takes a lock on an agent after a newer rollout has",
