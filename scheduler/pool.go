@@ -161,10 +161,12 @@ func (c *agentClass) isPoolCandidate(a *agent) bool {
 	if c.selectorIsInvalid || r.onlyAgentID != "" && r.onlyAgentID != a.id {
 		return false
 	}
-	// The class of a cordoned agent serves nothing, and no class lists the pins that name an ancestor.
-	if r.restoredAgentID == a.id || model.MayNameAncestor(r.pinnedVersion) && a.registration.AcceptsJobs(true) {
-		namespace, queue := r.queue.Split()
+	namespace, queue := r.queue.Split()
+	switch {
+	case r.restoredAgentID == a.id: // the class of a cordoned agent serves nothing
 		return namespace == a.namespace && a.registration.ServesVersion(queue, r.jobType, r.pinnedVersion)
+	case model.MayNameAncestor(r.pinnedVersion): // no class lists such a pin
+		return namespace == a.namespace && a.registration.AcceptsJobs(true) && a.withoutPausedHandlers().ServesVersion(queue, r.jobType, r.pinnedVersion)
 	}
 	return a.class.serves(*r)
 }

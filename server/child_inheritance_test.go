@@ -70,19 +70,19 @@ func TestDescendantsInheritPin(t *testing.T) {
 			}
 		}
 		startShop(sim, "2")
-		p.must(p.CordonAgent(ctx, "v1", api.CordonRequest{}))
-		p.must(p.Promote(ctx, labels[0]))
-		wantResult(labels[0], "")
 		p.must(p.CordonAgent(ctx, "v1", api.CordonRequest{PinnedOnly: true}))
+		p.must(p.Promote(ctx, labels[0]))
 		wantResult(labels[0]-2, `"1"`)
 		p.cleared("version_gone")
 
+		p.must(p.CordonAgent(ctx, "v1", api.CordonRequest{}))
+		p.must(p.Promote(ctx, labels[1]))
+		p.must(p.Promote(ctx, labels[2]))
+		wantResult(labels[1], "")
 		old.Crash()
-		p.reported("version_gone/default/default/label/order@1", "2 jobs")
+		p.reported("version_gone/default/default/label/order@1", "4 jobs")
 		for i, pin := range []string{"order@2", job.Unpinned} {
 			id := labels[i+1]
-			p.must(p.Promote(ctx, id))
-			wantResult(id, "")
 			p.must(p.PatchJob(ctx, id, api.JobPatch{PinnedVersion: pin}))
 			wantResult(id, `"2"`)
 		}
