@@ -40,12 +40,14 @@ state parameter, only failed and timed-out jobs are retried.`,
 	flags.StringVar(&how.From, "from", "", "run this durable `step` and the steps after it again")
 	flags.BoolVar(&how.UseRecorded, "use-recorded", false, "resume a job that has diverged, with the recorded input of its steps")
 	flags.Lookup("dry-run").Usage = "with --filter or --from, show what would be retried without changing it"
-	for _, bulkFlag := range []string{"filter", "background", "per-second"} {
-		cmd.MarkFlagsMutuallyExclusive("from", "use-recorded", bulkFlag)
-	}
 	retryJobs := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if flags.Changed("from") {
+		switch {
+		case how.UseRecorded && flags.Changed("from"):
+			return exit.Usagef("specify --from or --use-recorded, not both")
+		case how != api.JobRetryRequest{} && slices.ContainsFunc([]string{"filter", "background", "per-second"}, flags.Changed):
+			return exit.Usagef("--from and --use-recorded apply to single jobs, not to a bulk operation with --filter")
+		case flags.Changed("from"):
 			return a.retryFromStep(cmd, args, how)
 		}
 		return retryJobs(cmd, args)
