@@ -33,13 +33,16 @@ async function connectAgent({ url, namespace }, type, handle) {
 /** @param {Tools} t */
 const takeOrders = (t) =>
   connectAgent(t, "order", ({ dispatch, step_ack }, reply) => {
+    const approval = dispatch?.steps?.[1] ?? step_ack?.page?.outcomes?.[0];
     if (dispatch && !dispatch.steps) {
       reply("step", { name: "charge", result: "ch_7" });
-    } else if (step_ack?.pending) {
-      reply("result", { outcome: "snoozed", waits: ["approval"] });
-    } else if (step_ack?.name === "approval") {
+    } else if (approval) {
       reply("chunk", { data: "<b>packed</b>" });
-      reply("result", { outcome: "completed", result: step_ack.result });
+      reply("result", { outcome: "completed", result: approval.result });
+    } else if (step_ack?.pending) {
+      reply("step", { name: "", seq: 1, poll: { seen: 1, waits: ["approval"] } });
+    } else if (step_ack?.page) {
+      reply("result", { outcome: "snoozed", waits: ["approval"] });
     } else {
       reply("step", { name: "approval", wait: { signal: "approved", timeout_ms: 3_600_000 } });
     }
@@ -53,7 +56,7 @@ const takeGroups = (t) =>
   connectAgent(t, "group", ({ dispatch, step_ack }, reply) => {
     const jobs = dispatch?.payload;
     const error = step_ack?.outcome?.error && { kind: "child_failed", message: 'step "all": a child failed' };
-    if (jobs) reply("step", { name: "all", children: { kind: "map", count: jobs.length, digest: "00", jobs } });
+    if (jobs) reply("step", { name: "all", children: { kind: "map", count: jobs.length, jobs } });
     else if (step_ack.pending) reply("result", { outcome: "snoozed", waits: ["all"] });
     else reply("result", { outcome: error ? "failed" : "completed", error });
   });
