@@ -120,7 +120,7 @@ function takeSagas(t) {
   return connectAgent(t, "saga", ({ dispatch, step_ack }, reply) => {
     if (dispatch) {
       isRetry = !!dispatch.epoch;
-      return reply("step", { name: "", seq: 1, cleanup_ms: 60_000 });
+      return reply("step", { name: "", seq: 1, cleanup_ms: 3_600_000 });
     }
     switch (step_ack.name) {
       case "charge":
