@@ -219,6 +219,7 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 		Batch: row.Batch, CallbackOfBatch: row.CallbackOf,
 		SnoozeCount: row.Snoozed, Checkpoint: row.CheckpointData(),
 		DispatchSeq: att.dispatchSeq, StartWithinMillis: startWithinMillis, Secrets: secrets,
+		HasKey: row.Unique != nil || row.IdempotencyKey != "",
 	}
 	addSteps(d, row, t.scheduler.machine.Now)
 	fx.sendToAgent(a, wire.Message{Dispatch: d})

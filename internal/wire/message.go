@@ -203,6 +203,8 @@ type Dispatch struct {
 	PendingWaits []string `json:"waits,omitempty" msg:"waits,omitempty"`
 	// StepRetries lists the steps whose functions have failed and must run again.
 	StepRetries []StepRetry `json:"retries,omitempty" msg:"retries,omitempty"`
+	// HasKey is set if a submission can be deduplicated into this job, by a unique or idempotency key.
+	HasKey bool `json:"has_key,omitempty" msg:"has_key,omitempty"`
 	// Epoch is part of each step's idempotency key. It grows when the job continues as new or is retried from a step.
 	Epoch int `json:"epoch,omitempty" msg:"epoch,omitempty"`
 	// CleanupMillis is the value of the last Step.CleanupMillis.

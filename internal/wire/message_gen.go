@@ -1295,8 +1295,8 @@ func (z *Credit) Msgsize() (s int) {
 func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(34)
-	var zb0001Mask uint64 /* 34 bits */
+	zb0001Len := uint32(35)
+	var zb0001Mask uint64 /* 35 bits */
 	_ = zb0001Mask
 	if z.Priority == 0 {
 		zb0001Len--
@@ -1386,25 +1386,29 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.Epoch == 0 {
+	if z.HasKey == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.CleanupMillis == 0 {
+	if z.Epoch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.CancelRequested == false {
+	if z.CleanupMillis == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
 	}
-	if z.MustReach == "" {
+	if z.CancelRequested == false {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.DispatchSeq == 0 {
+	if z.MustReach == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
+	}
+	if z.DispatchSeq == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1571,26 +1575,31 @@ func (z *Dispatch) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+			// string "has_key"
+			o = append(o, 0xa7, 0x68, 0x61, 0x73, 0x5f, 0x6b, 0x65, 0x79)
+			o = msgp.AppendBool(o, z.HasKey)
+		}
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "epoch"
 			o = append(o, 0xa5, 0x65, 0x70, 0x6f, 0x63, 0x68)
 			o = msgp.AppendInt(o, z.Epoch)
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "cleanup_ms"
 			o = append(o, 0xaa, 0x63, 0x6c, 0x65, 0x61, 0x6e, 0x75, 0x70, 0x5f, 0x6d, 0x73)
 			o = msgp.AppendInt64(o, z.CleanupMillis)
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "cancel_requested"
 			o = append(o, 0xb0, 0x63, 0x61, 0x6e, 0x63, 0x65, 0x6c, 0x5f, 0x72, 0x65, 0x71, 0x75, 0x65, 0x73, 0x74, 0x65, 0x64)
 			o = msgp.AppendBool(o, z.CancelRequested)
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "must_reach"
 			o = append(o, 0xaa, 0x6d, 0x75, 0x73, 0x74, 0x5f, 0x72, 0x65, 0x61, 0x63, 0x68)
 			o = msgp.AppendString(o, z.MustReach)
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "dispatch_seq"
 			o = append(o, 0xac, 0x64, 0x69, 0x73, 0x70, 0x61, 0x74, 0x63, 0x68, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendUint64(o, z.DispatchSeq)
@@ -1911,6 +1920,12 @@ func (z *Dispatch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "has_key":
+			z.HasKey, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "HasKey")
+				return
+			}
 		case "epoch":
 			z.Epoch, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
@@ -1985,7 +2000,7 @@ func (z *Dispatch) Msgsize() (s int) {
 	for za0008 := range z.StepRetries {
 		s += z.StepRetries[za0008].Msgsize()
 	}
-	s += 6 + msgp.IntSize + 11 + msgp.Int64Size + 17 + msgp.BoolSize + 11 + msgp.StringPrefixSize + len(z.MustReach) + 13 + msgp.Uint64Size
+	s += 8 + msgp.BoolSize + 6 + msgp.IntSize + 11 + msgp.Int64Size + 17 + msgp.BoolSize + 11 + msgp.StringPrefixSize + len(z.MustReach) + 13 + msgp.Uint64Size
 	return
 }
 

@@ -59,6 +59,7 @@ export interface Dispatch {
 	cleanup_ms?: number;
 	cancel_requested?: boolean;
 	must_reach?: string;
+	has_key?: boolean;
 	dispatch_seq?: number | string;
 }
 

@@ -114,7 +114,8 @@ export class Host implements ToHost, Environment {
 			this.config.onStart?.(key, execution.assignment.lease);
 			const { type } = dispatch ?? call!;
 			const execute = () => execution.run(this.handlers.get(type)!);
-			const run = () => withSentryScope(() => withCurrentJob(dispatch?.job ?? "0", type, execute));
+			// AsyncLocalStorage slows down every promise, so only a job that can have duplicates pays for it.
+			const run = () => withSentryScope(dispatch?.has_key ? () => withCurrentJob(dispatch.job, type, execute) : execute);
 			completion.outcome = await (tracing.hooks?.process(execution.assignment, run) ?? run());
 			completion.stopped = execution.stopCause && true;
 			completion.abandoned = (dispatch && mayAbandonWork(completion.outcome)) || undefined;
