@@ -7,6 +7,8 @@ type JobRetryRequest struct {
 	// From is a durable step to run again, together with the steps that began after it ended. They get new
 	// idempotency keys, and the job's buffered signals are dropped.
 	From string `json:"from,omitempty"`
+	// Only is a failed durable step to run again. Its completed children and all later steps are kept.
+	Only string `json:"only,omitempty"`
 	// UseRecorded resumes a job that has diverged. Its recorded steps keep their input and their outcomes.
 	UseRecorded bool `json:"use_recorded,omitempty"`
 }
@@ -32,6 +34,9 @@ type RetriedJob struct {
 	Type string `json:"type"`
 	// Steps holds the steps that run again if the handler reaches them.
 	Steps []RetriedStep `json:"steps"`
+	// Reactions names the steps that ran after the retried step had failed. If they reversed earlier work, as
+	// a refund does, this retry does not restore it.
+	Reactions []string `json:"reactions,omitempty"`
 	// DroppedSignals holds the names of the buffered signals that are dropped.
 	DroppedSignals []string `json:"dropped_signals,omitempty"`
 }
@@ -43,4 +48,6 @@ type RetriedStep struct {
 	Kind job.StepKind `json:"kind"`
 	// State is completed, failed or cancelled.
 	State string `json:"state"`
+	// KeepsChildren reports whether the step keeps its completed children and resumes the others.
+	KeepsChildren bool `json:"keeps_children,omitempty"`
 }

@@ -46,15 +46,15 @@ var requestToCommandRules = []struct {
 }
 
 // retryFromRequest needs more than a rule, because a step name can contain any character.
-var retryFromRequest = lazyregexp.New(`POST /v1/jobs/(\d+)/retry \{"from":("(?:[^"\\]|\\.)*")\}`)
+var retryFromRequest = lazyregexp.New(`POST /v1/jobs/(\d+)/retry \{"(from|only)":("(?:[^"\\]|\\.)*")\}`)
 
 func retryFromCommand(request string) string {
 	match := retryFromRequest().FindStringSubmatch(request)
-	step, err := strconv.Unquote(match[2])
+	step, err := strconv.Unquote(match[3])
 	if err != nil {
 		step = "STEP"
 	}
-	return "`orrery job retry " + match[1] + " --from " + quoteForShell(step) + "`"
+	return "`orrery job retry " + match[1] + " --" + match[2] + " " + quoteForShell(step) + "`"
 }
 
 // rewriteRequestsAsCommands replaces the API requests in text with the equivalent commands.

@@ -38,6 +38,7 @@ state parameter, only failed and timed-out jobs are retried.`,
 	a.allowFilter(cmd, &client.Bulk{Action: job.BulkRetry}, "retried")
 	flags := cmd.Flags()
 	flags.StringVar(&how.From, "from", "", "run this durable `step` and the steps after it again")
+	flags.StringVar(&how.Only, "only", "", "run this failed `step` again, and keep its completed children and the later steps")
 	flags.BoolVar(&how.UseRecorded, "use-recorded", false, "resume a job that has diverged, with the recorded input of its steps")
 	flags.Lookup("dry-run").Usage = "with --filter or --from, show what would be retried without changing it"
 	retryJobs := cmd.RunE
@@ -47,7 +48,7 @@ state parameter, only failed and timed-out jobs are retried.`,
 			return exit.Usagef("specify --from or --use-recorded, not both")
 		case how != api.JobRetryRequest{} && slices.ContainsFunc([]string{"filter", "background", "per-second"}, flags.Changed):
 			return exit.Usagef("--from and --use-recorded apply to single jobs, not to a bulk operation with --filter")
-		case flags.Changed("from"):
+		case flags.Changed("from"), flags.Changed("only"):
 			return a.retryFromStep(cmd, args, how)
 		}
 		return retryJobs(cmd, args)
@@ -62,12 +63,12 @@ func (a *app) retryFromStep(cmd *cobra.Command, args []string, how api.JobRetryR
 		return err
 	}
 	if len(ids) != 1 {
-		return exit.Usagef("--from takes exactly one job ID")
+		return exit.Usagef("--from and --only take exactly one job ID")
 	}
 	ctx, id := cmd.Context(), ids[0]
 	dryRun, _ := cmd.Flags().GetBool("dry-run")
 	confirmed, _ := cmd.Flags().GetBool("yes")
-	plan, err := a.client.PlanRetry(ctx, id, how.From)
+	plan, err := a.client.PlanRetry(ctx, id, how)
 	switch {
 	case err != nil:
 	case !a.out.JSONMode:
@@ -79,7 +80,7 @@ func (a *app) retryFromStep(cmd *cobra.Command, args []string, how api.JobRetryR
 		return err
 	}
 	if !confirmed {
-		if err := a.requireConfirmation(ctx, fmt.Sprintf("Job %d will run again from step %q. Continue?", id, how.From)); err != nil {
+		if err := a.requireConfirmation(ctx, fmt.Sprintf("Job %d will run again from step %q. Continue?", id, how.From+how.Only)); err != nil {
 			return err
 		}
 	}
@@ -87,15 +88,24 @@ func (a *app) retryFromStep(cmd *cobra.Command, args []string, how api.JobRetryR
 	if err != nil {
 		return err
 	}
-	return a.out.PrintResult(j, "job %d will run again from step %q\n", id, how.From)
+	return a.out.PrintResult(j, "job %d will run again from step %q\n", id, how.From+how.Only)
 }
 
 func (a *app) showRetryPlan(plan *api.RetryPlan) error {
-	t := a.out.NewTable("JOB", "TYPE", "STEP TO RUN AGAIN", "KIND", "LAST OUTCOME")
-	var signals []string
+	t := a.out.NewTable("JOB", "TYPE", "STEP TO RESET", "KIND", "LAST OUTCOME")
+	var signals, warnings []string
 	for _, j := range plan.Jobs {
 		for _, s := range j.Steps {
-			t.AddRow(j.ID, j.Type, s.Name, s.Kind, s.State)
+			outcome := s.State
+			if s.KeepsChildren {
+				outcome += "; its children keep their completed work"
+			}
+			t.AddRow(j.ID, j.Type, s.Name, s.Kind, outcome)
+		}
+		if len(j.Reactions) > 0 {
+			warnings = append(warnings, fmt.Sprintf("After the failure, job %d ran: %s.\n"+
+				"If that reversed earlier work, as a refund does, this retry does not restore it.\n"+
+				"In that case, pass the first reversed step to --from instead.", j.ID, strings.Join(j.Reactions, ", ")))
 		}
 		for _, name := range j.DroppedSignals {
 			signals = append(signals, fmt.Sprintf("%s (job %d)", name, j.ID))
@@ -104,6 +114,8 @@ func (a *app) showRetryPlan(plan *api.RetryPlan) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
+	a.out.Printf("\nThese steps run again if the handler reaches them. All other steps keep their outcomes.\n")
+	a.out.PrintSection("warning", strings.Join(warnings, "\n"))
 	a.out.PrintSection("signals to drop", strings.Join(signals, "\n"))
 	return nil
 }

@@ -213,7 +213,7 @@ func auditedOption(c command.Command) string {
 		if c.UseRecorded {
 			return "with recorded input"
 		}
-		return clause("from step ", c.From)
+		return clause("from step ", c.From) + clause("only step ", c.Only)
 	case *command.Cancel:
 		if c.Force {
 			return "forced"

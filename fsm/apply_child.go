@@ -77,7 +77,7 @@ func (a *childTracker) trackRun(old, next *model.Run) {
 func childOfJob(j *model.Job) *job.Child {
 	c := &job.Child{
 		Index: j.Parent.Index, ID: j.ID, Type: j.Type, State: j.State, CreatedAt: j.CreatedAt, FinishedAt: j.FinishedAt,
-		InputHash: inputHash(j.Type, j.Payload, j.PayloadBytes), HasProgress: j.State.Terminal() && j.HasSavedProgress(),
+		HasProgress: j.State.Terminal() && j.HasSavedProgress(),
 	}
 	switch {
 	case !j.State.Terminal():
@@ -97,7 +97,7 @@ func childOfJob(j *model.Job) *job.Child {
 func childOfRun(r *model.Run) *job.Child {
 	c := &job.Child{
 		Index: r.ParentJob.Index, ID: r.ID, Workflow: r.Workflow, State: job.Failed, CreatedAt: r.CreatedAt, FinishedAt: r.FinishedAt,
-		InputHash: inputHash(r.Workflow, r.Input, nil), HasProgress: r.State != job.RunCompleted,
+		HasProgress: r.State != job.RunCompleted,
 	}
 	switch {
 	case !r.State.Ended():

@@ -1,8 +1,8 @@
 package fsm
 
 import (
+	"bytes"
 	"cmp"
-	"hash/crc32"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -98,9 +98,6 @@ func (a *childStarter) startChildren(c *command.StartChildren) *job.Error {
 
 // begin stores the parameters of a step that is new, or that a retry has reopened.
 func (a *childStarter) begin(j *model.Job, s *job.ChildStep, c *command.StartChildren) {
-	if s.Reuse == job.ReuseResumable && s.Digest != c.Digest {
-		s.Reuse = job.ReuseUnchanged
-	}
 	s.Reopened = false
 	s.Children.Count = c.Count
 	s.Digest = c.Digest
@@ -108,17 +105,12 @@ func (a *childStarter) begin(j *model.Job, s *job.ChildStep, c *command.StartChi
 	if c.Timeout > 0 {
 		s.Until = a.leaderClock.Add(c.Timeout)
 	}
-	if len(s.Waits) != len(c.Waits) || restartsChildren(s) { // otherwise, the timers keep their deadlines
+	if len(s.Waits) != len(c.Waits) { // otherwise, the timers keep their deadlines
 		s.Waits = nil
 		for _, w := range c.Waits {
 			s.Waits = append(s.Waits, a.steps.newWait(s.Name, w))
 		}
 	}
-}
-
-// restartsChildren reports whether an operator has allowed s to repeat the work of its children.
-func restartsChildren(s *job.ChildStep) bool {
-	return s.Reuse == job.ReuseResumable || s.Reuse == job.ReuseUnchanged
 }
 
 // maxRecordedPage limits the children that one command resumes with their recorded input.
@@ -181,10 +173,10 @@ func (a *childStarter) checkPage(j *model.Job, s *job.ChildStep, c *command.Star
 func (a *childStarter) checkResumable(j *model.Job, s *job.ChildStep, index int, child command.Child) *job.Error {
 	if index < s.Children.Stored {
 		old := a.history.child(j.ID, s.Name, index)
-		if old.State == job.Completed || replacesChild(s, old, child) {
+		if old.State == job.Completed {
 			return nil
 		}
-		if refusal := retryplan.CheckChild(retrySource{a.steps}, j.ID, s.Name, old); refusal != nil && !restartsChildren(s) {
+		if refusal := retryplan.CheckChild(retrySource{a.steps}, j.ID, s.Name, old); refusal != nil && s.Reuse != job.ReuseResumable {
 			return refusal.Err
 		}
 		if old.Workflow != "" {
@@ -201,11 +193,6 @@ func (a *childStarter) checkResumable(j *model.Job, s *job.ChildStep, index int,
 	return nil
 }
 
-// replacesChild reports whether a child on record is for other input than the handler now passes.
-func replacesChild(s *job.ChildStep, old *job.Child, c command.Child) bool {
-	return s.Reuse == job.ReuseUnchanged && old.InputHash != inputHashOf(c)
-}
-
 // displacingKey returns a concurrency key that parent and child share, and for which one of them does
 // not wait. It returns "" if there is none, or if child is nil.
 func displacingKey(parent *model.Spec, child *command.Submit) string {
@@ -216,17 +203,6 @@ func displacingKey(parent *model.Spec, child *command.Submit) string {
 		}
 	}
 	return ""
-}
-
-func inputHash(name string, input, binary []byte) uint32 {
-	return crc32.Update(crc32.Update(crc32.ChecksumIEEE([]byte(name)), crc32.IEEETable, input), crc32.IEEETable, binary)
-}
-
-func inputHashOf(c command.Child) uint32 {
-	if c.Run != nil {
-		return inputHash(c.Run.Workflow, c.Run.Input, nil)
-	}
-	return inputHash(c.Job.Spec.Type, c.Job.Spec.Payload, c.Job.Spec.PayloadBytes)
 }
 
 // addPage adds children to their step until one is blocked, and reports whether the step has ended. After
@@ -244,7 +220,7 @@ func (a *childStarter) addPage(j *model.Job, c *command.StartChildren, from line
 				continue
 			}
 		}
-		if old != nil && old.State == job.Completed && !replacesChild(s, old, child) {
+		if old != nil && old.State == job.Completed {
 			s.Children.Created++
 			if a.countChild(j, s, old) {
 				return true
@@ -260,7 +236,7 @@ func (a *childStarter) addPage(j *model.Job, c *command.StartChildren, from line
 			j.Ledger.Children++
 		}
 		a.quotas.countSubmissions(a.namespace, 1)
-		a.history.putChild(j, s.Name, old, a.startChild(s, child, old, ref, from))
+		a.history.putChild(j, s.Name, old, a.startChild(child, old, ref, from))
 	}
 	return a.endIfAllFinished(j, s)
 }
@@ -312,11 +288,11 @@ func (a *childStarter) checkQuotas(c command.Child) *job.Error {
 
 // startChild creates a child and returns its record. If old is the record of an unsuccessful job, that job is
 // retried instead, so that it keeps its own steps and children.
-func (a *childStarter) startChild(s *job.ChildStep, c command.Child, old *job.Child, ref *job.Parent, from lineage) *job.Child {
+func (a *childStarter) startChild(c command.Child, old *job.Child, ref *job.Parent, from lineage) *job.Child {
 	if c.Run != nil {
 		return childOfRun(a.startRun(c.Run, ref, from))
 	}
-	if old != nil && !replacesChild(s, old, c) {
+	if old != nil {
 		if failed := a.jobs.find(old.ID); failed != nil {
 			return childOfJob(a.retryChild(failed, c))
 		}
@@ -334,7 +310,8 @@ func (a *childStarter) startChild(s *job.ChildStep, c command.Child, old *job.Ch
 func (a *childStarter) retryChild(old *model.Job, c command.Child) *model.Job {
 	j := a.control.resetForRetry(retryplan.Resume(retrySource{a.steps}, old))
 	if c.Job != nil && c.Job.Spec.Type == old.Type {
-		if !old.HasSavedProgress() || inputHashOf(c) == inputHash(old.Type, old.Payload, old.PayloadBytes) {
+		isSameInput := bytes.Equal(c.Job.Spec.Payload, old.Payload) && bytes.Equal(c.Job.Spec.PayloadBytes, old.PayloadBytes)
+		if isSameInput || !old.HasSavedProgress() {
 			a.jobs.resolveDelays(c.Job)
 			j.Spec = new(c.Job.Spec)
 		}

@@ -154,7 +154,7 @@ func (a *jobController) retryJob(c *command.Retry, r *command.Result) *job.Error
 	if err := cmp.Or(a.checkMayResubmit(old, old.Spec), checkAction(old, model.ActRetry), rejectIfPaused(old)); err != nil {
 		return err
 	}
-	plan, err := a.planRetry(old, retryplan.Options{From: c.From, UseRecorded: c.UseRecorded})
+	plan, err := a.planRetry(old, retryplan.Options{From: c.From, Only: c.Only, UseRecorded: c.UseRecorded})
 	if err != nil {
 		return err
 	}

@@ -49,7 +49,7 @@ func (a *durableStepApplier) rewind(p *retryplan.JobPlan) *model.Job {
 		return j
 	}
 	a.skipBackoffs(j)
-	j.Ledger.Reacted = p.Reacted
+	j.Ledger.Reacted = p.Renumber(p.Reacted)
 	j.Ledger.CaughtUp = false
 	j.Ledger.ForceCancel = false
 	if p.Rewinds() {
@@ -82,8 +82,16 @@ func (a *durableStepApplier) rewindUnfinished(j *model.Job, c retryplan.Change, 
 		if s.Reopened || s.Children.Created < s.Children.Count { // an earlier retry is still in progress
 			next.Reuse = cmp.Or(next.Reuse, s.Reuse)
 		}
+		next.After = p.Renumber(s.After)
 		next.Waits = s.Waits
 		*s = next
+	default:
+		j.Steps.AbandonedWaits = slices.Clone(j.Steps.AbandonedWaits) // skipBackoffs has copied the others
+		for _, waits := range [][]job.StepWait{j.Steps.Waits, j.Steps.AbandonedWaits} {
+			if i := slices.IndexFunc(waits, func(w job.StepWait) bool { return w.Step == c.Step.Name }); i >= 0 {
+				waits[i].After = p.Renumber(c.Step.After)
+			}
+		}
 	}
 }
 
@@ -93,13 +101,15 @@ func (a *durableStepApplier) rewriteHistory(j *model.Job, p *retryplan.JobPlan) 
 	if first < 0 {
 		return
 	}
-	j.Ledger.MustReach = ""
+	if !p.UseRecorded {
+		j.Ledger.MustReach = ""
+	}
 	for range p.Finished[first:] {
 		a.history.pop(j)
 	}
 	for _, c := range p.Finished[first:] {
 		step := c.Step
-		step.After = min(step.After, p.Reacted)
+		step.After = p.Renumber(min(step.After, p.Reacted))
 		switch {
 		case c.Fate == retryplan.Keep:
 			if p.UseRecorded {
@@ -136,7 +146,7 @@ func reopenedChildStep(step *job.Step, p *retryplan.JobPlan) job.ChildStep {
 		Children: job.Children{Count: step.Children.Count, Stored: step.Children.Stored}, Reopened: true,
 	}
 	switch {
-	case p.Restarts && p.From == s.Name:
+	case p.Chosen && p.Only == s.Name:
 		s.Reuse = job.ReuseResumable
 	case p.UseRecorded, s.Digest == "" && p.Job.Ledger.Rewritten: // an earlier retry has cleared the digest
 		s.Reuse = job.ReuseRecorded

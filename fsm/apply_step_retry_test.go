@@ -139,7 +139,7 @@ func TestPlainRetryDoesNotRestartDeletedChild(t *testing.T) {
 	f.rethrow("s")
 	f.mustApply(&command.Delete{Jobs: []job.ID{child.id}})
 	f.mustReject(&command.Retry{Job: f.id}, retryplan.CodeNeedsStep)
-	f.mustApply(&command.Retry{Job: f.id, From: "s"})
+	f.mustApply(&command.Retry{Job: f.id, Only: "s"})
 	f.dispatch()
 	f.wantJobState(f.spawn(f.childPage(job.StepInvoke, 1))[0], job.Pending)
 }
@@ -159,6 +159,45 @@ func TestRetryWithRecordedInput(t *testing.T) {
 			t.Errorf("child %d is %s with the payload %s", i, j.State, j.Payload)
 		}
 	}
+}
+
+func TestRetryOfHandledMap(t *testing.T) {
+	for _, retry := range []command.Retry{{From: "s"}, {Only: "s"}} {
+		t.Run("from="+retry.From, func(t *testing.T) {
+			f := newStepsFixture(t)
+			ids := f.spawn(f.childPage(job.StepMap, 2))
+			f.child(ids[0]).complete("1")
+			f.child(ids[1]).fail()
+			f.steps("later")
+			f.rethrow("s")
+			retry.Job = f.id
+			f.mustApply(&retry)
+			f.dispatch()
+			keptChild := f.spawn(f.childPage(job.StepMap, 2))[0] == ids[0]
+			if want := retry.Only != ""; keptChild != want || slices.Contains(f.history(), "later") != want {
+				t.Errorf("kept the completed child: %t; the history is %q", keptChild, f.history())
+			}
+		})
+	}
+}
+
+func TestRetryOfOnlyOneStepReusesNoApproval(t *testing.T) {
+	f := newStepsFixture(t)
+	f.steps("quote!")
+	f.signal("ok", "1")
+	f.wantWait("approval", "ok", 0, "1")
+	f.fail()
+	f.mustReject(&command.Retry{Job: f.id, Only: "quote!"}, retryplan.CodeNeedsStep)
+}
+
+func TestRecordedInputDoesNotExcuseSkippedCompensation(t *testing.T) {
+	f := newStepsFixture(t)
+	f.steps("charge", "refund")
+	f.fail()
+	f.retry()
+	f.mustApply(&command.FinishAttempt{Job: f.id, Fence: f.fence(), Outcome: job.OutcomeFailed, NextState: job.Failed, Error: &job.Failure{Kind: job.DivergedKind, Step: "refund"}})
+	f.mustReject(&command.Retry{Job: f.id, UseRecorded: true}, retryplan.CodeNeedsStep)
+	f.mustApply(&command.Retry{Job: f.id, From: "charge"})
 }
 
 // Agents are not trusted, so no sequence of their commands may stop a node or corrupt a history.
@@ -183,7 +222,8 @@ func (f stepsFixture) randomCommands(r *rand.Rand, mayComplete bool) []command.C
 	j, name, coin := f.job(f.id), strconv.Itoa(r.IntN(8)), r.IntN(2) == 0
 	after, wait := r.IntN(f.seen()+2), command.Wait{Signal: []string{"", "go"}[r.IntN(2)], Timeout: job.Duration(r.IntN(20))}
 	if j.State.Terminal() {
-		return []command.Command{&command.Retry{Job: j.ID, From: []string{"", name}[r.IntN(2)], UseRecorded: coin}}
+		retries := []*command.Retry{{Job: j.ID}, {Job: j.ID, From: name}, {Job: j.ID, Only: name}, {Job: j.ID, UseRecorded: true}}
+		return []command.Command{retries[r.IntN(len(retries))]}
 	}
 	if j.State.Waiting() && coin {
 		return []command.Command{&command.Promote{Job: j.ID}, &command.Dispatch{Job: j.ID, Assign: testAssignment()}}

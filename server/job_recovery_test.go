@@ -66,7 +66,7 @@ func (r recoveryTest) followAdvice(want api.JobRetryRequest) {
 	narrowed := r.sim.NewClient(client.Config{Token: createToken(r.t, r.Client, "ann", role).Secret})
 	_, err := narrowed.RetryWith(ctx, recoveryChild, want)
 	wantParts(r.t, fmt.Sprint(err), "operate")
-	_, err = narrowed.PlanRetry(ctx, recoveryChild, want.From)
+	_, err = narrowed.PlanRetry(ctx, recoveryChild, want)
 	wantParts(r.t, fmt.Sprint(err), "view", "job 1")
 
 	succeeds(r.RetryWith(ctx, recoveryChild, want))(r.t)
@@ -101,15 +101,15 @@ func TestOperatorRetriesFromStep(t *testing.T) {
 		r.wantShown("ship waiting waiting for attempt 2 until", "no truck", "/jobs/2/retry", "!promote", "!rescheduled")
 		succeeds(r.Signal(ctx, recoveryChild, "approved", nil))(t)
 		succeeds(r.Retry(ctx, recoveryChild))(t)
-		r.wantShown("ship failed attempt 2: ", `/jobs/2/retry {"from":"ship"}`, "!/jobs/1/retry")
+		r.wantShown("ship failed attempt 2: ", `/jobs/2/retry {"from":"ship"}`, `{"only":"ship"}`, "!/jobs/1/retry")
 
 		dead := succeeds(r.RetryDeadLetters(ctx, client.DeadLetterSelection{Filter: new(client.Filter)}))(t)
 		wantParts(t, fmt.Sprintf("%+v", dead), "Changed:0", "NeedStep:[1]")
 		o := succeeds(r.StartOperation(ctx, client.Bulk{Action: job.BulkRetry}))(t)
 		wantParts(t, fmt.Sprint(succeeds(r.Operation(ctx, o.ID, 10*time.Second))(t).Errors), "--from", "explain 1")
 
-		plan := succeeds(r.PlanRetry(ctx, recoveryChild, "ship"))(t)
-		wantParts(t, fmt.Sprint(plan.Jobs), "[{2 child [{ship step failed} {alert step completed}] [approved]} {1 root [{order invoke failed}] []}]")
+		plan := succeeds(r.PlanRetry(ctx, recoveryChild, api.JobRetryRequest{From: "ship"}))(t)
+		wantParts(t, fmt.Sprint(plan.Jobs), "[{2 child [{ship step failed false} {alert step completed false}] [alert] [approved]} {1 root [{order invoke failed true}] [] []}]")
 		fixed.Store(true)
 		r.followAdvice(api.JobRetryRequest{From: "ship"})
 		r.wantAudited("from step ship")

@@ -69,11 +69,8 @@ type ChildReuse string
 const (
 	// ReuseRecorded resumes the children with their recorded input, whatever the handler passes.
 	ReuseRecorded ChildReuse = "recorded"
-	// ReuseResumable replaces the children that cannot be resumed. The job was retried from this step.
+	// ReuseResumable replaces the children that cannot be resumed. An operator retried this step by name.
 	ReuseResumable ChildReuse = "resumable"
-	// ReuseUnchanged follows ReuseResumable if the handler passes new input. It also replaces the children
-	// whose input has changed.
-	ReuseUnchanged ChildReuse = "unchanged"
 )
 
 // ChildStep is an invoke, map or race step that has no final outcome yet.
@@ -140,6 +137,4 @@ type Child struct {
 	Error *Failure `json:"error,omitempty" msg:"e,omitempty"`
 	// HasProgress reports whether an unsuccessful child may have completed work that a new child would repeat.
 	HasProgress bool `json:"has_progress,omitempty" msg:"p,omitempty"`
-	// InputHash is a checksum of the child's type and payload. A retry of the parent compares it.
-	InputHash uint32 `json:"input_hash" msg:"h,omitempty"`
 }

@@ -10,8 +10,8 @@ import (
 func (z *Child) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(12)
-	var zb0001Mask uint16 /* 12 bits */
+	zb0001Len := uint32(11)
+	var zb0001Mask uint16 /* 11 bits */
 	_ = zb0001Mask
 	if z.Index == 0 {
 		zb0001Len--
@@ -44,10 +44,6 @@ func (z *Child) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.HasProgress == false {
 		zb0001Len--
 		zb0001Mask |= 0x400
-	}
-	if z.InputHash == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x800
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -110,11 +106,6 @@ func (z *Child) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "p"
 			o = append(o, 0xa1, 0x70)
 			o = msgp.AppendBool(o, z.HasProgress)
-		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
-			// string "h"
-			o = append(o, 0xa1, 0x68)
-			o = msgp.AppendUint32(o, z.InputHash)
 		}
 	}
 	return
@@ -235,12 +226,6 @@ func (z *Child) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "HasProgress")
 				return
 			}
-		case "h":
-			z.InputHash, bts, err = msgp.ReadUint32Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "InputHash")
-				return
-			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -261,7 +246,7 @@ func (z *Child) Msgsize() (s int) {
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 2 + msgp.BoolSize + 2 + msgp.Uint32Size
+	s += 2 + msgp.BoolSize
 	return
 }
 

@@ -60,7 +60,7 @@ func sampleCommands() []Command {
 		&FinishAttempt{Replay: true, Job: 1, Fence: 2, Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: 5, Result: job.JSON(`1`), ResultBytes: []byte{1}, Error: failure, LastLogLineSeq: 3, OutputBytes: 4, RunMicros: 6, Uncounted: true, ErrorPattern: "p", RateRefunds: []RateRefund{{Key: "k", Micros: 6}}, Waits: []string{"s"}, NextTransition: &AdvanceRun{Run: 1, JobsToSubmit: []Submit{submit}}},
 		&Cancel{Force: true, Job: 1, Reason: "r", ExpectedRev: 3, AgentUnreachable: true},
 		&Expire{Job: 1},
-		&Retry{From: "s", UseRecorded: true, Job: 1, ExpectedRev: 3},
+		&Retry{From: "s", Only: "s", UseRecorded: true, Job: 1, ExpectedRev: 3},
 		&Promote{Job: 1, ExpectedRev: 3},
 		&RetryDeadLetters{Jobs: []job.ID{1}, NewPayload: job.JSON(`2`), NewQueue: "q"},
 		&Delete{Jobs: []job.ID{1}, OnlyDeadLetters: true, FinishedBy: 1, Trim: true},

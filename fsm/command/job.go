@@ -262,7 +262,8 @@ func (*Expire) Kind() Kind { return KindExpire }
 // job gets a full set of attempts again.
 type Retry struct {
 	Job job.ID `msg:"j"`
-	// From and UseRecorded are explained in retryplan.Options.
+	// From, Only and UseRecorded are explained in retryplan.Options.
+	Only        string `msg:"o,omitempty"`
 	From        string `msg:"s,omitempty"`
 	UseRecorded bool   `msg:"u,omitempty"`
 	// ExpectedRev, if nonzero, rejects the command unless the job has this revision.

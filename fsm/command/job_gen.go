@@ -1940,20 +1940,24 @@ func (z RateRefund) Msgsize() (s int) {
 func (z *Retry) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
-	if z.From == "" {
+	if z.Only == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.UseRecorded == false {
+	if z.From == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.ExpectedRev == 0 {
+	if z.UseRecorded == false {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if z.ExpectedRev == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1964,16 +1968,21 @@ func (z *Retry) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa1, 0x6a)
 		o = msgp.AppendInt64(o, int64(z.Job))
 		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "o"
+			o = append(o, 0xa1, 0x6f)
+			o = msgp.AppendString(o, z.Only)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
 			o = msgp.AppendString(o, z.From)
 		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "u"
 			o = append(o, 0xa1, 0x75)
 			o = msgp.AppendBool(o, z.UseRecorded)
 		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "v"
 			o = append(o, 0xa1, 0x76)
 			o = msgp.AppendUint64(o, z.ExpectedRev)
@@ -2014,6 +2023,12 @@ func (z *Retry) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Job = job.ID(zb0002)
 			}
+		case "o":
+			z.Only, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Only")
+				return
+			}
 		case "s":
 			z.From, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -2046,7 +2061,7 @@ func (z *Retry) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Retry) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.From) + 2 + msgp.BoolSize + 2 + msgp.Uint64Size
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Only) + 2 + msgp.StringPrefixSize + len(z.From) + 2 + msgp.BoolSize + 2 + msgp.Uint64Size
 	return
 }
 

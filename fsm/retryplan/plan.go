@@ -1,7 +1,8 @@
 // Package retryplan determines what a manual retry does to the durable steps of a finished job. The state
 // machine carries out the plan, and the API shows it in advance.
 //
-// A retry may remove an outcome only together with every step that could depend on it. Each step records
+// Unless an operator overrides it, a retry removes an outcome only together with every step that could
+// depend on it. Each step records
 // how much of the history its handler had received when it began (job.Step.After). A step whose After is
 // at least the number of a failure counts as a reaction to that failure.
 //
@@ -13,6 +14,7 @@
 package retryplan
 
 import (
+	"cmp"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -27,12 +29,18 @@ type Source interface {
 }
 
 // Options selects the kind of retry. The zero value is a plain retry, which repeats no completed work.
+// At most one field may be set.
 type Options struct {
 	// From names a step that runs again, with all steps that began after it had ended.
 	From string
+	// Only names a failed step that continues, although later steps may have reacted to it. They are kept.
+	Only string
 	// UseRecorded keeps the recorded input of existing steps, even if the handler now passes other input.
 	UseRecorded bool
 }
+
+// Step returns the step that o names, or "".
+func (o Options) Step() string { return cmp.Or(o.From, o.Only) }
 
 // Plan describes a retry.
 type Plan struct {
@@ -43,9 +51,13 @@ type Plan struct {
 
 // Build plans a retry of the finished job j. The error is a *Refusal or a *job.Error.
 func Build(src Source, j *model.Job, o Options) (*Plan, error) {
-	if o.From != "" && src.Step(j, o.From) == nil && !isUnfinished(j, o.From) {
-		return nil, job.Errorf(job.Invalid, "unknown_step", "job %d has no step named %q", j.ID, o.From).
+	switch step := src.Step(j, o.Step()); {
+	case o.Step() != "" && step == nil && !isUnfinished(j, o.Step()):
+		return nil, job.Errorf(job.Invalid, "unknown_step", "job %d has no step named %q", j.ID, o.Step()).
 			WithHint("`orrery job show %d` lists its steps", j.ID)
+	case o.Only != "" && step != nil && step.Error == nil:
+		return nil, job.Errorf(job.Conflict, "step_completed", "step %q of job %d has completed, and later steps may depend on its result", o.Only, j.ID).
+			WithHint("to repeat them too, run `orrery job retry %d --from %q`", j.ID, o.Only)
 	}
 	first := planJob(src, j, o, true)
 	plan := &Plan{Jobs: []*JobPlan{first}}
@@ -55,8 +67,21 @@ func Build(src Source, j *model.Job, o Options) (*Plan, error) {
 			return nil, job.Errorf(job.Conflict, "job_owned_by_parent", "job %d cannot be retried because its parent, job %d, has not failed or no longer needs it", child.ID, child.Parent.Job).
 				WithHint("submit a new job")
 		}
-		plan.Jobs = append(plan.Jobs, planJob(src, parent, Options{From: child.Parent.Step}, false))
+		inherited := Options{Only: child.Parent.Step}
+		if o.From != "" {
+			inherited = Options{From: child.Parent.Step}
+		}
+		p := planJob(src, parent, inherited, false)
+		if o.UseRecorded && len(p.Reactions) > 0 { // the operator has not chosen what to do about them
+			return nil, refuseHandled(parent.ID, child.Parent.Step)
+		}
+		plan.Jobs = append(plan.Jobs, p)
 		child = parent
+	}
+	for _, p := range plan.Jobs {
+		if refusal := checkOnly(p); refusal != nil {
+			return nil, refusal
+		}
 	}
 	c := checker{src: src, budget: maxCheckedChildren}
 	if refusal := c.check(first); refusal != nil {

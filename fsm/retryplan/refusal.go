@@ -21,7 +21,9 @@ type Refusal struct {
 	Step string
 	// Run is set if retrying that workflow run first would also help.
 	Run job.ID
-	Err *job.Error
+	// AllowsOnly is set if a retry of only Step can also help.
+	AllowsOnly bool
+	Err        *job.Error
 }
 
 // Error returns the message of r.Err.
@@ -37,17 +39,24 @@ type checker struct {
 
 // check returns the deepest obstacle to p, because a retry from there also rewinds the ancestors.
 func (c *checker) check(p *JobPlan) *Refusal {
-	cause := c.failedStep(p)
-	if cause != nil {
+	if p.From == "" && hasSkippedStep(p.Job) {
+		err := job.Errorf(job.Conflict, CodeNeedsStep, "job %d ran step %q before it failed outside any step, and its handler now skips that step", p.Job.ID, p.Job.Error.Step)
+		return refuseUnlessFrom(p.Job.ID, p.Job.Error.Step, err)
+	}
+	if cause := c.failedStep(p); cause != nil && p.From == "" {
 		if refusal := c.checkFailedChild(cause); refusal != nil {
 			return refusal
 		}
-		if p.From == "" && !p.Removes(cause.Name) {
+		if !p.Removes(cause.Name) && model.DeliveredCancellation(cause) {
+			err := job.Errorf(job.Conflict, CodeNeedsStep, "job %d was cancelled at step %q and has cleaned up, so it would only be cancelled again", p.Job.ID, cause.Name)
+			return refuseUnlessFrom(p.Job.ID, cause.Name, err)
+		}
+		if !p.Removes(cause.Name) {
 			return refuseHandled(p.Job.ID, cause.Name)
 		}
 	}
 	for _, change := range slices.Concat(p.Finished, p.Unfinished) {
-		if step := &change.Step; change.Fate == Reopen && step.Children != nil && step.Name != p.From {
+		if step := &change.Step; change.Fate == Reopen && step.Children != nil && step.Name != p.Only {
 			if refusal := c.checkChildren(p.Job.ID, step); refusal != nil {
 				return refusal
 			}
@@ -58,7 +67,7 @@ func (c *checker) check(p *JobPlan) *Refusal {
 
 // failedStep returns the recorded failure that the retry must overcome, or nil.
 func (c *checker) failedStep(p *JobPlan) *job.Step {
-	name := p.From
+	name := p.Only
 	if cause := handlerError(p.Job); name == "" && cause != nil && cause.Kind != job.DivergedKind {
 		name = cause.Step
 	}
@@ -113,25 +122,58 @@ func CheckChild(src Source, parent job.ID, step string, c *job.Child) *Refusal {
 	if c.Workflow != "" {
 		run = src.Run(c.ID)
 	}
-	r := &Refusal{Job: parent, Step: step}
+	r := &Refusal{Job: parent, Step: step, AllowsOnly: true}
 	switch {
 	case run == nil:
 		r.Err = job.Errorf(job.Conflict, CodeNeedsStep, "child %d in step %q of job %d has been deleted, and a new child would repeat its completed steps", c.ID, step, parent).
-			WithHint("to repeat them, run `orrery job retry %d --from %q`", parent, step)
+			WithHint("to repeat them, run `orrery job retry %d --only %q`", parent, step)
 	case c.State.Terminal() && !run.State.Ended(), run.State == job.RunCompleted, run.HasUnprocessedRetry(): // an operator has resumed it
 		return nil
 	default:
 		r.Run = run.ID
 		r.Err = job.Errorf(job.Conflict, CodeNeedsStep, "run %d in step %q of job %d did not complete, and a new run would repeat its completed steps", c.ID, step, parent).
-			WithHint("first resume it with `orrery run retry %d`, or start a new run with `orrery job retry %d --from %q`", c.ID, parent, step)
+			WithHint("first resume it with `orrery run retry %d`, or start a new run with `orrery job retry %d --only %q`", c.ID, parent, step)
 	}
 	r.Err.Job = parent
 	return r
 }
 
-func refuseHandled(id job.ID, step string) *Refusal {
-	err := job.Errorf(job.Conflict, CodeNeedsStep, "job %d ran more steps after step %q failed, so a plain retry would end with the same error", id, step).
-		WithHint("if those steps reversed earlier work, as a refund does, retry from the first step that they reversed; otherwise run `orrery job retry %d --from %q`", id, step)
+// hasSkippedStep reports whether j failed because of StepLedger.MustReach.
+func hasSkippedStep(j *model.Job) bool {
+	hasDiverged := j.Error != nil && j.Error.Kind == job.DivergedKind
+	return hasDiverged && j.Ledger != nil && j.Ledger.MustReach != "" && j.Ledger.MustReach == j.Error.Step
+}
+
+// checkOnly refuses to keep later steps that must not outlive the failure: a signal, which could approve
+// work that its sender has not seen, and the cleanup of a cancellation.
+func checkOnly(p *JobPlan) *Refusal {
+	isCancellation := func(c Change) bool { return c.Step.Name == p.Only && model.DeliveredCancellation(&c.Step) }
+	isSignal := func(s job.Step) bool { return s.Signal != "" && s.Error == nil }
+	problem := ""
+	switch {
+	case p.Only == "":
+		return nil
+	case slices.ContainsFunc(p.Finished, isCancellation):
+		problem = "was cancelled at"
+	case slices.ContainsFunc(p.Reactions, isSignal):
+		problem = "received a signal after"
+	default:
+		return nil
+	}
+	err := job.Errorf(job.Conflict, CodeNeedsStep, "job %d %s step %q, so the later steps cannot be kept", p.Job.ID, problem, p.Only)
+	return refuseUnlessFrom(p.Job.ID, p.Only, err)
+}
+
+const reversalHint = "if the handler has reversed earlier work, as with a refund, pass the first reversed step to --from; otherwise "
+
+func refuseUnlessFrom(id job.ID, step string, err *job.Error) *Refusal {
 	err.Job = id
-	return &Refusal{Job: id, Step: step, Err: err}
+	return &Refusal{Job: id, Step: step, Err: err.WithHint(reversalHint+"run `orrery job retry %d --from %q`", id, step)}
+}
+
+func refuseHandled(id job.ID, step string) *Refusal {
+	err := job.Errorf(job.Conflict, CodeNeedsStep, "job %d ran more steps after step %q failed, so this retry would end with the same error", id, step).
+		WithHint(reversalHint+"`orrery job retry %d --only %q` keeps all completed work, and `orrery job retry %[1]d --from %[2]q` repeats it from that step on", id, step)
+	err.Job = id
+	return &Refusal{Job: id, Step: step, AllowsOnly: true, Err: err}
 }

@@ -31,26 +31,37 @@ type Change struct {
 type JobPlan struct {
 	Job *model.Job
 	Options
-	// Restarts is set if the operator chose From. In an ancestor, From is the step that waits for the child.
-	Restarts bool
+	// Chosen is set if the operator named the step. In an ancestor, it is the step that waits for the child.
+	Chosen bool
 	// Finished holds the end of the history, in order. All earlier steps are kept.
 	Finished []Change
 	// Unfinished holds the steps that have no outcome. Their fate is Reopen or Discard.
 	Unfinished []Change
+	// Reactions holds the finished steps that began after the named step had failed, in order. They may have
+	// reversed work that the retry keeps.
+	Reactions []job.Step
 	// Reacted is the number of the latest outcome that a remaining step may depend on.
 	Reacted int
+
+	removedNumbers []int // in order
 }
 
 // Rewinds reports whether the retry can repeat completed work. It then changes the idempotency keys, and
 // drops the buffered signals, which could approve work that their senders have not seen.
 func (p *JobPlan) Rewinds() bool {
 	isDiscarded := func(c Change) bool { return c.Fate == Discard }
-	return p.Restarts || slices.ContainsFunc(p.Finished, isDiscarded) || slices.ContainsFunc(p.Unfinished, isDiscarded)
+	return slices.ContainsFunc(p.Finished, isDiscarded) || slices.ContainsFunc(p.Unfinished, isDiscarded)
 }
 
 // Removes reports whether the named step leaves the history.
 func (p *JobPlan) Removes(step string) bool {
 	return slices.ContainsFunc(p.Finished, func(c Change) bool { return c.Step.Name == step && c.Fate != Keep })
+}
+
+// Renumber converts a number in the old history to that of the latest kept step at or before it.
+func (p *JobPlan) Renumber(number int) int {
+	removed, _ := slices.BinarySearch(p.removedNumbers, number+1)
+	return number - removed
 }
 
 // planner decides the fates of one job's steps.
@@ -61,12 +72,13 @@ type planner struct {
 }
 
 func planJob(src Source, j *model.Job, o Options, isRequested bool) *JobPlan {
-	p := planner{&JobPlan{Job: j, Options: o, Restarts: isRequested && o.From != ""}, math.MaxInt}
+	p := planner{&JobPlan{Job: j, Options: o, Chosen: isRequested && o.Step() != ""}, math.MaxInt}
 	if j.Ledger == nil || j.Steps == nil {
 		return p.JobPlan
 	}
-	if o.From != "" {
-		p.findCut(src)
+	named := p.namedStep(src)
+	if named != nil && o.From != "" {
+		p.cut = named.Number
 	}
 	p.Reacted = min(j.Ledger.Reacted, p.cut-1)
 	for _, step := range model.UnfinishedSteps(j.Steps) {
@@ -74,36 +86,49 @@ func planJob(src Source, j *model.Job, o Options, isRequested bool) *JobPlan {
 	}
 	// Reactions follow their causes, so a walk from the end knows them before it reaches a failure.
 	for step := range model.StepsBackward(j, src.Step) {
-		if step.Number <= p.Reacted && !o.UseRecorded {
+		isPastNamed := named == nil || step.Number < named.Number
+		if step.Number <= p.Reacted && isPastNamed && !o.UseRecorded {
 			break
+		}
+		if named != nil && named.Error != nil && step.After >= named.Number && !wasCancelledByHandler(step) {
+			p.Reactions = append(p.Reactions, *step)
 		}
 		p.Finished = append(p.Finished, p.decide(step))
 	}
 	slices.Reverse(p.Finished)
+	slices.Reverse(p.Reactions)
+	for _, c := range p.Finished {
+		if c.Fate != Keep {
+			p.removedNumbers = append(p.removedNumbers, c.Step.Number)
+		}
+	}
 	return p.JobPlan
 }
 
-func (p *planner) findCut(src Source) {
-	from := src.Step(p.Job, p.From)
-	if from != nil && model.DeliveredCancellation(from) && p.Job.Steps.Cleanup != nil {
-		from = src.Step(p.Job, p.Job.Steps.Cleanup.Step) // a cancellation is withdrawn from all steps or none
+// namedStep returns the finished step at which the options take effect, or nil.
+func (p *planner) namedStep(src Source) *job.Step {
+	step := src.Step(p.Job, p.Step())
+	if step != nil && model.DeliveredCancellation(step) && p.Job.Steps.Cleanup != nil {
+		return src.Step(p.Job, p.Job.Steps.Cleanup.Step) // a cancellation is withdrawn from all steps or none
 	}
-	if from != nil {
-		p.cut = from.Number
-	}
+	return step
+}
+
+// wasCancelledByHandler reports whether a step is a casualty of another outcome, rather than a reaction to it.
+func wasCancelledByHandler(step *job.Step) bool {
+	return step.Error != nil && step.Error.Kind == job.StepCancelledKind
 }
 
 func (p *planner) decide(step *job.Step) Change {
 	if step.After >= p.cut {
 		return Change{*step, Discard}
 	}
-	// A step that the handler cancelled is a casualty of a failure, not a reaction to it.
-	if step.Error == nil || step.Error.Kind != job.StepCancelledKind {
+	if !wasCancelledByHandler(step) {
 		p.Reacted = max(p.Reacted, step.After)
 	}
 	isOpen := step.Number == 0
 	switch {
-	case step.Name == p.From && step.Children != nil && (isOpen || step.Error != nil):
+	case step.Name == p.Only, step.Name == p.From && !p.Chosen:
 		return Change{*step, Reopen}
 	case step.Name == p.From:
 		return Change{*step, Discard}
@@ -115,6 +140,9 @@ func (p *planner) decide(step *job.Step) Change {
 
 // reopens reports whether a finished step is a failure that the retry gives another chance.
 func (p *planner) reopens(step *job.Step) bool {
+	if wasCancelledByHandler(step) && p.Only != "" && step.Error.Step == p.Only {
+		return true
+	}
 	if step.Error == nil || step.Number <= p.Reacted {
 		return false
 	}
@@ -126,7 +154,7 @@ func (p *planner) reopens(step *job.Step) bool {
 		return false
 	case model.DeliveredCancellation(step):
 		return cause.Kind == job.JobCancelledKind
-	case step.Kind == job.StepSignal && step.Error.Kind != job.StepCancelledKind:
+	case step.Kind == job.StepSignal && !wasCancelledByHandler(step):
 		return cause.Step == step.Name // a timeout is a normal outcome, unless it failed the job
 	}
 	return true

@@ -149,7 +149,7 @@ func CheckStepKind(name string, stored, reached job.StepKind) *job.Error {
 
 // AcceptsInput reports whether a handler that passes the given digest may continue s.
 func AcceptsInput(s *job.ChildStep, digest string) bool {
-	return s.Digest == "" || s.Digest == digest || s.Reopened && s.Reuse != ""
+	return s.Digest == "" || s.Digest == digest || s.Reopened && s.Reuse == job.ReuseRecorded
 }
 
 // IgnoresInput reports whether s resumes its recorded children instead of those with the given digest.

@@ -143,7 +143,7 @@ func (b *opBuilder) randomChildStep() jsonObject {
 }
 
 func (b *opBuilder) randomRetryBody() jsonObject {
-	return b.randomFields(50, "from", pick(b, "w", "a"), "use_recorded", true)
+	return pick(b, jsonObject{}, jsonObject{"from": pick(b, "w", "a")}, jsonObject{"only": "w"}, jsonObject{"use_recorded": true})
 }
 
 // runSaga retries a step, runs a race, continues as new once, and cleans up if it is cancelled.

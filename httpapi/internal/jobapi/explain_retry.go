@@ -32,7 +32,7 @@ func (h *Handler) suggestRetryOfRoot(ctx context.Context, p access.Principal, e 
 	_, err := h.Machine.Query().RetryPlan(ctx, root, retryplan.Options{})
 	refusal, isRefused := errors.AsType[*retryplan.Refusal](err)
 	switch origin, step := h.originOfFailure(ctx, root); {
-	case origin.Error != nil && origin.Error.Kind == job.DivergedKind:
+	case origin.Error != nil && origin.Error.Kind == job.DivergedKind && !isRefused:
 		if h.checkVisible(ctx, p, e, origin.ID) {
 			e.explainDivergence(origin, step)
 		}
@@ -44,6 +44,9 @@ func (h *Handler) suggestRetryOfRoot(ctx context.Context, p access.Principal, e 
 		e.AddReason("a retry cannot be planned: %s", err)
 	case root.Steps != nil:
 		e.advise(api.RetryAdvice{Job: root.ID}, "resumes the job, and keeps the steps and children that completed")
+		if origin.Error != nil && step == nil && origin.Steps.FinishedCount() > 0 && mayView(p, origin) {
+			e.addNextStep(`if a recorded outcome causes the error, POST /v1/jobs/%d/retry {"from":"STEP"} runs that step again`, origin.ID)
+		}
 	default:
 		e.advise(api.RetryAdvice{Job: root.ID}, "runs the job again")
 	}
@@ -75,14 +78,15 @@ func (h *Handler) checkVisible(ctx context.Context, p access.Principal, e *Expla
 
 func (e *Explainer) explainDivergence(j *model.Job, step *job.Step) {
 	e.AddReason("the handler of job %d no longer matches its recorded step %q, so a plain retry helps only after you fix the handler", j.ID, j.Error.Step)
-	// Recorded input cannot help a step that has none, or that the handler has skipped.
-	if step == nil || step.Digest == "" || j.Ledger.MustReach == step.Name {
+	// Recorded input cannot help a step that has none.
+	if step == nil || step.Digest == "" {
 		e.adviseRetryFrom(j.ID, j.Error.Step)
 		return
 	}
 	advice := api.RetryAdvice{Job: j.ID}
 	advice.UseRecorded = true
 	e.advise(advice, "resumes the job with the recorded input")
+	e.suggest(j.ID, api.JobRetryRequest{From: step.Name}, "repeats that step and the later steps with the new input")
 }
 
 func (e *Explainer) explainRefusal(r *retryplan.Refusal) {
@@ -91,21 +95,28 @@ func (e *Explainer) explainRefusal(r *retryplan.Refusal) {
 		e.addNextStep("GET /v1/runs/%d/explain explains the run; after you retry the run, a plain retry of the job keeps the run's steps", r.Run)
 	}
 	e.adviseRetryFrom(r.Job, r.Step)
+	if r.AllowsOnly {
+		e.suggest(r.Job, api.JobRetryRequest{Only: r.Step}, "runs only the failed work again; use it only if nothing was reversed")
+	}
 }
 
 func (e *Explainer) adviseRetryFrom(id job.ID, step string) {
 	advice := api.RetryAdvice{Job: id}
 	advice.From = step
-	e.advise(advice, "runs that step and the later steps again")
-	e.addNextStep("if the handler has reversed earlier steps, as with a refund, retry from the first step that it reversed")
+	e.addNextStep(`if the handler has reversed earlier work, as with a refund, pass the first reversed step to POST /v1/jobs/%d/retry {"from":"STEP"}`, id)
+	e.advise(advice, "repeats that step and the later steps; use it only if no earlier step was reversed")
 }
 
 // advise records a retry for programs, and suggests it to people.
 func (e *Explainer) advise(advice api.RetryAdvice, effect string) {
 	e.Retry = &advice
-	if advice.JobRetryRequest != (api.JobRetryRequest{}) {
-		body, _ := json.Marshal(advice.JobRetryRequest) // a string and a bool always encode
+	e.suggest(advice.Job, advice.JobRetryRequest, effect)
+}
+
+func (e *Explainer) suggest(id job.ID, how api.JobRetryRequest, effect string) {
+	if how != (api.JobRetryRequest{}) {
+		body, _ := json.Marshal(how) // strings and a bool always encode
 		effect = string(body) + " " + effect
 	}
-	e.addNextStep("POST /v1/jobs/%d/retry %s", advice.Job, effect)
+	e.addNextStep("POST /v1/jobs/%d/retry %s", id, effect)
 }

@@ -24,7 +24,7 @@ func (h *Handler) retryRoutes() []rest.Route {
 				"A job that has exhausted its attempts gets its full number of attempts again. " +
 				"A plain retry repeats no completed durable step, and returns 409 (retry_needs_step) if it cannot help. " +
 				"It reaches a finished child job only through the root job (409, job_owned_by_parent). " +
-				"With from or use_recorded, the retry includes the job's ancestors, and needs the operate permission for all of them. " +
+				"With from, only or use_recorded, the retry includes the job's ancestors, and needs the operate permission for all of them. " +
 				"Returns 409 (schedule_mismatch) if the job belongs to a local schedule and the job's type or payload differs from that schedule's template.",
 			Revision: h.revision, BodyOptional: true,
 			Returns:       "The job. A child keeps its state until its parent resumes it.",
@@ -36,7 +36,7 @@ func (h *Handler) retryRoutes() []rest.Route {
 			Pattern: "GET /v1/jobs/{id}/retry-plan", OperationID: "getJobRetryPlan", Permission: access.View,
 			Summary:       "Preview the retry of a finished job",
 			Description:   "Changes nothing. You need the view permission for the job's ancestors too.",
-			Params:        []rest.Param{{Name: "from", Doc: "The durable step to retry from. Omit it for a plain retry."}},
+			Params:        []rest.Param{{Name: "from", Doc: "The durable step to retry from."}, {Name: "only", Doc: "The failed step to retry alone. Omit both for a plain retry."}},
 			Returns:       "The steps that would run again, and the signals that would be dropped.",
 			ErrorStatuses: []int{http.StatusConflict},
 			CurlExample:   `"$ORRERY/v1/jobs/42/retry-plan?from=charge"`,
@@ -45,23 +45,33 @@ func (h *Handler) retryRoutes() []rest.Route {
 	}
 }
 
-// retryJob leaves the permissions for from and use_recorded to the state machine, which has the final plan.
+// retryJob leaves the permissions for the options to the state machine, which has the final plan.
 func (h *Handler) retryJob(x *rest.Exchange, body rest.Body[api.JobRetryRequest]) (*model.Job, error) {
 	c := &command.Retry{Job: x.ID, ExpectedRev: x.Precondition.ExpectedRev}
-	if err := body.Decode(rest.Fields{rest.StringField("from", &c.From), rest.BoolField("use_recorded", &c.UseRecorded)}); err != nil {
+	if err := body.Decode(rest.Fields{rest.StringField("from", &c.From), rest.StringField("only", &c.Only), rest.BoolField("use_recorded", &c.UseRecorded)}); err != nil {
 		return nil, err
 	}
 	if problem := model.ValidateStepName(c.From); c.From != "" && problem != "" {
 		return nil, rest.InvalidField("invalid_value", "/from", problem)
 	}
-	if c.From != "" && c.UseRecorded {
-		return nil, rest.InvalidField("invalid_value", "/use_recorded", "cannot be combined with from")
+	if problem := model.ValidateStepName(c.Only); c.Only != "" && problem != "" {
+		return nil, rest.InvalidField("invalid_value", "/only", problem)
+	}
+	if c.From != "" && c.Only != "" {
+		return nil, rest.InvalidField("invalid_value", "/only", "cannot be combined with from")
+	}
+	if c.From+c.Only != "" && c.UseRecorded {
+		return nil, rest.InvalidField("invalid_value", "/use_recorded", "cannot be combined with from or only")
 	}
 	return backend.Change(h.Backend, x, c, h.getJob)
 }
 
 func (h *Handler) getRetryPlan(x *rest.Exchange) (*api.RetryPlan, error) {
 	from, _ := x.Query.String("from")
+	only, _ := x.Query.String("only")
+	if from != "" && only != "" {
+		x.Query.AddErrorf("invalid_value", "only", "cannot be combined with from")
+	}
 	if err := cmp.Or(x.Query.Err(), h.CatchUpOnce(x)); err != nil {
 		return nil, err
 	}
@@ -73,7 +83,7 @@ func (h *Handler) getRetryPlan(x *rest.Exchange) (*api.RetryPlan, error) {
 		return nil, job.Errorf(job.Conflict, "wrong_state", "job %d is %s, and only an unsuccessful job can run its steps again", j.ID, j.State).
 			WithHint("cancel an unfinished job first, or submit a new job")
 	}
-	plan, err := h.Machine.Query().RetryPlan(x.Context(), j, retryplan.Options{From: from})
+	plan, err := h.Machine.Query().RetryPlan(x.Context(), j, retryplan.Options{From: from, Only: only})
 	if err != nil {
 		return nil, err
 	}
@@ -95,8 +105,12 @@ func retriedJob(p *retryplan.JobPlan) api.RetriedJob {
 			state = stepCancelled
 		}
 		if c.Fate != retryplan.Keep {
-			view.Steps = append(view.Steps, api.RetriedStep{Name: c.Step.Name, Kind: c.Step.Kind, State: state})
+			keepsChildren := c.Fate == retryplan.Reopen && c.Step.Children != nil && c.Step.Children.Stored > 0
+			view.Steps = append(view.Steps, api.RetriedStep{Name: c.Step.Name, Kind: c.Step.Kind, State: state, KeepsChildren: keepsChildren})
 		}
+	}
+	for _, step := range p.Reactions {
+		view.Reactions = append(view.Reactions, step.Name)
 	}
 	if p.Rewinds() {
 		for _, s := range p.Job.Steps.Signals {

@@ -1571,6 +1571,8 @@ var fieldDocs = map[string]string{
 
 	"api.JobRetryRequest.from": "A durable step to run again, together with the steps that began after it ended. They get new idempotency keys, and the job's buffered signals are dropped.",
 
+	"api.JobRetryRequest.only": "A failed durable step to run again. Its completed children and all later steps are kept.",
+
 	"api.JobRetryRequest.use_recorded": "Resumes a job that has diverged. Its recorded steps keep their input and their outcomes.",
 
 	"api.RetryAdvice.job": "The job to retry, which can be an ancestor or a descendant of the explained job.",
@@ -1581,11 +1583,15 @@ var fieldDocs = map[string]string{
 
 	"api.RetriedJob.steps": "The steps that run again if the handler reaches them.",
 
+	"api.RetriedJob.reactions": "Names the steps that ran after the retried step had failed. If they reversed earlier work, as a refund does, this retry does not restore it.",
+
 	"api.RetriedJob.dropped_signals": "The names of the buffered signals that are dropped.",
 
 	"api.RetriedStep.kind": "Step, sleep, wait, invoke, map, race or detach.",
 
 	"api.RetriedStep.state": "Completed, failed or cancelled.",
+
+	"api.RetriedStep.keeps_children": "Whether the step keeps its completed children and resumes the others.",
 
 	"api.JobSteps.next_offset": "Pass this value as the offset parameter to get the next page. Absent on the last page.",
 
@@ -2460,8 +2466,6 @@ var fieldDocs = map[string]string{
 	"job.Child.error": "Why the child did not succeed, or why its result was not stored. A long message is truncated.",
 
 	"job.Child.has_progress": "Whether an unsuccessful child may have completed work that a new child would repeat.",
-
-	"job.Child.input_hash": "A checksum of the child's type and payload. A retry of the parent compares it.",
 
 	"job.Debounce.wait": "How long the job waits after the latest submission.",
 

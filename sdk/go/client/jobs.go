@@ -104,9 +104,9 @@ func (c *Client) RetryWith(ctx context.Context, id job.ID, how api.JobRetryReque
 	return c.jobAction(ctx, id, "retry", how, opts)
 }
 
-// PlanRetry returns what a retry from a durable step would run again. It changes nothing.
-func (c *Client) PlanRetry(ctx context.Context, id job.ID, from string) (*api.RetryPlan, error) {
-	return fetch[api.RetryPlan](ctx, c, get(jobPath(id)+"/retry-plan", url.Values{"from": {from}}))
+// PlanRetry returns what a retry with how.From or how.Only would run again. It changes nothing.
+func (c *Client) PlanRetry(ctx context.Context, id job.ID, how api.JobRetryRequest) (*api.RetryPlan, error) {
+	return fetch[api.RetryPlan](ctx, c, get(jobPath(id)+"/retry-plan", url.Values{"from": {how.From}, "only": {how.Only}}))
 }
 
 // Promote makes a delayed job ready to run immediately.

@@ -1206,11 +1206,6 @@ export interface components {
              * @description The child's position in its step, starting at 0.
              */
             index: number;
-            /**
-             * Format: int32
-             * @description A checksum of the child's type and payload. A retry of the parent compares it.
-             */
-            input_hash: number;
             /** @description The child's result. Omitted if it has become the result of the step. */
             result?: unknown;
             /**
@@ -2620,6 +2615,8 @@ export interface components {
         JobRetryRequest: {
             /** @description A durable step to run again, together with the steps that began after it ended. They get new idempotency keys, and the job's buffered signals are dropped. */
             from?: string;
+            /** @description A failed durable step to run again. Its completed children and all later steps are kept. */
+            only?: string;
             /** @description Resumes a job that has diverged. Its recorded steps keep their input and their outcomes. */
             use_recorded?: boolean;
         };
@@ -3813,11 +3810,15 @@ export interface components {
             dropped_signals?: string[];
             /** Format: int64 */
             id: number;
+            /** @description Names the steps that ran after the retried step had failed. If they reversed earlier work, as a refund does, this retry does not restore it. */
+            reactions?: string[];
             /** @description The steps that run again if the handler reaches them. */
             steps: components["schemas"]["RetriedStep"][];
             type: string;
         };
         RetriedStep: {
+            /** @description Whether the step keeps its completed children and resumes the others. */
+            keeps_children?: boolean;
             /** @description Step, sleep, wait, invoke, map, race or detach. */
             kind: string;
             name: string;
@@ -3832,6 +3833,8 @@ export interface components {
              * @description The job to retry, which can be an ancestor or a descendant of the explained job.
              */
             job: number;
+            /** @description A failed durable step to run again. Its completed children and all later steps are kept. */
+            only?: string;
             /** @description Resumes a job that has diverged. Its recorded steps keep their input and their outcomes. */
             use_recorded?: boolean;
         };

@@ -52,6 +52,7 @@ export const retryRecordedAction = (id) => ({
 /** @param {{id: number, from?: string, close: () => void}} props */
 function RetryForm({ id, from = "", close }) {
   const [step, setStep] = useState(from);
+  const [option, setOption] = useState("from");
   const tree = useResource(path`/v1/jobs/${id}/tree`, { query: { steps: 500, children: 1 } });
   /** @type {Api<"TreeNode">[]} */
   const nodes = tree.data?.nodes ?? [];
@@ -65,23 +66,27 @@ function RetryForm({ id, from = "", close }) {
         >If the handler has reversed earlier steps, as with a refund, choose the first step that it reversed.</small
       >
     </label>
+    <label>
+      <input type="checkbox" onChange=${(/** @type {any} */ e) => setOption(e.target.checked ? "only" : "from")} />
+      Keep the step's completed children and the later steps
+    </label>
     ${tree.error && html`<${ErrorMessage} error=${tree.error} />`}
-    ${step && html`<${Plan} key=${step} id=${id} from=${step} close=${close} />`}`;
+    ${step && html`<${Plan} key=${option + step} id=${id} option=${option} from=${step} close=${close} />`}`;
 }
 
 /**
  * Shows what a retry from a step runs again, and asks for confirmation.
- * @param {{id: number, from: string, close: () => void}} props
+ * @param {{id: number, option: string, from: string, close: () => void}} props
  */
-function Plan({ id, from, close }) {
-  const plan = useResource(path`/v1/jobs/${id}/retry-plan`, { query: { from } });
+function Plan({ id, option, from, close }) {
+  const plan = useResource(path`/v1/jobs/${id}/retry-plan`, { query: { [option]: from } });
   const [problem, setProblem] = useState(/** @type {unknown} */ (null));
   const [busy, setBusy] = useState(false);
   const submit = async (/** @type {Event} */ e) => {
     e.preventDefault();
     setBusy(true);
     try {
-      await mutate({ ...retryCall(id, { from }), headers: { "If-Match": `"${plan.data.revision}"` } });
+      await mutate({ ...retryCall(id, { [option]: from }), headers: { "If-Match": `"${plan.data.revision}"` } });
       toast({ text: `Job ${id} will run again from step ${from}` });
       close();
     } catch (err) {
@@ -100,9 +105,10 @@ function Plan({ id, from, close }) {
 }
 
 /** @param {Api<"RetriedJob">} job */
-const retriedJob = ({ id, type, steps, dropped_signals }) =>
+const retriedJob = ({ id, type, steps, reactions, dropped_signals }) =>
   html`<p>These steps of ${type} #${id} run again if the handler reaches them:</p>
     <ul>
-      ${steps.map((s) => html`<li key=${s.name}>${s.name} <${StateBadge} of=${s.state} /></li>`)}
+      ${steps.map((s) => html`<li key=${s.name}>${s.name} <${StateBadge} of=${s.state} />${s.keeps_children && " Its children keep their completed work."}</li>`)}
     </ul>
+    ${reactions && html`<p><strong>After the failure, the job ran: ${reactions.join(", ")}.</strong> If that reversed earlier work, this retry does not restore it.</p>`}
     ${dropped_signals && html`<p>These buffered signals are dropped: ${dropped_signals.join(", ")}</p>`}`;

@@ -24,6 +24,8 @@ export interface CancelOptions extends ReasonOptions {
 export interface RetryOptions extends Abortable {
 	/** Runs this step again, and the steps that started after it had finished. They get new keys, and stored signals are discarded. */
 	from?: string;
+	/** Runs this failed step again, and keeps its completed children and the later steps. */
+	only?: string;
 	/** Resumes a job that failed with the kind "diverged", and keeps the recorded inputs and results. Defaults to false. */
 	useRecorded?: boolean;
 }

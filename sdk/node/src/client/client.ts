@@ -244,10 +244,10 @@ export class Client {
 	 * Runs a finished job again. You can also retry a job that is waiting between attempts, which
 	 * skips the rest of its backoff delay.
 	 *
-	 * @throws {@link OrreryError} with code "retry_needs_step" if the handler has reacted to a step's failure. Set `from` in that case.
+	 * @throws {@link OrreryError} with code "retry_needs_step" if the handler has reacted to a step's failure. Set `from` or `only` in that case.
 	 */
-	async retry(id: AnyID, { from, useRecorded, ...options }: RetryOptions = {}): Promise<Job> {
-		return this.#api.post(`${jobPath(id)}/retry`, options, JSON.stringify({ from, use_recorded: useRecorded }));
+	async retry(id: AnyID, { from, only, useRecorded, ...options }: RetryOptions = {}): Promise<Job> {
+		return this.#api.post(`${jobPath(id)}/retry`, options, JSON.stringify({ from, only, use_recorded: useRecorded }));
 	}
 
 	/** Yields the jobs that match a filter, newest first, fetching pages as needed. */

@@ -902,6 +902,8 @@ class RetryAdvice(Record):
     idempotency keys, and the job's buffered signals are dropped."""
     job: int
     """The job to retry, which can be an ancestor or a descendant of the explained job."""
+    only: str | None
+    """A failed durable step to run again. Its completed children and all later steps are kept."""
     use_recorded: bool
     """Resumes a job that has diverged. Its recorded steps keep their input and their outcomes."""
 

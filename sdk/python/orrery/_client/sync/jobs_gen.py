@@ -117,7 +117,9 @@ class JobMethods(BaseClient):
         """
         return self._job_action(id, "cancel", json_object({"reason": reason, "force": force or None}))
 
-    def retry(self, id: int, *, from_step: str | None = None, use_recorded: bool = False) -> JobRecord:
+    def retry(
+        self, id: int, *, from_step: str | None = None, only: str | None = None, use_recorded: bool = False
+    ) -> JobRecord:
         """Runs a finished job again.
 
         You can also retry a job that is waiting between attempts, which skips the rest of its
@@ -126,12 +128,13 @@ class JobMethods(BaseClient):
         Args:
             id: The job's ID.
             from_step: Discards this step and the steps that began after it ended, so that they run again.
+            only: Runs this failed step again, and keeps its completed children and the later steps.
             use_recorded: Resumes a job that failed as "diverged" with the recorded input of its steps.
 
         Raises:
-            Conflict: With the code "retry_needs_step", the retry cannot succeed without `from_step`.
+            Conflict: With the code "retry_needs_step", the retry cannot succeed without `from_step` or `only`.
         """
-        body = json_object({"from": from_step, "use_recorded": use_recorded or None})
+        body = json_object({"from": from_step, "only": only, "use_recorded": use_recorded or None})
         return self._job_action(id, "retry", body)
 
     def promote(self, id: int) -> JobRecord:
