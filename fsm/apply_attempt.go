@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -170,6 +171,10 @@ func (a *attemptApplier) adjustForSteps(j *model.Job, c *command.FinishAttempt) 
 	if cause := a.steps.cleanupResult(j, c); cause != nil {
 		c.Outcome = job.OutcomeCancelled
 		c.NextState = job.Cancelled
+		if cause.Kind == retryplan.CleanupSkippedKind {
+			c.Outcome = job.OutcomeFailed
+			c.NextState = job.Failed
+		}
 		c.Error = cause
 		c.NextTransition = nil // it was planned for another outcome
 	}
@@ -242,7 +247,7 @@ func incrementOutcomeCounter(j *model.Job, o job.Outcome) {
 func (a *attemptApplier) setNextReadyTime(j *model.Job, c *command.FinishAttempt) {
 	switch {
 	case len(c.Waits) > 0:
-		a.steps.suspendJob(j, c.Waits)
+		a.steps.suspendJob(j, c.Waits, c.Shielded)
 	case c.RunAt != 0:
 		j.ReadyAt = c.RunAt
 	case c.Outcome == job.OutcomeRevoked || c.Outcome == job.OutcomeLost:

@@ -7,12 +7,13 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
 // A job whose handler has asked to clean up passes through three phases after it is cancelled:
 //
-//  1. Requested (Cleanup.Until is set). The handler finishes its running steps and starts no others.
+//  1. Requested (Cleanup.Until is set). The handler finishes its running steps and starts only shielded ones.
 //  2. Delivered (Cleanup.Step is set). Every step that the handler was blocked on has failed with
 //     job.JobCancelledKind. That is part of the history, so each replay is cancelled at the same place.
 //     Later steps run normally.
@@ -118,8 +119,21 @@ func (a *durableStepApplier) cleanupResult(j *model.Job, c *command.FinishAttemp
 	}
 	cause := a.history.finished(j, copyOrZero(c.Error).Step)
 	isRethrown := cause != nil && model.DeliveredCancellation(cause) && c.Error.Kind != job.DivergedKind
+	if isRethrown && a.mayHaveSkippedCleanup(j, cancellation) {
+		return &job.Failure{
+			Kind: retryplan.CleanupSkippedKind, Step: cancellation.Name, Permanent: true,
+			Message: fmt.Sprintf("step %q received the cancellation and did not run, and no cleanup followed; if that step is itself the cleanup, shield it", cancellation.Name),
+		}
+	}
 	if isRethrown || c.Outcome == job.OutcomeCompleted || j.Ledger.Next != nil {
 		return &job.Failure{Kind: job.JobCancelledKind, Message: cancellation.Error.Message, Step: cancellation.Name}
 	}
 	return nil
+}
+
+// mayHaveSkippedCleanup reports whether the cancellation may have struck the cleanup itself, such as the first
+// step of a finally block: the job had done some work, was about to do more, and then ran no step at all.
+func (a *durableStepApplier) mayHaveSkippedCleanup(j *model.Job, cancellation *job.Step) bool {
+	hasWorked := cancellation.Number > 1 || j.Steps.Continuations > 0
+	return hasWorked && cancellation.Kind == job.StepFunction && model.DeliveredCancellation(a.history.finished(j, j.Ledger.LastStep))
 }

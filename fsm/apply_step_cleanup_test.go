@@ -60,3 +60,20 @@ func TestRetryResumesCleanupThatTimedOut(t *testing.T) {
 		t.Errorf("the cleanup did not get a new deadline: %+v", j.Steps.Cleanup)
 	}
 }
+
+func TestCancellationThatStrikesCleanupFailsJob(t *testing.T) {
+	f := newStepsFixture(t)
+	f.mustApply(&command.AllowCleanup{Job: f.id, Fence: f.fence(), Timeout: job.Minute})
+	f.mustApply(&command.Cancel{Job: f.id})
+	f.steps("work")
+	f.fail() // the retry must keep the cancellation
+	f.retry()
+	f.mustApply(&command.EndWaits{Job: f.id, Fence: f.fence(), Seen: 1, Waits: []string{"delete"}, Cancel: true})
+	f.rethrow("delete")
+	if j := f.job(f.id); j.State != job.Failed || j.Error.Kind != retryplan.CleanupSkippedKind {
+		t.Fatalf("the job is %s with the error %+v", j.State, j.Error)
+	}
+	f.mustReject(&command.Retry{Job: f.id}, retryplan.CodeNeedsStep)
+	f.mustApply(&command.Retry{Job: f.id, From: "delete"})
+	f.wantHistory("work")
+}

@@ -62,7 +62,10 @@ func (a *durableStepApplier) rewind(p *retryplan.JobPlan) *model.Job {
 	}
 	a.rewriteHistory(j, p)
 	if cleanup := j.Steps.Cleanup; cleanup != nil {
-		if cleanup.Step == "" || p.Removes(cleanup.Step) {
+		// A job that failed before it received its cancellation still has to clean up.
+		hasFailed := j.State.DeadLetter() || copyOrZero(j.Error).Kind == job.CleanupTimeoutKind
+		isStillRequested := cleanup.Until != 0 && hasFailed && p.From == ""
+		if cleanup.Step == "" && !isStillRequested || p.Removes(cleanup.Step) {
 			j.Steps.Cleanup = &job.Cleanup{Timeout: cleanup.Timeout}
 		} else {
 			a.restartCleanupDeadline(j) // the retry resumes the cleanup

@@ -118,7 +118,7 @@ func TestRetryFromStepOfDescendantRewindsAncestors(t *testing.T) {
 	child.rethrow("ship!")
 	f.steps("alert")
 	f.rethrow("s")
-	if err := f.mustReject(&command.Retry{Job: f.id}, retryplan.CodeNeedsStep); err.Job != child.id {
+	if err := f.mustReject(&command.Retry{Job: f.id, Only: "s"}, retryplan.CodeNeedsStep); err.Job != child.id {
 		t.Errorf("the refusal names job %d, want the child", err.Job)
 	}
 	f.mustApply(&command.Retry{Job: child.id, From: "ship!"})

@@ -178,10 +178,10 @@ func openWaits(s *job.Steps) []job.StepWait {
 
 // suspendJob makes j, which has not been stored yet, wait until the first of the named steps can
 // continue. The job's other waits become abandoned.
-func (a *durableStepApplier) suspendJob(j *model.Job, names []string) {
+func (a *durableStepApplier) suspendJob(j *model.Job, names []string, isShielded bool) {
 	steps := j.EditSteps().Steps
 	j.ReadyAt = 0
-	j.Ledger.CaughtUp = true
+	j.Ledger.CaughtUp = !isShielded // only the handler can choose when to receive a cancellation
 	isNamed := make(map[string]bool, len(names))
 	for _, name := range names {
 		isNamed[name] = true
@@ -189,7 +189,7 @@ func (a *durableStepApplier) suspendJob(j *model.Job, names []string) {
 		j.ReadyAt = model.EarlierDeadline(j.ReadyAt, at)
 		j.Ledger.CaughtUp = j.Ledger.CaughtUp && isPending
 	}
-	if j.CancellationUndelivered() || len(model.DueWaits(steps, names, a.leaderClock)) > 0 {
+	if j.CancellationUndelivered() && !isShielded || len(model.DueWaits(steps, names, a.leaderClock)) > 0 {
 		j.ReadyAt = a.leaderClock
 	}
 	waits := slices.Concat(steps.AbandonedWaits, steps.Waits)

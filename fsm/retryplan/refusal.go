@@ -10,6 +10,9 @@ import (
 // CodeNeedsStep is the error code of a Refusal.
 const CodeNeedsStep = "retry_needs_step"
 
+// CleanupSkippedKind is the error kind of a job whose cancellation may have prevented its own cleanup.
+const CleanupSkippedKind = "cleanup_skipped"
+
 // maxCheckedChildren limits the work of one check. The remaining children are checked with CheckChild when
 // their parent's handler reaches them.
 const maxCheckedChildren = 100
@@ -37,22 +40,22 @@ type checker struct {
 	budget int
 }
 
-// check returns the deepest obstacle to p, because a retry from there also rewinds the ancestors.
+// check returns the outermost obstacle to p. A parent that has reacted may have reversed more than its child.
 func (c *checker) check(p *JobPlan) *Refusal {
 	if p.From == "" && hasSkippedStep(p.Job) {
 		err := job.Errorf(job.Conflict, CodeNeedsStep, "job %d ran step %q before it failed outside any step, and its handler now skips that step", p.Job.ID, p.Job.Error.Step)
 		return refuseUnlessFrom(p.Job.ID, p.Job.Error.Step, err)
 	}
 	if cause := c.failedStep(p); cause != nil && p.From == "" {
-		if refusal := c.checkFailedChild(cause); refusal != nil {
-			return refusal
-		}
 		if !p.Removes(cause.Name) && model.DeliveredCancellation(cause) {
-			err := job.Errorf(job.Conflict, CodeNeedsStep, "job %d was cancelled at step %q and has cleaned up, so it would only be cancelled again", p.Job.ID, cause.Name)
+			err := job.Errorf(job.Conflict, CodeNeedsStep, "job %d was cancelled at step %q, so it would only be cancelled again", p.Job.ID, cause.Name)
 			return refuseUnlessFrom(p.Job.ID, cause.Name, err)
 		}
 		if !p.Removes(cause.Name) {
 			return refuseHandled(p.Job.ID, cause.Name)
+		}
+		if refusal := c.checkFailedChild(cause); refusal != nil {
+			return refusal
 		}
 	}
 	for _, change := range slices.Concat(p.Finished, p.Unfinished) {

@@ -433,6 +433,8 @@ type Result struct {
 	// Waits suspends a snoozed job until one of the named sleeps or waits can end. SnoozeMillis is then
 	// ignored.
 	Waits []string `json:"waits,omitempty" msg:"waits,omitempty"`
+	// Shielded is set if one of Waits must not receive the job's cancellation, because it may be a cleanup.
+	Shielded bool `json:"shielded,omitempty" msg:"shielded,omitempty"`
 	// Replay makes a snoozed job run again immediately, without counting as a snooze.
 	Replay bool `json:"replay,omitempty" msg:"replay,omitempty"`
 	// HasChildren is set if the attempt has sent a Step with Children. If a restore may have discarded those
