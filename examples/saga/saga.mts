@@ -34,8 +34,8 @@ export function fulfillWith(shop: Shop): HandlerOf<typeof fulfill> {
 			return await job.step("ship", ({ key }) => shop.ship(order, key));
 		} catch (error) {
 			// Only a step's final failure or a cancellation arrives here. If one compensation fails, the
-			// other still runs to its end.
-			await Promise.all(compensations.reverse().map((compensate) => compensate()));
+			// other still runs to its end. The shield keeps a late cancellation from interrupting them.
+			await job.shield(() => Promise.all(compensations.reverse().map((compensate) => compensate())));
 			throw error;
 		}
 	};

@@ -19,7 +19,10 @@ const long = 1500;
 const decline = () => Promise.reject(new JobError("no funds", { kind: "declined", permanent: true }));
 const failOnce = ({ attempt }: StepContext) => (attempt > 1 ? attempt : Promise.reject(new Error("unavailable")));
 
-/** What happens once the job is suspended for a long time. */
+/** A backoff that is long enough to suspend a concurrent handler on a node. */
+const slowRetry = { retry: { initial: 5000, no_jitter: true } };
+
+/** What happens once the job is suspended. */
 type Event = "cancel" | { name: string; payload?: unknown };
 type Run = (handler: Handler<any>, event?: Event) => Promise<{ outcome: string; result?: unknown; error?: { kind?: string; message: string; step?: string }; lines(): Promise<string[]> }>;
 
@@ -34,7 +37,7 @@ const onNode: Run = async (handler, event) => {
 };
 
 const simulated: Run = async (handler, event) => {
-	const options = event === "cancel" ? { cancelAfter: "1m" } : { signals: event && [{ ...event, after: "1m" }] };
+	const options = event === "cancel" ? { cancelAfter: "1s" } : { signals: event && [{ ...event, after: "1m" }] };
 	const run = await runHandler(handler, undefined, { ...options, children: [["echo", (job) => job.payload], ["stuck", (job) => job.waitFor("forever", "none")]] });
 	return { ...run, lines: async () => run.logs.map(({ text }) => text) };
 };
@@ -53,6 +56,14 @@ function saga(effects: string[], ship: (job: RunningJob) => Promise<unknown>): H
 			await job.step("audit", () => effects.push("audit"));
 		}
 	};
+}
+
+/** Runs a step that has its effect in the second attempt, after a suspension. */
+function flaky(job: RunningJob, name: string, effects: string[]): Promise<void> {
+	return job.step(name, async (step) => {
+		await failOnce(step);
+		effects.push(name);
+	}, slowRetry);
 }
 
 /** Sends two reminders, and then waits for a long time. `unsubscribed` races the signal against a delay. */
@@ -86,6 +97,82 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 			const effects: string[] = [];
 			const { outcome } = await run(saga(effects, (job) => Promise.all([job.sleep("packing", "1h"), job.invoke("label", "stuck")])), "cancel");
 			assert.deepEqual([outcome, effects], ["cancelled", ["charge", "refund cancelled order", "audit"]]);
+		});
+
+		it("delays a cancellation until the shielded steps have ended", async () => {
+			const effects: string[] = [];
+			const { outcome } = await run(async (job) => {
+				await job.allowCleanup();
+				await job.shield(async () => {
+					await flaky(job, "drain", effects);
+					await job.sleep("settle", long);
+					await job.invoke("notify", "echo");
+					await job.step("delete", () => effects.push("delete"));
+				});
+				await job.sleep("idle", "1h");
+			}, "cancel");
+			assert.deepEqual([outcome, effects], ["cancelled", ["drain", "delete"]]);
+		});
+
+		it("does not shield the steps of another branch", async () => {
+			const effects: string[] = [];
+			await run(async (job) => {
+				await job.allowCleanup();
+				await Promise.all([job.shield(() => flaky(job, "inside", effects)), flaky(job, "outside", effects)]);
+			}, "cancel");
+			assert.deepEqual(effects, ["inside"]);
+		});
+
+		it("shields the steps between a failure and the next wait", async () => {
+			const effects: string[] = [];
+			const { outcome } = await run(async (job) => {
+				await job.allowCleanup();
+				await job.step("ship", decline).catch(() => flaky(job, "refund", effects));
+				await Promise.all([job.waitFor("restock", "go"), job.step("reorder", () => effects.push("reorder"))]);
+			}, "cancel");
+			assert.deepEqual([outcome, effects], ["cancelled", ["refund"]]);
+		});
+
+		it("fails if the cancellation interrupts an unshielded cleanup", async () => {
+			const { outcome, error } = await run(async (job) => {
+				await job.allowCleanup();
+				await job.step("work", () => {}).finally(() => flaky(job, "delete", []));
+			}, "cancel");
+			assert.deepEqual([outcome, error?.kind, error?.step], ["failed", "cleanup_skipped", "delete"]);
+		});
+
+		it("finishes the cleanup of a branch after another has ended the handler", async () => {
+			const effects: string[] = [];
+			const { outcome } = await run(async (job) => {
+				await job.allowCleanup();
+				const cleanUp = async () => {
+					await job.step("stop", () => effects.push("stop"));
+					await job.sleep("settle", long);
+					await job.step("delete", () => effects.push("delete"));
+				};
+				await Promise.all([job.sleep("first", "1h"), job.sleep("second", "1h").finally(cleanUp)]);
+			}, "cancel");
+			assert.deepEqual([outcome, effects], ["cancelled", ["stop", "delete"]]);
+		});
+
+		for (const event of [undefined, "cancel"] as const) {
+			it(`compensates after a retrying sibling has ended${event ? ", despite a cancellation" : ""}`, async () => {
+				const effects: string[] = [];
+				await run(saga(effects, (job) => Promise.all([flaky(job, "hotel", effects), job.step("flight", decline)])), event);
+				assert.deepEqual(effects, ["charge", "hotel", "refund", "audit"]);
+			});
+		}
+
+		it("finishes a retrying step before it continues as new", async () => {
+			const effects: string[] = [];
+			const { result } = await run(async (job) => {
+				if (job.payload) {
+					return effects;
+				}
+				await Promise.race([flaky(job, "mail", effects), job.step("bill", () => {})]);
+				return job.continueAsNew(true);
+			});
+			assert.deepEqual(result, ["mail"]);
 		});
 
 		it("follows a step's retry rules, and does not count a snooze", async () => {
@@ -272,6 +359,27 @@ describe("durable handlers and clients", { concurrency: true, timeout: 90_000 },
 		await client.retry(id, { from: "charge" });
 		assert.deepEqual([await client.result(id), effects], ["shipped", ["charge", "refund", "audit", "charge", "audit"]]);
 	});
+
+	for (const [option, expected] of [["from", [2, 2]], ["only", [1, 2]]] as const) {
+		it(`retries a failed map with the option "${option}"`, async () => {
+			let round = 1;
+			const id = await submit<string>(async (job) => {
+				if (job.parent) {
+					return job.payload === "bad" && round === 1 ? decline() : round;
+				}
+				try {
+					return await job.map("all", "test", ["good", "bad"], { job: { metadata: job.metadata } });
+				} catch (error) {
+					await job.step("alert", () => {});
+					throw error;
+				}
+			});
+			await client.wait(id);
+			round++;
+			await client.retry(id, { [option]: "all" });
+			assert.deepEqual(await client.result(id), expected);
+		});
+	}
 
 	it("resumes a diverged job with the recorded input", async () => {
 		const id = await submit(async (job) => {

@@ -108,6 +108,8 @@ export interface Outcome {
 	snooze_ms?: number;
 	/** The steps that can wake a suspended job. */
 	waits?: string[];
+	/** Keeps the cluster from delivering a cancellation to `waits`. It dispatches the job instead. */
+	shielded?: boolean;
 	/** Asks the cluster to dispatch the job again immediately. */
 	replay?: boolean;
 }

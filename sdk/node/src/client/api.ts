@@ -22,7 +22,7 @@ export interface CancelOptions extends ReasonOptions {
 
 /** Options for retrying a job that has durable steps. */
 export interface RetryOptions extends Abortable {
-	/** Runs this step again, and the steps that started after it had finished. They get new keys, and stored signals are discarded. */
+	/** Runs this step again, and the steps that started after it had finished. They get new keys and new children, and stored signals are discarded. */
 	from?: string;
 	/** Runs this failed step again, and keeps its completed children and the later steps. */
 	only?: string;

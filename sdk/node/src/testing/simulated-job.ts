@@ -30,6 +30,9 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 	#current: { execution: Execution; poll?: StepPoll } | undefined;
 	/** The steps of the last suspension. */
 	#waits: string[] = [];
+	/** Whether the last suspension left the delivery of a cancellation to the handler. */
+	#shielded = false;
+	#wokenByCancellation = false;
 	#continuation: Step["continue"];
 	#cleanupTimeout: number | undefined;
 	#cancelRequested = false;
@@ -55,7 +58,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 	}
 
 	dueAt(): number {
-		return this.#waits.length === 0 ? 0 : Math.min(...this.#waits.map((name) => this.#store.dueAt(name)));
+		return this.#waits.length === 0 || this.#wokenByCancellation ? 0 : Math.min(...this.#waits.map((name) => this.#store.dueAt(name)));
 	}
 
 	async resume(): Promise<void> {
@@ -64,6 +67,8 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		const outcome = await this.#runAttempt();
 		this.run.elapsed = this.simulation.now - this.#startedAt;
 		this.#waits = outcome?.waits ?? [];
+		this.#shielded = outcome?.shielded ?? false;
+		this.#wokenByCancellation = false;
 		if (this.#continuation) {
 			this.#continueAsNew(this.#continuation);
 		} else if (!outcome?.waits) {
@@ -85,6 +90,8 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		this.simulation.after(this.#cleanupTimeout, () => this.stop("cancelled"));
 		if (this.#current) {
 			this.#current.execution.handleStepAck({ cancel_requested: true });
+		} else if (this.#shielded) {
+			this.#wokenByCancellation = true;
 		} else if (this.dueAt() > this.simulation.now) {
 			this.#store.poll({ seen: this.#store.history.length, waits: this.#waits, cancel: true });
 		}
@@ -202,9 +209,18 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		}
 	}
 
+	#outcomeOfCleanup(reported: Outcome | undefined): Outcome | undefined {
+		const rethrown = reported?.error?.kind === "job_cancelled";
+		const step = this.#store.skippedCleanup();
+		if (rethrown && step) {
+			const message = `step "${step}" received the cancellation and did not run, and no cleanup followed; if that step is itself the cleanup, shield it`;
+			return { outcome: "failed", error: { kind: "cleanup_skipped", message, step, permanent: true } };
+		}
+		return rethrown || reported?.outcome === "completed" ? stoppedOutcome("cancelled") : reported;
+	}
+
 	#finish(reported: Outcome | undefined): void {
-		const cleanedUp = this.#cancelRequested && (reported?.outcome === "completed" || reported?.error?.kind === "job_cancelled");
-		const { outcome = "abandoned", result, result_bytes: bytes, error } = (cleanedUp ? stoppedOutcome("cancelled") : reported) ?? {};
+		const { outcome = "abandoned", result, result_bytes: bytes, error } = (this.#cancelRequested ? this.#outcomeOfCleanup(reported) : reported) ?? {};
 		const data: unknown = result && JSON.parse(result);
 		this.#finished = true;
 		this.run.outcome = outcome;

@@ -1,5 +1,6 @@
 import type { Failure } from "../agent/outcomes.js";
 import type { Dispatch, Step, StepAck, StepChildren, StepOutcome, StepPoll, StepWait } from "../agent/protocol.js";
+import { cancellationOf } from "../agent/steps/errors.js";
 import type { Retry } from "../types.js";
 import type { HandlerRun, RecordedChild, RecordedStep } from "./handler-run.js";
 import { PendingStep, type ChildJob } from "./pending-step.js";
@@ -79,6 +80,18 @@ export class StepStore {
 		if (end && end.at <= this.simulation.now) {
 			this.#record(end.take());
 		}
+	}
+
+	/** Returns the name of the step that received the job's cancellation, if that step may have been the cleanup. */
+	skippedCleanup(): string | undefined {
+		const isCancellation = (step: RecordedStep) => cancellationOf(step) === "job_cancelled";
+		const struck = this.history.find(isCancellation);
+		if (!struck || !isCancellation(this.history.at(-1)!)) {
+			return undefined;
+		}
+		const hasWorked = struck.number! > 1 || this.epoch > 0;
+		const { name, kind = "step" } = struck; // a step that never started has no kind
+		return hasWorked && kind === "step" ? name : undefined;
 	}
 
 	/** Cancels the unfinished children. */

@@ -277,6 +277,9 @@ export class RunningJob<Payload = unknown> {
 	 * undefined becomes null. A result may have 1 MiB, and a job 10,000 steps with 64 MiB of results.
 	 * In a call, nothing is recorded or retried.
 	 *
+	 * After a step or child has failed, new functions and children wait for the function steps that were called
+	 * earlier, so that a compensation never overtakes the work that it reverses.
+	 *
 	 * An invalid or repeated name, a step inside a step, or a result that cannot be recorded fails the
 	 * job permanently. The handler cannot catch that failure.
 	 *
@@ -371,15 +374,35 @@ export class RunningJob<Payload = unknown> {
 	 * then does not abort {@link signal}. Running step functions finish, and the steps that the handler waits
 	 * for next throw a {@link JobCancelledError}. A forced cancellation, or the end of the timeout, stops the
 	 * handler. In a call, this method does nothing.
+	 *
+	 * Wrap the cleanup in {@link shield}. Concurrent branches finish their cleanup even if the handler ends first.
 	 */
 	allowCleanup(options: CleanupOptions = {}): Promise<void> {
 		return this.isCall ? Promise.resolve() : this.#sink.steps.allowCleanup(options);
 	}
 
 	/**
+	 * Calls `fn`, and protects the steps that it starts from a cancellation that {@link allowCleanup} permits.
+	 * They run and are retried as usual, and the cancellation waits for them. Without a shield, a cancellation
+	 * can interrupt the cleanup itself, and the job fails with the kind "cleanup_skipped" if no step follows.
+	 *
+	 * Steps that follow a failed step are shielded automatically, until the next sleep, wait or race.
+	 *
+	 * @example
+	 * try {
+	 * 	await job.step("test", () => runTests(server));
+	 * } finally {
+	 * 	await job.shield(() => job.step("delete", () => deleteServer(server)));
+	 * }
+	 */
+	shield<T>(fn: () => Promise<T>): Promise<T> {
+		return this.isCall ? fn() : this.#sink.steps.shield(fn);
+	}
+
+	/**
 	 * Restarts the job without its steps and checkpoint, so that it can run forever. The job keeps its ID,
-	 * its idempotency and unique keys, and its unread signals. Unfinished children are cancelled. The promise
-	 * never resolves, so write `return job.continueAsNew(next)`.
+	 * its idempotency and unique keys, and its unread signals. Function steps finish first, including their
+	 * retries, and unfinished children are cancelled. The promise never resolves, so write `return job.continueAsNew(next)`.
 	 *
 	 * @typeParam Input - Set it if the task's schema transforms the payload.
 	 * @param payload - A JSON value other than null, or a Uint8Array, of up to 1 MiB. The default is the current payload.

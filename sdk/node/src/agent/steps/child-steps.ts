@@ -123,6 +123,7 @@ export class RaceStep extends ChildStep {
 	readonly kind = "race";
 	readonly signals: string[];
 	readonly needsPoll: boolean;
+	readonly passive: boolean;
 	/** In the order of the outcome's index: the children, and then the waits. */
 	readonly #keys: (string | number)[];
 
@@ -131,6 +132,7 @@ export class RaceStep extends ChildStep {
 		const { children, waits } = splitBranches(name, branches);
 		super(name, [...children.values()], options);
 		this.needsPoll = waits.size > 0;
+		this.passive = children.size === 0;
 		this.waits = this.needsPoll ? [...waits.values()] : undefined;
 		this.signals = this.waits?.flatMap(({ signal }) => signal ?? []) ?? [];
 		this.#keys = [...children.keys(), ...waits.keys()];

@@ -30,7 +30,7 @@ export interface AttemptContext {
 }
 
 /** Suspends the job until one of the steps in `waits` is due, or dispatches it again immediately. */
-export const suspended = (until: { waits: string[] } | { replay: true }): Ending => ({ outcome: { outcome: "snoozed", ...until }, error: new StopError("suspended") });
+export const suspended = (until: { waits: string[]; shielded?: boolean } | { replay: true }): Ending => ({ outcome: { outcome: "snoozed", ...until }, error: new StopError("suspended") });
 
 export const stopped = (cause: StopError): Ending => ({ outcome: outcomeFromError(cause, cause), error: cause });
 

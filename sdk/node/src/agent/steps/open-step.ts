@@ -31,6 +31,8 @@ export interface Operation {
 	readonly signals?: readonly string[];
 	/** Whether only a poll can end the step. The leader pushes the outcomes of children. */
 	readonly needsPoll?: boolean;
+	/** Whether the step only waits, without a function or children. */
+	readonly passive?: boolean;
 	/** The handler's means of cancelling the step. */
 	readonly cancel?: AbortSignal | undefined;
 	/** The pause before the first `advance`. The default is "ready". */
@@ -43,6 +45,16 @@ export interface Operation {
 	load?(outcome: StepOutcome, send: Send): Promise<void>;
 	/** Returns or throws what the handler receives. */
 	decode(outcome: StepOutcome): unknown;
+}
+
+/** Where the handler called a step. */
+export interface Placement {
+	/** The number of the call, starting at 1. */
+	readonly position: number;
+	/** The function steps up to this position must end before the step starts. */
+	readonly barrier: number;
+	/** Whether the job's cancellation waits for the step instead of interrupting it. */
+	readonly shielded: boolean;
 }
 
 /** A step that the handler has called, and whose outcome it has not received. */
@@ -59,6 +71,7 @@ export class OpenStep {
 		readonly name: string,
 		readonly operation: Operation,
 		readonly listeners: Listeners,
+		readonly placement: Placement,
 	) {}
 
 	/** The outcome's position in the history. After a restore, an outcome can have none, and is delivered first. */

@@ -3,6 +3,7 @@ import { maxTimerDelay } from "../../timers.js";
 import type { Dispatch, Step, StepAck, StepOutcome } from "../protocol.js";
 import { inspectCallers } from "./callers.js";
 import { Channel } from "./channel.js";
+import { Compensation, heldSteps, isShielded, parkedSteps } from "./compensation.js";
 import { failed, rejected, stopped, suspended, type AttemptContext, type Ending } from "./context.js";
 import { diverged } from "./errors.js";
 import { History } from "./history.js";
@@ -14,13 +15,15 @@ import { SuspensionPolicy } from "./suspension.js";
 /** How long an ending attempt waits for its functions before it suspects that they await other steps, in milliseconds. */
 const deadlockTimeout = 5000;
 
+const namesOf = (steps: readonly OpenStep[]) => steps.map(({ name }) => name);
+
 /**
  * - "running": the handler has not returned.
- * - "returned": the steps that outlive the handler are finishing. They can still suspend the job.
+ * - "returned": the handler has ended or continued as new. The steps that outlive it can still suspend the job.
  * - "ending": the outcome is fixed, and only functions that are already running finish.
  * - "closed": the attempt is over.
  */
-type State = { phase: "running" } | { phase: "returned"; ending: Ending } | { phase: "ending"; ending: Ending; lastRequest?: Step } | { phase: "closed" };
+type State = { phase: "running" } | { phase: "returned"; ending: Ending; lastRequest?: Step } | { phase: "ending"; ending: Ending } | { phase: "closed" };
 
 /**
  * Decides when the steps of one attempt start, when the handler receives their outcomes, and when the
@@ -30,6 +33,7 @@ type State = { phase: "running" } | { phase: "returned"; ending: Ending } | { ph
 export class Scheduler {
 	readonly channel: Channel;
 	readonly replay: Replay;
+	readonly compensation = new Compensation();
 	/** The highest number of an outcome that the handler has received. */
 	delivered = 0;
 	readonly #history: History;
@@ -62,6 +66,11 @@ export class Scheduler {
 
 	get phase(): State["phase"] {
 		return this.#state.phase;
+	}
+
+	/** After a cancellation, the first branch to rethrow it ends the handler while the others are still cleaning up. */
+	get acceptsSteps(): boolean {
+		return this.phase === "running" || (this.phase === "returned" && this.compensation.cleaningUp);
 	}
 
 	/** Loads the history. It rejects if the attempt is ending, whose outcome then overrides the error. */
@@ -100,8 +109,8 @@ export class Scheduler {
 
 	/** Resolves when the step can continue, or has received its outcome. */
 	async pause(step: OpenStep, pause: Pause): Promise<void> {
-		const blocksHandler = pause.phase === "ready" ? this.#isParked(step) : pause.phase !== "ended";
-		if (blocksHandler && !step.callers) {
+		const mayBlockHandler = pause.phase === "ready" ? this.#cancelling || this.#mayDiverge(step) : pause.phase !== "ended";
+		if (mayBlockHandler && !step.callers) {
 			step.callers = await inspectCallers();
 		}
 		if (step.outcome && pause.phase !== "ended") {
@@ -153,7 +162,7 @@ export class Scheduler {
 	/** Called when the handler has returned or thrown. */
 	handleReturn(ending: Ending): void {
 		if (ending.outcome?.outcome === "completed") {
-			this.checkReached();
+			this.#checkReached();
 		}
 		if (this.phase === "running") {
 			this.replay.end();
@@ -162,8 +171,18 @@ export class Scheduler {
 		}
 	}
 
+	/** Sends `request` and ends the attempt, once the steps that outlive the handler have ended. */
+	continueAsNew(request: Step): void {
+		this.#checkReached();
+		if (this.phase === "running" || this.phase === "returned") {
+			this.replay.end();
+			this.#state = { phase: "returned", ending: suspended({ replay: true }), lastRequest: request };
+			this.wake();
+		}
+	}
+
 	/** Fails the job if the handler has skipped the step with which an earlier attempt reacted to an unrecorded error. */
-	checkReached(): void {
+	#checkReached(): void {
 		const step = this.replay.mustReach;
 		if (step) {
 			const message = `an earlier attempt ran step "${step}" and then failed outside a step, but this attempt took another path; move the code that failed into a step`;
@@ -171,11 +190,11 @@ export class Scheduler {
 		}
 	}
 
-	/** Fixes the attempt's outcome, unless it is fixed already. `lastRequest` is sent once no function is running. */
-	end(ending: Ending, lastRequest?: Step): void {
+	/** Fixes the attempt's outcome, unless it is fixed already. */
+	end(ending: Ending): void {
 		if (this.phase === "running" || this.phase === "returned") {
 			const { stopCause } = this.context;
-			this.#state = stopCause ? { phase: "ending", ending: stopped(stopCause) } : { phase: "ending", ending, lastRequest };
+			this.#state = { phase: "ending", ending: stopCause ? stopped(stopCause) : ending };
 		}
 		this.wake();
 	}
@@ -207,25 +226,39 @@ export class Scheduler {
 		const [next] = this.#ended;
 		this.replay.advance(next?.number);
 		if (this.#state.phase === "ending") {
-			this.#drain(this.#state.ending, this.#state.lastRequest);
+			this.#drain(this.#state.ending);
 		} else if (this.#state.phase === "returned" && this.#liveSteps().length === 0) {
-			void this.#close(this.#state.ending);
+			void this.#close(this.#state.ending, this.#state.lastRequest);
 		} else if (this.context.stopCause) {
 			this.#abandonIfBlocked();
 		} else if (next) {
 			this.#deliver(next);
 		} else if (this.#configuring === 0) {
 			const steps = this.#liveSteps();
-			const startAt = this.#startSteps(steps);
+			const runnable = this.#runnableSteps(steps);
+			const startAt = this.#startSteps(runnable);
 			const pollAt = this.#poll(steps);
-			const blockedAt = this.#handleBlocked(steps);
+			const blockedAt = this.#handleBlocked(steps, runnable);
 			this.#wakeAt(Math.min(startAt, pollAt, blockedAt));
 		}
 	}
 
 	/** Returns the open steps that the attempt still has to work on. */
 	#liveSteps(): OpenStep[] {
-		return [...this.#open.values()].filter((step) => step.cancelled || (this.phase === "returned" ? step.outlivesHandler : !step.dormant));
+		return [...this.#open.values()].filter((step) => step.cancelled || (this.phase === "returned" ? this.#outlivesHandler(step) : !step.dormant));
+	}
+
+	#outlivesHandler(step: OpenStep): boolean {
+		const resumesBranch = step.outcome !== undefined || (step.listeners.used && !step.dormant);
+		return step.outlivesHandler || (this.compensation.cleaningUp && resumesBranch);
+	}
+
+	/** Omits the steps that wait for an earlier function or for the cancellation. */
+	#runnableSteps(steps: readonly OpenStep[]): OpenStep[] {
+		const held = heldSteps(steps).filter(({ name }) => !this.replay.wasStarted(name));
+		const parked = this.#cancelling ? parkedSteps(steps) : [];
+		const omitted = new Set([...held, ...parked]);
+		return steps.filter((step) => step.cancelled || !omitted.has(step));
 	}
 
 	#deliver(step: OpenStep): void {
@@ -245,8 +278,13 @@ export class Scheduler {
 		return this.#cancelRequested && !this.#history.hasCancellation;
 	}
 
-	#isParked(step: OpenStep): boolean {
-		return this.#cancelling || (this.replay.mustReach !== undefined && !this.replay.wasStarted(step.name));
+	#isCancellationDue(steps: readonly OpenStep[]): boolean {
+		return this.#cancelling && !steps.some(isShielded);
+	}
+
+	/** Reports whether a step is new although the handler has not reached `replay.mustReach`. */
+	#mayDiverge(step: OpenStep): boolean {
+		return this.replay.mustReach !== undefined && !this.replay.wasStarted(step.name);
 	}
 
 	/** Resumes the steps that are due, and returns when the next one is. */
@@ -271,7 +309,7 @@ export class Scheduler {
 		if (step.cancelled) {
 			return 0;
 		}
-		if (step.phase === "waiting" || this.#isParked(step)) {
+		if (step.phase === "waiting" || this.#mayDiverge(step)) {
 			return Infinity;
 		}
 		return step.phase === "ready" ? 0 : step.dueAt;
@@ -281,16 +319,16 @@ export class Scheduler {
 	#poll(steps: readonly OpenStep[]): number {
 		const waiting = steps.filter(({ phase }) => phase === "waiting");
 		// A wait that is still being registered may be due before the others.
-		if (waiting.length === 0 || this.#cancelling || steps.some(({ phase }) => phase === "busy")) {
+		if (waiting.length === 0 || this.#isCancellationDue(steps) || steps.some(({ phase }) => phase === "busy")) {
 			return Infinity;
 		}
 		const urgent = waiting.some(({ operation }) => operation.needsPoll);
 		const deadline = Math.min(...waiting.map(({ dueAt }) => dueAt));
-		return this.#poller.update({ seen: this.#history.length, waits: waiting.map(({ name }) => name) }, urgent, deadline);
+		return this.#poller.update({ seen: this.#history.length, waits: namesOf(waiting) }, urgent, deadline);
 	}
 
 	/** Cancels, fails or suspends a handler that cannot continue. Returns when to check again. */
-	#handleBlocked(steps: readonly OpenStep[]): number {
+	#handleBlocked(steps: readonly OpenStep[], runnable: readonly OpenStep[]): number {
 		const returned = this.phase === "returned";
 		if (steps.some(({ active }) => active) || (!returned && steps.every(({ listeners }) => listeners.abandoned))) {
 			return Infinity;
@@ -299,14 +337,15 @@ export class Scheduler {
 		if (blockedAt > performance.now()) {
 			return blockedAt;
 		}
-		const waits = steps.map(({ name }) => name);
-		if (this.#cancelling) {
-			return this.#poller.update({ seen: this.#history.length, waits, cancel: true }, true);
+		if (this.#isCancellationDue(steps)) {
+			return this.#poller.update({ seen: this.#history.length, waits: namesOf(steps), cancel: true }, true);
 		}
-		if (steps.some((step) => this.#isParked(step))) {
-			this.checkReached();
-		} else if (!this.#poller.inFlight && !this.#policy.isDueSoon(steps)) {
-			this.end(suspended({ waits }));
+		if (steps.some((step) => this.#mayDiverge(step))) {
+			this.#checkReached();
+		} else if (!this.#poller.inFlight && !this.#policy.isDueSoon(runnable)) {
+			// A cancellation that the cluster delivered would miss the steps that are not runnable.
+			const shielded = steps.some(isShielded) || runnable.length < steps.length;
+			this.end(suspended({ waits: namesOf(runnable), shielded: shielded || undefined }));
 		}
 		return Infinity;
 	}
@@ -319,13 +358,13 @@ export class Scheduler {
 		}
 	}
 
-	#drain(ending: Ending, lastRequest: Step | undefined): void {
+	#drain(ending: Ending): void {
 		const steps = [...this.#open.values()];
 		if (steps.some(({ phase }) => phase === "running")) {
 			// A function that awaits another step's promise would otherwise hold the slot forever.
 			this.#timer = setTimeout(() => steps.forEach((step) => step.interrupt(ending.error)), deadlockTimeout);
 		} else {
-			void this.#close(ending, lastRequest);
+			void this.#close(ending);
 		}
 	}
 
@@ -333,9 +372,18 @@ export class Scheduler {
 		this.#state = { phase: "closed" };
 		this.#cancelSignals.forEach((signal) => signal.removeEventListener("abort", this.wake));
 		this.replay.end();
-		const ack = lastRequest && (await this.channel.send(lastRequest));
+		const override = lastRequest && (await this.#sendLast(lastRequest));
 		this.channel.close();
-		this.context.end(ack?.reason ? rejected(ack.reason) : ending);
+		this.context.end(override ?? ending);
+	}
+
+	/** Returns how the attempt ends if it was stopped first or the request is rejected. */
+	async #sendLast(request: Step): Promise<Ending | undefined> {
+		if (this.context.stopCause) {
+			return stopped(this.context.stopCause);
+		}
+		const ack = await this.channel.send(request);
+		return ack?.reason ? rejected(ack.reason) : undefined;
 	}
 
 	#wakeAt(time: number): void {

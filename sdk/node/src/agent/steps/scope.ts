@@ -24,3 +24,10 @@ export function enclosingFunction(attempt: symbol): string | undefined {
 	const scope = current.getStore();
 	return scope?.attempt === attempt && scope.running ? scope.description : undefined;
 }
+
+const shieldedAttempt = new AsyncLocalStorage<symbol>();
+
+/** Runs a function whose steps are shielded from the cancellation of `attempt`'s job. */
+export const withShield = <T>(attempt: symbol, fn: () => T): T => shieldedAttempt.run(attempt, fn);
+
+export const isInShield = (attempt: symbol): boolean => shieldedAttempt.getStore() === attempt;

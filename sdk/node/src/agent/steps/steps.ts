@@ -6,14 +6,14 @@ import type { Dispatch, Step, StepOutcome } from "../protocol.js";
 import { Attribution } from "./attribution.js";
 import { inspectCallers } from "./callers.js";
 import { maxPayloadBytes } from "./children.js";
-import { failed, suspended, type AttemptContext, type Ending } from "./context.js";
+import { failed, type AttemptContext, type Ending } from "./context.js";
 import { cancellationOf, cancelledByHandler, diverged, JobCancelledError, StepError, type RecordedError } from "./errors.js";
 import type { StepOwner } from "./function-step.js";
 import { Listeners } from "./listeners.js";
 import { OpenStep, type Operation, type Pause, type Send } from "./open-step.js";
 import { parseTimeout, type CleanupOptions } from "./options.js";
 import { Scheduler } from "./scheduler.js";
-import { enclosingFunction } from "./scope.js";
+import { enclosingFunction, isInShield, withShield } from "./scope.js";
 import { SignalGuard } from "./signal-guard.js";
 
 /**
@@ -47,7 +47,8 @@ export class Steps implements StepOwner {
 				this.unawaited.delete(promise);
 				this.scheduler.wake();
 			});
-			const step = new OpenStep(name, operation, listeners);
+			const placement = this.scheduler.compensation.place(operation, isInShield(this.context.token));
+			const step = new OpenStep(name, operation, listeners, placement);
 			this.#signalGuard.begin(name, operation.signals ?? []);
 			this.scheduler.add(step);
 			const promise: Promise<unknown> = listeners.observe(this.#run(step));
@@ -70,12 +71,15 @@ export class Steps implements StepOwner {
 		});
 	}
 
+	shield<T>(fn: () => T): T {
+		return withShield(this.context.token, fn);
+	}
+
 	continueAsNew(payload: unknown): Promise<never> {
 		return this.#admit("continueAsNew", () => {
 			const request = { name: "", continue: encodeContinuation(payload) };
 			const end = () => {
-				this.scheduler.checkReached();
-				this.scheduler.end(suspended({ replay: true }), request);
+				this.scheduler.continueAsNew(request);
 				return never();
 			};
 			if (this.unawaited.size === 0) {
@@ -105,11 +109,11 @@ export class Steps implements StepOwner {
 			// The attempt waits for the outer function, so this promise must settle.
 			return mayIgnore(() => new Promise((_, reject) => setImmediate(reject, error)));
 		}
-		if (this.scheduler.phase === "returned") {
+		if (this.scheduler.phase === "returned" && !this.scheduler.acceptsSteps) {
 			this.context.warn(`${what} did not start, because the handler had already finished`);
 		}
 		try {
-			return this.scheduler.phase === "running" ? begin() : never();
+			return this.scheduler.acceptsSteps ? begin() : never();
 		} catch (error) {
 			this.scheduler.end(failed(error));
 			return never();
@@ -142,6 +146,7 @@ export class Steps implements StepOwner {
 			return decode(step, step.outcome!);
 		} catch (error) {
 			this.#attribution.add(error as RecordedError);
+			this.scheduler.compensation.noteError(error as RecordedError);
 			throw error;
 		}
 	}

@@ -1,0 +1,52 @@
+import { ChildError, JobCancelledError, NoSignalError, type RecordedError } from "./errors.js";
+import type { OpenStep, Operation, Placement } from "./open-step.js";
+
+/**
+ * Recognizes the steps that may compensate for an error. The agent cannot see `catch` blocks, so it uses the
+ * order of the handler's calls and errors, which is the same in a replay.
+ */
+export class Compensation {
+	/** Whether the handler has received the job's cancellation. */
+	cleaningUp = false;
+	#calls = 0;
+	#callsBeforeFailure = 0;
+	/** Whether the handler has received an error since its last sleep, wait or race. */
+	#handlingError = false;
+
+	/** Notes an error that a step has thrown to the handler. */
+	noteError(error: RecordedError): void {
+		if (error instanceof JobCancelledError) {
+			this.cleaningUp = true;
+		} else if (error instanceof NoSignalError) {
+			this.#handlingError = true;
+		} else if (error instanceof ChildError || error.kind !== "step_cancelled") {
+			this.#handlingError = true;
+			this.#callsBeforeFailure = this.#calls;
+		}
+	}
+
+	/** Notes that the handler has called a step. */
+	place({ kind, passive }: Operation, inShield: boolean): Placement {
+		if (passive || kind === "race") {
+			this.#handlingError = false;
+		}
+		this.#calls++;
+		return { position: this.#calls, barrier: passive ? 0 : this.#callsBeforeFailure, shielded: inShield || this.#handlingError };
+	}
+}
+
+/** Returns the steps that must wait for an earlier function, whose effect they may have to reverse. `steps` is in call order. */
+export function heldSteps(steps: readonly OpenStep[]): OpenStep[] {
+	const oldest = steps.find(({ operation, cancelled }) => operation.kind === "step" && !cancelled);
+	return oldest ? steps.filter(({ placement }) => oldest.placement.position <= placement.barrier) : [];
+}
+
+/** Returns the steps that must not start, or run again, while the job's cancellation is undelivered. */
+export function parkedSteps(steps: readonly OpenStep[]): OpenStep[] {
+	// Parking a function that holds back a shielded step would be a deadlock.
+	const barrier = Math.max(0, ...steps.filter(isShielded).map(({ placement }) => placement.barrier));
+	const holdsShieldedStep = ({ operation, placement }: OpenStep) => operation.kind === "step" && placement.position <= barrier;
+	return steps.filter((step) => step.phase !== "waiting" && !step.operation.passive && !isShielded(step) && !holdsShieldedStep(step));
+}
+
+export const isShielded = ({ placement }: OpenStep): boolean => placement.shielded;
