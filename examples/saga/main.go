@@ -19,7 +19,7 @@ type order struct {
 }
 
 func fulfill(ctx context.Context, j *agent.Job[order]) (tracking string, err error) {
-	step := func(action string) (string, error) {
+	step := func(ctx context.Context, action string) (string, error) {
 		return agent.Step(ctx, action, func(ctx context.Context) (string, error) {
 			return callService(j, action, agent.StepKey(ctx))
 		})
@@ -27,7 +27,7 @@ func fulfill(ctx context.Context, j *agent.Job[order]) (tracking string, err err
 	// Deferred functions also run when the job is suspended, but no step starts then.
 	compensate := func(action string) {
 		if err != nil {
-			_, failure := step(action)
+			_, failure := step(agent.Shield(ctx), action)
 			err = errors.Join(failure, err)
 		}
 	}
@@ -35,18 +35,18 @@ func fulfill(ctx context.Context, j *agent.Job[order]) (tracking string, err err
 	if err := agent.AllowCleanup(ctx, time.Hour); err != nil {
 		return "", err
 	}
-	if _, err := step("charge"); err != nil {
+	if _, err := step(ctx, "charge"); err != nil {
 		return "", err
 	}
 	defer compensate("refund")
-	if _, err := step("reserve"); err != nil {
+	if _, err := step(ctx, "reserve"); err != nil {
 		return "", err
 	}
 	defer compensate("release")
 	if err := agent.Sleep(ctx, "packing", 10*time.Second); err != nil {
 		return "", err
 	}
-	return step("ship")
+	return step(ctx, "ship")
 }
 
 // callService stands in for a request to a payment provider, a warehouse or a carrier. A real service uses

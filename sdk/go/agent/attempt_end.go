@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
-	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/wire"
@@ -19,6 +18,8 @@ type attemptEnd struct {
 	// waits names the steps that can wake the job if err is ErrSuspended. Without any, the job is replayed
 	// immediately.
 	waits []string
+	// isShielded is wire.Result.Shielded.
+	isShielded bool
 	// holds counts the running functions of steps, and a request to continue as new. The handler's context
 	// is cancelled only when they have finished and been recorded.
 	holds int
@@ -126,15 +127,16 @@ func (s *stepState) conclude(r *wire.Result) *wire.Result {
 	if r == nil {
 		s.at.cancelHandler(ErrLeaseLost)
 	}
-	s.handlerReturned = true
+	s.isFinishing = true
 	s.noteProgress()
 	if r != nil && r.Outcome == "completed" {
 		s.checkMustReach()
 	}
+	s.awaitRetriedSteps()
 	s.awaitFunctionSteps()
 	switch {
 	case errors.Is(s.end.err, ErrSuspended) && errors.Is(context.Cause(s.at.ctx), ErrSuspended):
-		return &wire.Result{Outcome: "snoozed", Waits: s.end.waits, Replay: len(s.end.waits) == 0}
+		return &wire.Result{Outcome: "snoozed", Waits: s.end.waits, Shielded: s.end.isShielded, Replay: len(s.end.waits) == 0}
 	case s.end.err != nil:
 		return buildResult(nil, s.end.err, context.Cause(s.at.ctx))
 	case r != nil && r.Outcome == "failed":
@@ -147,12 +149,6 @@ func (s *stepState) conclude(r *wire.Result) *wire.Result {
 // awaitFunctionSteps waits until each function step has its outcome or the attempt has ended. The caller
 // holds s.mu.
 func (s *stepState) awaitFunctionSteps() {
-	// In a replay, the handler can return before another goroutine is back at a step that needs a retry.
-	if retries := s.dispatch.StepRetries; len(retries) > 0 {
-		s.awaitReplay(func() bool {
-			return !slices.ContainsFunc(retries, func(retry wire.StepRetry) bool { return s.unreached[retry.Name] })
-		})
-	}
 	for s.end.holds > 0 || s.hasFunctionSteps() {
 		s.awaitChange(nil)
 	}

@@ -39,6 +39,15 @@ func (b *blockedSteps) has(phase stepPhase) bool {
 	return slices.ContainsFunc(b.calls, func(c *stepCall) bool { return c.phase == phase })
 }
 
+func (b *blockedSteps) hasShielded() bool {
+	return slices.ContainsFunc(b.calls, func(c *stepCall) bool { return c.isShielded })
+}
+
+// isUnparking reports whether a parked step is about to start.
+func (b *blockedSteps) isUnparking() bool {
+	return slices.ContainsFunc(b.calls, func(c *stepCall) bool { return c.phase == stepParked && !c.awaitsCancellation() })
+}
+
 // names lists the steps in the given phases, or all of them, in the order in which they began.
 func (b *blockedSteps) names(phases ...stepPhase) (names []string) {
 	slices.SortFunc(b.calls, func(x, y *stepCall) int { return cmp.Compare(x.position, y.position) })

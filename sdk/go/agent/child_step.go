@@ -54,6 +54,7 @@ func (s *childStep[Out]) run() (*wire.CompletedStep, error) {
 		}
 	}
 	s.digest = s.input.String()
+	s.startsWork = len(s.children) > 0
 	return s.resolve(s.advance)
 }
 

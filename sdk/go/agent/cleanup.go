@@ -13,13 +13,17 @@ import (
 // next, return a recorded error that matches [ErrCancelled]. Steps after that run normally:
 //
 //	if err := agent.Sleep(ctx, "lease", 8*time.Hour); errors.Is(err, agent.ErrCancelled) {
-//		_, releaseErr := agent.Step(ctx, "release", release)
+//		_, releaseErr := agent.Step(agent.Shield(ctx), "release", release)
 //		return nil, cmp.Or(releaseErr, err)
 //	}
 //
 // The job becomes cancelled when the handler returns that error or nil. If the cleanup takes longer than
 // the timeout, or someone forces the cancellation, the handler's context is cancelled as usual. A timeout
 // of zero or less means one hour.
+//
+// Use [Shield] for cleanup steps, so that they cannot receive the cancellation themselves. If a [Step] or an
+// unstarted child receives it after earlier steps, and the handler returns the error without another step,
+// the job fails with the error kind "cleanup_skipped".
 //
 // In the handler of a call and in the job of a local schedule, AllowCleanup does nothing.
 func AllowCleanup(ctx context.Context, timeout time.Duration) error {

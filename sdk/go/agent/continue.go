@@ -16,7 +16,8 @@ import (
 //	return nil, j.ContinueAsNew(ctx, Subscription{Customer: j.Args.Customer, Month: j.Args.Month + 1})
 //
 // The job keeps its ID, its keys and the signals that it has not received yet. Its checkpoint is deleted, its
-// unfinished children are cancelled, and each [StepKey] changes. Running steps finish first.
+// unfinished children are cancelled, and each [StepKey] changes. Each [Step] that has begun first runs to its
+// final outcome, including its retries.
 //
 // In the handler of a call and in the job of a local schedule, ContinueAsNew returns a permanent error.
 func (j *Job[In]) ContinueAsNew(ctx context.Context, args In) error {
@@ -54,21 +55,28 @@ func encodeContinuation(args any) (*wire.StepContinue, error) {
 	return &wire.StepContinue{PayloadBytes: bytes.Clone(raw)}, nil
 }
 
-// beginContinuation keeps further steps from starting, and waits for the running functions. It returns false
+// beginContinuation keeps further steps from starting, and waits for the function steps. It returns false
 // if the attempt is ending for another reason.
 func (s *stepState) beginContinuation() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.checkMustReach()
+	if s.isFinishing {
+		return false
+	}
+	s.isFinishing = true
+	s.noteProgress()
+	s.awaitRetriedSteps()
+	for _, c := range s.calls {
+		c.isShielded = true // the handler can no longer clean up, so a cancellation goes to the next round
+	}
+	s.awaitFunctionSteps()
 	s.endIfStopped()
-	if s.end.err != nil || s.handlerReturned {
+	if s.end.err != nil {
 		return false
 	}
 	s.end.holds++
 	s.endLocked(ErrSuspended)
-	for s.end.holds > 1 {
-		s.awaitChange(nil)
-	}
 	return true
 }
 

@@ -20,6 +20,7 @@ const (
 	stepWaitingForChildren                  // waits for an outcome that the leader pushes
 	stepBackingOff                          // waits for a local timer, and then runs its function again
 	stepParked                              // has not started, because the job is being cancelled
+	stepHeld                                // has not started, because it may roll back a step that is still in progress
 )
 
 func (p stepPhase) isBlocked() bool { return p >= stepWaiting }
@@ -36,6 +37,10 @@ type stepCall struct {
 	isResumed bool
 	// position orders the calls of an attempt, and after is wire.Step.After.
 	position, after int
+	// startsWork is set if the step has a function or children. Other steps are never parked or held.
+	startsWork bool
+	// heldBelow, unless it is zero, makes the step wait for the function steps at lower positions.
+	heldBelow int
 	// ended is closed when an outcome arrives.
 	ended chan struct{}
 
@@ -47,12 +52,17 @@ type stepCall struct {
 	lastSeq uint64
 	// inCancelPoll is set once the cluster may have recorded the job's cancellation for this step.
 	inCancelPoll bool
+	// isShielded is set if the job's cancellation must wait for the step.
+	isShielded bool
 }
 
 // resolve calls advance until the step has a final outcome. It returns that outcome and its error. If the
 // attempt ends first, it returns only an error.
 func (c *stepCall) resolve(advance func()) (*wire.CompletedStep, error) {
 	s := c.steps
+	if c.startsWork && c.heldBelow > 0 {
+		c.awaitPredecessors()
+	}
 	for {
 		// Read this first. If a stop has cancelled the context, endIfStopped then sees the stop.
 		isCancelled := c.ctx.Err() != nil
@@ -80,12 +90,16 @@ func (c *stepCall) resolve(advance func()) (*wire.CompletedStep, error) {
 }
 
 // isLeftBehind reports whether the attempt can end without this step's outcome. The caller holds steps.mu.
-func (c *stepCall) isLeftBehind() bool { return c.steps.handlerReturned && c.kind != job.StepFunction }
+func (c *stepCall) isLeftBehind() bool { return c.steps.isFinishing && c.kind != job.StepFunction }
 
 // mustPark reports whether the step must wait for the job's cancellation. The caller holds steps.mu.
-func (c *stepCall) mustPark() bool { return c.steps.isCancelling() || c.inCancelPoll }
+func (c *stepCall) mustPark() bool {
+	return c.startsWork && (c.awaitsCancellation() || c.inCancelPoll)
+}
 
-// park waits briefly. The step may still start, if the cancellation is delivered to other steps only.
+func (c *stepCall) awaitsCancellation() bool { return c.steps.isCancelling() && !c.isShielded }
+
+// park waits briefly. The step may still start, if it gets shielded or only other steps are cancelled.
 func (c *stepCall) park() {
 	c.setPhase(stepParked, time.Time{})
 	c.wait(time.After(waitPollInterval))
@@ -106,7 +120,7 @@ func (c *stepCall) deliver(o *wire.CompletedStep) (*wire.CompletedStep, error) {
 		s.hasSleptConcurrently = true
 	}
 	if o.Error != nil {
-		s.history.failures = append(s.history.failures, o)
+		s.noteFailure(o)
 	}
 	return o, s.history.errorOf(o)
 }

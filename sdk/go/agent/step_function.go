@@ -51,6 +51,7 @@ func (f *functionStep) run() error {
 	if f.options.err != nil {
 		return f.failJob("the retry policy of step %q is invalid: %w", f.name, f.options.err)
 	}
+	f.startsWork = true
 	outcome, err := f.resolve(f.advance)
 	if err != nil || f.hasResult && len(outcome.Result) == 0 {
 		return err

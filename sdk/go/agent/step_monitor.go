@@ -93,17 +93,20 @@ func (m *stepMonitor) decide(now time.Time) (poll *wire.StepPoll, recheckAt time
 	}
 	isIdle := !b.othersActive && !now.Before(m.idleAt)
 	pollAt := m.nextPollTime(&b)
+	mustCancel := s.isCancelling() && !b.hasShielded()
 	switch {
-	case isIdle && s.isCancelling() && (!m.polledCancel || m.polledVersion != m.version || !now.Before(pollAt)):
+	case isIdle && mustCancel && (!m.polledCancel || m.polledVersion != m.version || !now.Before(pollAt)):
 		for _, c := range b.calls {
 			c.inCancelPoll = true
 		}
 		return &wire.StepPoll{Seen: s.history.known.prefix, Waits: b.names(), Cancel: true}, now
-	case isIdle && m.maySuspend(&b, now):
-		s.end.waits = b.names()
+	case isIdle && !mustCancel && m.maySuspend(&b, now):
+		s.end.waits = b.names(stepWaiting, stepWaitingForChildren, stepBackingOff)
+		// The cluster has no record of a held step, so only the handler can deliver a cancellation to it.
+		s.end.isShielded = s.cleanupMillis > 0 && (b.hasShielded() || b.has(stepHeld))
 		s.endLocked(ErrSuspended)
 		return nil, time.Time{}
-	case !now.Before(pollAt) && s.isCancelling():
+	case !now.Before(pollAt) && mustCancel:
 		return &wire.StepPoll{Seen: s.history.known.prefix}, now // no wait may end before the cancellation
 	case !now.Before(pollAt):
 		return &wire.StepPoll{Seen: s.history.known.prefix, Waits: b.names(stepWaiting, stepWaitingForChildren)}, now
@@ -117,7 +120,7 @@ func (m *stepMonitor) maySuspend(b *blockedSteps, now time.Time) bool {
 	wakeAt := earliest(b.deadline, b.retryAt)
 	wakesSoon := !wakeAt.IsZero() && wakeAt.Sub(now) <= m.steps.limitByTimeout(maxUnsuspendedWait)
 	needsPoll := b.has(stepWaiting) && m.polledVersion != m.version
-	return !wakesSoon && !needsPoll && !b.has(stepParked) && !m.steps.isCancelling()
+	return !wakesSoon && !needsPoll && !b.isUnparking()
 }
 
 func (m *stepMonitor) nextPollTime(b *blockedSteps) time.Time {
@@ -173,5 +176,17 @@ func (m *stepMonitor) send(poll *wire.StepPoll) {
 	m.polledVersion = m.version
 	if ack.Page != nil && len(ack.Page.Outcomes) > 0 {
 		m.polledVersion = 0 // the cluster delivers no signal to a poll that lacks outcomes
+	} else if !poll.Cancel {
+		m.clearCancelPoll()
+	}
+}
+
+// clearCancelPoll releases the steps that an earlier poll has failed to cancel. They may be shielded by now.
+func (m *stepMonitor) clearCancelPoll() {
+	s := m.steps
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.calls {
+		c.inCancelPoll = false
 	}
 }

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,8 +41,12 @@ type stepState struct {
 	hasMonitor      bool
 	cleanupMillis   int64
 	cancelRequested bool
-	handlerReturned bool
-	end             attemptEnd
+	compensation    compensation
+	// hasAwaitedRetries is set once awaitRetriedSteps has returned, so that an attempt is delayed only once.
+	hasAwaitedRetries bool
+	// isFinishing is set once the handler has returned or called ContinueAsNew.
+	isFinishing bool
+	end         attemptEnd
 }
 
 // load prepares the replay of earlier attempts. It reads the outcomes that did not fit in the dispatch.
@@ -97,7 +102,7 @@ func (s *stepState) admit(c *stepCall) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	isNew := !s.unreached[c.name] && s.history.byName[c.name] == nil
-	if isNew && s.handlerReturned {
+	if isNew && s.isFinishing {
 		return false
 	}
 	c.isResumed = !isNew
@@ -121,6 +126,7 @@ func (s *stepState) admit(c *stepCall) bool {
 	if c.outcome == nil {
 		c.ended = make(chan struct{})
 	}
+	s.compensation.track(c)
 	s.reached[c.name] = true
 	s.calls[c.name] = c
 	delete(s.unreached, c.name)
@@ -141,6 +147,18 @@ func (s *stepState) checkMustReach() {
 	if !s.reached[name] && s.end.err == nil && s.at.ctx.Err() == nil {
 		s.endLocked(divergedAt(name, "ran in an earlier attempt, which then failed outside any step, but this attempt has skipped it; move the code that can fail into a step"))
 	}
+}
+
+// awaitRetriedSteps gives other goroutines time to return to the steps that need a retry. The caller holds s.mu.
+func (s *stepState) awaitRetriedSteps() {
+	retries := s.dispatch.StepRetries
+	if len(retries) == 0 || s.hasAwaitedRetries {
+		return
+	}
+	s.awaitReplay(func() bool {
+		return !slices.ContainsFunc(retries, func(retry wire.StepRetry) bool { return s.unreached[retry.Name] })
+	})
+	s.hasAwaitedRetries = true
 }
 
 // awaitReplay gives other goroutines time to satisfy a condition. The caller holds s.mu.

@@ -39,7 +39,8 @@ import (
 // each call of fn rather than the whole step, set the deadline inside fn.
 //
 // Several goroutines may run steps concurrently. A step that has begun runs to its final outcome even if
-// the handler returns first.
+// the handler returns first. Once a step or a child has failed, new steps and children wait for the calls
+// of Step that were then in progress, so that a compensation never overtakes the work that it rolls back.
 //
 // In the handler of a call, Step just calls fn once. In the job of a local schedule, Step
 // returns a permanent error.

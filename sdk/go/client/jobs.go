@@ -99,7 +99,8 @@ func (c *Client) Retry(ctx context.Context, id job.ID, opts ...ActionOption) (*j
 }
 
 // RetryWith retries a job from one of its durable steps, or with the recorded input of its steps.
-// Both need the operate permission for every job that the retry changes.
+// From starts a child step over with new children, whereas Only keeps completed children and later steps.
+// Each option needs the operate permission for every job that the retry changes.
 func (c *Client) RetryWith(ctx context.Context, id job.ID, how api.JobRetryRequest, opts ...ActionOption) (*job.Job, error) {
 	return c.jobAction(ctx, id, "retry", how, opts)
 }

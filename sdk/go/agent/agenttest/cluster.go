@@ -48,7 +48,9 @@ type simJob struct {
 	history []wire.CompletedStep
 	steps   map[string]*step
 	// awaited names the steps that the job was last suspended for.
-	awaited      []string
+	awaited []string
+	// isShielded is set if the cluster must not cancel those steps.
+	isShielded   bool
 	continuation *wire.StepContinue
 	cancelReason string
 	isRunning    bool
@@ -86,15 +88,20 @@ func (c *cluster) handleResult(r *wire.Result) {
 		return
 	}
 	c.stopRunning(j)
+	if failure := j.skippedCleanup(r); failure != nil {
+		c.finish(j, &wire.Result{Outcome: "failed", Error: failure})
+		return
+	}
 	switch {
 	case j.cancelReason != "" && !j.dispatch.CancelRequested && r.Outcome == "snoozed",
-		j.dispatch.CancelRequested && r.Error != nil && r.Error.Kind == job.JobCancelledKind,
+		j.isCausedByCancellation(r.Error),
 		j.hasReceivedCancellation() && (r.Outcome == "completed" || r.Replay):
 		c.finish(j, failedResult("cancelled", "cancelled", j.cancelReason))
 	case r.Replay && j.continuation != nil:
 		c.continueAsNew(j)
 	case len(r.Waits) > 0 && !c.isHalted:
 		j.awaited = r.Waits
+		j.isShielded = r.Shielded
 		c.suspended = append(c.suspended, j)
 	case r.Outcome == "snoozed" && j != c.root:
 		// A child that snoozes never finishes.
@@ -204,12 +211,16 @@ func (c *cluster) hasRunningJobs() bool {
 func (c *cluster) wakeJob() bool {
 	for _, j := range slices.Clone(c.suspended) {
 		if c.canResume(j) {
-			c.suspended = slices.DeleteFunc(c.suspended, func(other *simJob) bool { return other == j })
-			c.replay(j)
+			c.resume(j)
 			return true
 		}
 	}
 	return false
+}
+
+func (c *cluster) resume(j *simJob) {
+	c.suspended = slices.DeleteFunc(c.suspended, func(other *simJob) bool { return other == j })
+	c.replay(j)
 }
 
 // canResume ends the job's awaited steps as far as the clock or a cancellation allows.
@@ -217,7 +228,7 @@ func (c *cluster) canResume(j *simJob) bool {
 	if slices.ContainsFunc(j.awaited, func(name string) bool { return j.step(name).isClosed }) {
 		return true
 	}
-	if j.dispatch.CancelRequested && !j.hasReceivedCancellation() {
+	if j.dispatch.CancelRequested && !j.hasReceivedCancellation() && !j.isShielded {
 		c.deliverCancellation(j, j.awaited)
 		return true
 	}

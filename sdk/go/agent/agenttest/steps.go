@@ -189,7 +189,7 @@ func (c *cluster) endStep(s *step, outcome wire.CompletedStep) {
 	j := s.owner
 	outcome.Number = len(j.history) + 1
 	outcome.Name = s.name
-	outcome.Kind = s.kind
+	outcome.Kind = cmp.Or(s.kind, job.StepFunction) // a step that never started has no kind
 	outcome.Signal = s.signal
 	outcome.Digest = s.digest
 	outcome.Count = s.count

@@ -1,0 +1,41 @@
+package agent
+
+import "context"
+
+// Shield returns a context for cleanup steps. After [AllowCleanup], a cancellation of the job waits until no
+// shielded step is in progress, and then goes to the other steps. Without Shield, a job that is cancelled
+// during "work" would receive the cancellation in "delete", which would not run:
+//
+//	_, workErr := agent.Step(ctx, "work", work)
+//	_, deleteErr := agent.Step(agent.Shield(ctx), "delete", deleteServer)
+//
+// The returned context has the values of ctx, but ends only when the attempt does, so the failure of a
+// sibling in an errgroup does not cancel the cleanup either. The timeout of AllowCleanup still applies.
+//
+// Once the handler has received a step's failure, its function steps and children are shielded from the job's
+// cancellation automatically, until its next sleep, wait or race.
+//
+// In the handler of a call and in the job of a local schedule, Shield returns ctx.
+func Shield(ctx context.Context) context.Context {
+	at := attemptFromContext(ctx)
+	if at == nil {
+		return ctx
+	}
+	values := context.WithValue(context.WithoutCancel(ctx), shieldKey{}, true)
+	return &shieldedContext{Context: at.ctx, value: values.Value}
+}
+
+type shieldKey struct{}
+
+// shieldedContext adds the values of another context to that of an attempt.
+type shieldedContext struct {
+	context.Context //nolint:containedctx // the type is itself a context
+	value           func(key any) any
+}
+
+func (c *shieldedContext) Value(key any) any {
+	if v := c.value(key); v != nil {
+		return v
+	}
+	return c.Context.Value(key) // context.Cause finds the cause this way
+}
