@@ -40,14 +40,14 @@ state parameter, only failed and timed-out jobs are retried.`,
 	flags.StringVar(&how.From, "from", "", "run this durable `step` and the steps after it again")
 	flags.StringVar(&how.Only, "only", "", "run this failed `step` again, and keep its completed children and the later steps")
 	flags.BoolVar(&how.UseRecorded, "use-recorded", false, "resume a job that has diverged, with the recorded input of its steps")
-	flags.Lookup("dry-run").Usage = "with --filter or --from, show what would be retried without changing it"
+	flags.Lookup("dry-run").Usage = "with --filter, --from or --only, show what would be retried without changing it"
 	retryJobs := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
-		case how.UseRecorded && flags.Changed("from"):
-			return exit.Usagef("specify --from or --use-recorded, not both")
+		case how.UseRecorded && how.From+how.Only != "", how.From != "" && how.Only != "":
+			return exit.Usagef("specify at most one of --from, --only and --use-recorded")
 		case how != api.JobRetryRequest{} && slices.ContainsFunc([]string{"filter", "background", "per-second"}, flags.Changed):
-			return exit.Usagef("--from and --use-recorded apply to single jobs, not to a bulk operation with --filter")
+			return exit.Usagef("--from, --only and --use-recorded apply to single jobs, not to a bulk operation with --filter")
 		case flags.Changed("from"), flags.Changed("only"):
 			return a.retryFromStep(cmd, args, how)
 		}

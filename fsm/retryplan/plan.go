@@ -84,6 +84,10 @@ func Build(src Source, j *model.Job, o Options) (*Plan, error) {
 		}
 	}
 	c := checker{src: src, budget: maxCheckedChildren}
+	if cause := c.failedStep(first); o.UseRecorded && cause != nil && cause.Children != nil && cause.Error.Kind == job.DivergedKind {
+		return nil, job.Errorf(job.Conflict, "child_diverged", "job %d has not diverged, but its child, job %d, has", j.ID, cause.Children.Child).
+			WithHint("run `orrery job retry %d --use-recorded`", cause.Children.Child)
+	}
 	if refusal := c.check(first); refusal != nil {
 		return nil, refusal
 	}
