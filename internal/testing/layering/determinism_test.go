@@ -25,7 +25,7 @@ import (
 // are checked, except for filesOutsideApply.
 var applyPackages = []string{
 	"api/job", "internal/auth/access", "internal/model", "internal/text/textutil",
-	"fsm", "fsm/command", "fsm/feed", "fsm/record", "fsm/schema",
+	"fsm", "fsm/command", "fsm/feed", "fsm/record", "fsm/retryplan", "fsm/schema",
 	"fsm/internal/expiry", "fsm/internal/keyindex", "fsm/internal/notify", "fsm/internal/requestlog", "fsm/internal/rowcache", "fsm/internal/segment", "fsm/internal/tables",
 }
 

@@ -8,11 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/agent/agenttest"
+	"github.com/orrery-io/orrery/sdk/go/internal/grouptest"
 )
 
 var (
@@ -48,7 +47,7 @@ func TestCancellationWaitsForShieldedSteps(t *testing.T) {
 func TestParkedStepDoesNotWakeAShieldedJob(t *testing.T) {
 	t.Parallel()
 	expectCleanup(t, "cancelled [drain work delete] 10m", func(ctx context.Context) error {
-		var g errgroup.Group
+		g, _ := grouptest.WithContext(ctx)
 		g.Go(func() error { return flakyStep(ctx, "work", 1, slowBackoff) })
 		g.Go(func() error { return agent.Sleep(agent.Shield(ctx), "drain", 10*time.Minute) })
 		return cmp.Or(g.Wait(), constantStep(ctx, "delete", 1))

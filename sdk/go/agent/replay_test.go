@@ -13,11 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/agent/agenttest"
+	"github.com/orrery-io/orrery/sdk/go/internal/grouptest"
 )
 
 const day = 24 * time.Hour
@@ -115,7 +114,7 @@ func TestIgnoredTimeoutDoesNotCompleteTheJob(t *testing.T) {
 func TestErrgroupReturnsTheSameErrorInEveryReplay(t *testing.T) {
 	t.Parallel()
 	expectRun(t, agenttest.Job{}, `failed [car hotel approval refund] 30s error at "hotel"`, func(ctx context.Context) error {
-		g, group := errgroup.WithContext(ctx)
+		g, group := grouptest.WithContext(ctx)
 		g.Go(func() error { return agent.Sleep(group, "approval", day) })
 		g.Go(func() error { return flakyStep(group, "car", 2) })
 		g.Go(func() error {

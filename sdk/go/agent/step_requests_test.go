@@ -7,11 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/sys/ctxutil"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/grouptest"
 )
 
 func TestChildContinuesTraceOfMiddleware(t *testing.T) {
@@ -64,7 +63,7 @@ func succeeded(number int, name string) *wire.CompletedStep {
 func TestReplayLetsRunningStepsFinish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startSteps(t, func(ctx context.Context) error {
-			g, ctx := errgroup.WithContext(ctx)
+			g, ctx := grouptest.WithContext(ctx)
 			g.Go(func() error { return slowStep(ctx, "fast", 0) })
 			g.Go(func() error { return slowStep(ctx, "slow", time.Second) })
 			return g.Wait()
