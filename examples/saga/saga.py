@@ -18,8 +18,9 @@ def fulfill(id: str, address: str) -> str:
         job.durable_sleep("packing", 10)
         return job.step("ship", ship, id, address)
     except (orrery.StepError, orrery.JobCancelled):
-        for action in reversed(compensations):
-            job.step(action, call_service, action, id)
+        with job.shield():  # a cancellation must not interrupt the rollback
+            for action in reversed(compensations):
+                job.step(action, call_service, action, id)
         raise
 
 

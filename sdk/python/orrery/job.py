@@ -8,6 +8,7 @@ import inspect
 import logging
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import Any, Literal, NoReturn, ParamSpec, TypeVar, cast, overload
@@ -16,7 +17,7 @@ from . import _text
 from ._agent.chunks import EncodedChunk
 from ._agent.log_buffer import MAX_PROGRESS_BYTES
 from ._agent.result import seconds_to_ms
-from ._agent.steps import digest, reports
+from ._agent.steps import digest, reports, shielding
 from ._agent.steps.children import Children, Race, encode_body
 from ._agent.steps.operations import RunningStep, Steps, running_step
 from ._agent.steps.step import StepState
@@ -122,6 +123,18 @@ class Attempt:
                 "use job.step(name, lambda: charge(key=job.step_key))"
             )
         return running
+
+    def shield(self) -> AbstractContextManager[None]:
+        """Returns a context manager whose steps delay the job's cancellation instead of raising JobCancelled.
+
+        Use `with job.shield():` around cleanup, also in an async handler. It covers steps of every
+        kind and the tasks that the block creates, but another thread needs its own block. It has no
+        effect without allow_cleanup(), whose timeout still applies, or on asyncio's own cancellation.
+
+        Function and child steps are shielded automatically in a finally block (if its source file is
+        available), in __exit__ and __aexit__, and from a step's error until the next sleep, wait or race.
+        """
+        return shielding.enable(shielding.explicit)
 
     def log(self, text: str, level: str = "info") -> None:
         """Writes text to the job's log.
@@ -453,8 +466,9 @@ class Job(Attempt):
     async def allow_cleanup(self, timeout: Duration = _DEFAULT_CLEANUP_TIMEOUT) -> None:
         """Makes a later cancellation raise JobCancelled from the pending steps, instead of stopping the handler.
 
-        Running step functions finish first. The handler can then run more steps, until `timeout`
-        (seconds or a timedelta) has passed or the job is cancelled with force. In a call, it has no effect.
+        Running step functions and shielded steps (see shield) finish first. Every branch of the handler
+        can then run more steps, until `timeout` (seconds or a timedelta) has passed or the job is
+        cancelled with force. In a call, it has no effect.
         """
         await self._allow_cleanup(timeout)
 
@@ -462,6 +476,7 @@ class Job(Attempt):
         """Ends the attempt like a suspension, and restarts the job without its steps and checkpoint.
 
         The job keeps its ID, options, keys and undelivered signals. Its unfinished children are cancelled.
+        Function steps that have begun first reach their outcomes, with retries if necessary.
 
         Args:
             payload: The new payload, or task.submission(...) of the job's own task, of which only the

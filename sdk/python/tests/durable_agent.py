@@ -6,7 +6,8 @@ import asyncio
 import contextlib
 import os
 import sys
-from collections.abc import Callable
+import time
+from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypeVar
@@ -70,16 +71,118 @@ async def async_saga(job: Job) -> None:
         await step(job, "notify")
 
 
-@handler
-def cancelled_while_charging(job: BlockingJob) -> None:
-    def charge() -> None:
+def cancel_during(job: Job | BlockingJob, name: str) -> Any:
+    def work() -> None:
         with orrery.Client() as client:
             client.cancel(job.id)
-        job.sleep(0.1)
-        do(job, "charge")
+        time.sleep(0.1)
+        do(job, name)
 
+    return job.step(name, work)
+
+
+def slow_retry(job: Job | BlockingJob, name: str) -> Any:
+    """Runs a step that fails once, and whose backoff suspends the job."""
+    return step(job, name, 1, retry={"initial": "2s", "no_jitter": True})
+
+
+@handler
+def cancelled_before_cleanup(job: BlockingJob) -> None:
     job.allow_cleanup()
-    job.step("charge", charge)
+    try:
+        cancel_during(job, "work")
+    finally:
+        step(job, "delete")
+    job.durable_sleep("rest", DAY)
+
+
+@handler
+async def cancelled_during_cleanup(job: Job) -> None:
+    await job.allow_cleanup()
+    await step(job, "create")
+    match job.payload:
+        case "shield":
+            with job.shield():
+                await job.durable_sleep("drain", 2)
+                await step(job, "delete", 1)
+        case "finally":
+            try:
+                pass
+            finally:
+                await asyncio.gather(slow_retry(job, "delete"))
+        case "exit":
+            async with contextlib.AsyncExitStack() as stack:
+                stack.push_async_callback(slow_retry, job, "delete")
+        case "error":
+            try:
+                await job.wait_for("approval", "go", 0.01)
+            except orrery.NoSignal:
+                await slow_retry(job, "delete")
+        case "unshielded":
+            await slow_retry(job, "delete")
+    await job.durable_sleep("rest", DAY)
+
+
+@handler
+def endless_cleanup(job: BlockingJob) -> None:
+    job.allow_cleanup(0.5)
+    with job.shield():
+        job.durable_sleep("drain", DAY)
+
+
+@handler
+async def parallel_cleanup(job: Job) -> None:
+    async def lease() -> None:
+        try:
+            await job.durable_sleep("lease", DAY)
+        finally:
+            await slow_retry(job, "stop")
+            await asyncio.sleep(0.1)
+            await step(job, "delete", job.payload, max_attempts=1)
+
+    await job.allow_cleanup()
+    await asyncio.gather(job.durable_sleep("first", DAY), lease())
+
+
+@handler
+async def trip(job: Job) -> None:
+    await job.allow_cleanup()
+    try:
+        await asyncio.gather(slow_retry(job, "hotel"), step(job, "flight", 1, max_attempts=1))
+    except orrery.StepError:
+        await step(job, "unbook")
+        raise
+
+
+@handler
+async def continues_during_backoff(job: Job) -> None:
+    if not job.payload:
+        await asyncio.gather(slow_retry(job, "mail"), job.continue_as_new(True))
+
+
+@handler
+async def parallel_logs(job: Job) -> None:
+    async def branch(name: str, wait: Awaitable[None]) -> None:
+        await wait
+        job.log(f"before {name}")
+        await step(job, name)
+        job.log(f"after {name}")
+
+    await asyncio.gather(branch("a", job.durable_sleep("nap", 0.01)), branch("b", job.wait_for("approval", "go")))
+
+
+@handler
+async def task_set(job: Job) -> None:
+    await job.step("uses a task", lambda: asyncio.create_task(asyncio.sleep(0)))
+    done, _ = await asyncio.wait([asyncio.create_task(job.step(f"load {i}", int, i)) for i in range(40)])
+    await job.step("mail", len, [task.result() for task in done])
+    await job.wait_for("approval", "go")
+
+
+@handler
+def cancelled_while_charging(job: BlockingJob) -> None:
+    job.allow_cleanup()
+    cancel_during(job, "charge")
     try:
         step(job, "ship")
     except orrery.JobCancelled:

@@ -44,7 +44,7 @@ class Runner:
 
     def run(self, handler: Handler, payload: Any = None, signals: Sequence[Any] = (), cancel: bool = False) -> Ending:
         """Runs a job. It receives the signals or the cancellation once it is suspended."""
-        events = {"cancel_after": 60} if cancel else {"signals": {"go": [After(60, value) for value in signals]}}
+        events = {"cancel_after": 1} if cancel else {"signals": {"go": [After(60, value) for value in signals]}}
         run = run_handler(handler, payload, **events, **self.options)
         result = run.result if run.outcome == "completed" else None
         error = run.error and reports.failure(run.error)["error"]
@@ -116,6 +116,59 @@ def test_cancellation_compensates(runner: Runner, saga: Handler) -> None:
 @on_node
 def test_cancellation_lets_the_running_step_finish(runner: Runner) -> None:
     assert runner.run(handlers.cancelled_while_charging)[:2] == ("cancelled", "charge refund")
+
+
+@on_node
+def test_cancellation_spares_a_finally_block(runner: Runner) -> None:
+    assert runner.run(handlers.cancelled_before_cleanup)[:2] == ("cancelled", "work delete")
+
+
+@pytest.mark.parametrize("style", ["shield", "finally", "exit", "error"])
+def test_shielded_step_delays_the_cancellation(runner: Runner, style: str) -> None:
+    job = runner.run(handlers.cancelled_during_cleanup, style, cancel=True)
+    assert job[:2] == ("cancelled", "create delete! delete")
+
+
+def test_skipped_cleanup_fails_the_job(runner: Runner) -> None:
+    job = runner.run(handlers.cancelled_during_cleanup, "unshielded", cancel=True)
+    assert (job.state, job.effects, job.error["kind"]) == ("failed", "create delete!", "cleanup_skipped")
+
+
+def test_cleanup_times_out(runner: Runner) -> None:
+    job = runner.run(handlers.endless_cleanup, cancel=True)
+    assert (job.state, job.error["kind"]) == ("cancelled", "cleanup_timeout")
+
+
+def test_cleanup_of_a_branch_outlives_the_handler(runner: Runner) -> None:
+    assert runner.run(handlers.parallel_cleanup, 0, cancel=True)[:2] == ("cancelled", "stop! stop delete")
+
+
+def test_failed_cleanup_of_a_branch_fails_the_job(runner: Runner) -> None:
+    assert runner.run(handlers.parallel_cleanup, 1, cancel=True)[:2] == ("failed", "stop! stop delete!")
+
+
+@pytest.mark.parametrize("cancel", [False, True])
+def test_compensation_waits_for_a_sibling(runner: Runner, cancel: bool) -> None:
+    assert runner.run(handlers.trip, cancel=cancel)[:2] == ("failed", "hotel! flight! hotel unbook")
+
+
+def test_continuation_waits_for_a_step_in_backoff(runner: Runner) -> None:
+    assert runner.run(handlers.continues_during_backoff)[:2] == ("completed", "mail! mail")
+
+
+def test_parallel_branches_log_each_line_once(runner: Runner) -> None:
+    assert runner.run(handlers.parallel_logs, signals=[None]).logs == ["before a", "after a", "before b", "after b"]
+
+
+def test_replay_keeps_the_order_of_a_set_of_tasks(runner: Runner) -> None:
+    assert runner.run(handlers.task_set, signals=[None]).state == "completed"
+
+
+@on_node
+def test_retry_of_only_one_step_keeps_later_steps(runner: NodeRunner) -> None:
+    failed = runner.run(handlers.saga, {"packing": 0, "failures": 2})
+    runner.client.retry(runner.id, only="ship")
+    assert runner.wait()[:2] == ("completed", f"{failed.effects} ship")
 
 
 @on_node

@@ -126,10 +126,10 @@ def test_step_failure_in_an_unawaited_task_fails_the_attempt(pause: float | None
 
 def test_handled_or_cancelled_steps_do_not_fail_the_attempt() -> None:
     async def handler(job: orrery.Job) -> None:
-        loser = asyncio.create_task(job.step("loser", asyncio.sleep, 60))
         await asyncio.gather(job.step("a", decline), job.step("b", decline), return_exceptions=True)
         with pytest.raises(orrery.StepError):
             await asyncio.create_task(job.step("c", decline))
+        loser = asyncio.create_task(job.step("loser", asyncio.sleep, 60))
         with pytest.raises(orrery.StepError):
             await asyncio.gather(job.step("d", decline), job.step("e", lambda: 1 / 0))
         loser.cancel()

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Collection
 from typing import Any
 
-from .._agent.steps.history import JOB_CANCELLED, STEP_CANCELLED, Message
+from .._agent.steps.history import JOB_CANCELLED, STEP_CANCELLED, Message, has_error
 from .._agent.steps.poller import POLL_INTERVAL
 from ..steps import Winner
 from . import _backoff
@@ -37,6 +37,9 @@ class SimulatedJob:
         self.step_attempts: dict[str, int] = {}
         self.continuation: Message | None = None
         self.cleanup_ms = 0
+        self.cancel_requested = False
+        self.cancellation: Message | None = None  # the first outcome that delivered it
+        self.cleanup_deadline = math.inf
         self._job = job
         self._signals = sorted(signals, key=lambda signal: signal.at)
         self._child_types = child_types
@@ -71,6 +74,7 @@ class SimulatedJob:
             "retries": retries,
             "epoch": self._epoch,
             "cleanup_ms": self.cleanup_ms,
+            "cancel_requested": self.cancel_requested,
         }
 
     # Between attempts.
@@ -86,14 +90,30 @@ class SimulatedJob:
         self._end_next(waits)
         return True
 
-    def cancel_waits(self) -> None:
-        for name in self._awaited:
-            self._record(name, {"error": {"kind": JOB_CANCELLED, "message": "the job was cancelled"}})
+    def request_cleanup(self, shielded: bool) -> None:
+        self.cancel_requested = True
+        self.cleanup_deadline = self.now + self.cleanup_ms
+        if not shielded:
+            self._deliver_cancellation(self._awaited)
+
+    def skipped_cleanup(self) -> str | None:
+        """Returns the name of the cancelled step if it may itself have been the cleanup."""
+        if self.cancellation is None or self.cancellation["kind"] != "step":
+            return None
+        has_worked = self.cancellation["number"] > 1 or self._epoch > 0
+        last = next(reversed(self.history.values()))
+        return self.cancellation["name"] if has_worked and has_error(last, JOB_CANCELLED) else None
+
+    def _deliver_cancellation(self, waits: list[str]) -> None:
+        for name in dict.fromkeys([*waits, *self.pending, *self._retry_at]):
+            kind = self.pending[name].kind if name in self.pending else "step"
+            self._record(name, {"kind": kind, "error": {"kind": JOB_CANCELLED, "message": "the job was cancelled"}})
+        self.cancellation = self.history[waits[0]]
+        self.cleanup_deadline = self.now + self.cleanup_ms
 
     def continue_as_new(self) -> None:
         self._epoch += 1
         self.continuation = None
-        self.cleanup_ms = 0
         self._awaited = []
         for state in self.history, self.pending, self.map_results, self.step_attempts, self._retry_at, self._failures:
             state.clear()
@@ -166,6 +186,8 @@ class SimulatedJob:
         return {"pending": True, "created": len(step.jobs), "digest": step.identity["digest"]}
 
     def _poll(self, poll: Message) -> Message:
+        if poll.get("cancel") and poll["seen"] == len(self.history):
+            self._deliver_cancellation(poll["waits"])
         # Waits normally end between attempts. A repeated poll means that a running function
         # prevents the suspension, so time passes at its real speed.
         if poll == self._last_poll:

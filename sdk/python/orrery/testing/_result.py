@@ -22,6 +22,7 @@ class HandlerResult:
         outcome: How the run ended. It is "suspended" if the job waits for a signal that never
             arrives, and "continued" if the job has exceeded max_continuations.
         error: The exception that ended the handler. A StepError has the original exception as its cause.
+            After a cancellation, it can also be a Failure of kind "cleanup_timeout" or "cleanup_skipped".
         logs: The lines from job.log and from the logging module, at level INFO and above.
         progress: Each update, as a dict with "percent" and "message", and possibly "step" and "steps".
         output: The values that the handler sent or yielded.

@@ -19,7 +19,7 @@ from .._agent.worker.offline import OfflineBackend
 from .._client.values import to_json_value, to_seconds
 from .._submission_gen import Duration, RetryPolicy
 from .._tasks.task import Task
-from ..outcomes import StepError
+from ..outcomes import Failure, StepError
 from ..steps import Winner
 from ._attempt import SimulatedAttempt
 from ._children import Fakes, child_handlers, decode_result, encode_outcome
@@ -87,8 +87,8 @@ class Simulation:
         self._output.checkpoint = fields.get("last_checkpoint")
         self._output.desired = _round_trip(desired_state)
         self._output.input = [_round_trip(part) for part in input]
-        self._stop_at = to_seconds(cancel_after) * 1000  # the cancellation, and then the end of the cleanup
-        self._cleaning_up = False
+        self._cancel_at = to_seconds(cancel_after) * 1000
+        self._cluster_error: Failure | None = None  # replaces the handler's error
         self._max_continuations = max_continuations
         self._continuations: list[Any] = []
         self._children: dict[str, list[HandlerResult]] = {}
@@ -133,13 +133,26 @@ class Simulation:
         if self._cluster.continuation is not None:
             return self._continue(self._cluster.continuation)
         if "waits" in attempt.report:
-            return self._resume(attempt.report["waits"])
+            return self._resume(attempt.report["waits"], attempt.report.get("shielded", False))
         if attempt.report.get("replay"):
             return None
-        if self._cleaning_up and (not attempt.error or self._is_cancellation(attempt.report["error"])):
+        if self._cluster.cancellation and not attempt.error:
             return "cancelled"
+        if self._cluster.cancellation and self._is_cancellation(attempt.report["error"]):
+            return self._conclude_cancellation()
         outcome: OutcomeName = attempt.report["outcome"]
         return outcome
+
+    def _conclude_cancellation(self) -> OutcomeName:
+        name = self._cluster.skipped_cleanup()
+        if name is None:
+            return "cancelled"
+        message = (
+            f"step {name!r} received the cancellation and did not run, and no cleanup followed; "
+            "if that step is itself the cleanup, shield it"
+        )
+        self._cluster_error = Failure(message, kind="cleanup_skipped", permanent=True)
+        return "failed"
 
     def _is_cancellation(self, error: Message) -> bool:
         """Like the cluster, decides by the step that an error blames."""
@@ -147,7 +160,7 @@ class Simulation:
         return has_error(cause, JOB_CANCELLED) and error["kind"] != "diverged"
 
     def _continue(self, request: Message) -> OutcomeName | None:
-        if self._cleaning_up:
+        if self._cluster.cancellation:
             return "cancelled"
         if request:
             self._payload = decode_payload(request)
@@ -158,18 +171,21 @@ class Simulation:
         self._cluster.continue_as_new()
         return None
 
-    def _resume(self, waits: list[str]) -> OutcomeName | None:
+    def _resume(self, waits: list[str], shielded: bool) -> OutcomeName | None:
         cluster = self._cluster
-        if cluster.resume(waits, self._stop_at):
+        stop_at = cluster.cleanup_deadline if cluster.cancel_requested else self._cancel_at
+        if cluster.resume(waits, stop_at):
             return None
-        if math.isinf(self._stop_at):
+        if math.isinf(stop_at):
             return "suspended"
-        cluster.now = max(cluster.now, self._stop_at)
-        if self._cleaning_up or not cluster.cleanup_ms:
+        cluster.now = max(cluster.now, stop_at)
+        if cluster.cancel_requested:
+            message = f"the handler did not finish its cleanup within {cluster.cleanup_ms / 1000:g}s"
+            self._cluster_error = Failure(message, kind="cleanup_timeout")
             return "cancelled"
-        self._cleaning_up = True
-        self._stop_at += cluster.cleanup_ms
-        cluster.cancel_waits()
+        if not cluster.cleanup_ms:
+            return "cancelled"
+        cluster.request_cleanup(shielded)
         return None
 
     def _summarize(self, outcome: OutcomeName, attempt: SimulatedAttempt, replays: int) -> HandlerResult:
@@ -183,7 +199,7 @@ class Simulation:
         waits = attempt.report["waits"] if outcome == "suspended" else []
         return HandlerResult(
             outcome=outcome,
-            error=attempt.error,
+            error=self._cluster_error or attempt.error,
             logs=[LogLine(*line) for line in self._output.logs],
             progress=self._output.progress,
             output=self._output.output,

@@ -9,6 +9,7 @@ from typing import Protocol
 
 from .. import clock
 from .ending import Ending
+from .gate import Gate
 from .history import STEP_CANCELLED, History, Message, has_error
 from .host import Host
 from .poller import POLL_INTERVAL, Poller
@@ -16,6 +17,7 @@ from .requests import JOB, Requests
 from .step import StepState, Waiter
 
 _GAP_DELAY = 0.005  # seconds for other acknowledgments to fill a gap in the history
+_BRANCH_CHECK_INTERVAL = 0.05  # seconds between checks of whether the other branches have ended
 _RECANCEL_DELAY = 1.0  # seconds for a replay to cancel a step that an earlier attempt cancelled
 
 
@@ -55,20 +57,37 @@ class Coordinator:
         self._poller = Poller(self.history, self._requests)
         self._job_requests: deque[tuple[Message, Waiter]] = deque()
         self._deadline: float = host.received_at + (host.message.get("timeout_ms") or math.inf) / 1000
-        self._cancel_requested = bool(host.message.get("cancel_requested"))
+        self.gate = Gate(host.message, self.history, self.active)
         self.delivered = 0  # the highest number
         self._reacting = False  # the handler has not blocked since the last delivery
         self._changed_at = clock.now()
         self._closer: Waiter | None = None  # set once the handler has returned or raised
+        self._continuation: Message | None = None  # set once the handler has called continue_as_new
         self.ending = Ending(host, self._requests)
+
+    @property
+    def replaying(self) -> bool:
+        """Whether the handler is running code that an earlier attempt has run. It needs no lock."""
+        upcoming = next((number for number, _ in self._ended), math.inf)
+        return self.history.is_replaying(self.delivered, upcoming)
+
+    @property
+    def _handler_ended(self) -> bool:
+        return self._closer is not None or self._continuation is not None
+
+    @property
+    def _accepts_steps(self) -> bool:
+        """After a cancellation, the first branch to finish its cleanup must not cut the others short."""
+        return not self._handler_ended or self.gate.cleaning_up
 
     # Events from the handler.
 
     def reach(self, step: StepState) -> None:
-        if self._closer or self.ending.decided:
+        if not self._accepts_steps or self.ending.decided:
             return  # the caller stays blocked until the attempt ends
         self._changed_at = clock.now()
         self.history.reach(step.name)
+        self.gate.reach(step)
         self.active[step.name] = step
         step.after = self.delivered
         retry = self.history.retries.get(step.name)
@@ -115,9 +134,14 @@ class Coordinator:
         self._job_requests.append((fields, waiter))
 
     def continue_as_new(self, payload: Message) -> None:
+        """Continues the job once the steps that outlive the handler have ended."""
         self.require_earlier_path()
-        if not self._closer:
-            self.ending.continue_as_new(payload)
+        if self._handler_ended:
+            return
+        self._continuation = payload
+        self._abandon_waits()
+        for step in self.active.values():
+            step.shielded = True  # only the continued handler can still react to a cancellation
 
     def require_earlier_path(self) -> None:
         """Fails the job if the handler has skipped a step with which a failed attempt ended."""
@@ -129,8 +153,13 @@ class Coordinator:
             self.ending.fail(name, message, "diverged")
 
     def close(self, waiter: Waiter) -> None:
-        """Accepts no more steps, and releases the waiter once those that outlive the handler have ended."""
+        """Releases the waiter once the steps that outlive the handler have ended."""
         self._closer = waiter
+        self._abandon_waits()
+
+    def _abandon_waits(self) -> None:
+        if self._accepts_steps:
+            return
         for step in list(self.active.values()):
             if not step.outlives_handler:
                 self.drop(step)
@@ -140,7 +169,7 @@ class Coordinator:
 
     def _handle_ack(self, ack: Message) -> None:
         name = ack.get("name", JOB)
-        self._cancel_requested |= bool(ack.get("cancel_requested"))
+        self.gate.cancel_requested |= bool(ack.get("cancel_requested"))
         if outcome := ack.get("outcome"):
             self._handle_outcome({"name": name, **outcome})
         elif name == JOB:
@@ -240,13 +269,22 @@ class Coordinator:
             return self._deliver(*self._ended[0])
         if self._cancelling:
             return math.inf
-        if self._closer and not self.active:
-            self._closer.release()
-            return math.inf
+        if self._handler_ended and all(step.is_abandoned() for step in self.active.values()):
+            return self._finish()
         if self.history.has_gap:  # a missing outcome may belong to a step that looks new
             return math.inf
-        restart_at = math.inf if self._must_cancel() else self._start_steps()
+        restart_at = self._start_steps()
         return math.inf if self.ending.decided else min(restart_at, self._await_pending())
+
+    def _finish(self) -> float:
+        between_steps = self._accepts_steps and self._branches.concurrent and not self._branches.idle()
+        if between_steps and clock.now() < self._changed_at + self._host.suspension_delays.concurrent:
+            return clock.now() + _BRANCH_CHECK_INTERVAL
+        if self._continuation is not None:
+            self.ending.continue_as_new(self._continuation)
+        elif self._closer:
+            self._closer.release()
+        return math.inf
 
     def _send_job_request(self) -> float:
         if self._requests.get(JOB):
@@ -284,9 +322,10 @@ class Coordinator:
         self._reacting = True
         if outcome.get("error"):
             self.failures.append(outcome)
+        self.gate.deliver(step, outcome)
         step.outcome = outcome
         step.waiter.release()
-        return 0 if self.active or self._closer else math.inf
+        return 0 if self.active or self._handler_ended else math.inf
 
     def _may_cancel_again(self) -> bool:
         """Reports whether to wait for the cause of a recorded cancellation, such as asyncio.timeout, to recur."""
@@ -294,19 +333,21 @@ class Coordinator:
         return self._branches.cancellable and (recent or self._branches.has_timers())
 
     def _start_steps(self) -> float:
-        if not self.history.resumed.issuperset(self._unstarted):
+        unstarted = self.gate.admitted(self._unstarted.values())
+        if any(step.name not in self.history.resumed for step in unstarted):
             self.history.end_replay()
             if self._skipped_step() and self._branches.idle():
                 self.require_earlier_path()
                 return math.inf
         now = clock.now()
-        due = [step for step in self._pending.values() if step.restart_at <= now]
-        for step in [*due, *self._unstarted.values()]:
+        pending = self.gate.admitted(self._pending.values())
+        due = [step for step in pending if step.restart_at <= now]
+        for step in [*due, *unstarted]:
             self._start(step)
-        self._unstarted.clear()
-        return min((step.restart_at for step in self._pending.values()), default=math.inf)
+        return min((step.restart_at for step in pending), default=math.inf)
 
     def _start(self, step: StepState) -> None:
+        self._unstarted.pop(step.name, None)
         self._pending.pop(step.name, None)
         step.started = True
         step.restart_at = math.inf
@@ -329,10 +370,6 @@ class Coordinator:
         name: str = self._host.message.get("must_reach", "")
         return "" if name in self.history.reached else name
 
-    def _must_cancel(self) -> bool:
-        """Reports whether the job was cancelled, and the handler's cleanup has not begun."""
-        return self._cancel_requested and not self.history.has_job_cancellation
-
     # Waiting.
 
     def _await_pending(self) -> float:
@@ -349,17 +386,20 @@ class Coordinator:
         suspend_at = self._changed_at + min(self._suspension_delay(), (self._deadline - self._changed_at) / 2)
         if now < suspend_at:
             return min(self._poller.poll(polled), suspend_at)
-        if self._must_cancel():
+        shielded = any(step.shielded for step in awaited)
+        if self.gate.must_cancel and not shielded:
             return self._poller.cancel(awaited)
+        waits = self.gate.admitted(awaited)
         soon = now + min(self._host.suspension_delays.short_wait, (self._deadline - now) / 2)
-        if not self._poller.is_current(polled) or any(step.due_at <= soon for step in awaited):
+        if not self._poller.is_current(polled) or any(step.due_at <= soon for step in waits):
             return self._poller.poll(polled)
-        self.ending.suspend([step.name for step in awaited])
+        shielded |= len(waits) < len(awaited)  # the cluster cannot cancel a held step, which it has not seen
+        self.ending.suspend([step.name for step in waits], shielded and self.gate.cleanup_ms > 0)
         return math.inf
 
     def _suspension_delay(self) -> float:
         delays = self._host.suspension_delays
-        if self._closer:
+        if not self._accepts_steps:
             return delays.idle
         if self.history.unreached_waits:
             return delays.replay

@@ -22,8 +22,8 @@ class Ending:
     def decided(self) -> bool:
         return self._outcome is not None
 
-    def suspend(self, waits: list[str]) -> None:
-        self._decide({"outcome": "snoozed", "waits": waits})
+    def suspend(self, waits: list[str], shielded: bool) -> None:
+        self._decide({"outcome": "snoozed", "waits": waits, **({"shielded": True} if shielded else {})})
 
     def replay(self) -> None:
         self._decide({"outcome": "snoozed", "replay": True})

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-import inspect
 import sys
 import traceback
+from collections.abc import Iterator
 from types import FrameType
 from typing import Any
 
 # The modules that call a handler or one of its branches. The frames above them are not the job's.
 _ENTRY_MODULES = ("orrery._agent.worker.", "asyncio.events", "asyncio.runners", "concurrent.futures.", "threading")
+_WRAPPER_MODULE = "orrery._agent.worker.tracking"  # the handler calls into it
 
 
 def raise_after_lines(error: BaseException, lines: int) -> None:
@@ -27,10 +28,16 @@ def raise_after_lines(error: BaseException, lines: int) -> None:
                 raise error  # this also turns tracing off
         return trace
 
-    for frame, _ in traceback.walk_stack(inspect.currentframe()):
+    for frame in handler_frames():
+        frame.f_trace = trace
+    sys.settrace(lambda *_: None)
+
+
+def handler_frames() -> Iterator[FrameType]:
+    """Yields the frames of the calling branch, innermost first and without the SDK's own."""
+    for frame, _ in traceback.walk_stack(sys._getframe(1)):
         module = frame.f_globals.get("__name__", "")
-        if module.startswith(_ENTRY_MODULES):
+        if module.startswith(_ENTRY_MODULES) and module != _WRAPPER_MODULE:
             break
         if not module.startswith("orrery."):
-            frame.f_trace = trace
-    sys.settrace(lambda *_: None)
+            yield frame

@@ -15,6 +15,10 @@ def has_error(outcome: Message, kind: str) -> bool:
     return (outcome.get("error") or {}).get("kind") == kind and not outcome.get("child")
 
 
+def _is_reported(outcome: Message) -> bool:
+    return outcome.get("kind") == "step" and not has_error(outcome, JOB_CANCELLED)
+
+
 class History:
     """The outcomes that the attempt has received, in any order, and how far the handler has replayed them."""
 
@@ -30,6 +34,7 @@ class History:
         self.unreached_waits = set(dispatch.get("waits") or ())
         self._dispatched_length: int = len(recorded) + dispatch.get("more_steps", 0)
         self._names: dict[int, str] = {}  # by number
+        self._last_reported = 0  # the number of the last outcome that a function of an earlier attempt produced
         self._caught_up = False
         for outcome in recorded:
             self.add(outcome)
@@ -39,6 +44,8 @@ class History:
         self.has_job_cancellation |= has_error(outcome, JOB_CANCELLED)
         if number := outcome.get("number"):  # after a restore, a function's outcome has none
             self._names[number] = outcome["name"]
+            if number <= self._dispatched_length and _is_reported(outcome):
+                self._last_reported = max(self._last_reported, number)
         while self.seen + 1 in self._names:
             self.seen += 1
 
@@ -58,10 +65,12 @@ class History:
     def has_gap(self) -> bool:
         return not self.loaded or len(self._names) > self.seen
 
-    @property
-    def replaying(self) -> bool:
-        """Whether the handler is running code that an earlier attempt has run."""
+    def is_replaying(self, delivered: int, upcoming: float) -> bool:
+        """Reports whether an earlier attempt has run the code between the outcomes with these numbers."""
         if self._caught_up:
             return False
+        # One branch can reach the last step while the others are still replaying theirs.
+        if delivered <= self._last_reported and upcoming <= self._dispatched_length:
+            return True
         reached_last = not self._dispatched_length or self._names.get(self._dispatched_length) in self.reached
         return not (reached_last and self.resumed <= self.reached)

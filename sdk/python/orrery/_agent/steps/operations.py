@@ -17,7 +17,7 @@ from typing import Any, NamedTuple, NoReturn
 from ... import _text
 from ...outcomes import ChildError, Failure, JobCancelled, NoSignal, RecordedError, StepError, Stopped, StopReason
 from .. import clock, result
-from . import escape, introspection, reports
+from . import escape, introspection, reports, shielding
 from .coordinator import Coordinator
 from .drivers import LoopDriver, ThreadDriver
 from .history import JOB_CANCELLED, STEP_CANCELLED, Message, has_error
@@ -67,16 +67,21 @@ class Steps:
         self.driver = LoopDriver(host, main) if isinstance(main, asyncio.Task) else ThreadDriver(host)
         self._host = host
         self._history = self.driver.coordinator.history
-        self._cleanup_ms = host.message.get("cleanup_ms")
+        self._gate = self.driver.coordinator.gate
         self._failed_steps: list[StepState] = []  # those that ran in a task of their own
+        self._cleanup_tasks: list[asyncio.Task[Any]] = []  # those that received the job's cancellation
         self._stops: dict[object, int] = {}  # how often each branch has received the end of the attempt
         self._finished = False
 
     @property
     def replaying(self) -> bool:
         """Whether an earlier attempt has already run the calling code, or a later one will run it again."""
-        repeated = self._history.replaying or self._host.stop_cause is StopReason.SUSPENDED
+        repeated = self.driver.coordinator.replaying or self._host.stop_cause is StopReason.SUSPENDED
         return repeated and self._enclosing_step() is None
+
+    @property
+    def allows_cleanup(self) -> bool:
+        return self._gate.cleanup_ms > 0
 
     async def run(self, step: StepState, function: Callable[[], Awaitable[Any]], options: Message) -> Any:
         """Calls a function until it has a final outcome, and returns its result."""
@@ -94,16 +99,17 @@ class Steps:
         return self._unwrap(step)
 
     async def allow_cleanup(self, timeout_ms: int) -> None:
-        if timeout_ms != self._cleanup_ms:
+        if timeout_ms != self._gate.cleanup_ms:
             waiter = Waiter()
             with self._locked() as coordinator:
                 coordinator.request({"cleanup_ms": timeout_ms}, waiter)
             await self._block(waiter)
-            self._cleanup_ms = timeout_ms
+            self._gate.cleanup_ms = timeout_ms
 
     async def continue_as_new(self, payload: Message) -> NoReturn:
         if outer := self._enclosing_step():
             await self.fail(outer.name, f"continue_as_new was called in step {outer.name!r}; call it after the step")
+        await self.driver.settle()  # a new task has not reached its step yet
         with self._locked() as coordinator:
             coordinator.continue_as_new(payload)
         await self._await_end()
@@ -119,6 +125,7 @@ class Steps:
     async def finish(self, returned: bool) -> None:
         """Waits for the steps that the handler left behind. Raises if the handler's outcome does not count."""
         waiter = Waiter()
+        ended_tasks = {task for task in self._cleanup_tasks if task.done()}
         try:
             await self.driver.settle()  # a new task has not reached its step yet
             with self._locked() as coordinator:
@@ -134,6 +141,7 @@ class Steps:
         finally:
             self._finished = True
             self.driver.close()
+        self._raise_failed_cleanup(ended_tasks)
         if returned:
             self._raise_ignored_failure()
 
@@ -147,6 +155,8 @@ class Steps:
 
     async def _reach(self, step: StepState) -> None:
         self._check_stop()
+        is_cleanup = self.allows_cleanup and step.has_effects and shielding.in_finalizer()
+        step.shielded = is_cleanup or shielding.explicit.get()
         if current_branch() != self._host.main_branch:
             self.driver.concurrent = True
             step.task = current_task()
@@ -234,7 +244,16 @@ class Steps:
         error = recorded_error(step.outcome, step.kind)
         if step.task and isinstance(error, (StepError, ChildError)) and not step.lost_native_race():
             self._failed_steps.append(step)
+        if step.task and isinstance(error, JobCancelled):
+            self._cleanup_tasks.append(step.task)
         raise error
+
+    def _raise_failed_cleanup(self, ended_tasks: set[asyncio.Task[Any]]) -> None:
+        """Raises the error of a cleanup that outlived the handler, which asyncio.gather would discard."""
+        for task in self._cleanup_tasks:
+            if task not in ended_tasks and task.done() and not task.cancelled():
+                with contextlib.suppress(JobCancelled):
+                    task.result()
 
     def _raise_ignored_failure(self) -> None:
         for step in self._failed_steps:

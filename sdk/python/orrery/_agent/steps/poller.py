@@ -28,7 +28,7 @@ class Poller:
 
     def is_current(self, steps: list[StepState]) -> bool:
         """Reports whether the cluster has checked these steps since the last change."""
-        outcomes_are_pushed = all(step.kind not in ("sleep", "wait", "race") for step in steps)
+        outcomes_are_pushed = not any(step.is_wait for step in steps)
         return outcomes_are_pushed or self._answered == self._build(steps)
 
     def poll(self, steps: list[StepState]) -> float:

@@ -40,6 +40,8 @@ class StepState:
     waiter: Waiter = field(default_factory=Waiter)
     task: asyncio.Task[Any] | None = None  # None for the handler's own task, and for threads
     after: int = 0  # the highest number that had been delivered when the handler reached the step
+    earlier_failures: int = 0  # how many functions and child steps had failed by then
+    shielded: bool = False  # delays the job's cancellation instead of receiving it
     started: bool = False  # in this attempt
     outcome: Message | None = None  # set on delivery
     results: list[Message] = field(default_factory=list)  # of a map's children
@@ -57,6 +59,19 @@ class StepState:
         return {wait["signal"] for wait in self.request.get("waits", [self.request]) if "signal" in wait}
 
     @property
+    def is_wait(self) -> bool:
+        return self.kind in ("sleep", "wait", "race")
+
+    @property
+    def has_effects(self) -> bool:
+        """Whether starting the step calls a function or creates children."""
+        return self.kind == "step" or bool(self.request.get("count"))
+
+    @property
+    def has_all_children(self) -> bool:
+        return self.created == self.request.get("count")
+
+    @property
     def outlives_handler(self) -> bool:
         """Whether the step must still reach its outcome after the handler has returned or raised."""
         return self.kind in ("step", "detach")
@@ -66,6 +81,10 @@ class StepState:
         awaited = self.task is None or introspection.is_awaited(self.task)
         self._was_awaited |= awaited
         return self._was_awaited and not awaited
+
+    def is_abandoned(self) -> bool:
+        """Reports whether the attempt may end without the step's outcome."""
+        return not self.outlives_handler and self.lost_native_race()
 
     def registration(self) -> Message:
         """Returns the request that registers a sleep or wait, or creates the next page of children."""

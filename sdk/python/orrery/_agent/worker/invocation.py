@@ -110,6 +110,7 @@ class Invocation(Backend):
         self.subprocesses: list[subprocess.Popen[Any]] = []
         self.multiprocessing_pids: set[int | None] = set()
         self.has_forked = False
+        self.task_numbers = itertools.count()
         self.cancelled_task = ""  # the name of a leftover task that was cancelled, if any
         self._worker_drained = False
         self._worker, self._start_deadline = worker, start_deadline
@@ -187,6 +188,10 @@ class Invocation(Backend):
 
     def has_completed(self, outcome: result.Outcome | None) -> bool:
         return outcome is not None and outcome.fields["outcome"] == "completed" and self.stop_cause is None
+
+    @property
+    def allows_cleanup(self) -> bool:
+        return self._steps is not None and self._steps.allows_cleanup
 
     def _begin(self) -> Attempt | None:
         if self._start_deadline is not None:

@@ -23,7 +23,9 @@ from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from typing import Any
 
 from .. import processes
+from ..steps import shielding
 from ..supervisor import ACTIVE_RUN
+from . import task_factory
 from .invocation import Invocation, current_invocation
 
 _tracked_loops: weakref.WeakSet[asyncio.AbstractEventLoop] = weakref.WeakSet()
@@ -38,6 +40,8 @@ def track_branches(loop: asyncio.AbstractEventLoop) -> None:
     """Maintains Invocation.tasks and Invocation.executor_calls."""
     if loop not in _tracked_loops:
         _tracked_loops.add(loop)
+        if loop.get_task_factory() is None:
+            loop.set_task_factory(task_factory.create_task)
         setattr(loop, "create_task", functools.partial(_create_task, loop.create_task))
         setattr(loop, "run_in_executor", functools.partial(_run_in_executor, loop.run_in_executor))
     if "anyio" in sys.modules:
@@ -50,9 +54,12 @@ def _track(futures: set[Any], future: asyncio.Future[Any] | concurrent.futures.F
 
 
 def _create_task(original: Callable[..., Any], *args: Any, **options: Any) -> Any:
-    task = original(*args, **options)
-    if invocation := current_invocation():
-        _track(invocation.tasks, task)
+    if (invocation := current_invocation()) is None:
+        return original(*args, **options)
+    is_cleanup = invocation.allows_cleanup and shielding.in_finalizer()
+    with shielding.enable(shielding.inherited) if is_cleanup else contextlib.nullcontext():
+        task = original(*args, **options)
+    _track(invocation.tasks, task)
     return task
 
 
