@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"time"
 
@@ -55,6 +56,8 @@ func (s *childStep[Out]) run() (*wire.CompletedStep, error) {
 	}
 	s.digest = s.input.String()
 	s.startsWork = len(s.children) > 0
+	hasTimer := slices.ContainsFunc(s.request.Waits, func(w wire.StepWait) bool { return w.Signal == "" })
+	s.hasTimeout = hasTimer || s.request.TimeoutMillis > 0
 	return s.resolve(s.advance)
 }
 

@@ -23,8 +23,7 @@ func StepTimeout(d time.Duration) StepOption { return StepOption{max(1, ceilMill
 // The rules of [Step] for names and nesting apply. Like [Sleep], Invoke can suspend the job and return
 // [ErrSuspended]. Up to 1,000 goroutines may wait for children at once.
 //
-// If the handler cancels ctx, the cluster cancels the child. A deadline on ctx does not outlast a
-// suspension, so use [StepTimeout] to limit the child's time.
+// If the handler cancels ctx, the cluster cancels the child. Use [StepTimeout] to limit the child's time.
 //
 // Every replay must pass the same type and payload, or the job fails permanently with the error kind
 // "diverged". Fields with zero values and the child's options are not compared. If the payload comes from

@@ -68,7 +68,7 @@ func Handle[In, Out any](a *Agent, typ string, fn func(ctx context.Context, j *J
 		if raw.hasAttempt() && raw.Traceparent != raw.attempt.rawJob.Traceparent {
 			ctx = context.WithValue(ctx, traceparentKey{}, raw.Traceparent)
 		}
-		return fn(ctx, j)
+		return fn(withOuterDeadline(ctx), j)
 	})
 }
 

@@ -39,6 +39,8 @@ type stepCall struct {
 	position, after int
 	// startsWork is set if the step has a function or children. Other steps are never parked or held.
 	startsWork bool
+	// hasTimeout is set if the cluster ends the step after a time limit.
+	hasTimeout bool
 	// heldBelow, unless it is zero, makes the step wait for the function steps at lower positions.
 	heldBelow int
 	// ended is closed when an outcome arrives.

@@ -101,6 +101,10 @@ func (m *stepMonitor) decide(now time.Time) (poll *wire.StepPoll, recheckAt time
 		}
 		return &wire.StepPoll{Seen: s.history.known.prefix, Waits: b.names(), Cancel: true}, now
 	case isIdle && !mustCancel && m.maySuspend(&b, now):
+		if err := b.checkDeadlines(); err != nil {
+			s.endLocked(err)
+			return nil, time.Time{}
+		}
 		s.end.waits = b.names(stepWaiting, stepWaitingForChildren, stepBackingOff)
 		// The cluster has no record of a held step, so only the handler can deliver a cancellation to it.
 		s.end.isShielded = s.cleanupMillis > 0 && (b.hasShielded() || b.has(stepHeld))

@@ -36,7 +36,8 @@ import (
 // The context must be derived from the handler's context. If the handler cancels it, or a deadline that the
 // handler has set expires, a step of any kind ends with a recorded StepError of the kind "step_cancelled".
 // If the cause is another step's error, as in an errgroup, the step returns that error instead. To limit
-// each call of fn rather than the whole step, set the deadline inside fn.
+// each call of fn rather than the whole step, set the deadline inside fn. If such a deadline is the only
+// time limit of a wait or child step, the job fails permanently instead of being suspended.
 //
 // Several goroutines may run steps concurrently. A step that has begun runs to its final outcome even if
 // the handler returns first. Once a step or a child has failed, new steps and children wait for the calls

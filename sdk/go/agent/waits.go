@@ -46,9 +46,8 @@ func Sleep(ctx context.Context, name string, d time.Duration) error {
 // payload under the given step name, and later attempts get the recorded payload.
 //
 // The rules of [Step] for names and nesting apply. Like [Sleep], WaitFor can suspend the job and
-// return [ErrSuspended]. A deadline on ctx does not outlast a suspension, so use [WaitForTimeout] to
-// limit the wait, and [Race] to wait for one of several events. In the handler of a call and in the job
-// of a local schedule, WaitFor returns an error.
+// return [ErrSuspended]. Use [WaitForTimeout] to limit the wait, and [Race] to wait for one of several
+// events. In the handler of a call and in the job of a local schedule, WaitFor returns an error.
 func WaitFor(ctx context.Context, name, signal string) (job.JSON, error) {
 	return waitForSignal(ctx, name, wire.StepWait{Signal: signal})
 }
@@ -89,6 +88,7 @@ func (at *attempt) wait(ctx context.Context, name string, w wire.StepWait) (job.
 	if loser := c.listenFor(w.Signal); loser != "" {
 		return nil, c.failJob("step %q waits for the signal %q, but the earlier wait %q would consume it; use Race instead of select, or cancel the earlier wait's context", name, w.Signal, loser)
 	}
+	c.hasTimeout = w.Signal == "" || w.TimeoutMillis > 0
 	outcome, err := c.resolve(func() {
 		c.setPhase(stepRegistering, time.Time{})
 		if ack := c.send(wire.Step{Wait: &w}); ack != nil {

@@ -167,4 +167,16 @@ describe("runHandler", () => {
 			assert(error!.permanent);
 		}
 	});
+
+	it("rejects AbortSignal.timeout as the only limit of a suspended wait", async () => {
+		const timeout = AbortSignal.timeout(120_000);
+		for (const signal of [timeout, AbortSignal.any([timeout])]) {
+			const { error } = await runHandler(async (job) => {
+				await job.waitFor("own timeout", "go", { signal, timeout: "1h" }).catch(() => {});
+				await Promise.all([job.waitFor("attempt", "stop", { signal: job.signal }), job.waitFor("approval", "go", { signal })]);
+			}, null);
+			assert.match(error!.message, /"approval" uses AbortSignal.timeout/);
+			assert(error!.permanent);
+		}
+	});
 });

@@ -379,7 +379,8 @@ class Job(Attempt):
         """Consumes the oldest signal named `signal` and returns its JSON payload.
 
         The cluster records the payload under `name`, which follows the rules of step(). Until a
-        signal arrives, the job is suspended as in durable_sleep().
+        signal arrives, the job is suspended as in durable_sleep(). If an asyncio timeout is the only
+        time limit of a wait or child step, the job fails permanently instead.
 
         Raises:
             NoSignal: The job was promoted, or `timeout` (seconds or a timedelta) has passed since

@@ -17,7 +17,7 @@ import orrery
 import pydantic
 import pytest
 from orrery._agent import result
-from orrery.testing import run_handler
+from orrery.testing import After, run_handler
 
 
 def order(job: orrery.BlockingJob) -> Any:
@@ -234,3 +234,27 @@ def test_defaults_order_options_and_objects_are_not_compared() -> None:
 
     run = run_handler(handler, children={send: send})
     assert (run.outcome, run.replays) == ("completed", 1)
+
+
+@pytest.mark.parametrize("form", ["wait_for", "wait", *(["timeout"] if hasattr(asyncio, "timeout") else [])])
+def test_asyncio_timeout_around_wait_is_rejected(form: str) -> None:
+    async def limit(coroutine: Any) -> Any:
+        if form == "wait_for":
+            return await asyncio.wait_for(asyncio.gather(coroutine), 60)
+        if form == "wait":
+            done, _ = await asyncio.wait([asyncio.create_task(coroutine)], timeout=60)
+            return done.pop().result()
+        async with getattr(asyncio, "timeout")(60):
+            return await coroutine
+
+    async def middleware(job: orrery.Job, handler: Any) -> Any:
+        return await limit(handler(job))
+
+    async def approve(job: orrery.Job) -> None:
+        await job.wait_for("middleware's timeout", "go")
+        await limit(job.wait_for("own timeout", "go", timeout=3600))
+        await limit(job.wait_for("approval", "go"))
+
+    run = run_handler(approve, middleware=[middleware], signals={"go": [After(100), After(200), After(300)]})
+    assert isinstance(run.error, orrery.Failure) and run.error.permanent
+    assert "'approval' is under an asyncio timeout" in str(run.error)

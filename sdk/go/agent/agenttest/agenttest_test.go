@@ -237,3 +237,31 @@ func TestResultBytes(t *testing.T) {
 		t.Errorf("decoding a binary result into a string returned %q, want an error", got)
 	}
 }
+
+func TestHandlerDeadlineAroundWaitIsRejected(t *testing.T) {
+	limit := func(next agent.HandlerFunc) agent.HandlerFunc {
+		return func(ctx context.Context, j *agent.RawJob) (any, error) {
+			ctx, cancel := context.WithTimeout(ctx, time.Minute)
+			defer cancel()
+			return next(ctx, j)
+		}
+	}
+	handler := func(ctx context.Context, _ *agent.Job[any]) (any, error) {
+		_, _ = agent.WaitFor(ctx, "outer deadline", "go")
+		ctx, cancel := context.WithTimeout(ctx, 8*time.Second)
+		defer cancel()
+		_, _ = agent.WaitForTimeout(ctx, "own timeout", "none", time.Hour)
+		return agent.WaitFor(ctx, "approval", "approved")
+	}
+	register := func(a *agent.Agent) {
+		a.Use(limit)
+		agent.Handle(a, "test", handler)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		j := agenttest.Job{Timeout: time.Hour, Signals: map[string][]any{"go": {agenttest.After(time.Hour, nil)}}}
+		got := agenttest.StartAgent(t, agent.Config{}, register, j).Wait()
+		if f := got.Failure; f == nil || !f.Permanent || !strings.Contains(f.Message, `"approval" has a context deadline`) {
+			t.Errorf("got state %q and failure %+v, want a permanent failure of the last wait", got.State, f)
+		}
+	})
+}

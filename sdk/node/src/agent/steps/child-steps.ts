@@ -30,6 +30,10 @@ abstract class ChildStep implements Operation {
 		this.#timeout = parseTimeout(options.timeout);
 	}
 
+	get unlimited(): boolean {
+		return this.#timeout === undefined && !this.waits?.some((wait) => wait.timeout_ms);
+	}
+
 	async prepare(): Promise<void> {
 		const { bodies, inputs } = await encodeChildren(this.name, this.children, this.options.job);
 		this.#bodies = bodies;

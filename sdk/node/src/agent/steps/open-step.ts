@@ -1,6 +1,7 @@
 import type { Step, StepAck, StepKind, StepOutcome } from "../protocol.js";
 import type { Callers } from "./callers.js";
 import type { Listeners } from "./listeners.js";
+import { isTimeoutSignal } from "./timeout-signal.js";
 
 /**
  * - "busy": the step is encoding its input or waiting for an acknowledgment.
@@ -33,6 +34,8 @@ export interface Operation {
 	readonly needsPoll?: boolean;
 	/** Whether the step only waits, without a function or children. */
 	readonly passive?: boolean;
+	/** Whether the step waits for a signal or children without a timeout of its own. */
+	readonly unlimited?: boolean;
 	/** The handler's means of cancelling the step. */
 	readonly cancel?: AbortSignal | undefined;
 	/** The pause before the first `advance`. The default is "ready". */
@@ -65,6 +68,8 @@ export class OpenStep {
 	outcome: StepOutcome | undefined;
 	/** Set once the step has blocked the handler. */
 	callers: Callers | undefined;
+	/** Determined early, because `AbortSignal.any` holds its sources weakly. */
+	readonly #hasTimeoutSignal: boolean;
 	#paused: { resolve(): void; reject(reason: unknown): void } | undefined;
 
 	constructor(
@@ -72,7 +77,9 @@ export class OpenStep {
 		readonly operation: Operation,
 		readonly listeners: Listeners,
 		readonly placement: Placement,
-	) {}
+	) {
+		this.#hasTimeoutSignal = isTimeoutSignal(operation.cancel);
+	}
 
 	/** The outcome's position in the history. After a restore, an outcome can have none, and is delivered first. */
 	get number(): number {
@@ -90,6 +97,11 @@ export class OpenStep {
 	/** Whether this is a sleep or wait that has lost a race. It must not consume a signal or wake the job. */
 	get dormant(): boolean {
 		return (this.operation.kind === "sleep" || this.operation.kind === "wait") && this.listeners.abandoned;
+	}
+
+	/** Whether a suspension would discard the step's only time limit. */
+	get reliesOnTimeoutSignal(): boolean {
+		return this.#hasTimeoutSignal && this.operation.unlimited === true;
 	}
 
 	/** Whether the step must reach its outcome even after the handler has returned. */

@@ -343,11 +343,21 @@ export class Scheduler {
 		if (steps.some((step) => this.#mayDiverge(step))) {
 			this.#checkReached();
 		} else if (!this.#poller.inFlight && !this.#policy.isDueSoon(runnable)) {
-			// A cancellation that the cluster delivered would miss the steps that are not runnable.
-			const shielded = steps.some(isShielded) || runnable.length < steps.length;
-			this.end(suspended({ waits: namesOf(runnable), shielded: shielded || undefined }));
+			this.#suspend(steps, runnable);
 		}
 		return Infinity;
+	}
+
+	#suspend(steps: readonly OpenStep[], runnable: readonly OpenStep[]): void {
+		const limited = runnable.find((step) => step.reliesOnTimeoutSignal);
+		if (limited) {
+			const message = `step "${limited.name}" uses AbortSignal.timeout, which cannot fire while the job is suspended; use the step's timeout option, or job.race with a timer`;
+			this.end(failed(message, limited.name));
+			return;
+		}
+		// A cancellation that the cluster delivered would miss the steps that are not runnable.
+		const shielded = steps.some(isShielded) || runnable.length < steps.length;
+		this.end(suspended({ waits: namesOf(runnable), shielded: shielded || undefined }));
 	}
 
 	/** Ends an attempt that must stop. A handler that is working outside steps keeps its slot until it returns or awaits a step. */

@@ -21,6 +21,7 @@ export function waitStep(name: string, signalName: string, options: WaitOptions)
 		signals: [signalName],
 		needsPoll: true,
 		passive: true,
+		unlimited: wait.timeout_ms === undefined,
 		cancel: options.signal,
 		advance: (send) => register(wait, send),
 		decode({ result, error }) {

@@ -32,6 +32,9 @@ class Branches(Protocol):
 
     def has_timers(self) -> bool: ...
 
+    def waiters_under_timeout(self) -> set[Waiter]:
+        """Returns the waiters around which the handler has put an asyncio timeout."""
+
 
 class Coordinator:
     """The state machine of one attempt's steps. The driver's lock guards it.
@@ -394,8 +397,20 @@ class Coordinator:
         if not self._poller.is_current(polled) or any(step.due_at <= soon for step in waits):
             return self._poller.poll(polled)
         shielded |= len(waits) < len(awaited)  # the cluster cannot cancel a held step, which it has not seen
+        self._reject_native_timeouts(polled)
         self.ending.suspend([step.name for step in waits], shielded and self.gate.cleanup_ms > 0)
         return math.inf
+
+    def _reject_native_timeouts(self, steps: list[StepState]) -> None:
+        """Fails the job if a suspension would discard a step's only time limit."""
+        limited = self._branches.waiters_under_timeout()
+        for step in steps:
+            if step.waiter in limited and not step.has_timeout:
+                message = (
+                    f"step {step.name!r} is under an asyncio timeout, which cannot expire while the job is "
+                    "suspended; use the step's timeout argument, or job.race with a timer"
+                )
+                self.ending.fail(step.name, message)
 
     def _suspension_delay(self) -> float:
         delays = self._host.suspension_delays

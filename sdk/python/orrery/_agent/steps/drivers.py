@@ -21,6 +21,9 @@ from .step import Waiter
 # A task that never blocks can delay an outcome by this many iterations of the event loop.
 _MAX_SETTLE_ITERATIONS = 64
 
+# A timer keeps the context in which it was set, so this distinguishes middleware's timeouts from the handler's.
+in_middleware = contextvars.ContextVar("orrery_in_middleware", default=False)
+
 
 class Driver:
     """The base class of the drivers. It implements coordinator.Branches."""
@@ -59,6 +62,9 @@ class Driver:
 
     def has_timers(self) -> bool:
         return False
+
+    def waiters_under_timeout(self) -> set[Waiter]:
+        return set()
 
     async def settle(self) -> None:
         """Lets the handler's other tasks run until they block."""
@@ -149,6 +155,14 @@ class LoopDriver(Driver):
 
     def has_timers(self) -> bool:
         return any(map(self._host.owns, introspection.timers(self._loop)))
+
+    def waiters_under_timeout(self) -> set[Waiter]:
+        owned = filter(self._host.owns, introspection.timers(self._loop))
+        timers = [timer for timer in owned if not introspection.context_value(timer, in_middleware)]
+        tasks = {self._main, *self._host.tasks}
+        callers = [task for timer in timers for task in tasks if introspection.is_timeout_of(timer, task)]
+        limited = introspection.with_dependencies(callers)
+        return {waiter for waiter, task in list(self._blocked.items()) if task in limited}
 
     async def settle(self) -> None:
         for _ in range(_MAX_SETTLE_ITERATIONS):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 
@@ -81,3 +82,37 @@ def _calls_join(coroutine: Any, tasks: set[Any]) -> bool:
             arguments = coroutine.cr_frame.f_locals
             return arguments["timeout"] is None and all(f.done() or _is_made_of(f, tasks) for f in arguments["fs"])
     return False
+
+
+def is_timeout_of(timer: Any, task: Any) -> bool:
+    """Reports whether a timer belongs to a task's call of asyncio.timeout, wait_for or wait."""
+    name = getattr(timer._callback, "__qualname__", "")
+    if name == "Timeout._on_timeout":
+        return timer._callback.__self__._task is task
+    return name == "_release_waiter" and timer._args[0] is getattr(task, "_fut_waiter", None)
+
+
+def with_dependencies(tasks: Iterable[Any]) -> set[Any]:
+    """Returns the tasks, and the futures that they await directly or indirectly."""
+    found: set[Any] = set()
+    new = set(tasks)
+    while new:
+        found |= new
+        new = {awaited for future in new for awaited in _awaited_futures(future)} - found
+    return found
+
+
+def _awaited_futures(future: Any) -> Iterator[Any]:
+    yield from getattr(future, "_children", ())
+    if not is_blocked(future):
+        return
+    yield future._fut_waiter
+    coroutine = future.get_coro()
+    while frame := getattr(coroutine, "cr_frame", None):
+        if frame.f_code is asyncio.wait.__code__:
+            yield from frame.f_locals["fs"]
+        elif frame.f_code is asyncio.wait_for.__code__:
+            yield frame.f_locals["fut"]
+        elif coroutine.__qualname__ == "TaskGroup.__aexit__":
+            yield from getattr(frame.f_locals["self"], "_tasks", ())
+        coroutine = coroutine.cr_await

@@ -59,6 +59,11 @@ class StepState:
         return {wait["signal"] for wait in self.request.get("waits", [self.request]) if "signal" in wait}
 
     @property
+    def has_timeout(self) -> bool:
+        waits = [self.request, *self.request.get("waits", ())]
+        return self.kind == "sleep" or any(wait.get("timeout_ms") for wait in waits)
+
+    @property
     def is_wait(self) -> bool:
         return self.kind in ("sleep", "wait", "race")
 

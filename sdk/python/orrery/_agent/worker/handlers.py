@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 from ...job import Attempt, BlockingJob, Job
 from ...outcomes import Stopped
+from ..steps.drivers import in_middleware
 from ..twin import encode_state
 from .dispatch import J
 from .loops import thread_loop
@@ -39,6 +40,8 @@ def build_handler(function: Function, middleware: Sequence[Function]) -> Handler
     asynchronous = is_async(function)
     if inspect.isasyncgenfunction(function) or inspect.isgeneratorfunction(function):
         function = functools.partial(_stream_async if asynchronous else _stream, function)
+    if asynchronous and middleware:
+        function = functools.partial(_call_marked, function, is_middleware=False)
     for layer in reversed(middleware):
         if is_async(layer):
             layer = functools.partial(_require_await, layer)
@@ -46,6 +49,8 @@ def build_handler(function: Function, middleware: Sequence[Function]) -> Handler
             function = functools.partial(_wrap, layer, function)
         else:
             function = functools.partial(_wrap_in_blocking if asynchronous else _wrap_in_async, layer, function)
+    if asynchronous and middleware:
+        function = functools.partial(_call_marked, function, is_middleware=True)
     return Handler(function, asynchronous)
 
 
@@ -77,6 +82,15 @@ def _view(cls: type[J], job: Attempt) -> J:
     view = cls.__new__(cls)
     view.__dict__ = job.__dict__
     return view
+
+
+async def _call_marked(function: Function, job: Job, *, is_middleware: bool) -> Any:
+    previous = in_middleware.get()
+    in_middleware.set(is_middleware)
+    try:
+        return await function(job)
+    finally:
+        in_middleware.set(previous)
 
 
 def _wrap(middleware: Function, inner: Function, job: Attempt) -> Any:
