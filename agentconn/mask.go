@@ -154,7 +154,6 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 			ack.Name, ack.RejectionReason = ack.Name[:min(len(ack.Name), maxRejectedNameBytes)], problem
 			return &wire.Message{StepAck: ack}
 		}
-		m.Step.Result = k.maskJSON(m.Step.Result)
 		k.maskFailure(m.Step.Error)
 	case m.Checkpoint != nil:
 		ack := &wire.CheckpointAck{Job: m.Checkpoint.Job, Fence: m.Checkpoint.Fence, Seq: m.Checkpoint.Seq, RejectionReason: "checkpoint is " + withheldText}
@@ -177,6 +176,8 @@ func (k *attemptMask) describeUnsafeStep(m *wire.Step) string {
 	case k.masker == nil && (hasChildren || m.Continue != nil || len(m.Result) > 0):
 		k.rejectedProgress = true
 		return "the step is " + withheldText
+	case len(m.Result) > 0 && !bytes.Equal(k.maskJSON(slices.Clone(m.Result)), m.Result): // a replay would get the masked value
+		return "the result contains the value of a secret; leave it out, because every attempt receives the job's secrets"
 	case hasChildren && k.masker.Contains(m.Children.Jobs):
 		return "a child contains the value of a secret; list the secret's name in the child's secrets option instead"
 	case m.Continue != nil && (k.masker.Contains(m.Continue.Payload) || k.masker.Contains(m.Continue.PayloadBytes)):
