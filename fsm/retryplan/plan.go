@@ -39,6 +39,8 @@ type Plan struct {
 // Build plans a retry of the finished job j. The error is a *Refusal or a *job.Error.
 func Build(src Source, j *model.Job, o Options) (*Plan, error) {
 	switch step := src.Step(j, o.Step()); {
+	case o.From != "" && o.Only != "":
+		return nil, job.Errorf(job.Invalid, "invalid_value", "a retry cannot have both from and only")
 	case o.Step() != "" && step == nil && !isUnfinished(j, o.Step()):
 		return nil, job.Errorf(job.Invalid, "unknown_step", "job %d has no step named %q", j.ID, o.Step()).
 			WithHint("`orrery job show %d` lists its steps", j.ID)

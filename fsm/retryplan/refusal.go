@@ -59,10 +59,12 @@ func (c *checker) check(p *JobPlan) *Refusal {
 		}
 	}
 	for _, change := range slices.Concat(p.Finished, p.Unfinished) {
-		if step := &change.Step; change.Fate == Reopen && step.Children != nil && step.Name != p.Only {
-			if refusal := c.checkChildren(p.Job.ID, step); refusal != nil {
-				return refusal
-			}
+		if change.Fate == Keep || change.Step.Children == nil {
+			continue
+		}
+		mustResume := change.Fate == Reopen && change.Step.Name != p.Only
+		if refusal := c.checkChildren(p.Job.ID, &change.Step, mustResume); refusal != nil {
+			return refusal
 		}
 	}
 	return nil
@@ -91,26 +93,28 @@ func (c *checker) checkFailedChild(step *job.Step) *Refusal {
 	return nil
 }
 
-func (c *checker) checkChildren(parent job.ID, step *job.Step) *Refusal {
-	for i := step.Children.Index; i < step.Children.Stored && c.budget > 0; i++ {
+// checkChildren starts with the first child that failed, which is the most likely obstacle.
+func (c *checker) checkChildren(parent job.ID, step *job.Step, mustResume bool) *Refusal {
+	for i := 0; i < step.Children.Stored && c.budget > 0; i++ {
 		c.budget--
-		record := c.src.Child(parent, step.Name, i)
+		record := c.src.Child(parent, step.Name, (step.Children.Index+i)%step.Children.Stored)
 		if record == nil || record.State == job.Completed {
 			continue
 		}
-		if refusal := CheckChild(c.src, parent, step.Name, record); refusal != nil {
-			return refusal
-		}
-		// A child that has cleaned up after its cancellation would only be cancelled again.
 		child := c.src.Job(record.ID)
-		if child != nil && child.CleaningUp() {
+		if child != nil && child.CleaningUp() { // it could reverse the work of its successor
 			err := job.Errorf(job.Conflict, CodeNeedsStep, "job %d, a child in step %q of job %d, is still cleaning up", child.ID, step.Name, parent)
 			return &Refusal{Job: parent, Step: step.Name, Err: err.WithHint("wait for it with `orrery job wait %d`", child.ID)}
 		}
-		if child != nil && !child.State.DeadLetter() {
-			if refusal := c.check(Resume(c.src, child)); refusal != nil {
-				return refusal
-			}
+		if !mustResume {
+			continue
+		}
+		refusal := CheckChild(c.src, parent, step.Name, record)
+		if child != nil && !child.State.DeadLetter() { // after a cleanup, it would only be cancelled again
+			refusal = c.check(Resume(c.src, child))
+		}
+		if refusal != nil {
+			return refusal
 		}
 	}
 	return nil
