@@ -167,7 +167,7 @@ func (a *attemptApplier) adjustForSteps(j *model.Job, c *command.FinishAttempt) 
 		return c
 	}
 	c = new(*c)
-	c.Error = a.steps.withStepStack(j, c.Error)
+	c.Error = a.steps.describeStepFailure(j, c.Error)
 	if cause := a.steps.cleanupResult(j, c); cause != nil {
 		c.Outcome = job.OutcomeCancelled
 		c.NextState = job.Cancelled

@@ -151,7 +151,7 @@ func (a *operationApplier) retry(o *model.Operation, id job.ID) *job.Error {
 		return err
 	}
 	if _, refusal := a.control.planRetry(j, retryplan.Options{}); refusal != nil {
-		return job.Errorf(refusal.Kind, refusal.Code, "the job can be retried only with --from; `orrery job explain %d` names the step", id)
+		return job.Errorf(refusal.Kind, refusal.Code, "the job needs --from or --only; `orrery job explain %d` names the step", id)
 	}
 	return nil
 }

@@ -119,21 +119,37 @@ func (a *durableStepApplier) cleanupResult(j *model.Job, c *command.FinishAttemp
 	}
 	cause := a.history.finished(j, copyOrZero(c.Error).Step)
 	isRethrown := cause != nil && model.DeliveredCancellation(cause) && c.Error.Kind != job.DivergedKind
-	if isRethrown && a.mayHaveSkippedCleanup(j, cancellation) {
+	if !isRethrown && c.Outcome != job.OutcomeCompleted && j.Ledger.Next == nil {
+		return nil
+	}
+	if step := a.possibleCleanup(j, cancellation); step != nil && !c.Shielded {
 		return &job.Failure{
-			Kind: retryplan.CleanupSkippedKind, Step: cancellation.Name, Permanent: true,
-			Message: fmt.Sprintf("step %q received the cancellation and did not run, and no cleanup followed; if that step is itself the cleanup, shield it", cancellation.Name),
+			Kind: retryplan.CleanupSkippedKind, Step: step.Name, Permanent: true,
+			Message: fmt.Sprintf("the cancellation stopped step %q, which may be part of the cleanup; put all cleanup steps inside shield", step.Name),
 		}
 	}
-	if isRethrown || c.Outcome == job.OutcomeCompleted || j.Ledger.Next != nil {
-		return &job.Failure{Kind: job.JobCancelledKind, Message: cancellation.Error.Message, Step: cancellation.Name}
-	}
-	return nil
+	return &job.Failure{Kind: job.JobCancelledKind, Message: cancellation.Error.Message, Step: cancellation.Name}
 }
 
-// mayHaveSkippedCleanup reports whether the cancellation may have struck the cleanup itself, such as the first
-// step of a finally block: the job had done some work, was about to do more, and then ran no step at all.
-func (a *durableStepApplier) mayHaveSkippedCleanup(j *model.Job, cancellation *job.Step) bool {
-	hasWorked := cancellation.Number > 1 || j.Steps.Continuations > 0
-	return hasWorked && cancellation.Kind == job.StepFunction && model.DeliveredCancellation(a.history.finished(j, j.Ledger.LastStep))
+// possibleCleanup returns a cancelled step that may have been cleaning up, as the first step of a finally
+// block or a refund does, or nil. Only a handler that shields its cleanup rules that out.
+func (a *durableStepApplier) possibleCleanup(j *model.Job, first *job.Step) *job.Step {
+	if first.Number == 1 && j.Steps.Continuations == 0 {
+		return nil // there was nothing to clean up
+	}
+	var child *job.Step
+	for step := range model.StepsBackward(j, a.history.finished) {
+		switch {
+		case step.Number < first.Number && step.Error != nil:
+			return child
+		case step.Number < first.Number:
+			return nil
+		case !model.DeliveredCancellation(step):
+		case step.Kind == job.StepFunction:
+			return step
+		case step.Kind == job.StepInvoke, step.Kind == job.StepMap:
+			child = step
+		}
+	}
+	return nil
 }

@@ -21,6 +21,7 @@ func TestChildCleansUpAfterItsParentIsCancelled(t *testing.T) {
 	f.suspend("s")
 	child.sleepWithCleanup()
 	f.mustApply(&command.Cancel{Job: f.id})
+	f.mustReject(&command.Retry{Job: f.id, From: "s"}, retryplan.CodeNeedsStep)
 	child.dispatch()
 	child.wantWait("nap", "", job.Day, job.JobCancelledKind)
 	refund := child.childPage(job.StepInvoke, 1)

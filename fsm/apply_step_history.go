@@ -45,10 +45,23 @@ func checkNewStep(j *model.Job, kind job.StepKind) *job.Error {
 	switch total := model.DurableStepCount(j.Steps); {
 	case total >= job.MaxSteps:
 		return job.Errorf(job.TooLarge, "too_many_steps", "the job has reached the steps limit of %d, which includes sleeps and waits; use continue-as-new to start a new history", job.MaxSteps)
-	case kind != job.StepFunction && total-len(j.Steps.Done)-j.Steps.More >= job.MaxPendingSteps:
+	case kind != job.StepFunction && total-j.Steps.FinishedCount()-backoffCount(j.Steps) >= job.MaxPendingSteps:
 		return job.Errorf(job.TooLarge, "too_many_steps", "the job has reached the pending_steps limit of %d unfinished sleeps, waits and child steps; use map to wait for many children", job.MaxPendingSteps)
 	}
 	return nil
+}
+
+// backoffCount returns the number of steps that wait for a retry. They are exempt from job.MaxPendingSteps,
+// so that an outage cannot make a job exceed it.
+func backoffCount(s *job.Steps) (n int) {
+	for _, waits := range [][]job.StepWait{s.Waits, s.AbandonedWaits} {
+		for _, w := range waits {
+			if w.Retry != nil {
+				n++
+			}
+		}
+	}
+	return n
 }
 
 // append adds a step that has just finished.
@@ -156,6 +169,7 @@ func (h *stepHistory) discardChildren(j *model.Job, step *job.Step, reason strin
 	if step.Children != nil {
 		j.Ledger.Rewritten = true
 		j.Ledger.Children -= step.Children.Stored
+		j.Ledger.Descendants = max(0, j.Ledger.Descendants-step.Children.Stored)
 		h.cancelChildren(j, model.Cancellation{Step: step.Name, End: step.Children.Stored, Reason: reason, Discard: true})
 	}
 }

@@ -69,6 +69,9 @@ func TestPlainRetryReopensOnlyUnhandledFailures(t *testing.T) {
 	f.steps("charge", "ship!", "refund!")
 	f.mustApply(&command.SaveStep{Job: f.id, Fence: f.fence(), Name: "sibling", After: 1, Result: job.JSON(`1`)})
 	f.rethrow("refund!")
+	if message := f.job(f.id).Error.Message; !strings.Contains(message, `"sibling"`) {
+		t.Errorf("the error %q does not name the step that completed after the failure", message)
+	}
 	f.flush()
 	f.retry()
 	f.wantHistory("charge", "ship!", "sibling")

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"fmt"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
@@ -159,19 +160,40 @@ func (a *durableStepApplier) endAttempt(j *model.Job, c *command.FinishAttempt) 
 	j.Ledger.Next = nil
 }
 
-// withStepStack adds the stack trace of the step that caused an attempt's failure. The handler's own trace
-// shows only where it received the recorded error.
-func (a *durableStepApplier) withStepStack(j *model.Job, f *job.Failure) *job.Failure {
+// describeStepFailure completes the error of an attempt that rethrew the failure of a step. It adds the
+// step's stack trace, and the concurrent steps that finished too late for the handler to know about them.
+func (a *durableStepApplier) describeStepFailure(j *model.Job, f *job.Failure) *job.Failure {
 	if f == nil || f.Step == "" {
 		return f
 	}
 	step := a.history.finished(j, f.Step)
-	if step == nil || step.Error == nil || step.Error.Stack == "" {
+	if step == nil || step.Error == nil {
 		return f
 	}
 	f = new(*f)
-	f.Stack = step.Error.Stack + "\n" + f.Stack
+	if step.Error.Stack != "" {
+		f.Stack = step.Error.Stack + "\n" + f.Stack
+	}
+	if late := a.lateSiblings(j, step); len(late) > 0 {
+		f.Message += fmt.Sprintf("\nconcurrent steps such as %q completed after this failure, so check that they were compensated", late)
+	}
 	return f
+}
+
+const maxLateSiblings = 5
+
+// lateSiblings names steps that were in progress when a step failed, and then did their work.
+func (a *durableStepApplier) lateSiblings(j *model.Job, failed *job.Step) (names []string) {
+	for step := range model.StepsBackward(j, a.history.finished) {
+		if step.Number <= failed.Number || len(names) == maxLateSiblings {
+			break
+		}
+		isWait := step.Kind == job.StepSleep || step.Kind == job.StepSignal
+		if step.After < failed.Number && step.Error == nil && !isWait {
+			names = append(names, step.Name)
+		}
+	}
+	return names
 }
 
 // dropWaitsAndSignals removes what the completed job j, which has not been stored yet, can no longer use.

@@ -73,6 +73,7 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 		cause := &job.Failure{Kind: "snoozed", Message: "a restore may have discarded the attempt's children"}
 		fin = t.outcomePolicy.finishAsSnoozed(att, job.OutcomeFailed, cause, 0)
 	}
+	fin.Shielded = res.Shielded
 	fin.LastLogLineSeq, fin.OutputBytes, fin.RunMicros = res.LastLogSeq, res.TotalOutputBytes, res.RunMicros
 	t.proposeFinish(att, fin, fx, func(accepted bool, reason string, fx *deferredEffects) {
 		if !accepted {

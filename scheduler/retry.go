@@ -59,7 +59,7 @@ func (op *outcomePolicy) finishFromResult(att *attempt, res *wire.Result) *comma
 		if len(res.Waits) > 0 {
 			op.circuits.recordSuspension(att)
 			// The handler is sleeping or waiting for a signal, which does not count toward max_snoozes.
-			return &command.FinishAttempt{Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, Waits: res.Waits, Shielded: res.Shielded}
+			return &command.FinishAttempt{Outcome: job.OutcomeSnoozed, NextState: job.Scheduled, Waits: res.Waits}
 		}
 		if failure == nil {
 			failure = &job.Failure{Kind: "snoozed", Message: "the handler snoozed the job"}

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/sys/chanutil"
 	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/simtest"
 )
 
@@ -91,5 +92,20 @@ func TestPlainRunRetryDoesNotRepeatDurableSteps(t *testing.T) {
 			t.Errorf("a plain retry returned %v, want a refusal", err)
 		}
 		succeeds(n.Client.RetryRun(t.Context(), id, api.RetryRunRequest{From: "order"}))(t)
+	})
+}
+
+func TestAdmissionOfContinuation(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		n := sim.StartStandalone()
+		sim.StartAgent(agent.Config{}, func(a *agent.Agent) {
+			agent.Handle(a, "count", func(ctx context.Context, j *agent.Job[int]) (any, error) { return nil, j.ContinueAsNew(ctx, j.Args+1) })
+		})
+		succeeds(n.Client.PutType(t.Context(), "count", api.JobTypeDefinition{Schema: job.JSON(`{"maximum": 3}`)}, client.Precondition{}))(t)
+		id := succeeds(n.Client.Submit(t.Context(), api.Submission{Type: "count", Payload: 1}))(t).ID
+		if j := succeeds(n.Client.Wait(t.Context(), id))(t); j.State != job.Failed || string(j.Payload) != "3" {
+			t.Errorf("the job is %s with the payload %s, want it to fail at the last valid payload", j.State, j.Payload)
+		}
 	})
 }

@@ -433,7 +433,8 @@ type Result struct {
 	// Waits suspends a snoozed job until one of the named sleeps or waits can end. SnoozeMillis is then
 	// ignored.
 	Waits []string `json:"waits,omitempty" msg:"waits,omitempty"`
-	// Shielded is set if one of Waits must not receive the job's cancellation, because it may be a cleanup.
+	// Shielded is set if one of Waits must not receive the job's cancellation, because it is a cleanup.
+	// Without Waits, it is set if the handler shields its cleanup.
 	Shielded bool `json:"shielded,omitempty" msg:"shielded,omitempty"`
 	// Replay makes a snoozed job run again immediately, without counting as a snooze.
 	Replay bool `json:"replay,omitempty" msg:"replay,omitempty"`

@@ -53,7 +53,12 @@ func (g *generator) cancelledProgram(id string) *program {
 		cause = g.endless()
 		cause.WhenSuspended.Cancel = true
 	}
-	try := g.try(slices.Concat(g.guardedBlock(1), []statement{cause}, g.block(1)), 1)
+	// A short sleep could end before it receives the cancellation, so the next statement has none.
+	next := g.named(opAll)
+	for range 1 + g.IntN(2) {
+		next.Body = append(next.Body, pick(g, g.named(opStep), g.endless()))
+	}
+	try := g.try(slices.Concat(g.guardedBlock(1), []statement{cause, next}, g.block(1)), 1)
 	return &program{ID: id, AllowCleanup: true, Body: []statement{try}}
 }
 

@@ -72,7 +72,7 @@ func (h handler) execute(ctx context.Context, s *statement, suffix string, t *tr
 }
 
 func (h handler) try(ctx context.Context, s *statement, suffix string, t *trace) (err error) {
-	defer func() { err = cmp.Or(h.block(ctx, s.Finally, suffix, t), err) }()
+	defer func() { err = cmp.Or(h.block(agent.Shield(ctx), s.Finally, suffix, t), err) }()
 	caught := h.block(ctx, s.Body, suffix, t)
 	if caught == nil {
 		return nil

@@ -43,7 +43,8 @@ func (s *Session) poll(ctx context.Context, m *wire.Step, ack *wire.StepAck) err
 			return err
 		}
 	}
-	if j.Steps.FinishedCount() == p.Seen && p.Cancel || len(model.DueWaits(j.Steps, p.Waits, s.Machine.Now())) > 0 {
+	cancels := p.Cancel && j.CancellationUndelivered() && j.Steps.FinishedCount() == p.Seen
+	if cancels || len(model.DueWaits(j.Steps, p.Waits, s.Machine.Now())) > 0 {
 		if err := s.commit(ctx, &command.EndWaits{Job: m.Job, Fence: m.Fence, Seen: p.Seen, Waits: p.Waits, Cancel: p.Cancel}); err != nil {
 			return err
 		}

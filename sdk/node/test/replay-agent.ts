@@ -81,7 +81,7 @@ async function runTry(job: Job, s: Statement, suffix: string, trace: string[]): 
 			throw s.on_error === "rethrow" ? error : new JobError(s.name, { permanent: true });
 		}
 	} finally {
-		await runBlock(job, s.finally ?? [], suffix, trace);
+		await job.shield(() => runBlock(job, s.finally ?? [], suffix, trace));
 	}
 }
 
