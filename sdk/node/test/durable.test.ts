@@ -14,23 +14,31 @@ import { startFixture } from "./durable-fixture.js";
 
 const { client, submit, suspended, logs } = await startFixture({ slots: 64 });
 
-/** A wait that is long enough to suspend a sequential handler on a node. */
+/** A wait that suspends a sequential handler, unless the node responds slowly. */
 const long = 1500;
 const decline = () => Promise.reject(new JobError("no funds", { kind: "declined", permanent: true }));
 const failOnce = ({ attempt }: StepContext) => (attempt > 1 ? attempt : Promise.reject(new Error("unavailable")));
 
-/** A backoff that is long enough to suspend a concurrent handler on a node. */
+/** A backoff that suspends a concurrent handler, unless the node responds slowly. */
 const slowRetry = { retry: { initial: 5000, no_jitter: true } };
 
 /** What happens once the job is suspended. */
 type Event = "cancel" | { name: string; payload?: unknown };
 type Run = (handler: Handler<any>, event?: Event) => Promise<{ outcome: string; result?: unknown; error?: { kind?: string; message: string; step?: string }; lines(): Promise<string[]> }>;
 
+/** Reports whether a job on the node has yet to be sent its event. */
+const eventIsPending = new WeakMap<RunningJob, () => boolean>();
+
 const onNode: Run = async (handler, event) => {
-	const id = await submit(handler);
+	let pending = event !== undefined;
+	const id = await submit((job) => {
+		eventIsPending.set(job, () => pending);
+		return handler(job);
+	});
 	if (event) {
 		await suspended(id);
 		await (event === "cancel" ? client.cancel(id) : client.signal(id, event.name, event.payload));
+		pending = false;
 	}
 	const job = await client.wait(id);
 	return { ...job, outcome: job.state, lines: () => logs(id) };
@@ -49,21 +57,33 @@ function saga(effects: string[], ship: (job: RunningJob) => Promise<unknown>): H
 		try {
 			return await ship(job);
 		} catch (error) {
-			await job.invoke("ask the bank", "echo");
-			await job.step("refund", () => effects.push(error instanceof JobCancelledError ? "refund cancelled order" : "refund"));
+			await job.shield(async () => {
+				await job.invoke("ask the bank", "echo");
+				await job.step("refund", () => effects.push(error instanceof JobCancelledError ? "refund cancelled order" : "refund"));
+			});
 			throw error;
 		} finally {
-			await job.step("audit", () => effects.push("audit"));
+			await job.shield(() => job.step("audit", () => effects.push("audit")));
 		}
 	};
 }
 
-/** Runs a step that has its effect in the second attempt, after a suspension. */
+/** Runs a step that has its effect in a retry, and only after the test's event. */
 function flaky(job: RunningJob, name: string, effects: string[]): Promise<void> {
 	return job.step(name, async (step) => {
 		await failOnce(step);
+		if (eventIsPending.get(job)?.()) {
+			throw new Snooze(slowRetry.retry.initial);
+		}
 		effects.push(name);
 	}, slowRetry);
+}
+
+/** Sleeps until the job's first attempt is suspended. */
+async function forceReplay(job: RunningJob): Promise<void> {
+	for (let i = 1; job.attempt === 1; i++) {
+		await job.sleep(`pause ${i}`, i * long);
+	}
 }
 
 /** Sends two reminders, and then waits for a long time. `unsubscribed` races the signal against a delay. */
@@ -81,8 +101,8 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 	describe(`durable handlers ${where}`, { concurrency: run === onNode, timeout: 90_000 }, () => {
 		it("hides a transient failure and its suspension from catch and finally", async () => {
 			const effects: string[] = [];
-			const { result } = await run(saga(effects, (job) => job.step("ship", failOnce, { retry: { initial: long, no_jitter: true } })));
-			assert.deepEqual([result, effects], [2, ["charge", "audit"]]);
+			await run(saga(effects, (job) => flaky(job, "ship", effects)), { name: "unused" });
+			assert.deepEqual(effects, ["charge", "ship", "audit"]);
 		});
 
 		it("compensates once after a step's last attempt", async () => {
@@ -123,14 +143,24 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 			assert.deepEqual(effects, ["inside"]);
 		});
 
-		it("shields the steps between a failure and the next wait", async () => {
+		it("cancels the step after a handled failure, and accepts an empty shield", async () => {
 			const effects: string[] = [];
 			const { outcome } = await run(async (job) => {
 				await job.allowCleanup();
-				await job.step("ship", decline).catch(() => flaky(job, "refund", effects));
-				await Promise.all([job.waitFor("restock", "go"), job.step("reorder", () => effects.push("reorder"))]);
+				await job.step("ship", decline).catch(() => {});
+				await flaky(job, "resend", effects).finally(() => job.shield(async () => {}));
 			}, "cancel");
-			assert.deepEqual([outcome, effects], ["cancelled", ["refund"]]);
+			assert.deepEqual([outcome, effects], ["cancelled", []]);
+		});
+
+		it("fails if the cancellation interrupts an unshielded child after a failure", async () => {
+			const effects: string[] = [];
+			const { error } = await run(async (job) => {
+				await job.allowCleanup();
+				await job.step("ship", decline).catch(() => {});
+				await job.invoke("refund", "stuck").catch(() => job.step("audit", () => effects.push("audit")));
+			}, "cancel");
+			assert.deepEqual([error?.kind, error?.step, effects], ["cleanup_skipped", "refund", ["audit"]]);
 		});
 
 		it("fails if the cancellation interrupts an unshielded cleanup", async () => {
@@ -256,7 +286,7 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 		it("reports the field of a child's input that has changed", async () => {
 			const { error } = await run(async (job) => {
 				await job.invoke("mail", "echo", { subject: "hi", to: job.attempt }).catch(() => {});
-				await job.sleep("pause", long);
+				await forceReplay(job);
 			});
 			assert.deepEqual([error?.kind, error?.step], ["diverged", "mail"]);
 			assert.match(error!.message, /the field "to"/);
@@ -277,11 +307,11 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 				job.log("start");
 				await job.step("first", () => job.log("inside"));
 				job.log("between");
-				await job.sleep("pause", long);
+				await job.waitFor("pause", "go");
 				job.log("awake");
 				await job.invoke("child", "echo");
 				job.log("end");
-			});
+			}, { name: "go" });
 			await until("the last line is stored", async () => (await lines()).includes("end"));
 			assert.deepEqual(await lines(), ["start", "inside", "between", "awake", "end"]);
 		});
@@ -384,7 +414,7 @@ describe("durable handlers and clients", { concurrency: true, timeout: 90_000 },
 	it("resumes a diverged job with the recorded input", async () => {
 		const id = await submit(async (job) => {
 			const results = await job.map("all", "echo", job.attempt === 1 ? [1, 2] : [3]);
-			await job.sleep("pause", long);
+			await forceReplay(job);
 			return results;
 		});
 		assert.equal((await client.wait(id)).error?.kind, "diverged");

@@ -51,7 +51,7 @@ it("suspends a sequential handler, or one that awaits only children, without the
 		for (let tick = 0; (await client.get(id)).attempts?.at(-1)?.outcome !== "snoozed"; tick++) {
 			assert(tick < 30, "the job was not suspended");
 			now += 60;
-			await sleep(300);
+			await sleep(150 * tick); // a slow node gets a minute in total
 		}
 		clock.mock.restore();
 	}

@@ -108,7 +108,10 @@ export interface Outcome {
 	snooze_ms?: number;
 	/** The steps that can wake a suspended job. */
 	waits?: string[];
-	/** Keeps the cluster from delivering a cancellation to `waits`. It dispatches the job instead. */
+	/**
+	 * With `waits`, makes the cluster dispatch a cancelled job instead of cancelling those steps. Otherwise,
+	 * reports that the handler shields its cleanup, so a cancelled step was not part of it.
+	 */
 	shielded?: boolean;
 	/** Asks the cluster to dispatch the job again immediately. */
 	replay?: boolean;

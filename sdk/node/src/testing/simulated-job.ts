@@ -69,7 +69,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		this.#waits = outcome?.waits ?? [];
 		this.#shielded = outcome?.shielded ?? false;
 		this.#wokenByCancellation = false;
-		if (this.#continuation) {
+		if (this.#continuation && !this.#cancelRequested) {
 			this.#continueAsNew(this.#continuation);
 		} else if (!outcome?.waits) {
 			this.#finish(outcome);
@@ -192,10 +192,6 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 
 	#continueAsNew({ payload: data, payload_bytes: bytes }: NonNullable<Step["continue"]>): void {
 		this.#continuation = undefined;
-		if (this.#cancelRequested) {
-			this.stop("cancelled");
-			return;
-		}
 		if (data !== undefined || bytes !== undefined) {
 			this.#payload = { data, bytes };
 		}
@@ -211,12 +207,15 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 
 	#outcomeOfCleanup(reported: Outcome | undefined): Outcome | undefined {
 		const rethrown = reported?.error?.kind === "job_cancelled";
+		if (!rethrown && reported?.outcome !== "completed" && !this.#continuation) {
+			return reported;
+		}
 		const step = this.#store.skippedCleanup();
-		if (rethrown && step) {
-			const message = `step "${step}" received the cancellation and did not run, and no cleanup followed; if that step is itself the cleanup, shield it`;
+		if (step && !reported?.shielded) {
+			const message = `the cancellation stopped step "${step}", which may be part of the cleanup; put all cleanup steps inside shield`;
 			return { outcome: "failed", error: { kind: "cleanup_skipped", message, step, permanent: true } };
 		}
-		return rethrown || reported?.outcome === "completed" ? stoppedOutcome("cancelled") : reported;
+		return stoppedOutcome("cancelled");
 	}
 
 	#finish(reported: Outcome | undefined): void {

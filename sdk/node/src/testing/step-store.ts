@@ -85,13 +85,14 @@ export class StepStore {
 	/** Returns the name of the step that received the job's cancellation, if that step may have been the cleanup. */
 	skippedCleanup(): string | undefined {
 		const isCancellation = (step: RecordedStep) => cancellationOf(step) === "job_cancelled";
-		const struck = this.history.find(isCancellation);
-		if (!struck || !isCancellation(this.history.at(-1)!)) {
+		const first = this.history.findIndex(isCancellation);
+		if (first < 0 || (first === 0 && this.epoch === 0)) {
 			return undefined;
 		}
-		const hasWorked = struck.number! > 1 || this.epoch > 0;
-		const { name, kind = "step" } = struck; // a step that never started has no kind
-		return hasWorked && kind === "step" ? name : undefined;
+		const cancelled = this.history.filter(isCancellation);
+		const functions = cancelled.filter(({ kind = "step" }) => kind === "step"); // a step that never started has no kind
+		const child = this.history[first - 1]?.error && cancelled.find(({ kind }) => kind === "invoke" || kind === "map");
+		return (functions.at(-1) ?? child)?.name;
 	}
 
 	/** Cancels the unfinished children. */

@@ -376,6 +376,16 @@ export class RunningJob<Payload = unknown> {
 	 * handler. In a call, this method does nothing.
 	 *
 	 * Wrap the cleanup in {@link shield}. Concurrent branches finish their cleanup even if the handler ends first.
+	 *
+	 * @example
+	 * await job.allowCleanup();
+	 * const payment = await job.step("charge", charge);
+	 * try {
+	 * 	await job.step("ship", ship);
+	 * } catch (error) {
+	 * 	await job.shield(() => job.step("refund", () => refund(payment)));
+	 * 	throw error;
+	 * }
 	 */
 	allowCleanup(options: CleanupOptions = {}): Promise<void> {
 		return this.isCall ? Promise.resolve() : this.#sink.steps.allowCleanup(options);
@@ -383,10 +393,11 @@ export class RunningJob<Payload = unknown> {
 
 	/**
 	 * Calls `fn`, and protects the steps that it starts from a cancellation that {@link allowCleanup} permits.
-	 * They run and are retried as usual, and the cancellation waits for them. Without a shield, a cancellation
-	 * can interrupt the cleanup itself, and the job fails with the kind "cleanup_skipped" if no step follows.
+	 * They run and are retried as usual, and the cancellation waits for them.
 	 *
-	 * Steps that follow a failed step are shielded automatically, until the next sleep, wait or race.
+	 * If the handler never calls this method, and the cancellation stops a step that may have been cleaning up,
+	 * the job fails with the kind "cleanup_skipped". That is a function or an unstarted child after earlier
+	 * steps, or a child that follows a failure.
 	 *
 	 * @example
 	 * try {

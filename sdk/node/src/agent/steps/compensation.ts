@@ -1,6 +1,8 @@
 import { ChildError, JobCancelledError, NoSignalError, type RecordedError } from "./errors.js";
 import type { OpenStep, Operation, Placement } from "./open-step.js";
 
+const isFailedWork = (error: RecordedError) => error instanceof ChildError || !(error instanceof NoSignalError || error.kind === "step_cancelled");
+
 /**
  * Recognizes the steps that may compensate for an error. The agent cannot see `catch` blocks, so it uses the
  * order of the handler's calls and errors, which is the same in a replay.
@@ -10,28 +12,20 @@ export class Compensation {
 	cleaningUp = false;
 	#calls = 0;
 	#callsBeforeFailure = 0;
-	/** Whether the handler has received an error since its last sleep, wait or race. */
-	#handlingError = false;
 
 	/** Notes an error that a step has thrown to the handler. */
 	noteError(error: RecordedError): void {
 		if (error instanceof JobCancelledError) {
 			this.cleaningUp = true;
-		} else if (error instanceof NoSignalError) {
-			this.#handlingError = true;
-		} else if (error instanceof ChildError || error.kind !== "step_cancelled") {
-			this.#handlingError = true;
+		} else if (isFailedWork(error)) {
 			this.#callsBeforeFailure = this.#calls;
 		}
 	}
 
 	/** Notes that the handler has called a step. */
-	place({ kind, passive }: Operation, inShield: boolean): Placement {
-		if (passive || kind === "race") {
-			this.#handlingError = false;
-		}
+	place({ passive }: Operation, shielded: boolean): Placement {
 		this.#calls++;
-		return { position: this.#calls, barrier: passive ? 0 : this.#callsBeforeFailure, shielded: inShield || this.#handlingError };
+		return { position: this.#calls, barrier: passive ? 0 : this.#callsBeforeFailure, shielded };
 	}
 }
 

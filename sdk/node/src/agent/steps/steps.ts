@@ -1,7 +1,7 @@
 import { checkOptions } from "../../check-options.js";
 import { mayIgnore, never } from "../../promises.js";
 import { encodeData } from "../../value.js";
-import { describe, JobError, truncate } from "../outcomes.js";
+import { describe, JobError, truncate, type Outcome } from "../outcomes.js";
 import type { Dispatch, Step, StepOutcome } from "../protocol.js";
 import { Attribution } from "./attribution.js";
 import { inspectCallers } from "./callers.js";
@@ -27,6 +27,7 @@ export class Steps implements StepOwner {
 	readonly #attribution = new Attribution();
 	readonly #signalGuard = new SignalGuard();
 	#cleanupTimeout: number | undefined;
+	#usedShield = false;
 
 	constructor(
 		readonly dispatch: Dispatch,
@@ -72,7 +73,16 @@ export class Steps implements StepOwner {
 	}
 
 	shield<T>(fn: () => T): T {
+		this.#usedShield = true;
 		return withShield(this.context.token, fn);
+	}
+
+	/** Marks an outcome that can end the cleanup, if the handler has called {@link shield}. */
+	reportShield(outcome: Outcome | undefined): void {
+		const endsCleanup = outcome?.outcome === "completed" || outcome?.outcome === "failed" || outcome?.replay;
+		if (endsCleanup && this.#usedShield && this.#cleanupTimeout !== undefined) {
+			outcome.shielded = true;
+		}
 	}
 
 	continueAsNew(payload: unknown): Promise<never> {
