@@ -60,7 +60,7 @@ func (l *effectLog) saga(ctx context.Context, j *agent.Job[int]) (int, error) {
 		return 0, err
 	}
 	if err := l.step(ctx, "ship", j.Args); err != nil {
-		return 0, cmp.Or(l.step(ctx, "refund", 1), err)
+		return 0, cmp.Or(l.step(agent.Shield(ctx), "refund", 1), err)
 	}
 	return 0, nil
 }

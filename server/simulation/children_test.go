@@ -162,7 +162,7 @@ func runSaga(ctx context.Context, j *agent.Job[job.JSON]) error {
 		_, err = agent.Race(ctx, "w", agent.Branches{"late": agent.Timer(2 * time.Second), "done": child.With(jobScript{RunMillis: 2000}).Into(nil)})
 	}
 	if err != nil {
-		_, undoErr := agent.Invoke(ctx, "undo", child.With(jobScript{}))
+		_, undoErr := agent.Invoke(agent.Shield(ctx), "undo", child.With(jobScript{}))
 		return cmp.Or(undoErr, err)
 	}
 	return j.ContinueAsNew(ctx, job.JSON(`{"do": "step"}`))

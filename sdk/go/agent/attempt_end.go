@@ -142,6 +142,7 @@ func (s *stepState) conclude(r *wire.Result) *wire.Result {
 	case r != nil && r.Outcome == "failed":
 		r.Error.Step = s.history.causeOf(r.Error)
 	}
+	s.reportShield(r)
 	s.end.err = context.Canceled
 	return r
 }

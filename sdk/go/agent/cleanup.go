@@ -21,9 +21,10 @@ import (
 // the timeout, or someone forces the cancellation, the handler's context is cancelled as usual. A timeout
 // of zero or less means one hour.
 //
-// Use [Shield] for cleanup steps, so that they cannot receive the cancellation themselves. If a [Step] or an
-// unstarted child receives it after earlier steps, and the handler returns the error without another step,
-// the job fails with the error kind "cleanup_skipped".
+// Use [Shield] for all cleanup steps, so that they cannot receive the cancellation themselves. If the handler
+// never calls it, and the cancellation stops a step that may have been cleaning up, the job fails with the
+// error kind "cleanup_skipped". That is a [Step] or an unstarted child after earlier steps, or a child that
+// follows a failure.
 //
 // In the handler of a call and in the job of a local schedule, AllowCleanup does nothing.
 func AllowCleanup(ctx context.Context, timeout time.Duration) error {

@@ -7,38 +7,14 @@ import (
 	"github.com/orrery-io/orrery/internal/wire"
 )
 
-// compensation tracks the latest failure that the handler has received. The steps that follow may roll back
-// earlier ones, so they must neither overtake those steps nor receive the job's cancellation.
-type compensation struct {
-	// firstPosition is that of the first call after the failure of a function or a child, or zero.
-	firstPosition int
-	// isActive is set from any failure until the next sleep, wait or race.
-	isActive bool
-}
-
 // noteFailure records that the handler receives a failed outcome. The caller holds s.mu.
 func (s *stepState) noteFailure(o *wire.CompletedStep) {
 	s.history.failures = append(s.history.failures, o)
 	if endedWith(o, job.StepCancelledKind) || endedWith(o, job.JobCancelledKind) {
 		return
 	}
-	s.compensation.isActive = true
 	if o.Kind != job.StepSignal {
-		s.compensation.firstPosition = len(s.reached)
-	}
-}
-
-// track classifies a step that the handler begins.
-func (p *compensation) track(c *stepCall) {
-	isWait := c.kind == job.StepSleep || c.kind == job.StepSignal || c.kind == job.StepRace
-	// In a replay, a goroutine can be late in returning to a wait that it began before the failure.
-	mayBeOlder := c.isConcurrent && c.isResumed && c.outcome == nil
-	if isWait && !mayBeOlder {
-		p.isActive = false
-	}
-	c.isShielded = c.ctx.Value(shieldKey{}) != nil || p.isActive && !isWait
-	if !c.isResumed {
-		c.heldBelow = p.firstPosition
+		s.callsBeforeFailure = len(s.reached)
 	}
 }
 

@@ -30,9 +30,9 @@ func expectCleanup(t *testing.T, want string, handler func(context.Context) erro
 func TestCancellationWaitsForShieldedSteps(t *testing.T) {
 	t.Parallel()
 	for want, next := range map[string]func(context.Context) error{
-		"completed [work next] 2m":                          func(ctx context.Context) error { return flakyStep(agent.Shield(ctx), "next", 1, slowBackoff) },
-		`failed [work next] 1m0s cleanup_skipped at "next"`: func(ctx context.Context) error { return constantStep(ctx, "next", 1) },
-		"cancelled [work nap] 1m":                           func(ctx context.Context) error { return agent.Sleep(ctx, "nap", day) },
+		"completed [work next] 2m": func(ctx context.Context) error { return flakyStep(agent.Shield(ctx), "next", 1, slowBackoff) },
+		"cancelled [work next] 1m": func(ctx context.Context) error { return constantStep(ctx, "next", 1) },
+		"cancelled [work nap] 1m":  func(ctx context.Context) error { return agent.Sleep(ctx, "nap", day) },
 		"cancelled [work race] 1m": func(ctx context.Context) error {
 			_, err := agent.Race(ctx, "race", agent.Branches{"due": agent.Timer(day)})
 			return err
@@ -54,15 +54,23 @@ func TestParkedStepDoesNotWakeAShieldedJob(t *testing.T) {
 	})
 }
 
-func TestFailureShieldsStepsUntilTheNextWait(t *testing.T) {
+func TestCancellationFollowsAHandledFailure(t *testing.T) {
 	t.Parallel()
-	expectCleanup(t, `failed [ship refund] 1m0s error at "ship"`, func(ctx context.Context) error {
-		return cmp.Or(flakyStep(ctx, "ship", 1, once), flakyStep(ctx, "refund", 1, slowBackoff))
-	})
-	expectCleanup(t, "cancelled [ship nap resend refund] 1s", func(ctx context.Context) error {
-		_ = flakyStep(ctx, "ship", 1, once)
-		return cmp.Or(agent.Sleep(ctx, "nap", time.Millisecond), flakyStep(ctx, "resend", 1, slowBackoff), constantStep(ctx, "refund", 1))
-	})
+	for want, cleanUp := range map[string]func(context.Context, error) error{
+		"cancelled [ship resend] 1s": func(ctx context.Context, err error) error {
+			agent.Shield(ctx)
+			return err
+		},
+		`failed [ship resend] 1s cleanup_skipped at "resend"`: func(context.Context, error) error { return nil },
+		`failed [ship resend refund] 1s cleanup_skipped at "resend"`: func(ctx context.Context, err error) error {
+			return cmp.Or(constantStep(ctx, "refund", 1), err)
+		},
+	} {
+		expectCleanup(t, want, func(ctx context.Context) error {
+			_ = flakyStep(ctx, "ship", 1, once)
+			return cleanUp(ctx, flakyStep(ctx, "resend", 1, slowBackoff))
+		})
+	}
 }
 
 func TestShieldEndsOnlyWithTheAttempt(t *testing.T) {
@@ -92,7 +100,7 @@ func TestCompensationWaitsForRetriedSibling(t *testing.T) {
 				time.Sleep(time.Second)
 				return nil, errors.New("sold out")
 			}, once)
-			return cmp.Or(constantStep(ctx, "unbook", 1), err)
+			return cmp.Or(constantStep(agent.Shield(ctx), "unbook", 1), err)
 		}
 		const want = `failed [flight hotel unbook] 1m0s error at "flight"`
 		expectRun(t, agenttest.Job{}, want, trip)

@@ -19,6 +19,9 @@ import (
 // unfinished children are cancelled, and each [StepKey] changes. Each [Step] that has begun first runs to its
 // final outcome, including its retries.
 //
+// ContinueAsNew fails the job if an uncancelled [WaitFor] has outlived a concurrent [Sleep], as the loser of a
+// select does, because its signal could be lost. Use [Race] instead.
+//
 // In the handler of a call and in the job of a local schedule, ContinueAsNew returns a permanent error.
 func (j *Job[In]) ContinueAsNew(ctx context.Context, args In) error {
 	at := attemptFromContext(ctx)
@@ -61,6 +64,7 @@ func (s *stepState) beginContinuation() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.checkMustReach()
+	s.checkSelectLosers()
 	if s.isFinishing {
 		return false
 	}
@@ -76,6 +80,7 @@ func (s *stepState) beginContinuation() bool {
 		return false
 	}
 	s.end.holds++
+	s.end.isShielded = s.shieldsCleanup()
 	s.endLocked(ErrSuspended)
 	return true
 }

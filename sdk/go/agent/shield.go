@@ -1,6 +1,10 @@
 package agent
 
-import "context"
+import (
+	"context"
+
+	"github.com/orrery-io/orrery/internal/wire"
+)
 
 // Shield returns a context for cleanup steps. After [AllowCleanup], a cancellation of the job waits until no
 // shielded step is in progress, and then goes to the other steps. Without Shield, a job that is cancelled
@@ -12,18 +16,26 @@ import "context"
 // The returned context has the values of ctx, but ends only when the attempt does, so the failure of a
 // sibling in an errgroup does not cancel the cleanup either. The timeout of AllowCleanup still applies.
 //
-// Once the handler has received a step's failure, its function steps and children are shielded from the job's
-// cancellation automatically, until its next sleep, wait or race.
-//
 // In the handler of a call and in the job of a local schedule, Shield returns ctx.
 func Shield(ctx context.Context) context.Context {
 	at := attemptFromContext(ctx)
 	if at == nil {
 		return ctx
 	}
+	at.steps.usedShield.Store(true)
 	values := context.WithValue(context.WithoutCancel(ctx), shieldKey{}, true)
 	return &shieldedContext{Context: at.ctx, value: values.Value}
 }
+
+// reportShield marks a final result if the handler has called Shield. The cluster then
+// assumes that a cancelled step was not part of the cleanup. The caller holds s.mu.
+func (s *stepState) reportShield(r *wire.Result) {
+	if r != nil && (r.Outcome == "completed" || r.Outcome == "failed") {
+		r.Shielded = s.shieldsCleanup()
+	}
+}
+
+func (s *stepState) shieldsCleanup() bool { return s.cleanupMillis > 0 && s.usedShield.Load() }
 
 type shieldKey struct{}
 

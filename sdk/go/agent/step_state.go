@@ -19,6 +19,7 @@ type stepState struct {
 	dispatch     *wire.Dispatch
 	dispatchedAt time.Time
 	sentChildren atomic.Bool
+	usedShield   atomic.Bool
 	logs         replayLog
 
 	mu sync.Mutex // guards the fields below
@@ -34,14 +35,15 @@ type stepState struct {
 	unreached map[string]bool
 	// isConcurrent is set once a step has begun outside the handler's own goroutine.
 	isConcurrent bool
-	// hasSleptConcurrently is set once a sleep has ended in such a goroutine.
-	hasSleptConcurrently bool
+	selects      selectCandidates
 	// version grows whenever a step begins, changes its phase or finishes.
 	version         int
 	hasMonitor      bool
 	cleanupMillis   int64
 	cancelRequested bool
-	compensation    compensation
+	// callsBeforeFailure counts the steps that began before the handler last received the failure of a function
+	// or a child. Later steps may roll those back, so they must not overtake them.
+	callsBeforeFailure int
 	// hasAwaitedRetries is set once awaitRetriedSteps has returned, so that an attempt is delayed only once.
 	hasAwaitedRetries bool
 	// isFinishing is set once the handler has returned or called ContinueAsNew.
@@ -109,6 +111,7 @@ func (s *stepState) admit(c *stepCall) bool {
 	c.after = s.history.delivered.highest
 	if isNew {
 		s.checkMustReach()
+		c.heldBelow = s.callsBeforeFailure
 	}
 	if s.reached[c.name] {
 		s.endLocked(mistakeAt(c.name, "the name %q is used twice; give each step, sleep and wait its own name, and in a loop add an index, as in fmt.Sprintf(%q, i)", c.name, c.name+" %d"))
@@ -126,9 +129,12 @@ func (s *stepState) admit(c *stepCall) bool {
 	if c.outcome == nil {
 		c.ended = make(chan struct{})
 	}
-	s.compensation.track(c)
+	c.isShielded = c.ctx.Value(shieldKey{}) != nil
 	s.reached[c.name] = true
 	s.calls[c.name] = c
+	if c.isConcurrent && c.kind == job.StepSignal {
+		s.selects.waits = append(s.selects.waits, c)
+	}
 	delete(s.unreached, c.name)
 	s.isConcurrent = s.isConcurrent || c.isConcurrent
 	s.logs.reachStep(isNew || len(s.unreached) == 0)

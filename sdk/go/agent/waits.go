@@ -102,27 +102,6 @@ func (at *attempt) wait(ctx context.Context, name string, w wire.StepWait) (job.
 	return orJSONNull(outcome.Result), nil
 }
 
-// listenFor sets the wait's signal, which is empty for a sleep. It returns the name of a wait for the same
-// signal that appears to have lost a select against a sleep, or "". Nothing would receive that wait's signal.
-func (c *stepCall) listenFor(signal string) (loser string) {
-	s := c.steps
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	c.signal = signal
-	if signal == "" || c.outcome != nil || !s.hasSleptConcurrently {
-		return ""
-	}
-	// Replayed outcomes arrive so quickly that they can fall between waits that begin together.
-	replayed := len(s.dispatch.CompletedSteps) + s.dispatch.MoreSteps
-	for _, other := range s.calls {
-		isPending := other.signal == signal && other.outcome == nil && other.ctx.Err() == nil
-		if isPending && c.after > max(other.after, replayed) {
-			return other.name
-		}
-	}
-	return ""
-}
-
 // wakeTime returns the deadline of a pending step, or zero if it has none.
 func wakeTime(ack *wire.StepAck) time.Time {
 	if ack.RemainingMillis <= 0 {

@@ -60,20 +60,34 @@ func isCancellation(o wire.CompletedStep) bool {
 
 // skippedCleanup returns the job's failure if the cleanup itself may have received the cancellation, or nil.
 func (j *simJob) skippedCleanup(r *wire.Result) *wire.Failure {
-	first := slices.IndexFunc(j.history, isCancellation)
-	if first < 0 || !j.isCausedByCancellation(r.Error) {
-		return nil
-	}
-	cancelled := j.history[first]
-	hasWorked := first > 0 || j.dispatch.Epoch > 0
-	hasCleanedUp := !isCancellation(j.history[len(j.history)-1])
-	if !hasWorked || hasCleanedUp || cancelled.Kind != job.StepFunction {
+	endsCleanup := r.Outcome == "completed" || j.continuation != nil || j.isCausedByCancellation(r.Error)
+	name := j.possibleCleanup()
+	if !endsCleanup || r.Shielded || name == "" {
 		return nil
 	}
 	return &wire.Failure{
-		Kind: "cleanup_skipped", Step: cancelled.Name, Permanent: true,
-		Message: fmt.Sprintf("step %q received the cancellation and did not run, and no cleanup followed; if that step is itself the cleanup, use agent.Shield", cancelled.Name),
+		Kind: "cleanup_skipped", Step: name, Permanent: true,
+		Message: fmt.Sprintf("the cancellation stopped step %q, which may be part of the cleanup; pass agent.Shield(ctx) to all cleanup steps", name),
 	}
+}
+
+// possibleCleanup returns the name of a cancelled step that may have been cleaning up, or "".
+func (j *simJob) possibleCleanup() (name string) {
+	first := slices.IndexFunc(j.history, isCancellation)
+	if first < 0 || first == 0 && j.dispatch.Epoch == 0 {
+		return ""
+	}
+	followsFailure := first > 0 && j.history[first-1].Error != nil
+	for _, o := range slices.Backward(j.history[first:]) {
+		switch {
+		case !isCancellation(o):
+		case o.Kind == job.StepFunction:
+			return o.Name
+		case followsFailure && (o.Kind == job.StepInvoke || o.Kind == job.StepMap):
+			name = o.Name
+		}
+	}
+	return name
 }
 
 func (j *simJob) isCausedByCancellation(f *wire.Failure) bool {
