@@ -131,10 +131,12 @@ class Attempt:
         kind and the tasks that the block creates, but another thread needs its own block. It has no
         effect without allow_cleanup(), whose timeout still applies, or on asyncio's own cancellation.
 
-        Function and child steps are shielded automatically in a finally block (if its source file is
-        available), in __exit__ and __aexit__, and from a step's error until the next sleep, wait or race.
+        Function and child steps are shielded automatically in __exit__ and __aexit__, and in except and
+        finally blocks whose source file is available.
         """
-        return shielding.enable(shielding.explicit)
+        if steps := self._backend.steps():
+            steps.note_shield()
+        return shielding.setting(shielding.explicit, True)
 
     def log(self, text: str, level: str = "info") -> None:
         """Writes text to the job's log.
@@ -470,6 +472,9 @@ class Job(Attempt):
         Running step functions and shielded steps (see shield) finish first. Every branch of the handler
         can then run more steps, until `timeout` (seconds or a timedelta) has passed or the job is
         cancelled with force. In a call, it has no effect.
+
+        The job fails if the calling function awaits a step in an except clause for only
+        asyncio.CancelledError, because the job's cancellation would skip that clause.
         """
         await self._allow_cleanup(timeout)
 

@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import os
 import sys
-import time
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -18,7 +17,7 @@ from orrery import BlockingJob, Job
 F = TypeVar("F", bound=Callable[..., Any])
 
 DAY = 86400
-SUSPENSION = 1.3  # the seconds of a sleep that suspends the job on a node
+SUSPENSION = 120  # the seconds of a sleep or backoff that the runner skips once the job is suspended
 
 HANDLERS: dict[str, Callable[..., Any]] = {}
 
@@ -75,7 +74,6 @@ def cancel_during(job: Job | BlockingJob, name: str) -> Any:
     def work() -> None:
         with orrery.Client() as client:
             client.cancel(job.id)
-        time.sleep(0.1)
         do(job, name)
 
     return job.step(name, work)
@@ -83,7 +81,7 @@ def cancel_during(job: Job | BlockingJob, name: str) -> Any:
 
 def slow_retry(job: Job | BlockingJob, name: str) -> Any:
     """Runs a step that fails once, and whose backoff suspends the job."""
-    return step(job, name, 1, retry={"initial": "2s", "no_jitter": True})
+    return step(job, name, 1, retry={"initial": f"{SUSPENSION}s", "no_jitter": True})
 
 
 @handler
@@ -103,7 +101,7 @@ async def cancelled_during_cleanup(job: Job) -> None:
     match job.payload:
         case "shield":
             with job.shield():
-                await job.durable_sleep("drain", 2)
+                await job.durable_sleep("drain", SUSPENSION)
                 await step(job, "delete", 1)
         case "finally":
             try:
@@ -113,14 +111,48 @@ async def cancelled_during_cleanup(job: Job) -> None:
         case "exit":
             async with contextlib.AsyncExitStack() as stack:
                 stack.push_async_callback(slow_retry, job, "delete")
-        case "error":
+        case "except":
             try:
                 await job.wait_for("approval", "go", 0.01)
             except orrery.NoSignal:
                 await slow_retry(job, "delete")
-        case "unshielded":
-            await slow_retry(job, "delete")
     await job.durable_sleep("rest", DAY)
+
+
+@handler
+async def cancelled_after_error(job: Job) -> None:
+    await job.allow_cleanup()
+    with contextlib.suppress(orrery.StepError):
+        await step(job, "lookup", 1, max_attempts=1)
+    if "shield" in job.payload:
+        with job.shield():
+            pass
+    gather = eval("lambda work: asyncio.gather(work)") if "no source" in job.payload else asyncio.gather
+    with contextlib.suppress(orrery.JobCancelled):
+        await gather(slow_retry(job, "work"))
+    await step(job, "report")
+    if "continue" in job.payload:
+        await job.continue_as_new()
+
+
+@handler
+def cleanup_in_thread(job: BlockingJob) -> None:
+    job.allow_cleanup()
+    try:
+        step(job, "create")
+    finally:
+        with ThreadPoolExecutor() as executor:
+            executor.submit(slow_retry, job, "delete").result()
+
+
+@handler
+async def catches_wrong_cancellation(job: Job) -> None:
+    await job.allow_cleanup()
+    try:
+        await step(job, "acquire")
+    except asyncio.CancelledError:
+        await asyncio.shield(slow_retry(job, "release"))
+        raise
 
 
 @handler
@@ -192,7 +224,7 @@ def cancelled_while_charging(job: BlockingJob) -> None:
 @handler
 async def siblings(job: Job) -> None:
     async def book() -> None:
-        await step(job, "hotel", 1, retry={"initial": f"{SUSPENSION}s", "no_jitter": True})
+        await slow_retry(job, "hotel")
         await step(job, "car")
 
     await asyncio.gather(step(job, "flight", 1, max_attempts=1), book())

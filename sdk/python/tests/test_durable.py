@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
+from datetime import datetime, timezone
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -12,7 +13,7 @@ import durable_agent as handlers
 import orrery
 import pytest
 from durable_agent import DAY, SUSPENSION
-from nodes import TIMEOUT, AgentProcess, Cluster
+from nodes import AgentProcess, Cluster
 from orrery._agent.steps import reports
 from orrery.testing import After, run_handler
 from scenarios import cluster, until
@@ -73,8 +74,18 @@ class NodeRunner(Runner):
     def await_suspension(self) -> None:
         until(lambda: self.client.get(self.id).state == "scheduled")
 
+    def _advance(self) -> bool:
+        """Skips a wait of SUSPENSION seconds that has suspended the job, and reports whether the job has ended."""
+        job = self.client.get(self.id)
+        if job.state == "scheduled" and job.ready_at:
+            remaining = (job.ready_at - datetime.now(timezone.utc)).total_seconds()
+            if abs(remaining - SUSPENSION) < SUSPENSION / 2:
+                self.client.promote(self.id)
+        return job.finished_at is not None
+
     def wait(self) -> Ending:
-        job = self.client.wait(self.id, timeout=TIMEOUT)
+        until(self._advance)
+        job = self.client.get(self.id)
         logs = [line.text for line in self.client.logs(self.id)]
         return Ending(job.state, self.effects(), job.result, job.to_json().get("error"), logs)
 
@@ -123,14 +134,30 @@ def test_cancellation_spares_a_finally_block(runner: Runner) -> None:
     assert runner.run(handlers.cancelled_before_cleanup)[:2] == ("cancelled", "work delete")
 
 
-@pytest.mark.parametrize("style", ["shield", "finally", "exit", "error"])
+@pytest.mark.parametrize("style", ["shield", "finally", "exit", "except"])
 def test_shielded_step_delays_the_cancellation(runner: Runner, style: str) -> None:
     job = runner.run(handlers.cancelled_during_cleanup, style, cancel=True)
     assert job[:2] == ("cancelled", "create delete! delete")
 
 
+@pytest.mark.parametrize("traits", [[], ["continue"], ["no source", "shield"]], ids=str)
+def test_cancellation_stops_ordinary_work_after_a_caught_error(runner: Runner, traits: list[str]) -> None:
+    assert runner.run(handlers.cancelled_after_error, traits, cancel=True)[:2] == ("cancelled", "lookup! work! report")
+
+
+def test_cancelled_step_without_source_fails_the_job(runner: Runner) -> None:
+    job = runner.run(handlers.cancelled_after_error, ["no source"], cancel=True)
+    assert (job.state, job.effects, job.error["kind"]) == ("failed", "lookup! work! report", "cleanup_skipped")
+
+
+def test_cleanup_after_cancelled_error_is_rejected(runner: Runner) -> None:
+    job = runner.run(handlers.catches_wrong_cancellation)
+    assert job[:2] == ("failed", "")
+    assert "JobCancelled" in job.error["message"]
+
+
 def test_skipped_cleanup_fails_the_job(runner: Runner) -> None:
-    job = runner.run(handlers.cancelled_during_cleanup, "unshielded", cancel=True)
+    job = runner.run(handlers.cleanup_in_thread, cancel=True)
     assert (job.state, job.effects, job.error["kind"]) == ("failed", "create delete!", "cleanup_skipped")
 
 

@@ -96,13 +96,16 @@ class SimulatedJob:
         if not shielded:
             self._deliver_cancellation(self._awaited)
 
-    def skipped_cleanup(self) -> str | None:
-        """Returns the name of the cancelled step if it may itself have been the cleanup."""
-        if self.cancellation is None or self.cancellation["kind"] != "step":
+    def possible_cleanup(self) -> str | None:
+        """Returns the name of a cancelled step that may have been part of the cleanup."""
+        assert self.cancellation is not None
+        outcomes = list(self.history.values())
+        earlier = outcomes[: self.cancellation["number"] - 1]
+        if not earlier and self._epoch == 0:
             return None
-        has_worked = self.cancellation["number"] > 1 or self._epoch > 0
-        last = next(reversed(self.history.values()))
-        return self.cancellation["name"] if has_worked and has_error(last, JOB_CANCELLED) else None
+        kinds = ("step", "invoke", "map") if earlier and "error" in earlier[-1] else ("step",)
+        cancelled = (step for step in outcomes if has_error(step, JOB_CANCELLED))
+        return next((step["name"] for step in cancelled if step.get("kind") in kinds), None)
 
     def _deliver_cancellation(self, waits: list[str]) -> None:
         for name in dict.fromkeys([*waits, *self.pending, *self._retry_at]):

@@ -130,26 +130,28 @@ class Simulation:
 
     def _conclude(self, attempt: SimulatedAttempt) -> OutcomeName | None:
         """Returns the outcome of the run, or prepares a replay and returns None."""
-        if self._cluster.continuation is not None:
-            return self._continue(self._cluster.continuation)
+        cluster = self._cluster
+        shielded = attempt.report.get("shielded", False)
+        if cluster.continuation is not None:
+            return (
+                self._conclude_cancellation(shielded) if cluster.cancellation else self._continue(cluster.continuation)
+            )
         if "waits" in attempt.report:
-            return self._resume(attempt.report["waits"], attempt.report.get("shielded", False))
+            return self._resume(attempt.report["waits"], shielded)
         if attempt.report.get("replay"):
             return None
-        if self._cluster.cancellation and not attempt.error:
-            return "cancelled"
-        if self._cluster.cancellation and self._is_cancellation(attempt.report["error"]):
-            return self._conclude_cancellation()
+        if cluster.cancellation and (not attempt.error or self._is_cancellation(attempt.report["error"])):
+            return self._conclude_cancellation(shielded)
         outcome: OutcomeName = attempt.report["outcome"]
         return outcome
 
-    def _conclude_cancellation(self) -> OutcomeName:
-        name = self._cluster.skipped_cleanup()
-        if name is None:
+    def _conclude_cancellation(self, shielded: bool) -> OutcomeName:
+        name = self._cluster.possible_cleanup()
+        if shielded or name is None:
             return "cancelled"
         message = (
-            f"step {name!r} received the cancellation and did not run, and no cleanup followed; "
-            "if that step is itself the cleanup, shield it"
+            f"the cancellation stopped step {name!r}, which may be part of the cleanup; "
+            "put all cleanup steps inside shield"
         )
         self._cluster_error = Failure(message, kind="cleanup_skipped", permanent=True)
         return "failed"
@@ -160,8 +162,6 @@ class Simulation:
         return has_error(cause, JOB_CANCELLED) and error["kind"] != "diverged"
 
     def _continue(self, request: Message) -> OutcomeName | None:
-        if self._cluster.cancellation:
-            return "cancelled"
         if request:
             self._payload = decode_payload(request)
         self._continuations.append(self._payload)
@@ -194,7 +194,7 @@ class Simulation:
             attempt.error.__cause__ = self._step_errors.get(attempt.error.step)
         history = list(cluster.history.values())
         if outcome == "failed" and history and "error" in history[-1]:
-            if history[-1]["name"] == attempt.report["error"].get("step"):
+            if history[-1]["name"] == attempt.report.get("error", {}).get("step"):
                 history.pop()
         waits = attempt.report["waits"] if outcome == "suspended" else []
         return HandlerResult(

@@ -284,7 +284,8 @@ class Coordinator:
         if between_steps and clock.now() < self._changed_at + self._host.suspension_delays.concurrent:
             return clock.now() + _BRANCH_CHECK_INTERVAL
         if self._continuation is not None:
-            self.ending.continue_as_new(self._continuation)
+            # After a cancellation, the continuation is the job's final result.
+            self.ending.continue_as_new(self._continuation, self.gate.cleaning_up and self.gate.spared_cleanup)
         elif self._closer:
             self._closer.release()
         return math.inf

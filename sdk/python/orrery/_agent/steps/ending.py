@@ -23,7 +23,7 @@ class Ending:
         return self._outcome is not None
 
     def suspend(self, waits: list[str], shielded: bool) -> None:
-        self._decide({"outcome": "snoozed", "waits": waits, **({"shielded": True} if shielded else {})})
+        self._decide({"outcome": "snoozed", "waits": waits}, shielded)
 
     def replay(self) -> None:
         self._decide({"outcome": "snoozed", "replay": True})
@@ -32,10 +32,10 @@ class Ending:
         error = {"kind": kind, "message": message, "permanent": True, "step": step}
         self._decide({"outcome": "failed", "error": error})
 
-    def continue_as_new(self, payload: Message) -> None:
+    def continue_as_new(self, payload: Message, shielded: bool) -> None:
         if not self.decided:
             self._continuation = payload
-            self.replay()
+            self._decide({"outcome": "snoozed", "replay": True}, shielded)
 
     def handle_continue_ack(self, ack: Message) -> None:
         self._continuation = None
@@ -53,5 +53,5 @@ class Ending:
         elif not self._requests.get(JOB):
             self._requests.send(JOB, {"continue": self._continuation})
 
-    def _decide(self, fields: Message) -> None:
-        self._outcome = self._outcome or Outcome(fields)
+    def _decide(self, fields: Message, shielded: bool = False) -> None:
+        self._outcome = self._outcome or Outcome({**fields, "shielded": True} if shielded else fields)

@@ -21,10 +21,16 @@ class Gate:
         self.cleanup_ms: int = dispatch.get("cleanup_ms", 0)
         self.cancel_requested = bool(dispatch.get("cancel_requested"))
         self.cleaning_up = False  # the handler has received the cancellation
+        self.uses_shield = False  # the handler has entered job.shield() or called a shielded step
         self._history = history
         self._active = active
         self._failures = 0  # of functions and children
-        self._compensating = False  # the handler has received an error, and has not waited since
+        self._may_have_cancelled_cleanup = False
+
+    @property
+    def spared_cleanup(self) -> bool:
+        """Whether the cluster may assume that a cancellation has not stopped a cleanup step."""
+        return self.uses_shield or (self.cleaning_up and not self._may_have_cancelled_cleanup)
 
     @property
     def must_cancel(self) -> bool:
@@ -32,9 +38,7 @@ class Gate:
         return self.cancel_requested and not self._history.has_job_cancellation
 
     def reach(self, step: StepState) -> None:
-        if step.is_wait:
-            self._compensating = False
-        step.shielded |= self._compensating
+        self.uses_shield |= step.shielded
         step.earlier_failures = self._failures
         if step.shielded and step.has_effects and self.cleanup_ms:
             for function in self._functions():  # if it were parked, it would hold the step forever
@@ -43,8 +47,8 @@ class Gate:
     def deliver(self, step: StepState, outcome: Message) -> None:
         if has_error(outcome, JOB_CANCELLED):
             self.cleaning_up = True
+            self._may_have_cancelled_cleanup |= step.may_be_cleanup
         elif outcome.get("error") and not has_error(outcome, STEP_CANCELLED) and not step.returns_results(outcome):
-            self._compensating = True
             if step.has_effects:
                 self._failures += 1
 

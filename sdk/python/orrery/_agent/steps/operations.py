@@ -23,6 +23,7 @@ from .drivers import LoopDriver, ThreadDriver
 from .history import JOB_CANCELLED, STEP_CANCELLED, Message, has_error
 from .host import Host
 from .introspection import current_branch, current_task
+from .shielding import Origin
 from .step import StepState, Waiter
 
 _MAX_NAME_BYTES = 200
@@ -83,6 +84,10 @@ class Steps:
     def allows_cleanup(self) -> bool:
         return self._gate.cleanup_ms > 0
 
+    @property
+    def spared_cleanup(self) -> bool:
+        return self.allows_cleanup and self._gate.spared_cleanup
+
     async def run(self, step: StepState, function: Callable[[], Awaitable[Any]], options: Message) -> Any:
         """Calls a function until it has a final outcome, and returns its result."""
         with self._recording_cancellation(step):
@@ -98,7 +103,17 @@ class Steps:
             await self._reach(step)
         return self._unwrap(step)
 
+    def note_shield(self) -> None:
+        with self._locked():
+            self._gate.uses_shield = True
+
     async def allow_cleanup(self, timeout_ms: int) -> None:
+        if line := shielding.find_misplaced_cleanup():
+            message = (
+                f"the except clause on line {line} runs a step after asyncio.CancelledError, but a cancelled job "
+                "raises orrery.JobCancelled; catch JobCancelled in that clause"
+            )
+            await self.fail("", message)
         if timeout_ms != self._gate.cleanup_ms:
             waiter = Waiter()
             with self._locked() as coordinator:
@@ -155,8 +170,9 @@ class Steps:
 
     async def _reach(self, step: StepState) -> None:
         self._check_stop()
-        is_cleanup = self.allows_cleanup and step.has_effects and shielding.in_finalizer()
-        step.shielded = is_cleanup or shielding.explicit.get()
+        origin = self._caller_origin() if step.has_effects else Origin.ORDINARY
+        step.shielded = origin is Origin.CLEANUP or shielding.explicit.get()
+        step.may_be_cleanup = origin is Origin.UNKNOWN
         if current_branch() != self._host.main_branch:
             self.driver.concurrent = True
             step.task = current_task()
@@ -169,6 +185,15 @@ class Steps:
         if problem:
             await self.fail(step.name, problem)
         await self._block(step.waiter)
+
+    def _caller_origin(self) -> Origin:
+        if not self.allows_cleanup:
+            return Origin.UNKNOWN  # other handlers do not pay for the inspection
+        origin = shielding.caller_origin()
+        in_task = self.driver.cancellable and current_task() is not None
+        if in_task or current_branch() == self._host.main_branch:
+            return origin
+        return max(origin, Origin.UNKNOWN)  # a cleanup block may have started this thread
 
     def _find_misuse(self, step: StepState) -> str | None:
         name = step.name

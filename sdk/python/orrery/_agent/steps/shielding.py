@@ -4,40 +4,99 @@ from __future__ import annotations
 
 import ast
 import contextlib
+import enum
 import functools
 import linecache
 from collections.abc import Iterator
 from contextvars import ContextVar
+from types import FrameType
+from typing import TypeVar
 
 from .escape import handler_frames
 
+T = TypeVar("T")
+
+_STEP_METHODS = {"step", "invoke", "map", "detach"}
+
+
+class Origin(enum.IntEnum):
+    """The kind of code that makes a call. A stack has the highest origin of its frames."""
+
+    ORDINARY = enum.auto()
+    UNKNOWN = enum.auto()
+    CLEANUP = enum.auto()  # an except or finally block, or the exit of a context manager
+
+
 explicit = ContextVar("orrery_shield", default=False)  # inside job.shield()
-inherited = ContextVar("orrery_finalizer", default=False)  # in a task that a finalizer created
+task_origin = ContextVar("orrery_task_origin", default=Origin.ORDINARY)  # of the call that created the task
 
 
 @contextlib.contextmanager
-def enable(flag: ContextVar[bool]) -> Iterator[None]:
-    token = flag.set(True)
+def setting(variable: ContextVar[T], value: T) -> Iterator[None]:
+    token = variable.set(value)
     try:
         yield
     finally:
-        flag.reset(token)
+        variable.reset(token)
 
 
-def in_finalizer() -> bool:
-    """Reports whether the caller runs on behalf of a finally block or the exit of a context manager."""
-    return inherited.get() or any(
-        frame.f_code.co_name in ("__exit__", "__aexit__") or frame.f_lineno in _finally_lines(frame.f_code.co_filename)
-        for frame in handler_frames()
-    )
+def caller_origin() -> Origin:
+    return max([task_origin.get(), *map(_frame_origin, handler_frames())])
+
+
+def find_misplaced_cleanup() -> int | None:
+    """Returns the line of an `except CancelledError` clause in which the calling function awaits a step."""
+    frame = next(handler_frames(), None)
+    if frame is None:
+        return None
+    clauses = _misplaced_cleanup_lines(frame.f_code.co_filename)
+    return next((line for _, _, line in frame.f_code.co_lines() if line in clauses), None)
+
+
+def _frame_origin(frame: FrameType) -> Origin:
+    if frame.f_code.co_name in ("__exit__", "__aexit__"):
+        return Origin.CLEANUP
+    lines = _cleanup_lines(frame.f_code.co_filename)
+    if lines is None:
+        return Origin.UNKNOWN
+    return Origin.CLEANUP if frame.f_lineno in lines else Origin.ORDINARY
 
 
 @functools.cache
-def _finally_lines(filename: str) -> set[int]:
-    """Returns the line numbers of a file's finally blocks, or none if its source is unavailable."""
-    try:
-        tree = ast.parse("".join(linecache.getlines(filename)))
-    except (SyntaxError, ValueError):
-        return set()
-    blocks = filter(None, (getattr(node, "finalbody", None) for node in ast.walk(tree)))
+def _cleanup_lines(filename: str) -> set[int] | None:
+    """Returns the line numbers of a file's except and finally blocks, or None if its source is unavailable."""
+    nodes = _parse(filename)
+    if not nodes:
+        return None
+    blocks = filter(None, (getattr(node, field, None) for node in nodes for field in ("handlers", "finalbody")))
     return {line for block in blocks for line in range(block[0].lineno, block[-1].end_lineno + 1)}
+
+
+@functools.cache
+def _misplaced_cleanup_lines(filename: str) -> set[int]:
+    nodes = _parse(filename)
+    functions = (node for node in nodes if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)))
+    steps = _STEP_METHODS | {function.name for function in functions if _calls(function, _STEP_METHODS)}
+    return {
+        clause.lineno
+        for clause in nodes
+        if isinstance(clause, ast.ExceptHandler) and _name(clause.type) == "CancelledError"
+        if any(isinstance(node, ast.Await) and _calls(node, steps) for node in ast.walk(clause))
+    }
+
+
+def _calls(tree: ast.AST, names: set[str]) -> bool:
+    return any(isinstance(node, ast.Call) and _name(node.func) in names for node in ast.walk(tree))
+
+
+def _name(node: ast.expr | None) -> str:
+    return node.attr if isinstance(node, ast.Attribute) else getattr(node, "id", "")
+
+
+def _parse(filename: str) -> list[ast.AST]:
+    """Returns all nodes of a file, or none if its source is unavailable."""
+    source = "".join(linecache.getlines(filename))
+    try:
+        return list(ast.walk(ast.parse(source))) if source else []
+    except (SyntaxError, ValueError):
+        return []

@@ -42,6 +42,7 @@ class StepState:
     after: int = 0  # the highest number that had been delivered when the handler reached the step
     earlier_failures: int = 0  # how many functions and child steps had failed by then
     shielded: bool = False  # delays the job's cancellation instead of receiving it
+    may_be_cleanup: bool = False  # not all of its callers could be inspected
     started: bool = False  # in this attempt
     outcome: Message | None = None  # set on delivery
     results: list[Message] = field(default_factory=list)  # of a map's children

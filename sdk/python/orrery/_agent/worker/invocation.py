@@ -225,6 +225,13 @@ class Invocation(Backend):
             failure = outcome.fields["error"]
             if step := self._steps.quoted_step(failure["message"]):
                 failure.setdefault("step", step)
+        if (
+            self._steps
+            and self._steps.spared_cleanup
+            and outcome
+            and outcome.fields["outcome"] in ("completed", "failed")
+        ):
+            outcome.fields["shielded"] = True
         return outcome
 
     def log_failure(self, failure: dict[str, Any], error: BaseException | None, step: str = "") -> None:

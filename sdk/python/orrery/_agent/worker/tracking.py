@@ -56,8 +56,8 @@ def _track(futures: set[Any], future: asyncio.Future[Any] | concurrent.futures.F
 def _create_task(original: Callable[..., Any], *args: Any, **options: Any) -> Any:
     if (invocation := current_invocation()) is None:
         return original(*args, **options)
-    is_cleanup = invocation.allows_cleanup and shielding.in_finalizer()
-    with shielding.enable(shielding.inherited) if is_cleanup else contextlib.nullcontext():
+    origin = shielding.caller_origin() if invocation.allows_cleanup else None
+    with shielding.setting(shielding.task_origin, origin) if origin else contextlib.nullcontext():
         task = original(*args, **options)
     _track(invocation.tasks, task)
     return task
