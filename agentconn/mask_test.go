@@ -89,7 +89,7 @@ func TestWithheldStepDoesNotFailTheJobPermanently(t *testing.T) {
 
 func TestStepResultIsRejectedInsteadOfMasked(t *testing.T) {
 	t.Parallel()
-	mask := &attemptMask{masker: secret.NewMasker(map[string]string{"S": "Zq8hunter"})}
+	mask := &attemptMask{masker: new(secret.Masker).With(map[string]string{"S": "Zq8hunter"})}
 	for result, wantRejection := range map[string]bool{`{"token": "Zq8hunter"}`: true, `{"token": "\u0041"}`: false} {
 		if got := mask.apply(&wire.Message{Step: &wire.Step{Result: []byte(result)}}) != nil; got != wantRejection {
 			t.Errorf("%s was rejected: %t", result, got)
