@@ -119,7 +119,10 @@ func (a *durableStepApplier) cleanupResult(j *model.Job, c *command.FinishAttemp
 	}
 	cause := a.history.finished(j, copyOrZero(c.Error).Step)
 	isRethrown := cause != nil && model.DeliveredCancellation(cause) && c.Error.Kind != job.DivergedKind
-	if !isRethrown && c.Outcome != job.OutcomeCompleted && j.Ledger.Next == nil {
+	endsCancelled := isRethrown || c.Outcome == job.OutcomeCompleted || j.Ledger.Next != nil
+	// A handler that reports an earlier failure was compensating for it when the cancellation arrived.
+	wasCompensating := cause != nil && cause.Error != nil && cause.Number < cancellation.Number
+	if !endsCancelled && !wasCompensating {
 		return nil
 	}
 	if step := a.possibleCleanup(j, cancellation); step != nil && !c.Shielded {
@@ -127,6 +130,9 @@ func (a *durableStepApplier) cleanupResult(j *model.Job, c *command.FinishAttemp
 			Kind: retryplan.CleanupSkippedKind, Step: step.Name, Permanent: true,
 			Message: fmt.Sprintf("the cancellation stopped step %q, which may be part of the cleanup; put all cleanup steps inside shield", step.Name),
 		}
+	}
+	if !endsCancelled {
+		return nil
 	}
 	return &job.Failure{Kind: job.JobCancelledKind, Message: cancellation.Error.Message, Step: cancellation.Name}
 }

@@ -78,3 +78,15 @@ func TestCancellationThatStrikesCleanupFailsJob(t *testing.T) {
 	f.mustApply(&command.Retry{Job: f.id, From: "delete"})
 	f.wantHistory("work")
 }
+
+func TestCancelledCompensationOutranksOriginalError(t *testing.T) {
+	f := newStepsFixture(t)
+	f.mustApply(&command.AllowCleanup{Job: f.id, Fence: f.fence(), Timeout: job.Minute})
+	f.steps("ship!")
+	f.mustApply(&command.Cancel{Job: f.id})
+	f.mustApply(&command.EndWaits{Job: f.id, Fence: f.fence(), Seen: 1, Waits: []string{"refund"}, Cancel: true})
+	f.rethrow("ship!")
+	if err := f.job(f.id).Error; err.Kind != retryplan.CleanupSkippedKind || err.Step != "refund" {
+		t.Errorf("got %+v, want the skipped refund", err)
+	}
+}

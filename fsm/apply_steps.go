@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"

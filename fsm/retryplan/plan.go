@@ -2,6 +2,7 @@ package retryplan
 
 import (
 	"cmp"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 )

@@ -63,6 +63,7 @@ func (h handler) execute(ctx context.Context, s *statement, suffix string, t *tr
 		return nil
 	case opAll, opGather:
 		return h.all(ctx, s, suffix, t)
+	default:
 	}
 	value, err := h.step(ctx, s, s.Name+suffix, t.String())
 	if err == nil {
@@ -118,6 +119,7 @@ func (h handler) step(ctx context.Context, s *statement, name, seen string) (str
 		return agent.Invoke(ctx, name, h.child(s, name))
 	case opRace:
 		return h.race(ctx, s, name)
+	default:
 	}
 	var options []agent.RetryOption
 	if s.MaxAttempts > 0 {

@@ -93,6 +93,7 @@ func (j *referenceJob) execute(s *statement, suffix string, t *trace) *failure {
 		return j.all(s, suffix, t)
 	case opFirst:
 		return j.first(s, suffix, t)
+	default:
 	}
 	value, f := j.step(s, s.Name+suffix, t.String())
 	if f == nil {
@@ -154,6 +155,7 @@ func (j *referenceJob) canWin(s statement) bool {
 		return len(j.signals[s.Signal]) > 0
 	case opInvoke:
 		return j.canWin(s.Child.Body[0])
+	default:
 	}
 	return s.Op == opStep
 }
@@ -206,6 +208,7 @@ func (j *referenceJob) outcome(s *statement, name, seen string) (string, *failur
 		winner := &s.Body[slices.IndexFunc(s.Body, j.canWin)]
 		value, f := j.outcome(winner, name, seen)
 		return winner.Name + "=" + value, f
+	default:
 	}
 	return j.callFunction(s, name, seen)
 }
