@@ -19,7 +19,7 @@ import (
 // unfinished children are cancelled, and each [StepKey] changes. Each [Step] that has begun first runs to its
 // final outcome, including its retries.
 //
-// ContinueAsNew fails the job if an uncancelled [WaitFor] has outlived a concurrent [Sleep], as the loser of a
+// ContinueAsNew fails the job if an uncancelled [WaitFor] is still open after a concurrent [Sleep], as the loser of a
 // select does, because its signal could be lost. Use [Race] instead.
 //
 // In the handler of a call and in the job of a local schedule, ContinueAsNew returns a permanent error.

@@ -35,27 +35,17 @@ func (c *stepCall) listenFor(signal string) (loser string) {
 }
 
 // checkSelectLosers fails the job if a wait that appears to have lost a select could take a signal from the
-// next round, or already has. The caller holds s.mu.
+// next round. A wait that has ended may have been joined, so it proves nothing. The caller holds s.mu.
 func (s *stepState) checkSelectLosers() {
-	if len(s.selects.sleeps) == 0 {
+	hasExpired := func(sleep *wire.CompletedStep) bool { return sleep.Error == nil }
+	if !slices.ContainsFunc(s.selects.sleeps, hasExpired) {
 		return
 	}
 	s.awaitReplay(func() bool { return len(s.unreached) == 0 })
 	for _, wait := range s.selects.waits {
-		if wait.ctx.Err() == nil && slices.ContainsFunc(s.selects.sleeps, wait.hasOutlived) {
+		if wait.ctx.Err() == nil && wait.outcome == nil {
 			s.endLocked(mistakeAt(wait.name, "the wait %q outlived a concurrent sleep, so ContinueAsNew could lose its signal; use Race instead of select, or cancel the wait's context", wait.name))
 			return
 		}
 	}
-}
-
-// hasOutlived reports whether the wait went on listening after a sleep had expired. The caller holds steps.mu.
-func (c *stepCall) hasOutlived(sleep *wire.CompletedStep) bool {
-	if sleep.Error != nil {
-		return false
-	}
-	if c.outcome == nil {
-		return true
-	}
-	return c.outcome.Error == nil && c.after < sleep.Number && sleep.Number < c.outcome.Number
 }

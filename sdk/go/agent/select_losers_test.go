@@ -20,7 +20,6 @@ func TestContinueAsNewRejectsTheLoserOfASelect(t *testing.T) {
 		want         string
 	}{
 		"open":      {3 * day, false, `error at "stop"`},
-		"signalled": {day + time.Minute, false, `error at "stop"`},
 		"cancelled": {day + time.Minute, true, "continued"},
 		"winner":    {time.Minute, false, "continued"},
 	} {
