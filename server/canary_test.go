@@ -152,7 +152,10 @@ func leakCanary(ctx context.Context, j *agent.Job[any]) (any, error) {
 	if j.Checkpoint(ctx, []byte(value)) == nil {
 		return nil, errors.New("the checkpoint was stored")
 	}
-	_, stepErr := agent.Step(ctx, "step", func(context.Context) (string, error) { return value, nil })
+	_, stepErr := agent.Step(ctx, "step", func(context.Context) (string, error) { return "", agent.Permanent(errors.New(value)) })
+	if errors.As(stepErr, new(*agent.StepError)) {
+		stepErr = nil
+	}
 	if j.Type == "fail" {
 		err = errors.New("failed with " + value)
 	}

@@ -109,3 +109,18 @@ func TestAdmissionOfContinuation(t *testing.T) {
 		}
 	})
 }
+
+func TestCleanupIsRejectedIfReplacementWouldNotWait(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		n := sim.StartStandalone()
+		sim.StartAgent(agent.Config{}, func(a *agent.Agent) {
+			agent.Handle(a, "deploy", func(ctx context.Context, _ *agent.Job[any]) (any, error) {
+				return nil, agent.AllowCleanup(ctx, time.Minute)
+			})
+		})
+		limits := []job.Concurrency{{Key: "preview", Limit: 1, WhenFull: job.CancelOldest}}
+		id := succeeds(n.Client.Submit(t.Context(), api.Submission{Type: "deploy", Concurrency: limits}))(t).ID
+		wantParts(t, fmt.Sprint(succeeds(n.Client.Wait(t.Context(), id))(t).Error), "cancel_oldest")
+	})
+}

@@ -99,7 +99,7 @@ func (s *Session) serve(ctx context.Context, m *wire.Step, ack *wire.StepAck) er
 	case m.Continue != nil:
 		return s.continueJob(ctx, j, m)
 	case m.CleanupMillis > 0:
-		return s.commit(ctx, &command.AllowCleanup{Job: m.Job, Fence: m.Fence, Timeout: job.Duration(m.CleanupMillis)})
+		return s.allowCleanup(ctx, j, m)
 	case m.Children != nil:
 		return s.startChildren(ctx, j, m, ack)
 	}
