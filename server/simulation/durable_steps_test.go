@@ -181,7 +181,9 @@ func (j *randomJob) runStatement(ctx context.Context, s statement, name, ownSign
 	errs := make([]error, len(s.lists))
 	for n, branch := range s.lists {
 		wg.Go(func() {
-			if errs[n] = j.runList(ctx, branch, fmt.Sprint(name, "#", n), fmt.Sprintf("%s.%d.%d", ownSignal, index, n), out); errs[n] != nil && s.cancelsSiblings {
+			errs[n] = j.runList(ctx, branch, fmt.Sprint(name, "#", n), fmt.Sprintf("%s.%d.%d", ownSignal, index, n), out)
+			// A cancellation is a recorded outcome, so an injected error that caused one would change the result.
+			if errs[n] != nil && s.cancelsSiblings && !errors.Is(errs[n], errPlanned) {
 				cancel(errs[n])
 			}
 		})
