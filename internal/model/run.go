@@ -10,7 +10,7 @@ import "github.com/orrery-io/orrery/api/job"
 //msgp:replace job.JSON with:[]byte
 //msgp:replace job.RunState with:uint8
 //msgp:replace job.RunStepState with:uint8
-//msgp:replace ResultFlags with:uint8
+//msgp:replace ResultFlags with:uint16
 //msgp:replace RunPhase with:uint8
 //msgp:replace RollbackRule with:uint8
 //msgp:replace StopLevel with:uint8
@@ -540,7 +540,7 @@ type RunItem struct {
 }
 
 // ResultFlags describes the result of a run, or of one execution of a step.
-type ResultFlags uint8
+type ResultFlags uint16
 
 // Result flags. The numeric values are stored and must not change.
 const (
@@ -562,6 +562,10 @@ const (
 	JobNeverStarted
 	// ContainsApproval means that an approval was granted in the run or in one of its descendants.
 	ContainsApproval
+	// HasDurableWork means that a job may have completed durable steps or child jobs, which a new job would repeat.
+	// A run keeps the flag only for unsuccessful results, and reports it to its parent. In a loop step, the flag
+	// means that an item has had it.
+	HasDurableWork
 )
 
 // Has reports whether any of the given flags is set.

@@ -558,15 +558,15 @@ func (z *QueuedRetry) Msgsize() (s int) {
 // MarshalMsg implements msgp.Marshaler
 func (z ResultFlags) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
-	o = msgp.AppendUint8(o, uint8(z))
+	o = msgp.AppendUint16(o, uint16(z))
 	return
 }
 
 // UnmarshalMsg implements msgp.Unmarshaler
 func (z *ResultFlags) UnmarshalMsg(bts []byte) (o []byte, err error) {
 	{
-		var zb0001 uint8
-		zb0001, bts, err = msgp.ReadUint8Bytes(bts)
+		var zb0001 uint16
+		zb0001, bts, err = msgp.ReadUint16Bytes(bts)
 		if err != nil {
 			err = msgp.WrapError(err)
 			return
@@ -579,7 +579,7 @@ func (z *ResultFlags) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z ResultFlags) Msgsize() (s int) {
-	s = msgp.Uint8Size
+	s = msgp.Uint16Size
 	return
 }
 
@@ -1667,7 +1667,7 @@ func (z *RunItem) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
-			o = msgp.AppendUint8(o, uint8(z.Flags))
+			o = msgp.AppendUint16(o, uint16(z.Flags))
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "rp"
@@ -1808,8 +1808,8 @@ func (z *RunItem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "f":
 			{
-				var zb0007 uint8
-				zb0007, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0007 uint16
+				zb0007, bts, err = msgp.ReadUint16Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Flags")
 					return
@@ -1872,7 +1872,7 @@ func (z *RunItem) Msgsize() (s int) {
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.IntSize + 2 + msgp.Uint8Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.BoolSize
+	s += 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.IntSize + 2 + msgp.Uint16Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.BoolSize
 	return
 }
 
@@ -2682,7 +2682,7 @@ func (z *RunStatus) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
-			o = msgp.AppendUint8(o, uint8(z.Flags))
+			o = msgp.AppendUint16(o, uint16(z.Flags))
 		}
 		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "ec"
@@ -2996,8 +2996,8 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "f":
 			{
-				var zb0006 uint8
-				zb0006, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0006 uint16
+				zb0006, bts, err = msgp.ReadUint16Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Flags")
 					return
@@ -3358,7 +3358,7 @@ func (z *RunStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunStatus) Msgsize() (s int) {
-	s = 3 + 2 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.IntSize + 2 + msgp.Uint8Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 3 + msgp.BoolSize + 2 + msgp.Uint8Size + 3
+	s = 3 + 2 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.IntSize + 2 + msgp.Uint8Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 3 + msgp.BoolSize + 2 + msgp.Uint16Size + 3
 	if z.EventCursor == nil {
 		s += msgp.NilSize
 	} else {
@@ -3654,7 +3654,7 @@ func (z *RunStep) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
-			o = msgp.AppendUint8(o, uint8(z.Flags))
+			o = msgp.AppendUint16(o, uint16(z.Flags))
 		}
 		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "cc"
@@ -3983,8 +3983,8 @@ func (z *RunStep) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "f":
 			{
-				var zb0010 uint8
-				zb0010, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0010 uint16
+				zb0010, bts, err = msgp.ReadUint16Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Flags")
 					return
@@ -4217,7 +4217,7 @@ func (z *RunStep) Msgsize() (s int) {
 	} else {
 		s += z.CaughtError.Msgsize()
 	}
-	s += 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 2
+	s += 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint8Size + 3 + msgp.Uint8Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.IntSize + 2 + msgp.Uint16Size + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.BytesPrefixSize + len([]byte(z.Output)) + 2
 	if z.Error == nil {
 		s += msgp.NilSize
 	} else {

@@ -9,7 +9,7 @@ import "github.com/orrery-io/orrery/api/job"
 //msgp:replace job.JSON with:[]byte
 //msgp:replace job.RunStepState with:uint8
 //msgp:replace RunMessageKind with:uint8
-//msgp:replace ResultFlags with:uint8
+//msgp:replace ResultFlags with:uint16
 
 // RunMessageKind is the kind of a RunMessage.
 type RunMessageKind uint8
@@ -93,7 +93,8 @@ type RunMessage struct {
 	// Terminate is set in a RunCancel message that ends the run immediately, without compensations
 	// or finally steps.
 	Terminate bool `msg:"tm,omitempty"`
-	// Force is set in a RunCompensate message that may overwrite the work of newer rollouts.
+	// Force is set in a RunCompensate message that may overwrite the work of newer rollouts, and in a
+	// RunRetry message that may repeat the durable steps of unsuccessful jobs.
 	Force bool `msg:"fc,omitempty"`
 	// JobSteps lists the durable steps of the finished job, or is nil if there are none.
 	JobSteps *job.Steps `msg:"in,omitempty"`

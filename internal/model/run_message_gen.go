@@ -148,7 +148,7 @@ func (z *RunMessage) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
-			o = msgp.AppendUint8(o, uint8(z.Flags))
+			o = msgp.AppendUint16(o, uint16(z.Flags))
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "ec"
@@ -333,8 +333,8 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "f":
 			{
-				var zb0007 uint8
-				zb0007, bts, err = msgp.ReadUint8Bytes(bts)
+				var zb0007 uint16
+				zb0007, bts, err = msgp.ReadUint16Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Flags")
 					return
@@ -458,7 +458,7 @@ func (z *RunMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *RunMessage) Msgsize() (s int) {
-	s = 3 + 2 + msgp.Uint8Size + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.By) + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.IntSize + 3 + msgp.BoolSize + 2 + msgp.Uint8Size + 3
+	s = 3 + 2 + msgp.Uint8Size + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.By) + 2 + msgp.StringPrefixSize + len(z.Step) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.IntSize + 3 + msgp.BoolSize + 2 + msgp.Uint16Size + 3
 	if z.EventCursor == nil {
 		s += msgp.NilSize
 	} else {
