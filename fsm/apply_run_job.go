@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
@@ -54,10 +55,29 @@ func StepEndedMessage(j *model.Job) *model.RunMessage {
 		}
 		m.Error.Step, m.Error.Item = j.RunStep.Step, j.RunStep.Item
 	}
+	if hasDurableWork(j.Steps) {
+		m.Flags |= model.HasDurableWork
+	}
 	if m.Item == 0 { // omit the summary of durable steps for a loop item, because a run may have a million items
 		m.JobSteps = model.SummarizeSteps(j.Steps)
 	}
 	return m
+}
+
+// hasDurableWork reports whether a job with the steps s, which may be nil, may have completed more than sleeps and
+// waits. Every child counts, because even a failed child may have completed steps of its own.
+func hasDurableWork(s *job.Steps) bool {
+	if s == nil {
+		return false
+	}
+	didWork := func(step job.Step) bool {
+		if step.Children != nil && step.Children.Stored > 0 {
+			return true
+		}
+		return step.Error == nil && step.Kind != job.StepSleep && step.Kind != job.StepSignal
+	}
+	hasChildren := func(step job.ChildStep) bool { return step.Children.Stored > 0 }
+	return s.More > 0 || s.Continuations > 0 || slices.ContainsFunc(s.Done, didWork) || slices.ContainsFunc(s.ChildSteps, hasChildren)
 }
 
 func stepOutput(j *model.Job) job.JSON {
