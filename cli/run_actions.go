@@ -72,18 +72,21 @@ func (a *app) newRunActionCmd(noun, use, short, done string, do func(ctx context
 
 func newRunRetryCmd(a *app) *cobra.Command {
 	var from string
-	var watch bool
+	var force, watch bool
 	cmd := &cobra.Command{
 		Use:   "retry ID",
 		Short: "Retry a run from the point of failure",
 		Long: `Retry a run from the point of failure. Completed steps and loop items keep their results
 and do not run again. With --from, the given step and the steps that follow it run again
-even if they completed.`,
+even if they completed.
+
+A retried step gets a new job. If the old job has completed durable steps, the retry is
+refused unless you pass --force.`,
 		Example: `  orrery run retry 42 --watch
   orrery run retry 42 --from build`,
 		Args: oneArg("a run ID"),
 		RunE: withID("run", func(ctx context.Context, id job.ID) error {
-			if _, err := retryRun(ctx, a.client, id, api.RetryRunRequest{From: from}); err != nil {
+			if _, err := retryRun(ctx, a.client, id, api.RetryRunRequest{From: from, Force: force}); err != nil {
 				return err
 			}
 			if watch {
@@ -94,6 +97,7 @@ even if they completed.`,
 		}),
 	}
 	cmd.Flags().StringVar(&from, "from", "", "ID of a `step` to run again, together with the steps that follow it")
+	cmd.Flags().BoolVar(&force, "force", false, "repeat the durable steps that unsuccessful jobs have completed")
 	cmd.Flags().BoolVar(&watch, "watch", false, "show the run's progress until it finishes")
 	return cmd
 }

@@ -74,7 +74,7 @@ func (a *runInbox) append(id job.ID, m *model.RunMessage, text string) {
 		return
 	}
 	next := new(*old)
-	if m.Force {
+	if m.Force && m.Kind == model.RunCompensate {
 		next.MayUndoThrough = *a.lastID
 	}
 	m.At = cmp.Or(m.At, a.now) // a signal forwarded from another run keeps its original timestamp

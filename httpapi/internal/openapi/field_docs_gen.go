@@ -2029,6 +2029,8 @@ var fieldDocs = map[string]string{
 
 	"api.RetryRunRequest.from": "The ID of a step to run again even if it completed, together with all steps that follow it.",
 
+	"api.RetryRunRequest.force": "Allows the retry to replace unsuccessful jobs that have completed durable steps, which then run again.",
+
 	"api.WebhookResult.run": "The ID of the run. Absent if the delivery was skipped.",
 
 	"api.WebhookResult.existing": "True if the delivery was a duplicate and the run had already been started.",

@@ -87,6 +87,7 @@ func (h *Handler) runControlRoutes() []rest.Route {
 				"If the workflow's concurrency policy drops the retry, the run ends as cancelled, and its reason field explains why. " +
 				"Returns 409 (compensated) if no compensation is left to repeat. Returns 409 (needs_compensation) if restarting at `from` would discard results that a rollback could need. " +
 				"Returns 409 (child_workflow_deleted) if a rollback could need the workflow of a child run, and that workflow was deleted. " +
+				"Returns 409 (retry_needs_force) if the retry would repeat the completed durable steps of an unsuccessful job, unless you set `force` or `from` covers the job's step. " +
 				"Returns 409 (needs_approval) if the retry would repeat approved work without repeating its approval. " + loopIterationDoc,
 			BodyOptional:  true,
 			Returns:       "The run.",
@@ -153,7 +154,7 @@ func (h *Handler) terminateRun(x *rest.Exchange, body rest.Body[api.ReasonReques
 
 func (h *Handler) retryRun(x *rest.Exchange, body rest.Body[api.RetryRunRequest]) (*api.Run, error) {
 	m := &model.RunMessage{Kind: model.RunRetry}
-	if err := body.Decode(rest.Fields{rest.StringField("from", &m.Step)}); err != nil {
+	if err := body.Decode(rest.Fields{rest.StringField("from", &m.Step), rest.BoolField("force", &m.Force)}); err != nil {
 		return nil, err
 	}
 	return h.sendRunMessage(x, m)

@@ -19,7 +19,8 @@ func (h *Handler) unavailableActions(ctx context.Context, d *workflow.Definition
 		}
 	}
 	rejects := func(kind model.RunMessageKind) bool {
-		_, err := h.Definitions.RouteMessage(ctx, run, &model.RunMessage{Kind: kind})
+		// An action that only needs force stays available, so that its error can explain how to proceed.
+		_, err := h.Definitions.RouteMessage(ctx, run, &model.RunMessage{Kind: kind, Force: true})
 		return err != nil
 	}
 	finishedRoot := run.Parent == nil && run.ClientView().State.Ended()

@@ -3878,6 +3878,8 @@ export interface components {
             on?: string[];
         };
         RetryRunRequest: {
+            /** @description Allows the retry to replace unsuccessful jobs that have completed durable steps, which then run again. */
+            force?: boolean;
             /** @description The ID of a step to run again even if it completed, together with all steps that follow it. */
             from?: string;
         };

@@ -90,12 +90,13 @@ class RunMethods(BaseClient):
         """
         return Run(await self._send("POST", api_path("runs", id, "rollback"), {"reason": reason, "force": force}))
 
-    async def retry_run(self, id: int, *, from_step: str | None = None) -> Run:
+    async def retry_run(self, id: int, *, from_step: str | None = None, force: bool = False) -> Run:
         """Runs a finished run again. Completed steps keep their results.
 
-        `from_step` also repeats that step and the steps after it.
+        `from_step` also repeats that step and the steps after it. `force` allows the retry to repeat
+        the durable steps that unsuccessful jobs have completed.
         """
-        body = json_object({"from": from_step})
+        body = json_object({"from": from_step, "force": force or None})
         return Run(await self._send("POST", api_path("runs", id, "retry"), body))
 
     async def signal_run(self, id: int, name: str, payload: Any = None) -> Run:
