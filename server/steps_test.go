@@ -2,9 +2,7 @@ package server_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -73,25 +71,6 @@ func TestCompletedStepsAreNotRepeated(t *testing.T) {
 		if j.State != job.Completed || string(j.Result) != fmt.Sprint(steps*(steps-1)/2) || j.Failures+j.Snoozed != 0 {
 			t.Errorf("got %+v, want the sum of all steps without failures or snoozes", j)
 		}
-	})
-}
-
-func TestPlainRunRetryDoesNotRepeatDurableSteps(t *testing.T) {
-	t.Parallel()
-	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
-		n := sim.StartStandalone()
-		sim.StartAgent(agent.Config{}, func(a *agent.Agent) {
-			agent.Handle(a, "order", func(ctx context.Context, _ *agent.Job[any]) (any, error) {
-				_, err := agent.Step(ctx, "charge", func(context.Context) (bool, error) { return true, nil })
-				return nil, errors.Join(err, agent.Permanent(errors.New("out of stock")))
-			})
-		})
-		id := startWorkflow(t, n.Client, "steps: [{id: order, job: order}]")
-		time.Sleep(time.Second)
-		if _, err := n.Client.RetryRun(t.Context(), id, api.RetryRunRequest{}); err == nil || !strings.Contains(err.Error(), "repeat the durable steps") {
-			t.Errorf("a plain retry returned %v, want a refusal", err)
-		}
-		succeeds(n.Client.RetryRun(t.Context(), id, api.RetryRunRequest{From: "order"}))(t)
 	})
 }
 

@@ -84,12 +84,17 @@ func abort(r *model.Run, w Env, messages int, cause *job.RunError) *Transition {
 			t.abortStep(r.Steps[i], w, now)
 		}
 	}
+	hasDurableWork := func(st model.RunStep) bool { return st.Flags.Has(model.HasDurableWork) }
+	if slices.ContainsFunc(r.Steps, hasDurableWork) || slices.ContainsFunc(t.ChangedSteps, hasDurableWork) {
+		s.Flags |= model.HasDurableWork
+	}
 	return t
 }
 
 // abortStep adds the cancellation of an unfinished step to t. It also cancels the jobs and child
 // runs that the step started. The run never processes the results of those children, so a retry must
 // resume them. A new child could otherwise start although the old one's rollback is incomplete.
+// For the same reason, every running job may have completed durable steps.
 func (t *Transition) abortStep(step model.RunStep, w Env, now job.Time) {
 	const reason = "the run ended before the step finished"
 	cancel := func(id, child job.ID) {
@@ -100,6 +105,9 @@ func (t *Transition) abortStep(step model.RunStep, w Env, now job.Time) {
 	stopped := &job.RunError{Step: step.ID, Kind: "stopped", Message: reason}
 	if step.State == job.StepRunning && step.Run != 0 && !step.InHandler() {
 		step.Flags |= model.Resumable
+	}
+	if step.State == job.StepRunning && (step.Job != 0 || step.Run != 0) && !step.InHandler() {
+		step.Flags |= model.HasDurableWork
 	}
 	t.Status.LastSequence++
 	step.State, step.FinishedAt, step.EndOrder, step.Error = job.StepCancelled, now, t.Status.LastSequence, stopped
@@ -112,6 +120,8 @@ func (t *Transition) abortStep(step model.RunStep, w Env, now job.Time) {
 			cancel(running.Job, running.Child)
 			item := *running
 			item.State, item.FinishedAt, item.Error = job.StepCancelled, now, stopped
+			item.Flags |= model.HasDurableWork
+			step.Flags |= model.HasDurableWork
 			if item.Child != 0 {
 				item.Flags |= model.Resumable
 			}

@@ -54,7 +54,7 @@ func (ev *evaluator) beginAttempt(s *step) *model.RunStep {
 	st.State, st.StartedAt, st.Until = job.StepRunning, ev.now, 0
 	st.StartCount, st.AttemptID, st.Unsent = st.StartCount+1, ev.nextSequence(), s.runsOnLeader()
 	st.Job, st.Run, st.JobSteps, st.Error, st.Reason = 0, 0, nil, nil, ""
-	st.Flags &^= model.Resumable
+	st.Flags &^= model.Resumable | model.HasDurableWork
 	st.IsCleanup = s.isCleanup()
 	if s.timeout > 0 {
 		st.Until = ev.now.Add(s.timeout)
@@ -199,6 +199,9 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 			result.State, result.Error = job.StepFailed, &job.RunError{Step: s.id, Item: m.Item, Kind: "output", Message: problem}
 		}
 	}
+	if result.State != job.StepCompleted {
+		result.Flags |= m.Flags & model.HasDurableWork
+	}
 	return result
 }
 
@@ -302,6 +305,12 @@ func (ev *evaluator) retryOrFail(s *step, state job.RunStepState, e *job.RunErro
 		st.ConsecutiveFailures++
 	}
 	if !canBeHandled(state, e) || st.ConsecutiveFailures >= s.maxAttempts || !s.retryPolicy.Allows(asFailure(e)) {
+		ev.failStep(s, state, e)
+		return
+	}
+	if st.Flags.Has(model.HasDurableWork) { // the next attempt would be a new child run, with new jobs
+		e = new(*e)
+		e.Message += fmt.Sprintf(" (step %s was not retried, because that could repeat a job's completed durable steps)", s.id)
 		ev.failStep(s, state, e)
 		return
 	}

@@ -307,7 +307,7 @@ func (ev *evaluator) compensateItem(s *step, sc *evalScope) {
 // compensationResult builds the result of the compensation step u, or of one of its items. The
 // message m reports how that step or item ended.
 func (ev *evaluator) compensationResult(u *step, m *model.RunMessage) model.RunItem {
-	succeeded, flags := m.State == job.StepCompleted, m.Flags&model.RollbackIncomplete
+	succeeded, flags := m.State == job.StepCompleted, m.Flags&(model.RollbackIncomplete|model.HasDurableWork)
 	if m.Run != 0 && m.Run == ev.recordedExecution(u.compensatedStep, m.Item).Child {
 		// The child run rolled itself back. m.State is its original outcome, so only its flags show
 		// whether the rollback succeeded. Repeating u reopens the child, so it needs no recovery.

@@ -25,6 +25,7 @@
 //   - lists.go walks the tree of steps. attempts.go starts, retries, catches and ends one step.
 //   - finally.go runs the finally steps of a step.
 //   - loop.go, compensation.go and retry.go handle loops, rollbacks and retries of runs.
+//     durable_work.go finds the durable steps that a retry would repeat.
 //   - rollout.go runs a step on many agents in batches. rollout_select.go selects the agents,
 //     rollout_options.go orders them and sizes the batches, and rollout_targets.go reports their status.
 //     rollout_reopen.go rolls back and retries targets.

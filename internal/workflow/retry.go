@@ -17,29 +17,7 @@ func (d *Definition) CheckRetry(r *model.Run, m *model.RunMessage) *job.Error {
 	if !r.State.Ended() {
 		return job.Errorf(job.Conflict, "run_not_retryable", "the run's state is %s; only a run that failed, was cancelled or timed out can be retried", r.State)
 	}
-	ev := newEvaluator(d, r, nil, r.FinishedAt, 0)
-	if err := ev.reopenForRetry(m); err != nil || m.Step != "" {
-		return err
-	}
-	return ev.checkDurableStepsNotRepeated()
-}
-
-// checkDurableStepsNotRepeated rejects a plain retry that replaces a half-finished job. The new job would have
-// no saved progress, so the operator must ask for that by naming the step.
-func (ev *evaluator) checkDurableStepsNotRepeated() *job.Error {
-	didWork := func(s job.Step) bool { return s.Error == nil && s.Kind != job.StepSleep && s.Kind != job.StepSignal }
-	for i := range ev.run.Steps {
-		old := &ev.run.Steps[i]
-		if old.JobSteps == nil || old.State == job.StepCompleted || ev.stepState(ev.def.stepsByID[old.ID]) != nil {
-			continue
-		}
-		_, cannotRewind := newEvaluator(ev.def, ev.run, nil, ev.now, 0).stepToRewindTo(old.ID)
-		if cannotRewind == nil && (old.JobSteps.More > 0 || slices.ContainsFunc(old.JobSteps.Done, didWork)) {
-			return job.Errorf(job.Conflict, "retry_needs_step", "a retry would replace job %d of step %s, and repeat the durable steps that the job has completed", old.Job, old.ID).
-				WithHint("to repeat them, run `orrery run retry %d --from %s`", ev.run.ID, old.ID)
-		}
-	}
-	return nil
+	return newEvaluator(d, r, nil, r.FinishedAt, 0).reopenForRetry(m)
 }
 
 // RetryMayRollBack reports whether the retry m of the top-level run r could lead to a first rollback

@@ -7,6 +7,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/workflow"
 )
 
 // RouteMessage validates a user's message m for the run r, and returns the ID of the run that
@@ -24,7 +25,7 @@ func (d *DefinitionCache) RouteMessage(ctx context.Context, r *model.Run, m *mod
 		return 0, d.nestedRunError(ctx, r, m.Kind)
 	}
 	if m.Kind == model.RunCompensate {
-		return r.ID, d.validateRollback(ctx, r)
+		return r.ID, d.validateRollback(ctx, r, m)
 	}
 	if m.Kind != model.RunVote {
 		return r.ID, d.validateMessage(ctx, r, m)
@@ -151,13 +152,25 @@ func (d *DefinitionCache) validateRetry(ctx context.Context, r *model.Run, m *mo
 	case rejection != nil:
 		return rejection
 	case def.RetryMayRollBack(r, m):
-		return d.checkChildWorkflowsExist(r, "resumed")
+		if err := d.checkChildWorkflowsExist(r, "resumed"); err != nil {
+			return err
+		}
 	}
-	return nil
+	return d.checkDurableWork(ctx, def, r, m)
+}
+
+// checkDurableWork returns an error if m would silently repeat a job's durable steps. It must be the last check,
+// because its hint promises that a forced retry is accepted.
+func (d *DefinitionCache) checkDurableWork(ctx context.Context, def *workflow.Definition, r *model.Run, m *model.RunMessage) error {
+	env := d.readOnlyEnv(ctx, r)
+	if rejection := def.CheckDurableWork(r, env, m); rejection != nil && env.firstErr == nil {
+		return rejection
+	}
+	return env.firstErr
 }
 
 // validateRollback returns an error if a user cannot roll back r.
-func (d *DefinitionCache) validateRollback(ctx context.Context, r *model.Run) error {
+func (d *DefinitionCache) validateRollback(ctx context.Context, r *model.Run, m *model.RunMessage) error {
 	if r.Parent != nil {
 		return job.Errorf(job.Conflict, "run_is_child", "run %d cannot be rolled back directly, because it is part of run %d", r.ID, r.Parent.Run).
 			WithHint("roll back the top-level run instead")
@@ -169,7 +182,13 @@ func (d *DefinitionCache) validateRollback(ctx context.Context, r *model.Run) er
 	if rejection := def.CheckRollback(r.ClientView()); rejection != nil {
 		return rejection
 	}
-	return d.checkChildWorkflowsExist(r, "rolled back")
+	if err := d.checkChildWorkflowsExist(r, "rolled back"); err != nil {
+		return err
+	}
+	if repeatsCompensations := r.State.Ended() && r.Flags.Has(model.RollbackIncomplete); repeatsCompensations {
+		return d.checkDurableWork(ctx, def, r, m)
+	}
+	return nil
 }
 
 // checkChildWorkflowsExist returns an error if a workflow that a rollback of r could need was deleted. A

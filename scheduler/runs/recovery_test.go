@@ -83,7 +83,11 @@ func (h *harness) failRollbackAndRetry() {
 		if r.Flags.Has(model.RollbackIncomplete) {
 			h.proposeAndWantRejected(&command.DeleteWorkflow{Name: "w"}, "workflow_has_active_runs")
 		}
-		if code := h.routeErrorCode(id, model.RunMessage{Kind: model.RunRetry}); code != "" {
+		code := h.routeErrorCode(id, model.RunMessage{Kind: model.RunRetry})
+		if code == "retry_needs_force" { // an abort discards the results of running jobs
+			code = h.routeErrorCode(id, model.RunMessage{Kind: model.RunRetry, Force: true})
+		}
+		if code != "" {
 			if needsUninstall || r.State != job.RunCompleted && (code != "compensated" || r.Error.Step == "") {
 				h.t.Errorf("the run is %s with %+v and a retry returns %s, want a completed run or a complete rollback with the step's error", r.State, r.Error, code)
 			}
