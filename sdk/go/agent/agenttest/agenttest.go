@@ -52,8 +52,8 @@ type Job struct {
 	// handler under its name. Descendants share Signals and Secrets with the job.
 	//
 	// Children run one at a time, in input order, until they finish or are suspended. Their steps are retried,
-	// but their handlers are not. A child that snoozes never finishes, and a cancelled child does not clean up.
-	// Detached children do not run.
+	// but their handlers are not. A child that snoozes never finishes, and detached children do not run. A
+	// cancelled child can clean up. Its parent does not wait for that, but [Run] does.
 	Children func(*agent.Agent)
 	// Attempt defaults to 1, and MaxAttempts defaults to 5.
 	Attempt, MaxAttempts int

@@ -10,9 +10,8 @@ import (
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 
-// cancel cancels the root, and lets it clean up if its handler has asked for that.
-func (c *cluster) cancel(reason string) {
-	j := c.root
+// cancel cancels a job, and lets it clean up if its handler has asked for that.
+func (c *cluster) cancel(j *simJob, reason string) {
 	d := &j.dispatch
 	if j.result != nil || j.cancelReason != "" {
 		return
@@ -22,29 +21,21 @@ func (c *cluster) cancel(reason string) {
 	case d.CleanupMillis > 0:
 		d.CancelRequested = true
 		c.outbox = append(c.outbox, wire.Message{StepAck: &wire.StepAck{Job: d.Job, Fence: d.Fence, CancelRequested: true}})
-		c.cancelAt = c.now + millis(d.CleanupMillis)
+		j.cleanupDeadline = c.now + millis(d.CleanupMillis)
 		if j.isShielded && slices.Contains(c.suspended, j) {
 			c.resume(j)
 		}
-	case j.isRunning:
+	case j.isRunning && j == c.root:
 		c.outbox = append(c.outbox, wire.Message{Cancel: &wire.Cancel{Job: d.Job, Fence: d.Fence, Reason: reason}})
 	default:
 		c.finish(j, failedResult("cancelled", "cancelled", j.cancelReason))
 	}
 }
 
-// cancelOnSchedule is called at cancelAt.
-func (c *cluster) cancelOnSchedule() {
-	c.cancelAt = 0
-	if c.root.dispatch.CancelRequested {
-		c.finish(c.root, failedResult("cancelled", job.CleanupTimeoutKind, "the handler did not clean up in time"))
-		return
-	}
-	c.cancel("")
-}
+func (j *simJob) isCleaningUp() bool { return j.result == nil && j.dispatch.CancelRequested }
 
 func (c *cluster) deliverCancellation(j *simJob, names []string) {
-	c.cancelAt = c.now + millis(j.dispatch.CleanupMillis)
+	j.cleanupDeadline = c.now + millis(j.dispatch.CleanupMillis)
 	for _, name := range names {
 		c.endStep(j.step(name), wire.CompletedStep{Error: &wire.Failure{Kind: job.JobCancelledKind, Message: j.cancelReason}})
 	}
@@ -60,7 +51,7 @@ func isCancellation(o wire.CompletedStep) bool {
 
 // skippedCleanup returns the job's failure if the cleanup itself may have received the cancellation, or nil.
 func (j *simJob) skippedCleanup(r *wire.Result) *wire.Failure {
-	endsCleanup := r.Outcome == "completed" || j.continuation != nil || j.isCausedByCancellation(r.Error)
+	endsCleanup := r.Outcome == "completed" || j.continuation != nil || j.isCausedByCancellation(r.Error) || j.wasCompensating(r.Error)
 	name := j.possibleCleanup()
 	if !endsCleanup || r.Shielded || name == "" {
 		return nil
@@ -69,6 +60,15 @@ func (j *simJob) skippedCleanup(r *wire.Result) *wire.Failure {
 		Kind: "cleanup_skipped", Step: name, Permanent: true,
 		Message: fmt.Sprintf("the cancellation stopped step %q, which may be part of the cleanup; pass agent.Shield(ctx) to all cleanup steps", name),
 	}
+}
+
+// wasCompensating reports whether f blames a step that failed before the cancellation arrived.
+func (j *simJob) wasCompensating(f *wire.Failure) bool {
+	first := slices.IndexFunc(j.history, isCancellation)
+	if f == nil || first < 0 {
+		return false
+	}
+	return slices.ContainsFunc(j.history[:first], func(o wire.CompletedStep) bool { return o.Name == f.Step && o.Error != nil })
 }
 
 // possibleCleanup returns the name of a cancelled step that may have been cleaning up, or "".

@@ -101,6 +101,6 @@ func (c *cluster) reportChild(child *simJob) {
 // handleReject fails the job under test if the agent has no handler for a descendant.
 func (c *cluster) handleReject(m *wire.Reject) {
 	if !c.isHalted {
-		c.finish(c.root, failedResult("failed", "error", m.Reason+"; register children in agenttest.Job.Children"))
+		c.abort(m.Reason + "; register children in agenttest.Job.Children")
 	}
 }

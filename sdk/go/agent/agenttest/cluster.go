@@ -2,6 +2,7 @@ package agenttest
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -25,7 +26,7 @@ type cluster struct {
 	now time.Duration
 	// signals holds the signals that no wait has consumed, in order of arrival.
 	signals []signal
-	// cancelAt is when the root is cancelled, or when its cleanup times out. Zero means never.
+	// cancelAt is when the root is cancelled. Zero means never.
 	cancelAt time.Duration
 	// continuations is how many more times the root may continue as new.
 	continuations int
@@ -55,8 +56,11 @@ type simJob struct {
 	cancelReason string
 	isRunning    bool
 	replays      int
-	// result is set when the job has finished.
-	result *wire.Result
+	// cleanupDeadline is set once the job has been asked to clean up.
+	cleanupDeadline time.Duration
+	// result and finishedAt are set when the job has finished.
+	result     *wire.Result
+	finishedAt time.Duration
 	// endedSteps and children become Outcome.Steps and Outcome.Children.
 	endedSteps []string
 	children   []Child
@@ -104,7 +108,10 @@ func (c *cluster) handleResult(r *wire.Result) {
 		j.isShielded = r.Shielded
 		c.suspended = append(c.suspended, j)
 	case r.Outcome == "snoozed" && j != c.root:
-		// A child that snoozes never finishes.
+		// Only a cancellation wakes a child that snoozes.
+		j.awaited = nil
+		j.isShielded = true
+		c.suspended = append(c.suspended, j)
 	default:
 		c.finish(j, r)
 	}
@@ -121,7 +128,30 @@ func (c *cluster) stopRunning(j *simJob) {
 	}
 }
 
-// finish ends a job and its unfinished descendants.
+// abort ends the test because of a mistake in it.
+func (c *cluster) abort(message string) {
+	r := failedResult("failed", "error", message)
+	c.finish(c.root, r)
+	for _, j := range c.jobs {
+		c.finish(j, r)
+	}
+	c.root.result = r // the root may have finished before a child's cleanup
+}
+
+// isDone reports whether the root has finished, and no descendant can continue its cleanup.
+func (c *cluster) isDone() bool {
+	if c.root.result == nil || c.isHalted {
+		return c.root.result != nil
+	}
+	for _, j := range c.jobs {
+		if j.isCleaningUp() {
+			return false
+		}
+	}
+	return true
+}
+
+// finish ends a job and cancels its unfinished children.
 func (c *cluster) finish(j *simJob, r *wire.Result) {
 	if j.result != nil {
 		return
@@ -131,6 +161,7 @@ func (c *cluster) finish(j *simJob, r *wire.Result) {
 		c.stopRunning(j)
 	}
 	j.result = r
+	j.finishedAt = c.now
 	c.suspended = slices.DeleteFunc(c.suspended, func(other *simJob) bool { return other == j })
 	c.discardSteps(j)
 	if j.parent != nil {
@@ -139,8 +170,8 @@ func (c *cluster) finish(j *simJob, r *wire.Result) {
 }
 
 func (c *cluster) discardSteps(j *simJob) {
-	for _, s := range j.steps {
-		c.closeStep(s)
+	for _, name := range slices.Sorted(maps.Keys(j.steps)) {
+		c.closeStep(j.steps[name])
 	}
 	clear(j.steps)
 	j.history = nil
@@ -168,19 +199,23 @@ func (c *cluster) continueAsNew(j *simJob) {
 func (c *cluster) replay(j *simJob) {
 	if j.replays == maxReplays {
 		message := fmt.Sprintf("agenttest: job %d was replayed %d times; end its loop with Job.Signals or Job.CancelAfter", j.dispatch.Job, maxReplays)
-		c.finish(c.root, failedResult("failed", "error", message))
+		c.abort(message)
 		return
 	}
 	j.replays++
 	j.dispatch.Fence++
 	j.dispatch.Attempt++
 	j.dispatch.MaxAttempts++
+	if j != c.root && j.isCleaningUp() {
+		c.ready = append(c.ready, j) // its parent does not wait for the cleanup
+		return
+	}
 	c.ready = slices.Insert(c.ready, 0, j)
 }
 
 // flush dispatches the next attempt if none is active, and returns the messages for the agent.
 func (c *cluster) flush() []wire.Message {
-	for c.active == nil && c.root.result == nil && !c.isHalted {
+	for c.active == nil && !c.isHalted && !c.isDone() {
 		if c.wakeJob() {
 			continue
 		}
@@ -207,9 +242,14 @@ func (c *cluster) hasRunningJobs() bool {
 	return false
 }
 
-// wakeJob replays a suspended job that can continue now, and reports whether there was one.
+// wakeJob replays a suspended job that can continue now, or stops one whose cleanup is overdue. It reports
+// whether there was one.
 func (c *cluster) wakeJob() bool {
 	for _, j := range slices.Clone(c.suspended) {
+		if j.isCleaningUp() && j.cleanupDeadline <= c.now {
+			c.finish(j, failedResult("cancelled", job.CleanupTimeoutKind, "the handler did not clean up in time"))
+			return true
+		}
 		if c.canResume(j) {
 			c.resume(j)
 			return true
@@ -268,11 +308,15 @@ func (c *cluster) advanceClock() {
 		if e, ok := c.nextEvent(j, j.awaited); ok {
 			times = append(times, e.at)
 		}
+		if j.isCleaningUp() {
+			times = append(times, j.cleanupDeadline)
+		}
 	}
 	switch {
 	case c.cancelAt > 0 && (len(times) == 0 || c.cancelAt < slices.Min(times)):
 		c.now = c.cancelAt
-		c.cancelOnSchedule()
+		c.cancelAt = 0
+		c.cancel(c.root, "")
 	case len(times) > 0:
 		c.now = slices.Min(times)
 	default:

@@ -73,7 +73,10 @@ func (c *cluster) nextEvent(j *simJob, names []string) (event, bool) {
 	if len(events) == 0 {
 		return event{}, false
 	}
-	return slices.MinFunc(events, func(a, b event) int { return cmp.Compare(a.at, b.at) }), true
+	// A timer, whose signal is -1, loses a tie.
+	return slices.MinFunc(events, func(a, b event) int {
+		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(min(b.signal, 0), min(a.signal, 0)))
+	}), true
 }
 
 func (c *cluster) fire(e event) {

@@ -188,11 +188,11 @@ func (n *fakeNode) handleMessage(replies []wire.Message, m *wire.Message) []wire
 	return append(replies, n.flushCluster()...)
 }
 
-// flushCluster returns the cluster's messages, and records the job's result once it has one.
+// flushCluster returns the cluster's messages, and records the job's result once the test is over.
 func (n *fakeNode) flushCluster() []wire.Message {
 	messages := n.cluster.flush()
-	if r := n.cluster.root.result; r != nil {
-		n.recordResult(r)
+	if n.cluster.isDone() {
+		n.recordResult(n.cluster.root.result)
 	}
 	return messages
 }
@@ -315,7 +315,7 @@ func (n *fakeNode) cancelMessages(reason string, drop bool) []wire.Message {
 	case drop:
 		return []wire.Message{{Cancel: &wire.Cancel{Job: d.Job, Fence: d.Fence, Revoked: true}}}
 	}
-	n.cluster.cancel(reason)
+	n.cluster.cancel(n.cluster.root, reason)
 	return n.flushCluster()
 }
 
@@ -366,6 +366,9 @@ func (n *fakeNode) outcome() Outcome {
 	o.Children = root.children
 	o.Replays = root.replays
 	o.Elapsed = n.cluster.now
+	if root.result != nil {
+		o.Elapsed = root.finishedAt
+	}
 	if root.continuation != nil {
 		o.NextPayload = root.continuation.Payload
 	}

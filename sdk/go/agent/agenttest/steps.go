@@ -199,9 +199,17 @@ func (c *cluster) endStep(s *step, outcome wire.CompletedStep) {
 	c.closeStep(s)
 }
 
+// closeStep cancels the unfinished children of a step.
 func (c *cluster) closeStep(s *step) {
+	if s.isClosed {
+		return
+	}
 	s.isClosed = true
 	for _, child := range s.children {
-		c.finish(child, &wire.Result{Outcome: "cancelled"})
+		if r := s.owner.result; r != nil && r.Outcome == "snoozed" {
+			c.finish(child, r) // the test is over, but a node would leave the child running
+		} else {
+			c.cancel(child, "its parent stopped waiting for it")
+		}
 	}
 }
