@@ -61,6 +61,6 @@ export class PendingStep {
 			this.simulation.consume(signal);
 			return { ...this.identity, index, result: signal.payload };
 		};
-		return [deadline, { at: signal.arrivesAt, take }];
+		return [{ at: signal.arrivesAt, take }, deadline];
 	}
 }

@@ -15,7 +15,8 @@ import { Simulation } from "./simulation.js";
  * outside a step ends the run.
  *
  * Children run one at a time, under the same rules. A child without a handler in `children` fails its
- * parent, unless it is detached.
+ * parent, unless it is detached. A cancelled child can clean up. Its parent does not wait for that, but
+ * `runHandler` does.
  */
 export function runHandler<Payload, Result>(handler: Handler<Payload, Result>, payload?: Payload, options?: RunHandlerOptions<Payload>): Promise<HandlerRun<Awaited<Result>>>;
 /** With `parse`, the payload is the producer's input, and the handler receives the output of `parse`. */

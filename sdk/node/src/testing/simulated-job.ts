@@ -35,7 +35,8 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 	#wokenByCancellation = false;
 	#continuation: Step["continue"];
 	#cleanupTimeout: number | undefined;
-	#cancelRequested = false;
+	/** When the job was asked to clean up. */
+	#cancelRequestedAt: number | undefined;
 	#stopReason: StopReason | undefined;
 
 	constructor(
@@ -57,11 +58,24 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		simulation.add(this);
 	}
 
+	get isCleaningUp(): boolean {
+		return this.#cancelRequestedAt !== undefined;
+	}
+
+	/** The timeout starts again when the cancellation is delivered. */
+	get #cleanupDeadline(): number {
+		return this.#cancelRequestedAt === undefined ? Infinity : (this.#store.cancelledAt ?? this.#cancelRequestedAt) + this.#cleanupTimeout!;
+	}
+
 	dueAt(): number {
-		return this.#waits.length === 0 || this.#wokenByCancellation ? 0 : Math.min(...this.#waits.map((name) => this.#store.dueAt(name)));
+		return this.#waits.length === 0 || this.#wokenByCancellation ? 0 : Math.min(this.#cleanupDeadline, ...this.#waits.map((name) => this.#store.dueAt(name)));
 	}
 
 	async resume(): Promise<void> {
+		if (this.#cleanupDeadline <= this.simulation.now) {
+			this.#finish({ outcome: "cancelled", error: { kind: "cleanup_timeout", message: `the handler did not finish its cleanup within ${this.#cleanupTimeout} ms` } });
+			return;
+		}
 		this.run.replays = this.#attempts++;
 		this.run.steps = this.#store.history;
 		const outcome = await this.#runAttempt();
@@ -69,12 +83,13 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		this.#waits = outcome?.waits ?? [];
 		this.#shielded = outcome?.shielded ?? false;
 		this.#wokenByCancellation = false;
-		if (this.#continuation && !this.#cancelRequested) {
+		const isDelivered = this.#store.cancelledAt !== undefined;
+		if (this.#continuation && !isDelivered) {
 			this.#continueAsNew(this.#continuation);
 		} else if (!outcome?.waits) {
-			this.#finish(outcome);
+			this.#finish(isDelivered ? this.#outcomeOfCleanup(outcome) : outcome);
 		} else if (this.run.replays >= (this.options.maxReplays ?? 1000)) {
-			this.simulation.remove(this);
+			this.#leave();
 		}
 	}
 
@@ -83,11 +98,10 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 			this.stop("cancelled");
 			return;
 		}
-		if (this.#finished || this.#cancelRequested) {
+		if (this.#finished || this.isCleaningUp) {
 			return;
 		}
-		this.#cancelRequested = true;
-		this.simulation.after(this.#cleanupTimeout, () => this.stop("cancelled"));
+		this.#cancelRequestedAt = this.simulation.now;
 		if (this.#current) {
 			this.#current.execution.handleStepAck({ cancel_requested: true });
 		} else if (this.#shielded) {
@@ -160,7 +174,7 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 			payload_bytes: this.#payload.bytes,
 			checkpoint: checkpoint?.toString("base64"),
 			cleanup_ms: this.#cleanupTimeout,
-			cancel_requested: this.#cancelRequested,
+			cancel_requested: this.isCleaningUp,
 		});
 	}
 
@@ -201,13 +215,13 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		this.#store = new StepStore(this.simulation, this, this.run.continuations.length);
 		if (this.run.continuations.length > (this.options.maxContinuations ?? 10)) {
 			this.run.outcome = "continued";
-			this.simulation.remove(this);
+			this.#leave();
 		}
 	}
 
 	#outcomeOfCleanup(reported: Outcome | undefined): Outcome | undefined {
-		const rethrown = reported?.error?.kind === "job_cancelled";
-		if (!rethrown && reported?.outcome !== "completed" && !this.#continuation) {
+		const endsCancelled = this.#store.isRethrownCancellation(reported?.error) || reported?.outcome === "completed" || this.#continuation !== undefined;
+		if (!endsCancelled && !this.#store.wasCompensating(reported?.error)) {
 			return reported;
 		}
 		const step = this.#store.skippedCleanup();
@@ -215,20 +229,25 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 			const message = `the cancellation stopped step "${step}", which may be part of the cleanup; put all cleanup steps inside shield`;
 			return { outcome: "failed", error: { kind: "cleanup_skipped", message, step, permanent: true } };
 		}
-		return stoppedOutcome("cancelled");
+		return endsCancelled ? stoppedOutcome("cancelled") : reported;
+	}
+
+	/** Ends the simulation of this job. */
+	#leave(): void {
+		this.#finished = true;
+		this.simulation.remove(this);
 	}
 
 	#finish(reported: Outcome | undefined): void {
-		const { outcome = "abandoned", result, result_bytes: bytes, error } = (this.#cancelRequested ? this.#outcomeOfCleanup(reported) : reported) ?? {};
+		const { outcome = "abandoned", result, result_bytes: bytes, error } = reported ?? {};
 		const data: unknown = result && JSON.parse(result);
-		this.#finished = true;
 		this.run.outcome = outcome;
 		this.run.result = decodeValue({ data, bytes });
 		this.run.error = error && copy(error);
 		this.run.elapsed = this.simulation.now - this.#startedAt;
-		this.simulation.remove(this);
-		this.#store.close();
+		this.#leave();
 		if (outcome !== "snoozed") {
+			this.#store.close();
 			this.notifyParent?.({ child: this.#id, result: bytes ?? data, binary: bytes !== undefined, error });
 		}
 	}

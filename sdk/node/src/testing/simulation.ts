@@ -6,6 +6,8 @@ import { copy } from "./recorder.js";
 export interface Process {
 	/** When it can run next, or Infinity. */
 	dueAt(): number;
+	/** Whether it keeps the simulation running after the root has finished. */
+	readonly isCleaningUp?: boolean;
 	resume(): Promise<void> | void;
 }
 
@@ -60,9 +62,9 @@ export class Simulation {
 		this.#signals.splice(this.#signals.indexOf(signal), 1);
 	}
 
-	/** Runs the processes one at a time, until `root` is removed or none can continue. */
+	/** Runs the processes one at a time, until `root` is removed and its descendants have cleaned up, or none can continue. */
 	async run(root: Process): Promise<void> {
-		while (this.#processes.has(root)) {
+		while (this.#processes.has(root) || [...this.#processes].some((process) => process.isCleaningUp)) {
 			const next = earliest([...this.#processes].map((process) => ({ process, at: Math.max(this.now, process.dueAt()) })));
 			if (!next) {
 				return;

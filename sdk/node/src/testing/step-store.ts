@@ -11,6 +11,8 @@ import { earliest, type Simulation } from "./simulation.js";
 /** The backoff that is reported in place of the virtual one, in milliseconds. It is long enough to cause a suspension. */
 const reportedBackoff = 3000;
 
+const isCancellation = (step: RecordedStep) => cancellationOf(step) === "job_cancelled";
+
 /** The parts of a simulated job that its steps use. */
 export interface StoreOwner {
 	readonly run: HandlerRun;
@@ -23,6 +25,8 @@ export interface StoreOwner {
 /** Plays the leader's part in the step protocol for one job. */
 export class StepStore {
 	readonly history: RecordedStep[] = [];
+	/** When the job's cancellation was delivered. */
+	cancelledAt: number | undefined;
 	readonly #recorded = new Map<string, RecordedStep>();
 	readonly #pending = new Map<string, PendingStep>();
 	readonly #retries = new Map<string, { attempts: number; failures: number; dueAt: number }>();
@@ -73,6 +77,7 @@ export class StepStore {
 			return;
 		}
 		if (cancel) {
+			this.cancelledAt ??= this.simulation.now;
 			waits.forEach((name) => this.#record({ name, error: { kind: "job_cancelled", message: "the job was cancelled" } }));
 			return;
 		}
@@ -82,9 +87,19 @@ export class StepStore {
 		}
 	}
 
+	/** Reports whether an error blames a step that received the job's cancellation. */
+	isRethrownCancellation(error: Failure | undefined): boolean {
+		return error?.kind !== "diverged" && this.history.some((step) => step.name === error?.step && isCancellation(step));
+	}
+
+	/** Reports whether an error blames a step that failed before the cancellation was delivered. */
+	wasCompensating(error: Failure | undefined): boolean {
+		const first = this.history.findIndex(isCancellation);
+		return this.history.some((step, i) => i < first && step.name === error?.step && step.error);
+	}
+
 	/** Returns the name of the step that received the job's cancellation, if that step may have been the cleanup. */
 	skippedCleanup(): string | undefined {
-		const isCancellation = (step: RecordedStep) => cancellationOf(step) === "job_cancelled";
 		const first = this.history.findIndex(isCancellation);
 		if (first < 0 || (first === 0 && this.epoch === 0)) {
 			return undefined;
