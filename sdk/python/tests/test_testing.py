@@ -10,6 +10,7 @@ import functools
 import itertools
 import logging
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from typing import Any
 
@@ -258,3 +259,79 @@ def test_asyncio_timeout_around_wait_is_rejected(form: str) -> None:
     run = run_handler(approve, middleware=[middleware], signals={"go": [After(100), After(200), After(300)]})
     assert isinstance(run.error, orrery.Failure) and run.error.permanent
     assert "'approval' is under an asyncio timeout" in str(run.error)
+
+
+@pytest.mark.parametrize(
+    "style, outcome, expected",
+    [
+        ("cancel", "cancelled", "create stop delete"),
+        ("cleanup", "cancelled", "create next stop delete"),
+        ("race", "completed", "create next stop delete"),
+        ("timeout", "failed", "create stop delete"),
+    ],
+)
+def test_cancelled_child_cleans_up_after_its_parent(style: str, outcome: str, expected: str) -> None:
+    effects: list[str] = []
+
+    async def server(job: orrery.Job) -> None:
+        await job.allow_cleanup()
+        await job.step("create", effects.append, "create")
+        try:
+            await job.durable_sleep("use", timedelta(days=1))
+            await job.step("bill", effects.append, "bill")
+        except orrery.JobCancelled:
+            await job.step("stop", effects.append, "stop")
+            await job.durable_sleep("drain", 60)
+            await job.step("delete", effects.append, "delete")
+
+    def parent(job: orrery.BlockingJob) -> None:
+        child: orrery.Submission = orrery.Submission("server")
+        if style == "cleanup":
+            job.allow_cleanup()
+        with contextlib.suppress(orrery.JobCancelled):
+            if style == "race":
+                job.race("child", [child, orrery.timer(1)])
+            else:
+                job.invoke("child", child, timeout=1 if style == "timeout" else None)
+        job.step("next", effects.append, "next")
+
+    run = run_handler(parent, children={"server": server}, cancel_after=1 if outcome == "cancelled" else 30)
+    assert (run.outcome, " ".join(effects), run.elapsed.total_seconds()) == (outcome, expected, 1)
+    assert [(child.outcome, child.elapsed.total_seconds()) for child in run.children["child"]] == [("cancelled", 61)]
+
+
+def test_children_run_in_the_order_of_virtual_time() -> None:
+    effects: list[int] = []
+
+    def child(job: orrery.BlockingJob) -> None:
+        job.durable_sleep("nap", job.payload)
+        job.step("work", effects.append, job.payload)
+
+    def parent(job: orrery.BlockingJob) -> None:
+        job.map("all", [orrery.Submission("child", delay) for delay in (20, 90, 10)], timeout=60)
+
+    assert (run_handler(parent, children={"child": child}).outcome, effects) == ("failed", [10, 20])
+
+
+def test_snoozed_child_does_not_fail_its_parent() -> None:
+    def child(job: orrery.BlockingJob) -> None:
+        raise orrery.Snooze(60)
+
+    run = run_handler(lambda job: job.invoke("child", orrery.Submission("child")), children={"child": child})
+    assert run.outcome == "suspended"
+
+
+def test_cancelled_compensation_outranks_the_original_error() -> None:
+    def handler(job: orrery.BlockingJob) -> None:
+        job.allow_cleanup()
+        try:
+            job.step(orrery.Step("ship", max_attempts=1), lambda: 1 / 0)
+        except orrery.StepError:
+            with ThreadPoolExecutor() as executor:  # the except block does not shield another thread
+                executor.submit(job.step, "refund", lambda: 1 / 0).exception()
+            raise
+
+    run = run_handler(handler, cancel_after=0.5)
+    assert isinstance(run.error, orrery.Failure)
+    assert (run.outcome, run.error.kind) == ("failed", "cleanup_skipped")
+    assert "'refund'" in str(run.error)

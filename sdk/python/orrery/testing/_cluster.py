@@ -30,11 +30,12 @@ class SimulatedJob:
         self.now: float = 0
         self.history: dict[str, Message] = {}
         self.pending: dict[str, PendingStep] = {}
-        self.new_child_steps: list[PendingStep] = []  # whose children have not run
+        self.new_child_steps: list[PendingStep] = []  # whose children have not been started
         self.map_results: dict[str, list[Message]] = {}
         self.race_keys: dict[str, list[Any]] = {}  # the protocol has only the positions of branches
         self.sleeps: dict[str, float] = {}
         self.step_attempts: dict[str, int] = {}
+        self.awaited: list[str] = []  # the steps of the last suspension
         self.continuation: Message | None = None
         self.cleanup_ms = 0
         self.cancel_requested = False
@@ -46,7 +47,6 @@ class SimulatedJob:
         self._retry_at: dict[str, float] = {}
         self._failures: Counter[str] = Counter()
         self._given_winners: dict[str, Winner[Any, Any]] = {}
-        self._awaited: list[str] = []
         self._last_poll: Message = {}
         self._epoch = 0
 
@@ -70,7 +70,7 @@ class SimulatedJob:
         return {
             **self._job,
             "steps": list(self.history.values()),
-            "waits": [name for name in self._awaited if name not in self.history],
+            "waits": [name for name in self.awaited if name not in self.history],
             "retries": retries,
             "epoch": self._epoch,
             "cleanup_ms": self.cleanup_ms,
@@ -79,22 +79,40 @@ class SimulatedJob:
 
     # Between attempts.
 
-    def resume(self, waits: list[str], deadline: float) -> bool:
-        """Advances to the next event of a suspended job. Returns False if there is none before the deadline."""
-        self._awaited = waits
-        retry_at = min((self._retry_at.get(name, math.inf) for name in waits), default=math.inf)
-        due_at = min(retry_at, self._next_ending(waits)[1].at)
-        if due_at >= deadline:
-            return False
-        self.now = max(self.now, due_at)
-        self._end_next(waits)
-        return True
+    def due_at(self) -> float:
+        """Returns when the job can run next."""
+        if not self._is_blocked():
+            return self.now
+        retry_at = min(self._retry_at.get(name, math.inf) for name in self.awaited)
+        return min(retry_at, self._next_ending(self.awaited)[1].at)
+
+    def resume(self) -> None:
+        if self._is_blocked():
+            self._end_next(self.awaited)
+
+    def _is_blocked(self) -> bool:
+        return bool(self.awaited) and not any(name in self.history for name in self.awaited)
+
+    def is_pending(self, step: PendingStep) -> bool:
+        return self.pending.get(step.identity["name"]) is step
+
+    def finish_child(self, step: PendingStep, outcome: Message) -> None:
+        if self.is_pending(step):
+            step.outcomes.append(outcome)
+            self._end_if_decided(step)
+
+    def _end_if_decided(self, step: PendingStep) -> None:
+        if outcome := step.outcome_of_children():
+            name = step.identity["name"]
+            if step.kind == "map":
+                self.map_results[name] = sorted(step.outcomes, key=lambda child: child["index"])
+            self._record(name, outcome)
 
     def request_cleanup(self, shielded: bool) -> None:
         self.cancel_requested = True
         self.cleanup_deadline = self.now + self.cleanup_ms
-        if not shielded:
-            self._deliver_cancellation(self._awaited)
+        if not shielded and self._is_blocked():
+            self._deliver_cancellation(self.awaited)
 
     def possible_cleanup(self) -> str | None:
         """Returns the name of a cancelled step that may have been part of the cleanup."""
@@ -103,9 +121,11 @@ class SimulatedJob:
         earlier = outcomes[: self.cancellation["number"] - 1]
         if not earlier and self._epoch == 0:
             return None
-        kinds = ("step", "invoke", "map") if earlier and "error" in earlier[-1] else ("step",)
-        cancelled = (step for step in outcomes if has_error(step, JOB_CANCELLED))
-        return next((step["name"] for step in cancelled if step.get("kind") in kinds), None)
+        cancelled = [step for step in outcomes if has_error(step, JOB_CANCELLED)]
+        suspects = [step for step in reversed(cancelled) if step.get("kind") == "step"]
+        if earlier and "error" in earlier[-1]:
+            suspects += [step for step in cancelled if step.get("kind") in ("invoke", "map")]
+        return next((step["name"] for step in suspects), None)
 
     def _deliver_cancellation(self, waits: list[str]) -> None:
         for name in dict.fromkeys([*waits, *self.pending, *self._retry_at]):
@@ -117,7 +137,7 @@ class SimulatedJob:
     def continue_as_new(self) -> None:
         self._epoch += 1
         self.continuation = None
-        self._awaited = []
+        self.awaited = []
         for state in self.history, self.pending, self.map_results, self.step_attempts, self._retry_at, self._failures:
             state.clear()
 
@@ -186,6 +206,8 @@ class SimulatedJob:
                 self.new_child_steps.append(step)
         if step.kind == "detach":
             return self._record(name, {"result": step.jobs[0]["id"]})
+        if step.kind == "map" and request["count"] == 0:
+            self._end_if_decided(step)
         return {"pending": True, "created": len(step.jobs), "digest": step.identity["digest"]}
 
     def _poll(self, poll: Message) -> Message:
@@ -213,8 +235,6 @@ class SimulatedJob:
             return
         if ending.consumes:
             self._signals.remove(ending.consumes)
-        if self.pending[name].kind == "map" and "count" in ending.outcome:
-            self.map_results[name] = [child.outcome for child in self.pending[name].children]
         self._record(name, ending.outcome)
 
     def _record(self, name: str, fields: Message) -> Message:

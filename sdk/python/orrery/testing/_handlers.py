@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
-from typing import Any, cast
+from collections.abc import Callable, Coroutine
+from typing import Any, TypeVar, cast
 
 from .._agent.worker.handlers import is_async
 from .._tasks.task import Task
 from ._result import HandlerResult
-from ._simulation import ChildRun, Simulation
+from ._simulation import Simulation
+
+T = TypeVar("T")
 
 
 def run_handler(handler: Callable[..., Any] | Task[..., Any], payload: Any = None, **options: Any) -> HandlerResult:
@@ -20,8 +22,9 @@ def run_handler(handler: Callable[..., Any] | Task[..., Any], payload: Any = Non
     exception that escapes the handler ends the run. The payload and all results pass through JSON.
     The job's own timeout is not enforced.
 
-    Children, including detached ones, run in the same way: in order, and with the same signals,
-    middleware and fakes.
+    Children, including detached ones, run in the same way: on the same clock, and with the same
+    signals, middleware and fakes. A cancelled child can clean up. Its parent does not wait for
+    that, but run_handler does.
 
     Args:
         handler: A handler or a task. To run an async one inside an event loop, use run_handler_async.
@@ -44,16 +47,14 @@ def run_handler(handler: Callable[..., Any] | Task[..., Any], payload: Any = Non
         AssertionError: The job is unfinished after 1,000 replays.
     """
     if _is_async(handler):
-        if isinstance(handler, Task) and (adapt := handler._definition.adapter):
-            return cast(HandlerResult, adapt(run_handler_async)(handler, payload, **options))
-        return asyncio.run(run_handler_async(handler, payload, **options))
+        return _call_async(handler, run_handler_async, handler, payload, **options)
     simulation = Simulation(handler, payload, **options)
-    for work in simulation.work():
-        if isinstance(work, ChildRun):
-            work.results.append(run_handler(work.handler, **work.options))
+    for job in simulation.work():
+        if _is_async(job.target):
+            _call_async(job.target, job.run_attempt_async)
         else:
-            work.run()
-    return simulation.result
+            job.run_attempt()
+    return simulation.root.summarize()
 
 
 async def run_handler_async(
@@ -61,16 +62,26 @@ async def run_handler_async(
 ) -> HandlerResult:
     """Like run_handler, but uses the current event loop. A synchronous handler runs in a thread."""
     if not _is_async(handler):
-        if isinstance(handler, Task) and (adapt := handler._definition.adapter):
-            return cast(HandlerResult, await adapt(run_handler)(handler, payload, **options))
-        return await asyncio.to_thread(run_handler, handler, payload, **options)
+        return await _call_blocking(handler, run_handler, handler, payload, **options)
     simulation = Simulation(handler, payload, **options)
-    for work in simulation.work():
-        if isinstance(work, ChildRun):
-            work.results.append(await run_handler_async(work.handler, **work.options))
+    for job in simulation.work():
+        if _is_async(job.target):
+            await job.run_attempt_async()
         else:
-            await work.run_async()
-    return simulation.result
+            await _call_blocking(job.target, job.run_attempt)
+    return simulation.root.summarize()
+
+
+def _call_async(target: object, function: Callable[..., Coroutine[Any, Any, T]], /, *args: Any, **kwargs: Any) -> T:
+    if isinstance(target, Task) and (adapt := target._definition.adapter):
+        return cast(T, adapt(function)(*args, **kwargs))
+    return asyncio.run(function(*args, **kwargs))
+
+
+async def _call_blocking(target: object, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> T:
+    if isinstance(target, Task) and (adapt := target._definition.adapter):
+        return cast(T, await adapt(function)(*args, **kwargs))
+    return await asyncio.to_thread(function, *args, **kwargs)
 
 
 def _is_async(handler: Callable[..., Any] | Task[..., Any]) -> bool:

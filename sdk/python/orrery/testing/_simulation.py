@@ -1,7 +1,9 @@
-"""Takes a job through its suspensions and replays in virtual time."""
+"""Takes a job and its descendants through their suspensions and replays in virtual time."""
 
 from __future__ import annotations
 
+import functools
+import heapq
 import math
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -25,7 +27,7 @@ from ._attempt import SimulatedAttempt
 from ._children import Fakes, child_handlers, decode_result, encode_outcome
 from ._cluster import SimulatedJob
 from ._result import HandlerResult, LogLine, OutcomeName
-from ._waits import NEVER, Ending, PendingStep, Signal
+from ._waits import PendingStep, Signal
 
 _DEFAULT_MAX_ATTEMPTS = 5
 _MAX_REPLAYS = 1000
@@ -39,22 +41,52 @@ class After:
     payload: Any = None
 
 
-@dataclass
-class ChildRun:
-    """The arguments with which to call run_handler for a child, and the list to append the result to."""
-
-    handler: Any
-    options: dict[str, Any]
-    results: list[HandlerResult]
-
-
 class Simulation:
-    """One call of run_handler, which documents the arguments."""
+    """One call of run_handler. Jobs run in the order of virtual time, and the older job wins a tie."""
+
+    def __init__(self, handler: Callable[..., Any] | Task[..., Any], payload: Any, **options: Any) -> None:
+        self.now: float = 0
+        self._jobs: list[JobRun] = []
+        self._queue: list[tuple[float, int]] = []  # a heap of times and indexes in _jobs, some of them stale
+        self.root = JobRun(self, None, handler, payload, **options)
+        self.schedule(self.root)
+
+    def add(self, job: JobRun) -> int:
+        self._jobs.append(job)
+        return len(self._jobs) - 1
+
+    def schedule(self, job: JobRun) -> None:
+        """Must be called whenever a job's due time may have changed."""
+        if (at := job.due_at()) < math.inf:
+            heapq.heappush(self._queue, (max(at, self.now), job.index))
+
+    def work(self) -> Iterator[JobRun]:
+        """Yields a job for the caller to run each attempt, so that the caller may be synchronous or async."""
+        while self._queue:
+            at, index = heapq.heappop(self._queue)
+            job = self._jobs[index]
+            if job.due_at() > max(at, self.now):
+                continue
+            self.now = max(at, self.now)
+            if job.wake():
+                yield job
+                job.end_attempt()
+            job.settle()
+
+
+class JobRun:
+    """The job under test or a descendant. run_handler documents the arguments.
+
+    Its SimulatedJob counts time from the job's submission, while the Simulation counts from the root's.
+    """
 
     def __init__(
         self,
+        simulation: Simulation,
+        report: Callable[[Message], None] | None,  # passes the job's outcome to its parent
         handler: Callable[..., Any] | Task[..., Any],
-        payload: Any,
+        /,
+        payload: Any = None,
         *,
         signals: Mapping[str, list[Any]] | None = None,
         steps: Mapping[str, Any] | None = None,
@@ -67,6 +99,11 @@ class Simulation:
         desired_state: dict[str, Any] | None = None,
         **fields: Any,
     ) -> None:
+        self.target = handler
+        self.index = simulation.add(self)
+        self._simulation = simulation
+        self._report = report
+        self._submitted_at = simulation.now
         job = _describe_job(handler, retry, fields)
         self._child_handlers = child_handlers(handler, children or {})
         self._child_options = {
@@ -87,46 +124,113 @@ class Simulation:
         self._output.checkpoint = fields.get("last_checkpoint")
         self._output.desired = _round_trip(desired_state)
         self._output.input = [_round_trip(part) for part in input]
-        self._cancel_at = to_seconds(cancel_after) * 1000
+        self._cancel_at = _to_ms(cancel_after)
         self._cluster_error: Failure | None = None  # replaces the handler's error
         self._max_continuations = max_continuations
         self._continuations: list[Any] = []
-        self._children: dict[str, list[HandlerResult]] = {}
+        self._children: dict[str, list[JobRun]] = {}
+        self._child_steps: list[tuple[PendingStep, list[JobRun]]] = []  # whose children it must cancel eventually
         self._step_errors: dict[str, BaseException | None] = {}
-        self.result: HandlerResult  # set when work() ends
+        self._attempt: SimulatedAttempt | None = None  # the latest one
+        self._attempts = 0
+        self._woken_by_cancellation = False
+        self._outcome: OutcomeName | None = None
 
-    def work(self) -> Iterator[SimulatedAttempt | ChildRun]:
-        """Yields each attempt and child for the caller to run, so that the caller may be synchronous or async."""
-        for replays in range(_MAX_REPLAYS + 1):
-            attempt = self._new_attempt(replays)
-            yield attempt
-            self._step_errors |= attempt.step_errors
-            while self._cluster.new_child_steps:
-                yield from self._run_children(self._cluster.new_child_steps.pop(0))
-            if outcome := self._conclude(attempt):
-                self.result = self._summarize(outcome, attempt, replays)
-                return
-        raise AssertionError(f"the job is unfinished after {_MAX_REPLAYS} replays; end it with signals or cancel_after")
+    def due_at(self) -> float:
+        if self._outcome:
+            return math.inf
+        if self._woken_by_cancellation:
+            return self._simulation.now
+        return self._submitted_at + min(self._cluster.due_at(), self._stop_at())
 
-    def _new_attempt(self, replays: int) -> SimulatedAttempt:
-        counters = {name: self._fields[name] + replays for name in ("attempt", "max_attempts", "fence")}
+    def _stop_at(self) -> float:
+        return self._cluster.cleanup_deadline if self._cluster.cancel_requested else self._cancel_at
+
+    def _sync_clock(self) -> None:
+        self._cluster.now = max(self._cluster.now, self._simulation.now - self._submitted_at)
+
+    def wake(self) -> bool:
+        """Applies the event for which the job is due, and reports whether its handler must run."""
+        cluster = self._cluster
+        self._sync_clock()
+        if not cluster.awaited or cluster.now < self._stop_at():
+            cluster.resume()
+        elif cluster.cancel_requested:
+            message = f"the handler did not finish its cleanup within {cluster.cleanup_ms / 1000:g}s"
+            self._cluster_error = Failure(message, kind="cleanup_timeout")
+            self._outcome = "cancelled"
+        else:
+            self._cancel()
+        self._woken_by_cancellation = False
+        return not self._outcome
+
+    def _cancel(self) -> None:
+        if self._outcome or self._cluster.cancel_requested:
+            return
+        self._sync_clock()
+        if self._attempt and self._cluster.cleanup_ms:
+            self._cluster.request_cleanup(self._attempt.report.get("shielded", False))
+            self._woken_by_cancellation = True
+        else:
+            self._outcome = "cancelled"
+        self.settle()
+
+    def run_attempt(self) -> None:
+        self._new_attempt().run()
+
+    async def run_attempt_async(self) -> None:
+        await self._new_attempt().run_async()
+
+    def _new_attempt(self) -> SimulatedAttempt:
+        if self._attempts > _MAX_REPLAYS:
+            raise AssertionError(
+                f"the job is unfinished after {_MAX_REPLAYS} replays; end it with signals or cancel_after"
+            )
+        counters = {name: self._fields[name] + self._attempts for name in ("attempt", "max_attempts", "fence")}
         state = {"payload": _round_trip(self._payload), "last_checkpoint": self._output.checkpoint}
-        return SimulatedAttempt(self._handler, self._cluster, self._output, {**self._fields, **counters, **state})
+        fields = {**self._fields, **counters, **state}
+        self._attempts += 1
+        self._attempt = SimulatedAttempt(self._handler, self._cluster, self._output, fields)
+        return self._attempt
 
-    def _run_children(self, step: PendingStep) -> Iterator[ChildRun]:
-        for index, job in enumerate(step.jobs):
-            results = self._children.setdefault(step.identity["name"], [])
-            yield ChildRun(self._child_handlers[job["type"]], {**self._child_options, **job}, results)
-            child = results[-1]
-            if child.outcome in ("suspended", "continued"):
-                step.children.append(NEVER)
-                step.awaited_by_children += filter(None, [child.awaited_signal])
+    def end_attempt(self) -> None:
+        assert self._attempt is not None
+        self._simulation.now = max(self._simulation.now, self._submitted_at + self._cluster.now)
+        self._step_errors |= self._attempt.step_errors
+        self._cluster.awaited = self._attempt.report.get("waits", [])
+        while self._cluster.new_child_steps:
+            self._start_children(self._cluster.new_child_steps.pop(0))
+        self._outcome = self._conclude(self._attempt)
+        if self._report and self._outcome not in (None, "snoozed", "continued") and not self._cluster.cancel_requested:
+            result = self.summarize()
+            self._report(reports.failure(result.error) if result.error else encode_outcome(result.result))
+
+    def settle(self) -> None:
+        """Cancels the children that the job has stopped waiting for, and schedules the job."""
+        steps, self._child_steps = self._child_steps, []
+        for step, children in steps:
+            if self._outcome in (None, "snoozed") and self._cluster.is_pending(step):
+                self._child_steps.append((step, children))
                 continue
-            outcome = reports.failure(child.error) if child.error else encode_outcome(child.result)
-            ended_at = step.started_at + child.elapsed.total_seconds() * 1000
-            step.children.append(Ending(ended_at, {**outcome, "child": job["id"], "index": index}))
-            if step.kind == "race" and not child.error and not child.elapsed:
-                return  # no other child can win
+            for child in children:
+                child._cancel()
+        self._simulation.schedule(self)
+
+    def _start_children(self, step: PendingStep) -> None:
+        children = []
+        for index, job in enumerate(step.jobs):
+            report = functools.partial(self._finish_child, step, {"child": job["id"], "index": index})
+            child = JobRun(self._simulation, report, self._child_handlers[job["type"]], **self._child_options | job)
+            self._simulation.schedule(child)
+            children.append(child)
+        self._children.setdefault(step.identity["name"], []).extend(children)
+        if step.kind != "detach":
+            self._child_steps.append((step, children))
+
+    def _finish_child(self, step: PendingStep, identity: Message, outcome: Message) -> None:
+        if not self._outcome:
+            self._cluster.finish_child(step, outcome | identity)
+            self.settle()
 
     def _conclude(self, attempt: SimulatedAttempt) -> OutcomeName | None:
         """Returns the outcome of the run, or prepares a replay and returns None."""
@@ -136,25 +240,33 @@ class Simulation:
             return (
                 self._conclude_cancellation(shielded) if cluster.cancellation else self._continue(cluster.continuation)
             )
-        if "waits" in attempt.report:
-            return self._resume(attempt.report["waits"], shielded)
-        if attempt.report.get("replay"):
+        if "waits" in attempt.report or attempt.report.get("replay"):
             return None
         if cluster.cancellation and (not attempt.error or self._is_cancellation(attempt.report["error"])):
             return self._conclude_cancellation(shielded)
+        if cluster.cancellation and self._was_compensating(attempt.report.get("error", {}), cluster.cancellation):
+            self._cluster_error = self._skipped_cleanup(shielded)
         outcome: OutcomeName = attempt.report["outcome"]
         return outcome
 
     def _conclude_cancellation(self, shielded: bool) -> OutcomeName:
+        self._cluster_error = self._skipped_cleanup(shielded)
+        return "failed" if self._cluster_error else "cancelled"
+
+    def _skipped_cleanup(self, shielded: bool) -> Failure | None:
         name = self._cluster.possible_cleanup()
         if shielded or name is None:
-            return "cancelled"
+            return None
         message = (
             f"the cancellation stopped step {name!r}, which may be part of the cleanup; "
             "put all cleanup steps inside shield"
         )
-        self._cluster_error = Failure(message, kind="cleanup_skipped", permanent=True)
-        return "failed"
+        return Failure(message, kind="cleanup_skipped", permanent=True)
+
+    def _was_compensating(self, error: Message, cancellation: Message) -> bool:
+        """Reports whether an error blames a step that failed before the cancellation arrived."""
+        cause = self._cluster.history.get(error.get("step", ""), {})
+        return "error" in cause and cause["number"] < cancellation["number"]
 
     def _is_cancellation(self, error: Message) -> bool:
         """Like the cluster, decides by the step that an error blames."""
@@ -171,32 +283,27 @@ class Simulation:
         self._cluster.continue_as_new()
         return None
 
-    def _resume(self, waits: list[str], shielded: bool) -> OutcomeName | None:
-        cluster = self._cluster
-        stop_at = cluster.cleanup_deadline if cluster.cancel_requested else self._cancel_at
-        if cluster.resume(waits, stop_at):
-            return None
-        if math.isinf(stop_at):
-            return "suspended"
-        cluster.now = max(cluster.now, stop_at)
-        if cluster.cancel_requested:
-            message = f"the handler did not finish its cleanup within {cluster.cleanup_ms / 1000:g}s"
-            self._cluster_error = Failure(message, kind="cleanup_timeout")
-            return "cancelled"
-        if not cluster.cleanup_ms:
-            return "cancelled"
-        cluster.request_cleanup(shielded)
-        return None
+    def _awaited_signals(self) -> Iterator[str]:
+        if self._outcome:
+            return
+        steps = [self._cluster.pending[name] for name in self._cluster.awaited if name in self._cluster.pending]
+        for step in steps:
+            yield from step.awaited_signals
+            for child in self._children.get(step.identity["name"], ()):
+                yield from child._awaited_signals()
 
-    def _summarize(self, outcome: OutcomeName, attempt: SimulatedAttempt, replays: int) -> HandlerResult:
+    def summarize(self) -> HandlerResult:
         cluster = self._cluster
+        attempt = self._attempt
+        assert attempt is not None
+        outcome = self._outcome or "suspended"
         if isinstance(attempt.error, StepError):
             attempt.error.__cause__ = self._step_errors.get(attempt.error.step)
         history = list(cluster.history.values())
         if outcome == "failed" and history and "error" in history[-1]:
             if history[-1]["name"] == attempt.report.get("error", {}).get("step"):
                 history.pop()
-        waits = attempt.report["waits"] if outcome == "suspended" else []
+        children = {name: [job.summarize() for job in jobs if job._attempt] for name, jobs in self._children.items()}
         return HandlerResult(
             outcome=outcome,
             error=self._cluster_error or attempt.error,
@@ -206,12 +313,12 @@ class Simulation:
             checkpoint=self._output.checkpoint,
             steps={step["name"]: self._step_value(step) for step in history},
             step_attempts=cluster.step_attempts,
-            children=self._children,
+            children={name: results for name, results in children.items() if results},
             sleeps=cluster.sleeps,
             elapsed=timedelta(milliseconds=cluster.now),
-            replays=replays,
+            replays=self._attempts - 1,
             continuations=self._continuations,
-            awaited_signal=next((signal for name in waits for signal in cluster.pending[name].awaited_signals), None),
+            awaited_signal=next(self._awaited_signals(), None),
             reported=self._output.reported,
             _value=_round_trip(attempt.value) if outcome == "completed" else None,
         )
@@ -249,7 +356,12 @@ def _parse_signals(signals: Mapping[str, list[Any]]) -> Iterator[Signal]:
             raise TypeError(f"signals[{name!r}] must be a list of payloads, such as [{payloads!r}]")
         for payload in payloads:
             signal = payload if isinstance(payload, After) else After(0, payload)
-            yield Signal(to_seconds(signal.delay) * 1000, name, _text.decode_json(_text.encode_json(signal.payload)))
+            yield Signal(_to_ms(signal.delay), name, _text.decode_json(_text.encode_json(signal.payload)))
+
+
+def _to_ms(duration: Duration) -> float:
+    """Rounds to whole milliseconds, so that times convert exactly between a job's clock and the simulation's."""
+    return round(to_seconds(duration) * 1000, 0)
 
 
 def _round_trip(value: Any) -> Any:

@@ -30,8 +30,7 @@ class PendingStep:
     identity: Message  # the fields that every outcome of the step has
     started_at: float
     jobs: list[Message] = field(default_factory=list)
-    children: list[Ending] = field(default_factory=list)  # of the jobs that have run
-    awaited_by_children: list[str] = field(default_factory=list)  # signal names
+    outcomes: list[Message] = field(default_factory=list)  # of the children, in the order in which they finished
 
     @property
     def kind(self) -> str:
@@ -39,12 +38,11 @@ class PendingStep:
 
     @property
     def awaited_signals(self) -> list[str]:
-        own = [wait["signal"] for wait in self.request.get("waits", [self.request]) if "signal" in wait]
-        return own + self.awaited_by_children
+        return [wait["signal"] for wait in self.request.get("waits", [self.request]) if "signal" in wait]
 
     def ending(self, signals: list[Signal]) -> Ending:
-        """Returns the earliest way in which the step can end. A timer loses a tie."""
-        candidates = [self._children_ending(), self._signal_ending(self.request, signals, {})]
+        """Returns the first signal or timer that ends the step. A timer loses a tie."""
+        candidates = [self._signal_ending(self.request, signals, {})]
         branches = list(enumerate(self.request.get("waits", ()), len(self.jobs)))
         candidates += [self._signal_ending(wait, signals, {"index": index}) for index, wait in branches]
         candidates += [self._timer_ending(wait, {"index": index}) for index, wait in branches]
@@ -61,12 +59,10 @@ class PendingStep:
                 return Ending(signal.at, {**outcome, "result": signal.payload}, signal)
         return NEVER
 
-    def _children_ending(self) -> Ending:
-        failures = [child.outcome for child in self.children if "error" in child.outcome]
-        successes = [child for child in self.children if "error" not in child.outcome]
-        if successes and self.kind != "map":
-            return min(successes, key=lambda child: child.at)
-        if len(self.children) < len(self.jobs) or not (failures or self.kind == "map"):
-            return NEVER
-        last = max((child.at for child in self.children), default=self.started_at)
-        return Ending(last, {"count": len(self.jobs), **(failures[0] if failures else {})})
+    def outcome_of_children(self) -> Message | None:
+        """Returns the step's outcome if the latest child to finish has decided it."""
+        if self.kind != "map" and "error" not in self.outcomes[-1]:
+            return self.outcomes[-1]
+        if len(self.outcomes) < len(self.jobs):
+            return None
+        return {"count": len(self.jobs), **next((child for child in self.outcomes if "error" in child), {})}
