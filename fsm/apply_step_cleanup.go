@@ -119,7 +119,7 @@ func (a *durableStepApplier) cleanupResult(j *model.Job, c *command.FinishAttemp
 	}
 	cause := a.history.finished(j, copyOrZero(c.Error).Step)
 	isRethrown := cause != nil && model.DeliveredCancellation(cause) && c.Error.Kind != job.DivergedKind
-	endsCancelled := isRethrown || c.Outcome == job.OutcomeCompleted || j.Ledger.Next != nil
+	endsCancelled := isRethrown || c.Outcome == job.OutcomeCompleted || j.Ledger.Next != nil && c.Outcome != job.OutcomeFailed
 	// A handler that reports an earlier failure was compensating for it when the cancellation arrived.
 	wasCompensating := cause != nil && cause.Error != nil && cause.Number < cancellation.Number
 	if !endsCancelled && !wasCompensating {

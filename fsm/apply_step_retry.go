@@ -50,6 +50,7 @@ func (a *durableStepApplier) rewind(p *retryplan.JobPlan) *model.Job {
 	}
 	a.skipBackoffs(j)
 	j.Ledger.Reacted = p.Renumber(p.Reacted)
+	j.Ledger.Unhandled = 0
 	j.Ledger.CaughtUp = false
 	j.Ledger.ForceCancel = false
 	if p.Rewinds() {

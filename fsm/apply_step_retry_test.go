@@ -64,14 +64,20 @@ func (f stepsFixture) wantHistory(want ...string) {
 	}
 }
 
+func TestPlainRetryReopensAWithheldFailure(t *testing.T) {
+	f := newStepsFixture(t)
+	f.steps("quote!", "fallback", "flight!", "hotel", "car")
+	failure := &job.Failure{Kind: "boom", Step: "flight!"}
+	f.mustApply(&command.FinishAttempt{Job: f.id, Fence: f.fence(), Outcome: job.OutcomeFailed, NextState: job.Failed, Error: failure, Unhandled: 3})
+	f.mustApply(&command.Retry{Job: f.id})
+	f.wantHistory("quote!", "fallback", "hotel", "car")
+}
+
 func TestPlainRetryReopensOnlyUnhandledFailures(t *testing.T) {
 	f := newStepsFixture(t)
 	f.steps("charge", "ship!", "refund!")
 	f.mustApply(&command.SaveStep{Job: f.id, Fence: f.fence(), Name: "sibling", After: 1, Result: job.JSON(`1`)})
 	f.rethrow("refund!")
-	if message := f.job(f.id).Error.Message; !strings.Contains(message, `"sibling"`) {
-		t.Errorf("the error %q does not name the step that completed after the failure", message)
-	}
 	f.flush()
 	f.retry()
 	f.wantHistory("charge", "ship!", "sibling")

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
@@ -148,8 +147,9 @@ func (a *durableStepApplier) endAttempt(j *model.Job, c *command.FinishAttempt) 
 		return
 	}
 	j.EditSteps()
+	j.Ledger.Unhandled = c.Unhandled
 	switch {
-	case j.Ledger.Next != nil && j.State != job.Completed:
+	case j.Ledger.Next != nil && j.State != job.Completed && c.Outcome != job.OutcomeFailed:
 		a.continueAsNew(j)
 	case len(c.Waits) > 0:
 		j.Ledger.MustReach = ""
@@ -161,40 +161,18 @@ func (a *durableStepApplier) endAttempt(j *model.Job, c *command.FinishAttempt) 
 	j.Ledger.Next = nil
 }
 
-// describeStepFailure completes the error of an attempt that rethrew the failure of a step. It adds the
-// step's stack trace, and the concurrent steps that finished too late for the handler to know about them.
+// describeStepFailure adds the step's stack trace to the error of an attempt that rethrew its failure.
 func (a *durableStepApplier) describeStepFailure(j *model.Job, f *job.Failure) *job.Failure {
 	if f == nil || f.Step == "" {
 		return f
 	}
 	step := a.history.finished(j, f.Step)
-	if step == nil || step.Error == nil {
+	if step == nil || step.Error == nil || step.Error.Stack == "" {
 		return f
 	}
 	f = new(*f)
-	if step.Error.Stack != "" {
-		f.Stack = step.Error.Stack + "\n" + f.Stack
-	}
-	if late := a.lateSiblings(j, step); len(late) > 0 {
-		f.Message += fmt.Sprintf("\nconcurrent steps such as %q completed after this failure, so check that they were compensated", late)
-	}
+	f.Stack = step.Error.Stack + "\n" + f.Stack
 	return f
-}
-
-const maxLateSiblings = 5
-
-// lateSiblings names steps that were in progress when a step failed, and then did their work.
-func (a *durableStepApplier) lateSiblings(j *model.Job, failed *job.Step) (names []string) {
-	for step := range model.StepsBackward(j, a.history.finished) {
-		if step.Number <= failed.Number || len(names) == maxLateSiblings {
-			break
-		}
-		isWait := step.Kind == job.StepSleep || step.Kind == job.StepSignal
-		if step.After < failed.Number && step.Error == nil && !isWait {
-			names = append(names, step.Name)
-		}
-	}
-	return names
 }
 
 // dropWaitsAndSignals removes what the completed job j, which has not been stored yet, can no longer use.

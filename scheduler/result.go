@@ -74,6 +74,7 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 		fin = t.outcomePolicy.finishAsSnoozed(att, job.OutcomeFailed, cause, 0)
 	}
 	fin.Shielded = res.Shielded
+	fin.Unhandled = max(res.Unhandled, 0)
 	fin.LastLogLineSeq, fin.OutputBytes, fin.RunMicros = res.LastLogSeq, res.TotalOutputBytes, res.RunMicros
 	t.proposeFinish(att, fin, fx, func(accepted bool, reason string, fx *deferredEffects) {
 		if !accepted {

@@ -217,8 +217,9 @@ type FinishAttempt struct {
 	// Waits names the job's pending sleeps and waits if the attempt ended with a suspension.
 	// NextState is then Scheduled, and RunAt is zero.
 	Waits []string `msg:"ws,omitempty"`
-	// Shielded is explained in wire.Result.
-	Shielded bool `msg:"sh,omitempty"`
+	// Shielded and Unhandled are explained in wire.Result.
+	Shielded  bool `msg:"sh,omitempty"`
+	Unhandled int  `msg:"uh,omitempty"`
 	// Replay is set if the attempt was snoozed only so that the handler starts again. It is not counted.
 	Replay bool `msg:"rp,omitempty"`
 	// NextTransition, if not nil, advances the job's workflow run in the same log entry. The leader

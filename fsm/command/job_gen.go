@@ -947,8 +947,8 @@ func (z Expire) Msgsize() (s int) {
 func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(18)
-	var zb0001Mask uint32 /* 18 bits */
+	zb0001Len := uint32(19)
+	var zb0001Mask uint32 /* 19 bits */
 	_ = zb0001Mask
 	if z.RunAt == 0 {
 		zb0001Len--
@@ -994,17 +994,21 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Replay == false {
+	if z.Unhandled == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.NextTransition == nil {
+	if z.Replay == false {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if len(z.RateRefunds) == 0 {
+	if z.NextTransition == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000
+	}
+	if len(z.RateRefunds) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1093,11 +1097,16 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.Shielded)
 		}
 		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+			// string "uh"
+			o = append(o, 0xa2, 0x75, 0x68)
+			o = msgp.AppendInt(o, z.Unhandled)
+		}
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "rp"
 			o = append(o, 0xa2, 0x72, 0x70)
 			o = msgp.AppendBool(o, z.Replay)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "th"
 			o = append(o, 0xa2, 0x74, 0x68)
 			if z.NextTransition == nil {
@@ -1110,7 +1119,7 @@ func (z *FinishAttempt) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "rr"
 			o = append(o, 0xa2, 0x72, 0x72)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.RateRefunds)))
@@ -1328,6 +1337,12 @@ func (z *FinishAttempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Shielded")
 				return
 			}
+		case "uh":
+			z.Unhandled, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Unhandled")
+				return
+			}
 		case "rp":
 			z.Replay, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -1435,7 +1450,7 @@ func (z *FinishAttempt) Msgsize() (s int) {
 	for za0001 := range z.Waits {
 		s += msgp.StringPrefixSize + len(z.Waits[za0001])
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3
+	s += 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.BoolSize + 3
 	if z.NextTransition == nil {
 		s += msgp.NilSize
 	} else {

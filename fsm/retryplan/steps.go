@@ -69,10 +69,17 @@ type planner struct {
 	*JobPlan
 	// cut is the number of the first outcome that From invalidates.
 	cut int
+	// unhandled is the number from which no failure has a reaction, whatever the later steps' After.
+	unhandled int
+}
+
+// mayHaveReaction reports whether a remaining step may depend on a finished step's failure.
+func (p *planner) mayHaveReaction(step *job.Step) bool {
+	return step.Number <= p.Reacted && step.Number < p.unhandled
 }
 
 func planJob(src Source, j *model.Job, o Options, isRequested bool) *JobPlan {
-	p := planner{&JobPlan{Job: j, Options: o, Chosen: isRequested && o.Step() != ""}, math.MaxInt}
+	p := planner{JobPlan: &JobPlan{Job: j, Options: o, Chosen: isRequested && o.Step() != ""}, cut: math.MaxInt, unhandled: math.MaxInt}
 	if j.Ledger == nil || j.Steps == nil {
 		return p.JobPlan
 	}
@@ -81,16 +88,20 @@ func planJob(src Source, j *model.Job, o Options, isRequested bool) *JobPlan {
 		p.cut = named.Number
 	}
 	p.Reacted = min(j.Ledger.Reacted, p.cut-1)
+	if j.Ledger.Unhandled > 0 {
+		p.unhandled = max(j.Ledger.Unhandled, p.Reacted+1)
+	}
 	for _, step := range model.UnfinishedSteps(j.Steps) {
 		p.Unfinished = append(p.Unfinished, p.decide(&step))
 	}
 	// Reactions follow their causes, so a walk from the end knows them before it reaches a failure.
 	for step := range model.StepsBackward(j, src.Step) {
 		isPastNamed := named == nil || step.Number < named.Number
-		if step.Number <= p.Reacted && isPastNamed && !o.UseRecorded {
+		if p.mayHaveReaction(step) && isPastNamed && !o.UseRecorded {
 			break
 		}
-		if named != nil && named.Error != nil && step.After >= named.Number && !wasCancelledByHandler(step) {
+		isNamedHandled := named != nil && named.Error != nil && named.Number < p.unhandled
+		if isNamedHandled && step.After >= named.Number && !wasCancelledByHandler(step) {
 			p.Reactions = append(p.Reactions, *step)
 		}
 		p.Finished = append(p.Finished, p.decide(step))
@@ -143,7 +154,7 @@ func (p *planner) reopens(step *job.Step) bool {
 	if wasCancelledByHandler(step) && p.Only != "" && step.Error.Step == p.Only {
 		return true
 	}
-	if step.Error == nil || step.Number <= p.Reacted {
+	if step.Error == nil || p.mayHaveReaction(step) {
 		return false
 	}
 	cause := handlerError(p.Job)

@@ -34,6 +34,8 @@ type StepLedger struct {
 	// Reacted is the number of the latest outcome that a step depended on at the last manual retry. It
 	// outlasts that step, which the retry may have removed.
 	Reacted int `msg:"a,omitempty"`
+	// Unhandled is wire.Result.Unhandled of the latest attempt.
+	Unhandled int `msg:"h,omitempty"`
 	// ProgressAttempt is the latest attempt in which a step succeeded. Earlier failures no longer count.
 	ProgressAttempt int `msg:"p,omitempty"`
 	// MustReach is explained in wire.Dispatch.

@@ -221,8 +221,8 @@ func (z *Continuation) Msgsize() (s int) {
 func (z *StepLedger) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(15)
-	var zb0001Mask uint16 /* 15 bits */
+	zb0001Len := uint32(16)
+	var zb0001Mask uint16 /* 16 bits */
 	_ = zb0001Mask
 	if z.ResultBytes == 0 {
 		zb0001Len--
@@ -268,24 +268,28 @@ func (z *StepLedger) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.ProgressAttempt == 0 {
+	if z.Unhandled == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.MustReach == "" {
+	if z.ProgressAttempt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.ForceCancel == false {
+	if z.MustReach == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Next == nil {
+	if z.ForceCancel == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
+	if z.Next == nil {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
 	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
+	o = msgp.AppendMapHeader(o, zb0001Len)
 
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
@@ -355,21 +359,26 @@ func (z *StepLedger) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt(o, z.Reacted)
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "h"
+			o = append(o, 0xa1, 0x68)
+			o = msgp.AppendInt(o, z.Unhandled)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "p"
 			o = append(o, 0xa1, 0x70)
 			o = msgp.AppendInt(o, z.ProgressAttempt)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "m"
 			o = append(o, 0xa1, 0x6d)
 			o = msgp.AppendString(o, z.MustReach)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "f"
 			o = append(o, 0xa1, 0x66)
 			o = msgp.AppendBool(o, z.ForceCancel)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "n"
 			o = append(o, 0xa1, 0x6e)
 			if z.Next == nil {
@@ -519,6 +528,12 @@ func (z *StepLedger) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Reacted")
 				return
 			}
+		case "h":
+			z.Unhandled, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Unhandled")
+				return
+			}
 		case "p":
 			z.ProgressAttempt, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
@@ -601,7 +616,7 @@ func (z *StepLedger) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *StepLedger) Msgsize() (s int) {
-	s = 1 + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize
+	s = 3 + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.ArrayHeaderSize
 	for za0001 := range z.Cancellations {
 		s += z.Cancellations[za0001].Msgsize()
 	}
@@ -609,7 +624,7 @@ func (z *StepLedger) Msgsize() (s int) {
 	for za0002 := range z.Digests {
 		s += msgp.StringPrefixSize + len(z.Digests[za0002])
 	}
-	s += 2 + msgp.StringPrefixSize + len(z.LastStep) + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.MustReach) + 2 + msgp.BoolSize + 2
+	s += 2 + msgp.StringPrefixSize + len(z.LastStep) + 2 + msgp.IntSize + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.MustReach) + 2 + msgp.BoolSize + 2
 	if z.Next == nil {
 		s += msgp.NilSize
 	} else {

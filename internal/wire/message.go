@@ -436,6 +436,9 @@ type Result struct {
 	// Shielded is set if one of Waits must not receive the job's cancellation, because it is a cleanup.
 	// Without Waits, it is set if the handler shields its cleanup.
 	Shielded bool `json:"shielded,omitempty" msg:"shielded,omitempty"`
+	// Unhandled, unless it is zero, is the number of an outcome. No step of a failed attempt has reacted to a
+	// failure from that outcome on, whatever its Step.After. Parallel branches continue while a failure waits.
+	Unhandled int `json:"unhandled,omitempty" msg:"unhandled,omitempty"`
 	// Replay makes a snoozed job run again immediately, without counting as a snooze.
 	Replay bool `json:"replay,omitempty" msg:"replay,omitempty"`
 	// HasChildren is set if the attempt has sent a Step with Children. If a restore may have discarded those

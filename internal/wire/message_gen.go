@@ -6350,8 +6350,8 @@ func (z *Reply) Msgsize() (s int) {
 func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(14)
-	var zb0001Mask uint16 /* 14 bits */
+	zb0001Len := uint32(15)
+	var zb0001Mask uint16 /* 15 bits */
 	_ = zb0001Mask
 	if z.Result == nil {
 		zb0001Len--
@@ -6381,21 +6381,25 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Replay == false {
+	if z.Unhandled == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.HasChildren == false {
+	if z.Replay == false {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.LastLogSeq == 0 {
+	if z.HasChildren == false {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.TotalOutputBytes == 0 {
+	if z.LastLogSeq == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
+	}
+	if z.TotalOutputBytes == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -6458,21 +6462,26 @@ func (z *Result) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.Shielded)
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "unhandled"
+			o = append(o, 0xa9, 0x75, 0x6e, 0x68, 0x61, 0x6e, 0x64, 0x6c, 0x65, 0x64)
+			o = msgp.AppendInt(o, z.Unhandled)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "replay"
 			o = append(o, 0xa6, 0x72, 0x65, 0x70, 0x6c, 0x61, 0x79)
 			o = msgp.AppendBool(o, z.Replay)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "has_children"
 			o = append(o, 0xac, 0x68, 0x61, 0x73, 0x5f, 0x63, 0x68, 0x69, 0x6c, 0x64, 0x72, 0x65, 0x6e)
 			o = msgp.AppendBool(o, z.HasChildren)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "log_seq"
 			o = append(o, 0xa7, 0x6c, 0x6f, 0x67, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendInt64(o, z.LastLogSeq)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "output_size"
 			o = append(o, 0xab, 0x6f, 0x75, 0x74, 0x70, 0x75, 0x74, 0x5f, 0x73, 0x69, 0x7a, 0x65)
 			o = msgp.AppendInt64(o, z.TotalOutputBytes)
@@ -6595,6 +6604,12 @@ func (z *Result) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Shielded")
 				return
 			}
+		case "unhandled":
+			z.Unhandled, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Unhandled")
+				return
+			}
 		case "replay":
 			z.Replay, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -6643,7 +6658,7 @@ func (z *Result) Msgsize() (s int) {
 	for za0001 := range z.Waits {
 		s += msgp.StringPrefixSize + len(z.Waits[za0001])
 	}
-	s += 9 + msgp.BoolSize + 7 + msgp.BoolSize + 13 + msgp.BoolSize + 8 + msgp.Int64Size + 12 + msgp.Int64Size
+	s += 9 + msgp.BoolSize + 10 + msgp.IntSize + 7 + msgp.BoolSize + 13 + msgp.BoolSize + 8 + msgp.Int64Size + 12 + msgp.Int64Size
 	return
 }
 
