@@ -11,7 +11,7 @@ import (
 )
 
 // ContinueAsNew restarts the job with new arguments and no recorded steps, so that it can run forever. It
-// always returns an error, normally [ErrSuspended], for the handler to return:
+// ends the attempt, so the handler must return immediately:
 //
 //	return nil, j.ContinueAsNew(ctx, Subscription{Customer: j.Args.Customer, Month: j.Args.Month + 1})
 //
@@ -19,7 +19,10 @@ import (
 // unfinished children are cancelled, and each [StepKey] changes. Each [Step] that has begun first runs to its
 // final outcome, including its retries.
 //
-// ContinueAsNew fails the job if an uncancelled [WaitFor] is still open after a concurrent [Sleep], as the loser of a
+// ContinueAsNew returns nil if it succeeds, so that code that compensates for errors does not run. If the handler
+// then begins another step, for example in a deferred function, the job fails instead of skipping that step.
+//
+// ContinueAsNew also fails the job if an uncancelled [WaitFor] is still open after a concurrent [Sleep], as the loser of a
 // select does, because its signal could be lost. Use [Race] instead.
 //
 // In the handler of a call and in the job of a local schedule, ContinueAsNew returns a permanent error.
@@ -29,7 +32,8 @@ func (j *Job[In]) ContinueAsNew(ctx context.Context, args In) error {
 		return Permanent(errors.New("agent: ContinueAsNew requires the context of a job's handler; calls and local schedules cannot continue as new"))
 	}
 	s := &at.steps
-	if findCaller(ctx) == fromStepFunction {
+	from := findCaller(ctx)
+	if from == fromStepFunction {
 		return s.failJob(ctx, "", "ContinueAsNew %w", errNested)
 	}
 	next, err := encodeContinuation(args)
@@ -40,10 +44,14 @@ func (j *Job[In]) ContinueAsNew(ctx context.Context, args In) error {
 	if string(next.Payload) == "null" && string(orJSONNull(s.dispatch.Payload)) != "null" {
 		return s.failJob(ctx, "", "ContinueAsNew cannot replace a payload with null; pass a struct or an empty value instead")
 	}
-	if s.beginContinuation() {
-		s.finishContinuation(s.request(at.ctx, wire.Step{Continue: next}, nil))
+	if !s.beginContinuation() {
+		return s.awaitEnd()
 	}
-	return s.awaitEnd()
+	if !s.finishContinuation(s.request(at.ctx, wire.Step{Continue: next}, nil)) {
+		return s.awaitEnd()
+	}
+	s.hasContinued.Store(from == fromHandlerGoroutine)
+	return nil
 }
 
 func encodeContinuation(args any) (*wire.StepContinue, error) {
@@ -85,11 +93,27 @@ func (s *stepState) beginContinuation() bool {
 	return true
 }
 
-func (s *stepState) finishContinuation(ack *wire.StepAck) {
+// finishContinuation reports whether the cluster has accepted the request.
+func (s *stepState) finishContinuation(ack *wire.StepAck) bool {
 	defer s.releaseHold()
 	if ack != nil && ack.RejectionReason != "" {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.end.err = mistakeAt("", "the job cannot continue as new: %s", ack.RejectionReason)
+		s.withdrawContinuation(mistakeAt("", "the job cannot continue as new: %s", ack.RejectionReason))
+		return false
+	}
+	return ack != nil
+}
+
+// withdrawContinuation fails the job with its history intact.
+func (s *stepState) withdrawContinuation(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.end.err = err
+}
+
+// rejectIfContinued fails the job if the handler begins a step after ContinueAsNew. Other goroutines have
+// received ErrSuspended, so their steps may be compensation that must not run.
+func (s *stepState) rejectIfContinued(name string, from stepCaller) {
+	if from == fromHandlerGoroutine && s.hasContinued.Swap(false) {
+		s.withdrawContinuation(mistakeAt(name, "step %q cannot run after ContinueAsNew; return the result of ContinueAsNew immediately, and run deferred steps before the call", name))
 	}
 }

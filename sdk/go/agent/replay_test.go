@@ -249,6 +249,23 @@ func TestStepKeyChangesOnlyWhenTheJobContinuesAsNew(t *testing.T) {
 	})
 }
 
+func TestContinueAsNewRejectsADeferredStep(t *testing.T) {
+	t.Parallel()
+	for want, onlyOnError := range map[string]bool{"continued": true, "failed": false} {
+		o := agenttest.Run(t, func(ctx context.Context, j *agent.Job[int]) (_ any, err error) {
+			defer func() {
+				if err != nil || !onlyOnError {
+					_ = constantStep(agent.Shield(ctx), "release", 1)
+				}
+			}()
+			return nil, j.ContinueAsNew(ctx, 1)
+		}, agenttest.Job{})
+		if got := summarize(o); o.State != want || strings.Contains(got, `at "release"`) == onlyOnError {
+			t.Errorf("got %s, want the state %s", got, want)
+		}
+	}
+}
+
 func TestNullCannotReplaceAPayload(t *testing.T) {
 	t.Parallel()
 	for want, payload := range map[string]any{"continued": nil, "failed": "cursor"} {

@@ -20,6 +20,8 @@ type stepState struct {
 	dispatchedAt time.Time
 	sentChildren atomic.Bool
 	usedShield   atomic.Bool
+	// hasContinued is set once ContinueAsNew has returned nil to the handler's own goroutine.
+	hasContinued atomic.Bool
 	logs         replayLog
 
 	mu sync.Mutex // guards the fields below
@@ -92,6 +94,7 @@ func (s *stepState) begin(ctx context.Context, name string, kind job.StepKind) (
 	}
 	c := &stepCall{steps: s, ctx: ctx, name: name, kind: kind, isConcurrent: from == fromOtherGoroutine}
 	if !s.admit(c) {
+		s.rejectIfContinued(name, from)
 		err := s.awaitEnd()
 		s.stopEndlessLoop(from)
 		return nil, err
