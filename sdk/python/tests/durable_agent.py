@@ -179,11 +179,62 @@ async def parallel_cleanup(job: Job) -> None:
 @handler
 async def trip(job: Job) -> None:
     await job.allow_cleanup()
+    hotel = asyncio.create_task(slow_retry(job, "hotel"))
+    flight = asyncio.create_task(step(job, "flight", 1, max_attempts=1))
     try:
-        await asyncio.gather(slow_retry(job, "hotel"), step(job, "flight", 1, max_attempts=1))
+        await flight
+        await hotel
     except orrery.StepError:
         await step(job, "unbook")
         raise
+
+
+@handler
+async def undoes_booked_steps(job: Job) -> None:
+    booked = []
+
+    async def book(*names: str) -> None:
+        for name in names:
+            booked.append(await slow_retry(job, name))
+
+    async def fly() -> None:
+        await step(job, "flight", job.payload, max_attempts=1)
+        raise LookupError("sold out")
+
+    try:
+        await asyncio.gather(asyncio.gather(book("hotel", "car"), job.wait_for("approval", "go")), fly())
+    except Exception:
+        await asyncio.gather(*(step(job, f"undo-{name}") for name in booked))
+
+
+@handler
+def continues_in_try(job: BlockingJob) -> None:
+    if job.payload == "second round":
+        return
+    step(job, "lock")
+    try:
+        job.continue_as_new("second round")
+    except BaseException:
+        step(job, "alert")
+        raise
+    finally:
+        if job.payload == "finally":
+            step(job, "unlock")
+
+
+@handler
+async def continues_in_async_try(job: Job) -> None:
+    if job.payload == "second round":
+        return
+    await step(job, "lock")
+    try:
+        await job.continue_as_new("second round")
+    except BaseException:
+        await asyncio.gather(step(job, "alert"))
+        raise
+    finally:
+        if job.payload == "finally":
+            await asyncio.gather(step(job, "unlock"))
 
 
 @handler

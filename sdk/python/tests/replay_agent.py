@@ -44,11 +44,28 @@ async def run_block(job: orrery.Job, block: list[Statement], suffix: str, trace:
             case "all":
                 trace += await run_all(job, s, suffix)
             case "gather":
-                trace += await asyncio.gather(*(run_step(job, b, suffix, "") for b in s["body"]))
+                await run_gather(job, s, suffix, trace)
             case "first":
                 await run_first(job, s, suffix, trace)
             case _:
                 trace.append(await run_step(job, s, suffix, " ".join(trace)))
+
+
+async def run_gather(job: orrery.Job, s: Statement, suffix: str, trace: list[str]) -> None:
+    done = 0
+
+    async def run_branch(branch: Statement) -> list[str]:
+        nonlocal done
+        entries: list[str] = []
+        await run_block(job, [branch], suffix, entries)
+        done += 1
+        return entries
+
+    try:
+        traces = await asyncio.gather(*map(run_branch, s["body"]))
+    finally:
+        trace.append(f"done:{done}")
+    trace += [entry for entries in traces for entry in entries]
 
 
 async def run_try(job: orrery.Job, s: Statement, suffix: str, trace: list[str]) -> None:

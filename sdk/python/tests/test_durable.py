@@ -179,6 +179,20 @@ def test_compensation_waits_for_a_sibling(runner: Runner, cancel: bool) -> None:
     assert runner.run(handlers.trip, cancel=cancel)[:2] == ("failed", "hotel! flight! hotel unbook")
 
 
+@pytest.mark.parametrize("failures, flight", [(1, "flight!"), (0, "flight")])
+def test_gather_raises_after_the_work_of_all_branches(runner: Runner, failures: int, flight: str) -> None:
+    job = runner.run(handlers.undoes_booked_steps, failures)
+    assert job[:2] == ("completed", f"hotel! {flight} hotel car! car undo-hotel undo-car")
+
+
+@pytest.mark.parametrize("handler", [handlers.continues_in_try, handlers.continues_in_async_try])
+def test_continuation_rejects_a_step_in_finally(runner: Runner, handler: Handler) -> None:
+    assert runner.run(handler, "except")[:2] == ("completed", "lock")
+    job = runner.run(handler, "finally")
+    assert job[:2] == ("failed", "lock lock")
+    assert "step 'unlock' cannot run after continue_as_new" in job.error["message"]
+
+
 def test_continuation_waits_for_a_step_in_backoff(runner: Runner) -> None:
     assert runner.run(handlers.continues_during_backoff)[:2] == ("completed", "mail! mail")
 
@@ -216,7 +230,14 @@ def test_compensated_job_is_retried_from_a_step(runner: NodeRunner) -> None:
 
 
 def test_sibling_reaches_its_outcome_but_no_new_step_starts(runner: Runner) -> None:
-    assert runner.run(handlers.siblings)[:2] == ("failed", "flight! hotel! hotel")
+    assert runner.run(handlers.siblings)[:2] == ("failed", "flight! hotel! hotel car")
+
+
+@on_node
+def test_plain_retry_resumes_a_branch_whose_sibling_has_continued(runner: NodeRunner) -> None:
+    runner.run(handlers.siblings)
+    runner.client.retry(runner.id)
+    assert runner.wait()[:2] == ("completed", "flight! hotel! hotel car flight")
 
 
 def test_threads_retry_their_own_steps(runner: Runner) -> None:

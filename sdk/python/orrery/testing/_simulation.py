@@ -236,7 +236,7 @@ class JobRun:
         """Returns the outcome of the run, or prepares a replay and returns None."""
         cluster = self._cluster
         shielded = attempt.report.get("shielded", False)
-        if cluster.continuation is not None:
+        if cluster.continuation is not None and attempt.report["outcome"] != "failed":
             return (
                 self._conclude_cancellation(shielded) if cluster.cancellation else self._continue(cluster.continuation)
             )

@@ -10,6 +10,7 @@ from typing import Protocol
 from .. import clock
 from .ending import Ending
 from .gate import Gate
+from .gathers import Gathers
 from .history import STEP_CANCELLED, History, Message, has_error
 from .host import Host
 from .poller import POLL_INTERVAL, Poller
@@ -29,6 +30,8 @@ class Branches(Protocol):
 
     def idle(self) -> bool:
         """Reports whether the handler can do nothing until a step ends."""
+
+    def wake(self) -> None: ...
 
     def has_timers(self) -> bool: ...
 
@@ -61,6 +64,7 @@ class Coordinator:
         self._job_requests: deque[tuple[Message, Waiter]] = deque()
         self._deadline: float = host.received_at + (host.message.get("timeout_ms") or math.inf) / 1000
         self.gate = Gate(host.message, self.history, self.active)
+        self.gathers = Gathers(self.active, branches.wake)
         self.delivered = 0  # the highest number
         self._reacting = False  # the handler has not blocked since the last delivery
         self._changed_at = clock.now()
@@ -91,6 +95,8 @@ class Coordinator:
         self._changed_at = clock.now()
         self.history.reach(step.name)
         self.gate.reach(step)
+        self.gathers.note_step()
+        self.gathers.watch(step.task)
         self.active[step.name] = step
         step.after = self.delivered
         retry = self.history.retries.get(step.name)
@@ -256,6 +262,10 @@ class Coordinator:
             self._handle_ack(self._host.step_acks.popleft())
         if self._host.stop_cause is not None:
             return self._await_last_reports()
+        if self.gathers.release():
+            self._reacting = True
+            self._changed_at = clock.now()
+            return 0
         self._requests.resend()
         wake_at = math.inf
         if not self.ending.decided:
@@ -326,10 +336,12 @@ class Coordinator:
         self._reacting = True
         if outcome.get("error"):
             self.failures.append(outcome)
+            self.gathers.note_failure(number, step.task)
+        self.gathers.watch(step.task)  # a gather can be created after its tasks have reached their steps
         self.gate.deliver(step, outcome)
         step.outcome = outcome
         step.waiter.release()
-        return 0 if self.active or self._handler_ended else math.inf
+        return 0 if self.active or self._handler_ended or self.gathers.withholding else math.inf
 
     def _may_cancel_again(self) -> bool:
         """Reports whether to wait for the cause of a recorded cancellation, such as asyncio.timeout, to recur."""

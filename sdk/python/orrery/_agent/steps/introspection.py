@@ -7,9 +7,10 @@ function has a conservative result for an implementation that lacks them, such a
 from __future__ import annotations
 
 import asyncio
+import inspect
 import threading
-from collections.abc import Iterable, Iterator
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, NamedTuple
 
 
 def current_task() -> asyncio.Task[Any] | None:
@@ -56,6 +57,27 @@ def is_in_as_completed(task: Any) -> bool:
 
 def _callback_names(task: Any) -> list[str]:
     return [getattr(callback, "__qualname__", "") for callback, _ in getattr(task, "_callbacks", None) or ()]
+
+
+class Gather(NamedTuple):
+    """A call of asyncio.gather without return_exceptions."""
+
+    future: asyncio.Future[Any]
+    branches: list[asyncio.Future[Any]]
+    callback: Callable[[asyncio.Future[Any]], None]  # receives each branch when it is done
+
+
+def enclosing_gathers(future: Any) -> Iterator[Gather]:
+    """Yields the gathers that wait for a future directly, or through other tasks and gathers."""
+    for callback, _ in list(getattr(future, "_callbacks", None) or ()):
+        if getattr(callback, "__qualname__", "") == "gather.<locals>._done_callback":
+            variables = inspect.getclosurevars(callback).nonlocals
+            outer = variables.get("outer")
+            if outer and not variables.get("return_exceptions", True):
+                yield Gather(outer, outer._children, callback)
+            yield from enclosing_gathers(outer)
+        elif isinstance(waiter := getattr(callback, "__self__", None), asyncio.Task):
+            yield from enclosing_gathers(waiter)
 
 
 def is_blocked(task: Any) -> bool:

@@ -88,6 +88,10 @@ class Steps:
     def spared_cleanup(self) -> bool:
         return self.allows_cleanup and self._gate.spared_cleanup
 
+    @property
+    def unhandled(self) -> int:
+        return self.driver.coordinator.gathers.unhandled
+
     async def run(self, step: StepState, function: Callable[[], Awaitable[Any]], options: Message) -> Any:
         """Calls a function until it has a final outcome, and returns its result."""
         with self._recording_cancellation(step):
@@ -140,7 +144,7 @@ class Steps:
     async def finish(self, returned: bool) -> None:
         """Waits for the steps that the handler left behind. Raises if the handler's outcome does not count."""
         waiter = Waiter()
-        ended_tasks = {task for task in self._cleanup_tasks if task.done()}
+        ended_tasks = {task for task in self._cleanup_tasks if task.done()} - self.driver.coordinator.gathers.discarded
         try:
             await self.driver.settle()  # a new task has not reached its step yet
             with self._locked() as coordinator:
@@ -169,9 +173,10 @@ class Steps:
         return None
 
     async def _reach(self, step: StepState) -> None:
+        self._reject_skipped_cleanup(step)
         self._check_stop()
         origin = self._caller_origin() if step.has_effects else Origin.ORDINARY
-        step.shielded = origin is Origin.CLEANUP or shielding.explicit.get()
+        step.shielded = origin >= Origin.EXCEPT or shielding.explicit.get()
         step.may_be_cleanup = origin is Origin.UNKNOWN
         if current_branch() != self._host.main_branch:
             self.driver.concurrent = True
@@ -185,6 +190,16 @@ class Steps:
         if problem:
             await self.fail(step.name, problem)
         await self._block(step.waiter)
+
+    def _reject_skipped_cleanup(self, step: StepState) -> None:
+        """Fails the job if continue_as_new has led to a step in a finally block, which would never run."""
+        with self._locked() as coordinator:
+            if coordinator.ending.has_continued and shielding.caller_origin() in (Origin.FINALLY, Origin.UNKNOWN):
+                message = (
+                    f"step {step.name!r} cannot run after continue_as_new; call continue_as_new after the "
+                    "finally or with block, or use `except Exception` if the step is only for errors and cancellation"
+                )
+                coordinator.ending.withdraw_continuation(step.name if _is_valid_name(step.name) else "", message)
 
     def _caller_origin(self) -> Origin:
         if not self.allows_cleanup:
@@ -274,7 +289,7 @@ class Steps:
         raise error
 
     def _raise_failed_cleanup(self, ended_tasks: set[asyncio.Task[Any]]) -> None:
-        """Raises the error of a cleanup that outlived the handler, which asyncio.gather would discard."""
+        """Raises the error of a cleanup that outlived the handler, or that asyncio.gather has discarded."""
         for task in self._cleanup_tasks:
             if task not in ended_tasks and task.done() and not task.cancelled():
                 with contextlib.suppress(JobCancelled):

@@ -24,7 +24,8 @@ class Origin(enum.IntEnum):
 
     ORDINARY = enum.auto()
     UNKNOWN = enum.auto()
-    CLEANUP = enum.auto()  # an except or finally block, or the exit of a context manager
+    EXCEPT = enum.auto()
+    FINALLY = enum.auto()  # or the exit of a context manager
 
 
 explicit = ContextVar("orrery_shield", default=False)  # inside job.shield()
@@ -55,21 +56,25 @@ def find_misplaced_cleanup() -> int | None:
 
 def _frame_origin(frame: FrameType) -> Origin:
     if frame.f_code.co_name in ("__exit__", "__aexit__"):
-        return Origin.CLEANUP
+        return Origin.FINALLY
     lines = _cleanup_lines(frame.f_code.co_filename)
     if lines is None:
         return Origin.UNKNOWN
-    return Origin.CLEANUP if frame.f_lineno in lines else Origin.ORDINARY
+    return lines.get(frame.f_lineno, Origin.ORDINARY)
 
 
 @functools.cache
-def _cleanup_lines(filename: str) -> set[int] | None:
-    """Returns the line numbers of a file's except and finally blocks, or None if its source is unavailable."""
+def _cleanup_lines(filename: str) -> dict[int, Origin] | None:
+    """Classifies the lines of a file's except and finally blocks. Returns None if its source is unavailable."""
     nodes = _parse(filename)
     if not nodes:
         return None
-    blocks = filter(None, (getattr(node, field, None) for node in nodes for field in ("handlers", "finalbody")))
-    return {line for block in blocks for line in range(block[0].lineno, block[-1].end_lineno + 1)}
+    lines: dict[int, Origin] = {}
+    for node in nodes:  # an inner block comes later
+        for field, origin in ("handlers", Origin.EXCEPT), ("finalbody", Origin.FINALLY):
+            if block := getattr(node, field, None):
+                lines.update(dict.fromkeys(range(block[0].lineno, block[-1].end_lineno + 1), origin))
+    return lines
 
 
 @functools.cache

@@ -225,6 +225,8 @@ class Invocation(Backend):
             failure = outcome.fields["error"]
             if step := self._steps.quoted_step(failure["message"]):
                 failure.setdefault("step", step)
+            if self._steps.unhandled:
+                outcome.fields["unhandled"] = self._steps.unhandled
         if (
             self._steps
             and self._steps.spared_cleanup

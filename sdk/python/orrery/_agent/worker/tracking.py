@@ -22,6 +22,7 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from typing import Any
 
+from ...outcomes import StopReason
 from .. import processes
 from ..steps import shielding
 from ..supervisor import ACTIVE_RUN
@@ -56,7 +57,8 @@ def _track(futures: set[Any], future: asyncio.Future[Any] | concurrent.futures.F
 def _create_task(original: Callable[..., Any], *args: Any, **options: Any) -> Any:
     if (invocation := current_invocation()) is None:
         return original(*args, **options)
-    origin = shielding.caller_origin() if invocation.allows_cleanup else None
+    may_be_cleanup = invocation.allows_cleanup or invocation.stop_cause is StopReason.SUSPENDED
+    origin = shielding.caller_origin() if may_be_cleanup else None
     with shielding.setting(shielding.task_origin, origin) if origin else contextlib.nullcontext():
         task = original(*args, **options)
     _track(invocation.tasks, task)
