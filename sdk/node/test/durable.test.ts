@@ -188,10 +188,72 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 		for (const event of [undefined, "cancel"] as const) {
 			it(`compensates after a retrying sibling has ended${event ? ", despite a cancellation" : ""}`, async () => {
 				const effects: string[] = [];
-				await run(saga(effects, (job) => Promise.all([flaky(job, "hotel", effects), job.step("flight", decline)])), event);
+				await run(saga(effects, (job) => Promise.race([flaky(job, "hotel", effects), job.step("flight", decline)])), event);
 				assert.deepEqual(effects, ["charge", "hotel", "refund", "audit"]);
 			});
 		}
+
+		it("rejects Promise.all after the functions and children of all branches have ended", async () => {
+			const effects: string[] = [];
+			const { outcome } = await run(async (job) => {
+				const booked: string[] = [];
+				const drive = async () => {
+					booked.push(await flaky(job, "car", effects).then(() => "car"));
+					booked.push(await job.invoke<string>("fuel", "echo", "fuel"));
+				};
+				try {
+					await Promise.all([job.step("flight", decline), drive(), job.waitFor("approval", "go")]);
+				} catch {
+					await Promise.all(booked.map((name) => job.step(`undo ${name}`, () => effects.push(`undo ${name}`))));
+				}
+			});
+			assert.deepEqual([outcome, effects], ["completed", ["car", "undo car", "undo fuel"]]);
+		});
+
+		it("cancels the sibling for which a failure is waiting", async () => {
+			const effects: string[] = [];
+			const { outcome } = await run(saga(effects, (job) => Promise.all([flaky(job, "hotel", effects), job.step("flight", decline)])), "cancel");
+			assert.deepEqual([outcome, effects], ["cancelled", ["charge", "refund cancelled order", "audit"]]);
+		});
+
+		for (const waitsAgain of [false, true]) {
+			it(`${waitsAgain ? "accepts" : "rejects"} a step that outlives its Promise.all${waitsAgain ? ", if the handler waits for it" : ""}`, async () => {
+				const { outcome, error } = await run(async (job) => {
+					const branches = [job.step("flight", () => {}).then(() => assert.fail("sold out")), (async () => void (await flaky(job, "hotel", [])))()];
+					await Promise.all(branches).catch(() => Promise.allSettled(waitsAgain ? branches : []));
+				});
+				assert.deepEqual([outcome, error?.kind], waitsAgain ? ["completed", undefined] : ["failed", "late_steps"]);
+			});
+		}
+
+		it("fails if the cleanup of a second branch fails", async () => {
+			const { outcome, error } = await run(async (job) => {
+				await job.allowCleanup();
+				try {
+					await Promise.all([job.sleep("first", "1h"), job.sleep("second", "1h").finally(() => job.step("delete", decline))]);
+				} finally {
+					await job.shield(() => job.sleep("settle", long));
+				}
+			}, "cancel");
+			assert.deepEqual([outcome, error?.kind, error?.step], ["failed", "declined", "delete"]);
+		});
+
+		it("runs finally when it continues as new, but rejects a step there", async () => {
+			const effects: string[] = [];
+			const { outcome, error } = await run(async (job) => {
+				try {
+					return await job.continueAsNew(true);
+				} catch {
+					return await job.step("refund", () => effects.push("refund"));
+				} finally {
+					await sleep(1).then(() => effects.push("close"));
+					if (job.payload) {
+						await job.step("unlock", () => effects.push("unlock"));
+					}
+				}
+			});
+			assert.deepEqual([outcome, error?.step, effects], ["failed", "unlock", ["close", "close"]]);
+		});
 
 		it("finishes a retrying step before it continues as new", async () => {
 			const effects: string[] = [];
@@ -219,7 +281,7 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 				await job.step("flaky", async (step) => effects.push(`attempt ${await failOnce(step)}`), { retry: { initial: 3000 } });
 				await job.step("next", () => effects.push("next"));
 			};
-			const { error } = await run((job) => Promise.all([job.step("card", decline), branch(job)]));
+			const { error } = await run((job) => Promise.race([job.step("card", decline), branch(job)]));
 			assert.deepEqual([error?.kind, effects], ["declined", ["attempt 2"]]);
 		});
 
@@ -317,6 +379,20 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 		});
 	});
 }
+
+it("resumes a branch of Promise.all in a plain retry, although its sibling has continued", async () => {
+	const effects: string[] = [];
+	const id = await submit(async (job) => {
+		const drive = async () => {
+			await job.step("car", failOnce);
+			await job.step("fuel", () => effects.push("fuel"));
+		};
+		await Promise.all([job.step("flight", () => (effects.push("flight") > 1 ? undefined : decline())), drive()]);
+	});
+	assert.equal((await client.wait(id)).state, "failed");
+	await client.retry(id);
+	assert.deepEqual([(await client.wait(id)).state, effects], ["completed", ["flight", "fuel", "flight"]]);
+});
 
 describe("durable handlers and clients", { concurrency: true, timeout: 90_000 }, () => {
 	it("gives concurrent waits for one signal a payload each", async () => {

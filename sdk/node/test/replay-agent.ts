@@ -59,7 +59,7 @@ async function runBlock(job: Job, block: Statement[], suffix: string, trace: str
 				break;
 			}
 			case "gather":
-				trace.push(...(await Promise.all(s.body.map((b) => runStep(job, b, suffix, "")))));
+				await runGather(job, s, suffix, trace);
 				break;
 			case "first":
 				await runFirst(job, s, suffix, trace);
@@ -69,6 +69,13 @@ async function runBlock(job: Job, block: Statement[], suffix: string, trace: str
 		}
 	}
 	return trace;
+}
+
+async function runGather(job: Job, s: Statement, suffix: string, trace: string[]): Promise<void> {
+	let done = 0;
+	const branches = s.body.map((b) => runBlock(job, [b], suffix, []).then((entries) => (done++, entries)));
+	const traces = await Promise.all(branches).finally(() => trace.push(`done:${done}`));
+	trace.push(...traces.flat());
 }
 
 async function runTry(job: Job, s: Statement, suffix: string, trace: string[]): Promise<void> {

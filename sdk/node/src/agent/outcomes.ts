@@ -113,6 +113,8 @@ export interface Outcome {
 	 * reports that the handler shields its cleanup, so a cancelled step was not part of it.
 	 */
 	shielded?: boolean;
+	/** The number of an outcome. No step has reacted to a failure from that outcome on. */
+	unhandled?: number;
 	/** Asks the cluster to dispatch the job again immediately. */
 	replay?: boolean;
 }

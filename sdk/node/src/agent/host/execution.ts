@@ -67,7 +67,7 @@ export class Execution implements HandlerSink, AttemptContext {
 		if (!this.#handlerSettled) {
 			this.#abort.abort(error); // stop the work that other branches do outside steps
 		}
-		this.#steps?.reportShield(outcome);
+		this.#steps?.annotate(outcome);
 		await this.cleanup.run(error);
 		RunningJob.flushOutputs(job);
 		this.#returned = true;

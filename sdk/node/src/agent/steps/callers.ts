@@ -4,6 +4,12 @@ export interface Callers {
 	awaited: boolean;
 	/** Whether the trace passes through Promise.all or a similar method. */
 	combined: boolean;
+	/** Whether it passes through Promise.all, which does not wait for its other branches after a rejection. */
+	joined: boolean;
+	/** Whether a rejection would reach Promise.all before a method that waits for all branches. */
+	failsFast: boolean;
+	/** Whether the trace ends at Promise.all, as it does once that has rejected. */
+	endsAtJoin: boolean;
 }
 
 /** Inspects the async stack trace. Await it from the async function that the handler awaits. */
@@ -15,5 +21,12 @@ export async function inspectCallers(): Promise<Callers> {
 	Reflect.set(Error, "stackTraceLimit", 64);
 	const [stack = "", outer] = String(new Error().stack).split("callHandler");
 	Reflect.set(Error, "stackTraceLimit", limit);
-	return { awaited: outer !== undefined, combined: /\bPromise\.(all|any)/.test(stack) };
+	const combinators: string[] = stack.match(/\bPromise\.(all|allSettled|any)(?= \(index)/g) ?? [];
+	return {
+		awaited: outer !== undefined,
+		combined: combinators.length > 0,
+		joined: combinators.includes("Promise.all"),
+		failsFast: combinators[0] === "Promise.all",
+		endsAtJoin: /\bPromise\.all \(index \d+\)\s*$/.test(stack),
+	};
 }

@@ -1,7 +1,8 @@
 import { ChildError, JobCancelledError, NoSignalError, type RecordedError } from "./errors.js";
 import type { OpenStep, Operation, Placement } from "./open-step.js";
 
-const isFailedWork = (error: RecordedError) => error instanceof ChildError || !(error instanceof NoSignalError || error.kind === "step_cancelled");
+/** Reports whether a function or child has failed, as opposed to a cancellation or a wait's timeout. */
+export const isFailedWork = (error: RecordedError): boolean => error instanceof ChildError || !(error instanceof NoSignalError || error instanceof JobCancelledError || error.kind === "step_cancelled");
 
 /**
  * Recognizes the steps that may compensate for an error. The agent cannot see `catch` blocks, so it uses the
@@ -10,6 +11,8 @@ const isFailedWork = (error: RecordedError) => error instanceof ChildError || !(
 export class Compensation {
 	/** Whether the handler has received the job's cancellation. */
 	cleaningUp = false;
+	/** The error of a cleanup step in a branch that the handler no longer awaits, as after Promise.all has rejected. */
+	hiddenFailure: RecordedError | undefined;
 	#calls = 0;
 	#callsBeforeFailure = 0;
 
@@ -25,7 +28,7 @@ export class Compensation {
 	/** Notes that the handler has called a step. */
 	place({ passive }: Operation, shielded: boolean): Placement {
 		this.#calls++;
-		return { position: this.#calls, barrier: passive ? 0 : this.#callsBeforeFailure, shielded };
+		return { position: this.#calls, barrier: passive ? 0 : this.#callsBeforeFailure, shielded, isCleanup: this.cleaningUp };
 	}
 }
 

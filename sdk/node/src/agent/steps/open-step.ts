@@ -58,6 +58,8 @@ export interface Placement {
 	readonly barrier: number;
 	/** Whether the job's cancellation waits for the step instead of interrupting it. */
 	readonly shielded: boolean;
+	/** Whether the handler had received the job's cancellation. */
+	readonly isCleanup: boolean;
 }
 
 /** A step that the handler has called, and whose outcome it has not received. */
@@ -68,6 +70,8 @@ export class OpenStep {
 	outcome: StepOutcome | undefined;
 	/** Set once the step has blocked the handler. */
 	callers: Callers | undefined;
+	/** What waited for the step when it began. It is set only if other steps were open. */
+	origin: Callers | undefined;
 	/** Determined early, because `AbortSignal.any` holds its sources weakly. */
 	readonly #hasTimeoutSignal: boolean;
 	#paused: { resolve(): void; reject(reason: unknown): void } | undefined;

@@ -1,5 +1,6 @@
 import { never } from "../../promises.js";
 import { maxTimerDelay } from "../../timers.js";
+import { outcomeFromError } from "../outcomes.js";
 import type { Dispatch, Step, StepAck, StepOutcome } from "../protocol.js";
 import { inspectCallers } from "./callers.js";
 import { Channel } from "./channel.js";
@@ -7,6 +8,7 @@ import { Compensation, heldSteps, isShielded, parkedSteps } from "./compensation
 import { failed, rejected, stopped, suspended, type AttemptContext, type Ending } from "./context.js";
 import { diverged } from "./errors.js";
 import { History } from "./history.js";
+import { Joins } from "./joins.js";
 import type { OpenStep, Pause } from "./open-step.js";
 import { Poller } from "./poller.js";
 import { Replay } from "./replay.js";
@@ -15,15 +17,30 @@ import { SuspensionPolicy } from "./suspension.js";
 /** How long an ending attempt waits for its functions before it suspects that they await other steps, in milliseconds. */
 const deadlockTimeout = 5000;
 
+/** How long a handler has to return after `continueAsNew`, in milliseconds. It may be awaiting another branch. */
+const unwindTimeout = 2000;
+
 const namesOf = (steps: readonly OpenStep[]) => steps.map(({ name }) => name);
 
 /**
  * - "running": the handler has not returned.
  * - "returned": the handler has ended or continued as new. The steps that outlive it can still suspend the job.
+ * - "unwinding": `continueAsNew` has resolved, and the handler's `finally` blocks are running.
  * - "ending": the outcome is fixed, and only functions that are already running finish.
  * - "closed": the attempt is over.
  */
-type State = { phase: "running" } | { phase: "returned"; ending: Ending; lastRequest?: Step } | { phase: "ending"; ending: Ending } | { phase: "closed" };
+type State =
+	| { phase: "running" }
+	| { phase: "returned"; ending: Ending; continuation?: Continuation }
+	| { phase: "unwinding"; request: Step; until: number }
+	| { phase: "ending"; ending: Ending }
+	| { phase: "closed" };
+
+interface Continuation {
+	request: Step;
+	/** Resolves the handler's call of `continueAsNew`. */
+	resume(): void;
+}
 
 /**
  * Decides when the steps of one attempt start, when the handler receives their outcomes, and when the
@@ -34,6 +51,7 @@ export class Scheduler {
 	readonly channel: Channel;
 	readonly replay: Replay;
 	readonly compensation = new Compensation();
+	readonly joins = new Joins();
 	/** The highest number of an outcome that the handler has received. */
 	delivered = 0;
 	readonly #history: History;
@@ -46,6 +64,7 @@ export class Scheduler {
 	/** A signal can outlive the attempt, and its listener would keep the handler in memory. */
 	readonly #cancelSignals = new Set<AbortSignal>();
 	#state: State = { phase: "running" };
+	#handlerSettled = false;
 	#cancelRequested: boolean;
 	/** The number of `configure` calls that have not returned. */
 	#configuring = 0;
@@ -66,6 +85,10 @@ export class Scheduler {
 
 	get phase(): State["phase"] {
 		return this.#state.phase;
+	}
+
+	get openSteps(): number {
+		return this.#open.size;
 	}
 
 	/** After a cancellation, the first branch to rethrow it ends the handler while the others are still cleaning up. */
@@ -161,24 +184,27 @@ export class Scheduler {
 
 	/** Called when the handler has returned or thrown. */
 	handleReturn(ending: Ending): void {
+		this.#handlerSettled = true;
 		if (ending.outcome?.outcome === "completed") {
 			this.#checkReached();
 		}
 		if (this.phase === "running") {
 			this.replay.end();
 			this.#state = { phase: "returned", ending };
-			this.wake();
 		}
+		this.wake();
 	}
 
-	/** Sends `request` and ends the attempt, once the steps that outlive the handler have ended. */
-	continueAsNew(request: Step): void {
+	/** Resolves once the steps that outlive the handler have ended. When the handler has returned, it sends `request`. */
+	continueAsNew(request: Step): Promise<void> {
 		this.#checkReached();
-		if (this.phase === "running" || this.phase === "returned") {
-			this.replay.end();
-			this.#state = { phase: "returned", ending: suspended({ replay: true }), lastRequest: request };
-			this.wake();
-		}
+		return new Promise((resume) => {
+			if (this.phase === "running" || this.phase === "returned") {
+				this.replay.end();
+				this.#state = { phase: "returned", ending: suspended({ replay: true }), continuation: { request, resume } };
+				this.wake();
+			}
+		});
 	}
 
 	/** Fails the job if the handler has skipped the step with which an earlier attempt reacted to an unrecorded error. */
@@ -192,7 +218,7 @@ export class Scheduler {
 
 	/** Fixes the attempt's outcome, unless it is fixed already. */
 	end(ending: Ending): void {
-		if (this.phase === "running" || this.phase === "returned") {
+		if (this.phase !== "ending" && this.phase !== "closed") {
 			const { stopCause } = this.context;
 			this.#state = { phase: "ending", ending: stopCause ? stopped(stopCause) : ending };
 		}
@@ -227,8 +253,12 @@ export class Scheduler {
 		this.replay.advance(next?.number);
 		if (this.#state.phase === "ending") {
 			this.#drain(this.#state.ending);
+		} else if (this.#state.phase === "unwinding") {
+			this.#awaitReturn(this.#state.request, this.#state.until);
+		} else if (!this.context.stopCause && this.#releaseFailure()) {
+			this.wake();
 		} else if (this.#state.phase === "returned" && this.#liveSteps().length === 0) {
-			void this.#close(this.#state.ending, this.#state.lastRequest);
+			this.#conclude(this.#state.ending, this.#state.continuation);
 		} else if (this.context.stopCause) {
 			this.#abandonIfBlocked();
 		} else if (next) {
@@ -240,6 +270,54 @@ export class Scheduler {
 			const pollAt = this.#poll(steps);
 			const blockedAt = this.#handleBlocked(steps, runnable);
 			this.#wakeAt(Math.min(startAt, pollAt, blockedAt));
+		}
+	}
+
+	/** Delivers a withheld failure, and reports whether one was due. */
+	#releaseFailure(): boolean {
+		const step = this.joins.release(this.#open.values());
+		if (step) {
+			this.#policy.noteActivity(this.#open.size);
+			step.resume();
+		}
+		return step !== undefined;
+	}
+
+	/** Acts on the handler's outcome, now that all its steps have ended. */
+	#conclude(ending: Ending, continuation: Continuation | undefined): void {
+		const override = this.#overlookedFailure(ending);
+		if (override || !continuation) {
+			void this.#close(override ?? ending);
+			return;
+		}
+		const now = performance.now();
+		this.#state = { phase: "unwinding", request: continuation.request, until: now + Math.min(unwindTimeout, (this.context.timeoutAt - now) / 2) };
+		continuation.resume();
+		this.wake();
+	}
+
+	/** Returns how the job fails if its handler has missed the outcome of a branch. */
+	#overlookedFailure({ outcome, error }: Ending): Ending | undefined {
+		const { hiddenFailure } = this.compensation;
+		const failure = outcome?.error;
+		if (!outcome || this.context.stopCause) {
+			return undefined;
+		}
+		if (hiddenFailure && (!failure || failure.kind === "job_cancelled")) {
+			return { outcome: { outcome: "failed", error: { ...outcomeFromError(hiddenFailure, undefined)!.error!, step: hiddenFailure.step } }, error: hiddenFailure };
+		}
+		const late = this.joins.lateStepsError();
+		if (late && failure) {
+			return { outcome: { ...outcome, error: { ...failure, message: `${failure.message}\n${late.message}` } }, error };
+		}
+		return late && failed(late);
+	}
+
+	#awaitReturn(request: Step, until: number): void {
+		if (this.#handlerSettled || performance.now() >= until) {
+			void this.#close(suspended({ replay: true }), request);
+		} else {
+			this.#wakeAt(until);
 		}
 	}
 
@@ -363,7 +441,7 @@ export class Scheduler {
 	/** Ends an attempt that must stop. A handler that is working outside steps keeps its slot until it returns or awaits a step. */
 	#abandonIfBlocked(): void {
 		const awaitsStep = [...this.#open.values()].some(({ listeners }) => listeners.used && !listeners.abandoned);
-		if (awaitsStep || this.#configuring > 0 || this.phase === "returned") {
+		if (awaitsStep || this.joins.isWithholding || this.#configuring > 0 || this.phase === "returned") {
 			this.end(stopped(this.context.stopCause!));
 		}
 	}

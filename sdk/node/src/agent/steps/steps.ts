@@ -6,6 +6,7 @@ import type { Dispatch, Step, StepOutcome } from "../protocol.js";
 import { Attribution } from "./attribution.js";
 import { inspectCallers } from "./callers.js";
 import { maxPayloadBytes } from "./children.js";
+import { isFailedWork } from "./compensation.js";
 import { failed, type AttemptContext, type Ending } from "./context.js";
 import { cancellationOf, cancelledByHandler, diverged, JobCancelledError, StepError, type RecordedError } from "./errors.js";
 import type { StepOwner } from "./function-step.js";
@@ -51,13 +52,14 @@ export class Steps implements StepOwner {
 			const placement = this.scheduler.compensation.place(operation, isInShield(this.context.token));
 			const step = new OpenStep(name, operation, listeners, placement);
 			this.#signalGuard.begin(name, operation.signals ?? []);
+			this.scheduler.joins.noteCall();
 			this.scheduler.add(step);
 			const promise: Promise<unknown> = listeners.observe(this.#run(step));
 			if (operation.kind !== "sleep" && operation.kind !== "wait") {
 				this.unawaited.add(promise);
 			}
 			return promise;
-		});
+		}, truncate(name, 200));
 	}
 
 	allowCleanup(options: CleanupOptions): Promise<void> {
@@ -77,8 +79,11 @@ export class Steps implements StepOwner {
 		return withShield(this.context.token, fn);
 	}
 
-	/** Marks an outcome that can end the cleanup, if the handler has called {@link shield}. */
-	reportShield(outcome: Outcome | undefined): void {
+	/** Adds what the cluster needs to know about the handler's cleanup and its reactions to failures. */
+	annotate(outcome: Outcome | undefined): void {
+		if (outcome?.outcome === "failed" && this.scheduler.joins.unhandled) {
+			outcome.unhandled = this.scheduler.joins.unhandled;
+		}
 		const endsCleanup = outcome?.outcome === "completed" || outcome?.outcome === "failed" || outcome?.replay;
 		if (endsCleanup && this.#usedShield && this.#cleanupTimeout !== undefined) {
 			outcome.shielded = true;
@@ -88,10 +93,7 @@ export class Steps implements StepOwner {
 	continueAsNew(payload: unknown): Promise<never> {
 		return this.#admit("continueAsNew", () => {
 			const request = { name: "", continue: encodeContinuation(payload) };
-			const end = () => {
-				this.scheduler.continueAsNew(request);
-				return never();
-			};
+			const end = () => this.scheduler.continueAsNew(request) as Promise<never>;
 			if (this.unawaited.size === 0) {
 				return end();
 			}
@@ -111,13 +113,17 @@ export class Steps implements StepOwner {
 	}
 
 	/** Calls `begin` if the handler may start something now. If `begin` throws, the job fails permanently. */
-	#admit<T>(what: string, begin: () => Promise<T>): Promise<T> {
+	#admit<T>(what: string, begin: () => Promise<T>, step?: string): Promise<T> {
 		const outer = enclosingFunction(this.context.token);
 		if (outer) {
 			const error = new JobError(`${what} is nested in ${outer}; move it out of that function`, { permanent: true });
 			this.scheduler.end(failed(error));
 			// The attempt waits for the outer function, so this promise must settle.
 			return mayIgnore(() => new Promise((_, reject) => setImmediate(reject, error)));
+		}
+		if (this.scheduler.phase === "unwinding") {
+			const advice = "write `return job.continueAsNew(...)` outside the `try` block, or use `catch` if the step is only for errors and cancellation";
+			this.scheduler.end(failed(`${what} cannot run after continueAsNew; ${advice}`, step));
 		}
 		if (this.scheduler.phase === "returned" && !this.scheduler.acceptsSteps) {
 			this.context.warn(`${what} did not start, because the handler had already finished`);
@@ -152,21 +158,47 @@ export class Steps implements StepOwner {
 			this.scheduler.end(failed(error, step.name));
 			await step.pause({ phase: "ended" }); // an ending attempt delivers nothing
 		}
+		let result: unknown;
 		try {
-			return decode(step, step.outcome!);
+			result = decode(step, step.outcome!);
 		} catch (error) {
-			this.#attribution.add(error as RecordedError);
-			this.scheduler.compensation.noteError(error as RecordedError);
+			await this.#prepareFailure(step, error as RecordedError);
 			throw error;
 		}
+		if (step.origin && !step.placement.isCleanup) {
+			this.scheduler.joins.noteSuccess(step, await inspectCallers());
+		}
+		return result;
+	}
+
+	/** Resolves when the handler may receive a step's error. */
+	async #prepareFailure(step: OpenStep, error: RecordedError): Promise<void> {
+		const { compensation, joins } = this.scheduler;
+		const mayHaveSiblings = this.scheduler.openSteps > 0 || joins.isWithholding || step.placement.isCleanup;
+		if (mayHaveSiblings && isFailedWork(error)) {
+			const { failsFast, endsAtJoin } = await inspectCallers();
+			if (step.placement.isCleanup && (endsAtJoin || this.scheduler.phase === "returned")) {
+				compensation.hiddenFailure ??= error;
+			} else if (failsFast || step.listeners.reused) {
+				joins.withhold(step);
+				await step.pause({ phase: "ended" });
+			}
+		}
+		this.#attribution.add(error);
+		compensation.noteError(error);
+		joins.noteError(step);
 	}
 
 	async #reachOutcome(step: OpenStep): Promise<void> {
 		const { name, operation } = step;
 		const after = this.scheduler.delivered || undefined;
 		const send: Send = (request) => this.scheduler.channel.send({ name, after, ...request });
-		if (operation.kind === "wait") {
-			step.callers = await inspectCallers(); // before another step can win a race
+		await undefined; // the handler may be starting several branches
+		const isConcurrent = this.scheduler.openSteps > 1 || this.scheduler.joins.isWithholding;
+		if (isConcurrent || operation.kind === "wait") {
+			const callers = await inspectCallers(); // before another step can win a race
+			step.origin = isConcurrent ? callers : undefined;
+			step.callers = operation.kind === "wait" ? callers : undefined;
 		}
 		await operation.prepare?.();
 		let pause: Pause = operation.firstPause ?? { phase: "ready" };
