@@ -160,7 +160,10 @@ func (g *generator) simple() []statement {
 		return g.race()
 	case n == 5 && g.mayGather:
 		s := g.named(opGather)
-		s.Body = g.shuffled(g.unreliableStep(), g.recoveringStep(), g.recoveringStep())
+		sequence := g.named(opLoop)
+		sequence.Count = 2
+		sequence.Body = []statement{pick(g, g.recoveringStep(), g.invoke(g.recoveringStep()))}
+		s.Body = g.shuffled(g.unreliableStep(), g.recoveringStep(), sequence)
 		return []statement{s}
 	case n <= 7 && g.mayRaceNatively:
 		return g.nativeRace()

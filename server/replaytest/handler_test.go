@@ -99,6 +99,9 @@ func (h handler) all(ctx context.Context, s *statement, suffix string, t *trace)
 		wg.Go(func() { errs[i] = h.execute(ctx, &s.Body[i], suffix, &traces[i]) })
 	}
 	wg.Wait()
+	if s.Op == opGather {
+		t.add(fmt.Sprint("done:", len(slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return err != nil }))))
+	}
 	if err := cmp.Or(errs...); err != nil {
 		return err
 	}

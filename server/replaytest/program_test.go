@@ -36,7 +36,7 @@ const (
 	opTry    op = "try"    // runs Body, Catch and Finally, and treats an error as OnError specifies
 	opLoop   op = "loop"   // runs Body Count times, and adds the iteration to the names of its steps
 	opAll    op = "all"    // runs Body concurrently, and throws the leftmost error when all have ended
-	opGather op = "gather" // runs the steps in Body concurrently, and throws as soon as one fails
+	opGather op = "gather" // runs Body with Promise.all or asyncio.gather, and traces how many branches succeeded
 	opFirst  op = "first"  // races the steps in Body natively, runs Then, and treats the rest as Losers specifies
 )
 

@@ -124,11 +124,19 @@ func (j *referenceJob) tryAndCatch(s *statement, suffix string, t *trace) *failu
 func (j *referenceJob) all(s *statement, suffix string, t *trace) (leftmost *failure) {
 	cancelPending := j.cancelPending
 	var joined trace
+	done := 0
 	for i := range s.Body {
 		j.cancelPending = cancelPending // every branch receives the cancellation
 		var branch trace
-		leftmost = cmp.Or(leftmost, j.execute(&s.Body[i], suffix, &branch))
+		f := j.execute(&s.Body[i], suffix, &branch)
+		if f == nil {
+			done++
+		}
+		leftmost = cmp.Or(leftmost, f)
 		joined.add(branch...)
+	}
+	if s.Op == opGather {
+		t.add(fmt.Sprint("done:", done))
 	}
 	if leftmost == nil {
 		t.add(joined...)
