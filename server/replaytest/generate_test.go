@@ -158,17 +158,27 @@ func (g *generator) simple() []statement {
 		return g.lateSignal()
 	case n <= 4:
 		return g.race()
-	case n == 5 && g.mayGather:
-		s := g.named(opGather)
-		sequence := g.named(opLoop)
-		sequence.Count = 2
-		sequence.Body = []statement{pick(g, g.recoveringStep(), g.invoke(g.recoveringStep()))}
-		s.Body = g.shuffled(g.unreliableStep(), g.recoveringStep(), sequence)
-		return []statement{s}
+	case (n == 5 || n == 8) && g.mayGather:
+		return []statement{g.gather()}
 	case n <= 7 && g.mayRaceNatively:
 		return g.nativeRace()
 	}
 	return []statement{g.unreliableStep()}
+}
+
+// gather returns a statement in which one branch often fails while another has more steps to run.
+func (g *generator) gather() statement {
+	first := g.unreliableStep()
+	if g.oneIn(2) {
+		first.Failures = 1
+		first.Permanent = true
+	}
+	sequence := g.named(opLoop)
+	sequence.Count = 2
+	sequence.Body = []statement{pick(g, g.recoveringStep(), g.invoke(g.recoveringStep()))}
+	s := g.named(opGather)
+	s.Body = g.shuffled(first, g.recoveringStep(), sequence)
+	return s
 }
 
 // delay returns milliseconds that are sometimes enough to suspend the job.
