@@ -7,7 +7,6 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
-	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -168,11 +167,10 @@ func (a *attemptApplier) adjustForSteps(j *model.Job, c *command.FinishAttempt) 
 	}
 	c = new(*c)
 	c.Error = a.steps.describeStepFailure(j, c.Error)
-	if cause := a.steps.cleanupResult(j, c); cause != nil {
-		c.Outcome = job.OutcomeCancelled
+	if cause, outcome := a.steps.cleanupResult(j, c); cause != nil {
+		c.Outcome = outcome
 		c.NextState = job.Cancelled
-		if cause.Kind == retryplan.CleanupSkippedKind {
-			c.Outcome = job.OutcomeFailed
+		if outcome == job.OutcomeFailed {
 			c.NextState = job.Failed
 		}
 		c.Error = cause

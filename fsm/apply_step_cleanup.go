@@ -104,18 +104,18 @@ func (a *durableStepApplier) cleanupTimeout(j *model.Job) *job.Failure {
 	return &job.Failure{Kind: job.CleanupTimeoutKind, Message: fmt.Sprintf("the handler did not finish its cleanup within %s", j.Steps.Cleanup.Timeout)}
 }
 
-// cleanupResult returns the error with which c ends the cleanup of j, or nil if c is an ordinary outcome. If
-// the cleanup itself fails, the job fails like any other, so that an operator is alerted.
-func (a *durableStepApplier) cleanupResult(j *model.Job, c *command.FinishAttempt) *job.Failure {
+// cleanupResult returns the error with which c ends the cleanup of j, or nil if c is an ordinary outcome. It also
+// returns the outcome. If the cleanup is incomplete, the job fails like any other, so that an operator is alerted.
+func (a *durableStepApplier) cleanupResult(j *model.Job, c *command.FinishAttempt) (*job.Failure, job.Outcome) {
 	if !j.CleaningUp() {
-		return nil
+		return nil, c.Outcome
 	}
 	if j.CancelRequested && c.Outcome != job.OutcomeCompleted {
-		return a.cleanupTimeout(j)
+		return a.cleanupTimeout(j), job.OutcomeCancelled
 	}
 	cancellation := a.history.finished(j, j.Steps.Cleanup.Step)
 	if cancellation == nil {
-		return nil
+		return nil, c.Outcome
 	}
 	cause := a.history.finished(j, copyOrZero(c.Error).Step)
 	isRethrown := cause != nil && model.DeliveredCancellation(cause) && c.Error.Kind != job.DivergedKind
@@ -123,18 +123,39 @@ func (a *durableStepApplier) cleanupResult(j *model.Job, c *command.FinishAttemp
 	// A handler that reports an earlier failure was compensating for it when the cancellation arrived.
 	wasCompensating := cause != nil && cause.Error != nil && cause.Number < cancellation.Number
 	if !endsCancelled && !wasCompensating {
-		return nil
+		return nil, c.Outcome
 	}
 	if step := a.possibleCleanup(j, cancellation); step != nil && !c.Shielded {
 		return &job.Failure{
 			Kind: retryplan.CleanupSkippedKind, Step: step.Name, Permanent: true,
 			Message: fmt.Sprintf("the cancellation stopped step %q, which may be part of the cleanup; put all cleanup steps inside shield", step.Name),
-		}
+		}, job.OutcomeFailed
+	}
+	if step := a.failedCleanup(j, cancellation); step != nil {
+		failure := *step.Error
+		failure.Step = step.Name
+		failure.Permanent = true
+		return &failure, job.OutcomeFailed
 	}
 	if !endsCancelled {
-		return nil
+		return nil, c.Outcome
 	}
-	return &job.Failure{Kind: job.JobCancelledKind, Message: cancellation.Error.Message, Step: cancellation.Name}
+	return &job.Failure{Kind: job.JobCancelledKind, Message: cancellation.Error.Message, Step: cancellation.Name}, job.OutcomeCancelled
+}
+
+// failedCleanup returns the last function or child step that failed after the cancellation, or nil. The handler's
+// own error is no guide, because parallel branches report only their first error, which is the cancellation.
+func (a *durableStepApplier) failedCleanup(j *model.Job, cancellation *job.Step) *job.Step {
+	for step := range model.StepsBackward(j, a.history.finished) {
+		if step.Number <= cancellation.Number {
+			break
+		}
+		isWait := step.Kind == job.StepSleep || step.Kind == job.StepSignal
+		if step.Error != nil && !isWait && !model.DeliveredCancellation(step) {
+			return step
+		}
+	}
+	return nil
 }
 
 // possibleCleanup returns a cancelled step that may have been cleaning up, as the first step of a finally

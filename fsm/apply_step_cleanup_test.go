@@ -90,3 +90,17 @@ func TestCancelledCompensationOutranksOriginalError(t *testing.T) {
 		t.Errorf("got %+v, want the skipped refund", err)
 	}
 }
+
+func TestFailedCleanupOutranksCancellation(t *testing.T) {
+	f := newStepsFixture(t)
+	f.mustApply(&command.AllowCleanup{Job: f.id, Fence: f.fence(), Timeout: job.Minute})
+	f.mustApply(&command.Cancel{Job: f.id})
+	f.mustApply(&command.EndWaits{Job: f.id, Fence: f.fence(), Waits: []string{"work"}, Cancel: true})
+	f.steps("delete!")
+	f.rethrow("work")
+	if j := f.job(f.id); j.State != job.Failed || j.Error.Step != "delete!" {
+		t.Fatalf("the job is %s with the error %+v", j.State, j.Error)
+	}
+	f.retry()
+	f.wantHistory("work")
+}

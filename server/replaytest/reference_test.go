@@ -22,6 +22,9 @@ type prediction struct {
 // A failure is an error in the reference interpreter. step is empty if the handler created the error.
 type failure struct{ description, step string }
 
+// anyStep matches the failure of any step, because parallel cleanup steps fail in any order.
+const anyStep = "*"
+
 // A trace lists what one concurrent branch of a handler has received.
 type trace []string
 
@@ -37,6 +40,7 @@ type referenceJob struct {
 	signals     map[string][]string
 	// cancelPending is true from a cancellation until a step throws it.
 	cancelled, cancelPending bool
+	failedCleanup            bool
 }
 
 func predict(p *program) *prediction {
@@ -44,6 +48,9 @@ func predict(p *program) *prediction {
 	root := &referenceJob{prediction: want, maxAttempts: rootAttempts, signals: map[string][]string{}}
 	want.result, want.failure = root.run(p.ID, p)
 	switch {
+	case root.failedCleanup && (want.failure == nil || want.failure.description == "cancelled"):
+		want.state = job.Failed
+		want.failure = &failure{step: anyStep}
 	case root.cancelled && (want.failure == nil || want.failure.description == "cancelled"):
 		want.state = job.Cancelled
 	case want.failure != nil:
@@ -179,6 +186,9 @@ func (j *referenceJob) step(s *statement, name, seen string) (string, *failure) 
 		return "", &failure{"cancelled", name}
 	}
 	value, f := j.outcome(s, name, seen)
+	if f != nil && j.cancelled && s.Op != opWait {
+		j.failedCleanup = true
+	}
 	j.apply(s.WhileRunning, name)
 	j.apply(s.AfterDeadline, name)
 	return value, f

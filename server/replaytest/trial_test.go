@@ -194,6 +194,8 @@ func (p *prediction) matches(j *job.Job) bool {
 		return j.State == job.Completed && string(j.Result) == encodeJSON(p.result)
 	case !j.State.DeadLetter():
 		return false
+	case p.failure.step == anyStep:
+		return j.Error.Step != "" && j.Error.Kind != "diverged"
 	case p.failure.step != "":
 		return j.Error.Step == p.failure.step && j.Error.Kind != "diverged"
 	}

@@ -49,17 +49,37 @@ func isCancellation(o wire.CompletedStep) bool {
 	return o.Error != nil && o.Error.Kind == job.JobCancelledKind && o.Child == 0
 }
 
-// skippedCleanup returns the job's failure if the cleanup itself may have received the cancellation, or nil.
-func (j *simJob) skippedCleanup(r *wire.Result) *wire.Failure {
-	endsCleanup := r.Outcome == "completed" || j.continuation != nil || j.isCausedByCancellation(r.Error) || j.wasCompensating(r.Error)
-	name := j.possibleCleanup()
-	if !endsCleanup || r.Shielded || name == "" {
+// incompleteCleanup returns the job's failure if its cleanup has failed or may have received the cancellation, or nil.
+func (j *simJob) incompleteCleanup(r *wire.Result) *wire.Failure {
+	hasContinued := j.continuation != nil && r.Outcome != "failed"
+	if r.Outcome != "completed" && !hasContinued && !j.isCausedByCancellation(r.Error) && !j.wasCompensating(r.Error) {
 		return nil
+	}
+	name := j.possibleCleanup()
+	if r.Shielded || name == "" {
+		return j.failedCleanup()
 	}
 	return &wire.Failure{
 		Kind: "cleanup_skipped", Step: name, Permanent: true,
 		Message: fmt.Sprintf("the cancellation stopped step %q, which may be part of the cleanup; pass agent.Shield(ctx) to all cleanup steps", name),
 	}
+}
+
+// failedCleanup returns the error of the last function or child step that failed after the cancellation, or nil.
+func (j *simJob) failedCleanup() *wire.Failure {
+	first := slices.IndexFunc(j.history, isCancellation)
+	if first < 0 {
+		return nil
+	}
+	for _, o := range slices.Backward(j.history[first:]) {
+		if o.Error != nil && o.Kind != job.StepSleep && o.Kind != job.StepSignal && !isCancellation(o) {
+			failure := *o.Error
+			failure.Step = o.Name
+			failure.Permanent = true
+			return &failure
+		}
+	}
+	return nil
 }
 
 // wasCompensating reports whether f blames a step that failed before the cancellation arrived.

@@ -92,7 +92,7 @@ func (c *cluster) handleResult(r *wire.Result) {
 		return
 	}
 	c.stopRunning(j)
-	if failure := j.skippedCleanup(r); failure != nil {
+	if failure := j.incompleteCleanup(r); failure != nil {
 		c.finish(j, &wire.Result{Outcome: "failed", Error: failure})
 		return
 	}

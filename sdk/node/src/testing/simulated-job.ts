@@ -229,6 +229,10 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 			const message = `the cancellation stopped step "${step}", which may be part of the cleanup; put all cleanup steps inside shield`;
 			return { outcome: "failed", error: { kind: "cleanup_skipped", message, step, permanent: true } };
 		}
+		const failed = this.#store.failedCleanup();
+		if (failed) {
+			return { outcome: "failed", error: { ...failed.error!, step: failed.name, permanent: true } };
+		}
 		return endsCancelled ? stoppedOutcome("cancelled") : reported;
 	}
 

@@ -110,6 +110,12 @@ export class StepStore {
 		return (functions.at(-1) ?? child)?.name;
 	}
 
+	/** Returns the last function or child step that failed after the cancellation. */
+	failedCleanup(): StepOutcome | undefined {
+		const first = this.history.findIndex(isCancellation);
+		return this.history.findLast((step, i) => first >= 0 && i > first && step.error && step.kind !== "sleep" && step.kind !== "wait" && !isCancellation(step));
+	}
+
 	/** Cancels the unfinished children. */
 	close(): void {
 		const children = [...this.#pending.values()].flatMap((step) => step.children);

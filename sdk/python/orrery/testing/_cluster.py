@@ -127,6 +127,13 @@ class SimulatedJob:
             suspects += [step for step in cancelled if step.get("kind") in ("invoke", "map")]
         return next((step["name"] for step in suspects), None)
 
+    def failed_cleanup(self) -> Message | None:
+        """Returns the last function or child step that failed after the cancellation."""
+        assert self.cancellation is not None
+        later = list(self.history.values())[self.cancellation["number"] :]
+        failed = [step for step in later if "error" in step and not has_error(step, JOB_CANCELLED)]
+        return next((step for step in reversed(failed) if step.get("kind") not in ("sleep", "wait")), None)
+
     def _deliver_cancellation(self, waits: list[str]) -> None:
         for name in dict.fromkeys([*waits, *self.pending, *self._retry_at]):
             kind = self.pending[name].kind if name in self.pending else "step"

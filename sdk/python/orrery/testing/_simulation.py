@@ -125,7 +125,7 @@ class JobRun:
         self._output.desired = _round_trip(desired_state)
         self._output.input = [_round_trip(part) for part in input]
         self._cancel_at = _to_ms(cancel_after)
-        self._cluster_error: Failure | None = None  # replaces the handler's error
+        self._cluster_error: Exception | None = None  # replaces the handler's error
         self._max_continuations = max_continuations
         self._continuations: list[Any] = []
         self._children: dict[str, list[JobRun]] = {}
@@ -245,18 +245,19 @@ class JobRun:
         if cluster.cancellation and (not attempt.error or self._is_cancellation(attempt.report["error"])):
             return self._conclude_cancellation(shielded)
         if cluster.cancellation and self._was_compensating(attempt.report.get("error", {}), cluster.cancellation):
-            self._cluster_error = self._skipped_cleanup(shielded)
+            self._cluster_error = self._incomplete_cleanup(shielded)
         outcome: OutcomeName = attempt.report["outcome"]
         return outcome
 
     def _conclude_cancellation(self, shielded: bool) -> OutcomeName:
-        self._cluster_error = self._skipped_cleanup(shielded)
+        self._cluster_error = self._incomplete_cleanup(shielded)
         return "failed" if self._cluster_error else "cancelled"
 
-    def _skipped_cleanup(self, shielded: bool) -> Failure | None:
+    def _incomplete_cleanup(self, shielded: bool) -> Exception | None:
         name = self._cluster.possible_cleanup()
         if shielded or name is None:
-            return None
+            failed = self._cluster.failed_cleanup()
+            return None if failed is None else recorded_error(failed, failed.get("kind", "step"))
         message = (
             f"the cancellation stopped step {name!r}, which may be part of the cleanup; "
             "put all cleanup steps inside shield"
