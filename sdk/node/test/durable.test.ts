@@ -226,6 +226,49 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 			});
 		}
 
+		it("delivers a failure to a branch that another is waiting for", async () => {
+			const { outcome } = await run(async (job) => {
+				let done = false;
+				const poll = async () => {
+					for (let i = 0; !done; i++) {
+						await job.step(`poll ${i}`, () => {});
+					}
+				};
+				await Promise.all([poll(), job.step("work", decline).catch(() => (done = true))]);
+			});
+			assert.equal(outcome, "completed");
+		});
+
+		it("rejects a branch that continues after Promise.all has rejected", async () => {
+			const { error } = await run(async (job) => {
+				let finish!: () => void;
+				const driven = new Promise<void>((resolve) => (finish = resolve));
+				const drive = async () => {
+					await job.waitFor("delivery", "go");
+					await job.step("car", () => {});
+					finish();
+				};
+				await Promise.all([drive(), job.step("flight", decline)]).catch(() => driven);
+			}, { name: "go" });
+			assert.equal(error?.kind, "late_steps");
+		});
+
+		it("lets a timer win a race against Promise.all", async () => {
+			const { outcome } = await run((job) => Promise.race([Promise.all([flaky(job, "a", []), flaky(job, "b", [])]), job.sleep("deadline", 1)]));
+			assert.equal(outcome, "completed");
+		});
+
+		it("rejects a step in finally if continueAsNew is not awaited", async () => {
+			const { error } = await run(async (job) => {
+				try {
+					return job.continueAsNew(true);
+				} finally {
+					await job.step("unlock", () => {});
+				}
+			});
+			assert.match(error!.message, /step "unlock" cannot run after continueAsNew/);
+		});
+
 		it("fails if the cleanup of a second branch fails", async () => {
 			const { outcome, error } = await run(async (job) => {
 				await job.allowCleanup();

@@ -208,6 +208,47 @@ async def undoes_booked_steps(job: Job) -> None:
 
 
 @handler
+async def leaves_branch_behind(job: Job) -> None:
+    driven = asyncio.Event()
+
+    async def drive() -> None:
+        await job.wait_for("delivery", "go")
+        await step(job, "car")
+        driven.set()
+
+    driving = asyncio.create_task(drive())
+    try:
+        await asyncio.gather(driving, step(job, "flight", 1, max_attempts=1))
+    except orrery.StepError:
+        await (driving if job.payload else driven.wait())
+
+
+@handler
+async def task_group_cleanup(job: Job) -> None:
+    async def lease(name: str, failures: int) -> None:
+        try:
+            await job.durable_sleep(f"lease {name}", DAY)
+        finally:
+            await step(job, f"stop-{name}", failures)
+            await step(job, f"delete-{name}")
+
+    await job.allow_cleanup()
+    if sys.version_info >= (3, 11):
+        async with asyncio.TaskGroup() as group:
+            group.create_task(lease("a", 0))
+            group.create_task(lease("b", 2))
+
+
+@handler
+async def ignores_failed_cleanup(job: Job) -> None:
+    await job.allow_cleanup()
+    try:
+        await job.durable_sleep("lease", DAY)
+    finally:
+        await asyncio.gather(step(job, "delete", 1, max_attempts=1), return_exceptions=True)
+
+
+@handler
 def continues_in_try(job: BlockingJob) -> None:
     if job.payload == "second round":
         return

@@ -185,6 +185,25 @@ def test_gather_raises_after_the_work_of_all_branches(runner: Runner, failures: 
     assert job[:2] == ("completed", f"hotel! {flight} hotel car! car undo-hotel undo-car")
 
 
+def test_branch_that_outlives_its_gather_fails_the_job(runner: Runner) -> None:
+    assert runner.run(handlers.leaves_branch_behind, False, signals=[None]).error["kind"] == "late_steps"
+
+
+def test_handler_may_await_a_branch_after_its_gather_has_raised(runner: Runner) -> None:
+    assert runner.run(handlers.leaves_branch_behind, True, signals=[None])[:2] == ("completed", "flight! car")
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="needs TaskGroup")
+def test_task_group_finishes_the_cleanup_of_all_branches(runner: Runner) -> None:
+    job = runner.run(handlers.task_group_cleanup, cancel=True)
+    assert job.state == "cancelled" and {"delete-a", "delete-b"} <= set(job.effects.split())
+
+
+def test_ignored_failure_of_a_cleanup_fails_the_job(runner: Runner) -> None:
+    job = runner.run(handlers.ignores_failed_cleanup, cancel=True)
+    assert (job.state, job.error["kind"]) == ("failed", "ConnectionError")
+
+
 @pytest.mark.parametrize("handler", [handlers.continues_in_try, handlers.continues_in_async_try])
 def test_continuation_rejects_a_step_in_finally(runner: Runner, handler: Handler) -> None:
     assert runner.run(handler, "except")[:2] == ("completed", "lock")

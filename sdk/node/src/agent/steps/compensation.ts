@@ -11,8 +11,6 @@ export const isFailedWork = (error: RecordedError): boolean => error instanceof 
 export class Compensation {
 	/** Whether the handler has received the job's cancellation. */
 	cleaningUp = false;
-	/** The error of a cleanup step in a branch that the handler no longer awaits, as after Promise.all has rejected. */
-	hiddenFailure: RecordedError | undefined;
 	#calls = 0;
 	#callsBeforeFailure = 0;
 

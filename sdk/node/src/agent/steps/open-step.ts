@@ -70,7 +70,7 @@ export class OpenStep {
 	outcome: StepOutcome | undefined;
 	/** Set once the step has blocked the handler. */
 	callers: Callers | undefined;
-	/** What waited for the step when it began. It is set only if other steps were open. */
+	/** What waited for the step when it began. It is set only in a handler with concurrent steps. */
 	origin: Callers | undefined;
 	/** Determined early, because `AbortSignal.any` holds its sources weakly. */
 	readonly #hasTimeoutSignal: boolean;

@@ -1,6 +1,5 @@
 import { never } from "../../promises.js";
 import { maxTimerDelay } from "../../timers.js";
-import { outcomeFromError } from "../outcomes.js";
 import type { Dispatch, Step, StepAck, StepOutcome } from "../protocol.js";
 import { inspectCallers } from "./callers.js";
 import { Channel } from "./channel.js";
@@ -54,6 +53,8 @@ export class Scheduler {
 	readonly joins = new Joins();
 	/** The highest number of an outcome that the handler has received. */
 	delivered = 0;
+	/** Whether several steps have ever been open together. */
+	isConcurrent = false;
 	readonly #history: History;
 	readonly #poller: Poller;
 	readonly #policy: SuspensionPolicy;
@@ -87,8 +88,14 @@ export class Scheduler {
 		return this.#state.phase;
 	}
 
-	get openSteps(): number {
-		return this.#open.size;
+	/** Whether the handler has called `continueAsNew`, and can start no more steps. */
+	get isContinuing(): boolean {
+		const state = this.#state;
+		return state.phase === "unwinding" || (state.phase === "returned" && state.continuation !== undefined && !this.acceptsSteps);
+	}
+
+	openSteps(): Iterable<OpenStep> {
+		return this.#open.values();
 	}
 
 	/** After a cancellation, the first branch to rethrow it ends the handler while the others are still cleaning up. */
@@ -117,6 +124,7 @@ export class Scheduler {
 
 	add(step: OpenStep): void {
 		this.#open.set(step.name, step);
+		this.isConcurrent ||= this.#open.size > 1;
 		this.replay.reach(step.name);
 		this.#policy.noteActivity(this.#open.size);
 		const { cancel } = step.operation;
@@ -275,7 +283,7 @@ export class Scheduler {
 
 	/** Delivers a withheld failure, and reports whether one was due. */
 	#releaseFailure(): boolean {
-		const step = this.joins.release(this.#open.values());
+		const step = this.joins.release(this.openSteps());
 		if (step) {
 			this.#policy.noteActivity(this.#open.size);
 			step.resume();
@@ -285,7 +293,7 @@ export class Scheduler {
 
 	/** Acts on the handler's outcome, now that all its steps have ended. */
 	#conclude(ending: Ending, continuation: Continuation | undefined): void {
-		const override = this.#overlookedFailure(ending);
+		const override = this.#checkBranches(ending);
 		if (override || !continuation) {
 			void this.#close(override ?? ending);
 			return;
@@ -296,19 +304,11 @@ export class Scheduler {
 		this.wake();
 	}
 
-	/** Returns how the job fails if its handler has missed the outcome of a branch. */
-	#overlookedFailure({ outcome, error }: Ending): Ending | undefined {
-		const { hiddenFailure } = this.compensation;
-		const failure = outcome?.error;
-		if (!outcome || this.context.stopCause) {
-			return undefined;
-		}
-		if (hiddenFailure && (!failure || failure.kind === "job_cancelled")) {
-			return { outcome: { outcome: "failed", error: { ...outcomeFromError(hiddenFailure, undefined)!.error!, step: hiddenFailure.step } }, error: hiddenFailure };
-		}
-		const late = this.joins.lateStepsError();
-		if (late && failure) {
-			return { outcome: { ...outcome, error: { ...failure, message: `${failure.message}\n${late.message}` } }, error };
+	/** Returns how the job fails if its handler has missed the work of a branch. */
+	#checkBranches({ outcome, error }: Ending): Ending | undefined {
+		const late = outcome && !this.context.stopCause ? this.joins.lateStepsError(this.openSteps()) : undefined;
+		if (late && outcome?.error) {
+			return { outcome: { ...outcome, error: { ...outcome.error, message: `${outcome.error.message}\n${late.message}` } }, error };
 		}
 		return late && failed(late);
 	}

@@ -121,8 +121,8 @@ export class Steps implements StepOwner {
 			// The attempt waits for the outer function, so this promise must settle.
 			return mayIgnore(() => new Promise((_, reject) => setImmediate(reject, error)));
 		}
-		if (this.scheduler.phase === "unwinding") {
-			const advice = "write `return job.continueAsNew(...)` outside the `try` block, or use `catch` if the step is only for errors and cancellation";
+		if (this.scheduler.isContinuing) {
+			const advice = "write `return job.continueAsNew(...)` after all branches and outside the `try` block, or use `catch` if the step is only for errors and cancellation";
 			this.scheduler.end(failed(`${what} cannot run after continueAsNew; ${advice}`, step));
 		}
 		if (this.scheduler.phase === "returned" && !this.scheduler.acceptsSteps) {
@@ -166,7 +166,7 @@ export class Steps implements StepOwner {
 			throw error;
 		}
 		if (step.origin && !step.placement.isCleanup) {
-			this.scheduler.joins.noteSuccess(step, await inspectCallers());
+			this.scheduler.joins.noteSuccess(step, await inspectCallers(), this.scheduler.openSteps());
 		}
 		return result;
 	}
@@ -174,19 +174,14 @@ export class Steps implements StepOwner {
 	/** Resolves when the handler may receive a step's error. */
 	async #prepareFailure(step: OpenStep, error: RecordedError): Promise<void> {
 		const { compensation, joins } = this.scheduler;
-		const mayHaveSiblings = this.scheduler.openSteps > 0 || joins.isWithholding || step.placement.isCleanup;
-		if (mayHaveSiblings && isFailedWork(error)) {
-			const { failsFast, endsAtJoin } = await inspectCallers();
-			if (step.placement.isCleanup && (endsAtJoin || this.scheduler.phase === "returned")) {
-				compensation.hiddenFailure ??= error;
-			} else if (failsFast || step.listeners.reused) {
-				joins.withhold(step);
-				await step.pause({ phase: "ended" });
-			}
+		const callers = step.origin && !(error instanceof JobCancelledError) ? await inspectCallers() : undefined;
+		if (callers?.failsFast && isFailedWork(error)) {
+			joins.withhold(step);
+			await step.pause({ phase: "ended" });
 		}
 		this.#attribution.add(error);
 		compensation.noteError(error);
-		joins.noteError(step);
+		joins.noteError(step, callers);
 	}
 
 	async #reachOutcome(step: OpenStep): Promise<void> {
@@ -194,7 +189,7 @@ export class Steps implements StepOwner {
 		const after = this.scheduler.delivered || undefined;
 		const send: Send = (request) => this.scheduler.channel.send({ name, after, ...request });
 		await undefined; // the handler may be starting several branches
-		const isConcurrent = this.scheduler.openSteps > 1 || this.scheduler.joins.isWithholding;
+		const { isConcurrent } = this.scheduler;
 		if (isConcurrent || operation.kind === "wait") {
 			const callers = await inspectCallers(); // before another step can win a race
 			step.origin = isConcurrent ? callers : undefined;

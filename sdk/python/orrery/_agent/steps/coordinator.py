@@ -64,7 +64,7 @@ class Coordinator:
         self._job_requests: deque[tuple[Message, Waiter]] = deque()
         self._deadline: float = host.received_at + (host.message.get("timeout_ms") or math.inf) / 1000
         self.gate = Gate(host.message, self.history, self.active)
-        self.gathers = Gathers(self.active, branches.wake)
+        self.gathers = Gathers(self.active, self.gate, host.main_branch, branches.wake)
         self.delivered = 0  # the highest number
         self._reacting = False  # the handler has not blocked since the last delivery
         self._changed_at = clock.now()
@@ -90,13 +90,14 @@ class Coordinator:
     # Events from the handler.
 
     def reach(self, step: StepState) -> None:
+        if self._continuation is not None and not self._accepts_steps:
+            self.ending.fail(step.name, f"step {step.name!r} cannot run after continue_as_new; first await its task")
         if not self._accepts_steps or self.ending.decided:
             return  # the caller stays blocked until the attempt ends
         self._changed_at = clock.now()
         self.history.reach(step.name)
         self.gate.reach(step)
-        self.gathers.note_step()
-        self.gathers.watch(step.task)
+        self.gathers.reach(step)
         self.active[step.name] = step
         step.after = self.delivered
         retry = self.history.retries.get(step.name)
@@ -293,7 +294,9 @@ class Coordinator:
         between_steps = self._accepts_steps and self._branches.concurrent and not self._branches.idle()
         if between_steps and clock.now() < self._changed_at + self._host.suspension_delays.concurrent:
             return clock.now() + _BRANCH_CHECK_INTERVAL
-        if self._continuation is not None:
+        if self._continuation is not None and self.gathers.late_steps:
+            self.ending.fail(JOB, self.gathers.describe_late_steps(), "late_steps")
+        elif self._continuation is not None:
             # After a cancellation, the continuation is the job's final result.
             self.ending.continue_as_new(self._continuation, self.gate.cleaning_up and self.gate.spared_cleanup)
         elif self._closer:
@@ -336,9 +339,8 @@ class Coordinator:
         self._reacting = True
         if outcome.get("error"):
             self.failures.append(outcome)
-            self.gathers.note_failure(number, step.task)
-        self.gathers.watch(step.task)  # a gather can be created after its tasks have reached their steps
         self.gate.deliver(step, outcome)
+        self.gathers.deliver(step, number, bool(outcome.get("error")))
         step.outcome = outcome
         step.waiter.release()
         return 0 if self.active or self._handler_ended or self.gathers.withholding else math.inf

@@ -1,6 +1,7 @@
 """Makes asyncio.gather wait for the work of its other branches before it raises.
 
-Otherwise, an except block would choose its compensation while a sibling was still in progress.
+Otherwise, an except block would choose its compensation while a sibling was still in progress. During
+a cleanup, a TaskGroup also waits, because its first JobCancelled would cancel the other branches' cleanup.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from . import introspection
+from .gate import Gate
 from .introspection import Gather
 from .step import StepState
 
@@ -20,11 +22,14 @@ Branch = asyncio.Future[Any]
 class Gathers:
     """The gathers that contain steps. `active` is the coordinator's live collection."""
 
-    def __init__(self, active: Mapping[str, StepState], wake: Callable[[], None]) -> None:
-        self.discarded: set[Branch] = set()  # the failed branches whose exceptions no gather has raised
+    def __init__(self, active: Mapping[str, StepState], gate: Gate, main: object, wake: Callable[[], None]) -> None:
+        self.late_steps: list[str] = []  # those that completed in a branch that a gather had left behind
         self._active = active
+        self._gate = gate
+        self._main = main
         self._wake = wake
-        self._withheld: dict[Branch, tuple[Gather, list[Branch]]] = {}  # by the gather's future
+        self._withheld: dict[object, tuple[Gather, list[Branch]]] = {}  # by Gather.future
+        self._left_behind: set[Branch] = set()
         self._closed = False
         self._has_withheld = False
         # The numbers of the delivered failures that no step can have reacted to, and their tasks.
@@ -42,38 +47,61 @@ class Gathers:
         numbers = [number for number in (*self._fresh, *self._hidden) if number > self._handled]
         return min(numbers, default=0) if self._has_withheld else 0
 
-    def watch(self, task: Branch | None) -> None:
-        """Intercepts the failures of the gathers that contain a task. They are found only once."""
-        for gather in list(introspection.enclosing_gathers(task)):
+    def describe_late_steps(self) -> str:
+        return (
+            f"asyncio.gather raised before its branches with the steps {self.late_steps[:5]} had ended, so their "
+            "work may be incomplete or not compensated; pass return_exceptions=True"
+        )
+
+    def reach(self, step: StepState) -> None:
+        self._watch(step)
+        for number, task in list(self._fresh.items()):
+            if not introspection.has_unretrieved_exception(task):
+                self._handled = max(self._handled, number)
+                del self._fresh[number]
+
+    def deliver(self, step: StepState, number: int, failed: bool) -> None:
+        self._watch(step)  # a gather can be created after its tasks have reached their steps
+        if failed:
+            self._fresh[number] = step.task
+        elif step.has_effects and self._is_left_behind(step):
+            self.late_steps.append(step.name)
+
+    def release(self) -> bool:
+        """Lets one gather raise, if none of its branches has a function or child in progress."""
+        for key, (gather, failed) in self._withheld.items():
+            tasks = introspection.with_dependencies(gather.branches)
+            steps = [step for step in self._active.values() if step.task in tasks]
+            if any(step.has_effects or self._gate.cleaning_up for step in steps):
+                continue
+            del self._withheld[key]
+            if not self._gate.cleaning_up:
+                self._left_behind.update(branch for branch in gather.branches if not branch.done())
+            self._fresh |= self._hidden
+            self._hidden.clear()
+            for branch in failed:
+                gather.callback(branch)
+            return True
+        return False
+
+    def close(self) -> None:
+        """Ends the gathers that are withholding a failure, so that a stopped handler can end."""
+        self._closed = True
+        for gather, failed in self._withheld.values():
+            if asyncio.isfuture(gather.future) and not gather.future.done():
+                gather.future.set_exception(asyncio.CancelledError())
+                gather.future.exception()  # asyncio would log it if nothing awaits the gather
+            for branch in failed:
+                gather.callback(branch)
+        self._withheld.clear()
+
+    def _watch(self, step: StepState) -> None:
+        """Intercepts the failures of the gathers that contain a step. Each is found only once."""
+        for gather in list(introspection.enclosing_gathers(step.task, self._gate.cleaning_up)):
             intercept = functools.partial(self._intercept, gather)
             for branch in gather.branches:
                 if branch.remove_done_callback(gather.callback):
                     branch.add_done_callback(intercept)
-
-    def note_failure(self, number: int, task: Branch | None) -> None:
-        self._fresh[number] = task
-
-    def note_step(self) -> None:
-        self._handled = max([self._handled, *self._fresh])
-        self._fresh.clear()
-
-    def release(self) -> bool:
-        """Lets one gather raise, if none of its branches has a function or child in progress."""
-        for future in self._withheld:
-            branches = introspection.with_dependencies([future])
-            if not any(step.has_effects and step.task in branches for step in self._active.values()):
-                self._raise(future)
-                return True
-        return False
-
-    def close(self) -> None:
-        """Cancels the gathers that are withholding a failure, so that a stopped handler can end."""
-        self._closed = True
-        for future in self._withheld:
-            if not future.done():
-                future.set_exception(asyncio.CancelledError())
-                future.exception()  # asyncio would log it if nothing awaits the gather
-        self._withheld.clear()
 
     def _intercept(self, gather: Gather, branch: Branch) -> None:
         if self._closed or branch.cancelled() or branch.exception() is None:
@@ -86,10 +114,7 @@ class Gathers:
                 self._hidden[number] = self._fresh.pop(number)
         self._wake()
 
-    def _raise(self, future: Branch) -> None:
-        gather, failed = self._withheld.pop(future)
-        self.discarded.update(failed if future.done() else failed[1:])
-        self._fresh |= self._hidden
-        self._hidden.clear()
-        for branch in failed:
-            gather.callback(branch)
+    def _is_left_behind(self, step: StepState) -> bool:
+        if not self._left_behind or step.task not in introspection.with_dependencies(self._left_behind):
+            return False
+        return step.task not in introspection.with_dependencies([self._main])  # the handler may await it again

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import Any, NamedTuple
 
 
@@ -60,24 +60,29 @@ def _callback_names(task: Any) -> list[str]:
 
 
 class Gather(NamedTuple):
-    """A call of asyncio.gather without return_exceptions."""
+    """A call of asyncio.gather without return_exceptions, or a TaskGroup."""
 
-    future: asyncio.Future[Any]
-    branches: list[asyncio.Future[Any]]
+    future: Any  # the gather's future, or the TaskGroup
+    branches: Collection[asyncio.Future[Any]]
     callback: Callable[[asyncio.Future[Any]], None]  # receives each branch when it is done
 
 
-def enclosing_gathers(future: Any) -> Iterator[Gather]:
+def enclosing_gathers(future: Any, task_groups: bool) -> Iterator[Gather]:
     """Yields the gathers that wait for a future directly, or through other tasks and gathers."""
     for callback, _ in list(getattr(future, "_callbacks", None) or ()):
-        if getattr(callback, "__qualname__", "") == "gather.<locals>._done_callback":
+        name = getattr(callback, "__qualname__", "")
+        if name == "gather.<locals>._done_callback":
             variables = inspect.getclosurevars(callback).nonlocals
             outer = variables.get("outer")
             if outer and not variables.get("return_exceptions", True):
                 yield Gather(outer, outer._children, callback)
-            yield from enclosing_gathers(outer)
+            yield from enclosing_gathers(outer, task_groups)
+        elif name == "TaskGroup._on_task_done":
+            if task_groups:
+                yield Gather(callback.__self__, callback.__self__._tasks, callback)
+            yield from enclosing_gathers(callback.__self__._parent_task, task_groups)
         elif isinstance(waiter := getattr(callback, "__self__", None), asyncio.Task):
-            yield from enclosing_gathers(waiter)
+            yield from enclosing_gathers(waiter, task_groups)
 
 
 def is_blocked(task: Any) -> bool:

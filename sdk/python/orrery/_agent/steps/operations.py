@@ -84,14 +84,6 @@ class Steps:
     def allows_cleanup(self) -> bool:
         return self._gate.cleanup_ms > 0
 
-    @property
-    def spared_cleanup(self) -> bool:
-        return self.allows_cleanup and self._gate.spared_cleanup
-
-    @property
-    def unhandled(self) -> int:
-        return self.driver.coordinator.gathers.unhandled
-
     async def run(self, step: StepState, function: Callable[[], Awaitable[Any]], options: Message) -> Any:
         """Calls a function until it has a final outcome, and returns its result."""
         with self._recording_cancellation(step):
@@ -144,7 +136,7 @@ class Steps:
     async def finish(self, returned: bool) -> None:
         """Waits for the steps that the handler left behind. Raises if the handler's outcome does not count."""
         waiter = Waiter()
-        ended_tasks = {task for task in self._cleanup_tasks if task.done()} - self.driver.coordinator.gathers.discarded
+        ended_tasks = {task for task in self._cleanup_tasks if task.done()}
         try:
             await self.driver.settle()  # a new task has not reached its step yet
             with self._locked() as coordinator:
@@ -163,8 +155,27 @@ class Steps:
         self._raise_failed_cleanup(ended_tasks)
         if returned:
             self._raise_ignored_failure()
+            if coordinator.gathers.late_steps:
+                raise Failure(coordinator.gathers.describe_late_steps(), kind="late_steps", permanent=True)
 
-    def quoted_step(self, message: str) -> str | None:
+    def annotate(self, fields: Message) -> None:
+        """Adds what the cluster needs to know about the steps to the attempt's outcome."""
+        gathers = self.driver.coordinator.gathers
+        spared_cleanup = self._gate.spared_cleanup
+        if fields["outcome"] == "failed":
+            failure = fields["error"]
+            if step := self._quoted_step(failure["message"]):
+                failure.setdefault("step", step)
+            if gathers.late_steps and failure["kind"] != "late_steps":
+                failure["message"] += "\n" + gathers.describe_late_steps()
+            if gathers.unhandled:
+                fields["unhandled"] = gathers.unhandled
+            if failure["kind"] != JOB_CANCELLED:  # the handler may have been compensating outside an except block
+                spared_cleanup = self._gate.uses_shield
+        if self.allows_cleanup and spared_cleanup and fields["outcome"] in ("completed", "failed"):
+            fields["shielded"] = True
+
+    def _quoted_step(self, message: str) -> str | None:
         """Returns the name of the latest failed step whose error an error message contains."""
         for outcome in reversed(self.driver.coordinator.failures):
             quote = outcome["error"].get("message")
@@ -289,7 +300,7 @@ class Steps:
         raise error
 
     def _raise_failed_cleanup(self, ended_tasks: set[asyncio.Task[Any]]) -> None:
-        """Raises the error of a cleanup that outlived the handler, or that asyncio.gather has discarded."""
+        """Raises the error of a cleanup that outlived the handler, which asyncio.gather would discard."""
         for task in self._cleanup_tasks:
             if task not in ended_tasks and task.done() and not task.cancelled():
                 with contextlib.suppress(JobCancelled):

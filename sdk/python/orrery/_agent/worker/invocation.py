@@ -221,19 +221,8 @@ class Invocation(Backend):
 
     def _build_outcome(self, value: Any, error: BaseException | None) -> result.Outcome | None:
         outcome = self._ending or result.build_outcome(value, error, self.stop_cause, self._stop_detail)
-        if self._steps and outcome and outcome.fields["outcome"] == "failed":
-            failure = outcome.fields["error"]
-            if step := self._steps.quoted_step(failure["message"]):
-                failure.setdefault("step", step)
-            if self._steps.unhandled:
-                outcome.fields["unhandled"] = self._steps.unhandled
-        if (
-            self._steps
-            and self._steps.spared_cleanup
-            and outcome
-            and outcome.fields["outcome"] in ("completed", "failed")
-        ):
-            outcome.fields["shielded"] = True
+        if self._steps and outcome:
+            self._steps.annotate(outcome.fields)
         return outcome
 
     def log_failure(self, failure: dict[str, Any], error: BaseException | None, step: str = "") -> None:
