@@ -103,3 +103,44 @@ func TestCleanupIsRejectedIfReplacementWouldNotWait(t *testing.T) {
 		wantParts(t, fmt.Sprint(succeeds(n.Client.Wait(t.Context(), id))(t).Error), "cancel_oldest")
 	})
 }
+
+func TestCleanupIsRejectedBelowReplaceableAncestor(t *testing.T) {
+	const replaces = "concurrency: {limit: 1, when_full: cancel_oldest}\n"
+	for name, c := range map[string]struct{ workflow, rejection string }{
+		"child of a step":        {replaces + "steps: [{job: parent}]", "cancel_oldest"},
+		"child of an iteration":  {replaces + "steps: [{foreach: [1], steps: [{job: parent, with: workflow}]}]", "cancel_oldest"},
+		"step":                   {replaces + "steps: [{job: deploy}]", ""},
+		"run of a scheduled job": {"", "cancel_running"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, "", func(t *testing.T, f *fleet) {
+				result := make(chan error, 1)
+				f.define("inner", "steps: [{job: deploy}]")
+				f.sim.StartAgent(agent.Config{}, func(a *agent.Agent) {
+					agent.Handle(a, "deploy", func(ctx context.Context, _ *agent.Job[any]) (any, error) {
+						result <- agent.AllowCleanup(ctx, time.Minute)
+						return nil, nil
+					})
+					agent.Handle(a, "parent", func(ctx context.Context, j *agent.Job[string]) (any, error) {
+						if j.Args == "workflow" {
+							return agent.Invoke(ctx, "child", agent.Workflow[any]("inner", nil))
+						}
+						return agent.Invoke(ctx, "child", agent.Task[int, any]{Type: "deploy"}.With(0))
+					})
+				})
+				if c.workflow != "" {
+					f.start("w", c.workflow)
+				} else {
+					d := api.ScheduleDefinition{Expressions: []string{"@every 10s"}, Overlap: job.OverlapCancelRunning}
+					d.Template = api.ScheduleTemplate{Type: "parent", Payload: "workflow"}
+					succeeds(f.PutSchedule(t.Context(), "s", d, client.Precondition{}))(t)
+				}
+				if err := <-result; c.rejection != "" {
+					wantParts(t, fmt.Sprint(err), c.rejection)
+				} else if err != nil {
+					t.Errorf("AllowCleanup returned %v, want nil", err)
+				}
+			})
+		})
+	}
+}

@@ -2,6 +2,7 @@ package stepapi
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
@@ -16,20 +17,67 @@ func (s *Session) allowCleanup(ctx context.Context, j *model.Job, m *wire.Step) 
 	if cancelsOldest(j) {
 		return errReplacedEarly("when_full: cancel_oldest", "let the newer job wait instead")
 	}
-	if j.Parent != nil {
-		// If the root or its schedule is gone, nothing can replace it.
-		root, err := s.Machine.Job(ctx, j.Parent.Root)
-		if err == nil && cancelsOldest(root) {
-			return errReplacedEarly("the root job's when_full: cancel_oldest", "let the newer job wait instead")
-		}
-		if err == nil && root.Schedule != "" {
-			schedule, err := s.Machine.Schedule(model.KeyOf(root.Namespace, root.Schedule))
-			if err == nil && schedule.Overlap == job.OverlapCancelRunning {
-				return errReplacedEarly("the schedule's overlap: cancel_running", "clean up in the scheduled job instead of its child")
-			}
-		}
+	err := s.checkAncestors(ctx, j.Parent, j.RunStep, false)
+	e, _ := errors.AsType[*job.Error](err)
+	if isGone := e != nil && e.Kind == job.NotFound; err != nil && !isGone { // nothing can replace a deleted ancestor
+		return err
 	}
 	return s.commit(ctx, &command.AllowCleanup{Job: m.Job, Fence: m.Fence, Timeout: job.Duration(m.CleanupMillis)})
+}
+
+// checkAncestors checks the job or run that started a job or run, and everything above it. A cancelled run waits for
+// its steps, but a cancelled job does not wait for its children. endsEarly is set once the path has passed such a job.
+func (s *Session) checkAncestors(ctx context.Context, parent *job.Parent, step *job.StepRef, endsEarly bool) error {
+	switch {
+	case parent != nil:
+		j, err := s.Machine.Job(ctx, parent.Job)
+		if err != nil {
+			return err
+		}
+		if cancelsOldest(j) {
+			return errReplacedEarly("when_full: cancel_oldest of job "+j.ID.String(), "let the newer job wait instead")
+		}
+		if err := s.checkSchedule(j.Namespace, j.Schedule); err != nil {
+			return err
+		}
+		return s.checkAncestors(ctx, j.Parent, j.RunStep, true)
+	case step != nil:
+		r, err := s.Machine.WorkflowRun(ctx, step.Run)
+		if err != nil {
+			return err
+		}
+		if endsEarly {
+			if err := s.checkRun(ctx, r); err != nil {
+				return err
+			}
+		}
+		return s.checkAncestors(ctx, r.ParentJob, r.Parent, endsEarly)
+	}
+	return nil
+}
+
+func (s *Session) checkRun(ctx context.Context, r *model.Run) error {
+	if r.ConcurrencyKey != "" {
+		def, err := s.Definitions.ForRun(ctx, r)
+		if err != nil {
+			return err
+		}
+		if def.Concurrency != nil && def.Concurrency.WhenFull == job.CancelOldest {
+			return errReplacedEarly("when_full: cancel_oldest of workflow "+r.Workflow, "clean up in the step's own job instead of its child, or let the newer run wait")
+		}
+	}
+	return s.checkSchedule(r.Namespace, r.Schedule)
+}
+
+func (s *Session) checkSchedule(namespace, name string) error {
+	if name == "" {
+		return nil
+	}
+	schedule, err := s.Machine.Schedule(model.KeyOf(namespace, name))
+	if err == nil && schedule.Overlap == job.OverlapCancelRunning {
+		return errReplacedEarly("the schedule's overlap: cancel_running", "clean up in the scheduled job instead of its child")
+	}
+	return nil
 }
 
 func cancelsOldest(j *model.Job) bool {
