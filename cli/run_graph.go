@@ -89,7 +89,11 @@ func durableStepLines(s *job.Steps, now time.Time) (lines []string) {
 		return nil
 	}
 	for i := range s.Done {
-		lines = append(lines, stepStateSymbols[job.StepCompleted]+" "+s.Done[i].Name)
+		state := job.StepCompleted
+		if s.Done[i].Error != nil {
+			state = job.StepFailed
+		}
+		lines = append(lines, stepStateSymbols[state]+" "+s.Done[i].Name)
 	}
 	if s.More > 0 {
 		lines = append(lines, "… "+textutil.FormatCount(s.More, "more step"))

@@ -56,6 +56,15 @@ func TestDrawGraphWithDurableSteps(t *testing.T) {
 	})
 }
 
+func TestFailedDurableStepIsMarkedAsFailed(t *testing.T) {
+	t.Parallel()
+	steps := &job.Steps{Done: []job.Step{{Name: "charge"}, {Name: "ship", Error: &job.Failure{Kind: "error"}}}}
+	got := strings.Join(durableStepLines(steps, time.Now()), ", ")
+	if want := "✓ charge, " + stepStateSymbols[job.StepFailed] + " ship"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestDrawGraphWithRaceCatchAndLoop(t *testing.T) {
 	t.Parallel()
 	graph := []api.WorkflowStep{
