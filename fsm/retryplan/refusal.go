@@ -2,6 +2,7 @@ package retryplan
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
@@ -136,6 +137,9 @@ func CheckChild(src Source, parent job.ID, step string, c *job.Child) *Refusal {
 			WithHint("to repeat them, run `orrery job retry %d --only %q`", parent, step)
 	case c.State.Terminal() && !run.State.Ended(), run.State == job.RunCompleted, run.HasUnprocessedRetry(): // an operator has resumed it
 		return nil
+	case isFinal(run):
+		r.Err = job.Errorf(job.Conflict, CodeNeedsStep, "run %d in step %q of job %d cannot be resumed after its rollback or termination, and a new run would repeat its completed steps", c.ID, step, parent).
+			WithHint("to start a new run, run `orrery job retry %d --only %q`", parent, step)
 	default:
 		r.Run = run.ID
 		r.Err = job.Errorf(job.Conflict, CodeNeedsStep, "run %d in step %q of job %d did not complete, and a new run would repeat its completed steps", c.ID, step, parent).
@@ -143,6 +147,12 @@ func CheckChild(src Source, parent job.ID, step string, c *job.Child) *Refusal {
 	}
 	r.Err.Job = parent
 	return r
+}
+
+// isFinal reports whether r was terminated or has started a rollback, so that no retry can complete it.
+func isFinal(r *model.Run) bool {
+	isCompensation := func(st model.RunStep) bool { return strings.HasPrefix(st.ID, job.CompensationPrefix) }
+	return r.Error != nil && r.Error.Kind == model.TerminatedErrorKind || slices.ContainsFunc(r.Steps, isCompensation)
 }
 
 // hasSkippedStep reports whether j failed because of StepLedger.MustReach.
