@@ -97,7 +97,7 @@ refused unless you pass --force.`,
 		}),
 	}
 	cmd.Flags().StringVar(&from, "from", "", "ID of a `step` to run again, together with the steps that follow it")
-	cmd.Flags().BoolVar(&force, "force", false, "repeat the durable steps that unsuccessful jobs have completed")
+	cmd.Flags().BoolVar(&force, "force", false, "repeat the durable steps that replaced jobs have completed")
 	cmd.Flags().BoolVar(&watch, "watch", false, "show the run's progress until it finishes")
 	return cmd
 }

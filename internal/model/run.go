@@ -563,9 +563,15 @@ const (
 	// ContainsApproval means that an approval was granted in the run or in one of its descendants.
 	ContainsApproval
 	// HasDurableWork means that a job may have completed durable steps or child jobs, which a new job would repeat.
-	// A run keeps the flag only for unsuccessful results, and reports it to its parent. In a loop step, the flag
-	// means that an item has had it.
+	// In the result of a step or run, it refers to an unsuccessful job, even if the failure was handled. In a loop
+	// step, the flag means that an item has had it.
 	HasDurableWork
+	// HasSuccessfulWork is like HasDurableWork for a job that succeeded. It does not prevent an automatic retry.
+	HasSuccessfulWork
+	// HadDurableWork means that a completed repetition of the step had HasDurableWork.
+	HadDurableWork
+	// HadSuccessfulWork means that a completed repetition of the step had HasSuccessfulWork.
+	HadSuccessfulWork
 )
 
 // Has reports whether any of the given flags is set.

@@ -94,7 +94,7 @@ type RunMessage struct {
 	// or finally steps.
 	Terminate bool `msg:"tm,omitempty"`
 	// Force is set in a RunCompensate message that may overwrite the work of newer rollouts, and in a
-	// RunRetry message that may repeat the durable steps of unsuccessful jobs.
+	// RunRetry message that may repeat completed durable steps.
 	Force bool `msg:"fc,omitempty"`
 	// JobSteps lists the durable steps of the finished job, or is nil if there are none.
 	JobSteps *job.Steps `msg:"in,omitempty"`

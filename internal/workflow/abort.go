@@ -84,9 +84,8 @@ func abort(r *model.Run, w Env, messages int, cause *job.RunError) *Transition {
 			t.abortStep(r.Steps[i], w, now)
 		}
 	}
-	hasDurableWork := func(st model.RunStep) bool { return st.Flags.Has(model.HasDurableWork) }
-	if slices.ContainsFunc(r.Steps, hasDurableWork) || slices.ContainsFunc(t.ChangedSteps, hasDurableWork) {
-		s.Flags |= model.HasDurableWork
+	for _, st := range slices.Concat(r.Steps, t.ChangedSteps) {
+		s.Flags |= allWork(st.Flags)
 	}
 	return t
 }

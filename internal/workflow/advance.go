@@ -226,7 +226,7 @@ func (ev *evaluator) endRun(state job.RunState) {
 	status := ev.status
 	status.End(state, ev.now)
 	status.Flags = status.Flags&^(model.HasUncompensatedWork|model.RolledBack|model.RollbackIncomplete) | ev.rollbackFlags()
-	status.Flags = status.Flags&^model.HasDurableWork | ev.durableWorkFlag()
+	status.Flags = status.Flags&^workFlags | ev.unreversedWork()
 	if status.OutcomeBeforeRollback != 0 || ev.latestIncompleteRollback(math.MaxInt) != nil {
 		status.Flags |= model.RollbackIncomplete
 	}

@@ -54,7 +54,7 @@ func (ev *evaluator) beginAttempt(s *step) *model.RunStep {
 	st.State, st.StartedAt, st.Until = job.StepRunning, ev.now, 0
 	st.StartCount, st.AttemptID, st.Unsent = st.StartCount+1, ev.nextSequence(), s.runsOnLeader()
 	st.Job, st.Run, st.JobSteps, st.Error, st.Reason = 0, 0, nil, nil, ""
-	st.Flags &^= model.Resumable | model.HasDurableWork
+	st.Flags &^= model.Resumable | workFlags
 	st.IsCleanup = s.isCleanup()
 	if s.timeout > 0 {
 		st.Until = ev.now.Add(s.timeout)
@@ -199,9 +199,11 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 			result.State, result.Error = job.StepFailed, &job.RunError{Step: s.id, Item: m.Item, Kind: "output", Message: problem}
 		}
 	}
-	if result.State != job.StepCompleted {
-		result.Flags |= m.Flags & model.HasDurableWork
+	work := m.Flags & workFlags
+	if work != 0 && m.Run == 0 && result.State == job.StepCompleted {
+		work = model.HasSuccessfulWork
 	}
+	result.Flags |= work
 	return result
 }
 
@@ -234,6 +236,7 @@ func (ev *evaluator) completeRepetition(s *step, result *model.RunItem) {
 			done, evalErr = s.repeat.untilCondition.evalBool(sc)
 		}
 		st.Repetitions++
+		st.Flags = moveWorkToPast(st.Flags)
 	}
 	ev.setOutput(s, result.Output, result.OutputOmitted)
 	st.ConsecutiveFailures, st.Stopping, st.StopSent, st.Reason = 0, 0, 0, ""

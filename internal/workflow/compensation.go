@@ -59,7 +59,8 @@ func (ev *evaluator) recordExecution(s *step, result *model.RunItem) {
 	// share a row, so the previous attempt's row must be overwritten even if this attempt needs no
 	// compensation.
 	needsRow := (st.Flags | result.Flags).Has(compensationFlags)
-	if st.Flags = result.Flags; !s.recordsExecutions() {
+	st.Flags = st.Flags&pastWorkFlags | result.Flags
+	if !s.recordsExecutions() {
 		st.CompensationCount = 0
 	} else if needsRow {
 		row := *result
@@ -307,7 +308,7 @@ func (ev *evaluator) compensateItem(s *step, sc *evalScope) {
 // compensationResult builds the result of the compensation step u, or of one of its items. The
 // message m reports how that step or item ended.
 func (ev *evaluator) compensationResult(u *step, m *model.RunMessage) model.RunItem {
-	succeeded, flags := m.State == job.StepCompleted, m.Flags&(model.RollbackIncomplete|model.HasDurableWork)
+	succeeded, flags := m.State == job.StepCompleted, m.Flags&(model.RollbackIncomplete|workFlags)
 	if m.Run != 0 && m.Run == ev.recordedExecution(u.compensatedStep, m.Item).Child {
 		// The child run rolled itself back. m.State is its original outcome, so only its flags show
 		// whether the rollback succeeded. Repeating u reopens the child, so it needs no recovery.

@@ -8,11 +8,15 @@ import (
 )
 
 // A step that runs again gets a new job, which would repeat the durable steps that the old job has completed. The
-// result of such a job has the flag HasDurableWork. Every unsuccessful loop step and run above the job has the flag
-// too, so a check reads only the rows that can matter.
+// result of such a job has one of the workFlags. Every loop step and run above the job has the flag too, so a check
+// reads only the rows that can matter.
+const (
+	workFlags     = model.HasDurableWork | model.HasSuccessfulWork
+	pastWorkFlags = model.HadDurableWork | model.HadSuccessfulWork
+)
 
 // CheckDurableWork returns an error if the retry m, which CheckRetry has accepted, would repeat the durable steps of
-// an unsuccessful job at any depth. The operator can allow that with m.Force, or with an m.Step that covers the job.
+// a job at any depth. The operator can allow that with m.Force, or with an m.Step that covers the job.
 func (d *Definition) CheckDurableWork(r *model.Run, env ClusterEnv, m *model.RunMessage) *job.Error {
 	if m.Force {
 		return nil
@@ -32,37 +36,72 @@ func (d *Definition) CheckDurableWork(r *model.Run, env ClusterEnv, m *model.Run
 // findRepeatedWork tries a retry on a copy of r. It describes the first execution whose durable work the retry would
 // repeat, or returns "". It ignores the steps that a retry from the step named by from is meant to repeat.
 func (d *Definition) findRepeatedWork(r *model.Run, env ClusterEnv, from string) string {
-	retried, rewound := newEvaluator(d, r, nil, r.FinishedAt, 0), newEvaluator(d, r, nil, r.FinishedAt, 0)
+	retried := newEvaluator(d, r, nil, r.FinishedAt, 0)
 	if retried.reopenForRetry(&model.RunMessage{Step: from}) != nil {
 		return ""
 	}
 	if retried.status.Recovery != nil {
 		return d.findRepeatedCompensation(r, env)
 	}
+	rewound := newEvaluator(d, r, nil, r.FinishedAt, 0)
 	if from != "" && r.Outcome != job.RunCompleted { // in a completed run, from only selects a rollout
 		_ = rewound.rewindTo(from) // reopenForRetry has checked it
 	}
 	for s, old := range rewound.startedSteps {
-		st := retried.stepState(s)
-		isKept := st != nil && (st.State.Ended() || st.InHandler())
-		if isKept || !old.Flags.Has(model.HasDurableWork) {
-			continue
+		var path string
+		switch st := retried.stepState(s); {
+		case st == nil:
+			path = rewound.findWorkInStep(env, s, old)
+		case !st.State.Ended() && !st.InHandler() && old.Flags.Has(workFlags):
+			path = findExecution(env, old, incompleteStates, func(e *model.RunItem) string {
+				if e.Flags.Has(workFlags) && e.Flags.Has(model.Resumable) && !env.IsOfDeletedWorkflow(e.Child) {
+					if def, child, childEnv := env.RunWithDefinition(e.Child); child != nil && child.State.Ended() {
+						return nestPath(def.findRepeatedWork(child, childEnv, ""), s, e)
+					}
+				}
+				return findWorkInExecution(env, s, e)
+			})
 		}
-		path := findExecution(env, old, func(e *model.RunItem) string {
-			if !e.Flags.Has(model.HasDurableWork) {
-				return ""
-			}
-			if resumes := st != nil && e.Flags.Has(model.Resumable) && !env.IsOfDeletedWorkflow(e.Child); !resumes {
-				return describeExecution(s, e)
-			}
-			def, child, childEnv := runInCluster(env, e.Child)
-			if child == nil || !child.State.Ended() { // a child can outlive an aborted parent
-				return describeExecution(s, e)
-			}
-			return nestPath(def.findRepeatedWork(child, childEnv, ""), s, e)
-		})
 		if path != "" {
 			return path
+		}
+	}
+	return ""
+}
+
+// findWorkInStep describes the first execution of s with durable work that no compensation has reversed, or returns "".
+func (v *runView) findWorkInStep(env ClusterEnv, s *step, st *model.RunStep) string {
+	if allWork(st.Flags) == 0 {
+		return ""
+	}
+	isCompensated := v.isCompensated(s)
+	if st.Flags.Has(pastWorkFlags) && !isCompensated {
+		return model.DescribeStep(s.id)
+	}
+	return findExecution(env, st, allStates, func(e *model.RunItem) string {
+		if isCompensated && e.Flags.Has(model.NeedsCompensation) {
+			return ""
+		}
+		return findWorkInExecution(env, s, e)
+	})
+}
+
+// findWorkInExecution describes the durable work that a replacement of the execution e would repeat, or returns "".
+func findWorkInExecution(env ClusterEnv, s *step, e *model.RunItem) string {
+	if !e.Flags.Has(workFlags) {
+		return ""
+	}
+	if e.Child == 0 {
+		return describeExecution(s, e)
+	}
+	def, child, childEnv := env.RunWithDefinition(e.Child)
+	if child == nil || !child.State.Ended() { // a child can outlive an aborted parent
+		return describeExecution(s, e)
+	}
+	v := newRunView(def, child, nil)
+	for inner, st := range v.startedSteps {
+		if path := v.findWorkInStep(childEnv, inner, st); path != "" {
+			return nestPath(path, s, e)
 		}
 	}
 	return ""
@@ -75,14 +114,14 @@ func (d *Definition) findRepeatedCompensation(r *model.Run, env ClusterEnv) stri
 		if !isCompensation && st.IncompleteRollbacks == 0 {
 			continue
 		}
-		path := findExecution(env, st, func(e *model.RunItem) string {
+		path := findExecution(env, st, incompleteStates, func(e *model.RunItem) string {
 			if e.Child != 0 && (isCompensation || e.Flags.Has(model.RollbackIncomplete)) {
-				if def, child, childEnv := runInCluster(env, e.Child); child != nil && child.Flags.Has(model.RollbackIncomplete) {
+				if def, child, childEnv := env.RunWithDefinition(e.Child); child != nil && child.Flags.Has(model.RollbackIncomplete) {
 					return nestPath(def.findRepeatedCompensation(child, childEnv), s, e)
 				}
 			}
-			if isCompensation && e.Flags.Has(model.HasDurableWork) {
-				return describeExecution(s, e)
+			if isCompensation {
+				return findWorkInExecution(env, s, e)
 			}
 			return ""
 		})
@@ -93,13 +132,19 @@ func (d *Definition) findRepeatedCompensation(r *model.Run, env ClusterEnv) stri
 	return ""
 }
 
-// findExecution calls f for the latest execution of st, or for each of its items that has not completed. It returns
+// States of loop items, for findExecution.
+var (
+	incompleteStates = []job.RunStepState{job.StepFailed, job.StepCancelled, job.StepWaiting, job.StepSkipped}
+	allStates        = append([]job.RunStepState{job.StepCompleted}, incompleteStates...)
+)
+
+// findExecution calls f for the latest execution of st, or for each of its items in one of the states. It returns
 // the first result that is not "".
-func findExecution(env Env, st *model.RunStep, f func(*model.RunItem) string) (found string) {
+func findExecution(env Env, st *model.RunStep, states []job.RunStepState, f func(*model.RunItem) string) (found string) {
 	if st.Loop == nil {
 		return f(&model.RunItem{Job: st.Job, Child: st.Run, Flags: st.Flags})
 	}
-	for _, state := range []job.RunStepState{job.StepFailed, job.StepCancelled, job.StepWaiting, job.StepSkipped} {
+	for _, state := range states {
 		env.EachItem(st.ID, state, func(it *model.RunItem) bool {
 			found = f(it)
 			return found == ""
@@ -109,13 +154,6 @@ func findExecution(env Env, st *model.RunStep, f func(*model.RunItem) string) (f
 		}
 	}
 	return found
-}
-
-// runInCluster is RunWithDefinition for a caller that continues with the run's children.
-func runInCluster(env ClusterEnv, id job.ID) (*Definition, *model.Run, ClusterEnv) {
-	d, r, runEnv := env.RunWithDefinition(id)
-	clusterEnv, _ := runEnv.(ClusterEnv)
-	return d, r, clusterEnv
 }
 
 func describeExecution(s *step, e *model.RunItem) string {
@@ -137,14 +175,40 @@ func nestPath(inner string, s *step, e *model.RunItem) string {
 	return inner + " in " + describeExecution(s, e)
 }
 
-// durableWorkFlag returns HasDurableWork if an unsuccessful step has that flag. A step that is compensated even if it
-// fails stops counting once its compensation has completed.
-func (v *runView) durableWorkFlag() model.ResultFlags {
+// isCompensated reports whether the "compensate" field of s has run to completion.
+func (v *runView) isCompensated(s *step) bool {
+	return s.compensation != nil && s.compensation.handler != nil && v.stateOf(s.compensation) == job.StepCompleted
+}
+
+// unreversedWork returns the workFlags of the run's steps, except those that a compensation has certainly reversed.
+func (v *runView) unreversedWork() (flags model.ResultFlags) {
 	for s, st := range v.startedSteps {
-		isReversed := s.compensateAlways && v.stateOf(s.compensation) == job.StepCompleted
-		if st.Flags.Has(model.HasDurableWork) && st.State != job.StepCompleted && !isReversed {
-			return model.HasDurableWork
+		coversAll := s.compensateAlways || st.Flags.Has(model.NeedsCompensation)
+		if !coversAll || !v.isCompensated(s) {
+			flags |= allWork(st.Flags)
 		}
 	}
-	return 0
+	return flags
+}
+
+// moveWorkToPast replaces the workFlags of a step with pastWorkFlags, because no retry replaces a completed repetition.
+func moveWorkToPast(flags model.ResultFlags) model.ResultFlags {
+	if flags.Has(model.HasDurableWork) {
+		flags |= model.HadDurableWork
+	}
+	if flags.Has(model.HasSuccessfulWork) {
+		flags |= model.HadSuccessfulWork
+	}
+	return flags &^ workFlags
+}
+
+// allWork returns the workFlags for all executions of a step with the given flags.
+func allWork(flags model.ResultFlags) model.ResultFlags {
+	if flags.Has(model.HadDurableWork) {
+		flags |= model.HasDurableWork
+	}
+	if flags.Has(model.HadSuccessfulWork) {
+		flags |= model.HasSuccessfulWork
+	}
+	return flags & workFlags
 }

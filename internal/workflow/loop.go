@@ -235,7 +235,7 @@ func (ev *evaluator) handleItemEnded(s *step, m *model.RunMessage) {
 	}
 	st, result := ev.mutableStep(s), ev.resultOf(s, m)
 	st.Loop.Running--
-	st.Flags |= result.Flags & model.HasDurableWork
+	st.Flags |= result.Flags & workFlags
 	if result.State == job.StepTimedOut {
 		result.State = job.StepFailed
 	}

@@ -319,13 +319,12 @@ func (d *Definition) CheckRetriedChildren(r *model.Run, env ClusterEnv, m *model
 }
 
 // checkResumedRun tries the retry m on a copy of r, and returns the result of checkApprovalsNotReused.
-func (d *Definition) checkResumedRun(r *model.Run, env Env, m *model.RunMessage, before *step) *job.Error {
+func (d *Definition) checkResumedRun(r *model.Run, env ClusterEnv, m *model.RunMessage, before *step) *job.Error {
 	ev := newEvaluator(d, r, nil, r.FinishedAt, 0)
 	if resumes := ev.reopenForRetry(m) == nil && ev.status.State == job.RunRunning; !resumes {
 		return nil
 	}
-	children, _ := env.(ClusterEnv)
-	return ev.checkApprovalsNotReused(children, before)
+	return ev.checkApprovalsNotReused(env, before)
 }
 
 // checkApprovalsNotReused returns an error if a retry has discarded completed work, but has kept an

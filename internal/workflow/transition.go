@@ -48,7 +48,7 @@ type ClusterEnv interface {
 	MayTimeOut(st *model.RunStep, deadline job.Time) bool
 	// RunWithDefinition is like Run, but also returns the definition that the run executes. It
 	// returns nil if the run or its definition no longer exists.
-	RunWithDefinition(id job.ID) (*Definition, *model.Run, Env)
+	RunWithDefinition(id job.ID) (*Definition, *model.Run, ClusterEnv)
 	// IsOfDeletedWorkflow reports whether the workflow of the given run was deleted. A new workflow
 	// with the same name makes no difference.
 	IsOfDeletedWorkflow(run job.ID) bool

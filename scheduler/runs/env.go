@@ -70,7 +70,7 @@ func (e *runEnv) MayTimeOut(st *model.RunStep, deadline job.Time) bool {
 }
 
 // RunWithDefinition implements workflow.ClusterEnv.
-func (e *runEnv) RunWithDefinition(id job.ID) (*workflow.Definition, *model.Run, workflow.Env) {
+func (e *runEnv) RunWithDefinition(id job.ID) (*workflow.Definition, *model.Run, workflow.ClusterEnv) {
 	r, d, err := e.term.loadRun(e.ctx, id)
 	if err == nil {
 		return d, r, e.envFor(r)
