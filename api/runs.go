@@ -115,7 +115,7 @@ type VoteRequest struct {
 type RetryRunRequest struct {
 	// From is the ID of a step to run again even if it completed, together with all steps that follow it.
 	From string `json:"from,omitempty"`
-	// Force allows the retry to replace unsuccessful jobs that have completed durable steps, which then run again.
+	// Force allows the retry to replace jobs that have completed durable steps, which then run again.
 	Force bool `json:"force,omitempty"`
 }
 

@@ -43,7 +43,7 @@ func attemptSummaryText(j *job.Job) string {
 // work, so the table has only the attempts that went wrong.
 func (a *app) showAttempts(j *job.Job, now time.Time) error {
 	attempts := slices.DeleteFunc(attemptsWithoutSuspensions(j), func(at job.Attempt) bool {
-		return j.Steps != nil && (at.Outcome == 0 || at.Outcome == job.OutcomeCompleted)
+		return j.Steps != nil && !at.KeptRunning && (at.Outcome == 0 || at.Outcome == job.OutcomeCompleted)
 	})
 	if len(attempts) == 0 {
 		return nil
@@ -54,6 +54,9 @@ func (a *app) showAttempts(j *job.Job, now time.Time) error {
 		outcome := at.Outcome.String()
 		if at.Outcome == 0 {
 			outcome = "in progress"
+		}
+		if at.KeptRunning {
+			outcome += " (handler kept running)"
 		}
 		t.AddRow(at.Number, outcome, at.Agent, output.FormatAge(at.StartedAt, now), attemptDurationText(at, now), failureText(at.Error))
 	}

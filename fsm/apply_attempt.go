@@ -27,6 +27,8 @@ func (a *attemptApplier) commands() []commandHandler {
 		withResult(a.recordProgress),
 		withResult(a.finishAttempt),
 		noResult(a.saveCheckpoint),
+		noResult(a.extendLease),
+		noResult(a.markKeptRunning),
 	}
 }
 
@@ -86,6 +88,40 @@ func (a *attemptApplier) saveCheckpoint(c *command.SaveCheckpoint) *job.Error {
 	}
 	j := new(*old)
 	j.Checkpoint = &model.Checkpoint{Fence: c.Fence, Seq: c.Seq, At: a.now, Bytes: len(c.Data), Data: c.Data}
+	a.jobs.put(old, j)
+	return nil
+}
+
+// extendLease changes neither the job's revision nor the feed, because no client needs to react to it.
+func (a *attemptApplier) extendLease(c *command.ExtendLease) *job.Error {
+	old, err := a.jobs.requireAttempt(c.Job, c.Fence)
+	if err != nil {
+		return err
+	}
+	j := new(*old)
+	j.Attempts = slices.Clone(old.Attempts)
+	last := &j.Attempts[len(j.Attempts)-1]
+	last.Lease = max(last.Lease, c.Lease)
+	a.jobs.put(old, j)
+	return nil
+}
+
+// markKeptRunning ignores an attempt that is no longer on record, or that another agent ran.
+func (a *attemptApplier) markKeptRunning(c *command.MarkKeptRunning) *job.Error {
+	old := a.jobs.find(c.Job)
+	if old == nil {
+		return nil
+	}
+	i := slices.IndexFunc(old.Attempts, func(at job.Attempt) bool {
+		return at.Fence == c.Fence && string(model.KeyOf(old.Namespace, at.Agent)) == c.AgentKey
+	})
+	if i < 0 || old.Attempts[i].KeptRunning {
+		return nil
+	}
+	j := new(*old)
+	j.Rev = a.nextRev(old.ID, old.Rev)
+	j.Attempts = slices.Clone(old.Attempts)
+	j.Attempts[i].KeptRunning = true
 	a.jobs.put(old, j)
 	return nil
 }

@@ -133,11 +133,11 @@ func (m *Machine) longestActiveLease(ctx context.Context) (longest job.Duration,
 	lease := m.Settings().EffectiveSettings().LongestLease
 	m.liveStore.Tables.Jobs.Each(func(_ job.ID, j *model.Job) { // check the jobs in memory too, because SQLite may not have the latest dispatches yet
 		if j.State.Active() {
-			longest = max(longest, j.Lease, lease)
+			longest = max(longest, j.AttemptLease(), lease)
 		}
 	})
 	err = m.queryReader.EachActiveJob(ctx, func(j *model.Job) error {
-		longest = max(longest, j.Lease, lease)
+		longest = max(longest, j.AttemptLease(), lease)
 		return nil
 	})
 	return longest, err

@@ -256,6 +256,9 @@ func (a *logGenerator) randomCommand() command.Command {
 		return c
 	case 10:
 		id = a.jobInState(job.Dispatched)
+		if a.oneIn(4) {
+			return &command.ExtendLease{Job: id, Fence: a.randomFence(id), Lease: job.Minute}
+		}
 		return &command.StartAttempt{Job: id, Fence: a.randomFence(id)}
 	case 11:
 		if a.oneIn(3) {

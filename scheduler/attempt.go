@@ -70,6 +70,7 @@ type attempt struct {
 	startedAt time.Duration
 
 	attemptStopState
+	attemptLease
 
 	// slotFreed is set once the attempt's outcome has been proposed.
 	slotFreed bool
@@ -118,7 +119,6 @@ type attemptRetryState struct {
 	snoozeCount      int
 	retryPolicy      job.Retry
 	attemptTimeout   time.Duration
-	jobLeaseDuration time.Duration
 	// previousFence identifies the job's previous attempt, or is zero.
 	previousFence job.Fence
 }
@@ -214,7 +214,7 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 		Job: row.ID, Fence: row.Fence, Type: row.Type, Queue: row.Queue,
 		Attempt: row.LatestAttemptNumber(), MaxAttempts: row.FinalAttempt(row.LatestAttemptNumber(), row.Failures), Priority: row.Priority,
 		Payload: row.Payload, PayloadBytes: row.PayloadBytes, CreatedUnixMillis: int64(row.CreatedAt),
-		TimeoutMillis: int64(row.Timeout), LeaseMillis: int64(row.Lease), Metadata: row.Metadata.Map(), Tags: row.Tags,
+		TimeoutMillis: int64(row.Timeout), LeaseMillis: int64(row.AttemptLease()), Metadata: row.Metadata.Map(), Tags: row.Tags,
 		CorrelationID: row.CorrelationID, Traceparent: t.scheduler.cfg.Tracer.AttemptTraceparent(row), Schedule: row.Schedule, PlannedTickMillis: int64(row.Tick),
 		Batch: row.Batch, CallbackOfBatch: row.CallbackOf,
 		SnoozeCount: row.Snoozed, Checkpoint: row.CheckpointData(),

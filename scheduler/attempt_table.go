@@ -39,7 +39,11 @@ func (tb *attemptTable) add(a *agent, row *model.Job) *attempt {
 		refundableDispatchAt: row.DispatchedAt(), earlierRunTime: row.RunTimeBefore(len(row.Attempts) - 1).Duration(),
 		attemptRetryState: attemptRetryState{
 			maxAttempts: row.MaxAttempts, failureCount: row.Failures, lostAttemptCount: row.Lost, snoozeCount: row.Snoozed, retryPolicy: row.Retry,
-			attemptTimeout: row.Timeout.Duration(), jobLeaseDuration: row.Lease.Duration(),
+			attemptTimeout: row.Timeout.Duration(),
+		},
+		attemptLease: attemptLease{
+			jobLeaseDuration: row.AttemptLease().Duration(), dispatchedAt: row.DispatchedAt(),
+			hasExplicitLease: row.Lease != 0, hasGrown: row.AttemptLease() > max(row.Lease, row.InitialLease),
 		},
 		phase: phaseSent, attemptStopState: attemptStopState{cancelRequested: row.CancelRequested, cancelReason: row.CancelReason},
 	}

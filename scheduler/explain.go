@@ -38,6 +38,8 @@ const (
 	// HandlerStuck means that a handler is still running after its timeout or cancellation and the
 	// grace period.
 	HandlerStuck WaitReasonKind = "handler_stuck"
+	// LeaseWait means that the attempt's agent is disconnected, and may still be running it.
+	LeaseWait WaitReasonKind = "lease_wait"
 	// LimitFull means that one of the job's concurrency limits has been reached. RateLimited means
 	// that one of its rate limits has been reached.
 	LimitFull   WaitReasonKind = "limit_full"
@@ -132,6 +134,11 @@ func (t *leaderTerm) explainActiveJob(id job.ID) []WaitReason {
 	case att.diskFullRejections.resultRejected:
 		return []WaitReason{{Kind: DiskFull, Text: "the handler has finished, but the cluster has no disk space for the result, so the agent is keeping it; " +
 			"add space, or delete artifacts, finished jobs and runs"}}
+	case !att.agent.connected():
+		lease := max(att.agent.lease.expiresAt-att.agent.lease.renewedAt, att.jobLeaseDuration)
+		left := max(att.agent.lease.renewedAt+lease-t.clock.now(), 0).Round(time.Second)
+		return []WaitReason{{Kind: LeaseWait, Agent: att.agent.id, Text: fmt.Sprintf("agent %s is disconnected, but may still be running the job; "+
+			"the attempt ends when its lease of %s expires in %s, or when the agent restarts with the same ID", att.agent.id, job.DurationOf(lease.Round(time.Second)), job.DurationOf(left))}}
 	case att.overdueReason != "":
 		return []WaitReason{{Kind: HandlerStuck, Agent: att.agent.id, Text: att.overdueReason + "; the attempt ends when the handler returns or the agent exits"}}
 	}

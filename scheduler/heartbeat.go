@@ -55,6 +55,8 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 			t.revokeAttempt(att, "the agent neither acknowledged the dispatch nor listed it in a heartbeat", fx)
 		}
 	}
+	t.extendLeases(a, fx)
+	a.recordKeptRunning(hb.KeptRunning, fx)
 	if hb.HighestDispatchSeq < a.seenSeqs.welcomeSeq {
 		return // don't renew the lease: the agent sent this heartbeat before it received this session's Welcome message
 	}
@@ -63,7 +65,7 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 		if a.hasOpenSession(session) {
 			a.lease.acceptOfferIfSeen(seen)
 			t.leases.renew(a, now)
-			fx.sendToAgent(a, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: seq, RevokedAttempts: drop, DispatchSeq: t.sequencer.nextAwaitingSeen(a, now)}})
+			fx.sendToAgent(a, wire.Message{HeartbeatAck: &wire.HeartbeatAck{HeartbeatSeq: seq, RevokedAttempts: drop, Leases: a.grownLeases(), DispatchSeq: t.sequencer.nextAwaitingSeen(a, now)}})
 			if a.session == sessionWelcomed && seen >= a.seenSeqs.latestWelcomeSeq { // an agent ignores acknowledgments of heartbeats from before a welcome
 				t.recordAckedHeartbeat(a, arrivedAt, now, fx)
 			}

@@ -15,8 +15,8 @@ import (
 )
 
 // A lease determines how long an agent keeps its attempts without sending a heartbeat. One lease
-// covers all of an agent's attempts, and each heartbeat renews it. A job may request a longer
-// lease.
+// covers all of an agent's attempts, and each heartbeat renews it. An attempt may have a longer
+// lease; see lease_growth.go.
 //
 // The agent measures the lease from the moment it sent the heartbeat, and stops its jobs slightly
 // early. The jobs have therefore stopped by the time the lease expires on the leader.

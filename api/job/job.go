@@ -115,6 +115,10 @@ type Attempt struct {
 	OutputBytes int64 `json:"output_size,omitempty" msg:"se,omitempty"`
 	// HasLog is set once the attempt has a log.
 	HasLog bool `json:"has_log,omitempty" msg:"lg,omitempty"`
+	// Lease is the length to which the attempt's lease has grown. It is omitted until the first extension.
+	Lease Duration `json:"lease,omitempty,omitzero" msg:"le,omitempty"`
+	// KeptRunning is set if the handler did not stop when its lease expired, so it may have overlapped a retry.
+	KeptRunning bool `json:"kept_running,omitempty" msg:"kr,omitempty"`
 }
 
 // Failure describes why an attempt or a job was unsuccessful.

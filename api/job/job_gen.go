@@ -10,8 +10,8 @@ import (
 func (z *Attempt) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(12)
-	var zb0001Mask uint16 /* 12 bits */
+	zb0001Len := uint32(14)
+	var zb0001Mask uint16 /* 14 bits */
 	_ = zb0001Mask
 	if z.Node == "" {
 		zb0001Len--
@@ -44,6 +44,14 @@ func (z *Attempt) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.HasLog == false {
 		zb0001Len--
 		zb0001Mask |= 0x800
+	}
+	if z.Lease == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000
+	}
+	if z.KeptRunning == false {
+		zb0001Len--
+		zb0001Mask |= 0x2000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -109,6 +117,16 @@ func (z *Attempt) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "lg"
 			o = append(o, 0xa2, 0x6c, 0x67)
 			o = msgp.AppendBool(o, z.HasLog)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "le"
+			o = append(o, 0xa2, 0x6c, 0x65)
+			o = msgp.AppendInt64(o, int64(z.Lease))
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "kr"
+			o = append(o, 0xa2, 0x6b, 0x72)
+			o = msgp.AppendBool(o, z.KeptRunning)
 		}
 	}
 	return
@@ -239,6 +257,22 @@ func (z *Attempt) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "HasLog")
 				return
 			}
+		case "le":
+			{
+				var zb0008 int64
+				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Lease")
+					return
+				}
+				z.Lease = Duration(zb0008)
+			}
+		case "kr":
+			z.KeptRunning, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "KeptRunning")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -259,7 +293,7 @@ func (z *Attempt) Msgsize() (s int) {
 	} else {
 		s += z.Error.Msgsize()
 	}
-	s += 3 + msgp.Int64Size + 3 + msgp.BoolSize
+	s += 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.BoolSize
 	return
 }
 

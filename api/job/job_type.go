@@ -42,7 +42,8 @@ type Defaults struct {
 	// Timeout is the time limit for each attempt. By default, there is no limit.
 	Timeout Duration `json:"timeout,omitempty" msg:"to,omitempty"`
 	// Lease is how long the agent may go without a heartbeat before the attempt is considered lost. If the
-	// cluster's lease setting is longer, that setting applies instead. The minimum is 2s.
+	// cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease
+	// grows with the time that the attempt has run, up to 5m.
 	Lease Duration `json:"lease,omitempty" msg:"le,omitempty"`
 	// Tags for finding the job.
 	Tags []string `json:"tags,omitempty" msg:"tg,omitempty"`

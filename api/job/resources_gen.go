@@ -588,7 +588,8 @@ type Spec struct {
 	// Timeout is the time limit for each attempt. By default, there is no limit.
 	Timeout Duration `json:"timeout,omitempty"`
 	// Lease is how long the agent may go without a heartbeat before the attempt is considered lost. If the
-	// cluster's lease setting is longer, that setting applies instead. The minimum is 2s.
+	// cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease
+	// grows with the time that the attempt has run, up to 5m.
 	Lease Duration `json:"lease,omitempty"`
 	// The job expires if it has not started by this time.
 	ExpiresAt Time `json:"expires_at,omitempty,omitzero"`

@@ -58,6 +58,8 @@ const (
 	MaxPriority        = 9
 	// MinLease is the shortest lease. It leaves time for a few heartbeats on a slow network.
 	MinLease = 2 * Second
+	// MaxAutomaticLease is the length up to which a lease grows, unless the job sets its own.
+	MaxAutomaticLease = 5 * Minute
 )
 
 // DefaultRetry is exponential backoff that starts at 1 second and doubles up to 10 minutes.

@@ -55,6 +55,8 @@ func sampleCommands() []Command {
 		&Dispatch{Job: 1, Assign: assign, ExpectedQueue: "q", ExpectedPin: "1"},
 		&StartAttempt{Job: 1, Fence: 2, Elapsed: 3},
 		&SetProgress{Job: 1, Fence: 2, Progress: job.Progress{Percent: 50.5, Step: 1, Steps: 2, Message: "m", At: 5}},
+		&ExtendLease{Job: 1, Fence: 2, Lease: 3},
+		&MarkKeptRunning{Job: 1, Fence: 2, AgentKey: "a"},
 		&SaveCheckpoint{Job: 1, Fence: 2, Seq: 3, Data: []byte{4}},
 		&AppendLog{Job: 1, Fence: 2, Lines: []job.LogLine{{Seq: 1, Time: 2, Level: "info", Text: "hello"}}, Agent: "a"},
 		&FinishAttempt{Replay: true, Shielded: true, Unhandled: 2, Job: 1, Fence: 2, Outcome: job.OutcomeFailed, NextState: job.Scheduled, RunAt: 5, Result: job.JSON(`1`), ResultBytes: []byte{1}, Error: failure, LastLogLineSeq: 3, OutputBytes: 4, RunMicros: 6, Uncounted: true, ErrorPattern: "p", RateRefunds: []RateRefund{{Key: "k", Micros: 6}}, Waits: []string{"s"}, NextTransition: &AdvanceRun{Run: 1, JobsToSubmit: []Submit{submit}}},

@@ -146,6 +146,27 @@ type StartAttempt struct {
 // Kind implements Command.
 func (*StartAttempt) Kind() Kind { return KindStartAttempt }
 
+// ExtendLease lengthens the lease of an attempt. It never shortens a lease.
+type ExtendLease struct {
+	Job   job.ID       `msg:"j"`
+	Fence job.Fence    `msg:"f"`
+	Lease job.Duration `msg:"l"`
+}
+
+// Kind implements Command.
+func (*ExtendLease) Kind() Kind { return KindExtendLease }
+
+// MarkKeptRunning records that the handler of an attempt, which may have ended, outlived its lease.
+type MarkKeptRunning struct {
+	Job   job.ID    `msg:"j"`
+	Fence job.Fence `msg:"f"`
+	// AgentKey identifies the reporting agent, which must have run the attempt.
+	AgentKey string `msg:"a"`
+}
+
+// Kind implements Command.
+func (*MarkKeptRunning) Kind() Kind { return KindMarkKeptRunning }
+
 // SetProgress records the progress of an attempt.
 type SetProgress struct {
 	Job      job.ID       `msg:"j"`

@@ -121,6 +121,8 @@ const (
 	KindEndWaits
 	KindAllowCleanup
 	KindContinueJob
+	KindExtendLease
+	KindMarkKeptRunning
 
 	kindEnd // add new kinds above this line and to kindTable
 )
@@ -213,6 +215,8 @@ var kindTable = [kindEnd]kindInfo{
 	KindEndWaits:             {"end_waits", newCommand[EndWaits], ordinary, 1},
 	KindAllowCleanup:         {"allow_cleanup", newCommand[AllowCleanup], ordinary, 1},
 	KindContinueJob:          {"continue_job", newCommand[ContinueJob], ordinary, 1},
+	KindExtendLease:          {"extend_lease", newCommand[ExtendLease], essential, 1},
+	KindMarkKeptRunning:      {"mark_kept_running", newCommand[MarkKeptRunning], essential, 1},
 	KindStartChildren:        {"start_children", newCommand[StartChildren], newWork, 1},
 	KindStopChildren:         {"stop_children", newCommand[StopChildren], ordinary, 1},
 	KindSignalJob:            {"signal_job", newCommand[SignalJob], ordinary, 1},

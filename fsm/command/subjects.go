@@ -10,6 +10,10 @@ func ChangedJobs(c Command) []job.ID {
 		id = c.Job
 	case *StartAttempt:
 		id = c.Job
+	case *ExtendLease:
+		id = c.Job
+	case *MarkKeptRunning:
+		id = c.Job
 	case *SetProgress:
 		id = c.Job
 	case *SaveCheckpoint:

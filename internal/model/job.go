@@ -33,11 +33,15 @@ type Spec struct {
 	// Timeout is the time limit for each attempt. By default, there is no limit.
 	Timeout job.Duration `json:"timeout,omitempty" msg:"to,omitempty"`
 	// Lease is how long the agent may go without a heartbeat before the attempt is considered lost. If the
-	// cluster's lease setting is longer, that setting applies instead. The minimum is 2s.
+	// cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease
+	// grows with the time that the attempt has run, up to 5m.
 	//
 	// A Lease that is shorter than the lease of the agent's session has no effect. The agent does
 	// not renew each job separately: one heartbeat renews its session and all of its jobs.
 	Lease job.Duration `json:"lease,omitempty" msg:"le,omitempty"`
+	// InitialLease is the length from which an attempt's lease grows if Lease is not set. A scheduled command
+	// gets it from its schedule's interval.
+	InitialLease job.Duration `json:"-" msg:"il,omitempty"`
 	// The job expires if it has not started by this time.
 	ExpiresAt job.Time `json:"expires_at,omitempty,omitzero" msg:"ex,omitempty"`
 	// RunAt is the earliest time at which the job may run.

@@ -1309,8 +1309,8 @@ func (z *Queue) Msgsize() (s int) {
 func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(32)
-	var zb0001Mask uint32 /* 32 bits */
+	zb0001Len := uint32(33)
+	var zb0001Mask uint64 /* 33 bits */
 	_ = zb0001Mask
 	if len(z.Payload) == 0 {
 		zb0001Len--
@@ -1336,93 +1336,97 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.ExpiresAt == 0 {
+	if z.InitialLease == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.RunAt == 0 {
+	if z.ExpiresAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if len(z.Tags) == 0 {
+	if z.RunAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.CorrelationID == "" {
+	if len(z.Tags) == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x2000
+		zb0001Mask |= 0x1000
 	}
-	if z.Traceparent == "" {
+	if z.CorrelationID == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.IdempotencyKey == "" {
+	if z.Traceparent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.Retention == 0 {
+	if z.IdempotencyKey == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if len(z.Concurrency) == 0 {
+	if z.Retention == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if len(z.Rate) == 0 {
+	if len(z.Concurrency) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
 	}
-	if z.FairnessKey == "" {
+	if len(z.Rate) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
-	if len(z.KeyExpressions) == 0 {
+	if z.FairnessKey == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.DisplacementScope == "" {
+	if len(z.KeyExpressions) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.Requires == "" {
+	if z.DisplacementScope == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.RestoresAgent == "" {
+	if z.Requires == "" {
 		zb0001Len--
 		zb0001Mask |= 0x800000
 	}
-	if z.Placement == "" {
+	if z.RestoresAgent == "" {
 		zb0001Len--
 		zb0001Mask |= 0x1000000
 	}
-	if z.Unique == nil {
+	if z.Placement == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Debounce == nil {
+	if z.Unique == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.Collect == nil {
+	if z.Debounce == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.DependsOn == nil {
+	if z.Collect == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.Batch == 0 {
+	if z.DependsOn == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if len(z.Secrets) == 0 {
+	if z.Batch == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.CreatedBy == "" {
+	if len(z.Secrets) == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80000000
+	}
+	if z.CreatedBy == "" {
+		zb0001Len--
+		zb0001Mask |= 0x100000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1473,16 +1477,21 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, int64(z.Lease))
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "il"
+			o = append(o, 0xa2, 0x69, 0x6c)
+			o = msgp.AppendInt64(o, int64(z.InitialLease))
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "ex"
 			o = append(o, 0xa2, 0x65, 0x78)
 			o = msgp.AppendInt64(o, int64(z.ExpiresAt))
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "ra"
 			o = append(o, 0xa2, 0x72, 0x61)
 			o = msgp.AppendInt64(o, int64(z.RunAt))
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "tg"
 			o = append(o, 0xa2, 0x74, 0x67)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Tags)))
@@ -1497,27 +1506,27 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Metadata")
 			return
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "ci"
 			o = append(o, 0xa2, 0x63, 0x69)
 			o = msgp.AppendString(o, z.CorrelationID)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "tp"
 			o = append(o, 0xa2, 0x74, 0x70)
 			o = msgp.AppendString(o, z.Traceparent)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "ik"
 			o = append(o, 0xa2, 0x69, 0x6b)
 			o = msgp.AppendString(o, z.IdempotencyKey)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "rt"
 			o = append(o, 0xa2, 0x72, 0x74)
 			o = msgp.AppendInt64(o, int64(z.Retention))
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "cc"
 			o = append(o, 0xa2, 0x63, 0x63)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Concurrency)))
@@ -1529,7 +1538,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "rl"
 			o = append(o, 0xa2, 0x72, 0x6c)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Rate)))
@@ -1541,12 +1550,12 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
 			// string "fk"
 			o = append(o, 0xa2, 0x66, 0x6b)
 			o = msgp.AppendString(o, z.FairnessKey)
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "kx"
 			o = append(o, 0xa2, 0x6b, 0x78)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.KeyExpressions)))
@@ -1554,27 +1563,27 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.KeyExpressions[za0004])
 			}
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "dsc"
 			o = append(o, 0xa3, 0x64, 0x73, 0x63)
 			o = msgp.AppendString(o, z.DisplacementScope)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000) == 0 { // if not omitted
 			// string "rq"
 			o = append(o, 0xa2, 0x72, 0x71)
 			o = msgp.AppendString(o, z.Requires)
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
 			// string "rsg"
 			o = append(o, 0xa3, 0x72, 0x73, 0x67)
 			o = msgp.AppendString(o, z.RestoresAgent)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "pc"
 			o = append(o, 0xa2, 0x70, 0x63)
 			o = msgp.AppendString(o, z.Placement)
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "uq"
 			o = append(o, 0xa2, 0x75, 0x71)
 			if z.Unique == nil {
@@ -1587,7 +1596,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "db"
 			o = append(o, 0xa2, 0x64, 0x62)
 			if z.Debounce == nil {
@@ -1600,7 +1609,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "co"
 			o = append(o, 0xa2, 0x63, 0x6f)
 			if z.Collect == nil {
@@ -1613,7 +1622,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "do"
 			o = append(o, 0xa2, 0x64, 0x6f)
 			if z.DependsOn == nil {
@@ -1626,12 +1635,12 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "ba"
 			o = append(o, 0xa2, 0x62, 0x61)
 			o = msgp.AppendInt64(o, int64(z.Batch))
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "sx"
 			o = append(o, 0xa2, 0x73, 0x78)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Secrets)))
@@ -1639,7 +1648,7 @@ func (z *Spec) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.Secrets[za0005])
 			}
 		}
-		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "by"
 			o = append(o, 0xa2, 0x62, 0x79)
 			o = msgp.AppendString(o, z.CreatedBy)
@@ -1732,37 +1741,47 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				z.Lease = job.Duration(zb0004)
 			}
-		case "ex":
+		case "il":
 			{
 				var zb0005 int64
 				zb0005, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "ExpiresAt")
+					err = msgp.WrapError(err, "InitialLease")
 					return
 				}
-				z.ExpiresAt = job.Time(zb0005)
+				z.InitialLease = job.Duration(zb0005)
 			}
-		case "ra":
+		case "ex":
 			{
 				var zb0006 int64
 				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
+					err = msgp.WrapError(err, "ExpiresAt")
+					return
+				}
+				z.ExpiresAt = job.Time(zb0006)
+			}
+		case "ra":
+			{
+				var zb0007 int64
+				zb0007, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
 					err = msgp.WrapError(err, "RunAt")
 					return
 				}
-				z.RunAt = job.Time(zb0006)
+				z.RunAt = job.Time(zb0007)
 			}
 		case "tg":
-			var zb0007 uint32
-			zb0007, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0008 uint32
+			zb0008, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Tags")
 				return
 			}
-			if cap(z.Tags) >= int(zb0007) {
-				z.Tags = (z.Tags)[:zb0007]
+			if cap(z.Tags) >= int(zb0008) {
+				z.Tags = (z.Tags)[:zb0008]
 			} else {
-				z.Tags = make([]string, zb0007)
+				z.Tags = make([]string, zb0008)
 			}
 			for za0001 := range z.Tags {
 				z.Tags[za0001], bts, err = msgp.ReadStringBytes(bts)
@@ -1797,25 +1816,25 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "rt":
 			{
-				var zb0008 int64
-				zb0008, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0009 int64
+				zb0009, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Retention")
 					return
 				}
-				z.Retention = job.Duration(zb0008)
+				z.Retention = job.Duration(zb0009)
 			}
 		case "cc":
-			var zb0009 uint32
-			zb0009, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0010 uint32
+			zb0010, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Concurrency")
 				return
 			}
-			if cap(z.Concurrency) >= int(zb0009) {
-				z.Concurrency = (z.Concurrency)[:zb0009]
+			if cap(z.Concurrency) >= int(zb0010) {
+				z.Concurrency = (z.Concurrency)[:zb0010]
 			} else {
-				z.Concurrency = make([]job.Concurrency, zb0009)
+				z.Concurrency = make([]job.Concurrency, zb0010)
 			}
 			for za0002 := range z.Concurrency {
 				bts, err = z.Concurrency[za0002].UnmarshalMsg(bts)
@@ -1825,16 +1844,16 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 			}
 		case "rl":
-			var zb0010 uint32
-			zb0010, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0011 uint32
+			zb0011, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rate")
 				return
 			}
-			if cap(z.Rate) >= int(zb0010) {
-				z.Rate = (z.Rate)[:zb0010]
+			if cap(z.Rate) >= int(zb0011) {
+				z.Rate = (z.Rate)[:zb0011]
 			} else {
-				z.Rate = make([]job.Rate, zb0010)
+				z.Rate = make([]job.Rate, zb0011)
 			}
 			for za0003 := range z.Rate {
 				bts, err = z.Rate[za0003].UnmarshalMsg(bts)
@@ -1850,16 +1869,16 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "kx":
-			var zb0011 uint32
-			zb0011, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0012 uint32
+			zb0012, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "KeyExpressions")
 				return
 			}
-			if cap(z.KeyExpressions) >= int(zb0011) {
-				z.KeyExpressions = (z.KeyExpressions)[:zb0011]
+			if cap(z.KeyExpressions) >= int(zb0012) {
+				z.KeyExpressions = (z.KeyExpressions)[:zb0012]
 			} else {
-				z.KeyExpressions = make([]string, zb0011)
+				z.KeyExpressions = make([]string, zb0012)
 			}
 			for za0004 := range z.KeyExpressions {
 				z.KeyExpressions[za0004], bts, err = msgp.ReadStringBytes(bts)
@@ -1962,25 +1981,25 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			}
 		case "ba":
 			{
-				var zb0012 int64
-				zb0012, bts, err = msgp.ReadInt64Bytes(bts)
+				var zb0013 int64
+				zb0013, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Batch")
 					return
 				}
-				z.Batch = job.ID(zb0012)
+				z.Batch = job.ID(zb0013)
 			}
 		case "sx":
-			var zb0013 uint32
-			zb0013, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			var zb0014 uint32
+			zb0014, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Secrets")
 				return
 			}
-			if cap(z.Secrets) >= int(zb0013) {
-				z.Secrets = (z.Secrets)[:zb0013]
+			if cap(z.Secrets) >= int(zb0014) {
+				z.Secrets = (z.Secrets)[:zb0014]
 			} else {
-				z.Secrets = make([]string, zb0013)
+				z.Secrets = make([]string, zb0014)
 			}
 			for za0005 := range z.Secrets {
 				z.Secrets[za0005], bts, err = msgp.ReadStringBytes(bts)
@@ -2009,7 +2028,7 @@ func (z *Spec) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Spec) Msgsize() (s int) {
-	s = 3 + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 3 + msgp.BytesPrefixSize + len(z.PayloadBytes) + 3 + msgp.IntSize + 3 + msgp.IntSize + 2 + z.Retry.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	s = 3 + 2 + msgp.StringPrefixSize + len(z.Type) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.BytesPrefixSize + len([]byte(z.Payload)) + 3 + msgp.BytesPrefixSize + len(z.PayloadBytes) + 3 + msgp.IntSize + 3 + msgp.IntSize + 2 + z.Retry.Msgsize() + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Tags {
 		s += msgp.StringPrefixSize + len(z.Tags[za0001])
 	}

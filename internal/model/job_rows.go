@@ -36,8 +36,9 @@ func (j *Job) withoutInternalFields() Job {
 		c.Collected = new(*c.Collected)
 		c.Collected.Bytes = 0
 	}
-	if c.KeyExpressions != nil || c.DisplacementScope != "" || c.RestoresAgent != "" {
+	if c.KeyExpressions != nil || c.DisplacementScope != "" || c.RestoresAgent != "" || c.InitialLease != 0 {
 		s := c.MutableSpec()
+		s.InitialLease = 0
 		s.KeyExpressions, s.DisplacementScope, s.RestoresAgent = nil, "", ""
 	}
 	if c.Unique != nil {

@@ -520,8 +520,21 @@ type Heartbeat struct {
 	// HighestDispatchSeq is the highest DispatchSeq that the agent had received when it built
 	// HeldAttempts and UnackedResults.
 	HighestDispatchSeq uint64 `json:"last_dispatch_seq,omitempty" msg:"last_dispatch_seq,omitempty"`
+	// KeptRunning lists up to MaxKeptRunning attempts whose handlers outlived their leases. The agent repeats
+	// each until a heartbeat that lists it is acknowledged.
+	KeptRunning []HeldAttempt `json:"kept_running,omitempty" msg:"kept_running,omitempty"`
 	// Gauges are arbitrary metrics that the agent reports, such as "cpu" or "queue".
 	Gauges map[string]float64 `json:"gauges,omitempty" msg:"gauges,omitempty"`
+}
+
+// MaxKeptRunning limits Heartbeat.KeptRunning. The leader ignores further entries.
+const MaxKeptRunning = 100
+
+// AttemptLease is the lease of one attempt.
+type AttemptLease struct {
+	Job         job.ID    `json:"job" msg:"job"`
+	Fence       job.Fence `json:"fence" msg:"fence"`
+	LeaseMillis int64     `json:"lease_ms" msg:"lease_ms"`
 }
 
 // HeartbeatAck is the leader's response to a Heartbeat. It renews the agent's lease. The new lease
@@ -530,6 +543,8 @@ type HeartbeatAck struct {
 	HeartbeatSeq uint64 `json:"seq" msg:"seq"`
 	// RevokedAttempts are attempts that the agent listed as held but no longer owns.
 	RevokedAttempts []HeldAttempt `json:"drop,omitempty" msg:"drop,omitempty"`
+	// Leases replaces Dispatch.LeaseMillis for the attempts whose leases have grown.
+	Leases []AttemptLease `json:"leases,omitempty" msg:"leases,omitempty"`
 	// DispatchSeq is greater than or equal to the sequence number of every earlier dispatch. See
 	// Dispatch.DispatchSeq.
 	DispatchSeq uint64 `json:"dispatch_seq,omitempty" msg:"dispatch_seq,omitempty"`

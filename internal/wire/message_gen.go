@@ -178,6 +178,84 @@ func (z *AgentMessage) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z AttemptLease) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// map header, size 3
+	// string "job"
+	o = append(o, 0x83, 0xa3, 0x6a, 0x6f, 0x62)
+	o = msgp.AppendInt64(o, int64(z.Job))
+	// string "fence"
+	o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
+	o = msgp.AppendUint64(o, uint64(z.Fence))
+	// string "lease_ms"
+	o = append(o, 0xa8, 0x6c, 0x65, 0x61, 0x73, 0x65, 0x5f, 0x6d, 0x73)
+	o = msgp.AppendInt64(o, z.LeaseMillis)
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *AttemptLease) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "job":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Job")
+					return
+				}
+				z.Job = job.ID(zb0002)
+			}
+		case "fence":
+			{
+				var zb0003 uint64
+				zb0003, bts, err = msgp.ReadUint64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Fence")
+					return
+				}
+				z.Fence = job.Fence(zb0003)
+			}
+		case "lease_ms":
+			z.LeaseMillis, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "LeaseMillis")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z AttemptLease) Msgsize() (s int) {
+	s = 1 + 4 + msgp.Int64Size + 6 + msgp.Uint64Size + 9 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z AttemptStarted) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 3
@@ -2412,8 +2490,8 @@ func (z *Failure) Msgsize() (s int) {
 func (z *Heartbeat) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(5)
-	var zb0001Mask uint8 /* 5 bits */
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
 	_ = zb0001Mask
 	if z.HeldAttempts == nil {
 		zb0001Len--
@@ -2427,9 +2505,13 @@ func (z *Heartbeat) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.Gauges == nil {
+	if z.KeptRunning == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10
+	}
+	if z.Gauges == nil {
+		zb0001Len--
+		zb0001Mask |= 0x20
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -2509,12 +2591,44 @@ func (z *Heartbeat) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendUint64(o, z.HighestDispatchSeq)
 		}
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "kept_running"
+			o = append(o, 0xac, 0x6b, 0x65, 0x70, 0x74, 0x5f, 0x72, 0x75, 0x6e, 0x6e, 0x69, 0x6e, 0x67)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.KeptRunning)))
+			for za0003 := range z.KeptRunning {
+				// check for omitted fields
+				zb0004Len := uint32(3)
+				var zb0004Mask uint8 /* 3 bits */
+				_ = zb0004Mask
+				if z.KeptRunning[za0003].NotStarted == false {
+					zb0004Len--
+					zb0004Mask |= 0x4
+				}
+				// variable map header, size zb0004Len
+				o = append(o, 0x80|uint8(zb0004Len))
+
+				// skip if no fields are to be emitted
+				if zb0004Len != 0 {
+					// string "job"
+					o = append(o, 0xa3, 0x6a, 0x6f, 0x62)
+					o = msgp.AppendInt64(o, int64(z.KeptRunning[za0003].Job))
+					// string "fence"
+					o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
+					o = msgp.AppendUint64(o, uint64(z.KeptRunning[za0003].Fence))
+					if (zb0004Mask & 0x4) == 0 { // if not omitted
+						// string "waiting"
+						o = append(o, 0xa7, 0x77, 0x61, 0x69, 0x74, 0x69, 0x6e, 0x67)
+						o = msgp.AppendBool(o, z.KeptRunning[za0003].NotStarted)
+					}
+				}
+			}
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "gauges"
 			o = append(o, 0xa6, 0x67, 0x61, 0x75, 0x67, 0x65, 0x73)
 			o = msgp.AppendMapHeader(o, uint32(len(z.Gauges)))
-			for za0003, za0004 := range z.Gauges {
-				o = msgp.AppendString(o, za0003)
-				o = msgp.AppendFloat64(o, za0004)
+			for za0004, za0005 := range z.Gauges {
+				o = msgp.AppendString(o, za0004)
+				o = msgp.AppendFloat64(o, za0005)
 			}
 		}
 	}
@@ -2675,33 +2789,95 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "HighestDispatchSeq")
 				return
 			}
-		case "gauges":
+		case "kept_running":
 			var zb0010 uint32
-			zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
+			zb0010, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "KeptRunning")
+				return
+			}
+			if cap(z.KeptRunning) >= int(zb0010) {
+				z.KeptRunning = (z.KeptRunning)[:zb0010]
+			} else {
+				z.KeptRunning = make([]HeldAttempt, zb0010)
+			}
+			for za0003 := range z.KeptRunning {
+				var zb0011 uint32
+				zb0011, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "KeptRunning", za0003)
+					return
+				}
+				for zb0011 > 0 {
+					zb0011--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "KeptRunning", za0003)
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "job":
+						{
+							var zb0012 int64
+							zb0012, bts, err = msgp.ReadInt64Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "KeptRunning", za0003, "Job")
+								return
+							}
+							z.KeptRunning[za0003].Job = job.ID(zb0012)
+						}
+					case "fence":
+						{
+							var zb0013 uint64
+							zb0013, bts, err = msgp.ReadUint64Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "KeptRunning", za0003, "Fence")
+								return
+							}
+							z.KeptRunning[za0003].Fence = job.Fence(zb0013)
+						}
+					case "waiting":
+						z.KeptRunning[za0003].NotStarted, bts, err = msgp.ReadBoolBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "KeptRunning", za0003, "NotStarted")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "KeptRunning", za0003)
+							return
+						}
+					}
+				}
+			}
+		case "gauges":
+			var zb0014 uint32
+			zb0014, bts, err = msgp.ReadMapHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Gauges")
 				return
 			}
 			if z.Gauges == nil {
-				z.Gauges = make(map[string]float64, zb0010)
+				z.Gauges = make(map[string]float64, zb0014)
 			} else if len(z.Gauges) > 0 {
 				clear(z.Gauges)
 			}
-			for zb0010 > 0 {
-				var za0004 float64
-				zb0010--
-				var za0003 string
-				za0003, bts, err = msgp.ReadStringBytes(bts)
+			for zb0014 > 0 {
+				var za0005 float64
+				zb0014--
+				var za0004 string
+				za0004, bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Gauges")
 					return
 				}
-				za0004, bts, err = msgp.ReadFloat64Bytes(bts)
+				za0005, bts, err = msgp.ReadFloat64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Gauges", za0003)
+					err = msgp.WrapError(err, "Gauges", za0004)
 					return
 				}
-				z.Gauges[za0003] = za0004
+				z.Gauges[za0004] = za0005
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -2717,11 +2893,11 @@ func (z *Heartbeat) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Heartbeat) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Uint64Size + 5 + msgp.ArrayHeaderSize + (len(z.HeldAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.ArrayHeaderSize + (len(z.UnackedResults) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 18 + msgp.Uint64Size + 7 + msgp.MapHeaderSize
+	s = 1 + 4 + msgp.Uint64Size + 5 + msgp.ArrayHeaderSize + (len(z.HeldAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.ArrayHeaderSize + (len(z.UnackedResults) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 18 + msgp.Uint64Size + 13 + msgp.ArrayHeaderSize + (len(z.KeptRunning) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.MapHeaderSize
 	if z.Gauges != nil {
-		for za0003, za0004 := range z.Gauges {
-			_ = za0004
-			s += msgp.StringPrefixSize + len(za0003) + msgp.Float64Size
+		for za0004, za0005 := range z.Gauges {
+			_ = za0005
+			s += msgp.StringPrefixSize + len(za0004) + msgp.Float64Size
 		}
 	}
 	return
@@ -2731,16 +2907,20 @@ func (z *Heartbeat) Msgsize() (s int) {
 func (z *HeartbeatAck) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
 	_ = zb0001Mask
 	if z.RevokedAttempts == nil {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.DispatchSeq == 0 {
+	if z.Leases == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4
+	}
+	if z.DispatchSeq == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -2783,6 +2963,23 @@ func (z *HeartbeatAck) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "leases"
+			o = append(o, 0xa6, 0x6c, 0x65, 0x61, 0x73, 0x65, 0x73)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Leases)))
+			for za0002 := range z.Leases {
+				// map header, size 3
+				// string "job"
+				o = append(o, 0x83, 0xa3, 0x6a, 0x6f, 0x62)
+				o = msgp.AppendInt64(o, int64(z.Leases[za0002].Job))
+				// string "fence"
+				o = append(o, 0xa5, 0x66, 0x65, 0x6e, 0x63, 0x65)
+				o = msgp.AppendUint64(o, uint64(z.Leases[za0002].Fence))
+				// string "lease_ms"
+				o = append(o, 0xa8, 0x6c, 0x65, 0x61, 0x73, 0x65, 0x5f, 0x6d, 0x73)
+				o = msgp.AppendInt64(o, z.Leases[za0002].LeaseMillis)
+			}
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "dispatch_seq"
 			o = append(o, 0xac, 0x64, 0x69, 0x73, 0x70, 0x61, 0x74, 0x63, 0x68, 0x5f, 0x73, 0x65, 0x71)
 			o = msgp.AppendUint64(o, z.DispatchSeq)
@@ -2877,6 +3074,68 @@ func (z *HeartbeatAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 				}
 			}
+		case "leases":
+			var zb0006 uint32
+			zb0006, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Leases")
+				return
+			}
+			if cap(z.Leases) >= int(zb0006) {
+				z.Leases = (z.Leases)[:zb0006]
+			} else {
+				z.Leases = make([]AttemptLease, zb0006)
+			}
+			for za0002 := range z.Leases {
+				var zb0007 uint32
+				zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Leases", za0002)
+					return
+				}
+				for zb0007 > 0 {
+					zb0007--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Leases", za0002)
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "job":
+						{
+							var zb0008 int64
+							zb0008, bts, err = msgp.ReadInt64Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "Leases", za0002, "Job")
+								return
+							}
+							z.Leases[za0002].Job = job.ID(zb0008)
+						}
+					case "fence":
+						{
+							var zb0009 uint64
+							zb0009, bts, err = msgp.ReadUint64Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "Leases", za0002, "Fence")
+								return
+							}
+							z.Leases[za0002].Fence = job.Fence(zb0009)
+						}
+					case "lease_ms":
+						z.Leases[za0002].LeaseMillis, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Leases", za0002, "LeaseMillis")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Leases", za0002)
+							return
+						}
+					}
+				}
+			}
 		case "dispatch_seq":
 			z.DispatchSeq, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
@@ -2897,7 +3156,7 @@ func (z *HeartbeatAck) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *HeartbeatAck) Msgsize() (s int) {
-	s = 1 + 4 + msgp.Uint64Size + 5 + msgp.ArrayHeaderSize + (len(z.RevokedAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 13 + msgp.Uint64Size
+	s = 1 + 4 + msgp.Uint64Size + 5 + msgp.ArrayHeaderSize + (len(z.RevokedAttempts) * (19 + msgp.Int64Size + msgp.Uint64Size + msgp.BoolSize)) + 7 + msgp.ArrayHeaderSize + (len(z.Leases) * (20 + msgp.Int64Size + msgp.Uint64Size + msgp.Int64Size)) + 13 + msgp.Uint64Size
 	return
 }
 

@@ -162,7 +162,7 @@ func VisibleReasons(p access.Principal, j *model.Job, reasons []scheduler.WaitRe
 }
 
 // explainActiveJob explains a job that is assigned to an agent. It asks the leader only if the attempt
-// may be overdue.
+// may be overdue, or its agent may be disconnected.
 func (h *Handler) explainActiveJob(ctx context.Context, e *Explainer, j *model.Job, now job.Time) {
 	elapsed := now.Sub(j.DispatchedAt())
 	switch {
@@ -176,7 +176,9 @@ func (h *Handler) explainActiveJob(ctx context.Context, e *Explainer, j *model.J
 		e.AddReason("agent %s has been running attempt %d for %s", j.Agent, j.LatestAttemptNumber(), now.Sub(j.StartedAt))
 	}
 	timedOut, diskLow := j.Timeout > 0 && elapsed > j.Timeout, h.DiskLow != nil && h.DiskLow()
-	if !j.CancelRequested && !timedOut && !diskLow {
+	agent, err := h.Machine.Agent(j.AgentKey())
+	mayBeOffline := err != nil || agent.Status.Offline() || elapsed > h.Machine.Settings().EffectiveSettings().Lease // a failed node leaves its agents' rows online
+	if !j.CancelRequested && !timedOut && !diskLow && !mayBeOffline {
 		return
 	}
 	reasons, _ := h.Scheduler.Explain(ctx, j.ID) // on error, omit the extra reasons

@@ -361,7 +361,7 @@ var fieldDocs = map[string]string{
 
 	"job.Spec.timeout": "The time limit for each attempt. By default, there is no limit.",
 
-	"job.Spec.lease": "How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s.",
+	"job.Spec.lease": "How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.",
 
 	"job.Spec.expires_at": "The job expires if it has not started by this time.",
 
@@ -2029,7 +2029,7 @@ var fieldDocs = map[string]string{
 
 	"api.RetryRunRequest.from": "The ID of a step to run again even if it completed, together with all steps that follow it.",
 
-	"api.RetryRunRequest.force": "Allows the retry to replace unsuccessful jobs that have completed durable steps, which then run again.",
+	"api.RetryRunRequest.force": "Allows the retry to replace jobs that have completed durable steps, which then run again.",
 
 	"api.WebhookResult.run": "The ID of the run. Absent if the delivery was skipped.",
 
@@ -2525,6 +2525,10 @@ var fieldDocs = map[string]string{
 
 	"job.Attempt.has_log": "Set once the attempt has a log.",
 
+	"job.Attempt.lease": "The length to which the attempt's lease has grown. It is omitted until the first extension.",
+
+	"job.Attempt.kept_running": "Set if the handler did not stop when its lease expired, so it may have overlapped a retry.",
+
 	"job.Failure.kind": "The category of the failure: error, panic, timeout, exit, lost, no_handler, dependency, or a kind that the handler defines.",
 
 	"job.Failure.base_kinds": "Lists other kinds that error patterns match, such as the base classes of an exception.",
@@ -2585,7 +2589,7 @@ var fieldDocs = map[string]string{
 
 	"job.Defaults.timeout": "The time limit for each attempt. By default, there is no limit.",
 
-	"job.Defaults.lease": "How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s.",
+	"job.Defaults.lease": "How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.",
 
 	"job.Defaults.tags": "Tags for finding the job.",
 

@@ -87,7 +87,7 @@ func (h *Handler) runControlRoutes() []rest.Route {
 				"If the workflow's concurrency policy drops the retry, the run ends as cancelled, and its reason field explains why. " +
 				"Returns 409 (compensated) if no compensation is left to repeat. Returns 409 (needs_compensation) if restarting at `from` would discard results that a rollback could need. " +
 				"Returns 409 (child_workflow_deleted) if a rollback could need the workflow of a child run, and that workflow was deleted. " +
-				"Returns 409 (retry_needs_force) if the retry would repeat the completed durable steps of an unsuccessful job, unless you set `force` or `from` covers the job's step. " +
+				"Returns 409 (retry_needs_force) if the retry would repeat the completed durable steps of a job, unless you set `force` or `from` covers the job's step. " +
 				"Returns 409 (needs_approval) if the retry would repeat approved work without repeating its approval. " + loopIterationDoc,
 			BodyOptional:  true,
 			Returns:       "The run.",

@@ -26,6 +26,23 @@ func compileCronRule(row *model.Schedule) (*cron.Rule, error) {
 	return rule, err
 }
 
+// initialLease returns the shortest time between the next few ticks, up to the longest automatic lease. Waiting
+// that long for a disconnected agent delays a command's next run by at most one tick.
+func initialLease(rule *cron.Rule, now job.Time) job.Duration {
+	const examinedTicks = 64
+	lease := job.MaxAutomaticLease
+	tick, _ := rule.Next(now.Time())
+	for range examinedTicks {
+		next, ok := rule.Next(tick)
+		if !ok {
+			break
+		}
+		lease = min(lease, job.DurationOf(next.Sub(tick)))
+		tick = next
+	}
+	return lease
+}
+
 // cronFieldErrors converts cron errors to errors for the fields of the request body.
 func cronFieldErrors(cronErr *cron.Error, s *model.ScheduleSpec) []job.FieldError {
 	var fields []job.FieldError

@@ -112,6 +112,9 @@ func NewSetScheduleCommand(name string, old *model.Schedule, spec *model.Schedul
 	if err != nil {
 		return nil, err
 	}
+	if spec.Template.Type == "exec" {
+		c.Spec.Template.InitialLease = initialLease(rule, now)
+	}
 	if old == nil || !model.SameTickTimes(&old.ScheduleSpec, spec) {
 		c.TickCursor = now
 		if old != nil {

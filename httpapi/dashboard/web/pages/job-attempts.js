@@ -46,6 +46,7 @@ export function Attempts({ job }) {
               <small>via ${a.node}, <${Time} at=${a.dispatched_at} /></small>
             </p>
             ${a.error && html`<p class="wrong clip" title=${a.error.message}>${a.error.kind}: ${a.error.message}</p>`}
+            ${a.kept_running && html`<p class="wrong">The handler kept running after its lease expired.</p>`}
           </li>`,
       )}
     </ol>
