@@ -1,7 +1,7 @@
 import { Agent } from "orrery";
 import { assist, runAssistant, tools } from "./assistant.mjs";
 
-await new Agent()
+await new Agent({ exitOnStuckHandler: true })
 	.handle(assist, runAssistant)
 	.handle(tools.findOrder, () => ({ order: { id: 42, total: 30 } }))
 	.handle(tools.refund, (job) => ({ refunded: job.payload.total }))

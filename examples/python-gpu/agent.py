@@ -91,6 +91,7 @@ agent = orrery.Agent(
     os.environ.get("ORRERY_ADDR", "http://127.0.0.1:7700"),
     id=os.environ.get("ORRERY_AGENT_ID"),
     slots=1,
+    exit_on_stuck_handler=True,
     isolate=False,  # all jobs and calls share one model, and CUDA does not survive a fork
     gauges=Gpus().gauges,
 )

@@ -22,4 +22,4 @@ const shop: Shop = {
 	},
 };
 
-await new Agent().handle(fulfill, fulfillWith(shop)).run();
+await new Agent({ exitOnStuckHandler: true }).handle(fulfill, fulfillWith(shop)).run();

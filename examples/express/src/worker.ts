@@ -1,3 +1,3 @@
 import { createAgent } from "./agent.js";
 
-await createAgent({ addrs: process.env.ORRERY_ADDR }).run();
+await createAgent({ addrs: process.env.ORRERY_ADDR, exitOnStuckHandler: true }).run();

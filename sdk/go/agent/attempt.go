@@ -25,7 +25,7 @@ const (
 // attempt is the agent's state for one attempt of a job.
 type attempt struct {
 	rawJob RawJob
-	// leaseDuration is the job's own lease. If it is zero, the session's lease applies.
+	// leaseDuration is the attempt's own lease, which can grow. If it is zero, the session's lease applies.
 	leaseDuration time.Duration
 	executor      *executor
 	sendQueue     *sendQueue

@@ -40,6 +40,7 @@ func (e *executor) abandonAttempts() (all []*attempt, margin time.Duration) {
 	}
 	clear(e.newestAttemptByJob)
 	e.recentlyRemoved, e.clusterID = recentAttempts{}, ""
+	e.keptRunning = keptRunningReports{}
 	e.notifyWaiters()
 	return all, e.lease.safetyMargin
 }

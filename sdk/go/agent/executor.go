@@ -60,6 +60,7 @@ type executor struct {
 	obsoleteSpoolFiles []string
 	recentlyRemoved    recentAttempts
 	lease              sessionLease
+	keptRunning        keptRunningReports
 	// leaseChanged is closed when a lease may have changed. The field is nil if no goroutine is
 	// waiting for a change.
 	leaseChanged   chan struct{}

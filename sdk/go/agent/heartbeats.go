@@ -244,7 +244,7 @@ func (e *executor) sendHeartbeat(gauges map[string]float64) {
 	// the agent's estimate of the expiry is never later than the leader's.
 	seq := e.lease.recordHeartbeat(e.now())
 	held, outbox := e.listHeldAndUnacked()
-	e.sendQueue.queueControl(wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq, HeldAttempts: held, UnackedResults: outbox, HighestDispatchSeq: e.highestDispatchSeq, Gauges: gauges}})
+	e.sendQueue.queueControl(wire.Message{Heartbeat: &wire.Heartbeat{Seq: seq, HeldAttempts: held, UnackedResults: outbox, KeptRunning: e.keptRunning.list(seq), HighestDispatchSeq: e.highestDispatchSeq, Gauges: gauges}})
 }
 
 // handleHeartbeatAck renews the lease. It also revokes the attempts that are listed in the
@@ -258,6 +258,8 @@ func (e *executor) handleHeartbeatAck(beat *wire.HeartbeatAck) {
 		e.lastHandlerStartAt = now // restart the maxSlotWait timer, because no handler could start while the lease was invalid
 	}
 	e.lease.handleAck(beat.HeartbeatSeq)
+	e.extendLeases(beat.Leases)
+	e.keptRunning.acknowledge(beat.HeartbeatSeq)
 	e.notifyLeaseChange()
 	e.startQueuedAttempts()
 }

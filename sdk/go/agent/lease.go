@@ -1,6 +1,10 @@
 package agent
 
-import "time"
+import (
+	"time"
+
+	"github.com/orrery-io/orrery/internal/wire"
+)
 
 // sessionLease tracks how long the agent may keep working without contact with the leader.
 //
@@ -127,10 +131,22 @@ func (l *sessionLease) validAt(own time.Duration, now time.Time) bool {
 	return !l.renewedAt.IsZero() && now.Before(l.expiresAt(own))
 }
 
+// hasValidLease reports whether the agent, or any of its attempts, still has a lease to lose.
 func (e *executor) hasValidLease() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.lease.validAt(0, e.now())
+	var longest time.Duration
+	e.forEachAttempt(func(at *attempt) { longest = max(longest, at.leaseDuration) })
+	return e.lease.validAt(longest, e.now())
+}
+
+// extendLeases applies the leases that have grown. The caller holds e.mu.
+func (e *executor) extendLeases(leases []wire.AttemptLease) {
+	for _, l := range leases {
+		if at := e.findAttempt(l.Job, l.Fence); at != nil && at.phase != phaseFinished {
+			at.leaseDuration = max(at.leaseDuration, durationFromMillis(l.LeaseMillis))
+		}
+	}
 }
 
 func (e *executor) leaseDuration() time.Duration {

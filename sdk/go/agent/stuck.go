@@ -2,7 +2,10 @@ package agent
 
 import (
 	"errors"
+	"slices"
 	"time"
+
+	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // A handler is stuck if it keeps running after its context has been cancelled. The agent cannot stop
@@ -68,9 +71,38 @@ func (e *executor) reportPossibleOverlap(at *attempt) {
 		return
 	}
 	at.stuck.overlapReported = true
+	e.keptRunning.add(wire.HeldAttempt{Job: at.id(), Fence: at.fence()})
 	e.log.With(at.rawJob.traceAttr()).Error("a handler is still running after its lease was lost; its job may also start on another agent",
 		"job_id", int64(at.id()), "type", at.rawJob.Type)
 	if e.hooks.Stuck != nil {
 		go e.hooks.Stuck(&at.rawJob)
+	}
+}
+
+// keptRunningReports holds the attempts whose handlers have outlived their leases, until the cluster has the report.
+type keptRunningReports struct {
+	attempts []wire.HeldAttempt
+	// The heartbeat with the number sentSeq has listed the first sentCount attempts.
+	sentSeq   uint64
+	sentCount int
+}
+
+func (r *keptRunningReports) add(attempt wire.HeldAttempt) {
+	if len(r.attempts) < wire.MaxKeptRunning {
+		r.attempts = append(r.attempts, attempt)
+	}
+}
+
+// list returns the attempts for the heartbeat with the given number.
+func (r *keptRunningReports) list(seq uint64) []wire.HeldAttempt {
+	r.sentSeq = seq
+	r.sentCount = len(r.attempts)
+	return slices.Clone(r.attempts)
+}
+
+func (r *keptRunningReports) acknowledge(seq uint64) {
+	if seq == r.sentSeq {
+		r.attempts = slices.Delete(r.attempts, 0, r.sentCount)
+		r.sentCount = 0
 	}
 }

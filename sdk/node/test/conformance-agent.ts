@@ -5,6 +5,7 @@ import { Agent } from "orrery";
 import { handlers } from "./conformance-handlers.js";
 
 const agent = new Agent({
+	exitOnStuckHandler: true,
 	addrs: process.env["ORRERY_ADDR"],
 	id: process.env["ORRERY_AGENT_ID"],
 	slots: Number(process.env["ORRERY_AGENT_SLOTS"] ?? 1),

@@ -12,7 +12,6 @@ const agent = new Agent({
 	addrs,
 	id,
 	slots: 2,
-	exitOnStuckHandler: false, // with a short lease, a busy machine could make a handler appear stuck
 	logger: { info: () => {}, warn: (text) => recordEvent(`warns: ${text}`) },
 	hooks: { connected: () => recordEvent("is connected") },
 });

@@ -100,7 +100,7 @@ class Agent:
         max_worker_memory: int | None = None,
         max_blocking_calls: int | None = None,
         capture_logging: bool = True,
-        exit_on_stuck_handler: bool = True,
+        exit_on_stuck_handler: bool = False,
     ) -> None:
         """Creates an agent. It does not connect until you call run() or serve().
 
@@ -148,8 +148,8 @@ class Agent:
                 Further calls wait. Defaults to `slots`, but at least 4.
             capture_logging: Whether records of the logging module are copied to the job's log.
             exit_on_stuck_handler: Whether to end the process, with status 70, if a handler
-                without isolation keeps running after its lease is lost. If false, its job may
-                run twice concurrently.
+                without isolation keeps running after its lease is lost. Set it if the process
+                does nothing else, as orrery-worker does. Otherwise, the job may run twice concurrently.
 
         Raises:
             ValueError: An address, a limit or the token is invalid, the token would be sent

@@ -16,6 +16,7 @@ import orrery
 agent = orrery.Agent(
     os.environ["ORRERY_ADDR"],
     id=os.environ["ORRERY_AGENT_ID"],
+    exit_on_stuck_handler=True,
     slots=int(os.environ.get("ORRERY_AGENT_SLOTS", "1")),
     queues=[os.environ.get("ORRERY_TEST_QUEUE", "default")],
     isolate=os.environ.get("ORRERY_TEST_ISOLATE") != "0",

@@ -171,7 +171,7 @@ def test_logging_is_captured(scenario: Scenario) -> None:
 
 
 def test_agent_without_isolation_exits_if_a_thread_outlives_its_lease(scenario: Scenario, short_lease: None) -> None:
-    scenario.start(isolate=False)
+    scenario.start(isolate=False, exit_on_stuck_handler=True)
     scenario.submit("thread", "sleep")
     scenario.wait_for("started")
     scenario.cluster.kill(0)

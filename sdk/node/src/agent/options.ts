@@ -53,7 +53,8 @@ export interface AgentOptions extends ConnectOptions {
 	workerExecArgv?: readonly string[];
 	/**
 	 * Whether the agent kills its own process if a function handler keeps running after its lease is
-	 * lost. Defaults to true. If it is false, the job can run on two agents at the same time.
+	 * lost. Set it if the process does nothing else. Otherwise, the job can run on two agents at the same time.
+	 * Defaults to false.
 	 */
 	exitOnStuckHandler?: boolean;
 	/**

@@ -181,7 +181,7 @@ export interface Message {
 	twin_ack?: { seq?: number; reason?: string };
 	cancel?: AttemptRef & { reason?: string; grace_ms?: number; drop?: boolean };
 	recall?: AttemptRef & { reason?: string };
-	heartbeat_ack?: { seq: number; drop?: AttemptRef[]; dispatch_seq?: number | string };
+	heartbeat_ack?: { seq: number; drop?: AttemptRef[]; leases?: (AttemptRef & { lease_ms: number })[]; dispatch_seq?: number | string };
 	call?: Call;
 	/** Flow control credit for a call or for an attempt's output. */
 	credit?: { call?: number | string; job?: number | string; fence?: number | string; bytes: number };
@@ -206,6 +206,7 @@ export function decodeFrame(text: string): Message[] {
 		}
 		message.welcome?.drop?.forEach(stringifyIDs);
 		message.heartbeat_ack?.drop?.forEach(stringifyIDs);
+		message.heartbeat_ack?.leases?.forEach(stringifyIDs);
 	}
 	return frame as Message[];
 }

@@ -288,6 +288,17 @@ class Executor:
         attempt.log_buffer.detach(resend=True)  # the node accepts log lines for a short time after an attempt ends
         self._remove_attempt(attempt)
 
+    def extend_lease(self, grown: dict[str, Any]) -> None:
+        """Applies an entry in the `leases` field of a heartbeat acknowledgment."""
+        attempt, lease = self.attempts.find(grown["job"], grown["fence"]), ms_to_seconds(grown["lease_ms"])
+        if attempt is not None and attempt.phase is Phase.RUNNING and lease > attempt.lease and not attempt.lease_lost:
+            attempt.lease = lease
+            self.pool.extend_lease(attempt.run, grown["lease_ms"])
+
+    def has_valid_lease(self) -> bool:
+        """Reports whether the agent, or any of its attempts, still has a lease to lose."""
+        return self.lease.valid(max((attempt.lease for attempt in self.attempts), default=0), clock.now())
+
     def expire_lease(self, attempt: AttemptState) -> None:
         """Stops the handler of an attempt whose lease has expired."""
         attempt.lease_lost = True
@@ -361,6 +372,7 @@ class Executor:
             attempt.log_buffer.detach(resend=False)
             self.send_queue.queue_logs(attempt)
         self.send_queue.discard_logs()
+        self.pool.kept_running = []
         self.attempts, self.cluster_id = AttemptRegistry(), ""
         self.changes.notify_all()
 

@@ -48,6 +48,8 @@ class Heartbeats:
         self._send_now = False  # send a heartbeat on the next tick
         self._idle_ticks = 0  # consecutive ticks without attempts
         self._ack_overdue_since: float | None = None  # when an acknowledgment was first found to be overdue
+        self._reported: list[dict[str, Any]] = []  # the kept_running field of the latest heartbeat
+        self._reported_at = 0  # its number
 
     def tick(self) -> TickResult:
         """Runs the periodic checks for each attempt and plans the next tick."""
@@ -152,7 +154,9 @@ class Heartbeats:
         # shortens the lease. A late timestamp could let jobs keep running after the lease has
         # expired on the leader.
         seq = e.lease.record_heartbeat(clock.now())
-        e.send_queue.send("heartbeat", seq=seq, **e.attempt_lists(), gauges=self._gauges.latest)
+        self._reported_at, self._reported = seq, list(e.pool.kept_running)
+        reports = {"kept_running": self._reported} if self._reported else {}
+        e.send_queue.send("heartbeat", seq=seq, **e.attempt_lists(), **reports, gauges=self._gauges.latest)
 
     def handle_ack(self, ack: dict[str, Any]) -> None:
         """Handles a heartbeat acknowledgment, which renews the lease and may revoke attempts."""
@@ -162,6 +166,10 @@ class Heartbeats:
         if not e.lease.valid(0, now := clock.now()):
             e.last_start_at = now  # no handler could start while the lease was invalid, so don't count that time as waiting for a slot
         e.lease.handle_ack(ack.get("seq", 0))
+        for grown in ack.get("leases") or ():
+            e.extend_lease(grown)
+        if ack.get("seq") == self._reported_at:
+            e.pool.kept_running = [key for key in e.pool.kept_running if key not in self._reported]
         e.pool.publish_deadlines()
         e.fill_slots()
 

@@ -26,6 +26,7 @@ from .supervisor import ACTIVE_RUN, JOB_LEASE, KILL_AT, STOP_AT, Command, Superv
 _RETIRE_AFTER = 1.0
 # Seconds that the other handlers of a shared worker get for cleanup before the worker is killed.
 _NEIGHBOR_GRACE = 0.25
+_MAX_KEPT_RUNNING = 100  # the protocol's limit
 _EXIT_STUCK = 70  # EX_SOFTWARE in sysexits.h
 
 
@@ -82,6 +83,7 @@ class Pool:
 
     def __init__(self, workers: Supervisor | socket.socket, is_async: Mapping[str, bool], config: PoolConfig) -> None:
         self.lease = Lease()
+        self.kept_running: list[dict[str, Any]] = []  # for the next heartbeat
         self.is_async, self.config = is_async, config
         # Functions that any handler can invoke in addition to the methods of its Sink.
         self.services: dict[str, Callable[..., Any]] = {"sleep": asyncio.sleep}
@@ -195,6 +197,16 @@ class Pool:
         for worker in self._workers.values():
             self._publish_deadline(worker)
 
+    def extend_lease(self, run: Run, lease_ms: int) -> None:
+        run.message["lease_ms"] = lease_ms
+        worker = self._worker_of.get(run)
+        if worker is not None:
+            worker.leases[lease_ms / 1000] += 1  # first, so that the worker never lacks a deadline
+            self._count_lease(worker, run, -1)
+            if run.started_at is not None:
+                worker.channel.send("lease", run.id, lease_ms)
+        run.lease = lease_ms / 1000
+
     def _count_lease(self, worker: _Worker, run: Run, change: int) -> None:
         if run.lease is not None:
             worker.leases[run.lease] = worker.leases.get(run.lease, 0) + change
@@ -300,8 +312,16 @@ class Pool:
             return
         self._request_stop(worker, run, cause, detail)
         self._limit_grace(worker, run, min(grace, self.config.stop_grace))
-        if cause is StopReason.LEASE_LOST and self._supervisor is None and self.config.exit_on_stuck_handler:
-            run.timers.append(self._loop.call_later(grace, _exit_process, run))
+        if cause is StopReason.LEASE_LOST and self._supervisor is None and "job" in run.message:
+            run.timers.append(self._loop.call_later(grace, self._report_stuck, run))
+
+    def _report_stuck(self, run: Run) -> None:
+        """Handles a handler in the agent's own process that has outlived its lease."""
+        if self.config.exit_on_stuck_handler:
+            _exit_process(run)
+        log.error("%s is still running after its lease expired; its job may also start elsewhere", _describe(run))
+        if len(self.kept_running) < _MAX_KEPT_RUNNING:
+            self.kept_running.append({"job": run.message["job"], "fence": run.message["fence"]})
 
     def unwind(self, run: Run, cause: StopReason) -> None:
         """Stops a running handler that has suspended its job or misused a step.

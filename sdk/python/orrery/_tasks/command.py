@@ -108,6 +108,7 @@ def run(load: Callable[[], App], flags: Mapping[str, Any]) -> None:
     if flags["apply_schedules"] is not None:
         return _apply_schedules(app, flags["apply_schedules"])
     options = {"queues": app.queues, **_select(flags, _AGENT_FLAGS)}
+    options["exit_on_stuck_handler"] = app._agent_options.get("exit_on_stuck_handler", True)
     if "labels" in options:
         options["labels"] = dict(options["labels"])
     try:

@@ -72,7 +72,7 @@ export class Attempt implements AttemptRef, Reporter {
 		 * The job's own lease duration in milliseconds, or 0 if the job uses the session's lease
 		 * duration.
 		 */
-		readonly lease: number,
+		public lease: number,
 		/** The time at which the dispatch message arrived. */
 		readonly receivedAt: number,
 		owner: AttemptOwner,

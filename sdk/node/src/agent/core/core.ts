@@ -158,10 +158,10 @@ export class Core implements ToCore {
 
 	#handleStuck({ job, type }: Attempt): void {
 		const problem = `the handler of job ${job} (${type}) is still running after its lease was lost`;
-		if (this.#settings.exitOnStuckHandler === false) {
+		if (!this.#settings.exitOnStuckHandler) {
 			this.#logger.warn(`${problem}; another agent may run the job at the same time`);
 		} else {
-			void endProcess(`${problem}; ending the process so that the job cannot run twice concurrently. Make the handler observe job.signal, register it as a module, or set exitOnStuckHandler to false`);
+			void endProcess(`${problem}; ending the process so that the job cannot run twice concurrently. Make the handler observe job.signal, or register it as a module`);
 		}
 	}
 

@@ -428,6 +428,12 @@ export class Executor implements AttemptOwner {
 			.map((a) => ({ job: a.job, fence: a.fence, waiting: a.invocation.startedAt === undefined }));
 		return { held, outbox: this.unackedResults() };
 	}
+
+	/** Whether the agent, or any of its attempts, still has a lease to lose. */
+	get hasValidLease(): boolean {
+		const longest = this.allAttempts().reduce((length, { lease }) => Math.max(length, lease), 0);
+		return this.lease.valid(longest, this.now());
+	}
 }
 
 /** Encodes a result message. `outcome.result` is already JSON, so it is inserted as is. */

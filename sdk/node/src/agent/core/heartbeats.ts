@@ -1,4 +1,4 @@
-import { encodeAttemptMessage, encodeAttemptList, type Message, type Welcome } from "../protocol.js";
+import { encodeAttemptMessage, encodeAttemptList, type AttemptRef, type Message, type Welcome } from "../protocol.js";
 import type { Attempt } from "./attempt.js";
 import type { Executor } from "./executor.js";
 
@@ -20,6 +20,8 @@ const logResendInterval = 5000;
 const minHeartbeatInterval = 200;
 /** The node is unresponsive once a heartbeat acknowledgment is this many milliseconds overdue. */
 const heartbeatAckGrace = 300;
+/** The protocol's limit on a heartbeat's `kept_running` list. */
+const maxKeptRunning = 100;
 
 /**
  * Sends heartbeats and runs the agent's other periodic tasks: checking leases, sending start and
@@ -37,6 +39,9 @@ export class Heartbeats {
 	/** When a heartbeat acknowledgment was first found to be overdue. */
 	#ackOverdueSince: number | undefined;
 	#lastCheckAt = 0;
+	/** The attempts whose handlers have outlived their leases. The heartbeat `#reported.seq` listed the first `#reported.count`. */
+	readonly #keptRunning: AttemptRef[] = [];
+	#reported = { seq: 0, count: 0 };
 	/** The highest dispatch sequence number received on any connection. */
 	lastMessageNumber = 0n;
 
@@ -175,6 +180,9 @@ export class Heartbeats {
 		const overdue = now - (attempt.leaseLostAt ?? Infinity) >= lease.margin / 2;
 		if (overdue && invocation.startedAt !== undefined && !invocation.runner!.canKill) {
 			attempt.leaseLostAt = Infinity; // report it only once
+			if (this.#keptRunning.length < maxKeptRunning) {
+				this.#keptRunning.push({ job: attempt.job, fence: attempt.fence });
+			}
 			events.handlerStuck(attempt);
 		}
 	}
@@ -199,7 +207,9 @@ export class Heartbeats {
 		const seq = exec.lease.recordHeartbeat(exec.now());
 		const { held, outbox } = exec.heldAttempts();
 		const gauges = JSON.stringify(this.gauges());
-		exec.send(`{"heartbeat":{"seq":${seq},"held":${encodeAttemptList(held)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.lastMessageNumber},"gauges":${gauges}}}`);
+		this.#reported = { seq, count: this.#keptRunning.length };
+		const keptRunning = this.#reported.count > 0 ? `"kept_running":${encodeAttemptList(this.#keptRunning)},` : "";
+		exec.send(`{"heartbeat":{"seq":${seq},${keptRunning}"held":${encodeAttemptList(held)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.lastMessageNumber},"gauges":${gauges}}}`);
 	}
 
 	/** Handles a heartbeat acknowledgment, which renews the lease and may revoke attempts. */
@@ -211,6 +221,16 @@ export class Heartbeats {
 			exec.lastStartAt = exec.now(); // handlers were waiting for the lease, not for slots, so do not reject the whole queue
 		}
 		exec.lease.handleAck(ack.seq);
+		for (const grown of ack.leases ?? []) {
+			const attempt = exec.find(grown);
+			if (attempt) {
+				attempt.lease = Math.max(attempt.lease, grown.lease_ms);
+			}
+		}
+		if (ack.seq === this.#reported.seq) {
+			this.#keptRunning.splice(0, this.#reported.count);
+			this.#reported.count = 0;
+		}
 		this.#checkAttempts();
 		exec.fillSlots();
 	}

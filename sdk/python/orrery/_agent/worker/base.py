@@ -25,6 +25,7 @@ _MESSAGE_HANDLERS: dict[str, Function] = {
     "stop": Invocation.stop,
     "reply": Invocation.handle_reply,
     "step_ack": Invocation.handle_step_ack,
+    "lease": Invocation.handle_lease,
     "drained": Invocation.handle_drained,
 }
 

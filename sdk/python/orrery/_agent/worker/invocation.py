@@ -302,6 +302,9 @@ class Invocation(Backend):
         if steps := self._steps:
             steps.driver.release_all()
 
+    def handle_lease(self, lease_ms: int) -> None:
+        self.message["lease_ms"] = lease_ms
+
     def handle_step_ack(self, ack: dict[str, Any]) -> None:
         self.step_acks.append(ack)
         if steps := self._steps:
