@@ -130,6 +130,22 @@ func (ha *harness) startOverdueCommand(ctx context.Context, r *rand.Rand) *agent
 	return nil
 }
 
+// startLongCommand submits a command, and returns its job once the lease has at least tripled. It returns nil if
+// that takes too long, as it does if a fault has lengthened the cluster's lease.
+func (ha *harness) startLongCommand(ctx context.Context, c *client.Client) *job.Job {
+	ctx, cancel := context.WithTimeout(ctx, 6*defaultLease)
+	defer cancel()
+	j, err := c.Submit(ctx, ha.commandSubmission(1300))
+	for err == nil && ctxutil.Sleep(ctx, 200*time.Millisecond) {
+		if j.State == job.Running && j.Attempts[len(j.Attempts)-1].Lease.Duration() >= 3*defaultLease {
+			ctxutil.Sleep(ctx, defaultLease/2) // the agent receives the lease with its next acknowledgment
+			return j
+		}
+		j, err = c.Get(ctx, j.ID)
+	}
+	return nil
+}
+
 // submitCommands submits one exec job per second until ctx is done.
 func (ha *harness) submitCommands(ctx context.Context) {
 	r := rand.New(rand.NewPCG(ha.seed, 8000))

@@ -44,6 +44,24 @@ func leaseFaults() []fault {
 			}
 			return nil
 		}},
+		{name: "grown-lease", baseDuration: 6 * time.Second, minNodes: 3, needsRoot: true, inject: func(ctx context.Context, h *harness, r *rand.Rand, duration time.Duration) error {
+			// Isolate an agent that relies on a grown lease, and replace the leader that granted the lease.
+			c := h.jobWorkload.newShuffledClient(r, credentials.submitter)
+			j := h.startLongCommand(ctx, c)
+			if j == nil {
+				return nil
+			}
+			n, err := h.waitForLeader(ctx)
+			if err != nil {
+				return err
+			}
+			h.net.block(linksBetween([]string{j.Attempts[len(j.Attempts)-1].Agent}, h.nodeNames())...)
+			h.recordLeaderKill()
+			h.killNode(n)
+			ctxutil.Sleep(ctx, duration)
+			_, _ = c.Cancel(ctx, j.ID, "") // if this fails, the command finishes by itself
+			return nil
+		}},
 		{name: "pause-leader-lease", baseDuration: 2500 * time.Millisecond, minNodes: 3, scalesWithLease: true, inject: func(ctx context.Context, h *harness, _ *rand.Rand, duration time.Duration) error {
 			// Pause the leader for about one lease. When it resumes, it has unread heartbeats from
 			// agents whose leases are about to expire.

@@ -199,6 +199,10 @@ func runJobScript(ctx context.Context, j *agent.Job[job.JSON]) (result any, err 
 		j.Progress(50, text)
 	case "step": // the step's result is null if OutputBytes is 0
 		result, err = agent.Step(ctx, "first", func(context.Context) ([]string, error) { return slices.Collect(strings.Lines(text)), nil })
+	case "ignore cancellation":
+		if j.Attempt == 1 {
+			time.Sleep(25 * time.Second)
+		}
 	case "sleep":
 		err = agent.Sleep(ctx, "pause", 3*time.Second)
 	case "saga":

@@ -44,6 +44,14 @@ var scenarios = append([]weightedGenerator{
 		g.add(operation{MethodOrAction: doTransfer})
 		g.sleep(5 * time.Second)
 	}},
+	{0, func(g *opBuilder) { // a lease grows, and then expires while its handler ignores that
+		g.patch("/v1/settings", jsonObject{"lease": "3s"})
+		g.post("/v1/jobs", jsonObject{"type": "work", "payload": jsonObject{"do": "ignore cancellation"}})
+		g.sleep(8 * time.Second)
+		g.add(operation{MethodOrAction: doSuspend, Duration: 10 * time.Second})
+		g.sleep(30 * time.Second)
+		g.patch("/v1/settings", jsonObject{"lease": nil})
+	}},
 	{1, func(g *opBuilder) { // a job that allows cleanup, and continues as new
 		g.post("/v1/jobs", jsonObject{"type": "work", "retry": jsonObject{"initial": "100ms"}, "payload": jsonObject{"do": "saga"}})
 		g.sleep(5 * time.Second)

@@ -127,6 +127,11 @@ func (i *invariantChecker) recordNodeMessage(m *wire.Message, now time.Time) {
 		i.recordDispatch(m.Dispatch, now)
 	case m.HeartbeatAck != nil:
 		i.recordRevokedAttempts(m.HeartbeatAck.RevokedAttempts, now)
+		for _, l := range m.HeartbeatAck.Leases {
+			if at := i.attempts[attemptID{l.Job, l.Fence}]; at != nil {
+				at.leaseDuration = time.Duration(l.LeaseMillis) * time.Millisecond
+			}
+		}
 	case m.ResultAck != nil:
 		if at := i.attempts[attemptID{m.ResultAck.Job, m.ResultAck.Fence}]; at != nil {
 			at.ackOrRevokeMessageNumber = i.lastSentMessageNumber + 1

@@ -4,6 +4,6 @@ import { Agent } from "orrery";
 import handler from "./handler.mjs";
 
 const [runtime, addrs, token, id, queue, keyFile] = process.argv.slice(2);
-const agent = new Agent({ addrs: addrs.split(","), token, id, keyFile, queues: [queue], slots: 3, drainTimeout: 1000 });
+const agent = new Agent({ addrs: addrs.split(","), token, id, keyFile, queues: [queue], slots: 3, drainTimeout: 1000, exitOnStuckHandler: true });
 agent.handle("misbehave", runtime === "node-module" ? new URL("handler.mjs", import.meta.url) : handler);
 await agent.run();

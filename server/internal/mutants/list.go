@@ -139,6 +139,16 @@ func (p *Proposer) encodeEntry(`},
 		sourceEdits: []sourceEdit{{"scheduler/confirm.go", "			if err == nil {\n", "			if MUTATED || err == nil {\n"}},
 	},
 	{
+		name: "grown-lease", removedSafeguard: "a new leader ignores the length to which a lease has grown",
+		testPackage: "./server", testNamePrefix: "TestGrownLeasesNeverOverlap",
+		sourceEdits: []sourceEdit{{"scheduler/term.go", "	att := t.attempts.add(a, row)\n", "	att := t.attempts.add(a, row)\n	if MUTATED { att.jobLeaseDuration, att.hasGrown = row.Lease.Duration(), false }\n"}},
+	},
+	{
+		name: "grown-lease-chaos", removedSafeguard: "a new leader ignores the length to which a command's lease has grown",
+		detectingInvariants: "3", chaosFaults: "grown-lease", chaosRunDuration: "10s",
+		sourceEdits: []sourceEdit{{"scheduler/term.go", "	att := t.attempts.add(a, row)\n", "	att := t.attempts.add(a, row)\n	if MUTATED { att.jobLeaseDuration, att.hasGrown = row.Lease.Duration(), false }\n"}},
+	},
+	{
 		name: "grace", removedSafeguard: "a command gets its grace period after its lease has expired",
 		testPackage: "./sdk/go/agent/builtin", testNamePrefix: "TestExecStopsWithAgentBeforeLeaseExpires",
 		sourceEdits: []sourceEdit{
