@@ -57,7 +57,8 @@ var directives = []struct {
 	{`the node closes the connection with (\d+)`, closeConnWithStatus},
 	{`the agent closes the connection`, expectAgentClose},
 	{`the agent responds to a ping`, expectPong},
-	{`the agent connects to the other node`, expectOtherNodeConnection},
+	{`the agent connects to the (other|same) node`, expectConnection},
+	{`the agent tries only the current node, (\d+) times`, expectOnlyCurrentNode},
 	{`the agent does not reconnect within (\S+)`, expectNoReconnect},
 
 	// The following directives simulate two kinds of unavailable node. A node that rejects agents
@@ -225,9 +226,9 @@ func expectPong(ctx context.Context, r *caseRun, _ []string) error {
 	return nil
 }
 
-// expectOtherNodeConnection waits for the agent to fail over to the other node. Reconnecting to the
-// same node first is a violation.
-func expectOtherNodeConnection(ctx context.Context, r *caseRun, _ []string) error {
+// expectConnection waits for the agent to reconnect to the "other" or the "same" node. Connecting to
+// the wrong node first is a violation.
+func expectConnection(ctx context.Context, r *caseRun, args []string) error {
 	// The new connection's hello may have arrived during the previous step, so compare with the
 	// latest connection that was welcomed.
 	last := r.currentConn
@@ -236,10 +237,11 @@ func expectOtherNodeConnection(ctx context.Context, r *caseRun, _ []string) erro
 			last = c
 		}
 	}
-	return r.awaitOrViolation(ctx, r.stepTimeout, "a connection to the other node", func() (bool, error) {
+	expected := "a connection to the " + args[0] + " node"
+	return r.awaitOrViolation(ctx, r.stepTimeout, expected, func() (bool, error) {
 		newest := r.allConns[len(r.allConns)-1]
-		if newest != last && newest.node == last.node {
-			return false, newViolation("a connection to the other node first", "a connection to the same node")
+		if newest != last && (newest.node == last.node) != (args[0] == "same") {
+			return false, newViolation(expected+" first", "a connection to %s", newest.node.name)
 		}
 		return r.currentConn != last, nil
 	})

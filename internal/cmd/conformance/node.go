@@ -75,6 +75,7 @@ func (cfg *Config) startFakeNode(ctx context.Context, name string, events chan<-
 	n := &fakeNode{name: name, baseURL: "http://" + listener.Addr().String(), events: events, caseDone: ctx.Done()}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+wire.ConnectPath, n.serve)
+	mux.HandleFunc("GET /readyz", n.serveReadiness)
 	n.server = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, BaseContext: func(net.Listener) context.Context { return ctx }}
 	n.serveWG.Go(func() { _ = n.server.Serve(listener) })
 	return n, nil
@@ -98,7 +99,8 @@ func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
 	n.serveWG.Add(1)
 	defer n.serveWG.Done()
 	if n.rejectingAgents.Load() {
-		n.rejectAgent(w)
+		n.emitConnEvent(connEvent{rejected: true})
+		n.reject(w)
 		return
 	}
 	supported := wire.Subprotocols()
@@ -131,8 +133,17 @@ func (n *fakeNode) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (n *fakeNode) rejectAgent(w http.ResponseWriter) {
-	n.emitConnEvent(connEvent{rejected: true})
+// serveReadiness reports that the node is ready unless it rejects agents.
+func (n *fakeNode) serveReadiness(w http.ResponseWriter, _ *http.Request) {
+	if n.rejectingAgents.Load() {
+		n.reject(w)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	fmt.Fprint(w, `{"status":"ok"}`)
+}
+
+func (n *fakeNode) reject(w http.ResponseWriter) {
 	if status := int(n.rejectStatus.Load()); status != 0 {
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.WriteHeader(status)

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -26,6 +27,23 @@ func expectReconnectBackoff(ctx context.Context, r *caseRun, _ []string) error {
 			return err == nil, nil
 		}
 		return true, err
+	})
+}
+
+// expectOnlyCurrentNode waits for a number of rejected connections. A connection to the other node is a
+// violation.
+func expectOnlyCurrentNode(ctx context.Context, r *caseRun, args []string) error {
+	count, err := strconv.Atoi(args[0])
+	if err != nil {
+		return err
+	}
+	return r.awaitOrViolation(ctx, 2*time.Minute, "more connection attempts", func() (bool, error) {
+		for _, e := range r.rejectedConnEvents {
+			if e.node != r.currentConn.node {
+				return false, newViolation("no connection to a node that is not ready", "a connection to %s", e.node.name)
+			}
+		}
+		return len(r.rejectedConnEvents) >= count, nil
 	})
 }
 
