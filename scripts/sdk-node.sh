@@ -4,7 +4,7 @@
 # against real nodes, and runs the agent protocol conformance suite. It also tests the packed SDK in
 # a copy of examples/express. Needs Node.js 20 or later with npm.
 #
-# With --short, it only checks the types, and runs the main tests and one conformance suite.
+# With --short, it only checks the types, and runs the main tests, one conformance suite and the connection faults.
 #
 # ORRERY_BINARY is the binary to test with. It is built if the variable is not set.
 # ORRERY_TEST_LONG=1 repeats every conformance case with module handlers, and checks the types with
@@ -28,9 +28,9 @@ unset ORRERY_ADDR ORRERY_NAMESPACE ORRERY_TOKEN ORRERY_TOKEN_FILE
 
 # These cases test only the connection, which is the same for both kinds of handlers.
 connection_cases=(
-	another-node-is-tried dispatch-twice fatal-error hello log-resend log-without-ack messagepack no-welcome node-shuts-down
+	another-node-is-tried configured-address-first dispatch-twice fatal-error hello log-resend log-without-ack messagepack no-welcome node-shuts-down
 	nodes-are-learnt older-fence other-cluster-logs other-errors pings reconnects-with-jitter results-are-forgotten
-	results-are-kept silent-node twin twin-reconnect unknown-is-skipped unknown-type-is-rejected
+	results-are-kept silent-node twin twin-reconnect unknown-is-skipped unknown-type-is-rejected unready-node-is-skipped
 )
 
 # conformance HANDLERS [FLAG...] runs the conformance suite with "functions" or "modules".
@@ -38,6 +38,10 @@ conformance() { "$tmp/conformance" "${@:2}" -- node test/dist/conformance-agent.
 
 random_handlers() {
 	CGO_ENABLED=0 go test -trimpath -count 1 -timeout 30m -run TestAgentProcess ../../server/replaytest -args node "$PWD/test/dist/replay-agent.js"
+}
+
+connection_faults() {
+	CGO_ENABLED=0 go test -trimpath -count 1 -run TestDriverProcess ../../server/connectiontest -args node "$PWD/test/dist/connection-driver.js"
 }
 
 check_conformance() {
@@ -69,6 +73,7 @@ if [[ ${1-} == --short ]]; then
 	node --test --test-concurrency=2 --test-reporter=spec test/dist/{agent,browser,children,client,client-arguments,durable,imports,json,probe,steps,task,testing,values}.test.js
 	conformance functions
 	random_handlers
+	connection_faults
 	exit
 fi
 
@@ -80,6 +85,7 @@ pids+=($!)
 status=0
 npm test --silent || status=1
 random_handlers || status=1
+connection_faults || status=1
 for pid in "${pids[@]}"; do wait "$pid" || status=1; done
 cat "$tmp"/*.log
 exit $status

@@ -48,9 +48,12 @@ export function normalizeAddresses(addresses: string | readonly string[] | undef
  * records can change.
  */
 export function isLoopback(address: string): boolean {
-	const host = new URL(address).hostname.replace(/^\[|\]$/g, "");
+	const host = hostOf(address);
 	return host === "localhost" || host === "::1" || (isIP(host) === 4 && host.startsWith("127."));
 }
+
+/** Returns an address's host name, or its IP address without brackets. */
+export const hostOf = (address: string): string => new URL(address).hostname.replace(/^\[|\]$/g, "");
 
 export const isSecure = (address: string): boolean => address.startsWith("https://");
 

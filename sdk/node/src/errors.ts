@@ -29,7 +29,9 @@ const errorKinds: Record<string, ErrorKind> = {
 	412: "conflict",
 	413: "too_large",
 	429: "overloaded",
+	502: "unavailable",
 	503: "unavailable",
+	504: "unavailable",
 };
 
 /** A failed request. Either a node returned an error, or no usable response arrived. */
@@ -43,7 +45,9 @@ export class OrreryError extends Error {
 	 *
 	 * - "unreachable": the client could not connect to a node.
 	 * - "untrusted": the TLS handshake or certificate verification failed.
-	 * - "no_response": the response was lost, so the request may have taken effect.
+	 * - "outcome_unknown": a write may have taken effect. See {@link requestId}.
+	 * - "no_response": the response to a read was lost, or a stream broke.
+	 * - "proxy_error": a proxy responded instead of a node.
 	 * - "bad_response": the response is not a valid Orrery response.
 	 * - "checksum_mismatch": a downloaded artifact does not match its digest.
 	 * - "wrong_job_type": the job of a handle belongs to another task.
@@ -57,8 +61,10 @@ export class OrreryError extends Error {
 	readonly errors: readonly FieldError[];
 	/** Milliseconds that the node asked the client to wait before retrying, or 0. */
 	readonly retryAfter: number;
+	/** The ID of the request whose outcome is unknown, if any. */
+	readonly requestId: string | undefined;
 
-	constructor(problem: Problem, options: { cause?: unknown; retryAfter?: number } = {}) {
+	constructor(problem: Problem, options: { cause?: unknown; retryAfter?: number; requestId?: string } = {}) {
 		if (problem.code === "idempotency_key_reused" && problem.hint) {
 			problem = { ...problem, hint: `${problem.hint}; metadata counts too, so an enqueue hook must not add a changing value to a job that has a key` };
 		}
@@ -69,6 +75,7 @@ export class OrreryError extends Error {
 		this.job = problem.job;
 		this.errors = problem.errors ?? [];
 		this.retryAfter = options.retryAfter ?? 0;
+		this.requestId = options.requestId;
 	}
 
 	/** The category of the error, derived from its code and status. */
@@ -83,7 +90,7 @@ export class OrreryError extends Error {
 
 	/** Whether the error is likely to be temporary. */
 	get transient(): boolean {
-		return this.status === 0 ? this.notSent || this.code === "no_response" : [429, 502, 503, 504].includes(this.status);
+		return this.status === 0 ? this.notSent || this.kind === "unknown" : [429, 502, 503, 504].includes(this.status);
 	}
 }
 

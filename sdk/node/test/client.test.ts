@@ -228,20 +228,3 @@ describe("deadLetters.retry", () => {
 		await assert.rejects(client.deadLetters.retry({ ids: ["1"] }, { payload: new Uint8Array(2) }), TypeError);
 	});
 });
-
-describe("Client during restarts", () => {
-	for (const code of ["node_joining", "shutting_down"]) {
-		it(`retries after ${code} until the timeout`, async (t) => {
-			const statuses = [503, 503, 200];
-			const server = http.createServer((_, response) => {
-				response.writeHead(statuses.shift() ?? 503, { "content-type": "application/problem+json", connection: "close" });
-				response.end(JSON.stringify({ id: 7, code }));
-			});
-			await once(server.listen(0, "127.0.0.1"), "listening");
-			t.after(() => server.close());
-			const addrs = [`http://127.0.0.1:${(server.address() as AddressInfo).port}`, "http://127.0.0.1:1"];
-			assert.equal((await new Client({ addrs }).get(7)).id, "7");
-			await assert.rejects(new Client({ addrs, timeout: 300 }).get(7), OrreryError);
-		});
-	}
-});

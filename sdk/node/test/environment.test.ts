@@ -23,7 +23,13 @@ it("takes omitted connection options from the environment", { timeout: 120_000 }
 	Object.assign(process.env, { ORRERY_NAMESPACE: "team", ORRERY_TOKEN: "ignored", ORRERY_TOKEN_FILE: file });
 	const agent = new Agent().handle("t", () => 1);
 	const running = agent.run({ handleSignals: false });
-	const job = await new Client().submitAndWait({ type: "t" }).finally(() => (agent.stop(), running));
+	assert.equal(agent.ready, false);
+	const job = await new Client().submitAndWait({ type: "t" }).finally(async () => {
+		const wasReady = agent.ready;
+		agent.stop();
+		assert.deepEqual([wasReady, agent.ready], [true, false]);
+		await running;
+	});
 	assert.deepEqual([job.namespace, job.result], ["team", 1]);
 
 	await assert.rejects(new Client({ token: "" }).get(job.id), { kind: "unauthorized" });
@@ -42,6 +48,16 @@ it("rejects an insecure option that is not a boolean", () => {
 	const options = { addrs: "http://192.0.2.1", token: "secret", insecure: "false" as never };
 	assert.throws(() => new Client(options), /insecure .* must be true or false/);
 	assert.throws(() => new Agent(options), /insecure .* must be true or false/);
+});
+
+it("rejects an invalid enqueue timeout or health address", async (t) => {
+	t.after(() => delete process.env["ORRERY_ENQUEUE_TIMEOUT"]);
+	for (const value of ["5", "0s", "-1s", "soon"]) {
+		process.env["ORRERY_ENQUEUE_TIMEOUT"] = value;
+		assert.throws(() => new Client(), /invalid ORRERY_ENQUEUE_TIMEOUT/);
+	}
+	assert.throws(() => new Agent({ healthAddr: "7790" }), /invalid health address/);
+	await assert.rejects(new Agent({ healthAddr: "192.0.2.1:7790" }).run({ handleSignals: false }), /cannot serve the agent's readiness check/);
 });
 
 it("omits credentials from address errors", () => {

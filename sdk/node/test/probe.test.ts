@@ -15,23 +15,12 @@ test("the agent switches to the node that responded to its probe", async (t) => 
 	await once(server, "listening");
 	const ready = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 	const always = () => true;
-	for (let i = 0; i < 20; i++) {
-		const nodes = new NodeList(["http://localhost:1"]);
-		nodes.next();
-		nodes.update(["http://127.0.0.1:1", ready], always);
-		await waitWhileLeaderless(nodes, {}, always, () => 0);
-		assert.equal(nodes.next(), ready);
-		await waitWhileLeaderless(nodes, {}, always, () => 0);
-		assert.notEqual(nodes.next(), ready, "the agent returned to the node that it is leaving");
-	}
-});
-
-test("the current node is tried last after several updates", () => {
-	for (let i = 0; i < 100; i++) {
-		const nodes = new NodeList(["http://a:1"]);
-		nodes.next();
-		nodes.update(["http://b:1"], () => true);
-		nodes.update(["http://b:1", "http://c:1"], () => true);
-		assert.equal(nodes.all.at(-1), "http://a:1");
-	}
+	const nodes = new NodeList(["http://localhost:1"], async () => false);
+	await nodes.next();
+	nodes.startRound();
+	nodes.update(["http://127.0.0.1:1", ready], always);
+	await waitWhileLeaderless(nodes, {}, always, () => 0);
+	assert.equal(await nodes.next(), ready);
+	await waitWhileLeaderless(nodes, {}, always, () => 0);
+	assert.notEqual(await nodes.next(), ready, "the agent returned to the node that it is leaving");
 });

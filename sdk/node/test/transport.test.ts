@@ -1,132 +1,156 @@
+// server/connectiontest has the cases that all SDKs share. These tests cover other requests, and what is specific to Node.js.
 import assert from "node:assert/strict";
-import * as http from "node:http";
+import { execFile } from "node:child_process";
 import { once } from "node:events";
+import * as http from "node:http";
 import type { AddressInfo } from "node:net";
+import { text } from "node:stream/consumers";
 import { it, type TestContext } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
 
-import { Client } from "orrery";
+import { Client, type ClientOptions, type OrreryError } from "orrery";
 
-it("reports an unknown outcome if a node may have received the request", async () => {
-	const server = http.createServer((req) => {
-		server.close();
-		req.socket.destroy();
-	});
+const { Backoff } = (await import(new URL("../../dist/timers.js", import.meta.url).href)) as typeof import("../dist/timers.js");
+
+async function listen(t: TestContext, listener: http.RequestListener): Promise<string> {
+	const server = http.createServer(listener).on("connect", (_, socket) => socket.resume()); // a tunnel never opens
 	await once(server.listen(0, "127.0.0.1"), "listening");
-	const client = new Client({ addrs: `127.0.0.1:${(server.address() as AddressInfo).port}` });
-	await assert.rejects(client.submit({ type: "t" }), { kind: "unknown" });
-	await assert.rejects(client.submit({ type: "t" }), { kind: "unavailable" });
-	client.close();
-});
+	t.after(() => server.close().closeAllConnections());
+	return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+async function clientOf(t: TestContext, options: ClientOptions, ...nodes: http.RequestListener[]): Promise<Client> {
+	const client = new Client({ ...options, addrs: await Promise.all(nodes.map((node) => listen(t, node))) });
+	t.after(() => client.close());
+	return client;
+}
+
+const silent: http.RequestListener = () => {};
+const healthy: http.RequestListener = (_, res) => res.end("{}");
 
 it("resends a generic request only if that is safe", async (t) => {
 	let received = 0;
-	const server = http.createServer((req) => {
-		received++;
-		req.socket.destroy();
-	});
-	await once(server.listen(0, "127.0.0.1"), "listening");
-	const client = new Client({ addrs: `127.0.0.1:${(server.address() as AddressInfo).port}` });
-	t.after(() => {
-		client.close();
-		server.close();
-	});
-	for (const [method, path, tries] of [
-		["POST", "/v1/call/t", 1],
-		["POST", "/v1/agents/a/call/t", 1],
-		["POST", "/v1/agents/a/messages", 1],
-		["POST", "/v1/cluster/transfer", 1],
-		["POST", "/v1/hooks/h", 1],
-		["POST", "/v1/jobs", 2],
-		["GET", "/v1/cluster", 2],
-	] as const) {
+	const client = await clientOf(t, {}, (req, res) => (++received === 1 ? req.socket.destroy() : res.end("{}")));
+	for (const path of ["/v1/call/t", "/v1/agents/a/call/t", "/v1/agents/a/messages", "/v1/cluster/transfer", "/v1/hooks/h"]) {
 		received = 0;
-		await assert.rejects(client.request(method, path), method === "GET" ? Error : { kind: "unknown" });
-		assert.equal(received, tries, `${method} ${path}`);
+		await assert.rejects(client.request("POST", path), { code: "outcome_unknown" }, path);
+	}
+	for (const [method, path] of [["POST", "/v1/jobs"], ["PUT", "/v1/namespaces/a"], ["GET", "/v1/cluster"]] as const) {
+		received = 0;
+		assert.deepEqual(await client.request(method, path), {});
 	}
 });
 
-it("does not time out immediately if the timeout exceeds the range of a timer", async (t) => {
-	const server = http.createServer((_, res) => setTimeout(() => res.end("{}"), 100));
-	await once(server.listen(0, "127.0.0.1"), "listening");
-	const client = new Client({ addrs: `127.0.0.1:${(server.address() as AddressInfo).port}`, timeout: Infinity });
-	t.after(() => {
-		client.close();
-		server.close();
+it("applies the enqueue timeout to jobs, runs and signals", { timeout: 60_000 }, async (t) => {
+	const enqueues: ((client: Client) => Promise<unknown>)[] = [
+		(client) => client.submitBatch([{ type: "t" }]),
+		(client) => client.batches.create(),
+		(client) => client.batches.add(1, [{ type: "t" }]),
+		(client) => client.runs.start("w"),
+		(client) => client.runs.startMany("w", [{}]),
+		(client) => client.runs.signal(1, "go"),
+		(client) => client.signal(1, "go"),
+	];
+	for (const enqueue of enqueues) {
+		await assert.rejects(enqueue(await clientOf(t, { timeout: Infinity, enqueueTimeout: 100 }, silent)), { name: "OrreryError" });
+	}
+});
+
+it("counts the time in the batcher toward the deadline", async (t) => {
+	let received = 0;
+	const client = await clientOf(t, { enqueueTimeout: 50 }, () => received++);
+	const submitted = client.submit({ type: "t" });
+	Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60);
+	await assert.rejects(submitted, { code: "unreachable", message: /before it could be sent/ });
+	assert.equal(received, 0);
+});
+
+it("does not hold submissions behind requests that get no response", { timeout: 60_000 }, async (t) => {
+	let stuck = 0;
+	const client = await clientOf(t, { enqueueTimeout: Infinity }, async (req, res) => ((await text(req)).includes("stuck") ? stuck++ : res.end('{"id":7}')));
+	const stop = new AbortController();
+	t.after(() => stop.abort());
+	for (let i = 1; i <= 4; i++) {
+		client.submit({ type: "stuck" }, { signal: stop.signal }).catch(() => {});
+		while (stuck < i) {
+			await sleep(5);
+		}
+	}
+	assert.equal((await client.submit({ type: "t" })).id, "7");
+});
+
+it("does not resubmit a batch whose outcome is unknown", async (t) => {
+	const ids: unknown[] = [];
+	const client = await clientOf(t, { enqueueTimeout: 60_000 }, (req, res) => (ids.push(req.headers["orrery-request-id"]) === 1 ? req.socket.destroy() : res.writeHead(413).end()));
+	const errors = await Promise.all([1, 2].map(() => client.submit({ type: "t" }).then(() => assert.fail(), (error: OrreryError) => error)));
+	assert.deepEqual(errors.map((error) => [error.code, error.requestId]), ids.map((id) => ["outcome_unknown", id]));
+});
+
+it("lets the process exit after a request to a silent node or proxy", async (t) => {
+	const addr = await listen(t, silent);
+	const script = `
+		const { Client } = require("orrery");
+		const submit = (addrs) => new Client({ addrs, enqueueTimeout: 1500 }).submit({ type: "t" }).catch(() => {});
+		Promise.all([submit("${addr}"), submit("https://orrery.test")]).then(() => setTimeout(() => process.exit(1), 2000).unref());`;
+	await promisify(execFile)(process.execPath, ["-e", script], { cwd: new URL("../..", import.meta.url), env: { https_proxy: addr } });
+});
+
+it("uploads through a proxy on new and reused connections", async (t) => {
+	const received: string[] = [];
+	process.env["http_proxy"] = await listen(t, async (req, res) => {
+		received.push(`${new URL(req.url!).host} ${await text(req)}`);
+		res.end("{}");
 	});
+	t.after(() => delete process.env["http_proxy"]);
+	const client = new Client({ addrs: "orrery.test" });
+	await client.artifacts.upload(Buffer.from("a"));
+	await client.artifacts.upload(Buffer.from("b"));
+	assert.deepEqual(received, ["orrery.test a", "orrery.test b"]);
+});
+
+it("does not time out immediately if the timeout exceeds the range of a timer", async (t) => {
+	const client = await clientOf(t, { timeout: Infinity }, (_, res) => setTimeout(() => res.end("{}"), 100));
 	assert.deepEqual(await client.request("GET", "/v1/cluster"), {});
 });
 
 it("sends later requests to the next node after a timeout", async (t) => {
-	const servers = [http.createServer(() => {}), http.createServer((_, res) => res.end("{}"))];
-	await Promise.all(servers.map((server) => once(server.listen(0, "127.0.0.1"), "listening")));
-	t.after(() => servers.forEach((server) => server.close().closeAllConnections()));
-	const addrs = servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`);
-	const client = new Client({ addrs, timeout: 1000 });
-	t.after(() => client.close());
-	await assert.rejects(client.request("POST", "/v1/call/t"), { code: "no_response" });
+	const client = await clientOf(t, { timeout: 1000 }, silent, healthy);
+	await assert.rejects(client.request("POST", "/v1/call/t"), { code: "outcome_unknown" });
 	assert.deepEqual(await client.request("POST", "/v1/call/t"), {});
 });
 
 it("leaves a frozen node even if every request is aborted before the timeout", async (t) => {
-	const servers = [http.createServer(() => {}), http.createServer((_, res) => res.end("{}"))];
-	await Promise.all(servers.map((server) => once(server.listen(0, "127.0.0.1"), "listening")));
-	t.after(() => servers.forEach((server) => server.close().closeAllConnections()));
-	const client = new Client({ addrs: servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`) });
-	t.after(() => client.close());
+	const client = await clientOf(t, {}, silent, healthy);
 	for (let i = 0; i < 2; i++) {
 		await client.request("GET", "/v1/cluster", { signal: AbortSignal.timeout(600) }).catch((error: Error) => assert.equal(error.name, "TimeoutError"));
 	}
 	assert.deepEqual(await client.request("GET", "/v1/cluster", { signal: AbortSignal.timeout(10_000) }), {});
 });
 
-it("retries on the next node if an established connection becomes silent", async (t) => {
-	const ids: unknown[] = [];
-	const servers = [0, 1].map((i) =>
-		http.createServer((req, res) => {
-			if (ids.push(req.headers["orrery-request-id"]) === 1 || i === 1) {
-				res.end(String(i));
-			}
-		}),
-	);
-	await Promise.all(servers.map((server) => once(server.listen(0, "127.0.0.1"), "listening")));
-	t.after(() => servers.forEach((server) => server.close().closeAllConnections()));
-	const client = new Client({ addrs: servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`), timeout: 2000 });
-	t.after(() => client.close());
-	assert.equal(await client.request("POST", "/v1/jobs"), 0);
-	assert.equal(await client.request("POST", "/v1/jobs"), 1);
-	assert.equal(ids[1], ids[2]);
+it("sends a read to the next node after half of the timeout", async (t) => {
+	const client = await clientOf(t, { timeout: 4000 }, silent, healthy);
+	assert.deepEqual(await client.request("GET", "/v1/jobs"), {});
 });
 
 it("gives a slow node the whole timeout if the other nodes are down", async (t) => {
-	const server = http.createServer((_, res) => setTimeout(() => res.end("{}"), 1100));
-	await once(server.listen(0, "127.0.0.1"), "listening");
-	t.after(() => server.close().closeAllConnections());
-	const client = new Client({ addrs: ["127.0.0.1:1", `127.0.0.1:${(server.address() as AddressInfo).port}`], timeout: 2000 });
-	t.after(() => client.close());
-	assert.deepEqual(await client.request("POST", "/v1/jobs"), {});
+	const slow = await listen(t, (_, res) => setTimeout(() => res.end("{}"), 2100));
+	assert.deepEqual(await new Client({ addrs: ["127.0.0.1:1", slow], timeout: 4000 }).request("GET", "/v1/jobs"), {});
 });
-
-async function clientOf(t: TestContext, ...nodes: http.RequestListener[]): Promise<Client> {
-	const servers = nodes.map((node) => http.createServer(node));
-	await Promise.all(servers.map((server) => once(server.listen(0, "127.0.0.1"), "listening")));
-	t.after(() => servers.forEach((server) => server.close().closeAllConnections()));
-	const client = new Client({ addrs: servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`), timeout: 6000 });
-	t.after(() => client.close());
-	return client;
-}
 
 it("returns stale data only if no node is current, and warns", async (t) => {
 	const warnings = t.mock.method(process, "emitWarning", () => {}).mock;
 	const stale: http.RequestListener = (_, res) => res.setHeader("Orrery-Stale", "true").end('"old"');
-	const partitioned = await clientOf(t, stale, stale, (_, res) => res.end('"new"'));
+	const partitioned = await clientOf(t, {}, stale, stale, (_, res) => res.end('"new"'));
 	assert.deepEqual([await partitioned.request("GET", "/v1/jobs"), warnings.callCount()], ["new", 0]);
-	const leaderless = await clientOf(t, stale, (req) => req.socket.destroy());
+	const leaderless = await clientOf(t, {}, stale, (req) => req.socket.destroy());
 	assert.deepEqual([await leaderless.request("GET", "/v1/jobs"), warnings.callCount()], ["old", 1]);
 });
 
 it("resumes a silent stream on the next node", { timeout: 30_000 }, async (t) => {
 	const client = await clientOf(
 		t,
+		{ timeout: 6000 },
 		(_, res) => res.flushHeaders(),
 		(_, res) => res.end('data: {"id":"1.0"}\n\n'),
 	);
@@ -135,9 +159,8 @@ it("resumes a silent stream on the next node", { timeout: 30_000 }, async (t) =>
 
 it("keeps waiting while a node reports that there is no leader", async (t) => {
 	let minutes = 0;
-	t.mock.method(performance, "now", () => minutes * 60_000);
-	const client = await clientOf(t, (_, res) =>
-		++minutes > 4 ? res.end('{"id":"1","state":"completed"}') : res.writeHead(503, { "content-type": "application/problem+json" }).end('{"status":503,"code":"no_leader"}'),
-	);
-	assert.equal((await client.wait("1")).state, "completed");
+	t.mock.method(performance, "now", () => (minutes += 2) * 60_000);
+	const backoff = new Backoff();
+	const retries = [await backoff.retry({ code: "no_leader" }), await backoff.retry({ code: "no_leader" }), await backoff.retry({ code: "unreachable" })];
+	assert.deepEqual(retries, [true, true, false]);
 });

@@ -79,7 +79,10 @@ export class Agent {
 	readonly #core: Peer<ToApplication, ToCore>;
 	/** Whether the agent subscribes to its tasks' queues. It is false if the `queues` option is set. */
 	readonly #addsTaskQueues: boolean;
+	/** The core thread sets this flag, so it is current even while this thread is blocked. */
+	readonly #ready = new Int32Array(new SharedArrayBuffer(4));
 	#started = false;
+	#stopping = false;
 
 	/** Creates an agent without connecting it. Throws TypeError or RangeError for an invalid option. */
 	constructor(options: AgentOptions = {}) {
@@ -94,6 +97,11 @@ export class Agent {
 	/** The agent's ID, either from the options or generated. */
 	get id(): string {
 		return this.#settings.id;
+	}
+
+	/** Whether the cluster has accepted the agent's connection, and the agent is not draining. */
+	get ready(): boolean {
+		return !this.#stopping && Atomics.load(this.#ready, 0) === 1;
 	}
 
 	/**
@@ -188,7 +196,7 @@ export class Agent {
 
 	/**
 	 * Connects to the cluster and runs jobs until the agent is stopped. If the connection is lost,
-	 * the agent keeps trying to reconnect to each node in turn.
+	 * the agent keeps trying to reconnect.
 	 *
 	 * The agent stops in these cases:
 	 *   - `signal` is aborted.
@@ -201,7 +209,7 @@ export class Agent {
 	 * Finally, it aborts the remaining handlers, waits until they have stopped, and disconnects.
 	 *
 	 * @throws {@link RejectedError} if a node rejects the agent permanently.
-	 * @throws Error if `run` or `close` has already been called, or a module cannot be loaded.
+	 * @throws Error if `run` or `close` has already been called, a module cannot be loaded, or `healthAddr` is in use.
 	 */
 	async run(options: RunOptions = {}): Promise<void> {
 		checkOptions(options, ["signal", "handleSignals", "handleRejections"]);
@@ -227,11 +235,13 @@ export class Agent {
 	 * Await `run` to wait for the shutdown.
 	 */
 	stop(): void {
+		this.#stopping = true;
 		this.#core.notify("stop");
 	}
 
 	/** Shuts down without draining. Running handlers are aborted, and `run` resolves when they have stopped. */
 	close(): void {
+		this.#stopping = true;
 		this.#core.notify("close");
 		if (!this.#started) {
 			this.#started = true;
@@ -240,6 +250,7 @@ export class Agent {
 	}
 
 	#release(): void {
+		this.#stopping = true;
 		this.#core.close(new Error("the agent has stopped"));
 		this.#control.port1.close();
 		this.#callbacks.lifetime.abort();
@@ -310,6 +321,7 @@ export class Agent {
 			controlPort: this.#control.port2,
 			hostPort,
 			unread: new Int32Array(new SharedArrayBuffer(4)),
+			ready: this.#ready,
 		};
 		const thread = startThread("core/main", config, [config.controlPort, hostPort]);
 		const host = new Host({ clock, port, write: (batch) => postWithBackpressure(port, config.unread, batch) });

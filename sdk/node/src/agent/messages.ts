@@ -143,6 +143,8 @@ export interface CoreConfig {
 	hostPort: MessagePort;
 	/** A shared counter of the characters that were sent to `hostPort` and have not been read. */
 	unread: Int32Array;
+	/** A shared flag that is 1 while the agent is ready. */
+	ready: Int32Array;
 }
 
 /** The file descriptors of a worker process's pipes. */

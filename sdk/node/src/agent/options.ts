@@ -3,7 +3,8 @@ import { availableParallelism, hostname } from "node:os";
 
 import { checkSecure, checkToken, isLoopback, isSecure, normalizeAddresses } from "../address.js";
 import { checkMilliseconds } from "../check-options.js";
-import type { ConnectOptions } from "../client/transport.js";
+import type { ConnectOptions, TLSSettings } from "../environment.js";
+import { proxyFor } from "../proxy.js";
 import type { Logger } from "./logger.js";
 
 /** Options for {@link Agent}. All of them are optional. */
@@ -61,6 +62,11 @@ export interface AgentOptions extends ConnectOptions {
 	 * heartbeat, and its result is sent with the next heartbeat.
 	 */
 	gauges?: () => Record<string, number>;
+	/**
+	 * An address such as ":7790" at which the running agent serves `GET /readyz`. The status is 200 while
+	 * {@link Agent.ready} is true, and 503 otherwise. Defaults to ORRERY_AGENT_HEALTH_ADDR, or else none.
+	 */
+	healthAddr?: string;
 	/** Callbacks for connection and result events. */
 	hooks?: AgentHooks;
 	/** Receives the agent's own log, including connections and failed attempts. Defaults to stderr. */
@@ -70,7 +76,7 @@ export interface AgentOptions extends ConnectOptions {
 /** The keys of {@link AgentOptions}. */
 export const optionNames: readonly (keyof AgentOptions)[] = [
 	"addrs", "token", "namespace", "insecure", "tls", "id", "keyFile", "name", "group", "labels", "queues", "slots", "version", "drainTimeout",
-	"stopGrace", "maxJobsPerWorker", "maxWorkerMemory", "workerExecArgv", "exitOnStuckHandler", "gauges", "hooks", "logger",
+	"stopGrace", "maxJobsPerWorker", "maxWorkerMemory", "workerExecArgv", "exitOnStuckHandler", "gauges", "healthAddr", "hooks", "logger",
 ];
 
 /** Callbacks for an agent's events. They run on the application's thread. Their errors are logged as warnings. */
@@ -91,7 +97,7 @@ export interface AgentHooks {
 }
 
 /** The options that are passed to the core thread, after defaults have been applied. */
-export interface Settings extends Omit<AgentOptions, "token" | "gauges" | "hooks" | "logger"> {
+export interface Settings extends Omit<AgentOptions, "token" | "gauges" | "hooks" | "logger">, TLSSettings {
 	addrs: readonly string[];
 	id: string;
 	name: string;
@@ -101,6 +107,7 @@ export interface Settings extends Omit<AgentOptions, "token" | "gauges" | "hooks
 	stopGrace: number;
 	workerExecArgv: readonly string[];
 	hasToken: boolean;
+	health: { host: string | undefined; port: number } | undefined;
 }
 
 const namePattern = /^[\p{L}\p{N}._\-:/@]+$/u;
@@ -132,7 +139,9 @@ export function resolveOptions(o: AgentOptions): Settings {
 		stopGrace: o.stopGrace ?? 2000,
 		workerExecArgv: [...inheritedExecArgv(), ...(o.workerExecArgv ?? [])],
 		hasToken: token !== "",
+		health: parseHealthAddr(o.healthAddr ?? process.env["ORRERY_AGENT_HEALTH_ADDR"]),
 	};
+	resolved.addrs.forEach(proxyFor); // rejects an invalid proxy
 	checkName("agent ID", resolved.id);
 	if (o.keyFile && o.id === undefined) {
 		throw new TypeError("keyFile requires id, because the key is valid only for the ID under which it enrolled");
@@ -158,6 +167,17 @@ export function resolveOptions(o: AgentOptions): Settings {
 		}
 	}
 	return resolved;
+}
+
+function parseHealthAddr(addr: string | undefined): Settings["health"] {
+	if (!addr) {
+		return undefined;
+	}
+	const [, ipv6, host, port] = /^(?:\[(.+)\]|([^:]*)):(\d+)$/.exec(addr) ?? [];
+	if (port === undefined || Number(port) > 65_535) {
+		throw new TypeError(`invalid health address ${JSON.stringify(addr)}: use HOST:PORT or :PORT, such as ":7790"`);
+	}
+	return { host: ipv6 ?? (host || undefined), port: Number(port) };
 }
 
 function checkInteger(name: string, value: number | undefined, min: number, max = Infinity): void {

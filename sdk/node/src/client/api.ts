@@ -61,7 +61,7 @@ function preconditions({ ifRevision, ifAbsent }: PutOptions): Record<string, str
 /** The initial long-poll duration in milliseconds. It is short, so that the client soon notices a frozen node. */
 const longPollTimeout = 10_000;
 
-type Content = Pick<Request, "query" | "body" | "headers">;
+type Content = Pick<Request, "query" | "body" | "headers" | "enqueuedAt">;
 
 /** The request patterns that all areas of the client share. */
 export class API {

@@ -1,12 +1,18 @@
 import type { BatchResult, Job } from "../types.js";
 import { OrreryError } from "../errors.js";
 import { onAbort } from "./abort.js";
+import { expiredBeforeSending } from "./transport.js";
 
 /**
  * The maximum number of submission requests in flight. Further submissions queue until a request
  * returns, and then share the next request. The batcher never waits to fill a batch.
  */
 const maxInFlight = 4;
+/**
+ * How long a request counts toward `maxInFlight`, in milliseconds. A batch has the deadline of its
+ * oldest submission, so submissions must not queue for long behind a request that is being retried.
+ */
+const maxSlotTime = 250;
 /**
  * Limits on the number of jobs and characters in one request. A submission larger than
  * `maxBatchedJobSize` is sent in a request of its own.
@@ -15,20 +21,27 @@ const maxBatchJobs = 512;
 const maxBatchSize = 512 << 10;
 const maxBatchedJobSize = 16 << 10;
 
-/** A submission whose caller is waiting for the response. */
-interface PendingSubmission {
-	body: string;
+/** What ends a request early. The deadline counts from `enqueuedAt`, according to `performance.now`. */
+interface Limits {
 	signal: AbortSignal | undefined;
+	enqueuedAt: number;
+}
+
+/** A submission whose caller is waiting for the response. */
+interface PendingSubmission extends Limits {
+	body: string;
 	resolve(job: Job): void;
 	reject(error: unknown): void;
 }
 
 /** The API operations that the batcher calls to submit and fetch jobs. */
 export interface Submitter {
-	submitOne(body: string, signal: AbortSignal | undefined): Promise<Job>;
+	/** The enqueue timeout in milliseconds. */
+	timeout: number;
+	submitOne(body: string, limits: Limits): Promise<Job>;
 	/** Submits a JSON array of jobs, each of which succeeds or fails independently. */
-	submitBatch(body: string, count: number, signal: AbortSignal): Promise<BatchResult>;
-	get(id: string, signal: AbortSignal | undefined): Promise<Job>;
+	submitBatch(body: string, count: number, limits: Limits): Promise<BatchResult>;
+	get(id: string, limits: Limits): Promise<Job>;
 }
 
 /**
@@ -42,8 +55,9 @@ export class SubmissionBatcher {
 	constructor(readonly submitter: Submitter) {}
 
 	submit(body: string, signal: AbortSignal | undefined): Promise<Job> {
+		const enqueuedAt = performance.now();
 		if (body.length > maxBatchedJobSize) {
-			return this.submitter.submitOne(body, signal);
+			return this.submitter.submitOne(body, { signal, enqueuedAt });
 		}
 		return new Promise((resolve, reject) => {
 			if (signal?.aborted) {
@@ -54,6 +68,7 @@ export class SubmissionBatcher {
 			this.#pending.push({
 				body,
 				signal,
+				enqueuedAt,
 				resolve: (job) => (cleanup(), resolve(job)),
 				reject: (error) => (cleanup(), reject(error)),
 			});
@@ -67,23 +82,29 @@ export class SubmissionBatcher {
 		});
 	}
 
-	/** Sends batches one at a time until no submissions are pending. */
+	/** Sends batches until no submissions are pending. */
 	async #workerLoop(): Promise<void> {
 		for (let batch = this.#takeBatch(); batch.length > 0; batch = this.#takeBatch()) {
-			await this.#sendBatch(batch);
+			await new Promise((resolve) => {
+				const timer = setTimeout(resolve, Math.min(maxSlotTime, this.submitter.timeout / 20));
+				void this.#sendBatch(batch).finally(() => resolve(clearTimeout(timer)));
+			});
 			await new Promise(setImmediate);
 		}
 		this.#inFlight--;
 	}
 
-	/** Removes the next batch from the queue, skipping aborted submissions. */
+	/** Removes the next batch from the queue, skipping aborted and expired submissions. */
 	#takeBatch(): PendingSubmission[] {
 		let size = 0;
 		let n = 0;
+		const cutoff = performance.now() - this.submitter.timeout;
 		const batch: PendingSubmission[] = [];
 		while (n < this.#pending.length && batch.length < maxBatchJobs && size < maxBatchSize) {
 			const submission = this.#pending[n++]!;
-			if (!submission.signal?.aborted) {
+			if (submission.enqueuedAt <= cutoff) {
+				submission.reject(expiredBeforeSending());
+			} else if (!submission.signal?.aborted) {
 				batch.push(submission);
 				size += submission.body.length;
 			}
@@ -101,9 +122,10 @@ export class SubmissionBatcher {
 		const batchAbort = new AbortController();
 		let remaining = batch.length;
 		const cleanups = batch.map(({ signal }) => onAbort(signal, () => --remaining === 0 && batchAbort.abort()));
+		const limits = { signal: batchAbort.signal, enqueuedAt: batch[0]!.enqueuedAt };
 		let result: BatchResult | undefined;
 		try {
-			result = await this.submitter.submitBatch(`[${batch.map((submission) => submission.body).join()}]`, batch.length, batchAbort.signal);
+			result = await this.submitter.submitBatch(`[${batch.map((submission) => submission.body).join()}]`, batch.length, limits);
 		} catch (error) {
 			if (!isClientError(error)) {
 				batch.forEach((submission) => submission.reject(error));
@@ -136,7 +158,7 @@ export class SubmissionBatcher {
 	 */
 	async #resolveIndividually(submission: PendingSubmission, id?: string): Promise<void> {
 		try {
-			submission.resolve(await (id ? this.submitter.get(id, submission.signal) : this.submitter.submitOne(submission.body, submission.signal)));
+			submission.resolve(await (id ? this.submitter.get(id, submission) : this.submitter.submitOne(submission.body, submission)));
 		} catch (error) {
 			if (id && error instanceof OrreryError) {
 				// The read's own error, such as "unavailable", would wrongly mean that no job was created.

@@ -68,7 +68,8 @@ export class Client {
 	 * sent unencrypted.
 	 */
 	constructor(options: ClientOptions = {}) {
-		checkOptions(options, ["addrs", "token", "namespace", "insecure", "tls", "timeout"]);
+		checkOptions(options, ["addrs", "token", "namespace", "insecure", "tls", "timeout", "enqueueTimeout"]);
+		checkMilliseconds("enqueueTimeout", options.enqueueTimeout);
 		checkMilliseconds("timeout", options.timeout);
 		this.#transport = new Transport(withEnvironment(options));
 		this.#api = new API(this.#transport);
@@ -81,9 +82,10 @@ export class Client {
 		this.twins = new Twins(this.#api);
 		this.workflows = new Workflows(this.#api);
 		this.#batcher = new SubmissionBatcher({
-			submitOne: (body, signal) => this.#transport.json({ method: "POST", path: "/v1/jobs", body, retryable: true, signal }),
-			submitBatch: (body, count, signal) => this.#api.postJobs("/v1/jobs/batch", count, { signal }, { body, headers: { prefer: "return=representation" } }),
-			get: (id, signal) => this.get(id, { signal }),
+			timeout: this.#transport.enqueueTimeout,
+			submitOne: (body, { signal, enqueuedAt }) => this.#transport.json({ method: "POST", path: "/v1/jobs", body, retryable: true, signal, enqueuedAt }),
+			submitBatch: (body, count, { signal, enqueuedAt }) => this.#api.postJobs("/v1/jobs/batch", count, { signal }, { body, headers: { prefer: "return=representation" }, enqueuedAt }),
+			get: (id, { signal, enqueuedAt }) => this.#transport.json({ method: "GET", path: jobPath(id), signal, enqueuedAt }),
 		});
 	}
 
@@ -114,7 +116,9 @@ export class Client {
 			throw new TypeError(`invalid path ${JSON.stringify(path)}: start it with "/" and escape names with encodeURIComponent`);
 		}
 		const body = options.body === undefined ? undefined : encodeData(options.body);
-		return this.#transport.json({ method, path, query: new URLSearchParams(options.query), body, retryable: method === "GET" || !ignoresRequestID.test(path), signal: options.signal });
+		const query = new URLSearchParams(options.query);
+		const wait = toMilliseconds(query.get("wait") ?? 0);
+		return this.#transport.json({ method, path, query, body, wait, retryable: method === "GET" || !ignoresRequestID.test(path), signal: options.signal });
 	}
 
 	/**

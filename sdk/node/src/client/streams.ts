@@ -42,7 +42,7 @@ async function* readLines(response: IncomingMessage): AsyncGenerator<string> {
  * resumed.
  */
 export async function* readNDJSON(transport: Transport, r: Request): AsyncGenerator<unknown> {
-	const response = await transport.send({ ...r, stream: true, headers: { ...r.headers, accept: "application/x-ndjson" } });
+	const response = await transport.stream({ ...r, headers: { ...r.headers, accept: "application/x-ndjson" } });
 	try {
 		for await (const line of readLines(response)) {
 			if (line !== "") {
@@ -64,7 +64,7 @@ export async function* readResumable(transport: Transport, r: Request): AsyncGen
 	let backoff: Backoff | undefined; // set once a response has arrived
 	for (let offset = 0; ; ) {
 		try {
-			const response = await transport.send({ ...r, stream: true, headers: { accept: "*/*", ...(offset > 0 && { range: `bytes=${offset}-` }) } });
+			const response = await transport.stream({ ...r, headers: { accept: "*/*", ...(offset > 0 && { range: `bytes=${offset}-` }) } });
 			backoff ??= new Backoff();
 			response.setTimeout(transport.timeout, () => response.destroy(new Error("the download stalled")));
 			let position = response.statusCode === 206 ? offset : 0; // a proxy may ignore the range
@@ -115,7 +115,7 @@ export async function* followEvents(transport: Transport, r: Request): AsyncGene
 		let opened = false;
 		let failure: OrreryError;
 		try {
-			const response = await transport.send({ ...r, headers, stream: true });
+			const response = await transport.stream({ ...r, headers });
 			everOpened = opened = true;
 			transport.leaveIfSilent(response);
 			try {

@@ -11,7 +11,7 @@ export interface Upload {
 const continueTimeout = 1000;
 
 /**
- * Streams the body of a request that has the header "Expect: 100-continue". If the node responds
+ * Sends a request and streams its body, with the header "Expect: 100-continue". If the node responds
  * first, because it already has the content or rejects it, nothing is sent.
  */
 export function sendUpload(req: ClientRequest, upload: Upload, onProgress: () => void, onReadError: (error: Error) => void): void {
@@ -26,12 +26,14 @@ export function sendUpload(req: ClientRequest, upload: Upload, onProgress: () =>
 			source.on("data", onProgress).pipe(req);
 		}
 	};
+	// A proxy's pool rewrites the headers, so they must not be encoded before the request has a socket.
+	req.setHeader("expect", "100-continue").once("socket", () => req.flushHeaders());
 	const timer = setTimeout(start, continueTimeout);
 	const stop = () => {
 		clearTimeout(timer);
 		source?.off("data", onProgress).destroy();
 	};
-	req.once("continue", start).once("close", stop);
+	req.once("continue", start).once("close", stop).once("abandon", stop);
 	req.once("response", (response) => {
 		stop();
 		// A connection with an incomplete request cannot be reused.

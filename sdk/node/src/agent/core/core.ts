@@ -15,10 +15,11 @@ import { CallRegistry } from "./calls.js";
 import { endProcess } from "./end-process.js";
 import { Enrollment } from "./enrollment.js";
 import { Executor } from "./executor.js";
+import { serveHealth } from "./health.js";
 import { Heartbeats } from "./heartbeats.js";
 import { Lease } from "./lease.js";
 import { NodeList } from "./node-list.js";
-import { waitWhileLeaderless } from "./probe.js";
+import { probeReadiness, waitWhileLeaderless } from "./probe.js";
 import { backoffLimit, ReconnectBackoff } from "./reconnection.js";
 import { SendQueue } from "./send-queue.js";
 import { dial, OtherClusterError, Session } from "./session.js";
@@ -89,7 +90,7 @@ export class Core implements ToCore {
 		this.#heartbeats = new Heartbeats(this.#executor, () => this.#sampleGauges(), () => void this.#closeIfUnresponsive(this.#session));
 		this.#calls = new CallRegistry(this.#executor.runners, () => this.#executor.draining, send, () => this.#notifyWaiters());
 		this.#enrollment = new Enrollment(s, this.#logger);
-		this.#nodes = new NodeList(s.addrs);
+		this.#nodes = new NodeList(s.addrs, async (addr) => (await probeReadiness(addr, this.#enrollment.tls)) === "ready");
 		this.#twin = new Twin(send, (desired) => this.application.request("applyTwin", desired), this.#logger);
 		this.#pool = new WorkerPool(config, clock, this.#logger);
 		const inApplication = applicationRunner(config.hostPort, config.unread);
@@ -98,6 +99,8 @@ export class Core implements ToCore {
 	}
 
 	async run(): ReturnType<ToCore["run"]> {
+		const { health } = this.#settings;
+		const stopHealth = health && (await serveHealth(health, () => Atomics.load(this.config.ready, 0) === 1));
 		try {
 			this.#sampleGauges();
 			if (this.config.modules.handlers.length > 0) {
@@ -111,6 +114,7 @@ export class Core implements ToCore {
 			}
 			throw error;
 		} finally {
+			stopHealth?.();
 			await this.#pool.close();
 		}
 	}
@@ -148,6 +152,10 @@ export class Core implements ToCore {
 		return this.#twin.report(JSON.parse(patch));
 	}
 
+	#publishReadiness(): void {
+		Atomics.store(this.config.ready, 0, Number(this.#session !== undefined && !this.#draining));
+	}
+
 	/** Returns the latest gauges and requests new ones. */
 	#sampleGauges(): Record<string, number> {
 		if (this.config.callbacks.gauges) {
@@ -169,6 +177,7 @@ export class Core implements ToCore {
 	#startDrain(reason: string): void {
 		if (!this.#draining) {
 			this.#draining = true;
+			this.#publishReadiness();
 			this.#logger.info(`draining: ${reason}`);
 			this.#executor.draining = true;
 			this.#sendQueue.send(`{"drain":${JSON.stringify({ reason })}}`);
@@ -226,12 +235,22 @@ export class Core implements ToCore {
 	 */
 	async #reconnectLoop(lifetime: AbortSignal): Promise<void> {
 		const backoff = new ReconnectBackoff(this.#nodes, this.#logger);
+		let retryAddr: string | undefined;
 		while (!lifetime.aborted && !this.#byeSent) {
-			const addr = this.#nodes.next();
+			const addr = retryAddr ?? (await this.#nodes.next());
 			const startedAt = performance.now();
 			const { welcomed, reason } = await this.#connect(addr, lifetime);
 			if (lifetime.aborted || this.#byeSent) {
 				return;
+			}
+			if (welcomed) {
+				backoff.recordWelcome();
+			}
+			// Retry only once, because a token function may return a new token each time.
+			const mayRetry: boolean = reason instanceof RejectedError && (welcomed || retryAddr === undefined);
+			retryAddr = mayRetry && (await this.#tokenChanged()) ? addr : undefined;
+			if (retryAddr) {
+				continue;
 			}
 			if (reason instanceof OtherClusterError) {
 				await this.#leaveCluster();
@@ -239,6 +258,12 @@ export class Core implements ToCore {
 			const leaseValid = this.#executor.lease.valid(0, this.#executor.now());
 			await backoff.wait({ addr, welcomed, reason, duration: performance.now() - startedAt, leaseValid }, lifetime);
 		}
+	}
+
+	/** Reports whether the token differs from the one that the last connection used. */
+	async #tokenChanged(): Promise<boolean> {
+		const used = this.#token.latest;
+		return this.#settings.hasToken && (await this.#token.get(tokenTimeout).catch(() => used)) !== used;
 	}
 
 	/**
@@ -292,6 +317,8 @@ export class Core implements ToCore {
 				welcomed = true;
 				this.#awaitingWelcome = false;
 				this.#session = session;
+				this.#publishReadiness();
+				this.#nodes.startRound();
 				this.#executor.clusterID = w.cluster;
 				this.#updateNodes(w.nodes, addr);
 				this.#heartbeats.handleWelcome(w, sent);
@@ -313,6 +340,7 @@ export class Core implements ToCore {
 		this.#notifyWaiters();
 		if (welcomed) {
 			this.#session = undefined;
+			this.#publishReadiness();
 			this.#sendQueue.endSession();
 			for (const attempt of this.#executor.allAttempts()) {
 				attempt.logBuffer.signalSpace();

@@ -1,12 +1,12 @@
 import { createHash, randomBytes, X509Certificate } from "node:crypto";
 import { open, readFile, rename } from "node:fs/promises";
-import http from "node:http";
-import https from "node:https";
 import type { ConnectionOptions } from "node:tls";
 
+import { tlsSource } from "../../environment.js";
 import { RejectedError } from "../../errors.js";
 import type { Logger } from "../logger.js";
 import type { Settings } from "../options.js";
+import { request } from "./request.js";
 import { handshakeError } from "./session.js";
 
 /**
@@ -17,18 +17,16 @@ const joinPrefix = "orr_join_";
 const keyPrefix = "orr_agent_";
 /** The timeout of a request, in milliseconds. */
 const requestTimeout = 10_000;
-const maxResponseLength = 1 << 20;
 
 /** Holds the agent's own key, and enrolls it if the agent's token is a join token. */
 export class Enrollment {
-	/** The options for connecting to nodes. They include the CA in the join token, once it has been fetched. */
-	tls: ConnectionOptions;
 	/**
 	 * Reset this when a node rejects the key. The next connection then enrolls again, or reports that
 	 * the enrollment was revoked.
 	 */
 	enrolled = false;
 	#key = "";
+	#tls: () => ConnectionOptions;
 	/** The fingerprint of the CA in `tls`. */
 	#fingerprint = "";
 
@@ -36,7 +34,12 @@ export class Enrollment {
 		private readonly settings: Settings,
 		private readonly logger: Logger,
 	) {
-		this.tls = settings.tls ?? {};
+		this.#tls = tlsSource(settings);
+	}
+
+	/** The options for a new connection. They include the CA in the join token, once it has been fetched. */
+	get tls(): ConnectionOptions {
+		return this.#tls();
 	}
 
 	/** Returns the cluster key ID in the name of each trusted CA that belongs to a cluster, if there are any. */
@@ -61,7 +64,8 @@ export class Enrollment {
 		}
 		if (fingerprint !== "" && fingerprint !== this.#fingerprint && !s.tls?.ca) {
 			// Do not check host names, because the CA issues certificates only to the cluster's own nodes.
-			this.tls = { ...s.tls, ca: await fetchCA(addr, fingerprint, lifetime), checkServerIdentity: () => undefined };
+			const pinned = { ...s.tls, ca: await fetchCA(addr, fingerprint, lifetime), checkServerIdentity: () => undefined };
+			this.#tls = () => pinned;
 			this.#fingerprint = fingerprint;
 		}
 		this.#key ||= await loadOrCreateKey(s.keyFile).catch((cause: Error) => {
@@ -69,7 +73,7 @@ export class Enrollment {
 		});
 		if (!this.enrolled) {
 			const body = { join_token: token, agent: s.id, key_hash: sha256(this.#key), ephemeral: !s.keyFile };
-			const { state, key_id } = (await request(addr, "/v1/enrollments", this.tls, lifetime, body)) as { state: string; key_id: string };
+			const { state, key_id } = (await requestJSON(addr, "/v1/enrollments", this.tls, lifetime, body)) as { state: string; key_id: string };
 			if (state !== "approved") {
 				throw new Error(`waiting for approval of key ${key_id}; an administrator must run \`orrery agent enrollment approve ${s.id} --namespace ${namespace}\``);
 			}
@@ -118,7 +122,7 @@ async function loadOrCreateKey(path: string | undefined): Promise<string> {
 async function fetchCA(addr: string, fingerprint: string, lifetime: AbortSignal): Promise<string> {
 	let certificates: X509Certificate[];
 	try {
-		const body = (await request(addr, "/v1/ca", { rejectUnauthorized: false }, lifetime)) as { certificates: string[] };
+		const body = (await requestJSON(addr, "/v1/ca", { rejectUnauthorized: false }, lifetime)) as { certificates: string[] };
 		certificates = body.certificates.map((pem) => new X509Certificate(pem));
 	} catch (cause) {
 		// An unverified server must not be able to stop the agent with a RejectedError.
@@ -131,18 +135,10 @@ async function fetchCA(addr: string, fingerprint: string, lifetime: AbortSignal)
 	return ca.toString(); // encode it again, because the received text could contain further certificates
 }
 
-async function request(addr: string, path: string, tls: https.RequestOptions, lifetime: AbortSignal, body?: object): Promise<unknown> {
-	const signal = AbortSignal.any([lifetime, AbortSignal.timeout(requestTimeout)]);
-	const options = { ...tls, agent: false, signal, ...(body && { method: "POST", headers: { "content-type": "application/json" } }) };
-	const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
-		(addr.startsWith("https:") ? https : http).request(addr + path, options, resolve).on("error", reject).end(body && JSON.stringify(body));
-	});
-	let text = "";
-	for await (const part of response.setEncoding("utf8")) {
-		text = (text + (part as string)).slice(0, maxResponseLength);
-	}
+async function requestJSON(addr: string, path: string, tls: ConnectionOptions, lifetime: AbortSignal, body?: object): Promise<unknown> {
+	const { response, text } = await request(addr, path, tls, AbortSignal.any([lifetime, AbortSignal.timeout(requestTimeout)]), body);
 	if (response.statusCode !== 200) {
-		throw handshakeError(addr, response.statusCode ?? 0, text);
+		throw handshakeError(addr, response, text);
 	}
 	return JSON.parse(text);
 }

@@ -7,53 +7,69 @@ import { normalizeAddress } from "../../address.js";
 const maxNodes = 100;
 
 /**
- * The configured and discovered node addresses, which an agent tries in turn.
+ * Chooses the address of each connection. A round tries the configured addresses, and then the advertised
+ * addresses that are ready. An advertised address may be firewalled, so it is never tried without a check.
  *
- * Each agent shuffles its own list. If a node fails, the node's agents therefore spread across the
- * remaining nodes instead of all choosing the same node.
+ * Each agent shuffles the addresses, so that the agents of a failed node spread across the other nodes.
  */
 export class NodeList {
-	#addrs: string[];
-	#nextIndex = 0;
+	/** The advertised addresses that are not also configured. */
+	#advertised: string[] = [];
+	/** The addresses that remain to be tried. */
+	#queue: string[];
+	/** Whether this round has checked the advertised addresses. */
+	#checked = false;
+	#current: string | undefined;
 
-	constructor(readonly configured: readonly string[]) {
-		this.#addrs = shuffled(configured);
+	constructor(
+		readonly configured: readonly string[],
+		private readonly isReady: (addr: string) => Promise<boolean>,
+	) {
+		this.#queue = shuffled(configured);
 	}
 
 	get all(): readonly string[] {
-		return this.#addrs;
+		return [...this.configured, ...this.#advertised];
 	}
 
 	get count(): number {
-		return this.#addrs.length;
+		return this.configured.length + this.#advertised.length;
 	}
 
-	next(): string {
-		this.#nextIndex %= this.#addrs.length;
-		return this.#addrs[this.#nextIndex++]!;
+	async next(): Promise<string> {
+		if (this.#queue.length === 0 && !this.#checked) {
+			const candidates = shuffled(this.#advertised);
+			const ready = await Promise.all(candidates.map(this.isReady));
+			this.#queue = candidates.filter((_, i) => ready[i]);
+			this.#checked = true;
+		}
+		if (this.#queue.length === 0) {
+			this.startRound();
+		}
+		this.#current = this.#queue.shift()!;
+		return this.#current;
+	}
+
+	/** Starts again with the configured addresses. The current one is last, but is included because it may be a load balancer. */
+	startRound(): void {
+		this.#queue = shuffled(this.configured).sort((a, b) => Number(a === this.#current) - Number(b === this.#current));
+		this.#checked = false;
 	}
 
 	/** Makes an address the next one to try, unless it is the current one. */
 	tryNext(addr: string): void {
-		const index = this.#addrs.indexOf(addr);
-		const next = this.#nextIndex % this.#addrs.length;
-		if (index >= 0 && addr !== this.#addrs.at(next - 1)) {
-			this.#addrs[index] = this.#addrs[next]!;
-			this.#addrs[next] = addr;
+		if (addr !== this.#current) {
+			this.#queue = [addr, ...this.#queue.filter((other) => other !== addr)];
 		}
 	}
 
-	/**
-	 * Rebuilds the list from the configured addresses and the addresses that a node advertised. An
-	 * advertised address is skipped if `isTrusted` returns false for it. If the list changes, it is
-	 * shuffled, and the node that the agent is currently using is placed last.
-	 */
+	/** Replaces the advertised addresses with those for which `isTrusted` returns true. An empty list is ignored. */
 	update(advertised: readonly string[], isTrusted: (addr: string) => boolean): void {
-		const all = new Set(this.configured);
+		const all = new Set<string>();
 		for (const raw of advertised) {
 			try {
 				const addr = normalizeAddress(raw);
-				if (all.size < maxNodes && isTrusted(addr)) {
+				if (all.size < maxNodes && isTrusted(addr) && !this.configured.includes(addr)) {
 					all.add(addr);
 				}
 			} catch {
@@ -61,15 +77,9 @@ export class NodeList {
 				// only a newer SDK understands.
 			}
 		}
-		if (advertised.length === 0 || (all.size === this.#addrs.length && this.#addrs.every((addr) => all.has(addr)))) {
-			return; // nothing changed, so keep the order
+		if (advertised.length > 0) {
+			this.#advertised = [...all];
 		}
-		const current = this.#addrs.at(this.#nextIndex - 1);
-		this.#addrs = shuffled([...all].filter((addr) => addr !== current));
-		if (current !== undefined && all.has(current)) {
-			this.#addrs.push(current);
-		}
-		this.#nextIndex = 0;
 	}
 }
 

@@ -1,12 +1,14 @@
-import http from "node:http";
-import https from "node:https";
-import { json } from "node:stream/consumers";
+import type https from "node:https";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { problemOf } from "../../proxy.js";
 import type { NodeList } from "./node-list.js";
+import { request } from "./request.js";
 
 /** The timeout of a readiness probe, in milliseconds. */
 const probeTimeout = 1000;
+/** How long the configured addresses have to pass a probe before the advertised ones are probed too, in milliseconds. */
+const headStart = 250;
 
 /**
  * Waits until the cluster appears to have a leader, or until `unresponsive` returns false.
@@ -30,9 +32,14 @@ export async function waitWhileLeaderless(nodes: NodeList, tls: https.RequestOpt
  */
 function isLeaderless(nodes: NodeList, tls: https.RequestOptions): Promise<boolean> {
 	return new Promise((resolve) => {
+		let found = false;
 		const probes = nodes.all.map(async (addr) => {
-			const code = await probeReadiness(addr, tls).catch(() => undefined);
-			if (code === "ready") {
+			if (!nodes.configured.includes(addr)) {
+				await sleep(headStart);
+			}
+			const code = found ? undefined : await probeReadiness(addr, tls);
+			if (code === "ready" && !found) {
+				found = true;
 				nodes.tryNext(addr);
 				resolve(false);
 			}
@@ -42,12 +49,12 @@ function isLeaderless(nodes: NodeList, tls: https.RequestOptions): Promise<boole
 	});
 }
 
-/** Returns "ready" or the node's error code. */
-async function probeReadiness(addr: string, tls: https.RequestOptions): Promise<string | undefined> {
-	const options = { ...tls, agent: false, signal: AbortSignal.timeout(probeTimeout) };
-	const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
-		(addr.startsWith("https:") ? https : http).get(`${addr}/readyz`, options, resolve).on("error", reject);
-	});
-	const { code } = (await json(response)) as { code?: string };
-	return response.statusCode === 200 ? "ready" : code;
+/** Returns "ready", an error code, or undefined if there is no response. */
+export async function probeReadiness(addr: string, tls: https.RequestOptions): Promise<string | undefined> {
+	try {
+		const { response, text } = await request(addr, "/readyz", tls, AbortSignal.timeout(probeTimeout));
+		return response.statusCode === 200 ? "ready" : problemOf(addr, response, text).code;
+	} catch {
+		return undefined;
+	}
 }

@@ -63,12 +63,16 @@ export class ReconnectBackoff {
 		readonly logger: Logger,
 	) {}
 
+	/** Records that a node has accepted the agent. */
+	recordWelcome(): void {
+		this.#everWelcomed = true;
+	}
+
 	/**
 	 * Waits until the agent may reconnect. Throws RejectedError if a node has rejected the agent
 	 * permanently.
 	 */
 	async wait({ addr, welcomed, reason, duration, leaseValid }: SessionEnd, lifetime: AbortSignal): Promise<void> {
-		this.#everWelcomed ||= welcomed;
 		// A rejection normally stops the agent, so that a problem such as bad credentials is
 		// reported immediately on startup.
 		//
@@ -97,7 +101,7 @@ export class ReconnectBackoff {
 			// the agent (TryOtherNodeError). But if every node in turn has redirected the agent,
 			// back off to avoid a tight loop.
 			if (others > 0 && (stable || (redirected && this.#rejections <= others))) {
-				this.logger.info(`${reason.message}; connecting to another node`);
+				this.logger.info(`${reason.message}; reconnecting`);
 				return;
 			}
 			// Use decorrelated jitter, so that agents that lost the same node do not reconnect at

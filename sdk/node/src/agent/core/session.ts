@@ -1,6 +1,9 @@
+import type { IncomingMessage } from "node:http";
+
 import { WebSocket, type ClientOptions } from "ws";
 
 import { RejectedError } from "../../errors.js";
+import { poolFor, problemOf, proxyFor } from "../../proxy.js";
 import { deadline } from "../../timers.js";
 import type { NodeError, Message, Welcome } from "../protocol.js";
 import { decodeFrame } from "../protocol.js";
@@ -10,7 +13,7 @@ import type { FrameWriter } from "./send-queue.js";
 const welcomeTimeout = 10_000;
 const maxFrame = 2 << 20;
 
-/** The node is shutting down, draining or full, so the agent should connect to another node. */
+/** The node is shutting down, draining, full or unreachable for a proxy, so the agent should connect to another node. */
 export class TryOtherNodeError extends Error {}
 
 /** Another process has connected with this agent's ID. */
@@ -25,8 +28,10 @@ export class OtherClusterError extends Error {}
  */
 export function dial(addr: string, timeout: number, lifetime: AbortSignal, options: ClientOptions): Promise<WebSocket> {
 	return new Promise((resolve, reject) => {
+		const proxy = proxyFor(addr);
 		const socket = new WebSocket(`${addr.replace(/^http/, "ws")}/v1/agents/connect`, "orrery.v1.json", {
 			...options,
+			agent: poolFor(addr, { webSocket: true }),
 			perMessageDeflate: false,
 			maxPayload: maxFrame,
 		});
@@ -42,39 +47,39 @@ export function dial(addr: string, timeout: number, lifetime: AbortSignal, optio
 		};
 		socket.on("error", (cause) => {
 			stopWaiting();
-			reject(new Error(`connect to ${addr}: ${cause.message}`, { cause }));
+			reject(new Error(`connect to ${addr}${proxy ? ` through the proxy ${proxy.host}` : ""}: ${cause.message}`, { cause }));
 		});
 		socket.on("open", () => {
 			stopWaiting();
 			resolve(socket);
 		});
 		socket.on("unexpected-response", (request, response) => {
-			stopWaiting();
 			let text = "";
 			response.setEncoding("utf8");
 			response.on("data", (part: string) => (text = (text + part).slice(0, 4096)));
 			response.on("close", () => {
+				stopWaiting();
 				request.destroy();
-				reject(handshakeError(addr, response.statusCode ?? 0, text));
+				reject(handshakeError(addr, response, text));
 			});
 		});
 	});
 }
 
-/** Builds an error from the problem document in the response to a rejected handshake. */
-export function handshakeError(addr: string, status: number, text: string): Error {
-	let problem: { code?: string; title?: string; detail?: string; hint?: string } = {};
-	try {
-		problem = (JSON.parse(text) as typeof problem | null) ?? {};
-	} catch {
-		// The response is not a problem document, so report only its status.
-	}
-	const description = [problem.detail ?? problem.title ?? `unexpected HTTP status ${status}`, problem.hint].filter(Boolean).join("; ");
+/** Builds an error from the response to a rejected handshake. */
+export function handshakeError(addr: string, response: IncomingMessage, text: string): Error {
+	const problem = problemOf(addr, response, text);
+	const { status, code } = problem;
+	// The agent always requests an upgrade, so a node misses it only if a proxy has removed the request.
+	const description =
+		code === "websocket_required"
+			? "HTTP 426: a proxy did not forward the WebSocket upgrade; configure it to forward the Upgrade and Connection headers"
+			: [problem.detail ?? problem.title, problem.hint].filter(Boolean).join("; ");
 	if (status === 401 || status === 403) {
-		return new RejectedError(addr, problem.code ?? String(status), description);
+		return new RejectedError(addr, code!, description);
 	}
 	const message = `connect to ${addr}: ${description}`;
-	return status === 503 ? new TryOtherNodeError(message) : new Error(message);
+	return status === 502 || status === 503 || status === 504 ? new TryOtherNodeError(message) : new Error(message);
 }
 
 /** A protocol session with one node, starting with the hello message. */

@@ -1,0 +1,225 @@
+import * as http from "node:http";
+import * as https from "node:https";
+import type { ConnectionOptions, TLSSocket } from "node:tls";
+
+import { hostOf, isSecure } from "../address.js";
+import { OrreryError } from "../errors.js";
+import { parseResponse } from "../json.js";
+import { abandon, poolFor, problemOf, proxyFor } from "../proxy.js";
+import { deadline } from "../timers.js";
+import { sendUpload, type Upload } from "./upload.js";
+
+/** An API request. */
+export interface Request {
+	method: string;
+	path: string;
+	query?: URLSearchParams;
+	headers?: Record<string, string>;
+	/** The encoded request body. */
+	body?: string | Uint8Array;
+	/** A streamed body, instead of `body`. The timeout restarts whenever data is sent. */
+	upload?: Upload;
+	/** The long-poll duration in milliseconds, which is added to the timeout. */
+	wait?: number;
+	/**
+	 * Whether the request may be resent even though a node may already have received it. Set this
+	 * field only if a duplicate is harmless. That is the case if the endpoint has no side effects
+	 * or deduplicates by request ID. GET requests may be resent regardless of this field.
+	 */
+	retryable?: boolean;
+	/** Whether the response is a stream. If so, the timeout covers only its headers. */
+	stream?: boolean;
+	/** When the enqueue that this request belongs to started, according to `performance.now`. */
+	enqueuedAt?: number;
+	signal?: AbortSignal | undefined;
+}
+
+/** A successful response. Unless it is a stream, `text` is its whole body. */
+export interface Reply {
+	response: http.IncomingMessage;
+	text: string;
+}
+
+/** One transmission of a request. */
+export interface Try {
+	readonly endpoint: Endpoint;
+	/** Rejects with an OrreryError, or with the error of reading an upload. */
+	readonly reply: Promise<Reply>;
+	/** Whether the request may have left this process. */
+	sent: boolean;
+	/** Closes the connection, and rejects `reply` with a timeout. */
+	cancel(): void;
+}
+
+/** The timeout for establishing a connection, in milliseconds. */
+const dialTimeout = 5000;
+/**
+ * How long an idle connection is kept, in milliseconds. The value is shorter than the two minutes
+ * after which a node closes an idle connection.
+ */
+const idleTimeout = 60_000;
+/** The maximum number of bytes to read from an error response. */
+const maxErrorBody = 1 << 20;
+
+/** The cause of the error for a response that did not arrive in time. */
+export const timeoutError = new Error("timed out waiting for a response");
+
+/** A pool of connections to one address, which may be a node or a load balancer. */
+export class Endpoint {
+	/** When the first request since the last response was sent, according to `performance.now`. */
+	silentSince: number | undefined;
+	readonly #pool: http.Agent;
+	readonly #proxy: string | undefined;
+	readonly #target: http.RequestOptions;
+	readonly #prefix: string;
+
+	constructor(
+		readonly addr: string,
+		private readonly tls: () => ConnectionOptions,
+	) {
+		const url = new URL(addr);
+		this.#pool = poolFor(addr, { keepAlive: true, timeout: idleTimeout });
+		this.#proxy = proxyFor(addr)?.host;
+		this.#prefix = url.pathname.replace(/\/+$/, "");
+		this.#target = { agent: this.#pool, protocol: url.protocol, host: hostOf(addr), port: url.port };
+	}
+
+	/** Closes all connections, including those in use. */
+	close(): void {
+		this.#pool.destroy();
+	}
+
+	/** Closes the idle connections, so that the next request opens a new one. */
+	closeIdle(): void {
+		Object.values(this.#pool.freeSockets).flat().forEach((socket) => socket?.destroy());
+	}
+
+	/** Sends a request once. The caller must limit how long it waits. `onProgress` is called while an upload is sent. */
+	send(r: Request, headers: Record<string, string>, onProgress = () => {}): Try {
+		const query = r.query?.size ? `?${r.query}` : "";
+		const options = { ...this.#target, method: r.method, path: this.#prefix + r.path + query, headers };
+		const req = isSecure(this.addr) ? https.request({ ...this.tls(), ...options }) : http.request(options);
+		this.silentSince ??= performance.now();
+		let fail: (cause: Error) => void;
+		const reply = new Promise<Reply>((resolve, reject) => {
+			fail = (cause) => {
+				reject(networkError(this.addr, cause, attempt.sent, this.#proxy));
+				abandon(req, cause);
+			};
+			req.on("error", fail).on("response", (response) => {
+				this.silentSince = undefined;
+				const ok = response.statusCode! >= 200 && response.statusCode! < 300;
+				if (ok && r.stream) {
+					resolve({ response, text: "" });
+					return;
+				}
+				const settle = (text: string) => (ok ? resolve({ response, text }) : reject(responseError(this.addr, response, text)));
+				readAll(response, ok ? Infinity : maxErrorBody).then(settle, fail);
+			});
+			if (r.upload) {
+				sendUpload(req, r.upload, onProgress, reject);
+			} else {
+				req.end(r.body);
+			}
+		});
+		const attempt: Try = { endpoint: this, reply, sent: req.reusedSocket, cancel: () => fail(timeoutError) };
+		if (!attempt.sent) {
+			watchDial(req, () => (attempt.sent = true), fail!);
+		}
+		return attempt;
+	}
+}
+
+/** Calls `onConnected` when the request's new connection is established, or `fail` after `dialTimeout`. */
+function watchDial(req: http.ClientRequest, onConnected: () => void, fail: (cause: Error) => void): void {
+	const cancel = deadline(dialTimeout, () => fail(new Error("the connection timed out")));
+	const established = () => (cancel(), onConnected());
+	let tunnelRefused = false;
+	req.on("proxyConnect", ({ statusCode }: { statusCode: number }) => (tunnelRefused = statusCode !== 200));
+	req.on("close", cancel).on("abandon", cancel).on("socket", (socket) => {
+		if ((socket as TLSSocket).encrypted) {
+			socket.once("secureConnect", established);
+		} else if (socket.connecting) {
+			socket.once("connect", established);
+		} else if (!tunnelRefused) {
+			established();
+		}
+	});
+}
+
+/** Reads a response body, stopping early once it exceeds `limit` bytes. */
+function readAll(response: http.IncomingMessage, limit: number): Promise<string> {
+	return new Promise((resolve, reject) => {
+		const chunks: Buffer[] = [];
+		const finish = () => resolve(Buffer.concat(chunks).toString());
+		// Listeners cost much less than an async iterator.
+		response.on("error", reject).on("end", finish).on("data", (chunk: Buffer) => {
+			chunks.push(chunk);
+			if ((limit -= chunk.length) < 0) {
+				finish();
+				response.destroy();
+			}
+		});
+	});
+}
+
+/** Converts an unsuccessful HTTP response to an OrreryError. */
+function responseError(addr: string, response: http.IncomingMessage, text: string): OrreryError {
+	const problem = problemOf(addr, response, text, parseResponse);
+	const hint = problem.hint ?? (problem.status === 401 ? "set the token option to a valid token" : undefined);
+	const seconds = Number(response.headers["retry-after"]);
+	return new OrreryError({ ...problem, hint }, { retryAfter: seconds > 0 ? seconds * 1000 : 0 });
+}
+
+/** Converts a network failure or timeout to an OrreryError. */
+export function networkError(addr: string, cause: NodeJS.ErrnoException, connected: boolean, proxy?: string): OrreryError {
+	if (connected && cause === timeoutError) {
+		return new OrreryError({ code: "no_response", detail: `the request to ${addr} timed out`, hint: "the node may be overloaded or partitioned" }, { cause });
+	}
+	if (connected) {
+		const detail = `${addr} closed the connection before sending a complete response`;
+		return new OrreryError({ code: "no_response", detail, hint: "the node may have stopped" }, { cause });
+	}
+	if (/CERT|SELF_SIGNED|UNABLE_TO|SSL|TLS/.test(cause.code ?? "")) {
+		const hint = "if the node uses a private CA, pass its certificate as tls.ca";
+		return new OrreryError({ code: "untrusted", detail: `cannot establish a trusted TLS connection to ${addr}: ${cause.message}`, hint }, { cause });
+	}
+	if (proxy) {
+		const detail = `cannot reach ${addr} through the proxy ${proxy}: ${cause.message}`;
+		return new OrreryError({ code: "unreachable", detail, hint: "check HTTP_PROXY, HTTPS_PROXY and NO_PROXY" }, { cause });
+	}
+	if (cause.code === "ECONNREFUSED") {
+		const hint = 'start a node with "orrery dev", or use the address of a running node';
+		return new OrreryError({ code: "unreachable", detail: `no node is listening at ${addr}`, hint }, { cause });
+	}
+	return new OrreryError({ code: "unreachable", detail: `cannot reach ${addr}: ${cause.message}`, hint: "check the address and the network" }, { cause });
+}
+
+/** The addresses of a cluster, and which of them to try first. */
+export class Endpoints {
+	current: Endpoint;
+
+	constructor(readonly all: readonly Endpoint[]) {
+		this.current = all[0]!;
+	}
+
+	/** Returns all endpoints, starting with the one after `endpoint`. */
+	after(endpoint: Endpoint): Endpoint[] {
+		const next = this.all.indexOf(endpoint) + 1;
+		return [...this.all.slice(next), ...this.all.slice(0, next)];
+	}
+
+	/** Selects the next endpoint, unless another request has already left this one. */
+	leave(endpoint: Endpoint): void {
+		if (this.current === endpoint) {
+			this.current = this.after(endpoint)[0]!;
+		}
+	}
+
+	/** Leaves an endpoint that has not responded. A frozen node keeps its connections open, so they are closed too. */
+	leaveSilent(endpoint: Endpoint): void {
+		endpoint.silentSince = undefined;
+		endpoint.closeIdle();
+		this.leave(endpoint);
+	}
+}

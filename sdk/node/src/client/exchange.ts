@@ -1,0 +1,273 @@
+import { OrreryError } from "../errors.js";
+import { deadline } from "../timers.js";
+import { onAbort } from "./abort.js";
+import { networkError, timeoutError, type Endpoint, type Endpoints, type Reply, type Request, type Try } from "./endpoint.js";
+
+/** The range of the delay between rounds of tries. All durations in this file are in milliseconds. */
+const minBackoff = 50;
+const maxBackoff = 500;
+/** No retry starts this close to the deadline, because cutting it off would make the outcome unknown. */
+const minTryTime = 100;
+/** How long an address may be silent before an aborted request makes the client leave it. */
+const maxSilence = 1000;
+
+/** How to send one request. */
+export interface Plan {
+	/** The time until the deadline. */
+	timeout: number;
+	/** The successive periods of silence after which the request is sent again, while earlier tries continue. */
+	resendDelays: readonly number[];
+	/** Whether to continue even if no address accepts a connection. */
+	persistent: boolean;
+	/** Set for a write. */
+	requestId: string | undefined;
+	/** Returns the headers of a try, with the current token. */
+	headers(): Record<string, string>;
+}
+
+/** The first successful response to a request. */
+export interface Success extends Reply {
+	endpoint: Endpoint;
+	/** The duration of the successful try. */
+	duration: number;
+}
+
+/** Reports whether a request may be sent again although a node may have received it. */
+export const isRetryable = (r: Request): boolean => r.retryable === true || r.method === "GET";
+
+/** All tries of one request, following docs/reference/connections.md. It leaves no timer or try behind. */
+export class Exchange {
+	/** Whether the request failed because it reached its deadline. */
+	expired = false;
+	readonly #pending = new Set<Try>();
+	#resolve!: (success: Success) => void;
+	#reject!: (error: unknown) => void;
+	#endsAt = 0;
+	#latest: Endpoint;
+	#resends = 0;
+	#failures = 0;
+	/** The number of consecutive tries that got no connection. */
+	#unsent = 0;
+	#backoff = minBackoff;
+	#tokenRenewed = false;
+	/** The most informative failure so far. */
+	#error: OrreryError | undefined;
+	/** The first failure after which a write may still have taken effect. */
+	#doubt: OrreryError | undefined;
+	#retryTimer: NodeJS.Timeout | undefined;
+	#cancelDeadline = () => {};
+	#cancelResend = () => {};
+	#unsubscribe = () => {};
+
+	constructor(
+		private readonly endpoints: Endpoints,
+		private readonly r: Request,
+		private readonly plan: Plan,
+	) {
+		this.#latest = endpoints.current;
+	}
+
+	/** Rejects with an OrreryError, or with the reason of the request's signal. */
+	run(): Promise<Success> {
+		return new Promise((resolve, reject) => {
+			this.r.signal?.throwIfAborted();
+			this.#resolve = resolve;
+			this.#reject = reject;
+			this.#unsubscribe = onAbort(this.r.signal, () => this.#abort());
+			this.#startDeadline();
+			this.#try(this.#latest);
+		});
+	}
+
+	#startDeadline(): void {
+		this.#cancelDeadline();
+		this.#endsAt = performance.now() + this.plan.timeout;
+		this.#cancelDeadline = deadline(this.plan.timeout, () => this.#expire());
+	}
+
+	#startResendTimer(): void {
+		this.#cancelResend();
+		const delay = this.plan.resendDelays[this.#resends];
+		if (delay !== undefined) {
+			this.#cancelResend = deadline(delay, () => this.#resend());
+		}
+	}
+
+	#try(endpoint: Endpoint): void {
+		const startedAt = performance.now();
+		let headers: Record<string, string>;
+		let attempt: Try;
+		try {
+			headers = this.plan.headers();
+			attempt = endpoint.send(this.r, headers, () => this.#handleUploadProgress());
+		} catch (error) {
+			this.#fail(error);
+			return;
+		}
+		this.#latest = endpoint;
+		this.#pending.add(attempt);
+		if (this.#pending.size === 1) {
+			this.#startResendTimer();
+		}
+		attempt.reply
+			.then(
+				(reply) => this.#pending.delete(attempt) && this.#succeed({ ...reply, endpoint, duration: performance.now() - startedAt }),
+				(error: unknown) => this.#pending.delete(attempt) && this.#handleFailure(attempt, error, headers),
+			)
+			.catch((error: unknown) => this.#fail(error));
+	}
+
+	#handleUploadProgress(): void {
+		if (this.#pending.size > 0) {
+			this.#startDeadline();
+			this.#startResendTimer();
+		}
+	}
+
+	#resend(): void {
+		const [oldest] = this.#pending;
+		this.endpoints.leaveSilent(oldest!.endpoint);
+		this.#resends++;
+		this.#startResendTimer();
+		const next = this.endpoints.after(this.#latest)[0]!;
+		next.closeIdle();
+		this.#try(next);
+	}
+
+	#handleFailure({ endpoint, sent }: Try, error: unknown, headers: Record<string, string>): void {
+		if (!(error instanceof OrreryError)) {
+			throw error;
+		}
+		if (this.#pending.size === 0 || error.status === 429) {
+			this.#cancelResend();
+		}
+		if (sent && mayHaveApplied(error)) {
+			this.#doubt ??= error;
+		}
+		if (!error.notSent || !this.#error || this.#error.notSent) {
+			this.#error = error;
+		}
+		this.#unsent = sent && !error.notSent ? 0 : this.#unsent + 1;
+		if (error.status === 401 && !this.#tokenRenewed && this.plan.headers()["authorization"] !== headers["authorization"]) {
+			this.#tokenRenewed = true;
+			this.#try(endpoint);
+		} else if (error.status === 429) {
+			this.#waitOutOverload(endpoint, error);
+		} else if (error.transient || error.notSent) {
+			this.#failOver(endpoint, error);
+		} else {
+			throw error;
+		}
+	}
+
+	/** Retries the same address, because another node would respond in the same way. */
+	#waitOutOverload(endpoint: Endpoint, error: OrreryError): void {
+		const requested = Math.max(error.retryAfter, 100);
+		clearTimeout(this.#retryTimer);
+		if (requested <= this.#timeForRetry()) {
+			this.#retryIn(requested * (1 + Math.random() / 2), endpoint);
+		} else if (this.#pending.size === 0) {
+			throw error;
+		}
+	}
+
+	#failOver(endpoint: Endpoint, error: OrreryError): void {
+		const count = this.endpoints.all.length;
+		if (error.status === 0 || isRetryable(this.r)) {
+			this.endpoints.leave(endpoint);
+		}
+		if (this.#unsent === 0 && !isRetryable(this.r)) {
+			throw error;
+		}
+		if (this.#unsent >= count && !this.plan.persistent) {
+			if (this.#pending.size === 0) {
+				throw this.#error;
+			}
+			return;
+		}
+		if (this.#retryTimer) {
+			return;
+		}
+		// Only silence sends a second try to an address, unless there is no other.
+		const busy = [...this.#pending].map((attempt) => attempt.endpoint);
+		const free = this.endpoints.after(endpoint).filter((other) => !busy.includes(other));
+		let delay = 0;
+		if (++this.#failures >= free.length) {
+			this.#failures = 0;
+			this.#backoff = Math.min(2 * this.#backoff, maxBackoff);
+			delay = (this.#backoff / 2) * (1 + Math.random());
+		}
+		if (this.#timeForRetry() >= Math.min(delay, minBackoff)) {
+			this.#retryIn(delay, free[0] ?? endpoint);
+		}
+	}
+
+	/** Returns the longest delay after which a retry may still start. */
+	#timeForRetry(): number {
+		return this.#endsAt - performance.now() - Math.min(minTryTime, this.plan.timeout / 10);
+	}
+
+	#retryIn(delay: number, endpoint: Endpoint): void {
+		const retry = () => {
+			this.#retryTimer = undefined;
+			this.#try(endpoint);
+		};
+		this.#retryTimer = setTimeout(retry, Math.max(0, Math.min(delay, this.#timeForRetry())));
+	}
+
+	#succeed(success: Success): void {
+		if (this.#resends > 0) {
+			this.endpoints.current = success.endpoint;
+		}
+		this.#stop();
+		this.#resolve(success);
+	}
+
+	#expire(): void {
+		this.expired = true;
+		const pending = [...this.#pending];
+		pending.forEach(({ endpoint }) => this.endpoints.leaveSilent(endpoint));
+		const silent = pending.find((attempt) => attempt.sent);
+		this.#fail(silent ? networkError(silent.endpoint.addr, timeoutError, true) : (this.#error ?? networkError(this.#latest.addr, timeoutError, false)));
+	}
+
+	#abort(): void {
+		// If the caller's deadlines are shorter than the client's, nothing else detects a frozen node.
+		for (const { endpoint } of this.#pending) {
+			if (performance.now() - (endpoint.silentSince ?? Infinity) > maxSilence + (this.r.wait ?? 0)) {
+				this.endpoints.leaveSilent(endpoint);
+			}
+		}
+		this.#stop();
+		this.#reject(this.r.signal!.reason);
+	}
+
+	/** Rejects with `error`, unless a try of a write may have taken effect. */
+	#fail(error: unknown): void {
+		const { requestId } = this.plan;
+		const silent = [...this.#pending].find((attempt) => attempt.sent);
+		const doubt = this.#doubt ?? (silent && networkError(silent.endpoint.addr, timeoutError, true));
+		this.#stop();
+		this.#reject(requestId && doubt ? unknownOutcome(doubt, error, requestId) : error);
+	}
+
+	#stop(): void {
+		this.#cancelDeadline();
+		this.#cancelResend();
+		this.#unsubscribe();
+		clearTimeout(this.#retryTimer);
+		this.#pending.forEach((attempt) => attempt.cancel());
+		this.#pending.clear();
+	}
+}
+
+/** Reports whether a write that was sent, and failed with this error, may have taken effect. */
+function mayHaveApplied(error: OrreryError): boolean {
+	return error.kind === "unknown" || (error.code === "proxy_error" && error.status >= 500);
+}
+
+function unknownOutcome(doubt: OrreryError, last: unknown, requestId: string): OrreryError {
+	const later = last instanceof Error && last.message !== doubt.message ? `; the last try failed too: ${last.message}` : "";
+	const detail = `request ${requestId} may have taken effect: ${doubt.message}${later}`;
+	return new OrreryError({ code: "outcome_unknown", status: doubt.status, detail }, { cause: doubt, requestId });
+}
