@@ -45,11 +45,11 @@ start_agent() {
 }
 
 # submit TYPE SECONDS prints the ID of a job whose first attempt lasts that long.
-submit() { "$orrery" job submit "$1" --payload "{\"duration\": \"$2s\"}" --json | jq -r .id; }
+submit() { "$orrery" job submit "$1" --payload "{\"for\": \"$2s\"}" --json | jq -r .id; }
 
 # expect JOB FILTER checks a finished job with a jq filter.
 expect() {
-	timeout 300 "$orrery" job wait "$1" >/dev/null 2>&1 || true
+	timeout $((outage + 60)) "$orrery" job wait "$1" >/dev/null 2>&1 || true
 	"$orrery" job show "$1" --json >"$tmp/job"
 	jq -r '"\(.type): \(.state), attempts: \([.attempts[] | {outcome, lease, kept_running}] | tojson)"' "$tmp/job"
 	jq -e ".state == \"completed\" and ($2)" "$tmp/job" >/dev/null || {

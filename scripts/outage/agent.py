@@ -11,7 +11,7 @@ agent = orrery.Agent(slots=4, isolate=mode == "isolated")
 
 
 def seconds(job):
-    return int(job.payload["duration"].rstrip("s")) if job.attempt == 1 else 0
+    return int(job.payload["for"].rstrip("s")) if job.attempt == 1 else 0
 
 
 @agent.handler(f"python.{mode}.sync")

@@ -255,7 +255,7 @@ export class Core implements ToCore {
 			if (reason instanceof OtherClusterError) {
 				await this.#leaveCluster();
 			}
-			const leaseValid = this.#executor.lease.valid(0, this.#executor.now());
+			const leaseValid = this.#executor.hasValidLease;
 			await backoff.wait({ addr, welcomed, reason, duration: performance.now() - startedAt, leaseValid }, lifetime);
 		}
 	}
@@ -434,7 +434,7 @@ export class Core implements ToCore {
 		}
 		this.#unresponsiveSession = session;
 		const unresponsive = () => this.#session === session && this.#heartbeats.ackOverdue;
-		const maxDelay = () => backoffLimit(this.#executor.lease.valid(0, this.#executor.now()));
+		const maxDelay = () => backoffLimit(this.#executor.hasValidLease);
 		await waitWhileLeaderless(this.#nodes, this.#enrollment.tls, unresponsive, maxDelay);
 		this.#unresponsiveSession = undefined;
 		if (unresponsive()) {
