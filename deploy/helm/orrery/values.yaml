@@ -20,7 +20,8 @@ server:
   # Required. A Secret with cluster.key, secrets.key, token and ca.pem, from deploy/create-keys.sh.
   # All of its files are mounted in /etc/orrery.
   keysSecret: ""
-  # 3, 5 or 7. Read "Change the number of nodes" in the guide before you lower it.
+  # 1, 3, 5 or 7. A single node is unavailable while it restarts. Helm rejects a lower number, with
+  # instructions, until you have removed the extra nodes from the cluster.
   replicas: 3
   # "required" runs each node on a different machine. Use "preferred" for a test cluster with fewer machines.
   antiAffinity: required
@@ -32,12 +33,37 @@ server:
   tlsNames: []
   # NetworkPolicy peers that may reach the API, in addition to this release's pods. An empty list allows all.
   allowFrom: []
+  # The CIDRs of proxies, such as the ingress controller's pods, whose X-Forwarded-For header the nodes trust.
+  trustedProxies: []
   # Additional flags for `orrery server`, such as --backup-to=s3://BUCKET/PREFIX.
   args: []
   # A node derives its memory budget from the memory limit.
   resources:
     requests: {cpu: 500m, memory: 1Gi}
     limits: {memory: 1Gi}
+
+# The Service for clients and agents. Add the name or address of a load balancer to server.tlsNames.
+service:
+  # ClusterIP, NodePort or LoadBalancer.
+  type: ClusterIP
+  # Kubernetes chooses a port by default.
+  nodePort: null
+  annotations: {}
+
+ingress:
+  enabled: false
+  className: ""
+  # Required.
+  host: ""
+  # A Secret with the certificate for the host. The default is the controller's own certificate.
+  tlsSecret: ""
+  # The controller must connect to the nodes with HTTPS, forward WebSockets, accept bodies of any size
+  # and not buffer them. These annotations configure ingress-nginx, which forwards WebSockets by default.
+  annotations:
+    nginx.ingress.kubernetes.io/backend-protocol: HTTPS
+    nginx.ingress.kubernetes.io/proxy-body-size: "0"
+    nginx.ingress.kubernetes.io/proxy-buffering: "off"
+    nginx.ingress.kubernetes.io/proxy-request-buffering: "off"
 
 # Agent pools by name. Each pool is a Deployment named RELEASE-agent-NAME, and accepts the values in agentDefaults.
 agents: {}
@@ -71,10 +97,15 @@ agentDefaults:
     enabled: false
     minReplicas: 1
     maxReplicas: 10
-  # Agents listen on no port. The remaining values are for workers that serve their own probes or metrics.
+  # No Service sends requests to an agent, so it can start to drain immediately.
+  preStopSeconds: 0
+  # Becomes ORRERY_AGENT_HEALTH_ADDR. A pod is ready while its agent is connected to the cluster.
+  healthPort: 7790
+  # The remaining values are for workers that serve their own probes or metrics.
   ports: []
   startupProbe: {}
   livenessProbe: {}
+  # Replaces the check of healthPort.
   readinessProbe: {}
   # The endpoints of the pool's PodMonitor, such as [{port: metrics}]. Needs podMonitor.enabled.
   podMetricsEndpoints: []
@@ -117,6 +148,9 @@ extraVolumes: []
 extraVolumeMounts: []
 initContainers: []
 extraContainers: []
+# How long a pod keeps running after Kubernetes decides to stop it, so that load balancers can stop sending
+# it requests first. It extends the grace period. A preStop hook in lifecycle replaces the delay.
+preStopSeconds: 5
 lifecycle: {}
 # If your platform assigns user IDs, set the three IDs to null.
 podSecurityContext:

@@ -25,13 +25,16 @@ including inherited ones, and adds its name, namespace, selector and labels.
 The argument has the keys root, name, selector, and layers: a list of values, with the most specific last.
 */}}
 {{- define "orrery.component" -}}
-{{- $c := omit .root.Values "global" "image" "server" "agents" "agentDefaults" | deepCopy }}
+{{- $c := omit .root.Values "global" "image" "server" "service" "ingress" "agents" "agentDefaults" | deepCopy }}
 {{- range deepCopy .layers }}
   {{- if .serviceAccount }}{{ $c = omit $c "serviceAccount" }}{{ end }}
   {{- $c = mergeOverwrite $c . }}
 {{- end }}
 {{- if $c.serviceAccount.create }}
   {{- $_ := set $c.serviceAccount "name" ($c.serviceAccount.name | default .name) }}
+{{- end }}
+{{- if and $c.preStopSeconds (not $c.lifecycle.preStop) }}
+  {{- $_ := set $c.lifecycle "preStop" (dict "sleep" (dict "seconds" $c.preStopSeconds)) }}
 {{- end }}
 {{- $selector := include "orrery.labels" .root | fromYaml | merge .selector }}
 {{- $labels := merge dict $selector $c.commonLabels }}

@@ -6,7 +6,10 @@
   "ORRERY_QUEUES" (join "," $pool.queues)
   "ORRERY_SLOTS" (toString $pool.slots)
   "ORRERY_DRAIN_TIMEOUT" (printf "%ds" (int $pool.drainSeconds))
+  "ORRERY_AGENT_HEALTH_ADDR" (printf ":%d" (int $pool.healthPort))
   "ORRERY_LOG_FORMAT" "json") }}
+{{- $probe := dict "httpGet" (dict "path" "/readyz" "port" $pool.healthPort) "periodSeconds" 5 "timeoutSeconds" 5 }}
+{{- $_ := set $pool "readinessProbe" ($pool.readinessProbe | default $probe) }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -15,7 +18,7 @@ spec:
   {{- if not (or $pool.autoscaling.enabled (eq $pool.replicas nil)) }}
   replicas: {{ $pool.replicas }}
   {{- end }}
-  # An agent has no port to probe. Keep each old pod until its replacement has run for a while without exiting.
+  # Keep each old pod until its replacement has been connected for a while.
   minReadySeconds: 10
   strategy:
     rollingUpdate: {maxUnavailable: 0}
@@ -25,7 +28,7 @@ spec:
     metadata: {{- include "orrery.podMetadata" $pool | nindent 6 }}
     spec:
       {{- include "orrery.pod" $pool | nindent 6 }}
-      terminationGracePeriodSeconds: {{ add $pool.drainSeconds 15 }}
+      terminationGracePeriodSeconds: {{ add $pool.preStopSeconds $pool.drainSeconds 15 }}
       # The pause container becomes PID 1 and reaps the processes that jobs leave behind.
       shareProcessNamespace: true
       containers:

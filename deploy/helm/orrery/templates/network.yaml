@@ -2,10 +2,17 @@
 apiVersion: v1
 kind: Service
 metadata: {{- include "orrery.metadata" $server | nindent 2 }}
+  annotations: {{ toJson .Values.service.annotations }}
 spec:
+  type: {{ .Values.service.type }}
   selector: {{ toJson $server.selector }}
   ports:
-    - {name: https, port: 7700, appProtocol: https}
+    - name: https
+      port: 7700
+      appProtocol: https
+      {{- with .Values.service.nodePort }}
+      nodePort: {{ . }}
+      {{- end }}
 ---
 apiVersion: v1
 kind: Service

@@ -43,7 +43,7 @@ spec:
     metadata: {{- include "orrery.podMetadata" $server | nindent 6 }}
     spec:
       {{- include "orrery.pod" $server | nindent 6 }}
-      terminationGracePeriodSeconds: 45
+      terminationGracePeriodSeconds: {{ add $server.preStopSeconds 45 }}
       containers:
         - name: server
           {{- include "orrery.container" $server | nindent 10 }}
@@ -55,16 +55,16 @@ spec:
             - --cluster=:7701
             # The kubelet writes this exact name to /etc/hosts, so a node never resolves it to a stale address.
             - --advertise=$(POD_NAME).{{ $domain }}:7701
-            - --bootstrap-expect={{ $server.replicas }}
-            {{- range until (int $server.replicas) }}
-            - --join={{ include "orrery.fullname" $ }}-{{ . }}.{{ $domain }}:7701
-            {{- end }}
+            - --config=/etc/orrery-nodes/$(POD_NAME).yaml
             - --cluster-key-file=/etc/orrery/cluster.key
             - --secrets-key-file=/etc/orrery/secrets.key
             - --tls-auto
             - --tls-names={{ include "orrery.fullname" . }},{{ $service }},{{ $service }}.svc,{{ include "orrery.serviceDomain" . }}
             {{- range $server.tlsNames }}
             - {{ printf "--tls-names=%s" . | quote }}
+            {{- end }}
+            {{- with $server.trustedProxies }}
+            - {{ join "," . | printf "--trusted-proxies=%s" | quote }}
             {{- end }}
             - --log-format=json
             {{- range $server.args }}
@@ -92,6 +92,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/orrery}
             - {name: keys, mountPath: /etc/orrery, readOnly: true}
+            - {name: nodes, mountPath: /etc/orrery-nodes, readOnly: true}
             - {name: tmp, mountPath: /tmp}
             {{- include "orrery.items" $server.extraVolumeMounts | nindent 12 }}
         {{- include "orrery.items" $server.extraContainers | nindent 8 }}
@@ -100,6 +101,8 @@ spec:
           secret:
             secretName: {{ $server.keysSecret | quote }}
             defaultMode: 0440
+        - name: nodes
+          configMap: {name: {{ $server.name }}-nodes}
         - {name: tmp, emptyDir: {}}
         {{- include "orrery.items" $server.extraVolumes | nindent 8 }}
   volumeClaimTemplates:
