@@ -326,7 +326,7 @@ func (a *app) resolveMember(ctx context.Context, text string) (api.Member, error
 	}
 	var found []api.Member
 	for _, m := range membersOrLocalView(cl) {
-		if m.ID == text {
+		if m.ID == text || text != "" && m.Address == text {
 			return m, nil
 		}
 		if text != "" && strings.HasPrefix(m.ID, text) {

@@ -19,7 +19,8 @@ func newClusterRemoveCmd(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove ID",
 		Short: "Permanently remove a node from the cluster",
-		Long: `Permanently remove a node from the cluster. ID can be a unique prefix of the node's ID.
+		Long: `Permanently remove a node from the cluster. ID can be a unique prefix of the node's ID,
+or the node's cluster address.
 
 If the node is running, it stops. It can rejoin only as a new node: once the cluster is
 healthy, move its data directory aside and start it with --join.
