@@ -122,6 +122,7 @@ func registerServerFlags(cmd *cobra.Command, cfg *server.Config) {
 	flags.StringArrayVar(&cfg.BackupEncryptTo, "backup-encrypt-to", nil, "encrypt every backup that the node writes or serves to this public `key` (repeatable); see \"orrery backup keygen\"")
 	flags.StringVar(&cfg.TLSCert, "tls-cert", "", "PEM `file` with the TLS certificate chain for the HTTP API; reloaded when the file changes")
 	flags.StringSliceVar(&cfg.NotifyAllow, "notify-allow", nil, "non-public `addresses` that channels, heartbeats and notify steps may connect to, such as 10.1.0.0/16,127.0.0.1:9000")
+	flags.StringSliceVar(&cfg.TrustedProxies, "trusted-proxies", nil, "comma-separated `CIDRs` of the reverse proxies whose X-Forwarded-For header identifies the client in the audit log and the node's log")
 	flags.StringVar(&cfg.HeartbeatURLFile, "heartbeat-url-file", "", "`file` with the URL of a dead man's switch, which the leader requests while the cluster accepts writes")
 	flags.Var(flagtypes.DurationOrOff(&cfg.HeartbeatEvery, time.Second), "heartbeat-every", "interval between requests to the heartbeat URL, or off (default 1m)")
 	flags.BoolVar(&cfg.TLSAuto, "tls-auto", false, "serve HTTPS with a certificate from a CA that is derived from --cluster-key-file; see \"orrery cluster ca\"")
@@ -159,10 +160,15 @@ func (a *app) loadConfig(cmd *cobra.Command, file *string, excluded ...string) e
 	if *file == "" {
 		*file = a.getenv(config.EnvVarForFlag("config"))
 	}
-	err := config.FillUnsetFlags(cmd.Flags(), config.Sources{
+	return fillUnsetFlags(cmd.Flags(), config.Sources{
 		YAMLPath: *file, Getenv: a.getenv,
 		ExcludedFlags: append(excluded, "help", "config", "json"),
 	})
+}
+
+// fillUnsetFlags is like config.FillUnsetFlags, but returns a usage error.
+func fillUnsetFlags(flags *pflag.FlagSet, src config.Sources) error {
+	err := config.FillUnsetFlags(flags, src)
 	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		return exit.Usagef("%s%s", strings.TrimSuffix(err.Error(), invalid.Error()), invalidValueText(invalid))
 	}

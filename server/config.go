@@ -53,6 +53,9 @@ type Config struct {
 	// Insecure allows plain HTTP on an address other than loopback. A token is still required, and
 	// is sent unencrypted.
 	Insecure bool
+	// TrustedProxies lists the CIDRs or IP addresses of reverse proxies. For a request from one of them,
+	// the audit log and the node's log record the client from X-Forwarded-For. It requires a token.
+	TrustedProxies []string
 
 	// Tracing configures OpenTelemetry tracing, which is off by default.
 	Tracing TracingConfig

@@ -161,7 +161,7 @@ func (s *Server) serveHTTP(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	}
-	cfg := httpserver.Config{Handler: s.httpAPI, ReadTimeout: httpapi.BodyTimeout, Log: s.log}
+	cfg := httpserver.Config{Handler: s.trustedProxies.Handler(s.httpAPI), ReadTimeout: httpapi.BodyTimeout, Log: s.log}
 	if s.secrets.Certificate != nil {
 		cfg.TLS = s.secrets.Certificate.TLSConfig()
 	}

@@ -34,6 +34,7 @@ import (
 	"github.com/orrery-io/orrery/scheduler/runs"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 	"github.com/orrery-io/orrery/server/internal/fdbudget"
+	"github.com/orrery-io/orrery/server/internal/httpserver"
 	"github.com/orrery-io/orrery/server/internal/localbackup"
 	"github.com/orrery-io/orrery/server/internal/notify"
 	"github.com/orrery-io/orrery/server/internal/peers"
@@ -49,6 +50,7 @@ type Server struct {
 	dataDir         *datadir.Dir
 	newClusterErr   error // why the node must not form a new cluster, or nil if it may
 	httpListener    net.Listener
+	trustedProxies  httpserver.TrustedProxies
 	secrets         *secrets.Secrets
 	notifySender    *notify.Sender
 	ssoProvider     *sso.Provider // nil unless Config.OIDC is set

@@ -67,6 +67,9 @@ func (s *Server) configureSSO(context.Context) (err error) {
 // configured.
 func (s *Server) openHTTPListeners(ctx context.Context) (err error) {
 	security := httpserver.Security{RequiresToken: s.secrets.Tokens != nil, UsesTLS: s.secrets.Certificate != nil, AllowPublicPlaintext: s.cfg.Insecure}
+	if s.trustedProxies, err = httpserver.ParseTrustedProxies(s.cfg.TrustedProxies, security); err != nil {
+		return err
+	}
 	if s.httpListener, err = httpserver.Listen(ctx, s.network(), s.cfg.HTTP, security); err != nil {
 		return err
 	}

@@ -16,6 +16,8 @@ type Sources struct {
 	// Getenv looks up an environment variable. If it is nil, the environment is ignored. An empty
 	// variable is treated as unset.
 	Getenv func(string) string
+	// EnvPrefix is inserted in the name of each variable. With "dev-", --http is set by ORRERY_DEV_HTTP.
+	EnvPrefix string
 	// ExcludedFlags lists the flags that can be set only on the command line.
 	ExcludedFlags []string
 }
@@ -50,9 +52,10 @@ func FillUnsetFlags(flags *pflag.FlagSet, src Sources) error {
 			continue
 		}
 		if src.Getenv != nil {
-			if text := src.Getenv(EnvVarForFlag(name)); text != "" {
+			variable := EnvVarForFlag(src.EnvPrefix + name)
+			if text := src.Getenv(variable); text != "" {
 				if err := flags.Set(name, text); err != nil {
-					return fmt.Errorf("%s=%s in the environment: %w", EnvVarForFlag(name), textutil.TruncateRunes(text, 40), err)
+					return fmt.Errorf("%s=%s in the environment: %w", variable, textutil.TruncateRunes(text, 40), err)
 				}
 				continue
 			}

@@ -4,5 +4,6 @@
 //
 //	listen.go   the security rules for the listening address, connection metrics, the advertised URL
 //	serve.go    timeouts, TLS and graceful shutdown
+//	proxies.go  the address of a client behind a trusted proxy
 //	profile.go  the pprof port
 package httpserver
