@@ -3,13 +3,16 @@ package cli
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"log/slog"
+	"net"
 	"path/filepath"
 	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/config"
+	"github.com/orrery-io/orrery/internal/auth/trust"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/orrery-io/orrery/server"
@@ -19,11 +22,12 @@ import (
 // devAgentDrainTimeout is how long running jobs get to finish on exit.
 const devAgentDrainTimeout = 5 * time.Second
 
-// devOptions holds the flags of the dev command that configure its agent.
+// devOptions configures the agent and the banner of the dev command.
 type devOptions struct {
-	enableExec bool
-	agentSlots int
-	push       builtin.PushConfig
+	hasRandomToken bool
+	enableExec     bool
+	agentSlots     int
+	push           builtin.PushConfig
 }
 
 func newDevCmd(a *app) *cobra.Command {
@@ -38,18 +42,32 @@ a cluster.
 
 The agent handles the job types echo, sleep and fail. With --exec it also handles exec,
 which runs commands. See "orrery agent start --help" for their payloads. With --push, it posts
-jobs to your web application. See /docs/guides/push.`,
+jobs to your web application. See /docs/guides/push.
+
+If --http is not a loopback address, as in a container, the node requires a token, which is
+sent without TLS. Set ORRERY_TOKEN, or use the random token that the node prints.
+
+You can also set each flag with an environment variable, such as ORRERY_DEV_HTTP for --http.`,
 		Example: `  orrery dev
   orrery dev --exec --data /tmp/try
   orrery dev --push email.send=http://localhost:3000/jobs`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			// The prefix keeps the variables of a real node, such as ORRERY_DATA, from applying.
+			err := fillUnsetFlags(cmd.LocalFlags(), config.Sources{Getenv: a.getenv, EnvPrefix: "dev-", ExcludedFlags: []string{"help"}})
+			if err != nil {
+				return err
+			}
 			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
-			var err error
 			if cfg.Token, err = a.loadTokenWithCreateHint(); err != nil {
 				return err
 			}
 			cfg.TokenFile = a.tokenPath()
+			if host, _, _ := net.SplitHostPort(cfg.HTTP); !trust.IsLoopback(host) {
+				cfg.Insecure = true
+				opts.hasRandomToken = cfg.Token == ""
+				cfg.Token = cmp.Or(cfg.Token, rand.Text())
+			}
 			if cfg.SecretsKeyFile = cmp.Or(cfg.SecretsKeyFile, a.getenv(config.EnvVarForFlag("secrets-key-file"))); cfg.SecretsKeyFile == "" {
 				data, err := filepath.Abs(cfg.Data)
 				if err != nil {
@@ -114,6 +132,12 @@ func (a *app) printDevBanner(url string, cfg server.Config, opts devOptions) {
 	warning := ""
 	if opts.enableExec && cfg.Token == "" {
 		warning = "\nWarning: with --exec and no token, any user of this machine can run commands as you.\nOn a shared machine, add --token-file FILE.\n"
+	}
+	if cfg.Insecure {
+		warning = fmt.Sprintf("\nWarning: this node listens on %s without TLS. Use it only for development and tests.\n", cfg.HTTP)
+	}
+	if opts.hasRandomToken {
+		warning += fmt.Sprintf("Clients need this token, which changes at every start:\n\n  export ORRERY_TOKEN=%s\n", cfg.Token)
 	}
 	a.out.Printf(`Orrery is ready at %s
 %s

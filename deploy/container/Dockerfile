@@ -13,6 +13,9 @@ USER 65532:65532
 WORKDIR /var/lib/orrery
 # The data is in a subdirectory of the volume, because a node writes rescue files next to its data directory.
 ENV PATH=/usr/bin HOME=/var/lib/orrery ORRERY_DATA=/var/lib/orrery/data
+# A published port cannot reach the container's loopback address. On any other address, `orrery dev` requires a token.
+ENV ORRERY_DEV_HTTP=:7700
 EXPOSE 7700 7701 7701/udp
 ENTRYPOINT ["/usr/bin/orrery"]
-CMD ["--help"]
+# CI systems often cannot pass a command to a service container.
+CMD ["dev"]
