@@ -23,7 +23,7 @@ const selectorFlagHelp = "select agents with a `selector` such as env=prod,group
 
 func newAgentCmd(a *app) *cobra.Command {
 	cmd := asCommandGroup(&cobra.Command{Use: "agent", Short: "Start, list and manage the workers that run jobs"},
-		newAgentStartCmd(a), newAgentLsCmd(a), newAgentShowCmd(a), newAgentLabelCmd(a), newAgentCordonCmd(a), newAgentUncordonCmd(a),
+		newAgentStartCmd(a), newAgentReadyCmd(a), newAgentLsCmd(a), newAgentShowCmd(a), newAgentLabelCmd(a), newAgentCordonCmd(a), newAgentUncordonCmd(a),
 		newAgentStopCmd(a, job.StopShutdown, "Shut down agents after their jobs finish", ""),
 		newAgentStopCmd(a, job.StopRestart, "Restart agents after their jobs finish", `
 

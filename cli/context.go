@@ -77,7 +77,7 @@ func errNoContext(name string) error {
 // ignoresContexts reports whether a command never uses a saved context. In particular, a node or an
 // agent must not start with the token of the user who happens to be logged in.
 func ignoresContexts(cmd *cobra.Command) bool {
-	offline := []string{"agent start", "backup ls", "cluster recover", "cluster key", "cluster ca", "secret keygen", "backup keygen", "backup open", "workflow init", "man"}
+	offline := []string{"agent start", "agent ready", "backup ls", "cluster recover", "cluster key", "cluster ca", "secret keygen", "backup keygen", "backup open", "workflow init", "man"}
 	if slices.Contains(offline, commandPath(cmd)) {
 		return true
 	}

@@ -65,6 +65,11 @@ services:
     environment:
       ORRERY_ADDR: https://node1:7700,https://node2:7700,https://node3:7700
       ORRERY_TOKEN_FILE: /run/secrets/join-token
+      ORRERY_AGENT_HEALTH_ADDR: 127.0.0.1:7790
+    healthcheck:
+      test: [CMD, orrery, agent, ready]
+      interval: 10s
+      start_period: 1m
 
 volumes:
   node1:
