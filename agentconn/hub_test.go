@@ -78,6 +78,15 @@ func TestHandshake(t *testing.T) {
 		})
 	}
 
+	for _, removed := range []string{"Upgrade", "Connection"} {
+		runSynctestCase(t, "names_a_proxy_that_removed_"+removed, func(t *testing.T) {
+			resp, problem := request(t, newHubFixture(t).server, with(removed, ""))
+			if detail, _ := problem["detail"].(string); resp.StatusCode != http.StatusUpgradeRequired || !strings.Contains(detail, "a proxy has removed") {
+				t.Errorf("got %d %v, want 426 with advice about the proxy", resp.StatusCode, problem)
+			}
+		})
+	}
+
 	runSynctestCase(t, "prefers_MessagePack", func(t *testing.T) {
 		srv := newHubFixture(t).server
 		conn, _, err := websocket.Dial(t.Context(), srv.URL, &websocket.DialOptions{

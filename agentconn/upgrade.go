@@ -32,11 +32,15 @@ func (h *Hub) accept(w http.ResponseWriter, r *http.Request, a Authorization) {
 		h.rejectUpgrade(w, http.StatusServiceUnavailable, code, reason)
 		return
 	}
-	if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
+	if missing := missingUpgradeHeader(r); missing != "" {
 		w.Header().Set("Connection", "Upgrade")
 		w.Header().Set("Upgrade", "websocket")
-		h.rejectUpgrade(w, http.StatusUpgradeRequired, "websocket_required",
-			"this endpoint requires a WebSocket connection with the subprotocol "+strings.Join(wire.Subprotocols(), " or "))
+		detail := "this endpoint requires a WebSocket connection with the subprotocol " + strings.Join(wire.Subprotocols(), " or ")
+		if r.Header.Get("Sec-WebSocket-Key") != "" { // unlike the upgrade headers, a proxy forwards this one by default
+			detail = "this WebSocket request reached the node without " + missing + ", so a proxy has removed the header; " +
+				"configure the proxy to forward WebSocket upgrades over HTTP/1.1 (see /docs/operations/security#run-behind-a-proxy)"
+		}
+		h.rejectUpgrade(w, http.StatusUpgradeRequired, "websocket_required", detail)
 		return
 	}
 	if !offersSubprotocol(r) {
@@ -76,6 +80,17 @@ func (h *Hub) accept(w http.ResponseWriter, r *http.Request, a Authorization) {
 	if !h.startSession(context.Background(), s) {
 		_ = conn.Close(websocket.StatusGoingAway, "the node is not accepting agents right now")
 	}
+}
+
+// missingUpgradeHeader returns a header that r needs for a WebSocket upgrade but lacks, or "".
+func missingUpgradeHeader(r *http.Request) string {
+	switch {
+	case !strings.EqualFold(r.Header.Get("Upgrade"), "websocket"):
+		return "Upgrade: websocket"
+	case !strings.Contains(strings.ToLower(strings.Join(r.Header.Values("Connection"), ",")), "upgrade"):
+		return "Connection: Upgrade"
+	}
+	return ""
 }
 
 // rejectUpgrade responds to a connection request with an RFC 9457 problem document.
