@@ -61,6 +61,7 @@ type session struct {
 	// writingPayloads are being written to the agent.
 	queuedPayloads, writingPayloads payloadCharges
 	heartbeats                      heartbeatState
+	pingTimer                       *time.Timer // nil if no ping is scheduled
 	resume                          resumeState
 	calls                           callTable
 	unexpectedKindsBitmask          uint64 // the message kinds for which the agent has already been sent an "unexpected message" error
@@ -314,6 +315,9 @@ func (s *session) cleanUp(ctx context.Context) {
 	_ = s.conn.CloseNow()
 	s.mu.Lock()
 	r := s.closeReason
+	if s.pingTimer != nil {
+		s.pingTimer.Stop()
+	}
 	s.mu.Unlock()
 
 	s.upstreamMu.Lock()

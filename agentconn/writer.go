@@ -105,6 +105,7 @@ func (s *session) addNodeInfoToWelcome(w wire.Welcome) *wire.Welcome {
 	if w.HeartbeatIntervalMillis > 0 {
 		s.heartbeats.silenceTimeout = maxMissedHeartbeats * time.Duration(w.HeartbeatIntervalMillis) * time.Millisecond
 		_ = s.socket.SetReadDeadline(time.Now().Add(s.heartbeats.silenceTimeout))
+		s.schedulePing()
 	}
 	return &w
 }
