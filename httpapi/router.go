@@ -64,7 +64,7 @@ func (a *API) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		took := time.Since(start)
 		a.metrics.observeRequest(r.Pattern, x, took)
 		if ctx := r.Context(); a.log.Enabled(ctx, slog.LevelDebug) {
-			a.log.DebugContext(ctx, "request served", rest.MethodAttr(r.Method), rest.URLPathAttr(r.URL.Path), statusAttr(x.Status), obs.Elapsed(took), tokenNameAttr(x.Principal), traceparent.LogAttr(x.Traceparent))
+			a.log.DebugContext(ctx, "request served", rest.MethodAttr(r.Method), rest.URLPathAttr(r.URL.Path), statusAttr(x.Status), obs.Elapsed(took), obs.Addr(r.RemoteAddr), tokenNameAttr(x.Principal), traceparent.LogAttr(x.Traceparent))
 		}
 	}()
 	x.Header().Set("X-Content-Type-Options", "nosniff")
@@ -199,6 +199,7 @@ func statusAttr(s int) slog.Attr { return slog.Int("status", s) }
 func (a *API) handle(pattern string, serve func(*rest.Exchange) error) {
 	a.mux.HandleFunc(pattern, func(rw http.ResponseWriter, _ *http.Request) {
 		x, _ := rw.(*rest.Exchange) // ServeHTTP passed it to the mux
+		defer x.KeepAliveIfPreferred()()
 		err := serve(x)
 		if err == nil {
 			return

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -31,7 +32,7 @@ func (h *Handler) callAndRespond(x *rest.Exchange, c *activeCall, format string)
 		return h.callAndCollectReplies(ctx, end, x, c)
 	}
 	x.Stream(ctx, format, func(s *rest.Stream) error {
-		callEnd, err := h.executeCall(ctx, end, c, func(p *api.CallPart) error { return s.Send(p.EventName(), p) })
+		callEnd, err := h.callAndStreamParts(ctx, end, c, s)
 		if err != nil {
 			return err
 		}
@@ -40,18 +41,41 @@ func (h *Handler) callAndRespond(x *rest.Exchange, c *activeCall, format string)
 	return nil
 }
 
+// callAndStreamParts makes a call, and sends its parts and keep-alives to s.
+func (h *Handler) callAndStreamParts(ctx context.Context, end context.CancelCauseFunc, c *activeCall, s *rest.Stream) (api.CallEnd, error) {
+	var mu sync.Mutex // guards s
+	var keepAlives sync.WaitGroup
+	done := make(chan struct{})
+	defer keepAlives.Wait()
+	defer close(done)
+	keepAlives.Go(func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-s.KeepAliveDue:
+			}
+			mu.Lock()
+			err := s.SendKeepAlive("")
+			mu.Unlock()
+			if err != nil && ctx.Err() == nil {
+				end(err)
+			}
+		}
+	})
+	return h.executeCall(ctx, end, c, func(p *api.CallPart) error {
+		mu.Lock()
+		defer mu.Unlock()
+		return s.Send(p.EventName(), p)
+	})
+}
+
 // callAndWriteRawReply calls a single agent and uses the agent's result as the response body, with
 // no wrapper object. If the agent sends data chunks before the result, each chunk is written as it
 // arrives. Each JSON chunk is written on a separate line.
 func (h *Handler) callAndWriteRawReply(ctx context.Context, end context.CancelCauseFunc, x *rest.Exchange, c *activeCall) error {
 	var last *api.CallReply
 	rc := http.NewResponseController(x.ResponseWriter)
-	limited := false // true if a write deadline is set and must be cleared on return
-	defer func() {
-		if limited {
-			_ = rc.SetWriteDeadline(time.Time{})
-		}
-	}()
 	write := func(text job.JSON, raw []byte, more bool) error {
 		if x.Status == 0 {
 			switch header := x.Header(); {
@@ -69,7 +93,7 @@ func (h *Handler) callAndWriteRawReply(ctx context.Context, end context.CancelCa
 		}
 		if more || len(raw) > rest.SocketBufferBytes {
 			_ = rc.SetWriteDeadline(time.Now().Add(rest.ResponseTimeout))
-			limited = true
+			defer func() { _ = rc.SetWriteDeadline(time.Time{}) }()
 		}
 		if _, err := x.Write(raw); err != nil {
 			return errors.Join(rest.ErrClientWriteFailed, err)

@@ -17,5 +17,6 @@
 //   - etag.go: ETags and preconditions
 //   - request_id.go: deduplication of repeated requests
 //   - stream.go, long_requests.go: server-sent events and NDJSON
+//   - keepalive.go: keep-alives before a slow response
 //   - memory.go: memory limits of requests
 package rest

@@ -22,6 +22,8 @@ const (
 	// KeepAliveInterval is the time between keep-alive messages on an idle stream. Clients rely on
 	// them to detect a frozen node.
 	KeepAliveInterval = 5 * time.Second
+	// textKeepAliveAfter is how long a text stream must be idle to get a keep-alive, which its reader can see.
+	textKeepAliveAfter = 20 * time.Second
 	// streamWriteTimeout limits how long a write to the client may block. If a write takes longer,
 	// the client is disconnected. The client can then reconnect and resume the stream.
 	streamWriteTimeout = 10 * time.Second
@@ -34,10 +36,11 @@ const (
 var ErrClientWriteFailed = errors.New("write to client failed")
 
 // Stream writes a response as server-sent events, NDJSON or lines of text. It buffers the output
-// until Flush is called or the buffer is full. Only the request's goroutine may use a Stream.
+// until Flush is called or the buffer is full. It is not safe for concurrent use.
 type Stream struct {
 	w         *Exchange
 	rc        *http.ResponseController
+	lastWrite time.Time
 	MediaType string
 	Buf       bytes.Buffer
 	// KeepAliveDue has a value whenever it is time to call SendKeepAlive.
@@ -59,19 +62,8 @@ var errClusterRestored = job.Errorf(job.NotFound, "events_trimmed", "the cluster
 // newStream sends the headers of a streamed response. The format argument is the response's media
 // type. newStream returns nil for a HEAD request.
 func newStream(x *Exchange, format string) *Stream {
-	s := &Stream{w: x, rc: http.NewResponseController(x.ResponseWriter), MediaType: format}
-	h := x.Header()
-	h.Set("Content-Type", format)
-	if format == MediaText {
-		h.Set("Content-Type", MediaText+"; charset=utf-8")
-	}
-	h.Set("Cache-Control", "no-store")
-	h.Set("X-Accel-Buffering", "no")
-	// Do not reuse an HTTP/1 connection after a stream. The stream's write deadline would remain
-	// set on the connection and could break a later response.
-	if x.Request.ProtoMajor == 1 {
-		h.Set("Connection", "close")
-	}
+	s := &Stream{w: x, rc: http.NewResponseController(x.ResponseWriter), MediaType: format, lastWrite: time.Now()}
+	setStreamHeaders(x.Header(), format, x.Request.ProtoMajor == 1)
 	x.IsLongRunning = true
 	x.WriteHeader(http.StatusOK)
 	if x.Request.Method == http.MethodHead {
@@ -82,6 +74,20 @@ func newStream(x *Exchange, format string) *Stream {
 		x.OnStreamStart()
 	}
 	return s
+}
+
+func setStreamHeaders(h http.Header, format string, isHTTP1 bool) {
+	h.Set("Content-Type", format)
+	if format == MediaText {
+		h.Set("Content-Type", MediaText+"; charset=utf-8")
+	}
+	h.Set("Cache-Control", "no-store")
+	h.Set("X-Accel-Buffering", "no")
+	// Do not reuse an HTTP/1 connection after a stream. The stream's write deadline would remain
+	// set on the connection and could break a later response.
+	if isHTTP1 {
+		h.Set("Connection", "close")
+	}
 }
 
 // WriteEvent writes v as one event or line. The id and name arguments are used only for server-sent
@@ -140,8 +146,12 @@ func (s *Stream) SendKeepAlive(id string) error {
 		s.Buf.WriteByte('\n')
 	case MediaNDJSON:
 		s.Buf.WriteByte('\n')
+	case MediaText:
+		if time.Since(s.lastWrite) >= textKeepAliveAfter {
+			s.Buf.WriteByte('\n')
+		}
 	default:
-		return nil
+		return nil // raw bytes have no room for a keep-alive
 	}
 	return s.Flush()
 }
@@ -179,6 +189,10 @@ func (s *Stream) writeToClient(b []byte) error {
 	_, err := s.w.Write(b)
 	if err == nil {
 		err = s.rc.Flush()
+	}
+	s.lastWrite = time.Now()
+	if s.w.Request.ProtoMajor > 1 { // HTTP/2 resets a stream at its deadline, even if no write is in progress
+		_ = s.rc.SetWriteDeadline(time.Time{})
 	}
 	if err != nil {
 		return errors.Join(ErrClientWriteFailed, err)

@@ -17,7 +17,7 @@ const applyWait = 5 * time.Minute
 // Apply makes the cluster's resources match the files. If any file is invalid, nothing changes. After
 // any other error, some changes may have been made, and it is safe to call Apply again.
 func (c *Client) Apply(ctx context.Context, r api.ApplyRequest) (*api.ApplyResult, error) {
-	return fetch[api.ApplyResult](ctx, c, post("/v1/apply", r).waiting(applyWait))
+	return fetch[api.ApplyResult](ctx, c, post("/v1/apply", r).waiting(applyWait).keptAlive())
 }
 
 // ResourceSchema returns the JSON Schema of a document in a file for [Client.Apply].
@@ -32,6 +32,6 @@ func (c *Client) ResourceSchema(ctx context.Context) (api.JSONObject, error) {
 // exported.
 func (c *Client) Export(ctx context.Context, all bool) ([]api.ResourceFile, error) {
 	var export api.ResourceExport
-	err := c.do(ctx, get("/v1/export", params{"all": all}.encode()).waiting(applyWait), &export)
+	err := c.do(ctx, get("/v1/export", params{"all": all}.encode()).waiting(applyWait).keptAlive(), &export)
 	return export.Files, err
 }

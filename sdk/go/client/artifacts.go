@@ -69,7 +69,7 @@ func (c *Client) UploadArtifact(ctx context.Context, content io.ReaderAt, size i
 				}
 			}}
 		},
-	}
+	}.keptAlive()
 	if size >= minExpectContinueBytes {
 		r.header.Set("Expect", "100-continue")
 	}

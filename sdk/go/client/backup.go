@@ -113,7 +113,7 @@ func (c *Client) requestBackup(ctx context.Context) (*http.Response, error) {
 	r := request{
 		method: http.MethodPost, path: "/v1/cluster/backup", longPollWait: backupTimeout, streamsResponse: true,
 		header: http.Header{"Accept": {"application/octet-stream"}},
-	}
+	}.keptAlive()
 	resp, err := c.doWithRetry(ctx, r)
 	if err != nil || resp.Header.Get(staleSinceHeader) == "" || !c.switchToReadyNode(ctx) {
 		return resp, err
@@ -191,7 +191,7 @@ func (c *Client) Restore(ctx context.Context, path string, opts RestoreOptions) 
 			return &progressReader{r: io.NewSectionReader(file, 0, size), totalBytes: size, onProgress: opts.Progress}
 		},
 	}
-	return fetch[api.ClusterInfo](ctx, c, r)
+	return fetch[api.ClusterInfo](ctx, c, r.keptAlive())
 }
 
 // progressReader calls onProgress after each read that returns data.

@@ -260,7 +260,7 @@ func (c *Client) firstCallReply(ctx context.Context, typ string, args any, opts 
 		return nil, nil, err
 	}
 	var all api.CallResult
-	if err := c.do(ctx, r, &all); err != nil || len(all.Replies) == 0 {
+	if err := c.do(ctx, r.keptAlive(), &all); err != nil || len(all.Replies) == 0 {
 		return nil, &all.CallEnd, err
 	}
 	return &all.Replies[0], nil, nil

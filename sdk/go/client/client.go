@@ -133,14 +133,14 @@ func New(cfg Config) (*Client, error) {
 		if cfg.CAFile != "" || len(cfg.Pins) > 0 {
 			return nil, fmt.Errorf("cannot combine CAFile or Pins with a custom HTTP client; configure TLS on its transport instead")
 		}
-		c.httpClient = trust.WithoutRedirects(c.httpClient)
+		c.httpClient = withEnvelopes(trust.WithoutRedirects(c.httpClient))
 		return c, nil
 	}
 	secure, err := trust.Config{CAFile: cfg.CAFile, Pins: cfg.Pins}.TLS()
 	if err != nil {
 		return nil, err
 	}
-	c.httpClient = cfg.newHTTPClient(secure)
+	c.httpClient = withEnvelopes(cfg.newHTTPClient(secure))
 	return c, nil
 }
 

@@ -62,7 +62,7 @@ func (c *Client) DrainNode(ctx context.Context, id string, on bool) (*api.Cluste
 }
 
 func (c *Client) changeMembership(ctx context.Context, verb string, body any, repeat bool) (*api.ClusterInfo, error) {
-	r := request{method: http.MethodPost, path: "/v1/cluster/" + verb, body: body, longPollWait: membershipChangeTimeout, idempotent: repeat}
+	r := request{method: http.MethodPost, path: "/v1/cluster/" + verb, body: body, longPollWait: membershipChangeTimeout, idempotent: repeat}.keptAlive()
 	return fetch[api.ClusterInfo](ctx, c, r)
 }
 
@@ -70,7 +70,7 @@ func (c *Client) changeMembership(ctx context.Context, verb string, body any, re
 // leader's ID. If the given ID is empty, the cluster chooses the node.
 func (c *Client) TransferLeadership(ctx context.Context, to string) (leader string, err error) {
 	var result api.TransferResult
-	r := request{method: http.MethodPost, path: "/v1/cluster/transfer", longPollWait: membershipChangeTimeout}
+	r := request{method: http.MethodPost, path: "/v1/cluster/transfer", longPollWait: membershipChangeTimeout}.keptAlive()
 	if to != "" {
 		r.body = api.TransferRequest{To: to}
 	}
@@ -81,7 +81,7 @@ func (c *Client) TransferLeadership(ctx context.Context, to string) (leader stri
 // Verify checks that all nodes store the same data. The error is nil even if the data differs, so
 // check the result's Equal field.
 func (c *Client) Verify(ctx context.Context) (*api.Verification, error) {
-	r := post("/v1/cluster/verify", nil).waiting(verifyTimeout)
+	r := post("/v1/cluster/verify", nil).waiting(verifyTimeout).keptAlive()
 	return fetch[api.Verification](ctx, c, r)
 }
 
@@ -95,7 +95,7 @@ func (c *Client) ResumeCluster(ctx context.Context) (*api.ClusterInfo, error) {
 // last log index that the snapshot covers.
 func (c *Client) Snapshot(ctx context.Context) (index uint64, err error) {
 	var result api.SnapshotResult
-	r := post("/v1/cluster/snapshot", nil).waiting(snapshotTimeout)
+	r := post("/v1/cluster/snapshot", nil).waiting(snapshotTimeout).keptAlive()
 	err = c.do(ctx, r, &result)
 	return result.Index, err
 }

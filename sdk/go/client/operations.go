@@ -78,7 +78,7 @@ func (c *Client) Operations(ctx context.Context) ([]api.Operation, error) {
 // call first waits for the operation to finish, for at most that duration. It then retries transient
 // failures like [Client.Wait].
 func (c *Client) Operation(ctx context.Context, id job.ID, wait time.Duration) (*api.Operation, error) {
-	r := request{method: http.MethodGet, path: operationPath(id), longPollWait: wait}
+	r := request{method: http.MethodGet, path: operationPath(id), longPollWait: wait}.keptAlive()
 	get := func(time.Duration) (*api.Operation, error) { return fetch[api.Operation](ctx, c, r) }
 	if wait <= 0 {
 		return get(0)

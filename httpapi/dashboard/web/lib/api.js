@@ -2,6 +2,7 @@
 // commands.
 
 import { signal } from "./ui.js";
+import { unwrapEnvelope } from "./envelope.js";
 import { parseJson } from "./json.js";
 
 /**
@@ -80,9 +81,10 @@ export async function fetchResponse(call, signal) {
     init.body = JSON.stringify(call.body);
   }
   if (call.text !== undefined) init.body = call.text;
+  if (call.method === "POST" && /^\/v1\/(call|cluster)\//.test(call.path)) headers["Prefer"] = "keep-alive";
   let response;
   try {
-    response = await fetch(call.path.slice(1) + queryString(call.query), init);
+    response = await unwrapEnvelope(await fetch(call.path.slice(1) + queryString(call.query), init));
   } catch (err) {
     if (signal?.aborted) throw err;
     throw new Problem({ status: 0, detail: "Cannot reach the node." });
