@@ -32,6 +32,7 @@ func scriptVariables(ts *testscript.TestScript) map[string]string {
 	for _, name := range []string{
 		"PATH", "HOME", "TMPDIR", "XDG_CONFIG_HOME", "GOCOVERDIR", "ORRERY_ADDR", "ORRERY_NAMESPACE", "ORRERY_TOKEN", "ORRERY_TOKEN_FILE",
 		"ORRERY_CA_FILE", "ORRERY_CONFIG", "ORRERY_JOIN", "ORRERY_BOOTSTRAP_EXPECT", "ORRERY_CLUSTER_KEY_FILE", "ORRERY_GROUP", "ORRERY_ID",
+		"ORRERY_DEV_HTTP",
 	} {
 		values[name] = ts.Getenv(name)
 	}
