@@ -15,7 +15,7 @@ set -euo pipefail
 [[ -z ${ORRERY_BINARY-} ]] || ORRERY_BINARY=$(realpath "$ORRERY_BINARY")
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-conda_packages=(python=3.13 celery=5 redis-py hiredis redis-server postgresql nodejs=22 httptools pydantic watchfiles websockets)
+conda_packages=(python=3.13 celery=5 redis-py hiredis redis-server postgresql nodejs=22 anyio httpcore pydantic sniffio watchfiles websockets)
 npm_packages=(bullmq@6.9.0 ioredis@5.11.1 @restatedev/restate-server@1.8.1 @restatedev/restate-sdk@1.17.2 @dbos-inc/dbos-sdk@5.3.0)
 
 # PostgreSQL may run as another user, who cannot read your home directory.

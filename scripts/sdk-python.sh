@@ -40,6 +40,12 @@ types() { mypy --cache-dir "${XDG_CACHE_HOME:-$HOME/.cache}/orrery/mypy-$(git ha
 random_handlers() {
 	PYTHONPATH=$PWD CGO_ENABLED=0 go test -trimpath -count 1 -timeout 30m -run TestAgentProcess ../../server/replaytest -args python "$PWD/tests/replay_agent.py"
 }
+# connection_faults sync|async tests one of the clients. The agent is tested with the first.
+connection_faults() {
+	local skip=^$
+	[[ $1 == sync ]] || skip=/^agent
+	PYTHONPATH=$PWD CGO_ENABLED=0 go test -trimpath -count 1 -run TestDriverProcess -skip "$skip" ../../server/connectiontest -args python "$PWD/tests/connection_driver.py" "$1"
+}
 
 # run NAME[,NAME...] [I N] runs test files in one process, or only shard I of N.
 run() {
@@ -50,15 +56,15 @@ run() {
 }
 
 # Files that finish faster than pytest starts share a process.
-unit_tests=test_imports,test_log,test_loops,test_retries,test_submission,test_testing,test_transport,test_units
+unit_tests=test_imports,test_log,test_loops,test_submission,test_testing,test_transport,test_units
 
 # The slowest steps start first.
 if [[ ${1-} == --short ]]; then
-	steps=("run test_conformance "{1,2}" 2" random_handlers types "run test_"{agent,app,children,client,tasks,values,steps_and_twins} "run $unit_tests" format)
+	steps=("run test_conformance "{1,2}" 2" random_handlers "connection_faults "{sync,async} types "run test_"{agent,app,children,client,tasks,values,steps_and_twins} "run $unit_tests" format)
 elif (($# > 0)); then
 	steps=("${@/#/run }")
 else
-	steps=("run test_conformance "{1,2}" 2" random_handlers types "run test_"{faults,isolation}" "{1,2}" 2")
+	steps=("run test_conformance "{1,2}" 2" random_handlers "connection_faults "{sync,async} types "run test_"{faults,isolation}" "{1,2}" 2")
 	steps+=("run test_"{task_worker,leftovers} format "run $unit_tests")
 	for file in tests/test_*.py; do
 		name=$(basename "$file" .py)
@@ -76,7 +82,7 @@ report() {
 	fi
 }
 export tmp
-export -f format types random_handlers run report
+export -f format types random_handlers connection_faults run report
 
 # The steps spend much of their time waiting. Running all of them together would starve the agents
 # of CPU time, and their short leases would expire.

@@ -3,12 +3,8 @@
 from __future__ import annotations
 
 import ipaddress
-import os
 import random
-import re
-import ssl
 from collections.abc import Iterable, Iterator, Sequence
-from pathlib import Path
 from urllib.parse import SplitResult, urlsplit
 
 DEFAULT_ADDRESS = "http://127.0.0.1:7700"
@@ -91,111 +87,42 @@ def port_of(url: SplitResult) -> int:
     return url.port or (443 if url.scheme == "https" else 80)
 
 
-def check_token(token: str) -> None:
-    if any(c <= " " or c >= "\x7f" for c in token):
-        raise ValueError("the token must contain only printable ASCII characters and no spaces")
-
-
 def check_header(description: str, value: str) -> None:
     """Raises ValueError unless an HTTP header can hold the value. The error omits the value, which may be secret."""
     if not (value.isascii() and value.isprintable()) or value != value.strip():
         raise ValueError(f"{description} must contain only printable ASCII characters, without surrounding spaces")
 
 
-def read_token_file(file: str | os.PathLike[str]) -> str:
-    """Returns the first token in a file. Each line is blank, a comment, "TOKEN" or "NAME: TOKEN"."""
-    for line in Path(file).read_text(encoding="utf-8-sig").splitlines():
-        if not line.lstrip().startswith("#") and (token := line.split(":", 1)[-1].strip()):
-            check_token(token)
-            return token
-    raise ValueError(f"token file {file} contains no token")
-
-
-class TlsConfig:
-    """Holds the TLS settings for HTTPS addresses.
-
-    The SSL context is created on first use, because loading the system's CA certificates
-    takes about 100 ms.
-    """
-
-    def __init__(self, ca_file: str | None, context: ssl.SSLContext | None) -> None:
-        if context is not None and ca_file is not None:
-            raise ValueError("pass either ca_file or ssl_context, not both")
-        if ca_file and not os.path.exists(ca_file):
-            raise ValueError(f"the CA file {ca_file} does not exist")
-        self._ca_file = ca_file
-        self._context = context
-        self.is_custom = bool(ca_file or context)
-
-    def trust_cluster_ca(self, der: bytes) -> None:
-        """Trusts only the given CA. Host names are not checked, because a cluster's CA issues
-        certificates only to the cluster's own nodes.
-        """
-        context = ssl.create_default_context(cadata=der)
-        context.check_hostname = False
-        self._context = context
-
-    def trusted_cluster_cas(self) -> list[str]:
-        """Returns the cluster key ID in the name of each trusted CA that belongs to a cluster."""
-        try:
-            certificates = self._context.get_ca_certs() if self._context else []
-        except NotImplementedError:  # a context from the truststore package
-            return []
-        return sorted(set(re.findall(r"Orrery HTTPS CA (\w+)", str(certificates))))
-
-    def context(self, address: str) -> ssl.SSLContext | None:
-        """Returns the SSL context for an HTTPS address, or None for plain HTTP."""
-        if not address.startswith("https://"):
-            return None
-        if self._context is None:
-            self._context = ssl.create_default_context(cafile=self._ca_file)
-        return self._context
-
-
 class NodeList:
-    """The configured and discovered node addresses, which an agent tries in turn.
+    """An agent's configured addresses, and those that the nodes have advertised.
 
     Each agent shuffles its own list. If a node fails, the node's agents therefore spread
     across the remaining nodes instead of all choosing the same node.
     """
 
     def __init__(self, configured: Sequence[str]) -> None:
-        self._configured = list(configured)
-        self._addresses = list(configured)
-        random.shuffle(self._addresses)
-        self._next_index = 0
+        self.configured = random.sample(configured, len(configured))
+        self.advertised: list[str] = []
 
     def __len__(self) -> int:
-        return len(self._addresses)
+        return len(self.configured) + len(self.advertised)
 
     def __iter__(self) -> Iterator[str]:
-        return iter(self._addresses)
+        return iter([*self.configured, *self.advertised])
 
-    def next(self) -> str:
-        self._next_index %= len(self._addresses)
-        self._next_index += 1
-        return self._addresses[self._next_index - 1]
+    def prefer(self, address: str) -> None:
+        """Moves an address to the front of its list."""
+        for addresses in self.configured, self.advertised:
+            addresses.sort(key=lambda other: other != address)
 
-    def try_next(self, address: str) -> None:
-        """Makes an address the next one to try, unless it is the current one."""
-        addresses, position = self._addresses, self._next_index % len(self._addresses)
-        if address in addresses and address != addresses[position - 1]:
-            addresses[addresses.index(address)] = addresses[position]
-            addresses[position] = address
+    def demote(self, address: str) -> None:
+        """Moves an address to the end of its list."""
+        for addresses in self.configured, self.advertised:
+            addresses.sort(key=lambda other: other == address)
 
     def update(self, advertised: Iterable[str]) -> None:
-        """Rebuilds the list from the configured addresses and the addresses that a node
-        advertised.
-
-        If the list changes, the node that the agent is currently using is placed last.
-        """
-        addresses = list(dict.fromkeys([*self._configured, *advertised]))[:_MAX_NODES]
-        if set(addresses) == set(self._addresses):
-            return
-        current = self._addresses[self._next_index - 1]
-        random.shuffle(addresses)
-        addresses.sort(key=lambda address: address == current)
-        self._addresses, self._next_index = addresses, 0
+        addresses = [address for address in dict.fromkeys(advertised) if address not in self.configured][:_MAX_NODES]
+        self.advertised = random.sample(addresses, len(addresses))
 
 
 def is_trusted(advertised: str, source: str, configured: Sequence[str], has_token: bool, insecure: bool) -> bool:

@@ -14,7 +14,7 @@ import threading
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeVar
 
-from . import _addresses
+from ._agent import health
 from ._agent.connection import ConnectConfig
 from ._agent.enrollment import Enrollment
 from ._agent.log import log
@@ -32,7 +32,8 @@ from ._agent.worker.handlers import build_handler, build_twin_handler
 from ._agent.worker.in_process import InProcessWorker
 from ._agent.worker.loops import run_on_new_loop
 from ._agent.worker.process import ProcessWorker
-from ._client.config import Settings, resolve_settings
+from ._client.config import Settings, resolve_credentials, resolve_settings
+from ._proxies import proxy_for
 from .job import current_job
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -90,6 +91,7 @@ class Agent:
         ca_file: str | None = None,
         ssl_context: ssl.SSLContext | None = None,
         insecure: bool | None = None,
+        health_addr: str | None = None,
         drain_timeout: float = 30.0,
         gauges: Callable[[], Mapping[str, float]] | None = None,
         isolate: bool = True,
@@ -105,11 +107,11 @@ class Agent:
         """Creates an agent. It does not connect until you call run() or serve().
 
         As in Client, the connection arguments default to ORRERY_ADDR, ORRERY_NAMESPACE, ORRERY_TOKEN,
-        ORRERY_TOKEN_FILE, ORRERY_CA_FILE and ORRERY_INSECURE.
+        ORRERY_TOKEN_FILE, ORRERY_CA_FILE and ORRERY_INSECURE, and the proxy variables apply.
 
         Args:
             addresses: Node URLs, as a list or a comma-separated string. The agent connects
-                to one node at a time and discovers the other nodes from it.
+                to one at a time. If they all fail, it tries the addresses that the nodes advertise.
             id: The agent's unique ID, which should stay the same across restarts. Defaults
                 to the host name with a random suffix.
             name: A display name. Defaults to the host name.
@@ -129,6 +131,8 @@ class Agent:
             ca_file: A PEM file with the CA certificates to trust instead of the system's.
             ssl_context: A custom TLS context. It cannot be combined with ca_file.
             insecure: Allows the token to be sent over plain HTTP to other machines.
+            health_addr: An address, such as ":7790", at which GET /readyz returns 200 while the agent
+                is ready, and otherwise 503. Defaults to ORRERY_AGENT_HEALTH_ADDR.
             drain_timeout: Seconds to wait for running handlers at shutdown before
                 cancelling them.
             gauges: A function that returns up to 64 named numbers to report. It runs once per
@@ -197,7 +201,9 @@ class Agent:
             "capabilities": self._capabilities,
             "sdk": _SDK,
         }
-        self._runtime = RuntimeThread(RuntimeConfig(connect, hello, drain_timeout, gauges))
+        health_addr = os.getenv("ORRERY_AGENT_HEALTH_ADDR") if health_addr is None else health_addr
+        health_address = health.parse_address(health_addr) if health_addr else None
+        self._runtime = RuntimeThread(RuntimeConfig(connect, hello, drain_timeout, gauges, health_address))
         self._pool_config = PoolConfig(
             stop_grace,
             max_blocking_calls or max(slots, 4),
@@ -339,6 +345,11 @@ class Agent:
         """Whether the agent has a session with a node. It is always false in a worker process."""
         return self._runtime.connected
 
+    @property
+    def ready(self) -> bool:
+        """Whether the agent is connected and not draining. It is always false in a worker process."""
+        return self._runtime.ready
+
     def drain(self) -> None:
         """Starts a graceful shutdown and returns immediately.
 
@@ -372,6 +383,7 @@ class Agent:
 
         Raises:
             RejectedError: A node rejected the agent permanently.
+            OSError: The agent cannot listen at health_addr.
             RuntimeError: The agent has already been started, or its supervisor process has died.
         """
         if current_task() is not None:
@@ -415,6 +427,7 @@ class Agent:
 
         Raises:
             RejectedError: A node rejected the agent permanently.
+            OSError: The agent cannot listen at health_addr.
             RuntimeError: The agent has already been started.
         """
         config = self._finish_setup()
@@ -474,22 +487,10 @@ def check_version(type: str, version: str, pin: bool) -> None:
 
 
 def _connect_config(settings: Settings, enrollment: Enrollment) -> ConnectConfig:
-    token, token_file = settings["token"], settings["token_file"]
-    has_token = bool(token or token_file)
-    _addresses.check_token(token)
-    _addresses.check_header("the namespace", settings["namespace"])
-    if has_token and not settings["insecure"]:
-        for address in settings["addresses"]:
-            _addresses.check_secure(address)
-    return ConnectConfig(
-        addresses=settings["addresses"],
-        token=lambda: token if token_file is None else _addresses.read_token_file(token_file),
-        has_token=has_token,
-        insecure=settings["insecure"],
-        namespace=settings["namespace"],
-        tls=_addresses.TlsConfig(settings["ca_file"], settings["ssl_context"]),
-        enrollment=enrollment,
-    )
+    token, tls = resolve_credentials(settings)
+    for address in settings["addresses"]:
+        proxy_for(address)  # rejects an invalid proxy variable
+    return ConnectConfig(settings["addresses"], token, settings["insecure"], settings["namespace"], tls, enrollment)
 
 
 def _reject_monkey_patching() -> None:

@@ -22,6 +22,7 @@ class Error(Exception):
         job: The ID of the conflicting job, or 0.
         errors: Validation errors, each with a "pointer" to the field and a "detail".
         retry_after: Seconds that the node asked the client to wait before retrying, or 0.
+        request_id: The ID that every try of a write had, or "".
     """
 
     def __init__(
@@ -35,6 +36,7 @@ class Error(Exception):
         job: int = 0,
         errors: list[dict[str, Any]] | None = None,
         retry_after: float = 0,
+        request_id: str = "",
     ) -> None:
         super().__init__(f"{detail} ({hint})" if hint else detail)
         self.detail = detail
@@ -45,6 +47,7 @@ class Error(Exception):
         self.job = job
         self.errors = errors or []
         self.retry_after = retry_after
+        self.request_id = request_id
 
 
 class Invalid(Error):
@@ -80,7 +83,7 @@ class Overloaded(Error):
 class Unavailable(Error):
     """The cluster is unavailable (HTTP 503). The request had no effect, and you can retry it.
 
-    The code "unreachable" means that the client could not connect to a node.
+    The code "unreachable" means that the client did not send the request.
     """
 
 
@@ -105,6 +108,12 @@ _BY_STATUS: dict[int, type[Error]] = {
     413: TooLarge,
     429: Overloaded,
     503: Unavailable,
+}
+
+_PROXY_HINTS = {
+    407: "add the proxy's user name and password to HTTP_PROXY or HTTPS_PROXY",
+    413: "raise the proxy's limit on the size of a request body",
+    426: "configure the proxy to use HTTP/1.1, and to forward the Upgrade and Connection headers",
 }
 
 
@@ -136,18 +145,42 @@ def error_from_problem(problem: dict[str, Any], status: int = 0, retry_after: fl
 
 
 def error_from_response(address: str, status: int, headers: Mapping[str, str], body: bytes) -> Error:
-    """Converts an unsuccessful HTTP response to an Error."""
-    retry_after = headers.get("retry-after", "")
-    try:
-        problem = json.loads(body) if "json" in headers.get("content-type", "") else None
+    """Converts an unsuccessful HTTP response to an Error. The header names must be in lowercase."""
+    retry_after = float(value) if (value := headers.get("retry-after", "")).isdecimal() else 0
+    try:  # the response to HEAD has no body
+        problem = json.loads(body or b"{}") if "problem+json" in headers.get("content-type", "") else None
     except ValueError:
         problem = None
-    if isinstance(problem, dict):
-        return error_from_problem(problem, status, float(retry_after) if retry_after.isdigit() else 0)
+    if isinstance(problem, dict) and (problem.get("code") or not body):
+        return error_from_problem(problem, status, retry_after)
     if b"HTTP request to an HTTPS server" in body:
         return Unavailable(
             f"{address} requires HTTPS", code="unreachable", status=status, hint=f"use https{address[4:]}"
         )
-    kind = _BY_STATUS.get(status, Internal)
-    message = f"unexpected HTTP {status} response from {address}"
-    return kind(message, code="bad_response", status=status, hint="check that the address belongs to an Orrery node")
+    if status < 400:
+        hint = "check that the address belongs to an Orrery node"
+        return Internal(
+            f"unexpected HTTP {status} response from {address}", code="bad_response", status=status, hint=hint
+        )
+    kind = Unavailable if status in (502, 504) else _BY_STATUS.get(status, Internal)
+    return kind(
+        f"a proxy{_server_name(headers)} at {address} returned HTTP {status}",
+        code="proxy_error",
+        status=status,
+        hint=_PROXY_HINTS.get(status, "check the proxy's log, and that the address leads to an Orrery node"),
+        retry_after=retry_after,
+    )
+
+
+def error_from_tunnel(proxy: str, address: str, status: int, headers: Mapping[str, str]) -> Error:
+    """Converts a forward proxy's rejection of CONNECT. The request itself was not sent."""
+    detail = f"the proxy {proxy}{_server_name(headers)} returned HTTP {status} instead of connecting to {address}"
+    hint = _PROXY_HINTS.get(status, "check the proxy's log, or add the host to NO_PROXY")
+    if status >= 500:
+        return Unavailable(detail, code="unreachable", hint=hint)
+    return Forbidden(detail, code="proxy_error", status=status, hint=hint)
+
+
+def _server_name(headers: Mapping[str, str]) -> str:
+    server = "".join(filter(str.isprintable, headers.get("server", "")[:100]))
+    return f" ({server})" if server else ""

@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator
 from unittest import mock
 
 from orrery import AsyncClient
-from orrery._client.retries import Backoff, Retries
+from orrery._client.retries import Backoff
 from orrery.errors import Unavailable
 
 
@@ -50,14 +50,10 @@ class StaleNodeTest(unittest.IsolatedAsyncioTestCase):
                 self.assertEqual(await client.request("GET", "/v1/jobs"), "old")
 
     async def test_keeps_waiting_while_a_node_reports_no_leader(self) -> None:
-        retries = Retries(mock.Mock(writes=False), mock.Mock(addresses=["a", "b"], timeout=30))
-        retries.delay_or_raise(Unavailable("", code="no_leader", status=503))
-        with self.assertRaises(Unavailable) as raised:
-            retries.delay_or_raise(Unavailable("", code="unreachable"))
         backoff = Backoff()
         for now in (0, 600):
             with mock.patch("time.monotonic", return_value=now):
-                self.assertGreater(backoff.delay_or_raise(raised.exception), 0)
+                self.assertGreater(backoff.delay_or_raise(Unavailable("", code="no_leader", status=503)), 0)
 
 
 @contextlib.asynccontextmanager

@@ -43,16 +43,6 @@ def test_names_cannot_change_the_path(connect: Connect, proxy: Proxy) -> None:
     assert proxy.requests == []
 
 
-def test_proxy_variables_are_ignored(
-    connect: Connect, cluster: Cluster, proxy: Proxy, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    for name in ("http_proxy", "all_proxy"):
-        monkeypatch.setenv(name, proxy.address)
-    monkeypatch.setenv("no_proxy", "")
-    proxy.rewrite = lambda _: b""
-    connect(cluster.addresses, token="secret").queues()
-
-
 def test_whitespace_around_a_token_is_ignored(connect: Connect, cluster: Cluster) -> None:
     connect(cluster.addresses, token="secret\n").queues()
     orrery.Agent(token="secret\n")
@@ -74,14 +64,6 @@ def test_arguments_override_the_environment(connect: Connect, proxy: Proxy, monk
     monkeypatch.setenv("ORRERY_TOKEN", "secret")
     with pytest.raises(ValueError, match="unencrypted"):
         connect("http://10.0.0.1")
-
-
-def test_lost_response_creates_one_job(connect: Connect, proxy: Proxy) -> None:
-    client, type = connect(proxy.address), f"t{secrets.token_hex(4)}"
-    proxy.cut_after = 0
-    job = client.submit(type)
-    assert proxy.requests == ["POST /v1/jobs"] * 2
-    assert [stored.id for stored in client.jobs(type=type)] == [job.id]
 
 
 def test_rejection_of_an_unread_body_is_reported(connect: Connect, cluster: Cluster) -> None:

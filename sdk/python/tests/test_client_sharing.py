@@ -24,7 +24,9 @@ def test_threads_get_their_own_results(connect: Connect, proxy: Proxy) -> None:
     eventually(lambda: not proxy.connections)
 
 
-def test_submissions_of_threads_are_combined(proxy: Proxy) -> None:
+def test_submissions_of_threads_are_combined(proxy: Proxy, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("orrery._client.sync.batcher_gen._MAX_QUEUE_TIME", TIMEOUT)
+    monkeypatch.setattr("orrery._client.health._MIN_HEDGE_DELAY", TIMEOUT)
     released = threading.Event()
     proxy.rewrite = lambda data: data if released.wait(TIMEOUT) else b""
     with orrery.Client(proxy.address) as client, ThreadPoolExecutor(30) as threads:

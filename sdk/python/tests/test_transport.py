@@ -3,13 +3,22 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
+import os
 import re
+import socket
+import socketserver
+import threading
 import unittest
-from contextlib import closing, suppress
+from contextlib import closing, nullcontext, suppress
+from typing import Any
+from unittest import mock
 
 import pytest
 
 import orrery
+from nodes import TIMEOUT
+from orrery._proxies import Proxy, proxy_for
 
 
 class RetryTest(unittest.IsolatedAsyncioTestCase):
@@ -18,6 +27,8 @@ class RetryTest(unittest.IsolatedAsyncioTestCase):
 
         async def drop(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             received.append(await reader.readuntil(b"\r\n\r\n"))
+            if len(received) > 1:
+                writer.write(b"HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n")
             writer.close()
 
         server = await asyncio.start_server(drop, "127.0.0.1", 0)
@@ -34,7 +45,7 @@ class RetryTest(unittest.IsolatedAsyncioTestCase):
             ("GET", "/v1/cluster", 2),
         ]:
             received.clear()
-            with self.assertRaises(orrery.Error if method == "GET" else orrery.OutcomeUnknown):
+            with self.assertRaises(orrery.OutcomeUnknown) if tries == 1 else nullcontext():
                 await client.request(method, path)
             self.assertEqual(len(received), tries, f"{method} {path}")
 
@@ -52,43 +63,78 @@ class RetryTest(unittest.IsolatedAsyncioTestCase):
             self.assertEqual([event.id async for event in client.events("oldest", follow=False)], ["1.0", "2.0"])
 
 
-class SilentNodeTest(unittest.IsolatedAsyncioTestCase):
-    async def start_node(self, request_ids: list[bytes], *, responses: int = 9, delay: float = 0) -> str:
-        """Starts a node that becomes silent after some responses, and keeps its connections open."""
+@pytest.mark.parametrize("stage", ["DNS", "TLS", "headers", "body"])
+@pytest.mark.parametrize("connect", [orrery.Client, orrery.AsyncClient])
+def test_deadline_covers_every_stage(connect: Any, stage: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    finished = threading.Event()
+    prefix = {"TLS": b"\x16\x03\x03\x40\x00", "headers": OK + b"X: ", "body": OK + b"Content-Length: 9999\r\n\r\n"}
+    returned = []
 
-        async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            nonlocal responses
-            with closing(writer), suppress(asyncio.IncompleteReadError, ConnectionError, asyncio.CancelledError):
-                while True:
-                    request_ids.extend(re.findall(rb"Request-Id: (\w+)", await reader.readuntil(b"\r\n\r\n")))
-                    if (responses := responses - 1) >= 0:
-                        await asyncio.sleep(delay)
-                        writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
+    class Trickle(socketserver.BaseRequestHandler):
+        def handle(self) -> None:
+            with suppress(OSError):
+                self.request.sendall(prefix[stage])
+                while not finished.wait(0.05):
+                    self.request.sendall(b"1")
 
-        server = await asyncio.start_server(serve, "127.0.0.1", 0)
-        self.addCleanup(server.close)
-        return f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+    def resolve_slowly(*args: object, **kwargs: object) -> None:
+        finished.wait(TIMEOUT)
+        returned.append(True)
+        raise socket.gaierror("no such host")
 
-    async def test_async_client_retries_on_next_node(self) -> None:
-        ids: list[bytes] = []
-        addresses = [await self.start_node(ids, responses=1), await self.start_node(ids)]
-        async with orrery.AsyncClient(addresses, timeout=2) as client:
-            for _ in range(2):
-                await client.request("POST", "/v1/jobs")
-        self.assertEqual(ids[1], ids[2])
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Trickle) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        address = f"{'https' if stage == 'TLS' else 'http'}://127.0.0.1:{server.server_address[1]}"
+        if stage == "DNS":
+            monkeypatch.setattr(socket, "getaddrinfo", resolve_slowly)
+            address = "localhost:1"
 
-    async def test_sync_client_retries_on_next_node(self) -> None:
-        ids: list[bytes] = []
-        addresses = [await self.start_node(ids, responses=1), await self.start_node(ids)]
-        with orrery.Client(addresses, timeout=2) as client:
-            for _ in range(2):
-                await asyncio.to_thread(client.request, "POST", "/v1/jobs")
-        self.assertEqual(ids[1], ids[2])
+        async def submit(client: orrery.Client | orrery.AsyncClient) -> orrery.Error:
+            try:
+                with pytest.raises(orrery.Error) as caught:
+                    result = client.submit("t")
+                    assert inspect.isawaitable(result)
+                    await result
+                assert not returned
+                return caught.value
+            finally:
+                finished.set()
+                server.shutdown()
 
-    async def test_slow_node_gets_whole_timeout_if_others_are_down(self) -> None:
-        ids: list[bytes] = []
-        async with orrery.AsyncClient(["127.0.0.1:1", await self.start_node(ids, delay=1.1)], timeout=2) as client:
-            self.assertEqual(await client.request("POST", "/v1/jobs"), {})
+        error = asyncio.run(submit(connect(address, enqueue_timeout=1.5)))
+    assert error.code == ("unreachable" if stage in ("DNS", "TLS") else "outcome_unknown")
+    assert error.request_id
+
+
+@pytest.mark.parametrize(
+    "no_proxy, address, proxied",
+    [
+        ("", "http://node", True),
+        ("", "https://node", False),
+        ("", "http://localhost", False),
+        ("*", "http://node", False),
+        ("other, Example.com", "http://a.example.com", False),
+        ("example.com", "http://badexample.com", True),
+        (".example.com", "http://example.com", True),
+        ("node:7700", "http://node:7700", False),
+        ("node:7700", "http://node:7701", True),
+        ("10.0.0.0/8", "http://10.1.2.3", False),
+        ("[fd00::1]:80", "http://[fd00::1]", False),
+    ],
+)
+def test_proxy_exceptions(no_proxy: str, address: str, proxied: bool) -> None:
+    with mock.patch.dict(os.environ, {"http_proxy": "u:p%40@proxy:3128", "NO_PROXY": no_proxy}, clear=True):
+        expected = Proxy("http", "proxy", 3128, {"Proxy-Authorization": "Basic dTpwQA=="})
+        assert proxy_for(address) == (expected if proxied else None)
+
+
+def test_app_passes_the_enqueue_timeout_only_to_its_clients(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("ORRERY_ENQUEUE_TIMEOUT", "5")
+    with pytest.raises(ValueError, match='ORRERY_ENQUEUE_TIMEOUT must be a duration such as "5s"'):
+        orrery.App().client
+    app = orrery.App(enqueue_timeout="1m0.5s")
+    assert app.client._transports.get()._config.enqueue_timeout == 60.5
+    assert not app.agent().ready
 
 
 OK = b"HTTP/1.1 200 OK\r\n"
@@ -100,14 +146,13 @@ EXCHANGES = {
     "chunked": ("GET", CHUNKED + b"1\r\n2\r\n0\r\n\r\n", False, 42, 1),
     "informational": ("GET", b"HTTP/1.1 103 Early Hints\r\n\r\n" + SIZED + b"42", False, 42, 1),
     "no content": ("GET", b"HTTP/1.1 204 No Content\r\n\r\n", False, None, 1),
-    "head": ("HEAD", SIZED, False, None, 2),
+    "head": ("HEAD", SIZED, False, None, 1),
     "not reusable": ("GET", OK + b"Connection: close\r\nContent-Length: 2\r\n\r\n42", False, 42, 2),
     "ended by closing": ("GET", OK + b"\r\n42", True, 42, 2),
-    "truncated": ("GET", SIZED + b"4", True, "no_response", 4),
-    "truncated chunks": ("GET", CHUNKED, True, "no_response", 4),
-    "two responses": ("GET", (SIZED + b"42") * 2, False, "no_response", 4),
-    "endless header": ("GET", OK + b"X: " + b"x" * 200_000, False, "no_response", 4),
-    "not HTTP": ("GET", b"SSH-2.0\r\n", False, "no_response", 4),
+    "truncated": ("GET", SIZED + b"4", True, "no_response", 2),
+    "truncated chunks": ("GET", CHUNKED, True, "no_response", 2),
+    "endless header": ("GET", OK + b"X: " + b"x" * 200_000, False, "no_response", 2),
+    "not HTTP": ("GET", b"SSH-2.0\r\n\r\n", False, "no_response", 2),
 }
 
 
@@ -130,8 +175,9 @@ def test_response_framing(name: str) -> None:
             with orrery.Client(address) as blocking:
                 client = orrery.AsyncClient(address)
                 for _ in range(2):
-                    requests = client.request(method, "/v1/jobs"), asyncio.to_thread(
-                        blocking.request, method, "/v1/jobs"
+                    requests = (
+                        client._send(method, "/v1/jobs", retry_for=0),
+                        asyncio.to_thread(blocking._send, method, "/v1/jobs", retry_for=0),
                     )
                     for outcome in await asyncio.gather(*requests, return_exceptions=True):
                         assert getattr(outcome, "code", outcome) == result

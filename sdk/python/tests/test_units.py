@@ -9,11 +9,12 @@ from pathlib import Path
 from unittest import mock
 
 from orrery import _text
-from orrery._addresses import NodeList, is_trusted, read_token_file
+from orrery._addresses import NodeList, is_trusted
 from orrery._agent import probe
 from orrery._agent.lease import Lease, LeaseTerms
 from orrery._agent.log_buffer import LogUsage, LogBuffer
 from orrery._client.request import Request
+from orrery._credentials import read_token_file
 from orrery.client import AsyncClient
 from orrery.errors import NotFound
 from orrery.records import JobRecord
@@ -137,22 +138,9 @@ class AddressTest(unittest.TestCase):
             with self.subTest(advertised=advertised, source=source, token=token):
                 self.assertEqual(is_trusted(advertised, source, [source], token, insecure=False), want)
 
-    def test_current_node_is_tried_last(self) -> None:
-        for _ in range(20):
-            nodes = NodeList(["a"])
-            current = nodes.next()
-            nodes.update(["b"])
-            nodes.update(["b", "c"])
-            self.assertEqual({nodes.next(), nodes.next()}, {"b", "c"})
-            self.assertEqual(nodes.next(), current)
-
-    def test_node_that_responded_to_a_probe_is_tried_next(self) -> None:
+    def test_address_that_responded_to_a_probe_is_tried_first(self) -> None:
         with mock.patch.object(probe, "_probe_readiness", lambda address, _: "ready" if address == "b" else ""):
             for _ in range(20):
-                nodes = NodeList(["a"])
-                nodes.next()
-                nodes.update(["alias of a", "b"])
+                nodes = NodeList(["a", "alias of a", "b"])
                 asyncio.run(probe.is_leaderless(nodes, mock.Mock()))
-                self.assertEqual(nodes.next(), "b")
-                asyncio.run(probe.is_leaderless(nodes, mock.Mock()))
-                self.assertNotEqual(nodes.next(), "b", "b is now the node that is being left")
+                self.assertEqual(nodes.configured[0], "b")

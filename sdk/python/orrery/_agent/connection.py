@@ -6,11 +6,13 @@ import asyncio
 import math
 import random
 import time
-from collections.abc import Callable
+from collections.abc import AsyncGenerator, Callable
+from contextlib import aclosing
 from dataclasses import dataclass
 from typing import Any
 
-from .._addresses import NodeList, TlsConfig, is_trusted, normalize
+from .._addresses import NodeList, is_trusted, normalize
+from .._credentials import TlsConfig, TokenSource
 from .._timeout import with_timeout
 from . import clock
 from .calls import CallRegistry
@@ -18,7 +20,7 @@ from .enrollment import JOIN_PREFIX, Enrollment
 from .executor import Executor
 from .heartbeats import Heartbeats
 from .log import log
-from .probe import is_leaderless
+from .probe import find_ready, is_leaderless
 from .session import DuplicateIdError, FatalError, Session, TryOtherNodeError
 from .twin import Twin
 from .websocket import HandshakeRejected, WebSocket
@@ -38,6 +40,7 @@ _STABLE_SESSION = 5.0  # a session that lasts this long resets the reconnect bac
 # these bounds. A long wait for a dead node could let the lease expire, and a short wait for a busy
 # node wastes its work.
 _MIN_DIAL_TIMEOUT, _MAX_DIAL_TIMEOUT = 3.0, 10.0
+_WELCOME_TIMEOUT = 10.0
 
 _NAMESPACE_HEADER = "Orrery-Namespace"
 
@@ -47,8 +50,7 @@ class ConnectConfig:
     """The settings for connecting to nodes."""
 
     addresses: list[str]
-    token: Callable[[], str]  # called for each connection; returns "" if there is no token
-    has_token: bool
+    token: TokenSource
     insecure: bool
     namespace: str
     tls: TlsConfig
@@ -65,6 +67,8 @@ class Connection:
         self._nodes = NodeList(config.addresses)
         self._ws: WebSocket | None = None
         self._close_task: asyncio.Task[None] | None = None
+        self._ever_welcomed = False
+        self._left_unresponsive = False  # whether the last session ended because the node did not acknowledge
         # Set when the agent sends its bye message, after which the node closes the connection.
         self.bye_sent = False
 
@@ -112,6 +116,7 @@ class Connection:
             backoff = self._next_backoff(backoff)
             await asyncio.sleep(backoff)
         log.warning("the node is not acknowledging heartbeats")
+        self._left_unresponsive = True
         ws.abort()
 
     def _next_backoff(self, previous: float) -> float:
@@ -124,28 +129,15 @@ class Connection:
             self._close_task = None
 
     async def maintain(self) -> None:
-        """Connects to each node in turn, with backoff between failures.
+        """Runs one session after another, with a backoff whenever all addresses have failed.
 
-        If a stable session is lost or a node redirects the agent, the next node is tried
-        immediately.
+        If a stable session is lost or a node redirects the agent, the agent reconnects immediately.
         """
-        backoff, ever_welcomed, rejections, duplicates = _MIN_BACKOFF, False, 0, 0
+        backoff, duplicates, hurried = _MIN_BACKOFF, 0, False
         while True:
-            address = self._nodes.next()
-            started = time.monotonic()
-            welcomed, error = await self._connect(address)
+            address, duration, error = await self._connect_to_any()
             if self.bye_sent:
                 return
-            duration = time.monotonic() - started
-            ever_welcomed = ever_welcomed or welcomed
-            # A fatal error normally stops the agent, so that a problem such as bad credentials is
-            # reported immediately on startup.
-            #
-            # The exception is an agent that has connected before and is now rejected while
-            # reconnecting. The node is probably being reinstalled, so keep retrying to avoid
-            # losing the running jobs. A revoked key, however, never becomes valid again.
-            if isinstance(error, FatalError) and (welcomed or not ever_welcomed or error.code == "enrollment_revoked"):
-                raise error
             if isinstance(error, DuplicateIdError):
                 duplicates = 0 if duration >= 3 * _DUPLICATE_ID_MAX_BACKOFF else duplicates
                 wait = min(_DUPLICATE_ID_MIN_BACKOFF * 2**duplicates, _DUPLICATE_ID_MAX_BACKOFF) * random.uniform(
@@ -159,16 +151,13 @@ class Connection:
                 )
                 await asyncio.sleep(wait)
                 continue
-            stable = welcomed and duration >= _STABLE_SESSION
-            redirected = isinstance(error, TryOtherNodeError)
-            rejections = rejections + 1 if redirected and not welcomed else 0
+            stable = duration >= _STABLE_SESSION
             backoff = _MIN_BACKOFF if stable else backoff
-            # Try the next node immediately after a stable session or a redirect
-            # (TryOtherNodeError). However, if every node in turn has redirected the agent without
-            # accepting it, back off to avoid a tight loop.
-            others = len(self._nodes) - 1
-            if others and (stable or (redirected and rejections <= others)):
-                log.info("connection to %s ended: %s; trying another node", address, error)
+            # Consecutive redirects get a backoff, to avoid a tight loop.
+            redirected = isinstance(error, TryOtherNodeError) and duration > 0 and not hurried
+            hurried = redirected and not stable
+            if len(self._nodes) > 1 and (stable or redirected):
+                log.info("connection to %s ended: %s; reconnecting", address, error)
                 continue
             # Use decorrelated jitter, so that agents that lost the same node do not reconnect at
             # the same time (Marc Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog,
@@ -176,6 +165,42 @@ class Connection:
             backoff = self._next_backoff(backoff)
             log.warning("not connected to %s: %s; retrying in %.1f s", address, error, backoff)
             await asyncio.sleep(backoff)
+
+    async def _connect_to_any(self) -> tuple[str, float, Exception]:
+        """Tries addresses until one accepts the agent, and runs that session.
+
+        Returns the last address, the session's duration or 0 if there was none, and the last error.
+        """
+        failure: tuple[str, Exception] | None = None
+        async with aclosing(self._candidates()) as candidates:
+            async for address in candidates:
+                if failure:
+                    log.warning("not connected to %s: %s; trying %s", *failure, address)
+                started = time.monotonic()
+                welcomed, error = await self._connect(address)
+                # A fatal error normally stops the agent, so that a problem such as bad credentials is
+                # reported immediately on startup.
+                #
+                # The exception is an agent that has connected before and is now rejected while
+                # reconnecting. The node is probably being reinstalled, so keep retrying to avoid
+                # losing the running jobs. A revoked key, however, never becomes valid again.
+                if isinstance(error, FatalError) and not self.bye_sent:
+                    if welcomed or not self._ever_welcomed or error.code == "enrollment_revoked":
+                        raise error
+                self._nodes.demote(address)
+                if welcomed or self.bye_sent or isinstance(error, DuplicateIdError):
+                    self._ever_welcomed = self._ever_welcomed or welcomed
+                    return address, time.monotonic() - started, error
+                failure = address, error
+        assert failure is not None
+        return failure[0], 0, failure[1]
+
+    async def _candidates(self) -> AsyncGenerator[str, None]:
+        """Yields the configured addresses first, because the advertised ones may be behind a firewall."""
+        for address in list(self._nodes.configured):
+            yield address
+        for address in await find_ready(self._nodes.advertised, self._config.tls):
+            yield address
 
     async def _connect(self, address: str) -> tuple[bool, Exception]:
         """Runs one session. Returns whether the node accepted the agent, and the error that
@@ -188,8 +213,11 @@ class Connection:
         session = Session(ws, self._executor, self._calls, self._heartbeats, self._twin)
         session.on_nodes = lambda advertised: self._update_nodes(advertised, address)
         self._ws = ws
+        # The address may lead to the same node, which accepts connections even if it is cut off from the leader.
+        timeout = self._dial_timeout() if self._left_unresponsive else _WELCOME_TIMEOUT
+        self._left_unresponsive = False
         try:
-            await session.serve(self._hello, self.wake_writer)
+            await session.serve(self._hello, self.wake_writer, timeout)
         except Exception as exc:
             return session.welcomed, exc
         finally:
@@ -198,12 +226,15 @@ class Connection:
             ws.abort()
         raise AssertionError("Session.serve returned without raising an exception")
 
+    def _dial_timeout(self) -> float:
+        if len(self._nodes) == 1:
+            return _MAX_DIAL_TIMEOUT
+        return min(max(self._executor.lease.terms.duration / 5, _MIN_DIAL_TIMEOUT), _MAX_DIAL_TIMEOUT)
+
     async def _dial(self, address: str) -> WebSocket:
         config, headers = self._config, {}
-        token, namespace = config.token(), config.namespace
-        timeout = _MAX_DIAL_TIMEOUT
-        if len(self._nodes) > 1:
-            timeout = min(max(self._executor.lease.terms.duration / 5, _MIN_DIAL_TIMEOUT), timeout)
+        token = configured_token = config.token.get()
+        namespace, timeout = config.namespace, self._dial_timeout()
         try:
             if token.startswith(JOIN_PREFIX):
                 token, namespace = await config.enrollment.credentials(address, token, namespace, config.tls)
@@ -217,6 +248,8 @@ class Connection:
         except HandshakeRejected as exc:
             if exc.status == 401:
                 config.enrollment.enrolled = False
+                if config.token.get() != configured_token:
+                    return await self._dial(address)
             if exc.status in (401, 403):
                 raise FatalError(exc.code, str(exc)) from None
             if exc.status == 503:
@@ -233,7 +266,7 @@ class Connection:
                 address = normalize(raw)
             except ValueError:
                 continue
-            if is_trusted(address, source, self._config.addresses, self._config.has_token, self._config.insecure):
+            if is_trusted(address, source, self._config.addresses, self._config.token.is_set, self._config.insecure):
                 trusted.append(address)
         if advertised:
             self._nodes.update(trusted)

@@ -8,18 +8,17 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import http.client
 import json
 import os
 import secrets
 import ssl
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
 from typing import Any
-from urllib.parse import urlsplit
 
-from .._addresses import TlsConfig
+from .._client.endpoint import exchange
+from .._client.request import Request
+from .._credentials import TlsConfig
 from .log import log
 from .session import FatalError
 from .websocket import handshake_error
@@ -27,7 +26,6 @@ from .websocket import handshake_error
 JOIN_PREFIX = "orr_join_"
 _KEY_PREFIX = "orr_agent_"
 _TIMEOUT = 10.0  # seconds
-_MAX_RESPONSE_BYTES = 1 << 20
 
 
 class Enrollment:
@@ -60,12 +58,12 @@ class Enrollment:
                     tls.trust_cluster_ca(await run(thread, _fetch_ca, address, fingerprint))
                     self._fingerprint = fingerprint
                 if not self.enrolled:
-                    await run(thread, self._enroll, address, join_token, granted, tls.context(address))
+                    await run(thread, self._enroll, address, join_token, granted, tls)
             finally:
                 thread.shutdown(wait=False)
         return self._key, granted
 
-    def _enroll(self, address: str, join_token: str, namespace: str, context: ssl.SSLContext | None) -> None:
+    def _enroll(self, address: str, join_token: str, namespace: str, tls: TlsConfig) -> None:
         try:
             self._key = self._key or _load_or_create_key(self._key_file)
         except (OSError, ValueError) as exc:
@@ -76,7 +74,7 @@ class Enrollment:
             "key_hash": hashlib.sha256(self._key.encode()).hexdigest(),
             "ephemeral": self._key_file is None,
         }
-        enrollment = _request(address, "/v1/enrollments", context, body)
+        enrollment = _request(address, "/v1/enrollments", tls, body)
         if enrollment["state"] != "approved":
             raise ConnectionError(
                 f"waiting for approval of key {enrollment['key_id']}; an administrator must run "
@@ -113,9 +111,8 @@ def _fetch_ca(address: str, fingerprint: str) -> bytes:
     unverified.check_hostname = False
     unverified.verify_mode = ssl.CERT_NONE
     try:
-        certificates = [
-            ssl.PEM_cert_to_DER_cert(pem) for pem in _request(address, "/v1/ca", unverified)["certificates"]
-        ]
+        response = _request(address, "/v1/ca", TlsConfig(None, unverified))
+        certificates = [ssl.PEM_cert_to_DER_cert(pem) for pem in response["certificates"]]
     except Exception as exc:  # an unverified server must not be able to stop the agent
         raise ConnectionError(f"cannot fetch the cluster's CA: {exc}") from None
     for der in certificates:
@@ -127,20 +124,10 @@ def _fetch_ca(address: str, fingerprint: str) -> bytes:
     )
 
 
-def _request(address: str, path: str, context: ssl.SSLContext | None, body: Any = None) -> Any:
-    url = urlsplit(address)
-    connection = (
-        http.client.HTTPSConnection(url.netloc, timeout=_TIMEOUT, context=context)
-        if url.scheme == "https"
-        else http.client.HTTPConnection(url.netloc, timeout=_TIMEOUT)
-    )
-    with closing(connection):
-        if body is None:
-            connection.request("GET", url.path + path)
-        else:
-            connection.request("POST", url.path + path, json.dumps(body), {"Content-Type": "application/json"})
-        with connection.getresponse() as response:
-            data = response.read(_MAX_RESPONSE_BYTES)
-            if response.status != 200:
-                raise handshake_error(response.status, data)
-            return json.loads(data)
+def _request(address: str, path: str, tls: TlsConfig, body: Any = None) -> Any:
+    request = Request("GET" if body is None else "POST", path, body)
+    request.headers.pop("Orrery-Request-Id", None)  # enrolling is idempotent
+    status, headers, data = exchange(address, tls, request, _TIMEOUT)
+    if status != 200:
+        raise handshake_error(address, status, headers, data)
+    return json.loads(data)

@@ -1,20 +1,26 @@
-"""Probes nodes to find out whether the cluster has a leader.
-
-The agent runs these probes when its heartbeats are not being acknowledged.
-"""
+"""Checks /readyz at several addresses concurrently."""
 
 from __future__ import annotations
 
 import asyncio
-import http.client
 import json
+from collections.abc import AsyncGenerator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
-from urllib.parse import urlsplit
+from contextlib import aclosing, suppress
 
-from .._addresses import NodeList, TlsConfig
+from .._addresses import NodeList
+from .._client.endpoint import exchange
+from .._client.request import Request
+from .._credentials import TlsConfig
+from ..errors import Error
 
 _PROBE_TIMEOUT = 1.0  # seconds
+
+
+async def find_ready(addresses: Sequence[str], tls: TlsConfig) -> list[str]:
+    """Returns the addresses that are ready, in their given order."""
+    ready = {address async for address, status in _probe_all(addresses, tls) if status == "ready"}
+    return [address for address in addresses if address in ready]
 
 
 async def is_leaderless(nodes: NodeList, tls: TlsConfig) -> bool:
@@ -23,45 +29,42 @@ async def is_leaderless(nodes: NodeList, tls: TlsConfig) -> bool:
     That is the case if no node is ready and at least one node responds with the error code
     no_leader.
 
-    A ready node becomes the next one to try. The rest of the lease is too short for a connection
-    that times out, and the list may contain the failed node under a second address.
+    A ready address is preferred for the next connection. The rest of the lease is too short for
+    several connections that time out.
     """
+    leaderless = False
+    async with aclosing(_probe_all(list(nodes), tls)) as statuses:
+        async for address, status in statuses:
+            if status == "ready":
+                nodes.prefer(address)
+                return False
+            leaderless = leaderless or status == "no_leader"
+    return leaderless
+
+
+async def _probe_all(addresses: Sequence[str], tls: TlsConfig) -> AsyncGenerator[tuple[str, str], None]:
+    """Yields each address that responds in time, with its status."""
 
     def check(address: str) -> tuple[str, str]:
         return address, _probe_readiness(address, tls)
 
     loop = asyncio.get_running_loop()
-    threads = ThreadPoolExecutor(len(nodes) or 1, "orrery-probe")  # handlers may fill the default executor
-    probes = [loop.run_in_executor(threads, check, address) for address in nodes]
+    threads = ThreadPoolExecutor(len(addresses) or 1, "orrery-probe")  # the default executor has too few threads
+    probes = [loop.run_in_executor(threads, check, address) for address in addresses]
     threads.shutdown(wait=False)
-    statuses = set()
     try:
-        for probe in asyncio.as_completed(probes, timeout=_PROBE_TIMEOUT):
-            address, status = await probe
-            if status == "ready":
-                nodes.try_next(address)
-                return False
-            statuses.add(status)
-    except asyncio.TimeoutError:
-        pass
+        with suppress(asyncio.TimeoutError):
+            for probe in asyncio.as_completed(probes, timeout=_PROBE_TIMEOUT):
+                yield await probe
     finally:
         for task in probes:
             task.cancel()
-    return "no_leader" in statuses
 
 
 def _probe_readiness(address: str, tls: TlsConfig) -> str:
     """Returns "ready", the node's error code, or "" if there is no usable response."""
-    url = urlsplit(address)
     try:
-        connection = (
-            http.client.HTTPSConnection(url.netloc, timeout=_PROBE_TIMEOUT, context=tls.context(address))
-            if url.scheme == "https"
-            else http.client.HTTPConnection(url.netloc, timeout=_PROBE_TIMEOUT)
-        )
-        with closing(connection):
-            connection.request("GET", f"{url.path}/readyz")
-            with connection.getresponse() as response:
-                return "ready" if response.status == 200 else str(json.loads(response.read(4096))["code"])
-    except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError):
+        status, _, body = exchange(address, tls, Request("GET", "/readyz"), _PROBE_TIMEOUT)
+        return "ready" if status == 200 else str(json.loads(body)["code"])
+    except (Error, OSError, ValueError, KeyError, TypeError):
         return ""

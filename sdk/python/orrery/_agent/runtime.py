@@ -10,6 +10,7 @@ from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from . import health
 from .calls import CallRegistry
 from .connection import ConnectConfig, Connection
 from .executor import Executor
@@ -29,6 +30,7 @@ class RuntimeConfig:
     hello: dict[str, Any]  # the fields of the hello message that never change
     drain_timeout: float
     gauges: Callable[[], Mapping[str, float]] | None
+    health_address: tuple[str, int] | None
 
 
 class Runtime:
@@ -54,8 +56,20 @@ class Runtime:
         self.executor.drain("the agent is stopping")
         self.executor.changes.notify_all()
 
+    @property
+    def ready(self) -> bool:
+        return self.executor.connected and not self.executor.draining
+
     async def run(self) -> None:
         """Runs the agent until it has shut down. Raises FatalError if a node rejects the agent."""
+        with contextlib.ExitStack() as cleanup:
+            cleanup.callback(self._pool.close)
+            if address := self._config.health_address:
+                server = await health.serve(*address, lambda: self.ready)
+                cleanup.callback(server.close)
+            await self._run_services()
+
+    async def _run_services(self) -> None:
         self._gauges.start()
         connection = asyncio.create_task(self._connection.maintain())
         connection.add_done_callback(lambda _: self.drain(immediately=True))
@@ -68,7 +82,6 @@ class Runtime:
         finally:
             await _cancel_other_tasks()
             self._gauges.close()
-            self._pool.close()
 
     async def _work(self) -> None:
         """Waits for a drain request, and then shuts down."""
@@ -144,6 +157,10 @@ class RuntimeThread:
     @property
     def connected(self) -> bool:
         return self._runtime.done() and self._runtime.result().executor.connected
+
+    @property
+    def ready(self) -> bool:
+        return self._runtime.done() and self._runtime.result().ready
 
     def drain(self, immediately: bool = False) -> None:
         async def drain(runtime: Runtime) -> None:

@@ -16,9 +16,6 @@ from .log import log
 from .twin import Twin
 from .websocket import WebSocket
 
-# Seconds to wait for the welcome message. A cluster without a leader never sends it.
-_WELCOME_TIMEOUT = 10.0
-
 # Seconds allowed for flushing queued messages to a node that is shutting down.
 _FLUSH_TIMEOUT = 0.2
 
@@ -75,12 +72,15 @@ class Session:
             "bye": lambda m: self._handle_close_message({"bye": m}),
         }
 
-    async def serve(self, hello: Callable[[], dict[str, Any]], wake: asyncio.Event) -> None:
-        """Runs the session until the connection ends. It always exits by raising an exception."""
+    async def serve(self, hello: Callable[[], dict[str, Any]], wake: asyncio.Event, timeout: float) -> None:
+        """Runs the session until the connection ends. It always exits by raising an exception.
+
+        `timeout` is the seconds to wait for the welcome message. A node without a leader never sends it.
+        """
         sent = clock.now()
         await self._ws.write(_text.encode_json([{"hello": hello()}]))
         try:
-            welcome, rest = await with_timeout(_WELCOME_TIMEOUT, self._await_welcome())
+            welcome, rest = await with_timeout(timeout, self._await_welcome())
         except asyncio.TimeoutError:
             raise ConnectionError("timed out waiting for the welcome message; the cluster may have no leader") from None
         self.on_nodes(welcome.get("nodes") or [])

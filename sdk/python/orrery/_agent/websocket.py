@@ -8,10 +8,12 @@ follows redirects, and it leaves all socket writes to this module.
 from __future__ import annotations
 
 import asyncio
-import json
+import http.client
+import io
 import ssl
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -22,7 +24,9 @@ from websockets.typing import Subprotocol
 from websockets.uri import parse_uri
 
 from .._addresses import check_header, port_of
+from .._proxies import Proxy, proxy_for
 from .._timeout import with_timeout
+from ..errors import error_from_response, error_from_tunnel
 from .notifier import Notifier
 
 # Version 10 of websockets calls this class ClientConnection.
@@ -36,7 +40,7 @@ _CLOSE_NORMAL = 1000
 
 
 class HandshakeRejected(Exception):
-    """The node responded to the handshake with an HTTP status other than 101."""
+    """The node or a proxy responded to the handshake with an HTTP status other than 101."""
 
     def __init__(self, status: int, code: str, message: str) -> None:
         super().__init__(message)
@@ -72,15 +76,22 @@ class WebSocket(asyncio.BufferedProtocol):
         url = urlsplit(address)
         uri = parse_uri(("wss" if tls else "ws") + address.removeprefix(url.scheme) + _PATH)
         ws = cls(_Protocol(uri, subprotocols=[_SUBPROTOCOL], max_size=_MAX_FRAME))
-        await asyncio.get_running_loop().create_connection(lambda: ws, url.hostname or "", port_of(url), ssl=tls)
+        loop, host = asyncio.get_running_loop(), url.hostname or ""
+        if proxy := proxy_for(address):
+            ws._transport = await _open_tunnel(proxy, address)
+            ws._transport.set_protocol(ws)
+        else:
+            await loop.create_connection(lambda: ws, host, port_of(url), ssl=tls)
         try:
-            await ws._handshake(headers)
+            if proxy and tls:
+                ws.connection_made(await loop.start_tls(ws._transport, ws, tls, server_hostname=host))
+            await ws._handshake(address, headers)
         except BaseException:
             ws.abort()
             raise
         return ws
 
-    async def _handshake(self, headers: dict[str, str]) -> None:
+    async def _handshake(self, address: str, headers: dict[str, str]) -> None:
         request = self._protocol.connect()
         for name, value in headers.items():
             check_header(f"the {name} header", value)
@@ -90,7 +101,9 @@ class WebSocket(asyncio.BufferedProtocol):
         await self._changes.wait_until(lambda: self._protocol.state.name != "CONNECTING" or self._error)
         exc = self._protocol.handshake_exc
         if isinstance(exc, InvalidStatus):
-            raise handshake_error(exc.response.status_code, exc.response.body)
+            response = exc.response
+            response_headers = {name.lower(): value for name, value in response.headers.raw_items()}
+            raise handshake_error(address, response.status_code, response_headers, bytes(response.body or b""))
         if exc is not None:
             raise ConnectionError(f"the WebSocket handshake failed: {exc}")
         if self._protocol.subprotocol != _SUBPROTOCOL:
@@ -177,17 +190,42 @@ class WebSocket(asyncio.BufferedProtocol):
         self._changes.notify_all()
 
     def connection_lost(self, exc: Exception | None) -> None:
+        if self._protocol.state.name == "CONNECTING" and not self._error:
+            with suppress(Exception):  # a rejection without a Content-Length ends here
+                self._protocol.receive_eof()
         self._error = self._error or exc or ConnectionError("the connection was closed")
         self.resume_writing()
 
 
-def handshake_error(status: int, body: bytes | bytearray | None) -> HandshakeRejected:
-    """Builds an error from the problem document in the response to a rejected handshake."""
+async def _open_tunnel(proxy: Proxy, address: str) -> asyncio.Transport:
+    """Connects through a forward proxy. Most proxies pass even an unencrypted WebSocket only through CONNECT."""
+    url, reader = urlsplit(address), asyncio.StreamReader()
+    host = (url.hostname or "").encode("idna").decode()
+    target = f"{f'[{host}]' if ':' in host else host}:{port_of(url)}"
+    headers = "".join(f"{name}: {value}\r\n" for name, value in {"Host": target, **proxy.headers}.items())
     try:
-        problem = json.loads(body or b"")
-        description = ": ".join(str(problem[key]) for key in ("title", "detail") if problem.get(key))
-        hint, code = problem.get("hint"), str(problem.get("code", ""))
-    except (ValueError, AttributeError):
-        description, hint, code = "", None, ""
-    message = description or f"unexpected HTTP status {status} during the handshake"
-    return HandshakeRejected(status, code or f"status_{status}", f"{message}; {hint}" if hint else message)
+        transport, _ = await asyncio.get_running_loop().create_connection(
+            lambda: asyncio.StreamReaderProtocol(reader), proxy.host, proxy.port, ssl=proxy.tls_context()
+        )
+    except OSError as exc:
+        raise ConnectionError(f"cannot reach the proxy {proxy}: {exc}") from None
+    try:
+        transport.write(f"CONNECT {target} HTTP/1.1\r\n{headers}\r\n".encode())
+        head = io.BytesIO(await reader.readuntil(b"\r\n\r\n"))
+        status = int(head.readline().split()[1])
+        if not 200 <= status < 300:
+            server = http.client.parse_headers(head).get("Server", "")
+            raise error_from_tunnel(str(proxy), address, status, {"server": server})
+        return transport
+    except BaseException:
+        transport.abort()
+        raise
+
+
+def handshake_error(address: str, status: int, headers: Mapping[str, str], body: bytes) -> HandshakeRejected:
+    """Converts the response to a rejected handshake. The header names must be in lowercase."""
+    error = error_from_response(address, status, headers, body)
+    message = f"{error.detail}; {error.hint}" if error.hint else error.detail
+    if status == 426 and error.code != "proxy_error":
+        message = f"the node returned HTTP 426, so a proxy probably removed the Upgrade header: {message}"
+    return HandshakeRejected(status, error.code, message)

@@ -3,20 +3,30 @@
 from __future__ import annotations
 
 import os
+import re
 import ssl
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any, TypedDict
 
 from .. import _addresses
+from .._credentials import TlsConfig, TokenSource
+from .._submission_gen import Duration
+from .endpoint import Endpoint
+from .values import to_seconds
+
+_DEFAULT_ENQUEUE_TIMEOUT = 5.0  # seconds
+_UNIT_SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}
+_DURATION_PART = r"(\d*\.?\d+)(ms|s|m|h)"
 
 
 @dataclass(frozen=True)
 class Config:
-    addresses: list[str]
-    headers: dict[str, str] = field(repr=False)  # includes the token
-    tls: _addresses.TlsConfig
+    endpoints: list[Endpoint]
+    headers: dict[str, str]
+    token: TokenSource
     timeout: float  # seconds
+    enqueue_timeout: float  # seconds
 
 
 class Settings(TypedDict):
@@ -61,19 +71,46 @@ def resolve_settings(
     )
 
 
-def resolve_config(addresses: str | Iterable[str] | None, *, timeout: float, **arguments: Any) -> Config:
-    """Validates the arguments of a client's constructor. See resolve_settings for `arguments`."""
-    if not 0 < timeout <= 86400:
-        raise ValueError(f"timeout must be more than 0 and at most 86400 seconds, not {timeout!r}")
-    settings = resolve_settings(addresses, **arguments)
-    nodes, token_file = settings["addresses"], settings["token_file"]
-    headers = {"User-Agent": "orrery-python/0.1.0"}
-    if token := _addresses.read_token_file(token_file) if token_file else settings["token"]:
-        _addresses.check_token(token)
-        for address in () if settings["insecure"] else nodes:
+def resolve_credentials(settings: Settings) -> tuple[TokenSource, TlsConfig]:
+    """Validates the settings. It does not read the token file."""
+    token = TokenSource(settings["token"], settings["token_file"])
+    _addresses.check_header("the namespace", settings["namespace"])
+    if token.is_set and not settings["insecure"]:
+        for address in settings["addresses"]:
             _addresses.check_secure(address)
-        headers["Authorization"] = f"Bearer {token}"
+    return token, TlsConfig(settings["ca_file"], settings["ssl_context"])
+
+
+def resolve_config(
+    addresses: str | Iterable[str] | None, *, timeout: float, enqueue_timeout: Duration | str | None, **arguments: Any
+) -> Config:
+    """Validates the arguments of a client's constructor. See resolve_settings for `arguments`."""
+    if enqueue_timeout is None:
+        variable = os.getenv("ORRERY_ENQUEUE_TIMEOUT") or _DEFAULT_ENQUEUE_TIMEOUT
+        enqueue_timeout = parse_timeout("ORRERY_ENQUEUE_TIMEOUT", variable)
+    settings = resolve_settings(addresses, **arguments)
+    token, tls = resolve_credentials(settings)
+    token.get()
+    headers = {"User-Agent": "orrery-python/0.1.0"}
     if namespace := settings["namespace"]:
-        _addresses.check_header("the namespace", namespace)
         headers["Orrery-Namespace"] = namespace
-    return Config(nodes, headers, _addresses.TlsConfig(settings["ca_file"], settings["ssl_context"]), timeout)
+    return Config(
+        [Endpoint(address, tls) for address in settings["addresses"]],
+        headers,
+        token,
+        parse_timeout("timeout", timeout),
+        parse_timeout("enqueue_timeout", enqueue_timeout),
+    )
+
+
+def parse_timeout(name: str, value: Duration | str) -> float:
+    """Converts seconds, a timedelta or a string such as "1m30s" to seconds."""
+    if not isinstance(value, str):
+        seconds = to_seconds(value)
+    elif re.fullmatch(f"({_DURATION_PART})+", value):
+        seconds = sum(float(number) * _UNIT_SECONDS[unit] for number, unit in re.findall(_DURATION_PART, value))
+    else:
+        raise ValueError(f'{name} must be a duration such as "5s", not {value!r}')
+    if not 0 < seconds <= 86400:
+        raise ValueError(f"{name} must be more than 0 and at most 86400 seconds, not {value!r}")
+    return seconds

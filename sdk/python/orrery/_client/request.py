@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import math
 import re
 import secrets
 from collections.abc import Mapping
@@ -15,6 +16,9 @@ from .values import to_query_value
 
 # These endpoints ignore the request ID, so a write that is resent could take effect twice.
 _IGNORES_REQUEST_ID = re.compile(r"/v1/(calls?|channels/[^/]+/test|cluster|hooks|agents/[^/]+/(call|messages))([/?]|$)")
+_ENQUEUES = re.compile(
+    r"/v1/(jobs(/batch)?|batches(/[^/]+/jobs)?|workflows/[^/]+/runs(/batch)?|(jobs|runs)/[^/]+/signals/[^/?]+)(\?|$)"
+)
 _METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE")
 _UPLOAD_BYTES = 1 << 20
 _PATH = re.compile(r'/[!"$-~]*')  # printable ASCII without spaces and "#"
@@ -32,24 +36,32 @@ class Request:
         query: Mapping[str, Any] | None = None,
         headers: Mapping[str, str] | None = None,
         wait: float = 0,
+        deadline: float | None = None,
+        retry_for: float = math.inf,
     ) -> None:
         """Encodes a request. `body` is a JSON value or bytes. Query parameters that are None are
-        omitted. `wait` is how long the node may stay silent, in seconds, on top of the timeout.
+        omitted.
+
+        `wait` is how many seconds the node may take on top of the client's timeout. `deadline`, a
+        value of time.monotonic(), replaces that timeout. A caller that has its own backoff sets
+        `retry_for` to the seconds after which a failure is no longer retried.
         """
         if method not in _METHODS:
             raise ValueError(f"invalid HTTP method {method!r}: use one of {', '.join(_METHODS)}")
         self.method = method
         self.target = _target(path, query or {})
-        self.wait = wait
+        self.wait, self.deadline, self.retry_for = wait, deadline, retry_for
+        self.is_enqueue = method == "POST" and bool(_ENQUEUES.match(path)) and "wait=" not in self.target
         self.writes = method not in ("GET", "HEAD")
         self.retryable = not (self.writes and _IGNORES_REQUEST_ID.match(path))
         self.content: Any = body if body is None or isinstance(body, bytes) else _text.encode_json(body)
         self.headers = {"Accept": "application/json"}
         if self.content:
             self.headers["Content-Type"] = "application/json"
-        if self.writes:
-            # The ID comes from the operating system, so forked processes do not repeat it.
-            self.headers["Orrery-Request-Id"] = secrets.token_hex(16)
+        # The ID comes from the operating system, so forked processes do not repeat it.
+        self.id = secrets.token_hex(16) if self.writes else ""
+        if self.id:
+            self.headers["Orrery-Request-Id"] = self.id
         headers = dict(headers or {})
         _tracing.hooks.inject(headers)
         for name, value in headers.items():
@@ -61,6 +73,11 @@ class Request:
         """Whether the request has a large body, and a response that is not streamed."""
         small = self.content is None or (isinstance(self.content, bytes) and len(self.content) < _UPLOAD_BYTES)
         return self.retryable and not small
+
+    @property
+    def streams_body(self) -> bool:
+        """Whether the body is an iterable with a `progressed_at` time, which only one try can read at a time."""
+        return not (self.content is None or isinstance(self.content, bytes))
 
     def decode(self, response: bytes) -> Any:
         """Decodes a JSON response to this request. An empty response is None."""

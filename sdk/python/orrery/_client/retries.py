@@ -1,89 +1,222 @@
-"""Decides whether and when a failed request is sent again."""
+"""Decides when and where a request is sent, as docs/reference/connections.md specifies. It does no I/O.
+
+Durations are in seconds, and times are values of time.monotonic().
+"""
 
 from __future__ import annotations
 
+import math
 import random
 import time
+from dataclasses import dataclass
 
-from ..errors import Error, Forbidden, OutcomeUnknown, Overloaded, Unauthorized, Unavailable
+import httpcore
+
+from ..errors import Error, OutcomeUnknown, Overloaded, Unauthorized, Unavailable
 from .config import Config
+from .endpoint import Try
+from .health import Health
 from .request import Request
 
-# A try that fails with one of these errors had no effect. An earlier try may still have had one.
-_NO_EFFECT_ERRORS = (Unavailable, Overloaded, Unauthorized, Forbidden)
+_MIN_BACKOFF, _MAX_BACKOFF = 0.05, 0.5
+# A retry needs this much time before the deadline. Interrupting it would make the outcome unknown.
+_MIN_TRY_TIME = 0.1
+_MAX_SILENCE = 1.0  # without a response before an interrupted request makes the client switch addresses
+
+
+@dataclass
+class _InFlight:
+    index: int  # of the address
+    token: str
+    started_at: float
 
 
 class Retries:
-    """The retry budget of one request: one try for each node, and at least two.
+    """The tries of one request.
 
-    If a node reports that it is starting or shutting down, the tries continue until the timeout,
-    because a rolling restart can affect each node in turn.
-
-    A node that is frozen or has lost power leaves its connections open, so a request that can fail
-    over does so after half of the timeout. The request may only be slow, so the tries then start
-    again, each with the whole timeout.
+    A try is retried if it fails, and hedged if it is silent: another try starts while it continues.
+    The caller starts each try that next_try() returns, reports its result, and calls close() at the end.
     """
 
-    def __init__(self, request: Request, config: Config) -> None:
-        self._request = request
-        self._addresses = config.addresses
-        self._deadline = time.monotonic() + config.timeout
-        self._tries = max(2, len(config.addresses))
-        self._timeout = config.timeout
-        self._fail_over_early = request.retryable and len(config.addresses) > 1
-        self._unreachable = 0
-        self._restarting = False
-        self._outcome: Error | None = None  # the latest error after which the request may have taken effect
-        self._no_leader: Error | None = None  # explains more than a failed connection to another node
+    def __init__(self, request: Request, config: Config, health: Health) -> None:
+        self._request, self._config, self._health = request, config, health
+        self._started_at = time.monotonic()
+        self._timeout = config.enqueue_timeout if request.is_enqueue else config.timeout
+        self._in_flight: dict[Try, _InFlight] = {}
+        self._index: int | None = None  # the address of the latest try
+        self._retry_at = self._started_at
+        self._hedge_times: list[float] = []
+        self._backoff = _MIN_BACKOFF
+        self._failed: set[int] = set()  # addresses that have ever failed
+        self._round: set[int] = set()  # addresses that have failed since the last backoff
+        self._refusals = 0  # consecutive tries that could not connect
+        self._error: Error | None = None  # the most informative failure
+        self._unknown: Error | None = None  # the latest failure after which a write may have taken effect
+        self._rejected = False  # whether _error is final
 
     @property
-    def max_silence(self) -> float:
-        """The seconds for which the node may send nothing during the next try."""
-        return self._request.wait + (self._timeout / 2 if self._fail_over_early else self._timeout)
+    def deadline(self) -> float:
+        request = self._request
+        start = max(self._started_at, request.content.progressed_at) if request.streams_body else self._started_at
+        return request.deadline or start + self._timeout + request.wait
 
-    def delay_or_raise(self, error: Error) -> float:
-        """Returns the seconds to wait before the next try, or raises the request's final error."""
-        if isinstance(error, Overloaded):
-            # Nothing was stored, so any request can be resent. Jitter spreads out the clients.
-            delay = min(max(error.retry_after, 0.1), 10) * random.uniform(1, 1.5)
-            if time.monotonic() + delay > self._deadline:
-                raise self._outcome or error
-            return delay
-        self._tries -= 1
-        self._unreachable += error.code == "unreachable"
-        if self._request.writes and not isinstance(error, _NO_EFFECT_ERRORS):
-            self._outcome = error
-        if error.code == "no_leader":
-            self._no_leader = error
-        if self._fail_over_early and error.code == "slow":
-            self._fail_over_early, self._tries, self._unreachable = False, len(self._addresses), 0
-            return 0
-        self._restarting |= error.code in ("node_joining", "shutting_down")
-        delay = min(max(error.retry_after, 0.2), 2)
-        exhausted = self._tries <= 0 and (not self._restarting or time.monotonic() + delay > self._deadline)
-        if exhausted or not self._can_retry(error):
-            raise self._outcome or self._summarize(error)
-        if self._tries > 0 and len(self._addresses) > 1 and (not error.status or error.code == "shutting_down"):
-            return 0
-        return delay
+    @property
+    def wait_time(self) -> float:
+        """How long to wait for a result before calling next_try() again."""
+        return max(0, min(self.deadline, self._retry_at, *self._hedge_times) - time.monotonic())
 
-    def _can_retry(self, error: Error) -> bool:
+    def next_try(self) -> tuple[int, Try, bool] | None:
+        """Returns a try if one is due, with its address's index and whether it may use an idle connection.
+
+        Raises the request's final error.
+        """
+        now = time.monotonic()
+        if now >= self.deadline or (self._rejected and not self._in_flight):
+            raise self._final_error()
+        is_hedge = bool(self._hedge_times) and now >= self._hedge_times[0]
+        if is_hedge:
+            self._hedge_times = [at for at in self._hedge_times if at > now]
+            index = min(self._rotation(), key=lambda i: (i in self._failed, self._is_busy(i)))
+            for silent in self._in_flight.values():
+                self._health.leave(silent.index)
+        elif now >= self._retry_at:
+            self._retry_at = math.inf
+            index = self._retry_address()
+        else:
+            return None
+        if not self._in_flight:
+            self._hedge_times = [now + delay for delay in self._hedge_delays()]
+        if self._health.silent_since is None:
+            self._health.silent_since = now
+        self._index = index
+        token = self._config.token.get()
+        attempt = new_try(self._config, index, self._request, token, self._timeout)
+        self._in_flight[attempt] = _InFlight(index, token, now)
+        # The node may be closing an idle connection, so use one only if the request can be resent.
+        return index, attempt, self._request.retryable and not is_hedge
+
+    def succeeded(self, attempt: Try) -> None:
+        flight = self._in_flight.pop(attempt)
+        self._health.silent_since = None
+        duration = time.monotonic() - flight.started_at
+        self._health.record_success(flight.index, duration if self._request.is_enqueue else None)
+
+    def failed(self, attempt: Try, error: Error) -> None:
+        flight, request = self._in_flight.pop(attempt), self._request
+        self._health.silent_since = None
+        if not self._in_flight:
+            self._hedge_times = []
+        is_unknown = isinstance(error, OutcomeUnknown) or (
+            error.code == "proxy_error" and error.status in (502, 503, 504)
+        )
+        if is_unknown and request.writes:
+            self._unknown = error
+        if is_unknown or isinstance(error, Unavailable):
+            self._health.leave(flight.index)
+        if self._rejected:
+            return
+        if error.status or not (self._error and self._error.status):  # a response explains more than a lost connection
+            self._error = error
+        self._refusals = self._refusals + 1 if error.code == "unreachable" else 0
+        if isinstance(error, Unauthorized) and self._config.token.get() != flight.token:
+            self._retry_after(0)
+        elif isinstance(error, Overloaded):  # nothing was stored, so any request can be resent
+            self._hedge_times = []
+            self._retry_after(max(error.retry_after, 0.1) * random.uniform(1, 1.25), final_if_late=True)
+        elif self._can_fail_over(error, is_unknown):
+            self._fail_over(flight.index)
+        else:
+            self._reject()
+
+    def close(self) -> None:
+        """Abandons the tries that are in flight."""
+        # If the caller's own deadlines are short, no request to a frozen node lasts until its hedge.
+        health, since = self._health, self._health.silent_since
+        is_silent = since is not None and time.monotonic() - since > _MAX_SILENCE + self._request.wait
+        for attempt, flight in self._in_flight.items():
+            attempt.abandon()
+            if is_silent:
+                health.leave(flight.index)
+                health.silent_since = None
+
+    def _hedge_delays(self) -> list[float]:
+        request = self._request
+        if request.is_enqueue:
+            return [factor * self._health.hedge_delay for factor in (1, 2, 4)]
+        if request.retryable and not request.streams_body and len(self._config.endpoints) > 1:
+            return [request.wait + self._timeout / 2]
+        return []
+
+    def _rotation(self) -> list[int]:
+        count = len(self._config.endpoints)
+        first = self._health.current if self._index is None else self._index + 1
+        return [(first + offset) % count for offset in range(count)]
+
+    def _is_busy(self, index: int) -> bool:
+        return any(flight.index == index for flight in self._in_flight.values())
+
+    def _retry_address(self) -> int:
+        return min(self._rotation(), key=lambda i: (self._is_busy(i), i in self._round))
+
+    def _can_fail_over(self, error: Error, is_unknown: bool) -> bool:
         if error.code == "unreachable":
-            return True
-        return self._request.retryable and (error.code in ("no_response", "outcome_unknown") or error.status == 503)
+            return self._request.is_enqueue or self._refusals < max(2, len(self._config.endpoints))
+        return self._request.retryable and (is_unknown or isinstance(error, Unavailable))
 
-    def _summarize(self, error: Error) -> Error:
-        if self._no_leader and not error.status:
-            return self._no_leader
-        if not self._restarting and self._unreachable == len(self._addresses) > 1:
-            detail = f"cannot reach any of {', '.join(self._addresses)}: {error.detail}"
-            return Unavailable(detail, code=error.code, hint=error.hint)
+    def _fail_over(self, failed: int) -> None:
+        self._failed.add(failed)
+        self._round.add(failed)
+        if self._retry_address() not in self._round:
+            self._retry_after(0)
+        elif time.monotonic() - self._started_at > self._request.retry_for:
+            self._reject()
+        else:
+            self._round.clear()
+            self._backoff = min(2 * self._backoff, _MAX_BACKOFF)
+            self._retry_after(self._backoff * random.uniform(0.5, 1))
+
+    def _retry_after(self, delay: float, final_if_late: bool = False) -> None:
+        at = time.monotonic() + delay
+        if at + _MIN_TRY_TIME < self.deadline:
+            self._retry_at = at if self._retry_at == math.inf else max(at, self._retry_at)
+        elif final_if_late:
+            self._reject()
+
+    def _reject(self) -> None:
+        """Starts no more tries. A write awaits those in flight, because one of them may still succeed."""
+        self._rejected = True
+        self._retry_at = math.inf
+        self._hedge_times = []
+        if not self._request.writes and self._error and 400 <= self._error.status < 500:
+            raise self._error
+
+    def _final_error(self) -> Error:
+        request, error, unknown = self._request, self._error, self._unknown
+        for attempt in self._in_flight:
+            attempt.abandon()
+            timeout = attempt.error(httpcore.TimeoutException())
+            error = error or timeout
+            if attempt.sent and request.writes:
+                unknown = timeout
+        if error is None:
+            error = Unavailable("the deadline passed before the request was sent", code="unreachable")
+        elif request.is_enqueue and not self._rejected:
+            self._health.record_expired_enqueue(self._started_at)
+        if unknown:
+            later = f"; another try failed: {error.detail}" if error.status and error is not unknown else ""
+            detail = f"request {request.id} may have taken effect: {unknown.detail}{later}"
+            error = OutcomeUnknown(detail, code="outcome_unknown", status=unknown.status, hint=unknown.hint)
+        elif error.code == "unreachable" and self._refusals >= len(self._config.endpoints) > 1:
+            addresses = ", ".join(endpoint.address for endpoint in self._config.endpoints)
+            error = Unavailable(f"cannot reach any of {addresses}: {error.detail}", code=error.code, hint=error.hint)
+        error.request_id = request.id
         return error
 
 
-def is_node_failure(error: Error) -> bool:
-    """Reports whether another node might not have failed in this way."""
-    return isinstance(error, (Unavailable, OutcomeUnknown))
+def new_try(config: Config, index: int, request: Request, token: str, timeout: float) -> Try:
+    endpoint = config.endpoints[index]
+    headers = {**config.headers, "Authorization": f"Bearer {token}"} if token else config.headers
+    return Try(endpoint, endpoint.encode(request, headers, timeout))
 
 
 class Backoff:

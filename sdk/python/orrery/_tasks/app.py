@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, overload
 
 from .. import _text
 from .._agent.worker.handlers import is_async
+from .._client.config import parse_timeout
 from .._client.values import to_json_value
-from .._submission_gen import JobOptions
+from .._submission_gen import Duration, JobOptions
 from ..agent import Agent, check_version
 from ..client import AsyncClient, Client
 from ..records import Submission
@@ -66,6 +67,7 @@ class App:
         ca_file: str | None = None,
         ssl_context: ssl.SSLContext | None = None,
         insecure: bool | None = None,
+        enqueue_timeout: Duration | str | None = None,
         agent_options: Mapping[str, Any] | None = None,
         task_defaults: JobOptions | None = None,
     ) -> None:
@@ -79,7 +81,8 @@ class App:
 
         Raises:
             TypeError: task_defaults has an unknown option.
-            ValueError: addresses is a string with neither a scheme nor a port, such as "tasks".
+            ValueError: enqueue_timeout is invalid, or addresses is a string with neither a scheme
+                nor a port, such as "tasks".
         """
         if isinstance(addresses, str) and addresses and ":" not in addresses:
             raise ValueError(
@@ -95,7 +98,9 @@ class App:
             "ssl_context": ssl_context,
             "insecure": insecure,
         }
-        self._clients = Clients(settings)
+        if enqueue_timeout is not None:
+            enqueue_timeout = parse_timeout("enqueue_timeout", enqueue_timeout)
+        self._clients = Clients(settings, enqueue_timeout)
         self._agent_options = dict(agent_options or {})
         if isinstance(queues := self._agent_options.get("queues"), str):
             raise ValueError(f"queues must be a list of names, not a string; use {{'queues': {queues.split(',')!r}}}")

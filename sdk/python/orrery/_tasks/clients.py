@@ -34,8 +34,9 @@ class AsyncJobClient(Protocol):
 class Clients:
     """Creates an app's clients on first use, so that importing tasks needs no configuration."""
 
-    def __init__(self, settings: Mapping[str, Any]) -> None:
+    def __init__(self, settings: Mapping[str, Any], enqueue_timeout: float | None = None) -> None:
         self.settings = settings  # keyword arguments that the clients and Agent have in common
+        self._enqueue_timeout = enqueue_timeout
         self.substitutes: tuple[JobClient, AsyncJobClient] | None = None  # set by JobRecorder
         self.enqueue_hooks: list[Callable[[Submission], object]] = []
 
@@ -48,11 +49,11 @@ class Clients:
 
     @cached_property
     def client(self) -> Client:
-        return Client(**self.settings)
+        return Client(**self.settings, enqueue_timeout=self._enqueue_timeout)
 
     @cached_property
     def async_client(self) -> AsyncClient:
-        return AsyncClient(**self.settings)
+        return AsyncClient(**self.settings, enqueue_timeout=self._enqueue_timeout)
 
     @property
     def job_client(self) -> JobClient:

@@ -11,6 +11,7 @@ import sys
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from .._agent.health import ListenError
 from ..agent import RejectedError
 from ..errors import Error
 from . import reloader
@@ -41,6 +42,7 @@ _AGENT_FLAGS = (
     "slots",
     "labels",
     "drain_timeout",
+    "health_addr",
     "max_jobs_per_worker",
     "max_worker_memory",
 )
@@ -87,6 +89,7 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
     add("--max-jobs-per-worker", "N", "replace a worker process after N jobs (default: no limit)", type=_positive)
     add("--max-worker-memory", "SIZE", "replace a worker process that exceeds SIZE, such as 512MiB", type=_size)
     add("--drain-timeout", "SECONDS", "time to wait for running jobs at shutdown (default: 30)", type=_seconds)
+    add("--health-addr", "ADDR", "serve GET /readyz at ADDR, such as :7790 (default: ORRERY_AGENT_HEALTH_ADDR)")
     add("--apply-schedules", "NAME", "replace the stored schedules of the app NAME (such as shop), and exit")
     levels = ("debug", "info", "warning", "error")
     add("--log-level", "LEVEL", "%(choices)s (default: info)", choices=levels, type=str.lower)
@@ -120,7 +123,7 @@ def run(load: Callable[[], App], flags: Mapping[str, Any]) -> None:
         log.info("schedules: %s; workers do not store them, so run --apply-schedules", ", ".join(app._schedules))
     try:
         agent.run()
-    except RejectedError as exc:
+    except (RejectedError, ListenError) as exc:
         sys.exit(f"orrery-worker: {exc}")
 
 

@@ -12,12 +12,13 @@ from typing import Any, TypeVar
 from ..._submission_gen import Duration
 from ...errors import Error
 from ..config import resolve_config
+from ..health import Health
 from ..record import Record, Waitable
 from ..request import Request
 from ..retries import Backoff
 from ..values import format_duration, to_json_value, to_seconds
 from . import runtime
-from .transport import CurrentNode, Transport
+from .transport import Transport
 
 R = TypeVar("R", bound=Record)
 W = TypeVar("W", bound=Waitable)
@@ -37,6 +38,7 @@ class BaseClient:
         token_file: str | os.PathLike[str] | None = None,
         namespace: str | None = None,
         timeout: float = 30.0,
+        enqueue_timeout: Duration | str | None = None,
         ca_file: str | None = None,
         ssl_context: ssl.SSLContext | None = None,
         insecure: bool | None = None,
@@ -44,18 +46,19 @@ class BaseClient:
     ) -> None:
         """Creates a client. It connects on the first request.
 
-        An omitted argument defaults to the environment variable in parentheses.
+        An omitted argument defaults to the environment variable in parentheses. The client also
+        honors HTTP_PROXY, HTTPS_PROXY and NO_PROXY.
 
         Args:
             addresses: The URLs of nodes in one cluster, as a list or a comma-separated string
                 (ORRERY_ADDR, or else http://127.0.0.1:7700).
             token: A bearer token for authentication (ORRERY_TOKEN).
-            token_file: A file that contains the token. It is read once (ORRERY_TOKEN_FILE).
+            token_file: A file that contains the token. It is read again when it changes (ORRERY_TOKEN_FILE).
             namespace: The namespace for all requests (ORRERY_NAMESPACE, or else "default").
-            timeout: Seconds for which a node may send nothing, in addition to any long-poll time.
-                It also limits how long a request is retried while the cluster is overloaded.
-                With several addresses, a request that is safe to retry goes to the next node after
-                half of this time. That node gets the whole timeout.
+            timeout: The deadline of a request other than an enqueue, in seconds. It covers all tries,
+                and is in addition to any long-poll time. For a stream or an upload, it limits silence.
+            enqueue_timeout: The deadline for submitting jobs, starting a run or sending a signal, as
+                seconds, a timedelta or a string such as "5s" (ORRERY_ENQUEUE_TIMEOUT, or else 5 seconds).
             ca_file: A PEM file with CA certificates to trust instead of the system's (ORRERY_CA_FILE).
             ssl_context: A custom TLS context. It cannot be combined with ca_file.
             insecure: Allows sending the token over plain HTTP to other machines (ORRERY_INSECURE).
@@ -72,13 +75,14 @@ class BaseClient:
             token_file=token_file,
             namespace=namespace,
             timeout=timeout,
+            enqueue_timeout=enqueue_timeout,
             ca_file=ca_file,
             ssl_context=ssl_context,
             insecure=insecure,
         )
         self._linearizable = linearizable
-        current = CurrentNode()
-        self._transports = runtime.Local(lambda: Transport(config, current))
+        health = Health([endpoint.address for endpoint in config.endpoints])
+        self._transports = runtime.Local(lambda: Transport(config, health))
 
     async def close(self) -> None:
         """Closes the connections of the calling process or event loop.
@@ -139,7 +143,8 @@ class BaseClient:
             started = time.monotonic()
             wait = max(0, min(poll, deadline - started))
             try:
-                value = record(await self._send("GET", path, query={"wait": format_duration(wait)}, wait=wait))
+                query = {"wait": format_duration(wait)}
+                value = record(await self._send("GET", path, query=query, wait=wait, retry_for=0))
                 if value.ended:
                     return value
                 backoff.reset()

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-
-from .jobs import JobMethods
-
 from .artifacts import ArtifactMethods
 from .batches import BatchMethods
 from .calls import CallMethods

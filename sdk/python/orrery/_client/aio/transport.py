@@ -1,134 +1,181 @@
-"""Sends API requests, with retries and failover between nodes."""
+"""Sends API requests, with retries and failover between addresses.
+
+Each try runs in its own task or thread. The caller only waits for results, so nothing that blocks a
+try, such as a DNS query or a response that trickles, can make it miss its deadline.
+"""
 
 from __future__ import annotations
 
+import functools
 import logging
 import time
-from dataclasses import dataclass
-from typing import Any
+from collections.abc import Iterable
+from typing import Any, NamedTuple
 
 from ...errors import Error, error_from_response
 from ..config import Config
+from ..endpoint import Try
+from ..health import Health
 from ..request import Request
-from ..retries import Retries, is_node_failure
+from ..retries import Retries, new_try
 from . import runtime
 from .batcher import Batcher
-from .pool import Pool, Response
+from .pool import Pool, Response, upload
 
-_MAX_SILENCE = 1.0  # seconds without a response before a cancelled request makes the client switch nodes
-_MAX_PROBE_TIMEOUT = 3.0  # seconds to wait for a node when the client already has a stale response
+_CHECK_TIMEOUT = 0.5  # seconds to wait for /readyz during an outage
+_MAX_PROBE_TIMEOUT = 3.0  # seconds to wait for other nodes when the client already has a stale response
 _STALE_HEADER = "orrery-stale"
 
 log = logging.getLogger("orrery.client")
 
 
-@dataclass
-class CurrentNode:
-    """The node to which all of a client's transports send their next request."""
-
-    index: int = 0
-    silent_since: float | None = None  # when the first request since the last response was sent
-    stale: bool = False  # whether the last response was stale
+class _Result(NamedTuple):
+    attempt: Try
+    outcome: Response | Exception
 
 
 class Transport:
     """A client's connections and queued submissions in one process or event loop."""
 
-    def __init__(self, config: Config, current: CurrentNode) -> None:
+    def __init__(self, config: Config, health: Health) -> None:
         self._config = config
-        self._current = current
-        self._pools = [Pool(config, address) for address in config.addresses]
-        self.batcher = Batcher(self)
+        self._health = health
+        self._pools = [Pool(endpoint) for endpoint in config.endpoints]
+        self._check: runtime.Future[None] | None = None
+        self.batcher = Batcher(self, config.enqueue_timeout)
 
     async def close(self) -> None:
         for pool in self._pools:
-            pool.close()
+            await pool.close()
 
     async def send(self, request: Request) -> Any:
         """Sends a request and returns the decoded JSON response."""
-        return request.decode(await self._send_with_retries(request, stream=False))
+        return request.decode((await self._send(request, stream=False)).body)
 
     async def stream(self, request: Request) -> Response:
-        """Sends a request and returns the unread response, which the caller must close."""
-        response: Response = await self._send_with_retries(request, stream=True)
-        return response
+        """Sends a request and returns the unread response, which the caller must close.
 
-    async def _send_with_retries(self, request: Request, stream: bool) -> Any:
-        retries, index = Retries(request, self._config), self._current.index
-        while True:
-            try:
-                response = await self._send_to(index, request, retries.max_silence)
-                if _STALE_HEADER in response.headers:
-                    response = await self._prefer_current(index, request, response)
-                self._current.stale = _STALE_HEADER in response.headers
-                return response if stream else await response.read_all()
-            except Error as exc:
-                if is_node_failure(exc):
-                    index = self._fail_over_from(index)
-                delay = retries.delay_or_raise(exc)
-            await runtime.sleep(delay)
+        The deadline ends with the headers. After them, the timeout limits only silence.
+        """
+        return await self._send(request, stream=True)
 
     def leave(self, address: str) -> None:
-        """Sends later requests to the node after the one with this address."""
-        self._fail_over_from(self._config.addresses.index(address))
+        """Sends later requests to the address after this one."""
+        self._health.leave([endpoint.address for endpoint in self._config.endpoints].index(address))
 
-    def _fail_over_from(self, failed: int) -> int:
-        index = (failed + 1) % len(self._pools)
-        if self._current.index == failed:
-            self._current.index = index
-        return index
+    async def _send(self, request: Request, stream: bool) -> Response:
+        retries = Retries(request, self._config, self._health)
+        if request.is_enqueue and self._health.in_outage:
+            await self._check_outage(retries.deadline)
+        response = await self._run_tries(request, retries, stream)
+        if _STALE_HEADER in response.headers:
+            response = await self._prefer_current(request, response, retries.deadline, stream)
+        self._health.stale = _STALE_HEADER in response.headers
+        return response
 
-    async def _prefer_current(self, index: int, request: Request, stale: Response) -> Response:
+    async def _run_tries(self, request: Request, retries: Retries, stream: bool) -> Response:
+        group = runtime.Group[_Result]()
+        try:
+            while True:
+                if due := retries.next_try():
+                    group.start(functools.partial(self._try, request, *due, stream))
+                if result := await group.result(retries.wait_time):
+                    attempt, outcome = result
+                    if isinstance(outcome, Response) and _is_success(outcome):
+                        retries.succeeded(attempt)
+                        return outcome
+                    retries.failed(attempt, _error_of(outcome))
+        finally:
+            retries.close()
+            await _discard(group)
+
+    async def _try(self, request: Request, index: int, attempt: Try, may_reuse: bool, stream: bool) -> _Result:
+        try:
+            if request.is_upload:
+                return _Result(attempt, await upload(attempt))
+            response = await self._pools[index].send(attempt, self._health.failed_at[index] if may_reuse else None)
+            if attempt.abandoned:
+                await response.aclose()
+            elif not (stream and _is_success(response)):
+                await response.load()
+            return _Result(attempt, response)
+        except Exception as exc:
+            return _Result(attempt, exc)
+
+    async def _first_usable(
+        self, request: Request, indexes: Iterable[int], timeout: float, stream: bool
+    ) -> tuple[int, Response] | None:
+        """Sends a read to several addresses. Returns the first response that is neither stale nor a 5xx."""
+        group, deadline, token = runtime.Group[_Result](), time.monotonic() + timeout, self._config.token.get()
+        attempts = {new_try(self._config, index, request, token, self._config.timeout): index for index in indexes}
+        try:
+            for attempt, index in attempts.items():
+                group.start(functools.partial(self._try, request, index, attempt, False, stream))
+            while attempts and (result := await group.result(max(0, deadline - time.monotonic()))):
+                index = attempts.pop(result.attempt)
+                if isinstance(response := result.outcome, Response):
+                    if response.status < 500 and _STALE_HEADER not in response.headers:
+                        return index, response
+                    await response.aclose()
+            return None
+        finally:
+            for attempt in attempts:
+                attempt.abandon()
+            await _discard(group)
+
+    async def _check_outage(self, deadline: float) -> None:
+        """Raises an error unless the outage has ended. Concurrent callers share one check."""
+        check = self._check
+        if (check is None or check.done()) and self._health.check_is_due:
+            check = runtime.Future()
+            runtime.spawn(functools.partial(self._run_check, check))
+            self._check = check
+        if check:
+            await runtime.wait(check, max(0, deadline - time.monotonic()))
+        if self._health.in_outage:
+            raise self._health.outage_error()
+
+    async def _run_check(self, done: runtime.Future[None]) -> None:
+        try:
+            found = await self._first_usable(Request("GET", "/readyz"), range(len(self._pools)), _CHECK_TIMEOUT, False)
+            self._health.record_check(found[0] if found else None)
+        finally:
+            done.set_result(None)
+
+    async def _prefer_current(self, request: Request, stale: Response, deadline: float, stream: bool) -> Response:
         """Returns another node's response if it is current, or else `stale` with a warning."""
+        others = [index for index, other in enumerate(self._config.endpoints) if other.address != stale.address]
+        timeout = min(request.wait + _MAX_PROBE_TIMEOUT, deadline - time.monotonic())
         try:
-            current = await self._probe_others(index, request)
+            found = await self._first_usable(request, others, timeout, stream)
         except BaseException:
             await stale.aclose()
             raise
-        if current:
-            await stale.aclose()
-        elif not self._current.stale:
-            log.warning("%s cannot catch up with a leader, so its data may be stale", stale.address)
-        return current or stale
-
-    async def _probe_others(self, index: int, request: Request) -> Response | None:
-        """Switches to the first other node that has a current response, and returns that response."""
-        max_silence = request.wait + min(_MAX_PROBE_TIMEOUT, self._config.timeout / 2)
-        for other in (*range(index + 1, len(self._pools)), *range(index)):
-            try:
-                response = await _send_once(self._pools[other], request, max_silence)
-            except Error as exc:
-                if is_node_failure(exc):
-                    continue
-                raise
-            if _STALE_HEADER not in response.headers:
-                self._current.index = other
-                return response
-            await response.aclose()
-        return None
-
-    async def _send_to(self, index: int, request: Request, max_silence: float) -> Response:
-        """Sends a request once. If it is cancelled while the node is silent, later requests go to the next node."""
-        current = self._current
-        if current.silent_since is None:
-            current.silent_since = time.monotonic()
-        try:
-            response = await _send_once(self._pools[index], request, max_silence)
-        except Exception:
-            current.silent_since = None
-            raise
-        except BaseException:
-            # If the caller's deadlines are shorter than the timeout, no request to a frozen node times out.
-            since = current.silent_since
-            if current.index == index and since is not None and time.monotonic() - since > _MAX_SILENCE + request.wait:
-                current.index, current.silent_since = (index + 1) % len(self._pools), None
-            raise
-        current.silent_since = None
+        if not found:
+            if not self._health.stale:
+                log.warning("%s cannot catch up with a leader, so its data may be stale", stale.address)
+            return stale
+        await stale.aclose()
+        self._health.current, response = found
+        if not _is_success(response):
+            raise _error_of(response)
         return response
 
 
-async def _send_once(pool: Pool, request: Request, max_silence: float) -> Response:
-    response = await pool.send(request, max_silence)
-    if 200 <= response.status < 300:
-        return response
-    raise error_from_response(pool.address, response.status, response.headers, await response.read_all())
+def _is_success(response: Response) -> bool:
+    return 200 <= response.status < 300
+
+
+def _error_of(outcome: Response | Exception) -> Error:
+    """Returns the error of a failed try. An exception that is not a request error is raised."""
+    if isinstance(outcome, Response):
+        return error_from_response(outcome.address, outcome.status, outcome.headers, outcome.body)
+    if isinstance(outcome, Error):
+        return outcome
+    raise outcome
+
+
+async def _discard(group: runtime.Group[_Result]) -> None:
+    for result in group.close():
+        if isinstance(result.outcome, Response):
+            await result.outcome.aclose()

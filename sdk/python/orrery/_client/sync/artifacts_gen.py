@@ -8,6 +8,7 @@ import hashlib
 import io
 import os
 import tempfile
+import time
 from collections.abc import Generator, Iterator
 from contextlib import closing
 from pathlib import Path
@@ -140,6 +141,8 @@ class _Upload:
             checksum.update(chunk)
         self.digest = f"sha256:{checksum.hexdigest()}"
         self.size = file.tell() - self._start
+        self.progressed_at = 0.0  # when a try last got further than all earlier ones; this extends the deadline
+        self._min_remaining = self.size
 
     def __iter__(self) -> Iterator[bytes]:
         self._file.seek(self._start)
@@ -148,4 +151,7 @@ class _Upload:
             if not (chunk := self._file.read(min(remaining, _CHUNK_BYTES))):
                 raise Invalid("the file was truncated during the upload", code="checksum_mismatch")
             remaining -= len(chunk)
+            if remaining < self._min_remaining:
+                self._min_remaining = remaining
+                self.progressed_at = time.monotonic()
             yield chunk

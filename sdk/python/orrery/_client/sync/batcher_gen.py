@@ -8,6 +8,7 @@ and the node.
 
 from __future__ import annotations
 
+import time
 from collections import deque
 from contextlib import suppress
 from typing import Any, NamedTuple, Protocol
@@ -18,6 +19,9 @@ from . import runtime
 
 # The number of batches in flight at which submissions wait for one to return.
 _MAX_WORKERS = 2
+# Seconds after which a queued submission gets an additional worker. A batch has the earliest deadline
+# of its submissions, so this also limits how much time each of them loses.
+_MAX_QUEUE_TIME = 0.25
 _MAX_BATCH_JOBS = 512
 _MAX_BATCH_BYTES = 512 << 10
 # A larger submission is sent in a request of its own.
@@ -30,6 +34,7 @@ class _Sender(Protocol):
 
 class _Pending(NamedTuple):
     body: bytes
+    deadline: float
     item: runtime.Future[dict[str, Any] | Exception]  # the submission's part of the response
 
 
@@ -40,32 +45,38 @@ class Batcher:
     There are no locks for an interrupt to leave held. A race costs at most an extra request.
     """
 
-    def __init__(self, sender: _Sender) -> None:
+    def __init__(self, sender: _Sender, timeout: float) -> None:
         self._sender = sender
+        self._timeout = timeout
         self._sending_directly = False
         self._pending: deque[_Pending] = deque()
         self._workers: set[object] = set()
 
     def submit(self, body: bytes) -> Any:
         """Submits an encoded job and returns the stored job's JSON."""
+        deadline = time.monotonic() + self._timeout
         if len(body) > _MAX_BATCHED_JOB_BYTES:
-            return self._submit_alone(body)
+            return self._submit_alone(body, deadline)
         if self._sending_directly or len(self._workers) >= _MAX_WORKERS:
-            return self._submit_in_batch(body)
+            return self._submit_in_batch(body, deadline)
         try:
             self._sending_directly = True
-            return self._submit_alone(body)
+            return self._submit_alone(body, deadline)
         finally:
             self._sending_directly = False
 
-    def _submit_alone(self, body: bytes) -> Any:
-        return self._sender.send(Request("POST", "/v1/jobs", body))
+    def _submit_alone(self, body: bytes, deadline: float) -> Any:
+        return self._sender.send(Request("POST", "/v1/jobs", body, deadline=deadline))
 
-    def _submit_in_batch(self, body: bytes) -> Any:
-        pending = _Pending(body, runtime.Future())
+    def _submit_in_batch(self, body: bytes, deadline: float) -> Any:
+        pending = _Pending(body, deadline, runtime.Future())
         try:
             self._pending.append(pending)
-            self._start_worker()
+            if len(self._workers) < _MAX_WORKERS:
+                self._start_worker()
+            runtime.wait(pending.item, min(_MAX_QUEUE_TIME, self._timeout))
+            if self._has_queued(until=deadline):
+                self._start_worker()
             item = runtime.result_of(pending.item)
         finally:
             pending.item.cancel()  # withdraws the job if the caller was interrupted before it was sent
@@ -76,18 +87,23 @@ class Batcher:
         if (problem := item.get("problem")) and problem.get("status") != 429:
             raise error_from_problem(problem)
         if item.get("id"):
-            return self._fetch(item["id"])
-        return self._submit_alone(body)
+            return self._fetch(item["id"], deadline)
+        return self._submit_alone(body, deadline)
 
-    def _fetch(self, id: int) -> Any:
+    def _fetch(self, id: int, deadline: float) -> Any:
         try:
-            return self._sender.send(Request("GET", api_path("jobs", id)))
+            return self._sender.send(Request("GET", api_path("jobs", id), deadline=deadline))
         except Error as exc:  # Unavailable would wrongly mean that no job was created
             raise OutcomeUnknown(f"job {id} was stored, but reading it failed: {exc}", code=exc.code, job=id) from None
 
+    def _has_queued(self, until: float) -> bool:
+        """Reports whether the oldest queued submission's deadline is at most `until`."""
+        try:
+            return self._pending[0].deadline <= until
+        except IndexError:
+            return False
+
     def _start_worker(self) -> None:
-        if len(self._workers) >= _MAX_WORKERS:
-            return
         worker = object()
         try:
             self._workers.add(worker)
@@ -105,7 +121,8 @@ class Batcher:
                 runtime.sleep(0)  # lets these callers add their next jobs to the next batch
         finally:
             self._workers.discard(worker)
-        if self._pending:  # queued after the last batch was taken, while this worker still counted
+        # A submission may have been queued after the last batch was taken, while this worker still counted.
+        if self._pending and len(self._workers) < _MAX_WORKERS:
             self._start_worker()
 
     def _take_batch(self) -> list[_Pending]:
@@ -122,7 +139,8 @@ class Batcher:
         """Returns one item for each submission. An empty item means that it must be sent alone."""
         body = b"[" + b",".join(pending.body for pending in batch) + b"]"
         try:
-            request = Request("POST", "/v1/jobs/batch", body, headers={"Prefer": "return=representation"})
+            headers, deadline = {"Prefer": "return=representation"}, min(pending.deadline for pending in batch)
+            request = Request("POST", "/v1/jobs/batch", body, headers=headers, deadline=deadline)
             response = self._sender.send(request)
             return [item for item, _ in zip(response["items"], batch, strict=True)]
         except Exception as exc:

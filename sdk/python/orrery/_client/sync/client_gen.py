@@ -4,9 +4,6 @@
 
 from __future__ import annotations
 
-
-from .jobs_gen import JobMethods
-
 from .artifacts_gen import ArtifactMethods
 from .batches_gen import BatchMethods
 from .calls_gen import CallMethods

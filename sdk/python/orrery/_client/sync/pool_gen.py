@@ -1,114 +1,136 @@
 # Code generated from ../aio/pool.py by scripts/generate-types.sh. DO NOT EDIT.
 
-"""Keeps the connections to one node.
+"""Keeps the connections to one address.
 
-The client never follows redirects or reads proxy settings, so a token reaches only the configured
-addresses.
+httpcore's own pool cannot open a new connection on demand, or replace its SSL context.
 """
 
 from __future__ import annotations
 
-import threading
 import time
 from collections import deque
+from collections.abc import Iterator
+from typing import Any, NamedTuple
 
-from ...errors import Internal, OutcomeUnknown
-from ..config import Config
-from ..http import Decoder, Endpoint
-from ..request import Request
-from ..sockets import Socket, upload
+import httpcore
+
+from ...errors import Internal
+from ..endpoint import NETWORK_ERRORS, Endpoint, Try, decode_headers
 from . import runtime
 
 _MAX_IDLE_CONNECTIONS = 128
-_MAX_IDLE_SECONDS = 50  # less than the idle timeouts of nodes and common proxies
 _MAX_LINE_BYTES = 8 << 20
 
 
+class _Idle(NamedTuple):
+    connection: httpcore.ConnectionInterface
+    stream: Any
+    since: float
+
+
 class Pool:
-    def __init__(self, config: Config, address: str) -> None:
-        self.address = address
-        self._endpoint = Endpoint(config, address)
-        self._idle: deque[tuple[Socket, float]] = deque()  # each connection and its expiry time
+    def __init__(self, endpoint: Endpoint) -> None:
+        self._endpoint = endpoint
+        self._idle: deque[_Idle] = deque()
         self._closed = False
 
-    def send(self, request: Request, max_silence: float) -> Response:
-        """Sends a request once, and returns when the response headers arrive."""
-        if request.is_upload:
-            return self._upload(request, max_silence)
-        # The node may be closing an idle connection, so use one only if the request can be resent.
-        connection = self._take_idle() if request.retryable else None
-        connection = connection or Socket.connect(self._endpoint)
+    def send(self, attempt: Try, failed_at: float | None) -> Response:
+        """Sends a try, and returns when the response headers arrive.
+
+        It uses a connection that became idle after `failed_at`, or a new one if that is None.
+        """
+
+        def trace(event: str, details: dict[str, Any]) -> None:
+            attempt.trace(event, details)
+
+        idle = None if failed_at is None else self._take_idle(failed_at)
+        if idle:
+            connection, attempt.stream = idle.connection, idle.stream
+        else:
+            factory = httpcore.ConnectionPool(**self._endpoint.connection_options())
+            connection = factory.create_connection(self._endpoint.origin)
+            attempt.message.extensions["trace"] = trace
         try:
-            connection.send(self._endpoint.encode(request), max_silence)
-            decoder = Decoder(self._endpoint, request)
-            while not decoder.status:
-                decoder.feed(connection.receive())
-            return Response(self, connection, decoder)
+            if idle:
+                attempt.begin_sending()
+            response = connection.handle_request(attempt.message)
         except BaseException as exc:
-            connection.close()
-            if isinstance(exc, OutcomeUnknown):
-                self._close_idle()  # they are probably broken too, and the retry must not use one
+            if attempt.stream:  # httpcore does not close it if a TLS handshake is cancelled
+                attempt.stream.close()
+            if isinstance(exc, NETWORK_ERRORS):
+                raise attempt.error(exc) from None
             raise
+        return Response(attempt, response.status, decode_headers(response.headers), (self, connection, response))
 
-    def _upload(self, request: Request, max_silence: float) -> Response:
-        abandoned = threading.Event()
-        try:
-            decoder = runtime.run_blocking(upload, self._endpoint, request, max_silence, abandoned)
-            return Response(self, None, decoder)
-        finally:
-            abandoned.set()
-
-    def release(self, connection: Socket, reusable: bool) -> None:
-        if not reusable or len(self._idle) >= _MAX_IDLE_CONNECTIONS:
+    def release(self, connection: httpcore.ConnectionInterface, attempt: Try) -> None:
+        stream, attempt.stream = attempt.stream, None
+        if attempt.abandoned or not connection.is_idle() or len(self._idle) >= _MAX_IDLE_CONNECTIONS:
             connection.close()
             return
-        self._idle.append((connection, time.monotonic() + _MAX_IDLE_SECONDS))
+        self._idle.append(_Idle(connection, stream, time.monotonic()))
         if self._closed:
-            self._close_idle()
+            self.close()
 
     def close(self) -> None:
         """Closes the idle connections now, and the others when their requests finish."""
         self._closed = True
-        self._close_idle()
+        self._take_idle(float("inf"))
 
-    def _close_idle(self) -> None:
-        while connection := self._take_idle():
-            connection.close()
-
-    def _take_idle(self) -> Socket | None:
+    def _take_idle(self, failed_at: float) -> _Idle | None:
+        """Closes idle connections until it finds one that is usable."""
         while True:
             try:
-                connection, expires_at = self._idle.pop()
+                idle = self._idle.pop()
             except IndexError:
                 return None
-            if time.monotonic() < expires_at and not connection.is_broken():
-                return connection
-            connection.close()
+            if idle.since > failed_at and not idle.connection.has_expired():
+                return idle
+            idle.connection.close()
+
+
+def upload(attempt: Try) -> Response:
+    """Sends a try on a blocking socket, and reads the whole response.
+
+    A node rejects an oversized body without reading it and closes the connection. A blocking
+    socket can still read the rejection after the write fails, but asyncio discards it.
+    """
+    status, headers, body = runtime.run_blocking(attempt.exchange)
+    response = Response(attempt, status, headers, None)
+    response.body = body
+    return response
 
 
 class Response:
-    """A response whose body has not been read. The caller must close it exactly once."""
+    """A response. The caller must close it, unless its body has been loaded."""
 
-    def __init__(self, pool: Pool, connection: Socket | None, decoder: Decoder) -> None:
-        self.address, self.status, self.headers = pool.address, decoder.status, decoder.headers
-        self._pool, self._connection, self._decoder = pool, connection, decoder
+    def __init__(
+        self,
+        attempt: Try,
+        status: int,
+        headers: dict[str, str],
+        source: tuple[Pool, httpcore.ConnectionInterface, httpcore.Response] | None,
+    ) -> None:
+        self.address, self.status, self.headers = attempt.endpoint.address, status, headers
+        self.body = b""  # set by load()
+        self._attempt, self._source = attempt, source
+        self._chunks: Iterator[bytes] | None = source[2].iter_stream() if source else None
         self._lines: deque[bytes] = deque()
         self._partial_line = b""
 
     def read_chunk(self) -> bytes:
         """Returns the next part of the body, or b"" at the end."""
-        decoder = self._decoder
-        while self._connection and not (decoder.chunks or decoder.complete):
-            decoder.feed(self._connection.receive())
-        return decoder.chunks.popleft() if decoder.chunks else b""
-
-    def read_all(self) -> bytes:
-        """Returns the whole body and closes the response."""
         try:
-            chunks = []
+            return next(self._chunks, b"") if self._chunks else b""
+        except NETWORK_ERRORS as exc:
+            raise self._attempt.error(exc) from None
+
+    def load(self) -> None:
+        """Reads the whole body and closes the response."""
+        try:
+            chunks = [self.body]
             while chunk := self.read_chunk():
                 chunks.append(chunk)
-            return b"".join(chunks)
+            self.body = b"".join(chunks)
         finally:
             self.close()
 
@@ -124,5 +146,8 @@ class Response:
         return self._lines.popleft().removesuffix(b"\r")
 
     def close(self) -> None:
-        if self._connection:
-            self._pool.release(self._connection, self._decoder.keep_alive)
+        if self._source:
+            pool, connection, response = self._source
+            self._source = None
+            response.close()
+            pool.release(connection, self._attempt)

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import concurrent.futures
+import contextvars
 import os
+import queue
 import threading
 import weakref
 from collections.abc import Callable
 from concurrent.futures import Future as Future
 from concurrent.futures import InvalidStateError as InvalidStateError
+from contextlib import suppress
 from time import sleep as sleep
 from typing import Any, Generic, Protocol, TypeVar
 
@@ -28,8 +32,48 @@ def result_of(future: Future[T]) -> T:
     return future.result()
 
 
+def wait(future: Future[T], timeout: float) -> None:
+    """Waits for up to `timeout` seconds. It never cancels the future."""
+    with suppress(concurrent.futures.TimeoutError):
+        future.exception(timeout)
+
+
 def spawn(function: Callable[[], None]) -> None:
-    threading.Thread(target=function, name="orrery-client", daemon=True).start()
+    _start(threading.Thread(target=function, name="orrery-client", daemon=True))
+
+
+def _start(thread: threading.Thread) -> None:
+    try:
+        contextvars.Context().run(thread.start)  # in a handler's context, the thread would prolong its attempt
+    except RuntimeError:  # Python 3.12 starts no threads in an atexit function
+        thread.run()
+
+
+class Group(Generic[T]):
+    """Runs functions concurrently, and returns their results as they finish. The functions must not raise."""
+
+    def __init__(self) -> None:
+        self._results: queue.SimpleQueue[tuple[threading.Thread, T]] = queue.SimpleQueue()
+
+    def start(self, function: Callable[[], T]) -> None:
+        thread: threading.Thread = threading.Thread(
+            target=lambda: self._results.put((thread, function())), name="orrery-client", daemon=True
+        )
+        _start(thread)
+
+    def result(self, timeout: float) -> T | None:
+        """Returns the next result, or None after `timeout` seconds."""
+        try:
+            thread, result = self._results.get(timeout=timeout)
+        except queue.Empty:
+            return None
+        if thread.is_alive():
+            thread.join()  # the caller may fork next
+        return result
+
+    def close(self) -> list[T]:
+        """Returns the results that were not taken. The caller must make the unfinished functions return."""
+        return [self._results.get()[1] for _ in range(self._results.qsize())]
 
 
 class Local(Generic[C]):
