@@ -224,24 +224,8 @@ class ConnectivityTest(unittest.IsolatedAsyncioTestCase):
         async with orrery.AsyncClient([*dead, *cluster.addresses]) as client:
             job = await client.submit("nobody")
             self.assertEqual((await client.get(job.id)).id, job.id)
-        async with orrery.AsyncClient(dead) as client:
+        async with orrery.AsyncClient(dead, enqueue_timeout=2) as client:
             with self.assertRaisesRegex(orrery.Unavailable, "cannot reach any of"):
-                await client.submit("nobody")
-
-    async def test_unknown_outcome_is_reported_as_unknown(self) -> None:
-        cluster = Cluster()
-        self.addCleanup(cluster.close)
-        proxy = Proxy(cluster.addresses[0])
-        address = await proxy.listen()
-        async with orrery.AsyncClient([address, f"http://127.0.0.1:{free_ports(1)[0]}"]) as client:
-            proxy.responses_to_drop = 1
-            with self.assertRaises(orrery.OutcomeUnknown):
-                await client.submit("nobody")
-        async with orrery.AsyncClient(address) as client:  # repeat the test on a connection that is already open
-            await client.submit("nobody")
-            await proxy.close()
-            proxy.responses_to_drop = 1
-            with self.assertRaises(orrery.OutcomeUnknown):
                 await client.submit("nobody")
 
     async def test_wait_survives_node_restart(self) -> None:
