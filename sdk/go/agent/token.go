@@ -2,57 +2,15 @@ package agent
 
 import (
 	"context"
-	"errors"
-	"log/slog"
 	"net/http"
-	"sync/atomic"
-	"time"
-
-	"github.com/orrery-io/orrery/internal/auth/token"
-	"github.com/orrery-io/orrery/internal/sys/blocking"
 )
 
-// tokenFileReadTimeout is how long a connection attempt waits to read the token file. The timeout
-// is short, because the agent cannot renew its lease until it has reconnected.
-const tokenFileReadTimeout = 500 * time.Millisecond
-
-// tokenSource provides the token for each connection. It is safe for concurrent use.
-type tokenSource struct {
-	file             string // "" if the token is fixed
-	readTimeoutGuard *blocking.Guard
-	lastToken        atomic.Pointer[string]
-}
-
-func newTokenSource(initial, file string) *tokenSource {
-	s := &tokenSource{file: file, readTimeoutGuard: blocking.NewGuard(tokenFileReadTimeout)}
-	s.lastToken.Store(&initial)
-	return s
-}
-
-// currentToken returns the token, or "" if there is none. If a token file is configured,
-// currentToken reads the file on each call.
-//
-// Once a token has been read, it serves as a fallback. currentToken returns that token again if a
-// later read times out, or if the file is a named pipe.
-func (s *tokenSource) currentToken(ctx context.Context, log *slog.Logger) (string, error) {
-	last := *s.lastToken.Load()
-	if s.file == "" {
-		return last, nil
-	}
-	read := func() (string, error) {
-		secret, err := token.ReadFirstSecret(s.file)
-		if err == nil {
-			s.lastToken.Store(&secret) // store the token even if the caller has stopped waiting, so that the next connection can use it
-		}
-		return secret, err
-	}
-	if last == "" {
-		return blocking.CallWithTimeout(ctx, s.readTimeoutGuard, read)
-	}
-	secret, err := blocking.CallRejectingPipes(ctx, s.readTimeoutGuard, read, s.file)
-	if errors.Is(err, blocking.ErrTimeout) || errors.Is(err, blocking.ErrNamedPipe) {
-		log.Warn("cannot read the token file; using the previous token", "error", err)
-		return last, nil
+// currentToken returns the token, or "" if there is none. It reads the token file on each call.
+func (a *Agent) currentToken(ctx context.Context) (string, error) {
+	secret, err := a.tokenSource.Reload(ctx)
+	if err != nil && secret != "" {
+		a.log.WarnContext(ctx, "cannot read the token file; using the previous token", "error", err)
+		return secret, nil
 	}
 	return secret, err
 }

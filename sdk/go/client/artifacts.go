@@ -9,7 +9,6 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
-	"slices"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
@@ -91,7 +90,7 @@ func (c *Client) DownloadArtifact(ctx context.Context, digest, path string, prog
 	return download.ToPath(ctx, path, download.Source{
 		Digest: digest, Progress: progress,
 		Get: func(ctx context.Context, header http.Header) (*http.Response, error) {
-			resp, err := c.doWithRetry(ctx, request{method: http.MethodGet, path: artifactPath(digest) + "/content", header: header, streamsResponse: true})
+			resp, err := c.openStream(ctx, request{method: http.MethodGet, path: artifactPath(digest) + "/content", header: header})
 			if e, ok := errors.AsType[*Error](err); ok && e.Status == http.StatusRequestedRangeNotSatisfiable {
 				return nil, download.ErrRangeNotSatisfiable
 			}
@@ -99,7 +98,7 @@ func (c *Client) DownloadArtifact(ctx context.Context, digest, path string, prog
 		},
 		Retryable: func(err error) bool {
 			e, ok := errors.AsType[*Error](err)
-			return ok && (slices.Contains([]string{CodeNoResponse, CodeUnreachable}, e.Code) || e.Status == http.StatusServiceUnavailable)
+			return ok && e.isFailureOfAddr() && e.Code != CodeUntrusted
 		},
 	})
 }

@@ -111,15 +111,15 @@ const staleSinceHeader = "Orrery-Stale-Since"
 // requestBackup starts a download. It accepts a stale backup only if no other node is ready.
 func (c *Client) requestBackup(ctx context.Context) (*http.Response, error) {
 	r := request{
-		method: http.MethodPost, path: "/v1/cluster/backup", longPollWait: backupTimeout, streamsResponse: true,
+		method: http.MethodPost, path: "/v1/cluster/backup", longPollWait: backupTimeout,
 		header: http.Header{"Accept": {"application/octet-stream"}},
 	}
-	resp, err := c.doWithRetry(ctx, r)
+	resp, err := c.openStream(ctx, r)
 	if err != nil || resp.Header.Get(staleSinceHeader) == "" || !c.switchToReadyNode(ctx) {
 		return resp, err
 	}
 	_ = resp.Body.Close()
-	return c.doWithRetry(ctx, r)
+	return c.openStream(ctx, r)
 }
 
 func interruptedBackupError(resp *http.Response, size int64, err error) *Error {
@@ -164,7 +164,7 @@ type RestoreOptions struct {
 // Restore replaces all data in the cluster with the backup file at path. The cluster validates the
 // file before it changes anything.
 //
-// If the error's code is [CodeNoResponse], the restore may or may not have taken place. Check the
+// If the error's kind is job.Unknown, the restore may or may not have taken place. Check the
 // cluster before you try again.
 func (c *Client) Restore(ctx context.Context, path string, opts RestoreOptions) (*api.ClusterInfo, error) {
 	file, err := os.Open(path)

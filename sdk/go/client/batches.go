@@ -26,7 +26,7 @@ func batchPath(id job.ID) string { return "/v1/batches/" + id.String() }
 // Attempt. The attempt matters when the new batch has a closed parent batch: only a running job
 // that belongs to the parent may add a child to it.
 func (c *Client) CreateBatch(ctx context.Context, d api.BatchDefinition, from Attempt) (*api.CreatedBatch, error) {
-	r := post("/v1/batches", d).with(params{"from_job": from.Job, "fence": uint64(from.Fence)})
+	r := enqueue("/v1/batches", d).with(params{"from_job": from.Job, "fence": uint64(from.Fence)})
 	return fetch[api.CreatedBatch](ctx, c, r)
 }
 
@@ -51,7 +51,7 @@ func (c *Client) AddToBatch(ctx context.Context, id job.ID, jobs []api.Submissio
 	if err != nil {
 		return nil, err
 	}
-	r := post(batchPath(id)+"/jobs", jsonArray(encoded)).with(params{"from_job": opts.From.Job, "fence": uint64(opts.From.Fence), "atomic": opts.Atomic})
+	r := enqueue(batchPath(id)+"/jobs", jsonArray(encoded)).with(params{"from_job": opts.From.Job, "fence": uint64(opts.From.Fence), "atomic": opts.Atomic})
 	return c.submitCallersBatch(ctx, len(jobs), r)
 }
 

@@ -143,9 +143,8 @@ func (c *Client) Call(ctx context.Context, typ string, args any, opts CallOption
 			yield(api.CallPart{}, err)
 			return
 		}
-		r.streamsResponse = true
 		r.header.Set("Accept", "application/x-ndjson")
-		resp, err := c.doWithRetry(ctx, r)
+		resp, err := c.openStream(ctx, r)
 		if err != nil {
 			yield(api.CallPart{}, err)
 			return

@@ -3,17 +3,19 @@ package client
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"fmt"
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/auth/token"
 	"github.com/orrery-io/orrery/internal/auth/trust"
+	"github.com/orrery-io/orrery/sdk/go/internal/connection"
 )
 
 // DefaultAddr is the address that a node listens on by default.
@@ -22,7 +24,7 @@ const DefaultAddr = "http://127.0.0.1:7700"
 // Config holds the settings for a [Client]. The zero value connects to [DefaultAddr] without
 // authentication.
 type Config struct {
-	// Addr is the address of a node, in the form http://host:port, https://host:port or host:port.
+	// Addr is the address of a node or load balancer, in the form http://host:port, https://host:port or host:port.
 	// The default scheme is http. If Addr and Addrs are both empty, the client uses [DefaultAddr].
 	Addr string
 	// Addrs lists additional nodes of the same cluster. The client tries Addr first and fails over
@@ -30,8 +32,11 @@ type Config struct {
 	Addrs []string
 	// Token, if not empty, is sent as a bearer token with every request.
 	Token string
+	// TokenFile is the path of a file whose first token is sent instead of Token. The file is read again
+	// when it changes. If Token is empty, [New] must be able to read the file.
+	TokenFile string
 	// CAFile is the path of a PEM file with the CA certificates that are used to verify nodes over
-	// HTTPS. The default is the system's trusted roots.
+	// HTTPS. It is read again when it changes. The default is the system's trusted roots.
 	//
 	// Pins lists the accepted public keys of nodes or CAs, in the "sha256/…" form that nodes log at
 	// startup. If Pins is set without CAFile, only the pinned keys are trusted.
@@ -51,13 +56,12 @@ type Config struct {
 	// Dial, if not nil, opens the connections to nodes, for example through a tunnel. It is ignored
 	// if HTTP is set.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
-	// Timeout limits the duration of each try. The default is 30 seconds. For a long poll, the
-	// requested wait time is added to Timeout. For a stream, Timeout applies only until the
-	// response starts. Timeout also limits how long a request is retried while the cluster is
-	// overloaded, or after a node reports that it is starting or shutting down.
-	//
-	// If there are several addresses and a node does not respond within half of Timeout, a request
-	// that is safe to retry goes to the next node, which gets the whole Timeout.
+	// EnqueueTimeout limits a request that submits jobs, starts runs or sends a signal, including all
+	// its tries. The default is ORRERY_ENQUEUE_TIMEOUT, or else 5 seconds. A bulk loader that should
+	// wait while the cluster is overloaded needs a longer one.
+	EnqueueTimeout time.Duration
+	// Timeout limits any other request, including all its tries. The default is 30 seconds. For a long
+	// poll, the requested wait time is added. For a stream, Timeout applies only until the response starts.
 	Timeout time.Duration
 	// UserAgent is the value of the User-Agent header. The default is "orrery-client".
 	UserAgent string
@@ -77,9 +81,10 @@ type Config struct {
 // requests and combines concurrent submissions into one request.
 type Client struct {
 	nodeAddrs      []string
-	token          string
+	tokens         *connection.TokenSource
 	httpClient     *http.Client
 	requestTimeout time.Duration
+	enqueueTimeout time.Duration
 	userAgent      string
 	onThrottled    func(*Error)
 	onStale        func(addr string)
@@ -89,6 +94,11 @@ type Client struct {
 	namespace string
 	// currentAddrIndex is the index in nodeAddrs of the node to try first. It advances on failover.
 	currentAddrIndex atomic.Int64
+	// connectionsClosedAt is when a silent request last caused the idle connections to be closed.
+	connectionsClosedAt atomic.Pointer[time.Time]
+	// enqueueLatency is the time.Duration of the latest successful try of an enqueue.
+	enqueueLatency atomic.Int64
+	outage         outageDetector
 	// batcher combines concurrent calls to Submit into batch requests.
 	batcher submitBatcher
 }
@@ -96,7 +106,7 @@ type Client struct {
 // New returns a client for the given configuration, or an error if the configuration is invalid. It
 // does not connect to the cluster.
 func New(cfg Config) (*Client, error) {
-	c := &Client{token: cfg.Token, httpClient: cfg.HTTP, requestTimeout: cfg.Timeout, userAgent: cmp.Or(cfg.UserAgent, "orrery-client"), namespace: cfg.Namespace, tracer: cfg.Tracer}
+	c := &Client{httpClient: cfg.HTTP, requestTimeout: cfg.Timeout, userAgent: cmp.Or(cfg.UserAgent, "orrery-client"), namespace: cfg.Namespace, tracer: cfg.Tracer}
 	c.batcher.client, c.onThrottled, c.onStale = c, cfg.OnThrottled, cfg.OnStale
 	for _, a := range slices.Concat([]string{cfg.Addr}, cfg.Addrs) {
 		if a == "" {
@@ -119,7 +129,17 @@ func New(cfg Config) (*Client, error) {
 	if c.requestTimeout <= 0 {
 		c.requestTimeout = 30 * time.Second
 	}
-	if c.token != "" && !cfg.Insecure {
+	var err error
+	if c.enqueueTimeout, err = cfg.enqueueTimeout(); err != nil {
+		return nil, err
+	}
+	if cfg.Token == "" && cfg.TokenFile != "" {
+		if cfg.Token, err = token.ReadFirstSecret(cfg.TokenFile); err != nil {
+			return nil, err
+		}
+	}
+	c.tokens = connection.NewTokenSource(cfg.Token, cfg.TokenFile)
+	if cfg.Token != "" && !cfg.Insecure {
 		for _, addr := range c.nodeAddrs {
 			if err := trust.RejectRemotePlaintext(addr); err != nil {
 				return nil, err
@@ -136,38 +156,46 @@ func New(cfg Config) (*Client, error) {
 		c.httpClient = trust.WithoutRedirects(c.httpClient)
 		return c, nil
 	}
-	secure, err := trust.Config{CAFile: cfg.CAFile, Pins: cfg.Pins}.TLS()
+	transport, err := connection.NewTransport(cfg.transportSettings(), trust.Config{CAFile: cfg.CAFile, Pins: cfg.Pins})
 	if err != nil {
 		return nil, err
 	}
-	c.httpClient = cfg.newHTTPClient(secure)
+	c.httpClient = trust.WithoutRedirects(&http.Client{Transport: transport})
 	return c, nil
+}
+
+func (cfg Config) enqueueTimeout() (time.Duration, error) {
+	if cfg.EnqueueTimeout > 0 {
+		return cfg.EnqueueTimeout, nil
+	}
+	text := cmp.Or(os.Getenv("ORRERY_ENQUEUE_TIMEOUT"), "5s")
+	d, err := time.ParseDuration(text)
+	if err != nil || d <= 0 {
+		return 0, fmt.Errorf("invalid ORRERY_ENQUEUE_TIMEOUT %q; use a positive duration such as 5s", text)
+	}
+	return d, nil
 }
 
 // Addrs returns the configured node addresses as normalized URLs, without duplicates.
 func (c *Client) Addrs() []string { return slices.Clone(c.nodeAddrs) }
 
-func (cfg Config) newHTTPClient(secure *tls.Config) *http.Client {
+func (cfg Config) transportSettings() *http.Transport {
 	if cfg.Dial == nil {
 		cfg.Dial = (&net.Dialer{Timeout: 5 * time.Second, KeepAlive: 15 * time.Second}).DialContext
 	}
-	return trust.WithoutRedirects(&http.Client{
-		Transport: &http.Transport{
-			Proxy:               http.ProxyFromEnvironment,
-			DialContext:         cfg.Dial,
-			TLSClientConfig:     secure,
-			MaxIdleConns:        256,
-			MaxIdleConnsPerHost: 128,
-			IdleConnTimeout:     90 * time.Second,
-			TLSHandshakeTimeout: 10 * time.Second,
-			ForceAttemptHTTP2:   true,
-			// Large buffers let a batch of submissions, or its response, fit in one system call.
-			WriteBufferSize: 32 << 10, ReadBufferSize: 32 << 10,
-			// For a request with "Expect: 100-continue", wait this long for the node's response
-			// before sending the body. This lets the node reject a large upload before it starts.
-			ExpectContinueTimeout: 2 * time.Second,
-		},
-	})
+	return &http.Transport{
+		Proxy:               http.ProxyFromEnvironment,
+		DialContext:         cfg.Dial,
+		MaxIdleConns:        256,
+		MaxIdleConnsPerHost: 128,
+		IdleConnTimeout:     90 * time.Second,
+		TLSHandshakeTimeout: 10 * time.Second,
+		// Large buffers let a batch of submissions, or its response, fit in one system call.
+		WriteBufferSize: 32 << 10, ReadBufferSize: 32 << 10,
+		// For a request with "Expect: 100-continue", wait this long for the node's response
+		// before sending the body. This lets the node reject a large upload before it starts.
+		ExpectContinueTimeout: 2 * time.Second,
+	}
 }
 
 // baseURL normalizes a node address to the form scheme://host[:port][/prefix].

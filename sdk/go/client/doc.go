@@ -24,15 +24,10 @@
 //
 // # Retries
 //
-// A Client is safe for concurrent use. You can give it several addresses of one cluster. If a node
-// does not respond, the client fails over to the next node.
-//
-// The client retries only requests that are safe to repeat. Reads are always safe. A write is safe
-// if the cluster deduplicates it by its request ID. The cluster keeps each request ID for ten
-// minutes.
-//
-// If the cluster is overloaded (status 429), the client waits for the time in the Retry-After
-// header and tries again. It gives up after Config.Timeout.
+// A Client is safe for concurrent use. You can give it several addresses of one cluster, each a node
+// or a load balancer. It repeats a request that is safe to repeat until the request's deadline, which
+// is Config.EnqueueTimeout or Config.Timeout. Every try of a write has the same request ID, so the
+// cluster applies it once. docs/reference/connections.md has the rules.
 //
 // # Consistency
 //
@@ -57,7 +52,8 @@
 //
 // There is one file for each area of the API. The shared code is in:
 //
-//   - request.go: sending, retries and failover; stale.go: leaving a stale node
+//   - request.go: sending one try; retry.go: deadlines, retries and failover
+//   - outage.go: failing quickly while the cluster is down; stale.go: leaving a stale node
 //   - submit_batcher.go: combining concurrent submissions into one request
 //   - follow.go and sse.go: resumable event streams
 //   - error.go: converting responses and network failures to errors

@@ -9,6 +9,7 @@ import (
 	"mime"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -17,6 +18,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/trust"
+	"github.com/orrery-io/orrery/sdk/go/internal/connection"
 )
 
 // These are the error codes that the client generates itself. The codes that nodes return are
@@ -28,8 +30,11 @@ const (
 	// does not support HTTPS. The request was not sent.
 	CodeUntrusted = "untrusted"
 	// CodeNoResponse means that the request was sent but no complete response arrived. The request
-	// may or may not have taken effect.
+	// may or may not have taken effect. A write that the client retries has the code of
+	// [job.ErrOutcomeUnknown] instead.
 	CodeNoResponse = "no_response"
+	// CodeProxyError means that a proxy rejected the request, which had no effect.
+	CodeProxyError = "proxy_error"
 	// CodeBadResponse means that the response could not be interpreted. The server is not an Orrery
 	// node, or it runs an incompatible version.
 	CodeBadResponse = "bad_response"
@@ -55,6 +60,9 @@ type Error struct {
 	// Job is the ID of the existing job that the request conflicts with, or of a job that was
 	// stored but could not be read back. Otherwise it is zero.
 	Job job.ID `json:"job,omitempty"`
+	// RequestID is the Orrery-Request-Id of a write whose outcome is unknown. Concurrent calls to
+	// [Client.Submit] may share a request.
+	RequestID string `json:"request_id,omitempty"`
 	// Errors lists the validation errors for individual fields of the request.
 	Errors []job.FieldError `json:"errors,omitempty"`
 	// RetryAfter is how long to wait before retrying, from the Retry-After header. It is zero if
@@ -138,6 +146,10 @@ func (e *Error) Kind() job.ErrorKind {
 		return job.Internal
 	case CodeInvalidName:
 		return job.Invalid
+	case CodeProxyError:
+		if e.Status >= http.StatusInternalServerError {
+			return job.Unavailable
+		}
 	}
 	switch e.Status {
 	case http.StatusUnauthorized:
@@ -170,18 +182,22 @@ func errorFromResponse(addr string, resp *http.Response) *Error {
 	e := &Error{}
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBodyBytes))
 	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
-	isProblem := kind == "application/problem+json" || kind == "application/json"
+	// API gateways send their own errors as plain JSON.
+	isProblem := json.Unmarshal(body, e) == nil && (kind == "application/problem+json" || kind == "application/json" && e.Code != "")
 	if trust.IsHTTPSRequiredResponse(resp.StatusCode, body) {
 		return &Error{
 			Code: CodeUnreachable, Status: resp.StatusCode, Detail: addr + " requires HTTPS",
 			Hint: "use https" + strings.TrimPrefix(addr, "http"),
 		}
 	}
-	if !isProblem || json.Unmarshal(body, e) != nil {
+	if !isProblem {
 		e = &Error{
 			Code:   CodeBadResponse,
 			Detail: fmt.Sprintf("%s returned %s, which is not an Orrery API response", addr, resp.Status),
 			Hint:   "check that the address points to an Orrery node",
+		}
+		if connection.IsProxyStatus(resp.StatusCode) {
+			e = proxyError(addr, connection.NewProxyError(resp))
 		}
 		if summary := trust.PlainTextFirstLine(resp.Header.Get("Content-Type"), body); summary != "" {
 			e.Detail += ": " + summary
@@ -193,6 +209,28 @@ func errorFromResponse(addr string, resp *http.Response) *Error {
 	}
 	if e.Status == http.StatusUnauthorized && e.Hint == "" {
 		e.Hint = "provide a valid token"
+	}
+	return e
+}
+
+func proxyError(addr string, p *connection.ProxyError) *Error {
+	return &Error{Status: p.Status, Code: CodeProxyError, Detail: fmt.Sprintf("%s for %s", p, addr), Hint: p.Hint()}
+}
+
+// connectError converts a failure that occurred before the request was sent to an Error.
+func connectError(addr string, err error) *Error {
+	if p, ok := errors.AsType[*connection.ProxyError](err); ok {
+		e := proxyError(addr, p)
+		if p.Status >= http.StatusInternalServerError {
+			e.Code = CodeUnreachable
+		}
+		return e
+	}
+	e := transportError(addr, err)
+	if e.Code == CodeNoResponse {
+		e.Code = CodeUnreachable
+		e.Detail = fmt.Sprintf("cannot connect to %s: %s", addr, rootCauseMessage(err))
+		e.Hint = "check the address and the network"
 	}
 	return e
 }
@@ -252,13 +290,25 @@ func (e *Error) neverSent() bool {
 	return e.Code == CodeUnreachable || e.Code == CodeUntrusted
 }
 
-// rejectedWithoutEffect reports whether the error e proves that the failed HTTP request had no
-// effect. If that request was a retry, an earlier try may still have taken effect.
-func (e *Error) rejectedWithoutEffect() bool {
-	switch e.Kind() {
-	case job.Unavailable, job.Overloaded, job.Unauthorized, job.Forbidden:
+// isFailureOfAddr reports whether a request that failed with e could succeed at another address or later.
+func (e *Error) isFailureOfAddr() bool {
+	switch e.Status {
+	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		return true
-	default:
-		return e.neverSent()
 	}
+	return e.neverSent() || e.Kind() == job.Unknown
+}
+
+// mayHaveTakenEffect reports whether the cluster may have applied the try that failed with e.
+func (e *Error) mayHaveTakenEffect() bool {
+	return e.Kind() == job.Unknown || e.Code == CodeProxyError && e.Status >= http.StatusInternalServerError
+}
+
+// isVerdict reports whether e is a rejection that also holds for the request's earlier tries. If one of them
+// had been applied, the cluster would have replayed its result.
+func (e *Error) isVerdict() bool {
+	if e.Status/100 != 4 || e.neverSent() || e.Code == CodeProxyError || e.Code == CodeBadResponse {
+		return false
+	}
+	return !slices.Contains([]job.ErrorKind{job.Unauthorized, job.Forbidden, job.Overloaded}, e.Kind())
 }

@@ -48,7 +48,7 @@ func TestRetriesIdempotentRequests(t *testing.T) {
 		{"submit is retried after a dropped connection", submit, []http.HandlerFunc{dropConnection, ok}, 2, ""},
 		{"submit is retried after an unknown outcome", submit, []http.HandlerFunc{unknown, ok}, 2, ""},
 		{"read is retried after a dropped connection", get, []http.HandlerFunc{dropConnection, ok}, 2, ""},
-		{"submit is retried only once", submit, []http.HandlerFunc{unavailable}, 2, "no_leader"},
+		{"submit is retried repeatedly", submit, []http.HandlerFunc{unavailable, unavailable, unavailable, ok}, 4, ""},
 		{"cancel is retried after a dropped connection", cancel, []http.HandlerFunc{dropConnection, ok}, 2, ""},
 		{"purge is not retried after a dropped connection", purge, []http.HandlerFunc{dropConnection, ok}, 1, client.CodeNoResponse},
 		{"purge is not retried when there is no leader", purge, []http.HandlerFunc{unavailable, ok}, 1, "no_leader"},
@@ -261,7 +261,7 @@ func TestRetriesUntilTimeoutDuringRestarts(t *testing.T) {
 					}
 					return w
 				})
-				c, err := client.New(client.Config{Addrs: []string{"a:1", "b:1", "c:1"}, HTTP: &http.Client{Transport: node}})
+				c, err := client.New(client.Config{Addrs: []string{"a:1", "b:1", "c:1"}, EnqueueTimeout: 30 * time.Second, HTTP: &http.Client{Transport: node}})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -295,8 +295,8 @@ func TestErrors_slowNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = c.Get(t.Context(), 7)
-		if err == nil || !strings.Contains(err.Error(), "did not respond in time") || node.requests != 1 {
-			t.Errorf("got error %v after %d requests, want a timeout after 1 request", err, node.requests)
+		if err == nil || !strings.Contains(err.Error(), "did not respond in time") || node.requests.Load() != 2 {
+			t.Errorf("got error %v after %d requests, want a timeout after 2", err, node.requests.Load())
 		}
 	})
 }

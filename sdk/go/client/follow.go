@@ -43,21 +43,20 @@ func (c *Client) followSSE(ctx context.Context, r request, onEvent func(sseEvent
 // readSSEStream reads events from one connection until it ends. It reports whether the node
 // responded and how many events were received. The error is nil only if onEvent ended the stream.
 func (c *Client) readSSEStream(ctx context.Context, r request, lastID *string, onEvent func(sseEvent) (bool, error)) (connected bool, n int, err error) {
-	r.streamsResponse = true
 	r.header = http.Header{"Accept": {"text/event-stream"}}
 	if *lastID != "" {
 		r.header.Set("Last-Event-Id", *lastID)
 	}
 	streamCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	resp, err := c.doWithRetry(streamCtx, r)
+	resp, err := c.openStream(streamCtx, r)
 	if err != nil {
 		return false, 0, err
 	}
 	defer resp.Body.Close()
 	at := c.currentAddrIndex.Load()
 	events := newSSEReader(silenceDetector{resp.Body, func() {
-		c.failOverFrom(at)
+		c.avoidSilent(at, time.Now().Add(-maxStreamSilence))
 		cancel(errRequestTimeout)
 	}})
 	events.lastEventID = *lastID

@@ -43,12 +43,12 @@ func (c *Client) Watch(ctx context.Context, id job.ID, opts WatchOptions) iter.S
 // The reader returns io.EOF only after all the output of an attempt that completed. In every other
 // case, including output that is no longer retained, it returns another error.
 func (c *Client) Output(ctx context.Context, id job.ID, opts WatchOptions) (io.ReadCloser, error) {
-	r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.query(), streamsResponse: true, header: http.Header{}}
+	r := request{method: http.MethodGet, path: jobPath(id) + "/stream", query: opts.query(), header: http.Header{}}
 	r.header.Set("Accept", "application/octet-stream")
 	if opts.After != "" {
 		r.header.Set("Last-Event-Id", opts.After)
 	}
-	resp, err := c.doWithRetry(ctx, r)
+	resp, err := c.openStream(ctx, r)
 	if err != nil {
 		return nil, err
 	}

@@ -88,7 +88,7 @@ func (c *Client) ForceCancel(ctx context.Context, id job.ID, reason string, opts
 // the first step that waits for a signal with that name. If no step is waiting yet, the signal is
 // buffered.
 func (c *Client) Signal(ctx context.Context, id job.ID, name string, payload any, opts ...ActionOption) (*job.Job, error) {
-	return c.jobAction(ctx, id, "signals/"+url.PathEscape(name), payload, opts)
+	return c.fetchJob(ctx, enqueue(jobPath(id)+"/signals/"+url.PathEscape(name), payload).onlyIf(preconditionOf(opts)))
 }
 
 // Retry runs a finished job again. If the job is waiting for its next attempt, Retry skips the rest
@@ -170,14 +170,13 @@ const (
 // as raw bytes. If the job does not have that part, the error's code is "no_payload", "no_result"
 // or "no_checkpoint".
 func (c *Client) ReadPart(ctx context.Context, id job.ID, part Part) ([]byte, error) {
-	resp, err := c.doWithRetry(ctx, request{
+	resp, err := c.send(ctx, request{
 		method: http.MethodGet, path: jobPath(id) + "/" + string(part), header: http.Header{"Accept": {"*/*"}},
 	})
 	if err != nil {
 		return nil, err
 	}
-	defer resp.Body.Close()
-	return readBody(ctx, resp)
+	return resp.data, nil
 }
 
 // JobEvents returns the events of a job, oldest first.

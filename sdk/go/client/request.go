@@ -2,18 +2,18 @@ package client
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
-	mathrand "math/rand/v2"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-json-experiment/json/v1"
@@ -38,6 +38,8 @@ type request struct {
 	responseHeaderOut *http.Header // if not nil, receives the response headers
 	// body is encoded as JSON. If it is nil, the request has no body.
 	body any
+	// encoded is the encoding of body, which prepare sets.
+	encoded encodedBody
 	// openBody, if set, is used instead of the body field. It is called for each try and returns a
 	// reader of bodySize bytes, which are sent unchanged. A bodySize of -1 means that the size is
 	// unknown.
@@ -51,8 +53,10 @@ type request struct {
 	longPollWait time.Duration
 	// idempotent means that the request is safe to retry. GET requests are always idempotent.
 	idempotent bool
-	// responseTimeout, if not zero, shortens the time that a try waits for the response to start.
-	responseTimeout time.Duration
+	// isEnqueue selects the deadline and the retries of an enqueue.
+	isEnqueue bool
+	// deadline ends all tries. If it is zero, send derives it from the client's timeouts.
+	deadline time.Time
 	// If streamsResponse is true, the request timeout stops applying once the response starts. If
 	// lastEventID is set, an event stream resumes after the event with that ID.
 	streamsResponse bool
@@ -71,6 +75,13 @@ func del(path string) request             { return write(http.MethodDelete, path
 // write returns a request that is safe to retry, because the cluster deduplicates it by its ID.
 func write(method, path string, body any) request {
 	return request{method: method, path: path, body: body, idempotent: true}
+}
+
+// enqueue returns a request that submits jobs, starts runs or sends a signal.
+func enqueue(path string, body any) request {
+	r := post(path, body)
+	r.isEnqueue = true
+	return r
 }
 
 // with returns r with the given query.
@@ -109,26 +120,20 @@ func fetch[T any](ctx context.Context, c *Client, r request) (*T, error) {
 // do sends a request and decodes the response into out. If out is nil, the response body
 // is discarded.
 func (c *Client) do(ctx context.Context, r request, out any) error {
-	resp, err := c.doWithRetry(ctx, r)
+	resp, err := c.send(ctx, r)
 	if err != nil {
 		return err
 	}
-	defer resp.Body.Close()
 	if r.responseHeaderOut != nil {
 		*r.responseHeaderOut = resp.Header
 	}
 	if out == nil {
-		_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, maxErrorBodyBytes))
 		return nil
 	}
-	data, err := readBody(ctx, resp)
-	if err != nil {
-		return err
-	}
-	if err := decodeResponse(resp.Header.Get("Content-Type"), data, out); err != nil {
+	if err := decodeResponse(resp.Header.Get("Content-Type"), resp.data, out); err != nil {
 		return &Error{
 			Status: resp.StatusCode, Code: CodeBadResponse, cause: err,
-			Detail: fmt.Sprintf("cannot decode the response from %s for the request %s %s: %v", responseNodeAddr(resp), r.method, r.path, err),
+			Detail: fmt.Sprintf("cannot decode the response from %s for the request %s %s: %v", responseNodeAddr(resp.Response), r.method, r.path, err),
 			Hint:   "check that the address points to an Orrery node with a compatible version",
 		}
 	}
@@ -148,20 +153,27 @@ func decodeResponse(media string, data []byte, out any) error {
 	return json.Unmarshal(data, out)
 }
 
-// readBody reads the whole response body.
-func readBody(ctx context.Context, resp *http.Response) ([]byte, error) {
+// response is a successful response. Unless it is a stream, data holds its body.
+type response struct {
+	*http.Response
+	data []byte
+}
+
+// openStream sends a request whose response may continue after the deadline. The caller must close the body.
+func (c *Client) openStream(ctx context.Context, r request) (*http.Response, error) {
+	r.streamsResponse = true
+	resp, err := c.send(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return resp.Response, nil
+}
+
+func readBody(resp *http.Response) ([]byte, error) {
 	const maxPrealloc = 1 << 20 // limit the initial buffer, in case Content-Length is wrong
 	data := bytes.NewBuffer(make([]byte, 0, min(max(resp.ContentLength, 0), maxPrealloc)+bytes.MinRead))
 	_, err := data.ReadFrom(resp.Body)
-	switch {
-	case err == nil:
-		return data.Bytes(), nil
-	case ctx.Err() != nil:
-		return nil, context.Cause(ctx)
-	case errors.Is(err, context.Canceled):
-		return nil, transportError(responseNodeAddr(resp), errRequestTimeout)
-	}
-	return nil, transportError(responseNodeAddr(resp), err)
+	return data.Bytes(), err
 }
 
 // responseNodeAddr returns the address of the node that sent resp.
@@ -169,14 +181,14 @@ func responseNodeAddr(resp *http.Response) string {
 	return resp.Request.URL.Scheme + "://" + resp.Request.URL.Host
 }
 
-// prepare validates the request, sets the fields that all tries share, and returns the encoded body.
-func (r *request) prepare() (body []byte, err error) {
+// prepare validates the request and sets the fields that all tries share.
+func (r *request) prepare() (err error) {
 	if err := validatePathName(r.path); err != nil {
-		return nil, err
+		return err
 	}
 	if r.body != nil {
-		if body, err = encodeJSON(r.body); err != nil {
-			return nil, err
+		if r.encoded, err = encodeJSON(r.body); err != nil {
+			return err
 		}
 	}
 	if r.header == nil {
@@ -187,115 +199,7 @@ func (r *request) prepare() (body []byte, err error) {
 		r.header.Set(requestIDHeader, rand.Text())
 	}
 	r.idempotent = r.idempotent || r.method == http.MethodGet
-	return body, nil
-}
-
-// doWithRetry sends a request to the current node. If the request fails and is safe to retry,
-// doWithRetry fails over to the next node. It tries each node at most once. If there is only one
-// node, it tries that node twice. On success, the caller must close the response body.
-//
-// A response with status 429 does not count as a try. After a 429, doWithRetry waits and repeats
-// the request until the request timeout expires. It also continues until then if a node reports that
-// it is starting or shutting down, because a rolling restart can affect each node in turn.
-//
-// A node that is frozen or has lost power leaves its connections open, so a request that can fail
-// over does so after half of the timeout. The request may only be slow, so the tries then start
-// again, each with the whole timeout.
-func (c *Client) doWithRetry(ctx context.Context, r request) (*http.Response, error) {
-	body, err := r.prepare()
-	if err != nil {
-		return nil, err
-	}
-	var outcome error // set if a failed try may have taken effect; a later rejection must not hide this error
-	tries := max(2, len(c.nodeAddrs))
-	if r.idempotent && len(c.nodeAddrs) > 1 {
-		r.responseTimeout = c.requestTimeout/2 + r.longPollWait
-	}
-	start := time.Now()
-	unreachable, restarting := 0, false
-	var reached error // the latest error from a reachable node, which explains more than a failed connection
-	var reachedAddr string
-	for try := 1; ; try++ {
-		at, sentAt := c.currentAddrIndex.Load(), time.Now()
-		resp, err := c.sendOnce(ctx, c.nodeAddrs[at], r, body)
-		if err == nil {
-			return c.preferCurrent(ctx, r, body, at, resp)
-		}
-		if ctx.Err() != nil && time.Since(sentAt) >= minSilenceBeforeFailover+r.longPollWait {
-			c.failOverFrom(at)
-		}
-		e, ok := errors.AsType[*Error](err)
-		if !ok || r.bodyConsumed != nil && r.bodyConsumed() {
-			return nil, err
-		}
-		if r.method != http.MethodGet && !e.rejectedWithoutEffect() {
-			outcome = err
-		}
-		if r.responseTimeout > 0 && errors.Is(e, errRequestTimeout) {
-			r.responseTimeout, try, unreachable = 0, 0, 0
-			c.failOverFrom(at)
-			continue
-		}
-		if e.Status == http.StatusTooManyRequests {
-			// The cluster is overloaded and did not record the request. Any other node would reject
-			// the request too, so wait and retry instead of failing over.
-			if err := c.waitWhileOverloaded(ctx, e, start, cmp.Or(outcome, err)); err != nil {
-				return nil, err
-			}
-			try--
-			continue
-		}
-		if e.Code == CodeUnreachable {
-			unreachable++
-		} else {
-			reached, reachedAddr = err, c.nodeAddrs[at]
-		}
-		restarting = restarting || e.nodeIsRestarting()
-		delay := min(max(e.RetryAfter, 200*time.Millisecond), 2*time.Second)
-		exhausted := try >= tries && (!restarting || time.Since(start)+delay > c.requestTimeout)
-		if exhausted || !canRetry(e, r.idempotent) {
-			if e.Code == CodeNoResponse {
-				// A frozen node still accepts connections, so later requests must start at the next node.
-				c.failOverFrom(at)
-			}
-			if n := len(c.nodeAddrs); n > 1 && unreachable == n {
-				e.Detail = fmt.Sprintf("all nodes are unreachable (%s): %s", strings.Join(c.nodeAddrs, ", "), e.Detail)
-			}
-			c.reportStalledWait(ctx, r, reachedAddr, reached)
-			return nil, cmp.Or(outcome, reached, err)
-		}
-		c.failOverFrom(at)
-		if try < len(c.nodeAddrs) && (e.Status == 0 || e.Code == job.ErrClosed.Code) {
-			continue
-		}
-		if err := sleep(ctx, delay); err != nil {
-			return nil, err
-		}
-	}
-}
-
-// waitWhileOverloaded waits before the retry of a request that was rejected with e. If the wait would
-// end more than the request timeout after start, it returns finalErr immediately.
-func (c *Client) waitWhileOverloaded(ctx context.Context, e *Error, start time.Time, finalErr error) error {
-	d := overloadDelay(e.RetryAfter)
-	if time.Since(start)+d > c.requestTimeout {
-		return finalErr
-	}
-	if c.onThrottled != nil {
-		c.onThrottled(e)
-	}
-	return sleep(ctx, d)
-}
-
-// minSilenceBeforeFailover applies to a request that the caller cancels. If the node has not
-// responded for this long, it may be frozen, so later requests go to the next node. Otherwise, a
-// caller whose deadline is shorter than the client's timeout would never leave a frozen node.
-const minSilenceBeforeFailover = time.Second
-
-// failOverFrom selects the node after the one at index, unless another request has already failed
-// over.
-func (c *Client) failOverFrom(index int64) {
-	c.currentAddrIndex.CompareAndSwap(index, (index+1)%int64(len(c.nodeAddrs)))
+	return nil
 }
 
 // validatePathName rejects a path that contains an invalid queue, schedule or agent name. A name
@@ -318,45 +222,14 @@ func validatePathName(path string) error {
 	return nil
 }
 
-// overloadDelay returns how long to wait after a response with status 429. It clamps retryAfter to
-// between 100 ms and 10 seconds. It then adds up to 50% jitter, so that clients do not all retry at
-// the same time.
-func overloadDelay(retryAfter time.Duration) time.Duration {
-	retryAfter = min(max(retryAfter, 100*time.Millisecond), 10*time.Second)
-	return retryAfter + mathrand.N(retryAfter/2)
-}
-
-// canRetry reports whether a request that failed with e can be sent again.
-func canRetry(e *Error, idempotent bool) bool {
-	switch {
-	case e.neverSent():
-		return true
-	case !idempotent:
-		return false
-	case e.Code == CodeNoResponse:
-		return !errors.Is(e, errRequestTimeout)
-	}
-	return e.Status == http.StatusServiceUnavailable || e.Code == job.ErrOutcomeUnknown.Code
-}
-
-// sendOnce sends a request to one node, without retries. If the request fails, sendOnce returns an
-// *Error, or the context's cause if ctx is done.
-func (c *Client) sendOnce(ctx context.Context, addr string, r request, body []byte) (*http.Response, error) {
-	inner, cancel := context.WithCancelCause(ctx)
-	timeout := c.requestTimeout + r.longPollWait
-	deadline := time.Now().Add(timeout)
-	timer := time.AfterFunc(cmp.Or(r.responseTimeout, timeout), func() { cancel(errRequestTimeout) })
-	stop := func() {
-		timer.Stop()
-		cancel(nil)
-	}
-	var from io.Reader = bytes.NewReader(body)
+// newHTTPRequest returns one try of r.
+func (c *Client) newHTTPRequest(ctx context.Context, addr string, r *request, token string) (*http.Request, error) {
+	var body io.Reader = bytes.NewReader(r.encoded)
 	if r.openBody != nil {
-		from = r.openBody()
+		body = r.openBody()
 	}
-	req, err := http.NewRequestWithContext(inner, r.method, addr+r.path, from)
+	req, err := http.NewRequestWithContext(ctx, r.method, addr+r.path, body)
 	if err != nil {
-		stop()
 		return nil, fmt.Errorf("%s %s: %w", r.method, r.path, err)
 	}
 	if r.openBody != nil {
@@ -374,39 +247,70 @@ func (c *Client) sendOnce(ctx context.Context, addr string, r request, body []by
 	if req.Header.Get("Accept") == "" {
 		req.Header.Set("Accept", "application/json")
 	}
-	if body != nil && req.Header.Get("Content-Type") == "" {
+	if r.encoded != nil && req.Header.Get("Content-Type") == "" {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	if c.token != "" {
-		req.Header.Set("Authorization", "Bearer "+c.token)
+	if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
+	return req, nil
+}
+
+// sendOnce sends a request to one address, without retries. It calls cancel, which must belong to ctx, when
+// it no longer needs the connection. To time out the request, cancel ctx with errRequestTimeout.
+func (c *Client) sendOnce(ctx context.Context, cancel context.CancelCauseFunc, addr string, r *request, token string) (result *response, err error) {
+	defer func() {
+		if err != nil || !r.streamsResponse {
+			cancel(nil)
+		}
+	}()
+	// A custom transport may report neither event.
+	var connecting, connected atomic.Bool
+	trace := &httptrace.ClientTrace{GetConn: func(string) { connecting.Store(true) }, GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}
+	req, err := c.newHTTPRequest(httptrace.WithClientTrace(ctx, trace), addr, r, token)
+	if err != nil {
+		return nil, err
+	}
+	if r.method != http.MethodGet && req.Header.Get("Idempotency-Key") != "" {
+		req.GetBody = nil // net/http would repeat the request, and hide that it may have arrived
+	}
+	failure := func(err error) error {
+		if cause := context.Cause(ctx); cause != nil {
+			err = cause
+		}
+		if connecting.Load() && !connected.Load() {
+			return connectError(addr, err)
+		}
+		return transportError(addr, err)
 	}
 	resp, err := c.httpClient.Do(req)
 	if err != nil {
-		stop()
-		if ctx.Err() != nil {
-			return nil, context.Cause(ctx)
-		}
-		if errors.Is(context.Cause(inner), errRequestTimeout) {
-			err = errRequestTimeout
-		}
-		return nil, transportError(addr, err)
+		return nil, failure(err)
 	}
-	if r.responseTimeout > 0 {
-		timer.Reset(time.Until(deadline))
+	isSuccess := resp.StatusCode/100 == 2
+	if isSuccess && r.streamsResponse {
+		resp.Body = &cancelOnCloseBody{ReadCloser: resp.Body, release: func() { cancel(nil) }}
+		return &response{Response: resp}, nil
 	}
-	if resp.StatusCode < 200 || resp.StatusCode > 299 {
-		defer stop()
-		defer resp.Body.Close()
+	defer resp.Body.Close()
+	if !isSuccess {
 		return nil, errorFromResponse(addr, resp)
 	}
-	if r.streamsResponse {
-		timer.Stop()
+	data, err := readBody(resp)
+	if err != nil {
+		return nil, failure(err)
 	}
-	resp.Body = &cancelOnCloseBody{ReadCloser: resp.Body, release: stop}
-	return resp, nil
+	return &response{resp, data}, nil
 }
 
-// cancelOnCloseBody releases the request's timer and context when the response body is closed.
+// probe sends a request to one address, without retries and with its own timeout.
+func (c *Client) probe(ctx context.Context, addr string, r *request, timeout time.Duration) (*response, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer time.AfterFunc(timeout, func() { cancel(errRequestTimeout) }).Stop()
+	return c.sendOnce(ctx, cancel, addr, r, c.tokens.Current(ctx))
+}
+
+// cancelOnCloseBody releases the request's context when the response body is closed.
 type cancelOnCloseBody struct {
 	io.ReadCloser
 	release func()

@@ -32,9 +32,9 @@ func runPath(id job.ID) string { return "/v1/runs/" + id.String() }
 // without an error, the run is durable.
 func (c *Client) StartRun(ctx context.Context, workflow string, input any, opts RunOptions) (*api.Run, error) {
 	body := api.RunRequest{Input: input, Version: opts.Version, Tags: opts.Tags}
-	r := request{method: http.MethodPost, path: workflowPath(workflow) + "/runs", body: body, idempotent: true, header: http.Header{}}
+	r := enqueue(workflowPath(workflow)+"/runs", body)
 	if opts.IdempotencyKey != "" {
-		r.header.Set("Idempotency-Key", opts.IdempotencyKey)
+		r.header = http.Header{"Idempotency-Key": {opts.IdempotencyKey}}
 	}
 	return fetch[api.Run](ctx, c, r)
 }
@@ -120,7 +120,7 @@ func (c *Client) RetryRun(ctx context.Context, id job.ID, req api.RetryRunReques
 // delivered to the step that has waited longest for that name, even if the step is inside a loop.
 // If no step is waiting yet, the signal is buffered.
 func (c *Client) SignalRun(ctx context.Context, id job.ID, name string, payload any) (*api.Run, error) {
-	return c.runAction(ctx, id, "signals/"+url.PathEscape(name), payload)
+	return fetch[api.Run](ctx, c, enqueue(runPath(id)+"/signals/"+url.PathEscape(name), payload))
 }
 
 // Approve votes to approve a step that is waiting for approval. Set v.Request to the request that
@@ -204,6 +204,6 @@ func (c *Client) Runs(ctx context.Context, opts RunListOptions) iter.Seq2[*api.R
 // independently, so check each result. An error means that the request as a whole failed.
 func (c *Client) StartRuns(ctx context.Context, workflow string, runs []api.RunRequest) ([]api.StartRunResult, error) {
 	var r api.StartRunsResult
-	err := c.do(ctx, post(workflowPath(workflow)+"/runs/batch", runs), &r)
+	err := c.do(ctx, enqueue(workflowPath(workflow)+"/runs/batch", runs), &r)
 	return r.Runs, err
 }

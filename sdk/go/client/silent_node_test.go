@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -14,14 +15,17 @@ import (
 // delayedNodes is an HTTP transport for nodes that respond after a delay. A node that is not in
 // delays refuses connections.
 type delayedNodes struct {
+	mu         sync.Mutex
 	delays     map[string]time.Duration
 	tried      string
 	requestIDs map[string]bool
 }
 
 func (n *delayedNodes) RoundTrip(r *http.Request) (*http.Response, error) {
+	n.mu.Lock()
 	n.tried += r.URL.Host
 	n.requestIDs[r.Header.Get(requestIDHeader)] = true
+	n.mu.Unlock()
 	delay, ok := n.delays[r.URL.Host]
 	if !ok {
 		return nil, syscall.ECONNREFUSED
@@ -48,10 +52,12 @@ func TestSilentNodeFailover(t *testing.T) {
 	}{
 		{"read", "a b", read, delays{"a": silent, "b": 0}, "ab", 15 * s, false},
 		{"write", "a b", write, delays{"a": silent, "b": 0}, "ab", 15 * s, false},
-		{"all nodes silent", "a b c", write, delays{"a": silent, "b": silent, "c": silent}, "ab", 45 * s, true},
-		{"slow request", "a b", write, delays{"a": slow, "b": slow}, "ab", 40 * s, false},
-		{"only the slow node is up", "a b", write, delays{"b": slow}, "abab", 40 * s, false},
-		{"one address", "a", write, delays{"a": slow}, "a", slow, false},
+		{"all nodes silent", "a b c", write, delays{"a": silent, "b": silent, "c": silent}, "ab", 30 * s, true},
+		{"slow request", "a b", write, delays{"a": slow, "b": slow}, "ab", slow, false},
+		{"only the slow node is up", "a b", write, delays{"b": slow}, "aba", slow, false},
+		{"one address", "a", write, delays{"a": slow}, "aa", slow, false},
+		{"enqueue", "a b", enqueue("", nil), delays{"a": silent, "b": 0}, "ab", s, false},
+		{"enqueue to silent nodes", "a b c", enqueue("", nil), delays{"a": silent, "b": silent, "c": silent}, "abca", 5 * s, true},
 		{"unsafe write", "a b", request{method: http.MethodPost}, delays{"a": silent, "b": 0}, "a", 30 * s, true},
 		{"long poll", "a b", request{method: http.MethodGet, longPollWait: 60 * s}, delays{"a": 61 * s}, "a", 61 * s, false},
 		{"upload", "a b", upload, delays{"a": slow}, "a", slow, false},

@@ -64,7 +64,9 @@ func (c *Client) SubmitWithOutcome(ctx context.Context, s api.Submission) (*job.
 	var heads http.Header
 	var outcome job.DedupOutcome
 	j := newJobToDecodeInto()
-	err := c.do(ctx, request{method: http.MethodPost, path: "/v1/jobs", body: s, idempotent: true, responseHeaderOut: &heads}, j)
+	r := enqueue("/v1/jobs", s)
+	r.responseHeaderOut = &heads
+	err := c.do(ctx, r, j)
 	endSpan(j, err)
 	if err != nil {
 		return nil, 0, err
@@ -81,10 +83,12 @@ func (c *Client) SubmitWithOutcome(ctx context.Context, s api.Submission) (*job.
 }
 
 // submitUnbatched submits one job in a separate request.
-func (c *Client) submitUnbatched(ctx context.Context, body encodedBody) (*job.Job, error) {
+func (c *Client) submitUnbatched(ctx context.Context, body encodedBody, deadline time.Time) (*job.Job, error) {
 	j := newJobToDecodeInto()
 	var header http.Header
-	r := request{method: http.MethodPost, path: "/v1/jobs", body: body, idempotent: true, responseHeaderOut: &header}
+	r := enqueue("/v1/jobs", body)
+	r.deadline = deadline
+	r.responseHeaderOut = &header
 	r.header = http.Header{"Accept": {acceptRows}}
 	if len(body) >= minOmittedPayloadBytes {
 		r.header.Set("Prefer", preferOmitPayload)
@@ -188,7 +192,7 @@ func (c *Client) SubmitBatchJSON(ctx context.Context, jobs [][]byte, opts BatchO
 	if len(jobs) == 0 {
 		return &api.BatchResult{}, nil
 	}
-	r := post("/v1/jobs/batch", jsonArray(jobs)).with(params{"atomic": opts.Atomic})
+	r := enqueue("/v1/jobs/batch", jsonArray(jobs)).with(params{"atomic": opts.Atomic})
 	return c.submitCallersBatch(ctx, len(jobs), r)
 }
 

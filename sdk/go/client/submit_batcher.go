@@ -23,7 +23,9 @@ const (
 	//   - The queue holds batchFlushThreshold submissions or maxBatchBytes.
 	//   - The oldest queued submission has waited for batchMaxDelay.
 	//
-	// At most maxInflightBatches requests are in flight at a time.
+	// At most maxInflightBatches requests are in flight at a time, unless the oldest submission has
+	// spent a tenth of its timeout in the queue. A batch has the deadline of its oldest submission, so
+	// this also leaves each submission nine tenths of its timeout.
 	batchFlushThreshold = 128
 	batchMaxDelay       = 5 * time.Millisecond
 	maxInflightBatches  = 4
@@ -51,27 +53,29 @@ type submitBatcher struct {
 
 // pendingSubmit represents one call to Submit whose job is waiting to be sent in a batch.
 type pendingSubmit struct {
-	ctx  context.Context //nolint:containedctx // the caller's context, which may be cancelled while the job is queued
-	body encodedBody
-	done chan struct{} // closed once job or err is set
-	job  *job.Job
-	err  error
+	ctx      context.Context //nolint:containedctx // the caller's context, which may be cancelled while the job is queued
+	body     encodedBody
+	deadline time.Time
+	done     chan struct{} // closed once job or err is set
+	job      *job.Job
+	err      error
 }
 
 // submit sends a job immediately if no request is in flight. Otherwise it queues the job for the
 // next batch and waits for the result.
 func (s *submitBatcher) submit(ctx context.Context, body encodedBody) (*job.Job, error) {
+	deadline := time.Now().Add(s.client.enqueueTimeout)
 	if len(body) > maxBatchableJobBytes {
-		return s.client.submitUnbatched(ctx, body)
+		return s.client.submitUnbatched(ctx, body, deadline)
 	}
 	s.mu.Lock()
 	if s.inflightRequestCount == 0 {
 		s.inflightRequestCount++
 		s.mu.Unlock()
 		defer s.handOffOrReleaseSlot()
-		return s.client.submitUnbatched(ctx, body)
+		return s.client.submitUnbatched(ctx, body, deadline)
 	}
-	submit := &pendingSubmit{ctx: ctx, body: body, done: make(chan struct{})}
+	submit := &pendingSubmit{ctx: ctx, body: body, deadline: deadline, done: make(chan struct{})}
 	s.queuedSubmits = append(s.queuedSubmits, submit)
 	s.queuedBytes += len(body)
 	n, filledBatch := len(s.queuedSubmits), s.queuedBytes%maxBatchBytes < len(body)
@@ -90,15 +94,27 @@ func (s *submitBatcher) submit(ctx context.Context, body encodedBody) (*job.Job,
 	}
 }
 
-// startSender starts another sendLoop if submissions are queued and fewer than maxInflightBatches
-// requests are in flight.
+// startSender starts another sendLoop if submissions are queued and need not wait for a request in flight.
 func (s *submitBatcher) startSender() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.queuedSubmits) > 0 && s.inflightRequestCount < maxInflightBatches {
+	if len(s.queuedSubmits) > 0 && !s.waitForSlot(s.inflightRequestCount) {
 		s.inflightRequestCount++
 		go s.sendLoop()
 	}
+}
+
+// waitForSlot reports whether the queue must wait, given the number of other requests in flight. If so, it
+// sets flushTimer to the end of the wait. The caller must hold s.mu.
+func (s *submitBatcher) waitForSlot(inflight int) bool {
+	if inflight < maxInflightBatches || len(s.queuedSubmits) == 0 {
+		return false
+	}
+	wait := time.Until(s.queuedSubmits[0].deadline) - s.client.enqueueTimeout/10*9
+	if wait > 0 {
+		s.flushTimer.Reset(wait)
+	}
+	return wait > 0
 }
 
 // handOffOrReleaseSlot is called when an unbatched request returns. If submissions were queued in
@@ -150,7 +166,7 @@ func (s *submitBatcher) nextBatch() (batch []*pendingSubmit) {
 	defer s.mu.Unlock()
 	s.yieldToSubmitters()
 	isDue := len(s.queuedSubmits) >= batchFlushThreshold || s.queuedBytes >= maxBatchBytes || time.Since(s.oldestQueuedAt) >= batchMaxDelay
-	if s.inflightRequestCount > 1 && !isDue {
+	if s.inflightRequestCount > 1 && !isDue || s.waitForSlot(s.inflightRequestCount-1) {
 		s.inflightRequestCount-- // another active sender will pick up the queued submissions
 		return nil
 	}
@@ -217,17 +233,19 @@ func (s *submitBatcher) sendBatch(batch []*pendingSubmit) {
 // job already exists and is fetched. Otherwise the job is submitted by itself.
 func (s *submitBatcher) sendUnbatched(submit *pendingSubmit, id job.ID) {
 	if id != 0 {
-		submit.job, submit.err = s.readStoredJob(submit.ctx, id)
+		submit.job, submit.err = s.readStoredJob(submit.ctx, id, submit.deadline)
 	} else {
-		submit.job, submit.err = s.client.submitUnbatched(submit.ctx, submit.body)
+		submit.job, submit.err = s.client.submitUnbatched(submit.ctx, submit.body, submit.deadline)
 	}
 	close(submit.done)
 }
 
 // readStoredJob fetches a job that a batch stored. It reports a failed read as an unknown outcome,
 // because an error such as job.NotFound would wrongly mean that the job is safe to submit again.
-func (s *submitBatcher) readStoredJob(ctx context.Context, id job.ID) (*job.Job, error) {
-	j, err := s.client.Get(ctx, id)
+func (s *submitBatcher) readStoredJob(ctx context.Context, id job.ID, deadline time.Time) (*job.Job, error) {
+	r := get(jobPath(id), nil)
+	r.deadline = deadline
+	j, err := s.client.fetchJob(ctx, r)
 	if err != nil {
 		detail := fmt.Sprintf("job %d was stored, but reading it failed: %v", id, err)
 		return nil, &Error{Code: job.ErrOutcomeUnknown.Code, Detail: detail, Job: id, cause: ctx.Err()}
@@ -252,11 +270,13 @@ func (c *Client) submitPendingAsBatch(ctx context.Context, batch []*pendingSubmi
 		bodies[i] = s.body
 	}
 	body := jsonArray(bodies)
-	header := http.Header{"Prefer": {"return=representation"}, "Accept": {acceptRows}}
+	r := enqueue("/v1/jobs/batch", body)
+	r.deadline = batch[0].deadline
+	r.header = http.Header{"Prefer": {"return=representation"}, "Accept": {acceptRows}}
 	if len(body) >= len(batch)*minOmittedPayloadBytes {
-		header.Add("Prefer", preferOmitPayload)
+		r.header.Add("Prefer", preferOmitPayload)
 	}
-	return c.submitBatch(ctx, len(batch), request{method: http.MethodPost, path: "/v1/jobs/batch", body: body, idempotent: true, header: header})
+	return c.submitBatch(ctx, len(batch), r)
 }
 
 // contextUntilAllCancel returns a context that is cancelled once the context of every submission in

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,10 +14,10 @@ import (
 )
 
 // frozenNodeTransport never responds for the host "frozen", and returns an empty object for any other.
-type frozenNodeTransport struct{ requests int }
+type frozenNodeTransport struct{ requests atomic.Int64 }
 
 func (f *frozenNodeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	f.requests++
+	f.requests.Add(1)
 	if r.URL.Hostname() == "frozen" {
 		<-r.Context().Done()
 		return nil, r.Context().Err()

@@ -1,9 +1,8 @@
 //go:build unix
 
-package agent
+package connection
 
 import (
-	"log/slog"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -15,8 +14,8 @@ func TestTokenFileReplacedByPipeKeepsPreviousToken(t *testing.T) {
 	if err := syscall.Mkfifo(file, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := newTokenSource(secret, file)
-	if got, err := s.currentToken(t.Context(), slog.New(slog.DiscardHandler)); got != secret || err != nil {
+	s := NewTokenSource(secret, file)
+	if got, err := s.Reload(t.Context()); got != secret || err != nil {
 		t.Errorf("got %q, %v", got, err)
 	}
 }

@@ -1,0 +1,375 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+)
+
+const (
+	// minRetryBackoff and maxRetryBackoff bound the delay after every address has failed.
+	minRetryBackoff = 50 * time.Millisecond
+	maxRetryBackoff = 500 * time.Millisecond
+	// minSilence is the shortest time without a response after which a connection may be frozen.
+	minSilence = time.Second
+	// maxEnqueueHedges is how often an enqueue is sent again while its earlier tries are silent.
+	maxEnqueueHedges = 3
+)
+
+// A try is one transmission of a request.
+type try struct {
+	addrIndex int64
+	startedAt time.Time
+	cancel    context.CancelCauseFunc
+	// The remaining fields are set when the try has finished.
+	token string
+	resp  *response
+	err   error
+}
+
+// A retrier sends one request until it succeeds, is rejected or reaches its deadline. A retry follows a
+// failed try. A hedge is a try that runs alongside a silent one.
+type retrier struct {
+	client  *Client
+	request *request
+
+	inFlight []*try
+	finished chan *try
+	latest   *try
+	// retryAt and hedgeAt are zero if no such try is planned.
+	retryAt, hedgeAt time.Time
+	// retriesSameAddr is set if the last failure had nothing to do with its address.
+	retriesSameAddr bool
+	hedgeCount      int
+	// silentSince is when inFlight was last empty.
+	silentSince time.Time
+	// expired is set at the deadline. outOfTime is also set if the time left is too short for a retry.
+	expired, outOfTime bool
+
+	failureCount int
+	// hopelessCount counts the consecutive failures that waiting is unlikely to fix.
+	hopelessCount int
+	// sawRestart is set if a node reported that it is starting or stopping, so it will soon be back.
+	sawRestart, reportedStall bool
+	// unknownErr is from a write that may have taken effect. reachedErr is from an address that accepted
+	// a connection, which explains more than a failed connection.
+	unknownErr, reachedErr, lastErr *Error
+	reachedAddr                     string
+}
+
+// send sends a request as docs/reference/connections.md specifies. If the response is a stream, the caller
+// must close its body. The error is an *Error, or the context's cause if ctx is done.
+func (c *Client) send(ctx context.Context, r request) (*response, error) {
+	if err := r.prepare(); err != nil {
+		return nil, err
+	}
+	start := time.Now()
+	switch {
+	case !r.deadline.IsZero():
+	case r.isEnqueue:
+		r.deadline = start.Add(c.enqueueTimeout)
+	default:
+		r.deadline = start.Add(c.requestTimeout + r.longPollWait)
+	}
+	if r.isEnqueue {
+		if err := c.checkOutage(ctx, r.deadline); err != nil {
+			return nil, err
+		}
+	}
+	s := &retrier{client: c, request: &r, finished: make(chan *try, 1)}
+	t, err := s.run(ctx)
+	if err != nil {
+		if r.isEnqueue && s.outOfTime && ctx.Err() == nil && s.lastErr.Status != http.StatusTooManyRequests {
+			c.outage.beginUnlessAcceptedSince(start)
+		}
+		return nil, err
+	}
+	c.outage.recordAccepted()
+	if r.isEnqueue {
+		c.enqueueLatency.Store(int64(time.Since(t.startedAt)))
+	}
+	if s.hedgeCount+s.failureCount > 0 {
+		c.currentAddrIndex.Store(t.addrIndex)
+	}
+	return c.preferCurrent(ctx, &r, t.addrIndex, t.resp)
+}
+
+// run returns the first successful try.
+func (s *retrier) run(ctx context.Context) (*try, error) {
+	defer s.abandonTries()
+	s.startTry(ctx, s.client.currentAddrIndex.Load())
+	timer := time.NewTimer(time.Until(s.nextEventAt()))
+	defer timer.Stop()
+	for len(s.inFlight) > 0 || !s.retryAt.IsZero() {
+		var t *try
+		select {
+		case t = <-s.finished:
+			s.inFlight = slices.DeleteFunc(s.inFlight, func(other *try) bool { return other == t })
+		case <-timer.C:
+			s.handleTimer(ctx)
+		case <-ctx.Done():
+		}
+		switch {
+		case t != nil && t.err == nil:
+			return t, nil
+		case ctx.Err() != nil:
+			// A caller whose deadline is shorter than the client's would otherwise never leave a frozen node.
+			if wasWaiting := t != nil || len(s.inFlight) > 0; wasWaiting && time.Since(s.latest.startedAt) >= minSilence+s.request.longPollWait {
+				s.client.avoidSilent(s.latest.addrIndex, s.latest.startedAt)
+			}
+			return nil, context.Cause(ctx)
+		case t != nil:
+			e, ok := errors.AsType[*Error](t.err)
+			if !ok || e.isVerdict() {
+				return nil, t.err
+			}
+			s.recordFailure(t, e)
+			s.planRetry(ctx, t, e)
+		}
+		if !s.expired {
+			timer.Reset(time.Until(s.nextEventAt()))
+		}
+	}
+	return nil, s.finalError()
+}
+
+func (s *retrier) nextEventAt() time.Time {
+	next := s.request.deadline
+	for _, at := range []time.Time{s.retryAt, s.hedgeAt} {
+		if isDue(at, next) {
+			next = at
+		}
+	}
+	return next
+}
+
+func isDue(at, now time.Time) bool { return !at.IsZero() && !at.After(now) }
+
+func (s *retrier) handleTimer(ctx context.Context) {
+	switch now := time.Now(); {
+	case isDue(s.request.deadline, now):
+		s.expired, s.outOfTime = true, true
+		s.stopTrying()
+		for _, t := range s.inFlight {
+			t.cancel(errRequestTimeout)
+		}
+	case isDue(s.retryAt, now):
+		s.retryAt = time.Time{}
+		s.startTry(ctx, s.retryAddrIndex())
+	case isDue(s.hedgeAt, now):
+		silent := s.inFlight[len(s.inFlight)-1]
+		s.client.avoidSilent(silent.addrIndex, silent.startedAt)
+		s.hedgeCount++
+		s.planHedge()
+		s.startTry(ctx, (s.latest.addrIndex+1)%int64(len(s.client.nodeAddrs)))
+	}
+}
+
+func (s *retrier) stopTrying() { s.retryAt, s.hedgeAt = time.Time{}, time.Time{} }
+
+// retryAddrIndex returns the next address, preferring one that has no try in flight.
+func (s *retrier) retryAddrIndex() int64 {
+	last, n := s.latest.addrIndex, int64(len(s.client.nodeAddrs))
+	if s.retriesSameAddr {
+		return last
+	}
+	for step := range n {
+		i := (last + 1 + step) % n
+		if !slices.ContainsFunc(s.inFlight, func(t *try) bool { return t.addrIndex == i }) {
+			return i
+		}
+	}
+	return (last + 1) % n
+}
+
+func (s *retrier) startTry(ctx context.Context, addrIndex int64) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	t := &try{addrIndex: addrIndex, startedAt: time.Now(), cancel: cancel}
+	if len(s.inFlight) == 0 {
+		s.silentSince, s.hedgeCount = t.startedAt, 0
+		s.planHedge()
+	}
+	s.latest = t
+	s.inFlight = append(s.inFlight, t)
+	go func() {
+		t.token = s.client.tokens.Current(ctx)
+		t.resp, t.err = s.client.sendOnce(ctx, cancel, s.client.nodeAddrs[addrIndex], s.request, t.token)
+		s.finished <- t
+	}()
+}
+
+// planHedge sets hedgeAt. A request other than an enqueue may be expensive, so it has one late hedge.
+func (s *retrier) planHedge() {
+	switch r := s.request; {
+	case r.isEnqueue && s.hedgeCount < maxEnqueueHedges:
+		delay := max(minSilence, 2*time.Duration(s.client.enqueueLatency.Load()))
+		s.hedgeAt = s.silentSince.Add(delay << s.hedgeCount)
+	case r.idempotent && s.hedgeCount == 0:
+		s.hedgeAt = s.silentSince.Add(s.client.requestTimeout/2 + r.longPollWait)
+	default:
+		s.hedgeAt = time.Time{}
+	}
+}
+
+func (s *retrier) abandonTries() {
+	for _, t := range s.inFlight {
+		t.cancel(nil)
+	}
+	for range s.inFlight {
+		if t := <-s.finished; t.err == nil {
+			_ = t.resp.Body.Close()
+		}
+	}
+}
+
+func (s *retrier) recordFailure(t *try, e *Error) {
+	s.lastErr = e
+	s.sawRestart = s.sawRestart || e.nodeIsRestarting()
+	timedOut := errors.Is(e, errRequestTimeout)
+	if s.request.method != http.MethodGet && e.mayHaveTakenEffect() {
+		s.unknownErr = e
+	}
+	if e.Code != CodeUnreachable && (!timedOut || s.reachedErr == nil) {
+		s.reachedErr, s.reachedAddr = e, s.client.nodeAddrs[t.addrIndex]
+	}
+	if timedOut {
+		s.client.avoidSilent(t.addrIndex, t.startedAt)
+	} else if e.isFailureOfAddr() {
+		s.client.failOverFrom(t.addrIndex)
+	}
+	if len(s.inFlight) == 0 {
+		s.hedgeAt = time.Time{}
+	}
+}
+
+// planRetry sets retryAt after the try t has failed with e, if the request may and should be repeated.
+func (s *retrier) planRetry(ctx context.Context, t *try, e *Error) {
+	c, r := s.client, s.request
+	if s.expired || r.bodyConsumed != nil && r.bodyConsumed() {
+		return
+	}
+	var delay, expectedDuration time.Duration
+	s.retriesSameAddr = !e.isFailureOfAddr()
+	switch {
+	case e.Status == http.StatusTooManyRequests:
+		// Any other node would reject the request too, so wait instead of failing over.
+		s.hedgeAt = time.Time{}
+		delay = overloadDelay(e.RetryAfter)
+	case e.Status == http.StatusUnauthorized:
+		if token, _ := c.tokens.Reload(ctx); token == t.token {
+			s.stopTrying()
+			return
+		}
+	case e.neverSent(), r.idempotent && e.isFailureOfAddr():
+		if s.countFailure(e) {
+			s.stopTrying()
+			return
+		}
+		if n := len(c.nodeAddrs); s.failureCount%n == 0 || len(s.inFlight) > 0 && s.failureCount > n {
+			s.reportStalledWait(ctx)
+			delay = retryBackoff(s.failureCount / n)
+			if !r.isEnqueue {
+				expectedDuration = time.Since(t.startedAt)
+			}
+		}
+	default:
+		s.stopTrying()
+		return
+	}
+	// A try that the deadline interrupts would turn a clear error into an unknown outcome.
+	at := time.Now().Add(delay)
+	if r.deadline.Sub(at) < minRetryBackoff+expectedDuration {
+		s.outOfTime = true
+		return
+	}
+	if e.Status == http.StatusTooManyRequests && c.onThrottled != nil {
+		c.onThrottled(e)
+	}
+	if at.After(s.retryAt) {
+		s.retryAt = at
+	}
+}
+
+// countFailure counts a failure of an address, and reports whether to give up before the deadline.
+func (s *retrier) countFailure(e *Error) (giveUp bool) {
+	r := s.request
+	isMisconfigured := e.Code == CodeUntrusted || e.Code == CodeUnreachable && e.Status == http.StatusBadRequest
+	isDown := e.neverSent() && !r.isEnqueue && !s.sawRestart
+	isPollTooLong := r.method == http.MethodGet && r.longPollWait > 0 && isProxyTimeout(e) // the caller shortens it
+	s.failureCount++
+	s.hopelessCount++
+	if !isMisconfigured && !isDown && !isPollTooLong {
+		s.hopelessCount = 0
+	}
+	return s.hopelessCount >= max(2, len(s.client.nodeAddrs))
+}
+
+// reportStalledWait warns once if a wait or stream has been rejected for lack of a leader. Such a request
+// is repeated until a leader exists, so the user sees no error.
+func (s *retrier) reportStalledWait(ctx context.Context) {
+	r := s.request
+	waits := r.method == http.MethodGet && (r.longPollWait > 0 || r.streamsResponse)
+	if waits && !s.reportedStall && s.reachedErr != nil && isLeaderless(s.reachedErr) {
+		s.reportedStall = true
+		s.client.reportStale(ctx, s.reachedAddr)
+	}
+}
+
+func (s *retrier) finalError() *Error {
+	if s.unknownErr != nil {
+		return unknownOutcomeError(s.request, s.unknownErr)
+	}
+	e := cmp.Or(s.reachedErr, s.lastErr)
+	if addrs := s.client.nodeAddrs; e.Code == CodeUnreachable && len(addrs) > 1 && s.failureCount >= len(addrs) {
+		e.Detail = fmt.Sprintf("all nodes are unreachable (%s): %s", strings.Join(addrs, ", "), e.Detail)
+	}
+	return e
+}
+
+// unknownOutcomeError returns the error for a write that may have taken effect in a try that failed with e.
+func unknownOutcomeError(r *request, e *Error) *Error {
+	if !r.idempotent && e.Code != CodeProxyError {
+		return e // the request ID is of no use, because the request cannot be repeated
+	}
+	unknown := *e
+	unknown.Code, unknown.RequestID = job.ErrOutcomeUnknown.Code, r.header.Get(requestIDHeader)
+	unknown.Detail = fmt.Sprintf("%s; the outcome of request %s is unknown", e.Message(), unknown.RequestID)
+	return &unknown
+}
+
+// retryBackoff returns the delay after every address has failed the given number of times.
+func retryBackoff(rounds int) time.Duration {
+	limit := min(minRetryBackoff<<min(max(rounds, 1), 4), maxRetryBackoff)
+	return limit/2 + rand.N(limit/2)
+}
+
+// overloadDelay returns how long to wait after a response with status 429. It clamps retryAfter to
+// between 100 ms and 10 seconds. It then adds up to 50% jitter, so that clients do not all retry at
+// the same time.
+func overloadDelay(retryAfter time.Duration) time.Duration {
+	retryAfter = min(max(retryAfter, 100*time.Millisecond), 10*time.Second)
+	return retryAfter + rand.N(retryAfter/2)
+}
+
+// failOverFrom selects the address after the one at index, unless another request has already failed over.
+func (c *Client) failOverFrom(index int64) {
+	c.currentAddrIndex.CompareAndSwap(index, (index+1)%int64(len(c.nodeAddrs)))
+}
+
+// avoidSilent keeps later requests away from an address that has not responded to a request sent at the
+// given time. The address may be a load balancer, so they also avoid the connections that existed then.
+func (c *Client) avoidSilent(index int64, sentAt time.Time) {
+	c.failOverFrom(index)
+	last := c.connectionsClosedAt.Load()
+	if (last == nil || !last.After(sentAt)) && c.connectionsClosedAt.CompareAndSwap(last, new(time.Now())) {
+		c.httpClient.CloseIdleConnections()
+	}
+}
