@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/internal/sys/chanutil"
 	"github.com/orrery-io/orrery/internal/telemetry/logqueue"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/connection"
 	"github.com/orrery-io/orrery/sdk/go/internal/local"
 )
 
@@ -38,7 +39,7 @@ type Agent struct {
 	twin         twinState
 	nodeAddrs    *nodeList
 	logQueue     *logqueue.Queue
-	tokenSource  *tokenSource
+	tokenSource  *connection.TokenSource
 	// joinCredentials is nil until the agent has read a join token. joinMu is held while it is replaced.
 	joinCredentials  atomic.Pointer[credentials]
 	joinMu           sync.Mutex
@@ -94,7 +95,7 @@ func New(cfg Config) (*Agent, error) {
 		cfg:            cfg,
 		log:            log.With("agent", cfg.ID),
 		logQueue:       queue,
-		tokenSource:    newTokenSource(cfg.Token, cfg.TokenFile),
+		tokenSource:    connection.NewTokenSource(cfg.Token, cfg.TokenFile),
 		nodeAddrs:      newNodeList(cfg.Addrs),
 		tickRequested:  make(chan struct{}, 1),
 		closeRequested: make(chan struct{}),
@@ -169,7 +170,7 @@ func (a *Agent) setUp(function string, change func()) {
 //
 //   - Run or Close has already been called.
 //   - Config.Versions lists a job type that has no handler, or Config.Pinned one that has no version.
-//   - The Config.Outbox directory is unusable.
+//   - The Config.Outbox directory is unusable, or the agent cannot listen on Config.HealthAddr.
 //   - A job's handler is still running 10 seconds after it was cancelled; see [ErrHandlerStuck].
 func (a *Agent) Run(ctx context.Context) error {
 	if err := a.finishSetup(); err != nil {
@@ -188,6 +189,11 @@ func (a *Agent) Run(ctx context.Context) error {
 		}
 		defer lock.Close()
 	}
+	stopHealthServer, err := a.startHealthServer(ctx)
+	if err != nil {
+		return err
+	}
+	defer stopHealthServer()
 	// Give the connection and the background tasks a context that outlives ctx. Cancelling ctx
 	// starts a drain, and the agent must keep working until the drain is complete.
 	runCtx, end := context.WithCancel(context.WithoutCancel(ctx))
@@ -210,7 +216,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	rejected := make(chan error, 1)
 	running.Go(func() { rejected <- a.reconnectLoop(runCtx) })
 
-	var err, reason error // err is a node's rejection of the agent; reason is any other cause for stopping, such as ErrRestart
+	var reason error // err is a node's rejection of the agent; reason is any other cause for stopping, such as ErrRestart
 	select {
 	case err = <-rejected:
 	case <-a.closeRequested:

@@ -22,6 +22,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/trust"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/connection"
 )
 
 // Format is the encoding of the messages between an agent and a node.
@@ -37,9 +38,9 @@ const (
 
 // Config configures an [Agent]. Only Addrs is required, unless ORRERY_ADDR is set.
 type Config struct {
-	// Addrs lists nodes of the cluster, such as "http://10.0.0.1:7700" or
+	// Addrs lists nodes or load balancers of the cluster, such as "http://10.0.0.1:7700" or
 	// "https://orrery.example.com". The scheme defaults to http. The agent connects to one node at
-	// a time and discovers the other nodes from it.
+	// a time. If all of Addrs fail, it tries the addresses that the nodes have advertised.
 	//
 	// If Addrs is empty, the agent uses the comma-separated addresses in ORRERY_ADDR. In that case,
 	// ORRERY_NAMESPACE, ORRERY_TOKEN, ORRERY_TOKEN_FILE and ORRERY_CA_FILE also provide defaults.
@@ -60,7 +61,7 @@ type Config struct {
 	// each time it starts.
 	KeyFile string
 	// CAFile is a PEM file with the certificate authorities (CAs) to trust for HTTPS. By default,
-	// the agent trusts the system's CAs.
+	// the agent trusts the system's CAs. The file is read again when it changes.
 	//
 	// Pins lists trusted public keys of nodes or CAs. Each entry has the form "sha256/…", as
 	// printed in the nodes' logs. If you set Pins without CAFile, the agent trusts only the pinned
@@ -122,6 +123,10 @@ type Config struct {
 	Gauges func() map[string]float64
 	// Hooks are optional callbacks for connection and result events.
 	Hooks Hooks
+	// HealthAddr is an address, such as ":7790", on which Run serves GET /readyz. The status is 200 if
+	// [Agent.Ready] is true, and otherwise 503. The default is ORRERY_AGENT_HEALTH_ADDR. If both are
+	// empty, or HealthAddr is "off", the agent does not listen.
+	HealthAddr string
 
 	// HTTP is the client used to connect to nodes. It defaults to a client with a copy of
 	// http.DefaultTransport. Its Timeout limits the WebSocket handshake. Redirects are never
@@ -232,6 +237,7 @@ func (c Config) validateWithDefaults() (Config, error) {
 	if c.Format != FormatMsgpack && c.Format != FormatJSON {
 		bad("Format %d is unknown; use FormatMsgpack or FormatJSON", c.Format)
 	}
+	c.HealthAddr = cmp.Or(c.HealthAddr, os.Getenv("ORRERY_AGENT_HEALTH_ADDR"), healthAddrOff)
 	c.DrainTimeout = cmp.Or(c.DrainTimeout, defaultDrainTimeout)
 	if c.protectsToken() {
 		for _, addr := range c.Addrs {
@@ -264,14 +270,11 @@ func (c *Config) buildHTTPClient() (*http.Client, error) {
 		}
 		return trust.WithoutRedirects(c.HTTP), nil
 	}
-	secure, err := trust.Config{CAFile: c.CAFile, Pins: c.Pins}.TLS()
-	if err != nil {
-		return nil, err
-	}
-	return c.newHTTPClient(secure), nil
+	return c.newHTTPClient(nil)
 }
 
-func (c *Config) newHTTPClient(secure *tls.Config) *http.Client {
+// newHTTPClient returns a client with the given TLS configuration. If that is nil, it uses CAFile and Pins.
+func (c *Config) newHTTPClient(secure *tls.Config) (*http.Client, error) {
 	t, ok := http.DefaultTransport.(*http.Transport)
 	if !ok {
 		t = &http.Transport{Proxy: http.ProxyFromEnvironment}
@@ -281,7 +284,11 @@ func (c *Config) newHTTPClient(secure *tls.Config) *http.Client {
 	if c.Dial != nil {
 		t.DialContext = c.Dial
 	}
-	return trust.WithoutRedirects(&http.Client{Transport: t})
+	transport, err := connection.NewTransport(t, trust.Config{CAFile: c.CAFile, Pins: c.Pins})
+	if err != nil {
+		return nil, err
+	}
+	return trust.WithoutRedirects(&http.Client{Transport: transport}), nil
 }
 
 // trustsAdvertisedAddr reports whether the agent may connect to an address that a node advertised.

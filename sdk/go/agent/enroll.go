@@ -33,7 +33,7 @@ type credentials struct {
 // currentCredentials returns the credentials for the current token. If it is a join token, they hold
 // the agent's key instead, and the namespace and CA that the join token names.
 func (a *Agent) currentCredentials(ctx context.Context) (*credentials, error) {
-	secret, err := a.tokenSource.currentToken(ctx, a.log)
+	secret, err := a.currentToken(ctx)
 	join, isJoin := token.ParseJoin(secret)
 	if err != nil || !isJoin {
 		return &credentials{secret: secret, namespace: a.cfg.Namespace, http: a.cfg.HTTP}, err
@@ -60,7 +60,9 @@ func (a *Agent) currentCredentials(ctx context.Context) (*credentials, error) {
 	}
 	if join.CAFingerprint != "" && a.usesDefaultTrust {
 		c.caFingerprint = join.CAFingerprint
-		c.http = a.cfg.newHTTPClient(trust.ClusterTLS(join.CAFingerprint))
+		if c.http, err = a.cfg.newHTTPClient(trust.ClusterTLS(join.CAFingerprint)); err != nil {
+			return c, err
+		}
 	}
 	a.joinCredentials.Store(c)
 	return c, nil

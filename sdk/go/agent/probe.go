@@ -6,15 +6,19 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
 )
 
-// readinessProbeTimeout limits the time spent probing the nodes' readiness.
-const readinessProbeTimeout = time.Second
+const (
+	// readinessProbeTimeout limits the time spent probing the nodes' readiness.
+	readinessProbeTimeout = time.Second
+	// slowerProbeWait is how long the other probes continue after one has found a ready node.
+	slowerProbeWait = 200 * time.Millisecond
+)
 
 // closeIfUnresponsive closes a session whose heartbeats are not being acknowledged, so that the
 // agent can try another node.
@@ -32,6 +36,8 @@ func (s *session) closeIfUnresponsive(ctx context.Context) {
 	}
 	if s.heartbeatAckOverdue.Load() {
 		s.fail(errors.New("the node is not acknowledging heartbeats"))
+	} else {
+		s.agent.nodeAddrs.prefer(nil)
 	}
 }
 
@@ -39,27 +45,36 @@ func (s *session) closeIfUnresponsive(ctx context.Context) {
 // node. The result is true if no node is ready and at least one node responds that there is no
 // leader.
 //
-// A ready node becomes the next one to try. The rest of the lease is too short for a connection
+// The ready addresses become the next ones to try. The rest of the lease is too short for a connection
 // that times out, and the list may contain the failed node under a second address.
 func (a *Agent) probeLeaderless(ctx context.Context) bool {
+	ready, leaderless := a.probeAll(ctx, a.nodeAddrs.all())
+	a.nodeAddrs.prefer(ready)
+	return leaderless && len(ready) == 0
+}
+
+// probeAll probes addrs concurrently. It returns those that are ready, in their original order, and
+// whether any reported that there is no leader.
+func (a *Agent) probeAll(ctx context.Context, addrs []string) (ready []string, leaderless bool) {
 	ctx, cancel := context.WithTimeout(ctx, readinessProbeTimeout)
 	defer cancel()
-	var ready, leaderless atomic.Bool
+	statuses, codes := make([]int, len(addrs)), make([]string, len(addrs))
 	var probes sync.WaitGroup
-	for _, addr := range a.nodeAddrs.list() {
+	for i, addr := range addrs {
 		probes.Go(func() {
-			switch status, code := a.probeReadiness(ctx, addr); {
-			case status == http.StatusOK:
-				ready.Store(true)
-				a.nodeAddrs.tryNext(addr)
-				cancel()
-			case code == job.ErrNotLeader.Code:
-				leaderless.Store(true)
+			statuses[i], codes[i] = a.probeReadiness(ctx, addr)
+			if statuses[i] == http.StatusOK {
+				time.AfterFunc(slowerProbeWait, cancel)
 			}
 		})
 	}
 	probes.Wait()
-	return leaderless.Load() && !ready.Load()
+	for i, addr := range addrs {
+		if statuses[i] == http.StatusOK {
+			ready = append(ready, addr)
+		}
+	}
+	return ready, slices.Contains(codes, job.ErrNotLeader.Code)
 }
 
 // probeReadiness requests a node's /readyz and returns the HTTP status and error code. The status

@@ -39,28 +39,25 @@ func TestAgentSwitchesToNodeThatRespondedToProbe(t *testing.T) {
 		ready := nettest.StartServer(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 		for range 20 { // the order of the addresses is random
 			a := &Agent{cfg: Config{HTTP: ready.Client()}, nodeAddrs: newNodeList([]string{"http://localhost:1"})}
-			a.nodeAddrs.nextAddr()
-			a.nodeAddrs.replaceLearnedAddrs([]string{"http://127.0.0.1:1", ready.URL})
+			a.nodeAddrs.setAdvertised([]string{"http://127.0.0.1:1", ready.URL})
 			a.probeLeaderless(t.Context())
-			if got := a.nodeAddrs.nextAddr(); got != ready.URL {
+			if got, _ := a.nextAddr(t.Context(), new(addrRound)); got != ready.URL {
 				t.Fatalf("the agent switched to %s, which is another address of the failed node", got)
 			}
-			a.probeLeaderless(t.Context())
-			if a.nodeAddrs.nextAddr() == ready.URL {
-				t.Fatal("the agent returned to the node that is not acknowledging its heartbeats")
+			if got, _ := a.nextAddr(t.Context(), new(addrRound)); got != "http://localhost:1" {
+				t.Fatalf("the next round started at %s instead of the configured address", got)
 			}
 		}
 	})
 }
 
-func TestCurrentNodeIsTriedLastAfterSeveralUpdates(t *testing.T) {
+func TestLostAddressIsLastOfTheConfigured(t *testing.T) {
 	for range 100 { // the order is random
-		nodes := newNodeList([]string{"http://a:1"})
-		current := nodes.nextAddr()
-		nodes.replaceLearnedAddrs([]string{"http://b:1"})
-		nodes.replaceLearnedAddrs([]string{"http://b:1", "http://c:1"})
-		if first, second := nodes.nextAddr(), nodes.nextAddr(); first == current || second == current {
-			t.Fatalf("the agent would return to %s before it has tried the others: %v", current, nodes.list())
+		nodes := newNodeList([]string{"http://a:1", "http://b:1", "http://c:1"})
+		nodes.setAdvertised([]string{"http://a:1", "http://d:1"})
+		nodes.moveToEnd("http://a:1")
+		if got := nodes.takeFirstChoices(); len(got) != 3 || got[2] != "http://a:1" {
+			t.Fatalf("got %v, want the configured addresses with http://a:1 last", got)
 		}
 	}
 }

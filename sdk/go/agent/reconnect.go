@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/orrery-io/orrery/internal/sys/ctxutil"
@@ -41,24 +39,36 @@ type duplicateIDError struct{ error }
 
 func (e duplicateIDError) Unwrap() error { return e.error }
 
-// reconnectLoop keeps the agent connected by trying each node in turn. It returns when ctx is done
-// or a node rejects the agent permanently.
+// reconnectLoop keeps the agent connected. It returns when ctx is done or a node rejects the agent
+// permanently.
 //
-// It normally waits between connection attempts. It skips the wait if a stable connection was lost,
-// or if a node asked the agent to try another node.
+// It waits after all addresses have failed, and after a short session, unless the node asked the agent
+// to try another node.
 func (a *Agent) reconnectLoop(ctx context.Context) error {
 	pause := minReconnectBackoff
 	known := false  // whether any node has accepted this agent
-	rejections := 0 // number of consecutive tryOtherNodeError failures
 	duplicates := 0 // number of consecutive duplicateIDError failures
+	redirects := 0  // number of consecutive tryOtherNodeError failures
+	var round addrRound
 	for {
-		addr := a.nodeAddrs.nextAddr()
+		addr, ok := a.nextAddr(ctx, &round)
+		if !ok {
+			pause = a.nextReconnectBackoff(pause)
+			if !ctxutil.Sleep(ctx, pause) {
+				return nil
+			}
+			continue
+		}
 		start := time.Now()
 		welcomed, err := a.dialAndRunSession(ctx, addr)
 		if ctx.Err() != nil || a.byeSent.Load() {
 			return nil //nolint:nilerr // err is a side effect of the requested shutdown
 		}
 		known = known || welcomed
+		if welcomed {
+			round = addrRound{}
+			a.nodeAddrs.moveToEnd(addr)
+		}
 		// Give up after a rejection in three cases:
 		//   - No node has accepted the agent yet. Giving up makes invalid credentials visible at
 		//     startup.
@@ -91,24 +101,44 @@ func (a *Agent) reconnectLoop(ctx context.Context) error {
 			pause = minReconnectBackoff
 		}
 		_, redirected := errors.AsType[tryOtherNodeError](err)
-		if rejections++; welcomed || !redirected {
-			rejections = 0
+		redirects++
+		if stable || !redirected {
+			redirects = 0
 		}
-		// Try the next node without waiting if the session was stable, or if this node redirected
-		// the agent. If all nodes have redirected the agent one after another, back off instead, to
-		// avoid a busy loop.
-		others := a.nodeAddrs.count() - 1
-		untriedNodeLeft := redirected && rejections <= others
-		if others > 0 && (stable || untriedNodeLeft) {
-			a.log.Info("connecting to another node", "addr", addr, "error", err)
+		if stable || welcomed && redirected && redirects < a.nodeAddrs.count() {
+			a.log.Info("reconnecting", "addr", addr, "error", err)
 			continue
 		}
-		pause = a.nextReconnectBackoff(pause)
-		a.log.Warn("not connected", "addr", addr, "error", err, "retry_in", pause)
-		if !ctxutil.Sleep(ctx, pause) {
-			return nil
+		a.log.Warn("not connected", "addr", addr, "error", err)
+		if welcomed {
+			round = addrRound{started: true, probed: true} // an exhausted round, which causes a wait
 		}
 	}
+}
+
+// An addrRound is one pass over the addresses. The zero value starts a new pass.
+type addrRound struct {
+	remaining       []string
+	started, probed bool
+}
+
+// nextAddr returns the next address of a round: the configured ones, and then the advertised ones that are
+// ready. An advertised address may be behind a firewall, where each connection would take seconds to fail.
+// At the end of the round, nextAddr resets it and returns false.
+func (a *Agent) nextAddr(ctx context.Context, round *addrRound) (addr string, ok bool) {
+	if !round.started {
+		round.started, round.remaining = true, a.nodeAddrs.takeFirstChoices()
+	}
+	if len(round.remaining) == 0 && !round.probed {
+		round.probed = true
+		round.remaining, _ = a.probeAll(ctx, a.nodeAddrs.advertisedAddrs())
+	}
+	if len(round.remaining) == 0 {
+		*round = addrRound{}
+		return "", false
+	}
+	addr, round.remaining = round.remaining[0], round.remaining[1:]
+	return addr, true
 }
 
 func (a *Agent) dialAndRunSession(ctx context.Context, addr string) (welcomed bool, err error) {
@@ -146,91 +176,6 @@ func (a *Agent) learnNodeAddrs(addrs []string, via string) {
 		}
 	}
 	if len(addrs) > 0 {
-		a.nodeAddrs.replaceLearnedAddrs(trusted)
-	}
-}
-
-// nodeList holds the node addresses that the agent tries in round-robin order.
-type nodeList struct {
-	mu              sync.Mutex
-	configuredAddrs []string
-	// shuffledAddrs holds the addresses in random order. Each agent has its own order, so the
-	// agents of a failed node spread over the remaining nodes instead of all choosing the same one.
-	shuffledAddrs []string
-	nextIndex     int
-}
-
-func newNodeList(addrs []string) *nodeList {
-	n := &nodeList{configuredAddrs: addrs, shuffledAddrs: slices.Clone(addrs)}
-	n.shuffle()
-	return n
-}
-
-// shuffle randomizes the order of the addresses. The caller must hold n.mu, except while the list
-// is being constructed.
-func (n *nodeList) shuffle() {
-	rand.Shuffle(len(n.shuffledAddrs), func(i, j int) { n.shuffledAddrs[i], n.shuffledAddrs[j] = n.shuffledAddrs[j], n.shuffledAddrs[i] })
-	n.nextIndex = 0
-}
-
-func (n *nodeList) nextAddr() string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.nextIndex %= len(n.shuffledAddrs)
-	addr := n.shuffledAddrs[n.nextIndex]
-	n.nextIndex++
-	return addr
-}
-
-// tryNext makes addr the next address to try, unless it is the current one.
-func (n *nodeList) tryNext(addr string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	list := n.shuffledAddrs
-	i, next := slices.Index(list, addr), n.nextIndex%len(list)
-	if isCurrent := (i+1)%len(list) == next; i >= 0 && !isCurrent {
-		list[i], list[next] = list[next], list[i]
-	}
-}
-
-func (n *nodeList) list() []string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return slices.Clone(n.shuffledAddrs)
-}
-
-func (n *nodeList) count() int {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return len(n.shuffledAddrs)
-}
-
-// maxNodeAddrs limits the number of addresses in a nodeList. It is far above the size of a real
-// cluster.
-const maxNodeAddrs = 100
-
-// replaceLearnedAddrs replaces the addresses that were learned from nodes, and keeps the configured
-// addresses. It skips invalid addresses.
-//
-// If the set of addresses changes, the list is shuffled again. The current node goes at the end, so
-// that the agent tries the other nodes first after a disconnect.
-func (n *nodeList) replaceLearnedAddrs(addrs []string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	all := slices.Clone(n.configuredAddrs)
-	for _, raw := range addrs {
-		addr, err := normalizeAddr(raw)
-		if err == nil && !slices.Contains(all, addr) && len(all) < maxNodeAddrs {
-			all = append(all, addr)
-		}
-	}
-	if len(all) == len(n.shuffledAddrs) && !slices.ContainsFunc(all, func(addr string) bool { return !slices.Contains(n.shuffledAddrs, addr) }) {
-		return // unchanged, so keep the current order
-	}
-	current := n.shuffledAddrs[(n.nextIndex+len(n.shuffledAddrs)-1)%len(n.shuffledAddrs)]
-	n.shuffledAddrs = all
-	n.shuffle()
-	if i := slices.Index(n.shuffledAddrs, current); i >= 0 {
-		n.shuffledAddrs = append(slices.Delete(n.shuffledAddrs, i, i+1), current)
+		a.nodeAddrs.setAdvertised(trusted)
 	}
 }

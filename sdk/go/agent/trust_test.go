@@ -36,7 +36,7 @@ func TestDiscoveredAddrsKeepHTTPS(t *testing.T) {
 				t.Fatal(err)
 			}
 			a.learnNodeAddrs([]string{secure, plain, near, "ftp://x"}, tt.over)
-			got := slices.DeleteFunc(slices.Clone(a.nodeAddrs.shuffledAddrs), func(s string) bool { return slices.Contains(tt.given, s) })
+			got := a.nodeAddrs.advertisedAddrs()
 			slices.Sort(got)
 			slices.Sort(tt.want)
 			if !slices.Equal(got, tt.want) {

@@ -19,6 +19,7 @@ import (
 	"github.com/orrery-io/orrery/internal/auth/trust"
 	"github.com/orrery-io/orrery/internal/sys/coalesce"
 	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/sdk/go/internal/connection"
 )
 
 // frameConn is a connection to a node that carries protocol frames.
@@ -108,6 +109,9 @@ func (a *Agent) dialWebSocket(ctx context.Context, addr string) (frameConn, erro
 // explainDialError returns a short error for a WebSocket handshake that received no response. It
 // strips the prefixes that the networking libraries added to the message.
 func explainDialError(addr string, err error) error {
+	if p, ok := errors.AsType[*connection.ProxyError](err); ok {
+		return fmt.Errorf("connect to %s: %w; %s", addr, p, p.Hint())
+	}
 	if text, hint := trust.ExplainProxyError(addr, err); text != "" {
 		return fmt.Errorf("%s; %s", text, hint)
 	}
@@ -145,11 +149,17 @@ func explainHandshakeError(addr string, resp *http.Response, err error) error {
 		if trust.IsHTTPSRequiredResponse(resp.StatusCode, body) {
 			return fmt.Errorf("%s requires HTTPS; use https%s", addr, strings.TrimPrefix(addr, "http"))
 		}
-		if json.Unmarshal(body, &problem) == nil && problem.Title+problem.Detail != "" {
+		isProblem := json.Unmarshal(body, &problem) == nil && problem.Title+problem.Detail != ""
+		proxy := connection.NewProxyError(resp)
+		if isProblem && resp.StatusCode == http.StatusUpgradeRequired {
+			message = "a proxy removed the Upgrade header; " + proxy.Hint()
+		} else if isProblem {
 			message = strings.Trim(problem.Title+": "+problem.Detail, ": ")
 			if problem.Hint != "" {
 				message += "; " + problem.Hint
 			}
+		} else if connection.IsProxyStatus(resp.StatusCode) {
+			message = proxy.Error() + "; " + proxy.Hint()
 		} else if summary := trust.PlainTextFirstLine(resp.Header.Get("Content-Type"), body); summary != "" {
 			message += " (not an Orrery API response): " + summary
 		}

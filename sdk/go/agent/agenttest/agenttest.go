@@ -241,6 +241,7 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 	cfg.Slots = 10_000 // a parent with a running step keeps its slot
 	cfg.ID = cmp.Or(cfg.ID, "agenttest")
 	cfg.HTTP = &http.Client{Transport: at.node}
+	cfg.HealthAddr = "off"
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
