@@ -95,7 +95,11 @@ func newAgentStartCmd(a *app) *cobra.Command {
 				return exit.Usagef("an agent that enrolls with --id needs --key-file, because it could not restart without its key").
 					WithHint("add --key-file agent.key, or remove --id to get a new ID at each start")
 			}
-			cfg.TokenFile, cfg.CAFile, cfg.Pins, cfg.Insecure = a.tokenPath(), a.caFilePath(), a.keyPins(), a.isInsecure()
+			if !a.usesContextToken() {
+				cfg.TokenFile = a.tokenPath()
+			}
+			cfg.HealthAddr = cmp.Or(cfg.HealthAddr, a.getenv("ORRERY_AGENT_HEALTH_ADDR"))
+			cfg.CAFile, cfg.Pins, cfg.Insecure = a.caFilePath(), a.keyPins(), a.isInsecure()
 			cfg.Addrs, cfg.Version, cfg.DrainTimeout = a.nodeAddrs(), version(), drain
 			cfg.Name, cfg.Namespace = cmp.Or(cfg.Name, cfg.ID), a.activeNamespace()
 			ag, err := a.newBuiltinAgent(cfg, builtins)
@@ -135,6 +139,7 @@ func newAgentStartCmd(a *app) *cobra.Command {
 	flags.StringVar(&cfg.Name, "name", "", "display `name` (default: the value of --id, or the hostname)")
 	flags.StringVar(&cfg.Group, "group", "", "`group` that the agent belongs to")
 	flags.Var(flagtypes.KeyValues(&cfg.Labels), "label", "agent label as `key=value`; may be repeated")
+	flags.StringVar(&cfg.HealthAddr, "health-addr", "", "`address` on which to serve GET /readyz, such as :7790 (default: ORRERY_AGENT_HEALTH_ADDR, or disabled)")
 	drain = 30 * time.Second
 	flags.Var(flagtypes.Duration(&drain), "drain-timeout", "`duration` to wait for running jobs to finish on exit")
 	flags.Var(flagtypes.ByteSize(&cfg.OutboxSize, 4<<10), "outbox-size", "maximum `size` of the local schedule ticks that the agent keeps in --outbox until it can report them (default 64MiB)")

@@ -2,16 +2,13 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"log/slog"
-	"net/http"
 	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/filewatch"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
-	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/spf13/cobra"
 )
 
@@ -49,11 +46,6 @@ func (a *app) startWatchers(ctx context.Context, flags watchFlags, agentID strin
 		}
 		emit := func(ctx context.Context, e api.EventRequest) error {
 			_, err := c.EmitEvent(ctx, e)
-			if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusUnauthorized {
-				if fresh, err := a.newClient(); err == nil { // the token file may have changed
-					c = fresh
-				}
-			}
 			return err
 		}
 		w, err := filewatch.New(filewatch.Config{Dir: dir, Settle: flags.settle, AgentID: agentID, Emit: emit, Log: log})

@@ -57,6 +57,9 @@ type app struct {
 	contextName, contextToken string
 	contextIsBackup           bool
 
+	// defaultEnqueueTimeout applies if ORRERY_ENQUEUE_TIMEOUT is not set. Zero selects the SDK's default.
+	defaultEnqueueTimeout time.Duration
+
 	// client is set before a command runs, if needsClient reports true for it.
 	client *client.Client
 
@@ -72,19 +75,42 @@ func newApp(env Env) *app {
 
 // newClient returns a client configured from the global flags and the environment.
 func (a *app) newClient() (*client.Client, error) {
-	token, err := a.loadToken()
+	cfg, err := a.loadClientConfig()
 	if err != nil {
 		return nil, err
 	}
-	return a.newClientWithToken(token)
+	return newClientFromConfig(cfg)
 }
 
 func (a *app) newClientWithToken(token string) (*client.Client, error) {
-	c, err := client.New(a.clientConfig(token))
+	return newClientFromConfig(a.clientConfig(token))
+}
+
+func newClientFromConfig(cfg client.Config) (*client.Client, error) {
+	c, err := client.New(cfg)
 	if err != nil {
 		return nil, exit.Usagef("%s", err)
 	}
 	return c, nil
+}
+
+// loadClientConfig returns the settings from the global flags and the environment.
+func (a *app) loadClientConfig() (client.Config, error) {
+	token, err := a.loadToken()
+	if err != nil {
+		return client.Config{}, err
+	}
+	cfg := a.clientConfig(token)
+	if !a.usesContextToken() {
+		cfg.TokenFile = a.tokenPath()
+	}
+	cfg.EnqueueTimeout = a.defaultEnqueueTimeout
+	if text := a.getenv("ORRERY_ENQUEUE_TIMEOUT"); text != "" {
+		if cfg.EnqueueTimeout, err = time.ParseDuration(text); err != nil || cfg.EnqueueTimeout <= 0 {
+			return cfg, exit.Usagef("invalid ORRERY_ENQUEUE_TIMEOUT %q; use a positive duration such as 5s", text)
+		}
+	}
+	return cfg, nil
 }
 
 // readCurrent repeats a read until its result is not stale. Commands that poll for an outcome use it.
@@ -127,14 +153,17 @@ func (a *app) activeNamespace() string { return cmp.Or(a.namespaceFlag, a.getenv
 // tokenPath returns the token file from --token-file or ORRERY_TOKEN_FILE, or "".
 func (a *app) tokenPath() string { return cmp.Or(a.tokenFileFlag, a.getenv("ORRERY_TOKEN_FILE")) }
 
+// usesContextToken reports whether the saved context's token overrides the environment. A token in the
+// environment belongs to the cluster at ORRERY_ADDR.
+func (a *app) usesContextToken() bool {
+	return a.contextIsBackup || a.contextName != "" && a.tokenFileFlag == "" && a.getenv("ORRERY_ADDR") != ""
+}
+
 // loadToken returns the token from the token file, or else from ORRERY_TOKEN, or else from the
 // saved context. The token may be empty.
 func (a *app) loadToken() (string, error) {
-	if a.contextIsBackup {
+	if a.usesContextToken() {
 		return a.contextToken, nil
-	}
-	if a.contextName != "" && a.tokenFileFlag == "" && a.getenv("ORRERY_ADDR") != "" {
-		return a.contextToken, nil // a token in the environment belongs to the cluster at ORRERY_ADDR
 	}
 	if token.IsIssued(a.tokenPath()) {
 		if _, err := os.Stat(a.tokenPath()); err != nil {

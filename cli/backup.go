@@ -233,7 +233,7 @@ func (a *app) restoreBackup(ctx context.Context, source, path string, yes bool, 
 	const hint = "before you retry, check the cluster with `orrery cluster status` and `orrery job ls`"
 	e, ok := errors.AsType[*client.Error](err)
 	switch {
-	case ok && (e.Code == client.CodeNoResponse || e.Code == job.ErrOutcomeUnknown.Code):
+	case ok && e.Kind() == job.Unknown:
 		return exit.Failuref(hint, "%s; the restore may or may not have been applied", e.Message())
 	case err != nil && ctx.Err() != nil:
 		return &exit.Error{Code: exit.Interrupted, Message: "interrupted; the restore may or may not have been applied", Hint: hint}

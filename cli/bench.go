@@ -128,11 +128,10 @@ func (a *app) runBench(ctx context.Context, cfg bench.Config) error {
 	if cfg.Rate < 0 || cfg.Jobs < 0 || cfg.PayloadBytes > job.MaxPayloadBytes {
 		return exit.Usagef("--rate and --jobs cannot be negative, and --payload cannot exceed %d bytes", job.MaxPayloadBytes)
 	}
-	secret, err := a.loadToken()
-	if err != nil {
+	var err error
+	if cfg.Client, err = a.loadClientConfig(); err != nil {
 		return err
 	}
-	cfg.Client = a.clientConfig(secret)
 	if !a.out.JSONMode {
 		cfg.OnStatus = func(line string) { a.out.StderrPrintf("%s\n", line) }
 	}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"github.com/spf13/cobra"
+	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/sdk/go/client"
@@ -23,6 +24,7 @@ Environment variables:
   ORRERY_TOKEN_FILE       Token file (same as --token-file)
   ORRERY_TOKEN            Token, used if no token file is set
   ORRERY_CA_FILE          CA certificate file (same as --ca-file)
+  ORRERY_ENQUEUE_TIMEOUT  Time limit for each submission or signal (default 5s)
   ORRERY_PIN              Pinned public keys (same as --pin)
   ORRERY_INSECURE         Set to true for --insecure
 
@@ -124,6 +126,9 @@ func addCommands(a *app, root *cobra.Command, args []string) {
 	root.AddCommand(newDemoAgentCmd(a), newManCmd())
 }
 
+// bulkEnqueueTimeout lets the commands that submit many jobs wait while the cluster is overloaded.
+const bulkEnqueueTimeout = 30 * time.Second
+
 // prepare runs before every command. It checks the flags, applies the saved context and creates the client.
 func (a *app) prepare(cmd *cobra.Command, args []string) (err error) {
 	if err := rejectEmptyFlags(cmd, args); err != nil {
@@ -131,6 +136,10 @@ func (a *app) prepare(cmd *cobra.Command, args []string) (err error) {
 	}
 	if err := a.applyContext(cmd); err != nil {
 		return err
+	}
+	switch commandPath(cmd) {
+	case "batch create", "batch add", "job import", "bench":
+		a.defaultEnqueueTimeout = bulkEnqueueTimeout
 	}
 	if needsClient(cmd) {
 		a.client, err = a.newClient()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -25,7 +26,7 @@ func orrerySystem(name string, nodes int) system {
 		}
 		o := &orrery{env: env, urls: urls, clients: make([]*client.Client, clientCount(env.shape, nodes))}
 		for i := range o.clients {
-			if o.clients[i], err = client.New(client.Config{Addr: urls[i%nodes]}); err != nil {
+			if o.clients[i], err = client.New(client.Config{Addr: urls[i%nodes], EnqueueTimeout: 30 * time.Second}); err != nil {
 				return nil, err
 			}
 		}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/auth/token"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/sdk/go/outbox"
 	"github.com/spf13/pflag"
@@ -26,7 +25,6 @@ type config struct {
 	claimTimeout time.Duration
 	format       format
 	cluster      client.Config
-	tokenFile    string
 	healthAddr   string
 }
 
@@ -147,7 +145,7 @@ func (c *config) addClusterFlags(f *pflag.FlagSet) {
 	f.StringSliceVar(&c.cluster.Addrs, "addr", []string{client.DefaultAddr}, "the Orrery nodes, separated by commas")
 	f.StringVar(&c.cluster.Namespace, "namespace", "default", "the namespace of the jobs")
 	f.StringVar(&c.cluster.Token, "token", "", "the Orrery token")
-	f.StringVar(&c.tokenFile, "token-file", "", "a file that contains the Orrery token")
+	f.StringVar(&c.cluster.TokenFile, "token-file", "", "a file that contains the Orrery token")
 	f.StringVar(&c.cluster.CAFile, "ca-file", "", "PEM file with the CAs that verify the nodes")
 	f.StringSliceVar(&c.cluster.Pins, "pin", nil, "the accepted public keys of the nodes, as sha256/...")
 	f.BoolVar(&c.cluster.Insecure, "insecure", false, "allow sending the token to another machine over plain HTTP")
@@ -169,7 +167,7 @@ func (c *config) validate(flags *pflag.FlagSet, nameFlag string) error {
 		return errors.New("--binary requires --type")
 	case jobType != "" && job.ValidateName(jobType) != "":
 		return fmt.Errorf("invalid --type %q: the name %s", jobType, job.ValidateName(jobType))
-	case c.cluster.Token != "" && c.tokenFile != "":
+	case c.cluster.Token != "" && c.cluster.TokenFile != "":
 		return errors.New("both a token and a token file are set; remove one of them")
 	}
 	return nil
@@ -177,13 +175,7 @@ func (c *config) validate(flags *pflag.FlagSet, nameFlag string) error {
 
 func (c *config) newClient() (*client.Client, error) {
 	cluster := c.cluster
-	cluster.UserAgent, cluster.Timeout = "orrery-relay", requestTimeout
-	if c.tokenFile != "" {
-		secret, err := token.ReadFirstSecret(c.tokenFile)
-		if err != nil {
-			return nil, err
-		}
-		cluster.Token = secret
-	}
+	cluster.UserAgent = "orrery-relay"
+	cluster.Timeout, cluster.EnqueueTimeout = requestTimeout, requestTimeout
 	return client.New(cluster)
 }

@@ -107,7 +107,7 @@ func startCluster(t *testing.T, size int) *cluster {
 	for _, addr := range addrs {
 		waitFor(t, addr, func() bool { return processtest.CheckReady(t.Context(), addr) == nil })
 	}
-	c.Client, err = client.New(client.Config{Addrs: addrs})
+	c.Client, err = client.New(client.Config{Addrs: addrs, EnqueueTimeout: 30 * time.Second})
 	check(t, err)
 	return c
 }

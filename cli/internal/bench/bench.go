@@ -143,7 +143,7 @@ func newBenchmark(cfg Config) (*benchmark, error) {
 	}
 	b := &benchmark{
 		Config: cfg, queue: "bench-" + strings.ToLower(rand.Text()[:8]), epoch: time.Now(),
-		http:       trust.WithoutRedirects(&http.Client{Transport: &http.Transport{DialContext: cfg.Client.Dial, TLSClientConfig: tlsConfig}}),
+		http:       trust.WithoutRedirects(&http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: cfg.Client.Dial, TLSClientConfig: tlsConfig}}),
 		driver:     workload.NewDriver(workload.Config{Callers: cfg.Connections, Batch: cfg.Batch, Rate: cfg.Rate, Jobs: cfg.Jobs}),
 		ackLatency: workload.NewHistogram("request"), startLatency: workload.NewHistogram("start"), resultLatency: workload.NewHistogram("recorded"),
 	}

@@ -100,7 +100,7 @@ func Run(ctx context.Context, cfg Config, out *output.Printer) (err error) {
 func (d *demo) run(ctx context.Context, out *output.Printer, found *fileScanResult) error {
 	start := time.Now()
 	var err error
-	if d.client, err = client.New(client.Config{Addr: d.nodeURL}); err != nil {
+	if d.client, err = client.New(client.Config{Addr: d.nodeURL, EnqueueTimeout: time.Minute}); err != nil {
 		return err
 	}
 	d.printf("node     running at %s, with temporary data in %s\n", d.nodeURL, d.tempDir)
