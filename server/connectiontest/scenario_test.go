@@ -27,8 +27,6 @@ import (
 // patience limits every wait for an event.
 const patience = 2 * time.Minute
 
-func TestMain(m *testing.M) { os.Exit(testenv.RunMain(m)) }
-
 type testCase struct {
 	name string
 	run  func(*scenario)

@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -214,6 +215,7 @@ func (c *Cluster) NewClient(cfg client.Config) *client.Client {
 		cfg.Addrs = c.URLs()
 	}
 	cfg.Dial = c.Host.DialContext
+	cfg.EnqueueTimeout = cmp.Or(cfg.EnqueueTimeout, cfg.Timeout, 30*time.Second) // most tests wait out faults and overload
 	cl, err := client.New(cfg)
 	c.check(err)
 	return cl

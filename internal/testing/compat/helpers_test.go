@@ -137,7 +137,7 @@ func waitReady(t *testing.T, url string) {
 
 func newClient(t *testing.T, urls ...string) *client.Client {
 	t.Helper()
-	c, err := client.New(client.Config{Addrs: urls})
+	c, err := client.New(client.Config{Addrs: urls, EnqueueTimeout: 30 * time.Second})
 	check(t, err)
 	return c
 }

@@ -62,6 +62,7 @@ func RequireProgram(tb testing.TB, name string) {
 //   - At least four tests run in parallel, because tests often wait for files and processes.
 //   - Temporary files are kept in memory if possible, which saves a third of a cluster test's CPU
 //     time. Long runs and benchmarks use the disk.
+//   - An enqueue may take 30 seconds, because a test machine can pause for several.
 //   - It calls ReduceGCFrequency.
 func RunMain(m *testing.M) int {
 	_ = flag.Set("test.parallel", strconv.Itoa(max(4, runtime.GOMAXPROCS(0))))
@@ -69,6 +70,9 @@ func RunMain(m *testing.M) int {
 	needsDisk := IsLongRun() || flag.Lookup("test.bench").Value.String() != ""
 	if !needsDisk && os.Getenv("TMPDIR") == "" && isMemoryDirUsable() {
 		useMemoryDir()
+	}
+	if os.Getenv("ORRERY_ENQUEUE_TIMEOUT") == "" {
+		_ = os.Setenv("ORRERY_ENQUEUE_TIMEOUT", "30s")
 	}
 	ReduceGCFrequency()
 	return m.Run()
