@@ -153,14 +153,14 @@ func New(cfg Config) (*Client, error) {
 		if cfg.CAFile != "" || len(cfg.Pins) > 0 {
 			return nil, fmt.Errorf("cannot combine CAFile or Pins with a custom HTTP client; configure TLS on its transport instead")
 		}
-		c.httpClient = trust.WithoutRedirects(c.httpClient)
+		c.httpClient = withEnvelopes(trust.WithoutRedirects(c.httpClient))
 		return c, nil
 	}
 	transport, err := connection.NewTransport(cfg.transportSettings(), trust.Config{CAFile: cfg.CAFile, Pins: cfg.Pins})
 	if err != nil {
 		return nil, err
 	}
-	c.httpClient = trust.WithoutRedirects(&http.Client{Transport: transport})
+	c.httpClient = withEnvelopes(trust.WithoutRedirects(&http.Client{Transport: transport}))
 	return c, nil
 }
 
