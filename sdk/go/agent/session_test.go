@@ -110,7 +110,7 @@ func TestReconnect(t *testing.T) {
 			expectSliceEqual(t, "messages", slices.Sorted(slices.Values(conn.takeMessageKinds())), "result", "start")
 		})
 	})
-	t.Run("configured and discovered addresses are tried in turn", func(t *testing.T) {
+	t.Run("configured addresses are tried in turn, before advertised ones", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := startAgent(t, Config{Addrs: []string{"two:1", "http://three/base/"}}, func(*Agent) {})
 			seen := map[string]int{}
@@ -127,13 +127,17 @@ func TestReconnect(t *testing.T) {
 			w.NodeURLs = []string{"http://four", "http://one", "::bad::", "ftp://five"}
 			conn.send(wire.Message{Welcome: w})
 			conn.send(wire.Message{Bye: &wire.Bye{Reason: "moving", Reconnect: true}})
-			for range 4 {
-				conn, _ := n.nextConn()
+			clear(seen)
+			for range 3 {
+				conn, _ = n.nextConn()
 				seen[conn.addr]++
-				conn.closeNow()
+				if len(seen) < 3 {
+					conn.closeNow()
+				}
 			}
-			expectEqual(t, "connections to the discovered address", seen["http://four"], 1)
-			expectEqual(t, "addresses", len(seen), 4)
+			expectEqual(t, "connections to the advertised address", seen["http://four"], 0)
+			expectEqual(t, "addresses", len(seen), 3)
+			expectSliceEqual(t, "advertised addresses", n.agent.nodeAddrs.advertisedAddrs(), "http://four")
 		})
 	})
 	t.Run("an agent with a duplicate ID backs off and logs a warning", func(t *testing.T) {

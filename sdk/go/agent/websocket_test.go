@@ -265,7 +265,7 @@ func TestHandshakeRefused(t *testing.T) {
 	runWithWSNode(t, "a rejection without a body makes Run return the status", func(t *testing.T, n *fakeWSNode) {
 		n.interceptHandshake = func(w http.ResponseWriter, _ *http.Request) bool { w.WriteHeader(http.StatusForbidden); return false }
 		err := <-n.runAgent(t, Config{Addrs: []string{n.URL}}, registerEchoHandler)
-		if err == nil || err.Error() != "agent: "+n.URL+" rejected the agent: 403 Forbidden (forbidden)" {
+		if err == nil || err.Error() != "agent: "+n.URL+" rejected the agent: a proxy returned 403 Forbidden; check the proxy's configuration and log (forbidden)" {
 			t.Errorf("Run returned %v, want a rejection with status 403", err)
 		}
 	})

@@ -129,15 +129,17 @@ func TestErrors(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			s := newFakeServer(t, tt.answer)
-			_, err := s.client.Get(t.Context(), 7)
-			e, ok := errors.AsType[*client.Error](err)
-			if !ok {
-				t.Fatalf("got error %T (%v), want *client.Error", err, err)
-			}
-			if !strings.Contains(e.Error(), tt.want) || e.Status != tt.status {
-				t.Errorf("got status %d and error %q, want %d and %q", e.Status, e, tt.status, tt.want)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				s := newFakeServer(t, tt.answer)
+				_, err := s.client.Get(t.Context(), 7)
+				e, ok := errors.AsType[*client.Error](err)
+				if !ok {
+					t.Fatalf("got error %T (%v), want *client.Error", err, err)
+				}
+				if !strings.Contains(e.Error(), tt.want) || e.Status != tt.status {
+					t.Errorf("got status %d and error %q, want %d and %q", e.Status, e, tt.status, tt.want)
+				}
+			})
 		})
 	}
 }
