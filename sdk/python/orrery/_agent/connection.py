@@ -14,7 +14,6 @@ from typing import Any
 from .._addresses import NodeList, is_trusted, normalize
 from .._credentials import TlsConfig, TokenSource
 from .._timeout import with_timeout
-from . import clock
 from .calls import CallRegistry
 from .enrollment import JOIN_PREFIX, Enrollment
 from .executor import Executor
