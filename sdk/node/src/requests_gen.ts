@@ -253,7 +253,7 @@ export interface components {
             on?: string[];
         };
         RetryRunRequest: {
-            /** @description Allows the retry to replace unsuccessful jobs that have completed durable steps, which then run again. */
+            /** @description Allows the retry to replace jobs that have completed durable steps, which then run again. */
             force?: boolean;
             /** @description The ID of a step to run again even if it completed, together with all steps that follow it. */
             from?: string;
@@ -411,7 +411,7 @@ export interface components {
              */
             fairness_key_from?: string;
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
              * @example 1h30m
              */
             lease?: Duration;
@@ -515,7 +515,7 @@ export interface components {
             /** @description Repeating a submission with the same key and body returns the original job, for as long as that job is retained. Reusing the key with a different body returns 422. You can also send the key in the Idempotency-Key header. */
             idempotency_key?: string;
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
              * @example 1h30m
              */
             lease?: Duration;

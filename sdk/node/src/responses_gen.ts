@@ -204,6 +204,13 @@ export interface components {
             finished_at?: string;
             /** @description Set once the attempt has a log. */
             has_log?: boolean;
+            /** @description Set if the handler did not stop when its lease expired, so it may have overlapped a retry. */
+            kept_running?: boolean;
+            /**
+             * @description The length to which the attempt's lease has grown. It is omitted until the first extension.
+             * @example 1h30m
+             */
+            lease?: string;
             /** @description The node that the agent was connected to. */
             node?: string;
             /**
@@ -902,7 +909,7 @@ export interface components {
             /** @description Repeating a submission with the same key and body returns the original job, for as long as that job is retained. Reusing the key with a different body returns 422. You can also send the key in the Idempotency-Key header. */
             idempotency_key?: string;
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
              * @example 1h30m
              */
             lease?: string;
@@ -2387,7 +2394,7 @@ export interface components {
             /** @description Repeating a submission with the same key and body returns the original job, for as long as that job is retained. Reusing the key with a different body returns 422. You can also send the key in the Idempotency-Key header. */
             idempotency_key?: string;
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
              * @example 1h30m
              */
             lease?: string;

@@ -207,7 +207,8 @@ class ScheduleTemplate(TypedDict, total=False):
     and rate limits."""
     lease: timedelta | str
     """How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's
-    lease setting is longer, that setting applies instead. The minimum is 2s."""
+    lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows
+    with the time that the attempt has run, up to 5m."""
     max_attempts: int
     """The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at
     most once. Defaults to 5."""
@@ -348,7 +349,8 @@ class JobOptions(TypedDict, total=False):
     Idempotency-Key header."""
     lease: Duration | str | None
     """How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's
-    lease setting is longer, that setting applies instead. The minimum is 2s."""
+    lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows
+    with the time that the attempt has run, up to 5m."""
     max_attempts: int | None
     """The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at
     most once. Defaults to 5."""
@@ -421,7 +423,8 @@ class SubmissionOptions:
     Idempotency-Key header."""
     lease: Duration | str | None = None
     """How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's
-    lease setting is longer, that setting applies instead. The minimum is 2s."""
+    lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows
+    with the time that the attempt has run, up to 5m."""
     max_attempts: int | None = None
     """The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at
     most once. Defaults to 5."""

@@ -671,6 +671,13 @@ export interface components {
             finished_at?: string;
             /** @description Set once the attempt has a log. */
             has_log?: boolean;
+            /** @description Set if the handler did not stop when its lease expired, so it may have overlapped a retry. */
+            kept_running?: boolean;
+            /**
+             * @description The length to which the attempt's lease has grown. It is omitted until the first extension.
+             * @example 1h30m
+             */
+            lease?: string;
             /** @description The node that the agent was connected to. */
             node?: string;
             /**
@@ -1827,7 +1834,7 @@ export interface components {
             /** @description An expression that computes the job's fairness key. It works like the key_from field in concurrency and rate limits. */
             fairness_key_from?: string;
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
              * @example 1h30m
              */
             lease?: string;
@@ -2374,7 +2381,7 @@ export interface components {
             /** @description Repeating a submission with the same key and body returns the original job, for as long as that job is retained. Reusing the key with a different body returns 422. You can also send the key in the Idempotency-Key header. */
             idempotency_key?: string;
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
              * @example 1h30m
              */
             lease?: string;
@@ -3878,7 +3885,7 @@ export interface components {
             on?: string[];
         };
         RetryRunRequest: {
-            /** @description Allows the retry to replace unsuccessful jobs that have completed durable steps, which then run again. */
+            /** @description Allows the retry to replace jobs that have completed durable steps, which then run again. */
             force?: boolean;
             /** @description The ID of a step to run again even if it completed, together with all steps that follow it. */
             from?: string;
@@ -4755,7 +4762,7 @@ export interface components {
              */
             fairness_key_from?: string;
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
              * @example 1h30m
              */
             lease?: string;
@@ -4954,7 +4961,7 @@ export interface components {
             /** @description Repeating a submission with the same key and body returns the original job, for as long as that job is retained. Reusing the key with a different body returns 422. You can also send the key in the Idempotency-Key header. */
             idempotency_key?: string;
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
              * @example 1h30m
              */
             lease?: string;
@@ -5258,7 +5265,7 @@ export interface components {
             /** @description Repeating a submission with the same key and body returns the original job, for as long as that job is retained. Reusing the key with a different body returns 422. You can also send the key in the Idempotency-Key header. */
             idempotency_key?: string;
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
              * @example 1h30m
              */
             lease?: string;
@@ -5416,7 +5423,7 @@ export interface components {
             /** @description Repeating a submission with the same key and body returns the original job, for as long as that job is retained. Reusing the key with a different body returns 422. You can also send the key in the Idempotency-Key header. */
             idempotency_key?: string;
             /**
-             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s.
+             * @description How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows with the time that the attempt has run, up to 5m.
              * @example 1h30m
              */
             lease?: string;

@@ -63,6 +63,10 @@ class Attempt(Record):
     """When the attempt finished. Omitted while it is in progress."""
     has_log: bool
     """Set once the attempt has a log."""
+    kept_running: bool
+    """Set if the handler did not stop when its lease expired, so it may have overlapped a retry."""
+    lease: timedelta | None
+    """The length to which the attempt's lease has grown. It is omitted until the first extension."""
     node: str | None
     """The node that the agent was connected to."""
     number: int
@@ -521,7 +525,8 @@ class JobRecord(JobBase):
     Idempotency-Key header."""
     lease: timedelta | None
     """How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's
-    lease setting is longer, that setting applies instead. The minimum is 2s."""
+    lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows
+    with the time that the attempt has run, up to 5m."""
     lost: int
     """The number of attempts whose agent was lost."""
     max_attempts: int
@@ -1490,7 +1495,8 @@ class Template(Record):
     Idempotency-Key header."""
     lease: timedelta | None
     """How long the agent may go without a heartbeat before the attempt is considered lost. If the cluster's
-    lease setting is longer, that setting applies instead. The minimum is 2s."""
+    lease setting is longer, that setting applies instead. The minimum is 2s. By default, the lease grows
+    with the time that the attempt has run, up to 5m."""
     max_attempts: int
     """The maximum number of attempts that may fail or time out. If you set this field to 1, the job runs at
     most once."""

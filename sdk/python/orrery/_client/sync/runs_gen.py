@@ -96,7 +96,7 @@ class RunMethods(BaseClient):
         """Runs a finished run again. Completed steps keep their results.
 
         `from_step` also repeats that step and the steps after it. `force` allows the retry to repeat
-        the durable steps that unsuccessful jobs have completed.
+        the durable steps that jobs have completed.
         """
         body = json_object({"from": from_step, "force": force or None})
         return Run(self._send("POST", api_path("runs", id, "retry"), body))
