@@ -138,7 +138,7 @@ func (a *app) prepare(cmd *cobra.Command, args []string) (err error) {
 		return err
 	}
 	switch commandPath(cmd) {
-	case "batch create", "batch add", "job import", "bench":
+	case "batch create", "batch add", "job import":
 		a.defaultEnqueueTimeout = bulkEnqueueTimeout
 	}
 	if needsClient(cmd) {

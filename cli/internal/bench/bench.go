@@ -141,6 +141,7 @@ func newBenchmark(cfg Config) (*benchmark, error) {
 	if err != nil {
 		return nil, err
 	}
+	cfg.Client.EnqueueTimeout = cmp.Or(cfg.Client.EnqueueTimeout, 30*time.Second) // wait while the cluster is overloaded
 	b := &benchmark{
 		Config: cfg, queue: "bench-" + strings.ToLower(rand.Text()[:8]), epoch: time.Now(),
 		http:       trust.WithoutRedirects(&http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: cfg.Client.Dial, TLSClientConfig: tlsConfig}}),
