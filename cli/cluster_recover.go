@@ -52,7 +52,7 @@ renamed to NAME.aside-N in the data directory.
      nodes aside and start them with --join.
 
 If no node has a usable database, rebuild the cluster from a backup or rescue file. All
-changes made after the backup are lost. Clients and agents can keep running.
+changes made after the backup are lost.
 
   1  Stop all nodes, and move their data directories aside.
   2  Run this command with --from-backup for one node, as the user that runs the node.
@@ -158,6 +158,7 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	for _, path := range done.MovedAsidePaths {
 		a.out.Printf("moved aside: %s\n", path)
 	}
+	a.out.Printf("if the old cluster was running in the last %s, wait that long or stop the agents that cannot reach this node, so that their jobs do not overlap retries\n", job.MaxAutomaticLease)
 	a.out.Printf("start the node with the same command as before\n")
 	if len(done.RemovedServers) > 0 {
 		a.out.Printf("when it is ready and has your data, move the data directories of the other nodes aside and start them with --join\n")

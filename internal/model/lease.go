@@ -1,13 +1,17 @@
 package model
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"cmp"
+
+	"github.com/orrery-io/orrery/api/job"
+)
 
 // AttemptLease returns the lease of j's latest attempt, which every leader must honor. The cluster's lease
 // setting applies instead if it is longer.
 func (j *Job) AttemptLease() job.Duration {
 	lease := j.Lease
 	if lease == 0 {
-		lease = j.InitialLease
+		lease = min(j.InitialLease, cmp.Or(j.Timeout, j.InitialLease)) // the attempt cannot last longer anyway
 	}
 	if n := len(j.Attempts); n > 0 {
 		lease = max(lease, j.Attempts[n-1].Lease)

@@ -66,10 +66,9 @@ type ExecConfig struct {
 // copy, Main acts as the supervisor and then exits the process.
 func Main() { supervise.Main() }
 
-// previousAgentTimeout limits how long a starting agent waits for programs that an earlier agent
-// with the same ID left running. Those programs are killed when the earlier agent's lease expires,
-// so the timeout equals the default lease duration.
-const previousAgentTimeout = 15 * time.Second
+// previousAgentWarningDelay is how long a starting agent silently waits for the programs that an earlier agent
+// with the same ID left running.
+const previousAgentWarningDelay = 2 * time.Second
 
 // RegisterExec adds the "exec" handler to the agent. With this handler, anyone who can submit jobs
 // can run any program as the agent's user.
@@ -154,9 +153,13 @@ func waitForPreviousAgent(a *agent.Agent, pool *supervise.Pool, log *slog.Logger
 	// them to exit before connecting. On connecting, this agent reports that it has no attempts, so
 	// the cluster immediately dispatches the earlier agent's jobs again. Without the wait, two
 	// attempts of a job could run at the same time.
-	if !pool.Claim(strings.Join(append(a.Addrs(), a.Namespace(), a.ID()), " "), previousAgentTimeout) {
-		log.Warn("another agent with this ID is still running on this machine, or has left a program running; give each agent a unique ID", "agent", a.ID())
+	name := strings.Join(append(a.Addrs(), a.Namespace(), a.ID()), " ")
+	if pool.Claim(name, previousAgentWarningDelay) {
+		return
 	}
+	timeout := job.MaxAutomaticLease.Duration() // the programs are killed when their leases expire
+	log.Warn("waiting for another agent with this ID, or its programs, to exit on this machine; to run both, give each a unique ID", "agent", a.ID(), "timeout", timeout)
+	pool.Claim(name, timeout)
 }
 
 type execResult struct {

@@ -430,6 +430,8 @@ def _outcome_after_exit(run: Run, cause: str | None, innocent: bool) -> result.O
     """
     if run.returned:
         return run.outcome
+    if cause is None:
+        log.warning("%s was killed with its worker process, in which a job had outlived its lease", _describe(run))
     if cause is None or (innocent and run.stop_cause is not StopReason.CANCELLED):
         return None
     if run.stop_cause is not None:
