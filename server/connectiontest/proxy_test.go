@@ -10,6 +10,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -19,6 +20,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/coder/websocket"
@@ -91,8 +93,16 @@ func (p *proxy) urlWithHost(host string) string {
 }
 
 func (p *proxy) start() {
-	listener, err := p.listen(p.t.Context(), "tcp", p.addr)
-	p.check(err)
+	// A driver that another case is starting holds copies of this process's sockets between fork and
+	// exec, so a port can stay in use after its listener was closed.
+	var listener net.Listener
+	p.eventually("the release of "+p.addr, func() bool {
+		var err error
+		if listener, err = p.listen(p.t.Context(), "tcp", p.addr); !errors.Is(err, syscall.EADDRINUSE) {
+			p.check(err)
+		}
+		return err == nil
+	})
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.certificate != nil {
