@@ -15,6 +15,8 @@ const (
 	// shortDeadline is the enqueue timeout of the cases that reach it. An SDK may give up one backoff earlier.
 	shortDeadline = 3 * time.Second
 	maxBackoff    = 600 * time.Millisecond
+	// withDefaultDeadline leaves the variable unset.
+	withDefaultDeadline = "ORRERY_ENQUEUE_TIMEOUT="
 )
 
 var withShortDeadline = "ORRERY_ENQUEUE_TIMEOUT=" + shortDeadline.String()
@@ -27,6 +29,10 @@ var clientCases = []testCase{
 	{name: "lost response", run: lostResponse},
 	{name: "silent cluster", run: silentCluster},
 	{name: "slow cluster", run: slowCluster},
+	{name: "repeated silence", run: repeatedSilence},
+	{name: "large request", run: largeRequest},
+	{name: "large request with a timeout", run: largeRequestWithTimeout},
+	{name: "many requests", run: manyRequests},
 	{name: "temporary errors", run: temporaryErrors},
 	{name: "lasting errors", run: lastingErrors},
 	{name: "rotated token", run: rotatedToken},
@@ -157,6 +163,69 @@ func slowCluster(s *scenario) {
 		s.t.Errorf("4 enqueues caused %d requests", n)
 	}
 	s.expectJobCount(5)
+}
+
+// repeatedSilence is a load balancer that sends four tries in a row to a frozen node.
+func repeatedSilence(s *scenario) {
+	p := s.newProxy()
+	p.setFault(inTurn(silence, silence, silence, silence))
+	s.expectDuration(s.start("client", p.url()).expect("unlucky", ""), 3900*time.Millisecond, 4*time.Second)
+	s.expectOneRequestID(p.matching("unlucky"), 5)
+	s.expectJobCount(1)
+}
+
+// largeRequest adds three seconds to both the default deadline and the delay before a resend.
+func largeRequest(s *scenario) { expectLargeRequestToExpire(s, withDefaultDeadline, 8*time.Second, 2) }
+
+func largeRequestWithTimeout(s *scenario) {
+	expectLargeRequestToExpire(s, withShortDeadline, shortDeadline, 1)
+}
+
+func expectLargeRequestToExpire(s *scenario, env string, deadline time.Duration, maxTries int) {
+	p := s.newProxy()
+	p.setFault(silence)
+	r := s.start("client", p.url(), env).enqueue(strings.Repeat("x", 900<<10))
+	s.expectDuration(r, deadline-maxBackoff, deadline)
+	if n := len(p.matching("xxx")); r.Code != "outcome_unknown" || n > maxTries {
+		s.t.Errorf("got %+v after %d tries, want outcome_unknown after at most %d", r, n, maxTries)
+	}
+}
+
+func manyRequests(s *scenario) {
+	const limit, total = 32, 40
+	p := s.newProxy()
+	d := s.start("client", p.url())
+	released := make(chan struct{})
+	p.setFault(func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+		select {
+		case <-released:
+			forward(w, r)
+		case <-r.Context().Done():
+			panic(http.ErrAbortHandler)
+		}
+	})
+	d.send(slices.Repeat([]string{strings.Repeat("x", 40<<10)}, total)...) // too large to be batched
+	var tries map[string]int
+	s.eventually("a resend of each request in flight", func() bool {
+		tries = map[string]int{}
+		resent := 0
+		for _, e := range p.matching("xxx") {
+			if tries[e.requestID]++; tries[e.requestID] == 2 {
+				resent++
+			}
+		}
+		return resent >= limit
+	})
+	if len(tries) != limit {
+		s.t.Errorf("%d requests were in flight, want %d", len(tries), limit)
+	}
+	close(released)
+	for range total {
+		if r := d.readResult(); r.Job == "" {
+			s.t.Errorf("got %+v, want a job", r)
+		}
+	}
+	s.expectJobCount(total)
 }
 
 func temporaryErrors(s *scenario) {

@@ -1,7 +1,7 @@
 package connectiontest
 
 import (
-	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -35,6 +35,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestGoInVirtualTime(t *testing.T) {
+	os.Unsetenv("ORRERY_ENQUEUE_TIMEOUT") // RunMain sets it, which would hide the client's default
 	for _, c := range allCases() {
 		if c.needsProcess {
 			continue
@@ -102,7 +103,7 @@ func (d goDriver) run(ctx context.Context, mode string) {
 }
 
 func (d goDriver) runClient(ctx context.Context, addrs []string) error {
-	timeout, err := time.ParseDuration(d.getenv("ORRERY_ENQUEUE_TIMEOUT"))
+	timeout, err := time.ParseDuration(cmp.Or(d.getenv("ORRERY_ENQUEUE_TIMEOUT"), "0"))
 	if err != nil {
 		return err
 	}
@@ -115,9 +116,9 @@ func (d goDriver) runClient(ctx context.Context, addrs []string) error {
 	fmt.Fprintln(d.stdout, "ready")
 	var enqueues sync.WaitGroup
 	defer enqueues.Wait()
-	for lines := bufio.NewScanner(d.stdin); lines.Scan(); {
+	for commands := json.NewDecoder(d.stdin); commands.More(); {
 		var cmd command
-		if err := json.Unmarshal(lines.Bytes(), &cmd); err != nil {
+		if err := commands.Decode(&cmd); err != nil {
 			return err
 		}
 		enqueues.Go(func() {

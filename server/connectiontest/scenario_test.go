@@ -86,7 +86,7 @@ func (s *scenario) run(c testCase) {
 	s.namespace, s.dir = strings.ReplaceAll(c.name, " ", "-"), s.t.TempDir()
 	s.t.Cleanup(s.httpClient.CloseIdleConnections)
 	var err error
-	s.node, err = client.New(client.Config{Addr: s.nodeURL, HTTP: s.httpClient, Namespace: s.namespace, Timeout: patience})
+	s.node, err = client.New(client.Config{Addr: s.nodeURL, HTTP: s.httpClient, Namespace: s.namespace, Timeout: patience, EnqueueTimeout: patience})
 	s.check(err)
 	_, err = s.node.SetNamespace(s.t.Context(), s.namespace, "")
 	s.check(err)
@@ -154,7 +154,12 @@ func (s *scenario) start(mode, addrs string, env ...string) *driver {
 		}
 	})
 	var stdout io.Reader
-	d.stdin, stdout = s.launch(mode, append([]string{"ORRERY_ADDR=" + addrs, "ORRERY_ENQUEUE_TIMEOUT=60s"}, env...), d.stderr)
+	if i := slices.Index(env, withDefaultDeadline); i >= 0 {
+		env = slices.Delete(env, i, i+1)
+	} else {
+		env = slices.Insert(env, 0, "ORRERY_ENQUEUE_TIMEOUT=60s")
+	}
+	d.stdin, stdout = s.launch(mode, append(env, "ORRERY_ADDR="+addrs), d.stderr)
 	go func() {
 		defer close(d.lines)
 		for lines := bufio.NewScanner(stdout); lines.Scan(); {
@@ -197,17 +202,28 @@ type result struct {
 	elapsed   time.Duration
 }
 
-// enqueueAll submits one job for each payload, concurrently.
-func (d *driver) enqueueAll(payloads ...string) (results []result) {
+// send starts one enqueue for each payload.
+func (d *driver) send(payloads ...string) {
 	d.t.Helper()
-	start := time.Now()
 	for _, payload := range payloads {
 		d.lastID++
 		d.check(json.NewEncoder(d.stdin).Encode(command{d.lastID, payload}))
 	}
+}
+
+func (d *driver) readResult() (r result) {
+	d.t.Helper()
+	d.check(json.Unmarshal([]byte(d.readLine()), &r))
+	return r
+}
+
+// enqueueAll submits one job for each payload, concurrently.
+func (d *driver) enqueueAll(payloads ...string) (results []result) {
+	d.t.Helper()
+	start := time.Now()
+	d.send(payloads...)
 	for range payloads {
-		var r result
-		d.check(json.Unmarshal([]byte(d.readLine()), &r))
+		r := d.readResult()
 		r.elapsed = time.Since(start)
 		results = append(results, r)
 	}

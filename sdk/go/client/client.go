@@ -57,8 +57,9 @@ type Config struct {
 	// if HTTP is set.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// EnqueueTimeout limits a request that submits jobs, starts runs or sends a signal, including all
-	// its tries. The default is ORRERY_ENQUEUE_TIMEOUT, or else 5 seconds. A bulk loader that should
-	// wait while the cluster is overloaded needs a longer one.
+	// its tries. The default is ORRERY_ENQUEUE_TIMEOUT, or else 5 seconds plus one second for each
+	// full 256 KiB of the request. A bulk loader that should wait while the cluster is overloaded needs
+	// a longer one.
 	EnqueueTimeout time.Duration
 	// Timeout limits any other request, including all its tries. The default is 30 seconds. For a long
 	// poll, the requested wait time is added. For a stream, Timeout applies only until the response starts.
@@ -96,6 +97,10 @@ type Client struct {
 	currentAddrIndex atomic.Int64
 	// connectionsClosedAt is when a silent request last caused the idle connections to be closed.
 	connectionsClosedAt atomic.Pointer[time.Time]
+	// enqueueTimeoutGrows is set if enqueueTimeout is the default, which grows with a request's size.
+	enqueueTimeoutGrows bool
+	// enqueueSlots is a semaphore for the enqueue requests in flight.
+	enqueueSlots chan struct{}
 	// enqueueLatency is the time.Duration of the latest successful try of an enqueue.
 	enqueueLatency atomic.Int64
 	outage         outageDetector
@@ -133,6 +138,10 @@ func New(cfg Config) (*Client, error) {
 	if c.enqueueTimeout, err = cfg.enqueueTimeout(); err != nil {
 		return nil, err
 	}
+	if c.enqueueTimeout == 0 {
+		c.enqueueTimeout, c.enqueueTimeoutGrows = 5*time.Second, true
+	}
+	c.enqueueSlots = make(chan struct{}, maxInflightEnqueues)
 	if cfg.Token == "" && cfg.TokenFile != "" {
 		if cfg.Token, err = token.ReadFirstSecret(cfg.TokenFile); err != nil {
 			return nil, err
@@ -164,11 +173,15 @@ func New(cfg Config) (*Client, error) {
 	return c, nil
 }
 
+// enqueueTimeout returns zero if no timeout is configured.
 func (cfg Config) enqueueTimeout() (time.Duration, error) {
 	if cfg.EnqueueTimeout > 0 {
 		return cfg.EnqueueTimeout, nil
 	}
-	text := cmp.Or(os.Getenv("ORRERY_ENQUEUE_TIMEOUT"), "5s")
+	text := os.Getenv("ORRERY_ENQUEUE_TIMEOUT")
+	if text == "" {
+		return 0, nil
+	}
 	d, err := time.ParseDuration(text)
 	if err != nil || d <= 0 {
 		return 0, fmt.Errorf("invalid ORRERY_ENQUEUE_TIMEOUT %q; use a positive duration such as 5s", text)

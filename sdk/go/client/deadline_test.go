@@ -37,6 +37,29 @@ func TestTimeInBatcherCountsTowardDeadline(t *testing.T) {
 	})
 }
 
+func TestEnqueueWithoutSlotIsNotSent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := client.New(client.Config{Addr: "frozen:1", HTTP: &http.Client{Transport: new(frozenNodeTransport)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var wg sync.WaitGroup
+		for i := range 40 {
+			want := job.ErrOutcomeUnknown.Code
+			if i >= 32 {
+				want = client.CodeUnreachable
+			}
+			wg.Go(func() {
+				if _, err := c.Signal(t.Context(), 7, "go", nil); !errors.Is(err, &client.Error{Code: want}) {
+					t.Errorf("enqueue %d returned %v, want %s", i, err, want)
+				}
+			})
+			time.Sleep(time.Millisecond)
+		}
+		wg.Wait()
+	})
+}
+
 func TestEnqueueThatNeverConnectsIsUnreachable(t *testing.T) {
 	t.Setenv("ORRERY_ENQUEUE_TIMEOUT", "2s")
 	synctest.Test(t, func(t *testing.T) {

@@ -56,6 +56,7 @@ type request struct {
 	// isEnqueue selects the deadline and the retries of an enqueue.
 	isEnqueue bool
 	// deadline ends all tries. If it is zero, send derives it from the client's timeouts.
+	// For an enqueue, send adds extraEnqueueTime in either case.
 	deadline time.Time
 	// If streamsResponse is true, the request timeout stops applying once the response starts. If
 	// lastEventID is set, an event stream resumes after the event with that ID.

@@ -21,7 +21,11 @@ const (
 	// minSilence is the shortest time without a response after which a connection may be frozen.
 	minSilence = time.Second
 	// maxEnqueueHedges is how often an enqueue is sent again while its earlier tries are silent.
-	maxEnqueueHedges = 3
+	maxEnqueueHedges = 4
+	// maxInflightEnqueues limits a client's concurrent enqueue requests. Their hedges do not count.
+	maxInflightEnqueues = 32
+	// slowUploadRate is the rate, in bytes per second, that the timing of an enqueue allows for.
+	slowUploadRate = 256 << 10
 )
 
 // A try is one transmission of a request.
@@ -80,6 +84,11 @@ func (c *Client) send(ctx context.Context, r request) (*response, error) {
 		r.deadline = start.Add(c.requestTimeout + r.longPollWait)
 	}
 	if r.isEnqueue {
+		r.deadline = r.deadline.Add(c.extraEnqueueTime(r.encoded))
+		if err := c.acquireEnqueueSlot(ctx, r.deadline); err != nil {
+			return nil, err
+		}
+		defer func() { <-c.enqueueSlots }()
 		if err := c.checkOutage(ctx, r.deadline); err != nil {
 			return nil, err
 		}
@@ -100,6 +109,41 @@ func (c *Client) send(ctx context.Context, r request) (*response, error) {
 		c.currentAddrIndex.Store(t.addrIndex)
 	}
 	return c.preferCurrent(ctx, &r, t.addrIndex, t.resp)
+}
+
+// uploadTime returns the whole seconds that body takes at slowUploadRate.
+func uploadTime(body []byte) time.Duration {
+	return time.Duration(len(body)/slowUploadRate) * time.Second
+}
+
+// extraEnqueueTime returns how much the size of an enqueue's body extends its deadline.
+func (c *Client) extraEnqueueTime(body []byte) time.Duration {
+	if !c.enqueueTimeoutGrows {
+		return 0
+	}
+	return uploadTime(body)
+}
+
+// acquireEnqueueSlot waits until an enqueue may be sent. It gives up shortly before the deadline, because a
+// try that the deadline interrupts has an unknown outcome.
+func (c *Client) acquireEnqueueSlot(ctx context.Context, deadline time.Time) error {
+	select {
+	case c.enqueueSlots <- struct{}{}:
+		return nil
+	default:
+	}
+	select {
+	case c.enqueueSlots <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(time.Until(deadline) - minRetryBackoff):
+		return &Error{
+			Code:   CodeUnreachable,
+			Detail: fmt.Sprintf("the request was not sent, because it timed out waiting behind %d enqueue requests in flight", maxInflightEnqueues),
+			Hint:   "submit fewer jobs concurrently, or increase ORRERY_ENQUEUE_TIMEOUT",
+		}
+	}
 }
 
 // run returns the first successful try.
@@ -210,8 +254,8 @@ func (s *retrier) startTry(ctx context.Context, addrIndex int64) {
 func (s *retrier) planHedge() {
 	switch r := s.request; {
 	case r.isEnqueue && s.hedgeCount < maxEnqueueHedges:
-		delay := max(minSilence, 2*time.Duration(s.client.enqueueLatency.Load()))
-		s.hedgeAt = s.silentSince.Add(delay << s.hedgeCount)
+		delay := max(minSilence, 2*time.Duration(s.client.enqueueLatency.Load())) + uploadTime(r.encoded)
+		s.hedgeAt = s.silentSince.Add(delay * time.Duration(s.hedgeCount+1))
 	case r.idempotent && s.hedgeCount == 0:
 		s.hedgeAt = s.silentSince.Add(s.client.requestTimeout/2 + r.longPollWait)
 	default:

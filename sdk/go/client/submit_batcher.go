@@ -272,6 +272,9 @@ func (c *Client) submitPendingAsBatch(ctx context.Context, batch []*pendingSubmi
 	body := jsonArray(bodies)
 	r := enqueue("/v1/jobs/batch", body)
 	r.deadline = batch[0].deadline
+	for _, s := range batch {
+		s.deadline = s.deadline.Add(c.extraEnqueueTime(body)) // for a request that follows the batch
+	}
 	r.header = http.Header{"Prefer": {"return=representation"}, "Accept": {acceptRows}}
 	if len(body) >= len(batch)*minOmittedPayloadBytes {
 		r.header.Add("Prefer", preferOmitPayload)
