@@ -1,10 +1,11 @@
 import * as http from "node:http";
 import * as https from "node:https";
+import { BlockList, isIP } from "node:net";
+import { unescape } from "node:querystring";
 import { checkServerIdentity, type ConnectionOptions } from "node:tls";
 
 import { HttpProxyAgent } from "http-proxy-agent";
 import { HttpsProxyAgent } from "https-proxy-agent";
-import { getProxyForUrl } from "proxy-from-env";
 
 import { hostOf, isLoopback, isSecure } from "./address.js";
 import type { Problem } from "./types.js";
@@ -14,18 +15,49 @@ const proxyTimeout = 10_000;
 
 /** Returns the proxy that the environment selects for an address, if any. Throws TypeError if it is invalid. */
 export function proxyFor(addr: string): URL | undefined {
-	// The library only applies NO_PROXY. Unlike the other SDKs, it would also use ALL_PROXY, and assume
-	// TLS if HTTPS_PROXY has no scheme.
 	const name = isSecure(addr) ? "HTTPS_PROXY" : "HTTP_PROXY";
-	const value = process.env[name.toLowerCase()] || process.env[name];
-	if (!value || isLoopback(addr) || getProxyForUrl(addr) === "") {
+	const value = variable(name);
+	const exceptions = variable("NO_PROXY").toLowerCase().match(/[^\s,]+/g) ?? [];
+	if (!value || isLoopback(addr) || exceptions.some((entry) => matches(entry, addr))) {
 		return undefined;
 	}
 	const url = value.includes("://") ? value : `http://${value}`;
 	if (!/^https?:/i.test(url) || !URL.canParse(url)) {
 		throw new TypeError(`invalid ${name}: use a URL such as http://proxy.example.com:3128, or add ${hostOf(addr)} to NO_PROXY`);
 	}
-	return new URL(url);
+	const proxy = new URL(url);
+	// The libraries decode the credentials strictly, so escape any stray "%".
+	proxy.username = encodeURIComponent(unescape(proxy.username));
+	proxy.password = encodeURIComponent(unescape(proxy.password));
+	return proxy;
+}
+
+function variable(name: string): string {
+	const isFromHeader = name === "HTTP_PROXY" && "REQUEST_METHOD" in process.env; // under CGI
+	return (!isFromHeader && process.env[name]) || process.env[name.toLowerCase()] || "";
+}
+
+/** Matches an entry of NO_PROXY by the rules of Go's net/http. */
+function matches(entry: string, addr: string): boolean {
+	const host = hostOf(addr);
+	const port = new URL(addr).port || (isSecure(addr) ? 443 : 80);
+	const name = entry.replace(new RegExp(`:${port}$`), "").replace(/^\[|\]$/g, "");
+	if (isIP(host)) {
+		return name === "*" || inNetwork(host, entry) || inNetwork(host, name);
+	}
+	return name === "*" || name === host || host.endsWith(name.replace(/^(\*?\.)?/, "."));
+}
+
+/** Reports whether `network` is a CIDR or an IP address that includes `ip`. */
+function inNetwork(ip: string, network: string): boolean {
+	const [family, maxBits] = isIP(ip) === 4 ? (["ipv4", 32] as const) : (["ipv6", 128] as const);
+	const [, base = "", bits = maxBits] = /^([^/]+)(?:\/(\d+))?$/.exec(network) ?? [];
+	if (isIP(base) !== isIP(ip) || Number(bits) > maxBits) {
+		return false;
+	}
+	const list = new BlockList();
+	list.addSubnet(base, Number(bits), family);
+	return list.check(ip, family);
 }
 
 /** Returns a connection pool for an address, which uses a proxy if the environment selects one. */

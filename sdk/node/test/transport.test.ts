@@ -12,6 +12,7 @@ import { promisify } from "node:util";
 import { Client, type ClientOptions, type OrreryError } from "orrery";
 
 const { Backoff } = (await import(new URL("../../dist/timers.js", import.meta.url).href)) as typeof import("../dist/timers.js");
+const { proxyFor } = (await import(new URL("../../dist/proxy.js", import.meta.url).href)) as typeof import("../dist/proxy.js");
 
 async function listen(t: TestContext, listener: http.RequestListener): Promise<string> {
 	const server = http.createServer(listener).on("connect", (_, socket) => socket.resume()); // a tunnel never opens
@@ -78,6 +79,58 @@ it("does not hold submissions behind requests that get no response", { timeout: 
 		}
 	}
 	assert.equal((await client.submit({ type: "t" })).id, "7");
+});
+
+it("extends the default deadline and the resend delay of a large enqueue", async (t) => {
+	let received = 0;
+	const job = { type: "t", payload: "x".repeat(2 << 20) };
+	const client = await clientOf(t, {}, (req, res) => (received++, req.resume(), setTimeout(() => res.end('{"id":7}'), 5500)));
+	const exact = await clientOf(t, { enqueueTimeout: 500 }, (req, res) => (req.resume(), setTimeout(() => res.end('{"id":7}'), 3000)));
+	await Promise.all([client.submit(job), assert.rejects(exact.submit(job), { name: "OrreryError" })]);
+	assert.equal(received, 1);
+});
+
+it("sends 32 enqueues at a time, and resends each four times", async (t) => {
+	const ids: unknown[] = [];
+	const client = await clientOf(t, { enqueueTimeout: 6500 }, (req) => ids.push(req.headers["orrery-request-id"]));
+	const enqueuedAt = performance.now();
+	t.mock.method(performance, "now", () => enqueuedAt); // gives all requests the same deadline
+	const results = Array.from({ length: 40 }, () => client.signal(1, "go").catch((error: OrreryError) => error.code));
+	t.mock.restoreAll();
+	assert.deepEqual(await Promise.all(results), [...Array(32).fill("outcome_unknown"), ...Array(8).fill("unreachable")]);
+	assert.deepEqual([new Set(ids).size, ids.length], [32, 5 * 32]);
+});
+
+it("passes a finished enqueue's turn to the next one", async (t) => {
+	const client = await clientOf(t, { enqueueTimeout: 30_000 }, healthy);
+	assert.equal((await Promise.all(Array.from({ length: 100 }, () => client.signal(1, "go")))).length, 100);
+});
+
+it("selects a proxy as the other SDKs do", (t) => {
+	const original = process.env;
+	t.after(() => (process.env = original));
+	for (const [NO_PROXY, addr, proxied] of [
+		["", "http://node", true],
+		["*", "http://10.1.2.3", false],
+		["other, Corp.test", "http://orrery.corp.test", false],
+		["corp.test", "http://badcorp.test", true],
+		[".corp.test", "http://corp.test", true],
+		["*.corp.test", "http://orrery.corp.test", false],
+		["node:7700", "http://node:7700", false],
+		["node:7700", "http://node:7701", true],
+		["10.0.0.0/8", "http://10.1.2.3", false],
+		["10.0.0.0/8,11.0.0.0/99,::/0", "http://11.1.2.3", true],
+		["fd00::/8", "http://[fd00::1]", false],
+		["[fd00::1]:80", "http://[fd00::1]", false],
+	] as const) {
+		process.env = { HTTP_PROXY: "upper", http_proxy: "lower", NO_PROXY };
+		assert.equal(proxyFor(addr)?.host, proxied ? "upper" : undefined, `${addr} with NO_PROXY=${NO_PROXY}`);
+	}
+	process.env = { HTTP_PROXY: "u:50%off%40@proxy" };
+	assert.equal(decodeURIComponent(proxyFor("http://node")!.password), "50%off@");
+	process.env = { HTTP_PROXY: "socks5://proxy", ALL_PROXY: "socks5://proxy", NO_PROXY: "corp.test" };
+	assert.doesNotThrow(() => new Client({ addrs: ["http://orrery.corp.test", "http://localhost", "https://node"] }));
+	assert.throws(() => new Client({ addrs: "http://node" }), /invalid HTTP_PROXY/);
 });
 
 it("does not resubmit a batch whose outcome is unknown", async (t) => {

@@ -38,7 +38,7 @@ from .errors import (
 )
 from .job import BlockingJob, Job, LogHandler, current_job
 from .outcomes import ChildError, Failure, JobCancelled, NoSignal, Snooze, StepError, Stopped, StopReason
-from .records import Batch, CallPart, JobRecord, Submission
+from .records import Batch, CallPart, JobRecord, Submission, SubmittedJob
 from .steps import Step, Winner, signal, timer
 
 __version__ = "0.1.0"
@@ -89,6 +89,7 @@ __all__ = [
     "StopReason",
     "Stopped",
     "Submission",
+    "SubmittedJob",
     "SyncTask",
     "Task",
     "TooLarge",

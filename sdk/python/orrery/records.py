@@ -23,6 +23,16 @@ class CallPart(Record):
     """The call's summary, which is the last item of the stream."""
 
 
+class SubmittedJob(Record):
+    """A job that a bulk submission stored. Pass its ID to a client's get() to read the job."""
+
+    id: int
+    existing: bool
+    """Whether an idempotency key or deduplication matched an existing job, so that none was created."""
+    deduplication: str | None
+    """How the submission was merged into the existing job."""
+
+
 class JobEnd(Record):
     """How a watched job finished."""
 

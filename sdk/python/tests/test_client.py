@@ -94,7 +94,7 @@ class ClientTest(NodeTest):
     async def test_list_paginates(self) -> None:
         batch = [Submission("listed", n, tags=["odd" if n % 2 else "even"]) for n in range(25)]
         submitted = await self.client.submit_many(batch)
-        ids = [job.id for job in submitted if isinstance(job, orrery.JobRecord)]
+        ids = [job.id for job in submitted if isinstance(job, orrery.SubmittedJob)]
         found = [job.id async for job in self.client.jobs(type="listed", page_size=10, consistency="linearizable")]
         self.assertEqual(found, ids[::-1])
         self.assertEqual(len([job async for job in self.client.jobs(type="listed", page_size=10, limit=13)]), 13)
@@ -106,7 +106,7 @@ class ClientTest(NodeTest):
     async def test_rejected_batch_items_have_errors(self) -> None:
         jobs = [Submission("nobody"), Submission("nobody", priority=77)]
         good, bad = await self.client.submit_many(jobs)
-        self.assertIsInstance(good, orrery.JobRecord)
+        self.assertIsInstance(good, orrery.SubmittedJob)
         self.assertIsInstance(bad, orrery.Invalid)
         with self.assertRaises(orrery.Invalid):
             await self.client.submit_many(jobs, atomic=True)

@@ -127,19 +127,8 @@ def test_address_errors_omit_credentials(address: str) -> None:
     assert "hunter2" not in str(caught.value)
 
 
-def test_a_stored_job_that_cannot_be_read_is_not_reported_as_rejected(connect: Connect, proxy: Proxy) -> None:
-    def rewrite(data: bytes) -> bytes:
-        if proxy.requests[-1].startswith("GET"):
-            return data.replace(b"HTTP/1.1 200", b"HTTP/1.1 503")
-        return data.replace(b'"job":', b'"xxx":', 1)  # as if the response had no room for the first job
-
-    proxy.rewrite = rewrite
-    client = connect(proxy.address, timeout=2)
-    jobs = [orrery.Submission("unread"), orrery.Submission("unread")]
-
-    first, second = client.submit_many(jobs)
-    assert isinstance(first, orrery.OutcomeUnknown)
-    assert not isinstance(second, orrery.Error)
-    assert first.job == second.id - 1
-    with pytest.raises(orrery.OutcomeUnknown, match="was stored"):
-        client.submit_many(jobs, atomic=True)
+def test_submit_many_sends_one_request(connect: Connect, proxy: Proxy) -> None:
+    jobs = [orrery.Submission("unread", "x" * 20_000) for _ in range(100)]
+    items = connect(proxy.address, enqueue_timeout=60).submit_many(jobs)
+    assert len({item.id for item in items if isinstance(item, orrery.SubmittedJob)}) == 100
+    assert all(request.startswith("POST") for request in proxy.requests)

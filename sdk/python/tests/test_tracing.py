@@ -56,14 +56,16 @@ def test_every_submission_joins_the_current_trace(orrery_client: orrery.Client) 
     instrument()
     job = orrery.Submission("traced")
     with TracerProvider().get_tracer("test").start_as_current_span("request") as span:
-        records = [orrery_client.submit(job), *orrery_client.submit_many([job])]
+        (item,) = orrery_client.submit_many([job])
+        assert isinstance(item, orrery.SubmittedJob)
+        records = [orrery_client.submit(job), orrery_client.get(item.id)]
         row = outbox._encode(job)
         traced = Children("step", [job])
     trace_id = f"{span.get_span_context().trace_id:032x}"
     assert trace_id in row and trace_id in traced.page(0)[0]["traceparent"]
     assert traced.digest == Children("step", [job]).digest
     for record in records:
-        assert isinstance(record, orrery.JobRecord) and trace_id in str(record.traceparent)
+        assert trace_id in str(record.traceparent)
     assert not orrery_client.submit(job).traceparent
 
 

@@ -9,8 +9,11 @@ import re
 import socket
 import socketserver
 import threading
+import time
 import unittest
-from contextlib import closing, nullcontext, suppress
+from collections.abc import AsyncIterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import asynccontextmanager, closing, nullcontext, suppress
 from typing import Any
 from unittest import mock
 
@@ -18,6 +21,7 @@ import pytest
 
 import orrery
 from nodes import TIMEOUT
+from orrery._client.request import Request
 from orrery._proxies import Proxy, proxy_for
 
 
@@ -126,6 +130,64 @@ def test_proxy_exceptions(no_proxy: str, address: str, proxied: bool) -> None:
     with mock.patch.dict(os.environ, {"http_proxy": "u:p%40@proxy:3128", "NO_PROXY": no_proxy}, clear=True):
         expected = Proxy("http", "proxy", 3128, {"Proxy-Authorization": "Basic dTpwQA=="})
         assert proxy_for(address) == (expected if proxied else None)
+
+
+def test_unsupported_proxy_matters_only_if_it_would_be_used() -> None:
+    environment = {"HTTP_PROXY": "socks5://proxy", "ALL_PROXY": "socks5://proxy", "NO_PROXY": "corp.test"}
+    with mock.patch.dict(os.environ, environment, clear=True):
+        orrery.Client(["http://orrery.corp.test", "http://localhost", "https://node"])
+        with pytest.raises(ValueError, match="HTTP_PROXY is not"):
+            orrery.Client("http://node")
+
+
+@asynccontextmanager
+async def slow_node(delay: float) -> AsyncIterator[tuple[str, list[bytes]]]:
+    """Yields the address of a server that responds after `delay` seconds, and the request IDs that it receives."""
+    ids: list[bytes] = []
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with closing(writer), suppress(asyncio.IncompleteReadError, ConnectionError, asyncio.CancelledError):
+            headers = dict(re.findall(rb"(\S+): (.*)\r", await reader.readuntil(b"\r\n\r\n")))
+            ids.append(headers[b"Orrery-Request-Id"])
+            await reader.readexactly(int(headers[b"Content-Length"]))
+            await asyncio.sleep(delay)
+            writer.write(OK + b'Connection: close\r\n\r\n{"id":7}')
+
+    with closing(await asyncio.start_server(serve, "127.0.0.1", 0)) as server:
+        yield f"127.0.0.1:{server.sockets[0].getsockname()[1]}", ids
+
+
+class LoadTest(unittest.IsolatedAsyncioTestCase):
+    async def asyncSetUp(self) -> None:
+        asyncio.get_running_loop().set_debug(False)  # it makes each connection much slower
+
+    async def test_size_extends_the_default_deadline_and_the_resend_delay(self) -> None:
+        async with slow_node(5.5) as (address, ids):
+            await orrery.AsyncClient(address).submit("t", "x" * (2 << 20))
+            self.assertEqual(len(ids), 1)
+            with self.assertRaises(orrery.Error):
+                await orrery.AsyncClient(address, enqueue_timeout=0.5).submit("t", "x" * (2 << 20))
+
+    async def test_enqueue_is_resent_four_times(self) -> None:
+        async with slow_node(TIMEOUT) as (address, ids):
+            with self.assertRaises(orrery.OutcomeUnknown):
+                await orrery.AsyncClient(address, enqueue_timeout=6.5).submit("t")
+        self.assertEqual(len(ids), 5)
+
+    async def test_only_32_enqueues_are_sent(self) -> None:
+        async with slow_node(TIMEOUT) as (address, ids):
+            transport, deadline = await orrery.AsyncClient(address)._transports.get(), time.monotonic() + 5
+            sends = [transport.send(Request("POST", "/v1/jobs", {}, deadline=deadline)) for _ in range(40)]
+            codes = [getattr(error, "code") for error in await asyncio.gather(*sends, return_exceptions=True)]
+        self.assertEqual(codes, ["outcome_unknown"] * 32 + ["unreachable"] * 8)
+        self.assertEqual(len(set(ids)), 32)
+
+    async def test_waiting_threads_get_their_turn(self) -> None:
+        async with slow_node(0.2) as (address, ids):
+            client, loop = orrery.Client(address, enqueue_timeout=TIMEOUT), asyncio.get_running_loop()
+            with ThreadPoolExecutor(80) as pool:
+                await asyncio.gather(*[loop.run_in_executor(pool, client.submit, "t", "x" * 20_000) for _ in range(80)])
+        self.assertEqual(len(set(ids)), 80)
 
 
 def test_app_passes_the_enqueue_timeout_only_to_its_clients(monkeypatch: pytest.MonkeyPatch) -> None:

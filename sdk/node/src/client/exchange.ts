@@ -7,7 +7,7 @@ import { networkError, timeoutError, type Endpoint, type Endpoints, type Reply, 
 const minBackoff = 50;
 const maxBackoff = 500;
 /** No retry starts this close to the deadline, because cutting it off would make the outcome unknown. */
-const minTryTime = 100;
+export const minTryTime = 100;
 /** How long an address may be silent before an aborted request makes the client leave it. */
 const maxSilence = 1000;
 

@@ -9,8 +9,9 @@ import { deadline, maxTimerDelay } from "../timers.js";
 import { withTraceparent } from "../tracing.js";
 import { onAbort } from "./abort.js";
 import { Endpoint, Endpoints, networkError, timeoutError, type Reply, type Request } from "./endpoint.js";
-import { Exchange, isRetryable, type Plan, type Success } from "./exchange.js";
+import { Exchange, isRetryable, minTryTime, type Plan, type Success } from "./exchange.js";
 import { OutageBreaker } from "./outage.js";
+import { Turns } from "./turns.js";
 
 export type { Request };
 
@@ -18,7 +19,8 @@ export type { Request };
 export interface ClientOptions extends ConnectOptions {
 	/**
 	 * The deadline for submitting jobs, starting a run or sending a signal, in milliseconds. It covers
-	 * all retries. Defaults to ORRERY_ENQUEUE_TIMEOUT, which is a duration such as "5s", or else 5,000.
+	 * all retries. Defaults to ORRERY_ENQUEUE_TIMEOUT, which is a duration such as "5s", or else 5,000
+	 * plus 1,000 for each full 256 KiB of the request.
 	 */
 	enqueueTimeout?: number;
 	/** The deadline of any other request, in milliseconds. It covers all retries, and any long-poll time is added. Defaults to 30,000. */
@@ -29,6 +31,10 @@ export interface ClientOptions extends ConnectOptions {
 const enqueuePath = /^\/v1\/(jobs(\/batch)?|batches(\/[^/]+\/jobs)?|workflows\/[^/]+\/runs(\/batch)?|(jobs|runs)\/[^/]+\/signals\/[^/?]+)$/;
 /** The shortest silence after which an enqueue is sent again, in milliseconds. */
 const minResendDelay = 1000;
+const maxResends = 4;
+/** An enqueue is allowed one more second for each time that it has this many bytes. */
+const bytesPerSecond = 256 << 10;
+const maxEnqueuesInFlight = 32;
 /** How long to wait for a node, in milliseconds, when the client already has a stale response. */
 const maxProbeTimeout = 3000;
 /** The time between a node's messages on an idle event stream, in milliseconds. */
@@ -39,6 +45,8 @@ export class Transport {
 	readonly addrs: readonly string[];
 	readonly timeout: number;
 	readonly enqueueTimeout: number;
+	readonly #enqueueTimeoutGrows: boolean;
+	readonly #turns = new Turns(maxEnqueuesInFlight);
 	readonly #token: () => string;
 	readonly #headers: Record<string, string>;
 	readonly #endpoints: Endpoints;
@@ -58,7 +66,9 @@ export class Transport {
 			}
 		}
 		this.timeout = Math.min(options.timeout ?? 30_000, maxTimerDelay);
-		this.enqueueTimeout = Math.min(options.enqueueTimeout ?? enqueueTimeoutFromEnvironment() ?? 5000, maxTimerDelay);
+		const enqueueTimeout = options.enqueueTimeout ?? enqueueTimeoutFromEnvironment();
+		this.enqueueTimeout = Math.min(enqueueTimeout ?? 5000, maxTimerDelay);
+		this.#enqueueTimeoutGrows = enqueueTimeout === undefined;
 		this.#headers = { "user-agent": "orrery-node", accept: "application/json", "accept-encoding": "identity" };
 		if (options.namespace) {
 			if (!/^[\x21-\x7e]+$/.test(options.namespace)) {
@@ -97,17 +107,24 @@ export class Transport {
 	async #enqueue(r: Request): Promise<Reply> {
 		r.signal?.throwIfAborted();
 		const startedAt = r.enqueuedAt ?? performance.now();
-		const remaining = () => startedAt + this.enqueueTimeout - performance.now();
+		const transferTime = 1000 * Math.floor(Buffer.byteLength(r.body ?? "") / bytesPerSecond);
+		const endsAt = startedAt + this.enqueueTimeout + (this.#enqueueTimeoutGrows ? transferTime : 0);
+		const remaining = () => endsAt - performance.now();
 		const identity = this.#identify(r);
 		if (this.#outage.open) {
 			await this.#outage.admit(remaining(), r.signal);
 		}
-		if (remaining() <= 0) {
+		const queued = !this.#turns.tryTake();
+		if (queued && !(await this.#turns.wait(remaining() - minTryTime, r.signal))) {
+			r.signal?.throwIfAborted();
 			throw expiredBeforeSending();
 		}
-		const delay = Math.max(minResendDelay, 2 * this.#enqueueDuration);
-		const exchange = new Exchange(this.#endpoints, r, { ...identity, timeout: remaining(), resendDelays: [delay, delay, 2 * delay], persistent: true });
+		const resendDelays = Array<number>(maxResends).fill(Math.max(minResendDelay, 2 * this.#enqueueDuration) + transferTime);
+		const exchange = new Exchange(this.#endpoints, r, { ...identity, timeout: remaining(), resendDelays, persistent: true });
 		try {
+			if (remaining() <= (queued ? minTryTime : 0)) {
+				throw expiredBeforeSending();
+			}
 			const success = await exchange.run();
 			this.#enqueueDuration = success.duration;
 			this.#outage.recordAccepted();
@@ -117,6 +134,8 @@ export class Transport {
 				this.#outage.recordExpired(startedAt);
 			}
 			throw error;
+		} finally {
+			this.#turns.release();
 		}
 	}
 

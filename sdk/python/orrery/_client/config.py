@@ -27,6 +27,7 @@ class Config:
     token: TokenSource
     timeout: float  # seconds
     enqueue_timeout: float  # seconds
+    enqueue_timeout_grows: bool  # with the size of the request, which only the default does
 
 
 class Settings(TypedDict):
@@ -85,8 +86,7 @@ def resolve_config(
     addresses: str | Iterable[str] | None, *, timeout: float, enqueue_timeout: Duration | str | None, **arguments: Any
 ) -> Config:
     """Validates the arguments of a client's constructor. See resolve_settings for `arguments`."""
-    if enqueue_timeout is None:
-        variable = os.getenv("ORRERY_ENQUEUE_TIMEOUT") or _DEFAULT_ENQUEUE_TIMEOUT
+    if enqueue_timeout is None and (variable := os.getenv("ORRERY_ENQUEUE_TIMEOUT")):
         enqueue_timeout = parse_timeout("ORRERY_ENQUEUE_TIMEOUT", variable)
     settings = resolve_settings(addresses, **arguments)
     token, tls = resolve_credentials(settings)
@@ -99,7 +99,8 @@ def resolve_config(
         headers,
         token,
         parse_timeout("timeout", timeout),
-        parse_timeout("enqueue_timeout", enqueue_timeout),
+        parse_timeout("enqueue_timeout", _DEFAULT_ENQUEUE_TIMEOUT if enqueue_timeout is None else enqueue_timeout),
+        enqueue_timeout_grows=enqueue_timeout is None,
     )
 
 

@@ -21,6 +21,7 @@ _ENQUEUES = re.compile(
 )
 _METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE")
 _UPLOAD_BYTES = 1 << 20
+_BYTES_PER_SECOND = 256 << 10
 _PATH = re.compile(r'/[!"$-~]*')  # printable ASCII without spaces and "#"
 
 
@@ -73,6 +74,11 @@ class Request:
         """Whether the request has a large body, and a response that is not streamed."""
         small = self.content is None or (isinstance(self.content, bytes) and len(self.content) < _UPLOAD_BYTES)
         return self.retryable and not small
+
+    @property
+    def transfer_time(self) -> int:
+        """The seconds that an enqueue is allowed for its size."""
+        return len(self.content) // _BYTES_PER_SECOND if self.is_enqueue and isinstance(self.content, bytes) else 0
 
     @property
     def streams_body(self) -> bool:

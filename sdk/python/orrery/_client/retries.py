@@ -21,6 +21,7 @@ from .request import Request
 _MIN_BACKOFF, _MAX_BACKOFF = 0.05, 0.5
 # A retry needs this much time before the deadline. Interrupting it would make the outcome unknown.
 _MIN_TRY_TIME = 0.1
+_MAX_HEDGES = 4
 _MAX_SILENCE = 1.0  # without a response before an interrupted request makes the client switch addresses
 
 
@@ -42,6 +43,7 @@ class Retries:
         self._request, self._config, self._health = request, config, health
         self._started_at = time.monotonic()
         self._timeout = config.enqueue_timeout if request.is_enqueue else config.timeout
+        self._extension = request.transfer_time if config.enqueue_timeout_grows else 0
         self._in_flight: dict[Try, _InFlight] = {}
         self._index: int | None = None  # the address of the latest try
         self._retry_at = self._started_at
@@ -58,7 +60,12 @@ class Retries:
     def deadline(self) -> float:
         request = self._request
         start = max(self._started_at, request.content.progressed_at) if request.streams_body else self._started_at
-        return request.deadline or start + self._timeout + request.wait
+        return (request.deadline or start + self._timeout + request.wait) + self._extension
+
+    @property
+    def time_to_start(self) -> float:
+        """How long the first try can still be put off."""
+        return max(0, self.deadline - _MIN_TRY_TIME - time.monotonic())
 
     @property
     def wait_time(self) -> float:
@@ -90,7 +97,7 @@ class Retries:
             self._health.silent_since = now
         self._index = index
         token = self._config.token.get()
-        attempt = new_try(self._config, index, self._request, token, self._timeout)
+        attempt = new_try(self._config, index, self._request, token, self._timeout + self._extension)
         self._in_flight[attempt] = _InFlight(index, token, now)
         # The node may be closing an idle connection, so use one only if the request can be resent.
         return index, attempt, self._request.retryable and not is_hedge
@@ -142,7 +149,8 @@ class Retries:
     def _hedge_delays(self) -> list[float]:
         request = self._request
         if request.is_enqueue:
-            return [factor * self._health.hedge_delay for factor in (1, 2, 4)]
+            delay = self._health.hedge_delay + request.transfer_time
+            return [delay * (n + 1) for n in range(_MAX_HEDGES)]
         if request.retryable and not request.streams_body and len(self._config.endpoints) > 1:
             return [request.wait + self._timeout / 2]
         return []
@@ -199,7 +207,7 @@ class Retries:
             if attempt.sent and request.writes:
                 unknown = timeout
         if error is None:
-            error = Unavailable("the deadline passed before the request was sent", code="unreachable")
+            error = expired_before_sending()
         elif request.is_enqueue and not self._rejected:
             self._health.record_expired_enqueue(self._started_at)
         if unknown:
@@ -211,6 +219,14 @@ class Retries:
             error = Unavailable(f"cannot reach any of {addresses}: {error.detail}", code=error.code, hint=error.hint)
         error.request_id = request.id
         return error
+
+
+def expired_before_sending() -> Error:
+    return Unavailable(
+        "the request reached its deadline before it could be sent",
+        code="unreachable",
+        hint="submit fewer jobs concurrently, use submit_many, or raise enqueue_timeout",
+    )
 
 
 def new_try(config: Config, index: int, request: Request, token: str, timeout: float) -> Try:

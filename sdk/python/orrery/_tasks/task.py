@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar, cast
 from .._submission_gen import JobOptions
 from ..errors import Error
 from ..job import BlockingJob, Job, current_job
-from ..records import JobRecord, Submission
+from ..records import Submission, SubmittedJob
 from . import celery_hints
 from .clients import Clients
 from .definition import Definition
@@ -150,7 +150,7 @@ class Task(Generic[P, R]):
                     )
         return jobs
 
-    def _handles(self, jobs: Sequence[JobRecord | Error]) -> list[JobHandle[R]]:
+    def _handles(self, jobs: Sequence[SubmittedJob | Error]) -> list[JobHandle[R]]:
         handles = []
         for job in jobs:
             if isinstance(job, Error):

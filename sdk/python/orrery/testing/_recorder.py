@@ -13,7 +13,7 @@ from .._agent.steps import reports
 from .._tasks.app import App
 from .._tasks.task import Task
 from ..errors import Invalid, NotFound, TooLarge
-from ..records import JobRecord, Submission
+from ..records import JobRecord, Submission, SubmittedJob
 from ._children import JOB_FIELDS
 from ._handlers import run_handler, run_handler_async
 from ._result import HandlerResult
@@ -87,8 +87,8 @@ class _JobStore:
             self._jobs.append({**body, "id": len(self._jobs) + 1, "state": "pending"})
             return JobRecord(self._jobs[-1])
 
-    def submit_many(self, jobs: Sequence[Submission], *, atomic: bool) -> list[JobRecord]:
-        return [self.submit(job) for job in jobs]
+    def submit_many(self, jobs: Sequence[Submission], *, atomic: bool) -> list[SubmittedJob]:
+        return [SubmittedJob({"id": self.submit(job).id}) for job in jobs]
 
     def get(self, id: int) -> JobRecord:
         return JobRecord(self._job(id))
@@ -155,7 +155,7 @@ class _AsyncJobStore:
     async def submit(self, job: Submission) -> JobRecord:
         return self._store.submit(job)
 
-    async def submit_many(self, jobs: Sequence[Submission], *, atomic: bool) -> list[JobRecord]:
+    async def submit_many(self, jobs: Sequence[Submission], *, atomic: bool) -> list[SubmittedJob]:
         return self._store.submit_many(jobs, atomic=atomic)
 
     async def get(self, id: int) -> JobRecord:

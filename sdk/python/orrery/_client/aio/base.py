@@ -58,7 +58,8 @@ class BaseClient:
             timeout: The deadline of a request other than an enqueue, in seconds. It covers all tries,
                 and is in addition to any long-poll time. For a stream or an upload, it limits silence.
             enqueue_timeout: The deadline for submitting jobs, starting a run or sending a signal, as
-                seconds, a timedelta or a string such as "5s" (ORRERY_ENQUEUE_TIMEOUT, or else 5 seconds).
+                seconds, a timedelta or a string such as "5s" (ORRERY_ENQUEUE_TIMEOUT, or else 5 seconds
+                plus 1 for each full 256 KiB of the request).
             ca_file: A PEM file with CA certificates to trust instead of the system's (ORRERY_CA_FILE).
             ssl_context: A custom TLS context. It cannot be combined with ca_file.
             insecure: Allows sending the token over plain HTTP to other machines (ORRERY_INSECURE).

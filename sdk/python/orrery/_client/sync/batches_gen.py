@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 
 from ..._submission_gen import Duration
 from ...errors import Error
-from ...records import Batch, CreatedBatch, JobRecord, Submission
+from ...records import Batch, CreatedBatch, Submission, SubmittedJob
 from ..request import api_path
 from .jobs_gen import JobMethods
 
@@ -59,7 +59,7 @@ class BatchMethods(JobMethods):
 
     def add_to_batch(
         self, id: int, jobs: Sequence[Submission], *, atomic: bool = False
-    ) -> list[JobRecord | Error]:
+    ) -> list[SubmittedJob | Error]:
         """Adds jobs to an open batch.
 
         The `atomic` argument and the return value have the same meaning as in submit_many().

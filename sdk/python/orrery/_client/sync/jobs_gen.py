@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Mapping, Sequence
+from collections.abc import Generator, Sequence
 from typing import Any
 
 from typing_extensions import Unpack
@@ -12,7 +12,8 @@ from typing_extensions import Unpack
 from ... import _text, _tracing
 from ..._submission_gen import Duration, JobFilter
 from ...errors import Error, OutcomeUnknown, error_from_problem
-from ...records import Explanation, JobRecord, LogLine, Submission
+from ...job import current_job
+from ...records import Explanation, JobRecord, LogLine, Submission, SubmittedJob
 from ..request import api_path
 from ..submission import as_submission
 from ..successor import reject_current_job
@@ -48,7 +49,7 @@ class JobMethods(BaseClient):
         end_span("", stored)
         return reject_current_job(JobRecord(stored))
 
-    def submit_many(self, jobs: Sequence[Submission], *, atomic: bool = False) -> list[JobRecord | Error]:
+    def submit_many(self, jobs: Sequence[Submission], *, atomic: bool = False) -> list[SubmittedJob | Error]:
         """Submits up to 10,000 jobs in one request.
 
         Args:
@@ -57,34 +58,22 @@ class JobMethods(BaseClient):
                 jobs are created.
 
         Returns:
-            One item for each submission, in order: the created job, or the Error with which
-            it was rejected. If a job was stored but could not be read back, its item is an
-            OutcomeUnknown whose `job` is the job's ID. With `atomic`, that error is raised, and
-            all the jobs were stored.
+            One item for each submission, in order: the stored job's ID as a SubmittedJob, or the
+            Error with which it was rejected.
         """
         return self._submit_many("/v1/jobs/batch", jobs, atomic)
 
-    def _submit_many(self, path: str, jobs: Sequence[Submission], atomic: bool) -> list[JobRecord | Error]:
+    def _submit_many(self, path: str, jobs: Sequence[Submission], atomic: bool) -> list[SubmittedJob | Error]:
         if not jobs:
             return []
         body = [job.body() for job in jobs]
-        headers = {"Prefer": "return=representation"}
-        response = self._send("POST", path, body, query={"atomic": atomic}, headers=headers)
-        return [self._batch_item_result(item, atomic) for item in response["items"]]
-
-    def _batch_item_result(self, item: Mapping[str, Any], atomic: bool) -> JobRecord | Error:
-        if item.get("problem"):
-            return error_from_problem(item["problem"])
-        if item.get("job"):
-            return reject_current_job(JobRecord(item["job"]))
-        try:
-            return reject_current_job(self.get(item["id"]))
-        except Error as exc:  # NotFound or Unavailable would wrongly mean that no job was created
-            detail = f"job {item['id']} was stored, but reading it failed: {exc}"
-            error = OutcomeUnknown(detail, code=exc.code, job=item["id"])
-        if atomic:
-            raise error
-        return error
+        items = (self._send("POST", path, body, query={"atomic": atomic}))["items"]
+        if (job := current_job()) and any(item.get("existing") and item.get("id") == job.id for item in items):
+            try:
+                reject_current_job(self.get(job.id))
+            except Error as exc:  # NotFound or Unavailable would wrongly mean that no job was created
+                raise OutcomeUnknown(f"the jobs were stored, but reading job {job.id} failed: {exc}") from None
+        return [error_from_problem(item["problem"]) if item.get("problem") else SubmittedJob(item) for item in items]
 
     def get(self, id: int) -> JobRecord:
         """Returns the current state of a job. Raises NotFound if the job does not exist."""

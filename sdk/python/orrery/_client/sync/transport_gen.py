@@ -12,6 +12,7 @@ import functools
 import logging
 import time
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import Any, NamedTuple
 
 from ...errors import Error, error_from_response
@@ -19,12 +20,13 @@ from ..config import Config
 from ..endpoint import Try
 from ..health import Health
 from ..request import Request
-from ..retries import Retries, new_try
+from ..retries import Retries, expired_before_sending, new_try
 from . import runtime
 from .batcher_gen import Batcher
 from .pool_gen import Pool, Response, upload
 
 _CHECK_TIMEOUT = 0.5  # seconds to wait for /readyz during an outage
+_MAX_ENQUEUES = 32  # in flight
 _MAX_PROBE_TIMEOUT = 3.0  # seconds to wait for other nodes when the client already has a stale response
 _STALE_HEADER = "orrery-stale"
 
@@ -44,6 +46,7 @@ class Transport:
         self._health = health
         self._pools = [Pool(endpoint) for endpoint in config.endpoints]
         self._check: runtime.Future[None] | None = None
+        self._turns: list[runtime.Future[None]] = []  # the enqueues in flight, followed by those that wait
         self.batcher = Batcher(self, config.enqueue_timeout)
 
     def close(self) -> None:
@@ -67,13 +70,30 @@ class Transport:
 
     def _send(self, request: Request, stream: bool) -> Response:
         retries = Retries(request, self._config, self._health)
-        if request.is_enqueue and self._health.in_outage:
-            self._check_outage(retries.deadline)
-        response = self._run_tries(request, retries, stream)
+        response = (self._enqueue if request.is_enqueue else self._run_tries)(request, retries, stream)
         if _STALE_HEADER in response.headers:
             response = self._prefer_current(request, response, retries.deadline, stream)
         self._health.stale = _STALE_HEADER in response.headers
         return response
+
+    def _enqueue(self, request: Request, retries: Retries, stream: bool) -> Response:
+        if self._health.in_outage:
+            self._check_outage(retries.deadline)
+        turn: runtime.Future[None] = runtime.Future()
+        try:
+            self._turns.append(turn)
+            if turn not in self._turns[:_MAX_ENQUEUES]:
+                runtime.wait(turn, retries.time_to_start)
+                if not (turn.done() and retries.time_to_start):
+                    raise expired_before_sending()
+            return self._run_tries(request, retries, stream)
+        finally:
+            with suppress(ValueError):  # the caller was interrupted before it joined
+                self._turns.remove(turn)
+            for other in self._turns[:_MAX_ENQUEUES]:
+                if not other.done():
+                    with suppress(runtime.InvalidStateError):  # another thread was faster
+                        other.set_result(None)
 
     def _run_tries(self, request: Request, retries: Retries, stream: bool) -> Response:
         group = runtime.Group[_Result]()
