@@ -185,7 +185,10 @@ func (n *simNode) run() {
 	hubCtx, stopHub := context.WithCancel(ctx)
 	n.stopHub = stopHub
 	start(hubCtx, n.hub.Run)
-	srv := &http.Server{Handler: n.hub.Handler(agentconn.Authorization{}), ReadHeaderTimeout: time.Minute}
+	mux := http.NewServeMux()
+	mux.Handle("/", n.hub.Handler(agentconn.Authorization{}))
+	mux.HandleFunc("/readyz", func(http.ResponseWriter, *http.Request) {})
+	srv := &http.Server{Handler: mux, ReadHeaderTimeout: time.Minute}
 	wg.Go(func() { _ = srv.Serve(n.cluster.network.listen(n.id)) })
 	for _, node := range n.cluster.nodes {
 		n.mesh.KeepConnected(node.id)
