@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/auth/sso"
+	"github.com/orrery-io/orrery/internal/auth/token"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/scheduler"
@@ -66,7 +67,10 @@ func (s *Server) configureSSO(context.Context) (err error) {
 // openHTTPListeners opens the port for clients and agents, and the profiling port if it is
 // configured.
 func (s *Server) openHTTPListeners(ctx context.Context) (err error) {
-	security := httpserver.Security{RequiresToken: s.secrets.Tokens != nil, UsesTLS: s.secrets.Certificate != nil, AllowPublicPlaintext: s.cfg.Insecure}
+	security := httpserver.Security{
+		RequiresToken: s.secrets.Tokens != nil, HasShortToken: s.cfg.Token != "" && len(s.cfg.Token) < token.MinSecretLength,
+		UsesTLS: s.secrets.Certificate != nil, AllowPublicPlaintext: s.cfg.Insecure,
+	}
 	if s.trustedProxies, err = httpserver.ParseTrustedProxies(s.cfg.TrustedProxies, security); err != nil {
 		return err
 	}

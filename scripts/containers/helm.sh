@@ -37,12 +37,12 @@ done
 helm template other "${chart[@]}" -f scripts/containers/all-values.yaml |
 	kubectl apply --server-side --dry-run=server --validate=strict -o json -f - >"$work/all.json"
 expect '[.items[] | select(.kind == "ServiceAccount").metadata | [.name, .annotations.role]] == [["other", "backups"], ["shared", null]]' <"$work/all.json"
-expect '[.items[].spec | select(.template) | .selector as $selector | .template
+expect '[.items[] | select(.kind != "Job").spec | select(.template) | .selector as $selector | .template
 	| (.metadata.labels | .team and .tier),
 	(.spec | .priorityClassName, .imagePullSecrets, .affinity.nodeAffinity, .initContainers, .containers[1],
 		.securityContext.runAsUser == null, .topologySpreadConstraints[0].labelSelector == $selector),
 	(.spec.containers[0] | .envFrom, .lifecycle, .env[-1].value == "/extra/ca.pem", .volumeMounts[-1].name == "extra")] | all' <"$work/all.json"
-expect '[.items[].spec | select(.template) | [.replicas, (.template.spec | .serviceAccountName, .affinity.podAntiAffinity != null,
+expect '[.items[] | select(.kind != "Job").spec | select(.template) | [.replicas, (.template.spec | .serviceAccountName, .affinity.podAntiAffinity != null,
 	(.containers[0] | (.image / ":")[0], .command[-1], .securityContext.readOnlyRootFilesystem))]] == [
 	[1, "shared", false, "localhost/orrery", "start", true],
 	[0, "existing", false, "localhost/orrery", "start", true],
@@ -122,7 +122,7 @@ admin agent join-token create --queues default --uses 10000 --expires-in 90d 2>"
 admin identity grant workers agent
 admin identity grant workers submitter
 kubectl create secret generic orrery-worker --from-literal "token=$(admin token create workers --expires-in 365d)"
-helm upgrade orrery deploy/helm/orrery --reuse-values -f scripts/containers/testdata/pools.yaml >"$work/helm.log"
+helm upgrade orrery deploy/helm/orrery --reuse-values --no-hooks -f scripts/containers/testdata/pools.yaml >"$work/helm.log"
 kubectl get statefulset orrery -o json | expect '.status.currentRevision == .status.updateRevision'
 agent_pod() { kubectl get pods -l "orrery/pool=$1" -o 'jsonpath={.items[0].metadata.name}'; }
 eventually agent_pod builtin

@@ -20,8 +20,8 @@ server:
   # Required. A Secret with cluster.key, secrets.key, token and ca.pem, from deploy/create-keys.sh.
   # All of its files are mounted in /etc/orrery.
   keysSecret: ""
-  # 1, 3, 5 or 7. A single node is unavailable while it restarts. Helm rejects a lower number, with
-  # instructions, until you have removed the extra nodes from the cluster.
+  # 1, 3, 5 or 7. A single node is unavailable while it restarts. A hook rejects a lower number until you
+  # have removed the extra nodes. For instructions, run: kubectl logs job/RELEASE-check-replicas-see-log
   replicas: 3
   # "required" runs each node on a different machine. Use "preferred" for a test cluster with fewer machines.
   antiAffinity: required

@@ -112,6 +112,9 @@ func (h *Handler) listEntries(x *rest.Exchange) error {
 // export streams all matching entries. It aborts the response if it cannot finish, so that a partial
 // export does not look complete.
 func (h *Handler) export(x *rest.Exchange, f *query.AuditFilter, before job.ID) error {
+	if err := x.CheckAbortable(); err != nil {
+		return err
+	}
 	ctx, stop, err := x.RegisterLongRequest()
 	if err != nil {
 		return err

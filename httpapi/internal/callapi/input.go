@@ -98,7 +98,8 @@ func (c *activeCall) startStreamingInput(ctx context.Context, x *rest.Exchange) 
 	}
 }
 
-var errTruncatedInput = job.Errorf(job.Invalid, "incomplete_body", "the request body was truncated")
+var errTruncatedInput = job.Errorf(job.Invalid, "incomplete_body", "the request body was truncated").
+	WithHint("a proxy may have ended the input during a pause; in nginx, raise client_body_timeout")
 
 // copyRawInput copies raw bytes from the request body to the call's input as they arrive.
 func copyRawInput(ctx context.Context, in *agentconn.CallInput, body io.Reader, buffered *memory.Charge) error {

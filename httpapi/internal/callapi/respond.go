@@ -111,6 +111,10 @@ func (h *Handler) callAndWriteRawReply(ctx context.Context, end context.CancelCa
 		if len(p.Data)+len(p.DataBytes) == 0 {
 			return nil
 		}
+		// Only a handler that streams needs this check, and its first chunk is the earliest sign of that.
+		if err := x.CheckAbortable(); err != nil {
+			return err
+		}
 		return write(p.Data, p.DataBytes, true)
 	})
 	if callEnd.Reason == "sentinel" && last == nil {

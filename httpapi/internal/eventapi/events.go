@@ -160,6 +160,11 @@ func (h *Handler) rejectFutureEventID(x *rest.Exchange, after job.EventID) error
 // streamStoredEvents streams existing events, up to the given limit, and does not wait for new
 // ones.
 func (h *Handler) streamStoredEvents(x *rest.Exchange, format string, after job.EventID, filter eventFilter, limit int) error {
+	if format != rest.MediaSSE { // the other formats have no end event
+		if err := x.CheckAbortable(); err != nil {
+			return err
+		}
+	}
 	ctx, stop, err := x.RegisterLongRequest()
 	if err != nil {
 		return err

@@ -66,6 +66,11 @@ func (h *Handler) streamJob(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
+	if format == rest.MediaBinary {
+		if err := x.CheckAbortable(); err != nil {
+			return err
+		}
+	}
 	s := &jobStream{dropOutputWhenSlow: x.Query.Boolean("drop_if_slow", false)}
 	s.logTailer = logTailer{h: h, jobID: x.ID, currentAttempt: int(x.Query.Integer("attempt", 0, 1, 1<<30)), sink: s}
 	resume, err := h.resumePosition(x, "1.42.4096")

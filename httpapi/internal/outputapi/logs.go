@@ -120,6 +120,11 @@ func (h *Handler) getLogs(x *rest.Exchange) error {
 	if err := h.selectAttempts(x.Context(), j, &req); err != nil {
 		return err
 	}
+	if format == rest.MediaNDJSON || format == rest.MediaText { // these formats have no end event
+		if err := x.CheckAbortable(); err != nil {
+			return err
+		}
+	}
 	if follow {
 		return h.followLog(x, format, req)
 	}

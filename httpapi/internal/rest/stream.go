@@ -227,6 +227,16 @@ func (s *Stream) EndWithError(ctx context.Context, err error) {
 	}
 }
 
+// CheckAbortable returns an error if the client could not tell an aborted response from a complete one, as in
+// HTTP/1.0. Call it before a response that has neither a Content-Length nor a final part.
+func (x *Exchange) CheckAbortable() error {
+	if x.Request.ProtoAtLeast(1, 1) {
+		return nil
+	}
+	return job.Errorf(job.Invalid, "http_1_1_required", "cannot stream this response over HTTP/1.0, because a failure would look like success").
+		WithHint("make your client and any proxy use HTTP/1.1; in nginx, set proxy_http_version 1.1")
+}
+
 // Stream responds with what write writes, and then ends the stream. It does not call write for a HEAD request.
 func (x *Exchange) Stream(ctx context.Context, format string, write func(*Stream) error) {
 	s := newStream(x, format)

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// minSecretLength is the minimum number of characters in a token.
-	minSecretLength = 16
+	// MinSecretLength is the minimum number of characters in a token.
+	MinSecretLength = 16
 	// maxFileBytes and maxTokens limit the size of a token file, because each request's token is
 	// compared with every token in the file.
 	maxFileBytes  = 64 << 10
@@ -79,7 +79,7 @@ func ReadFile(path string) ([]Token, error) {
 	}
 	switch {
 	case len(all) == 0:
-		return nil, fmt.Errorf("token file %s is empty; it must contain a token of at least %d characters", path, minSecretLength)
+		return nil, fmt.Errorf("token file %s is empty; it must contain a token of at least %d characters", path, MinSecretLength)
 	case len(all) > maxTokens:
 		return nil, fmt.Errorf("token file %s contains %d tokens; the limit is %d", path, len(all), maxTokens)
 	}
@@ -119,9 +119,9 @@ func parseLine(text string, line int) (t Token, problem string) {
 	words := len(strings.Fields(t.Secret))
 	switch {
 	case words > 1:
-		return t, fmt.Sprintf("the token has %d words; use a single word of at least %d characters, optionally preceded by a name and a colon", words, minSecretLength)
-	case len(t.Secret) < minSecretLength:
-		return t, fmt.Sprintf("the token has only %d characters; the minimum is %d", len(t.Secret), minSecretLength)
+		return t, fmt.Sprintf("the token has %d words; use a single word of at least %d characters, optionally preceded by a name and a colon", words, MinSecretLength)
+	case len(t.Secret) < MinSecretLength:
+		return t, fmt.Sprintf("the token has only %d characters; the minimum is %d", len(t.Secret), MinSecretLength)
 	case strings.ContainsFunc(t.Secret, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == ':' }):
 		return t, "the token must contain only printable ASCII characters and no colon"
 	}

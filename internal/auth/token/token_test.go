@@ -142,7 +142,7 @@ func FuzzReadFile(f *testing.F) {
 			t.Error("ReadFile returned no tokens and no error")
 		}
 		for _, token := range all {
-			if len(token.Secret) < minSecretLength || strings.ContainsAny(token.Secret, " \t\r\n:") {
+			if len(token.Secret) < MinSecretLength || strings.ContainsAny(token.Secret, " \t\r\n:") {
 				t.Errorf("ReadFile accepted the invalid secret %q", token.Secret)
 			}
 		}

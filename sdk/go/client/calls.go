@@ -1,12 +1,14 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
+	"net"
 	"net/http"
 	"net/url"
 	"sync"
@@ -17,6 +19,14 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/text/textutil"
 	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
+)
+
+const (
+	// defaultCallTimeout and defaultInputCallTimeout match the node's defaults.
+	defaultCallTimeout      = 30 * time.Second
+	defaultInputCallTimeout = 24 * time.Hour
+	// callEndGracePeriod is how long the client waits for each remaining part after a call's timeout.
+	callEndGracePeriod = 3 * time.Second
 )
 
 // CallOptions specifies which agents a call goes to and when the call ends. With the zero value,
@@ -58,6 +68,22 @@ type CallOptions struct {
 	// If Input is set, the default Timeout is 24 hours. Input.Read may still be running in another
 	// goroutine after the call has ended.
 	Input io.Reader
+}
+
+func (o *CallOptions) effectiveTimeout() time.Duration {
+	if o.Input != nil {
+		return cmp.Or(max(o.Timeout, 0), defaultInputCallTimeout)
+	}
+	return cmp.Or(max(o.Timeout, 0), defaultCallTimeout)
+}
+
+// withProxyHint replaces the hint of err if a proxy may have interrupted the call's input.
+func (o *CallOptions) withProxyHint(err error) error {
+	if e, ok := errors.AsType[*Error](err); ok && e.Code == CodeNoResponse && o.Input != nil {
+		e.Hint = "the handlers may have run; a proxy can stall a large input or end one that pauses (client_body_timeout in nginx), " +
+			"so try a direct connection to a node; otherwise, check the node's log"
+	}
+	return err
 }
 
 // Values returns a reader that encodes each value in the sequence as one line of JSON. Use the
@@ -144,25 +170,24 @@ func (c *Client) Call(ctx context.Context, typ string, args any, opts CallOption
 			return
 		}
 		r.header.Set("Accept", "application/x-ndjson")
-		resp, err := c.openStream(ctx, r)
+		callCtx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		resp, err := c.openStream(callCtx, r)
 		if err != nil {
-			yield(api.CallPart{}, err)
+			yield(api.CallPart{}, opts.withProxyHint(err))
 			return
 		}
 		defer resp.Body.Close()
+		deadline := time.Now().Add(opts.effectiveTimeout())
 		dec := json.NewDecoder(resp.Body)
 		for {
 			var p api.CallPart
-			switch err := dec.Decode(&p); {
-			case err == nil:
-			case ctx.Err() != nil:
-				yield(api.CallPart{}, context.Cause(ctx))
-				return
-			case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-				yield(api.CallPart{}, &Error{Code: CodeNoResponse, Detail: "the connection closed before the call finished", Hint: "the handlers may have run; the node may have stopped, or your token or roles may have changed"})
-				return
-			default:
-				yield(api.CallPart{}, unreadableStreamError(err))
+			// The timer runs only during a read, so that a slow caller still receives the parts that have arrived.
+			overdue := time.AfterFunc(max(time.Until(deadline), 0)+callEndGracePeriod, cancel)
+			err := dec.Decode(&p)
+			overdue.Stop()
+			if err != nil {
+				yield(api.CallPart{}, opts.withProxyHint(callStreamError(ctx, err, callCtx.Err() != nil)))
 				return
 			}
 			if !yield(p, nil) || p.End != nil {
@@ -170,6 +195,19 @@ func (c *Client) Call(ctx context.Context, typ string, args any, opts CallOption
 			}
 		}
 	}
+}
+
+// callStreamError explains why the next part of a call could not be read.
+func callStreamError(ctx context.Context, err error, isOverdue bool) error {
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case isOverdue:
+		return &Error{Code: CodeNoResponse, Detail: "the call's timeout passed, and the node did not report its end", Hint: "the handlers may have run; check the node and any proxy in front of it"}
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, new(*net.OpError)):
+		return &Error{Code: CodeNoResponse, Detail: "the connection closed before the call finished", Hint: "the handlers may have run; the node may have stopped, or your token or roles may have changed"}
+	}
+	return unreadableStreamError(err)
 }
 
 func newCallRequest(typ string, args any, opts CallOptions) (request, error) {

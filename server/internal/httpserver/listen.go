@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/orrery-io/orrery/internal/auth/token"
 	"github.com/orrery-io/orrery/internal/auth/trust"
 	"github.com/orrery-io/orrery/internal/overload/connlimit"
 	"github.com/orrery-io/orrery/internal/sys/sockets"
@@ -22,12 +23,13 @@ import (
 // Security describes how a listener is protected.
 type Security struct {
 	RequiresToken        bool // requests need a token
+	HasShortToken        bool // the token is shorter than a token file allows
 	UsesTLS              bool
 	AllowPublicPlaintext bool // the operator allows plain HTTP on a public address
 }
 
 // Listen opens the address of the HTTP API. If the address is not a loopback address, the API must
-// require a token. The API must then also use TLS to protect the token, unless
+// require a long token. The API must then also use TLS to protect the token, unless
 // s.AllowPublicPlaintext is set.
 func Listen(ctx context.Context, network sockets.Network, addr string, s Security) (net.Listener, error) {
 	host, _, err := net.SplitHostPort(addr)
@@ -38,6 +40,10 @@ func Listen(ctx context.Context, network sockets.Network, addr string, s Securit
 		return nil, configerr.Errorf("--http %s is reachable from other machines and no token is set, so anyone could run jobs. "+
 			"Listen on 127.0.0.1 only, or create a token file, for example: head -c 24 /dev/urandom | base64 > token && "+
 			"orrery server --http %s --token-file token --tls-cert FILE --tls-key FILE", addr, addr)
+	}
+	if s.HasShortToken && !trust.IsLoopback(host) {
+		return nil, configerr.Errorf("--http %s is reachable from other machines, and the token is short enough to guess. "+
+			"Set ORRERY_TOKEN to at least %d characters, for example: export ORRERY_TOKEN=$(openssl rand -hex 16)", addr, token.MinSecretLength)
 	}
 	if !s.UsesTLS && !s.AllowPublicPlaintext && !trust.IsLoopback(host) {
 		return nil, configerr.Errorf("--http %s is reachable from other machines, and without TLS anyone on the network path can read the token. "+

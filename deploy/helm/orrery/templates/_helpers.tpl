@@ -19,6 +19,11 @@ app.kubernetes.io/instance: {{ include "orrery.fullname" . | quote }}
 {{ include "orrery.fullname" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
+{{/* The name of the hook that checks server.replicas. If it fails, Helm may show nothing but this name. */}}
+{{- define "orrery.replicaCheckName" -}}
+{{ include "orrery.fullname" . | trunc 40 }}-check-replicas-see-log
+{{- end }}
+
 {{/*
 A component is the set of nodes or one agent pool. This template returns a component's values as YAML,
 including inherited ones, and adds its name, namespace, selector and labels.

@@ -3,32 +3,6 @@
 {{- $replicas := int $server.replicas }}
 {{- $maxReplicas := 7 }}
 
-{{- /*
-A stopped node remains a voter, so the cluster must remove a node before Kubernetes stops it. A removed node
-is never ready again. Its claim must go too, because a later pod could not start with that data.
-*/}}
-{{- $removals := list }}
-{{- $claims := list }}
-{{- range untilStep $replicas $maxReplicas 1 | reverse }}
-  {{- $pod := printf "%s-%d" $server.name . }}
-  {{- $claim := lookup "v1" "PersistentVolumeClaim" $server.namespace (print "data-" $pod) }}
-  {{- $inUse := and $claim (not $claim.metadata.deletionTimestamp) }}
-  {{- range lookup "v1" "Pod" $server.namespace $pod | dig "status" "conditions" list }}
-    {{- $inUse = or $inUse (and (eq .type "Ready") (eq .status "True")) }}
-  {{- end }}
-  {{- if $inUse }}
-    {{- $removals = append $removals (printf "  kubectl -n %s exec %s-0 -- orrery cluster remove %s.%s:7701 --yes" $server.namespace $server.name $pod $domain) }}
-    {{- $claims = append $claims (print "data-" $pod) }}
-  {{- end }}
-{{- end }}
-{{- if $claims }}
-  {{- fail (join "\n" (list
-    (printf "server.replicas is %d, but the cluster has %d more nodes. They would remain voters after they stop, so the cluster could lose its quorum." $replicas (len $claims))
-    "Keep the previous number. To lower it, run these commands while all nodes are running, and then try again:"
-    (join "\n" $removals)
-    (printf "  kubectl -n %s delete pvc %s --wait=false" $server.namespace (join " " $claims)))) }}
-{{- end }}
-
 {{- if list $server.args $server.extraEnv | toJson | regexMatch `"--config[="]|"ORRERY_CONFIG"` }}
   {{- fail "the chart supplies the nodes' configuration file; move the options in your own file to server.args" }}
 {{- end }}
@@ -55,3 +29,55 @@ data:
     join: {{ toJson $addresses }}
     {{- end }}
   {{- end }}
+
+{{- $urls := list }}
+{{- range until $maxReplicas }}
+  {{- $urls = append $urls (printf "https://%s-%d.%s:7700" $server.name . $domain) }}
+{{- end }}
+{{- /*
+The hook runs before the release's other objects exist, because Argo CD also runs it for a first installation.
+So it inherits no volumes, containers or variables, and no service account that the chart creates.
+*/}}
+{{- $check := pick $server "namespace" "image" "imagePullSecrets" "nodeSelector" "tolerations" "podSecurityContext" "securityContext" "podLabels" "podAnnotations" }}
+{{- $_ := set $check "name" (include "orrery.replicaCheckName" .) }}
+{{- $_ := set $check "selector" (merge (dict "app.kubernetes.io/component" "check-replicas") $server.selector) }}
+{{- $_ := set $check "labels" (merge dict $check.selector $server.labels) }}
+{{- $_ := set $check "affinity" (pick $server.affinity "nodeAffinity") }}
+{{- $_ := set $check "serviceAccount" (empty $server.serviceAccount.create | ternary (pick $server.serviceAccount "name") dict) }}
+{{- $_ := set $check "resources" (dict "requests" (dict "cpu" "50m" "memory" "128Mi") "limits" (dict "cpu" "500m" "memory" "128Mi")) }}
+---
+# A stopped node remains a voter, so the cluster must remove a node before Kubernetes stops it.
+apiVersion: batch/v1
+kind: Job
+metadata: {{- include "orrery.metadata" $check | nindent 2 }}
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    # A failed Job remains, because its log has the instructions.
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 0
+  activeDeadlineSeconds: 240
+  template:
+    metadata: {{- include "orrery.podMetadata" $check | nindent 6 }}
+    spec:
+      {{- include "orrery.pod" $check | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: check
+          {{- include "orrery.container" $check | nindent 10 }}
+          command: [/usr/bin/orrery]
+          args: {{ list "cluster" "check-replicas" $server.namespace $server.name (toString $replicas) | toJson }}
+          env:
+            - {name: ORRERY_ADDR, value: {{ join "," $urls | quote }}}
+            - {name: ORRERY_TOKEN_FILE, value: /etc/orrery/token}
+            - {name: ORRERY_CA_FILE, value: /etc/orrery/ca.pem}
+          volumeMounts:
+            - {name: keys, mountPath: /etc/orrery, readOnly: true}
+      volumes:
+        - name: keys
+          secret:
+            secretName: {{ $server.keysSecret | quote }}
+            optional: true
+            defaultMode: 0440
+            items: [{key: token, path: token}, {key: ca.pem, path: ca.pem}]

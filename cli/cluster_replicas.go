@@ -1,0 +1,159 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+)
+
+const (
+	// clusterViewRounds is how often the nodes are asked while none has a leader. A new pod's network can be slow to start.
+	clusterViewRounds  = 4
+	clusterViewTimeout = 5 * time.Second
+)
+
+// A scalePlan is the size that the nodes' StatefulSet is about to have.
+type scalePlan struct {
+	namespace, name string
+	replicas        int
+}
+
+func newClusterCheckReplicasCmd(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "check-replicas NAMESPACE STATEFULSET REPLICAS",
+		Short: "Check that scaling a StatefulSet stops no member",
+		Long: `Check that scaling a Kubernetes StatefulSet stops no member of the cluster. The Helm chart runs
+this command as a hook, with the address of every possible pod in --addr. The check passes if no
+node answers, because the cluster may not exist yet or may need a repair.`,
+		Hidden: true,
+		Args:   cobra.ExactArgs(3),
+		RunE: withArgs(func(ctx context.Context, args []string) error {
+			replicas, err := strconv.Atoi(args[2])
+			if err != nil || replicas < 1 {
+				return exit.Usagef("invalid number of replicas %q; use a positive integer", args[2])
+			}
+			cl, err := a.findClusterView(ctx)
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			if cl == nil {
+				a.out.Printf("skipped the check, because no member of a cluster answered:\n%v\n", err)
+				return nil
+			}
+			plan := scalePlan{namespace: args[0], name: args[1], replicas: replicas}
+			if text := plan.objection(cl); text != "" {
+				a.out.Printf("%s", text)
+				return &exit.Error{Code: exit.Failure}
+			}
+			a.out.Printf("the cluster can run with server.replicas=%d\n", replicas)
+			return nil
+		}),
+	}
+}
+
+// findClusterView asks every address for its view of the cluster, and returns the most recent one.
+// It prefers a view that has a leader.
+func (a *app) findClusterView(ctx context.Context) (best *api.ClusterInfo, _ error) {
+	cfg, err := a.loadClientConfig()
+	if err != nil {
+		return nil, err
+	}
+	addrs := cfg.Addrs
+	views, errs := make([]*api.ClusterInfo, len(addrs)), make([]error, len(addrs))
+	for range clusterViewRounds {
+		var wg sync.WaitGroup
+		for i := range addrs {
+			cfg.Addrs = addrs[i : i+1]
+			c, err := newClientFromConfig(cfg)
+			if err != nil {
+				errs[i] = err
+				continue
+			}
+			wg.Go(func() {
+				ctx, cancel := context.WithTimeout(ctx, clusterViewTimeout)
+				defer cancel()
+				views[i], errs[i] = c.Cluster(ctx)
+			})
+		}
+		wg.Wait()
+		for _, v := range views {
+			if v != nil && len(v.Servers) > 0 && (best == nil || isBetterView(v, best)) {
+				best = v
+			}
+		}
+		if best != nil && best.Leader != "" || !ctxutil.Sleep(ctx, time.Second) {
+			break
+		}
+	}
+	return best, errors.Join(errs...)
+}
+
+func isBetterView(v, other *api.ClusterInfo) bool {
+	if (v.Leader == "") != (other.Leader == "") {
+		return v.Leader != ""
+	}
+	return v.Commit > other.Commit
+}
+
+// podOf returns the name of the pod that m runs in, and whether the plan stops that pod.
+func (p scalePlan) podOf(m api.Member) (pod string, stops bool) {
+	pod, _, _ = strings.Cut(m.Address, ".")
+	suffix, ok := strings.CutPrefix(pod, p.name+"-")
+	ordinal, err := strconv.Atoi(suffix)
+	return pod, ok && err == nil && ordinal >= p.replicas
+}
+
+// objection explains why the plan is unsafe and what to do. It returns "" if the plan is safe.
+func (p scalePlan) objection(cl *api.ClusterInfo) string {
+	var extraUp, extraDown []api.Member
+	voters, keptVoters, execPod := 0, 0, p.name+"-0"
+	for _, m := range membersOrLocalView(cl) {
+		pod, stops := p.podOf(m)
+		switch {
+		case stops && m.Alive:
+			extraUp = append(extraUp, m)
+		case stops:
+			extraDown = append(extraDown, m)
+		case m.Alive && m.Voter && strings.HasPrefix(pod, p.name+"-"):
+			execPod = pod
+		}
+		if m.Voter {
+			voters++
+			if !stops {
+				keptVoters++
+			}
+		}
+	}
+	// Remove the nodes that are down first, because the others are needed for a quorum until then.
+	extra := slices.Concat(extraDown, extraUp)
+	// Without a leader, no node can be removed, so allow any plan that can restore the quorum.
+	if len(extra) == 0 || cl.Leader == "" && keptVoters > voters/2 {
+		return ""
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "server.replicas=%d would stop members of the cluster. Stopped nodes remain voters, so the cluster could lose its quorum.\n", p.replicas)
+	if cl.Leader == "" {
+		fmt.Fprintf(&b, "The cluster has no leader, so it cannot remove them. Keep all %d voters in server.replicas until it has recovered.\n", voters)
+		return b.String()
+	}
+	b.WriteString("Keep the previous number, or run these commands and then try again:\n")
+	var claims []string
+	for _, m := range extra {
+		pod, _ := p.podOf(m)
+		claims = append(claims, "data-"+pod) // a later pod could not start with the data of a removed node
+		fmt.Fprintf(&b, "  kubectl -n %s exec %s -- orrery cluster remove %s --yes\n", p.namespace, execPod, m.Address)
+	}
+	fmt.Fprintf(&b, "  kubectl -n %s delete pvc %s --wait=false\n", p.namespace, strings.Join(claims, " "))
+	return b.String()
+}
