@@ -102,7 +102,7 @@ func newAgentStartCmd(a *app) *cobra.Command {
 			cfg.CAFile, cfg.Pins, cfg.Insecure = a.caFilePath(), a.keyPins(), a.isInsecure()
 			cfg.Addrs, cfg.Version, cfg.DrainTimeout = a.nodeAddrs(), version(), drain
 			cfg.Name, cfg.Namespace = cmp.Or(cfg.Name, cfg.ID), a.activeNamespace()
-			ag, err := a.newBuiltinAgent(cfg, builtins)
+			ag, err := a.awaitBuiltinAgent(ctx, cfg, builtins)
 			if err != nil {
 				return err
 			}
@@ -146,4 +146,22 @@ func newAgentStartCmd(a *app) *cobra.Command {
 	flags.StringVar(&cfg.Outbox, "outbox", "", "`directory` in which the agent saves its local schedules and undelivered results, so that they survive a restart; requires --id")
 	logs.register(cmd, "info")
 	return cmd
+}
+
+// awaitBuiltinAgent is like newBuiltinAgent, but lets a signal end the wait for an earlier agent with the same ID.
+// The process must then exit.
+func (a *app) awaitBuiltinAgent(ctx context.Context, cfg agent.Config, builtins builtinHandlerFlags) (*agent.Agent, error) {
+	var ag *agent.Agent
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		ag, err = a.newBuiltinAgent(cfg, builtins)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return ag, err
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/sdk/go/client"
 )
 
 const (
@@ -43,12 +45,16 @@ node answers, because the cluster may not exist yet or may need a repair.`,
 			if err != nil || replicas < 1 {
 				return exit.Usagef("invalid number of replicas %q; use a positive integer", args[2])
 			}
-			cl, err := a.findClusterView(ctx)
+			cl, errs := a.findClusterView(ctx)
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
+			if cl == nil && slices.ContainsFunc(errs[min(replicas, len(errs)):], isCredentialError) {
+				return exit.Failuref("change the keys and server.replicas in separate upgrades",
+					"server.replicas=%d would stop a node that rejects this check's credentials:\n%v", replicas, errors.Join(errs...))
+			}
 			if cl == nil {
-				a.out.Printf("skipped the check, because no member of a cluster answered:\n%v\n", err)
+				a.out.Printf("skipped the check, because no member of a cluster answered:\n%v\n", errors.Join(errs...))
 				return nil
 			}
 			plan := scalePlan{namespace: args[0], name: args[1], replicas: replicas}
@@ -63,11 +69,11 @@ node answers, because the cluster may not exist yet or may need a repair.`,
 }
 
 // findClusterView asks every address for its view of the cluster, and returns the most recent one.
-// It prefers a view that has a leader.
-func (a *app) findClusterView(ctx context.Context) (best *api.ClusterInfo, _ error) {
+// It prefers a view that has a leader. It also returns each address's error.
+func (a *app) findClusterView(ctx context.Context) (best *api.ClusterInfo, _ []error) {
 	cfg, err := a.loadClientConfig()
 	if err != nil {
-		return nil, err
+		return nil, []error{err}
 	}
 	addrs := cfg.Addrs
 	views, errs := make([]*api.ClusterInfo, len(addrs)), make([]error, len(addrs))
@@ -96,7 +102,12 @@ func (a *app) findClusterView(ctx context.Context) (best *api.ClusterInfo, _ err
 			break
 		}
 	}
-	return best, errors.Join(errs...)
+	return best, errs
+}
+
+func isCredentialError(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && (e.Code == client.CodeUntrusted || e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden)
 }
 
 func isBetterView(v, other *api.ClusterInfo) bool {

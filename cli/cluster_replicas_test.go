@@ -2,6 +2,8 @@ package cli
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -52,5 +54,19 @@ func TestClusterCheckReplicas(t *testing.T) {
 		if code != tt.code || !strings.Contains(out, tt.want) {
 			t.Errorf("%v: got exit code %d and output %s%s, want %d and %q", tt.args, code, out, errs, tt.code, tt.want)
 		}
+	}
+}
+
+func TestClusterCheckReplicasRejectsAnExtraNodeThatDeniesAccess(t *testing.T) {
+	f := newFixture(t)
+	var addrs []string
+	for range 2 {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }))
+		t.Cleanup(node.Close)
+		addrs = append(addrs, node.URL)
+	}
+	code, _, errs := f.runCLI("cluster", "check-replicas", "jobs", "o", "1", "--addr", strings.Join(addrs, ","))
+	if code != 1 || !strings.Contains(errs, "separate upgrades") {
+		t.Errorf("got exit code %d and the error %s", code, errs)
 	}
 }

@@ -11,10 +11,11 @@ import (
 func TestLeaseSetting(t *testing.T) {
 	t.Parallel()
 	const short = int64(3 * job.Second)
+	fixedLease := model.Spec{Lease: job.MinLease} // an attempt's lease would otherwise grow
 	t.Run("shortening the lease does not cut a granted lease short", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("x", 1)
-			id := h.submitJob(model.Spec{})
+			id := h.submitJob(fixedLease)
 			a.acceptOnlyDispatch()
 			a.partitionFromLeader() // the agent never learns that the lease setting was shortened
 			h.setSetting("lease", short)
@@ -27,7 +28,7 @@ func TestLeaseSetting(t *testing.T) {
 	t.Run("a leader elected right after the change honors the old lease", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("x", 1)
-			id := h.submitJob(model.Spec{})
+			id := h.submitJob(fixedLease)
 			a.acceptOnlyDispatch()
 			a.partitionFromLeader()
 			h.setSetting("lease", short)
@@ -41,7 +42,7 @@ func TestLeaseSetting(t *testing.T) {
 	t.Run("a new leader honors the old lease even if the agent has received the new one", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("x", 1)
-			id := h.submitJob(model.Spec{})
+			id := h.submitJob(fixedLease)
 			a.acceptOnlyDispatch()
 			h.setSetting("lease", short)
 			h.advanceClock(2 * time.Second)
@@ -56,7 +57,7 @@ func TestLeaseSetting(t *testing.T) {
 	t.Run("a shorter lease applies once the agent has confirmed it", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("x", 1)
-			id := h.submitJob(model.Spec{})
+			id := h.submitJob(fixedLease)
 			a.acceptOnlyDispatch()
 			h.setSetting("lease", short)
 			if w := a.takeWelcome(); w == nil || w.LeaseMillis != 3000 || w.LeaseMarginMillis != 600 || w.HeartbeatIntervalMillis != 1000 {
@@ -72,7 +73,7 @@ func TestLeaseSetting(t *testing.T) {
 	t.Run("an agent that does not confirm a shorter lease keeps the longer one", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("x", 1)
-			id := h.submitJob(model.Spec{})
+			id := h.submitJob(fixedLease)
 			a.acceptOnlyDispatch()
 			a.ignoresSeqsAndInterval = true
 			h.setSetting("lease", short)
@@ -88,7 +89,7 @@ func TestLeaseSetting(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			h.setSetting("lease", short)
 			a := h.connectAgent("x", 1)
-			id := h.submitJob(model.Spec{})
+			id := h.submitJob(fixedLease)
 			a.acceptOnlyDispatch()
 			h.advanceClock(20 * time.Second)
 			a.skipHeartbeats, a.ignoresSeqsAndInterval = true, true
@@ -102,7 +103,7 @@ func TestLeaseSetting(t *testing.T) {
 	t.Run("the longest lease is lowered once all agents use the shorter one", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("x", 1)
-			id := h.submitJob(model.Spec{})
+			id := h.submitJob(fixedLease)
 			a.acceptOnlyDispatch()
 			h.setSetting("lease", short)
 			if s := h.machine.Settings().EffectiveSettings(); s.LongestLease != 15*job.Second {
@@ -121,7 +122,7 @@ func TestLeaseSetting(t *testing.T) {
 	t.Run("the longest lease is kept while an agent may still use it", func(t *testing.T) {
 		runWithHarness(t, Config{}, func(h *harness) {
 			a := h.connectAgent("x", 1)
-			id := h.submitJob(model.Spec{})
+			id := h.submitJob(fixedLease)
 			a.acceptOnlyDispatch()
 			a.ignoresSeqsAndInterval = true
 			h.setSetting("lease", short)

@@ -29,6 +29,7 @@ func SystemLimits() []job.SystemLimit {
 		count("job_events_kept", job.MaxEventIndexes, "The maximum number of changes in a job's event history. Only the events for the most recent changes are listed."),
 		count("jobs_per_request", job.MaxBatchJobs, "The maximum number of jobs submitted in one request."),
 		duration("duration", int64(job.MaxDuration), "The longest duration that the API accepts."),
+		duration("automatic_lease", int64(job.MaxAutomaticLease), "The length up to which an attempt's lease grows, unless its job sets one."),
 		count("slots", job.MaxSlots, "The maximum number of jobs that an agent can run concurrently."),
 		size("description", job.MaxDescriptionBytes, "The maximum length of a schedule, job type or namespace description."),
 		count("schedule_expressions", job.MaxExpressions, "The maximum number of expressions in a schedule."),

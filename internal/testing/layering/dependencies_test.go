@@ -35,7 +35,7 @@ type packageJSON struct {
 var (
 	// pythonDependenciesPattern matches the dependency list in pyproject.toml. pythonPackagePattern
 	// matches a package name in that list.
-	pythonDependenciesPattern = regexp.MustCompile(`(?ms)^dependencies = \[(.*?)^?\]`)
+	pythonDependenciesPattern = regexp.MustCompile(`(?ms)^dependencies = \[(.*?)^\]`)
 	pythonPackagePattern      = regexp.MustCompile(`"([A-Za-z0-9._-]+)`)
 )
 
@@ -130,8 +130,8 @@ func TestEveryDependencyIsDocumented(t *testing.T) {
 	if err := json.Unmarshal(text, &node); err != nil {
 		t.Fatalf("read sdk/node/package.json: %v", err)
 	}
-	if len(node.Dependencies) != 1 {
-		t.Errorf("the Node.js SDK has %d runtime dependencies, want 1, because every user has to install them", len(node.Dependencies))
+	if len(node.Dependencies) != 3 {
+		t.Errorf("the Node.js SDK has %d runtime dependencies, want 3, because every user has to install them", len(node.Dependencies))
 	}
 	if text, err = os.ReadFile(filepath.Join(repoRoot, "httpapi", "dashboard", "package.json")); err != nil {
 		t.Fatal(err)
@@ -165,8 +165,8 @@ func readPythonDependencies(t *testing.T) (names []string) {
 	for _, m := range pythonPackagePattern.FindAllSubmatch(list[1], -1) {
 		names = append(names, string(m[1]))
 	}
-	if len(names) != 4 {
-		t.Errorf("the Python SDK depends on %q, want exactly four dependencies, because every user has to install them", names)
+	if len(names) != 5 {
+		t.Errorf("the Python SDK depends on %q, want exactly five dependencies, because every user has to install them", names)
 	}
 	return names
 }

@@ -154,12 +154,9 @@ func waitForPreviousAgent(a *agent.Agent, pool *supervise.Pool, log *slog.Logger
 	// the cluster immediately dispatches the earlier agent's jobs again. Without the wait, two
 	// attempts of a job could run at the same time.
 	name := strings.Join(append(a.Addrs(), a.Namespace(), a.ID()), " ")
-	if pool.Claim(name, previousAgentWarningDelay) {
-		return
+	for timeout := previousAgentWarningDelay; !pool.Claim(name, timeout); timeout = time.Minute {
+		log.Warn("waiting for another agent with this ID, or its programs, to exit on this machine; to run both, give each a unique ID", "agent", a.ID())
 	}
-	timeout := job.MaxAutomaticLease.Duration() // the programs are killed when their leases expire
-	log.Warn("waiting for another agent with this ID, or its programs, to exit on this machine; to run both, give each a unique ID", "agent", a.ID(), "timeout", timeout)
-	pool.Claim(name, timeout)
 }
 
 type execResult struct {
