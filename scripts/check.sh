@@ -36,7 +36,7 @@
 #   long-release     every release file is reproducible, and the packages install with pip, npm and go
 #   long-systemd     the deb and its units under a real systemd (needs root)
 #   long-install     the installation guide, word for word, on five systemd containers (needs root)
-#   long-containers  the container image, the Compose file and the Helm chart (needs root)
+#   long-containers  the image, Compose and the Helm chart on real Docker and Kubernetes, under load (needs root)
 #   long-crontab     imported crontabs of ten Debian packages, compared with the real cron (needs root)
 #   long-tracing     one trace through all three SDKs, received by an OpenTelemetry Collector
 #   long-prometheus  the alert rules and the Grafana dashboard's queries, with Prometheus and three nodes

@@ -1,54 +1,85 @@
 #!/usr/bin/env bash
 #
-# Tests the container image, the Compose file and the Helm chart without a container engine. Needs Linux,
-# root, iproute2, util-linux, curl, openssl and Node.js.
+# Tests the container image, the Compose file and the Helm chart on real Docker and Kubernetes.
 #
-#   scripts/containers.sh [compose] [helm]
+#   scripts/containers.sh [--kubeconfig FILE --docker-host URL --load-image COMMAND] [SCENARIO...]
 #
-# Everything runs in private network, mount and PID namespaces, which have no route out and disappear
-# on exit. Missing tools are installed in a temporary directory with micromamba.
+# Scenarios (default: all):
+#   chart        the API server accepts the chart's options, and Helm rejects invalid ones
+#   dev          `docker run -p` starts a development node, with a supplied or a random token
+#   compose      the Compose file
+#   single       the chart with one replica
+#   upgrade      a rolling upgrade of nodes and workers                    (under load)
+#   scale        from three nodes to five and back, and workers too        (under load)
+#   token        a new token for clients and workers, without a restart    (under load)
+#   unconnected  `helm upgrade --wait` fails if agents cannot connect      (under load)
+#   volume       replacing a node's volume                                 (under load)
+#   restart      stopping and starting workers, proxies and nodes          (under load)
+#   freeze       the leader stops responding                               (under load)
+#   metrics      Prometheus scrapes the nodes as the PodMonitor describes
+#   recovery     recovering from the loss of two volumes
+#
+# Needs Linux, micromamba and Node.js. By default, containers/engines.sh provides the engines and
+# the other tools, which needs root on Debian.
+#
+# To use your own engines, pass all three flags. COMMAND reads the output of `docker save`, and loads it
+# into the cluster. The tests delete their namespaces and containers afterward. You also need docker,
+# docker-compose, kubectl, helm, jq, nginx, haproxy and prometheus on your PATH. The cluster should drop direct
+# connections between pods on port 7700, as in engines.sh. If it does not, set FIREWALL=none.
 
 set -euo pipefail
 if [[ -n ${ORRERY_BINARY-} ]]; then ORRERY_BINARY=$(realpath "$ORRERY_BINARY"); fi
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
-if ((EUID != 0)); then
-	echo "containers.sh: run this script as root, because it creates namespaces" >&2
-	exit 1
-fi
 
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
-PATH=$work/bin:$PATH:$work/tools/bin
-
-packages=()
-for tool in buildah docker-compose etcd jq prometheus helm:kubernetes-helm kubectl:kubernetes-client kube-{apiserver,controller-manager}:kubernetes-server; do
-	command -v "${tool%:*}" >/dev/null || packages+=("${tool#*:}")
-done
-if ((${#packages[@]})); then
-	micromamba create --quiet --yes --prefix "$work/tools" --channel conda-forge "${packages[@]}"
-fi
-
-mkdir "$work/bin"
-if [[ -n ${ORRERY_BINARY-} ]]; then
-	cp "$ORRERY_BINARY" "$work/bin/orrery"
-else
-	CGO_ENABLED=0 go build -o "$work/bin/orrery" .
-fi
-
-# build_workers DIR builds a worker with each SDK. It needs the network, so it runs outside the namespaces.
-build_workers() {
-	mkdir -p "$1/app/node"
-	cp -r scripts/containers/testdata/worker.{py,mjs} sdk/python/orrery "$1/app"
-	cp -r sdk/node/{src,*.json} "$1/app/node"
-	(cd "$1/app/node" && npm ci --silent)
-	CGO_ENABLED=0 go build -o "$1/app/worker" scripts/containers/testdata/worker.go
-	ln -s "$(scripts/python-env.sh)" "$1/python"
-	ln -s "$(node -p 'path.resolve(process.execPath, "../..")')" "$1/node"
+usage() {
+	sed -n '3,/^$/s/^# \{0,1\}//p' "$0" >&2
+	exit 2
 }
 
-(($#)) || set -- compose helm
-for name in "$@"; do
-	mkdir "$work/$name"
-	if [[ $name == helm ]]; then build_workers "$work/helm/workers"; fi
-	work=$work/$name timeout --foreground -s KILL 900 unshare --net --pid --mount-proc --kill-child bash "scripts/containers/$name.sh"
+declare -A engines=()
+while [[ ${1-} == -* ]]; do
+	(($# >= 2)) || usage
+	case $1 in
+	--kubeconfig) engines[$1]=KUBECONFIG=$(realpath "$2") ;;
+	--docker-host) engines[$1]=DOCKER_HOST=$2 ;;
+	--load-image) engines[$1]=LOAD_IMAGE=$2 ;;
+	*) usage ;;
+	esac
+	shift 2
 done
+((${#engines[@]} % 3 == 0)) || usage
+all=$(sed -n 's/^#   \([a-z]*\)  .*/\1/p' "$0")
+for name; do grep -qxF "$name" <<<"$all" || usage; done
+(($#)) || set -- $all
+
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+
+# The engines have no network and cannot read your files, so put everything that the scenarios need in $work.
+export CGO_ENABLED=0
+mkdir -p "$work"/{bin,app/app/node}
+cp -r deploy scripts/containers "$work"
+if [[ -n ${ORRERY_BINARY-} ]]; then cp "$ORRERY_BINARY" "$work/bin/orrery"; else go build -o "$work/bin/orrery" .; fi
+
+# This builder only saves the image's build context.
+printf '#!/bin/bash\ncp -a "${@: -1}" %q\n' "$work/image" | install /dev/stdin "$work/bin/save-context"
+BUILDER=$work/bin/save-context ORRERY_BINARY=$work/bin/orrery scripts/image.sh
+
+# The application's image has a web client and a worker for each SDK.
+app=$work/app/app
+go build -o "$app/app" scripts/containers/testdata/app.go
+cp -r scripts/containers/testdata/*.{py,mjs} sdk/python/orrery "$app"
+cp -r sdk/node/{src,*.json} "$app/node"
+(cd "$app/node" && npm ci --silent && npm prune --silent --omit dev --ignore-scripts)
+install -D "$(node -p process.execPath)" "$work/app/bin/node"
+sed -n 's/^dependencies = //p' sdk/python/pyproject.toml | node -p 'JSON.parse(fs.readFileSync(0)).join("\n")' >"$work/requirements.txt"
+python=$(scripts/python-env.sh "$work/requirements.txt")
+"$python/bin/python" -m compileall -q "$app"
+mkdir "$work/app/python"
+tar -c -C "$python" --exclude '*.a' --exclude 'libicu*' --exclude pip bin lib | tar -x -C "$work/app/python"
+
+if ((${#engines[@]})); then
+	env -C "$work" "${engines[@]}" bash containers/run.sh "$@"
+else
+	scripts/containers/engines.sh "$work" timeout 1800 bash containers/run.sh "$@"
+fi

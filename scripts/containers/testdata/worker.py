@@ -1,8 +1,0 @@
-import orrery
-
-app = orrery.App()
-
-
-@app.task(name="python")
-def run() -> str:
-    return "done"
