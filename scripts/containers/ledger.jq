@@ -33,7 +33,7 @@ rule("an enqueue created several jobs"; $enqueues[] | select($jobs_of[.key] | le
 rule("an enqueue reported that nothing was recorded, but created a job";
 	$enqueues[] | select(.code and .code != "outcome_unknown" and $jobs_of[.key])),
 rule("an acknowledged job did not complete";
-	$enqueues[] | select(.job) | select(($jobs_of[.key][0] | [.id, .state]) != [.job, "completed"] or (any($attempts_of[.key][]?; .done) | not))),
+	$enqueues[] | select(.job) | select(($jobs_of[.key][0] | [(.id | tostring), .state]) != [.job, "completed"] or (any($attempts_of[.key][]?; .done) | not))),
 rule("the cluster recorded a lost or failed attempt"; $unsuccessful[] | select(during("fault") | not)),
 rule("a handler was interrupted or repeated";
 	$attempts_of[] | sort_by(.start) | .[:-1][] | select(during("fault") | not)),

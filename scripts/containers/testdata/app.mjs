@@ -22,7 +22,7 @@ async function enqueueForever(addr) {
 		const record = { key: `node-${new URL(addr).hostname}-${n}`, start: Date.now() / 1000 };
 		try {
 			const job = await client.submit({ type: "work", queue: "node", payload: { key: record.key, seconds: n % 15 === 0 ? 20 : 0.2 } });
-			record.job = job.id;
+			record.job = String(job.id);
 		} catch (error) {
 			record.code = error.code || "other";
 			record.message = error.message;
