@@ -143,9 +143,8 @@ func (c *Client) Call(ctx context.Context, typ string, args any, opts CallOption
 			yield(api.CallPart{}, err)
 			return
 		}
-		r.streamsResponse = true
 		r.header.Set("Accept", "application/x-ndjson")
-		resp, err := c.doWithRetry(ctx, r)
+		resp, err := c.openStream(ctx, r)
 		if err != nil {
 			yield(api.CallPart{}, err)
 			return
@@ -260,7 +259,7 @@ func (c *Client) firstCallReply(ctx context.Context, typ string, args any, opts 
 		return nil, nil, err
 	}
 	var all api.CallResult
-	if err := c.do(ctx, r, &all); err != nil || len(all.Replies) == 0 {
+	if err := c.do(ctx, r.keptAlive(), &all); err != nil || len(all.Replies) == 0 {
 		return nil, &all.CallEnd, err
 	}
 	return &all.Replies[0], nil, nil
