@@ -72,7 +72,9 @@ cp -r scripts/containers/testdata/*.{py,mjs} sdk/python/orrery "$app"
 cp -r sdk/node/{src,*.json} "$app/node"
 (cd "$app/node" && npm ci --silent && npm prune --silent --omit dev --ignore-scripts)
 install -D "$(node -p process.execPath)" "$work/app/bin/node"
-sed -n 's/^dependencies = //p' sdk/python/pyproject.toml | node -p 'JSON.parse(fs.readFileSync(0)).join("\n")' >"$work/requirements.txt"
+# Conda has no extras, and its packages include what the SDK needs.
+node -p 'fs.readFileSync(0, "utf8").match(/^dependencies = \[$(.*?)^\]/ms)[1].replace(/\[\w+\]|",|[" ]/g, "").trim()' \
+	<sdk/python/pyproject.toml >"$work/requirements.txt"
 python=$(scripts/python-env.sh "$work/requirements.txt")
 "$python/bin/python" -m compileall -q "$app"
 mkdir "$work/app/python"

@@ -73,7 +73,7 @@ func work(ctx context.Context, j *agent.Job[payload]) (any, error) {
 }
 
 func enqueueForever(addr string) {
-	c := must(client.New(client.Config{Addr: addr, Token: string(must(os.ReadFile(os.Getenv("ORRERY_TOKEN_FILE")))), CAFile: os.Getenv("ORRERY_CA_FILE")}))
+	c := must(client.New(client.Config{Addr: addr, TokenFile: os.Getenv("ORRERY_TOKEN_FILE"), CAFile: os.Getenv("ORRERY_CA_FILE")}))
 	for n := 0; ; n++ {
 		p := payload{Key: fmt.Sprintf("go-%s-%d", must(url.Parse(addr)).Hostname(), n), Seconds: 0.2}
 		if n%15 == 0 {
