@@ -20,7 +20,7 @@ def rule($text; examples): [examples] | select(length > 0)
 	| {key: .start.key, start: .start.time, end: (.close.time // infinite), done: has("done")})) as $attempts
 | ($attempts | by_key(.key)) as $attempts_of
 | ($jobs | by_key(.payload.key)) as $jobs_of
-| [$jobs[] | .payload.key as $key | .attempts[]? | select(.outcome != "completed" and .outcome != "revoked")
+| [$jobs[] | .payload.key as $key | .attempts[]? | select(.outcome and .outcome != "completed" and .outcome != "revoked")
 	| {key: $key, outcome, error: .error.message, start: (.dispatched_at | seconds), end: (.finished_at | seconds)}] as $unsuccessful
 | ($phases[] | . as $phase | ($enqueues | map(select(overlaps($phase)))) as $sent
 	| "\(.name): \(.end - .start | round)s, \($sent | length) enqueues, \($sent | map(select(.code)) | length) failed, "
