@@ -26,7 +26,7 @@ check_dev() {
 	docker rm "$name" >/dev/null
 }
 
-printed_token() { docker logs "$name" 2>&1 | grep -oPm1 'ORRERY_TOKEN=\K\S+'; }
+printed_token() { docker logs "$name" 2>&1 | grep -oP 'ORRERY_TOKEN=\K\S+'; }
 
 scenario_dev() {
 	local url token previous=

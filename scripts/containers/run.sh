@@ -1,6 +1,6 @@
 # Builds the images and runs the scenarios named by the arguments, in the directory that containers.sh has prepared.
 
-set -euo pipefail
+set -Eeuo pipefail
 : "${KUBECONFIG:?}" "${DOCKER_HOST:?}" "${LOAD_IMAGE:?}"
 unset "${!ORRERY_@}" DOCKER_CONTEXT
 PATH=$PWD/bin:$PATH
@@ -54,6 +54,7 @@ run() {
 clean_up() {
 	local status=$? pod
 	set +e
+	trap - ERR
 	if ((status != 0)); then
 		kubectl get pods -o wide
 		kubectl get events --field-selector type=Warning | tail -n 20
@@ -71,6 +72,7 @@ clean_up() {
 for file in chart docker kubernetes load podmonitor; do . "containers/$file.sh"; done
 trap clean_up EXIT
 trap 'exit 1' INT TERM
+trap '((BASH_SUBSHELL)) || echo "FAILED: ${BASH_SOURCE[0]}:$LINENO" >&2' ERR
 
 step "build the image"
 deploy/create-keys.sh orrery-keys
