@@ -20,7 +20,10 @@ initContainers: [{name: init, image: init, securityContext: &restricted {allowPr
 extraContainers: [{name: proxy, image: proxy, securityContext: *restricted}]
 lifecycle: {preStop: {exec: {command: [orrery, version]}}}
 clusterDomain: example.internal
+service: {type: LoadBalancer, nodePort: 30770, annotations: {owner: platform}}
+ingress: {enabled: true, className: nginx, host: orrery.example.com, tlsSecret: tls}
 server:
+  trustedProxies: [10.8.0.0/24]
   replicas: 5
   antiAffinity: preferred
   storageClass: fast
