@@ -12,12 +12,16 @@ is never ready again. Its claim must go too, because a later pod could not start
 {{- range untilStep $replicas $maxReplicas 1 | reverse }}
   {{- $pod := printf "%s-%d" $server.name . }}
   {{- $claim := lookup "v1" "PersistentVolumeClaim" $server.namespace (print "data-" $pod) }}
-  {{- $inUse := and $claim (not $claim.metadata.deletionTimestamp) }}
+  {{- $running := false }}
   {{- range lookup "v1" "Pod" $server.namespace $pod | dig "status" "conditions" list }}
-    {{- $inUse = or $inUse (and (eq .type "Ready") (eq .status "True")) }}
+    {{- $running = or $running (and (eq .type "Ready") (eq .status "True")) }}
   {{- end }}
-  {{- if $inUse }}
+  {{- if or $running (and $claim (not $claim.metadata.deletionTimestamp)) }}
     {{- $removals = append $removals (printf "  kubectl -n %s exec %s-0 -- orrery cluster remove %s.%s:7701 --yes" $server.namespace $server.name $pod $domain) }}
+    {{- /* The kubelet takes a moment to notice, and until then this check would reject the next try. */}}
+    {{- if $running }}
+      {{- $removals = append $removals (printf "  kubectl -n %s wait pod %s --for=condition=Ready=false --timeout=2m" $server.namespace $pod) }}
+    {{- end }}
     {{- $claims = append $claims (print "data-" $pod) }}
   {{- end }}
 {{- end }}
