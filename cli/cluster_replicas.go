@@ -36,8 +36,8 @@ func newClusterCheckReplicasCmd(a *app) *cobra.Command {
 		Use:   "check-replicas NAMESPACE STATEFULSET REPLICAS",
 		Short: "Check that scaling a StatefulSet stops no member",
 		Long: `Check that scaling a Kubernetes StatefulSet stops no member of the cluster. The Helm chart runs
-this command as a hook, with the address of every possible pod in --addr. The check passes if no
-node answers, because the cluster may not exist yet or may need a repair.`,
+this command as a hook, with the addresses of the Service and then of every possible pod in --addr.
+The check passes if no node answers, because the cluster may not exist yet or may need a repair.`,
 		Hidden: true,
 		Args:   cobra.ExactArgs(3),
 		RunE: withArgs(func(ctx context.Context, args []string) error {
@@ -49,7 +49,7 @@ node answers, because the cluster may not exist yet or may need a repair.`,
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			if cl == nil && slices.ContainsFunc(errs[min(replicas, len(errs)):], isCredentialError) {
+			if cl == nil && slices.ContainsFunc(errs[min(1+replicas, len(errs)):], isCredentialError) {
 				return exit.Failuref("change the keys and server.replicas in separate upgrades",
 					"server.replicas=%d would stop a node that rejects this check's credentials:\n%v", replicas, errors.Join(errs...))
 			}

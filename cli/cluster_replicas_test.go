@@ -2,8 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -59,13 +57,8 @@ func TestClusterCheckReplicas(t *testing.T) {
 
 func TestClusterCheckReplicasRejectsAnExtraNodeThatDeniesAccess(t *testing.T) {
 	f := newFixture(t)
-	var addrs []string
-	for range 2 {
-		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }))
-		t.Cleanup(node.Close)
-		addrs = append(addrs, node.URL)
-	}
-	code, _, errs := f.runCLI("cluster", "check-replicas", "jobs", "o", "1", "--addr", strings.Join(addrs, ","))
+	f.stubResponse("GET /v1/cluster", 401, `{"code": "unauthenticated"}`)
+	code, _, errs := f.runCLI("cluster", "check-replicas", "jobs", "o", "1", "--addr", "127.0.0.1:1,127.0.0.1:2,127.0.0.1:7700")
 	if code != 1 || !strings.Contains(errs, "separate upgrades") {
 		t.Errorf("got exit code %d and the error %s", code, errs)
 	}

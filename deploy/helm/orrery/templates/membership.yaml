@@ -30,7 +30,8 @@ data:
     {{- end }}
   {{- end }}
 
-{{- $urls := list }}
+{{- /* The Service comes first, because a network policy may block the pods' own addresses. */}}
+{{- $urls := list (printf "https://%s.%s.svc.%s:7700" $server.name $server.namespace .Values.clusterDomain) }}
 {{- range until $maxReplicas }}
   {{- $urls = append $urls (printf "https://%s-%d.%s:7700" $server.name . $domain) }}
 {{- end }}
