@@ -145,7 +145,7 @@ func (p *Proposer) encodeEntry(`},
 	},
 	{
 		name: "grown-lease-chaos", removedSafeguard: "a new leader ignores the length to which a command's lease has grown",
-		detectingInvariants: "3", chaosFaults: "grown-lease", chaosRunDuration: "10s",
+		detectingInvariants: "3 12", chaosFaults: "grown-lease", chaosRunDuration: "10s",
 		sourceEdits: []sourceEdit{{"scheduler/term.go", "	att := t.attempts.add(a, row)\n", "	att := t.attempts.add(a, row)\n	if MUTATED { att.jobLeaseDuration, att.hasGrown = row.Lease.Duration(), false }\n"}},
 	},
 	{
