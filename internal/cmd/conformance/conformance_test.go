@@ -47,6 +47,22 @@ func requirePass(t *testing.T, r Result) {
 	}
 }
 
+func TestAgentMayTryNextAddressImmediately(t *testing.T) {
+	rejectedAt := func(millis ...int64) (events []connEvent) {
+		nodes := []*fakeNode{{}, {}}
+		for i, ms := range millis {
+			events = append(events, connEvent{node: nodes[i%2], at: time.UnixMilli(ms)})
+		}
+		return events
+	}
+	if err := checkReconnects(rejectedAt(0, 1, 415, 416, 825, 826, 1119, 1120)); err != nil {
+		t.Errorf("rounds with jitter were rejected: %v", err)
+	}
+	if checkReconnects(rejectedAt(0, 30, 400, 430, 800, 830, 1200, 1230)) == nil {
+		t.Error("rounds without jitter were accepted")
+	}
+}
+
 func TestCheckBackoff(t *testing.T) {
 	tests := []struct {
 		name   string

@@ -13,7 +13,7 @@ import (
 // jitter, and the delays are still short at that point. However, random delays can look regular by
 // chance, so a failed check is repeated as more attempts arrive. The case fails only if the delays
 // still fail the check after maxReconnectSamples attempts.
-const minReconnectSamples, maxReconnectSamples = 5, 8
+const minReconnectSamples, maxReconnectSamples = 7, 14
 
 // expectReconnectBackoff checks that while both nodes are down, the agent tries each of them and
 // uses backoff with jitter.
@@ -47,24 +47,26 @@ func expectOnlyCurrentNode(ctx context.Context, r *caseRun, args []string) error
 	})
 }
 
+// checkReconnects measures the delays between attempts to the same node, because an agent may move on to
+// the next address without waiting.
 func checkReconnects(rejections []connEvent) error {
 	var pauses []time.Duration
-	seen := map[*fakeNode]bool{}
-	for i, e := range rejections {
-		seen[e.node] = true
-		if i > 0 {
-			pauses = append(pauses, e.at.Sub(rejections[i-1].at))
+	previous := rejections[0]
+	for _, e := range rejections[1:] {
+		if e.node == previous.node {
+			pauses = append(pauses, e.at.Sub(previous.at))
+			previous = e
 		}
 	}
-	if len(seen) < 2 {
+	if len(pauses) == len(rejections)-1 {
 		return newViolation("connection attempts to both nodes", "%d attempts to the same node", len(rejections))
 	}
 	return checkBackoff(pauses)
 }
 
 // checkBackoff checks that the agent waits between connection attempts, and that the delays have
-// random jitter. It returns a Violation otherwise. Up to two delays may be near zero, because the
-// agent may try each of the two nodes once without waiting.
+// random jitter. It returns a Violation otherwise. One delay may be near zero, because the agent may
+// retry once without waiting.
 func checkBackoff(pauses []time.Duration) error {
 	const short = 20 * time.Millisecond
 	var real []float64
@@ -73,7 +75,7 @@ func checkBackoff(pauses []time.Duration) error {
 			real = append(real, p.Seconds())
 		}
 	}
-	if len(pauses)-len(real) > 2 {
+	if len(pauses)-len(real) > 1 {
 		return newViolation("a delay between connection attempts", "%v", pauses)
 	}
 	// Detect a lack of jitter by looking for a regular pattern. Without jitter, the delays stay
