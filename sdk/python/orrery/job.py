@@ -484,6 +484,7 @@ class Job(Attempt):
         The job keeps its ID, options, keys and undelivered signals. Its unfinished children are cancelled.
         Function steps that have begun first reach their outcomes, with retries if necessary.
         No later step can run, so a step in an enclosing finally or with block fails the job.
+        So does a context manager with a call after a bare yield, which would be skipped.
 
         Args:
             payload: The new payload, or task.submission(...) of the job's own task, of which only the

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import os
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypeVar
@@ -278,6 +278,44 @@ async def continues_in_async_try(job: Job) -> None:
             await asyncio.gather(step(job, "unlock"))
 
 
+@contextlib.contextmanager
+def unlocking(job: BlockingJob) -> Iterator[None]:
+    yield
+    step(job, "unlock")
+
+
+@contextlib.asynccontextmanager
+async def unlocking_async(job: Job) -> AsyncIterator[None]:
+    yield
+    await step(job, "unlock")
+
+
+@contextlib.contextmanager
+def alerting(job: Job | BlockingJob) -> Iterator[None]:
+    try:
+        yield
+    except Exception:
+        step(job, "alert")
+        raise
+
+
+@handler
+def continues_in_with(job: BlockingJob) -> None:
+    if job.payload != "second round":
+        with unlocking(job) if job.payload == "unlock" else alerting(job):
+            job.continue_as_new("second round")
+
+
+@handler
+async def continues_in_async_with(job: Job) -> None:
+    if job.payload != "second round":
+        async with contextlib.AsyncExitStack() as stack:
+            stack.enter_context(alerting(job))
+            if job.payload == "unlock":
+                await stack.enter_async_context(unlocking_async(job))
+            await job.continue_as_new("second round")
+
+
 @handler
 async def continues_during_backoff(job: Job) -> None:
     if not job.payload:
@@ -339,11 +377,49 @@ async def task_group(job: Job) -> None:
             async with asyncio.TaskGroup() as group:
                 group.create_task(job.step("hotel", book))
                 group.create_task(job.wait_for("approval", "approved"))
-                group.create_task(step(job, "flight", 1, max_attempts=1))
+                await asyncio.sleep(0)
+                await step(job, "flight", 1, max_attempts=1)
         except ExceptionGroup:
             await job.durable_sleep("replay", SUSPENSION)
             await step(job, "refund")
-            raise
+
+
+@handler
+async def interrupted_task_group(job: Job) -> None:
+    async def validate() -> None:
+        if job.payload == "endless":
+            await step(job, "validate", 1, max_attempts=1)
+        raise ValueError("invalid")
+
+    if sys.version_info >= (3, 11):
+        with contextlib.suppress(ExceptionGroup):
+            async with asyncio.TaskGroup() as group:
+                group.create_task(validate())
+                for i in range(1000):
+                    await job.step(f"poll {i}", asyncio.sleep, 0.001)
+
+
+@handler
+async def task_group_saga(job: Job) -> None:
+    undo = []
+
+    async def pay() -> None:
+        await slow_retry(job, "charge")
+        undo.append("refund")
+
+    if sys.version_info >= (3, 11):
+        try:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(job.wait_for("approval", "approved"))
+                group.create_task(step(job, "ship", 1, max_attempts=1))
+                if job.payload == "body":
+                    await pay()
+                else:
+                    group.create_task(pay())
+        except ExceptionGroup:
+            await job.durable_sleep("replay", SUSPENSION)
+            for name in undo:
+                await step(job, name)
 
 
 @handler

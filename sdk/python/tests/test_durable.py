@@ -212,6 +212,15 @@ def test_continuation_rejects_a_step_in_finally(runner: Runner, handler: Handler
     assert "step 'unlock' cannot run after continue_as_new" in job.error["message"]
 
 
+@pytest.mark.parametrize("handler", [handlers.continues_in_with, handlers.continues_in_async_with])
+def test_continuation_rejects_a_step_after_a_bare_yield(runner: Runner, handler: Handler) -> None:
+    assert runner.run(handler, "alert").state == "completed"
+    job = runner.run(handler, "unlock")
+    assert job.state == "failed"
+    assert "durable_agent.py" in job.error["message"] and "after the with block" in job.error["message"]
+    assert sys.getprofile() is None
+
+
 def test_continuation_waits_for_a_step_in_backoff(runner: Runner) -> None:
     assert runner.run(handlers.continues_during_backoff)[:2] == ("completed", "mail! mail")
 
@@ -267,7 +276,20 @@ def test_threads_retry_their_own_steps(runner: Runner) -> None:
 def test_step_that_a_task_group_cancelled_never_runs_again(runner: Runner) -> None:
     job = runner.run(handlers.task_group)
     assert job[:2] == ("failed", "booking flight! refund")
-    assert job.error["permanent"] and "flight" in job.error["message"]
+    assert job.error["kind"] == "late_steps" and "hotel" in job.error["message"]
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="requires asyncio.TaskGroup")
+@pytest.mark.parametrize("place", ["task", "body"])
+def test_task_group_raises_after_the_work_of_all_branches(runner: Runner, place: str) -> None:
+    job = runner.run(handlers.task_group_saga, place)
+    assert job.state == "completed" and job.effects.endswith("charge refund")
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="requires asyncio.TaskGroup")
+@pytest.mark.parametrize("cause", ["error outside steps", "endless"])
+def test_step_that_a_task_group_interrupts_fails_the_job(runner: Runner, cause: str) -> None:
+    assert runner.run(handlers.interrupted_task_group, cause).error["kind"] == "late_steps"
 
 
 @pytest.mark.parametrize("handler", [handlers.native_race, handlers.native_timeout])

@@ -120,6 +120,7 @@ class Coordinator:
         """Records that the handler has cancelled a step. No other step starts until that is stored."""
         if self.active.get(step.name) is not step and step.outcome is None:
             return
+        self.gathers.cancel(step)
         self.drop(step)
         step.cancelled_by_timing = not self._reacting or step.outcome is not None
         if step.name in self.history.outcomes:

@@ -1,7 +1,7 @@
-"""Makes asyncio.gather wait for the work of its other branches before it raises.
+"""Makes asyncio.gather and TaskGroup wait for the work of their other branches before they raise.
 
-Otherwise, an except block would choose its compensation while a sibling was still in progress. During
-a cleanup, a TaskGroup also waits, because its first JobCancelled would cancel the other branches' cleanup.
+Otherwise, an except block would choose its compensation while a sibling was still in progress, or after
+the sibling was cancelled with its effect unknown.
 """
 
 from __future__ import annotations
@@ -12,24 +12,31 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from . import introspection
+from .escape import handler_frames
 from .gate import Gate
 from .introspection import Gather
 from .step import StepState
 
 Branch = asyncio.Future[Any]
 
+# A branch may loop until its TaskGroup cancels it, so a group waits for only this many further steps.
+_MAX_STEPS_AFTER_FAILURE = 25
+
 
 class Gathers:
     """The gathers that contain steps. `active` is the coordinator's live collection."""
 
     def __init__(self, active: Mapping[str, StepState], gate: Gate, main: object, wake: Callable[[], None]) -> None:
-        self.late_steps: list[str] = []  # those that completed in a branch that a gather had left behind
+        self.late_steps: list[str] = []  # those that a gather left behind, or a TaskGroup interrupted
         self._active = active
         self._gate = gate
         self._main = main
         self._wake = wake
         self._withheld: dict[object, tuple[Gather, list[Branch]]] = {}  # by Gather.future
         self._left_behind: set[Branch] = set()
+        self._task_groups: dict[object, Gather] = {}  # by Gather.future
+        self._interrupted = False
+        self._steps_while_withholding = 0
         self._closed = False
         self._has_withheld = False
         # The numbers of the delivered failures that no step can have reacted to, and their tasks.
@@ -48,6 +55,11 @@ class Gathers:
         return min(numbers, default=0) if self._has_withheld else 0
 
     def describe_late_steps(self) -> str:
+        if self._interrupted:
+            return (
+                f"an error in a TaskGroup cancelled the steps {self.late_steps[:5]}, so their work may be "
+                "incomplete or not compensated; use asyncio.gather, which lets its branches finish"
+            )
         return (
             f"asyncio.gather raised before its branches with the steps {self.late_steps[:5]} had ended, so their "
             "work may be incomplete or not compensated; pass return_exceptions=True"
@@ -55,6 +67,8 @@ class Gathers:
 
     def reach(self, step: StepState) -> None:
         self._watch(step)
+        if self.withholding and not self._gate.cleaning_up:
+            self._steps_while_withholding += 1
         for number, task in list(self._fresh.items()):
             if not introspection.has_unretrieved_exception(task):
                 self._handled = max(self._handled, number)
@@ -67,15 +81,26 @@ class Gathers:
         elif step.has_effects and self._is_left_behind(step):
             self.late_steps.append(step.name)
 
+    def cancel(self, step: StepState) -> None:
+        """Notes a step that a TaskGroup has interrupted. An error in the group's body cannot be withheld."""
+        groups = [*self._task_groups.values(), *introspection.task_groups_in(handler_frames())]
+        aborted = filter(introspection.is_aborted_by_error, groups)
+        branches = (branch for group in aborted for branch in (*group.branches, introspection.body_task(group)))
+        if step.has_effects and (step.task or self._main) in introspection.with_dependencies(branches):
+            self.late_steps.append(step.name)
+            self._interrupted = True
+
     def release(self) -> bool:
         """Lets one gather raise, if none of its branches has a function or child in progress."""
         for key, (gather, failed) in self._withheld.items():
-            tasks = introspection.with_dependencies(gather.branches)
-            steps = [step for step in self._active.values() if step.task in tasks]
-            if any(step.has_effects or self._gate.cleaning_up for step in steps):
+            tasks = introspection.with_dependencies(filter(None, [*gather.branches, introspection.body_task(gather)]))
+            steps = [step for step in self._active.values() if (step.task or self._main) in tasks]
+            overdue = introspection.body_task(gather) and self._steps_while_withholding > _MAX_STEPS_AFTER_FAILURE
+            if not overdue and any(step.has_effects or self._gate.cleaning_up for step in steps):
                 continue
+            self._steps_while_withholding = 0
             del self._withheld[key]
-            if not self._gate.cleaning_up:
+            if not self._gate.cleaning_up and not introspection.body_task(gather):  # a TaskGroup awaits its tasks
                 self._left_behind.update(branch for branch in gather.branches if not branch.done())
             self._fresh |= self._hidden
             self._hidden.clear()
@@ -97,7 +122,9 @@ class Gathers:
 
     def _watch(self, step: StepState) -> None:
         """Intercepts the failures of the gathers that contain a step. Each is found only once."""
-        for gather in list(introspection.enclosing_gathers(step.task, self._gate.cleaning_up)):
+        for gather in list(introspection.enclosing_gathers(step.task)):
+            if introspection.body_task(gather):
+                self._task_groups[gather.future] = gather
             intercept = functools.partial(self._intercept, gather)
             for branch in gather.branches:
                 if branch.remove_done_callback(gather.callback):

@@ -10,6 +10,7 @@ import asyncio
 import inspect
 import threading
 from collections.abc import Callable, Collection, Iterable, Iterator
+from types import FrameType
 from typing import Any, NamedTuple
 
 
@@ -67,7 +68,7 @@ class Gather(NamedTuple):
     callback: Callable[[asyncio.Future[Any]], None]  # receives each branch when it is done
 
 
-def enclosing_gathers(future: Any, task_groups: bool) -> Iterator[Gather]:
+def enclosing_gathers(future: Any) -> Iterator[Gather]:
     """Yields the gathers that wait for a future directly, or through other tasks and gathers."""
     for callback, _ in list(getattr(future, "_callbacks", None) or ()):
         name = getattr(callback, "__qualname__", "")
@@ -76,13 +77,32 @@ def enclosing_gathers(future: Any, task_groups: bool) -> Iterator[Gather]:
             outer = variables.get("outer")
             if outer and not variables.get("return_exceptions", True):
                 yield Gather(outer, outer._children, callback)
-            yield from enclosing_gathers(outer, task_groups)
+            yield from enclosing_gathers(outer)
         elif name == "TaskGroup._on_task_done":
-            if task_groups:
-                yield Gather(callback.__self__, callback.__self__._tasks, callback)
-            yield from enclosing_gathers(callback.__self__._parent_task, task_groups)
+            yield Gather(callback.__self__, callback.__self__._tasks, callback)
+            yield from enclosing_gathers(callback.__self__._parent_task)
         elif isinstance(waiter := getattr(callback, "__self__", None), asyncio.Task):
-            yield from enclosing_gathers(waiter, task_groups)
+            yield from enclosing_gathers(waiter)
+
+
+def body_task(gather: Gather) -> Any:
+    """Returns the task that runs the body of a TaskGroup, or None for asyncio.gather."""
+    return getattr(gather.future, "_parent_task", None)
+
+
+def is_aborted_by_error(group: Gather) -> bool:
+    """Reports whether a TaskGroup is cancelling its tasks because its body or one of them has raised."""
+    if not getattr(group.future, "_aborting", False):
+        return False
+    body_has_raised = bool(group.branches) and not cancel_requests(body_task(group))
+    return bool(group.future._errors) or body_has_raised  # a group that has ended has neither tasks nor errors
+
+
+def task_groups_in(frames: Iterable[FrameType]) -> Iterator[Gather]:
+    for frame in frames:
+        for value in frame.f_locals.values():
+            if type(value) is getattr(asyncio, "TaskGroup", None):
+                yield Gather(value, value._tasks, value._on_task_done)
 
 
 def is_blocked(task: Any) -> bool:

@@ -25,6 +25,7 @@ from .host import Host
 from .introspection import current_branch, current_task
 from .shielding import Origin
 from .step import StepState, Waiter
+from .unwinding import ExitWatcher
 
 _MAX_NAME_BYTES = 200
 _SIGNAL_NAME = re.compile(r"[A-Za-z0-9._:/@-]{1,200}")
@@ -73,6 +74,7 @@ class Steps:
         self._cleanup_tasks: list[asyncio.Task[Any]] = []  # those that received the job's cancellation
         self._stops: dict[object, int] = {}  # how often each branch has received the end of the attempt
         self._finished = False
+        self._exits = ExitWatcher()
 
     @property
     def replaying(self) -> bool:
@@ -123,7 +125,12 @@ class Steps:
         await self.driver.settle()  # a new task has not reached its step yet
         with self._locked() as coordinator:
             coordinator.continue_as_new(payload)
-        await self._await_end()
+        branches = introspection.with_dependencies([self._host.main_branch])
+        try:
+            await self._await_end()
+        finally:
+            if coordinator.ending.has_continued and not self._finished:
+                self._exits.start(current_branch(), *branches)
 
     async def fail(self, name: str, message: str, kind: str = "error") -> NoReturn:
         """Fails the job permanently. The handler cannot catch the failure."""
@@ -135,6 +142,7 @@ class Steps:
 
     async def finish(self, returned: bool) -> None:
         """Waits for the steps that the handler left behind. Raises if the handler's outcome does not count."""
+        self._reject_skipped_exit()
         waiter = Waiter()
         ended_tasks = {task for task in self._cleanup_tasks if task.done()}
         try:
@@ -151,6 +159,7 @@ class Steps:
                     self._check_stop()
         finally:
             self._finished = True
+            self._exits.stop()
             self.driver.close()
         self._raise_failed_cleanup(ended_tasks)
         if returned:
@@ -211,6 +220,16 @@ class Steps:
                     "finally or with block, or use `except Exception` if the step is only for errors and cancellation"
                 )
                 coordinator.ending.withdraw_continuation(step.name if _is_valid_name(step.name) else "", message)
+
+    def _reject_skipped_exit(self) -> None:
+        """Fails the job if continue_as_new has made a context manager skip code, such as a step or a commit."""
+        with self._locked() as coordinator:
+            if coordinator.ending.has_continued and self._exits.skipped_call:
+                message = (
+                    f"continue_as_new would skip a context manager's code at {self._exits.skipped_call}; call "
+                    "continue_as_new after the with block, or put that code in a finally block if it runs no step"
+                )
+                coordinator.ending.withdraw_continuation("", message)
 
     def _caller_origin(self) -> Origin:
         if not self.allows_cleanup:

@@ -66,7 +66,7 @@ def _frame_origin(frame: FrameType) -> Origin:
 @functools.cache
 def _cleanup_lines(filename: str) -> dict[int, Origin] | None:
     """Classifies the lines of a file's except and finally blocks. Returns None if its source is unavailable."""
-    nodes = _parse(filename)
+    nodes = parse(filename)
     if not nodes:
         return None
     lines: dict[int, Origin] = {}
@@ -79,7 +79,7 @@ def _cleanup_lines(filename: str) -> dict[int, Origin] | None:
 
 @functools.cache
 def _misplaced_cleanup_lines(filename: str) -> set[int]:
-    nodes = _parse(filename)
+    nodes = parse(filename)
     functions = (node for node in nodes if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)))
     steps = _STEP_METHODS | {function.name for function in functions if _calls(function, _STEP_METHODS)}
     return {
@@ -98,7 +98,7 @@ def _name(node: ast.expr | None) -> str:
     return node.attr if isinstance(node, ast.Attribute) else getattr(node, "id", "")
 
 
-def _parse(filename: str) -> list[ast.AST]:
+def parse(filename: str) -> list[ast.AST]:
     """Returns all nodes of a file, or none if its source is unavailable."""
     source = "".join(linecache.getlines(filename))
     try:
