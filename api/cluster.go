@@ -21,6 +21,9 @@ type ClusterInfo struct {
 	// Paused is true if the cluster was restored with paused=true and has not been resumed. No jobs start, no
 	// schedules fire, no workflow runs advance and nothing expires.
 	Paused bool `json:"paused,omitempty"`
+	// DispatchHeldUntil is set for a while after a restore or recovery. No job starts before this time, because
+	// disconnected agents may still be running attempts that the cluster has no record of.
+	DispatchHeldUntil job.Time `json:"dispatch_held_until,omitempty"`
 	// Node is the ID of this node.
 	Node string `json:"node"`
 	// Leader is the ID of the leader. Empty while there is no leader.

@@ -19,6 +19,7 @@ const (
 const (
 	ConditionQuorumLost          = "quorum_lost"
 	ConditionClusterPaused       = "cluster_paused"
+	ConditionDispatchHeld        = "dispatch_held"
 	ConditionNodeDown            = "node_down"
 	ConditionNodeDiverged        = "node_diverged"
 	ConditionNodeLagging         = "node_lagging"

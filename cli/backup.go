@@ -243,9 +243,7 @@ func (a *app) restoreBackup(ctx context.Context, source, path string, yes bool, 
 		return a.out.PrintJSON(cl)
 	}
 	a.out.Printf("restored cluster %s from %s in %s\n", cl.ClusterID, source, output.FormatElapsed(time.Since(start)))
-	if cl.Paused {
-		a.out.Printf("%s\n", clusterPausedText)
-	}
+	a.out.Printf("%s", dispatchStatusText(cl))
 	a.warnBackupAnomalies(cl.Anomalies)
 	return nil
 }

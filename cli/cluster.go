@@ -77,9 +77,7 @@ func (a *app) showCluster(cl *api.ClusterInfo, now time.Time) error {
 	default:
 		a.out.Printf("cluster %s, %s, leader %s, term %d, cluster version %d\n", name, textutil.FormatCount(len(cl.Servers), "node"), cl.Leader, cl.Term, cl.ClusterVersion)
 	}
-	if cl.Paused {
-		a.out.Printf("%s\n", clusterPausedText)
-	}
+	a.out.Printf("%s", dispatchStatusText(cl))
 	members := membersOrLocalView(cl)
 	if len(members) > 0 && name != "" {
 		a.out.Printf("\n")

@@ -158,7 +158,6 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	for _, path := range done.MovedAsidePaths {
 		a.out.Printf("moved aside: %s\n", path)
 	}
-	a.out.Printf("if the old cluster was running in the last %s, wait that long or stop the agents that cannot reach this node, so that their jobs do not overlap retries\n", job.MaxAutomaticLease)
 	a.out.Printf("start the node with the same command as before\n")
 	if len(done.RemovedServers) > 0 {
 		a.out.Printf("when it is ready and has your data, move the data directories of the other nodes aside and start them with --join\n")
@@ -168,6 +167,8 @@ func (a *app) recoverCluster(cmd *cobra.Command, cfg recovery.Config, yes bool) 
 	}
 	if r.Backup != nil && r.BackupSettings.Paused {
 		a.out.Printf("%s\n", clusterPausedText)
+	} else {
+		a.out.Printf("no job starts for the next %s%s", job.MaxAutomaticLease, dispatchHeldText)
 	}
 	return nil
 }

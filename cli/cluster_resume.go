@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/internal/model"
@@ -15,25 +16,49 @@ import (
 
 const clusterPausedText = "the cluster is paused, so nothing runs or expires; review its jobs, then run `orrery cluster resume`"
 
+const dispatchHeldText = ", because disconnected agents may still be running earlier attempts\n" +
+	"if every agent has stopped or reconnected, including any that this cluster does not list, `orrery cluster resume --force` ends the wait\n"
+
 func newClusterResumeCmd(a *app) *cobra.Command {
-	return &cobra.Command{
+	var force bool
+	cmd := &cobra.Command{
 		Use:   "resume",
-		Short: "Resume a cluster that was restored with --paused",
+		Short: "Resume a cluster after a restore or recovery",
 		Long: `Resume a cluster that was restored or rebuilt with --paused. Jobs start, workflow runs
 continue, and overdue deadlines and retention take effect. To keep old history, raise the
 retention settings first.
 
 Schedules skip the ticks since the backup; use "orrery schedule backfill" to run them.
-Queues, types and schedules that were paused individually stay paused.`,
+Queues, types and schedules that were paused individually stay paused.
+
+After a recovery, no job starts for five minutes, because a disconnected agent may still be
+running it. If every agent has stopped or reconnected, --force ends that wait.`,
 		Args: noArgs,
 		RunE: withArgs(func(ctx context.Context, _ []string) error {
-			cl, err := a.client.ResumeCluster(ctx)
+			resume := a.client.ResumeCluster
+			if force {
+				resume = a.client.ForceResumeCluster
+			}
+			cl, err := resume(ctx)
 			if err != nil {
 				return err
 			}
-			return a.out.PrintResult(cl, "cluster %s is running\n", cl.ClusterID)
+			return a.out.PrintResult(cl, "cluster %s is resumed\n%s", cl.ClusterID, dispatchStatusText(cl))
 		}),
 	}
+	cmd.Flags().BoolVar(&force, "force", false, "start jobs without waiting for the leases from before the restore or recovery")
+	return cmd
+}
+
+// dispatchStatusText returns the lines that explain why a cluster starts no jobs, or "" if it does.
+func dispatchStatusText(cl *api.ClusterInfo) string {
+	switch {
+	case cl.Paused:
+		return clusterPausedText + "\n"
+	case cl.DispatchHeldUntil != 0:
+		return "no job starts until " + localTimeText(cl.DispatchHeldUntil) + dispatchHeldText
+	}
+	return ""
 }
 
 // confirmRestore is like requireConfirmation, but also offers to pause the cluster if paused is false.

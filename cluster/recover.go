@@ -251,7 +251,10 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) er
 	}
 	conf := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(n.cfg.ID), Address: address}}})
 	e := command.Entry{LeaderTime: job.TimeOf(n.cfg.Clock.Now()), WriterVersion: n.cfg.Version, Items: []command.Item{
-		{Command: &command.InitCluster{ClusterID: rec.ClusterID, PreviousClusterID: n.cfg.Machine.ClusterID(), AfterRecovery: true}},
+		{Command: &command.InitCluster{
+			ClusterID: rec.ClusterID, PreviousClusterID: n.cfg.Machine.ClusterID(),
+			AfterRecovery: true, DispatchHold: job.MaxAutomaticLease,
+		}},
 	}}
 	data, err := e.Append(nil)
 	if err != nil {

@@ -43,7 +43,7 @@ func (a *clusterApplier) initCluster(c *command.InitCluster) *job.Error {
 		a.putSettings(next)
 	}
 	if c.AfterRecovery {
-		a.rebaseAfterRecovery(c.PreviousClusterID)
+		a.rebaseAfterRecovery(c)
 	}
 	return nil
 }
@@ -78,16 +78,17 @@ func (a *clusterApplier) requestVerification(*command.VerifyState) *job.Error {
 // rebaseAfterRecovery advances RestoreIndex and the ID counter to this entry's log index. This
 // keeps the cluster from reusing IDs and revisions that were issued by log entries lost in the
 // recovery. For a restore, backupToSnapshot does the same.
-func (a *clusterApplier) rebaseAfterRecovery(formerClusterID string) {
+func (a *clusterApplier) rebaseAfterRecovery(c *command.InitCluster) {
 	a.meta.lastIssuedID = max(a.meta.lastIssuedID, job.ID(a.index)) //nolint:gosec // see maxRestorableID
 	a.meta.feedTrimmedIndex = a.index
 	a.twins.rebaseTwins()
 	a.schedules.rebaseLocalSchedules()
 	next := new(*a.settingsRow())
 	next.RestoreIndex = a.index
-	next.AddFormerClusterID(formerClusterID)
+	next.AddFormerClusterID(c.PreviousClusterID)
 	// Agents may still be running attempts that were recorded only on the lost nodes. Hold back
 	// dispatching until the leases of those attempts have expired.
-	next.RestoredAt, next.RestoreHoldDuration = a.leaderClock, max(a.settings.LongestLease, next.RestoreHoldRemaining(a.leaderClock))
+	next.RestoreHoldDuration = max(c.DispatchHold, a.settings.LongestLease, next.RestoreHoldRemaining(a.leaderClock))
+	next.RestoredAt = a.leaderClock
 	a.putSettings(next)
 }

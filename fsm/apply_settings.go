@@ -59,14 +59,21 @@ func (a *clusterApplier) confirmShorterLease(c *command.ConfirmShorterLease) *jo
 }
 
 // resumeCluster ends the cluster's pause. The pauses of individual resources remain.
-func (a *clusterApplier) resumeCluster(*command.ResumeCluster) *job.Error {
-	if !a.settings.Paused {
+func (a *clusterApplier) resumeCluster(c *command.ResumeCluster) *job.Error {
+	old := a.settingsRow()
+	endsHold := c.EndHold && old.RestoreHoldDuration > 0
+	if !old.Paused && !endsHold {
 		return nil
 	}
-	next := new(*a.settingsRow())
+	next := new(*old)
 	next.Paused = false
+	if endsHold {
+		next.RestoreHoldDuration = 0
+	}
 	a.putSettings(next)
-	a.schedules.skipDueTicks()
+	if old.Paused {
+		a.schedules.skipDueTicks()
+	}
 	a.events.emit(job.SettingsChanged, "", "the cluster was resumed").Subject.Namespace = ""
 	return nil
 }

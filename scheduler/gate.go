@@ -111,8 +111,12 @@ func (t *leaderTerm) holdDispatchAfterRestore(row *model.SettingsRow) {
 	}
 	t.log.Info("dispatch is on hold until the leases from before the restore or recovery have expired", obs.Elapsed(left.Duration()))
 	t.gates.restoreHoldEnd = now.Add(left)
-	t.after(left.Duration(), func() {
-		t.gates.restoreHoldEnd = 0
-		t.gates.recheck()
-	})
+	t.after(left.Duration(), t.gates.endRestoreHold)
+}
+
+func (dg *dispatchGates) endRestoreHold() {
+	if dg.restoreHoldEnd != 0 {
+		dg.restoreHoldEnd = 0
+		dg.recheck()
+	}
 }

@@ -167,7 +167,11 @@ func (t *leaderTerm) sendWelcomeWithLease(a *agent, drop []wire.HeldAttempt, fx 
 // reloadSettings loads the changed settings. If the lease duration has changed, it sends the new
 // duration to the agents.
 func (t *leaderTerm) reloadSettings() {
-	t.setSettings(t.scheduler.machine.Settings())
+	row := t.scheduler.machine.Settings()
+	t.setSettings(row)
+	if row.RestoreHoldDuration == 0 { // an operator has ended the hold
+		t.gates.endRestoreHold()
+	}
 	chanutil.Notify(t.settingsChanged)
 	t.leaderConfirmQueue.afterConfirmation(func(_ time.Duration, fx *deferredEffects) {
 		for _, a := range t.agents.byKey {

@@ -1,11 +1,13 @@
 package server_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -176,6 +178,63 @@ func TestRescueFilePreventsStartFromOlderData(t *testing.T) {
 			checkRecovered()
 			c.awaitJob(n, latest)
 			backup = rescueFile
+		}
+	})
+}
+
+// The backup lacks the extensions of the job's lease, and the job's agent cannot reach the new cluster.
+func TestRebuildWaitsForGrownLease(t *testing.T) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
+		n := c.StartStandalone()
+		id := succeeds(n.Client.Submit(t.Context(), api.Submission{Type: "export"}))(t).ID
+		backup := c.backUp(n)
+		var running atomic.Bool
+		old := c.StartAgent(agent.Config{ID: "old"}, func(a *agent.Agent) {
+			agent.Handle(a, "export", func(ctx context.Context, _ *agent.Job[any]) (any, error) {
+				running.Store(true)
+				defer running.Store(false)
+				<-ctx.Done()
+				return nil, ctx.Err()
+			})
+		})
+		time.Sleep(6 * time.Minute)
+		c.Net.Isolate(old.IP())
+		c.wipe(n)
+		mustSucceed(t, rebuildDir(t, n.Config.Data, backup))
+		n.Start()
+		c.StartAgent(agent.Config{ID: "new"}, func(a *agent.Agent) {
+			agent.Handle(a, "export", func(context.Context, *agent.Job[any]) (any, error) {
+				if running.Load() {
+					t.Error("the job started while its earlier attempt was running")
+				}
+				return "done", nil
+			})
+		})
+		time.Sleep(job.MaxAutomaticLease.Duration())
+		c.awaitJobState(n, id, job.Completed)
+	})
+}
+
+func TestOnlyForcedResumeEndsDispatchHold(t *testing.T) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
+		n, ctx := c.StartStandalone(), t.Context()
+		id := succeeds(n.Client.Submit(ctx, api.Submission{Type: "hold"}))(t).ID
+		n.Stop()
+		mustSucceed(t, recoverDir(t, n.Config.Data))
+		n.Start()
+		c.startHoldingAgent(agent.Config{}, nil)
+		if succeeds(n.Client.ResumeCluster(ctx))(t).DispatchHeldUntil == 0 {
+			t.Error("a plain resume ended the hold")
+		}
+		time.Sleep(2 * time.Minute)
+		c.awaitJobState(n, id, job.Pending)
+		if got := succeeds(n.Client.HealthReport(ctx, ""))(t).Conditions; len(got) != 1 || got[0].Kind != api.ConditionDispatchHeld {
+			t.Errorf("got the conditions %+v, want only dispatch_held", got)
+		}
+		succeeds(n.Client.ForceResumeCluster(ctx))(t)
+		time.Sleep(5 * time.Second)
+		if state := succeeds(n.Client.Get(ctx, id))(t).State; state != job.Running {
+			t.Errorf("the job is %s after a forced resume, want running", state)
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
@@ -53,6 +54,8 @@ func TestCountersIncreaseAfterRestoreAndRecovery(t *testing.T) {
 		}
 		check := func(stage string) {
 			t.Helper()
+			time.Sleep(time.Minute) // the agent reconnects
+			succeeds(node.Client.ForceResumeCluster(ctx))(t)
 			var position string
 			c.Eventually("the job's log in the stage "+stage, func() error {
 				_, rest, _ := strings.Cut(get(logs, ""), "id: ")

@@ -88,7 +88,7 @@ func ConvertToSnapshot(ctx context.Context, path string, to RestoreTarget) error
 		err = errors.Join(bumpRowVersions(ctx, tx, to.Index, foreign), editSettings(ctx, tx, func(row *model.SettingsRow) {
 			own := row.EffectiveSettings().LongestLease
 			if foreign { // the backup is from another cluster, whose agents may still be running its jobs
-				to.RestoreHoldDuration = max(to.RestoreHoldDuration, own)
+				to.RestoreHoldDuration = max(to.RestoreHoldDuration, own, job.MaxAutomaticLease)
 				// The two clusters may have issued the same job IDs and fencing tokens, so no agent may
 				// claim the backup's attempts or bring attempts from the backup's clusters.
 				row.ForeignRestoreIndex, row.FormerClusterIDs = to.Index, nil

@@ -1,6 +1,7 @@
 package command
 
 //msgp:limit arrays:100000 maps:100000 marshal:true
+//msgp:replace job.Duration with:int64
 
 import (
 	"github.com/orrery-io/orrery/api/job"
@@ -45,6 +46,9 @@ type InitCluster struct {
 	// had already issued IDs and revisions. To avoid reusing those numbers, new IDs and revisions
 	// continue from this entry's log index.
 	AfterRecovery bool `msg:"b,omitempty"`
+	// DispatchHold is the minimum time for which no job starts after a recovery. It covers the lease
+	// extensions that the lost entries may have granted.
+	DispatchHold job.Duration `msg:"h,omitempty"`
 	// DefaultRetentionBytes, if not zero, sets model.SettingsRow.DefaultRetentionBytes.
 	DefaultRetentionBytes int64 `msg:"dr,omitempty"`
 }

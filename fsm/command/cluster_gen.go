@@ -3,6 +3,7 @@
 package command
 
 import (
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/tinylib/msgp/msgp"
 )
 
@@ -94,8 +95,8 @@ func (z *EndAgentSession) Msgsize() (s int) {
 func (z *InitCluster) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
 	if z.PreviousClusterID == "" {
 		zb0001Len--
@@ -105,9 +106,13 @@ func (z *InitCluster) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.DefaultRetentionBytes == 0 {
+	if z.DispatchHold == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if z.DefaultRetentionBytes == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -128,6 +133,11 @@ func (z *InitCluster) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.AfterRecovery)
 		}
 		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "h"
+			o = append(o, 0xa1, 0x68)
+			o = msgp.AppendInt64(o, int64(z.DispatchHold))
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "dr"
 			o = append(o, 0xa2, 0x64, 0x72)
 			o = msgp.AppendInt64(o, z.DefaultRetentionBytes)
@@ -176,6 +186,16 @@ func (z *InitCluster) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "AfterRecovery")
 				return
 			}
+		case "h":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "DispatchHold")
+					return
+				}
+				z.DispatchHold = job.Duration(zb0002)
+			}
 		case "dr":
 			z.DefaultRetentionBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -196,7 +216,7 @@ func (z *InitCluster) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *InitCluster) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.ClusterID) + 2 + msgp.StringPrefixSize + len(z.PreviousClusterID) + 2 + msgp.BoolSize + 3 + msgp.Int64Size
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ClusterID) + 2 + msgp.StringPrefixSize + len(z.PreviousClusterID) + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size
 	return
 }
 

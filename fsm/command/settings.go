@@ -19,8 +19,10 @@ type SetSettings struct {
 func (*SetSettings) Kind() Kind { return KindSetSettings }
 
 // ResumeCluster ends the pause that a restore began. Schedules skip the ticks that were due before it.
-// The command is ignored if the cluster is not paused.
-type ResumeCluster struct{}
+type ResumeCluster struct {
+	// EndHold also ends the wait for the leases from before the restore or recovery.
+	EndHold bool `msg:"h,omitempty"`
+}
 
 // Kind implements Command.
 func (*ResumeCluster) Kind() Kind { return KindResumeCluster }

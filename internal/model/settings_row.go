@@ -59,6 +59,14 @@ func (r *SettingsRow) RestoreHoldRemaining(now job.Time) job.Duration {
 	return max(0, min(r.RestoredAt.Add(r.RestoreHoldDuration).Sub(now), r.RestoreHoldDuration))
 }
 
+// RestoreHoldEnd returns the time at which the hold ends, or zero if none is in effect at the given time.
+func (r *SettingsRow) RestoreHoldEnd(now job.Time) job.Time {
+	if left := r.RestoreHoldRemaining(now); left > 0 {
+		return now.Add(left)
+	}
+	return 0
+}
+
 // maxFormerClusterIDs limits the length of SettingsRow.FormerClusterIDs.
 const maxFormerClusterIDs = 16
 

@@ -29,7 +29,7 @@ var (
 
 // ClusterKinds returns the kinds of condition that belong to no namespace.
 func ClusterKinds() []string {
-	return slices.Concat([]string{api.ConditionQuorumLost, api.ConditionClusterPaused, api.ConditionNodeDown}, memberKinds, statusKinds)
+	return slices.Concat([]string{api.ConditionQuorumLost, api.ConditionClusterPaused, api.ConditionDispatchHeld, api.ConditionNodeDown}, memberKinds, statusKinds)
 }
 
 type clusterFindings struct {
@@ -123,6 +123,12 @@ func (f *clusterFindings) checkPause(row *model.SettingsRow) {
 			Kind: api.ConditionClusterPaused, Severity: api.SeverityWarning, Since: row.RestoredAt,
 			Cause: "The cluster is paused after a restore, so nothing runs or expires.",
 			Fix:   "Cancel the jobs and runs that must not repeat, and then run `orrery cluster resume`.",
+		})
+	} else if until := row.RestoreHoldEnd(f.now); until != 0 {
+		f.add(api.Condition{
+			Kind: api.ConditionDispatchHeld, Severity: api.SeverityWarning, Since: row.RestoredAt,
+			Cause: "No job starts until " + until.String() + ". Disconnected agents may still be running attempts from before the restore or recovery.",
+			Fix:   "Wait. If every agent has stopped or reconnected, including any that this cluster does not list, you can run `orrery cluster resume --force`.",
 		})
 	}
 }

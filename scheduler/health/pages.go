@@ -36,7 +36,7 @@ func Page(c *api.Condition) string {
 		return itemPage(c, "queues", c.Queue)
 	case api.ConditionScheduleFailing, api.ConditionScheduleMissed, api.ConditionScheduleOverrunning:
 		return itemPage(c, "schedules", c.Schedule)
-	case api.ConditionClusterPaused:
+	case api.ConditionClusterPaused, api.ConditionDispatchHeld:
 		return "/#/"
 	case api.ConditionAgentsOffline, api.ConditionAgentsOldCA:
 		return listPage(c, "agents", "")

@@ -240,7 +240,7 @@ var scenarios = append([]weightedGenerator{
 		g.post("/v1/jobs/@job:501/cancel", nil)
 		g.sleep(time.Second)
 	}},
-	{0, func(g *opBuilder) { g.post("/v1/cluster/resume", nil) }},
+	{0, func(g *opBuilder) { g.post("/v1/cluster/resume?force=true", nil) }},
 	{0, func(g *opBuilder) { // a database that exceeds its size limit
 		g.patch("/v1/settings", jsonObject{"retention_size": "1MiB"})
 		for range 60 { // repeating one payload keeps the frozen log in internal/testing/compat small

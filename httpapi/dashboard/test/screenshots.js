@@ -60,7 +60,8 @@ try {
       "--worker",
       "node screenshots-worker.js",
     );
-  await api("POST", "/v1/jobs?wait=30s", { type: "email.send" }); // dispatch pauses briefly after a restore
+  await api("POST", "/v1/cluster/resume?force=true");
+  await api("POST", "/v1/jobs?wait=30s", { type: "email.send" });
   await api("PUT", "/v1/channels/ops", { type: "webhook", url: "http://127.0.0.1:1/alerts" });
   await api("PUT", "/v1/alerts/failures", { channel: "ops", events: ["run.failed"], group_wait: "1s" });
   await api("PUT", "/v1/workflows/release", release);

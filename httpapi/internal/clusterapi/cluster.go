@@ -181,6 +181,8 @@ func (h *Handler) clusterRoutes() []rest.Route {
 			Summary: "Resume a paused cluster",
 			Description: "Ends the pause that a restore with paused=true began, or does nothing if there is none. Schedules skip the ticks since the backup. " +
 				"Resources that were paused individually stay paused.",
+			Params: []rest.Param{{Name: "force", Kind: "boolean", Doc: "Also start jobs before dispatch_held_until. " +
+				"A job can then overlap an earlier attempt, unless every agent has stopped or reconnected. Defaults to false."}},
 			Returns:     "The cluster is running.",
 			CurlExample: `-X POST $ORRERY/v1/cluster/resume`,
 			Handler:     rest.Out(h.resumeCluster),
@@ -214,6 +216,7 @@ func (h *Handler) clusterInfoAndSetIndex(x *rest.Exchange) *api.ClusterInfo {
 	}
 	if info.ClusterID != "" {
 		info.Paused = h.Machine.Settings().Paused
+		info.DispatchHeldUntil = h.Machine.Settings().RestoreHoldEnd(h.Machine.Now())
 		info.ClusterVersion = h.Machine.SchemaVersion()
 		info.Upgrade = upgradeProgress(info.ClusterVersion, info.Members)
 	}
@@ -243,7 +246,11 @@ func (h *Handler) joinNodeByAddress(x *rest.Exchange, body rest.Body[api.JoinReq
 }
 
 func (h *Handler) resumeCluster(x *rest.Exchange) (*api.ClusterInfo, error) {
-	if _, err := h.Propose(x, &command.ResumeCluster{}); err != nil {
+	force := x.Query.Boolean("force", false)
+	if err := x.Query.Err(); err != nil {
+		return nil, err
+	}
+	if _, err := h.Propose(x, &command.ResumeCluster{EndHold: force}); err != nil {
 		return nil, err
 	}
 	return h.getCluster(x)

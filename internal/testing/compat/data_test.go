@@ -87,6 +87,8 @@ func TestFrozenBackup(t *testing.T) {
 		runWithNode(t, release, t.TempDir(), func(t *testing.T, c *simtest.Cluster) {
 			_, err := c.Client().Restore(t.Context(), filepath.Join(release, backupFile), client.RestoreOptions{})
 			check(t, err)
+			_, err = c.Client().ForceResumeCluster(t.Context())
+			check(t, err)
 			checkWorkResumes(t, c, want)
 		})
 	})

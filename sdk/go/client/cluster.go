@@ -91,6 +91,15 @@ func (c *Client) ResumeCluster(ctx context.Context) (*api.ClusterInfo, error) {
 	return fetch[api.ClusterInfo](ctx, c, post("/v1/cluster/resume", nil))
 }
 
+// ForceResumeCluster is like [Client.ResumeCluster], but also starts jobs before
+// [api.ClusterInfo.DispatchHeldUntil]. A job can then overlap an attempt from before the restore or
+// recovery, unless every agent has stopped or reconnected.
+func (c *Client) ForceResumeCluster(ctx context.Context) (*api.ClusterInfo, error) {
+	r := post("/v1/cluster/resume", nil)
+	r.query = params{"force": true}.encode()
+	return fetch[api.ClusterInfo](ctx, c, r)
+}
+
 // Snapshot makes the responding node sync its database and truncate its Raft log. It returns the
 // last log index that the snapshot covers.
 func (c *Client) Snapshot(ctx context.Context) (index uint64, err error) {

@@ -1349,6 +1349,11 @@ export interface components {
              * @description The highest log index known to be committed.
              */
             commit: number;
+            /**
+             * Format: date-time
+             * @example 2027-01-31T08:00:00.000Z
+             */
+            dispatch_held_until?: string;
             /** @description The progress of the database snapshot that this node is receiving. Absent if no transfer is in progress. */
             installing?: components["schemas"]["SnapshotProgress"];
             /**

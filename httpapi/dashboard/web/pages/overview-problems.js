@@ -35,6 +35,14 @@ const resumeCluster = () =>
     done: "Cluster resumed",
   });
 
+const endDispatchHold = () =>
+  performAction({
+    label: "Start jobs now",
+    confirm: "Unless every agent has stopped or reconnected, a job may run twice at the same time.",
+    call: { method: "POST", path: "/v1/cluster/resume", query: { force: true } },
+    done: "Cluster resumed",
+  });
+
 /**
  * Returns the button that fixes a condition, or null if a single request cannot fix it.
  * @param {import("../lib/health.js").Condition} c
@@ -44,6 +52,8 @@ function fixButton(c) {
     html`<button type="button" onClick=${run}>${label}</button>`;
   const { kind, queue, type } = c;
   if (kind === "cluster_paused" && hasPermission("admin", { cluster: true })) return button("Resume", resumeCluster);
+  if (kind === "dispatch_held" && hasPermission("admin", { cluster: true }))
+    return button("Start jobs now", endDispatchHold);
   if (kind === "queue_paused" && queue) return button("Resume", () => resume("queues", queue));
   if (kind === "type_paused" && type) return button("Resume", () => resume("types", type));
   const page = parseRoute(pageOf(c));
