@@ -113,6 +113,9 @@ type Config struct {
 	MemoryBudget MemoryBudget
 	// Version is the program's version.
 	Version string
+	// OpenAPIDocument returns the OpenAPI document. If it is nil, the API builds the document on
+	// first use. Tests set it to share one document.
+	OpenAPIDocument func() ([]byte, error)
 	// MetricsGatherer provides the contents of /metrics. It may be nil.
 	MetricsGatherer prometheus.Gatherer
 	// MetricsRegisterer receives the API's own metrics. It may be nil.
@@ -172,7 +175,10 @@ func New(cfg Config) *API {
 	a.metrics = newMetrics(cfg.MetricsRegisterer, func() float64 { return float64(a.restServer.LongRequestCount()) })
 
 	var resources []rest.Resource
-	a.openAPIDocument = sync.OnceValues(func() ([]byte, error) { return openapi.Build(cfg.Version, resources) })
+	a.openAPIDocument = cfg.OpenAPIDocument
+	if a.openAPIDocument == nil {
+		a.openAPIDocument = sync.OnceValues(func() ([]byte, error) { return openapi.Build(cfg.Version, resources) })
+	}
 	resources = a.newHandlersAndResources(&cfg)
 	for _, r := range resources {
 		r.Complete()

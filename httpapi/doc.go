@@ -8,7 +8,7 @@
 // openapi builds the document from the same route tables that the router serves.
 //
 // To add an endpoint, add a rest.Route to the area's table and a method to its Handler. The tests
-// in this directory exercise all areas through HTTP against a real state machine.
+// in featuretest exercise all areas through HTTP against a real state machine.
 //
 // Main files:
 //

@@ -3,8 +3,8 @@
 # Looks for flaky tests. Runs `go test -count=1` repeatedly while two busy loops compete for the CPU,
 # and stops its whole process tree for 3 seconds every 30. Exits at the first failed run. Needs procps.
 #
-#   scripts/stress.sh                        ten runs of ./...
-#   scripts/stress.sh 3 ./server -run Kill   three runs with these arguments
+#   scripts/stress.sh                                    ten runs of ./...
+#   scripts/stress.sh 3 ./server/featuretest -run Kill   three runs with these arguments
 
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."

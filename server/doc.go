@@ -26,7 +26,8 @@
 //
 // The logic that belongs to a node as a whole is under internal/: datadir (locking, identity and
 // data loss), peers (the cluster network and split-brain detection), httpserver, secrets, reload,
-// fdbudget, localbackup and notify. Package server/recovery implements disaster recovery.
+// fdbudget, localbackup and notify. Package server/recovery implements disaster recovery, and
+// server/featuretest has this package's tests.
 package server
 
-//go:generate go test -run ^TestMetricsDocument$ -update .
+//go:generate go test -run ^TestMetricsDocument$ -update ./featuretest

@@ -8,11 +8,25 @@ import (
 	"github.com/orrery-io/orrery/server/internal/seam"
 )
 
-// NewSimulated is like New, but replaces parts of the node, such as its network. It exists for
-// package server/simtest and is not part of the supported API.
-func NewSimulated(cfg Config, parts seam.Overrides) (*Server, error) {
+// NewSimulated is like New, but replaces parts of the node, such as its network, and returns its
+// components. It exists for the tests under server/ and is not part of the supported API.
+func NewSimulated(cfg Config, parts seam.Overrides) (*Server, seam.Components, error) {
 	cfg.simulationOverrides = parts
-	return New(cfg)
+	s, err := New(cfg)
+	if err != nil {
+		return nil, seam.Components{}, err
+	}
+	s.leaderServiceList = append(s.leaderServiceList, parts.ExtraLeaderServices...)
+	return s, seam.Components{
+		Machine:       s.stateMachine,
+		RaftNode:      s.raftNode,
+		API:           s.httpAPI,
+		Metrics:       s.metricsRegistry,
+		Backups:       s.localBackups,
+		Secrets:       s.secrets,
+		Logger:        s.log,
+		AdvertisedURL: s.advertisedURL,
+	}, nil
 }
 
 func (s *Server) network() sockets.Network {

@@ -22,8 +22,9 @@ import (
 
 // Node is a machine that runs a server. It keeps its data directory and addresses across restarts.
 type Node struct {
-	// Server is the most recently started server.
+	// Server is the most recently started server, and Components are its parts.
 	*server.Server
+	seam.Components
 	// Config and Overrides apply to the next start.
 	Config    server.Config
 	Overrides seam.Overrides
@@ -113,11 +114,13 @@ func (n *Node) Launch() error {
 	n.reportUnexpectedExit()
 	host := n.cluster.Net.Host(n.IP())
 	n.Overrides.Network = host
-	s, err := server.NewSimulated(n.Config, n.Overrides)
+	s, components, err := server.NewSimulated(n.Config, n.Overrides)
 	if err != nil {
 		return err
 	}
-	n.Server, n.process = s, startProcess(host, s.Run)
+	n.Server = s
+	n.Components = components
+	n.process = startProcess(host, s.Run)
 	transport := n.cluster.Host.Transport()
 	transport.TLSClientConfig = &tls.Config{InsecureSkipVerify: true} //nolint:gosec // tests of TLS use NewClient
 	n.Client = n.cluster.NewClient(client.Config{Addr: s.URL(), Token: n.token(), Insecure: true, HTTP: &http.Client{Transport: transport}})
@@ -128,7 +131,8 @@ func (n *Node) Launch() error {
 // disables the watchdog, which measures real time.
 func NewServer(host *nettest.Host, cfg server.Config) (*server.Server, error) {
 	cfg.Watchdog = 0
-	return server.NewSimulated(cfg, seam.Overrides{Network: host})
+	s, _, err := server.NewSimulated(cfg, seam.Overrides{Network: host})
+	return s, err
 }
 
 // AwaitReady waits until the node has caught up with a leader.

@@ -140,7 +140,7 @@ func (p *Proposer) encodeEntry(`},
 	},
 	{
 		name: "grown-lease", removedSafeguard: "a new leader ignores the length to which a lease has grown",
-		testPackage: "./server", testNamePrefix: "TestGrownLeasesNeverOverlap",
+		testPackage: "./server/featuretest", testNamePrefix: "TestGrownLeasesNeverOverlap",
 		sourceEdits: []sourceEdit{{"scheduler/term.go", "	att := t.attempts.add(a, row)\n", "	att := t.attempts.add(a, row)\n	if MUTATED { att.jobLeaseDuration, att.hasGrown = row.Lease.Duration(), false }\n"}},
 	},
 	{
@@ -168,7 +168,7 @@ func (p *Proposer) encodeEntry(`},
 	},
 	{
 		name: "again", removedSafeguard: "a call is retried after its agent disconnected while handling it",
-		testPackage: "./httpapi", testNamePrefix: "TestCallAgents",
+		testPackage: "./httpapi/featuretest", testNamePrefix: "TestCallAgents",
 		sourceEdits: []sourceEdit{{"httpapi/internal/callapi/execute.go", `[]string{"agent_not_connected",`, `[]string{ifElse(MUTATED, "agent_gone", "agent_not_connected"), "agent_not_connected",`}},
 	},
 	{
@@ -377,7 +377,7 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 	},
 	{
 		name: "rollout-budget", removedSafeguard: "a new leader forgets how many targets of a rollout have failed",
-		testPackage: "./server", testNamePrefix: "TestBadReleaseStopsAtItsBudgetAcrossFailovers",
+		testPackage: "./server/featuretest", testNamePrefix: "TestBadReleaseStopsAtItsBudgetAcrossFailovers",
 		sourceEdits: []sourceEdit{
 			{"internal/workflow/rollout.go", "	return l.Failed-r.ExcusedFailed > r.Tolerated || l.Unreachable", `	if FailedBeforeThisLeader < 0 {
 		FailedBeforeThisLeader = l.Failed

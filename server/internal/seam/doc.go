@@ -1,3 +1,3 @@
-// Package seam declares the parts of a node that tests replace. The package is internal, so that
-// these declarations stay out of the server package's public API.
+// Package seam declares the parts of a node that tests replace or inspect. The package is internal,
+// so that these declarations stay out of the server package's public API.
 package seam

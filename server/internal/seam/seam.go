@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/internal/sys/sockets"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // Overrides holds the parts of a node that a test replaces. A nil field selects the real
@@ -18,4 +19,6 @@ type Overrides struct {
 	NewNode func(cluster.Config) (*cluster.Node, error)
 	// SchedulerMaxGroupBytes, if not zero, replaces the scheduler's share of the memory budget.
 	SchedulerMaxGroupBytes int
+	// ExtraLeaderServices run on the leader in addition to the real services.
+	ExtraLeaderServices []leader.Service
 }

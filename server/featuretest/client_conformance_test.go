@@ -1,0 +1,207 @@
+package featuretest_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"iter"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/simtest"
+)
+
+// TestClientConformance checks that the Go client has a working method for each operation in
+// testdata/client-conformance.json. The Python and Node.js SDKs have the same test.
+func TestClientConformance(t *testing.T) {
+	t.Parallel()
+	simtest.Run(t, func(t *testing.T, sim *simtest.Cluster) {
+		var areas map[string][]struct{ Operation, Method, Path string }
+		mustSucceed(t, json.Unmarshal(must(os.ReadFile("../../testdata/client-conformance.json")), &areas))
+		sim.StartStandalone()
+		sim.StartAgent(agent.Config{ID: "a1", Slots: 4}, func(a *agent.Agent) {
+			agent.Handle(a, "ok", func(context.Context, *agent.Job[any]) (any, error) { return nil, nil })
+			agent.Handle(a, "fail", func(context.Context, *agent.Job[any]) (any, error) { return nil, errors.New("failed") })
+			agent.Handle(a, "wait", func(ctx context.Context, _ *agent.Job[any]) (job.JSON, error) { return agent.WaitFor(ctx, "w", "go") })
+		})
+		exercises := map[string]func(*testing.T, *client.Client){
+			"artifacts": exerciseArtifacts, "dead-letters": exerciseDeadLetters, "jobs": exerciseJobs, "queues": exerciseQueues,
+			"runs": exerciseRuns, "schedules": exerciseSchedules, "twins": exerciseTwins, "workflows": exerciseWorkflows,
+		}
+		for area, operations := range areas {
+			recorder := &routeRecorder{next: sim.Host.Transport()}
+			for _, op := range operations {
+				recorder.routes.Handle(op.Method+" "+op.Path, http.NotFoundHandler())
+			}
+			exercises[area](t, sim.NewClient(client.Config{HTTP: &http.Client{Transport: recorder}}))
+			for _, op := range operations {
+				if _, ok := recorder.succeeded.Load(op.Method + " " + op.Path); !ok {
+					t.Errorf("no successful request used the operation %s", op.Operation)
+				}
+			}
+		}
+	})
+}
+
+// routeRecorder is a transport that records the route patterns of successful requests.
+type routeRecorder struct {
+	next      http.RoundTripper
+	routes    http.ServeMux
+	succeeded sync.Map
+}
+
+func (r *routeRecorder) RoundTrip(req *http.Request) (*http.Response, error) {
+	resp, err := r.next.RoundTrip(req)
+	if err == nil && resp.StatusCode < 300 {
+		_, pattern := r.routes.Handler(req)
+		r.succeeded.Store(pattern, true)
+	}
+	return resp, err
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func count[T any](items iter.Seq2[T, error]) (n int) {
+	for item, err := range items {
+		must(item, err)
+		n++
+	}
+	return n
+}
+
+var always client.Precondition
+
+func exerciseArtifacts(t *testing.T, c *client.Client) {
+	ctx, path := t.Context(), filepath.Join(t.TempDir(), "copy")
+	digest := must(c.UploadArtifact(ctx, strings.NewReader("hello"), 5, client.UploadOptions{})).Digest
+	equal(t, must(c.Artifact(ctx, digest)).Size, 5)
+	mustSucceed(t, c.DownloadArtifact(ctx, digest, path, nil))
+	equal(t, string(must(os.ReadFile(path))), "hello")
+	equal(t, count(c.Artifacts(ctx, 0)), 1)
+	mustSucceed(t, c.DeleteArtifact(ctx, digest))
+}
+
+func exerciseDeadLetters(t *testing.T, c *client.Client) {
+	ctx := t.Context()
+	id := must(c.SubmitAndWait(ctx, api.Submission{Type: "fail", MaxAttempts: 1})).ID
+	equal(t, must(c.DeadLetters(ctx, client.DeadLetterOptions{Linearizable: true})).Total, 1)
+	equal(t, must(c.RetryDeadLetters(ctx, client.DeadLetterSelection{IDs: []job.ID{id}})).Changed, 1)
+	equal(t, must(c.Wait(ctx, id)).State, job.Failed)
+	equal(t, must(c.Purge(ctx, client.DeadLetterSelection{IDs: []job.ID{id}})).Changed, 1)
+}
+
+func exerciseJobs(t *testing.T, c *client.Client) {
+	ctx := t.Context()
+	id := must(c.Submit(ctx, api.Submission{Type: "wait"})).ID
+	must(c.Signal(ctx, id, "go", 7))
+	equal(t, string(must(c.Wait(ctx, id)).Result), "7")
+}
+
+func exerciseQueues(t *testing.T, c *client.Client) {
+	ctx := t.Context()
+	mustSucceed(t, c.PauseQueue(ctx, "mail", "maintenance"))
+	equal(t, must(c.Queue(ctx, "mail", true)).Paused, true)
+	equal(t, must(c.SetQueueRetention(ctx, "mail", api.RetentionPolicy{Completed: time.Hour})).Name, "mail")
+	mustSucceed(t, c.ResumeQueue(ctx, "mail"))
+	before := len(must(c.Queues(ctx)))
+	mustSucceed(t, c.DeleteQueue(ctx, "mail"))
+	equal(t, len(must(c.Queues(ctx))), before-1)
+}
+
+func exerciseSchedules(t *testing.T, c *client.Client) {
+	ctx, name := t.Context(), "leap-day"
+	d := api.ScheduleDefinition{Expressions: []string{"0 0 29 2 *"}, Template: api.ScheduleTemplate{Type: "ok"}}
+	equal(t, len(must(c.PreviewSchedule(ctx, d, client.PreviewOptions{N: 2})).Next), 2)
+	must(c.PutSchedule(ctx, name, d, always))
+	must(c.PatchSchedule(ctx, name, map[string]any{"timezone": "Asia/Tokyo"}, always))
+	equal(t, must(c.Schedule(ctx, name)).Timezone, "Asia/Tokyo")
+	equal(t, must(c.PauseSchedule(ctx, name, "", time.Time{})).Paused, true)
+	equal(t, must(c.ResumeSchedule(ctx, name)).Paused, false)
+	equal(t, len(must(c.NextTicks(ctx, name, 2, time.Time{})).Next), 2)
+	equal(t, must(c.RunSchedule(ctx, name, "")).Job.Type, "ok")
+	from := time.Date(1996, 1, 1, 0, 0, 0, 0, time.UTC)
+	equal(t, must(c.BackfillSchedule(ctx, name, api.BackfillRequest{From: from, To: from.AddDate(1, 0, 0)})).Count, 1)
+	equal(t, count(c.Ticks(ctx, name, client.TickOptions{Linearizable: true})), 2)
+	equal(t, count(c.Schedules(ctx, client.ScheduleOptions{})), 1)
+	mustSucceed(t, c.DeleteSchedule(ctx, name, always))
+}
+
+func exerciseTwins(t *testing.T, c *client.Client) {
+	ctx := t.Context()
+	type state map[string]int
+	must(c.PutDesired(ctx, "a1", state{"a": 1}, always))
+	must(c.PatchDesired(ctx, "a1", state{"b": 2}, always))
+	must(c.AgentsMatching("id=a1").PatchDesired(ctx, state{"c": 3}))
+	must(c.PutReported(ctx, "a1", state{"a": 1}, always))
+	must(c.PatchReported(ctx, "a1", state{"b": 2}, always))
+	equal(t, string(must(c.Twin(ctx, "a1")).Difference), `{"c":3}`)
+	equal(t, len(must(c.Twins(ctx))), 1)
+	mustSucceed(t, c.DeleteTwin(ctx, "a1"))
+}
+
+func exerciseWorkflows(t *testing.T, c *client.Client) {
+	ctx, source := t.Context(), "workflow: greet\nsteps:\n- log: hello\n"
+	equal(t, must(c.ValidateWorkflow(ctx, []byte(source))).Valid, true)
+	must(c.PutWorkflow(ctx, "greet", []byte(source), always))
+	must(c.PutWorkflow(ctx, "greet", []byte(source+"- log: bye\n"), always))
+	equal(t, must(c.Workflow(ctx, "greet", 1)).Source, source)
+	equal(t, len(must(c.WorkflowVersions(ctx, "greet"))), 2)
+	equal(t, strings.Contains(must(c.DiffWorkflow(ctx, "greet", 1, 0)).Diff, "+- log: bye"), true)
+	equal(t, len(must(c.PlanRun(ctx, "greet", nil, 0))), 2)
+	before := count(c.Workflows(ctx))
+	mustSucceed(t, c.DeleteWorkflow(ctx, "greet", always))
+	equal(t, count(c.Workflows(ctx)), before-1)
+}
+
+const releaseWorkflow = `workflow: release
+steps:
+  - {id: build, foreach: [1, 2], job: ok}
+  - {id: review, approval: {message: "Release?", allow_self: true}}
+  - {id: window, wait: {signal: open}}
+  - {id: deploy, agents: id=a1, steps: [{job: ok, compensate: {job: ok}}]}
+`
+
+func exerciseRuns(t *testing.T, c *client.Client) {
+	ctx := t.Context()
+	must(c.PutWorkflow(ctx, "release", []byte(releaseWorkflow), always))
+	id := must(c.StartRun(ctx, "release", nil, client.RunOptions{})).ID
+	awaitReview := func() {
+		time.Sleep(time.Second)
+		equal(t, len(must(c.GetRun(ctx, id)).Waiting), 1)
+	}
+	awaitReview()
+	equal(t, count(c.RunItems(ctx, id, "build")), 2)
+	equal(t, strings.Contains(strings.Join(must(c.ExplainRun(ctx, id)), " "), "review"), true)
+	must(c.PauseRun(ctx, id, ""))
+	must(c.ResumeRun(ctx, id))
+	must(c.Reject(ctx, id, "review", api.VoteRequest{}))
+	equal(t, must(c.WaitRun(ctx, id)).State, job.RunFailed)
+	must(c.RetryRun(ctx, id, api.RetryRunRequest{}))
+	awaitReview()
+	must(c.Approve(ctx, id, "review", api.VoteRequest{Request: must(c.GetRun(ctx, id)).Waiting[0].Request}))
+	must(c.SignalRun(ctx, id, "open", nil))
+	equal(t, must(c.WaitRun(ctx, id)).State, job.RunCompleted)
+	equal(t, len(must(c.RunTargets(ctx, id, "deploy")).Targets), 1)
+
+	others := must(c.StartRuns(ctx, "release", make([]api.RunRequest, 3)))
+	for i, stop := range []func(context.Context, job.ID, string) (*api.Run, error){c.CancelRun, c.TerminateRun, c.RollBackRun} {
+		must(stop(ctx, others[i].ID, ""))
+		equal(t, must(c.WaitRun(ctx, others[i].ID)).State, job.RunCancelled)
+	}
+	mustSucceed(t, c.DeleteRun(ctx, id))
+	equal(t, count(c.Runs(ctx, client.RunListOptions{Linearizable: true, States: []job.RunState{job.RunCancelled}})), 3)
+}

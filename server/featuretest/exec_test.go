@@ -1,0 +1,116 @@
+package featuretest_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/auth/secret"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server"
+)
+
+// The tests in this file cannot run in virtual time, because their agents start programs.
+
+// startRealNode runs a node on a real port until the test ends.
+func startRealNode(t *testing.T, cfg server.Config) *server.Server {
+	t.Helper()
+	cfg.Data, cfg.HTTP = t.TempDir(), "127.0.0.1:0"
+	s := succeeds(server.New(cfg))(t)
+	runUntilCleanup(t, s.Run)
+	receive(t, s.Ready())
+	return s
+}
+
+func startRealAgent(t *testing.T, url string, register func(*agent.Agent)) {
+	t.Helper()
+	a := succeeds(agent.New(agent.Config{Addrs: []string{url}, Log: slog.New(slog.DiscardHandler)}))(t)
+	register(a)
+	runUntilCleanup(t, a.Run)
+}
+
+func runUntilCleanup(t *testing.T, run func(context.Context) error) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
+	ended := make(chan error, 1)
+	go func() { ended <- run(ctx) }()
+	t.Cleanup(func() {
+		cancel()
+		mustSucceed(t, receive(t, ended))
+	})
+}
+
+// startExecAgent starts a node and an agent with the exec and http handlers.
+func startExecAgent(t *testing.T, cfg builtin.ExecConfig) *client.Client {
+	t.Helper()
+	s := startRealNode(t, server.Config{SecretsKeyFile: tempFile(t, secret.GenerateKey())})
+	c := succeeds(client.New(client.Config{Addr: s.URL()}))(t)
+	changeSetting(t, c, "lease", "2m")
+	startRealAgent(t, s.URL(), func(a *agent.Agent) {
+		builtin.RegisterExec(a, cfg)
+		mustSucceed(t, builtin.RegisterHTTP(a, builtin.HTTPConfig{Allow: []string{"127.0.0.1"}}))
+	})
+	return c
+}
+
+func TestExecPassesFilesAsArtifacts(t *testing.T) {
+	cache := t.TempDir()
+	t.Setenv("XDG_CACHE_HOME", cache)
+	t.Setenv("HOME", cache) // macOS ignores XDG_CACHE_HOME
+	ctx, c := t.Context(), startExecAgent(t, builtin.ExecConfig{})
+	run := func(payload string) (result struct {
+		Stdout    string
+		Artifacts map[string]string
+	},
+	) {
+		t.Helper()
+		j, err := c.Submit(ctx, api.Submission{Type: "exec", Payload: job.JSON(payload)})
+		if err == nil {
+			j, err = c.Wait(ctx, j.ID)
+		}
+		if err != nil || json.Unmarshal(j.Result, &result) != nil {
+			t.Fatalf("%+v, %v", j, err)
+		}
+		return result
+	}
+	digest := run(`{"argv":["sh","-c","echo hello > out"],"artifacts":["out"]}`).Artifacts["out"]
+	for i := range 3 {
+		got := run(`{"argv":["sh","-c","cat in/x; echo changed > in/x"],"inputs":{"in/x":"` + digest + `"}}`).Stdout
+		if strings.TrimSpace(got) != "hello" {
+			t.Errorf("job %d read %q", i, got)
+		}
+		if i == 0 { // the second job must replace a damaged cache file
+			run(`{"argv":["find","` + cache + `","-type","f","-exec","cp","/dev/null","{}",";"]}`)
+		}
+		if i == 1 { // the third job must use the cache
+			mustSucceed(t, c.DeleteArtifact(ctx, digest))
+		}
+	}
+}
+
+func TestExecOutputIsMaskedAfterTruncationAndEncoding(t *testing.T) {
+	ctx, c := t.Context(), startExecAgent(t, builtin.ExecConfig{MaxOutput: 8000})
+	mustSucceed(t, c.SetSecret(ctx, "K", "ab"+canaryMarker+"'yz"))
+	for script, want := range map[string]string{
+		`printf '%s%02036d' $K 0 >&2; exit 1`:         `…***0`,
+		`printf '%03988d%s%s%03988d' 0 $K $K 0; : >f`: `0***\n[… 2 bytes omitted …]\n***0`,
+		`printf '\377%s\377\377\377\377' $K >f`:       `"f":"***"`,
+	} {
+		payload := job.JSON(fmt.Sprintf(`{"argv":["sh","-c",%q],"outputs":["f"]}`, script))
+		j, err := c.SubmitAndWait(ctx, api.Submission{Type: "exec", Secrets: []string{"K"}, MaxAttempts: 1, Payload: payload})
+		mustSucceed(t, err)
+		text := succeeds(json.Marshal(j))(t)
+		for line, err := range c.Logs(ctx, j.ID, client.LogOptions{}) {
+			text = append(text, succeeds(line, err)(t).Text...)
+		}
+		if !strings.Contains(string(text), want) || containsCanary(text) {
+			t.Errorf("%s: want %q and no canary; got %s", script, want, text)
+		}
+	}
+}

@@ -1,0 +1,240 @@
+package featuretest_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/testing/testenv"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/featuretest"
+	"github.com/orrery-io/orrery/server/internal/datadir"
+	"github.com/orrery-io/orrery/server/recovery"
+	"github.com/orrery-io/orrery/server/simtest"
+)
+
+const rebuildSteps = "stop all nodes, move their data directories aside, run `orrery cluster recover --data DIR --from-backup FILE` for one node, " +
+	"and start that node before the others"
+
+// TestRebuildWithClientsAndAgentRunning rebuilds a cluster from a backup while an agent runs a job
+// and two clients wait. One client waits for that job, and the other for a job that is not in the
+// backup.
+func TestRebuildWithClientsAndAgentRunning(t *testing.T) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
+		nodes, release := c.Start(testenv.NormalOrLong(2, 3)), make(chan struct{})
+		first, cl := nodes[0], nodes[0].Client
+		c.startHoldingAgent(agent.Config{}, release)
+		held := succeeds(cl.Submit(t.Context(), api.Submission{Type: "hold", MaxAttempts: 1, Lease: 2 * time.Minute}))(t).ID
+		c.awaitJobState(first, held, job.Running)
+		backup := c.backUp(first)
+		lost := c.submit(first)
+		wait := func(id job.ID) <-chan error {
+			ended := make(chan error, 1)
+			go func() {
+				_, err := cl.Wait(t.Context(), id)
+				ended <- err
+			}()
+			return ended
+		}
+		heldEnded, lostEnded := wait(held), wait(lost)
+		settle()
+
+		for _, n := range nodes {
+			c.wipe(n)
+		}
+		mustSucceed(t, rebuildDir(t, first.Config.Data, backup))
+		for _, n := range nodes {
+			n.Start()
+		}
+		c.awaitAgreement(nodes...)
+		if next := c.submit(first); next <= lost {
+			t.Fatalf("got the ID %d, want one above %d", next, lost)
+		}
+		if err := receive(t, lostEnded); !errors.Is(err, job.ErrJobNotFound) {
+			t.Errorf("waiting for the lost job returned %v, want ErrJobNotFound", err)
+		}
+		close(release)
+		mustSucceed(t, receive(t, heldEnded))
+		c.awaitJobState(first, held, job.Completed)
+		c.checkReplication(nodes...)
+
+		// The backup's cluster is a former cluster, and remains one after a restore.
+		for range 2 {
+			succeeds(cl.Restore(t.Context(), backup, client.RestoreOptions{}))(t)
+		}
+	})
+}
+
+func TestRebuildExplainsMistakes(t *testing.T) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
+		n, checkRecovered := startWithHistory(c)
+		dir, backup := n.Config.Data, c.backUp(n)
+		n.Stop()
+		mustSucceed(t, truncating(stateDatabasePath)(dir))
+		wantErrorText(t, startupError(n), "is damaged", "rebuild the cluster from the latest backup", rebuildSteps)
+
+		checkUnchanged := featuretest.WatchTree(t, dir)
+		wantErrorText(t, rebuildDir(t, dir, backup), "needs an empty data directory", "move the directory aside")
+		checkUnchanged()
+		mustSucceed(t, os.Rename(dir, dir+".old"))
+
+		wantErrorText(t, rebuildDir(t, "", backup), "no data directory", "set the node's data directory with --data DIR")
+		wantErrorText(t, rebuildDir(t, dir, backup+".typo"), "cannot read the backup", "check the path and permissions of the --from-backup file")
+		if os.Geteuid() != 0 { // root can read every file
+			private := tempFile(t, "")
+			mustSucceed(t, os.Chmod(private, 0))
+			wantErrorText(t, rebuildDir(t, dir, private), "cannot read the backup", "sudo install -m 600 -o ")
+		}
+
+		empty := filepath.Join(t.TempDir(), "empty.db")
+		m := succeeds(fsm.Open(t.Context(), fsm.Config{Dir: newDataDir(t)}))(t)
+		mustSucceed(t, errors.Join(m.BackupFromWriter(t.Context(), empty, time.Now(), "test"), m.Close()))
+		wantErrorText(t, rebuildDir(t, dir, empty), "contains no data")
+
+		unconfirmed := succeeds(recovery.Open(t.Context(), recovery.Config{Data: dir, Backup: backup}))(t)
+		wantErrorText(t, rebuildDir(t, dir, backup), "is in use", fmt.Sprintf("(process %d); stop that process, then run the command again", os.Getpid()))
+
+		// The copy has the files that a crash during the rebuild would leave.
+		n.Config.Data = newDataDir(t)
+		copyDir(t, dir, n.Config.Data)
+		mustSucceed(t, unconfirmed.Close())
+		wantErrorText(t, startupError(n), "did not finish", "run `orrery cluster recover --data "+n.Config.Data+" --from-backup FILE` again")
+		mustSucceed(t, rebuildDir(t, n.Config.Data, backup))
+		checkRecovered()
+	})
+}
+
+// awaitRescue waits until a standalone node has stopped because it lost a file. It deletes the rest of
+// the data directory, and returns the rescue file that the node's error names.
+func awaitRescue(t *testing.T, n *simtest.Node) string {
+	t.Helper()
+	err, command := n.AwaitExit(), "`orrery cluster recover --data "+n.Config.Data+" --from-backup "
+	wantErrorText(t, err, "can no longer keep its data: "+n.Config.Data, command)
+	mustSucceed(t, os.RemoveAll(n.Config.Data))
+	_, rest, _ := strings.Cut(err.Error(), command)
+	file, _, _ := strings.Cut(rest, "`")
+	return file
+}
+
+func TestNodeStopsWhenItLosesFiles(t *testing.T) {
+	t.Parallel()
+	tests := []struct {
+		name string
+		lose fileDamage
+	}{
+		{"directory deleted", os.RemoveAll},
+		{"directory moved", func(dir string) error { return os.Rename(dir, dir+".moved") }},
+		{"raft deleted", removing("raft")},
+		{"log replaced", replacing("raft/raft.db", "other")},
+		{"journal deleted", removing("raft/journal-1")},
+		{"database replaced", replacing(stateDatabasePath, "other")},
+		{"WAL deleted", removing(stateDatabasePath + "-wal")},
+		{"CURRENT deleted", removing("db/CURRENT")},
+		{"LOCK deleted", removing("LOCK")},
+	}
+	for _, tt := range testenv.NormalOrLong(tests[:1], tests) {
+		t.Run(tt.name, func(t *testing.T) {
+			runClusterTest(t, func(t *testing.T, c clusterTest) {
+				n, checkRecovered := startWithHistory(c)
+				settle()
+				mustSucceed(t, tt.lose(n.Config.Data))
+				if _, err := n.Client.Submit(t.Context(), api.Submission{Type: "none"}); err == nil {
+					t.Fatal("a job was acknowledged after the loss")
+				}
+				mustSucceed(t, rebuildDir(t, n.Config.Data, awaitRescue(t, n)))
+				checkRecovered()
+			})
+		})
+	}
+}
+
+func TestRescueFilePreventsStartFromOlderData(t *testing.T) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
+		unrelated := c.backUp(c.StartStandalone())
+		n, checkRecovered := startWithHistory(c)
+		dir, backup := n.Config.Data, c.backUp(n)
+		// The second rebuild must ignore the rescue file of the first incident.
+		for _, problem := range []string{"is more recent than the backup", "which was recovered or rebuilt from cluster"} {
+			latest := c.submit(n)
+			mustSucceed(t, replacing(datadir.IdentityFile, "other")(dir)) // an idle node must notice this too
+			rescueFile := awaitRescue(t, n)
+			wantErrorText(t, startupError(n), "will not start an empty cluster", rescueFile, rebuildSteps)
+			if _, err := os.Stat(dir); err == nil {
+				t.Error("the failed start created the data directory")
+			}
+			wantErrorText(t, rebuildDir(t, dir, backup), problem, "most recent rescue file")
+			wantErrorText(t, rebuildDir(t, dir, unrelated), "has no known relation")
+			mustSucceed(t, rebuildDir(t, dir, rescueFile))
+			checkRecovered()
+			c.awaitJob(n, latest)
+			backup = rescueFile
+		}
+	})
+}
+
+// The backup lacks the extensions of the job's lease, and the job's agent cannot reach the new cluster.
+func TestRebuildWaitsForGrownLease(t *testing.T) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
+		n := c.StartStandalone()
+		id := succeeds(n.Client.Submit(t.Context(), api.Submission{Type: "export"}))(t).ID
+		backup := c.backUp(n)
+		var running atomic.Bool
+		old := c.StartAgent(agent.Config{ID: "old"}, func(a *agent.Agent) {
+			agent.Handle(a, "export", func(ctx context.Context, _ *agent.Job[any]) (any, error) {
+				running.Store(true)
+				defer running.Store(false)
+				<-ctx.Done()
+				return nil, ctx.Err()
+			})
+		})
+		time.Sleep(6 * time.Minute)
+		c.Net.Isolate(old.IP())
+		c.wipe(n)
+		mustSucceed(t, rebuildDir(t, n.Config.Data, backup))
+		n.Start()
+		c.StartAgent(agent.Config{ID: "new"}, func(a *agent.Agent) {
+			agent.Handle(a, "export", func(context.Context, *agent.Job[any]) (any, error) {
+				if running.Load() {
+					t.Error("the job started while its earlier attempt was running")
+				}
+				return "done", nil
+			})
+		})
+		time.Sleep(job.MaxAutomaticLease.Duration())
+		c.awaitJobState(n, id, job.Completed)
+	})
+}
+
+func TestOnlyForcedResumeEndsDispatchHold(t *testing.T) {
+	runRecoveryTest(t, func(t *testing.T, c clusterTest) {
+		n, ctx := c.StartStandalone(), t.Context()
+		id := succeeds(n.Client.Submit(ctx, api.Submission{Type: "hold"}))(t).ID
+		n.Stop()
+		mustSucceed(t, recoverDir(t, n.Config.Data))
+		n.Start()
+		c.startHoldingAgent(agent.Config{}, nil)
+		if succeeds(n.Client.ResumeCluster(ctx))(t).DispatchHeldUntil == 0 {
+			t.Error("a plain resume ended the hold")
+		}
+		time.Sleep(2 * time.Minute)
+		c.awaitJobState(n, id, job.Pending)
+		if got := succeeds(n.Client.HealthReport(ctx, ""))(t).Conditions; len(got) != 1 || got[0].Kind != api.ConditionDispatchHeld {
+			t.Errorf("got the conditions %+v, want only dispatch_held", got)
+		}
+		succeeds(n.Client.ForceResumeCluster(ctx))(t)
+		time.Sleep(5 * time.Second)
+		if state := succeeds(n.Client.Get(ctx, id))(t).State; state != job.Running {
+			t.Errorf("the job is %s after a forced resume, want running", state)
+		}
+	})
+}

@@ -1,6 +1,0 @@
-//go:build !race
-
-package server
-
-// raceEnabled reports whether the tests run with the race detector.
-const raceEnabled = false
