@@ -31,7 +31,7 @@
 //	  </>`;
 //	}
 //
-// The shared modules in web/lib:
+// The shared modules are in web/lib. They never import a page, and no imports form a cycle (eslint-rules.js).
 //
 //   - ui.js: html`…` templates, hooks and signals; loadPreference and savePreference for browser storage
 //   - resource.js: useResource loads one API resource and reloads it when it changes

@@ -1,5 +1,6 @@
 import js from "@eslint/js";
 import globals from "globals";
+import { rules } from "./eslint-rules.js";
 
 export default [
   { ignores: ["web/vendor/", "**/*_gen.*"] },
@@ -30,7 +31,12 @@ export default [
       "max-lines": ["error", 400],
     },
   },
-  { files: ["web/**"], languageOptions: { globals: globals.browser } },
+  {
+    files: ["web/**"],
+    languageOptions: { globals: globals.browser },
+    plugins: { dashboard: { rules } },
+    rules: { "dashboard/layered-imports": "error" },
+  },
   {
     files: ["*.js", "test/**"],
     languageOptions: { globals: { ...globals.node, ...globals.browser } },

@@ -6,9 +6,12 @@ import { startChangeStream } from "./lib/changes.js";
 import { matchPage, currentRoute } from "./lib/router.js";
 import { initSession, session } from "./lib/session.js";
 import { App } from "./lib/shell.js";
+import { setSitemap } from "./lib/sitemap.js";
 import { continueSso } from "./lib/sso.js";
 import "./lib/theme.js";
-import { pages } from "./pages.js";
+import { pages, sections } from "./pages.js";
+
+setSitemap({ pages, sections });
 
 const root = /** @type {HTMLElement} */ (document.getElementById("app"));
 root.replaceChildren();

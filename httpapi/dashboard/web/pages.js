@@ -1,17 +1,6 @@
 // The route table. To add a page, create a file in pages/ and add an entry here. See doc.go for
 // details.
 
-/**
- * @typedef {object} Page
- * @property {string} path  The part of the URL after "#/". Segments that start with a colon are parameters.
- * @property {() => Promise<{default: (props: {params: Record<string, string>, query: Record<string, string>}) => any}>} load
- * @property {string} title
- * @property {string} [keys]  The keyboard shortcut that opens the page.
- * @property {string} [needs]  The permission required to open the page. The default is "view", and "" means none.
- * @property {Target | ((params: Record<string, string>) => Target)} [on]  What the permission is needed for. The
- *   default is the whole namespace.
- */
-
 /** @typedef {import("./lib/roles.js").Target} Target */
 
 const part = { part: true };
@@ -20,7 +9,7 @@ const someWorkflows = /** @type {Target} */ ({ part: "workflows" });
 const namedWorkflow = ({ name = "" }) => ({ workflow: name });
 const cluster = { cluster: true };
 
-/** @type {Page[]} */
+/** @type {import("./lib/sitemap.js").Page[]} */
 export const pages = [
   { path: "", title: "Overview", keys: "g o", load: () => import("./pages/overview.js") },
   { path: "jobs", title: "Jobs", keys: "g j", on: someJobs, load: () => import("./pages/jobs.js") },
@@ -107,10 +96,7 @@ export const pages = [
   { path: "enrollment", title: "Enrollment", keys: "g m", needs: "admin", load: () => import("./pages/enrollment.js") },
 ];
 
-/**
- * The entries of the menu. Each one lists the paths of the pages that are its tabs.
- * @type {{title: string, icon: import("./lib/icons.js").IconName, paths: string[]}[]}
- */
+/** @type {import("./lib/sitemap.js").Section[]} */
 export const sections = [
   { title: "Overview", icon: "overview", paths: [""] },
   { title: "Jobs", icon: "jobs", paths: ["jobs", "dead-letters", "types", "batches", "operations", "artifacts"] },

@@ -1,12 +1,12 @@
 // Links that never lead to a page that the user may not open.
 
 import { html } from "./ui.js";
-import { pages } from "../pages.js";
+import { sitemap } from "./sitemap.js";
 import { hasPermission } from "./access.js";
 import { link, matchPage, navigate, parseRoute } from "./router.js";
 
 /**
- * @param {import("../pages.js").Page} page
+ * @param {import("./sitemap.js").Page} page
  * @param {Record<string, string>} [params]
  */
 export const mayOpen = ({ needs = "view", on }, params = {}) =>
@@ -14,7 +14,7 @@ export const mayOpen = ({ needs = "view", on }, params = {}) =>
 
 /** @param {string} href  A URL returned by link. */
 export function mayFollow(href) {
-  const found = matchPage(pages, parseRoute(href).path);
+  const found = matchPage(sitemap.pages, parseRoute(href).path);
   return !!found && mayOpen(found.page, found.params);
 }
 

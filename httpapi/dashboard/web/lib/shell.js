@@ -1,7 +1,7 @@
 // The layout around every page: the menu, the namespace picker and the connection status.
 
 import { cx, html, signal, useEffect, useErrorBoundary, useState } from "./ui.js";
-import { pages, sections } from "../pages.js";
+import { sitemap } from "./sitemap.js";
 import { hasPermission, principal, principalError } from "./access.js";
 import { namespace, stale } from "./api.js";
 import { Dialogs, openDialog } from "./dialog.js";
@@ -57,6 +57,7 @@ export function App() {
 }
 
 function Shell() {
+  const { pages, sections } = sitemap;
   const allowed = pages.filter((p) => mayOpen(p));
   const menu = sections
     .map((s) => ({ ...s, tabs: s.paths.flatMap((path) => allowed.filter((p) => p.path === path)) }))
@@ -100,7 +101,7 @@ function skipToContent(e) {
   document.getElementById("main")?.focus();
 }
 
-/** @param {{page: import("../pages.js").Page}} props */
+/** @param {{page: import("./sitemap.js").Page}} props */
 function ForbiddenPage({ page }) {
   const where = page.on && "cluster" in page.on ? "all namespaces" : `namespace ${namespace.value}`;
   return html`<div class="empty">
@@ -116,7 +117,7 @@ const NotFoundPage = () =>
     <p><a href=${link("")}>Go to the start page</a></p>
   </div>`;
 
-/** @param {{page: import("../pages.js").Page, params: Record<string, string>}} props */
+/** @param {{page: import("./sitemap.js").Page, params: Record<string, string>}} props */
 function PageView({ page, params }) {
   const [view, setView] = useState(/** @type {{show?: any, error?: Error}} */ ({}));
   const load = () => {
@@ -135,7 +136,10 @@ function PageView({ page, params }) {
   return view.show ? html`<${view.show} params=${params} query=${currentRoute.value.query} />` : html`<${Loading} />`;
 }
 
-/** @typedef {(typeof sections)[0] & {tabs: typeof pages}} Section  A section with the pages that the user may open. */
+/**
+ * A section with the pages that the user may open.
+ * @typedef {import("./sitemap.js").Section & {tabs: import("./sitemap.js").Page[]}} Section
+ */
 
 /** @param {{section: Section, current: string}} props */
 function SectionTabs({ section, current }) {

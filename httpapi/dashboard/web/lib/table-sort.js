@@ -3,7 +3,7 @@
 import { useRef } from "./ui.js";
 import { currentRoute, setQuery } from "./router.js";
 
-/** @typedef {import("./table.js").Column} Column */
+/** @typedef {{title: string, sort?: (row: any) => string | number | null | undefined, end?: boolean}} Column */
 
 /** The API returns each list in one order, so the browser must load a whole list to sort it. */
 export const maxSortedRows = 1000;

@@ -1,0 +1,66 @@
+// The dashboard's own ESLint rules.
+
+import { existsSync, readFileSync } from "node:fs";
+import { dirname, relative, resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+
+const web = fileURLToPath(new URL("web", import.meta.url));
+
+/** A module may import from its own layer and from the layers before it. */
+const layers = ["vendor", "lib", "pages", "pages.js", "app.js"];
+
+/** @param {string} file */
+const layerOf = (file) => layers.indexOf(relative(web, file).split(/[/\\]/)[0] ?? "");
+
+/**
+ * Returns a module's static and dynamic imports, including those of types in JSDoc comments.
+ * @param {string} file
+ * @param {string} text
+ */
+const importsOf = (file, text) =>
+  [...text.matchAll(/\b(?:from |import |import\()"(\.[^"]+\.js)"/g)].map((match) => ({
+    target: resolve(dirname(file), match[1] ?? ""),
+    index: match.index,
+  }));
+
+/**
+ * Returns a chain of imports from one module to another, or null if there is none.
+ * @param {string} from
+ * @param {string} to
+ * @param {Set<string>} visited
+ * @returns {string[] | null}
+ */
+function importChain(from, to, visited) {
+  if (from === to) return [to];
+  if (visited.has(from) || !existsSync(from)) return null;
+  visited.add(from);
+  for (const { target } of importsOf(from, readFileSync(from, "utf8"))) {
+    const rest = importChain(target, to, visited);
+    if (rest) return [from, ...rest];
+  }
+  return null;
+}
+
+/**
+ * Rejects import cycles and imports from a higher layer.
+ * @type {import("eslint").Rule.RuleModule}
+ */
+const layeredImports = {
+  create: (context) => ({
+    Program() {
+      const { filename, sourceCode } = context;
+      const visited = new Set();
+      for (const { target, index } of importsOf(filename, sourceCode.text)) {
+        const loc = sourceCode.getLocFromIndex(index);
+        if (layerOf(target) > layerOf(filename)) {
+          const message = `${relative(web, target)} is in a higher layer. The order is ${layers.join(", ")}.`;
+          context.report({ loc, message });
+        }
+        const cycle = importChain(target, filename, visited)?.map((file) => relative(web, file));
+        if (cycle) context.report({ loc, message: `This import forms a cycle: ${cycle.join(" → ")}.` });
+      }
+    },
+  }),
+};
+
+export const rules = { "layered-imports": layeredImports };
