@@ -103,7 +103,7 @@ export const sections = [
   { title: "Workflows", icon: "workflows", paths: ["workflows", "runs", "rollouts"] },
   { title: "Schedules", icon: "schedules", paths: ["schedules"] },
   { title: "Queues", icon: "queues", paths: ["queues", "limits", "quotas"] },
-  { title: "Agents", icon: "agents", paths: ["agent", "enrollment"] },
+  { title: "Agents", icon: "agents", paths: ["agents", "enrollment"] },
   { title: "Alerts", icon: "alerts", paths: ["alerts", "channels", "events"] },
   { title: "System", icon: "settings", paths: ["cluster", "settings", "identities", "tokens", "secrets", "audit"] },
 ];
