@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // ReannounceSessions pauses after each group of sessions that can wait, so that a new leader serves the

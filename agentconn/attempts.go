@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // attemptKey identifies an attempt. The fencing token alone is not enough, because it is a log

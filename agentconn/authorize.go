@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // Authorization limits what the agent on a connection may claim.

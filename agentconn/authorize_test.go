@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // An agent can list any attempt in its hello, and can send messages before the leader has revoked

@@ -15,7 +15,7 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // BenchmarkJobRoundTrip measures the four messages of a job on one connection: dispatch, ack,

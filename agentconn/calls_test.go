@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/internal/overload/memory"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 func TestUnreadRepliesAreLimited(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // Limits of closedSessionCache.

@@ -8,8 +8,8 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/orrery-io/orrery/internal/overload/netpoll"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // callPollInterval is how often MoveAgents checks whether the open calls have finished.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/testing/nettest"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 

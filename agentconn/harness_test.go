@@ -13,8 +13,8 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/testing/nettest"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/prometheus/client_golang/prometheus"
 )
 

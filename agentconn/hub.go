@@ -15,8 +15,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/overload/memory"
 	"github.com/orrery-io/orrery/internal/overload/netpoll"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
-	"github.com/orrery-io/orrery/internal/wire"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // Job logs are batched and rate limited. Batching saves Raft log entries when a job writes one line

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // Limits on the number of updates queued for a log subscriber, and on the size of each update.

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/orrery-io/orrery/internal/auth/secret"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 func TestMaskedOutputKeepsOffsetsAndCredit(t *testing.T) {

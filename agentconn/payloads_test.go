@@ -6,7 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/overload/memory"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 func TestBroadcastWaitsForSlowAgents(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // The node resends an agent's reject messages until it knows that the leader has received them.

@@ -15,8 +15,8 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
-	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // welcomeTimeout is the read timeout that applies until the leader's welcome message sets the

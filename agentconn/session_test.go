@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/prometheus/client_golang/prometheus"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/internal/overload/memory"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // The agent's node serves all requests about steps except the end of a function, because admission and

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/coder/websocket"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
-	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // Handler returns a handler that upgrades a request to a WebSocket connection and returns. The session continues in the

@@ -9,8 +9,8 @@ import (
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/text/textutil"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // Limits on the values that an agent sends. Longer strings are truncated and end with a marker.

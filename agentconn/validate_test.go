@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // TestStepWithNullResult checks that a step that returns null is valid in the JSON format, as it is

@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
 	"github.com/orrery-io/orrery/sdk/go/agent"
-	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/server/builtin"
 )
 
 // builtinHandlerFlags holds the flags that enable and configure the optional built-in handlers.

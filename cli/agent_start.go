@@ -8,7 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/flagtypes"
-	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/shared/token"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/spf13/cobra"
 )

@@ -17,7 +17,7 @@ import (
 	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/sys/supervise"
 	"github.com/orrery-io/orrery/internal/sys/updater"
-	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/server/builtin"
 )
 
 // selfUpdateConfig controls whether agent.update jobs may replace the agent's executable.

@@ -18,7 +18,7 @@ import (
 	"github.com/orrery-io/orrery/cli/internal/output"
 	"github.com/orrery-io/orrery/cluster/backup/archive"
 	"github.com/orrery-io/orrery/fsm/backupfile"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/sys/objectstore"
 	"github.com/orrery-io/orrery/internal/sys/scratch"
 )

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/internal/testing/nettest"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
 	"github.com/orrery-io/orrery/server"
 	"github.com/orrery-io/orrery/server/simtest"
 )

@@ -15,8 +15,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/text/remedy"
-	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 func newClusterCmd(a *app) *cobra.Command {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/internal/telemetry/logqueue"
+	"github.com/orrery-io/orrery/internal/shared/logqueue"
 )
 
 // startupInterruptGrace is how long a node or an agent may continue starting up after an interrupt.

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/config"
-	"github.com/orrery-io/orrery/internal/auth/trust"
+	"github.com/orrery-io/orrery/internal/shared/trust"
 	"github.com/orrery-io/orrery/sdk/go/agent"
-	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/orrery-io/orrery/server"
+	"github.com/orrery-io/orrery/server/builtin"
 	"github.com/spf13/cobra"
 )
 

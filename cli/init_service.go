@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/install"
-	"github.com/orrery-io/orrery/internal/auth/token"
-	"github.com/orrery-io/orrery/internal/auth/trust"
+	"github.com/orrery-io/orrery/internal/shared/token"
+	"github.com/orrery-io/orrery/internal/shared/trust"
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 )

@@ -18,7 +18,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/internal/sys/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 )
 
 // readLiteralFileOrStdin resolves the value of a flag such as --payload:

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
-	"github.com/orrery-io/orrery/internal/auth/token"
-	"github.com/orrery-io/orrery/internal/auth/trust"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/token"
+	"github.com/orrery-io/orrery/internal/shared/trust"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	_ "github.com/orrery-io/orrery/cli/internal/firstgc" // speeds up startup
-	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/server/builtin"
 	"github.com/spf13/cobra"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/cli/internal/config"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )

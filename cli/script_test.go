@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/fsm/fsmtest"
-	"github.com/orrery-io/orrery/internal/testing/nettest"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
-	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/server/builtin"
 	"github.com/orrery-io/orrery/server/simtest"
 	"github.com/rogpeppe/go-internal/testscript"
 )

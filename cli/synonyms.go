@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // synonyms has one line for each command, flag or state that other tools name differently. The

@@ -7,8 +7,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
+	"github.com/orrery-io/orrery/internal/shared/traceparent"
 	"github.com/orrery-io/orrery/internal/telemetry/otlp"
-	"github.com/orrery-io/orrery/internal/telemetry/traceparent"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 	"github.com/orrery-io/orrery/sdk/go/otelorrery"
 )

@@ -8,8 +8,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/httpapi"
-	"github.com/orrery-io/orrery/internal/text/textutil"
-	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/server/workflowtest"
 	"github.com/spf13/cobra"
 )
 

@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
-	"github.com/orrery-io/orrery/internal/sys/wallclock"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/wallclock"
 )
 
 const (

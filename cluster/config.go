@@ -20,8 +20,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/overload/disk"
-	"github.com/orrery-io/orrery/internal/sys/atomicfs"
-	"github.com/orrery-io/orrery/internal/sys/wallclock"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/wallclock"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/cluster/internal/peers"
 	"github.com/orrery-io/orrery/cluster/internal/proposer"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 )
 
 // localVisibilityTimeout limits how long awaitChangeVisibleLocally waits.

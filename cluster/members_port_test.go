@@ -17,7 +17,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/link"
 	"github.com/orrery-io/orrery/cluster/port"
 	"github.com/orrery-io/orrery/cluster/transport"
-	"github.com/orrery-io/orrery/internal/testing/nettest"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
 )
 
 // portCluster is a cluster of nodes with real databases, cluster ports and RPC links on an

@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/internal/machinetest"
 	"github.com/orrery-io/orrery/cluster/internal/transporttest"
 	"github.com/orrery-io/orrery/cluster/transport"
-	"github.com/orrery-io/orrery/internal/testing/nettest"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
 )
 
 // newTestTransport creates the transport of node n1, n2 or n3, and closes it when the test ends.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/feed"
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // Entry is a Raft log entry. Data is an encoded command.Entry.

@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/feed"
 	"github.com/orrery-io/orrery/fsm/internal/notify"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 

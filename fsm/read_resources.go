@@ -3,7 +3,7 @@ package fsm
 import (
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // ResourceOwner returns the set that manages a resource, or "" if there is none.

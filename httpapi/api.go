@@ -28,7 +28,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/submitapi"
 	"github.com/orrery-io/orrery/internal/auth/secret"
 	"github.com/orrery-io/orrery/internal/auth/sso"
-	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/telemetry/tracing"
@@ -102,7 +102,7 @@ type Config struct {
 	//
 	// If Tokens is nil, no token is required. Instead, the Host header must contain a loopback
 	// address.
-	Tokens *token.Set
+	Tokens *tokenset.Set
 	// SecretKeys encrypts and decrypts secrets. It is nil if the node has no key file.
 	SecretKeys *secret.Keyring
 	// SendNotification sends a test message to a channel.

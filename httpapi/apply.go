@@ -15,7 +15,8 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/backend"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
-	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
+	"github.com/orrery-io/orrery/internal/shared/token"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/admission"
 	"github.com/orrery-io/orrery/scheduler/runs"
@@ -75,7 +76,7 @@ func (a *API) responseAs(ctx context.Context, caller *rest.Exchange, w http.Resp
 	r.Principal, r.TokenGrant, r.Audit = caller.Principal, caller.TokenGrant, caller.Audit
 	if g := caller.TokenGrant; g != nil && g.Credential != "" {
 		r.Principal = access.Resolve(a.machine, caller.Principal.Name)
-		r.TokenGrant = &token.Grant{ID: g.ID, Name: g.Name, Credential: access.Credential(g.ID, r.Principal), RevocationCtx: ctx}
+		r.TokenGrant = &tokenset.Grant{ID: g.ID, Name: g.Name, Credential: access.Credential(g.ID, r.Principal), RevocationCtx: ctx}
 	}
 	return r
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // completeAllDispatches completes dispatched jobs until the agent receives no more.

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // checkAgentOwner returns an error if an envelope uses an agent ID that belongs to another identity.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // maxResumeDelay limits how long dispatch waits for overdue jobs to expire when the cluster resumes.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // deferredEffects collects the envelopes to send and the commands to propose after a state change.

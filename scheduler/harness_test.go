@@ -15,7 +15,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // harness runs a state machine, a single-node log, a scheduler that acts as the leader, and fake

@@ -7,7 +7,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/scheduler/internal/timerq"
 )
 

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"sync"
 
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // mailbox is an unbounded FIFO queue with any number of producers and one consumer. Producers must

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"time"
 
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // Refilling a slot takes a commit and a network round trip. To hide that delay, an agent that runs

@@ -11,8 +11,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
-	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // timedAgent runs jobs in arrival order, as the SDKs do. Its results take 2 ms to reach the leader.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 func TestPreTermBufferKeepsTheAnnouncementsOfALargeFleet(t *testing.T) {

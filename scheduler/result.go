@@ -11,9 +11,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
-	"github.com/orrery-io/orrery/internal/text/textutil"
-	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // Maximum stored sizes of the fields of a failure, in bytes.

@@ -2,7 +2,7 @@ package scheduler
 
 import (
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // A result counts toward the backlog from the time it arrives until it is committed. While the

@@ -12,9 +12,9 @@ import (
 
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/auth/secret"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/telemetry/tracing"
-	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/scheduler/leader"
 )
 

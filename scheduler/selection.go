@@ -7,7 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/lang/selector"
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // Evaluating selectors can be expensive. Selectors are user input, and the total cost grows with

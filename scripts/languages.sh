@@ -151,5 +151,5 @@ for name in ${*:-aspnet php ruby}; do
 	)
 done
 if [[ $mode == test ]]; then
-	ORRERY_TEST_LONG=1 CGO_ENABLED=0 go test -trimpath -count=1 -run WorkerLanguages ./sdk/go/agent/builtin
+	ORRERY_TEST_LONG=1 CGO_ENABLED=0 go test -trimpath -count=1 -run WorkerLanguages ./server/builtin
 fi

@@ -7,7 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 )
 
 // A call or notify step does not survive its leader, and a call does not survive its agent's

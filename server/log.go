@@ -1,7 +1,7 @@
 package server
 
 import (
-	"github.com/orrery-io/orrery/internal/telemetry/logqueue"
+	"github.com/orrery-io/orrery/internal/shared/logqueue"
 	"github.com/orrery-io/orrery/internal/telemetry/metric"
 )
 

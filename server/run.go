@@ -11,7 +11,7 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/httpapi"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 	"github.com/orrery-io/orrery/server/internal/httpserver"

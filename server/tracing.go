@@ -9,9 +9,9 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/internal/shared/traceparent"
 	"github.com/orrery-io/orrery/internal/telemetry/metric"
 	"github.com/orrery-io/orrery/internal/telemetry/otlp"
-	"github.com/orrery-io/orrery/internal/telemetry/traceparent"
 	"github.com/orrery-io/orrery/internal/telemetry/tracing"
 	"github.com/orrery-io/orrery/scheduler/jobspans"
 	"github.com/orrery-io/orrery/scheduler/leader"

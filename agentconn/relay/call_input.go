@@ -5,7 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // serveCallInput streams a local caller's input to the node whose agents handle the call.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
-	"github.com/orrery-io/orrery/internal/wire"
 )
 
 // SendToLeader forwards envelopes from this node's agents to the leader. The hub calls it through

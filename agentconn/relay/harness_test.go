@@ -25,7 +25,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/scheduler"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/agentconn"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // StreamOutput calls onItem for every output chunk of an attempt, until the attempt ends. The

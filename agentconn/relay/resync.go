@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // resyncRetryInterval is the delay between attempts to resynchronize after a dropped message.

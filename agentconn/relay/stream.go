@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // Each item of a stream between nodes is a count followed by a frame of messages. The count is the

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // SendUserMessage sends a message to an agent, whichever node it is connected to.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/orrery-io/orrery/internal/sys/blocking"
+	"github.com/orrery-io/orrery/internal/shared/blocking"
 	"github.com/orrery-io/orrery/internal/sys/objectstore"
 )
 

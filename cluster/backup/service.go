@@ -15,9 +15,9 @@ import (
 
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/internal/overload/disk"
-	"github.com/orrery-io/orrery/internal/sys/atomicfs"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
-	"github.com/orrery-io/orrery/internal/sys/wallclock"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/wallclock"
 	"github.com/orrery-io/orrery/internal/telemetry/metric"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/prometheus/client_golang/prometheus"

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/fsm/backupfile"
-	"github.com/orrery-io/orrery/internal/sys/wallclock"
+	"github.com/orrery-io/orrery/internal/shared/wallclock"
 )
 
 func TestScheduleAndRetention(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // segmentBytes is the uncompressed size at which a segment ends.

@@ -18,8 +18,8 @@ import (
 	"github.com/orrery-io/orrery/cluster/gossip"
 	"github.com/orrery-io/orrery/cluster/internal/logrepeat"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/orrery-io/orrery/internal/sys/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 )
 
 // fileVersion is the current format version of the state file.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cluster"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 )
 
 // Network delivers messages between nodes. Faults are configured separately for each direction of

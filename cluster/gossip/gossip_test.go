@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/testing/nettest"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
 )
 
 func TestNodesFindEachOther(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/auth/trust"
+	"github.com/orrery-io/orrery/internal/shared/trust"
 )
 
 const (

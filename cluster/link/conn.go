@@ -11,8 +11,8 @@ import (
 
 	"github.com/coder/websocket"
 
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
-	"github.com/orrery-io/orrery/internal/sys/coalesce"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/coalesce"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 

@@ -5,7 +5,7 @@ import (
 	"iter"
 	"sync"
 
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // streamReader buffers the items of a stream on the node that opened it.

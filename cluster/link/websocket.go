@@ -9,7 +9,7 @@ import (
 
 	"github.com/coder/websocket"
 
-	"github.com/orrery-io/orrery/internal/sys/coalesce"
+	"github.com/orrery-io/orrery/internal/shared/coalesce"
 )
 
 // The WebSocket handshake negotiates nothing. The cluster port has already authenticated the peer and

@@ -12,8 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/orrery-io/orrery/internal/sys/atomicfs"
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // New entries are appended to a journal first, and moved to bbolt in batches shortly afterward

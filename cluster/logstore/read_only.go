@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	"github.com/orrery-io/orrery/internal/sys/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 	"go.etcd.io/bbolt"
 )
 

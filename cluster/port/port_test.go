@@ -16,8 +16,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/orrery-io/orrery/cluster/keyring"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
 	"github.com/orrery-io/orrery/internal/sys/sockets"
-	"github.com/orrery-io/orrery/internal/testing/nettest"
 )
 
 // testTimeout is the timeout for every wait in these tests. It expires only if a test is failing.

@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/orrery-io/orrery/cluster/internal/transporttest"
-	"github.com/orrery-io/orrery/internal/testing/nettest"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
 )
 
 // network connects transports in memory, and resolves their names. The zero value is ready to use.

@@ -10,7 +10,7 @@ import (
 	"os"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 )
 
 // A backup ends with a trailer that follows the last SQLite page. The trailer consists of

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
-	durable "github.com/orrery-io/orrery/internal/sys/atomicfs"
+	durable "github.com/orrery-io/orrery/internal/shared/atomicfs"
 	"github.com/orrery-io/orrery/internal/text/remedy"
 )
 

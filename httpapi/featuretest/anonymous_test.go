@@ -13,10 +13,10 @@ import (
 
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
 	"github.com/orrery-io/orrery/internal/overload/connlimit"
 	"github.com/orrery-io/orrery/internal/overload/memory"
-	"github.com/orrery-io/orrery/internal/testing/nettest"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
 )
 
 const socketBufferBytes = 1024
@@ -25,7 +25,7 @@ const socketBufferBytes = 1024
 // in-memory connection to that API, writes raw input to it and returns the connection.
 func serveAPIWithConnLimits(t *testing.T, budget httpapi.MemoryBudget) (send func(input string) net.Conn) {
 	t.Helper()
-	api := httpapi.New(httpapi.Config{Tokens: token.NewSet(), MemoryBudget: budget})
+	api := httpapi.New(httpapi.Config{Tokens: tokenset.New(), MemoryBudget: budget})
 	api.Internals().Handle("POST /webhook", func(x *rest.Exchange) error {
 		_, err := x.ReadBody(rest.MaxSubmissionBodyBytes)
 		return err

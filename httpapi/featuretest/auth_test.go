@@ -12,8 +12,9 @@ import (
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
-	"github.com/orrery-io/orrery/internal/auth/token"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
+	"github.com/orrery-io/orrery/internal/shared/token"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 func TestAuthChecksHost(t *testing.T) {
@@ -41,7 +42,7 @@ func TestAuthChecksHost(t *testing.T) {
 			}
 		}
 		// If the API requires a token, it accepts any Host header.
-		a = newTestAPI(t, func(c *httpapi.Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
+		a = newTestAPI(t, func(c *httpapi.Config) { c.Tokens = tokenset.New(token.Token{Name: "ci", Secret: "secret"}) })
 		a.get("/v1/queues", "Host", "cluster.example", "Authorization", "Bearer secret").wantStatus(200)
 	})
 }
@@ -50,7 +51,7 @@ func TestAuthChecksHost(t *testing.T) {
 // its actor.
 func TestCommandsRecordTokenName(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		a := newTestAPI(t, func(c *httpapi.Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
+		a := newTestAPI(t, func(c *httpapi.Config) { c.Tokens = tokenset.New(token.Token{Name: "ci", Secret: "secret"}) })
 		with := []string{"Authorization", "Bearer secret"}
 		clear(a.node.itemCountByActor) // ignore the setup commands
 		a.post("/v1/jobs", `{"type":"echo"}`, with...).wantStatus(201)
@@ -130,7 +131,7 @@ func TestAuthRejectsCrossOrigin(t *testing.T) {
 
 func TestAuthChecksToken(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		a := newTestAPI(t, func(c *httpapi.Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
+		a := newTestAPI(t, func(c *httpapi.Config) { c.Tokens = tokenset.New(token.Token{Name: "ci", Secret: "secret"}) })
 		tests := []struct{ name, header, code string }{
 			{"none", "", "missing_token"},
 			{"basic", "Basic c2VjcmV0", "missing_token"},

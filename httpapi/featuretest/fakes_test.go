@@ -16,7 +16,7 @@ import (
 	"github.com/orrery-io/orrery/cluster"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 type jobFilter = model.JobFilter

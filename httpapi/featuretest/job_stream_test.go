@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // TestJobStreamReportsMissingTail reads the stream of a job whose output is no longer available.

@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // wantSetOperations checks the response of each operation, other than a call, that acts on the

@@ -14,14 +14,15 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/httpapi/internal/auth"
-	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
+	"github.com/orrery-io/orrery/internal/shared/token"
 )
 
 const browserAcceptHeader = "text/html,application/xhtml+xml,*/*;q=0.8"
 
 func TestHomeIsDashboardForBrowsers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		a := newTestAPI(t, func(c *httpapi.Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
+		a := newTestAPI(t, func(c *httpapi.Config) { c.Tokens = tokenset.New(token.Token{Name: "ci", Secret: "secret"}) })
 		r := a.get("/", "Accept", browserAcceptHeader).wantStatus(200)
 		if !strings.HasPrefix(r.header.Get("Content-Type"), "text/html") || !strings.Contains(string(r.body), "app.js") {
 			t.Errorf("%s: %.200s", r.header.Get("Content-Type"), r.body)
@@ -55,7 +56,7 @@ func TestSession(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		const secret = `a "token"; with=all, kinds`
 		a := newTestAPI(t, func(c *httpapi.Config) {
-			c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: secret})
+			c.Tokens = tokenset.New(token.Token{Name: "ci", Secret: secret})
 		})
 		getSession := func(headers ...string) (s auth.Session) {
 			if err := json.Unmarshal(a.get(auth.SessionPath, headers...).wantStatus(200).body, &s); err != nil {
@@ -138,7 +139,7 @@ func newSessionTestAPI(t *testing.T) (a *testAPI, secret string, rotate func()) 
 		}
 	}
 	write(secret)
-	tokens, err := token.Load(path)
+	tokens, err := tokenset.Load(path)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,8 +20,8 @@ import (
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/httpapi/internal/auth"
 	"github.com/orrery-io/orrery/internal/auth/sso"
-	"github.com/orrery-io/orrery/internal/auth/token"
-	"github.com/orrery-io/orrery/internal/testing/nettest"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
 )
 
 type claims = map[string]any
@@ -85,7 +85,7 @@ func newSSOTestAPI(t *testing.T) (*testAPI, *fakeProvider) {
 	}
 	a := newTestAPI(t)
 	a.put("/v1/identities/group:ops", `{"roles":[{"role":"viewer","namespace":"default"}]}`).wantStatus(201)
-	a.reconfigure(func(c *httpapi.Config) { c.Tokens, c.SSO = token.NewSet(), provider })
+	a.reconfigure(func(c *httpapi.Config) { c.Tokens, c.SSO = tokenset.New(), provider })
 	return a, p
 }
 

@@ -19,7 +19,7 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -276,7 +276,7 @@ func TestStreamsEndWhenTokenIsRevoked(t *testing.T) {
 		}
 		secret := strings.Repeat("s", 32)
 		write(secret + "\n")
-		tokens, err := token.Load(file)
+		tokens, err := tokenset.Load(file)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,8 +10,9 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/token"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 
@@ -196,7 +197,7 @@ func TestWebhooksDoNotRevealNames(t *testing.T) {
 		ops, ann, bob := a.signInAs("ops", "operator"), a.signInAs("ann", workflowRole("submitter", "w")), a.signInAs("bob", workflowRole("submitter", "other"))
 		a.saveWorkflowAs(ops, "w", `steps: [{job: exec, with: {argv: [id]}}], triggers: [{webhook: {name: open}}, {webhook: {name: signed, secret: s}}, {webhook: {name: broken, secret: gone}}]`).wantStatus(201)
 		a.propose(&command.SetNamespace{Name: "known"})
-		a.reconfigure(func(c *httpapi.Config) { c.Tokens = token.NewSet(token.Token{Name: "ci", Secret: "secret"}) })
+		a.reconfigure(func(c *httpapi.Config) { c.Tokens = tokenset.New(token.Token{Name: "ci", Secret: "secret"}) })
 
 		large := strings.Repeat(" ", rest.MaxSubmissionBodyBytes+1)
 		describe := func(r *testResponse) string {

@@ -6,7 +6,7 @@ package model
 
 import (
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // CustomEvent is an event that a client or an "emit" step adds to the event feed.

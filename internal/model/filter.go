@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // JobFilter selects jobs for lists and bulk operations. A job must match every field that is set. For

@@ -71,7 +71,7 @@ type Token struct {
 	LastUsedAt job.Time `json:"last_used_at,omitempty,omitzero" msg:"lu,omitempty"`
 	// Parent is the ID of the issued token that created this session, if any.
 	Parent string `json:"-" msg:"pa,omitempty"`
-	// FileProof ties a session to the token from a token file that created it. See token.Grant.Proof.
+	// FileProof ties a session to the token from a token file that created it. See tokenset.Grant.Proof.
 	FileProof []byte `json:"-" msg:"fp,omitempty"`
 }
 

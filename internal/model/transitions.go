@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // JobAction is something that a command does to a job. The action and the job's state select an entry

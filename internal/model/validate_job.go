@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // maxQuotedBytes is the maximum length of user input quoted in an error message.

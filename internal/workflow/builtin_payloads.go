@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/internal/payloads"
 	"github.com/orrery-io/orrery/internal/text/yamldoc"
-	"github.com/orrery-io/orrery/internal/wire/payloads"
 	"go.yaml.in/yaml/v3"
 )
 

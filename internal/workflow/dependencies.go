@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/internal/lang/budget"
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"go.yaml.in/yaml/v3"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/text/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 )
 
 // A run reads the event feed in order, using a cursor (a position in the feed). The cursor starts

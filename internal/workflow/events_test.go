@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+	"github.com/orrery-io/orrery/server/workflowtest"
 )
 
 func TestSearchAfterTimeoutStartsWithTheTimedOutWait(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	expr "github.com/orrery-io/orrery/internal/lang/expression"
-	"github.com/orrery-io/orrery/internal/text/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/text/lazyregexp"
-	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 // expression is the code between ${{ and }}. Most expressions are simple paths, such as

@@ -8,7 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/internal/workflow"
-	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+	"github.com/orrery-io/orrery/server/workflowtest"
 )
 
 // evalExpression evaluates an expression with the given run input. It returns the result as JSON,

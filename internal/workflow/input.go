@@ -13,8 +13,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/lang/schema"
-	"github.com/orrery-io/orrery/internal/text/jsonscan"
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // compiledSchema is the compiled schema of a workflow's input, a step's output or an approval form.

@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/lang/schema"
 	"github.com/orrery-io/orrery/internal/lang/selector"
-	"github.com/orrery-io/orrery/internal/text/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 )
 
 // Work limits, in the work units of package budget. docs/reference/input-limits.md describes them for users.

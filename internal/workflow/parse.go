@@ -13,7 +13,7 @@ import (
 	expr "github.com/orrery-io/orrery/internal/lang/expression"
 	"github.com/orrery-io/orrery/internal/lang/schema"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"go.yaml.in/yaml/v3"
 )
 

@@ -4,7 +4,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/text/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 )
 
 func jsonObjectKeys(raw job.JSON) (names []string) {

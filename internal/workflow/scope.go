@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	expr "github.com/orrery-io/orrery/internal/lang/expression"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/text/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 )
 
 // runView is the current state of a run, including the changes of a transition in progress.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/internal/workflow"
-	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+	"github.com/orrery-io/orrery/server/workflowtest"
 )
 
 // parseScript parses a workflow that runs a script. In the script, @Q quotes input.x and @L quotes

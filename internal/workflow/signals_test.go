@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/internal/workflow"
-	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+	"github.com/orrery-io/orrery/server/workflowtest"
 )
 
 // sendSignals puts signals into the run's inbox without letting the run advance. Each word of the

@@ -15,8 +15,8 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/lang/budget"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/text/lazyregexp"
-	"github.com/orrery-io/orrery/internal/text/textutil"
 	"github.com/orrery-io/orrery/internal/text/yamldoc"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"cel.dev/cel-go/cel"
 
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // variableRoot identifies the part of a variable's name before the first dot, such as input or

@@ -6,7 +6,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/wire/payloads"
+	"github.com/orrery-io/orrery/internal/payloads"
 )
 
 // These constants estimate the work units for validating a built-in handler's payload.

@@ -12,7 +12,7 @@ import (
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // A delivery is reported when it has failed minFailedAttempts times, or has waited for maxDeliveryAge.

@@ -8,7 +8,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // checkFailures describes the incidents in the failure statistics. Package record has the rules.

@@ -10,9 +10,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/auth/access"
-	"github.com/orrery-io/orrery/internal/lang/due"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/due"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // checkSchedules reports the active schedules that fail, miss ticks or overrun, and the ended ones that

@@ -10,8 +10,8 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/text/lazyregexp"
-	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 // summaryTexts holds the cause of each kind's summary, and the command that lists its members.

@@ -2,7 +2,7 @@ package runs
 
 import (
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // actionQueue decides when the actions of one kind start. Chains take turns. A chain is a root run plus all the

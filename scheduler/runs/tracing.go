@@ -5,7 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/telemetry/traceparent"
+	"github.com/orrery-io/orrery/internal/shared/traceparent"
 	"github.com/orrery-io/orrery/internal/workflow"
 )
 

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/testing/processtest"
 )
 

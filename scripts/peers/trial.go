@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/workload"
 )
 

@@ -23,7 +23,7 @@ import (
 	"github.com/orrery-io/orrery/cluster/backup/archive"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/sys/objectstore"
 	"github.com/orrery-io/orrery/internal/testing/processtest"
 	"github.com/orrery-io/orrery/internal/testing/s3test"

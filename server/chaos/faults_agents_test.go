@@ -14,8 +14,8 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // maxPauseDuration is the longest time for which a node is paused. The kernel kills a node that

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 )
 
 // diskHangTimeout is how long the suite waits for another node to take over when the leader's disk

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 )
 
 // logPipe carries a node's output to its log file, as a log collector would.

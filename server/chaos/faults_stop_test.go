@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 )
 
 // These timeouts include a margin for a busy machine. An undisturbed node stops in less than two

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 )
 
 // fault is a kind of failure that the suite can inject.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/server/builtin"
 )
 
 // scripts/chaos.sh sets most of these flags.

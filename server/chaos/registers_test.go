@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 )
 
 // registerWorkload tests that writes are applied exactly once and that reads are linearizable. A

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 )
 
 // clusterWatcher polls the cluster status of every node.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 var agentCases = []testCase{

@@ -17,9 +17,9 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/access"
-	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/shared/token"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
-	"github.com/orrery-io/orrery/internal/wire"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server/simtest"
 )

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/sdk/go/agent"
-	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/builtin"
 	"github.com/orrery-io/orrery/server/simtest"
 )
 

@@ -12,9 +12,9 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/secret"
 	"github.com/orrery-io/orrery/sdk/go/agent"
-	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
+	"github.com/orrery-io/orrery/server/builtin"
 )
 
 // The tests in this file cannot run in virtual time, because their agents start programs.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/server/builtin"
 )
 
 func TestHTTPHandlerSendsSecretsOnlyToItsOrigin(t *testing.T) {

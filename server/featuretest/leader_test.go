@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/testing/nettest"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/orrery-io/orrery/server"
 	"github.com/orrery-io/orrery/server/internal/seam"

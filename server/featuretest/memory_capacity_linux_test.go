@@ -19,7 +19,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 func with512MiB(c *childConfig) { c.Memory = 512 << 20 }

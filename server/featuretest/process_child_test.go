@@ -22,9 +22,9 @@ import (
 	"github.com/orrery-io/orrery/internal/testing/processtest"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/sdk/go/agent"
-	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
+	"github.com/orrery-io/orrery/server/builtin"
 )
 
 // The tests in process_*_test.go cover what only a real process can show. They run one at a time, and

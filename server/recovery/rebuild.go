@@ -13,8 +13,8 @@ import (
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/integrity"
-	"github.com/orrery-io/orrery/internal/sys/atomicfs"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/sys/scratch"
 	"github.com/orrery-io/orrery/server/internal/datadir"
 )

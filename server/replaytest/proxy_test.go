@@ -12,7 +12,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // A proxy is the agent's only server. It passes effects to their trials, and relays the agent protocol

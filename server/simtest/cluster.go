@@ -13,7 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cluster/keyring"
-	"github.com/orrery-io/orrery/internal/testing/nettest"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
 	"github.com/orrery-io/orrery/sdk/go/client"
 	"github.com/orrery-io/orrery/server"
 )

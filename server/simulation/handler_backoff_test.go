@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/sdk/go/agent"
 )
 

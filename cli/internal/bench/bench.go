@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/auth/trust"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/trust"
 	"github.com/orrery-io/orrery/internal/workload"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )

@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/internal/auth/trust"
+	"github.com/orrery-io/orrery/internal/shared/trust"
 )
 
 // maxResponseBytes limits each response. A larger one is reported as missing.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/text/yamldoc"
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"

@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/orrery-io/orrery/internal/lang/cron"
+	"github.com/orrery-io/orrery/internal/shared/cron"
 	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/lang/cron"
+	"github.com/orrery-io/orrery/internal/shared/cron"
 	"github.com/orrery-io/orrery/internal/text/yamldoc"
 	"github.com/santhosh-tekuri/jsonschema/v6"
 )

@@ -19,8 +19,8 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
 	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/orrery-io/orrery/server/builtin"
 )
 
 // fakeAgent is an HTTP transport that responds to calls with fixed results.

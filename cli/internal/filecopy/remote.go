@@ -9,7 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/internal/sys/filetree"
 	"github.com/orrery-io/orrery/internal/text/lazyregexp"
-	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/server/builtin"
 )
 
 // maxListingBytes limits the memory for the listing of a directory on the agent. Each entry counts

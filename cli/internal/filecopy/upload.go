@@ -12,7 +12,7 @@ import (
 
 	"github.com/orrery-io/orrery/cli/internal/exit"
 	"github.com/orrery-io/orrery/internal/sys/filetree"
-	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/server/builtin"
 )
 
 // uploadChunkBytes is the amount of file data sent per call. A chunk must still fit within the

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/auth/trust"
+	"github.com/orrery-io/orrery/internal/shared/trust"
 	"go.yaml.in/yaml/v3"
 )
 

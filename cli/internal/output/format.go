@@ -9,7 +9,7 @@ import (
 	"unicode"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // Sanitize replaces control characters and invalid UTF-8 with "·", so that untrusted text cannot

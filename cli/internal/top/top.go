@@ -11,7 +11,7 @@ import (
 	"github.com/gdamore/tcell/v3"
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/gdamore/tcell/v3"
 	"github.com/gdamore/tcell/v3/vt"
 	"github.com/orrery-io/orrery/cli/internal/output"
-	"github.com/orrery-io/orrery/internal/testing/nettest"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 

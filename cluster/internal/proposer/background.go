@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
 // ProposeBackground is like Propose, but for low-priority work. All background calls share a budget of

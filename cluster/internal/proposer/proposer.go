@@ -13,8 +13,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
-	"github.com/orrery-io/orrery/internal/sys/wallclock"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/wallclock"
 	"github.com/orrery-io/orrery/internal/telemetry/metric"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/text/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 )
 
 // agentPatchSchema describes the body of an agent PATCH request in the OpenAPI document.

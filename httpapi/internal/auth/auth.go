@@ -9,10 +9,11 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
-	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/text/textutil"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/shared/token"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // Store is the replicated state that an Authenticator reads. *fsm.Machine implements it.
@@ -31,7 +32,7 @@ type Store interface {
 // browser send requests. To reject these requests, the Authenticator checks the origin headers. It
 // also checks the Host header to prevent DNS rebinding.
 type Authenticator struct {
-	tokens *token.Set // nil if the node has no tokens
+	tokens *tokenset.Set // nil if the node has no tokens
 	issued *issuedTokens
 	local  localSessions
 
@@ -40,13 +41,13 @@ type Authenticator struct {
 
 // New returns an Authenticator. If tokens is nil, the Authenticator accepts only requests that are
 // addressed to loopback. Call Close when you are done with it.
-func New(tokens *token.Set, store Store, commit CommitFunc) *Authenticator {
+func New(tokens *tokenset.Set, store Store, commit CommitFunc) *Authenticator {
 	return &Authenticator{tokens: tokens, issued: newIssuedTokens(store, tokens, commit)}
 }
 
 // NewForBackup is like New for a read-only backup. It rejects the backup's own tokens, which may have
 // been revoked since, and keeps sessions in memory for their full lifetime.
-func NewForBackup(tokens *token.Set, store Store, commit CommitFunc) *Authenticator {
+func NewForBackup(tokens *tokenset.Set, store Store, commit CommitFunc) *Authenticator {
 	a := New(tokens, storeWithoutTokens{store}, commit)
 	a.local.lifetime = sessionLifetime.Duration()
 	return a
@@ -136,7 +137,7 @@ func (a *Authenticator) requestToken(r *http.Request) string {
 
 // lookupToken returns the principal and grant for a token, which may be empty. The grant is nil if
 // the node requires no token and secret is not an issued token.
-func (a *Authenticator) lookupToken(secret string) (access.Principal, *token.Grant, error) {
+func (a *Authenticator) lookupToken(secret string) (access.Principal, *tokenset.Grant, error) {
 	secret = strings.TrimSpace(secret)
 	if a.tokens != nil {
 		if grant := a.tokens.Find(secret); grant != nil {

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/auth/token"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/token"
 )
 
 // The names of the cookie that holds the session token.

@@ -10,8 +10,9 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/access"
-	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/token"
 )
 
 // sweepInterval is the minimum time between two checks of all grants. It limits the cost of a burst
@@ -23,7 +24,7 @@ const sweepInterval = 100 * time.Millisecond
 // end the token's streams and agent connections when the token or its roles change.
 type issuedTokens struct {
 	store Store
-	file  *token.Set // nil if the node has no token file
+	file  *tokenset.Set // nil if the node has no token file
 	usage *usageRecorder
 	// start starts the background goroutines on its first call, and close stops them.
 	start, close func()
@@ -33,13 +34,13 @@ type issuedTokens struct {
 }
 
 type issuedGrant struct {
-	token.Grant
+	tokenset.Grant
 	principal access.Principal // as it was when the grant was created
 	revoke    context.CancelCauseFunc
 	expiry    *time.Timer // nil if the token does not expire
 }
 
-func newIssuedTokens(store Store, file *token.Set, commit CommitFunc) *issuedTokens {
+func newIssuedTokens(store Store, file *tokenset.Set, commit CommitFunc) *issuedTokens {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &issuedTokens{store: store, file: file, close: cancel, grants: map[string]*issuedGrant{}}
 	s.usage = &usageRecorder{store: store, commit: commit, open: map[string]int{}}
@@ -81,7 +82,7 @@ func (s *issuedTokens) fileTokenLifetime(row *model.Token, secret string) (conte
 	return nil, job.Errorf(job.Unauthorized, "invalid_token", "the token that started this session is not in this node's token file").WithHint("sign in again")
 }
 
-func (s *issuedTokens) lookup(secret string) (access.Principal, *token.Grant, error) {
+func (s *issuedTokens) lookup(secret string) (access.Principal, *tokenset.Grant, error) {
 	if token.HasKind(secret, token.KindJoin) {
 		return access.Principal{}, nil, errJoinToken
 	}
@@ -131,7 +132,7 @@ func (s *issuedTokens) resolve(id string) (*model.Token, access.Principal, error
 }
 
 func (s *issuedTokens) newGrant(lifetime context.Context, row *model.Token, principal access.Principal) *issuedGrant {
-	g := &issuedGrant{Grant: token.Grant{ID: row.ID, Name: row.Identity, Credential: access.Credential(row.ID, principal)}, principal: principal}
+	g := &issuedGrant{Grant: tokenset.Grant{ID: row.ID, Name: row.Identity, Credential: access.Credential(row.ID, principal)}, principal: principal}
 	g.RevocationCtx, g.revoke = context.WithCancelCause(lifetime)
 	ids := []string{row.ID}
 	if row.Parent != "" { // revoking the parent would end this session, so the parent is in use too
@@ -188,7 +189,7 @@ func (s *issuedTokens) sweep() {
 	}
 }
 
-// recheck implements token.Grant.Recheck for a token that was resolved to the given principal.
+// recheck implements tokenset.Grant.Recheck for a token that was resolved to the given principal.
 func (s *issuedTokens) recheck(id string, granted access.Principal) error {
 	switch _, current, err := s.resolve(id); {
 	case err != nil:

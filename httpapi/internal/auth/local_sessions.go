@@ -9,8 +9,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/internal/auth/access"
-	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/token"
 )
 
 const (
@@ -28,15 +29,15 @@ type localSessions struct {
 }
 
 type localSession struct {
-	token.Grant
+	tokenset.Grant
 	hash   []byte
 	revoke context.CancelFunc
 }
 
 // create returns the secret of a new session, which ends no later than fileToken does.
-func (s *localSessions) create(fileToken *token.Grant) string {
+func (s *localSessions) create(fileToken *tokenset.Grant) string {
 	secret := token.Generate(model.TokenKindSession)
-	session := &localSession{Grant: token.Grant{Name: fileToken.Name}}
+	session := &localSession{Grant: tokenset.Grant{Name: fileToken.Name}}
 	_, session.hash = token.Hash(secret)
 	session.RevocationCtx, session.revoke = context.WithTimeoutCause(fileToken.RevocationCtx, cmp.Or(s.lifetime, localSessionLifetime), access.ErrTokenRevoked)
 	s.mu.Lock()

@@ -14,8 +14,9 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/auth/sso"
-	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/token"
 )
 
 // SessionPath is the URL path of the dashboard's session routes. These routes are not part of the
@@ -123,7 +124,7 @@ func (h *SessionHandler) SignIn(x *rest.Exchange) error {
 }
 
 // createSessionFrom returns a new session that ends no later than the given token does.
-func (h *SessionHandler) createSessionFrom(x *rest.Exchange, secret string, grant *token.Grant) (string, error) {
+func (h *SessionHandler) createSessionFrom(x *rest.Exchange, secret string, grant *tokenset.Grant) (string, error) {
 	session, c := newSession(x.Principal.Name)
 	if h.Auth.tokens.Find(secret) == grant {
 		c.Token.FileProof = grant.Proof(session)

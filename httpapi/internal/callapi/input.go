@@ -13,8 +13,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/overload/memory"
-	"github.com/orrery-io/orrery/internal/text/jsonscan"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // Parameters of calls with streamed input.

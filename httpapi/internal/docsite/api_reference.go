@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/internal/overload/memory"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/text/lazyregexp"
-	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 // openAPIDocument holds the parts of an OpenAPI document that appear in the API reference.

@@ -9,7 +9,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/text/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 )
 
 // Every route that selects jobs uses the same filter syntax, which is a URL query string:

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/text/jsonscan"
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // FieldPath locates a field in a request body. It stores the field's name and the JSON pointer of

@@ -15,9 +15,9 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/shared/traceparent"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
-	"github.com/orrery-io/orrery/internal/telemetry/traceparent"
-	"github.com/orrery-io/orrery/internal/text/textutil"
 )
 
 // HTTPError adds HTTP details to a job.Error, such as the invalid fields or a specific status.

@@ -16,7 +16,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/internal/auth/access"
-	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/overload/memory"
@@ -65,7 +65,7 @@ type Exchange struct {
 	StreamNamespace string
 	// TokenGrant represents the client's validated token and signals its revocation. It is nil if
 	// the client has no valid token.
-	TokenGrant *token.Grant
+	TokenGrant *tokenset.Grant
 	// WatchToken is the ID of the request's watch token, or "". Watchers have their own limits.
 	WatchToken string
 	// OnStreamStart, if not nil, is called once the headers of a streamed response have been sent.
@@ -146,7 +146,7 @@ func (x *Exchange) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 // revocableConn is a connection that is closed when its token is revoked.
 type revocableConn struct {
 	net.Conn
-	grant               *token.Grant
+	grant               *tokenset.Grant
 	stopRevocationWatch func() bool
 }
 

@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/text/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 )
 
 // CheckJSON returns an error unless b is one JSON value in valid UTF-8. The subject argument is the

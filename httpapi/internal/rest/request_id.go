@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/fsm/command"
-	"github.com/orrery-io/orrery/internal/text/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 )
 
 // RequestIDHeader carries a client-chosen ID, which lets the cluster recognize a repeated request.

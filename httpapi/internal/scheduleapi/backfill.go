@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/lang/cron"
-	"github.com/orrery-io/orrery/internal/lang/due"
+	"github.com/orrery-io/orrery/internal/shared/cron"
+	"github.com/orrery-io/orrery/internal/shared/due"
 )
 
 const (

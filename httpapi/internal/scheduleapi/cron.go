@@ -11,9 +11,9 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/lang/cron"
-	"github.com/orrery-io/orrery/internal/lang/due"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/cron"
+	"github.com/orrery-io/orrery/internal/shared/due"
 )
 
 // compileCronRule compiles a schedule's cron rule. If the definition is invalid, the error

@@ -10,8 +10,8 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
-	"github.com/orrery-io/orrery/internal/lang/cron"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/cron"
 )
 
 func TestBackfillSearchIsBounded(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/httpapi/internal/submission"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/text/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 )
 
 // schedulePatchSchema describes the body of a schedule PATCH request in the OpenAPI document.

@@ -10,7 +10,7 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
-	"github.com/orrery-io/orrery/internal/auth/token"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -46,7 +46,7 @@ func (h *Handler) serveStream(x *rest.Exchange) error {
 	if err != nil {
 		return err
 	}
-	x.WatchToken, x.TokenGrant = model.TokenID(grant.Hash), &token.Grant{RevocationCtx: valid}
+	x.WatchToken, x.TokenGrant = model.TokenID(grant.Hash), &tokenset.Grant{RevocationCtx: valid}
 	after := cmp.Or(x.Request.Header.Get("Last-Event-ID"), x.Query.Values.Get("after"), "0.0")
 	if after == endID {
 		x.Header().Set("Cache-Control", "no-store")

@@ -12,8 +12,8 @@ import (
 	"github.com/orrery-io/orrery/httpapi/internal/outputapi"
 	"github.com/orrery-io/orrery/httpapi/internal/rest"
 	"github.com/orrery-io/orrery/internal/auth/access"
-	"github.com/orrery-io/orrery/internal/auth/token"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/token"
 	"github.com/orrery-io/orrery/scheduler/runs"
 )
 

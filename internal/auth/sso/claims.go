@@ -8,7 +8,7 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/orrery-io/orrery/internal/auth/access"
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"golang.org/x/oauth2"
 )
 

@@ -7,7 +7,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/auth/trust"
+	"github.com/orrery-io/orrery/internal/shared/trust"
 )
 
 // CallbackPath is the URL path to which the provider redirects the browser.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // blockingJobType is the type of a job whose handler ignores cancellation. The handler keeps

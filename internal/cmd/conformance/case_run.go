@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/text/textutil"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // agentStartTimeout is how long the agent has to send its first hello. It is generous because some

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
-	"github.com/orrery-io/orrery/internal/wire"
 )
 
 func allCases(t *testing.T) []Case {

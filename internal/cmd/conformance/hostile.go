@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // hostileValues names the values that the conformance.hostile handler can create. They are defined

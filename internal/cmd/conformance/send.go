@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/tinylib/msgp/msgp"
 )
 

@@ -12,7 +12,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/lang/expression"
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // assumedCollectionSize is the size that estimateCost assumes for each of an agent's collections:

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/internal/text/textutil"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 // DescribeMismatches explains why agents do not match the selector. It groups agents with the same

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 )
 
 const (

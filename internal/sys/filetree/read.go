@@ -10,7 +10,7 @@ import (
 	"os"
 	"runtime"
 
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 )
 
 // ErrNotRegular is returned for a file that must be a regular file and is not.

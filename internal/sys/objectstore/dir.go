@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/atomicfs"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 )
 
 // partialDir is the subdirectory for objects that are being written.

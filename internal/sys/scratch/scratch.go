@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/orrery-io/orrery/internal/sys/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 )
 
 // Each root directory holds a lock file and, after the lock is taken, the caller's directory.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/orrery-io/orrery/internal/sys/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 )
 
 func TestDirRemovesOnlyAbandonedDirectories(t *testing.T) {

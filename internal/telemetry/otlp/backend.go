@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/orrery-io/orrery/internal/telemetry/traceparent"
+	"github.com/orrery-io/orrery/internal/shared/traceparent"
 	"github.com/orrery-io/orrery/internal/telemetry/tracing"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"

@@ -7,7 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/telemetry/traceparent"
+	"github.com/orrery-io/orrery/internal/shared/traceparent"
 )
 
 func jobSpan(c traceparent.Context, j *model.Job) traceparent.Context {

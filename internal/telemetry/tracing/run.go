@@ -6,7 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/telemetry/traceparent"
+	"github.com/orrery-io/orrery/internal/shared/traceparent"
 )
 
 // generation is zero until a finished run is retried or rolled back, and changes each time that

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/telemetry/traceparent"
+	"github.com/orrery-io/orrery/internal/shared/traceparent"
 )
 
 // Span is a finished span. It must not contain payloads, results, error messages or secrets.

@@ -41,7 +41,7 @@ var formatSources = []formatSource{
 	{dir: "api/job", structTags: []string{"msg"}, includeEnums: true},
 	{dir: "internal/model", structTags: []string{"msg"}, includeEnums: true},
 	{dir: "fsm", structTags: []string{"msg", "json"}},
-	{dir: "internal/wire", structTags: []string{"msg"}}, // nodes relay agent messages to each other
+	{dir: "internal/shared/wire", structTags: []string{"msg"}}, // nodes relay agent messages to each other
 	{dir: "agentconn/relay", structTags: []string{"msg", "json"}},
 	{dir: "cluster", structTags: []string{"msg", "json"}},
 	{dir: "server", structTags: []string{"msg", "json"}},

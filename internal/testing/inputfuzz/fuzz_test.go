@@ -19,7 +19,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 	"github.com/orrery-io/orrery/internal/workflow"
-	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+	"github.com/orrery-io/orrery/server/workflowtest"
 )
 
 // limitChecker measures the CPU time and memory of operations, and keeps a count of each outcome.

@@ -24,7 +24,7 @@ import (
 // applyPackages lists the packages whose code runs while a log entry is applied. All their files
 // are checked, except for filesOutsideApply.
 var applyPackages = []string{
-	"api/job", "internal/auth/access", "internal/model", "internal/text/textutil",
+	"api/job", "internal/auth/access", "internal/model", "internal/shared/textutil",
 	"fsm", "fsm/command", "fsm/feed", "fsm/record", "fsm/retryplan", "fsm/schema",
 	"fsm/internal/expiry", "fsm/internal/keyindex", "fsm/internal/notify", "fsm/internal/requestlog", "fsm/internal/rowcache", "fsm/internal/segment", "fsm/internal/tables",
 }
@@ -159,7 +159,7 @@ func TestNondeterminismIsDetected(t *testing.T) {
 		{"logging", `import "log/slog"; func f() { slog.Info("x") }`, "log/slog"},
 		{"pure package", `import "` + modulePath + `/internal/model"`, ""},
 		{"logging package", `import "` + modulePath + `/internal/telemetry/obs"`, "internal/telemetry/obs"},
-		{"clock package", `import "` + modulePath + `/internal/sys/wallclock"`, "internal/sys/wallclock"},
+		{"clock package", `import "` + modulePath + `/internal/shared/wallclock"`, "internal/shared/wallclock"},
 		{"import allowed only in another file", `import "hash/maphash"`, "hash/maphash"},
 		{"goroutine", `func f() { go f() }`, "goroutine"},
 		{"select", `func f(c chan int) { select { case <-c: default: } }`, "select statement"},

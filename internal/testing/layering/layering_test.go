@@ -79,7 +79,7 @@ func importProblem(from, to string) string {
 		return "a package cannot import a higher layer; declare an interface in the lower package"
 	case isTestSupport(from):
 		return ""
-	case isTestSupport(to) && to != "sdk/go/workflowtest": // `orrery workflow test` uses this package to run users' test cases
+	case isTestSupport(to) && to != "server/workflowtest": // `orrery workflow test` uses this package to run users' test cases
 		return "that package is for tests only"
 	case toDir == "sdk" && !slices.Contains(sdkImporterDirs, fromDir):
 		return "only the CLI, the server and the examples may import the SDK"
@@ -127,8 +127,8 @@ func TestImportProblem(t *testing.T) {
 		{"server/servertest", "fsm/fsmtest", ""},
 		{"scheduler/runs", "scheduler/admission", ""},
 		{"fsm", "scheduler", "higher layer"},
-		{"api", "internal/lang/cron", "higher layer"},
-		{"internal/wire", "sdk/go/agent", "higher layer"},
+		{"api", "internal/shared/cron", "higher layer"},
+		{"internal/shared/wire", "sdk/go/agent", "higher layer"},
 		{"cluster/clustertest", "server", "higher layer"},
 		{"server", "cluster/clustertest", "tests only"},
 		{"httpapi", "sdk/go/client", "may import the SDK"},

@@ -20,10 +20,6 @@ func TestSDKModuleDependencies(t *testing.T) {
 		"sdk/go/client":          base,
 		"sdk/go/agent":           agent,
 		"sdk/go/agent/agenttest": agent,
-		"sdk/go/agent/builtin": slices.Concat(agent, []string{
-			"github.com/coreos/go-systemd/v22", "github.com/godbus/dbus/v5", "github.com/shirou/gopsutil/v4", "github.com/ebitengine/purego",
-			"github.com/tklauser/go-sysconf", "github.com/tklauser/numcpus", "golang.org/x/sys",
-		}),
 	} {
 		p, ok := own[modulePath+"/"+pkg]
 		if !ok {

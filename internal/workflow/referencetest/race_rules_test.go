@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/internal/testing/testenv"
-	"github.com/orrery-io/orrery/sdk/go/workflowtest"
+	"github.com/orrery-io/orrery/server/workflowtest"
 )
 
 // TestEngineRejectsInvalidRaces turns the parallel steps of random programs into races, one at a

@@ -3,7 +3,7 @@ package timerq
 import (
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/scheduler/internal/minheap"
 )
 

@@ -8,7 +8,7 @@ import (
 	"runtime"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // attemptEnd is the decision to end an attempt, whatever its handler returns.

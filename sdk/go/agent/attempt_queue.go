@@ -3,7 +3,7 @@ package agent
 import (
 	"slices"
 
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // attemptQueue holds attempts that have not started, in arrival order.

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
-	"github.com/orrery-io/orrery/internal/wire"
-	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // inputWindowBytes is the flow control window for a call's input. The node pauses when it has sent

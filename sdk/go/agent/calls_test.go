@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // TestCallAfterReconnect checks that the agent drops the reply to a call that arrived on an earlier

@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // AllowCleanup lets the handler clean up if its job is cancelled later. A cancellation then leaves the

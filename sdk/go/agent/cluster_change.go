@@ -3,7 +3,7 @@ package agent
 import (
 	"time"
 
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // leaveCluster discards the state from the agent's previous cluster. It is called when a node of a

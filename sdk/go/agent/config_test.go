@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 func TestNew(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // ContinueAsNew restarts the job with new arguments and no recorded steps, so that it can run forever. It

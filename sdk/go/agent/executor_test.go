@@ -12,7 +12,7 @@ import (
 
 	"github.com/coder/websocket"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // BenchmarkJobs measures a no-op job over a WebSocket, from its dispatch to the acknowledgement of

@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/text/jsonscan"
-	"github.com/orrery-io/orrery/internal/wire"
-	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // HandlerFunc is a handler that executes one attempt of a job and receives the payload undecoded.

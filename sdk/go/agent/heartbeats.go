@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // The conformance suite covers hostile values in the handlers of jobs and calls. These tests cover

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/telemetry/traceparent"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/traceparent"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // Job is one attempt of a job, as passed to a handler. It adds the decoded payload to the fields

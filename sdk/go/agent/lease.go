@@ -3,7 +3,7 @@ package agent
 import (
 	"time"
 
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // sessionLease tracks how long the agent may keep working without contact with the leader.

@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // runAndCollectMessages runs one attempt with the given handler and returns the messages about it.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // maxInboxBytes limits the total size of the messages that are queued for the OnMessage callback.

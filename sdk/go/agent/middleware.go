@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // Middleware wraps the handler of every job and call. It may inspect the job, replace the context,

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 var errHandlerReturned = errors.New("agent: the handler has already returned")

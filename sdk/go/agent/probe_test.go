@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/orrery-io/orrery/internal/testing/nettest"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
 )
 
 // TestProbeLeaderless checks that probeLeaderless returns false when the agent should disconnect

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // maxWithheldLines bounds replayLog.withheld.

@@ -3,7 +3,7 @@ package agent
 import (
 	"slices"
 
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // selectCandidates holds the waits that began, and the sleeps that ended, outside the handler's own goroutine.

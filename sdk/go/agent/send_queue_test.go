@@ -3,7 +3,7 @@ package agent
 import (
 	"testing"
 
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 func TestResultIsSentAfterJobOutput(t *testing.T) {

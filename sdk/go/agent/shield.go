@@ -3,7 +3,7 @@ package agent
 import (
 	"context"
 
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // Shield returns a context for cleanup steps. After [AllowCleanup], a cancellation of the job waits until no

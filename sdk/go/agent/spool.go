@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/atomicfs"
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // resultSpool stores undelivered results on disk, so that they survive a restart. While the agent

@@ -13,8 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/testing/nettest"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // TestResultSpool simulates a connection that stays open but never acknowledges a result. A new

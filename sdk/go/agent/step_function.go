@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // lateAckTimeout is how long a stopped attempt waits for the cluster to record a step that has succeeded.

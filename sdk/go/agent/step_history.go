@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // stepHistory holds the final outcomes of a job's steps, and tracks which of them the handler has received.

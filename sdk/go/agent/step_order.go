@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // maxOrderDelay is how long an outcome waits for earlier ones, which a changed handler may never reach.

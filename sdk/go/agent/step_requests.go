@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // stepRequests matches acknowledgments to the requests in flight. All requests of an attempt share one

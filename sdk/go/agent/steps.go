@@ -10,7 +10,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 )
 
 // Step runs fn as a durable step of a job. It calls fn, waits for the cluster to record the outcome

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/orrery-io/orrery/internal/testing/nettest"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
 )
 
 // TestDiscoveredAddrsKeepHTTPS checks that an address advertised by a node never exposes the token

@@ -16,9 +16,9 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/auth/trust"
-	"github.com/orrery-io/orrery/internal/sys/coalesce"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/coalesce"
+	"github.com/orrery-io/orrery/internal/shared/trust"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 	"github.com/orrery-io/orrery/sdk/go/internal/connection"
 )
 

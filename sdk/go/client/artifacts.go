@@ -13,7 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/sdk/go/internal/download"
+	"github.com/orrery-io/orrery/internal/shared/download"
 )
 
 const (

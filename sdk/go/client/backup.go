@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/internal/sys/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 )
 
 // These timeouts apply to backups and restores:

@@ -17,8 +17,8 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/text/textutil"
-	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
 )
 
 const (

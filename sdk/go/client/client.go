@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/auth/token"
-	"github.com/orrery-io/orrery/internal/auth/trust"
+	"github.com/orrery-io/orrery/internal/shared/token"
+	"github.com/orrery-io/orrery/internal/shared/trust"
 	"github.com/orrery-io/orrery/sdk/go/internal/connection"
 )
 

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/testing/nettest"
+	"github.com/orrery-io/orrery/internal/shared/nettest"
 	"github.com/orrery-io/orrery/sdk/go/client"
 )
 

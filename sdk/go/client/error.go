@@ -17,7 +17,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/auth/trust"
+	"github.com/orrery-io/orrery/internal/shared/trust"
 	"github.com/orrery-io/orrery/sdk/go/internal/connection"
 )
 

@@ -21,8 +21,8 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/sys/ctxutil"
-	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 )
 
 // requestIDHeader carries the ID that the cluster uses to deduplicate retried requests.

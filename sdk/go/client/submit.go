@@ -11,9 +11,9 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/text/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 	"github.com/orrery-io/orrery/sdk/go/internal/currentjob"
-	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
 )
 
 // maxPollWait is the initial duration of a long poll. It is short, so that the client soon notices

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 )
 
 // DefaultTable is the table that [Enqueue] writes to.

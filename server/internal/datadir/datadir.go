@@ -13,7 +13,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/orrery-io/orrery/internal/sys/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 	"github.com/orrery-io/orrery/internal/text/remedy"
 	"github.com/orrery-io/orrery/server/internal/configerr"
 )

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 	"github.com/orrery-io/orrery/internal/text/remedy"
 )

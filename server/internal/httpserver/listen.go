@@ -12,9 +12,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/orrery-io/orrery/internal/auth/token"
-	"github.com/orrery-io/orrery/internal/auth/trust"
 	"github.com/orrery-io/orrery/internal/overload/connlimit"
+	"github.com/orrery-io/orrery/internal/shared/token"
+	"github.com/orrery-io/orrery/internal/shared/trust"
 	"github.com/orrery-io/orrery/internal/sys/sockets"
 	"github.com/orrery-io/orrery/internal/telemetry/metric"
 	"github.com/orrery-io/orrery/server/internal/configerr"

@@ -10,8 +10,8 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/auth/trust"
 	"github.com/orrery-io/orrery/internal/overload/connlimit"
+	"github.com/orrery-io/orrery/internal/shared/trust"
 	"github.com/orrery-io/orrery/server/internal/configerr"
 )
 

@@ -150,10 +150,10 @@ func (p *Proposer) encodeEntry(`},
 	},
 	{
 		name: "grace", removedSafeguard: "a command gets its grace period after its lease has expired",
-		testPackage: "./sdk/go/agent/builtin", testNamePrefix: "TestExecStopsWithAgentBeforeLeaseExpires",
+		testPackage: "./server/builtin", testNamePrefix: "TestExecStopsWithAgentBeforeLeaseExpires",
 		sourceEdits: []sourceEdit{
-			{"sdk/go/agent/builtin/exec.go", "			left, changed := p.job.Lease()\n", "			left, changed := p.job.Lease()\n			if MUTATED { left += h.cfg.Grace }\n"},
-			{"sdk/go/agent/builtin/exec.go", "if errors.Is(cause, agent.ErrLeaseLost) || errors.Is(cause, agent.ErrDropped) {\n		return 0\n", "if !MUTATED && (errors.Is(cause, agent.ErrLeaseLost) || errors.Is(cause, agent.ErrDropped)) {\n		return 0\n"},
+			{"server/builtin/exec.go", "			left, changed := p.job.Lease()\n", "			left, changed := p.job.Lease()\n			if MUTATED { left += h.cfg.Grace }\n"},
+			{"server/builtin/exec.go", "if errors.Is(cause, agent.ErrLeaseLost) || errors.Is(cause, agent.ErrDropped) {\n		return 0\n", "if !MUTATED && (errors.Is(cause, agent.ErrLeaseLost) || errors.Is(cause, agent.ErrDropped)) {\n		return 0\n"},
 		},
 	},
 	{

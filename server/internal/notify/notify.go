@@ -21,11 +21,11 @@ import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/auth/secret"
 	"github.com/orrery-io/orrery/internal/overload/retryafter"
+	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/internal/shared/traceparent"
 	"github.com/orrery-io/orrery/internal/sys/sockets"
-	"github.com/orrery-io/orrery/internal/telemetry/traceparent"
-	"github.com/orrery-io/orrery/internal/wire/payloads"
 	"github.com/orrery-io/orrery/internal/workflow"
-	"github.com/orrery-io/orrery/sdk/go/agent/builtin"
+	"github.com/orrery-io/orrery/server/builtin"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/sys/chanutil"
+	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/sys/sockets"
 	"github.com/orrery-io/orrery/internal/workflow"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/cluster/keyring"
-	"github.com/orrery-io/orrery/internal/sys/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 )
 
 func TestPollsKeyFileAndLogsEachErrorOnce(t *testing.T) {

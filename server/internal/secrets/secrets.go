@@ -6,8 +6,9 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/internal/auth/secret"
-	"github.com/orrery-io/orrery/internal/auth/token"
-	"github.com/orrery-io/orrery/internal/auth/trust"
+	"github.com/orrery-io/orrery/internal/auth/tokenset"
+	"github.com/orrery-io/orrery/internal/shared/token"
+	"github.com/orrery-io/orrery/internal/shared/trust"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/server/internal/configerr"
 	"github.com/orrery-io/orrery/server/internal/reload"
@@ -36,7 +37,7 @@ type Secrets struct {
 	// Keys is nil if the node has no secrets key file.
 	Keys *secret.Keyring
 	// Tokens is nil if the API requires no token.
-	Tokens *token.Set
+	Tokens *tokenset.Set
 	// Certificate is nil if the API uses plain HTTP.
 	Certificate *Certificate
 	// ClusterCAs returns the CA certificates of automatic TLS. It is nil unless TLSAuto is set.
@@ -64,13 +65,13 @@ func (s *Secrets) load(ctx context.Context) (err error) {
 	cfg := &s.cfg
 	switch {
 	case cfg.TokenFile != "":
-		if s.Tokens, err = token.Load(cfg.TokenFile); err != nil {
+		if s.Tokens, err = tokenset.Load(cfg.TokenFile); err != nil {
 			return err
 		}
 		s.warnIfWorldAccessible(ctx, "the token file", cfg.TokenFile)
 		cfg.Reloader.Add("token file", s.reloadTokens, cfg.TokenFile)
 	case cfg.Token != "":
-		s.Tokens = token.NewSet(token.Token{Name: "default", Secret: cfg.Token})
+		s.Tokens = tokenset.New(token.Token{Name: "default", Secret: cfg.Token})
 	}
 	switch {
 	case len(cfg.TLSNames) > 0 && !cfg.TLSAuto:

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // childSpec holds the fields of a child that affect its handler.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
-	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // DelayedSignal is a signal that arrives while the job runs. Create it with [After].

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // stallTime is longer than an agent takes to suspend an idle handler. If an attempt has waited this long, a

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/orrery-io/orrery/internal/sys/blocking"
+	"github.com/orrery-io/orrery/internal/shared/blocking"
 )
 
 const (

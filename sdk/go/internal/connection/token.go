@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/orrery-io/orrery/internal/auth/token"
-	"github.com/orrery-io/orrery/internal/sys/blocking"
+	"github.com/orrery-io/orrery/internal/shared/blocking"
+	"github.com/orrery-io/orrery/internal/shared/token"
 )
 
 // TokenSource provides a fixed token, or the first token in a file. If the file becomes unreadable or

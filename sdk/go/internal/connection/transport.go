@@ -10,7 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/orrery-io/orrery/internal/auth/trust"
+	"github.com/orrery-io/orrery/internal/shared/trust"
 )
 
 // Transport is an http.RoundTripper that follows changes to a CA file, and reports a proxy's refusal to

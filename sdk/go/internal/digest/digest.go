@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orrery-io/orrery/sdk/go/internal/jsonvalue"
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
 )
 
 // Further fields, and those with longer names, share one hash. This bounds the size of a digest.

@@ -3,8 +3,8 @@ package local
 import (
 	"time"
 
-	"github.com/orrery-io/orrery/internal/lang/due"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/due"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 const (

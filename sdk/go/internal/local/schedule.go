@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/lang/cron"
-	"github.com/orrery-io/orrery/internal/lang/due"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/cron"
+	"github.com/orrery-io/orrery/internal/shared/due"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 // storedSchedule is the content of a schedule's file.

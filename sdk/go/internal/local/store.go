@@ -13,10 +13,10 @@ import (
 	"syscall"
 
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/internal/lang/due"
 	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/sys/atomicfs"
-	"github.com/orrery-io/orrery/internal/wire"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/due"
+	"github.com/orrery-io/orrery/internal/shared/wire"
 )
 
 const (

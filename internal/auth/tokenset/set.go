@@ -1,0 +1,161 @@
+package tokenset
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"crypto/subtle"
+	"sync"
+	"sync/atomic"
+
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/shared/token"
+)
+
+// Set holds the currently valid tokens. It is safe for concurrent use.
+type Set struct {
+	path     string // "" if the tokens were not loaded from a file
+	reloadMu sync.Mutex
+	grants   atomic.Pointer[[]*Grant]
+}
+
+// Grant represents a valid token. It stores a hash of the secret, not the secret itself.
+type Grant struct {
+	// ID is the ID of a token that the cluster issued. It is "" for a token from a token file.
+	ID   string
+	Name string
+	// Credential is the access.Credential of an issued token, or "".
+	Credential string
+	// Recheck returns an error if an issued token is no longer valid with the same roles. Unlike
+	// RevocationCtx, it reflects a change immediately. It is nil for other tokens.
+	Recheck func() error
+	// OnUse receives the calls of AddUsers. It is nil unless the token is an issued one.
+	OnUse func(delta int)
+	// RevocationCtx is cancelled with the cause access.ErrTokenRevoked or access.ErrRolesChanged.
+	RevocationCtx context.Context //nolint:containedctx // the context represents the token's lifetime
+	revoke        context.CancelCauseFunc
+	secretHash    [sha256.Size]byte
+}
+
+// AddUsers reports that a request or connection has started (1) or stopped (-1) using the token. g may be nil.
+func (g *Grant) AddUsers(delta int) {
+	if g != nil && g.OnUse != nil {
+		g.OnUse(delta)
+	}
+}
+
+// New returns a fixed set of tokens. Reload has no effect on it.
+func New(tokens ...token.Token) *Set {
+	s := &Set{}
+	s.replace(tokens)
+	return s
+}
+
+// Load returns a set of the tokens in the file at path. Call Reload to pick up changes to the file.
+func Load(path string) (*Set, error) {
+	s := &Set{path: path}
+	if _, err := s.Reload(); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// Reload rereads the token file and reports whether the tokens changed. It revokes tokens that were
+// removed. If it returns an error, the set is unchanged.
+func (s *Set) Reload() (changed bool, err error) {
+	if s.path == "" {
+		return false, nil
+	}
+	tokens, err := token.ReadFile(s.path)
+	if err != nil {
+		return false, err
+	}
+	return s.replace(tokens), nil
+}
+
+// replace sets the contents of the set to the given tokens and reports whether anything changed. A
+// token that was already in the set keeps its revocation context. A token that is no longer in the
+// set is revoked.
+func (s *Set) replace(tokens []token.Token) (changed bool) {
+	s.reloadMu.Lock()
+	defer s.reloadMu.Unlock()
+	var old []*Grant
+	if p := s.grants.Load(); p != nil {
+		old = *p
+	}
+	before := make(map[[sha256.Size]byte]*Grant, len(old))
+	for _, g := range old {
+		before[g.secretHash] = g
+	}
+	all := make([]*Grant, 0, len(tokens))
+	for _, t := range tokens {
+		sum := sha256.Sum256([]byte(t.Secret))
+		g := before[sum]
+		if g == nil || g.Name != t.Name {
+			g = newGrant(t.Name, sum, g)
+			changed = true
+		}
+		delete(before, sum)
+		all = append(all, g)
+	}
+	changed = changed || len(before) > 0
+	s.grants.Store(&all)
+	for _, g := range before {
+		g.revoke(access.ErrTokenRevoked)
+	}
+	return changed
+}
+
+// newGrant returns a grant for a token. The last argument is the token's previous grant if the
+// token was renamed, and nil otherwise. A renamed token keeps its revocation context. Revoking the
+// token later therefore also cancels the requests that started under its old name.
+func newGrant(name string, sum [sha256.Size]byte, before *Grant) *Grant {
+	g := &Grant{Name: name, secretHash: sum}
+	if before != nil {
+		g.RevocationCtx, g.revoke = before.RevocationCtx, before.revoke
+		return g
+	}
+	g.RevocationCtx, g.revoke = context.WithCancelCause(context.Background())
+	return g
+}
+
+// Find returns the grant for secret, or nil if the secret is not valid. It compares hashes in
+// constant time to prevent timing attacks.
+func (s *Set) Find(secret string) *Grant {
+	sum := sha256.Sum256([]byte(secret))
+	var found *Grant
+	for _, g := range *s.grants.Load() {
+		if subtle.ConstantTimeCompare(sum[:], g.secretHash[:]) == 1 {
+			found = g
+		}
+	}
+	return found
+}
+
+// Proof returns a keyed hash that binds a session to g, the token that the user signed in with. The
+// hash key is the session's secret, so an attacker who has only the stored proof cannot use it to guess
+// a weak token.
+func (g *Grant) Proof(sessionSecret string) []byte {
+	mac := hmac.New(sha256.New, []byte(sessionSecret))
+	mac.Write(g.secretHash[:])
+	return mac.Sum(nil)
+}
+
+// FindByProof returns the grant whose Proof for sessionSecret is proof, or nil if there is none.
+func (s *Set) FindByProof(sessionSecret string, proof []byte) *Grant {
+	for _, g := range *s.grants.Load() {
+		if hmac.Equal(g.Proof(sessionSecret), proof) {
+			return g
+		}
+	}
+	return nil
+}
+
+// Names returns the names of the valid tokens.
+func (s *Set) Names() []string {
+	var names []string
+	for _, g := range *s.grants.Load() {
+		names = append(names, g.Name)
+	}
+	return names
+}

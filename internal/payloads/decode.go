@@ -1,0 +1,158 @@
+package payloads
+
+import (
+	"bytes"
+	"cmp"
+	"encoding"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/jsonscan"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+)
+
+// Decode decodes a payload into the struct that v points to. It rejects unknown and duplicate keys, and
+// treats an empty payload as an empty object. If the struct is a payload type of this package, Decode
+// also validates the values. It returns the first error, with a JSON pointer relative to the payload.
+func Decode(payload []byte, v any) *job.FieldError { return new(decoder).decode(payload, v) }
+
+// decoder walks objects and arrays to track the location of each value, and leaves all other values to
+// encoding/json.
+type decoder struct {
+	// computed holds the JSON pointers of the values that contain an expression, which are left zero.
+	// It is nil if the payload cannot contain expressions.
+	computed map[string]bool
+	err      *job.FieldError
+}
+
+func (d *decoder) decode(payload []byte, v any) *job.FieldError {
+	if len(payload) > 0 {
+		if !json.Valid(payload) {
+			return &job.FieldError{Detail: "is not a single valid JSON value"}
+		}
+		if err := jsonscan.RejectAmbiguousKeys(payload, nil); err != nil {
+			return &job.FieldError{Detail: err.Error()}
+		}
+		d.decodeValue("", jsonscan.Trim(payload), reflect.ValueOf(v).Elem())
+	}
+	if p, ok := v.(interface{ validate(*decoder) }); ok && d.err == nil {
+		p.validate(d)
+	}
+	return d.err
+}
+
+// reject records the first error. It ignores an error in a computed value.
+func (d *decoder) reject(pointer, format string, args ...any) {
+	for p := pointer; d.err == nil && !d.computed[p]; p = p[:max(strings.LastIndexByte(p, '/'), 0)] {
+		if p == "" {
+			d.err = &job.FieldError{Pointer: pointer, Detail: fmt.Sprintf(format, args...)}
+		}
+	}
+}
+
+func (d *decoder) decodeValue(pointer string, raw []byte, v reflect.Value) {
+	if d.err != nil {
+		return
+	}
+	target, kind := v.Addr().Interface(), v.Kind()
+	switch target.(type) {
+	case json.Unmarshaler, encoding.TextUnmarshaler:
+		kind = reflect.Invalid // the type decodes itself
+	}
+	switch {
+	case raw[0] == '{' && kind == reflect.Struct:
+		d.decodeStruct(pointer, raw, v)
+	case raw[0] == '{' && kind == reflect.Map:
+		v.Set(reflect.MakeMap(v.Type()))
+		for name, value := range jsonscan.Fields(raw) {
+			item := reflect.New(v.Type().Elem()).Elem()
+			d.decodeValue(member(pointer, name), value, item)
+			v.SetMapIndex(reflect.ValueOf(name), item)
+		}
+	case raw[0] == '[' && kind == reflect.Slice:
+		for i, value := range jsonscan.Elements(raw) {
+			v.Grow(1)
+			v.SetLen(i + 1)
+			d.decodeValue(element(pointer, i), value, v.Index(i))
+		}
+	case d.computed != nil && bytes.Contains(raw, []byte("${{")):
+		d.computed[pointer] = true
+	default:
+		d.decodeLeaf(pointer, raw, target)
+	}
+}
+
+func (d *decoder) decodeStruct(pointer string, raw []byte, v reflect.Value) {
+	var names []string // the fields with a json tag must come first in the struct
+	for f := range v.Type().Fields() {
+		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
+			names = append(names, name)
+		}
+	}
+	for name, value := range jsonscan.Fields(raw) {
+		if i := slices.Index(names, name); i >= 0 {
+			d.decodeValue(member(pointer, name), value, v.Field(i))
+			continue
+		}
+		name = textutil.Excerpt(name)
+		suggestion := textutil.ClosestMatch(strings.ToLower(name), names)
+		if suggestion != "" {
+			suggestion = fmt.Sprintf(" (did you mean %q?)", suggestion)
+		}
+		d.reject(member(pointer, name), "is an unknown field%s; valid fields: %s", suggestion, cmp.Or(strings.Join(names, ", "), "none"))
+		return
+	}
+}
+
+func (d *decoder) decodeLeaf(pointer string, raw []byte, target any) {
+	if in, ok := target.(*Input); ok {
+		in.decodeShorthand(raw)
+		return
+	}
+	err := json.Unmarshal(raw, target)
+	if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		d.reject(pointer, "is a JSON %.64s; it must be %s", e.Value, describeType(e.Type))
+	} else if err != nil {
+		d.reject(pointer, "is not valid: %.300s", err)
+	}
+}
+
+func describeType(t reflect.Type) string {
+	for t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	switch reflect.New(t).Interface().(type) {
+	case *job.Duration:
+		return `a duration such as "30s"`
+	case *URL, *[]byte:
+		return "a string"
+	}
+	switch t.Kind() {
+	case reflect.Struct, reflect.Map:
+		return "an object"
+	case reflect.Slice:
+		return "an array"
+	case reflect.String:
+		return "a string"
+	case reflect.Bool:
+		return "true or false"
+	case reflect.Float64:
+		return "a number"
+	default:
+		return "an integer"
+	}
+}
+
+var pointerEscaper = strings.NewReplacer("~", "~0", "/", "~1")
+
+// member returns the JSON pointer of an object's member.
+func member(object, name string) string { return object + "/" + pointerEscaper.Replace(name) }
+
+// element returns the JSON pointer of an array's element.
+func element(array string, i int) string { return array + "/" + strconv.Itoa(i) }

@@ -1,0 +1,174 @@
+package download
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+)
+
+const (
+	// stallTimeout is how long a request may receive no data.
+	stallTimeout = time.Minute
+	// maxFailures is the number of consecutive failures without progress that ends a download.
+	maxFailures = 7
+	// firstBackoff is the delay after the first failure. It doubles after each further failure.
+	firstBackoff = 250 * time.Millisecond
+)
+
+// ErrChecksum is wrapped by the error for content that does not match its digest.
+var ErrChecksum = errors.New("checksum mismatch")
+
+// Source describes the content to download.
+type Source struct {
+	// Digest is the expected digest, in the form "sha256:…".
+	Digest string
+	// Get sends a GET request with the given headers. It returns an error unless the status is 2xx.
+	Get func(ctx context.Context, header http.Header) (*http.Response, error)
+	// Retryable reports whether a request that failed with an error from Get may be repeated.
+	Retryable func(error) bool
+	// Progress, if not nil, receives the number of bytes stored and the full size, or -1.
+	Progress func(done, total int64)
+}
+
+// PartialSuffix is appended to the name of a file while it is being downloaded.
+const PartialSuffix = ".partial"
+
+// ToPath downloads the content to path + PartialSuffix, verifies it and renames it to path. If the
+// partial file exists, ToPath requests only the rest. After a failure, it keeps the partial file
+// unless that file is empty.
+func ToPath(ctx context.Context, path string, src Source) error {
+	partial := path + PartialSuffix
+	if info, err := os.Lstat(partial); err == nil && !info.Mode().IsRegular() {
+		return fmt.Errorf("cannot download to %s: not a regular file", partial)
+	}
+	f, err := os.OpenFile(partial, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	t := &transfer{Source: src, file: f, sum: sha256.New()}
+	if err := t.run(ctx); err != nil {
+		_ = f.Close()
+		if t.size == 0 {
+			_ = os.Remove(partial)
+		}
+		return err
+	}
+	if err := errors.Join(f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(partial, path)
+}
+
+// run completes the file. It returns nil only if all of the file matches the digest.
+func (t *transfer) run(ctx context.Context) (err error) {
+	if t.size, err = io.Copy(t.sum, t.file); err != nil {
+		return err
+	}
+	if t.size > 0 && t.matches() {
+		return nil
+	}
+	hasOldData := t.size > 0
+	for failures, furthest := 0, t.size; ; {
+		retryable, err := t.fetch(ctx)
+		switch {
+		case t.matches() && (err == nil || t.size > 0):
+			return nil
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err == nil:
+			err = fmt.Errorf("%w: the downloaded content has the digest %s, not %s", ErrChecksum, api.FormatDigest(t.sum.Sum(nil)), t.Digest)
+			if resetErr := t.reset(); resetErr != nil || !hasOldData {
+				return errors.Join(err, resetErr)
+			}
+			hasOldData, furthest = false, 0 // the data from the earlier call may have been corrupt
+			continue
+		case t.size > furthest:
+			failures, furthest = 0, t.size
+		}
+		if failures++; !retryable || failures == maxFailures {
+			return err
+		}
+		if !ctxutil.Sleep(ctx, firstBackoff<<(failures-1)) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// transfer is the state of one download. The hash covers exactly the bytes in the file.
+type transfer struct {
+	Source
+	file *os.File
+	sum  hash.Hash
+	size int64
+}
+
+func (t *transfer) matches() bool { return api.FormatDigest(t.sum.Sum(nil)) == t.Digest }
+
+func (t *transfer) reset() error {
+	t.size = 0
+	t.sum.Reset()
+	return t.file.Truncate(0)
+}
+
+// ErrRangeNotSatisfiable must be returned by Source.Get for a response with status 416.
+var ErrRangeNotSatisfiable = errors.New("range not satisfiable")
+
+// fetch sends one request for the rest of the content. It returns nil at the end of the content.
+func (t *transfer) fetch(ctx context.Context) (retryable bool, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stall := time.AfterFunc(stallTimeout, cancel)
+	defer stall.Stop()
+	header := http.Header{"Accept": {"*/*"}, "Accept-Encoding": {"identity"}}
+	if t.size > 0 {
+		header.Set("Range", fmt.Sprintf("bytes=%d-", t.size))
+	}
+	resp, err := t.Get(ctx, header)
+	switch {
+	case errors.Is(err, ErrRangeNotSatisfiable):
+		return false, nil
+	case err != nil && ctx.Err() != nil:
+		return true, fmt.Errorf("the server did not respond within %s", stallTimeout)
+	case err != nil:
+		return t.Retryable(err), err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusPartialContent || !strings.HasPrefix(resp.Header.Get("Content-Range"), fmt.Sprintf("bytes %d-", t.size)) {
+		if err := t.reset(); err != nil { // the server ignored the range
+			return false, err
+		}
+	}
+	total := int64(-1)
+	if resp.ContentLength >= 0 {
+		total = t.size + resp.ContentLength
+	}
+	for buf := make([]byte, 64<<10); ; {
+		n, readErr := resp.Body.Read(buf)
+		stall.Reset(stallTimeout)
+		if _, err := t.file.WriteAt(buf[:n], t.size); err != nil {
+			return false, err
+		}
+		t.sum.Write(buf[:n])
+		if t.size += int64(n); n > 0 && t.Progress != nil {
+			t.Progress(t.size, total)
+		}
+		switch {
+		case readErr == io.EOF: //nolint:errorlint // readers return io.EOF unwrapped
+			return false, nil
+		case readErr != nil && ctx.Err() != nil: // run reports a cancellation by the caller
+			return true, fmt.Errorf("the server sent no data for %s after %d bytes", stallTimeout, t.size)
+		case readErr != nil:
+			return true, fmt.Errorf("the download was interrupted after %d bytes: %w", t.size, readErr)
+		}
+	}
+}

@@ -1,0 +1,155 @@
+package due
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/cron"
+)
+
+// maxCountedTicks is the maximum number of consecutive skipped ticks to count. If more ticks were
+// skipped, the schedule's history reports the count as a lower bound.
+const maxCountedTicks = 1000
+
+// DecideTicks returns the ticks of a schedule that are due but not yet processed, oldest first. It
+// classifies each tick as paused, missed, fired or caught up. The schedule must not currently be
+// paused. The caller is responsible for applying the overlap policy.
+//
+// The result may not cover all due ticks. Advance row.TickCursor past the returned ticks, and then
+// call DecideTicks again.
+func DecideTicks(row *model.Schedule, rule *cron.Rule, now job.Time) []model.Tick {
+	from := row.TickCursor
+	if row.LastResumedAt > from {
+		if paused := SummarizeSkippedTicks(rule, from, row.LastResumedAt, job.TickPaused, "the schedule was paused"); paused != nil {
+			return paused
+		}
+		from = row.LastResumedAt
+	}
+	next := NextTick(rule, from)
+	if next == 0 || JitteredFireTime(row, next) > now {
+		return nil
+	}
+	// Choose the latest planned time to consider. The range includes at least the next tick, which
+	// the check above found to be due.
+	//
+	// A later tick is included only after its planned time plus the maximum jitter. At that point,
+	// all earlier ticks are due too, so jitter cannot make ticks fire out of order.
+	through := max(next, now-job.Time(row.Jitter))
+	chosen := selectCatchUpTicks(row, rule, from, through, now)
+	if len(chosen) == 0 {
+		return SummarizeSkippedTicks(rule, from, through, job.TickMissed, missedReason(row.CatchUp))
+	}
+	var ticks []model.Tick
+	if chosen[0] > next {
+		ticks = SummarizeSkippedTicks(rule, from, chosen[0]-1, job.TickMissed, missedReason(row.CatchUp))
+	}
+	for i, planned := range chosen {
+		t := model.Tick{Planned: planned, Count: 1, Action: job.TickFired}
+		if now.Sub(JitteredFireTime(row, planned)) > job.TickGracePeriod || i < len(chosen)-1 {
+			t.Action, t.Reason = job.TickCaughtUp, fmt.Sprintf("%s late", now.Sub(planned))
+		}
+		ticks = append(ticks, t)
+	}
+	return ticks
+}
+
+// SummarizeSkippedTicks returns a single history entry that covers all ticks in (from, through], or
+// nil if there are none.
+func SummarizeSkippedTicks(rule *cron.Rule, from, through job.Time, action job.TickAction, reason string) []model.Tick {
+	first := NextTick(rule, from)
+	if first == 0 || first > through {
+		return nil
+	}
+	span := model.Tick{Planned: first, Count: 1, Action: action, Reason: reason}
+	for t := NextTick(rule, first); t != 0 && t <= through; t = NextTick(rule, t) {
+		if span.Through = t; span.Count == maxCountedTicks {
+			span.CountIsLowerBound = true
+			span.Through = newestTicks(rule, t-1, through, 1)[0]
+			break
+		}
+		span.Count++
+	}
+	return []model.Tick{span}
+}
+
+// selectCatchUpTicks returns the ticks in (from, through] that fire under the schedule's catch-up
+// policy, oldest first.
+func selectCatchUpTicks(row *model.Schedule, rule *cron.Rule, from, through, now job.Time) []job.Time {
+	c := row.CatchUp
+	from = max(from, now-job.Time(c.Window)-1)
+	n := 1
+	if c.Policy == job.CatchUpAll {
+		n = c.Max
+	}
+	list := newestTicks(rule, from, through, n)
+	if c.Policy == job.CatchUpNone && len(list) == 1 && now.Sub(JitteredFireTime(row, list[0])) > job.TickGracePeriod {
+		return nil
+	}
+	return list
+}
+
+func missedReason(c job.CatchUp) string {
+	switch c.Policy {
+	case job.CatchUpNone:
+		return "not processed on time, and the catch_up policy is none"
+	case job.CatchUpAll:
+		return fmt.Sprintf("not processed on time, and the catch_up policy fires only the %d most recent ticks within the last %s", c.Max, c.Window)
+	case job.CatchUpLast:
+	}
+	return fmt.Sprintf("not processed on time, and the catch_up policy fires only the most recent tick within the last %s", c.Window)
+}
+
+// tickIterator is the part of a *cron.Rule that iterates over ticks.
+type tickIterator interface {
+	Next(after time.Time) (time.Time, bool)
+}
+
+// NextTick returns the rule's first planned time later than the given time, or 0 if there is none.
+func NextTick(r tickIterator, after job.Time) job.Time {
+	next, ok := r.Next(after.Time())
+	if !ok {
+		return 0
+	}
+	return job.TimeOf(next)
+}
+
+// newestTicks returns up to n of the newest ticks in (after, through], oldest first.
+//
+// A rule can only be iterated forward. To avoid visiting every tick, a range with more than n ticks
+// is split in half, and the later half is searched first. The search visits O(n log range) ticks,
+// even if the ticks are unevenly distributed.
+func newestTicks(r tickIterator, after, through job.Time, n int) []job.Time {
+	var list []job.Time
+	for t := NextTick(r, after); n > 0 && t != 0 && t <= through; t = NextTick(r, t) {
+		if len(list) == n {
+			middle := list[0] + (through-list[0])/2
+			later := newestTicks(r, middle, through, n)
+			if len(later) == n {
+				return later
+			}
+			return append(newestTicks(r, after, middle, n-len(later)), later...)
+		}
+		list = append(list, t)
+	}
+	return list
+}
+
+// JitteredFireTime returns the time at which a tick fires, which is its planned time plus the
+// schedule's jitter.
+func JitteredFireTime(row *model.Schedule, planned job.Time) job.Time {
+	if row.Jitter == 0 {
+		return planned
+	}
+	return planned.Add(job.DurationOf(cron.Jitter(string(row.Key()), planned.Time(), row.Jitter.Duration())))
+}
+
+// CompileRule compiles the cron rule of a schedule. The result depends only on the schedule's key,
+// interval anchor and definition. Any error is a *cron.Error.
+func CompileRule(row *model.Schedule) (*cron.Rule, error) {
+	return cron.New(cron.Config{
+		Expressions: row.Expressions, Zone: row.Timezone, HashKey: string(row.Key()), IntervalAnchor: row.IntervalAnchor.Time(),
+		Start: row.Start.Time(), End: row.End.Time(), Exclude: row.Exclude,
+	})
+}

@@ -1,0 +1,394 @@
+package builtin
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/internal/shared/traceparent"
+	"github.com/orrery-io/orrery/internal/sys/supervise"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// ExecConfig configures [RegisterExec]. The zero value is valid.
+type ExecConfig struct {
+	// Grace is how long a program has to exit after SIGTERM before it receives SIGKILL. The default
+	// is 5 seconds. Keep Grace below 10 seconds, which is how long the cluster waits for a
+	// cancelled job to stop. If the lease expires during the grace period, the program is killed
+	// immediately.
+	Grace time.Duration
+	// MaxOutput is the maximum number of bytes of output in the result. It applies to stdout and
+	// stderr separately. If the output is longer, the middle is removed. The default is 1 MiB.
+	//
+	// The output is shortened further if the result as a whole would be too large. MaxOutput does
+	// not limit the job's log.
+	MaxOutput int
+	// Users lists the users that programs may run as. The first entry is the default. The agent
+	// must run as root to start a program as another user.
+	//
+	// If Users is empty, the default is the agent's own user. An agent that runs as root then lets
+	// a job request any user.
+	Users []string
+	// Env lists the environment variables that programs inherit from the agent, in addition to
+	// standard ones such as PATH, HOME, LANG and TZ. A trailing "*" matches any suffix. Variables
+	// that start with ORRERY_ are never inherited.
+	Env []string
+	// Limits sets the default and maximum resource limits for each program. A job may request lower
+	// limits.
+	Limits Limits
+	// Cgroup is the parent cgroup (version 2) of the programs. The agent creates a child cgroup in
+	// it for each program. If Cgroup is empty, the agent uses its own cgroup as the parent. This
+	// default works only if systemd has delegated the cgroup to the agent.
+	Cgroup string
+	// Dialer opens the connections for input files that have a URL. The default connects only to
+	// public addresses. Use [PublicDialer] to allow others.
+	Dialer *net.Dialer
+	// Log receives warnings and errors, for example about processes that could not be killed. It
+	// defaults to slog.Default().
+	Log *slog.Logger
+}
+
+// Main must be called at the start of your main function if you use [RegisterExec] or
+// [RegisterWorker]. Main normally returns immediately.
+//
+// The agent starts copies of its own executable to supervise the programs that jobs run. In such a
+// copy, Main acts as the supervisor and then exits the process.
+func Main() { supervise.Main() }
+
+// previousAgentWarningDelay is how long a starting agent silently waits for the programs that an earlier agent
+// with the same ID left running.
+const previousAgentWarningDelay = 2 * time.Second
+
+// RegisterExec adds the "exec" handler to the agent. With this handler, anyone who can submit jobs
+// can run any program as the agent's user.
+//
+// RegisterExec panics if you have not called [Main].
+//
+// An earlier agent that was just killed on this machine may have left programs running. If that
+// agent had the same ID and node addresses, RegisterExec waits up to 15 seconds for the programs to
+// exit.
+//
+// # Payload and result
+//
+// A minimal payload is {"argv":["ls","-l"]}. See docs/reference/builtin-handlers.md for the other
+// fields. Numbers in argv and env are passed exactly as written. Arguments are never interpreted by
+// a shell. A program name without a path is looked up in the agent's PATH. For a call, the program
+// reads the payload's stdin field first, and then the input that the caller streams.
+//
+// The result has the form {"exit_code":0,"stdout":"…","stderr":"…"}. A nonzero exit code fails the
+// attempt with the error kind "exit". The error message includes the last lines of stderr. Output
+// is also streamed to the job's log, with the levels "stdout" and "stderr". If stdout exceeds
+// [ExecConfig.MaxOutput], the result has the field "stdout_truncated" instead of "stdout".
+//
+// # Environment
+//
+// A program inherits the variables described at [ExecConfig.Env]. It also receives the variables
+// below. The payload's env field can override any variable.
+//
+//   - PWD is the working directory.
+//   - ORRERY_ADDR lists the agent's node addresses.
+//   - ORRERY_NAMESPACE is the agent's namespace, if it has one.
+//   - ORRERY_JOB_ID, ORRERY_ATTEMPT and ORRERY_FENCE identify the attempt.
+//   - TRACEPARENT is the W3C trace context, if the job has one.
+//   - ORRERY_SCHEDULE and ORRERY_TICK are the schedule's name and the planned time (RFC 3339)
+//     of a scheduled job.
+//   - ORRERY_BATCH is set for a job in a batch, and ORRERY_CALLBACK_OF for a batch callback.
+//
+// # Stopping programs
+//
+// To stop a program, the agent sends SIGTERM to the program's process group. After
+// [ExecConfig.Grace], the agent kills the program and all of its descendants. There is no grace
+// period in these cases:
+//
+//   - The lease expires. The program is killed even if the agent is frozen.
+//   - The cluster revokes the attempt.
+//   - The agent's process exits.
+//
+// When a program exits, any processes that it left running are killed too. The internal package
+// supervise documents the mechanism and its system requirements.
+//
+// Each program is watched by a supervisor process. If the supervisor is killed, the agent takes
+// over and kills the program. To find orphaned processes, the agent becomes a subreaper
+// (PR_SET_CHILD_SUBREAPER). Do not start your own child processes in a new session (Setsid). The
+// agent would mistake them for orphans and kill them.
+//
+// # Protecting the token
+//
+// To keep programs from reading the agent's token, RegisterExec makes the agent's process
+// non-dumpable (PR_SET_DUMPABLE). The process then writes no core dumps, and debuggers need root to
+// attach to it. ORRERY_TOKEN is erased from the environment that the operating system shows for the
+// process. Within the agent, os.Getenv still returns the token. If you use a token file, make sure
+// that the programs' users cannot read it.
+func RegisterExec(a *agent.Agent, cfg ExecConfig) {
+	if !supervise.Ready() {
+		panic("builtin: RegisterExec requires a call to builtin.Main at the start of main")
+	}
+	cfg.Grace, cfg.MaxOutput, cfg.Log = cmp.Or(cfg.Grace, 5*time.Second), cmp.Or(cfg.MaxOutput, job.MaxPayloadBytes), cmp.Or(cfg.Log, slog.Default())
+	cfg.Env = append(slices.Clone(cfg.Env), defaultInheritedEnv...)
+	h := &execHandler{cfg: cfg, clusterEnv: clusterEnv(a), artifacts: newArtifactStore(a, cfg.Dialer)}
+	if h.cgroups, h.cgroupsErr = supervise.OpenCgroups(cfg.Cgroup); h.cgroupsErr != nil && cfg.Cgroup != "" {
+		cfg.Log.Warn("cannot use the configured cgroup; exec programs will run without cgroups", "error", h.cgroupsErr)
+	}
+	if err := supervise.HideProcess("ORRERY_TOKEN"); err != nil {
+		h.cfg.Log.Warn("cannot hide the agent's memory and environment from exec programs", "error", err)
+	}
+	waitForPreviousAgent(a, &h.supervisorPool, cfg.Log)
+	handle(a, "exec", h.run)
+}
+
+// waitForPreviousAgent waits for the programs of an earlier agent with the same ID to exit.
+func waitForPreviousAgent(a *agent.Agent, pool *supervise.Pool, log *slog.Logger) {
+	// An earlier agent with the same ID may have left programs running on this machine. Wait for
+	// them to exit before connecting. On connecting, this agent reports that it has no attempts, so
+	// the cluster immediately dispatches the earlier agent's jobs again. Without the wait, two
+	// attempts of a job could run at the same time.
+	name := strings.Join(append(a.Addrs(), a.Namespace(), a.ID()), " ")
+	for timeout := previousAgentWarningDelay; !pool.Claim(name, timeout); timeout = time.Minute {
+		log.Warn("waiting for another agent with this ID, or its programs, to exit on this machine; to run both, give each a unique ID", "agent", a.ID())
+	}
+}
+
+type execResult struct {
+	ExitCode int `json:"exit_code"`
+	// Stdout is nil if the output was truncated. StdoutTruncated then holds the shortened output.
+	// This way, a program or expression that parses stdout fails instead of using incomplete data.
+	Stdout          *string `json:"stdout,omitempty"`
+	StdoutTruncated string  `json:"stdout_truncated,omitempty"`
+	Stderr          string  `json:"stderr"`
+	// Files holds the contents of the files that match the payload's "outputs" field.
+	Files map[string]payloads.Content `json:"files,omitempty"`
+	// Artifacts maps the files in the payload's "artifacts" field to their digests.
+	Artifacts map[string]string `json:"artifacts,omitempty"`
+}
+
+// execHandler implements the exec job type.
+type execHandler struct {
+	cfg            ExecConfig
+	supervisorPool supervise.Pool
+	artifacts      *artifactStore
+	clusterEnv     []string // environment variables passed to every program
+	// cgroups is nil if cgroups are unavailable, and cgroupsErr then holds the reason.
+	cgroups    *supervise.Cgroups
+	cgroupsErr error
+}
+
+// clusterEnv returns the environment variables that point the orrery command at the agent's
+// cluster.
+func clusterEnv(a *agent.Agent) []string {
+	list := []string{"ORRERY_ADDR=" + strings.Join(a.Addrs(), ",")}
+	if a.Namespace() != "" {
+		list = append(list, "ORRERY_NAMESPACE="+a.Namespace())
+	}
+	return list
+}
+
+var errPayloadTimeout = errors.New("the program took longer than the payload's timeout")
+
+func (h *execHandler) run(ctx context.Context, j *agent.RawJob, payload *payloads.Exec) (job.JSON, error) {
+	if payload.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, payload.Timeout.Duration(), errPayloadTimeout)
+		defer cancel()
+	}
+	p := execProcess{job: j, stdout: newOutputCapture(h.cfg.MaxOutput, j.LogWriter("stdout")), stderr: newOutputCapture(h.cfg.MaxOutput, j.LogWriter("stderr"))}
+	defer p.cleanup()
+	if err := h.prepareProcess(payload, &p); err != nil {
+		return nil, err
+	}
+	if err := h.artifacts.copyInputs(ctx, payload.Inputs, p.workdir); err != nil {
+		return nil, err
+	}
+	err := h.runSupervised(ctx, payload, &p)
+	if p.exitStatus.DeadlineExceeded {
+		return nil, fmt.Errorf("the program was stopped: %w", agent.ErrLeaseLost)
+	}
+	if err != nil {
+		return nil, &agent.Error{Kind: "not_started", Message: describeStartError(payload, err), Err: err}
+	}
+	return h.buildResult(ctx, payload, &p)
+}
+
+// execProcess holds the state of one program run by exec.
+type execProcess struct {
+	job            *agent.RawJob
+	runAsUser      *processUser // nil means the agent's user
+	workdir        *workdir     // nil if the program has no temporary directory
+	cgroupPath     string       // empty if the program has no cgroup
+	limits         Limits
+	stdout, stderr *outputCapture
+	exitStatus     supervise.Exit
+}
+
+// cleanup removes the program's cgroup and temporary directory.
+func (p *execProcess) cleanup() {
+	supervise.RemoveCgroup(p.cgroupPath)
+	if p.workdir != nil {
+		p.workdir.remove()
+	}
+}
+
+// prepareProcess resolves the program's limits and user, and creates its temporary directory if it
+// needs one.
+func (h *execHandler) prepareProcess(payload *payloads.Exec, p *execProcess) (err error) {
+	if p.limits, err = Limits(payload.Limits).boundedBy(h.cfg.Limits); err != nil {
+		return err
+	}
+	if p.runAsUser, err = resolveUser(string(payload.User), string(payload.Group), h.cfg.Users); err != nil || !payload.NeedsWorkdir() {
+		return err
+	}
+	if p.workdir, err = newWorkdir(payload.Files, p.runAsUser); err != nil {
+		return newHandlerError("not_started", "cannot create the program's temporary directory: %s", err)
+	}
+	return nil
+}
+
+// runSupervised runs the program and waits for it and all of its descendants to exit. It returns an
+// error if the program could not be started.
+func (h *execHandler) runSupervised(ctx context.Context, payload *payloads.Exec, p *execProcess) error {
+	cmd, err := h.buildCommand(payload, p)
+	if err != nil {
+		return err
+	}
+	if err := p.limits.applyToCommand(cmd, h.cgroups, h.cgroupsErr); err != nil {
+		return err
+	}
+	p.cgroupPath = cmd.CgroupDir
+	var stdin io.Reader
+	if payload.Stdin != "" || p.job.IsCall() {
+		stdin = io.MultiReader(strings.NewReader(payload.Stdin), p.job.Input())
+	}
+	stdout := io.Writer(p.stdout)
+	if payload.Raw {
+		stdout = rawOutputWriter{p.job}
+	}
+	pipes, err := connectStdio(cmd, stdin, stdout, p.stderr)
+	if err != nil {
+		return err
+	}
+	p.exitStatus, err = h.supervisorPool.Run(cmd, supervise.Lifetime{
+		Deadline: func() (supervise.Time, <-chan struct{}) {
+			now := supervise.Now()
+			left, changed := p.job.Lease()
+			return now.Add(left), changed
+		},
+		Stop:               ctx.Done(),
+		StopGrace:          func() time.Duration { return gracePeriodFor(context.Cause(ctx), h.cfg.Grace) },
+		OnStarted:          pipes.closeChildEnds,
+		OutputDrained:      pipes.outputDrained,
+		OutputDrainTimeout: h.cfg.Grace + time.Second,
+	})
+	pipes.drainAndClose(h.cfg.Grace + time.Second)
+	p.stdout.flush()
+	p.stderr.flush()
+	return err
+}
+
+// gracePeriodFor returns how long a cancelled program has to exit. If the lease was lost or the
+// attempt was revoked, the grace period is zero. In these cases, another attempt of the job may
+// already be running.
+func gracePeriodFor(cause error, grace time.Duration) time.Duration {
+	if errors.Is(cause, agent.ErrLeaseLost) || errors.Is(cause, agent.ErrDropped) {
+		return 0
+	}
+	return grace
+}
+
+// buildResult converts the program's exit status and output to a result or an error.
+func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p *execProcess) (job.JSON, error) {
+	if alive := p.exitStatus.UnkillableProcesses; len(alive) > 0 {
+		names := strings.Join(alive, ", ")
+		p.job.LogLine("error", "cannot kill processes started by the program; they are still running: "+names)
+		h.cfg.Log.With(traceparent.LogAttr(p.job.Traceparent)).Error("cannot kill processes started by a program; they are still running", "processes", names, "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence))
+	}
+	if p.exitStatus.SupervisorLost {
+		text := "the program's supervisor process " + supervise.ProcessTitle + " was killed; "
+		switch {
+		case p.exitStatus.MayHaveOrphans:
+			text += "the agent could not search for processes started by the program, so they may still be running"
+		case len(p.exitStatus.UnkillableProcesses) > 0:
+			text += "the agent could not kill these processes: " + strings.Join(p.exitStatus.UnkillableProcesses, ", ")
+		default:
+			text += "the agent killed the program and all of its descendants"
+		}
+		h.cfg.Log.With(traceparent.LogAttr(p.job.Traceparent)).Error("a program's supervisor process was killed", "job_id", int64(p.job.ID), "fence", uint64(p.job.Fence), "outcome", text)
+		return nil, &agent.Error{Kind: "supervisor_killed", Message: p.failureMessage(text)}
+	}
+	// Return an error if the program was stopped.
+	//
+	// For a cancelled call or raw output, return an error even if the program had already exited
+	// normally. The client may not have received all of the output.
+	streamsOutput := p.job.IsCall() || payload.Raw
+	if cause := context.Cause(ctx); p.exitStatus.Stopped || cause != nil && streamsOutput {
+		switch {
+		case errors.Is(cause, errPayloadTimeout):
+			return nil, &agent.Error{Kind: "timeout", Message: p.failureMessage(errPayloadTimeout.Error())}
+		case errors.Is(cause, agent.ErrTimeout) && p.stderr.lastLines() != "":
+			return nil, &agent.Error{Message: p.stderr.lastLines()}
+		}
+		return nil, fmt.Errorf("the program was stopped: %w", cause)
+	}
+	if p.exitStatus.KilledLeftoverChildren {
+		p.job.LogLine("warn", "killed processes that were still running after the program exited")
+	}
+	if p.exitStatus.Code != 0 && supervise.OutOfMemory(p.cgroupPath) {
+		return nil, &agent.Error{Kind: "out_of_memory", Message: p.failureMessage("the program was killed because it exceeded its memory limit of " + p.limits.Memory.String()), ExitCode: &p.exitStatus.Code}
+	}
+	if p.exitStatus.Code != 0 {
+		return nil, &agent.Error{Kind: "exit", Message: p.failureMessage(describeExit(p.exitStatus)), ExitCode: &p.exitStatus.Code}
+	}
+	out := execResult{}
+	if len(payload.Outputs) > 0 {
+		files, err := p.workdir.collectOutputs(payload.Outputs)
+		if err != nil {
+			return nil, err
+		}
+		out.Files = files
+	}
+	var err error
+	if out.Artifacts, err = h.artifacts.uploadOutputs(ctx, payload.Artifacts, p.workdir); err != nil {
+		return nil, err
+	}
+	return out.encodeToFit(h.cfg.MaxOutput, p.stdout, p.stderr)
+}
+
+// failureMessage returns the last lines of the program's stderr, followed by exitText.
+func (p *execProcess) failureMessage(exitText string) string {
+	if last := p.stderr.lastLines(); last != "" {
+		return last + "\n" + exitText
+	}
+	return exitText
+}
+
+// encodeToFit encodes the result as JSON, with at most maxBytes each of stdout and stderr. JSON
+// escapes and output files can still make the result exceed the size limit. In that case,
+// encodeToFit halves maxBytes and tries again.
+func (r execResult) encodeToFit(maxBytes int, stdout, stderr *outputCapture) (job.JSON, error) {
+	for {
+		var b bytes.Buffer
+		enc := json.NewEncoder(&b)
+		enc.SetEscapeHTML(false)
+		r.Stdout, r.Stderr = new(stdout.truncatedText(maxBytes)), stderr.truncatedText(maxBytes)
+		if !stdout.fitsIn(maxBytes) {
+			r.Stdout, r.StdoutTruncated = nil, *r.Stdout
+		}
+		err := enc.Encode(r)
+		if err != nil || b.Len() <= job.MaxPayloadBytes {
+			return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
+		}
+		if maxBytes < 1<<10 {
+			return nil, newHandlerError("too_large", "the output files exceed the result size limit of %s", Size(job.MaxPayloadBytes))
+		}
+		maxBytes /= 2
+	}
+}

@@ -1,0 +1,297 @@
+package builtin
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/internal/shared/atomicfs"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/shared/download"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+	"github.com/orrery-io/orrery/sdk/go/client"
+	"github.com/shirou/gopsutil/v4/disk"
+)
+
+const (
+	// maxCacheBytes limits the total size of the cached inputs. The least recently used files are
+	// evicted before each download, so the cache can exceed the limit by the files that are in use.
+	maxCacheBytes = 2 << 30
+	// lockSuffix is appended to the name of a download to get the name of its lock file.
+	lockSuffix = ".lock"
+	// lockPollInterval is how often a job checks a download that another job has locked.
+	lockPollInterval = 200 * time.Millisecond
+	// lockedDownloadTimeout is how long such a download may make no progress before the job starts its
+	// own. The lock's holder may be a suspended process.
+	lockedDownloadTimeout = 20 * time.Second
+)
+
+// errTooLarge is wrapped by the error for an input that exceeds its max_size or the disk space.
+var errTooLarge = errors.New("the file is too large")
+
+// artifactStore transfers the input and output files of programs. It is safe for concurrent use.
+//
+// It caches inputs by digest, in a directory that all agents with the same user and namespace share.
+// A verified file is named by its hash. A download is named HASH-SOURCE, so that a slow server does not
+// delay jobs that get the same content from another source. Only the holder of a download's lock may
+// change or delete its files.
+type artifactStore struct {
+	agent *agent.Agent
+	// urlClient downloads the inputs that have a URL.
+	urlClient *http.Client
+	// cacheDir returns the cache directory, which it creates if necessary.
+	cacheDir func() (string, error)
+	// freeBytes returns the available space on the file system that holds dir.
+	freeBytes func(dir string) int64
+}
+
+func newArtifactStore(a *agent.Agent, dialer *net.Dialer) *artifactStore {
+	return &artifactStore{
+		agent: a, urlClient: newURLClient(dialer), freeBytes: freeDiskBytes,
+		cacheDir: func() (string, error) { return createCacheDir(shortHash(cmp.Or(a.Namespace(), job.DefaultNamespace))) },
+	}
+}
+
+func shortHash(text string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(text))) }
+
+func createCacheDir(name string) (string, error) {
+	if base, err := os.UserCacheDir(); err == nil {
+		if dir := filepath.Join(base, "orrery", "artifacts", name); os.MkdirAll(dir, 0o700) == nil {
+			return dir, nil
+		}
+	}
+	// Another user may have created this path first.
+	dir := filepath.Join(os.TempDir(), fmt.Sprintf("orrery-artifacts-%d-%s", os.Geteuid(), name))
+	_ = os.Mkdir(dir, 0o700)
+	info, err := os.Lstat(dir)
+	if err != nil || !info.IsDir() || !isOwnedBy(info, uint32(os.Geteuid())) { //nolint:gosec // user IDs have 32 bits
+		return "", fmt.Errorf("cannot use %s as the cache directory; set XDG_CACHE_HOME or HOME to a writable directory", dir)
+	}
+	return dir, nil
+}
+
+// freeDiskBytes returns the available space in dir, or a huge number if it is not known.
+func freeDiskBytes(dir string) int64 {
+	usage, err := disk.Usage(dir)
+	if err != nil || usage.Total == 0 {
+		return math.MaxInt64
+	}
+	return int64(min(usage.Free, math.MaxInt64)) //nolint:gosec // limited by min
+}
+
+func (s *artifactStore) newClient(ctx context.Context) (*client.Client, error) {
+	token, httpClient, err := s.agent.Credentials(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// The agent has already checked that it may send its token to these addresses.
+	return client.New(client.Config{Addrs: s.agent.Addrs(), Token: token, HTTP: httpClient, Namespace: s.agent.Namespace(), Insecure: true})
+}
+
+// copyInputs copies the input files into the working directory. The program gets its own copies, so it
+// cannot change the cache.
+func (s *artifactStore) copyInputs(ctx context.Context, inputs map[string]payloads.Input, w *workdir) error {
+	for name, in := range inputs {
+		src, err := s.open(ctx, in)
+		if err == nil {
+			err = errors.Join(w.copyFile(name, src), src.Close())
+		}
+		if errors.Is(err, syscall.ENOSPC) {
+			if dir, err := s.cacheDir(); err == nil {
+				evictOldest(dir, 0) // make room for the next attempt
+			}
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		} else if e, ok := errors.AsType[*agent.Error](err); ok && e.Kind == "not_allowed" {
+			return notAllowedError("cannot get the input file %s: %s", name, e.Message)
+		} else if err != nil {
+			return newHandlerError("input_unavailable", "cannot get the input file %s: %s", name, err)
+		}
+	}
+	return nil
+}
+
+// open opens the cached copy of an input, and downloads the input first if necessary.
+func (s *artifactStore) open(ctx context.Context, in payloads.Input) (*os.File, error) {
+	dir, err := s.cacheDir()
+	if err != nil {
+		return nil, err
+	}
+	path := filepath.Join(dir, strings.TrimPrefix(in.Digest(), api.DigestPrefix))
+	source := ""
+	if in.URL.Parsed != nil {
+		source = redactURL(in.URL.Parsed) // a new signature must not prevent resuming
+	}
+	downloadPath := path + "-" + shortHash(source)
+	for size, grownAt := int64(0), time.Now(); ; {
+		if info, err := os.Stat(downloadPath + download.PartialSuffix); err == nil && info.Size() != size {
+			size, grownAt = info.Size(), time.Now()
+		} else if time.Since(grownAt) > lockedDownloadTimeout {
+			downloadPath, grownAt = path+"-"+shortHash(downloadPath), time.Now() // all waiting jobs choose the same name
+		}
+		if f := openIntact(path); f != nil {
+			_ = os.Chtimes(path, time.Time{}, time.Now())
+			return f, nil
+		}
+		unlock, err := atomicfs.TryLock(downloadPath + lockSuffix)
+		if err != nil {
+			return nil, err
+		}
+		if unlock != nil {
+			defer unlock()
+			break
+		}
+		if !ctxutil.Sleep(ctx, lockPollInterval) {
+			return nil, context.Cause(ctx)
+		}
+	}
+	if f := openIntact(path); f != nil {
+		return f, nil // another job downloaded it in the meantime
+	}
+	evictOldest(dir, maxCacheBytes)
+	if err := s.download(ctx, in, downloadPath); err != nil {
+		if errors.Is(err, errTooLarge) || errors.Is(err, syscall.ENOSPC) {
+			_ = os.Remove(downloadPath + download.PartialSuffix)
+		}
+		return nil, err
+	}
+	// Open the file first, because another job may evict it as soon as it is renamed.
+	f, err := os.Open(downloadPath)
+	_ = os.Rename(downloadPath, path) // after a failure, the file is only missing from the cache
+	return f, err
+}
+
+// download writes an input to path. It fails with errTooLarge if the input exceeds its max_size, or if
+// the disk has no space for the program's copy even after the cache is emptied.
+func (s *artifactStore) download(ctx context.Context, in payloads.Input, path string) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	dir := filepath.Dir(path)
+	checkSize := func(done, total int64) {
+		size := max(done, total)
+		fits := func() bool { return size <= s.freeBytes(dir)/2+done/2 }
+		if in.MaxSize > 0 && Size(size) > in.MaxSize {
+			cancel(fmt.Errorf("%w: it exceeds its max_size of %s", errTooLarge, in.MaxSize))
+		} else if !fits() {
+			if evictOldest(dir, 0); !fits() {
+				cancel(fmt.Errorf("%w: it has at least %s, and the disk of %s has no space for two copies", errTooLarge, Size(size), dir))
+			}
+		}
+	}
+	if in.URL.Parsed != nil {
+		return downloadURL(ctx, s.urlClient, in, path, checkSize)
+	}
+	c, err := s.newClient(ctx)
+	if err != nil {
+		return err
+	}
+	return c.DownloadArtifact(ctx, in.Digest(), path, checkSize)
+}
+
+// openIntact opens a cache file, whose name is the SHA-256 hash of its content. It returns nil if the
+// file is missing or its content has changed.
+func openIntact(path string) *os.File {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	hash := sha256.New()
+	if _, err := io.Copy(hash, io.NewSectionReader(f, 0, math.MaxInt64)); err != nil || hex.EncodeToString(hash.Sum(nil)) != filepath.Base(path) {
+		_ = f.Close()
+		return nil
+	}
+	return f
+}
+
+// evictOldest deletes the least recently modified files until dir holds at most maxBytes. It skips
+// the files that are being downloaded. A job that has opened a deleted file can still read it.
+func evictOldest(dir string, maxBytes int64) {
+	entries, _ := os.ReadDir(dir)
+	var files []fs.FileInfo
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil {
+			files = append(files, info)
+		}
+	}
+	slices.SortFunc(files, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
+	for _, f := range files {
+		if maxBytes -= f.Size(); maxBytes >= 0 {
+			continue
+		}
+		name, _, _ := strings.Cut(f.Name(), ".")
+		if !strings.Contains(name, "-") { // not a download
+			_ = os.Remove(filepath.Join(dir, f.Name()))
+		} else if unlock, _ := atomicfs.TryLock(filepath.Join(dir, name+lockSuffix)); unlock != nil {
+			_ = os.Remove(filepath.Join(dir, name+download.PartialSuffix))
+			_ = os.Remove(filepath.Join(dir, name))
+			unlock()
+		}
+	}
+}
+
+// uploadOutputs uploads the named files and returns their digests by name.
+func (s *artifactStore) uploadOutputs(ctx context.Context, names []string, w *workdir) (map[string]string, error) {
+	digests := map[string]string{}
+	for _, name := range names {
+		artifact, err := s.uploadOutput(ctx, name, w)
+		if err != nil {
+			return nil, err
+		}
+		digests[name] = artifact.Digest
+	}
+	return digests, nil
+}
+
+func (s *artifactStore) uploadOutput(ctx context.Context, name string, w *workdir) (*api.Artifact, error) {
+	f, err := w.root.OpenFile(name, os.O_RDONLY|openNonblockFlag, 0)
+	if err != nil {
+		return nil, newHandlerError("output_file_missing", "cannot read the output file %s: %s", name, unwrapPathError(err))
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() || !w.owns(info) {
+		return nil, newHandlerError("output_file_missing", "the output file %s is not a regular file that the program's user owns", name)
+	}
+	var artifact *api.Artifact
+	c, err := s.newClient(ctx)
+	if err == nil {
+		artifact, err = c.UploadArtifact(ctx, f, info.Size(), client.UploadOptions{Name: filepath.Base(name)})
+	}
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	} else if err != nil {
+		return nil, newHandlerError("upload_failed", "cannot upload the output file %s: %s", name, err)
+	}
+	return artifact, nil
+}
+
+// copyFile is like writeFile, but reads the content from src.
+func (w *workdir) copyFile(name string, src io.Reader) error {
+	if err := w.writeFile(name, nil); err != nil {
+		return err
+	}
+	f, err := w.root.OpenFile(name, os.O_WRONLY|openNonblockFlag, 0)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, src)
+	return errors.Join(err, f.Close())
+}

@@ -1,0 +1,153 @@
+package builtin
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/internal/shared/traceparent"
+	"github.com/orrery-io/orrery/internal/sys/supervise"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// buildCommand resolves the program's path, working directory and environment.
+func (h *execHandler) buildCommand(payload *payloads.Exec, p *execProcess) (*supervise.Command, error) {
+	account, err := loginAccount(string(payload.User), p.runAsUser)
+	if err != nil {
+		return nil, err
+	}
+	dir, base := payload.Dir, ""
+	switch {
+	case p.workdir != nil:
+		base = p.workdir.path
+	case dir == "" && account != nil:
+		base = account.defaultDir()
+	}
+	if !filepath.IsAbs(dir) {
+		dir = filepath.Join(base, dir)
+	}
+	dir, err = filepath.Abs(dir)
+	if err != nil {
+		return nil, err
+	}
+	argv := payload.ArgvStrings()
+	path := argv[0]
+	if filepath.Base(path) == path {
+		if path, err = exec.LookPath(path); err != nil {
+			return nil, err
+		}
+		// LookPath can return a path that is relative to the agent's working directory. Make it
+		// absolute, because the program may start in a different directory.
+		if path, err = filepath.Abs(path); err != nil {
+			return nil, err
+		}
+	}
+	cmd := &supervise.Command{Path: path, Argv: argv, Dir: dir}
+	own := h.inheritedEnv(os.Environ())
+	if p.runAsUser != nil {
+		cmd.User = &p.runAsUser.User
+	}
+	if account != nil {
+		own = append(own, "HOME="+account.home, "USER="+account.name, "LOGNAME="+account.name)
+	}
+	cmd.Env = buildEnv(append(own, h.clusterEnv...), dir, payload.Env, p.job)
+	return cmd, nil
+}
+
+// inheritedEnv filters the agent's environment down to the variables that a program inherits.
+func (h *execHandler) inheritedEnv(own []string) (list []string) {
+	for _, kv := range own {
+		key, _, _ := strings.Cut(kv, "=")
+		if strings.HasPrefix(key, "ORRERY_") || key == "OLDPWD" {
+			continue // ORRERY_* may hold the agent's token, and OLDPWD is shell state
+		}
+		if slices.ContainsFunc(h.cfg.Env, func(pattern string) bool { return matchesEnvPattern(pattern, key) }) {
+			list = append(list, kv)
+		}
+	}
+	return list
+}
+
+// defaultInheritedEnv lists variables that only describe the machine and are safe for every program
+// to inherit.
+var defaultInheritedEnv = []string{"PATH", "HOME", "USER", "LOGNAME", "SHELL", "LANG", "LANGUAGE", "LC_*", "TZ", "TMPDIR", "SystemRoot", "TEMP", "TMP", "PATHEXT"}
+
+// matchesEnvPattern reports whether name matches pattern, in which a trailing "*" matches any
+// suffix.
+func matchesEnvPattern(pattern, name string) bool {
+	if start, ok := strings.CutSuffix(pattern, "*"); ok {
+		return strings.HasPrefix(name, start)
+	}
+	return pattern == name
+}
+
+// buildEnv returns the program's environment. It merges four sources, and a later source overrides
+// an earlier one:
+//   - The inherited variables, from the "own" parameter.
+//   - The job's secrets.
+//   - The variables that describe the job.
+//   - The payload's variables, from the "added" parameter.
+func buildEnv(own []string, dir string, added map[string]payloads.Scalar, j *agent.RawJob) []string {
+	env := make(map[string]string, len(own)+8)
+	for _, kv := range own {
+		key, value, _ := strings.Cut(kv, "=")
+		env[key] = value
+	}
+	maps.Copy(env, j.Secrets())
+	env["PWD"] = dir
+	if parent := traceparent.Sanitize(j.Traceparent); parent != "" {
+		env["TRACEPARENT"] = parent
+	}
+	if !j.IsCall() {
+		env["ORRERY_ATTEMPT"] = strconv.Itoa(j.Attempt)
+	}
+	if j.ID != 0 {
+		env["ORRERY_JOB_ID"] = j.ID.String()
+		env["ORRERY_FENCE"] = strconv.FormatUint(uint64(j.Fence), 10)
+	}
+	if j.Schedule != "" {
+		env["ORRERY_SCHEDULE"] = j.Schedule
+	}
+	if !j.Tick.IsZero() {
+		env["ORRERY_TICK"] = j.Tick.Format(time.RFC3339)
+	}
+	if j.Batch != 0 {
+		env["ORRERY_BATCH"] = j.Batch.String()
+	}
+	if j.CallbackOf != 0 {
+		env["ORRERY_CALLBACK_OF"] = j.CallbackOf.String()
+	}
+	for key, value := range added {
+		env[key] = string(value)
+	}
+	list := make([]string, 0, len(env))
+	for _, key := range slices.Sorted(maps.Keys(env)) {
+		list = append(list, key+"="+env[key])
+	}
+	return list
+}
+
+// describeStartError explains why a program could not be started.
+func describeStartError(p *payloads.Exec, err error) string {
+	if p.Dir != "" {
+		if info, statErr := os.Stat(p.Dir); statErr != nil || !info.IsDir() {
+			return fmt.Sprintf("cannot start %s: directory %s does not exist on this agent", p.Argv[0], p.Dir)
+		}
+	}
+	text := fmt.Sprintf("cannot start %s: %s", p.Argv[0], err)
+	if errors.Is(err, exec.ErrNotFound) {
+		text = fmt.Sprintf("program %s was not found in this agent's PATH", p.Argv[0])
+	}
+	if strings.ContainsAny(p.ArgvStrings()[0], " |;>") {
+		text += "; commands run without a shell, so pass each argument separately or use sh -c 'COMMAND'"
+	}
+	return text
+}

@@ -1,0 +1,305 @@
+package builtin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/sys/filetree"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// FileConfig configures [RegisterFile].
+type FileConfig struct {
+	// Dir is the directory that jobs may access. The directory must exist. Jobs cannot reach files
+	// outside it, even through symbolic links.
+	Dir string
+	// ReadOnly prevents RegisterFile from adding the file.put and file.delete handlers.
+	ReadOnly bool
+}
+
+// fileHandler implements the file.* job types, confined to rootDir.
+type fileHandler struct {
+	rootDir *os.Root
+	syncDir func(root *os.Root, name string) // replaced in tests
+	// putMu serializes file.put jobs.
+	putMu sync.Mutex
+}
+
+// RegisterFile adds the handlers file.info, file.list, file.get, file.put and file.delete to the
+// agent. The handlers operate on the files in cfg.Dir. See docs/reference/builtin-handlers.md for
+// their payloads. RegisterFile returns an error if the directory cannot be opened.
+func RegisterFile(a *agent.Agent, cfg FileConfig) error {
+	root, err := os.OpenRoot(cfg.Dir)
+	if err != nil {
+		return err
+	}
+	f := &fileHandler{rootDir: root, syncDir: filetree.SyncDir}
+	handle(a, "file.info", f.handleInfo)
+	handle(a, "file.list", f.handleList)
+	handle(a, "file.get", f.handleGet)
+	if !cfg.ReadOnly {
+		handle(a, "file.put", f.handlePut)
+		handle(a, "file.delete", f.handleDelete)
+	}
+	return nil
+}
+
+// FileInfo describes a file. It is the result of file.info.
+type FileInfo struct {
+	// Path is the slash-separated path relative to FileConfig.Dir. A backslash, or a byte that is
+	// not valid UTF-8, is written as \x and two lowercase hexadecimal digits. Payloads and Target use
+	// the same encoding.
+	Path string `json:"path"`
+	// Type is "file", "directory", "link" or "other".
+	Type     string    `json:"type"`
+	Size     int64     `json:"size"`
+	Mode     string    `json:"mode"`
+	Modified time.Time `json:"modified"`
+	// SHA256 is the hex-encoded checksum of a regular file. It is set only if the payload requests
+	// it.
+	SHA256 string `json:"sha256,omitempty"`
+	// Target is the destination of a symbolic link.
+	Target string `json:"target,omitempty"`
+	// Error is set by file.list if it cannot read the file or the directory's entries. The other
+	// fields may then be incomplete.
+	Error string `json:"error,omitempty"`
+}
+
+// handlerErrorFromFSError converts a file system error to a job error. If the file is missing or
+// access is denied, the job error is permanent, because a retry would not help.
+func handlerErrorFromFSError(name string, err error) error {
+	if _, ok := errors.AsType[*agent.Error](err); ok {
+		return err
+	}
+	name = filetree.EncodeName(name)
+	f := newHandlerError("file", "%s: %s", name, unwrapPathError(err))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return agent.Permanent(newHandlerError("not_found", "%s does not exist in the agent's file directory", name))
+	case errors.Is(err, filetree.ErrNotRegular):
+		return agent.Permanent(newHandlerError("not_a_file", "%s is not a regular file", name))
+	case errors.Is(err, filetree.ErrChecksum):
+		return newHandlerError("checksum", "%s: %s; upload the whole file again", name, err)
+	case errors.Is(err, fs.ErrPermission):
+		return agent.Permanent(f)
+	}
+	return f
+}
+
+// stat describes a file. If sum is set, it includes the checksum. If follow is set, it describes
+// the target of a symbolic link. With an error, it still returns the fields that it could read.
+func (f *fileHandler) stat(ctx context.Context, name string, sum, follow bool) (*FileInfo, error) {
+	i := &FileInfo{Path: filetree.EncodeName(name), Type: "other", Mode: fs.FileMode(0).String()}
+	stat := f.rootDir.Lstat
+	if follow {
+		stat = f.rootDir.Stat
+	}
+	info, err := stat(name)
+	if err != nil {
+		return i, err
+	}
+	i.Type, i.Mode, i.Modified = filetree.Type(info), filetree.Mode(info).String(), info.ModTime().UTC()
+	switch {
+	case i.Type == "link":
+		target, err := f.rootDir.Readlink(name)
+		i.Target = filetree.EncodeName(target)
+		return i, err
+	case i.Type == "file" && sum:
+		file, err := filetree.OpenRegular(f.rootDir.OpenFile, name)
+		if err != nil {
+			return i, err
+		}
+		defer file.Close()
+		i.SHA256, i.Size, err = filetree.Checksum(ctx, file)
+		return i, err
+	case i.Type == "file":
+		i.Size = info.Size()
+	}
+	return i, nil
+}
+
+func (f *fileHandler) handleInfo(ctx context.Context, _ *agent.RawJob, p *payloads.FileInfo) (*FileInfo, error) {
+	name := p.Path.Name()
+	i, err := f.stat(ctx, name, p.Checksum, p.Follow)
+	if err != nil {
+		return nil, handlerErrorFromFSError(name, err)
+	}
+	return i, nil
+}
+
+// FileList is the result of file.list. It holds one page of directory entries, sorted by name.
+type FileList struct {
+	Files []*FileInfo `json:"files"`
+	// Next is the value to pass as "after" to get the next page. It is empty on the last page.
+	Next string `json:"next,omitempty"`
+}
+
+const (
+	// maxListEntries and maxListBytes limit the size of one page. A limit on the number of entries
+	// is not enough, because an entry's path and link target can each be 4 KiB long. maxListBytes
+	// keeps a page of such long entries below the maximum result size.
+	maxListEntries = 1000
+	maxListBytes   = job.MaxPayloadBytes / 4
+)
+
+func (f *fileHandler) handleList(ctx context.Context, _ *agent.RawJob, p *payloads.FileList) (*FileList, error) {
+	top := p.Path.Name()
+	after, _ := filetree.DecodeName(p.After)
+	l, bytes := &FileList{Files: []*FileInfo{}}, 0
+	err := filetree.Walk(f.rootDir, top, func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil && name == top:
+			return err
+		case name == top && d.IsDir():
+			return nil
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err != nil: // the walk visits a directory a second time if it cannot read the entries
+			if n := len(l.Files); n > 0 && l.Files[n-1].Path == filetree.EncodeName(name) {
+				l.Files[n-1].Error = fmt.Sprint(unwrapPathError(err))
+				return fs.SkipDir
+			}
+			if name == after {
+				return fs.SkipDir // the previous page reported the error
+			}
+			return err
+		}
+		skip := error(nil)
+		if d.IsDir() && !p.Recursive {
+			skip = fs.SkipDir
+		}
+		if !sortsAfterInWalk(name, after) {
+			if d.IsDir() && name != after && !isInsideDir(after, name) {
+				return fs.SkipDir
+			}
+			return skip
+		}
+		if len(l.Files) == maxListEntries || bytes > maxListBytes {
+			l.Next = l.Files[len(l.Files)-1].Path
+			return fs.SkipAll
+		}
+		i, err := f.stat(ctx, name, p.Checksum, false)
+		if errors.Is(err, fs.ErrNotExist) { // the file was just deleted
+			if d.IsDir() {
+				return fs.SkipDir
+			}
+			return nil
+		}
+		if err != nil {
+			i.Error = fmt.Sprint(unwrapPathError(err))
+			if d.IsDir() {
+				skip = fs.SkipDir
+			}
+		}
+		l.Files = append(l.Files, i)
+		encoded, _ := json.Marshal(i)
+		bytes += len(encoded)
+		return skip
+	})
+	if err != nil {
+		return nil, handlerErrorFromFSError(top, err)
+	}
+	return l, nil
+}
+
+// sortsAfterInWalk reports whether fs.WalkDir visits the first path later than the second. It
+// returns true if the second path is empty.
+func sortsAfterInWalk(name, after string) bool {
+	return after == "" || slices.Compare(splitPath(name), splitPath(after)) > 0
+}
+
+func isInsideDir(name, dir string) bool {
+	a, b := splitPath(name), splitPath(dir)
+	return len(a) > len(b) && slices.Equal(a[:len(b)], b)
+}
+
+// downloadChunkSize is the number of bytes in each part that file.get streams to a caller.
+const downloadChunkSize = 256 << 10
+
+// handleGet reads a file, starting at the payload's offset. For a job, the data is returned as the
+// result and must fit the result size limit. For a call, the data is streamed to the caller and can
+// be any size.
+func (f *fileHandler) handleGet(ctx context.Context, j *agent.RawJob, p *payloads.FileGet) ([]byte, error) {
+	name := p.Path.Name()
+	file, err := filetree.OpenRegular(f.rootDir.OpenFile, name)
+	if err != nil {
+		return nil, handlerErrorFromFSError(name, err)
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return nil, handlerErrorFromFSError(name, err)
+	}
+	left := max(cmp.Or(info.Size(), math.MaxInt64)-p.Offset, 0) // files in /proc have content but no size
+	if p.Size > 0 {
+		left = min(left, int64(p.Size))
+	}
+	var data []byte
+	if from := io.NewSectionReader(file, p.Offset, left); j.IsCall() {
+		err = sendAll(j, ctxutil.NewReader(ctx, from))
+	} else {
+		data, err = io.ReadAll(io.LimitReader(from, job.MaxPayloadBytes+1))
+	}
+	switch {
+	case ctx.Err() != nil:
+		return nil, context.Cause(ctx)
+	case err != nil:
+		return nil, handlerErrorFromFSError(name, err)
+	case len(data) > job.MaxPayloadBytes:
+		return nil, agent.Permanent(newHandlerError("too_large", "the requested data in %s exceeds a job result's limit of %s; "+
+			"read part of the file with offset and size, or use a call", name, Size(job.MaxPayloadBytes)))
+	case hasShrunk(file, info):
+		return nil, newHandlerError("file", "%s changed while it was being read; read it again", name)
+	}
+	return data, nil
+}
+
+func hasShrunk(file *os.File, before fs.FileInfo) bool {
+	now, err := file.Stat()
+	return err != nil || now.Size() < before.Size()
+}
+
+// sendAll streams the content of r to the caller.
+func sendAll(j *agent.RawJob, r io.Reader) error {
+	for buf := make([]byte, downloadChunkSize); ; {
+		n, err := io.ReadFull(r, buf)
+		if n > 0 {
+			if err := j.Send(slices.Clone(buf[:n])); err != nil {
+				return err
+			}
+		}
+		switch {
+		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+			return nil
+		case err != nil:
+			return err
+		}
+	}
+}
+
+func (f *fileHandler) handleDelete(_ context.Context, _ *agent.RawJob, p *payloads.FileDelete) (any, error) {
+	name := p.Path.Name()
+	var err error
+	if p.Recursive {
+		err = f.rootDir.RemoveAll(name)
+	} else if err = f.rootDir.Remove(name); errors.Is(err, fs.ErrNotExist) {
+		err = nil // not an error: an earlier attempt of this job may have deleted the file
+	}
+	if err != nil {
+		return nil, handlerErrorFromFSError(name, err)
+	}
+	return map[string]string{"deleted": filetree.EncodeName(name)}, nil
+}

@@ -1,0 +1,286 @@
+package builtin
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"net"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/overload/retryafter"
+	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// HTTPConfig configures [RegisterHTTP].
+type HTTPConfig struct {
+	// Allow lists non-public addresses that requests may connect to. Each entry is a network
+	// ("10.1.0.0/16"), an address ("127.0.0.1") or an address with a port ("127.0.0.1:9000").
+	Allow []string
+}
+
+const (
+	// defaultHTTPTimeout applies if the payload has no timeout.
+	defaultHTTPTimeout = time.Minute
+	// defaultMaxRedirects applies if the payload has no max_redirects.
+	defaultMaxRedirects    = 10
+	maxResponseHeaderBytes = 64 << 10
+	// maxEncodedBodyBytes limits the size of a body as a JSON string, and leaves room in the result for
+	// the escaped headers. A body that exceeds it is returned as base64, which always fits.
+	maxEncodedBodyBytes = job.MaxPayloadBytes - 3*maxResponseHeaderBytes
+	// maxRetryAfter caps the delay that a Retry-After header can request.
+	maxRetryAfter = 24 * time.Hour
+)
+
+// RegisterHTTP adds the "http" handler to the agent. The handler sends HTTP requests. A minimal
+// payload is {"url":"https://…"}. See docs/reference/builtin-handlers.md for the other fields.
+//
+// The handler connects only to public addresses and to the addresses in cfg.Allow. It checks every
+// connection after DNS resolution, including connections for redirects. RegisterHTTP returns an
+// error if cfg.Allow has an invalid entry.
+func RegisterHTTP(a *agent.Agent, cfg HTTPConfig) error {
+	dial, err := PublicDialer(cfg.Allow)
+	if err != nil {
+		return err
+	}
+	h := &httpHandler{transport: newHTTPTransport(dial)}
+	handle(a, "http", h.run)
+	return nil
+}
+
+func newHTTPTransport(dial *net.Dialer) *http.Transport {
+	return &http.Transport{
+		// Leave Proxy unset. With a proxy, the address filter would see only the proxy's address,
+		// and the proxy could connect to any destination.
+		DialContext: dial.DialContext, ForceAttemptHTTP2: true, MaxResponseHeaderBytes: maxResponseHeaderBytes,
+		TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: 30 * time.Second, MaxIdleConns: 100,
+	}
+}
+
+type httpHandler struct {
+	transport *http.Transport
+}
+
+type httpResult struct {
+	Status  int               `json:"status"`
+	Headers map[string]string `json:"headers"`
+	JSON    json.RawMessage   `json:"json,omitempty"`
+	Body    json.RawMessage   `json:"body,omitempty"` // an encoded payloads.Content
+}
+
+func (h *httpHandler) run(ctx context.Context, j *agent.RawJob, p *payloads.HTTP) (*httpResult, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, cmp.Or(p.Timeout.Duration(), defaultHTTPTimeout), errRequestTimeout)
+	defer cancel()
+	req, err := buildRequest(ctx, p, j)
+	if err != nil {
+		return nil, err
+	}
+	client := &http.Client{Transport: h.transport, CheckRedirect: (*redirectPolicy)(p).checkRedirect}
+	resp, err := client.Do(req)
+	if err != nil {
+		return nil, transportError(ctx, req, err)
+	}
+	defer resp.Body.Close()
+	maxBytes := cmp.Or(p.MaxBody, payloads.MaxResponseBodyBytes)
+	body, err := io.ReadAll(io.LimitReader(resp.Body, int64(maxBytes)+1))
+	if err != nil {
+		return nil, transportError(ctx, req, err)
+	}
+	if !p.ExpectsStatus(resp.StatusCode) {
+		return nil, unexpectedStatusError(resp, body)
+	}
+	if Size(len(body)) > maxBytes {
+		return nil, agent.Permanent(newHandlerError("too_large", "the response body from %s is larger than %s", redactURL(resp.Request.URL), maxBytes))
+	}
+	return newHTTPResult(resp, body)
+}
+
+func buildRequest(ctx context.Context, p *payloads.HTTP, j *agent.RawJob) (*http.Request, error) {
+	body, method := []byte(p.Body), http.MethodGet
+	if p.JSON != nil {
+		body = p.JSON
+	}
+	if body != nil {
+		method = http.MethodPost
+	}
+	req, err := http.NewRequestWithContext(ctx, cmp.Or(strings.ToUpper(p.Method), method), p.URL.Parsed.String(), bytes.NewReader(body))
+	if err != nil {
+		return nil, badPayloadError("has an invalid URL") // err would repeat the URL, which may contain secrets
+	}
+	req.Header.Set("User-Agent", "orrery")
+	if p.JSON != nil {
+		req.Header.Set("Content-Type", "application/json")
+	}
+	if j.Traceparent != "" {
+		req.Header.Set("Traceparent", j.Traceparent)
+	}
+	if !j.IsCall() && req.Method != http.MethodGet && req.Method != http.MethodHead {
+		// Send an Idempotency-Key header, because a retry of the job repeats the request. A server
+		// that supports the header then processes the request only once.
+		name := j.ID.String()
+		if j.IsLocal() {
+			name = j.Schedule
+		}
+		req.Header.Set("Idempotency-Key", fmt.Sprintf("orrery-%d-%s", j.CreatedAt.UnixMilli(), name))
+	}
+	for name, value := range p.Headers {
+		req.Header.Set(name, string(value))
+		if strings.EqualFold(name, "Host") {
+			req.Host = string(value)
+		}
+	}
+	return req, setSecretHeaders(req.Header, p.SecretHeaders, j.Secrets())
+}
+
+func setSecretHeaders(to http.Header, headers map[string]payloads.SecretHeader, secrets map[string]string) error {
+	for name, h := range headers {
+		value, ok := secrets[h.Name()]
+		if !ok {
+			return badPayloadError("needs a secret for the header %s, but the job does not list it; calls cannot use secrets", name)
+		}
+		if !payloads.IsHeaderValue(value) {
+			return newHandlerError("secret_unavailable", "secret %s contains a line break or another control character; set it to a single line", h.Name())
+		}
+		to.Set(name, h.Expand(secrets))
+	}
+	return nil
+}
+
+// redirectPolicy decides how to follow the redirects of a request.
+type redirectPolicy payloads.HTTP
+
+// checkRedirect enforces the redirect limit and keeps credentials from leaking. It stops at a redirect
+// that changes the method, because a successful GET of a login page does not show that a POST succeeded.
+func (p *redirectPolicy) checkRedirect(next *http.Request, before []*http.Request) error {
+	limit := defaultMaxRedirects
+	if p.MaxRedirects != nil {
+		limit = *p.MaxRedirects
+	}
+	if len(before) > limit {
+		if p.MaxRedirects != nil {
+			return http.ErrUseLastResponse
+		}
+		return newHandlerError("redirects", "more than %d redirects", limit)
+	}
+	if next.Method != before[0].Method {
+		return http.ErrUseLastResponse
+	}
+	p.dropCredentials(next, before)
+	return nil
+}
+
+// dropCredentials removes the secret headers once a redirect has left the first origin, even if a later
+// one returns to it. If next goes to another host or from HTTPS to HTTP, it also removes the payload's
+// other headers, except Accept, Accept-Language, Content-Type and User-Agent.
+func (p *redirectPolicy) dropCredentials(next *http.Request, before []*http.Request) {
+	if slices.ContainsFunc(before, func(r *http.Request) bool { return r.URL.Scheme != next.URL.Scheme || r.URL.Host != next.URL.Host }) {
+		for name := range p.SecretHeaders {
+			next.Header.Del(name)
+		}
+	}
+	if before[0].Referer() == "" {
+		next.Header.Del("Referer") // net/http sets it to the previous URL, which may contain a secret
+	}
+	if first := before[0].URL; next.URL.Host != first.Host || next.URL.Scheme != first.Scheme && next.URL.Scheme != "https" {
+		for name := range p.Headers {
+			if !slices.Contains([]string{"Accept", "Accept-Language", "Content-Type", "User-Agent"}, http.CanonicalHeaderKey(name)) {
+				next.Header.Del(name)
+			}
+		}
+	}
+}
+
+var errRequestTimeout = errors.New("the request took longer than the payload's timeout")
+
+// transportError returns the job error for a request that did not receive a complete response.
+func transportError(ctx context.Context, req *http.Request, err error) error {
+	if e, ok := errors.AsType[*agent.Error](err); ok && e.Kind == "not_allowed" {
+		return agent.Permanent(e)
+	} else if ok && e.Kind == "redirects" {
+		return newHandlerError(e.Kind, "%s: %s", redactURL(req.URL), e.Message)
+	}
+	if cause := context.Cause(ctx); cause != nil {
+		if errors.Is(cause, errRequestTimeout) {
+			return newHandlerError("timeout", "%s: %s", redactURL(req.URL), cause)
+		}
+		return cause
+	}
+	if e, ok := errors.AsType[*url.Error](err); ok {
+		err = e.Err // omit the URL, which may contain a secret
+	}
+	return newHandlerError("unreachable", "%s: %s", redactURL(req.URL), responseExcerpt.ReplaceAllString(err.Error(), "…"))
+}
+
+// responseExcerpt matches the parts of a net/http error that may repeat a URL from a malformed
+// response: quoted text and queries.
+var responseExcerpt = regexp.MustCompile(`"(\\.|[^"\\])*"|\?\S+`)
+
+// redactURL formats u without its user information, query and fragment, which may contain secrets.
+func redactURL(u *url.URL) string { return u.Scheme + "://" + u.Host + u.EscapedPath() }
+
+// unexpectedStatusError returns the job error for an unexpected status code. The job can be retried
+// after 408, 425, 429 and any 5xx status except 501. A Retry-After header then sets the delay. For
+// all other statuses, the error is permanent.
+func unexpectedStatusError(resp *http.Response, body []byte) error {
+	const maxExcerptBytes = 1 << 10
+	if len(body) > maxExcerptBytes { // the ellipsis lets the node mask the start of a secret
+		body = fmt.Appendf(nil, "%s…", trimPartialRuneEnd(body[:maxExcerptBytes]))
+	}
+	text := strings.TrimSpace(toValidUTF8(string(body)))
+	message := fmt.Sprintf("%s returned %s", redactURL(resp.Request.URL), resp.Status)
+	if target, err := resp.Location(); err == nil && resp.StatusCode/100 == 3 {
+		text = "the redirect to " + redactURL(target) + " was not followed; correct the URL or credentials, or add the status to expected_status"
+	}
+	if text != "" {
+		message += ": " + text
+	}
+	err := error(&agent.Error{Kind: "status", Message: message, HTTPStatus: resp.StatusCode})
+	if !isRetryableStatus(resp.StatusCode) {
+		return agent.Permanent(err)
+	}
+	if wait, ok := retryafter.Parse(resp.Header); ok {
+		return agent.RetryAfter(err, min(wait, maxRetryAfter))
+	}
+	return err
+}
+
+func isRetryableStatus(code int) bool {
+	switch code {
+	case http.StatusRequestTimeout, http.StatusTooEarly, http.StatusTooManyRequests:
+		return true
+	}
+	return code >= 500 && code != http.StatusNotImplemented
+}
+
+// newHTTPResult builds the job's result. A JSON body is embedded as JSON instead of as a string,
+// if the result is then still valid.
+func newHTTPResult(resp *http.Response, body []byte) (*httpResult, error) {
+	r := &httpResult{Status: resp.StatusCode, Headers: make(map[string]string, len(resp.Header))}
+	for name, values := range resp.Header {
+		r.Headers[strings.ToLower(name)] = toValidUTF8(strings.Join(values, ", "))
+	}
+	kind, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
+	isJSON := kind == "application/json" || strings.HasSuffix(kind, "+json")
+	var err error
+	switch {
+	case len(body) == 0:
+	case isJSON && job.JSON(body).Valid() && job.JSON(body).Depth() < job.MaxJSONDepth:
+		r.JSON = body
+	default:
+		if r.Body, err = payloads.Content(body).MarshalJSON(); len(r.Body) > maxEncodedBodyBytes {
+			r.Body, err = payloads.Content(body).MarshalBase64()
+		}
+	}
+	return r, err
+}

@@ -1,0 +1,247 @@
+package builtin
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/hex"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/internal/payloads"
+	"github.com/orrery-io/orrery/internal/sys/filetree"
+	"github.com/orrery-io/orrery/internal/sys/updater"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// UpdateConfig configures [RegisterUpdate]. Key, Path and Restart are required.
+type UpdateConfig struct {
+	// Key is the public key that verifies the signature of a new version.
+	Key ed25519.PublicKey
+	// Path is the path of the agent's executable. The handler writes the new version to Path +
+	// ".next" and then calls Restart. Restart must shut the agent down gracefully and arrange for
+	// the new version to replace the file at Path.
+	//
+	// If a version is rolled back, its executable is kept at Path + ".refused". The handler refuses
+	// to install an identical executable again.
+	Path    string
+	Restart func() error
+	// Allow lists the non-public addresses from which the handler may download a new version. Its
+	// entries have the same format as those of [HTTPConfig.Allow].
+	Allow []string
+	// CheckDowngrade returns an error if the executable at path is older than the running version.
+	// It is called only after the signature has been verified. If CheckDowngrade is nil, any
+	// version is accepted.
+	CheckDowngrade func(ctx context.Context, path string) error
+}
+
+const (
+	// maxBinaryBytes limits the size of a new executable. The handler must hold the whole
+	// executable in memory to verify its signature.
+	maxBinaryBytes = 256 << 20
+	// restartRecheckDelay is how long an update job snoozes before it checks that the new version
+	// is running.
+	restartRecheckDelay = 10 * time.Second
+	// updateStallTimeout is how long a download may receive no data.
+	updateStallTimeout = time.Minute
+)
+
+// ParseUpdateKey parses a PEM-encoded Ed25519 public key in PKIX format, as written by OpenSSL.
+func ParseUpdateKey(text []byte) (ed25519.PublicKey, error) {
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return nil, errors.New("not a PEM-encoded public key")
+	}
+	key, err := x509.ParsePKIXPublicKey(block.Bytes)
+	if err != nil {
+		return nil, err
+	}
+	k, ok := key.(ed25519.PublicKey)
+	if !ok {
+		return nil, errors.New("not an Ed25519 public key")
+	}
+	return k, nil
+}
+
+// updateHandler implements the agent.update job type.
+type updateHandler struct {
+	cfg    UpdateConfig
+	client *http.Client
+
+	mu sync.Mutex
+	// runningSum is the checksum that the executable had when the agent started. It is empty once a
+	// restart is pending.
+	runningSum string
+	// uninstalledSum is the checksum of a new version that the last restart left behind.
+	uninstalledSum string
+}
+
+// RegisterUpdate adds the "agent.update" handler to the agent. The handler downloads a new version
+// of the agent's executable, verifies its signature and restarts the agent.
+//
+// The payload is {"url":"https://…"}. Add "allow_downgrade":true to accept an older version. If the
+// payload has no "signature" field, the handler downloads the signature from the same URL with
+// ".sig" appended.
+//
+// Call RegisterUpdate as soon as the process starts: it takes the file at cfg.Path to be the running
+// version. It returns an error if cfg.Allow has an invalid entry.
+func RegisterUpdate(a *agent.Agent, cfg UpdateConfig) error {
+	dial, err := PublicDialer(cfg.Allow)
+	if err != nil {
+		return err
+	}
+	u := &updateHandler{cfg: cfg, client: newURLClient(dial)}
+	u.runningSum = fileChecksum(context.Background(), cfg.Path)
+	u.uninstalledSum = fileChecksum(context.Background(), updater.NextVersionPath(cfg.Path))
+	handle(a, "agent.update", u.run)
+	return nil
+}
+
+type updateResult struct {
+	SHA256 string `json:"sha256"`
+	// Running is true if the agent already runs the requested version. It is false if the agent is
+	// about to restart with that version.
+	Running bool `json:"running"`
+}
+
+func (u *updateHandler) run(ctx context.Context, j *agent.RawJob, p *payloads.Update) (*updateResult, error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	program, err := u.download(ctx, p.URL, maxBinaryBytes)
+	if err != nil {
+		return nil, err
+	}
+	if p.Signature == nil {
+		if p.Signature, err = u.download(ctx, p.URL+".sig", 1<<10); err != nil {
+			return nil, err
+		}
+	}
+	if !ed25519.Verify(u.cfg.Key, program, p.Signature) {
+		return nil, agent.Permanent(newHandlerError("signature", "the signature of %s does not match this agent's update key", p.URL))
+	}
+	sum := sha256.Sum256(program)
+	r := &updateResult{SHA256: hex.EncodeToString(sum[:])}
+	if r.SHA256 == u.runningSum && r.SHA256 == fileChecksum(ctx, u.cfg.Path) {
+		r.Running = true
+		return r, nil
+	}
+	if err := u.checkEarlierUpdate(ctx, r.SHA256); err != nil {
+		return nil, err
+	}
+	if err := u.install(ctx, program, p.AllowDowngrade); err != nil {
+		return nil, err
+	}
+	if j.IsCall() {
+		return r, nil
+	}
+	return nil, fmt.Errorf("the agent is restarting with the new version: %w", agent.Snooze(restartRecheckDelay))
+}
+
+// checkEarlierUpdate returns an error if the last update to the version with this checksum failed.
+func (u *updateHandler) checkEarlierUpdate(ctx context.Context, sum string) error {
+	switch rejected := updater.RejectedVersionPath(u.cfg.Path); sum {
+	case fileChecksum(ctx, rejected):
+		return agent.Permanent(newHandlerError("rolled_back", "this version was rolled back on this agent because it did not connect to the cluster in time after the update; "+
+			"the rejected executable is at %s", rejected))
+	case u.uninstalledSum:
+		u.uninstalledSum = "" // the next attempt tries again
+		return errors.Join(newHandlerError("update", "the agent restarted, but the updater did not install this version; see the agent's log"),
+			os.RemoveAll(updater.NextVersionPath(u.cfg.Path)))
+	}
+	return nil
+}
+
+// install writes the new version and requests the restart.
+func (u *updateHandler) install(ctx context.Context, program []byte, allowDowngrade bool) error {
+	next := updater.NextVersionPath(u.cfg.Path)
+	if err := writeExecutable(next, program); err != nil {
+		return newHandlerError("update", "cannot write the new version: %s; the agent's user needs write access to the executable's directory", err)
+	}
+	if u.cfg.CheckDowngrade != nil && !allowDowngrade {
+		if err := u.cfg.CheckDowngrade(ctx, next); err != nil {
+			return errors.Join(agent.Permanent(newHandlerError("older", "%s; set \"allow_downgrade\":true in the payload to install it anyway", err)), os.Remove(next))
+		}
+	}
+	if err := u.cfg.Restart(); err != nil {
+		return newHandlerError("update", "%s", err)
+	}
+	u.runningSum = ""
+	return nil
+}
+
+// download returns the body at url. It fails if the body exceeds maxBytes.
+func (u *updateHandler) download(ctx context.Context, url string, maxBytes int64) ([]byte, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stall := time.AfterFunc(updateStallTimeout, func() {
+		cancel(newHandlerError("timeout", "the download received no data for %s", updateStallTimeout))
+	})
+	defer stall.Stop()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, payloads.EscapeURL(url), nil)
+	if err != nil {
+		return nil, badPayloadError("has an invalid URL in \"url\"")
+	}
+	resp, err := u.client.Do(req)
+	if err != nil {
+		return nil, transportError(ctx, req, err)
+	}
+	defer resp.Body.Close()
+	data, err := io.ReadAll(io.LimitReader(stallReader{resp.Body, stall}, maxBytes+1))
+	switch {
+	case err != nil:
+		return nil, transportError(ctx, req, err)
+	case resp.StatusCode != http.StatusOK:
+		return nil, unexpectedStatusError(resp, data)
+	case int64(len(data)) > maxBytes:
+		return nil, agent.Permanent(newHandlerError("too_large", "%s is larger than %s", redactURL(req.URL), Size(maxBytes)))
+	}
+	return data, nil
+}
+
+// stallReader restarts a download's stall timer before each read.
+type stallReader struct {
+	body  io.Reader
+	timer *time.Timer
+}
+
+// Read implements io.Reader.
+func (r stallReader) Read(p []byte) (int, error) {
+	r.timer.Reset(updateStallTimeout)
+	return r.body.Read(p)
+}
+
+// fileChecksum returns the hex-encoded SHA-256 checksum of a file, or "" if it cannot be read.
+func fileChecksum(ctx context.Context, path string) string {
+	f, err := os.Open(path)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	sum, _, err := filetree.Checksum(ctx, f)
+	if err != nil {
+		return ""
+	}
+	return sum
+}
+
+// writeExecutable writes the program to a new file at path. An existing file is removed instead of
+// overwritten, because it may be in use or may be a link to another file.
+func writeExecutable(path string, program []byte) error {
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o755)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(program)
+	return errors.Join(err, f.Sync(), f.Close())
+}

@@ -1,0 +1,173 @@
+package builtin
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/payloads"
+)
+
+// workdir is a program's temporary working directory. It is removed after the program exits.
+type workdir struct {
+	path  string
+	root  *os.Root
+	owner *processUser // nil means the agent's user
+}
+
+// newWorkdir creates a temporary directory that contains the given files. The directory and the
+// files belong to the given owner.
+func newWorkdir(files map[string]payloads.Content, owner *processUser) (w *workdir, err error) {
+	dir, err := os.MkdirTemp("", "orrery-exec-")
+	if err != nil {
+		return nil, err
+	}
+	w = &workdir{path: dir, owner: owner}
+	defer func() {
+		if err != nil {
+			w.remove()
+		}
+	}()
+	if w.root, err = os.OpenRoot(dir); err != nil {
+		return w, err
+	}
+	if err := w.chown("."); err != nil {
+		return w, err
+	}
+	for name, data := range files {
+		if err := w.writeFile(name, data); err != nil {
+			return w, err
+		}
+	}
+	return w, nil
+}
+
+// owns reports whether the program's user owns a file. It is always true for the agent's own user.
+func (w *workdir) owns(info fs.FileInfo) bool { return w.owner == nil || isOwnedBy(info, w.owner.UID) }
+
+// chown makes the program's user the owner of a file.
+func (w *workdir) chown(name string) error {
+	if w.owner == nil {
+		return nil
+	}
+	return w.root.Lchown(name, int(w.owner.UID), int(w.owner.GID))
+}
+
+// writeFile writes a file and creates its parent directories. The file is executable, because it
+// may be a script.
+func (w *workdir) writeFile(name string, data []byte) error {
+	name = path.Clean(name)
+	for i, c := range name {
+		if c != '/' {
+			continue
+		}
+		if err := w.root.Mkdir(name[:i], 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+		if err := w.chown(name[:i]); err != nil {
+			return err
+		}
+	}
+	if err := w.root.WriteFile(name, data, 0o700); err != nil {
+		return err
+	}
+	return w.chown(name)
+}
+
+// collectOutputs reads the files that match the patterns.
+//
+// The program could use links to trick the agent into reading other files. collectOutputs therefore
+// does not follow symbolic links that lead out of the directory. If the program ran as another
+// user, collectOutputs also requires each file to belong to that user.
+func (w *workdir) collectOutputs(patterns []string) (map[string]payloads.Content, error) {
+	files := make(map[string]payloads.Content)
+	left := int64(job.MaxPayloadBytes)
+	for _, pattern := range patterns {
+		isLiteral := !strings.ContainsAny(pattern, `*?[`)
+		names, err := fs.Glob(w.root.FS(), path.Clean(pattern))
+		if err != nil {
+			return nil, badPayloadError("has the invalid pattern %q in outputs", pattern)
+		}
+		if _, err := w.root.Lstat(pattern); err == nil && !isLiteral { // a name such as "report[1].txt"
+			names = slices.Compact(slices.Sorted(slices.Values(append(names, path.Clean(pattern)))))
+		}
+		if len(names) == 0 && isLiteral {
+			return nil, newHandlerError("output_file_missing", "the program did not create the output file %s", pattern)
+		}
+		for _, name := range names {
+			data, err := w.readFile(name, left)
+			if err != nil {
+				return nil, err
+			}
+			if data != nil {
+				files[name] = data
+				left -= int64(len(data))
+			} else if isLiteral {
+				return nil, newHandlerError("output_file_missing", "the output %s is not a regular file; for the files in a directory, use the pattern %s/*", name, name)
+			}
+		}
+	}
+	return files, nil
+}
+
+// readFile returns the content of an output file, or nil if it is not a regular file.
+func (w *workdir) readFile(name string, maxBytes int64) ([]byte, error) {
+	// Without O_NONBLOCK, opening a named pipe would block forever.
+	f, err := w.root.OpenFile(name, os.O_RDONLY|openNonblockFlag, 0)
+	if err != nil {
+		return nil, newHandlerError("output_file_missing", "cannot read the output file %s: %s", name, unwrapPathError(err))
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return nil, err
+	}
+	if !w.owns(info) {
+		return nil, newHandlerError("output_file_missing", "the output file %s is not owned by %s", name, w.owner.name)
+	}
+	data, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
+	if err != nil {
+		return nil, err
+	}
+	if int64(len(data)) > maxBytes {
+		return nil, newHandlerError("too_large", "the output files exceed the result size limit of %s; %s is %s",
+			Size(job.MaxPayloadBytes), name, Size(info.Size()))
+	}
+	if data == nil {
+		data = []byte{}
+	}
+	return data, nil
+}
+
+// remove deletes the directory, even if the program has made its subdirectories read-only.
+func (w *workdir) remove() {
+	if w.root != nil {
+		_ = w.root.Close()
+	}
+	// Root ignores permissions, and must not change the mode of paths that another user controls.
+	if !errors.Is(os.RemoveAll(w.path), fs.ErrPermission) || os.Geteuid() == 0 {
+		return
+	}
+	_ = filepath.WalkDir(w.path, func(name string, d fs.DirEntry, _ error) error {
+		if d != nil && d.IsDir() {
+			_ = os.Chmod(name, 0o700) //nolint:gosec // a directory needs the execute bit
+		}
+		return nil
+	})
+	_ = os.RemoveAll(w.path)
+}
+
+// unwrapPathError removes the path from a file system error. The path could be misleading, because
+// it may name an intermediate directory instead of the file.
+func unwrapPathError(err error) error {
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		return e.Err
+	}
+	return err
+}

@@ -1,0 +1,231 @@
+package builtin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/shared/wire"
+	"github.com/orrery-io/orrery/internal/sys/supervise"
+	"github.com/orrery-io/orrery/sdk/go/agent"
+)
+
+// WorkerConfig configures [RegisterWorker].
+type WorkerConfig struct {
+	// Argv is the program and its arguments. It must not be empty.
+	Argv []string
+	// MaxCalls is the number of calls that run concurrently, each in a process of its own. Further
+	// calls wait. It defaults to runtime.NumCPU(). Jobs are limited only by the agent's slots.
+	MaxCalls int
+	// Grace is how long a process has to finish a cancelled job before it is terminated. It
+	// defaults to 5 seconds.
+	Grace time.Duration
+	// Log receives messages about process restarts and errors. It also receives any output that a
+	// process writes between jobs. It defaults to slog.Default().
+	Log *slog.Logger
+}
+
+// Worker manages the processes of an external program that handles jobs. The program may be written
+// in any language. It reads jobs from standard input and writes results to standard output, one
+// JSON object per line. See docs/guides/worker-processes.md for the protocol.
+type Worker struct {
+	cfg            WorkerConfig
+	clusterEnv     []string
+	supervisorPool supervise.Pool
+	callSem        chan struct{}
+
+	mu sync.Mutex
+	// idle is a stack of the processes without a job, including any that are still starting.
+	idle    []*workerProcess
+	running int // idle and busy processes
+	closed  bool
+}
+
+// RegisterWorker starts the program cfg.Argv, which announces the job types that it supports.
+// RegisterWorker then adds a handler for each type to the agent.
+//
+// Processes start as needed. While the program cannot start, its jobs are snoozed. The processes stop
+// when you call [Worker.Close] or when the agent's process exits.
+//
+// RegisterWorker panics if [Main] has not been called. It returns an error in these cases:
+//
+//   - The program cannot be started.
+//   - The program does not announce its job types within 30 seconds.
+//   - An announced type is invalid or already has a handler.
+func RegisterWorker(a *agent.Agent, cfg WorkerConfig) (*Worker, error) {
+	if len(cfg.Argv) == 0 {
+		return nil, errors.New("no worker program specified; set WorkerConfig.Argv")
+	}
+	if !supervise.Ready() {
+		panic("builtin: RegisterWorker requires a call to builtin.Main at the start of main")
+	}
+	cfg.MaxCalls, cfg.Grace = cmp.Or(cfg.MaxCalls, runtime.NumCPU()), cmp.Or(cfg.Grace, 5*time.Second)
+	cfg.Log = cmp.Or(cfg.Log, slog.Default()).With("worker", filepath.Base(cfg.Argv[0]))
+	w := &Worker{cfg: cfg, clusterEnv: clusterEnv(a), callSem: make(chan struct{}, cfg.MaxCalls)}
+	waitForPreviousAgent(a, &w.supervisorPool, cfg.Log)
+	if err := w.addHandlers(a); err != nil {
+		w.Close()
+		return nil, err
+	}
+	return w, nil
+}
+
+// addHandlers starts the first process and adds a handler for each type that it announces.
+func (w *Worker) addHandlers(a *agent.Agent) (err error) {
+	p, err := w.acquire()
+	if err != nil {
+		return err
+	}
+	defer w.release(p)
+	if err := p.waitReady(context.Background()); err != nil {
+		return err
+	}
+	defer recoverDuplicateHandler(&err)
+	for _, typ := range p.jobTypes {
+		if detail := job.ValidateName(typ); detail != "" {
+			return fmt.Errorf("the worker announced the job type %q, which %s", typ, detail)
+		}
+		agent.Handle(a, typ, w.handleJob)
+	}
+	return nil
+}
+
+// recoverDuplicateHandler stores the panic of agent.Handle in err. It must be deferred.
+func recoverDuplicateHandler(err *error) {
+	if v := recover(); v != nil {
+		*err = fmt.Errorf("%v", v)
+	}
+}
+
+// Close terminates the worker processes, without waiting for them to exit. Idle processes are
+// terminated immediately. A busy process is terminated when its job finishes.
+func (w *Worker) Close() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.closed = true
+	for _, p := range w.idle {
+		p.terminate()
+	}
+	w.idle = nil
+}
+
+// handleJob runs a job or call in a worker process.
+func (w *Worker) handleJob(ctx context.Context, j *agent.Job[[]byte]) (any, error) {
+	if j.IsCall() {
+		select {
+		case w.callSem <- struct{}{}:
+			defer func() { <-w.callSem }()
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+	for {
+		p, err := w.acquire()
+		if err != nil {
+			return nil, w.postpone(ctx, j.RawJob, err)
+		}
+		o := p.runJob(ctx, j.RawJob)
+		w.release(p)
+		switch o.delivery {
+		case jobDelivered:
+			return o.result, o.err
+		case workerNotReady:
+			return nil, w.postpone(ctx, j.RawJob, o.err)
+		case workerRecycled: // try another process
+		}
+	}
+}
+
+// postpone returns the error for a job that the program could not receive. See wire.KindNotReady.
+func (w *Worker) postpone(ctx context.Context, j *agent.RawJob, reason error) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	w.cfg.Log.Error("worker cannot take jobs", "error", reason)
+	err := &agent.Error{Kind: wire.KindNotReady, Message: reason.Error()}
+	if !j.IsCall() {
+		err.Err = agent.Snooze(notReadyDelay(j))
+	}
+	return err
+}
+
+// acquire returns an idle or new process, which may not be ready yet.
+func (w *Worker) acquire() (*workerProcess, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	n := len(w.idle)
+	if n == 0 {
+		return w.startProcessLocked()
+	}
+	p := w.idle[n-1]
+	w.idle = w.idle[:n-1]
+	return p, nil
+}
+
+// release returns a process to the pool, unless it is stopping.
+func (w *Worker) release(p *workerProcess) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.closed {
+		p.terminate()
+	}
+	if !isClosed(p.stopping) {
+		w.idle = append(w.idle, p)
+	}
+}
+
+// remove removes an exited process from the pool. It replaces the last process ahead of the next job,
+// but only if that process finished a job, so that a broken program does not restart in a loop.
+func (w *Worker) remove(p *workerProcess) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.idle = slices.DeleteFunc(w.idle, func(idle *workerProcess) bool { return idle == p })
+	w.running--
+	if w.closed {
+		return
+	}
+	if p.exitStatus.Code != 0 {
+		w.cfg.Log.Warn("worker process exited", "exit", describeExit(p.exitStatus))
+	}
+	if w.running == 0 && p.lastJob != nil {
+		if next, err := w.startProcessLocked(); err == nil { // otherwise, the next job reports the error
+			w.idle = append(w.idle, next)
+		}
+	}
+}
+
+// buildCommand returns the command that starts a worker process. The process inherits the agent's
+// whole environment, except for the ORRERY_* variables. This is safe because the operator chose the
+// program.
+func (w *Worker) buildCommand() (*supervise.Command, error) {
+	path, err := exec.LookPath(w.cfg.Argv[0])
+	if err != nil {
+		return nil, err
+	}
+	if path, err = filepath.Abs(path); err != nil {
+		return nil, err
+	}
+	dir, err := os.Getwd()
+	if err != nil {
+		return nil, err
+	}
+	cmd := &supervise.Command{Path: path, Argv: w.cfg.Argv, Dir: dir}
+	for _, kv := range os.Environ() {
+		if !strings.HasPrefix(kv, "ORRERY_") {
+			cmd.Env = append(cmd.Env, kv)
+		}
+	}
+	cmd.Env = append(cmd.Env, w.clusterEnv...)
+	return cmd, nil
+}

@@ -1,0 +1,238 @@
+package workflowtest
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/lang/expression"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/jsonvalue"
+)
+
+// maxEventsPerCase limits the number of simulator events in one test case. If a case reaches the
+// limit, its workflow run is assumed never to finish.
+const maxEventsPerCase = 1_000_000
+
+// Run simulates a run of the workflow d and compares the outcome with c.Want. If the workflow
+// starts child runs, pass their definitions in the "others" map, keyed by workflow name. Otherwise,
+// the map may be nil.
+func (c *Case) Run(d *Definition, others map[string]*Definition) Result {
+	res := Result{Name: c.Name}
+	failf := func(format string, args ...any) { res.Failures = append(res.Failures, fmt.Sprintf(format, args...)) }
+	if _, err := jsonvalue.Encode(c); err != nil {
+		failf("the case has a value that cannot be encoded as JSON: %v", err)
+		return res
+	}
+	in, fieldErrs := d.ValidateInput(toJSON(c.Input))
+	if len(fieldErrs) > 0 {
+		for _, f := range fieldErrs {
+			if c.Want.State != "rejected" || !strings.Contains(f.Error(), c.Want.Error) {
+				failf("the input is invalid: %s", f.Error())
+			}
+		}
+		return res
+	}
+	r := &caseRunner{testCase: c, sim: &Simulator{Workflows: others, Agents: func(string) []string { return c.Agents }, AgentLabels: c.AgentLabels}}
+	r.sim.Execute, r.sim.OnTransition = r.executeStub, r.onTransition
+	r.runID = r.sim.StartScheduled(d, in, c.Schedule, c.ScheduledAt)
+	for i := range c.Commands {
+		command := &c.Commands[i]
+		if command.Approve == "" && command.Reject == "" && command.After == "" {
+			r.sim.ScheduleAt(StartTime.Add(command.At), func() { r.sendCommand(command, r.runID) })
+		} else {
+			r.deferredCommands = append(r.deferredCommands, &deferredCommand{Command: command})
+		}
+	}
+	if r.sim.RunEvents(maxEventsPerCase) == maxEventsPerCase {
+		failf("the run did not finish within %d simulated events", maxEventsPerCase)
+	}
+	res.Run, res.Started = r.sim.Run(r.runID), r.sim.Started()
+	for _, command := range r.deferredCommands {
+		if len(command.sentFor) == 0 {
+			failf("the command for step %s was never sent, because the step never started or never waited for approval", command.awaitedStepID())
+		}
+	}
+	c.checkExpectations(&res, r.sim, r.runID, failf)
+	return res
+}
+
+// caseRunner drives one test case. It supplies the stub results and sends the case's commands to
+// the workflow run.
+type caseRunner struct {
+	testCase         *Case
+	sim              *Simulator
+	runID            job.ID
+	deferredCommands []*deferredCommand
+	// stubUseCounts counts how often each key of Case.Stubs has been used.
+	stubUseCounts map[string]int
+}
+
+// deferredCommand is a command that cannot be scheduled until a particular step has started or is
+// waiting for approval.
+type deferredCommand struct {
+	*Command
+	// sentFor lists the IDs of the runs for which the command has already been scheduled. The list
+	// can have several IDs if the command is a vote on a step inside a loop, because each iteration
+	// is a separate run.
+	sentFor []job.ID
+}
+
+func (c *Command) isVote() bool { return c.Approve != "" || c.Reject != "" }
+
+// awaitedStepID returns the ID of the step that the command waits for, such as "review". The ID may include
+// a loop iteration number, as in "review[2]".
+func (c *Command) awaitedStepID() string { return cmp.Or(c.Approve, c.Reject, c.After) }
+
+func (r *caseRunner) executeStub(w Work) Outcome {
+	for _, name := range []string{StartedStep{Step: w.Step, Item: w.Item}.String(), w.Step, w.Type} {
+		stubs := r.testCase.Stubs[name]
+		if len(stubs) == 0 {
+			continue
+		}
+		if r.stubUseCounts == nil {
+			r.stubUseCounts = make(map[string]int)
+		}
+		s := stubs[min(r.stubUseCounts[name], len(stubs)-1)]
+		r.stubUseCounts[name]++
+		o := Outcome{Output: toJSON(s.Output), Fail: s.Fail, Kind: s.Kind, ExitCode: s.ExitCode, HTTPStatus: s.HTTPStatus, Duration: s.Duration, Hangs: s.Hangs}
+		if s.Kind != "" || s.ExitCode != 0 || s.HTTPStatus != 0 {
+			o.Fail = cmp.Or(o.Fail, "the stub failed")
+		}
+		if s.Echo {
+			o.Output = w.Payload
+		}
+		if o.Duration == 0 {
+			o.Duration = job.Second
+		}
+		return o
+	}
+	return Outcome{Duration: job.Second}
+}
+
+// onTransition schedules each deferred command whose target step is now ready for it. A step is
+// ready for a vote when it is waiting for approval. It is ready for any other command when it has
+// started.
+func (r *caseRunner) onTransition(_ *Definition, _, after *model.Run, _ *Transition) {
+	if len(r.deferredCommands) == 0 || !r.isOwnRun(after) {
+		return
+	}
+	for _, c := range r.deferredCommands {
+		if c.isDue(after) {
+			c.sentFor = append(c.sentFor, after.ID)
+			r.sim.ScheduleAt(r.sim.Now().Add(c.At), func() { r.sendCommand(c.Command, after.ID) })
+		}
+	}
+}
+
+// isOwnRun reports whether run is the run under test or one of its loop iterations, at any depth.
+func (r *caseRunner) isOwnRun(run *model.Run) bool {
+	for run.LoopStep != "" {
+		run = r.sim.StoredRun(run.Parent.Run)
+	}
+	return run.ID == r.runID
+}
+
+// isDue reports whether the command should be scheduled now, given the state of a run or loop
+// iteration. A vote is due once in each iteration, when its step waits for approval. Any other
+// command is due only once, when its step first starts. If the command selects an iteration, as in
+// review[2], other iterations are ignored.
+func (c *deferredCommand) isDue(run *model.Run) bool {
+	id, _, selectsIteration := strings.Cut(c.awaitedStepID(), "[")
+	switch s := run.Step(id); {
+	case s == nil, selectsIteration && c.awaitedStepID() != StartedStep{Step: id, Item: run.LoopIndex + 1}.String():
+		return false
+	case c.isVote():
+		return s.State == job.StepWaiting && !slices.Contains(c.sentFor, run.ID)
+	}
+	return len(c.sentFor) == 0
+}
+
+// sendCommand sends a command to the run under test. If the command is a vote, it goes to stepRun
+// instead, which is the run that contains the approval step. The two runs differ if the step is
+// inside a loop, because each iteration is a separate run.
+func (r *caseRunner) sendCommand(c *Command, stepRun job.ID) {
+	m := model.RunMessage{By: c.By, Text: c.Reason, Payload: toJSON(c.Payload)}
+	switch {
+	case c.Signal != "":
+		m.Kind, m.Name = model.RunSignal, c.Signal
+	case c.isVote():
+		m.Kind, m.Approve = model.RunVote, c.Approve != ""
+		m.Step, _, _ = strings.Cut(c.awaitedStepID(), "[")
+		r.sim.Send(stepRun, m)
+		return
+	case c.Pause:
+		m.Kind = model.RunPause
+	case c.Resume:
+		m.Kind = model.RunResume
+	case c.Cancel:
+		m.Kind = model.RunCancel
+	case c.Retry:
+		m.Kind, m.Step = model.RunRetry, c.From
+	case c.Event != nil:
+		r.sim.PublishEvent(toJSON(c.Event))
+		return
+	default:
+		return
+	}
+	r.sim.Send(r.runID, m)
+}
+
+// checkExpectations calls failf for each difference between the run and c.Want.
+func (c *Case) checkExpectations(res *Result, m *Simulator, id job.ID, failf func(string, ...any)) {
+	r, want := res.Run, c.Want
+	suffix := ""
+	if r.Error != nil {
+		suffix = ": " + r.Error.Message
+	}
+	if want.State != "" && r.State.String() != want.State {
+		failf("got run state %s%s; want %s", r.State, suffix, want.State)
+	}
+	if want.Output != nil && !jsonEqual(r.Output, toJSON(want.Output)) {
+		failf("got output %s, want %s", r.Output, toJSON(want.Output))
+	}
+	if want.Error != "" && !strings.Contains(suffix, want.Error) {
+		failf("got error %q, want it to contain %q", strings.TrimPrefix(suffix, ": "), want.Error)
+	}
+	for _, step := range slices.Sorted(maps.Keys(want.Steps)) {
+		state, detail := "none", ""
+		if s := r.Step(step); s != nil {
+			state = s.State.String()
+			if s.Error != nil {
+				detail = ": " + s.Error.Message
+			}
+		}
+		if state != want.Steps[step] {
+			failf("step %s: got state %s%s; want %s", step, state, detail, want.Steps[step])
+		}
+	}
+	if want.Order != nil {
+		startedSteps := make([]string, 0, len(res.Started))
+		for _, b := range res.Started {
+			startedSteps = append(startedSteps, b.String())
+		}
+		if !slices.Equal(startedSteps, want.Order) {
+			failf("got start order [%s], want [%s]", strings.Join(startedSteps, ", "), strings.Join(want.Order, ", "))
+		}
+	}
+	switch took := r.FinishedAt.Sub(r.StartedAt); {
+	case want.Duration <= 0:
+	case !r.State.Ended():
+		failf("the run is still %s, want it to finish after %s", r.State, want.Duration)
+	case took != want.Duration:
+		failf("got duration %s, want %s", took, want.Duration)
+	}
+	if explanation := strings.Join(m.Explain(id), " "); want.Explain != "" && !strings.Contains(explanation, want.Explain) {
+		failf("got explanation %q, want it to contain %q", explanation, want.Explain)
+	}
+}
+
+// jsonEqual reports whether a and b encode the same value, ignoring formatting, key order and the
+// spelling of numbers. Empty JSON is null.
+func jsonEqual(a, b job.JSON) bool {
+	return reflect.DeepEqual(expression.DecodeJSON(a), expression.DecodeJSON(b))
+}
