@@ -17,6 +17,8 @@ type Problem struct {
 	Code string `json:"code" example:"job_not_found"`
 	// Hint is a suggestion for how to fix the problem.
 	Hint string `json:"hint,omitempty"`
+	// HintParts holds the hint, split around its actions. Omitted if it has none.
+	HintParts []job.AdvicePart `json:"hint_parts,omitempty"`
 	// Job is the ID of the job that the request conflicts with.
 	Job job.ID `json:"job,omitempty"`
 	// Errors holds the validation errors of the request.

@@ -86,6 +86,8 @@ type Condition struct {
 	Cause string `json:"cause"`
 	// Fix is what to do about it.
 	Fix string `json:"fix"`
+	// FixParts holds the fix, split around its actions. Omitted if it has none.
+	FixParts []job.AdvicePart `json:"fix_parts,omitempty"`
 	// Error is the text of the error behind the problem, on one line.
 	Error string `json:"error,omitempty"`
 	// ErrorGroup is the dead-letter queue's group for that error.

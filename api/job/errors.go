@@ -52,6 +52,8 @@ type Error struct {
 	Message string `json:"message" msg:"m,omitempty"`
 	// Hint suggests a fix. It may be empty.
 	Hint string `json:"hint,omitempty" msg:"h,omitempty"`
+	// HintParts holds the hint, split around its actions. It is empty if the hint has none.
+	HintParts []AdvicePart `json:"hint_parts,omitempty" msg:"-"`
 	// Job is the ID of the job that the request conflicts with, or zero.
 	Job ID `json:"job,omitempty" msg:"j,omitempty"`
 }
@@ -71,12 +73,17 @@ func Errorf(kind ErrorKind, code, format string, args ...any) *Error {
 	return &Error{Kind: kind, Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-// WithHint returns a copy of e with a formatted hint.
+// WithHint returns a copy of e with a hint, which is formatted by [Advisef].
 func (e *Error) WithHint(format string, args ...any) *Error {
 	c := *e
-	c.Hint = fmt.Sprintf(format, args...)
+	advice := Advisef(format, args...)
+	c.Hint = advice.Text
+	c.HintParts = advice.Parts
 	return &c
 }
+
+// Advice returns the hint with its actions.
+func (e *Error) Advice() Advice { return Advice{Text: e.Hint, Parts: e.HintParts} }
 
 // KindOf returns the kind of the first *Error in err's chain, or Internal if there is none.
 func KindOf(err error) ErrorKind {

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -47,7 +48,11 @@ func toWireError(err error) *wireError {
 		return nil
 	}
 	if e, ok := errors.AsType[*job.Error](err); ok {
-		return &wireError{Kind: e.Kind, Code: e.Code, Message: e.Message, Hint: e.Hint}
+		w := &wireError{Kind: e.Kind, Code: e.Code, Message: e.Message, Hint: e.Hint}
+		if len(e.HintParts) > 0 {
+			w.HintParts, _ = json.Marshal(e.HintParts) // strings always encode
+		}
+		return w
 	}
 	return &wireError{Kind: job.Internal, Code: "internal", Message: err.Error()}
 }
@@ -58,6 +63,9 @@ func (w *wireError) toJobError() error {
 		return nil
 	}
 	e := &job.Error{Kind: w.Kind, Code: w.Code, Message: w.Message, Hint: w.Hint}
+	if err := json.Unmarshal(w.HintParts, &e.HintParts); err != nil {
+		e.HintParts = nil // there are none, and Hint is complete without them
+	}
 	if e.Kind > job.Unknown {
 		e.Kind = job.Internal // an unknown kind, sent by a node with a newer version
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"reflect"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -165,7 +166,7 @@ func TestCall(t *testing.T) {
 			t.Fatalf("Call with an empty body = %q, %v; want only the sender's ID", got, err)
 		}
 		_, err := a.Call(ctx, "b", "refuse", nil)
-		if e, ok := errors.AsType[*job.Error](err); !ok || *e != *handlerErr {
+		if e, ok := errors.AsType[*job.Error](err); !ok || !reflect.DeepEqual(e, handlerErr) {
 			t.Fatalf("got %#v, want the handler's own error", err)
 		}
 		_, err = a.Call(ctx, "b", "fail", nil)

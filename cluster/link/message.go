@@ -48,6 +48,8 @@ type wireError struct {
 	Code    string        `msg:"c,omitempty"`
 	Message string        `msg:"m,omitempty"`
 	Hint    string        `msg:"h,omitempty"`
+	// HintParts is in the API's JSON format, which the receiver only passes on to its client.
+	HintParts []byte `msg:"p,omitempty"`
 }
 
 // size returns the number of bytes that the message counts toward the send queue's limit. This is
@@ -55,7 +57,7 @@ type wireError struct {
 func (m *message) size() int {
 	n := len(m.Body) + len(m.Method) + messageOverheadBytes
 	if m.Err != nil {
-		n += len(m.Err.Code) + len(m.Err.Message) + len(m.Err.Hint)
+		n += len(m.Err.Code) + len(m.Err.Message) + len(m.Err.Hint) + len(m.Err.HintParts)
 	}
 	return n
 }

@@ -204,8 +204,8 @@ func (z messageKind) Msgsize() (s int) {
 func (z *wireError) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
 	if z.Code == "" {
 		zb0001Len--
@@ -218,6 +218,10 @@ func (z *wireError) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Hint == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if z.HintParts == nil {
+		zb0001Len--
+		zb0001Mask |= 0x10
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -241,6 +245,11 @@ func (z *wireError) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "h"
 			o = append(o, 0xa1, 0x68)
 			o = msgp.AppendString(o, z.Hint)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "p"
+			o = append(o, 0xa1, 0x70)
+			o = msgp.AppendBytes(o, z.HintParts)
 		}
 	}
 	return
@@ -292,6 +301,12 @@ func (z *wireError) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Hint")
 				return
 			}
+		case "p":
+			z.HintParts, bts, err = msgp.ReadBytesBytes(bts, z.HintParts)
+			if err != nil {
+				err = msgp.WrapError(err, "HintParts")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -306,6 +321,6 @@ func (z *wireError) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *wireError) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Code) + 2 + msgp.StringPrefixSize + len(z.Message) + 2 + msgp.StringPrefixSize + len(z.Hint)
+	s = 1 + 2 + msgp.Uint8Size + 2 + msgp.StringPrefixSize + len(z.Code) + 2 + msgp.StringPrefixSize + len(z.Message) + 2 + msgp.StringPrefixSize + len(z.Hint) + 2 + msgp.BytesPrefixSize + len(z.HintParts)
 	return
 }
