@@ -79,7 +79,8 @@ func SubmissionFields() (fields []SubmissionField) {
 	for f := range reflect.TypeFor[Submission]().Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		field := SubmissionField{Name: name, Doc: f.Tag.Get("doc"), TemplateDoc: f.Tag.Get("template"), Field: f}
-		if field.NotInTemplate = field.TemplateDoc == "-"; field.NotInTemplate || field.TemplateDoc == "" {
+		field.NotInTemplate = field.TemplateDoc == "-"
+		if field.NotInTemplate || field.TemplateDoc == "" {
 			field.TemplateDoc = field.Doc
 		}
 		fields = append(fields, field)

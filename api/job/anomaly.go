@@ -25,7 +25,8 @@ type AnomalyReport struct {
 
 // Add records an anomaly.
 func (r *AnomalyReport) Add(a Anomaly) {
-	if r.Count++; len(r.List) < maxListedAnomalies {
+	r.Count++
+	if len(r.List) < maxListedAnomalies {
 		r.List = append(r.List, a)
 	}
 }

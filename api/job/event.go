@@ -34,7 +34,8 @@ func ParseEventID(s string) (EventID, error) {
 	}
 	n := uint64(1<<32 - 1)
 	if dot {
-		if n, err = strconv.ParseUint(b, 10, 32); err != nil {
+		n, err = strconv.ParseUint(b, 10, 32)
+		if err != nil {
 			return EventID{}, fmt.Errorf("%q is not an event ID such as 1234.0", truncateForError([]byte(s)))
 		}
 	}

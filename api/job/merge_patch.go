@@ -223,7 +223,8 @@ func parseJSONTree(j JSON, lists bool) *jsonNode {
 			child := parse(depth + 1)
 			if n.isObject {
 				name, _ := jsontext.AppendUnquote(nil, key)
-				child.name, child.quotedName = string(name), key
+				child.name = string(name)
+				child.quotedName = key
 			}
 			n.children = append(n.children, child)
 		}

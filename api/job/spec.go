@@ -154,7 +154,9 @@ func (j JSON) StringEnd(start int) int {
 // Delay returns how long to wait after the nth failure before starting the next attempt. The first
 // failure has n = 1. The result does not include jitter.
 func (r Retry) Delay(n int) Duration {
-	initial, maxDelay, factor := r.Initial, r.Max, r.Multiplier
+	initial := r.Initial
+	maxDelay := r.Max
+	factor := r.Multiplier
 	if initial == 0 {
 		initial = DefaultRetry.Initial
 	}

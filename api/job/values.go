@@ -189,7 +189,8 @@ func ParseDuration(s string) (Duration, error) {
 	var v time.Duration
 	if rest != "" || days == 0 {
 		var err error
-		if v, err = time.ParseDuration(rest); err != nil {
+		v, err = time.ParseDuration(rest)
+		if err != nil {
 			return 0, bad
 		}
 	}
