@@ -65,7 +65,8 @@ func (j *Job) ConstraintKey() ConstraintKey {
 		return constraintKey(j.Spec, j.RequiredVersion())
 	}
 	s := *j.Spec
-	s.Concurrency, s.Rate = slices.Clone(s.Concurrency), slices.Clone(s.Rate)
+	s.Concurrency = slices.Clone(s.Concurrency)
+	s.Rate = slices.Clone(s.Rate)
 	for i := range s.Concurrency {
 		if c := &s.Concurrency[i]; hasRun && c.WhenFull != job.CancelOldest || j.CleaningUp() {
 			c.WhenFull = job.QueueWhenFull

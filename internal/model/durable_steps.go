@@ -14,7 +14,9 @@ func CopyDurableSteps(j *Job) *job.Steps {
 		return new(job.Steps)
 	}
 	s := *j.Steps
-	s.Done, s.Waits, s.Signals = slices.Clip(s.Done), slices.Clip(s.Waits), slices.Clip(s.Signals)
+	s.Done = slices.Clip(s.Done)
+	s.Waits = slices.Clip(s.Waits)
+	s.Signals = slices.Clip(s.Signals)
 	s.AbandonedWaits = slices.Clip(s.AbandonedWaits)
 	return &s
 }
@@ -107,7 +109,8 @@ func SummarizeSteps(s *job.Steps) *job.Steps {
 		if step.Error != nil {
 			step.Error = &job.Failure{Kind: step.Error.Kind}
 		}
-		if size += StepSize(&step); size > maxStepSummaryBytes {
+		size += StepSize(&step)
+		if size > maxStepSummaryBytes {
 			break
 		}
 		summary.Done = append(summary.Done, step)

@@ -16,7 +16,8 @@ func AppendJobRows(b []byte, jobs []*Job) (_ []byte, err error) {
 	b = msgp.AppendArrayHeader(b, uint32(len(jobs))) //nolint:gosec // at most MaxBatchJobs
 	for _, j := range jobs {
 		public := j.withoutInternalFields()
-		if b, err = public.MarshalMsg(b); err != nil {
+		b, err = public.MarshalMsg(b)
+		if err != nil {
 			return nil, fmt.Errorf("encode job %d: %w", j.ID, err)
 		}
 	}
@@ -26,11 +27,20 @@ func AppendJobRows(b []byte, jobs []*Job) (_ []byte, err error) {
 // withoutInternalFields returns a copy of the job with the fields that JSON omits set to zero.
 func (j *Job) withoutInternalFields() Job {
 	c := *j
-	c.ResumedAt, c.DroppedRunTime, c.InlineLogs, c.Ledger, c.Initiators = 0, 0, nil, nil, nil
-	c.Relations, c.QueueChanged, c.ExcludedFromTypeCounts, c.UnvalidatedInput, c.EventIndexes = nil, false, false, false, nil
+	c.ResumedAt = 0
+	c.DroppedRunTime = 0
+	c.InlineLogs = nil
+	c.Ledger = nil
+	c.Initiators = nil
+	c.Relations = nil
+	c.QueueChanged = false
+	c.ExcludedFromTypeCounts = false
+	c.UnvalidatedInput = false
+	c.EventIndexes = nil
 	if c.Checkpoint != nil {
 		c.Checkpoint = new(*c.Checkpoint)
-		c.Checkpoint.Seq, c.Checkpoint.Data = 0, nil
+		c.Checkpoint.Seq = 0
+		c.Checkpoint.Data = nil
 	}
 	if c.Collected != nil {
 		c.Collected = new(*c.Collected)
@@ -39,7 +49,9 @@ func (j *Job) withoutInternalFields() Job {
 	if c.KeyExpressions != nil || c.DisplacementScope != "" || c.RestoresAgent != "" || c.InitialLease != 0 {
 		s := c.MutableSpec()
 		s.InitialLease = 0
-		s.KeyExpressions, s.DisplacementScope, s.RestoresAgent = nil, "", ""
+		s.KeyExpressions = nil
+		s.DisplacementScope = ""
+		s.RestoresAgent = ""
 	}
 	if c.Unique != nil {
 		c.MutableSpec().Unique = new(*j.Unique)
@@ -63,7 +75,8 @@ func DecodeJobRows(b []byte) ([]*Job, error) {
 	jobs := make([]*Job, n)
 	for i := range jobs {
 		jobs[i] = new(Job)
-		if b, err = jobs[i].UnmarshalMsg(b); err != nil {
+		b, err = jobs[i].UnmarshalMsg(b)
+		if err != nil {
 			return nil, err
 		}
 		if jobs[i].Spec == nil {

@@ -56,7 +56,8 @@ func (r *Rollout) BeginBatch() {
 	if r.SizesUsed == 0 || r.LastGoodBatch == r.Batch {
 		r.SizesUsed = min(r.SizesUsed+1, len(r.BatchSizes))
 	}
-	r.Batch, r.BatchRoom = r.Batch+1, r.BatchSizes[r.SizesUsed-1]
+	r.Batch++
+	r.BatchRoom = r.BatchSizes[r.SizesUsed-1]
 }
 
 // CanaryPassed reports whether the gate has passed after a target had succeeded.

@@ -17,8 +17,10 @@ func CopyRelations(j *Job) Relations {
 
 // SetRelations stores a job's relations in canonical form, in which empty values are nil.
 func SetRelations(j *Job, r Relations) {
-	r.Dependents, r.DependentsAwaitingRetry = nilIfEmpty(r.Dependents), nilIfEmpty(r.DependentsAwaitingRetry)
-	if j.Relations = nil; r.DedupKey != "" || r.Dependents != nil || r.DependentsAwaitingRetry != nil {
+	r.Dependents = nilIfEmpty(r.Dependents)
+	r.DependentsAwaitingRetry = nilIfEmpty(r.DependentsAwaitingRetry)
+	j.Relations = nil
+	if r.DedupKey != "" || r.Dependents != nil || r.DependentsAwaitingRetry != nil {
 		j.Relations = &r
 	}
 }
@@ -26,7 +28,10 @@ func SetRelations(j *Job, r Relations) {
 // CopyAgentOperatorSettings copies an agent's server labels, cordon and pending stop between two
 // versions of the agent's row. The first argument is the destination, and the second is the source.
 func CopyAgentOperatorSettings(a *Agent, by *Agent) {
-	a.ServerLabels, a.Cordoned, a.PinnedOnly, a.PendingStop = by.ServerLabels, by.Cordoned, by.PinnedOnly, by.PendingStop
+	a.ServerLabels = by.ServerLabels
+	a.Cordoned = by.Cordoned
+	a.PinnedOnly = by.PinnedOnly
+	a.PendingStop = by.PendingStop
 }
 
 // AdvanceWorkflowVersion sets w.Version to max(w.Version+1, base). If this skips any version

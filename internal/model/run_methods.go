@@ -40,13 +40,18 @@ func (r *Run) ClientView() *Run {
 		return r
 	}
 	view := new(*r)
-	view.State, view.Outcome, view.Error, view.Reason, view.FinishedAt = job.RunPending, 0, nil, "", 0
+	view.State = job.RunPending
+	view.Outcome = 0
+	view.Error = nil
+	view.Reason = ""
+	view.FinishedAt = 0
 	return view
 }
 
 // InheritSchedule copies the name and time of the schedule that started parent, if any, to s.
 func (s *RunSpec) InheritSchedule(parent *Run) {
-	s.Schedule, s.Tick = parent.Schedule, parent.Tick
+	s.Schedule = parent.Schedule
+	s.Tick = parent.Tick
 	if s.Schedule != "" && s.Tick == 0 {
 		s.ScheduledAt = cmp.Or(parent.ScheduledAt, parent.StartedAt)
 	}

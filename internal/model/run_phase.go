@@ -71,16 +71,24 @@ func (s *RunStatus) AdvancePhase(e RunPhaseEvent) bool {
 
 // SetPause records when and by whom the run was paused. Zero ends the pause.
 func (s *RunStatus) SetPause(at job.Time, by string) {
-	if s.PausedAt, s.PausedBy = at, by; at == 0 {
-		s.PausedByParent, s.PausedByUser = false, false
+	s.PausedAt = at
+	s.PausedBy = by
+	if at == 0 {
+		s.PausedByParent = false
+		s.PausedByUser = false
 	}
 	s.updateState()
 }
 
 // End moves the run to RunPhaseEnded with the given outcome.
 func (s *RunStatus) End(outcome job.RunState, now job.Time) {
-	s.Outcome, s.FinishedAt, s.Deadline, s.StopLevel, s.StopReason = outcome, now, 0, 0, ""
-	s.QueuedRetry, s.Recovery = nil, nil
+	s.Outcome = outcome
+	s.FinishedAt = now
+	s.Deadline = 0
+	s.StopLevel = 0
+	s.StopReason = ""
+	s.QueuedRetry = nil
+	s.Recovery = nil
 	s.SetPause(0, "")
 	s.AdvancePhase(OnRunEnded)
 }

@@ -5,7 +5,8 @@ import "github.com/orrery-io/orrery/api/job"
 // NoteInboxMessage updates CancelInInbox and TerminateInInbox for m, a message in r's inbox.
 func (r *Run) NoteInboxMessage(m *RunMessage) {
 	if m.Kind == RunCancel {
-		r.CancelInInbox, r.TerminateInInbox = true, r.TerminateInInbox || m.Terminate
+		r.CancelInInbox = true
+		r.TerminateInInbox = r.TerminateInInbox || m.Terminate
 	}
 }
 

@@ -31,7 +31,8 @@ func ApplyTransition(r *Run, t *RunTransition) *Run {
 	next.RunStatus = t.Status
 	next.HasItemRows = r.HasItemRows || len(t.ChangedItems) > 0
 	next.Inbox = nilIfEmpty(slices.Clone(r.Inbox[min(t.ConsumedMessageCount, len(r.Inbox)):]))
-	next.CancelInInbox, next.TerminateInInbox = false, false
+	next.CancelInInbox = false
+	next.TerminateInInbox = false
 	for i := range next.Inbox {
 		next.NoteInboxMessage(&next.Inbox[i])
 	}

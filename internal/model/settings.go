@@ -256,7 +256,10 @@ func (r *SettingsRow) EffectiveSettings() *Settings {
 				}
 			}
 		}
-		s.Rev, s.RestoreIndex, s.LongestLease, s.Paused = r.Rev, r.RestoreIndex, r.LongestLease, r.Paused
+		s.Rev = r.Rev
+		s.RestoreIndex = r.RestoreIndex
+		s.LongestLease = r.LongestLease
+		s.Paused = r.Paused
 	}
 	s.LongestLease = max(s.LongestLease, s.Lease)
 	return s

@@ -77,8 +77,10 @@ func (j *Job) EditSteps() *Job {
 	if j.Ledger != nil {
 		l = *j.Ledger
 	}
-	l.Cancellations, l.Digests = slices.Clone(l.Cancellations), slices.Clip(l.Digests)
-	j.Steps, j.Ledger = CopyDurableSteps(j), &l
+	l.Cancellations = slices.Clone(l.Cancellations)
+	l.Digests = slices.Clip(l.Digests)
+	j.Steps = CopyDurableSteps(j)
+	j.Ledger = &l
 	j.Steps.ChildSteps = slices.Clone(j.Steps.ChildSteps)
 	return j
 }

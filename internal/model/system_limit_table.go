@@ -10,7 +10,9 @@ func SystemLimits() []job.SystemLimit {
 			return job.SystemLimit{Name: name, Value: value, Unit: unit, Description: description}
 		}
 	}
-	count, size, duration := withUnit(job.UnitCount), withUnit(job.UnitSize), withUnit(job.UnitDuration)
+	count := withUnit(job.UnitCount)
+	size := withUnit(job.UnitSize)
+	duration := withUnit(job.UnitDuration)
 	return []job.SystemLimit{
 		size("payload", job.MaxPayloadBytes, "The maximum size of a job's payload or result."),
 		size("checkpoint", job.MaxCheckpointBytes, "The maximum size of the checkpoint that an attempt saves for the next attempt."),

@@ -33,7 +33,8 @@ func InstantiateTemplate(t *Template, now job.Time, defaults *job.Defaults) Spec
 // does nothing if the expression is empty.
 func moveToKeyExpressions(s *Spec, text *string) {
 	if *text != "" {
-		s.KeyExpressions, *text = append(s.KeyExpressions, *text), ""
+		s.KeyExpressions = append(s.KeyExpressions, *text)
+		*text = ""
 	}
 }
 

@@ -65,7 +65,9 @@ func (t *Twin) Side(s TwinSide) *job.TwinState {
 func (t *Twin) RequireConfirmation() bool {
 	unconfirmed := t.Reported.Version != 0
 	changed := t.Unconfirmed != unconfirmed || t.ObservedVersion != 0
-	t.Unconfirmed, t.ObservedVersion, t.Error = unconfirmed, 0, ""
+	t.Unconfirmed = unconfirmed
+	t.ObservedVersion = 0
+	t.Error = ""
 	return changed
 }
 

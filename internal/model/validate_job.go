@@ -19,12 +19,14 @@ const maxQuotedBytes = 64
 
 // NormalizeSpec fills in the defaults of a spec. It does not validate.
 func NormalizeSpec(s *Spec) {
-	s.Queue, s.MaxAttempts = cmp.Or(s.Queue, job.DefaultQueue), cmp.Or(s.MaxAttempts, job.DefaultMaxAttempts)
+	s.Queue = cmp.Or(s.Queue, job.DefaultQueue)
+	s.MaxAttempts = cmp.Or(s.MaxAttempts, job.DefaultMaxAttempts)
 	if s.Placement == string(LeastLoaded) {
 		s.Placement = ""
 	}
 	s.Secrets = nilIfEmpty(s.Secrets)
-	s.Retry.On, s.Retry.Except = nilIfEmpty(s.Retry.On), nilIfEmpty(s.Retry.Except)
+	s.Retry.On = nilIfEmpty(s.Retry.On)
+	s.Retry.Except = nilIfEmpty(s.Retry.Except)
 }
 
 // ValidateSpec returns the validation errors of a normalized spec. If there are no errors, the
@@ -218,7 +220,9 @@ func validateDeduplication(s *Spec) (errs fieldErrors) {
 		}
 		return errs
 	}
-	name, key, wait := "/debounce", "", job.Duration(0)
+	name := "/debounce"
+	key := ""
+	wait := job.Duration(0)
 	if d := s.Debounce; d != nil {
 		key, wait = d.Key, d.Wait
 		if d.MaxWait != 0 && d.MaxWait < d.Wait {
@@ -230,7 +234,9 @@ func validateDeduplication(s *Spec) (errs fieldErrors) {
 			errs.add("/collect", "cannot be combined with debounce; set only one of them")
 			return errs
 		}
-		name, key, wait = "/collect", c.Key, c.Wait
+		name = "/collect"
+		key = c.Key
+		wait = c.Wait
 		errs.checkRange("/collect/max", c.Max, 2, job.MaxCollectedPayloads)
 		switch {
 		case len(s.PayloadBytes) > 0:

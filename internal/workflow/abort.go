@@ -68,11 +68,18 @@ func abort(r *model.Run, w Env, messages int, cause *job.RunError) *Transition {
 		return t
 	}
 	if r.Phase.IsRollback() { // a retry completes the rollback, and restores this result
-		s.OutcomeBeforeRollback, s.ErrorBeforeRollback = s.Outcome, s.Error
+		s.OutcomeBeforeRollback = s.Outcome
+		s.ErrorBeforeRollback = s.Error
 	}
 	s.End(job.RunFailed, now)
-	s.Error, s.Output, s.OutputOmitted, s.Flags = cause, nil, false, s.Flags&^model.SucceededEarly
-	s.NeedsLeader, s.WakeAt, s.Signals, t.RunEnded = false, 0, nil, true
+	s.Error = cause
+	s.Output = nil
+	s.OutputOmitted = false
+	s.Flags &^= model.SucceededEarly
+	s.NeedsLeader = false
+	s.WakeAt = 0
+	s.Signals = nil
+	t.RunEnded = true
 	if s.RollbackRule == model.RollbackAlways {
 		s.RollbackRule = model.RollbackByPolicy
 	}
@@ -109,16 +116,27 @@ func (t *Transition) abortStep(step model.RunStep, w Env, now job.Time) {
 		step.Flags |= model.HasDurableWork
 	}
 	t.Status.LastSequence++
-	step.State, step.FinishedAt, step.EndOrder, step.Error = job.StepCancelled, now, t.Status.LastSequence, stopped
-	step.Stopping, step.StopSent, step.Until, step.Reason, step.Votes, step.JobSteps = 0, 0, 0, "", nil, nil
+	step.State = job.StepCancelled
+	step.FinishedAt = now
+	step.EndOrder = t.Status.LastSequence
+	step.Error = stopped
+	step.Stopping = 0
+	step.StopSent = 0
+	step.Until = 0
+	step.Reason = ""
+	step.Votes = nil
+	step.JobSteps = nil
 	cancel(step.Job, step.Run)
 	if step.Loop != nil {
 		step.Loop = new(*step.Loop)
-		step.Loop.Cancelled, step.Loop.Running = step.Loop.Cancelled+step.Loop.Running, 0
+		step.Loop.Cancelled += step.Loop.Running
+		step.Loop.Running = 0
 		w.EachItem(step.ID, job.StepRunning, func(running *model.RunItem) bool {
 			cancel(running.Job, running.Child)
 			item := *running
-			item.State, item.FinishedAt, item.Error = job.StepCancelled, now, stopped
+			item.State = job.StepCancelled
+			item.FinishedAt = now
+			item.Error = stopped
 			item.Flags |= model.HasDurableWork
 			step.Flags |= model.HasDurableWork
 			if item.Child != 0 {

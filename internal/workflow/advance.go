@@ -54,12 +54,15 @@ func (ev *evaluator) consumeInbox() {
 	n := len(ev.run.Inbox)
 	if deadline := ev.expiredDeadline(); deadline != 0 {
 		var mayFire bool
-		if n, mayFire = ev.messagesBefore(deadline); n == 0 && mayFire {
+		n, mayFire = ev.messagesBefore(deadline)
+		if n == 0 && mayFire {
 			ev.fireTimers(deadline)
 		}
 	}
-	if n = ev.handleMessages(ev.run.Inbox[:n]); n < len(ev.run.Inbox) {
-		ev.transition.ConsumedMessageCount, ev.needsNextTransition = n, true
+	n = ev.handleMessages(ev.run.Inbox[:n])
+	if n < len(ev.run.Inbox) {
+		ev.transition.ConsumedMessageCount = n
+		ev.needsNextTransition = true
 	}
 }
 
@@ -125,7 +128,8 @@ func (ev *evaluator) advanceMainSteps() {
 	failureIsFinal := !list.open || ev.def.root.onFailure != continueOnFailure
 	if list.failure != nil && status.Outcome == 0 && failureIsFinal {
 		status.AdvancePhase(model.OnRunStopped)
-		status.Outcome, status.Error = job.RunFailed, list.failure.Error
+		status.Outcome = job.RunFailed
+		status.Error = list.failure.Error
 	}
 	if list.open || ev.isHeld() {
 		return
@@ -172,22 +176,27 @@ func (ev *evaluator) completeMainSteps(exit *step) {
 	var evalErr *evalError
 	switch {
 	case exit != nil:
-		if output, evalErr = ev.outputOf(exit); ev.def.isLoopBody() {
+		output, evalErr = ev.outputOf(exit)
+		if ev.def.isLoopBody() {
 			status.Flags |= model.SucceededEarly
 		}
 	case ev.def.outputTemplate != nil:
-		if output, evalErr = ev.def.outputTemplate.renderLarge(ev.scopeFor(nil)); evalErr != nil {
-			status.Outcome, status.Error = job.RunFailed, evalErr.runError(nil, "cannot compute the run's output: ")
+		output, evalErr = ev.def.outputTemplate.renderLarge(ev.scopeFor(nil))
+		if evalErr != nil {
+			status.Outcome = job.RunFailed
+			status.Error = evalErr.runError(nil, "cannot compute the run's output: ")
 			return
 		}
 	default:
 		output, evalErr = ev.listOutput(&ev.def.mainSteps[0])
 	}
 	if full := ev.checkOutputStorage(output); full != nil {
-		status.Outcome, status.Error = job.RunFailed, full.runError(nil, "cannot store the run's output: ")
+		status.Outcome = job.RunFailed
+		status.Error = full.runError(nil, "cannot store the run's output: ")
 		return
 	}
-	status.Outcome, status.OutputOmitted = job.RunCompleted, evalErr != nil || !outputWithinLimits(output)
+	status.Outcome = job.RunCompleted
+	status.OutputOmitted = evalErr != nil || !outputWithinLimits(output)
 	// A null output is normally not stored. A loop iteration must store it, because the enclosing
 	// step list distinguishes a null output from a missing output.
 	if !status.OutputOmitted && (ev.def.isLoopBody() || string(output) != "null") {
@@ -198,7 +207,8 @@ func (ev *evaluator) completeMainSteps(exit *step) {
 	// the output back.
 	if len(ev.def.finallySteps[0].steps) > 0 && (status.OutputOmitted || len(status.Output) > largeValueBytes) {
 		ev.putItem(runOutputRowStep, 0, model.RunItem{State: job.StepCompleted, Output: status.Output, OutputOmitted: status.OutputOmitted})
-		status.Output, status.OutputOmitted = nil, true
+		status.Output = nil
+		status.OutputOmitted = true
 	}
 }
 
@@ -210,11 +220,15 @@ func (ev *evaluator) advanceFinallySteps() {
 	}
 	status := ev.status
 	if list.failure != nil && status.Outcome == job.RunCompleted {
-		status.Outcome, status.Error, status.Output, status.OutputOmitted = job.RunFailed, list.failure.Error, nil, false
+		status.Outcome = job.RunFailed
+		status.Error = list.failure.Error
+		status.Output = nil
+		status.OutputOmitted = false
 	}
 	if status.OutputOmitted && len(ev.def.finallySteps[0].steps) > 0 && status.Outcome == job.RunCompleted {
 		if row := ev.item(runOutputRowStep, 0); row != nil {
-			status.Output, status.OutputOmitted = row.Output, row.OutputOmitted
+			status.Output = row.Output
+			status.OutputOmitted = row.OutputOmitted
 		}
 	}
 	ev.reportIncompleteRollback()
@@ -242,7 +256,8 @@ func (ev *evaluator) endRun(state job.RunState) {
 // Zero means that no timer is set.
 func (ev *evaluator) setWakeTime() {
 	status := ev.status
-	switch status.WakeAt = 0; {
+	status.WakeAt = 0
+	switch {
 	case status.State.Ended() || status.State == job.RunPending:
 	case ev.needsNextTransition:
 		status.WakeAt = model.WakeImmediately

@@ -51,9 +51,17 @@ func (e *evalError) runError(s *step, prefix string) *job.RunError {
 // beginAttempt resets the state of a step for a new attempt or repetition.
 func (ev *evaluator) beginAttempt(s *step) *model.RunStep {
 	st := ev.mutableStep(s)
-	st.State, st.StartedAt, st.Until = job.StepRunning, ev.now, 0
-	st.StartCount, st.AttemptID, st.Unsent = st.StartCount+1, ev.nextSequence(), s.runsOnLeader()
-	st.Job, st.Run, st.JobSteps, st.Error, st.Reason = 0, 0, nil, nil, ""
+	st.State = job.StepRunning
+	st.StartedAt = ev.now
+	st.Until = 0
+	st.StartCount++
+	st.AttemptID = ev.nextSequence()
+	st.Unsent = s.runsOnLeader()
+	st.Job = 0
+	st.Run = 0
+	st.JobSteps = nil
+	st.Error = nil
+	st.Reason = ""
 	st.Flags &^= model.Resumable | workFlags
 	st.IsCleanup = s.isCleanup()
 	if s.timeout > 0 {
@@ -140,7 +148,8 @@ func (ev *evaluator) handleStepEnded(m *model.RunMessage) {
 		return
 	}
 	st = ev.mutableStep(s)
-	if st.JobSteps = m.JobSteps; st.JobSteps != nil && ev.runSizeBytes() > job.MaxRunSize/2 {
+	st.JobSteps = m.JobSteps
+	if st.JobSteps != nil && ev.runSizeBytes() > job.MaxRunSize/2 {
 		st.JobSteps = nil // JobSteps is only for display, so drop it to leave space in the run for outputs
 	}
 	result := ev.resultOf(s, m)
@@ -178,7 +187,8 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 	result := model.RunItem{State: m.State, Job: m.Job, Child: m.Run, Flags: ev.executionFlags(s, m)}
 	switch st := ev.stepState(s); {
 	case m.Flags.Has(model.RollbackIncomplete):
-		result.State, result.Error = job.StepFailed, errorFromMessage(s, m)
+		result.State = job.StepFailed
+		result.Error = errorFromMessage(s, m)
 	case m.State == job.StepCancelled && st.StopSent > 0:
 		result.Error = stoppedError(s, st.Reason)
 	case m.State == job.StepCancelled && m.Run != 0 && m.Error == nil:
@@ -187,8 +197,9 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 			result.Error.Message += describeActor("", child.Reason)
 		}
 	case m.State != job.StepCompleted:
+		result.Error = errorFromMessage(s, m)
 		// An unreachable agent ran nothing, so there is nothing to undo unless an earlier try did run.
-		if result.Error = errorFromMessage(s, m); !didWork(&result) && result.Error.Agent == "" && ev.status.Retries == 0 {
+		if !didWork(&result) && result.Error.Agent == "" && ev.status.Retries == 0 {
 			result.Flags &^= model.NeedsCompensation
 		}
 	case m.OutputOmitted || !outputWithinLimits(m.Payload):
@@ -196,7 +207,8 @@ func (ev *evaluator) resultOf(s *step, m *model.RunMessage) model.RunItem {
 	default:
 		result.Output = m.Payload
 		if problem := ev.checkOutputSchema(s, m.Payload); problem != "" {
-			result.State, result.Error = job.StepFailed, &job.RunError{Step: s.id, Item: m.Item, Kind: "output", Message: problem}
+			result.State = job.StepFailed
+			result.Error = &job.RunError{Step: s.id, Item: m.Item, Kind: "output", Message: problem}
 		}
 	}
 	work := m.Flags & workFlags
@@ -217,7 +229,8 @@ func errorFromMessage(s *step, m *model.RunMessage) *job.RunError {
 	if m.Error != nil {
 		e = *m.Error
 	}
-	if e.Kind = unreservedKind(e.Kind); m.Flags.Has(model.RollbackIncomplete) {
+	e.Kind = unreservedKind(e.Kind)
+	if m.Flags.Has(model.RollbackIncomplete) {
 		e.Kind = model.CompensationFailedErrorKind
 	}
 	e.Step, e.Item = cmp.Or(e.Step, s.id), cmp.Or(e.Item, m.Item)
@@ -230,7 +243,8 @@ func (ev *evaluator) completeRepetition(s *step, result *model.RunItem) {
 	st := ev.mutableStep(s)
 	done, evalErr := true, (*evalError)(nil)
 	if s.repeat != nil {
-		if done = result.Flags.Has(model.SucceededEarly); !done && s.repeat.untilCondition != nil {
+		done = result.Flags.Has(model.SucceededEarly)
+		if !done && s.repeat.untilCondition != nil {
 			sc := ev.attemptScope(s, ev.now)
 			sc.ownResult = result
 			done, evalErr = s.repeat.untilCondition.evalBool(sc)
@@ -239,7 +253,10 @@ func (ev *evaluator) completeRepetition(s *step, result *model.RunItem) {
 		st.Flags = moveWorkToPast(st.Flags)
 	}
 	ev.setOutput(s, result.Output, result.OutputOmitted)
-	st.ConsecutiveFailures, st.Stopping, st.StopSent, st.Reason = 0, 0, 0, ""
+	st.ConsecutiveFailures = 0
+	st.Stopping = 0
+	st.StopSent = 0
+	st.Reason = ""
 	switch {
 	case evalErr != nil:
 		ev.failStep(s, job.StepFailed, evalErr.runError(s, ""))
@@ -257,7 +274,9 @@ func (ev *evaluator) completeRepetition(s *step, result *model.RunItem) {
 
 func (ev *evaluator) repeatAfter(s *step, delay job.Duration) {
 	st := ev.mutableStep(s)
-	st.State, st.Until, st.Reason = job.StepWaiting, ev.timerAfter(delay), "repeating without a limit"
+	st.State = job.StepWaiting
+	st.Until = ev.timerAfter(delay)
+	st.Reason = "repeating without a limit"
 	if until := s.repeat.untilCondition; until != nil {
 		st.Reason = "repeating until " + until.shortText()
 	}
@@ -317,7 +336,10 @@ func (ev *evaluator) retryOrFail(s *step, state job.RunStepState, e *job.RunErro
 		ev.failStep(s, state, e)
 		return
 	}
-	st.State, st.Error, st.Stopping, st.StopSent = job.StepWaiting, e, 0, 0
+	st.State = job.StepWaiting
+	st.Error = e
+	st.Stopping = 0
+	st.StopSent = 0
 	st.Until = ev.timerAfter(max(s.retryPolicy.Delay(st.ConsecutiveFailures), job.Millisecond))
 	st.Reason = "waiting to retry after an error: " + truncateStepMessage(e.Message)
 }
@@ -331,9 +353,16 @@ func (ev *evaluator) failStep(s *step, state job.RunStepState, e *job.RunError) 
 		e = TruncateError(e)
 		number, evalErr := ev.findCatch(s, e)
 		if number > 0 {
-			st.State, st.Catch, st.CaughtError, st.Error = job.StepRunning, number, e, nil
+			st.State = job.StepRunning
+			st.Catch = number
+			st.CaughtError = e
+			st.Error = nil
 			st.Flags &^= model.SucceededEarly // the handler decides the step's result
-			st.StartedAt, st.Stopping, st.StopSent, st.Until, st.Reason = cmp.Or(st.StartedAt, ev.now), 0, 0, 0, ""
+			st.StartedAt = cmp.Or(st.StartedAt, ev.now)
+			st.Stopping = 0
+			st.StopSent = 0
+			st.Until = 0
+			st.Reason = ""
 			return
 		}
 		if evalErr != nil {
@@ -386,10 +415,16 @@ func (ev *evaluator) endStep(s *step, state job.RunStepState, e *job.RunError) {
 	if s.kind != "approval" { // for an approval, keep Reason, which holds the message shown to the approvers
 		st.Reason = ""
 	}
-	st.Error, st.Stopping, st.StopSent, st.Until = TruncateError(e), 0, 0, 0
+	st.Error = TruncateError(e)
+	st.Stopping = 0
+	st.StopSent = 0
+	st.Until = 0
 	if s.finallySteps != nil && st.StartCount > 0 && state != job.StepSkipped {
-		st.State, st.Outcome = job.StepRunning, state
+		st.State = job.StepRunning
+		st.Outcome = state
 		return
 	}
-	st.State, st.FinishedAt, st.EndOrder = state, ev.now, ev.nextSequence()
+	st.State = state
+	st.FinishedAt = ev.now
+	st.EndOrder = ev.nextSequence()
 }

@@ -39,7 +39,8 @@ func (p *parser) checkBuiltinPayload(n, jobType *yaml.Node, path string, secrets
 	}
 	var payload []byte
 	if with := mappingValue(n, "with"); with != nil {
-		n, payload = with, yamldoc.AppendJSON(nil, yamldoc.StringifyPayloadFields(jobType.Value, with))
+		n = with
+		payload = yamldoc.AppendJSON(nil, yamldoc.StringifyPayloadFields(jobType.Value, with))
 	}
 	p.spendOrAbort(len(payload) / 4)
 	e := payloads.ValidateLiterals(jobType.Value, payload, secrets...)

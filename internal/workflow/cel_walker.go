@@ -162,7 +162,8 @@ func (c *celProgram) addReference(name string, v *variable, field string) {
 	const maxFields = 16
 	i := slices.IndexFunc(c.referencedVariables, func(n namedVariable) bool { return n.name == name })
 	if i < 0 {
-		i, c.referencedVariables = len(c.referencedVariables), append(c.referencedVariables, namedVariable{name, v, []string{}})
+		i = len(c.referencedVariables)
+		c.referencedVariables = append(c.referencedVariables, namedVariable{name, v, []string{}})
 	}
 	switch n := &c.referencedVariables[i]; {
 	case n.fields == nil || slices.Contains(n.fields, field):
@@ -218,7 +219,8 @@ func selectorChainNames(e ast.Expr) []string {
 			slices.Reverse(names)
 			return names
 		case e.Kind() == ast.SelectKind && !e.AsSelect().IsTestOnly():
-			names, e = append(names, e.AsSelect().FieldName()), e.AsSelect().Operand()
+			names = append(names, e.AsSelect().FieldName())
+			e = e.AsSelect().Operand()
 		case e.Kind() == ast.CallKind && e.AsCall().FunctionName() == operators.Index:
 			names, e = nil, e.AsCall().Args()[0]
 		default:

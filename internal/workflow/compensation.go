@@ -64,7 +64,8 @@ func (ev *evaluator) recordExecution(s *step, result *model.RunItem) {
 		st.CompensationCount = 0
 	} else if needsRow {
 		row := *result
-		row.Repetition, row.FinishedAt = st.Repetitions, ev.now
+		row.Repetition = st.Repetitions
+		row.FinishedAt = ev.now
 		if !row.Flags.Has(model.NeedsCompensation) {
 			row.Output = nil
 		}
@@ -81,7 +82,8 @@ func (v *runView) mayRollBack() bool {
 func (ev *evaluator) countForCompensation(s *step, flags model.ResultFlags) {
 	if flags.Has(compensationFlags) {
 		st := ev.mutableStep(s)
-		st.CompensationCount, st.CompensationOrder = st.CompensationCount+1, ev.nextSequence()
+		st.CompensationCount++
+		st.CompensationOrder = ev.nextSequence()
 	}
 }
 
@@ -161,7 +163,9 @@ func (ev *evaluator) handleCompensate(kind model.RunMessageKind) {
 	status.CompensationRequested = true
 	status.Recovery = &model.RollbackRecovery{ThenRollBack: kind == model.RunCompensate || ev.hasStartedRollback()}
 	if status.Outcome == job.RunCompleted && !ev.def.isLoopBody() {
-		status.Outcome, status.Reason, status.Output = job.RunCancelled, "the parent run requested compensation", nil
+		status.Outcome = job.RunCancelled
+		status.Reason = "the parent run requested compensation"
+		status.Output = nil
 		if ev.run.Parent == nil {
 			status.Reason = "a user requested a rollback"
 		}
@@ -221,12 +225,14 @@ func (ev *evaluator) startCompensation(s *step) {
 		st.Loop = &model.LoopProgress{Total: original.CompensationCount, NextItem: lastExecutionNumber(original)}
 		if u.runsPerAgent() {
 			r := original.Loop.Rollout
-			st.Loop.NextItem, st.Loop.Rollout = 0, &model.Rollout{Batch: r.Batch, UnreachableAfter: r.UnreachableAfter, Round: 1}
+			st.Loop.NextItem = 0
+			st.Loop.Rollout = &model.Rollout{Batch: r.Batch, UnreachableAfter: r.UnreachableAfter, Round: 1}
 		}
 		return
 	}
 	sc := ev.scopeFor(s)
-	if sc.ownResult = ev.recordedExecution(s, 0); !sc.ownResult.Flags.Has(model.NeedsCompensation) {
+	sc.ownResult = ev.recordedExecution(s, 0)
+	if !sc.ownResult.Flags.Has(model.NeedsCompensation) {
 		ev.clearIncompleteRollback(s, 0, 0)
 		ev.reopenChild(u, 0, original.Run, model.RunCompensate)
 	} else if evalErr := ev.startHandler(u, sc, st); evalErr != nil {
@@ -237,7 +243,9 @@ func (ev *evaluator) startCompensation(s *step) {
 // compensateItems starts compensating the items or executions of s, starting with the last one. It
 // reports whether it has started all of them.
 func (ev *evaluator) compensateItems(s *step) bool {
-	u, limit, items := s.compensation, int64(1), new(jsonArray)
+	u := s.compensation
+	limit := int64(1)
+	items := new(jsonArray)
 	if s.loop != nil {
 		limit, items = ev.loopLimit(s), ev.loopItems(s)
 	}
@@ -269,7 +277,8 @@ func (ev *evaluator) advanceCompensationLoop(s *step) {
 	// Set Total to the number of items that were actually compensated. Total started as
 	// CompensationCount, which is too high if the same execution of the step was recorded more than
 	// once.
-	if st.Loop.Total = l.Completed + l.Failed; l.Failed > 0 {
+	st.Loop.Total = l.Completed + l.Failed
+	if l.Failed > 0 {
 		ev.endStep(u, job.StepFailed, st.Error)
 	} else {
 		ev.endStep(u, job.StepCompleted, nil)
@@ -299,8 +308,10 @@ func (ev *evaluator) compensateItem(s *step, sc *evalScope) {
 		ev.reopenChild(u, n, execution.Child, model.RunCompensate)
 		return
 	}
-	if sc.ownResult = execution; s.loop == nil {
-		sc.inOwnLoop, sc.loopIndex = s.repeat != nil, int64(execution.Repetition)
+	sc.ownResult = execution
+	if s.loop == nil {
+		sc.inOwnLoop = s.repeat != nil
+		sc.loopIndex = int64(execution.Repetition)
 	}
 	ev.startItem(u, sc)
 }
@@ -341,8 +352,10 @@ func (ev *evaluator) reportIncompleteRollback() {
 	if causedRollback && !strings.Contains(e.Message, originalErrorText) {
 		e.Message += originalErrorText + cmp.Or(original.Step, "the workflow") + ": " + original.Message
 	}
-	status.OutcomeBeforeRollback, status.ErrorBeforeRollback = status.Outcome, original
-	status.Outcome, status.Error = job.RunFailed, e
+	status.OutcomeBeforeRollback = status.Outcome
+	status.ErrorBeforeRollback = original
+	status.Outcome = job.RunFailed
+	status.Error = e
 }
 
 // Parts of the message of a compensation_failed error. They appear once, however deep the failure is.
@@ -358,7 +371,8 @@ func (v *runView) incompleteRollbackError() *job.RunError {
 	var cause *job.RunError
 	for u, st := range v.startedSteps {
 		if u.compensatedStep != nil && st.State.Unsuccessful() {
-			uncompensated, cause = append(uncompensated, u.compensatedStep.id), st.Error
+			uncompensated = append(uncompensated, u.compensatedStep.id)
+			cause = st.Error
 		}
 	}
 	if cause == nil {
@@ -389,8 +403,10 @@ func (v *runView) hasStartedRollback() bool {
 func (ev *evaluator) reopenForRollback() {
 	ev.openRun(model.OnRecoveryDue)
 	if status := ev.status; status.OutcomeBeforeRollback != 0 {
-		status.Outcome, status.Error = status.OutcomeBeforeRollback, status.ErrorBeforeRollback
-		status.OutcomeBeforeRollback, status.ErrorBeforeRollback = 0, nil
+		status.Outcome = status.OutcomeBeforeRollback
+		status.Error = status.ErrorBeforeRollback
+		status.OutcomeBeforeRollback = 0
+		status.ErrorBeforeRollback = nil
 	}
 	if s := ev.def.recoveryStep; s != nil {
 		ev.clearStep(s) // an abort can leave the step behind

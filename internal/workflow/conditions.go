@@ -51,10 +51,12 @@ func (c *EventConditionCache) ConditionForStep(d *Definition, stepID string, loa
 		return nil, job.Errorf(job.NotFound, "step_not_found", "step %s does not wait for an event", stepID)
 	}
 	if c.views == nil {
-		c.countedDefinitions, c.views = make(map[*Definition]struct{}), make(map[runViewKey]*runView)
+		c.countedDefinitions = make(map[*Definition]struct{})
+		c.views = make(map[runViewKey]*runView)
 	}
 	if _, ok := c.countedDefinitions[d]; !ok {
-		c.countedDefinitions[d], c.retainedBytes = struct{}{}, c.retainedBytes+d.estimatedHeapBytes
+		c.countedDefinitions[d] = struct{}{}
+		c.retainedBytes += d.estimatedHeapBytes
 	}
 	x := new(*s.handler.(*waitStep).event) //nolint:forcetypeassert // checked by waitsForEvent
 	x.waitingStep = s
@@ -78,7 +80,8 @@ func (c *EventConditionCache) sharedView(d *Definition, r *model.Run, w Env) *ru
 	v := c.views[key]
 	if v == nil {
 		v = newRunView(d, r, w)
-		v.conditionCache, c.views[key] = c, v
+		v.conditionCache = c
+		c.views[key] = v
 		c.retainedBytes += viewOverheadBytes + r.Msgsize() + 8*len(v.stepStates)
 	}
 	return v

@@ -63,7 +63,8 @@ func (ev *evaluator) failPendingRun(cause *job.RunError) {
 		return
 	}
 	if status.Phase == model.RunPhaseRollbackQueued && status.OutcomeBeforeRollback == 0 {
-		status.OutcomeBeforeRollback, status.ErrorBeforeRollback = status.Outcome, status.Error
+		status.OutcomeBeforeRollback = status.Outcome
+		status.ErrorBeforeRollback = status.Error
 	}
 	status.Error = cause
 	ev.endRun(job.RunFailed)
@@ -148,7 +149,8 @@ func (ev *evaluator) forwardPause() {
 // termination never gets here; see [Terminate].
 func (ev *evaluator) cancel(m *model.RunMessage) {
 	status := ev.status
-	if status.PausedByUser = false; !status.PausedByParent {
+	status.PausedByUser = false
+	if !status.PausedByParent {
 		ev.resume()
 	}
 	switch {
@@ -168,7 +170,8 @@ func (ev *evaluator) cancel(m *model.RunMessage) {
 			status.Reason = m.Text
 		}
 	case ev.requestStop(model.StopCancel, fmt.Sprintf("run %d was cancelled%s", ev.run.ID, describeActor(m.By, ""))) && status.Outcome == 0:
-		status.Outcome, status.Reason = job.RunCancelled, m.Text
+		status.Outcome = job.RunCancelled
+		status.Reason = m.Text
 	}
 }
 
@@ -179,7 +182,9 @@ func (ev *evaluator) requestStop(level model.StopLevel, reason string) bool {
 		return false
 	}
 	stop := ev.runStopRequest().atLeast(level, reason)
-	status.StopLevel, status.StopReason, status.Deadline = stop.level, stop.reason, 0
+	status.StopLevel = stop.level
+	status.StopReason = stop.reason
+	status.Deadline = 0
 	return true
 }
 

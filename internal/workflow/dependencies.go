@@ -217,9 +217,12 @@ func (p *parser) sortByNeeds(b *branch, n *yaml.Node) {
 			p.errorf(n.Content[s.listIndex], "", "the steps have a dependency cycle: %s needs %s", strings.Join(path[slices.Index(path, s.id):], " needs "), s.id)
 			return true
 		}
-		marks[s.listIndex], path = open, append(path, s.id)
+		marks[s.listIndex] = open
+		path = append(path, s.id)
 		found := slices.ContainsFunc(s.needs, findsCycle)
-		marks[s.listIndex], path, b.stepsInNeedsOrder = done, path[:len(path)-1], append(b.stepsInNeedsOrder, s)
+		marks[s.listIndex] = done
+		path = path[:len(path)-1]
+		b.stepsInNeedsOrder = append(b.stepsInNeedsOrder, s)
 		return found
 	}
 	if slices.ContainsFunc(b.steps, findsCycle) {

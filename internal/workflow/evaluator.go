@@ -51,9 +51,11 @@ func newEvaluator(d *Definition, r *model.Run, w Env, now job.Time, starts int) 
 		transition: &Transition{RunTransition: model.RunTransition{ConsumedMessageCount: len(r.Inbox), Status: r.RunStatus}},
 	}
 	if ev.transitionBudget == nil {
-		ev.transitionBudget, ev.largeWork = budget.WithLimit(maxTransitionCost), new(largeWorkPermit)
+		ev.transitionBudget = budget.WithLimit(maxTransitionCost)
+		ev.largeWork = new(largeWorkPermit)
 	}
-	ev.status, ev.pending = &ev.transition.Status, &pendingItems{transition: &ev.transition.RunTransition}
+	ev.status = &ev.transition.Status
+	ev.pending = &pendingItems{transition: &ev.transition.RunTransition}
 	return ev
 }
 
@@ -87,14 +89,16 @@ func (ev *evaluator) mutableStep(s *step) *model.RunStep {
 	if old != nil {
 		*st = *old
 		if old.Loop != nil {
-			if st.Loop = new(*old.Loop); old.Loop.Rollout != nil {
+			st.Loop = new(*old.Loop)
+			if old.Loop.Rollout != nil {
 				st.Loop.Rollout = new(*old.Loop.Rollout)
 			}
 		}
 	}
 	ev.stepStates[s.indexInDefinition] = st
 	if !change.copied {
-		change.copied, ev.changedSteps = true, append(ev.changedSteps, s)
+		change.copied = true
+		ev.changedSteps = append(ev.changedSteps, s)
 	}
 	return st
 }
@@ -185,7 +189,9 @@ func (ev *evaluator) startChild(s *step, sc *evalScope, c ChildRun) {
 		size += c.Agent.Msgsize()
 	}
 	ev.chargeStart(s, size)
-	c.Step, c.Item, c.Fanout = s.id, sc.itemNumber, ev.childFanout(s)
+	c.Step = s.id
+	c.Item = sc.itemNumber
+	c.Fanout = ev.childFanout(s)
 	ev.transition.RunsToStart = append(ev.transition.RunsToStart, c)
 }
 

@@ -121,7 +121,8 @@ func (v *runView) explainOpenSteps(prefix string, lines *[]string, open *int) bo
 		if runsNestedSteps := len(s.branches) > 0 || st.Catch > 0; st.State.Ended() || st.Outcome == 0 && runsNestedSteps {
 			continue
 		}
-		if *open++; *open > maxExplainedSteps {
+		*open++
+		if *open > maxExplainedSteps {
 			return false
 		}
 		*lines = append(*lines, prefix+v.explainOpenStep(s, st))

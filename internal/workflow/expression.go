@@ -160,7 +160,9 @@ func (p *parser) parseAndResolveExpression(e *pendingExpression) {
 			p.errorAt(e, 0, 0, "%s", problem)
 			return
 		}
-		e.pathRoot, e.pathSegments, e.resultType = v, path[consumed:], v.typ
+		e.pathRoot = v
+		e.pathSegments = path[consumed:]
+		e.resultType = v.typ
 		if len(e.pathSegments) > 0 {
 			e.resultType = typeAtPath(v.typ, e.pathSegments)
 			if e.resultType == nil {
@@ -171,11 +173,13 @@ func (p *parser) parseAndResolveExpression(e *pendingExpression) {
 		p.checkResultType(e)
 		return
 	}
-	if e.program = p.programsByText[e.text]; e.program == nil {
+	e.program = p.programsByText[e.text]
+	if e.program == nil {
 		e.program = new(celProgram)
 		p.programsByText[e.text] = e.program
 		var err *expr.Error
-		if e.program.tree, err = p.baseEnv.Parse(e.text, p.budget); err != nil {
+		e.program.tree, err = p.baseEnv.Parse(e.text, p.budget)
+		if err != nil {
 			p.reportCompileError(e, err)
 		} else {
 			root := e.program.tree.Expr()
@@ -239,7 +243,8 @@ func (p *parser) typeCheck(env *expr.Env, e *pendingExpression) {
 			c.quotesList = c.isQuoteCall && c.tree.GetType(c.tree.Expr().AsCall().Args()[0].ID()).Kind() == types.ListKind
 			c.program, err = env.BuildProgram(c.tree)
 		}
-		if c.tree = nil; err != nil {
+		c.tree = nil
+		if err != nil {
 			p.reportCompileError(e, err)
 			return
 		}
@@ -333,10 +338,12 @@ func (e *expression) evalJSON(sc *evalScope) (job.JSON, *evalError) {
 		if evalErr != nil {
 			return nil, evalErr
 		}
-		if raw, evalErr = e.followPath(sc, raw); evalErr != nil {
+		raw, evalErr = e.followPath(sc, raw)
+		if evalErr != nil {
 			return nil, evalErr
 		}
-		if raw = expr.NormalizeNumbers(raw, sc.expressionBudget); sc.expressionBudget.Err() != nil {
+		raw = expr.NormalizeNumbers(raw, sc.expressionBudget)
+		if sc.expressionBudget.Err() != nil {
 			return nil, e.overBudgetError(sc)
 		}
 		return raw, nil
@@ -378,7 +385,8 @@ func (e *expression) followPath(sc *evalScope, raw job.JSON) (job.JSON, *evalErr
 				return nil, evalErrorf("%s: %s must be a list, but is %s", e.shortText(), e.pathPrefix(i), jsonTypeName(raw))
 			}
 			a := indexJSONArray(raw)
-			if raw = a.elementAt(int64(s.index)); raw == nil {
+			raw = a.elementAt(int64(s.index))
+			if raw == nil {
 				return nil, evalErrorf("%s: index out of range for a list of length %d", e.shortText(), a.length())
 			}
 			continue

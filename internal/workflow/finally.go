@@ -17,7 +17,8 @@ func (p *parser) readStepFinally(s *step, n *yaml.Node, path string) {
 	s.finallySteps = []branch{p.readStepList(n, path, s.id+"_finally")}
 	p.inFinally = s.inFinally
 	list := &s.finallySteps[0]
-	list.name, list.stage = "finally steps", finallyStage // this name contains a space, so it cannot clash with the name of a parallel branch
+	list.name = "finally steps" // this name contains a space, so it cannot clash with the name of a parallel branch
+	list.stage = finallyStage
 	p.linkStepsAndNeeds(list, s, 0, n)
 }
 
@@ -38,9 +39,12 @@ func (ev *evaluator) advanceStepFinally(s *step) {
 		return
 	}
 	st := ev.mutableStep(s)
-	st.State, st.FinishedAt, st.EndOrder = st.Outcome, ev.now, list.lastEndOrder
+	st.State = st.Outcome
+	st.FinishedAt = ev.now
+	st.EndOrder = list.lastEndOrder
 	if overrides := st.State == job.StepCompleted || list.hasFailedRollback() && !isFailedRollback(st.Error); overrides && list.failure != nil {
-		st.State, st.Error = job.StepFailed, list.failure.Error
+		st.State = job.StepFailed
+		st.Error = list.failure.Error
 		ev.decodedValues = nil // clear the cache, because expressions may not read the output of a step that has now failed
 	}
 }

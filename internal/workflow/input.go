@@ -94,7 +94,8 @@ func (p *parser) readInputSchema(n *yaml.Node, path string, isOutput bool) *comp
 	for name, own := range jsonscan.Fields(properties) {
 		p.stepAndFieldNameCount++
 		def, hasDefault := jsonscan.Field(own, "default")
-		in.fieldNames, in.fields[name] = append(in.fieldNames, name), &schemaField{celTypeOfSchema(own), def}
+		in.fieldNames = append(in.fieldNames, name)
+		in.fields[name] = &schemaField{celTypeOfSchema(own), def}
 		if hasDefault {
 			p.checkInputFieldDefault(n, path, name, own, def)
 		}

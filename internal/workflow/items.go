@@ -83,7 +83,8 @@ const scanItemCost = 400
 // charge, a long scan is split across several transitions.
 func (v *runView) scanItem(step string, number int64) *model.RunItem {
 	it := v.item(step, number)
-	if v.transitionBudget.Spend(scanItemCost); it != nil {
+	v.transitionBudget.Spend(scanItemCost)
+	if it != nil {
 		v.transitionBudget.Spend(len(it.Output) / scannedBytesPerCostUnit)
 	}
 	return it

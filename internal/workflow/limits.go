@@ -74,7 +74,8 @@ func (sc *evalScope) withBudget(steps int) *evalScope {
 		total = sc.transitionBudget
 	}
 	s := *sc
-	s.expressionBudget, s.chargedValues = total.Child(steps), nil
+	s.expressionBudget = total.Child(steps)
+	s.chargedValues = nil
 	s.mayRaiseLimit = sc.runView != nil && sc.largeWork != nil
 	return &s
 }

@@ -121,7 +121,8 @@ func (v *runView) statusOf(lists []branch, stop stopRequest) (status stepListSum
 			st := v.stepState(s)
 			switch {
 			case st == nil:
-				status.open, status.stopped = status.open || stop.level == 0, true
+				status.open = status.open || stop.level == 0
+				status.stopped = true
 				continue
 			case !st.State.Ended():
 				status.open = true
@@ -168,7 +169,8 @@ func (ev *evaluator) noteStop(s *step, stop stopRequest) stopRequest {
 		return stopRequest{model.StopCancel, s.timeoutMessage()}
 	case stop.level == model.StopCancel && st.State == job.StepRunning && st.Stopping == 0:
 		st = ev.mutableStep(s)
-		st.Stopping, st.Until = job.StepCancelled, 0
+		st.Stopping = job.StepCancelled
+		st.Until = 0
 	}
 	return stop
 }
@@ -276,7 +278,8 @@ func (ev *evaluator) advanceRace(s *step, stop stopRequest) {
 	for i := range s.branches {
 		status := ev.advanceLists(s.branches[i:i+1], lost)
 		// The winner decides the result, but the race stays open until every branch has stopped.
-		open, result.lastEndOrder = open || status.open, max(result.lastEndOrder, status.lastEndOrder)
+		open = open || status.open
+		result.lastEndOrder = max(result.lastEndOrder, status.lastEndOrder)
 		if status.hasFailedRollback() && takesPrecedence(status.failure, result.failure) { // even a loser's failed rollback fails the race
 			result.failure = status.failure
 		}
@@ -354,7 +357,8 @@ func (ev *evaluator) stopWork(s *step, stop stopRequest) {
 			kind = model.RunDrain
 		}
 		st = ev.mutableStep(s)
-		st.StopSent, st.Reason = stop.level, stop.reason
+		st.StopSent = stop.level
+		st.Reason = stop.reason
 		ev.transition.Cancellations = append(ev.transition.Cancellations, Cancellation{Step: s.id, Job: st.Job, Run: st.Run, MessageKind: kind, Reason: stop.reason})
 	}
 }

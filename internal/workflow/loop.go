@@ -33,7 +33,8 @@ func (lc *LoopCache) Size() (n int) {
 func (ev *evaluator) startLoop(s *step, st *model.RunStep) *evalError {
 	l := &model.LoopProgress{NextItem: 1}
 	if source, view := ev.sourceLoop(s); source != nil {
-		l.Total, st.Loop = view.loopOf(source).Total, l
+		l.Total = view.loopOf(source).Total
+		st.Loop = l
 		return nil
 	}
 	if _, fixed := s.loop.items.constantValue(); !fixed {
@@ -166,7 +167,8 @@ func (ev *evaluator) advanceLoop(s *step, stop stopRequest) {
 	default:
 		ev.endStep(s, job.StepCompleted, nil)
 	}
-	if st = ev.stepState(s); st.State.Ended() && lastItemOrder > 0 && !interrupted {
+	st = ev.stepState(s)
+	if st.State.Ended() && lastItemOrder > 0 && !interrupted {
 		st.EndOrder = lastItemOrder
 	}
 }
@@ -263,7 +265,8 @@ func (ev *evaluator) endItem(s *step, n int64, result model.RunItem) {
 // countItem stores the result of item n and updates the step's counters.
 func (ev *evaluator) countItem(s *step, n int64, result model.RunItem) {
 	st := ev.mutableStep(s)
-	result.FinishedAt, st.EndOrder = ev.now, ev.nextSequence()
+	result.FinishedAt = ev.now
+	st.EndOrder = ev.nextSequence()
 	ev.putItem(s.id, n, result)
 	switch {
 	case result.State == job.StepCompleted:

@@ -71,24 +71,29 @@ func (t *messageTemplate) render(sc *evalScope) (m *ChannelMessage, evalErr *eva
 	// The creation time distinguishes the runs of different clusters.
 	digest := sha256.Sum256(fmt.Appendf(nil, "%d %d %d %s", sc.run.ID, sc.run.CreatedAt, sc.loopIndex, sc.step.id))
 	m = &ChannelMessage{ID: fmt.Sprintf("msg_%x", digest[:16])}
-	if m.ChannelName, evalErr = t.channel.renderName(sc, "the channel"); evalErr != nil {
+	m.ChannelName, evalErr = t.channel.renderName(sc, "the channel")
+	if evalErr != nil {
 		return nil, evalErr
 	}
 	if problem := job.ValidateChannelName(m.ChannelName); problem != "" {
 		return nil, evalErrorf("the name of a channel %s", problem)
 	}
-	if m.Title, evalErr = t.title.renderText(sc); evalErr != nil {
+	m.Title, evalErr = t.title.renderText(sc)
+	if evalErr != nil {
 		return nil, evalErr
 	}
-	if m.Text, evalErr = t.text.renderText(sc); evalErr != nil {
+	m.Text, evalErr = t.text.renderText(sc)
+	if evalErr != nil {
 		return nil, evalErr
 	}
-	if m.Data, evalErr = t.data.render(sc); evalErr != nil {
+	m.Data, evalErr = t.data.render(sc)
+	if evalErr != nil {
 		return nil, evalErr
 	}
 	if len(m.Data) > MaxMessageDataBytes {
 		return nil, evalErrorf("the message's data has %d bytes, but the limit is %d KiB", len(m.Data), MaxMessageDataBytes>>10)
 	}
-	m.Title, m.Text = textutil.Truncate(m.Title, MaxMessageTitleBytes), textutil.Truncate(m.Text, MaxMessageTextBytes)
+	m.Title = textutil.Truncate(m.Title, MaxMessageTitleBytes)
+	m.Text = textutil.Truncate(m.Text, MaxMessageTextBytes)
 	return m, nil
 }

@@ -55,7 +55,8 @@ func (s *step) outputRowStep() string { return s.id + ".output" }
 // setOutput stores the output of a step. omitted is true if the output was already discarded.
 func (ev *evaluator) setOutput(s *step, output job.JSON, omitted bool) {
 	st := ev.mutableStep(s)
-	if omitted = omitted || !outputWithinLimits(output); omitted {
+	omitted = omitted || !outputWithinLimits(output)
+	if omitted {
 		output = nil
 	}
 	st.Output = nil
@@ -95,7 +96,8 @@ func smallFieldsOf(output job.JSON, b *budget.Budget) job.JSON {
 		n := len(name) + len(value) + len(`"":,`)
 		delete(fields, name) // if a name appears twice, drop the earlier value, even if the later value is too large to copy
 		if n <= maxSmallFieldBytes && size+n <= maxSmallFieldsBytes {
-			fields[name], size = value, size+n
+			fields[name] = value
+			size += n
 		}
 	}
 	var object []byte
@@ -261,7 +263,8 @@ func (v *runView) itemOutputs(s *step) (job.JSON, *evalError) {
 		list = append(list, "null,"...)
 	}
 	list[len(list)-1] = ']'
-	v.cachedOutputs, v.cachedOutputsStep = list, s
+	v.cachedOutputs = list
+	v.cachedOutputsStep = s
 	v.conditionCache.addCachedBytes(len(list), 0)
 	return list, nil
 }

@@ -87,7 +87,9 @@ func ParseContext(ctx context.Context, text []byte, o ParseOptions) (_ *Definiti
 		programsByText: make(map[string]*celProgram), schemasByText: make(map[string]*schema.Schema),
 	}
 	d := &Definition{stepsByID: p.stepsByID, mainSteps: make([]branch, 1), finallySteps: make([]branch, 1)}
-	p.rootDef, p.currentDef, d.root = d, d, d
+	p.rootDef = d
+	p.currentDef = d
+	d.root = d
 	p.readDefinition(top)
 	for _, f := range p.deferredChecks {
 		f()
@@ -115,7 +117,8 @@ func (d *Definition) computeDerivedFields() {
 		d.hasLeaderActions = d.hasLeaderActions || s.runsOnLeader() || s.runsPerAgent()
 		switch a := s.handler.(type) {
 		case *waitStep:
-			d.hasLeaderActions, d.waitsForEvents = d.hasLeaderActions || a.event != nil, d.waitsForEvents || a.event != nil
+			d.hasLeaderActions = d.hasLeaderActions || a.event != nil
+			d.waitsForEvents = d.waitsForEvents || a.event != nil
 			d.root.hasSignalWaitsInLoops = d.root.hasSignalWaitsInLoops || a.event == nil && d.isLoopBody()
 		case *loopBodyStep:
 			d.waitsForEvents = d.waitsForEvents || a.body.waitsForEvents
@@ -170,7 +173,8 @@ func (p *parser) readDefinition(n *yaml.Node) {
 		case "allow_old_versions":
 			d.AllowOldVersions = p.readBool(v, path)
 		case "run_as":
-			if d.RunAs = p.readString(v, path); d.RunAs == "" && v.Tag == "!!str" {
+			d.RunAs = p.readString(v, path)
+			if d.RunAs == "" && v.Tag == "!!str" {
 				p.errorf(v, path, "run_as is empty; name an identity, or remove the field to run as yourself")
 			}
 		case "concurrency":
@@ -185,9 +189,11 @@ func (p *parser) readDefinition(n *yaml.Node) {
 			d.mainSteps[0] = p.readStepList(v, path, "")
 			p.linkStepsAndNeeds(&d.mainSteps[0], nil, 0, v)
 		case "finally":
-			p.inFinally, p.inRunFinally = true, true
+			p.inFinally = true
+			p.inRunFinally = true
 			d.finallySteps[0] = p.readStepList(v, path, "finally")
-			p.inFinally, p.inRunFinally = false, false
+			p.inFinally = false
+			p.inRunFinally = false
 			p.linkStepsAndNeeds(&d.finallySteps[0], nil, 0, v)
 		}
 	})
@@ -216,7 +222,8 @@ func (p *parser) compileExpressions() {
 		}
 		if env == nil {
 			var err error
-			if env, err = p.baseEnv.WithVariables(variables); err != nil {
+			env, err = p.baseEnv.WithVariables(variables)
+			if err != nil {
 				p.errorAt(e, 0, 0, "cannot initialize the expression language: %v", err)
 				return
 			}

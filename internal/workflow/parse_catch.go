@@ -16,12 +16,15 @@ func (p *parser) readCatch(s *step, n *yaml.Node, path string) {
 	}
 	s.catches = make([]branch, len(n.Content))
 	for i, x := range n.Content {
-		number, at, handler := strconv.Itoa(i+1), indexPath(path, i), &s.catches[i]
+		number := strconv.Itoa(i + 1)
+		at := indexPath(path, i)
+		handler := &s.catches[i]
 		steps := mappingValue(x, "steps")
 		if steps != nil {
 			*handler = p.readStepList(steps, joinPath(at, "steps"), s.id+"_catch"+number)
 		}
-		handler.name, handler.stage = "catch "+number, catchStage
+		handler.name = "catch " + number
+		handler.stage = catchStage
 		p.forEachField(x, at, "a catch handler", []string{"on", "if", "steps"}, func(name string, v *yaml.Node, path string) {
 			switch name {
 			case "on":

@@ -70,7 +70,8 @@ func (p *parser) kindOfStep(n *yaml.Node, path string) *stepKind {
 		// as a second step type.
 		optionOf := map[string]string{"wait": "workflow", "delay": "job"}[k.keyword]
 		if mappingValue(n, k.keyword) != nil && (optionOf == "" || mappingValue(n, optionOf) == nil) {
-			kind, found = k, append(found, k.keyword)
+			kind = k
+			found = append(found, k.keyword)
 		}
 	}
 	switch len(found) {
@@ -103,7 +104,8 @@ func (p *parser) readStepList(n *yaml.Node, path, at string) branch {
 		p.errorf(n, path, "%s must be a list of at least one step", path)
 		return b
 	}
-	if p.stepNestingDepth++; p.stepNestingDepth > MaxNesting {
+	p.stepNestingDepth++
+	if p.stepNestingDepth > MaxNesting {
 		if p.stepNestingDepth == MaxNesting+1 {
 			p.errorf(n, path, "steps are nested more than %d levels deep; move the inner steps to a separate workflow", MaxNesting)
 		}
@@ -132,7 +134,9 @@ func (p *parser) readStepList(n *yaml.Node, path, at string) branch {
 // afterward.
 func (p *parser) linkStepsAndNeeds(b *branch, within *step, number int, nodes *yaml.Node) {
 	for _, s := range b.steps {
-		s.containingList, s.parentGroup, s.branchIndex = b, within, number
+		s.containingList = b
+		s.parentGroup = within
+		s.branchIndex = number
 	}
 	if nodes == nil || nodes.Kind != yaml.SequenceNode {
 		return
@@ -206,7 +210,8 @@ func (p *parser) readStep(n *yaml.Node, path, defaultID string) *step {
 		p.errorf(n, path, `a step in "between" cannot end the run with succeed; use fail to stop the rollout`)
 	}
 	outer := p.unpinned
-	s.unpinned, s.inUnpinnedGroup = p.readUnpinned(s, n, path), outer
+	s.unpinned = p.readUnpinned(s, n, path)
+	s.inUnpinnedGroup = outer
 	p.unpinned = s.unpinned // for the nested steps, but not for the catch handlers and finally steps
 	s.handler = k.read(p, s, n, mappingValue(n, k.keyword), path)
 	p.unpinned = outer
@@ -317,7 +322,8 @@ func (p *parser) readRepeat(s *step, n *yaml.Node, path string) *repeatSpec {
 		case "initial":
 			r.initial = p.readTemplate(v, exprContext{step: s}, path)
 		case "delay":
-			if r.delay = 0; v.Value != "0s" && v.Value != "0" {
+			r.delay = 0
+			if v.Value != "0s" && v.Value != "0" {
 				r.delay = p.readDuration(v, path)
 			}
 		case "max":

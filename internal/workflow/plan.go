@@ -71,12 +71,14 @@ func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 		step := api.PlannedStep{ID: s.id, Action: verdict, Reason: inheritedReason}
 		if mayRun(verdict) {
 			if ownVerdict, reason := p.planCondition(s.condition); ownVerdict != verdictRun {
-				step.Action, step.Reason = ownVerdict, reason
+				step.Action = ownVerdict
+				step.Reason = reason
 			}
 		}
 		cleanup := step // copy the verdict for the finally steps now, because they run even if computing the loop's items fails below
 		if step.Action == verdictFail && verdict != verdictFail {
-			cleanup.Action, cleanup.Reason = verdictSkip, "the condition of "+s.id+" cannot be evaluated"
+			cleanup.Action = verdictSkip
+			cleanup.Reason = "the condition of " + s.id + " cannot be evaluated"
 		}
 		if s.loop != nil && step.Action == verdictRun && s.loop.items.readsOnlyInput() {
 			if raw, evalErr := s.loop.items.renderLarge(p.scope); evalErr != nil {
@@ -93,7 +95,8 @@ func (p *planner) planBranch(b *branch, verdict, inheritedReason string) {
 		p.planChildren(s, step)
 		handler := step
 		if step.Action != verdictSkip {
-			handler.Action, handler.Reason = verdictMaybe, "the step runs only if "+s.id+" fails"
+			handler.Action = verdictMaybe
+			handler.Reason = "the step runs only if " + s.id + " fails"
 		}
 		for i := range s.catches {
 			p.planBranch(&s.catches[i], handler.Action, handler.Reason)

@@ -53,7 +53,8 @@ func (ev *evaluator) loopLimit(s *step) int64 {
 // childFanout returns the model.RunSpec.Fanout of a run that s starts.
 func (ev *evaluator) childFanout(s *step) int64 {
 	l := ev.loopOf(s)
-	if s = cmp.Or(s.compensatedStep, s); s.loop == nil || l == nil || ev.pendingJobsQuota() == 0 {
+	s = cmp.Or(s.compensatedStep, s)
+	if s.loop == nil || l == nil || ev.pendingJobsQuota() == 0 {
 		return ev.run.Fanout
 	}
 	width := l.Total

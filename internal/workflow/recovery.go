@@ -40,7 +40,8 @@ func (s *step) runsWorkflows() bool {
 func (ev *evaluator) countIncompleteRollback(s *step, flags model.ResultFlags) {
 	if flags.Has(model.RollbackIncomplete) {
 		st := ev.mutableStep(s)
-		st.IncompleteRollbacks, st.IncompleteRollbackOrder = st.IncompleteRollbacks+1, ev.nextSequence()
+		st.IncompleteRollbacks++
+		st.IncompleteRollbackOrder = ev.nextSequence()
 	}
 }
 
@@ -54,7 +55,8 @@ func (ev *evaluator) clearIncompleteRollback(s *step, n int64, also model.Result
 	}
 	execution.Flags &^= model.RollbackIncomplete | also
 	st := ev.mutableStep(s)
-	if st.IncompleteRollbacks--; n > 0 {
+	st.IncompleteRollbacks--
+	if n > 0 {
 		ev.putItem(s.id, n, execution)
 	} else {
 		st.Flags = execution.Flags
@@ -108,7 +110,9 @@ func (ev *evaluator) recoverChildren() bool {
 		leftToRollback := next.ThenRollBack && execution.Flags.Has(model.HasUncompensatedWork)
 		if execution.Flags.Has(model.RollbackIncomplete) && !leftToRollback {
 			st := ev.mutableStep(waiter)
-			st.State, st.StartedAt, st.IsCleanup = job.StepRunning, ev.now, true
+			st.State = job.StepRunning
+			st.StartedAt = ev.now
+			st.IsCleanup = true
 			ev.reopenChild(waiter, 0, execution.Child, model.RunRecover)
 		}
 	}

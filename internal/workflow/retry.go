@@ -60,7 +60,9 @@ func (ev *evaluator) handleRetry(m *model.RunMessage) {
 func (ev *evaluator) queueRetry(m *model.RunMessage) {
 	status := ev.status
 	status.QueuedRetry = &model.QueuedRetry{From: m.Step, Outcome: status.Outcome, Error: status.Error}
-	status.Outcome, status.Error, status.Reason = 0, nil, ""
+	status.Outcome = 0
+	status.Error = nil
+	status.Reason = ""
 	ev.openRun(model.OnRetryQueued)
 }
 
@@ -71,7 +73,9 @@ func (ev *evaluator) dequeueRetry() *model.RunMessage {
 	if q == nil {
 		return nil
 	}
-	ev.status.QueuedRetry, ev.status.Outcome, ev.status.Error = nil, q.Outcome, q.Error
+	ev.status.QueuedRetry = nil
+	ev.status.Outcome = q.Outcome
+	ev.status.Error = q.Error
 	return &model.RunMessage{Kind: model.RunRetry, Step: q.From}
 }
 
@@ -103,7 +107,8 @@ func (ev *evaluator) startPendingRun() {
 // openRun applies an event that starts the run, or reopens it if it has ended.
 func (ev *evaluator) openRun(e model.RunPhaseEvent) {
 	ev.status.AdvancePhase(e)
-	ev.status.FinishedAt, ev.transition.RunEnded = 0, false
+	ev.status.FinishedAt = 0
+	ev.transition.RunEnded = false
 }
 
 // reopenForRetry prepares the run's unsuccessful steps to execute again. If the run has started a
@@ -122,7 +127,8 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 		if err := ev.reopenCompletedRollout(from); err != nil {
 			return err
 		}
-		from, status.RollbackRule = "", cmp.Or(status.RollbackRule, model.RollbackNever)
+		from = ""
+		status.RollbackRule = cmp.Or(status.RollbackRule, model.RollbackNever)
 	case rolledBack && (from != "" || fullyRolledBack):
 		return job.Errorf(job.Conflict, "compensated", "the run cannot be resumed, because its steps have been compensated").
 			WithHint("start a new run; only a failed compensation can be retried, with a retry that has no options")
@@ -146,7 +152,9 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 		}
 	}
 	ev.clearLists(ev.def.finallySteps)
-	status.Outcome, status.Error, status.Reason = 0, nil, ""
+	status.Outcome = 0
+	status.Error = nil
+	status.Reason = ""
 	ev.startRun()
 	return nil
 }
@@ -173,7 +181,8 @@ func (ev *evaluator) reopenStep(s *step) {
 		ev.markReopened(s).Until = 0
 		ev.reopenLists(s.catches[st.Catch-1 : st.Catch])
 	case st.Branch > 0 || s.kind == "parallel" && st.StartCount > 0:
-		if st = ev.markReopened(s); s.isRace {
+		st = ev.markReopened(s)
+		if s.isRace {
 			st.Branch = 0
 		}
 		ev.reopenLists(s.selectedBranches(st))
@@ -183,7 +192,9 @@ func (ev *evaluator) reopenStep(s *step) {
 		ev.reopenLoop(s)
 	case st.Flags.Has(model.Resumable) || st.Repetitions > 0:
 		st = ev.markReopened(s)
-		st.State, st.Until, st.Reason = job.StepWaiting, ev.timerAfter(0), "the run was retried"
+		st.State = job.StepWaiting
+		st.Until = ev.timerAfter(0)
+		st.Reason = "the run was retried"
 	default:
 		ev.clearStep(s)
 	}
@@ -198,7 +209,11 @@ func (ev *evaluator) isOfDeletedWorkflow(child job.ID) bool {
 // markReopened moves a finished step back to the running state, and restarts its timeout.
 func (ev *evaluator) markReopened(s *step) *model.RunStep {
 	st := ev.mutableStep(s)
-	st.State, st.Error, st.FinishedAt, st.EndOrder, st.ConsecutiveFailures = job.StepRunning, nil, 0, 0, 0
+	st.State = job.StepRunning
+	st.Error = nil
+	st.FinishedAt = 0
+	st.EndOrder = 0
+	st.ConsecutiveFailures = 0
 	if s.timeout > 0 {
 		st.Until = ev.timerAfter(s.timeout)
 	}
@@ -208,7 +223,9 @@ func (ev *evaluator) markReopened(s *step) *model.RunStep {
 // reopenLoop prepares the unsuccessful items of a loop to run again.
 func (ev *evaluator) reopenLoop(s *step) *model.LoopProgress {
 	l := ev.markReopened(s).Loop
-	l.Failed, l.Cancelled, l.RetryFromItem = 0, 0, 1
+	l.Failed = 0
+	l.Cancelled = 0
+	l.RetryFromItem = 1
 	if s.runsPerAgent() {
 		ev.reopenRollout(s, l)
 	}
@@ -243,8 +260,10 @@ func (ev *evaluator) rewindTo(id string) *job.Error {
 		ev.clearDependents(s)
 		if group := s.parentGroup; group != nil {
 			st := ev.markInterrupted(group)
-			if st.Flags &^= model.SucceededEarly; s.stage() != catchStage {
-				st.Catch, st.CaughtError = 0, nil
+			st.Flags &^= model.SucceededEarly
+			if s.stage() != catchStage {
+				st.Catch = 0
+				st.CaughtError = nil
 				ev.clearLists(group.catches)
 			}
 		}
@@ -264,7 +283,9 @@ func (ev *evaluator) rewindTo(id string) *job.Error {
 // markInterrupted changes a finished step so that reopenStep resumes it.
 func (ev *evaluator) markInterrupted(s *step) *model.RunStep {
 	st := ev.mutableStep(s)
-	st.State, st.Error, st.Outcome = job.StepCancelled, stoppedError(s, ""), 0
+	st.State = job.StepCancelled
+	st.Error = stoppedError(s, "")
+	st.Outcome = 0
 	ev.clearLists(s.finallySteps)
 	return st
 }
@@ -398,7 +419,8 @@ func (v *runView) traceApprovals(lists []branch, before *step, approvalOf map[*s
 			for _, nested := range [][]branch{s.branches, s.gate(), s.catches, s.finallySteps} {
 				approval = v.traceApprovals(nested, approval, approvalOf)
 			}
-			after[s], result = approval, cmp.Or(result, approval)
+			after[s] = approval
+			result = cmp.Or(result, approval)
 		}
 	}
 	return result

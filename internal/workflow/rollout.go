@@ -191,7 +191,10 @@ func (ev *evaluator) pauseOverBudget(s *step) {
 	st := ev.mutableStep(s)
 	m := model.RunMessage{Kind: model.RunPause, Text: truncateStepMessage("step " + s.id + " exceeded its budget: " + budgetError(s, st).Message)}
 	r := st.Loop.Rollout
-	r.ExcusedFailed, r.ExcusedUnreachable, r.NamedAgents, st.Error = st.Loop.Failed, st.Loop.Unreachable, nil, nil
+	r.ExcusedFailed = st.Loop.Failed
+	r.ExcusedUnreachable = st.Loop.Unreachable
+	r.NamedAgents = nil
+	st.Error = nil
 	if st.Loop.UnstartedCount()+st.Loop.Waiting == 0 {
 		r.AdvancePhase(model.OnHeld)
 	}
@@ -290,7 +293,8 @@ func (ev *evaluator) takePlaceInBatch(s *step, isRerun bool) bool {
 		if l.Running > 0 {
 			return false
 		}
-		if r.AdvancePhase(due); r.Phase == model.RolloutInGate && s.gate() != nil {
+		r.AdvancePhase(due)
+		if r.Phase == model.RolloutInGate && s.gate() != nil {
 			ev.clearLists(s.gate()) // advanceGate runs the steps afresh
 			return false
 		}
@@ -347,19 +351,23 @@ func (ev *evaluator) setAsideTarget(s *step, n int64, id string, a *model.Agent,
 	row := *cmp.Or(earlier, new(model.RunItem)) // keep what a rollback or a retry needs
 	ev.startsLeft--
 	isRemoved := a == nil && r.Round > 1 // removing an agent is how an operator lets a retry continue without it
-	if row.State = offlineItemState(r); isRemoved {
+	row.State = offlineItemState(r)
+	if isRemoved {
 		row.State = job.StepSkipped
 	}
 	switch {
 	case earlier == nil || !didWork(earlier):
 		row.Error = offlineError(id, a)
-		row.Error.Step, row.Error.Item = s.id, n
+		row.Error.Step = s.id
+		row.Error.Item = n
 	case row.State != job.StepWaiting: // the machine may be half changed, so the earlier failure stands
 		failure := *cmp.Or(row.Error, offlineError(id, a))
 		if wasStopped(earlier.State, earlier.Error) {
 			failure.Kind = job.StepFailed.String()
 		}
-		if row.State, row.Error = job.StepFailed, &failure; isRemoved {
+		row.State = job.StepFailed
+		row.Error = &failure
+		if isRemoved {
 			ev.mutableStep(s).Loop.Rollout.ExcusedFailed++
 		}
 		ev.countFailedTarget(s, n, id, row)
@@ -371,7 +379,8 @@ func (ev *evaluator) setAsideTarget(s *step, n int64, id string, a *model.Agent,
 // countTargetWithoutWork stores and counts a target that is skipped, waiting or unreachable.
 func (ev *evaluator) countTargetWithoutWork(s *step, n int64, row model.RunItem) {
 	l := ev.mutableStep(s).Loop
-	row.Round, row.FinishedAt = l.Rollout.Round, ev.now
+	row.Round = l.Rollout.Round
+	row.FinishedAt = ev.now
 	switch row.State {
 	case job.StepSkipped:
 		l.Skipped++
@@ -392,8 +401,10 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 	if l.Running == 0 && l.UnstartedCount() <= 1 { // the last due target has ended, so a late agent begins a new batch
 		r.BatchRoom = 0
 	}
-	if result.Round = r.Round; result.Error == nil {
-		r.FirstGoodBatch, r.LastGoodBatch = cmp.Or(r.FirstGoodBatch, r.Batch), r.Batch
+	result.Round = r.Round
+	if result.Error == nil {
+		r.FirstGoodBatch = cmp.Or(r.FirstGoodBatch, r.Batch)
+		r.LastGoodBatch = r.Batch
 		ev.countItem(s, n, result)
 		return
 	}
@@ -408,7 +419,8 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 		if e.Kind == model.AgentUnreachableErrorKind && s.compensatedStep == nil && r.Round > 1 { // an earlier round may have done work
 			e.Kind = model.AgentLostErrorKind
 		}
-		if e.Agent = id; s.compensatedStep == nil && e.Kind == model.AgentUnreachableErrorKind {
+		e.Agent = id
+		if s.compensatedStep == nil && e.Kind == model.AgentUnreachableErrorKind {
 			result.State = offlineItemState(r)
 			ev.withdrawTarget(s, n, result)
 			return
@@ -427,7 +439,8 @@ func (ev *evaluator) endTarget(s *step, n int64, result model.RunItem) {
 func (ev *evaluator) withdrawTarget(s *step, n int64, result model.RunItem) {
 	r := ev.mutableStep(s).Loop.Rollout
 	members := slices.DeleteFunc(ev.batchMembers(s, r.Batch), func(member int64) bool { return member == n })
-	if r.BatchRoom++; len(members) == 0 {
+	r.BatchRoom++
+	if len(members) == 0 {
 		r.AdvancePhase(model.OnBatchEmptied)
 	}
 	ev.putBatch(s, r.Batch, members)
@@ -440,7 +453,8 @@ func (ev *evaluator) countFailedTarget(s *step, n int64, id string, result model
 	st := ev.mutableStep(s)
 	first := st.Error
 	result.Round = st.Loop.Rollout.Round
-	if ev.countItem(s, n, result); st.Error != first {
+	ev.countItem(s, n, result)
+	if st.Error != first {
 		prefix := "agent " + id + ": " // a nested rollout may have added it
 		st.Error = new(*st.Error)
 		st.Error.Message = prefix + strings.TrimPrefix(st.Error.Message, prefix)
@@ -461,7 +475,8 @@ func (ev *evaluator) handleTargetOnline(m *model.RunMessage) {
 	if l.UnstartedCount() == l.Total-l.NextItem+1 || m.Item < l.RetryFromItem { // no earlier item is due
 		l.RetryFromItem = m.Item
 	}
-	l.Waiting, row.Round = l.Waiting-1, 0 // rounds start at 1, so isDue is now true
+	l.Waiting--
+	row.Round = 0 // rounds start at 1, so isDue is now true
 	ev.putItem(s.id, m.Item, row)
 }
 

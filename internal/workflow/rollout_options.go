@@ -63,22 +63,27 @@ func (o *rolloutOptions) set(name string, value job.JSON) (problem string) {
 	case "batch":
 		o.batch, problem = parseBatchSizes(value)
 	case "spread":
-		if o.spread = text; !isString {
+		o.spread = text
+		if !isString {
 			return "must be the name of a label, such as zone"
 		}
 	case "lock":
-		o.lock, problem = text, job.ValidateName(text)
+		o.lock = text
+		problem = job.ValidateName(text)
 	case "offline":
-		if o.offline = text; text != failOffline && text != skipOffline && text != waitOffline {
+		o.offline = text
+		if text != failOffline && text != skipOffline && text != waitOffline {
 			return "must be fail, skip or wait"
 		}
 	case "on_budget_exceeded":
-		if o.pauseOverBudget = text == "pause"; text != "fail" && text != "pause" {
+		o.pauseOverBudget = text == "pause"
+		if text != "fail" && text != "pause" {
 			return `must be fail or pause; to roll back, use fail and set the workflow's "on_failure" to compensate`
 		}
 	case "unreachable_after":
 		var err error
-		if o.unreachableAfter, err = job.ParseDuration(text); err != nil || o.unreachableAfter <= 0 {
+		o.unreachableAfter, err = job.ParseDuration(text)
+		if err != nil || o.unreachableAfter <= 0 {
 			return "must be a positive duration, such as 5m"
 		}
 	}
@@ -153,11 +158,13 @@ func (o *rolloutOptions) checkEffect(hasGate bool, computed []string) string {
 // readAgents parses the "agents" field of the step n into s.loop.
 func (p *parser) readAgents(s *step, n, agents *yaml.Node, path string) {
 	l, at := s.loop, exprContext{step: s}
-	l.perAgent, p.rootDef.isRollout = true, true
+	l.perAgent = true
+	p.rootDef.isRollout = true
 	if v := cmp.Or(mappingValue(n, "requires"), mappingValue(p.jobDefaults, "requires")); s.kind == "job" && v != nil && v.Tag != "!!null" {
 		l.requires = p.readSelector(yamldoc.StringifyScalars(v), at, joinPath(path, "requires"))
 	}
-	if path = joinPath(path, "agents"); agents.Kind == yaml.ScalarNode {
+	path = joinPath(path, "agents")
+	if agents.Kind == yaml.ScalarNode {
 		l.agentSelector = p.readSelector(agents, at, path)
 		return
 	}
@@ -247,7 +254,8 @@ func (o *rolloutOptions) plan(agents []*model.Agent) ([]*model.Agent, *model.Rol
 	for _, size := range o.batch {
 		r.BatchSizes = append(r.BatchSizes, max(size.ceilOf(base), 1))
 	}
-	r.Tolerated, r.ToleratedUnreachable = o.tolerate.floorOf(base), o.tolerateUnreachable.floorOf(total)
+	r.Tolerated = o.tolerate.floorOf(base)
+	r.ToleratedUnreachable = o.tolerateUnreachable.floorOf(total)
 	return append(offline, online...), r
 }
 
@@ -315,15 +323,18 @@ func plannedTargets(chosen []*model.Agent, r *model.Rollout, isRegistered func(i
 	targets := make([]api.RolloutTarget, len(chosen))
 	var offline int64
 	for i, a := range chosen {
-		if targets[i] = (api.RolloutTarget{Agent: a.ID, State: api.TargetPending}); !canStartOn(r, a) {
+		targets[i] = (api.RolloutTarget{Agent: a.ID, State: api.TargetPending})
+		if !canStartOn(r, a) {
 			row := model.RunItem{State: offlineItemState(r), Error: offlineError(a.ID, a)}
 			if !isRegistered(a.ID) {
 				row.Error = offlineError(a.ID, nil)
 			}
-			targets[i].State, targets[i].Error = targetState(&row, false), row.Error
+			targets[i].State = targetState(&row, false)
+			targets[i].Error = row.Error
 			offline++
 		} else if r.Offline == failOffline && offline > r.ToleratedUnreachable && !r.PauseOverBudget { // offline agents come first
-			targets[i].State, targets[i].Error = api.TargetSkipped, &job.RunError{
+			targets[i].State = api.TargetSkipped
+			targets[i].Error = &job.RunError{
 				Kind: model.AgentUnreachableErrorKind, Message: "too many agents are unreachable; connect or remove them, or set the offline option to skip or wait",
 			}
 		}

@@ -20,13 +20,15 @@ func (ev *evaluator) compensateBatches(s *step) bool {
 		if l.NextItem == 0 && l.Running > 0 || !ev.mayStart() {
 			return false
 		}
-		if l = ev.mutableStep(u).Loop; targets == nil {
+		l = ev.mutableStep(u).Loop
+		if targets == nil {
 			targets = ev.loopItems(s)
 		}
 		if members == nil {
 			members = ev.batchMembers(s, l.Rollout.Batch)
 		}
-		if l.NextItem++; l.NextItem <= int64(len(members)) {
+		l.NextItem++
+		if l.NextItem <= int64(len(members)) {
 			// A retried target is in several batches, and only the newest one counts.
 			n := members[int64(len(members))-l.NextItem]
 			if earlier := ev.scanItem(u.id, n); earlier == nil || earlier.Round < l.Rollout.Round {
@@ -34,7 +36,9 @@ func (ev *evaluator) compensateBatches(s *step) bool {
 			}
 		}
 		if l.NextItem >= int64(len(members)) {
-			l.Rollout.Batch, l.NextItem, members = l.Rollout.Batch-1, 0, nil
+			l.Rollout.Batch--
+			l.NextItem = 0
+			members = nil
 		}
 	}
 	return true
@@ -43,12 +47,19 @@ func (ev *evaluator) compensateBatches(s *step) bool {
 // reopenRollout begins a new round, in which the targets that did not succeed start again.
 func (ev *evaluator) reopenRollout(s *step, l *model.LoopProgress) {
 	r := l.Rollout
-	l.Unreachable, l.Skipped, l.Waiting = 0, 0, 0
-	r.Round, r.SizesUsed, r.BatchRoom = r.Round+1, 0, 0
-	r.ExcusedFailed, r.ExcusedUnreachable, r.NamedAgents = 0, 0, nil
+	l.Unreachable = 0
+	l.Skipped = 0
+	l.Waiting = 0
+	r.Round++
+	r.SizesUsed = 0
+	r.BatchRoom = 0
+	r.ExcusedFailed = 0
+	r.ExcusedUnreachable = 0
+	r.NamedAgents = nil
 	r.AdvancePhase(model.OnRetried)
 	if s.compensatedStep != nil {
-		r.Batch, l.NextItem = ev.loopOf(s.compensatedStep).Rollout.Batch, 0
+		r.Batch = ev.loopOf(s.compensatedStep).Rollout.Batch
+		l.NextItem = 0
 	} else if r.Phase == model.RolloutInGate {
 		ev.reopenLists(s.gate())
 	}
@@ -71,7 +82,8 @@ func (ev *evaluator) reopenCompletedRollout(id string) *job.Error {
 			for ; s != nil; s = s.parentGroup {
 				ev.markInterrupted(s)
 			}
-			ev.status.Output, ev.status.OutputOmitted = nil, false
+			ev.status.Output = nil
+			ev.status.OutputOmitted = false
 			return nil
 		}
 	}

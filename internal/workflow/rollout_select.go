@@ -68,7 +68,8 @@ func selectAgents(sc *evalScope, s *step, directory AgentDirectory) ([]*model.Ag
 	}
 	description, requires := fmt.Sprintf("the selector %q", match.text), match
 	if s.loop.requires != nil {
-		if requires, evalErr = matchAgents(sc, directory, s.loop.requires, "requires"); evalErr != nil {
+		requires, evalErr = matchAgents(sc, directory, s.loop.requires, "requires")
+		if evalErr != nil {
 			return nil, evalErr
 		}
 		description = fmt.Sprintf("both %s and the requires option %q", description, requires.text)
@@ -117,7 +118,8 @@ func (m *agentMatch) addUnregistered(directory AgentDirectory, ids []string) {
 	for _, id := range ids {
 		if directory.Agent(id) == nil && !slices.Contains(m.ids, id) && !slices.Contains(m.undecided, id) {
 			matching, undecided := directory.MatchingAgentIDs(selector.RestrictToAgent(m.text, id))
-			m.ids, m.undecided = slices.Concat(m.ids, matching), slices.Concat(m.undecided, undecided)
+			m.ids = slices.Concat(m.ids, matching)
+			m.undecided = slices.Concat(m.undecided, undecided)
 		}
 	}
 	slices.Sort(m.ids)

@@ -87,7 +87,8 @@ func addRollbackResults(w Env, u *step, targets []api.RolloutTarget) {
 		case job.StepCompleted:
 			t.Rollback = api.RollbackRestored
 		default:
-			t.Rollback, t.RollbackError = api.RollbackFailed, row.Error
+			t.Rollback = api.RollbackFailed
+			t.RollbackError = row.Error
 		}
 		return true
 	})
@@ -104,19 +105,25 @@ func (v *runView) targetList(s *step) (ids []string) {
 // eachTarget calls f for each target of s, until f returns false. The row is nil if the target has
 // none. It does not set the target's batch or rollback.
 func (v *runView) eachTarget(s *step, f func(api.RolloutTarget, *model.RunItem) bool) {
-	st, ids, n := v.stepState(s), v.targetList(s), int64(0)
+	st := v.stepState(s)
+	ids := v.targetList(s)
+	n := int64(0)
 	ended := st.State.Ended() || st.InHandler()
 	v.eachItem(s.id, int64(len(ids)), func(row *model.RunItem) bool {
 		n++
 		t := api.RolloutTarget{Agent: ids[n-1], State: api.TargetPending}
 		switch {
 		case n < st.Loop.NextItem && row != nil:
-			if t.Job, t.Run = row.Job, row.Child; ended || !isDue(row, st.Loop.Rollout) {
-				t.State, t.Error = targetState(row, ended), row.Error
+			t.Job = row.Job
+			t.Run = row.Child
+			if ended || !isDue(row, st.Loop.Rollout) {
+				t.State = targetState(row, ended)
+				t.Error = row.Error
 			}
 			return f(t, row)
 		case ended:
-			t.State, t.Error = api.TargetSkipped, stoppedError(s, "the step ended before the agent's turn")
+			t.State = api.TargetSkipped
+			t.Error = stoppedError(s, "the step ended before the agent's turn")
 		}
 		return f(t, nil)
 	})
@@ -189,7 +196,9 @@ func (sc *evalScope) batchJSON() (job.JSON, *evalError) {
 	if v == nil || v.loopOf(s) == nil {
 		return nil, errNoEnclosingRun
 	}
-	r, targets, ids := v.loopOf(s).Rollout, v.targetList(s), []string{}
+	r := v.loopOf(s).Rollout
+	targets := v.targetList(s)
+	ids := []string{}
 	if int64(len(targets)) != v.loopOf(s).Total { // a read failed
 		return nil, errNoEnclosingRun
 	}
@@ -198,7 +207,8 @@ func (sc *evalScope) batchJSON() (job.JSON, *evalError) {
 	for batch := r.Batch; batch > r.GatedBatch; batch-- {
 		for _, n := range v.batchMembers(s, batch) {
 			if !listed[n] && (batch == r.Batch || v.hasTargetSucceeded(s, n)) {
-				listed[n], ids = true, append(ids, targets[n-1])
+				listed[n] = true
+				ids = append(ids, targets[n-1])
 			}
 		}
 	}

@@ -34,7 +34,8 @@ var Schema = sync.OnceValue(func() []byte {
 		own, _ := o["properties"].(map[string]any)
 		properties := maps.Clone(object("$defs", "job", "properties"))
 		maps.Copy(properties, own)
-		o["properties"], o["additionalProperties"] = properties, false
+		o["properties"] = properties
+		o["additionalProperties"] = false
 		delete(o, "$ref")
 		delete(o, "unevaluatedProperties")
 	}

@@ -67,7 +67,8 @@ type decodedValue struct {
 // newRunView returns a view of a run's stored state.
 func newRunView(d *Definition, r *model.Run, w Env) *runView {
 	v := &runView{def: d, run: r, env: w, status: &r.RunStatus, stepStates: make([]*model.RunStep, len(d.steps))}
-	if v.cluster, _ = w.(ClusterEnv); v.cluster != nil {
+	v.cluster, _ = w.(ClusterEnv)
+	if v.cluster != nil {
 		v.inlineBudget = v.cluster.InlineBudget()
 		v.transitionBudget = v.inlineBudget
 	}
@@ -161,7 +162,8 @@ func (v *runView) latestIteration(s *step, b *budget.Budget) *runView {
 		if b.Err() != nil {
 			return nil
 		}
-		if r, w = v.env.Run(id); r == nil {
+		r, w = v.env.Run(id)
+		if r == nil {
 			return nil
 		}
 	}
@@ -454,11 +456,14 @@ func (sc *evalScope) decodeVariable(v *variable) (any, *evalError) {
 	if evalErr != nil || !sc.expressionBudget.Spend(x.cost) {
 		return nil, evalErr // the caller checks the budget
 	}
-	if x.value = expr.DecodeJSON(raw); at != nil && x.cost <= maxExpressionCost {
+	x.value = expr.DecodeJSON(raw)
+	if at != nil && x.cost <= maxExpressionCost {
 		if at.decodedValues == nil || at.decodedValuesCost+x.cost > maxExpressionCost {
-			at.decodedValues, at.decodedValuesCost = make(map[*variable]decodedValue), 0
+			at.decodedValues = make(map[*variable]decodedValue)
+			at.decodedValuesCost = 0
 		}
-		at.decodedValues[v], at.decodedValuesCost = x, at.decodedValuesCost+x.cost
+		at.decodedValues[v] = x
+		at.decodedValuesCost += x.cost
 		at.conditionCache.addCachedBytes(0, x.cost)
 	}
 	return x.value, nil

@@ -85,7 +85,8 @@ func (ev *evaluator) pruneSignalQueue(name string) {
 		case entry == nil:
 			cursor = 0
 		case ev.waitingSince(entry) > 0:
-			cursor, passed = entry.Item, passed+1
+			cursor = entry.Item
+			passed++
 		default:
 			q.removeAfter(cursor)
 			removed++

@@ -54,7 +54,8 @@ func (ev *evaluator) awaitSignal(s *step, name string) {
 		ev.returnUnusedSignals()
 		ev.sendToOwner(model.RunMessage{Kind: model.RunAwaitSignal, Name: name, AttemptID: ev.stepState(s).AttemptID})
 	}
-	ev.mutableStep(s).Signal, ev.signals.waitStarted = name, true
+	ev.mutableStep(s).Signal = name
+	ev.signals.waitStarted = true
 }
 
 // abandonSignal reports that s is giving up its wait for a signal. Call it just before s stops
@@ -115,8 +116,10 @@ func (ev *evaluator) handleSignal(m *model.RunMessage) {
 // must be advanced again.
 func (ev *evaluator) offerSignals() bool {
 	wasBlocked := ev.signals.replyArrived
-	if ev.signals.replyArrived = false; !ev.def.isLoopBody() {
-		wasBlocked, ev.signals.waitStarted = ev.signals.waitStarted, false
+	ev.signals.replyArrived = false
+	if !ev.def.isLoopBody() {
+		wasBlocked = ev.signals.waitStarted
+		ev.signals.waitStarted = false
 	}
 	return ev.deliverSignal() || wasBlocked
 }
@@ -167,7 +170,8 @@ func (ev *evaluator) passToIteration(signal job.Signal, own *step) (passed, held
 	q := signalWaiterQueue{ev, signal.Name}
 	for stale := 0; q.after(0) != nil; stale++ {
 		if stale == maxStaleWaiters || ev.mustYield() {
-			ev.signals.backlog, ev.needsNextTransition = true, true
+			ev.signals.backlog = true
+			ev.needsNextTransition = true
 		}
 		if ev.signals.backlog {
 			return false, true
@@ -207,7 +211,8 @@ func (ev *evaluator) handleSignalSync(m *model.RunMessage) {
 		ev.setBusy(m.Run, false)
 		ev.signals.syncRequests = append(ev.signals.syncRequests, *m)
 	} else if ev.status.SignalSync == m.AttemptID {
-		ev.status.SignalSync, ev.signals.replyArrived = 0, true
+		ev.status.SignalSync = 0
+		ev.signals.replyArrived = true
 	}
 }
 
@@ -229,7 +234,8 @@ func (ev *evaluator) finishSignalExchange() {
 		ev.sendToOwner(model.RunMessage{Kind: model.RunSignalSync, AttemptID: ev.status.SignalSync})
 	}
 	if ev.status.SignalSync != 0 && ev.ownerIsGone() {
-		ev.status.SignalSync, ev.needsNextTransition = 0, true
+		ev.status.SignalSync = 0
+		ev.needsNextTransition = true
 	}
 }
 

@@ -43,14 +43,17 @@ func (s *callStep) start(ev *evaluator, _ *step, sc *evalScope, _ *model.RunStep
 func (s *callStep) buildCall(sc *evalScope) (*Call, *evalError) {
 	c := &Call{Timeout: s.timeout, RunAs: sc.run.RunAs}
 	var evalErr *evalError
-	if c.Type, evalErr = s.handlerType.renderName(sc, "the handler type"); evalErr != nil {
+	c.Type, evalErr = s.handlerType.renderName(sc, "the handler type")
+	if evalErr != nil {
 		return nil, evalErr
 	}
-	if c.Payload, evalErr = s.payload.render(sc); evalErr != nil {
+	c.Payload, evalErr = s.payload.render(sc)
+	if evalErr != nil {
 		return nil, evalErr
 	}
 	if s.agentSelector != nil {
-		if c.AgentSelector, evalErr = renderSelector(s.agentSelector, sc, "agents"); evalErr != nil {
+		c.AgentSelector, evalErr = renderSelector(s.agentSelector, sc, "agents")
+		if evalErr != nil {
 			return nil, evalErr
 		}
 	}
@@ -108,24 +111,28 @@ func (s *notifyStep) buildRequest(sc *evalScope) (*NotifyRequest, *evalError) {
 	}
 	var evalErr *evalError
 	if s.message != nil {
-		if r.Message, evalErr = s.message.render(sc); evalErr != nil {
+		r.Message, evalErr = s.message.render(sc)
+		if evalErr != nil {
 			return nil, evalErr
 		}
 		return r, nil
 	}
-	if r.URL, evalErr = s.url.renderText(sc); evalErr != nil {
+	r.URL, evalErr = s.url.renderText(sc)
+	if evalErr != nil {
 		return nil, evalErr
 	}
 	if !strings.HasPrefix(r.URL, "http://") && !strings.HasPrefix(r.URL, "https://") {
 		return nil, evalErrorf("the URL %.100q must start with https:// or http://", r.URL)
 	}
-	if r.Body, evalErr = s.body.render(sc); evalErr != nil {
+	r.Body, evalErr = s.body.render(sc)
+	if evalErr != nil {
 		return nil, evalErr
 	}
 	headers := make(map[string]string, len(s.headers))
 	size := len(r.URL)
 	for _, h := range s.headers {
-		if headers[h.name], evalErr = h.value.renderText(sc); evalErr != nil {
+		headers[h.name], evalErr = h.value.renderText(sc)
+		if evalErr != nil {
 			return nil, evalErr
 		}
 		size += len(h.name) + len(headers[h.name])

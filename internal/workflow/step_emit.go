@@ -11,17 +11,21 @@ import (
 type emitStep struct{ eventType, subject, data *template }
 
 func (a *emitStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep) (evalErr *evalError) {
-	if evalErr = ev.authorize(Effect{Kind: EmitsEvent}); evalErr != nil {
+	evalErr = ev.authorize(Effect{Kind: EmitsEvent})
+	if evalErr != nil {
 		return evalErr
 	}
 	var e model.CustomEvent
-	if e.Type, evalErr = a.eventType.renderText(sc); evalErr != nil {
+	e.Type, evalErr = a.eventType.renderText(sc)
+	if evalErr != nil {
 		return evalErr
 	}
-	if e.Subject, evalErr = a.subject.renderName(sc, "the event's subject"); evalErr != nil {
+	e.Subject, evalErr = a.subject.renderName(sc, "the event's subject")
+	if evalErr != nil {
 		return evalErr
 	}
-	if e.Data, evalErr = a.data.render(sc); evalErr != nil {
+	e.Data, evalErr = a.data.render(sc)
+	if evalErr != nil {
 		return evalErr
 	}
 	if string(e.Data) == "null" {

@@ -56,7 +56,8 @@ func (p *parser) readGroup(s *step, n, v *yaml.Node, path string) stepHandler {
 		nodes = append(nodes, other)
 		// With an "else" list, a false condition must select the "else" branch instead of skipping
 		// the step. Move the condition from the step to the first branch.
-		lists[0].condition, s.condition = s.condition, nil
+		lists[0].condition = s.condition
+		s.condition = nil
 	}
 	p.attachBranches(s, lists, nodes)
 	return a
@@ -82,7 +83,8 @@ func (p *parser) readParallel(s *step, n, v *yaml.Node, path string) stepHandler
 		}
 		b := p.readStepList(steps, at, s.id+"_"+name)
 		b.name = name
-		lists, nodes = append(lists, b), append(nodes, steps)
+		lists = append(lists, b)
+		nodes = append(nodes, steps)
 	}
 	p.attachBranches(s, lists, nodes)
 	if s.isRace {
@@ -123,7 +125,8 @@ func (p *parser) readSwitch(s *step, _, v *yaml.Node, path string) stepHandler {
 			p.errorf(x, at, `a switch branch requires both "if" and "steps"`)
 		}
 		b.condition = cond
-		lists, nodes = append(lists, b), append(nodes, cmp.Or(other, steps))
+		lists = append(lists, b)
+		nodes = append(nodes, cmp.Or(other, steps))
 	}
 	p.attachBranches(s, lists, nodes)
 	return &groupStep{isSwitch: true}

@@ -51,7 +51,8 @@ func (j *jobStep) start(e *evaluator, s *step, sc *evalScope, st *model.RunStep)
 			return evalErrorf("the job exceeds the work limit for validation; make the job's payload and other fields smaller")
 		}
 		var fieldErrs []job.FieldError
-		if tmpl, fieldErrs = j.parseSubmission(raw); len(fieldErrs) > 0 {
+		tmpl, fieldErrs = j.parseSubmission(raw)
+		if len(fieldErrs) > 0 {
 			return evalErrorf("cannot submit the job: %s %s", strings.TrimPrefix(fieldErrs[0].Pointer, "/"), fieldErrs[0].Detail)
 		}
 		if evalErr := j.checkComputedOptions(raw); evalErr != nil {
@@ -71,14 +72,16 @@ func (j *jobStep) start(e *evaluator, s *step, sc *evalScope, st *model.RunStep)
 			outer := *sc
 			outer.inOwnLoop = false // use the same variables as when the agents were selected
 			var evalErr *evalError
-			if requires, evalErr = renderSelector(s.loop.requires, &outer, "requires"); evalErr != nil {
+			requires, evalErr = renderSelector(s.loop.requires, &outer, "requires")
+			if evalErr != nil {
 				return evalErr
 			}
 		}
 		if tmpl == j.staticTemplate {
 			tmpl = new(*j.staticTemplate)
 		}
-		tmpl.Requires, tmpl.Placement = selector.RestrictToAgent(requires, agent.ID), ""
+		tmpl.Requires = selector.RestrictToAgent(requires, agent.ID)
+		tmpl.Placement = ""
 		tmpl.OmittedFields &^= model.FieldRequires | model.FieldPlacement // the job type's defaults must not choose another agent
 	}
 	e.submitJob(s, sc, tmpl, j.computesTypeOrQueue)
@@ -191,7 +194,8 @@ func (p *parser) readSubmission(n, v *yaml.Node, path string, stepFieldNames []s
 		}
 		s.payload = p.readTemplate(with, at, joinPath(path, "with"))
 		if raw, ok := s.payload.constantValue(); ok {
-			s.staticTemplate.Payload, s.payload = raw, nil
+			s.staticTemplate.Payload = raw
+			s.payload = nil
 		}
 		return s
 	}

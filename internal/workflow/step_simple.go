@@ -23,7 +23,8 @@ func (a *setStep) start(ev *evaluator, s *step, sc *evalScope, st *model.RunStep
 
 // readSucceed parses a succeed step, which is a set step that also ends the run.
 func (p *parser) readSucceed(s *step, _, v *yaml.Node, path string) stepHandler {
-	if path = joinPath(path, "succeed"); s.inFinally {
+	path = joinPath(path, "succeed")
+	if s.inFinally {
 		p.errorf(v, path, `a succeed step is not allowed in finally, because the result is already decided; use "if" to skip the remaining steps`)
 	}
 	return &setStep{p.readTemplate(v, exprContext{step: s}, path)}
@@ -56,15 +57,18 @@ type failingStep struct{ kind, message *template }
 func (f *failingStep) start(ev *evaluator, s *step, sc *evalScope, _ *model.RunStep) (evalErr *evalError) {
 	e := &job.RunError{Step: s.id, Kind: "fail"}
 	if f.kind != nil {
-		if e.Kind, evalErr = f.kind.renderName(sc, "the error kind"); evalErr != nil {
+		e.Kind, evalErr = f.kind.renderName(sc, "the error kind")
+		if evalErr != nil {
 			return evalErr
 		}
 		if problem := job.ValidateErrorPattern(e.Kind); problem != "" {
 			return evalErrorf("the error kind %.100q %s", e.Kind, problem)
 		}
 	}
-	if e.Message = e.Kind; f.message != nil {
-		if e.Message, evalErr = f.message.renderText(sc); evalErr != nil {
+	e.Message = e.Kind
+	if f.message != nil {
+		e.Message, evalErr = f.message.renderText(sc)
+		if evalErr != nil {
 			return evalErr
 		}
 	}

@@ -129,7 +129,8 @@ func (p *parser) readWait(s *step, _, v *yaml.Node, path string) stepHandler {
 	path = joinPath(path, "wait")
 	a := new(waitStep)
 	readSignal := func(v *yaml.Node, path string) {
-		a.signal, a.signalText = p.readTemplate(v, exprContext{step: s}, path), v.Value
+		a.signal = p.readTemplate(v, exprContext{step: s}, path)
+		a.signalText = v.Value
 		if problem := job.ValidateName(v.Value); problem != "" && (v.Kind != yaml.ScalarNode || !hasExpression(v)) {
 			p.errorf(v, path, "the signal name %s", problem)
 		}
@@ -180,7 +181,8 @@ type approvalStep struct {
 }
 
 func (a *approvalStep) start(e *evaluator, _ *step, sc *evalScope, st *model.RunStep) *evalError {
-	st.State, st.Reason = job.StepWaiting, "waiting for approval"
+	st.State = job.StepWaiting
+	st.Reason = "waiting for approval"
 	if a.message != nil {
 		text, evalErr := a.message.renderText(sc)
 		if evalErr != nil {
@@ -224,7 +226,8 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 			if (name == "" || seen[name]) && !p.options.AlreadyStored {
 				p.errorf(x, path, "%q contains the empty or repeated name %q; remove it", field, name)
 			}
-			all, seen[name] = append(all, name), true
+			all = append(all, name)
+			seen[name] = true
 		}
 		return all
 	}
@@ -240,7 +243,8 @@ func (p *parser) readApproval(s *step, _, v *yaml.Node, path string) stepHandler
 			a.Count = p.readInt(v, path, 100)
 		case "form":
 			if in := p.readInputSchema(v, path, false); in != nil {
-				a.formSchema, a.Form = in, in.schemaJSON
+				a.formSchema = in
+				a.Form = in.schemaJSON
 			}
 		case "message":
 			a.message = p.readTemplate(v, exprContext{step: s}, path)

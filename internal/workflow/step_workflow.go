@@ -100,7 +100,8 @@ func (p *parser) readGroupOrLoopBody(s *step, n, v *yaml.Node, path string) step
 	d := &Definition{Name: outer.Name, root: p.rootDef, stepsByID: p.stepsByID, enclosingLoopStep: s, inputSchema: p.rootDef.inputSchema}
 	p.currentDef = d
 	p.loopBodies = append(p.loopBodies, d)
-	d.mainSteps, d.finallySteps = []branch{p.readStepList(v, joinPath(path, "steps"), s.id)}, make([]branch, 1)
+	d.mainSteps = []branch{p.readStepList(v, joinPath(path, "steps"), s.id)}
+	d.finallySteps = make([]branch, 1)
 	p.linkStepsAndNeeds(&d.mainSteps[0], nil, 0, v)
 	p.currentDef = outer
 	return &loopBodyStep{d}

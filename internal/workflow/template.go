@@ -58,7 +58,8 @@ func (t *template) renderUpTo(sc *evalScope, maxBytes int) (job.JSON, *evalError
 	if raw, ok := t.constantValue(); ok {
 		return raw, nil
 	}
-	if sc = sc.withBudget(maxExpressionCost); sc.step != nil && sc.step.runsOnLeader() {
+	sc = sc.withBudget(maxExpressionCost)
+	if sc.step != nil && sc.step.runsOnLeader() {
 		sc.mayRaiseLimit = false // RenderAction must be able to repeat the evaluation
 	}
 	var out []byte
@@ -75,7 +76,8 @@ func (t *template) renderUpTo(sc *evalScope, maxBytes int) (job.JSON, *evalError
 			return nil, evalErr
 		}
 		if p.interpolated && len(out)+len(v) <= maxBytes {
-			if v, evalErr = p.stringContents(v); evalErr != nil {
+			v, evalErr = p.stringContents(v)
+			if evalErr != nil {
 				return nil, evalErr
 			}
 		}

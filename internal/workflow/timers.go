@@ -88,7 +88,8 @@ func (ev *evaluator) fireTimers(deadline job.Time) {
 	if status := ev.status; status.Deadline == deadline {
 		text := fmt.Sprintf("the run exceeded its timeout of %s", ev.def.Timeout)
 		if ev.requestStop(model.StopCancel, text) && status.Outcome == 0 {
-			status.Outcome, status.Error = job.RunTimedOut, &job.RunError{Kind: timeoutErrorKind, Message: text}
+			status.Outcome = job.RunTimedOut
+			status.Error = &job.RunError{Kind: timeoutErrorKind, Message: text}
 		}
 	}
 	for _, s := range ev.def.steps {
@@ -96,7 +97,8 @@ func (ev *evaluator) fireTimers(deadline job.Time) {
 			continue
 		}
 		if st := ev.mutableStep(s); st.State == job.StepRunning {
-			st.Stopping, st.Until = job.StepTimedOut, 0
+			st.Stopping = job.StepTimedOut
+			st.Until = 0
 		} else if w, ok := s.handler.(waitingHandler); ok {
 			w.expire(ev, s)
 		}

@@ -201,7 +201,8 @@ func (p *parser) readWebhook(n *yaml.Node, path string) *WebhookTrigger {
 			}
 		case "signature":
 			scheme := p.readString(v, path)
-			if w.Scheme = webhook.SignatureScheme(scheme); !slices.Contains(webhook.SignatureSchemes(), scheme) {
+			w.Scheme = webhook.SignatureScheme(scheme)
+			if !slices.Contains(webhook.SignatureSchemes(), scheme) {
 				p.errorf(v, path, "unknown signature scheme %q; use one of %s", scheme, strings.Join(webhook.SignatureSchemes(), ", "))
 			}
 		case "if":

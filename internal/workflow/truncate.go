@@ -59,11 +59,14 @@ func (ev *evaluator) truncateStepMessages() {
 	clip := func(limit int) {
 		for _, s := range ev.changedSteps {
 			if st := ev.stepStates[s.indexInDefinition]; st != nil {
-				st.Reason, st.Error, st.CaughtError = sanitizeAndTruncate(st.Reason, limit), truncateErrorTo(st.Error, limit), truncateErrorTo(st.CaughtError, limit)
+				st.Reason = sanitizeAndTruncate(st.Reason, limit)
+				st.Error = truncateErrorTo(st.Error, limit)
+				st.CaughtError = truncateErrorTo(st.CaughtError, limit)
 			}
 		}
 	}
-	if clip(maxStepMessageBytes); ev.runSizeBytes() > job.MaxRunSize {
+	clip(maxStepMessageBytes)
+	if ev.runSizeBytes() > job.MaxRunSize {
 		clip(maxShortStepMessageBytes)
 	}
 }

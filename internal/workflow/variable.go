@@ -192,7 +192,8 @@ func (p *parser) resolveLoopVariable(at exprContext, name string) (*variable, in
 	case "index":
 		v, loops = variable{root: indexRoot, typ: cel.IntType}, `"foreach", "agents" or "repeat"`
 	case "previous":
-		v.root, loops = previousRoot, `"repeat"`
+		v.root = previousRoot
+		loops = `"repeat"`
 	}
 	switch {
 	case at.step != nil && at.inOwnLoop && at.step.definesVariable(v.root):
@@ -292,7 +293,8 @@ func (p *parser) resolveStep(at exprContext, names []string, test string) (*vari
 		if s.outputSchema.forbids(names[3]) {
 			return nil, 0, "the step's \"returns\" schema has no field \"" + names[3] + "\"" + cmp.Or(textutil.DidYouMean(names[3], s.outputSchema.fieldNames), "; declared fields: "+strings.Join(s.outputSchema.fieldNames, ", "))
 		}
-		v.fieldName, v.typ = names[3], s.outputSchema.fieldType(names[3])
+		v.fieldName = names[3]
+		v.typ = s.outputSchema.fieldType(names[3])
 		return p.internVariable("steps."+id+".output."+v.fieldName, v), 4, ""
 	}
 	return p.internVariable("steps."+id+"."+field, v), 3, ""

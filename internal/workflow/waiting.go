@@ -60,10 +60,14 @@ func (ws *waitingStepSearch) add(v *runView, s *step) {
 	}
 	switch {
 	case s.kind == "approval" && len(ws.approvals) < maxWaitingSteps:
-		found.Run, found.Request, found.Message, found.Votes = v.run.ID, v.requestID(s), st.Reason, len(st.Votes)
+		found.Run = v.run.ID
+		found.Request = v.requestID(s)
+		found.Message = st.Reason
+		found.Votes = len(st.Votes)
 		ws.approvals = append(ws.approvals, found)
 	case st.Signal != "" && len(ws.signals) < maxWaitingSteps:
-		found.Run, found.Signal = ws.signalRun, st.Signal
+		found.Run = ws.signalRun
+		found.Signal = st.Signal
 		ws.signals = append(ws.signals, found)
 	}
 }

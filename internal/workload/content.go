@@ -44,7 +44,8 @@ func (g *Generator) fillText(b []byte) {
 func (g *Generator) JSON(size int) []byte {
 	b := make([]byte, size)
 	g.fillText(b)
-	b[0], b[size-1] = '"', '"'
+	b[0] = '"'
+	b[size-1] = '"'
 	return b
 }
 
@@ -66,8 +67,12 @@ func Number(payload []byte, digits int) (int64, error) {
 // Key returns a random UUID.
 func (g *Generator) Key() string {
 	b := g.appendHex(make([]byte, 0, KeyBytes), KeyBytes)
-	b[8], b[13], b[18], b[23] = '-', '-', '-', '-'
-	b[14], b[19] = '4', "89ab"[b[19]%4]
+	b[8] = '-'
+	b[13] = '-'
+	b[18] = '-'
+	b[23] = '-'
+	b[14] = '4'
+	b[19] = "89ab"[b[19]%4]
 	return string(b)
 }
 
@@ -77,7 +82,8 @@ func (g *Generator) appendHex(b []byte, digits int) []byte {
 		if i%16 == 0 {
 			bits = g.source.Uint64()
 		}
-		b, bits = append(b, "0123456789abcdef"[bits&15]), bits>>4
+		b = append(b, "0123456789abcdef"[bits&15])
+		bits >>= 4
 	}
 	return b
 }

@@ -31,7 +31,8 @@ func (e escaping) decode(s string) string {
 	decoded := make([]byte, 0, len(s))
 	for s != "" {
 		c, size := e.decodeFirst(s)
-		decoded, s = append(decoded, c), s[size:]
+		decoded = append(decoded, c)
+		s = s[size:]
 	}
 	return string(decoded)
 }

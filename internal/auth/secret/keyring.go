@@ -62,7 +62,8 @@ func newKey(raw []byte) (key, error) {
 // parseKeys parses a key file, which has one key per line. It skips blank lines and comments.
 func parseKeys(text string) (keys []key, _ error) {
 	for i, line := range strings.Split(text, "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		raw, err := base64.StdEncoding.DecodeString(line)
@@ -216,7 +217,8 @@ func (k *Keyring) Values(store Store, namespace string, names ...string) (map[st
 		if err != nil {
 			return nil, err
 		}
-		values[name], size = value, size+len(value)
+		values[name] = value
+		size += len(value)
 	}
 	if size > job.MaxSecretBytesPerJob {
 		return nil, fmt.Errorf("the requested secrets total more than %d KiB; request fewer secrets", job.MaxSecretBytesPerJob>>10)

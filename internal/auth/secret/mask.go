@@ -155,7 +155,8 @@ func (m *Masker) JSON(doc job.JSON) job.JSON {
 		if masked := replaceMarked(text, m.find(text, Edges{}, dataCutMarker)); masked == text {
 			out = append(out, token...)
 		} else if before, ok := bytes.CutSuffix(out, []byte(`{"base64":`)); ok && rest[0] == '}' {
-			out, rest = append(out[:len(before)], maskedValue...), rest[1:]
+			out = append(out[:len(before)], maskedValue...)
+			rest = rest[1:]
 		} else if quoted := quoteJSON(masked, false); token[0] == '"' && len(quoted) <= len(token) {
 			out = append(out, quoted...)
 		} else {

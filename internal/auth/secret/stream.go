@@ -63,7 +63,8 @@ func (s *Stream) release(m *Masker, keep int) (start int64, masked []byte) {
 	}
 	s.heldBytes = keep
 	if to > contextBytes {
-		s.recent, s.afterGap = strings.Clone(s.recent[to-contextBytes:]), false
+		s.recent = strings.Clone(s.recent[to-contextBytes:])
+		s.afterGap = false
 	}
 	return start, masked
 }

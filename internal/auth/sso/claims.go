@@ -85,7 +85,8 @@ func (sets claimSets) user(usernameClaim, groupsClaim string) (User, error) {
 		return User{}, Rejected("the username %q is too long, or contains spaces or characters other than printable ASCII", textutil.Excerpt(name)).
 			WithHint("ask an administrator to choose another claim with --oidc-username-claim")
 	}
-	if value, err = sets.value(groupsClaim); err != nil {
+	value, err = sets.value(groupsClaim)
+	if err != nil {
 		return User{}, err
 	}
 	list, isList := value.([]any)

@@ -73,7 +73,8 @@ func New(cfg Config, transport http.RoundTripper, log *slog.Logger) (*Provider, 
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	cfg.UsernameClaim, cfg.GroupsClaim = cmp.Or(cfg.UsernameClaim, emailClaim), cmp.Or(cfg.GroupsClaim, "groups")
+	cfg.UsernameClaim = cmp.Or(cfg.UsernameClaim, emailClaim)
+	cfg.GroupsClaim = cmp.Or(cfg.GroupsClaim, "groups")
 	return &Provider{cfg: cfg, client: newHTTPClient(transport), log: log}, nil
 }
 
@@ -99,7 +100,8 @@ func (p *Provider) discover(ctx context.Context) (*oidc.Provider, error) {
 		if err != nil {
 			p.log.WarnContext(ctx, "cannot read the identity provider's configuration; check --oidc-issuer", obs.Err(err))
 		}
-		p.discovered, p.retryAt = found, time.Now().Add(discoveryRetryDelay)
+		p.discovered = found
+		p.retryAt = time.Now().Add(discoveryRetryDelay)
 	}
 	if p.discovered == nil {
 		return nil, errUnavailable
@@ -143,7 +145,8 @@ func (p *Provider) Exchange(ctx context.Context, flow Flow, code string) (User, 
 	}
 	ctx = oidc.ClientContext(ctx, p.client)
 	config := p.oauthConfig(provider)
-	if config.ClientSecret, err = p.cfg.readClientSecret(); err != nil {
+	config.ClientSecret, err = p.cfg.readClientSecret()
+	if err != nil {
 		return User{}, p.unavailable(ctx, err)
 	}
 	tokens, err := config.Exchange(ctx, code, oauth2.VerifierOption(flow.verifier()))

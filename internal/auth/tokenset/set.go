@@ -112,7 +112,8 @@ func (s *Set) replace(tokens []token.Token) (changed bool) {
 func newGrant(name string, sum [sha256.Size]byte, before *Grant) *Grant {
 	g := &Grant{Name: name, secretHash: sum}
 	if before != nil {
-		g.RevocationCtx, g.revoke = before.RevocationCtx, before.revoke
+		g.RevocationCtx = before.RevocationCtx
+		g.revoke = before.revoke
 		return g
 	}
 	g.RevocationCtx, g.revoke = context.WithCancelCause(context.Background())

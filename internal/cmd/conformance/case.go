@@ -66,7 +66,8 @@ func parseCase(name, text string) (Case, error) {
 				rule = append(rule, text)
 			}
 		case "":
-			if text = strings.TrimSpace(text); text != "" && len(c.steps) > 0 {
+			text = strings.TrimSpace(text)
+			if text != "" && len(c.steps) > 0 {
 				c.steps[len(c.steps)-1].text += " " + text
 			}
 		default:

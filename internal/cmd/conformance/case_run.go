@@ -75,7 +75,8 @@ func newCaseRun(ctx context.Context, cfg *Config, id string) (*caseRun, error) {
 	}
 	for i := range r.nodes {
 		var err error
-		if r.nodes[i], err = cfg.startFakeNode(ctx, fmt.Sprintf("n%d", i+1), r.connEvents); err != nil {
+		r.nodes[i], err = cfg.startFakeNode(ctx, fmt.Sprintf("n%d", i+1), r.connEvents)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -242,7 +243,8 @@ func decodeFrameStrictly(c *agentConn, frame []byte) ([]*agentMessage, error) {
 		return nil, newViolation("a well-formed frame", "%s", err)
 	}
 	if c.format != wire.JSON {
-		if frame, err = wire.AppendFrame(nil, wire.JSON, known); err != nil {
+		frame, err = wire.AppendFrame(nil, wire.JSON, known)
+		if err != nil {
 			return nil, newViolation("a well-formed frame", "%s", err)
 		}
 	}
@@ -286,7 +288,9 @@ func (s *caseRun) handleMessage(ctx context.Context, m *agentMessage, at time.Ti
 		if v := s.checkHello(m); v != nil {
 			return v
 		}
-		c.hello, c.helloReceivedAt, s.currentConn = m.decoded.Hello, at, c
+		c.hello = m.decoded.Hello
+		c.helloReceivedAt = at
+		s.currentConn = c
 	case m.decoded.Hello != nil:
 		return m.violates("only one hello per connection")
 	case c.hello == nil:
@@ -366,7 +370,8 @@ func (s *caseRun) expectMessage(ctx context.Context, want scriptMessage, timeout
 				continue
 			case m.kind == want.kind && matchObject(want.body, m.jsonFields):
 				s.unmatchedMessages = slices.Delete(s.unmatchedMessages, i, i+1)
-				s.previousSeq, s.lastMatchedSeq = s.lastMatchedSeq, m.jsonFields["seq"]
+				s.previousSeq = s.lastMatchedSeq
+				s.lastMatchedSeq = m.jsonFields["seq"]
 				if step := m.decoded.Step; step != nil && step.Children != nil {
 					s.digest = step.Digest
 				}

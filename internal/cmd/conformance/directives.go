@@ -188,7 +188,8 @@ func releaseSleepingJob(_ context.Context, r *caseRun, args []string) error {
 }
 
 func restoreLeader(ctx context.Context, r *caseRun, _ []string) error {
-	r.leaderless, r.autoWelcome = false, true
+	r.leaderless = false
+	r.autoWelcome = true
 	if r.currentConn.closed || r.currentConn.welcomed {
 		return nil
 	}

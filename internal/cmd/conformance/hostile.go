@@ -59,7 +59,8 @@ func (s *caseRun) awaitOutcome(ctx context.Context, start scriptMessage, expecte
 			case w.Checkpoint != nil:
 				acks = append(acks, scriptMessage{"checkpoint_ack", map[string]any{"job": w.Checkpoint.Job, "fence": w.Checkpoint.Fence, "seq": w.Checkpoint.Seq}})
 			case w.Result != nil:
-				end, acks = m, append(acks, scriptMessage{"result_ack", map[string]any{"job": w.Result.Job, "fence": w.Result.Fence}})
+				end = m
+				acks = append(acks, scriptMessage{"result_ack", map[string]any{"job": w.Result.Job, "fence": w.Result.Fence}})
 			case w.Reply != nil:
 				end = m
 			}

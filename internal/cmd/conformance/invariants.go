@@ -119,7 +119,8 @@ func (i *invariantChecker) recordNodeMessage(m *wire.Message, now time.Time) {
 	case m.Welcome != nil:
 		i.recordRevokedAttempts(m.Welcome.RevokedAttempts, now)
 		lease := time.Duration(m.Welcome.LeaseMillis) * time.Millisecond
-		i.leaseMargin, i.nextLeaseDuration = time.Duration(m.Welcome.LeaseMarginMillis)*time.Millisecond, lease
+		i.leaseMargin = time.Duration(m.Welcome.LeaseMarginMillis) * time.Millisecond
+		i.nextLeaseDuration = lease
 		i.leaseDuration = max(i.leaseDuration, lease)
 	case m.Error != nil && m.Error.Code == wire.CodeOtherCluster:
 		clear(i.attempts) // any further message about these attempts is a violation
@@ -164,7 +165,8 @@ func (i *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
 		case other.Fence > d.Fence:
 			newest = false
 		case at.ackOrRevokeMessageNumber == 0:
-			at.ackOrRevokeMessageNumber, at.revokedAt = d.DispatchSeq, now
+			at.ackOrRevokeMessageNumber = d.DispatchSeq
+			at.revokedAt = now
 		}
 	}
 	if newest { // track only the dispatch with the highest fencing token, because the agent must ignore older ones
@@ -179,7 +181,8 @@ func (i *invariantChecker) recordDispatch(d *wire.Dispatch, now time.Time) {
 func (i *invariantChecker) recordRevokedAttempts(drop []wire.HeldAttempt, now time.Time) {
 	for _, h := range drop {
 		if at := i.attempts[attemptID{h.Job, h.Fence}]; at != nil && at.ackOrRevokeMessageNumber == 0 {
-			at.ackOrRevokeMessageNumber, at.revokedAt = i.lastSentMessageNumber+1, now
+			at.ackOrRevokeMessageNumber = i.lastSentMessageNumber + 1
+			at.revokedAt = now
 		}
 	}
 }
@@ -190,7 +193,8 @@ func (i *invariantChecker) renewLease(receivedAt, now time.Time) {
 	i.expireLeases(now)
 	if receivedAt.After(i.leaseGrantedAt) {
 		i.previousLeaseEnd = maxTime(i.previousLeaseEnd, i.leaseGrantedAt.Add(i.leaseDuration))
-		i.leaseGrantedAt, i.leaseDuration = receivedAt, i.nextLeaseDuration
+		i.leaseGrantedAt = receivedAt
+		i.leaseDuration = i.nextLeaseDuration
 	}
 }
 
@@ -392,7 +396,8 @@ func (i *invariantChecker) checkLog(m *agentMessage, l *wire.Log) *Violation {
 		if want := at.lastLogSeq + 1 + line.DroppedLinesBefore; line.Seq != want {
 			return m.violates(fmt.Sprintf("consecutive log line numbers, with seq %d next", want))
 		}
-		at.lastLogSeq, at.logTextBySeq[line.Seq] = line.Seq, line.Text
+		at.lastLogSeq = line.Seq
+		at.logTextBySeq[line.Seq] = line.Text
 	}
 	return nil
 }

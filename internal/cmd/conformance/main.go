@@ -47,7 +47,8 @@ func runCommand(ctx context.Context, out io.Writer, args []string) error {
 			failed++
 		}
 		if !*verbose {
-			r.Transcript, r.AgentOutputTail = nil, ""
+			r.Transcript = nil
+			r.AgentOutputTail = ""
 		}
 		if *asJSON {
 			_ = json.NewEncoder(out).Encode(r) // the exit code also reports the outcome

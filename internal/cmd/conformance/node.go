@@ -88,7 +88,8 @@ func (n *fakeNode) close() {
 
 // emitConnEvent passes an event to the caseRun, or drops it if the case is over.
 func (n *fakeNode) emitConnEvent(e connEvent) {
-	e.at, e.node = time.Now(), n
+	e.at = time.Now()
+	e.node = n
 	select {
 	case n.events <- e:
 	case <-n.caseDone:

@@ -131,9 +131,11 @@ func (cfg *Config) runCase(ctx context.Context, c *Case) (Result, error) {
 	for _, n := range run.nodes {
 		n.close()
 	}
-	r.ElapsedMillis, r.Transcript = time.Since(start).Milliseconds(), run.transcript
+	r.ElapsedMillis = time.Since(start).Milliseconds()
+	r.Transcript = run.transcript
 	if skip, ok := errors.AsType[skipError](err); ok {
-		r.Passed, r.SkipReason = true, string(skip)
+		r.Passed = true
+		r.SkipReason = string(skip)
 		return r, nil
 	}
 	if v, ok := errors.AsType[*Violation](err); ok {

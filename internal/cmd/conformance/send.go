@@ -68,7 +68,8 @@ func (s *caseRun) writeFrame(ctx context.Context, c *agentConn, script []scriptM
 	frame := packed
 	if c.format == wire.JSON {
 		var err error
-		if frame, err = json.Marshal(objects); err != nil {
+		frame, err = json.Marshal(objects)
+		if err != nil {
 			return err
 		}
 	}

@@ -57,7 +57,8 @@ func runPages(ctx context.Context, cfg config, names []string, parallel int) (er
 	if !filepath.IsAbs(cfg.binary) {
 		return errors.New("ORRERY_BINARY must be the absolute path of the program; use scripts/docs.sh")
 	}
-	if cfg.repo, err = os.Getwd(); err != nil {
+	cfg.repo, err = os.Getwd()
+	if err != nil {
 		return err
 	}
 	files, err := findPages(names)

@@ -66,7 +66,8 @@ func lineToRegexp(line string) string {
 func firstMismatch(want, got string) string {
 	end := 0
 	for line := range strings.Lines(want) {
-		if end += len(line); !outputMatches(want[:end]+"\n...", got) {
+		end += len(line)
+		if !outputMatches(want[:end]+"\n...", got) {
 			return strings.TrimSpace(line)
 		}
 	}

@@ -104,7 +104,8 @@ func parseConsole(ctx context.Context, content string, line int, options []strin
 	for i := range steps {
 		s := &steps[i]
 		if m := commentPattern.FindStringSubmatch(s.command); m != nil {
-			s.command, s.fails = strings.TrimSuffix(s.command, m[0]), strings.HasPrefix(m[1], "fails")
+			s.command = strings.TrimSuffix(s.command, m[0])
+			s.fails = strings.HasPrefix(m[1], "fails")
 		}
 		s.command, s.background = strings.CutSuffix(strings.TrimSpace(s.command), "&")
 		isDaemon := daemonPattern.MatchString(s.command) && !helpPattern.MatchString(s.command) && !s.fails

@@ -61,11 +61,13 @@ func runPage(ctx context.Context, cfg config, file string, transcript io.Writer)
 		return 0, err
 	}
 	r := &pageRun{cfg: cfg, transcript: transcript}
-	if r.sandbox, err = newSandbox(ctx, cfg, steps); err != nil {
+	r.sandbox, err = newSandbox(ctx, cfg, steps)
+	if err != nil {
 		return 0, err
 	}
 	defer r.sandbox.close()
-	if r.shell, err = startShell(ctx, r.sandbox.path("example"), r.sandbox.env); err != nil {
+	r.shell, err = startShell(ctx, r.sandbox.path("example"), r.sandbox.env)
+	if err != nil {
 		return 0, err
 	}
 	defer func() { r.shell.stop(r.processes) }()

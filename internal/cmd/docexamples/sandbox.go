@@ -61,7 +61,8 @@ func newSandbox(ctx context.Context, cfg config, steps []step) (*sandbox, error)
 		return nil, err
 	}
 	s := &sandbox{root: root}
-	if err = s.reservePorts(ctx); err == nil {
+	err = s.reservePorts(ctx)
+	if err == nil {
 		err = s.prepare(ctx, cfg, steps)
 	}
 	if err != nil {

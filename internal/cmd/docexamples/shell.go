@@ -25,7 +25,9 @@ type shell struct {
 
 func startShell(ctx context.Context, dir string, env []string) (*shell, error) {
 	cmd := exec.CommandContext(context.WithoutCancel(ctx), "bash", "--norc", "-o", "pipefail", "-s")
-	cmd.Dir, cmd.Env, cmd.SysProcAttr = dir, env, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Dir = dir
+	cmd.Env = env
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err

@@ -53,7 +53,8 @@ func (b *Budget) Spend(steps int) bool {
 		// steps, because the caller had to measure its input to compute the cost. That measurement
 		// may itself have taken this many steps.
 		b.parent.Spend(b.stepLimit - b.stepsUsed)
-		b.stepsUsed, b.err = b.stepLimit, ErrExceeded
+		b.stepsUsed = b.stepLimit
+		b.err = ErrExceeded
 		return false
 	case !b.parent.Spend(steps):
 		b.err = b.parent.err

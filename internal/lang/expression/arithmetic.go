@@ -273,7 +273,8 @@ func celSum(c call) ref.Val {
 		if !isNumber(x) {
 			return types.NewErr("sum() requires a list of numbers")
 		}
-		if total = addition.apply(c.evalState, total, x); types.IsError(total) {
+		total = addition.apply(c.evalState, total, x)
+		if types.IsError(total) {
 			break
 		}
 	}

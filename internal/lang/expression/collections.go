@@ -84,7 +84,8 @@ func celSort(c call) ref.Val {
 	values, keys := elementsOrKeys(c.args[0]), elementsOrKeys(c.args[len(c.args)-1])
 	positions := make([]int, len(keys))
 	for i, key := range keys {
-		if positions[i] = i; key.Type() != keys[0].Type() && (!isNumber(key) || !isNumber(keys[0])) {
+		positions[i] = i
+		if key.Type() != keys[0].Type() && (!isNumber(key) || !isNumber(keys[0])) {
 			return types.NewErr("sort() requires all values to have the same type")
 		}
 	}

@@ -101,7 +101,8 @@ func NewEnv(l Language) (*Env, error) {
 		}
 	}
 	var err error
-	if e.celEnv, err = cel.NewEnv(options...); err != nil {
+	e.celEnv, err = cel.NewEnv(options...)
+	if err != nil {
 		return nil, err
 	}
 	// Use the Pratt parser, because it runs in linear time and does not use a global cache. The
@@ -111,7 +112,8 @@ func NewEnv(l Language) (*Env, error) {
 	if err != nil {
 		return nil, err
 	}
-	if e.checker, err = checker.NewEnv(e.celEnv.Container, e.celEnv.CELTypeProvider()); err != nil {
+	e.checker, err = checker.NewEnv(e.celEnv.Container, e.celEnv.CELTypeProvider())
+	if err != nil {
 		return nil, err
 	}
 	if err := errors.Join(e.checker.AddIdents(e.celEnv.Variables()...), e.declareFunctions()); err != nil {
@@ -126,7 +128,8 @@ func (e *Env) declareFunctions() error {
 	builtins := e.celEnv.Functions()
 	for name, f := range e.functions {
 		declaration, err := builtins[name], error(nil)
-		if e.bindings[name], err = builtinImplementation(declaration); err != nil {
+		e.bindings[name], err = builtinImplementation(declaration)
+		if err != nil {
 			return err
 		}
 		_, isOperator := operators.FindReverse(name)
@@ -391,7 +394,8 @@ func (t *Tree) eraseNestedTypes() {
 	accumulators := make(map[int64]bool)
 	var nodes []ast.Expr
 	ast.PreOrderVisit(t.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
-		if nodes = append(nodes, e); e.Kind() == ast.ComprehensionKind && e.AsComprehension().AccuVar() == exprFactory.AccuIdentName() {
+		nodes = append(nodes, e)
+		if e.Kind() == ast.ComprehensionKind && e.AsComprehension().AccuVar() == exprFactory.AccuIdentName() {
 			accumulators[e.AsComprehension().AccuInit().ID()] = true
 		}
 	}))

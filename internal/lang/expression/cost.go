@@ -204,7 +204,8 @@ func replaceCost(args []ref.Val, limit int) int {
 // args[0]. It also returns the number of occurrences. If the cost exceeds the limit, it skips the
 // search and reports 0 occurrences.
 func occurrenceCost(args []ref.Val, limit int) (cost, occurrences int) {
-	if cost = 3 * substringSearchCost(args[0], args[1]) / 2; cost > limit {
+	cost = 3 * substringSearchCost(args[0], args[1]) / 2
+	if cost > limit {
 		return cost, 0
 	}
 	return cost, strings.Count(string(args[0].(types.String)), string(args[1].(types.String)))
@@ -295,7 +296,8 @@ func elementCount(v ref.Val) int {
 // anything other than a string, an integer or a boolean. Keys must be sortable, because loops visit
 // a map's keys in sorted order.
 func checkMapKey(s *evalState, key ref.Val) ref.Val {
-	switch key = normalizeNumber(key); key.(type) {
+	key = normalizeNumber(key)
+	switch key.(type) {
 	case types.String, types.Int, types.Bool:
 		s.spendOrAbort(byteLength(key) / hashedBytesPerStep)
 		return key

@@ -39,10 +39,12 @@ func (f formatClause) writesFloat() bool { return f.verb == 'f' || f.verb == 'e'
 func scanFormat(format string, literal func(string), clause func(formatClause) bool) error {
 	for {
 		text, rest, found := strings.Cut(format, "%")
-		if literal(text); !found {
+		literal(text)
+		if !found {
 			return nil
 		}
-		if format, found = strings.CutPrefix(rest, "%"); found {
+		format, found = strings.CutPrefix(rest, "%")
+		if found {
 			literal("%")
 			continue
 		}
@@ -55,7 +57,8 @@ func scanFormat(format string, literal func(string), clause func(formatClause) b
 		if problem != "" {
 			return fmt.Errorf("the format clause %%%.20s %s", rest[:len(rest)-len(format)+size], problem)
 		}
-		if format = format[size:]; !clause(c) {
+		format = format[size:]
+		if !clause(c) {
 			return nil
 		}
 	}
@@ -69,7 +72,8 @@ func parseFormatClause(options string, verb byte) (c formatClause, problem strin
 	c = formatClause{alignLeft: strings.Contains(flags, "-"), padWithZeros: strings.Contains(flags, "0"), precision: numbers[len(width):], verb: verb}
 	n, widthErr := strconv.ParseUint("0"+width, 10, 16)
 	digits, precisionErr := strconv.ParseUint(precision, 10, 16)
-	switch c.width = int(n); {
+	c.width = int(n)
+	switch {
 	case strings.IndexByte("sdfexXob", verb) < 0:
 		return c, "is not supported; use %s, %d, %f, %e, %x, %X, %o or %b, or %% for a percent sign"
 	case widthErr != nil || n > maxFormatWidth:
@@ -149,7 +153,8 @@ func (f formatClause) formatValue(c call, v ref.Val) ref.Val {
 	if f.precision != "" {
 		c.spendOrAbort(formatPrecisionCost)
 	}
-	c.args[0], c.args[1] = types.String("%"+f.precision+string(rune(f.verb))), toList([]ref.Val{v})
+	c.args[0] = types.String("%" + f.precision + string(rune(f.verb)))
+	c.args[1] = toList([]ref.Val{v})
 	return c.callBuiltin()
 }
 

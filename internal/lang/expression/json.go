@@ -91,7 +91,8 @@ func NormalizeNumbers(raw []byte, b *budget.Budget) []byte {
 				if !b.Spend(1 + byteLength(d)/bytesPerStep) {
 					return nil
 				}
-				out, copied = append(append(out, raw[copied:start]...), d.String()...), i+1
+				out = append(append(out, raw[copied:start]...), d.String()...)
+				copied = i + 1
 			}
 		}
 	}
@@ -177,7 +178,8 @@ func appendValue(b []byte, v ref.Val, depth int) ([]byte, error) {
 				b = append(b, ',')
 			}
 			var err error
-			if b, err = appendValue(b, it.Next(), depth+1); err != nil {
+			b, err = appendValue(b, it.Next(), depth+1)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -197,10 +199,12 @@ func appendObject(b []byte, m traits.Mapper, depth int) ([]byte, error) {
 			b = append(b, ',')
 		}
 		var err error
-		if b, err = appendString(b, string(name)); err != nil {
+		b, err = appendString(b, string(name))
+		if err != nil {
 			return nil, err
 		}
-		if b, err = appendValue(append(b, ':'), m.Get(key), depth+1); err != nil {
+		b, err = appendValue(append(b, ':'), m.Get(key), depth+1)
+		if err != nil {
 			return nil, err
 		}
 	}

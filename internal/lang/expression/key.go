@@ -102,8 +102,10 @@ func (c *KeyCache) lookupOrCompile(text string, b *budget.Budget) *cachedProgram
 	c.mu.Lock()
 	p := c.programsByText[text]
 	if p == nil {
-		if c.estimatedBytes += EstimateCompiledBytes(text); c.estimatedBytes > cmp.Or(c.MaxBytes, defaultCacheBytes) || c.programsByText == nil {
-			c.programsByText, c.estimatedBytes = make(map[string]*cachedProgram), EstimateCompiledBytes(text)
+		c.estimatedBytes += EstimateCompiledBytes(text)
+		if c.estimatedBytes > cmp.Or(c.MaxBytes, defaultCacheBytes) || c.programsByText == nil {
+			c.programsByText = make(map[string]*cachedProgram)
+			c.estimatedBytes = EstimateCompiledBytes(text)
 		}
 		p = new(cachedProgram)
 		c.programsByText[text] = p
@@ -140,7 +142,8 @@ func (p *cachedProgram) compile(text string, b *budget.Budget) {
 		p.compileErr = &RequestFieldError{Detail: fmt.Sprintf("must return a string, not a value of type %s; use string(x) to convert a number", t)}
 		return
 	}
-	if p.compiled, invalid = env.BuildProgram(tree); invalid != nil {
+	p.compiled, invalid = env.BuildProgram(tree)
+	if invalid != nil {
 		p.compileErr = invalid.FieldError(text, "cannot be compiled")
 	}
 }

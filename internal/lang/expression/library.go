@@ -135,8 +135,13 @@ func standardFunctions() map[string]function {
 
 // libraryFunctions returns the functions that Language.EnableLibrary enables.
 func libraryFunctions() map[string]function {
-	text, number, dyn, timestamp := types.StringType, numberType, types.DynType, types.TimestampType
-	texts, list, object := types.NewListType(text), types.NewListType(dyn), types.NewMapType(dyn, dyn)
+	text := types.StringType
+	number := numberType
+	dyn := types.DynType
+	timestamp := types.TimestampType
+	texts := types.NewListType(text)
+	list := types.NewListType(dyn)
+	object := types.NewMapType(dyn, dyn)
 	unary := globalSignature(number, number)
 	numbers := append(globalSignature(number, list), withOptionalParam(withOptionalParam(globalSignature(number, number, number), number), number)...)
 	textOrBytes := append(globalSignature(text, text), globalSignature(text, types.BytesType)...)

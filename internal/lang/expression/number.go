@@ -43,12 +43,14 @@ func parseDecimal(text string) (decimal, bool) {
 	var d decimal
 	if i := strings.IndexAny(text, "eE"); i >= 0 {
 		var err error
-		if d.exponent, err = strconv.Atoi(text[i+1:]); err != nil || d.exponent > maxExponent || d.exponent < -maxExponent {
+		d.exponent, err = strconv.Atoi(text[i+1:])
+		if err != nil || d.exponent > maxExponent || d.exponent < -maxExponent {
 			return d, false
 		}
 		text = text[:i]
 	}
-	if text, d.negative = strings.CutPrefix(text, "-"); !d.negative {
+	text, d.negative = strings.CutPrefix(text, "-")
+	if !d.negative {
 		text = strings.TrimPrefix(text, "+")
 	}
 	whole, fraction, _ := strings.Cut(text, ".")
@@ -58,7 +60,8 @@ func parseDecimal(text string) (decimal, bool) {
 	}
 	significant := strings.TrimRight(all, "0")
 	d.exponent += len(all) - len(significant) - len(fraction)
-	if d.digits = strings.TrimLeft(significant, "0"); d.digits == "" {
+	d.digits = strings.TrimLeft(significant, "0")
+	if d.digits == "" {
 		return decimal{}, true
 	}
 	return d, true

@@ -46,7 +46,8 @@ type meteredReader struct {
 
 // ReadRune implements io.RuneReader.
 func (r *meteredReader) ReadRune() (c rune, size int, err error) {
-	if r.state.spendOrAbort(r.costPerRune); r.rest == "" {
+	r.state.spendOrAbort(r.costPerRune)
+	if r.rest == "" {
 		return 0, 0, io.EOF
 	}
 	c, size = utf8.DecodeRuneInString(r.rest)
@@ -84,7 +85,8 @@ func (re *compiledRegexp) findAll(s *evalState, text string) iter.Seq[[]int] {
 			if match == nil || match[1] != previousEnd && !yield(match) {
 				return
 			}
-			if from, previousEnd = match[1], match[1]; match[0] == match[1] {
+			from, previousEnd = match[1], match[1]
+			if match[0] == match[1] {
 				_, size := utf8.DecodeRuneInString(text[from:])
 				from += max(size, 1)
 			}
@@ -118,7 +120,8 @@ func celExtract(c call) ref.Val {
 func celExtractAll(c call) ref.Val {
 	all := []string{}
 	for match := range c.node.regexp.findAll(c.evalState, c.stringArg(0)) {
-		if all = append(all, submatchText(c.stringArg(0), match, c.node.regexp.GroupCount())); len(all) > maxListLength {
+		all = append(all, submatchText(c.stringArg(0), match, c.node.regexp.GroupCount()))
+		if len(all) > maxListLength {
 			return types.NewErr("regex.extractAll() would return more than %d matches", maxListLength)
 		}
 	}
@@ -126,10 +129,13 @@ func celExtractAll(c call) ref.Val {
 }
 
 func celReplacePattern(c call) ref.Val {
-	text, replacement, remaining := c.stringArg(0), c.stringArg(2), types.IntNegOne
+	text := c.stringArg(0)
+	replacement := c.stringArg(2)
+	remaining := types.IntNegOne
 	if len(c.args) == 4 {
 		var ok bool
-		if remaining, ok = c.args[3].(types.Int); !ok {
+		remaining, ok = c.args[3].(types.Int)
+		if !ok {
 			return types.NewErr("the count of regex.replace() must be an integer, not %s", valueExcerpt(c.args[3]))
 		}
 	}
@@ -143,7 +149,8 @@ func celReplacePattern(c call) ref.Val {
 		if err := c.expandReplacement(&b, replacement, match); err != nil {
 			return err
 		}
-		copied, remaining = match[1], remaining-1
+		copied = match[1]
+		remaining--
 	}
 	return types.String(b.String() + text[copied:])
 }
@@ -164,7 +171,8 @@ func (c call) expandReplacement(b *strings.Builder, replacement string, match []
 		default:
 			return types.NewErr(`the replacement %q is invalid: \ must be followed by \ or by the number of a group`, valueExcerpt(c.args[2]))
 		}
-		if c.spendOrAbort(1 + len(piece)/bytesPerStep); b.Len()+len(piece) > MaxJSONBytes {
+		c.spendOrAbort(1 + len(piece)/bytesPerStep)
+		if b.Len()+len(piece) > MaxJSONBytes {
 			return c.resultTooLarge()
 		}
 		b.WriteString(piece)

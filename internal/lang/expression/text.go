@@ -46,7 +46,9 @@ func celJoin(c call) ref.Val {
 }
 
 func celReplace(c call) ref.Val {
-	text, from, to := c.stringArg(0), c.stringArg(1), c.stringArg(2)
+	text := c.stringArg(0)
+	from := c.stringArg(1)
+	to := c.stringArg(2)
 	if len(text)+strings.Count(text, from)*len(to) > MaxJSONBytes {
 		return c.resultTooLarge()
 	}

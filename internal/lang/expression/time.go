@@ -26,7 +26,8 @@ func unknownZoneError(name ref.Val) ref.Val {
 }
 
 func toTimestamp(t time.Time) ref.Val {
-	if t = t.UTC(); t.Year() < 1 || t.Year() > 9999 {
+	t = t.UTC()
+	if t.Year() < 1 || t.Year() > 9999 {
 		return types.NewErr("the year %d is out of range; a timestamp must be in the years 1 to 9999", t.Year())
 	}
 	return types.Timestamp{Time: t}
@@ -47,7 +48,8 @@ func (c call) expandTimeFormat(format string, f func(directive byte) string) (st
 	var b strings.Builder
 	for {
 		literal, rest, found := strings.Cut(format, "%")
-		if b.WriteString(literal); !found {
+		b.WriteString(literal)
+		if !found {
 			return b.String(), nil
 		}
 		piece := ""

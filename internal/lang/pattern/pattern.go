@@ -101,7 +101,8 @@ var caseInsensitiveFlagPattern = regexp.MustCompile(`\(\?[a-zA-Z]*i`)
 func programSize(re *syntax.Regexp) (size, ranges int) {
 	for _, sub := range re.Sub {
 		s, r := programSize(sub)
-		size, ranges = size+s, ranges+r
+		size += s
+		ranges += r
 	}
 	switch re.Op {
 	case syntax.OpLiteral:

@@ -37,7 +37,8 @@ type propertyNames struct {
 func propertyNamesOf(x *jsonschema.Schema) propertyNames {
 	n := propertyNames{exactNames: map[string]bool{}, byFoldedCase: map[string]string{}}
 	add := func(name string) {
-		n.exactNames[name], n.longestNameBytes = true, max(n.longestNameBytes, len(name))
+		n.exactNames[name] = true
+		n.longestNameBytes = max(n.longestNameBytes, len(name))
 		n.byFoldedCase[foldCase(name)] = max(n.byFoldedCase[foldCase(name)], name)
 	}
 	for name := range x.Properties {

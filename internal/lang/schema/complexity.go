@@ -85,7 +85,8 @@ func compileCost(doc any) (int, *FieldError) {
 // The "key" argument is the name of the field that contains v. The "pointer" argument is the length
 // in bytes of v's location, which consists of a base URL and a JSON pointer.
 func (c *complexity) measure(v any, key string, depth, pointer int) {
-	if c.deepestNesting = max(c.deepestNesting, depth); depth > maxDepth {
+	c.deepestNesting = max(c.deepestNesting, depth)
+	if depth > maxDepth {
 		return
 	}
 	c.compileCost += 20 + 2*depth + pointer/8

@@ -114,13 +114,20 @@ func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
 		{x.ExclusiveMinimum, -1, true, &kind.ExclusiveMinimum{Want: x.ExclusiveMinimum}},
 		{x.ExclusiveMaximum, 1, true, &kind.ExclusiveMaximum{Want: x.ExclusiveMaximum}},
 	}, func(b numberBound) bool { return b.limit == nil })
-	x.Minimum, x.Maximum, x.ExclusiveMinimum, x.ExclusiveMaximum = nil, nil, nil, nil
+	x.Minimum = nil
+	x.Maximum = nil
+	x.ExclusiveMinimum = nil
+	x.ExclusiveMaximum = nil
 	if x.Const != nil {
 		schema.setEnum([]any{*x.Const})
 	} else if x.Enum != nil {
 		schema.setEnum(x.Enum.Values)
 	}
-	x.Types, x.Enum, x.Const, x.Format, x.UniqueItems = nil, nil, nil, nil, false
+	x.Types = nil
+	x.Enum = nil
+	x.Const = nil
+	x.Format = nil
+	x.UniqueItems = false
 	ignored := []string{"DraftVersion", "Location", "ID", "Anchor", "Title", "Description", "Default", "Comment", "Examples"}
 	for field, v := range reflect.ValueOf(x).Fields() {
 		if field.IsExported() && !v.IsZero() && !slices.Contains(ignored, field.Name) {
@@ -209,7 +216,8 @@ func (m *meteredSchema) Validate(ctx *jsonschema.ValidatorContext, v any) {
 	if m.remainingKeywords == nil {
 		return
 	}
-	if s.activeSubschemas++; s.activeSubschemas > maxActiveSubschemas {
+	s.activeSubschemas++
+	if s.activeSubschemas > maxActiveSubschemas {
 		panic(budgetExhaustedPanic{})
 	}
 	cost, before := m.remainingKeywordsCost(v), s.heldErrorWeight

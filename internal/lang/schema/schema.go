@@ -165,7 +165,9 @@ func (s *Schema) check(value []byte, b *budget.Budget, wait bool) (fieldErrs []F
 	}
 	defer s.mu.Unlock()
 	s.caseVariantDetail = ""
-	s.currentCheckBudget, s.activeSubschemas, s.heldErrorWeight = b.Child(baseValidationCost+validationCostPerByte*len(value)), 0, 0
+	s.currentCheckBudget = b.Child(baseValidationCost + validationCostPerByte*len(value))
+	s.activeSubschemas = 0
+	s.heldErrorWeight = 0
 	defer func() {
 		switch x := recover().(type) {
 		case nil:

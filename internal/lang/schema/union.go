@@ -79,7 +79,8 @@ func alternativeIndexByTag(alternatives []*jsonschema.Schema, name string) map[a
 		if !isTagValue(constant) {
 			return nil
 		}
-		if positions[constant] = i; len(positions) <= i {
+		positions[constant] = i
+		if len(positions) <= i {
 			return nil
 		}
 	}

@@ -87,7 +87,8 @@ func (s *Selector) compileCEL(b *budget.Budget) error {
 		return errorAt(0, "is too expensive to evaluate for each agent; use fewer comparisons and avoid nested loops")
 	}
 	s.indexKeys = indexKeysOf(tree.Expr())
-	if s.celProgram, invalid = env.BuildProgram(tree); invalid != nil {
+	s.celProgram, invalid = env.BuildProgram(tree)
+	if invalid != nil {
 		return invalid.FieldError(s.text, "cannot be compiled")
 	}
 	return nil

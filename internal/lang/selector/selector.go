@@ -241,8 +241,10 @@ func (c *Cache) ParseWithin(text string, b *budget.Budget) (*Selector, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.estimatedBytes += size; c.selectors == nil || len(c.selectors) >= maxCachedSelectors || c.estimatedBytes > cmp.Or(c.MaxBytes, defaultCacheBytes) {
-		c.selectors, c.estimatedBytes = make(map[string]*Selector), size
+	c.estimatedBytes += size
+	if c.selectors == nil || len(c.selectors) >= maxCachedSelectors || c.estimatedBytes > cmp.Or(c.MaxBytes, defaultCacheBytes) {
+		c.selectors = make(map[string]*Selector)
+		c.estimatedBytes = size
 	}
 	c.selectors[text] = s
 	return s, nil

@@ -75,7 +75,8 @@ func (s *Selector) decide(a AgentAttributes, registered bool, b *budget.Budget) 
 	if registered && (a.Gauges != nil || !s.NeedsGauges()) {
 		return s.MatchesWithin(a, b), true
 	}
-	b, decided = b.Child(maxCostPerAgent), true
+	b = b.Child(maxCostPerAgent)
+	decided = true
 	if s.celProgram != nil {
 		// An unknown variable is an error, which && and || ignore if the other operand decides the result.
 		out, err := s.celProgram.Eval(b, func(name string) (any, bool) {

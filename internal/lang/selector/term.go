@@ -249,7 +249,8 @@ func (s *Selector) parseShortForm() error {
 		if k, ok := t.indexKey(); ok {
 			s.indexKeys = append(s.indexKeys, k)
 		}
-		if p.skipSpaces(); p.offset == len(p.text) {
+		p.skipSpaces()
+		if p.offset == len(p.text) {
 			return nil
 		}
 		if !p.isAt(",") {
@@ -330,7 +331,8 @@ func (p *termParser) resolveName(name string, at int) (t term, err error) {
 		return t, nil
 	}
 	if typ, ok := strings.CutSuffix(name, "@"); ok && typ != "" {
-		t.source, t.lookupName = sourceCapability, typ
+		t.source = sourceCapability
+		t.lookupName = typ
 		return t, nil
 	}
 	group, rest, dot := strings.Cut(name, ".")
@@ -339,7 +341,8 @@ func (p *termParser) resolveName(name string, at int) (t term, err error) {
 		t.lookupName = rest
 		return t, nil
 	case dot && rest != "" && group == "gauges":
-		t.source, t.lookupName = sourceGauge, rest
+		t.source = sourceGauge
+		t.lookupName = rest
 		return t, nil
 	case dot && textutil.ClosestMatch(group, []string{"labels", "gauges"}) != "":
 		return t, p.errorAt(at, "unknown prefix %q%s", textutil.Excerpt(group), textutil.DidYouMean(group, []string{"labels", "gauges"}))

@@ -40,7 +40,9 @@ func Validate(s *model.ChannelSpec) (errs []job.FieldError) {
 		bad("type", "must be webhook, slack, teams, pagerduty or email")
 		return errs
 	}
-	webhook, pagerDuty, email := s.Type == job.ChannelWebhook, s.Type == job.ChannelPagerDuty, s.Type == job.ChannelEmail
+	webhook := s.Type == job.ChannelWebhook
+	pagerDuty := s.Type == job.ChannelPagerDuty
+	email := s.Type == job.ChannelEmail
 	for _, f := range []struct {
 		name, value string
 		applies     bool

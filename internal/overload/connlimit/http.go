@@ -49,13 +49,15 @@ func onConnState(nc net.Conn, state http.ConnState) {
 	l := c.listener
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c.idle = state == http.StateIdle; c.idle && c.guest.Load() {
+	c.idle = state == http.StateIdle
+	if c.idle && c.guest.Load() {
 		c.inputBytes = 0
 		l.markAnonymous(c)
 	}
 	switch {
 	case state == http.StateActive && isHTTP2:
-		if l.markHeavy(c); c.closed {
+		l.markHeavy(c)
+		if c.closed {
 			// Keep the server from opening streams for the requests that it has buffered. net/http
 			// recovers from the panic on the connection's goroutine.
 			panic(http.ErrAbortHandler)
@@ -63,7 +65,8 @@ func onConnState(nc net.Conn, state http.ConnState) {
 	case state == http.StateActive:
 		c.servingHTTP1 = true
 	case !isHTTP2:
-		c.servingHTTP1, c.inputBytes = false, 0
+		c.servingHTTP1 = false
+		c.inputBytes = 0
 		c.responded.Store(false)
 	}
 	if state == http.StateIdle && c.inputBytes <= heavyInputBytes {

@@ -115,7 +115,8 @@ func (l *Listener) markAnonymous(c *conn) {
 	}
 	if !c.closed {
 		l.remove(c)
-		l.anonymous[c], c.graceStart = time.Time{}, time.Now()
+		l.anonymous[c] = time.Time{}
+		c.graceStart = time.Now()
 		limitUnsent(c.Conn, maxUnsentBytes)
 	}
 }
@@ -172,7 +173,8 @@ func (l *Listener) evictOrWait(set connSet) {
 func (s connSet) evictionCandidate() *conn {
 	conns, byClient := slices.Collect(maps.Keys(s)), map[netip.Addr]int{}
 	for c := range s {
-		if byClient[c.clientAddr]++; byClient[c.clientAddr] > len(s)/2 {
+		byClient[c.clientAddr]++
+		if byClient[c.clientAddr] > len(s)/2 {
 			conns = slices.DeleteFunc(conns, func(other *conn) bool { return other.clientAddr != c.clientAddr })
 			break
 		}
@@ -206,7 +208,8 @@ func (c *conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	c.listener.mu.Lock()
 	defer c.listener.mu.Unlock()
-	if c.inputBytes += n; c.inputBytes > heavyInputBytes && !c.servingHTTP1 {
+	c.inputBytes += n
+	if c.inputBytes > heavyInputBytes && !c.servingHTTP1 {
 		c.listener.markHeavy(c)
 	}
 	if c.closed {

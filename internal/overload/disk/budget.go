@@ -170,7 +170,8 @@ func (b *Budget) RefreshWriteAllowance() {
 		return
 	}
 	m := *old
-	m.free, m.temporary = free, max(m.temporary, dirSize(b.cfg.ScratchDir))
+	m.free = free
+	m.temporary = max(m.temporary, dirSize(b.cfg.ScratchDir))
 	b.latest.CompareAndSwap(old, &m)
 }
 
@@ -217,7 +218,8 @@ func (b *Budget) measureAndMakeRoom(ctx context.Context) (measurement, error) {
 	// A deleted copy of the database disappears before its space is free, so use the larger of the
 	// current and previous sizes. Measure it after the free space, so that a growing copy counts in full.
 	scratch := dirSize(b.cfg.ScratchDir)
-	m.temporary, b.scratchBytes = max(b.scratchBytes, scratch), scratch
+	m.temporary = max(b.scratchBytes, scratch)
+	b.scratchBytes = scratch
 	target := max(m.needed()+m.reserve/2-m.db.FreePageBytes-m.temporary, m.reserve)
 	if err == nil && m.free < target && b.cfg.DeleteExpendableFiles != nil {
 		b.cfg.DeleteExpendableFiles(ctx, target)

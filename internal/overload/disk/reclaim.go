@@ -69,13 +69,15 @@ func release(ctx context.Context, db Database, bytes int64) error {
 	size := u.UsedBytes + u.FreePageBytes
 	for target := size - bytes; err == nil && size > target && u.FreePageBytes > u.spareBytes(); {
 		start := time.Now()
-		if err = db.ShrinkDatabase(); err != nil || db.WALBytes() > maxWALBytesForShrink {
+		err = db.ShrinkDatabase()
+		if err != nil || db.WALBytes() > maxWALBytesForShrink {
 			break
 		}
 		if !ctxutil.Sleep(ctx, max(minShrinkPause, 9*time.Since(start))) {
 			break
 		}
-		if u, err = db.DiskUsage(ctx); u.UsedBytes+u.FreePageBytes >= size {
+		u, err = db.DiskUsage(ctx)
+		if u.UsedBytes+u.FreePageBytes >= size {
 			break // the file is growing again, or was created without auto_vacuum
 		}
 		size = u.UsedBytes + u.FreePageBytes

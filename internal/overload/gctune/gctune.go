@@ -125,7 +125,8 @@ func tuneGC(ctx context.Context, targetBytes float64) {
 			debug.SetGCPercent(p)
 			last = p
 		}
-		if idleIntervals++; allocated-before >= maxAllocBytesPerIdleInterval {
+		idleIntervals++
+		if allocated-before >= maxAllocBytesPerIdleInterval {
 			idleIntervals = 0
 		}
 		if shouldReleaseMemory(allocated-freed, idleIntervals) {

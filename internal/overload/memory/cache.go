@@ -91,7 +91,8 @@ func (c *cache[K, V]) put(key K, v *V, bytes int) {
 		c.remove(other)
 		c.weakEntries[other] = sizedValue[weak.Pointer[V]]{weak.Make(value.value), value.bytes}
 	}
-	c.retained[key], c.retainedBytes = sizedValue[*V]{v, bytes}, c.retainedBytes+bytes
+	c.retained[key] = sizedValue[*V]{v, bytes}
+	c.retainedBytes += bytes
 }
 
 func (c *cache[K, V]) Delete(key K) {

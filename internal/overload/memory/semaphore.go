@@ -83,7 +83,8 @@ func (c *Charge) tryGrow(p Priority, n int64) (released <-chan struct{}, ok bool
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if others := s.used - c.bytes; others < s.Limit(p) {
-		s.used, c.bytes = others+n, n
+		s.used = others + n
+		c.bytes = n
 		return nil, true
 	}
 	if s.released == nil {

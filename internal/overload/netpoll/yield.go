@@ -43,7 +43,8 @@ func PaceAccepts(accepted int) {
 	Pace(accepted)
 	runnable := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
 	for range maxYields {
-		if metrics.Read(runnable); runnable[0].Value.Uint64() < uint64(maxRunnablePerCPU*runtime.GOMAXPROCS(0)) {
+		metrics.Read(runnable)
+		if runnable[0].Value.Uint64() < uint64(maxRunnablePerCPU*runtime.GOMAXPROCS(0)) {
 			return
 		}
 		yield()

@@ -24,7 +24,8 @@ func LockDir(dir, owner string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = lock(f); err == nil {
+	err = lock(f)
+	if err == nil {
 		err = recordOrCheckOwner(dir, owner)
 	}
 	if err != nil {
@@ -109,7 +110,8 @@ func WriteFile(name string, data []byte) error {
 		return err
 	}
 	_, err = f.Write(data)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err == nil {
 		err = os.Rename(name+tempSuffix, name)
 	}
 	if err != nil {

@@ -42,7 +42,8 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	if rwc, ok := resp.Body.(io.ReadWriteCloser); ok && resp.StatusCode == http.StatusSwitchingProtocols {
-		t.upgradedConn.ReadWriteCloser, resp.Body = rwc, &t.upgradedConn
+		t.upgradedConn.ReadWriteCloser = rwc
+		resp.Body = &t.upgradedConn
 	}
 	return resp, nil
 }

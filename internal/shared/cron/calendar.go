@@ -153,7 +153,9 @@ func dayBitsForWeekdays(days weekdaySet, first int) uint32 {
 // nextTimeOfDay returns the first matching time of day at or after the given second, or -1 if there
 // is none. The argument and the result are in seconds since midnight.
 func (c *calendarExpr) nextTimeOfDay(second int64) int64 {
-	h, m, s := int(second/3600), int(second/60%60), int(second%60)
+	h := int(second / 3600)
+	m := int(second / 60 % 60)
+	s := int(second % 60)
 	if c.hourBits>>h&1 != 0 {
 		if c.minuteBits>>m&1 != 0 {
 			if b := c.secondBits >> s; b != 0 {
@@ -180,7 +182,8 @@ func (c *calendarExpr) nextAllowedTimeOfDay(weekday int, second int64) int64 {
 		if t < 0 {
 			return -1
 		}
-		if second = skipSpan(c.exclusions.windowsByWeekday[weekday], t); second == t {
+		second = skipSpan(c.exclusions.windowsByWeekday[weekday], t)
+		if second == t {
 			return t
 		}
 	}
@@ -190,7 +193,8 @@ func (c *calendarExpr) nextAllowedTimeOfDay(weekday int, second int64) int64 {
 // precompute computes excludedWeekdays and resets the search cache. Call it after setting all other
 // fields.
 func (c *calendarExpr) precompute() {
-	c.excludedWeekdays, c.searchCache = 0, new(searchCache)
+	c.excludedWeekdays = 0
+	c.searchCache = new(searchCache)
 	for d := range 7 {
 		if c.nextAllowedTimeOfDay(d, 0) < 0 {
 			c.excludedWeekdays |= 1 << d

@@ -55,7 +55,8 @@ func (c *calendarExpr) nextByElapsedTime(after int64) (tick, planned int64, ok b
 		// Move to the next period of constant UTC offset, which starts at t. The last search
 		// started at the civil time "low". Once t is far enough past that time, no clock change can
 		// set the clock back to before it. The last search has then covered every possible match.
-		if t = p.endUnix; t >= low+maxOffsetSpreadSeconds/2 {
+		t = p.endUnix
+		if t >= low+maxOffsetSpreadSeconds/2 {
 			if !ok {
 				return 0, 0, false
 			}
@@ -79,11 +80,15 @@ func (c *calendarExpr) nextCivilTime(from int64) (int64, bool) {
 	}
 	number, second := splitDayAndSecond(from)
 	date := civilToTime(from)
-	year, month, dom := date.Year(), int(date.Month()), date.Day()
+	year := date.Year()
+	month := int(date.Month())
+	dom := date.Day()
 	for limit := year + maxSearchYears; year <= limit; {
 		n := daysIn(month, year)
 		if c.monthBits>>month&1 == 0 {
-			number, second, dom = number+int64(n-dom+1), 0, 1
+			number += int64(n - dom + 1)
+			second = 0
+			dom = 1
 			year, month = nextMonth(year, month)
 			continue
 		}
@@ -95,7 +100,9 @@ func (c *calendarExpr) nextCivilTime(from int64) (int64, bool) {
 		for days &= math.MaxUint32 << dom; days != 0; days &= math.MaxUint32 << dom {
 			d := bits.TrailingZeros32(days)
 			if d != dom {
-				number, second, dom = number+int64(d-dom), 0, d
+				number += int64(d - dom)
+				second = 0
+				dom = d
 			}
 			if end := skipSpan(c.exclusions.dateRanges, number); end > number {
 				return c.nextCivilTime(end * secondsPerDay)
@@ -103,9 +110,13 @@ func (c *calendarExpr) nextCivilTime(from int64) (int64, bool) {
 			if t := c.nextAllowedTimeOfDay(weekdayOfDayNumber(number), second); t >= 0 {
 				return number*secondsPerDay + t, true
 			}
-			number, second, dom = number+1, 0, dom+1
+			number++
+			second = 0
+			dom++
 		}
-		number, second, dom = number+int64(n-dom+1), 0, 1
+		number += int64(n - dom + 1)
+		second = 0
+		dom = 1
 		year, month = nextMonth(year, month)
 	}
 	return 0, false

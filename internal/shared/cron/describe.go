@@ -125,7 +125,8 @@ func (c *calendarExpr) describeTimes() string {
 func (c *calendarExpr) describeTimeList() string {
 	var times []string
 	for second := int64(0); second < secondsPerDay; second++ {
-		if second = c.nextTimeOfDay(second); second < 0 {
+		second = c.nextTimeOfDay(second)
+		if second < 0 {
 			break
 		}
 		times = append(times, formatTimeOfDay(second))
@@ -184,7 +185,9 @@ func (c *calendarExpr) describeHourlyPattern() string {
 
 // lastTimeOfDay returns the last matching time of day, in seconds since midnight.
 func (c *calendarExpr) lastTimeOfDay() int64 {
-	h, m, s := bits.Len32(c.hourBits)-1, bits.Len64(c.minuteBits)-1, bits.Len64(c.secondBits)-1
+	h := bits.Len32(c.hourBits) - 1
+	m := bits.Len64(c.minuteBits) - 1
+	s := bits.Len64(c.secondBits) - 1
 	return int64(h*3600 + m*60 + s)
 }
 

@@ -72,7 +72,8 @@ func (e *exclusions) addYearlyRange(from, to monthDay) {
 		if at == to {
 			return
 		}
-		if at.day++; at.day > maxDaysInMonth(at.month) {
+		at.day++
+		if at.day > maxDaysInMonth(at.month) {
 			at = monthDay{month: at.month%12 + 1, day: 1}
 		}
 	}

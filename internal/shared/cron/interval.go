@@ -38,7 +38,8 @@ func (c *searchCache) next(after int64, search func(int64) (int64, int64, bool))
 	passed := c.found && after >= c.tickUnix
 	if !c.populated || after < c.searchedAfter || passed {
 		c.tickUnix, c.plannedCivilTime, c.found = search(after)
-		c.searchedAfter, c.populated = after, true
+		c.searchedAfter = after
+		c.populated = true
 	}
 	return c.tickUnix, c.plannedCivilTime, c.found
 }

@@ -123,10 +123,12 @@ func (p *parser) parseFields(words []token) tickSource {
 	}
 	c := &calendarExpr{secondBits: 1, zone: p.zone, exclusions: p.exclusions}
 	if len(words) == 6 {
-		c.secondBits, c.secondWildcardStep = p.parseFieldBits(&secondFieldSpec, words[0]), wildcardStepOf(words[0].text)
+		c.secondBits = p.parseFieldBits(&secondFieldSpec, words[0])
+		c.secondWildcardStep = wildcardStepOf(words[0].text)
 		words = words[1:]
 	}
-	c.minuteBits, c.minuteWildcardStep = p.parseFieldBits(&minuteFieldSpec, words[0]), wildcardStepOf(words[0].text)
+	c.minuteBits = p.parseFieldBits(&minuteFieldSpec, words[0])
+	c.minuteWildcardStep = wildcardStepOf(words[0].text)
 	c.hourBits = uint32(p.parseFieldBits(&hourFieldSpec, words[1]))
 	if c.coversAllHours() && c.minuteBits == allSixtyBits {
 		c.minuteWildcardStep = 1 // if every hour matches, treat "0-59" as "*"
@@ -177,7 +179,8 @@ func (p *parser) parseEvery(rest []token) tickSource {
 		return nil
 	}
 	i := &interval{anchorUnix: p.defaultAnchorUnix, periodSeconds: p.parseDuration(rest[0]), zone: p.zone, exclusions: p.exclusions, searchCache: new(searchCache)}
-	if rest = rest[1:]; len(rest) > 0 {
+	rest = rest[1:]
+	if len(rest) > 0 {
 		if !strings.EqualFold(rest[0].text, "from") {
 			p.addError(rest[0].offset, `unexpected %s after the duration; remove it, or use "from" followed by a start time`, quoteTruncated(rest[0].text))
 			return nil
@@ -186,7 +189,8 @@ func (p *parser) parseEvery(rest []token) tickSource {
 			p.addError(len(p.text), `missing time after "from"; use a form such as "from 2027-01-01T00:00:00Z"`)
 			return nil
 		}
-		i.anchorUnix, i.explicitAnchor = p.parseTime(rest[1]).tickUnix, true
+		i.anchorUnix = p.parseTime(rest[1]).tickUnix
+		i.explicitAnchor = true
 		p.expectEnd(rest[2:])
 	}
 	if len(p.errors) > 0 {
@@ -210,7 +214,8 @@ func (p *parser) parseDuration(t token) int64 {
 	var d time.Duration
 	if text != "" || days == 0 && text == t.text {
 		var err error
-		if d, err = time.ParseDuration(text); err != nil || text[0] == '-' || text[0] == '+' {
+		d, err = time.ParseDuration(text)
+		if err != nil || text[0] == '-' || text[0] == '+' {
 			p.addError(t.offset, `invalid duration %s; use a value such as "90s", "1h30m" or "7d12h"`, quoteTruncated(t.text))
 			return 0
 		}

@@ -132,7 +132,8 @@ func (p *parser) parseItem(f *fieldSpec, t token) uint64 {
 	}
 	by := 1
 	if stepped {
-		if by, ok = p.parseStep(f, step, size); !ok {
+		by, ok = p.parseStep(f, step, size)
+		if !ok {
 			return 0
 		}
 	}
@@ -173,7 +174,8 @@ func (p *parser) parseItemRange(f *fieldSpec, t token, stepped bool) (lo, hi int
 		return lo, hi, true, ok
 	}
 	from, to, ranged := t.cut("-")
-	if lo, ok = p.parseValue(f, from); !ok {
+	lo, ok = p.parseValue(f, from)
+	if !ok {
 		return 0, 0, false, false
 	}
 	if !ranged {
@@ -182,7 +184,8 @@ func (p *parser) parseItemRange(f *fieldSpec, t token, stepped bool) (lo, hi int
 		}
 		return lo, lo, false, true
 	}
-	if hi, ok = p.parseValue(f, to); !ok {
+	hi, ok = p.parseValue(f, to)
+	if !ok {
 		return 0, 0, false, false
 	}
 	if f == &weekdayFieldSpec {
@@ -231,7 +234,8 @@ func (p *parser) parseHashRange(f *fieldSpec, t token) (lo, hi int, ok bool) {
 func (p *parser) parseBounds(f *fieldSpec, from, to token, lo, hi int) (int, int, bool) {
 	ok := true
 	if from.text != "" {
-		if lo, ok = p.parseValue(f, from); to.text == "" {
+		lo, ok = p.parseValue(f, from)
+		if to.text == "" {
 			hi = f.maxValue
 		}
 	}

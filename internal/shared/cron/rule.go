@@ -176,7 +176,8 @@ func (r *Rule) LongestGap(from time.Time) time.Duration {
 		if !ok {
 			break
 		}
-		longest, tick = max(longest, time.Unix(next, 0).Sub(time.Unix(tick, 0))), next
+		longest = max(longest, time.Unix(next, 0).Sub(time.Unix(tick, 0)))
+		tick = next
 	}
 	return longest
 }

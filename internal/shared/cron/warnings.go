@@ -70,7 +70,8 @@ func withoutExclusions(t tickSource) tickSource {
 		return &c
 	case *interval:
 		i := *t
-		i.exclusions, i.searchCache = e, new(searchCache)
+		i.exclusions = e
+		i.searchCache = new(searchCache)
 		return &i
 	case *oneShot:
 		o := *t
@@ -172,16 +173,25 @@ func (r *Rule) warnClockChanges(t tickSource, now int64) (warnings []string) {
 		low, high := at+p.utcOffsetSeconds, at+after.utcOffsetSeconds
 		gap := low < high
 		first, n := r.countPlannedBetween(t, min(low, high), max(low, high), now)
-		if p = after; n == 0 {
+		p = after
+		if n == 0 {
 			continue
 		}
-		times, missingPhrase, occurVerb, skippedTimes, firesAt := formatTimeOfDay(first), "does not exist", "occurs", "that time", "at "
+		times := formatTimeOfDay(first)
+		missingPhrase := "does not exist"
+		occurVerb := "occurs"
+		skippedTimes := "that time"
+		firesAt := "at "
 		if n > 1 {
 			others := pluralize(n-1, "other scheduled time")
 			if n == maxCountedTicks {
 				others = "many other scheduled times"
 			}
-			times, missingPhrase, occurVerb, skippedTimes, firesAt = times+" and "+others, "do not exist", "occur", "those times", "once at "
+			times += " and " + others
+			missingPhrase = "do not exist"
+			occurVerb = "occur"
+			skippedTimes = "those times"
+			firesAt = "once at "
 		}
 		day := civilToTime(first).Format(time.DateOnly)
 		if !gap {

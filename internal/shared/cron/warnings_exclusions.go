@@ -31,7 +31,8 @@ const maxExclusionProbes = 200_000
 // counter runs out, the function returns true, so that the caller issues no warning.
 func (r *Rule) excludesAnyTick(t tickSource, e *exclusions, now int64, remaining *int) bool {
 	removed := func(tick, planned int64, ok bool) bool {
-		if *remaining--; *remaining < 0 {
+		*remaining--
+		if *remaining < 0 {
 			return true
 		}
 		return ok && tick < r.endUnix && e.skipExcluded(planned) != planned
@@ -61,7 +62,8 @@ func (r *Rule) excludesAnyTick(t tickSource, e *exclusions, now int64, remaining
 		for c := number * secondsPerDay; c < (number+1)*secondsPerDay; {
 			end := e.skipExcluded(c)
 			if end == c {
-				if c = e.nextWindowStart(c); c < 0 {
+				c = e.nextWindowStart(c)
+				if c < 0 {
 					break
 				}
 				continue

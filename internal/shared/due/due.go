@@ -48,7 +48,8 @@ func DecideTicks(row *model.Schedule, rule *cron.Rule, now job.Time) []model.Tic
 	for i, planned := range chosen {
 		t := model.Tick{Planned: planned, Count: 1, Action: job.TickFired}
 		if now.Sub(JitteredFireTime(row, planned)) > job.TickGracePeriod || i < len(chosen)-1 {
-			t.Action, t.Reason = job.TickCaughtUp, fmt.Sprintf("%s late", now.Sub(planned))
+			t.Action = job.TickCaughtUp
+			t.Reason = fmt.Sprintf("%s late", now.Sub(planned))
 		}
 		ticks = append(ticks, t)
 	}
@@ -64,7 +65,8 @@ func SummarizeSkippedTicks(rule *cron.Rule, from, through job.Time, action job.T
 	}
 	span := model.Tick{Planned: first, Count: 1, Action: action, Reason: reason}
 	for t := NextTick(rule, first); t != 0 && t <= through; t = NextTick(rule, t) {
-		if span.Through = t; span.Count == maxCountedTicks {
+		span.Through = t
+		if span.Count == maxCountedTicks {
 			span.CountIsLowerBound = true
 			span.Through = newestTicks(rule, t-1, through, 1)[0]
 			break

@@ -160,7 +160,8 @@ func StructFields(t reflect.Type) []*StructField {
 				}
 			}
 		}
-		fields, level = append(fields, untagged...), embedded
+		fields = append(fields, untagged...)
+		level = embedded
 	}
 	fieldCache.Store(t, fields)
 	return fields

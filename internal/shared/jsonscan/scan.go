@@ -30,7 +30,8 @@ func isSpace(c byte) bool {
 // skipPast returns the index of the token that follows the delimiter at or after i. If another token
 // comes first, it returns len(b).
 func skipPast(b []byte, i int, delimiter byte) int {
-	if i = skipSpace(b, i); i < len(b) && b[i] == delimiter {
+	i = skipSpace(b, i)
+	if i < len(b) && b[i] == delimiter {
 		return skipSpace(b, i+1)
 	}
 	return len(b)
@@ -117,7 +118,8 @@ var errNotString = errors.New("not a string")
 
 // Unquote decodes a JSON string.
 func Unquote(b []byte) (string, error) {
-	if b = Trim(b); len(b) < 2 || b[0] != '"' {
+	b = Trim(b)
+	if len(b) < 2 || b[0] != '"' {
 		return "", errNotString
 	}
 	if bytes.IndexByte(b, '\\') < 0 {
@@ -155,7 +157,8 @@ func Field(b []byte, name string) (found job.JSON, ok bool) {
 
 // Kind returns the first byte of a value, or '0' for any number. Empty input counts as null.
 func Kind(b []byte) byte {
-	if b = Trim(b); len(b) == 0 {
+	b = Trim(b)
+	if len(b) == 0 {
 		return 'n'
 	}
 	return byte(jsontext.Value(b).Kind())

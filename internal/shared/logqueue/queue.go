@@ -111,7 +111,9 @@ func (q *Queue) drain() {
 		q.mu.Lock()
 		if len(q.lines) == 0 {
 			close(q.drained)
-			q.lines, q.drained, q.longestTimedOutWait = nil, nil, 0
+			q.lines = nil
+			q.drained = nil
+			q.longestTimedOutWait = 0
 			q.mu.Unlock()
 			return
 		}
@@ -129,7 +131,8 @@ func (q *Queue) drain() {
 func (q *Queue) reportDropped() {
 	total := q.droppedLines.Load()
 	if total > q.reportedDrops && q.writeDropReport != nil && q.writeDropReport(total-q.reportedDrops) == nil {
-		q.reportedDrops, q.lastDropReportAt = total, time.Now()
+		q.reportedDrops = total
+		q.lastDropReportAt = time.Now()
 	}
 }
 

@@ -39,7 +39,8 @@ func (l *listener) connect(from *Host) *conn {
 	client := &conn{queue: newQueue(from, netip.AddrPortFrom(from.ip, n.ephemeralPort())), window: window}
 	server := &conn{queue: newQueue(l.host, l.local), window: window, peer: client}
 	client.peer = server
-	n.conns[client], n.conns[server] = struct{}{}, struct{}{}
+	n.conns[client] = struct{}{}
+	n.conns[server] = struct{}{}
 	l.backlog = append(l.backlog, server)
 	l.changed.Signal()
 	return client
@@ -104,7 +105,8 @@ func (c *conn) Read(b []byte) (int, error) {
 		return 0, io.EOF
 	}
 	n := copy(b, p.data)
-	if p.data = p.data[n:]; len(p.data) == 0 {
+	p.data = p.data[n:]
+	if len(p.data) == 0 {
 		c.pop()
 	}
 	if c.peer.window == 0 {
@@ -150,7 +152,8 @@ func (c *conn) Close() error { return c.update(c.closeLocked) }
 
 func (c *conn) closeLocked() {
 	c.closeWriteLocked()
-	c.closed, c.packets = true, nil
+	c.closed = true
+	c.packets = nil
 	delete(c.host.net.conns, c)
 	c.changed.Broadcast()
 }

@@ -37,7 +37,9 @@ var separatorRemover = strings.NewReplacer("_", "", "-", "", " ", "")
 // EditDistance returns the Levenshtein distance between a and b, counting a transposition of two
 // adjacent bytes as one edit.
 func EditDistance(a, b string) int {
-	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
+	before := make([]int, len(b)+1)
+	last := make([]int, len(b)+1)
+	row := make([]int, len(b)+1)
 	for j := range last {
 		last[j] = j
 	}
@@ -53,7 +55,9 @@ func EditDistance(a, b string) int {
 				row[j] = min(row[j], before[j-2]+1)
 			}
 		}
-		before, last, row = last, row, before
+		oldest := before
+		before, last = last, row
+		row = oldest // reuse its memory for the next row
 	}
 	return last[len(b)]
 }

@@ -61,7 +61,8 @@ func ReadFile(path string) ([]Token, error) {
 	line := 0
 	for text := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
 		line++
-		if text = strings.TrimSpace(text); text == "" || text[0] == '#' {
+		text = strings.TrimSpace(text)
+		if text == "" || text[0] == '#' {
 			continue
 		}
 		t, problem := parseLine(text, line)
@@ -74,7 +75,8 @@ func ReadFile(path string) ([]Token, error) {
 		if problem != "" {
 			return nil, fmt.Errorf("token file %s, line %d: %s", path, line, problem)
 		}
-		names[t.Name], secrets[t.Secret] = line, line
+		names[t.Name] = line
+		secrets[t.Secret] = line
 		all = append(all, t)
 	}
 	switch {
@@ -91,7 +93,8 @@ func readFileWithSizeLimit(path string) (string, error) {
 	if err == nil {
 		defer f.Close()
 		var b []byte
-		if b, err = io.ReadAll(io.LimitReader(f, maxFileBytes+1)); len(b) > maxFileBytes {
+		b, err = io.ReadAll(io.LimitReader(f, maxFileBytes+1))
+		if len(b) > maxFileBytes {
 			return "", fmt.Errorf("token file %s is larger than %d bytes; check that it is the right file", path, maxFileBytes)
 		}
 		if err == nil {

@@ -45,7 +45,8 @@ func (c Context) IsSampled() bool { return c.Flags&sampledFlag != 0 }
 
 // WithSampled returns a copy of c with the sampled flag set or cleared.
 func (c Context) WithSampled(sampled bool) Context {
-	if c.Flags &^= sampledFlag; sampled {
+	c.Flags &^= sampledFlag
+	if sampled {
 		c.Flags |= sampledFlag
 	}
 	return c

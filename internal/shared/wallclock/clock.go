@@ -71,7 +71,8 @@ func (s *Steady) Now() time.Time {
 	system := s.readSystem()
 	switch {
 	case s.accepted.takenAt.IsZero(), s.accepted.agreesWith(system):
-		s.accepted, s.step = system, system
+		s.accepted = system
+		s.step = system
 	case !s.step.agreesWith(system):
 		s.step = system
 	case system.takenAt.Sub(s.step.takenAt) >= SettleTime:

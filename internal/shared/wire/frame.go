@@ -60,7 +60,8 @@ func AppendFrame(b []byte, format Format, msgs []Message) ([]byte, error) {
 	out := msgp.AppendArrayHeader(b, uint32(len(msgs)))
 	for i := range msgs {
 		var err error
-		if out, err = msgs[i].MarshalMsg(out); err != nil {
+		out, err = msgs[i].MarshalMsg(out)
+		if err != nil {
 			return b, fmt.Errorf("message %d (%s): %w", i, msgs[i].Kind(), err)
 		}
 	}
@@ -113,10 +114,12 @@ func decodeMsgpack(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) 
 	msgs = slices.Grow(msgs, int(n))
 	for i := range n {
 		var m Message
-		if b, err = m.UnmarshalMsg(b); err != nil {
+		b, err = m.UnmarshalMsg(b)
+		if err != nil {
 			return nil, fmt.Errorf("message %d of the frame %w: %w", i, ErrMalformed, err)
 		}
-		if msgs, err = appendIfKnown(msgs, &m, int(i)); err != nil {
+		msgs, err = appendIfKnown(msgs, &m, int(i))
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -149,7 +152,8 @@ func decodeJSON(msgs []Message, b []byte, l DecodeLimits) ([]Message, error) {
 		if err := json.Unmarshal(raw, &m); err != nil {
 			return nil, fmt.Errorf("message %d of the frame %w: %w", i, ErrMalformed, err)
 		}
-		if msgs, err = appendIfKnown(msgs, &m, i); err != nil {
+		msgs, err = appendIfKnown(msgs, &m, i)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -175,7 +179,8 @@ func AppendEnvelopes(b []byte, envs []Envelope) ([]byte, error) {
 	out := msgp.AppendArrayHeader(b, uint32(len(envs)))
 	for i := range envs {
 		var err error
-		if out, err = envs[i].MarshalMsg(out); err != nil {
+		out, err = envs[i].MarshalMsg(out)
+		if err != nil {
 			return b, fmt.Errorf("envelope %d of session %s: %w", i, envs[i].Session, err)
 		}
 	}
@@ -196,7 +201,8 @@ func DecodeEnvelopes(b []byte, limits DecodeLimits) ([]Envelope, error) {
 	}
 	envs := make([]Envelope, n)
 	for i := range envs {
-		if b, err = envs[i].UnmarshalMsg(b); err != nil {
+		b, err = envs[i].UnmarshalMsg(b)
+		if err != nil {
 			return nil, fmt.Errorf("envelope %d %w: %w", i, ErrMalformed, err)
 		}
 		if n := len(envs[i].Messages); n > l.MaxMessages {

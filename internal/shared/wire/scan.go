@@ -20,7 +20,8 @@ const messageDepth = 2
 type valueCounter struct{ count, limit int }
 
 func (c *valueCounter) add(depth int) error {
-	if c.count++; c.count > c.limit {
+	c.count++
+	if c.count > c.limit {
 		return tooLarge("it has more than %d values", c.limit)
 	}
 	if depth > maxDepth {
@@ -86,7 +87,8 @@ func openMsgpackArray(b []byte, l DecodeLimits) (n uint32, elements []byte, err 
 	if err != nil {
 		return 0, nil, err
 	}
-	switch n, elements, err = msgp.ReadArrayHeaderBytes(b); {
+	n, elements, err = msgp.ReadArrayHeaderBytes(b)
+	switch {
 	case len(rest) > 0:
 		err = malformed("it has %d trailing bytes", len(rest))
 	case err != nil:

@@ -194,7 +194,8 @@ func CompletedStepOf(s *job.Step) CompletedStep {
 
 // Reject turns a into the permanent rejection of its step.
 func (a *StepAck) Reject(cause *job.Error) {
-	if a.RejectionReason = cause.Message; cause.Hint != "" {
+	a.RejectionReason = cause.Message
+	if cause.Hint != "" {
 		a.RejectionReason += "; " + cause.Hint
 	}
 }

@@ -34,7 +34,8 @@ func copyACL(f *os.File, root *os.Root, name string, mode os.FileMode) error {
 			err = fmt.Errorf("the mode %04o would disable it", uint32(mode.Perm()))
 		}
 	} else if isMissingAttribute(err) {
-		if err = unix.Fremovexattr(int(f.Fd()), aclAttribute); isMissingAttribute(err) {
+		err = unix.Fremovexattr(int(f.Fd()), aclAttribute)
+		if isMissingAttribute(err) {
 			return nil
 		}
 	}

@@ -56,7 +56,8 @@ func OpenRegular(open func(string, int, fs.FileMode) (*os.File, error), name str
 // read. The two always match each other, even if r is a file that is growing.
 func Checksum(ctx context.Context, r io.Reader) (sum string, size int64, err error) {
 	h := sha256.New()
-	if size, err = io.Copy(h, ctxutil.NewReader(ctx, r)); err != nil {
+	size, err = io.Copy(h, ctxutil.NewReader(ctx, r))
+	if err != nil {
 		return "", 0, err
 	}
 	return hex.EncodeToString(h.Sum(nil)), size, nil

@@ -57,7 +57,8 @@ func OpenPart(root *os.Root, target, sum string, size int64) (*Part, error) {
 	}
 	_ = root.Remove(p.name) // if this fails, so does the exclusive open
 	var err error
-	if p.File, err = root.OpenFile(p.name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
+	p.File, err = root.OpenFile(p.name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
 		return nil, err
 	}
 	return p, nil
@@ -79,7 +80,8 @@ func (p *Part) reopen() bool {
 		_ = f.Close()
 		return false
 	}
-	p.File, p.Received = f, min(named.Size(), p.size)
+	p.File = f
+	p.Received = min(named.Size(), p.size)
 	return true
 }
 

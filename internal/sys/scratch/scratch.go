@@ -25,7 +25,8 @@ func Dir() (dir string, remove func(), err error) {
 	}
 	removeAbandoned(filepath.Dir(root))
 	unlock, _ := atomicfs.TryLock(filepath.Join(root, lockName)) // the file system may not support locks
-	dir, remove = filepath.Join(root, dirName), func() {
+	dir = filepath.Join(root, dirName)
+	remove = func() {
 		if unlock != nil {
 			unlock()
 		}

@@ -230,7 +230,8 @@ func enterCgroup(attr *syscall.SysProcAttr, group string) (cleanup func(), err e
 	if err != nil {
 		return nil, err
 	}
-	attr.UseCgroupFD, attr.CgroupFD = true, fd
+	attr.UseCgroupFD = true
+	attr.CgroupFD = fd
 	return func() { _ = unix.Close(fd) }, nil
 }
 

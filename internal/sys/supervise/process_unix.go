@@ -74,7 +74,8 @@ func (c *runningCommand) handleFrame(f frame) bool {
 	if err != nil {
 		return false
 	}
-	c.exitStatus, c.mainProcessExited = exit, true
+	c.exitStatus = exit
+	c.mainProcessExited = true
 	return true
 }
 

@@ -319,7 +319,8 @@ func (c *supervisedCommand) terminateWithGrace(grace time.Duration) {
 // startKilling marks the command to be killed by reapAndEnforceDeadline.
 func (c *supervisedCommand) startKilling(now Time) {
 	if c.killingSince == 0 {
-		c.killingSince, c.exitedBeforeKill = max(now, 1), c.mainProcessExited
+		c.killingSince = max(now, 1)
+		c.exitedBeforeKill = c.mainProcessExited
 	}
 }
 

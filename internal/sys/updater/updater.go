@@ -74,7 +74,8 @@ type updater struct {
 // restart. When the program exits without such a request, Run returns its exit code. When ctx ends,
 // Run asks the program to stop. If the updater process dies, the program exits immediately.
 func Run(ctx context.Context, cfg Config) (code int, err error) {
-	cfg.ReadyTimeout, cfg.Log = cmp.Or(cfg.ReadyTimeout, time.Minute), cmp.Or(cfg.Log, slog.Default())
+	cfg.ReadyTimeout = cmp.Or(cfg.ReadyTimeout, time.Minute)
+	cfg.Log = cmp.Or(cfg.Log, slog.Default())
 	if _, err := os.Stat(previousVersionPath(cfg.ExecutablePath)); err == nil {
 		cfg.Log.Warn("the previous updater exited during an update; rolling back to the old version", "path", cfg.ExecutablePath)
 		if err := rollBack(cfg.ExecutablePath); err != nil {
@@ -82,7 +83,8 @@ func Run(ctx context.Context, cfg Config) (code int, err error) {
 		}
 	}
 	u := &updater{Config: cfg}
-	if u.child, err = cfg.startChild(); err != nil {
+	u.child, err = cfg.startChild()
+	if err != nil {
 		return 0, err
 	}
 	for done := ctx.Done(); ; {
@@ -209,7 +211,9 @@ func (cfg *Config) startChild() (*child, error) {
 	c := &child{stopPipe: stop, statusMessages: make(chan string), exited: make(chan struct{})}
 	c.cmd = exec.Command(cfg.ExecutablePath, cfg.Args...) //nolint:noctx // the child is stopped gracefully, through the stop pipe
 	c.cmd.Env = append(os.Environ(), executablePathEnvVar+"="+cfg.ExecutablePath)
-	c.cmd.Stdout, c.cmd.Stderr, c.cmd.ExtraFiles = cfg.Stdout, cfg.Stderr, []*os.File{stopped, messageWriter}
+	c.cmd.Stdout = cfg.Stdout
+	c.cmd.Stderr = cfg.Stderr
+	c.cmd.ExtraFiles = []*os.File{stopped, messageWriter}
 	c.cmd.SysProcAttr = newProcessGroup()
 	if err := c.cmd.Start(); err != nil {
 		return nil, errors.Join(err, stop.Close(), messageReader.Close())

@@ -19,7 +19,8 @@ func getenv(name string) string { return strings.ToLower(strings.TrimSpace(os.Ge
 
 // otlpSetting returns the variable that is in effect for an exporter setting, such as "ENDPOINT".
 func otlpSetting(setting string) (name, value string) {
-	if name = "OTEL_EXPORTER_OTLP_TRACES_" + setting; getenv(name) == "" {
+	name = "OTEL_EXPORTER_OTLP_TRACES_" + setting
+	if getenv(name) == "" {
 		name = "OTEL_EXPORTER_OTLP_" + setting
 	}
 	return name, getenv(name)

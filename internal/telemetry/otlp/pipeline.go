@@ -46,7 +46,8 @@ type Pipeline struct {
 func Open(ctx context.Context, cfg Config) (_ *Pipeline, err error) {
 	e := &guardedExporter{next: cfg.Exporter, ownsNext: cfg.Exporter == nil, log: cfg.Log}
 	if e.ownsNext {
-		if e.next, err = exporterFromEnvironment(ctx); e.next == nil || err != nil {
+		e.next, err = exporterFromEnvironment(ctx)
+		if e.next == nil || err != nil {
 			return nil, err
 		}
 	}

@@ -105,7 +105,8 @@ func (t *Tracer) recordStep(c traceparent.Context, r *model.Run, step *model.Run
 		Attrs: runAttrs(r, slog.String("orrery.step.id", step.ID), slog.Int("orrery.step.attempt", step.StartCount)),
 	}
 	if step.State.Ended() {
-		s.End, s.Attrs = cmp.Or(step.FinishedAt, now).Time(), append(s.Attrs, outcomeAttr(step.State.String()))
+		s.End = cmp.Or(step.FinishedAt, now).Time()
+		s.Attrs = append(s.Attrs, outcomeAttr(step.State.String()))
 	}
 	if step.Error != nil && step.State != job.StepCancelled {
 		s.ErrorKind = step.Error.Kind

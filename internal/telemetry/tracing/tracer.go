@@ -93,7 +93,9 @@ func (t *Tracer) StartRequest(parent, name, namespace string) (string, func(erro
 	}
 	s := &Span{Name: name, Context: randomChild(p), Parent: p, Start: time.Now(), IsClient: true}
 	return s.Context.String(), func(errorKind string, attrs ...slog.Attr) {
-		s.End, s.ErrorKind, s.Attrs = time.Now(), errorKind, attrs
+		s.End = time.Now()
+		s.ErrorKind = errorKind
+		s.Attrs = attrs
 		t.export(namespace, s)
 	}
 }

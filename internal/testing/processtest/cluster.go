@@ -100,7 +100,8 @@ func FreePort() (int, error) {
 			if err != nil {
 				continue
 			}
-			portBlocks.claims, portBlocks.next = append(portBlocks.claims, claim), first+1
+			portBlocks.claims = append(portBlocks.claims, claim)
+			portBlocks.next = first + 1
 		}
 		port := portBlocks.next
 		portBlocks.next++

@@ -42,14 +42,16 @@ func Start(t *testing.T) *processtest.Process {
 		cmd.Args = append(cmd.Args, "-"+service+".port="+ports[2*i], "-"+service+".port.grpc="+ports[2*i+1])
 	}
 	var log testenv.LogBuffer
-	cmd.Dir, cmd.Stderr = t.TempDir(), &log
+	cmd.Dir = t.TempDir()
+	cmd.Stderr = &log
 	server, err := processtest.Start(cmd, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(server.Kill)
 	for deadline := time.Now().Add(time.Minute); ; {
-		if err = createBucket(t.Context(), addr); err == nil {
+		err = createBucket(t.Context(), addr)
+		if err == nil {
 			return server
 		}
 		if server.WaitExit(200*time.Millisecond) || time.Now().After(deadline) {

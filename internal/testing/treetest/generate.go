@@ -23,7 +23,8 @@ func UseWorkflows(r *rand.Rand, p Program) (detaches bool) {
 	visit := func(c *Child) {
 		if c != nil {
 			childDetaches := UseWorkflows(r, c.Payload)
-			c.InWorkflow, detaches = !childDetaches && r.IntN(4) == 0, detaches || childDetaches
+			c.InWorkflow = !childDetaches && r.IntN(4) == 0
+			detaches = detaches || childDetaches
 		}
 	}
 	for _, s := range p.Steps {
@@ -58,7 +59,8 @@ func (g generator) program(name string, depth int) (p Program) {
 		} else {
 			g.addAction(&s)
 		}
-		if p.Steps = append(p.Steps, s); p.ending() != succeeds {
+		p.Steps = append(p.Steps, s)
+		if p.ending() != succeeds {
 			return p
 		}
 	}
@@ -73,7 +75,8 @@ func (g generator) addAction(s *Step) {
 	case 1:
 		s.Signal = Never
 	case 2:
-		s.Signal, s.MS = Never, g.millis()
+		s.Signal = Never
+		s.MS = g.millis()
 	case 3, 4:
 		s.Signal = s.Name
 	case 5, 6:
@@ -93,7 +96,8 @@ func (g generator) addChildren(s *Step, depth int) {
 	case 1, 2:
 		s.Invoke = &g.children(s.Name, 1, depth)[0]
 	case 3, 4:
-		s.Map, s.Settled = g.children(s.Name, g.IntN(5), depth), g.oneIn(2)
+		s.Map = g.children(s.Name, g.IntN(5), depth)
+		s.Settled = g.oneIn(2)
 	default:
 		s.Race = g.children(s.Name, 2+g.IntN(2), depth)
 	}

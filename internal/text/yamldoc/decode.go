@@ -34,7 +34,8 @@ func Unmarshal(text []byte, v any) error {
 // A YAML null leaves the destination unchanged.
 func Decode(n *yaml.Node, v any) error {
 	var d decoder
-	if d.decode(n, reflect.ValueOf(v).Elem()); len(d.problems) > 0 {
+	d.decode(n, reflect.ValueOf(v).Elem())
+	if len(d.problems) > 0 {
 		return errors.New(strings.Join(d.problems, "; "))
 	}
 	return nil

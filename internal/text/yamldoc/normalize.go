@@ -28,7 +28,8 @@ func normalize(n *yaml.Node) (*yaml.Node, error) {
 			mergeAt = i
 		}
 		var err error
-		if n.Content[i], err = normalize(child); err != nil {
+		n.Content[i], err = normalize(child)
+		if err != nil {
 			return nil, err
 		}
 	}

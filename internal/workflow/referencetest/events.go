@@ -50,7 +50,8 @@ func (at execContext) waitForEvent(s *Step, x *execution) result {
 	w, feedAtStart := &eventWait{at: at, step: s, task: at.current, startedAt: at.now}, len(at.feed)
 	race := at.current.race
 	if race != nil {
-		w.late, race.waits = race.slowStepEndedAt == at.now, append(race.waits, w)
+		w.late = race.slowStepEndedAt == at.now
+		race.waits = append(race.waits, w)
 		defer func() { race.waits = slices.DeleteFunc(race.waits, func(other *eventWait) bool { return other == w }) }()
 	}
 	due := at.timeout(s.Timeout)
@@ -67,7 +68,8 @@ func (at execContext) waitForEvent(s *Step, x *execution) result {
 		x.cursor = n
 		return success(at.feed[n-1].output())
 	}
-	if x.cursor = feedAtStart; s.OnTimeout == "continue" {
+	x.cursor = feedAtStart
+	if s.OnTimeout == "continue" {
 		return success(nil)
 	}
 	return failure(timedOut, "timeout", s)

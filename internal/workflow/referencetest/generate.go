@@ -19,7 +19,8 @@ func Generate(seed uint64) *Program {
 	if g.failingRollbacks {
 		p.CompensationFailPercent = pick(g, 30, 50, 70)
 	}
-	if p.Commands = g.commands(p.Workflow); g.chance(15) {
+	p.Commands = g.commands(p.Workflow)
+	if g.chance(15) {
 		g.addTermination(p)
 	}
 	return p
@@ -132,7 +133,8 @@ func (g *generator) workflow(prefix string, at stepContext) *Workflow {
 		w.Timeout = g.duration(60)
 	}
 	cleanup := at.with(runStateExpr)
-	cleanup.deepen, cleanup.inFinally = at.deepen && g.chance(12), true
+	cleanup.deepen = at.deepen && g.chance(12)
+	cleanup.inFinally = true
 	at.deepen = at.deepen && !cleanup.deepen
 	w.Steps = g.stepList(w, at)
 	rollsBack := g.failingRollbacks && at.inChild && w.OnFailure == "compensate"
@@ -176,7 +178,8 @@ func (g *generator) stepList(w *Workflow, at stepContext) (steps []*Step) {
 	before := make(map[string][]*Step)
 	for i := range n {
 		s := &Step{ID: g.name(g.stepPrefix)}
-		if steps = append(steps, s); graph && i > 0 {
+		steps = append(steps, s)
+		if graph && i > 0 {
 			s.Needs = []string{}
 			for _, earlier := range steps[:i] {
 				if g.chance(40) {
@@ -190,7 +193,8 @@ func (g *generator) stepList(w *Workflow, at stepContext) (steps []*Step) {
 			}
 		}
 		here := at
-		here.deepen, here.readable = at.deepen && i == deepest, slices.Concat(at.readable, readableSteps(before[s.ID]...))
+		here.deepen = at.deepen && i == deepest
+		here.readable = slices.Concat(at.readable, readableSteps(before[s.ID]...))
 		g.step(w, s, here)
 		s.Continue = s.Continue || g.untimed && graph
 	}

@@ -21,7 +21,8 @@ var eventSubjects = []string{"k0", "k1"}
 func (g *generator) emit(s *Step, at stepContext) {
 	at.readable = nil // events that contain earlier outputs could exceed the size limit
 	at.variables = slices.DeleteFunc(slices.Clone(at.variables), func(e *Expr) bool { return e == previousExpr })
-	s.EventTypes, s.Value = []string{g.eventType()}, g.value(s.ID, at)
+	s.EventTypes = []string{g.eventType()}
+	s.Value = g.value(s.ID, at)
 	if g.chance(80) {
 		s.Subject = g.subject(at)
 	}
@@ -38,7 +39,8 @@ func (g *generator) eventWait(s *Step, at stepContext) {
 	// A finally step cannot be cancelled, and an untimed program receives no events from outside.
 	needsTimeout := at.inFinally || at.inChild || g.untimed
 	if needsTimeout || g.chance(70) {
-		s.Timeout, s.OnTimeout = g.duration(20), pick(g, "fail", "continue", "continue")
+		s.Timeout = g.duration(20)
+		s.OnTimeout = pick(g, "fail", "continue", "continue")
 	}
 }
 

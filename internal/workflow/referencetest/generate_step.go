@@ -22,7 +22,8 @@ func (g *generator) step(w *Workflow, s *Step, at stepContext) {
 	deepFinally := mayDeepen && !deepHandler && g.chance(10)
 	at.deepen = at.deepen && !deepHandler && !deepFinally
 	s.Kind = g.kind(at)
-	if s.Continue = g.chance(12); g.chance(12) || s.Kind == "fail" || s.Kind == "succeed" {
+	s.Continue = g.chance(12)
+	if g.chance(12) || s.Kind == "fail" || s.Kind == "succeed" {
 		s.If = g.condition(at)
 	}
 	inner := g.loop(s, at)
@@ -35,12 +36,15 @@ func (g *generator) step(w *Workflow, s *Step, at stepContext) {
 	if slices.Contains([]string{"job", "call", "notify", "workflow"}, s.Kind) && !at.inFinally && g.chance(map[bool]int{true: 25, false: 50}[s.Child != nil]) {
 		g.compensation(s, inner)
 	}
-	if at.deepen = deepHandler; deepHandler || at.depth < NestingDepth && g.chance(12) {
+	at.deepen = deepHandler
+	if deepHandler || at.depth < NestingDepth && g.chance(12) {
 		g.catchHandlers(w, s, at)
 	}
-	if at.deepen = deepFinally; deepFinally || at.depth < NestingDepth && g.chance(10) {
+	at.deepen = deepFinally
+	if deepFinally || at.depth < NestingDepth && g.chance(10) {
 		at.depth++
-		at.inFinally, at.readable = true, slices.Concat(at.readable, readableSteps(s)[1:], []*Step{s})
+		at.inFinally = true
+		at.readable = slices.Concat(at.readable, readableSteps(s)[1:], []*Step{s})
 		s.Finally = g.stepList(w, at)
 	}
 }
@@ -83,7 +87,8 @@ func (g *generator) loop(s *Step, at stepContext) stepContext {
 			items[i] = concat(at.path, literal(fmt.Sprint(".", i)))
 		}
 		s.Foreach = &Foreach{Items: listOf(items...), Limit: pick(g, 1, 2, 3), Tolerate: pick(g, 0, 0, 1, 2)}
-		if at.concurrent = at.concurrent || s.Foreach.Limit > 1; g.untimed && s.Foreach.Limit > 1 {
+		at.concurrent = at.concurrent || s.Foreach.Limit > 1
+		if g.untimed && s.Foreach.Limit > 1 {
 			s.Foreach.Tolerate = len(items)
 		}
 		at.path = itemExpr
@@ -93,7 +98,8 @@ func (g *generator) loop(s *Step, at stepContext) stepContext {
 		if s.Kind != "steps" && s.Kind != "workflow" && g.chance(50) {
 			s.Repeat.Until = lessThan(ownOutputExpr, "8")
 		} else if !at.inFinally && !g.untimed && g.chance(25) {
-			s.Repeat.Max, s.Repeat.Delay = 0, 1000+s.Repeat.Delay
+			s.Repeat.Max = 0
+			s.Repeat.Delay = 1000 + s.Repeat.Delay
 		}
 		at = at.with(indexExpr, previousExpr)
 	}
@@ -118,7 +124,9 @@ func (g *generator) rollout(s *Step, at stepContext) stepContext {
 		id := g.name(g.stepPrefix)
 		s.Foreach.Between = &Step{ID: id, Kind: "job", Value: listOf(literal(id), at.path, batchExpr)}
 	}
-	at.path, at.concurrent, at.inTarget = concat(at.path, itemExpr), true, true
+	at.path = concat(at.path, itemExpr)
+	at.concurrent = true
+	at.inTarget = true
 	return at.with(indexExpr)
 }
 
@@ -133,7 +141,8 @@ func (g *generator) pickErrorPatterns(percent int) []string {
 func (g *generator) body(w *Workflow, s *Step, at stepContext) {
 	switch s.Kind {
 	case "job", "call":
-		s.Value, s.Returns = g.value(s.ID, at), g.chance(8)
+		s.Value = g.value(s.ID, at)
+		s.Returns = g.chance(8)
 	case "notify", "succeed":
 		s.Value = g.value(s.ID, at)
 	case "set":
@@ -152,7 +161,8 @@ func (g *generator) body(w *Workflow, s *Step, at stepContext) {
 	case "wait", "approval":
 		g.wait(s, at)
 	case "workflow":
-		s.Value, s.Child = at.path, g.workflow(w.Name+"-", at)
+		s.Value = at.path
+		s.Child = g.workflow(w.Name+"-", at)
 	case "steps", "switch", "parallel", "race":
 		g.nestedLists(w, s, at)
 	}
@@ -170,7 +180,8 @@ func (g *generator) wait(s *Step, at stepContext) {
 	getsNoVotes := g.untimed && s.Kind == "approval"
 	needsTimeout := at.inChild || at.inFinally || getsNoVotes
 	if needsTimeout || !g.untimed && g.chance(60) {
-		s.Timeout, s.OnTimeout = g.duration(30), pick(g, "fail", "continue", "continue")
+		s.Timeout = g.duration(30)
+		s.OnTimeout = pick(g, "fail", "continue", "continue")
 		if s.Kind == "approval" {
 			s.OnTimeout = pick(g, "fail", "approve", "approve", "reject")
 		}
@@ -191,8 +202,10 @@ func (g *generator) nestedLists(w *Workflow, s *Step, at stepContext) {
 	n := pick(g, 2, 2, 2, 3)
 	switch s.Kind {
 	case "steps":
-		if n = 1; !s.copiesNestedSteps() && g.chance(40) {
-			n, s.If = 2, g.condition(at)
+		n = 1
+		if !s.copiesNestedSteps() && g.chance(40) {
+			n = 2
+			s.If = g.condition(at)
 		}
 	case "switch":
 		for range n - pick(g, 0, 1, 1) {
@@ -237,7 +250,8 @@ func (g *generator) compensation(s *Step, at stepContext) {
 
 func (g *generator) catchHandlers(w *Workflow, s *Step, at stepContext) {
 	at = at.with(errorKindExpr, exitCodeExpr)
-	if at.depth++; s.Foreach == nil {
+	at.depth++
+	if s.Foreach == nil {
 		at.readable = slices.Concat(at.readable, readableSteps(slices.Concat(s.Lists...)...))
 	}
 	for n := pick(g, 1, 1, 1, 2); n > 0; n-- {
@@ -245,6 +259,7 @@ func (g *generator) catchHandlers(w *Workflow, s *Step, at stepContext) {
 		if g.chance(15) || n > 1 && h.On == nil {
 			h.If = not(equal(errorKindExpr, "red"))
 		}
-		s.Catch, at.deepen = append(s.Catch, h), false
+		s.Catch = append(s.Catch, h)
+		at.deepen = false
 	}
 }

@@ -29,27 +29,34 @@ func (at execContext) foreach(s *Step, rec *stepRecord) result {
 		at.noteExit(x.result) // an item may have run a succeed step before the run was retried
 	}
 	var firstErr *Error
-	running, failures, ended := 0, 0, 0
+	running := 0
+	failures := 0
+	ended := 0
 	exhausted := func() bool { return at.scope.stopped() || at.scope.err != nil && at.onFailure != "finally" }
 	for i, x := range rec.executions {
 		if x.state == completed {
 			ended++
 			continue
 		}
-		if at.await(func() bool { return running < s.Foreach.Limit && !at.paused || exhausted() }); exhausted() {
+		at.await(func() bool { return running < s.Foreach.Limit && !at.paused || exhausted() })
+		if exhausted() {
 			continue
 		}
 		running++
 		iteration := at
-		iteration.item, iteration.index = rec.items[i], i
+		iteration.item = rec.items[i]
+		iteration.index = i
 		at.spawn(func() {
 			r := iteration.execute(s, rec, x)
-			if running--; !r.stopped() {
+			running--
+			if !r.stopped() {
 				ended++
 			}
-			if at.noteExit(r); r.failed() {
+			at.noteExit(r)
+			if r.failed() {
 				firstErr = firstError(firstErr, r.err)
-				if failures++; failures > s.Foreach.Tolerate || isFailedRollback(r.err) {
+				failures++
+				if failures > s.Foreach.Tolerate || isFailedRollback(r.err) {
 					at.fail(firstErr)
 				}
 			}
@@ -76,7 +83,8 @@ func (at execContext) repeat(s *Step, rec *stepRecord) result {
 		rec.limit += s.Repeat.Max
 	}
 	for {
-		at.index, at.previous = rec.repetitions, s.Repeat.Initial
+		at.index = rec.repetitions
+		at.previous = s.Repeat.Initial
 		for _, x := range rec.executions {
 			if x.state == completed {
 				at.previous = x.output
@@ -88,7 +96,8 @@ func (at execContext) repeat(s *Step, rec *stepRecord) result {
 		}
 		rec.current().superseded = true
 		rec.repetitions++
-		switch at.output = r.output; {
+		at.output = r.output
+		switch {
 		case s.Repeat.Until.holds(at):
 			return r
 		case rec.repetitions == rec.limit:

@@ -120,7 +120,8 @@ func renderKind(o object, s *Step) {
 		for i, list := range s.Lists {
 			branches[branchName(i)] = renderList(list)
 		}
-		if o["parallel"] = branches; s.Kind == "race" {
+		o["parallel"] = branches
+		if s.Kind == "race" {
 			o["mode"] = "race"
 		}
 	}
@@ -136,7 +137,8 @@ func renderModifiers(o object, s *Step) {
 	}
 	if f := s.Foreach; s.isRollout() {
 		agents := object{"match": "id=*", "batch": f.Batch}.with("tolerate", f.Tolerate)
-		if o["agents"] = agents; f.Between != nil {
+		o["agents"] = agents
+		if f.Between != nil {
 			agents["between"] = renderList([]*Step{f.Between})
 		}
 	} else if f != nil {

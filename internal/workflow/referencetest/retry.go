@@ -24,7 +24,9 @@ func (r *run) reopen(c Command) bool {
 
 // reset prepares the run for a retry that resumes its main steps.
 func (r *run) reset() {
-	r.scope, r.decided, r.cleanupFailure = &cancelScope{}, result{}, result{}
+	r.scope = &cancelScope{}
+	r.decided = result{}
+	r.cleanupFailure = result{}
 }
 
 // rewind discards the results of a step and of the steps that follow it. It returns false, and
@@ -44,7 +46,9 @@ func (r *run) rewind(id string) bool {
 	r.frame.discard(discarded)
 	for _, s := range enclosing {
 		rec := r.frame.find(s.ID)
-		rec.final, rec.result, rec.beforeFinally = false, result{}, result{}
+		rec.final = false
+		rec.result = result{}
+		rec.beforeFinally = result{}
 		if rec.handler != nil && slices.Contains(discarded, rec.handler.Steps[0]) && !containsStep(rec.handler.Steps, id) {
 			rec.handler = nil
 		}
@@ -70,7 +74,8 @@ func stepsAffectedByRetry(list []*Step, id string) (steps, enclosing []*Step) {
 		for n, nested := range s.nestedLists()[:len(s.Lists)+len(s.Catch)] { // A retry cannot start in finally.
 			if inner, outer := stepsAffectedByRetry(nested, id); inner != nil {
 				affected[s.ID] = true
-				steps, enclosing = inner, append(outer, s)
+				steps = inner
+				enclosing = append(outer, s)
 				if n < len(s.Lists) { // The target is in the body of s, so the catch and finally steps of s come after the target too.
 					steps = append(steps, allSteps(s.nestedLists()[len(s.Lists):]...)...)
 				}

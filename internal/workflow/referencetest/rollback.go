@@ -99,7 +99,8 @@ func (x *execution) rollBack(s *Step) bool {
 		return x.nestedFrame().rollBack() && !hasIncompleteChild(frames...)
 	}
 	at := x.at
-	if at.output = x.output; x.invalidOutput != nil {
+	at.output = x.output
+	if x.invalidOutput != nil {
 		at.output = x.invalidOutput
 	}
 	return at.runJobOrCall(s, s.Compensate.With, func() bool { return false }).state == completed

@@ -39,9 +39,11 @@ func (at execContext) rollout(s *Step, rec *stepRecord) result {
 	round := &rolloutRound{execContext: at, rec: rec, sizes: s.Foreach.Batch}
 	for i, id := range Agents {
 		if i == len(rec.items) {
-			rec.items, rec.executions = append(rec.items, id), append(rec.executions, &execution{})
+			rec.items = append(rec.items, id)
+			rec.executions = append(rec.executions, &execution{})
 		}
-		if at.noteExit(rec.executions[i].result); rec.executions[i].state != completed {
+		at.noteExit(rec.executions[i].result)
+		if rec.executions[i].state != completed {
 			round.due = append(round.due, i)
 		}
 	}
@@ -78,12 +80,14 @@ func (r *rolloutRound) runBatch(candidates []int) {
 	if len(batch) == 0 {
 		return
 	}
-	r.due, r.rec.rollout.batches = r.due[len(batch):], append(r.rec.rollout.batches, batch)
+	r.due = r.due[len(batch):]
+	r.rec.rollout.batches = append(r.rec.rollout.batches, batch)
 	var tasks []func() bool
 	for _, i := range batch {
 		tasks = append(tasks, r.spawn(func() { r.runTarget(i) }))
 	}
-	if r.join(tasks); len(r.sizes) > 1 && slices.ContainsFunc(batch, r.hasSucceeded) {
+	r.join(tasks)
+	if len(r.sizes) > 1 && slices.ContainsFunc(batch, r.hasSucceeded) {
 		r.sizes = r.sizes[1:]
 	}
 }
@@ -92,10 +96,13 @@ func (r *rolloutRound) hasSucceeded(i int) bool { return r.rec.executions[i].sta
 
 func (r *rolloutRound) runTarget(i int) {
 	at := r.execContext
-	at.item, at.index = Agents[i], i
+	at.item = Agents[i]
+	at.index = i
 	result := at.execute(r.rec.step, r.rec, r.rec.executions[i])
-	if at.noteExit(result); result.failed() {
-		r.failures, r.firstErr = r.failures+1, firstError(r.firstErr, result.err)
+	at.noteExit(result)
+	if result.failed() {
+		r.failures++
+		r.firstErr = firstError(r.firstErr, result.err)
 	}
 	r.interrupted = r.interrupted || result.stopped()
 }
@@ -107,11 +114,13 @@ func (r *rolloutRound) runGate() result {
 		return success(nil)
 	}
 	at := r.withChildScope()
-	at.frame, at.batch = &frame{parent: at.frame}, []any{len(history.batches), r.uncheckedAgents(), !history.canaryPassed}
+	at.frame = &frame{parent: at.frame}
+	at.batch = []any{len(history.batches), r.uncheckedAgents(), !history.canaryPassed}
 	history.gateStarted = len(history.batches)
 	result := at.runSteps([]*Step{gate})
 	if result.state == completed {
-		history.checked, history.canaryPassed = len(history.batches), slices.ContainsFunc(slices.Concat(history.batches...), r.hasSucceeded)
+		history.checked = len(history.batches)
+		history.canaryPassed = slices.ContainsFunc(slices.Concat(history.batches...), r.hasSucceeded)
 	}
 	return result
 }
@@ -138,7 +147,8 @@ func (r *rolloutRound) outcome() result {
 	}
 	outputs, byAgent := []any{}, map[string]any{}
 	for i, x := range r.rec.executions {
-		outputs, byAgent[Agents[i]] = append(outputs, x.output), map[string]any{"succeeded": x.state == completed, "output": x.output}
+		outputs = append(outputs, x.output)
+		byAgent[Agents[i]] = map[string]any{"succeeded": x.state == completed, "output": x.output}
 	}
 	out := *cmp.Or(r.scope.exit, new(success(byAgent)))
 	out.outputs = outputs
@@ -152,7 +162,8 @@ func (r *stepRecord) rollBackBatches() bool {
 		var executions []*execution
 		for _, i := range batch {
 			if !seen[i] {
-				seen[i], executions = true, append(executions, r.executions[i])
+				seen[i] = true
+				executions = append(executions, r.executions[i])
 			}
 		}
 		ok = r.rollBackExecutions(executions, len(batch)) && ok

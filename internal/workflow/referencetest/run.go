@@ -228,7 +228,8 @@ func (r *run) execute() {
 	r.finallyFrame = &frame{parent: r.frame}
 	r.updateResult()
 	at.cursor = at.maxStepFeedPosition(r.workflow.Steps)
-	at.frame, at.onFailure = r.finallyFrame, "finally"
+	at.frame = r.finallyFrame
+	at.onFailure = "finally"
 	if cleanup := at.runSteps(r.workflow.Finally); cleanup.failed() && r.result.state == completed {
 		r.cleanupFailure = cleanup
 	}
@@ -246,7 +247,8 @@ func (r *run) repeatFailedCompensations() {
 
 // updateResult derives the run's result from its steps and from the state of the rollbacks.
 func (r *run) updateResult() {
-	if r.result = r.decided; r.cleanupFailure.failed() {
+	r.result = r.decided
+	if r.cleanupFailure.failed() {
 		r.result = r.cleanupFailure
 	}
 	if r.rollbackStarted && !r.rolledBack || hasIncompleteChild(r.frame, r.finallyFrame) {
@@ -286,7 +288,8 @@ func (at execContext) runChildWorkflow(s *Step, x *execution) result {
 		x.child.reset()
 	}
 	x.started = true
-	if at.yield(); isNew {
+	at.yield()
+	if isNew {
 		x.child.feedAtStart = len(at.feed)
 	}
 	defer at.callWhen(at.scope.cancelled, func() {
@@ -303,7 +306,8 @@ func (at execContext) runJobOrCall(s *Step, payload *Expr, abandon func() bool) 
 	if s.isRequest() {
 		// A call or request is sent some time after its step has started.
 		sent := at.spawn(at.yieldToTimers)
-		if at.await(func() bool { return sent() || abandon() }); abandon() {
+		at.await(func() bool { return sent() || abandon() })
+		if abandon() {
 			return stoppedResult
 		}
 	}
@@ -329,7 +333,8 @@ func (at execContext) wait(s *Step, name string) result {
 	matches := func(c Command) bool { return c.Name == name }
 	if slices.ContainsFunc(at.signals, matches) {
 		// An older signal can go to another step first, and stop this one.
-		if at.await(always); at.scope.stopped() {
+		at.await(always)
+		if at.scope.stopped() {
 			return stoppedResult
 		}
 	}

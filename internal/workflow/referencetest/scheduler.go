@@ -70,7 +70,10 @@ func (s *scheduler) spawnWhen(ready func() bool, body func()) (finished func() b
 	// Keep the tasks in depth-first order.
 	i := slices.Index(s.tasks, s.current) + 1
 	if parent := s.current; parent != nil {
-		t.depth, t.turn, t.race, t.raceDepth = parent.depth+1, parent.turn, parent.race, parent.raceDepth
+		t.depth = parent.depth + 1
+		t.turn = parent.turn
+		t.race = parent.race
+		t.raceDepth = parent.raceDepth
 		for i < len(s.tasks) && s.tasks[i].depth > parent.depth {
 			i++
 		}
@@ -164,7 +167,8 @@ func (s *scheduler) timeout(ms int64) (due func() bool) {
 // runTasks runs the tasks until all of them have finished.
 func (s *scheduler) runTasks() {
 	for len(s.tasks) > 0 {
-		if s.current = s.pick(); s.current == nil {
+		s.current = s.pick()
+		if s.current == nil {
 			s.advance()
 		} else if _, alive := s.current.resume(); !alive {
 			s.tasks = slices.DeleteFunc(s.tasks, func(t *task) bool { return t == s.current })
@@ -229,8 +233,10 @@ func (s *scheduler) advance() {
 			t.overdue = t.isUntil && s.paused && t.left <= 0
 		}
 	}
-	s.now, s.random = s.now+step, nil
+	s.now += step
+	s.random = nil
 	for _, t := range s.tasks {
-		t.priority, t.turn = 0, 0
+		t.priority = 0
+		t.turn = 0
 	}
 }

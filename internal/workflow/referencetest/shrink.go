@@ -25,7 +25,8 @@ type shrinker struct {
 // no longer fails, try restores the old value.
 func trySet[T any](sh *shrinker, field *T, value T) bool {
 	old := *field
-	if *field = value; !sh.fails() {
+	*field = value
+	if !sh.fails() {
 		*field = old
 		return false
 	}

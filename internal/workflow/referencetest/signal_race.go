@@ -10,7 +10,8 @@ func (at execContext) raceOfStoredSignals(s *Step) (r result, decided bool) {
 	if !isSignalRace(s) || slices.ContainsFunc(s.Lists, func(list []*Step) bool { return at.frame.find(list[0].ID) != nil }) {
 		return result{}, false
 	}
-	if at.await(always); at.paused || at.scope.stopped() {
+	at.await(always)
+	if at.paused || at.scope.stopped() {
 		return result{}, false
 	}
 	for i, signal := range at.signals {
@@ -22,7 +23,8 @@ func (at execContext) raceOfStoredSignals(s *Step) (r result, decided bool) {
 		for n, list := range s.Lists {
 			rec := &stepRecord{step: list[0], inFinally: at.onFailure == "finally", result: stoppedResult}
 			if n == winner {
-				rec.result, rec.final = success(signal.Value), true
+				rec.result = success(signal.Value)
+				rec.final = true
 			}
 			if isPlainWait(list) {
 				at.frame.records = append(at.frame.records, rec)

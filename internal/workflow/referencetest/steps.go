@@ -65,7 +65,8 @@ func (at execContext) fail(err *Error) {
 func (at execContext) noteExit(r result) {
 	if r.exit {
 		r.err = nil // the step caught this error, so don't pass the error up to the enclosing step
-		at.scope.exit, at.scope.stop = cmp.Or(at.scope.exit, &r), cancel
+		at.scope.exit = cmp.Or(at.scope.exit, &r)
+		at.scope.stop = cancel
 	}
 }
 
@@ -210,14 +211,17 @@ func (at execContext) runSteps(steps []*Step) result {
 			switch {
 			case rec.final:
 			case at.scope.stopped() && startsOver():
-				rec.result, rec.cursor = result{}, at.cursor
+				rec.result = result{}
+				rec.cursor = at.cursor
 			case blocked():
-				rec.result, rec.cursor = failure(skipped, "needs", s), at.cursor
+				rec.result = failure(skipped, "needs", s)
+				rec.cursor = at.cursor
 				broken[s.ID] = true
 			default:
 				rec.result = at.stepAndFinally(s, rec)
 				broken[s.ID] = rec.failed() && (!s.Continue || isFailedRollback(rec.err))
-				if rec.final = !rec.stopped() && !broken[s.ID]; broken[s.ID] {
+				rec.final = !rec.stopped() && !broken[s.ID]
+				if broken[s.ID] {
 					at.fail(rec.err)
 				}
 				at.noteExit(rec.result)
@@ -261,8 +265,11 @@ func (at execContext) stepAndFinally(s *Step, rec *stepRecord) result {
 	if s.Finally == nil || r.state == skipped {
 		return r
 	}
-	rec.result, rec.beforeFinally = r, r
-	at.scope, at.onFailure, at.cursor = &cancelScope{}, "finally", rec.cursor
+	rec.result = r
+	rec.beforeFinally = r
+	at.scope = &cancelScope{}
+	at.onFailure = "finally"
+	at.cursor = rec.cursor
 	if cleanup := at.runSteps(s.Finally); cleanup.failed() && (r.state == completed || isFailedRollback(cleanup.err)) {
 		return cleanup
 	}
@@ -283,7 +290,8 @@ func (at execContext) runStep(s *Step, rec *stepRecord) result {
 		at.noteFailedRollback(r, "catch", s.Catch != nil)
 		at.noteFailedRollback(r, "on_error", s.Continue)
 		at.noteFailedRollback(r, "finally", rec.inFinally)
-		if rec.cursor = at.maxExecutionFeedPosition(rec.executions); !r.failed() || isFailedRollback(r.err) {
+		rec.cursor = at.maxExecutionFeedPosition(rec.executions)
+		if !r.failed() || isFailedRollback(r.err) {
 			return r
 		}
 		at.caught = r.err
@@ -291,12 +299,16 @@ func (at execContext) runStep(s *Step, rec *stepRecord) result {
 		if i < 0 {
 			return r
 		}
-		rec.handler, rec.caught = s.Catch[i], r.err
+		rec.handler = s.Catch[i]
+		rec.caught = r.err
 	}
-	at.caught, at.cursor = rec.caught, at.maxExecutionFeedPosition(rec.executions)
+	at.caught = rec.caught
+	at.cursor = at.maxExecutionFeedPosition(rec.executions)
 	r := at.withChildScope().runSteps(rec.handler.Steps)
-	if rec.cursor = at.maxStepFeedPosition(rec.handler.Steps); r.state == completed {
-		r.hasOutput, r.err = true, rec.caught
+	rec.cursor = at.maxStepFeedPosition(rec.handler.Steps)
+	if r.state == completed {
+		r.hasOutput = true
+		r.err = rec.caught
 	}
 	return r
 }
@@ -333,17 +345,21 @@ func (at execContext) runWithTimeout(s *Step, body func(execContext) result) res
 // execute runs or resumes x, which is one item, repetition or attempt of the step s.
 func (at execContext) execute(s *Step, rec *stepRecord, x *execution) result {
 	beforeRetry := x.cursor
-	x.at, x.cursor, x.invalidOutput = at, at.cursor, nil
+	x.at = at
+	x.cursor = at.cursor
+	x.invalidOutput = nil
 	x.result = at.runByKind(s, rec, x)
 	if s.Foreach != nil {
 		x.cursor = max(x.cursor, beforeRetry)
 	}
 	if s.Returns && x.state == completed && !validOutputPattern.MatchString(x.output.(string)) {
-		x.invalidOutput, x.result = x.output, failure(failed, "output", s)
+		x.invalidOutput = x.output
+		x.result = failure(failed, "output", s)
 	}
 	at.endedExecutions++
 	x.order = at.endedExecutions
-	if x.incomplete = isFailedRollback(x.err) && (x.child != nil || x.body != nil); x.incomplete {
+	x.incomplete = isFailedRollback(x.err) && (x.child != nil || x.body != nil)
+	if x.incomplete {
 		rec.incompleteOrder = x.order
 	}
 	if s.Foreach == nil || !x.endedUncompensated { // a loop keeps the mark when it retries the item
@@ -448,13 +464,16 @@ func (at execContext) race(s *Step, x *execution) result {
 		tasks = append(tasks, at.spawn(func() {
 			r := at.withChildScope().runSteps(branch)
 			if r.stopped() || !winner.stopped() {
-				if at.noteFailedRollback(r, "lost race", true); isFailedRollback(r.err) {
+				at.noteFailedRollback(r, "lost race", true)
+				if isFailedRollback(r.err) {
 					winner = r
 				}
 				return
 			}
 			counted = s.Lists[i : i+1]
-			if winner, at.scope.stop = r, cancel; r.state == completed && !r.exit {
+			winner = r
+			at.scope.stop = cancel
+			if r.state == completed && !r.exit {
 				winner = success(map[string]any{branchName(i): r.output})
 			}
 		}))

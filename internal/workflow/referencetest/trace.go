@@ -121,7 +121,9 @@ func CheckTrace(p *Program, got Trace, tries int) (Verdict, Trace) {
 		} else if same == matched && len(trace) > matched {
 			verdict = Undecided
 		}
-		best, want, ties = next, trace, nextTies
+		best = next
+		want = trace
+		ties = nextTies
 	}
 	return Legal, want
 }
