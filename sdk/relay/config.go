@@ -98,17 +98,20 @@ func (c *config) addSourceFlags(f *pflag.FlagSet, command string) (nameFlag stri
 		f.StringVar(&c.name, "table", outbox.DefaultTable, "the outbox table, optionally with a schema")
 		return "table"
 	case "redis":
-		c.newConnector, nameFlag = redisConnector, "stream"
+		c.newConnector = redisConnector
+		nameFlag = "stream"
 		c.addBrokerFlags(f, nameFlag, "redis://USER:PASSWORD@HOST:6379/DB, or rediss:// for TLS")
 		c.addGroupFlags(f)
 		f.StringVar(&c.field, "field", "job", "the entry field that holds the message, or * for a JSON object of all fields")
 	case "rabbitmq":
-		c.newConnector, nameFlag = rabbitConnector, "queue"
+		c.newConnector = rabbitConnector
+		nameFlag = "queue"
 		c.addBrokerFlags(f, nameFlag, "amqp://USER:PASSWORD@HOST:5672/VHOST, or amqps:// for TLS")
 		f.BoolVar(&c.format.allowMissingID, "allow-missing-id", false, "accept messages without a message_id, although a redelivery then creates a second job")
 		f.StringVar(&c.format.keyScope, "key-scope", "", "a permanent name for this broker, if another broker has the same queue and message IDs")
 	case "kafka":
-		c.newConnector, nameFlag = kafkaConnector, "topic"
+		c.newConnector = kafkaConnector
+		nameFlag = "topic"
 		c.addBrokerFlags(f, nameFlag, "kafka://USER:PASSWORD@HOST:9092?sasl=scram-sha-512&broker=HOST2:9092, or kafkas:// for TLS")
 		c.addGroupFlags(f)
 	}
@@ -176,6 +179,7 @@ func (c *config) validate(flags *pflag.FlagSet, nameFlag string) error {
 func (c *config) newClient() (*client.Client, error) {
 	cluster := c.cluster
 	cluster.UserAgent = "orrery-relay"
-	cluster.Timeout, cluster.EnqueueTimeout = requestTimeout, requestTimeout
+	cluster.Timeout = requestTimeout
+	cluster.EnqueueTimeout = requestTimeout
 	return client.New(cluster)
 }

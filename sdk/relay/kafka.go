@@ -69,7 +69,8 @@ func (s *kafkaSource) Settle(ctx context.Context, batch []*message) error {
 		case slices.Contains(blocked, r.Partition):
 			remaining = append(remaining, m)
 		case m.outcome == pending:
-			blocked, remaining = append(blocked, r.Partition), append(remaining, m)
+			blocked = append(blocked, r.Partition)
+			remaining = append(remaining, m)
 		default:
 			finished = append(finished, r)
 		}

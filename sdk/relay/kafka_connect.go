@@ -38,7 +38,8 @@ func kafkaConnector(cfg *config) (connector, error) {
 	return func(ctx context.Context) (_ source, err error) {
 		s := &kafkaSource{cfg: cfg}
 		callbacks := []kgo.Opt{kgo.OnPartitionsRevoked(s.onRevoked), kgo.OnPartitionsLost(s.onRevoked)}
-		if s.client, err = kgo.NewClient(slices.Concat(options, callbacks)...); err != nil {
+		s.client, err = kgo.NewClient(slices.Concat(options, callbacks)...)
+		if err != nil {
 			return nil, err
 		}
 		if err := s.checkTopics(ctx); err != nil {

@@ -58,10 +58,12 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	r := &relay{format: cfg.format}
-	if r.connect, err = cfg.newConnector(cfg); err != nil {
+	r.connect, err = cfg.newConnector(cfg)
+	if err != nil {
 		return err
 	}
-	if r.client, err = cfg.newClient(); err != nil {
+	r.client, err = cfg.newClient()
+	if err != nil {
 		return err
 	}
 	if cfg.healthAddr != "" {

@@ -56,7 +56,8 @@ type message struct {
 // reject marks m as invalid. It makes the reason safe to store in a text column or a header.
 func (m *message) reject(reason string) {
 	reason = strings.ReplaceAll(reason[:min(len(reason), maxReasonBytes)], "\x00", "")
-	m.outcome, m.reason = rejected, strings.ToValidUTF8(reason, "?")
+	m.outcome = rejected
+	m.reason = strings.ToValidUTF8(reason, "?")
 }
 
 func withOutcome(batch []*message, o outcome) []*message {

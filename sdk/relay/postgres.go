@@ -171,7 +171,8 @@ func (s *postgresSource) Settle(ctx context.Context, batch []*message) error {
 	var ids []int64
 	var messageIDs []string
 	for _, m := range withOutcome(batch, accepted) {
-		ids, messageIDs = append(ids, m.receipt.(int64)), append(messageIDs, m.id)
+		ids = append(ids, m.receipt.(int64))
+		messageIDs = append(messageIDs, m.id)
 	}
 	submitted := s.table + " WHERE id = ANY ($1) AND message_id = ANY ($2)"
 	var deleted int64

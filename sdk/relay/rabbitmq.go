@@ -70,7 +70,8 @@ func (s *rabbitSource) subscribe(ctx context.Context) error {
 func (s *rabbitSource) Fetch(context.Context) ([]*message, error) {
 	batch, err := s.receive()
 	if err == nil && time.Now().After(s.retryAt) {
-		batch, s.held = append(s.held, batch...), nil
+		batch = append(s.held, batch...)
+		s.held = nil
 	}
 	return batch, err
 }
@@ -116,7 +117,8 @@ func (s *rabbitSource) Settle(ctx context.Context, batch []*message) error {
 	}
 	for _, m := range batch {
 		if m.outcome != accepted && !slices.Contains(moved, m) {
-			m.outcome, s.held = pending, append(s.held, m)
+			m.outcome = pending
+			s.held = append(s.held, m)
 		}
 	}
 	return postponedError{errors.Join(postponeErr, setAsideErr)}

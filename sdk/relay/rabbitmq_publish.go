@@ -43,12 +43,14 @@ func (p *rabbitPublisher) connect(ctx context.Context) error {
 }
 
 func (p *rabbitPublisher) openChannel(conn *amqp.Connection) (err error) {
-	if p.channel, err = conn.Channel(); err != nil {
+	p.channel, err = conn.Channel()
+	if err != nil {
 		return err
 	}
 	// Accept an existing queue of any type. A failed check closes the channel.
 	if _, err := p.channel.QueueDeclarePassive(p.cfg.rejected, true, false, false, false, nil); err != nil {
-		if p.channel, err = conn.Channel(); err != nil {
+		p.channel, err = conn.Channel()
+		if err != nil {
 			return err
 		}
 		if _, err := p.channel.QueueDeclare(p.cfg.rejected, true, false, false, false, nil); err != nil {

@@ -125,7 +125,8 @@ func (s *redisSource) toMessage(entry redis.XMessage) *message {
 		m.reject("the entry was trimmed or deleted before it was acknowledged, so its job may not exist")
 	case s.cfg.field == "*":
 		var err error
-		if m.body, err = json.Marshal(entry.Values, json.Deterministic(true)); err != nil {
+		m.body, err = json.Marshal(entry.Values, json.Deterministic(true))
+		if err != nil {
 			m.reject("the entry's fields must be UTF-8 text: " + err.Error())
 		}
 	case found:
@@ -144,9 +145,11 @@ func (s *redisSource) Settle(ctx context.Context, batch []*message) error {
 		if m.outcome == rejected {
 			fields := map[string]any{}
 			maps.Copy(fields, m.receipt.(map[string]any))
-			fields[reasonField], fields[originField] = m.reason, m.id
+			fields[reasonField] = m.reason
+			fields[originField] = m.id
 			if err := s.client.XAdd(ctx, &redis.XAddArgs{Stream: s.cfg.rejected, Values: fields}).Err(); err != nil {
-				m.outcome, postponed = pending, postponedError{fmt.Errorf("add an entry to %s: %w", s.cfg.rejected, err)}
+				m.outcome = pending
+				postponed = postponedError{fmt.Errorf("add an entry to %s: %w", s.cfg.rejected, err)}
 			}
 		}
 		if m.outcome != pending {

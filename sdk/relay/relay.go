@@ -112,7 +112,8 @@ func (r *relay) relayBatch(ctx context.Context, src source) error {
 func (r *relay) deliver(ctx context.Context, batch []*message) {
 	for _, m := range withOutcome(batch, pending) {
 		var err error
-		if m.job, err = r.format.encode(m); err != nil {
+		m.job, err = r.format.encode(m)
+		if err != nil {
 			m.reject(err.Error())
 		}
 	}
@@ -124,7 +125,8 @@ func (r *relay) deliver(ctx context.Context, batch []*message) {
 			return
 		}
 		r.status.fail("cannot submit jobs; retrying", err)
-		if r.backOff(ctx); ctx.Err() != nil {
+		r.backOff(ctx)
+		if ctx.Err() != nil {
 			return
 		}
 	}

@@ -134,10 +134,13 @@ func RegisterExec(a *agent.Agent, cfg ExecConfig) {
 	if !supervise.Ready() {
 		panic("builtin: RegisterExec requires a call to builtin.Main at the start of main")
 	}
-	cfg.Grace, cfg.MaxOutput, cfg.Log = cmp.Or(cfg.Grace, 5*time.Second), cmp.Or(cfg.MaxOutput, job.MaxPayloadBytes), cmp.Or(cfg.Log, slog.Default())
+	cfg.Grace = cmp.Or(cfg.Grace, 5*time.Second)
+	cfg.MaxOutput = cmp.Or(cfg.MaxOutput, job.MaxPayloadBytes)
+	cfg.Log = cmp.Or(cfg.Log, slog.Default())
 	cfg.Env = append(slices.Clone(cfg.Env), defaultInheritedEnv...)
 	h := &execHandler{cfg: cfg, clusterEnv: clusterEnv(a), artifacts: newArtifactStore(a, cfg.Dialer)}
-	if h.cgroups, h.cgroupsErr = supervise.OpenCgroups(cfg.Cgroup); h.cgroupsErr != nil && cfg.Cgroup != "" {
+	h.cgroups, h.cgroupsErr = supervise.OpenCgroups(cfg.Cgroup)
+	if h.cgroupsErr != nil && cfg.Cgroup != "" {
 		cfg.Log.Warn("cannot use the configured cgroup; exec programs will run without cgroups", "error", h.cgroupsErr)
 	}
 	if err := supervise.HideProcess("ORRERY_TOKEN"); err != nil {
@@ -241,13 +244,16 @@ func (p *execProcess) cleanup() {
 // prepareProcess resolves the program's limits and user, and creates its temporary directory if it
 // needs one.
 func (h *execHandler) prepareProcess(payload *payloads.Exec, p *execProcess) (err error) {
-	if p.limits, err = Limits(payload.Limits).boundedBy(h.cfg.Limits); err != nil {
+	p.limits, err = Limits(payload.Limits).boundedBy(h.cfg.Limits)
+	if err != nil {
 		return err
 	}
-	if p.runAsUser, err = resolveUser(string(payload.User), string(payload.Group), h.cfg.Users); err != nil || !payload.NeedsWorkdir() {
+	p.runAsUser, err = resolveUser(string(payload.User), string(payload.Group), h.cfg.Users)
+	if err != nil || !payload.NeedsWorkdir() {
 		return err
 	}
-	if p.workdir, err = newWorkdir(payload.Files, p.runAsUser); err != nil {
+	p.workdir, err = newWorkdir(payload.Files, p.runAsUser)
+	if err != nil {
 		return newHandlerError("not_started", "cannot create the program's temporary directory: %s", err)
 	}
 	return nil
@@ -356,7 +362,8 @@ func (h *execHandler) buildResult(ctx context.Context, payload *payloads.Exec, p
 		out.Files = files
 	}
 	var err error
-	if out.Artifacts, err = h.artifacts.uploadOutputs(ctx, payload.Artifacts, p.workdir); err != nil {
+	out.Artifacts, err = h.artifacts.uploadOutputs(ctx, payload.Artifacts, p.workdir)
+	if err != nil {
 		return nil, err
 	}
 	return out.encodeToFit(h.cfg.MaxOutput, p.stdout, p.stderr)
@@ -380,7 +387,8 @@ func (r execResult) encodeToFit(maxBytes int, stdout, stderr *outputCapture) (jo
 		enc.SetEscapeHTML(false)
 		r.Stdout, r.Stderr = new(stdout.truncatedText(maxBytes)), stderr.truncatedText(maxBytes)
 		if !stdout.fitsIn(maxBytes) {
-			r.Stdout, r.StdoutTruncated = nil, *r.Stdout
+			r.StdoutTruncated = *r.Stdout
+			r.Stdout = nil
 		}
 		err := enc.Encode(r)
 		if err != nil || b.Len() <= job.MaxPayloadBytes {

@@ -191,7 +191,8 @@ func (s *artifactStore) download(ctx context.Context, in payloads.Input, path st
 		if in.MaxSize > 0 && Size(size) > in.MaxSize {
 			cancel(fmt.Errorf("%w: it exceeds its max_size of %s", errTooLarge, in.MaxSize))
 		} else if !fits() {
-			if evictOldest(dir, 0); !fits() {
+			evictOldest(dir, 0)
+			if !fits() {
 				cancel(fmt.Errorf("%w: it has at least %s, and the disk of %s has no space for two copies", errTooLarge, Size(size), dir))
 			}
 		}
@@ -233,7 +234,8 @@ func evictOldest(dir string, maxBytes int64) {
 	}
 	slices.SortFunc(files, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
 	for _, f := range files {
-		if maxBytes -= f.Size(); maxBytes >= 0 {
+		maxBytes -= f.Size()
+		if maxBytes >= 0 {
 			continue
 		}
 		name, _, _ := strings.Cut(f.Name(), ".")

@@ -41,12 +41,14 @@ func (h *execHandler) buildCommand(payload *payloads.Exec, p *execProcess) (*sup
 	argv := payload.ArgvStrings()
 	path := argv[0]
 	if filepath.Base(path) == path {
-		if path, err = exec.LookPath(path); err != nil {
+		path, err = exec.LookPath(path)
+		if err != nil {
 			return nil, err
 		}
 		// LookPath can return a path that is relative to the agent's working directory. Make it
 		// absolute, because the program may start in a different directory.
-		if path, err = filepath.Abs(path); err != nil {
+		path, err = filepath.Abs(path)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -111,7 +111,9 @@ func (f *fileHandler) stat(ctx context.Context, name string, sum, follow bool) (
 	if err != nil {
 		return i, err
 	}
-	i.Type, i.Mode, i.Modified = filetree.Type(info), filetree.Mode(info).String(), info.ModTime().UTC()
+	i.Type = filetree.Type(info)
+	i.Mode = filetree.Mode(info).String()
+	i.Modified = info.ModTime().UTC()
 	switch {
 	case i.Type == "link":
 		target, err := f.rootDir.Readlink(name)
@@ -295,8 +297,11 @@ func (f *fileHandler) handleDelete(_ context.Context, _ *agent.RawJob, p *payloa
 	var err error
 	if p.Recursive {
 		err = f.rootDir.RemoveAll(name)
-	} else if err = f.rootDir.Remove(name); errors.Is(err, fs.ErrNotExist) {
-		err = nil // not an error: an earlier attempt of this job may have deleted the file
+	} else {
+		err = f.rootDir.Remove(name)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = nil // not an error: an earlier attempt of this job may have deleted the file
+		}
 	}
 	if err != nil {
 		return nil, handlerErrorFromFSError(name, err)

@@ -98,7 +98,8 @@ func (f *fileHandler) writePartAndMaybeCommit(ctx context.Context, p *payloads.F
 		return nil, err
 	}
 	defer part.Close()
-	if r.Received = part.Received; p.Offset > r.Received {
+	r.Received = part.Received
+	if p.Offset > r.Received {
 		return r, nil // this part starts beyond the data received so far, so skip it; the client must resume from r.Received
 	}
 	if _, err := part.WriteAt(p.Data, p.Offset); err != nil {
@@ -118,7 +119,8 @@ func (f *fileHandler) writePartAndMaybeCommit(ctx context.Context, p *payloads.F
 		return nil, err
 	}
 	f.syncDir(f.rootDir, dir)
-	r.Done, r.SHA256 = true, p.SHA256
+	r.Done = true
+	r.SHA256 = p.SHA256
 	return r, nil
 }
 

@@ -278,7 +278,8 @@ func newHTTPResult(resp *http.Response, body []byte) (*httpResult, error) {
 	case isJSON && job.JSON(body).Valid() && job.JSON(body).Depth() < job.MaxJSONDepth:
 		r.JSON = body
 	default:
-		if r.Body, err = payloads.Content(body).MarshalJSON(); len(r.Body) > maxEncodedBodyBytes {
+		r.Body, err = payloads.Content(body).MarshalJSON()
+		if len(r.Body) > maxEncodedBodyBytes {
 			r.Body, err = payloads.Content(body).MarshalBase64()
 		}
 	}

@@ -91,7 +91,8 @@ func (c *outputCapture) lastLines() string {
 	if !isCut {
 		b = slices.Concat(c.head, c.tail)
 	}
-	if b = bytes.TrimRight(b, "\r\n\t "); isCut || len(b) > stderrTailBytes {
+	b = bytes.TrimRight(b, "\r\n\t ")
+	if isCut || len(b) > stderrTailBytes {
 		b = append([]byte("…"), trimPartialRuneStart(b[max(0, len(b)+len("…")-stderrTailBytes):])...)
 	}
 	lines := strings.Split(toValidUTF8(string(b)), "\n")

@@ -38,7 +38,8 @@ func connectStdio(cmd *supervise.Command, stdin io.Reader, stdout, stderr io.Wri
 			p.closeAll()
 			return nil, err
 		}
-		p.childEnds, p.parentEnds = append(p.childEnds, r), append(p.parentEnds, w)
+		p.childEnds = append(p.childEnds, r)
+		p.parentEnds = append(p.parentEnds, w)
 		cmd.Stdin = r
 		go func() {
 			// After an error, the pipe stays open until the program has been stopped. Otherwise the
@@ -89,7 +90,8 @@ func (p *stdioPipes) newOutputPipe() (*os.File, error) {
 		p.closeAll()
 		return nil, err
 	}
-	p.childEnds, p.parentEnds = append(p.childEnds, w), append(p.parentEnds, r)
+	p.childEnds = append(p.childEnds, w)
+	p.parentEnds = append(p.parentEnds, r)
 	return r, nil
 }
 

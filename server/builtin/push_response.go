@@ -156,7 +156,8 @@ func (h *endpointHealth) recordUnanswered(id job.ID, err error) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if time.Since(h.warnedAt) >= time.Minute {
-		h.warnedAt, h.warned = time.Now(), true
+		h.warnedAt = time.Now()
+		h.warned = true
 		h.log.Warn("push endpoint is not ready", "error", err)
 	}
 	if len(h.unanswered) < outageJobs && !slices.Contains(h.unanswered, id) {
@@ -171,5 +172,6 @@ func (h *endpointHealth) recordAnswer() {
 	if h.warned {
 		h.log.Info("push endpoint is ready again")
 	}
-	h.unanswered, h.warned = nil, false
+	h.unanswered = nil
+	h.warned = false
 }

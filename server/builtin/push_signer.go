@@ -73,7 +73,8 @@ func (s *pushSigner) currentKeys(ctx context.Context) [][]byte {
 	} else if s.readErr == nil {
 		s.log.WarnContext(ctx, "cannot read the push key file; using the previous keys", "error", err)
 	}
-	s.readAt, s.readErr = time.Now(), err
+	s.readAt = time.Now()
+	s.readErr = err
 	return s.keys
 }
 

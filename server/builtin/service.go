@@ -104,7 +104,8 @@ func (s *serviceHandler) run(ctx context.Context, p *payloads.Service, action st
 	defer conn.Close()
 	result := ""
 	if action != "" {
-		if result, err = runUnitAction(ctx, conn, unit, action); err != nil {
+		result, err = runUnitAction(ctx, conn, unit, action)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -137,7 +138,8 @@ func runUnitAction(ctx context.Context, conn *dbus.Conn, unit, action string) (s
 			return "", context.Cause(ctx)
 		case <-time.After(unitPollInterval):
 		}
-		if misses++; conn.Connected() && hasPendingJob(ctx, conn, unit) {
+		misses++
+		if conn.Connected() && hasPendingJob(ctx, conn, unit) {
 			misses = 0
 		}
 	}
@@ -201,7 +203,8 @@ func readUnitStatus(ctx context.Context, conn *dbus.Conn, unit string) (*Service
 	set(&s.Sub, "SubState")
 	set(&s.Enabled, "UnitFileState")
 	var since uint64 // microseconds
-	if set(&since, "StateChangeTimestamp"); since > 0 {
+	set(&since, "StateChangeTimestamp")
+	if since > 0 {
 		s.Since = time.UnixMicro(int64(since)).UTC()
 	}
 	checkedAt, met := uint64(0), true
@@ -214,13 +217,15 @@ func readUnitStatus(ctx context.Context, conn *dbus.Conn, unit string) (*Service
 	if !strings.HasSuffix(unit, ".service") {
 		return s, nil
 	}
-	if p, err = conn.GetUnitTypePropertiesContext(ctx, unit, "Service"); err != nil {
+	p, err = conn.GetUnitTypePropertiesContext(ctx, unit, "Service")
+	if err != nil {
 		return nil, err
 	}
 	set(&s.PID, "MainPID")
 	set(&s.Restarts, "NRestarts")
 	set(&s.ExitCode, "ExecMainStatus")
-	if set(&s.Result, "Result"); s.Result == "success" {
+	set(&s.Result, "Result")
+	if s.Result == "success" {
 		s.Result = ""
 	}
 	return s, nil

@@ -63,7 +63,9 @@ func handleSystemInfo(ctx context.Context, _ *agent.RawJob, _ *struct{}) (*Syste
 	i := &SystemInfo{OS: runtime.GOOS, Arch: runtime.GOARCH, CPUs: runtime.NumCPU(), Addresses: interfaceAddresses()}
 	i.Hostname, _ = os.Hostname()
 	if h, err := host.InfoWithContext(ctx); err == nil {
-		i.Platform, i.Kernel, i.Booted = strings.TrimSpace(h.Platform+" "+h.PlatformVersion), h.KernelVersion, time.Unix(int64(h.BootTime), 0).UTC()
+		i.Platform = strings.TrimSpace(h.Platform + " " + h.PlatformVersion)
+		i.Kernel = h.KernelVersion
+		i.Booted = time.Unix(int64(h.BootTime), 0).UTC()
 	}
 	if c, err := cpu.InfoWithContext(ctx); err == nil && len(c) > 0 {
 		i.CPU = c[0].ModelName
@@ -148,7 +150,8 @@ func handleSystemMetrics(ctx context.Context, _ *agent.RawJob, _ *struct{}) (*Sy
 	if err != nil {
 		return nil, newHandlerError("system", "cannot read the machine's metrics: %s", err)
 	}
-	m.MemoryUsed, m.MemoryAvailable = v.Total-v.Available, v.Available
+	m.MemoryUsed = v.Total - v.Available
+	m.MemoryAvailable = v.Available
 	if s, err := mem.SwapMemoryWithContext(ctx); err == nil {
 		m.SwapUsed = s.Used
 	}
@@ -179,7 +182,8 @@ func (s *cpuSampler) sampleBusyFraction() float64 {
 	idle := t.Idle + t.Iowait
 	total := t.User + t.System + t.Nice + t.Irq + t.Softirq + t.Steal + idle
 	spent, idleDelta := total-s.lastTotalSeconds, idle-s.lastIdleSeconds
-	s.lastTotalSeconds, s.lastIdleSeconds = total, idle
+	s.lastTotalSeconds = total
+	s.lastIdleSeconds = idle
 	if spent <= 0 {
 		return 0
 	}

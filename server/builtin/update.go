@@ -120,7 +120,8 @@ func (u *updateHandler) run(ctx context.Context, j *agent.RawJob, p *payloads.Up
 		return nil, err
 	}
 	if p.Signature == nil {
-		if p.Signature, err = u.download(ctx, p.URL+".sig", 1<<10); err != nil {
+		p.Signature, err = u.download(ctx, p.URL+".sig", 1<<10)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -44,7 +44,8 @@ func resolveUser(name, group string, allowed []string) (*processUser, error) {
 	}
 	u := own
 	if name != "" && name != own.Username {
-		if u, err = user.Lookup(name); err != nil {
+		u, err = user.Lookup(name)
+		if err != nil {
 			u, err = user.LookupId(name)
 		}
 		if err != nil {

@@ -34,7 +34,8 @@ func newWorkdir(files map[string]payloads.Content, owner *processUser) (w *workd
 			w.remove()
 		}
 	}()
-	if w.root, err = os.OpenRoot(dir); err != nil {
+	w.root, err = os.OpenRoot(dir)
+	if err != nil {
 		return w, err
 	}
 	if err := w.chown("."); err != nil {

@@ -70,7 +70,8 @@ func RegisterWorker(a *agent.Agent, cfg WorkerConfig) (*Worker, error) {
 	if !supervise.Ready() {
 		panic("builtin: RegisterWorker requires a call to builtin.Main at the start of main")
 	}
-	cfg.MaxCalls, cfg.Grace = cmp.Or(cfg.MaxCalls, runtime.NumCPU()), cmp.Or(cfg.Grace, 5*time.Second)
+	cfg.MaxCalls = cmp.Or(cfg.MaxCalls, runtime.NumCPU())
+	cfg.Grace = cmp.Or(cfg.Grace, 5*time.Second)
 	cfg.Log = cmp.Or(cfg.Log, slog.Default()).With("worker", filepath.Base(cfg.Argv[0]))
 	w := &Worker{cfg: cfg, clusterEnv: clusterEnv(a), callSem: make(chan struct{}, cfg.MaxCalls)}
 	waitForPreviousAgent(a, &w.supervisorPool, cfg.Log)
@@ -213,7 +214,8 @@ func (w *Worker) buildCommand() (*supervise.Command, error) {
 	if err != nil {
 		return nil, err
 	}
-	if path, err = filepath.Abs(path); err != nil {
+	path, err = filepath.Abs(path)
+	if err != nil {
 		return nil, err
 	}
 	dir, err := os.Getwd()

@@ -121,7 +121,8 @@ func (p *workerProcess) supervise(pool *supervise.Pool, cmd *supervise.Command, 
 	})
 	p.terminate()
 	pipes.drainAndClose(time.Second)
-	p.exitStatus, p.fault = exit, cmp.Or(err, p.fault)
+	p.exitStatus = exit
+	p.fault = cmp.Or(err, p.fault)
 	p.unreadBytes, _ = io.Copy(io.Discard, cmd.Stdin)
 	_ = cmd.Stdin.Close()
 }
@@ -195,7 +196,8 @@ func (p *workerProcess) runJob(ctx context.Context, j *agent.RawJob) workerOutco
 			}
 			return a.outcome
 		case <-done:
-			done, graceExpired = nil, time.After(gracePeriodFor(context.Cause(ctx), p.cfg.Grace))
+			done = nil
+			graceExpired = time.After(gracePeriodFor(context.Cause(ctx), p.cfg.Grace))
 			line, _ := json.Marshal(map[string]string{"cancel": context.Cause(ctx).Error()})
 			p.send(line)
 		case <-graceExpired:
@@ -223,7 +225,9 @@ func (p *workerProcess) exitOutcome(ctx context.Context, jobBytes int) workerOut
 // send writes a line to stdin after all earlier lines. It does not block, because the process may not
 // be reading. The channel receives the number of bytes written.
 func (p *workerProcess) send(line []byte) <-chan int {
-	previous, ended, written := p.lastWrite, make(chan struct{}), make(chan int, 1)
+	previous := p.lastWrite
+	ended := make(chan struct{})
+	written := make(chan int, 1)
 	p.lastWrite = ended
 	go func() {
 		defer close(ended)

@@ -35,7 +35,9 @@ func (p *workerProcess) connect(cmd *supervise.Command) (*stdioPipes, error) {
 	}
 	pipes.parentEnds = append(pipes.parentEnds, p.stdin)
 	prefix, marker := "@"+rand.Text()+":", "\x00"+rand.Text()
-	cmd.Stdout, cmd.Stderr, cmd.Env = pipes.childEnds[0], pipes.childEnds[1], append(cmd.Env, prefixVariable+"="+prefix)
+	cmd.Stdout = pipes.childEnds[0]
+	cmd.Stderr = pipes.childEnds[1]
+	cmd.Env = append(cmd.Env, prefixVariable+"="+prefix)
 	synced := make(chan struct{})
 	p.syncStderr = func() {
 		_, _ = cmd.Stderr.WriteString(marker) // fails only after the exit, and synced is then closed
@@ -150,7 +152,8 @@ func (p *workerProcess) handleJobMessage(a *assignment, m *message) error {
 	}
 	if m.isFinal() {
 		result, err := m.outcome()
-		a.outcome.result, a.outcome.err = result, cmp.Or(err, a.outcome.err)
+		a.outcome.result = result
+		a.outcome.err = cmp.Or(err, a.outcome.err)
 		p.lastJob = a
 		p.syncStderr()
 		p.assign(nil, 0)
@@ -208,12 +211,14 @@ func (s *messageScanner) start() { s.inMessage = true }
 func (s *messageScanner) scan(text []byte) {
 	if s.inMessage && len(text) > 0 {
 		isEnvironmentDump := text[0] != '{' && bytes.Contains(s.recentOutput, []byte(prefixVariable))
-		s.inMessage, s.recentOutput = !isEnvironmentDump, nil
+		s.inMessage = !isEnvironmentDump
+		s.recentOutput = nil
 	}
 	if s.inMessage {
 		line, rest, complete := bytes.Cut(text, []byte("\n"))
 		s.message = append(s.message, line[:min(len(line), maxMessageBytes+1-len(s.message))]...)
-		if text = rest; complete {
+		text = rest
+		if complete {
 			s.end()
 		}
 	}
@@ -228,7 +233,8 @@ func (s *messageScanner) end() {
 	if s.inMessage {
 		s.onMessage(s.message)
 	}
-	s.inMessage, s.message = false, nil
+	s.inMessage = false
+	s.message = nil
 }
 
 // idleOutput writes the output of a process without a job to the agent's log.

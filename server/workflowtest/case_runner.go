@@ -38,7 +38,8 @@ func (c *Case) Run(d *Definition, others map[string]*Definition) Result {
 		return res
 	}
 	r := &caseRunner{testCase: c, sim: &Simulator{Workflows: others, Agents: func(string) []string { return c.Agents }, AgentLabels: c.AgentLabels}}
-	r.sim.Execute, r.sim.OnTransition = r.executeStub, r.onTransition
+	r.sim.Execute = r.executeStub
+	r.sim.OnTransition = r.onTransition
 	r.runID = r.sim.StartScheduled(d, in, c.Schedule, c.ScheduledAt)
 	for i := range c.Commands {
 		command := &c.Commands[i]
@@ -51,7 +52,8 @@ func (c *Case) Run(d *Definition, others map[string]*Definition) Result {
 	if r.sim.RunEvents(maxEventsPerCase) == maxEventsPerCase {
 		failf("the run did not finish within %d simulated events", maxEventsPerCase)
 	}
-	res.Run, res.Started = r.sim.Run(r.runID), r.sim.Started()
+	res.Run = r.sim.Run(r.runID)
+	res.Started = r.sim.Started()
 	for _, command := range r.deferredCommands {
 		if len(command.sentFor) == 0 {
 			failf("the command for step %s was never sent, because the step never started or never waited for approval", command.awaitedStepID())
@@ -159,9 +161,11 @@ func (r *caseRunner) sendCommand(c *Command, stepRun job.ID) {
 	m := model.RunMessage{By: c.By, Text: c.Reason, Payload: toJSON(c.Payload)}
 	switch {
 	case c.Signal != "":
-		m.Kind, m.Name = model.RunSignal, c.Signal
+		m.Kind = model.RunSignal
+		m.Name = c.Signal
 	case c.isVote():
-		m.Kind, m.Approve = model.RunVote, c.Approve != ""
+		m.Kind = model.RunVote
+		m.Approve = c.Approve != ""
 		m.Step, _, _ = strings.Cut(c.awaitedStepID(), "[")
 		r.sim.Send(stepRun, m)
 		return
@@ -172,7 +176,8 @@ func (r *caseRunner) sendCommand(c *Command, stepRun job.ID) {
 	case c.Cancel:
 		m.Kind = model.RunCancel
 	case c.Retry:
-		m.Kind, m.Step = model.RunRetry, c.From
+		m.Kind = model.RunRetry
+		m.Step = c.From
 	case c.Event != nil:
 		r.sim.PublishEvent(toJSON(c.Event))
 		return

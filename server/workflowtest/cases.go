@@ -185,7 +185,8 @@ func Load(path string, o Options) (f *CaseFile, d *Definition, others map[string
 		}
 		return d, errors.Join(all...)
 	}
-	if d, err = read(f.Workflow); err != nil {
+	d, err = read(f.Workflow)
+	if err != nil {
 		return nil, nil, nil, err
 	}
 	others = map[string]*Definition{d.Name: d}

@@ -52,14 +52,16 @@ func (r *simulatedRun) recordStart(step string, item int64, id, child job.ID) {
 		return
 	}
 	s := r.runRow.Step(step)
-	s.Job, s.Run = id, child
+	s.Job = id
+	s.Run = child
 }
 
 func (r *simulatedRun) setItem(step string, n int64, it *model.RunItem) {
 	if r.itemsByStep[step] == nil {
 		r.itemsByStep[step] = make(map[int64]*model.RunItem)
 	}
-	if r.itemsByStep[step][n] = it; it.Removed {
+	r.itemsByStep[step][n] = it
+	if it.Removed {
 		delete(r.itemsByStep[step], n)
 	}
 }
@@ -76,9 +78,13 @@ func (r *simulatedRun) executeWork(w Work, end model.RunMessage) {
 	if r.sim.Execute != nil {
 		o = r.sim.Execute(w)
 	}
-	end.Kind, end.State, end.Payload = model.RunStepEnded, job.StepCompleted, o.Output
+	end.Kind = model.RunStepEnded
+	end.State = job.StepCompleted
+	end.Payload = o.Output
 	if o.Fail != "" {
-		end.State, end.Payload, end.Error = job.StepFailed, nil, &job.RunError{Kind: cmp.Or(o.Kind, "stub"), Message: o.Fail, ExitCode: o.ExitCode, HTTPStatus: o.HTTPStatus}
+		end.State = job.StepFailed
+		end.Payload = nil
+		end.Error = &job.RunError{Kind: cmp.Or(o.Kind, "stub"), Message: o.Fail, ExitCode: o.ExitCode, HTTPStatus: o.HTTPStatus}
 	}
 	if end.Job != 0 {
 		r.stepsByUnfinishedJob[end.Job] = job.StepRef{Step: end.Step, Item: end.Item}
@@ -105,7 +111,8 @@ func (r *simulatedRun) startChild(c workflow.ChildRun) {
 	fail := ""
 	if c.LoopBodyStepID == "" {
 		spec.Depth++
-		if d = r.sim.Workflows[c.Workflow]; d == nil {
+		d = r.sim.Workflows[c.Workflow]
+		if d == nil {
 			fail = "unknown workflow " + c.Workflow
 		} else if in, fieldErrs := d.ValidateInput(c.Input); len(fieldErrs) > 0 {
 			fail = "the input is invalid: " + fieldErrs[0].Error()
@@ -218,13 +225,18 @@ func (r *simulatedRun) sendRequest(a *workflow.LeaderAction) {
 		r.sim.Send(r.runRow.ID, model.RunMessage{Kind: model.RunStepEnded, Step: a.Step, AttemptID: a.Attempt, State: job.StepFailed, Error: rendered.Error})
 		return
 	case rendered.Call != nil:
-		w.Kind, w.Type, w.Payload = "call", rendered.Call.Type, rendered.Call.Payload
+		w.Kind = "call"
+		w.Type = rendered.Call.Type
+		w.Payload = rendered.Call.Payload
 	case rendered.Notify.Message != nil:
 		m := rendered.Notify.Message
-		w.Kind, w.Type = "notify", m.ChannelName
+		w.Kind = "notify"
+		w.Type = m.ChannelName
 		w.Payload, _ = json.Marshal(map[string]any{"title": m.Title, "text": m.Text, "data": json.RawMessage(m.Data)})
 	default:
-		w.Kind, w.Type, w.Payload = "notify", rendered.Notify.URL, rendered.Notify.Body
+		w.Kind = "notify"
+		w.Type = rendered.Notify.URL
+		w.Payload = rendered.Notify.Body
 	}
 	r.sim.startedSteps = append(r.sim.startedSteps, StartedStep{At: r.sim.Now(), Run: r.runRow.ID, Step: a.Step})
 	r.executeWork(w, model.RunMessage{Step: a.Step, AttemptID: a.Attempt})

@@ -71,7 +71,8 @@ func ToPath(ctx context.Context, path string, src Source) error {
 
 // run completes the file. It returns nil only if all of the file matches the digest.
 func (t *transfer) run(ctx context.Context) (err error) {
-	if t.size, err = io.Copy(t.sum, t.file); err != nil {
+	t.size, err = io.Copy(t.sum, t.file)
+	if err != nil {
 		return err
 	}
 	if t.size > 0 && t.matches() {
@@ -95,7 +96,8 @@ func (t *transfer) run(ctx context.Context) (err error) {
 		case t.size > furthest:
 			failures, furthest = 0, t.size
 		}
-		if failures++; !retryable || failures == maxFailures {
+		failures++
+		if !retryable || failures == maxFailures {
 			return err
 		}
 		if !ctxutil.Sleep(ctx, firstBackoff<<(failures-1)) {
@@ -159,7 +161,8 @@ func (t *transfer) fetch(ctx context.Context) (retryable bool, err error) {
 			return false, err
 		}
 		t.sum.Write(buf[:n])
-		if t.size += int64(n); n > 0 && t.Progress != nil {
+		t.size += int64(n)
+		if n > 0 && t.Progress != nil {
 			t.Progress(t.size, total)
 		}
 		switch {

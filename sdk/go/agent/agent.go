@@ -104,15 +104,19 @@ func New(cfg Config) (*Agent, error) {
 		handlers:       make(map[string]HandlerFunc),
 	}
 	a.usesDefaultTrust = usesDefaultTrust
-	a.dial, a.isLeaderless = a.dialWebSocket, a.probeLeaderless
+	a.dial = a.dialWebSocket
+	a.isLeaderless = a.probeLeaderless
 	a.executor = &executor{
 		slotCount: cfg.Slots, sendQueue: newSendQueue(), now: newLeaseClock(totalSuspendedTime).now, triggerTick: a.triggerTick, log: a.log,
 		hooks: cfg.Hooks, hookQueue: callbackQueue{log: a.log, name: "Hooks", maxBytes: maxHookQueueBytes}, newestAttemptByJob: make(map[job.ID]*attempt),
 	}
 	a.inbox = callbackQueue{log: a.log, name: "OnMessage", maxBytes: maxInboxBytes}
 	a.callRegistry.executor = a.executor
-	a.twin.reportSlot, a.twin.resendNeeded = make(chan struct{}, 1), make(chan struct{}, 1)
-	a.twin.sendQueue, a.twin.desiredChanged, a.twin.reconnected = a.executor.sendQueue, make(chan struct{}, 1), make(chan struct{}, 1)
+	a.twin.reportSlot = make(chan struct{}, 1)
+	a.twin.resendNeeded = make(chan struct{}, 1)
+	a.twin.sendQueue = a.executor.sendQueue
+	a.twin.desiredChanged = make(chan struct{}, 1)
+	a.twin.reconnected = make(chan struct{}, 1)
 	return a, nil
 }
 
@@ -221,7 +225,8 @@ func (a *Agent) Run(ctx context.Context) error {
 	case err = <-rejected:
 	case <-a.closeRequested:
 	case <-a.drainRequested:
-		if err = a.drain(rejected); a.restartRequested {
+		err = a.drain(rejected)
+		if a.restartRequested {
 			reason = ErrRestart
 		}
 	case reason = <-lost:

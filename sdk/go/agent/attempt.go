@@ -148,7 +148,8 @@ func runHandler(ctx context.Context, handler func() (any, error), finish func(*w
 		}
 	}()
 	out, err := handler()
-	r, returned = buildResult(out, err, context.Cause(ctx)), true
+	r = buildResult(out, err, context.Cause(ctx))
+	returned = true
 }
 
 // buildResult converts a handler's return values to a result. It returns nil if the agent should
@@ -160,7 +161,8 @@ func buildResult(out any, err, cause error) *wire.Result {
 		// Report success even if the handler was cancelled in the meantime. The cluster uses the
 		// fencing token to decide whether the result still counts.
 		r.Outcome = "completed"
-		if err = encodeResult(r, out); err == nil {
+		err = encodeResult(r, out)
+		if err == nil {
 			return r
 		}
 		r.Outcome = "failed"

@@ -17,7 +17,8 @@ func (q *attemptQueue) takeFirst(matches func(*attempt) bool) *attempt {
 	}
 	at := (*q)[i]
 	if i == 0 && len(*q) > 1 { // do not move thousands of prefetched attempts for each start
-		(*q)[0], *q = nil, (*q)[1:]
+		(*q)[0] = nil
+		*q = (*q)[1:]
 	} else {
 		*q = slices.Delete(*q, i, i+1)
 	}

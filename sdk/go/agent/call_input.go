@@ -78,7 +78,8 @@ func (in *callInput) waitForChunk() error {
 			in.mu.Unlock()
 			in.consumedBytes += c.CreditCost()
 			in.atLastChunk = c.EndOfInput
-			if in.unread = c.Bytes; len(c.Data) > 0 {
+			in.unread = c.Bytes
+			if len(c.Data) > 0 {
 				in.unread = append(c.Data, '\n')
 			}
 			return nil

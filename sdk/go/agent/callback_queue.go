@@ -40,7 +40,8 @@ func (q *callbackQueue) push(dataBytes int, run func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	call := queuedCall{run, dataBytes + callOverheadBytes}
-	q.calls, q.queuedBytes = append(q.calls, call), q.queuedBytes+call.bytes
+	q.calls = append(q.calls, call)
+	q.queuedBytes += call.bytes
 	for q.queuedBytes > q.maxBytes {
 		q.pop()
 		if !q.overflowLogged {
@@ -58,7 +59,8 @@ func (q *callbackQueue) push(dataBytes int, run func()) {
 func (q *callbackQueue) pop() func() {
 	call := q.calls[0]
 	q.calls[0] = queuedCall{}
-	q.calls, q.queuedBytes = q.calls[1:], q.queuedBytes-call.bytes
+	q.calls = q.calls[1:]
+	q.queuedBytes -= call.bytes
 	return call.run
 }
 
@@ -82,7 +84,9 @@ func (q *callbackQueue) next() func() {
 		return q.pop()
 	}
 	close(q.drained)
-	q.calls, q.drained, q.overflowLogged = nil, nil, false
+	q.calls = nil
+	q.drained = nil
+	q.overflowLogged = false
 	return nil
 }
 

@@ -64,9 +64,11 @@ func (cs *callRegistry) startCall(m *wire.Call) {
 	}
 	cs.mu.Lock()
 	if cs.callsByID == nil {
-		cs.callsByID, cs.handlerDoneByCall = make(map[uint64]*activeCall), make(map[*activeCall]chan struct{})
+		cs.callsByID = make(map[uint64]*activeCall)
+		cs.handlerDoneByCall = make(map[*activeCall]chan struct{})
 	}
-	cs.callsByID[m.CallID], cs.handlerDoneByCall[c] = c, make(chan struct{})
+	cs.callsByID[m.CallID] = c
+	cs.handlerDoneByCall[c] = make(chan struct{})
 	cs.mu.Unlock()
 	raw := &RawJob{
 		Type: m.Type, Attempt: 1, MaxAttempts: 1, Payload: m.Payload, PayloadBytes: m.PayloadBytes,

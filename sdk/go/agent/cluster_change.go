@@ -39,7 +39,8 @@ func (e *executor) abandonAttempts() (all []*attempt, margin time.Duration) {
 		at.closeLogOnRemoval(false)
 	}
 	clear(e.newestAttemptByJob)
-	e.recentlyRemoved, e.clusterID = recentAttempts{}, ""
+	e.recentlyRemoved = recentAttempts{}
+	e.clusterID = ""
 	e.keptRunning = keptRunningReports{}
 	e.notifyWaiters()
 	return all, e.lease.safetyMargin

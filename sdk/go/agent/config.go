@@ -162,7 +162,8 @@ func (c *Config) applyEnvironment() {
 	c.Addrs = strings.Split(addrs, ",")
 	c.Namespace = cmp.Or(c.Namespace, os.Getenv("ORRERY_NAMESPACE"))
 	if c.Token+c.TokenFile == "" {
-		c.Token, c.TokenFile = strings.TrimSpace(os.Getenv("ORRERY_TOKEN")), os.Getenv("ORRERY_TOKEN_FILE")
+		c.Token = strings.TrimSpace(os.Getenv("ORRERY_TOKEN"))
+		c.TokenFile = os.Getenv("ORRERY_TOKEN_FILE")
 	}
 	if c.usesDefaultTrust() {
 		c.CAFile = os.Getenv("ORRERY_CA_FILE")
@@ -249,7 +250,8 @@ func (c Config) validateWithDefaults() (Config, error) {
 		}
 	}
 	var err error
-	if c.HTTP, err = c.buildHTTPClient(); err != nil {
+	c.HTTP, err = c.buildHTTPClient()
+	if err != nil {
 		bad("%w", err)
 	}
 	if c.Log == nil {

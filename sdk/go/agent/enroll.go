@@ -55,12 +55,16 @@ func (a *Agent) currentCredentials(ctx context.Context) (*credentials, error) {
 	}
 	if old != nil {
 		c.secret = old.secret
-	} else if c.secret, err = loadOrCreateKey(a.cfg.KeyFile); err != nil {
-		return c, &RejectedError{Code: "invalid_key_file", Message: "cannot use the key file: " + err.Error()}
+	} else {
+		c.secret, err = loadOrCreateKey(a.cfg.KeyFile)
+		if err != nil {
+			return c, &RejectedError{Code: "invalid_key_file", Message: "cannot use the key file: " + err.Error()}
+		}
 	}
 	if join.CAFingerprint != "" && a.usesDefaultTrust {
 		c.caFingerprint = join.CAFingerprint
-		if c.http, err = a.cfg.newHTTPClient(trust.ClusterTLS(join.CAFingerprint)); err != nil {
+		c.http, err = a.cfg.newHTTPClient(trust.ClusterTLS(join.CAFingerprint))
+		if err != nil {
 			return c, err
 		}
 	}
@@ -87,7 +91,8 @@ func loadOrCreateKey(path string) (string, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return key, atomicfs.WriteFile(path, []byte(key+"\n"))
 	}
-	if key = string(bytes.TrimSpace(text)); err == nil && !token.HasKind(key, token.KindAgent) {
+	key = string(bytes.TrimSpace(text))
+	if err == nil && !token.HasKind(key, token.KindAgent) {
 		err = fmt.Errorf("%s does not contain an agent's key; use a path that does not exist yet", path)
 	}
 	return key, err

@@ -153,7 +153,8 @@ func toWireFailure(err error) *wire.Failure {
 	f := &wire.Failure{Kind: "error", Message: truncateText(err.Error(), maxErrorMessageBytes)}
 	if e, ok := errors.AsType[*Error](err); ok {
 		f.Kind = cmp.Or(truncateText(strings.TrimSpace(e.Kind), maxErrorKindBytes), f.Kind)
-		f.ExitCode, f.HTTPStatus = e.ExitCode, e.HTTPStatus
+		f.ExitCode = e.ExitCode
+		f.HTTPStatus = e.HTTPStatus
 	}
 	if p, ok := errors.AsType[*panicError](err); ok {
 		f.Kind = "panic"
@@ -204,7 +205,8 @@ func setErrorOutcome(r *wire.Result, cause, err error) bool {
 		r.Error = toWireFailure(err)
 		r.Error.Kind = "cancelled"
 		r.Error.Message = truncateText(cause.Error(), maxErrorMessageBytes)
-		r.Error.Permanent, r.Error.RetryAfterMillis = false, 0
+		r.Error.Permanent = false
+		r.Error.RetryAfterMillis = 0
 	case errors.Is(cause, ErrLeaseLost), errors.Is(cause, ErrDropped):
 		return false
 	case errors.Is(cause, ErrStopped) && toWireFailure(err).Kind != wire.KindNotReady:
@@ -213,7 +215,8 @@ func setErrorOutcome(r *wire.Result, cause, err error) bool {
 		r.Outcome = "failed"
 		r.Error = toWireFailure(err)
 		if s, ok := errors.AsType[*snoozeError](err); ok && !r.Error.Permanent {
-			r.Outcome, r.SnoozeMillis = "snoozed", int64(job.DurationOf(s.delay))
+			r.Outcome = "snoozed"
+			r.SnoozeMillis = int64(job.DurationOf(s.delay))
 			if r.Error.Kind == "error" {
 				r.Error.Kind = "snoozed"
 			}

@@ -169,7 +169,8 @@ func (e *executor) claimNextAttempt() *attempt {
 		e.revoke(at)
 		return e.claimNextAttempt()
 	}
-	at.phase, at.startedAt = phaseRunning, now
+	at.phase = phaseRunning
+	at.startedAt = now
 	at.ctx, at.cancelHandler = context.WithCancelCause(e.baseCtx)
 	e.lastHandlerStartAt = now
 	e.runningHandlerCount++
@@ -231,7 +232,8 @@ func (e *executor) finishAttempt(at *attempt, result *wire.Result) {
 	at.logBuffer.close()
 	at.outputStream.close()
 	if result != nil {
-		result.LastLogSeq, result.TotalOutputBytes = at.logBuffer.lastLineSeq, at.outputStream.nextByteOffset
+		result.LastLogSeq = at.logBuffer.lastLineSeq
+		result.TotalOutputBytes = at.outputStream.nextByteOffset
 	}
 	at.cancelHandler(nil)
 	e.mu.Lock()

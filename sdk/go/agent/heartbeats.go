@@ -239,7 +239,8 @@ func (e *executor) sendHeartbeat(gauges map[string]float64) {
 	if !e.connected {
 		return
 	}
-	e.heartbeatState.earlySendRequested, e.heartbeatState.immediateSendRequested = false, false
+	e.heartbeatState.earlySendRequested = false
+	e.heartbeatState.immediateSendRequested = false
 	// Record the time before sending the heartbeat. The agent measures its lease from this time, so
 	// the agent's estimate of the expiry is never later than the leader's.
 	seq := e.lease.recordHeartbeat(e.now())
@@ -275,7 +276,8 @@ func (e *executor) handleWelcome(w *wire.Welcome, sent time.Time) {
 	length, margin, heartbeat := leaseFromWelcome(w)
 	e.lease.startSession(length, margin, heartbeat, sent)
 	e.notifyLeaseChange()
-	e.connected, e.heartbeatState.earlySendRequested = true, false
+	e.connected = true
+	e.heartbeatState.earlySendRequested = false
 	e.heartbeatState.immediateSendRequested = true // the protocol requires a heartbeat immediately after the welcome
 	e.sendQueue.startSession(e.markAllForResend())
 	if e.draining {

@@ -37,7 +37,8 @@ func isolate(f func() error) error {
 				err = errorFromPanic(recover())
 			}
 		}()
-		err, returned = usableError(f()), true
+		err = usableError(f())
+		returned = true
 	}()
 	return <-done
 }

@@ -162,7 +162,8 @@ func (j *RawJob) logFragment(level, text string, more bool) {
 		l.Text = text[:completeRunesLen(text, maxLogLineBytes)]
 		j.sink.appendLogLine(l)
 	}
-	l.Text, l.Continued = text, more
+	l.Text = text
+	l.Continued = more
 	j.sink.appendLogLine(l)
 }
 

@@ -53,7 +53,9 @@ const maxUnackedHeartbeats = 64
 // startSession resets the lease after a welcome message. The sent argument is the time at which the
 // agent sent its hello message.
 func (l *sessionLease) startSession(length, margin, heartbeat time.Duration, sent time.Time) {
-	l.duration, l.safetyMargin, l.heartbeatInterval = length, margin, heartbeat
+	l.duration = length
+	l.safetyMargin = margin
+	l.heartbeatInterval = heartbeat
 	l.unackedHeartbeats = l.unackedHeartbeats[:0]
 	l.lastHeartbeatAt = sent
 	if sent.After(l.renewedAt) {
@@ -105,7 +107,9 @@ func (l *sessionLease) updateDurations(length, margin, heartbeat time.Duration) 
 	if now := l.currentGrant(); length < l.duration && now.expiresAt(0).After(l.previousGrant.expiresAt(0)) {
 		l.previousGrant = now
 	}
-	l.duration, l.safetyMargin, l.heartbeatInterval = length, margin, heartbeat
+	l.duration = length
+	l.safetyMargin = margin
+	l.heartbeatInterval = heartbeat
 	l.unackedHeartbeats = l.unackedHeartbeats[:0]
 }
 

@@ -45,7 +45,8 @@ func (w *lineWriter) Write(p []byte) (int, error) {
 	defer w.mu.Unlock()
 	for line := range bytes.Lines(p) {
 		text, complete := bytes.CutSuffix(line, []byte("\n"))
-		if w.partialLine = append(w.partialLine, text...); complete {
+		w.partialLine = append(w.partialLine, text...)
+		if complete {
 			w.emitLine(strings.TrimSuffix(string(w.partialLine), "\r"), false)
 			w.partialLine = w.partialLine[:0]
 		}

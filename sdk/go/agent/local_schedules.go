@@ -24,7 +24,8 @@ func (a *Agent) openOutboxDir() (io.Closer, error) {
 		return nil, err
 	}
 	a.outboxLockFileWatcher.SetGroup("lock", atomicfs.LockFilePath(dir))
-	if err = a.executor.loadSpool(dir); err == nil {
+	err = a.executor.loadSpool(dir)
+	if err == nil {
 		a.localSchedules, err = local.Open(local.Config{
 			Dir: dir, MaxTickBytes: a.cfg.OutboxSize, MaxConcurrentAttempts: a.cfg.Slots, ExecuteAttempt: a.executeLocal, SendToNode: a.executor.sendQueue.queueControl, Log: a.log,
 			SupersededCause: &stopCause{sentinel: ErrCancelled, reason: "superseded by the schedule's next tick"},
@@ -100,7 +101,8 @@ func (at *localAttempt) appendLogLine(l wire.LogLine) {
 	b.lastLineSeq++
 	l.Seq = b.lastLineSeq
 	b.retainedLines = append(b.retainedLines, l)
-	if b.totalBytes += logLineSize(&l); b.totalBytes > maxLocalLogBytes {
+	b.totalBytes += logLineSize(&l)
+	if b.totalBytes > maxLocalLogBytes {
 		b.dropMiddleLines(0, len(b.retainedLines), b.totalBytes-maxLocalLogBytes/4*3)
 	}
 }

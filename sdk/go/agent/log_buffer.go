@@ -156,7 +156,8 @@ func (b *logBuffer) dropMiddleLines(from, to, bytes int) (n, freed int) {
 		text += l.DroppedBytesBefore + int64(len(l.Text))
 		next++
 	}
-	if n = next - first; n > 0 {
+	n = next - first
+	if n > 0 {
 		b.retainedLines[next].DroppedLinesBefore += cut
 		b.retainedLines[next].DroppedBytesBefore += text
 		b.retainedLines = slices.Delete(b.retainedLines, first, next)
@@ -204,7 +205,9 @@ func (b *logBuffer) close() {
 func (at *attempt) closeLogOnRemoval(resend bool) {
 	b := &at.logBuffer
 	b.mu.Lock()
-	b.closed, b.discardAfterSend, b.pendingProgress = true, true, nil
+	b.closed = true
+	b.discardAfterSend = true
+	b.pendingProgress = nil
 	if resend {
 		b.markAllUnsent()
 	}
@@ -219,13 +222,17 @@ func (b *logBuffer) removeSentLines(n int) {
 		b.totalBytes -= logLineSize(&b.retainedLines[i])
 	}
 	clear(b.retainedLines[:n])
-	if b.retainedLines = b.retainedLines[n:]; len(b.retainedLines) == 0 {
+	b.retainedLines = b.retainedLines[n:]
+	if len(b.retainedLines) == 0 {
 		b.retainedLines = nil
 	}
 	b.sentLineCount -= n
 }
 
-func (b *logBuffer) markAllUnsent() { b.sentLineCount, b.unsentBytes = 0, b.totalBytes }
+func (b *logBuffer) markAllUnsent() {
+	b.sentLineCount = 0
+	b.unsentBytes = b.totalBytes
+}
 
 // ackLogLines discards the acknowledged lines, up to and including the line with sequence number
 // seq. If resend is true, it sends the remaining lines again.
@@ -291,8 +298,10 @@ func (b *logBuffer) takeUnsent(budget int) (lines []wire.LogLine, report *wire.P
 			b.removeSentLines(n)
 		}
 	}
-	if report = b.pendingProgress; report != nil {
-		b.pendingProgress, b.progressSentAt = nil, time.Now()
+	report = b.pendingProgress
+	if report != nil {
+		b.pendingProgress = nil
+		b.progressSentAt = time.Now()
 	}
 	b.inSendQueue = b.sentLineCount < len(b.retainedLines)
 	return lines, report, b.inSendQueue

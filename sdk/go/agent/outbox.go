@@ -53,7 +53,8 @@ func (e *executor) addResultToOutbox(at *attempt, result *wire.Result) {
 		e.removeAttempt(at)
 		e.requestHeartbeat() // the next heartbeat omits the attempt, which shows the cluster that the attempt has ended
 	default:
-		at.result, at.resultSentAt = result, e.now()
+		at.result = result
+		at.resultSentAt = e.now()
 		if !at.startedAt.IsZero() {
 			result.RunMicros = max(1, at.resultSentAt.Sub(at.startedAt).Microseconds())
 		}

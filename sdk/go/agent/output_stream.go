@@ -41,7 +41,8 @@ func (at *attempt) sendChunk(m *wire.Chunk) error {
 		link := at.sendQueue.disconnectCh.Load()
 		s.mu.Lock()
 		if link != s.creditedConnection {
-			s.creditedConnection, s.creditBytes = link, wire.InitialOutputCredit
+			s.creditedConnection = link
+			s.creditBytes = wire.InitialOutputCredit
 		}
 		switch {
 		case s.closed:

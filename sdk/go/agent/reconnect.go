@@ -127,7 +127,8 @@ type addrRound struct {
 // At the end of the round, nextAddr resets it and returns false.
 func (a *Agent) nextAddr(ctx context.Context, round *addrRound) (addr string, ok bool) {
 	if !round.started {
-		round.started, round.remaining = true, a.nodeAddrs.takeFirstChoices()
+		round.started = true
+		round.remaining = a.nodeAddrs.takeFirstChoices()
 	}
 	if len(round.remaining) == 0 && !round.probed {
 		round.probed = true
@@ -137,7 +138,8 @@ func (a *Agent) nextAddr(ctx context.Context, round *addrRound) (addr string, ok
 		*round = addrRound{}
 		return "", false
 	}
-	addr, round.remaining = round.remaining[0], round.remaining[1:]
+	addr = round.remaining[0]
+	round.remaining = round.remaining[1:]
 	return addr, true
 }
 

@@ -75,7 +75,8 @@ func (q *sendQueue) startSession(results []*attempt) {
 	defer q.mu.Unlock()
 	link := make(chan struct{})
 	q.disconnectCh.Store(&link)
-	q.controlMessages, q.attemptsWithResults = nil, results
+	q.controlMessages = nil
+	q.attemptsWithResults = results
 	q.wakeWriter()
 }
 
@@ -96,8 +97,12 @@ func (q *sendQueue) endSession() {
 	if p := q.disconnectCh.Swap(nil); p != nil {
 		close(*p)
 	}
-	q.controlMessages, q.attemptsWithResults, q.writeInProgress = nil, nil, false
-	q.published, q.requestBytes, q.publishedBytes = nil, 0, 0
+	q.controlMessages = nil
+	q.attemptsWithResults = nil
+	q.writeInProgress = false
+	q.published = nil
+	q.requestBytes = 0
+	q.publishedBytes = 0
 	q.notifyIfFlushed()
 }
 
@@ -119,7 +124,8 @@ func (q *sendQueue) queueControl(msgs ...wire.Message) {
 		}
 		if m.Bye != nil { // the node reads nothing after a bye
 			q.controlMessages = append(q.controlMessages, q.published...)
-			q.published, q.publishedBytes = nil, 0
+			q.published = nil
+			q.publishedBytes = 0
 		}
 		q.controlMessages = append(q.controlMessages, m)
 	}
@@ -142,7 +148,8 @@ func (q *sendQueue) queuePublished(m wire.Message) error {
 	case q.publishedBytes+size > maxQueuedPublishBytes:
 		return ErrQueueFull
 	}
-	q.published, q.publishedBytes = append(q.published, m), q.publishedBytes+size
+	q.published = append(q.published, m)
+	q.publishedBytes += size
 	q.wakeWriter()
 	return nil
 }
@@ -180,7 +187,8 @@ type frameBuilder struct {
 
 func (f *frameBuilder) reset() {
 	clear(f.msgs)
-	f.msgs, f.sizeBytes = f.msgs[:0], 0
+	f.msgs = f.msgs[:0]
+	f.sizeBytes = 0
 }
 
 // wouldOverflow reports whether a message of n bytes must wait for the next frame.
@@ -274,7 +282,8 @@ func (q *sendQueue) fillNextFrame(f *frameBuilder) bool {
 		q.publishedBytes -= size
 	}
 	q.published = slices.Delete(q.published, 0, n)
-	if q.writeInProgress = len(f.msgs) > 0; !q.writeInProgress {
+	q.writeInProgress = len(f.msgs) > 0
+	if !q.writeInProgress {
 		q.notifyIfFlushed()
 	}
 	return q.writeInProgress

@@ -76,7 +76,8 @@ func (a *Agent) runSession(ctx context.Context, addr string, c frameConn) (welco
 		for i := range rest {
 			s.handleMessage(&rest[i])
 		}
-		if rest, err = s.readFrame(rest); err != nil {
+		rest, err = s.readFrame(rest)
+		if err != nil {
 			break
 		}
 	}
@@ -253,7 +254,8 @@ func (s *session) writeLoop() {
 				buf = nil
 			}
 			var err error
-			if buf, err = wire.AppendFrame(buf[:0], s.conn.format(), f.msgs); err == nil {
+			buf, err = wire.AppendFrame(buf[:0], s.conn.format(), f.msgs)
+			if err == nil {
 				err = s.conn.write(buf)
 			}
 			if err != nil {
@@ -275,6 +277,7 @@ func (a *Agent) buildHello() *wire.Hello {
 	defer a.executor.mu.Unlock()
 	h.HeldAttempts, h.UnackedResults = a.executor.listHeldAndUnacked()
 	h.ClusterID = a.executor.clusterID
-	h.Draining, h.HighestDispatchSeq = a.executor.draining, a.executor.highestDispatchSeq
+	h.Draining = a.executor.draining
+	h.HighestDispatchSeq = a.executor.highestDispatchSeq
 	return h
 }

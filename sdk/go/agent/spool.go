@@ -78,12 +78,15 @@ func (s resultSpool) read(name string, e *executor) (*attempt, error) {
 		return nil, errors.New("the file contains no result")
 	}
 	at := newAttempt(msgs[0].Dispatch, e)
-	at.phase, at.result, at.spooled = phaseFinished, msgs[1].Result, true
+	at.phase = phaseFinished
+	at.result = msgs[1].Result
+	at.spooled = true
 	if at.result.Job != at.id() || at.result.Fence != at.fence() {
 		return nil, errors.New("the file's result belongs to a different attempt")
 	}
 	if err := removeInvalidResult(at.result); err != nil { // otherwise, the file could stop the agent after every restart
-		at.result.Outcome, at.result.Error = "failed", toWireFailure(err)
+		at.result.Outcome = "failed"
+		at.result.Error = toWireFailure(err)
 	}
 	if len(msgs) > 2 && msgs[2].Log != nil {
 		at.logBuffer.loadSpooledLines(msgs[2].Log.Lines)
@@ -223,7 +226,8 @@ func (e *executor) spoolResults() bool {
 			e.markFileObsolete(at) // the result was acknowledged during the write
 		}
 		if err != nil {
-			at.spooled, ok = false, false // keep the result in memory and retry later
+			at.spooled = false
+			ok = false // keep the result in memory and retry later
 			e.log.With(at.rawJob.traceAttr()).Warn("cannot write a result to disk; the result will be lost if the agent exits before delivering it",
 				"job_id", int64(at.id()), "error", err)
 		}

@@ -67,7 +67,8 @@ func (c Child[Out]) encode(traceparent string) ([]byte, error) {
 		}{c.name, c.input, traceparent})
 	}
 	s := *c.options
-	s.Payload, s.Traceparent = c.input, cmp.Or(s.Traceparent, traceparent)
+	s.Payload = c.input
+	s.Traceparent = cmp.Or(s.Traceparent, traceparent)
 	return jsonvalue.EncodeSubmission(&s)
 }
 

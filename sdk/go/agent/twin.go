@@ -117,14 +117,16 @@ func HandleTwin[Desired, Reported any](a *Agent, fn func(ctx context.Context, de
 func (a *Agent) Report(ctx context.Context, fields any) error {
 	m := wire.Twin{}
 	var err error
-	if m.Reported, err = encodeReportedState(fields); err != nil {
+	m.Reported, err = encodeReportedState(fields)
+	if err != nil {
 		return err
 	}
 	t := &a.twin
 	if err := t.updateReported(m.Reported, false); err != nil {
 		return err
 	}
-	if err = t.reportUntilAcked(ctx, a.runReturned, m); err != nil && ctx.Err() != nil {
+	err = t.reportUntilAcked(ctx, a.runReturned, m)
+	if err != nil && ctx.Err() != nil {
 		chanutil.Notify(t.resendNeeded) // let runTwinResends deliver the update
 	}
 	return err
@@ -146,7 +148,8 @@ func (t *twinState) updateReported(patch job.JSON, fromHandler bool) error {
 	if problem := model.ValidateTwinState(state); problem != "" {
 		return errors.New("agent: the twin's reported state " + problem)
 	}
-	t.reported, t.handlerResult = state, result
+	t.reported = state
+	t.handlerResult = result
 	return nil
 }
 
@@ -161,7 +164,8 @@ func withoutFields(state, fields job.JSON) job.JSON {
 		return nil // one of the values is not an object
 	}
 	for name, value := range removed {
-		if kept[name] = json.RawMessage(withoutFields(job.JSON(kept[name]), job.JSON(value))); kept[name] == nil {
+		kept[name] = json.RawMessage(withoutFields(job.JSON(kept[name]), job.JSON(value)))
+		if kept[name] == nil {
 			delete(kept, name)
 		}
 	}
@@ -198,7 +202,8 @@ func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, 
 	acks := make(chan *wire.TwinAck, 1)
 	t.mu.Lock()
 	t.lastReportSeq++
-	t.reportAckCh, m.ReportSeq = acks, t.lastReportSeq
+	t.reportAckCh = acks
+	m.ReportSeq = t.lastReportSeq
 	t.mu.Unlock()
 	retry := time.NewTicker(ackResendInterval)
 	defer retry.Stop()
@@ -206,7 +211,8 @@ func (t *twinState) reportUntilAcked(ctx context.Context, done <-chan struct{}, 
 		t.mu.Lock()
 		report, epoch := m, t.epoch
 		if m.ReplaceReported || m.Reported != nil && t.replacedEpoch != epoch {
-			report.Reported, report.ReplaceReported = t.reported, true
+			report.Reported = t.reported
+			report.ReplaceReported = true
 		}
 		desiredDiscarded := m.DesiredVersion != 0 && t.applyingDiscarded
 		obsolete := desiredDiscarded || m.ReplaceReported && t.reported == nil
@@ -255,7 +261,8 @@ func (t *twinState) handleDesired(m *wire.Twin) {
 		return
 	}
 	t.mu.Lock()
-	t.desiredVersion, t.desiredState = m.DesiredVersion, m.Desired
+	t.desiredVersion = m.DesiredVersion
+	t.desiredState = m.Desired
 	t.mu.Unlock()
 	t.sendQueue.queueControl(wire.Message{TwinAck: &wire.TwinAck{DesiredVersion: m.DesiredVersion}})
 	chanutil.Notify(t.desiredChanged)
@@ -272,8 +279,11 @@ func (t *twinState) handleWelcome(w *wire.Welcome) {
 		return
 	}
 	t.epoch = epoch
-	t.desiredVersion, t.desiredState, t.applyingDiscarded = 0, nil, true
-	t.reported, t.handlerResult = withoutFields(t.reported, t.handlerResult), nil
+	t.desiredVersion = 0
+	t.desiredState = nil
+	t.applyingDiscarded = true
+	t.reported = withoutFields(t.reported, t.handlerResult)
+	t.handlerResult = nil
 	if t.reported != nil {
 		chanutil.Notify(t.resendNeeded)
 	}
@@ -284,7 +294,9 @@ func (t *twinState) handleWelcome(w *wire.Welcome) {
 func (t *twinState) discardDesired() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.desiredVersion, t.desiredState, t.applyingDiscarded = 0, nil, true
+	t.desiredVersion = 0
+	t.desiredState = nil
+	t.applyingDiscarded = true
 }
 
 // twinVersionForHello returns the version of the desired state that the agent holds, or nil if it

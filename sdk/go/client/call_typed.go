@@ -59,7 +59,8 @@ func Broadcast[R any](ctx context.Context, c *Client, typ string, args any, opts
 		case err != nil:
 			return all, err
 		case p.End != nil:
-			if all.CallEnd = *p.End; all.TimedOut() {
+			all.CallEnd = *p.End
+			if all.TimedOut() {
 				for _, id := range all.UnresponsiveAgents {
 					all.Failures[id] = &CallError{End: p.End}
 				}

@@ -252,7 +252,9 @@ func withStreamingInput(r request, args any, input io.Reader) (request, error) {
 		r.header.Set("Content-Type", "application/x-ndjson")
 	}
 	body := &readTracker{Reader: input}
-	r.openBody, r.bodySize, r.bodyConsumed = func() io.Reader { return io.NopCloser(body) }, -1, body.readStarted.Load
+	r.openBody = func() io.Reader { return io.NopCloser(body) }
+	r.bodySize = -1
+	r.bodyConsumed = body.readStarted.Load
 	return r, nil
 }
 
@@ -289,7 +291,10 @@ func (c *Client) firstCallReply(ctx context.Context, typ string, args any, opts 
 		return nil, nil, context.Cause(ctx)
 	}
 	if opts.Agent != "" {
-		opts.Selector, opts.Target, opts.Placement, opts.Agent = "id="+opts.Agent, "1", "", ""
+		opts.Selector = "id=" + opts.Agent
+		opts.Target = "1"
+		opts.Placement = ""
+		opts.Agent = ""
 	}
 	opts.MaxReplies = 1
 	r, err := newCallRequest(typ, args, opts)
@@ -305,7 +310,8 @@ func (c *Client) firstCallReply(ctx context.Context, typ string, args any, opts 
 
 func decodeCallReply(a *api.CallReply, into any) error {
 	if raw, ok := into.(*[]byte); ok {
-		if *raw = a.ResultBytes; *raw == nil {
+		*raw = a.ResultBytes
+		if *raw == nil {
 			*raw = a.Result
 		}
 		return nil

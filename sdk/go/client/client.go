@@ -112,7 +112,9 @@ type Client struct {
 // does not connect to the cluster.
 func New(cfg Config) (*Client, error) {
 	c := &Client{httpClient: cfg.HTTP, requestTimeout: cfg.Timeout, userAgent: cmp.Or(cfg.UserAgent, "orrery-client"), namespace: cfg.Namespace, tracer: cfg.Tracer}
-	c.batcher.client, c.onThrottled, c.onStale = c, cfg.OnThrottled, cfg.OnStale
+	c.batcher.client = c
+	c.onThrottled = cfg.OnThrottled
+	c.onStale = cfg.OnStale
 	for _, a := range slices.Concat([]string{cfg.Addr}, cfg.Addrs) {
 		if a == "" {
 			continue
@@ -135,15 +137,18 @@ func New(cfg Config) (*Client, error) {
 		c.requestTimeout = 30 * time.Second
 	}
 	var err error
-	if c.enqueueTimeout, err = cfg.enqueueTimeout(); err != nil {
+	c.enqueueTimeout, err = cfg.enqueueTimeout()
+	if err != nil {
 		return nil, err
 	}
 	if c.enqueueTimeout == 0 {
-		c.enqueueTimeout, c.enqueueTimeoutGrows = 5*time.Second, true
+		c.enqueueTimeout = 5 * time.Second
+		c.enqueueTimeoutGrows = true
 	}
 	c.enqueueSlots = make(chan struct{}, maxInflightEnqueues)
 	if cfg.Token == "" && cfg.TokenFile != "" {
-		if cfg.Token, err = token.ReadFirstSecret(cfg.TokenFile); err != nil {
+		cfg.Token, err = token.ReadFirstSecret(cfg.TokenFile)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -239,11 +239,15 @@ func connectError(addr string, err error) *Error {
 func transportError(addr string, err error) *Error {
 	e := &Error{Code: CodeNoResponse, cause: err}
 	if text, hint := trust.ExplainProxyError(addr, err); text != "" {
-		e.Code, e.Detail, e.Hint = CodeUnreachable, text, hint
+		e.Code = CodeUnreachable
+		e.Detail = text
+		e.Hint = hint
 		return e
 	}
 	if text, hint := trust.ExplainTLSError(addr, err); text != "" {
-		e.Code, e.Detail, e.Hint = CodeUntrusted, text, hint
+		e.Code = CodeUntrusted
+		e.Detail = text
+		e.Hint = hint
 		return e
 	}
 	var cert *net.OpError

@@ -67,7 +67,8 @@ func (o *outageDetector) finish(check *outageCheck) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if check.passed.Load() {
-		o.checkUntil, o.check = time.Time{}, nil
+		o.checkUntil = time.Time{}
+		o.check = nil
 	} else {
 		check.failedAt = time.Now()
 	}

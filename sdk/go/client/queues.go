@@ -110,7 +110,8 @@ func (c *Client) deadLetterAction(ctx context.Context, verb string, s DeadLetter
 	body := api.DeadLetterRetryRequest{IDs: s.IDs, Payload: s.Payload, Queue: s.Queue}
 	if s.Filter != nil {
 		var err error
-		if body.Filter, err = s.Filter.body(); err != nil {
+		body.Filter, err = s.Filter.body()
+		if err != nil {
 			return api.DeadLetterResult{}, err
 		}
 	}

@@ -188,7 +188,8 @@ func (r *request) prepare() (err error) {
 		return err
 	}
 	if r.body != nil {
-		if r.encoded, err = encodeJSON(r.body); err != nil {
+		r.encoded, err = encodeJSON(r.body)
+		if err != nil {
 			return err
 		}
 	}

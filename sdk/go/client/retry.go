@@ -200,7 +200,8 @@ func isDue(at, now time.Time) bool { return !at.IsZero() && !at.After(now) }
 func (s *retrier) handleTimer(ctx context.Context) {
 	switch now := time.Now(); {
 	case isDue(s.request.deadline, now):
-		s.expired, s.outOfTime = true, true
+		s.expired = true
+		s.outOfTime = true
 		s.stopTrying()
 		for _, t := range s.inFlight {
 			t.cancel(errRequestTimeout)
@@ -217,7 +218,10 @@ func (s *retrier) handleTimer(ctx context.Context) {
 	}
 }
 
-func (s *retrier) stopTrying() { s.retryAt, s.hedgeAt = time.Time{}, time.Time{} }
+func (s *retrier) stopTrying() {
+	s.retryAt = time.Time{}
+	s.hedgeAt = time.Time{}
+}
 
 // retryAddrIndex returns the next address, preferring one that has no try in flight.
 func (s *retrier) retryAddrIndex() int64 {
@@ -238,7 +242,8 @@ func (s *retrier) startTry(ctx context.Context, addrIndex int64) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	t := &try{addrIndex: addrIndex, startedAt: time.Now(), cancel: cancel}
 	if len(s.inFlight) == 0 {
-		s.silentSince, s.hedgeCount = t.startedAt, 0
+		s.silentSince = t.startedAt
+		s.hedgeCount = 0
 		s.planHedge()
 	}
 	s.latest = t
@@ -282,7 +287,8 @@ func (s *retrier) recordFailure(t *try, e *Error) {
 		s.unknownErr = e
 	}
 	if e.Code != CodeUnreachable && (!timedOut || s.reachedErr == nil) {
-		s.reachedErr, s.reachedAddr = e, s.client.nodeAddrs[t.addrIndex]
+		s.reachedErr = e
+		s.reachedAddr = s.client.nodeAddrs[t.addrIndex]
 	}
 	if timedOut {
 		s.client.avoidSilent(t.addrIndex, t.startedAt)
@@ -384,7 +390,8 @@ func unknownOutcomeError(r *request, e *Error) *Error {
 		return e // the request ID is of no use, because the request cannot be repeated
 	}
 	unknown := *e
-	unknown.Code, unknown.RequestID = job.ErrOutcomeUnknown.Code, r.header.Get(requestIDHeader)
+	unknown.Code = job.ErrOutcomeUnknown.Code
+	unknown.RequestID = r.header.Get(requestIDHeader)
 	unknown.Detail = fmt.Sprintf("%s; the outcome of request %s is unknown", e.Message(), unknown.RequestID)
 	return &unknown
 }

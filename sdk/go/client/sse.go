@@ -50,19 +50,23 @@ func newSSEReader(r io.Reader) *sseReader {
 // Next returns the next event. It returns io.EOF at the end of the stream.
 func (s *sseReader) Next() (sseEvent, error) {
 	ev := sseEvent{}
-	hasData, size, id := false, 0, s.lastEventID
+	hasData := false
+	size := 0
+	id := s.lastEventID
 	for {
 		line, err := s.readLine()
 		if err != nil {
 			return sseEvent{}, err
 		}
-		if size += len(line); size > s.maxEventBytes {
+		size += len(line)
+		if size > s.maxEventBytes {
 			return sseEvent{}, errEventTooLong
 		}
 		if len(line) == 0 {
 			s.lastEventID = id
 			if !hasData {
-				ev.Name, size = "", 0
+				ev.Name = ""
+				size = 0
 				continue
 			}
 			ev.ID = s.lastEventID

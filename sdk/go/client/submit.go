@@ -165,7 +165,8 @@ func decodeJobRow(j *job.Job, data []byte) error {
 // only if every submission created a new job, so every item gets the status 201 Created.
 func decodeBatchResultRows(r *api.BatchResult, data []byte) error {
 	jobs, err := model.DecodeJobRows(data)
-	r.Items, r.Accepted = make([]api.BatchItem, len(jobs)), len(jobs)
+	r.Items = make([]api.BatchItem, len(jobs))
+	r.Accepted = len(jobs)
 	for i, j := range jobs {
 		r.Items[i] = api.BatchItem{Status: http.StatusCreated, ID: j.ID, Job: j.Public()}
 	}
@@ -243,7 +244,8 @@ func encodeSubmissions(jobs []api.Submission) ([][]byte, error) {
 	encoded := make([][]byte, len(jobs))
 	for i := range jobs {
 		var err error
-		if encoded[i], err = encodeSubmission(&jobs[i]); err != nil {
+		encoded[i], err = encodeSubmission(&jobs[i])
+		if err != nil {
 			return nil, err
 		}
 	}

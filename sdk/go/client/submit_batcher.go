@@ -80,7 +80,8 @@ func (s *submitBatcher) submit(ctx context.Context, body encodedBody) (*job.Job,
 	s.queuedBytes += len(body)
 	n, filledBatch := len(s.queuedSubmits), s.queuedBytes%maxBatchBytes < len(body)
 	if n == 1 {
-		s.oldestQueuedAt, s.flushTimer = time.Now(), time.AfterFunc(batchMaxDelay, s.startSender)
+		s.oldestQueuedAt = time.Now()
+		s.flushTimer = time.AfterFunc(batchMaxDelay, s.startSender)
 	}
 	s.mu.Unlock()
 	if n%batchFlushThreshold == 0 || filledBatch {
@@ -175,13 +176,15 @@ func (s *submitBatcher) nextBatch() (batch []*pendingSubmit) {
 	for n < len(s.queuedSubmits) && len(batch) < maxBatchJobs && size < maxBatchBytes {
 		submit := s.queuedSubmits[n]
 		s.queuedBytes -= len(submit.body)
-		if n++; submit.ctx.Err() == nil {
+		n++
+		if submit.ctx.Err() == nil {
 			batch = append(batch, submit)
 			size += len(submit.body)
 		}
 	}
 	clear(s.queuedSubmits[:n])
-	if s.queuedSubmits = s.queuedSubmits[n:]; len(s.queuedSubmits) == 0 {
+	s.queuedSubmits = s.queuedSubmits[n:]
+	if len(s.queuedSubmits) == 0 {
 		s.queuedSubmits = nil
 		s.flushTimer.Stop()
 	} else {
@@ -212,7 +215,8 @@ func (s *submitBatcher) sendBatch(batch []*pendingSubmit) {
 		case err != nil && !isRequestRejected(err):
 			submit.err = err
 		case item.Job != nil:
-			if submit.job = item.Job; !item.Existing {
+			submit.job = item.Job
+			if !item.Existing {
 				restorePayload(submit.job, submit.body)
 			}
 		case item.Problem != nil && item.Problem.Status != http.StatusTooManyRequests:

@@ -44,7 +44,8 @@ func Result[R any](j *job.Job) (R, error) {
 		return r, &NoResultError{Job: j}
 	}
 	if raw, ok := any(&r).(*[]byte); ok {
-		if *raw = j.ResultBytes; *raw == nil {
+		*raw = j.ResultBytes
+		if *raw == nil {
 			*raw = j.Result
 		}
 		return r, nil

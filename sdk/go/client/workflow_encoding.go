@@ -108,7 +108,8 @@ func definitionValue(v reflect.Value) (any, error) {
 		list := make([]any, v.Len())
 		for i := range list {
 			var err error
-			if list[i], err = definitionValue(v.Index(i)); err != nil {
+			list[i], err = definitionValue(v.Index(i))
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -20,7 +20,9 @@ func withDefinitionBody(r request, source []byte) request {
 		r.header = http.Header{}
 	}
 	r.header.Set("Content-Type", "application/yaml")
-	r.openBody, r.bodySize, r.idempotent = func() io.Reader { return bytes.NewReader(source) }, int64(len(source)), true
+	r.openBody = func() io.Reader { return bytes.NewReader(source) }
+	r.bodySize = int64(len(source))
+	r.idempotent = true
 	return r
 }
 

@@ -173,7 +173,8 @@ func Result[R any](o Outcome) (R, error) {
 		return r, errors.New("the attempt reported no result; a cluster would count it as lost")
 	}
 	if raw, ok := any(&r).(*[]byte); ok {
-		if *raw = o.ResultBytes; *raw == nil {
+		*raw = o.ResultBytes
+		if *raw == nil {
 			*raw = o.Result
 		}
 		return r, nil
@@ -245,7 +246,8 @@ func StartAgent(t testing.TB, cfg agent.Config, register func(*agent.Agent), j J
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	if at.agent, err = agent.New(cfg); err != nil {
+	at.agent, err = agent.New(cfg)
+	if err != nil {
 		t.Fatalf("agenttest: %v", err)
 	}
 	at.agent.Use(at.trackHandler)

@@ -247,7 +247,9 @@ func (n *fakeNode) recordResult(r *wire.Result) {
 	}
 	n.hasResult = true
 	close(n.resultReady)
-	n.recordedOutcome.State, n.recordedOutcome.Result, n.recordedOutcome.ResultBytes = r.Outcome, r.Result, r.ResultBytes
+	n.recordedOutcome.State = r.Outcome
+	n.recordedOutcome.Result = r.Result
+	n.recordedOutcome.ResultBytes = r.ResultBytes
 	n.recordedOutcome.Snooze = time.Duration(r.SnoozeMillis) * time.Millisecond
 	if f := r.Error; f != nil {
 		n.recordedOutcome.Failure = &Failure{
@@ -334,7 +336,8 @@ func (n *fakeNode) halt() {
 func (n *fakeNode) partition() {
 	n.mu.Lock()
 	ws := n.currentConn
-	n.partitioned, n.currentConn = true, nil
+	n.partitioned = true
+	n.currentConn = nil
 	n.markDisconnected()
 	n.mu.Unlock()
 	if ws != nil {

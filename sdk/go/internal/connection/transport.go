@@ -28,7 +28,8 @@ type Transport struct {
 func NewTransport(template *http.Transport, trusted trust.Config) (*Transport, error) {
 	if template.TLSClientConfig == nil {
 		var err error
-		if template.TLSClientConfig, err = trusted.TLS(); err != nil {
+		template.TLSClientConfig, err = trusted.TLS()
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -97,7 +97,8 @@ func (r *Runner) nextRunnable(s *schedule, now job.Time) *tickEntry {
 func (r *Runner) startAttempt(ctx context.Context, e *tickEntry) error {
 	j := e.Tick.Job
 	before, number := *j, 1
-	j.Attempts, j.LogLines = slices.Clone(j.Attempts[max(0, len(j.Attempts)+1-wire.MaxTickAttempts):]), nil
+	j.Attempts = slices.Clone(j.Attempts[max(0, len(j.Attempts)+1-wire.MaxTickAttempts):])
+	j.LogLines = nil
 	if last := e.lastAttempt(); last != nil {
 		number = last.Number + 1
 		if f := last.Error; f != nil {
@@ -127,7 +128,9 @@ func (r *Runner) finishAttempt(e *tickEntry, result *wire.Result) {
 		}}
 	}
 	last := e.lastAttempt()
-	last.FinishedUnixMillis, last.Outcome, last.Error = max(last.StartedUnixMillis, int64(r.now())), result.Outcome, result.Error
+	last.FinishedUnixMillis = max(last.StartedUnixMillis, int64(r.now()))
+	last.Outcome = result.Outcome
+	last.Error = result.Error
 	e.Tick.Job.Result, e.Tick.Job.ResultBytes = result.Result, result.ResultBytes
 	if delay, again := e.countOutcomeAndPlanRetry(result); again && !e.superseded {
 		e.NotBefore = r.now().Add(delay)
@@ -191,7 +194,9 @@ func (r *Runner) supersede(e *tickEntry) {
 // no job.
 func (r *Runner) finishWithoutRunning(e *tickEntry, action job.TickAction, reason string) {
 	if e.lastAttempt() == nil {
-		e.Tick.Job, e.Tick.Action, e.Tick.Reason = nil, action.String(), reason
+		e.Tick.Job = nil
+		e.Tick.Action = action.String()
+		e.Tick.Reason = reason
 	}
 	e.markFinished()
 	r.saveTickOrWarn(e)

@@ -42,11 +42,13 @@ func (r *Runner) sendRequestsAndReports() {
 	report := &r.currentReport
 	for i := 0; i < len(r.schedules) && report.unackedMessage == nil; i++ {
 		report.lastReportedScheduleIndex = (report.lastReportedScheduleIndex + 1) % len(r.schedules)
-		report.schedule, report.resendBackoff = r.schedules[report.lastReportedScheduleIndex], 0
+		report.schedule = r.schedules[report.lastReportedScheduleIndex]
+		report.resendBackoff = 0
 		report.unackedMessage = r.nextReport(report.schedule)
 	}
 	if report.unackedMessage != nil && time.Since(report.sentAt) >= report.resendBackoff {
-		report.sentAt, report.resendBackoff = time.Now(), min(max(2*report.resendBackoff, minReportBackoff), maxReportBackoff)
+		report.sentAt = time.Now()
+		report.resendBackoff = min(max(2*report.resendBackoff, minReportBackoff), maxReportBackoff)
 		r.cfg.SendToNode(wire.Message{Ticks: report.unackedMessage})
 	}
 }
@@ -64,11 +66,13 @@ func (r *Runner) nextReport(s *schedule) *wire.TickReport {
 		rec := e.storedTick
 		if rec == nil {
 			var err error
-			if rec, _, err = r.readTick(e); err != nil {
+			rec, _, err = r.readTick(e)
+			if err != nil {
 				break
 			}
 		}
-		if size += rec.Tick.Msgsize(); size > maxReportBytes && len(m.Ticks) > 0 {
+		size += rec.Tick.Msgsize()
+		if size > maxReportBytes && len(m.Ticks) > 0 {
 			break
 		}
 		m.Ticks = append(m.Ticks, rec.Tick)

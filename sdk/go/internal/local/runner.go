@@ -217,7 +217,8 @@ func (r *Runner) Receive(m *wire.Message) {
 // processReceived handles the messages stored by Receive.
 func (r *Runner) processReceived() error {
 	if r.welcomeReceived.Swap(false) {
-		r.schedulesRequestedAt, r.currentReport.resendBackoff = time.Time{}, 0
+		r.schedulesRequestedAt = time.Time{}
+		r.currentReport.resendBackoff = 0
 	}
 	if ack := r.receivedTicksAck.Swap(nil); ack != nil {
 		r.handleAck(ack)

@@ -68,13 +68,15 @@ func (s *schedule) dueTicks(now job.Time) []model.Tick {
 		return before
 	}
 	if until := s.Row.PausedUntil; s.Row.Paused && until != 0 && until <= now {
-		s.Row.Paused, s.ResumedAt = false, until
+		s.Row.Paused = false
+		s.ResumedAt = until
 	}
 	if s.Row.Paused {
 		return nil
 	}
 	row := s.Row
-	row.TickCursor, row.LastResumedAt = s.decidedThrough(), s.ResumedAt
+	row.TickCursor = s.decidedThrough()
+	row.LastResumedAt = s.ResumedAt
 	return due.DecideTicks(&row, s.cronRule, now)
 }
 
@@ -101,10 +103,12 @@ func (r *Runner) applyOverlapPolicy(s *schedule, t *model.Tick) {
 	switch s.Row.Overlap {
 	case job.OverlapAllow:
 	case job.OverlapSkip:
-		t.Action, t.Reason = job.TickSkipped, "the job for "+newest+" has not finished"
+		t.Action = job.TickSkipped
+		t.Reason = "the job for " + newest + " has not finished"
 	case job.OverlapQueueOne:
 		if len(s.unfinishedTicks) > 1 {
-			t.Action, t.Reason = job.TickSkipped, "the tick for "+newest+" is already queued"
+			t.Action = job.TickSkipped
+			t.Reason = "the tick for " + newest + " is already queued"
 		}
 	case job.OverlapCancelRunning:
 		for _, e := range slices.Clone(s.unfinishedTicks) {

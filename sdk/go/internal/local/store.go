@@ -51,7 +51,8 @@ type tickEntry struct {
 func (e *tickEntry) finished() bool { return e.storedTick == nil || e.Spec == nil }
 
 func (e *tickEntry) markFinished() {
-	e.Spec, e.Checkpoint = nil, nil
+	e.Spec = nil
+	e.Checkpoint = nil
 	e.schedule.unfinishedTicks = slices.DeleteFunc(e.schedule.unfinishedTicks, func(entry *tickEntry) bool { return entry == e })
 }
 
@@ -146,7 +147,8 @@ func (r *Runner) loadSchedules() error {
 	}
 	for _, name := range names {
 		s := new(schedule)
-		if _, err = readChecksummed(name, &s.storedSchedule); err == nil {
+		_, err = readChecksummed(name, &s.storedSchedule)
+		if err == nil {
 			s.cronRule, err = due.CompileRule(&s.Row)
 		}
 		if err != nil {

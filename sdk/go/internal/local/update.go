@@ -23,7 +23,8 @@ func (r *Runner) replaceSchedules(m *wire.ScheduleSync) error {
 		if err := json.Unmarshal(x.ScheduleJSON, &rows[i]); err != nil {
 			return fmt.Errorf("decode a schedule: %w", err)
 		}
-		rows[i].TickCursor, rows[i].TimesEditedAt = job.Time(x.RecordedThroughMillis), job.Time(x.TimesEditedMillis)
+		rows[i].TickCursor = job.Time(x.RecordedThroughMillis)
+		rows[i].TimesEditedAt = job.Time(x.TimesEditedMillis)
 	}
 	r.schedules = slices.DeleteFunc(r.schedules, func(s *schedule) bool {
 		// Remove the schedule if the leader's list no longer has it. Compare CreatedAt as well as
@@ -72,7 +73,9 @@ func (r *Runner) upsertSchedule(row *model.Schedule, sent, restoredAt job.Time) 
 func (r *Runner) updateSchedule(s *schedule, row *model.Schedule, rule *cron.Rule, sent, restoredAt job.Time) error {
 	s.Cursor = max(s.Cursor, row.TickCursor) // the cluster's cursor may be ahead if the agent's directory was restored from an old copy
 	next := s.storedSchedule
-	next.Row, next.TimesEditedAt, next.RestoredAt = *row, row.TimesEditedAt, restoredAt
+	next.Row = *row
+	next.TimesEditedAt = row.TimesEditedAt
+	next.RestoredAt = restoredAt
 
 	var revertedAt job.Time // the time of a restore that the agent has not handled yet
 	if restoredAt != s.RestoredAt {
@@ -107,7 +110,9 @@ func (r *Runner) updateSchedule(s *schedule, row *model.Schedule, rule *cron.Rul
 	if err := r.saveSchedule(&next); err != nil {
 		return err
 	}
-	s.storedSchedule, s.cronRule, s.ackedRevision = next, rule, 0
+	s.storedSchedule = next
+	s.cronRule = rule
+	s.ackedRevision = 0
 	n := len(s.unfinishedTicks)
 	hasQueuedTick := row.Overlap == job.OverlapQueueOne && n > 1 && s.unfinishedTicks[n-1].lastAttempt() == nil
 	if row.Paused && hasQueuedTick {
