@@ -72,7 +72,8 @@ func (b *agentBackoff) recordFailure(failure deliveryFailure, now time.Duration)
 	}
 	pause = min(minBackoffPause<<min(b.consecutiveTrips, 10), maxBackoffPause)
 	b.consecutiveTrips++
-	b.maxUnstartedJobs, b.pausedUntil = 1, now+pause
+	b.maxUnstartedJobs = 1
+	b.pausedUntil = now + pause
 	return pause
 }
 
@@ -80,8 +81,11 @@ func (b *agentBackoff) recordFailure(failure deliveryFailure, now time.Duration)
 // reaches the agent's number of slots, the limit is removed.
 func (b *agentBackoff) recordSuccess(slots int) {
 	b.consecutiveFailures = 0
-	if b.maxUnstartedJobs *= 2; b.maxUnstartedJobs >= slots {
-		b.maxUnstartedJobs, b.consecutiveTrips, b.pausedUntil = 0, 0, 0
+	b.maxUnstartedJobs *= 2
+	if b.maxUnstartedJobs >= slots {
+		b.maxUnstartedJobs = 0
+		b.consecutiveTrips = 0
+		b.pausedUntil = 0
 	}
 }
 

@@ -79,7 +79,8 @@ func (t *leaderTerm) agentStatusReport(a *agent) api.AgentLoad {
 		Connected: a.connected(), Session: a.sessionID, Node: a.nodeID, Since: job.TimeOf(a.connectedAt),
 		Held: len(a.attempts) - a.finishingAttempts, LastHeartbeat: job.TimeOf(a.lease.renewedAtWall), Gauges: maps.Clone(a.gauges),
 	}
-	l.Credit, l.Backoff = t.credits.availableCredit(a), t.credits.backoffStatus(a)
+	l.Credit = t.credits.availableCredit(a)
+	l.Backoff = t.credits.backoffStatus(a)
 	for _, att := range a.attempts {
 		if att.awaitsSlot() {
 			l.Waiting++

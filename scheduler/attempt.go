@@ -203,8 +203,12 @@ func (t *leaderTerm) sendDispatch(att *attempt, row *model.Job, now time.Duratio
 		return
 	}
 	att.advancePhase(onDispatchSent)
-	att.unsentJob, att.dispatchSessionID, att.dispatchSentAt, att.agentJobsAtDispatch = nil, a.sessionID, max(now, 1), a.inflightJobs()
-	att.dispatchSeq, att.expiresIfUnlistedAt = t.sequencer.nextAwaitingSeen(a, now), 0
+	att.unsentJob = nil
+	att.dispatchSessionID = a.sessionID
+	att.dispatchSentAt = max(now, 1)
+	att.agentJobsAtDispatch = a.inflightJobs()
+	att.dispatchSeq = t.sequencer.nextAwaitingSeen(a, now)
+	att.expiresIfUnlistedAt = 0
 	if att.unackedKiB == 0 {
 		t.credits.chargeUnackedBytes(att, row)
 	}

@@ -172,7 +172,8 @@ func (tb *attemptTable) armDeadlineTimer(att *attempt) {
 				continue
 			}
 			// They are postponed while the leader waits for a result that the agent has announced.
-			if at = max(at, att.awaitResultUntil); earliest == 0 || at < earliest {
+			at = max(at, att.awaitResultUntil)
+			if earliest == 0 || at < earliest {
 				earliest = at
 			}
 		}
@@ -194,7 +195,9 @@ func (tb *attemptTable) beginHeldList(a *agent) {
 // markListed records that the agent still reports holding att. Call it while processing the agent's
 // list of held attempts.
 func (tb *attemptTable) markListed(a *agent, att *attempt) {
-	att.lastHeldListID, att.dispatchSessionID, att.expiresIfUnlistedAt = tb.currentHeldListID, a.sessionID, 0
+	att.lastHeldListID = tb.currentHeldListID
+	att.dispatchSessionID = a.sessionID
+	att.expiresIfUnlistedAt = 0
 	tb.markDispatchAcked(att)
 }
 

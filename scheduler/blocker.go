@@ -21,7 +21,8 @@ type dispatchBlocker struct {
 func (rg *readyGroups) passGatesOrBlock(g *readyGroup) bool {
 	b := g.blockedBy
 	if b == nil {
-		if b = rg.blockerFor(g); b == nil {
+		b = rg.blockerFor(g)
+		if b == nil {
 			g.awaitsSlotWithHold = g.holdSeq != 0
 			return true
 		}

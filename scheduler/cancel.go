@@ -30,7 +30,8 @@ func (t *leaderTerm) handleCancelEvent(e *model.Event, now time.Duration, fx *de
 // disconnected, the request is sent when the agent reconnects. If the agent's lease expires first,
 // the request is never sent.
 func (t *leaderTerm) handleCancelRequest(att *attempt, reason string, now time.Duration, fx *deferredEffects) {
-	att.cancelRequested, att.cancelReason = true, reason
+	att.cancelRequested = true
+	att.cancelReason = reason
 	switch {
 	case att.phase.finishingOrFinished(): // the attempt is already ending; if its result cannot be stored, cancelRequested takes effect later
 	case att.diskFullRejections.resultRejected:
@@ -62,7 +63,9 @@ func (t *leaderTerm) sendCancel(att *attempt, now time.Duration, fx *deferredEff
 // listing it as held, or when the lease expires. Until then, no other agent receives the job.
 func (t *leaderTerm) dropOverdueAttempt(att *attempt, reason string, fx *deferredEffects) {
 	att.overdueReason = reason
-	att.ackDeadline, att.timeoutAt, att.cancelGraceDeadline = 0, 0, 0
+	att.ackDeadline = 0
+	att.timeoutAt = 0
+	att.cancelGraceDeadline = 0
 	t.sendDropOrder(att, reason, fx)
 }
 
@@ -87,7 +90,9 @@ func (att *attempt) applyCancelRequest(fin *command.FinishAttempt) {
 	if !att.cancelRequested || fin.Outcome == job.OutcomeCompleted {
 		return
 	}
-	fin.NextState, fin.RunAt, fin.Waits = job.Cancelled, 0, nil
+	fin.NextState = job.Cancelled
+	fin.RunAt = 0
+	fin.Waits = nil
 	if fin.Outcome != job.OutcomeLost && fin.Outcome != job.OutcomeRevoked {
 		fin.Outcome = job.OutcomeCancelled
 	}

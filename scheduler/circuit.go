@@ -117,8 +117,12 @@ func (cb *circuitBreakers) countOpen() (n int) {
 
 // setOpen opens or closes c. The timer's handler does the rest.
 func (cb *circuitBreakers) setOpen(c *circuit, open bool, reason string) {
-	c.open, c.reason, c.changedAt = open, reason, job.Fence(cb.feedCursor.logIndex)
-	c.recent, c.probeGroup, c.riskedAt = 0, nil, cb.clock.now()
+	c.open = open
+	c.reason = reason
+	c.changedAt = job.Fence(cb.feedCursor.logIndex)
+	c.recent = 0
+	c.probeGroup = nil
+	c.riskedAt = cb.clock.now()
 	cb.timers.Set(&c.timer, cb.clock.now())
 }
 
@@ -128,7 +132,8 @@ func (cb *circuitBreakers) recordSuccess(att *attempt) {
 	case c.open:
 		cb.setOpen(c, false, "a probe succeeded")
 	default:
-		c.recent, c.lastSuccess = c.recent<<1, max(c.lastSuccess, att.fence)
+		c.recent <<= 1
+		c.lastSuccess = max(c.lastSuccess, att.fence)
 	}
 }
 
@@ -167,7 +172,8 @@ func (t *leaderTerm) loadCircuit(key model.Key) {
 	switch enabled := row != nil && row.CircuitBreaker; {
 	case enabled && c == nil:
 		c = &circuit{key: key, open: row.CircuitOpenedAt != 0, reason: row.CircuitError, failedAt: t.clock.now(), riskedAt: t.clock.now()}
-		c.timer.Owner, t.gates.circuits.byType[key] = c, c
+		c.timer.Owner = c
+		t.gates.circuits.byType[key] = c
 		if c.open {
 			t.timers.Set(&c.timer, t.clock.now()+probeInterval)
 		}

@@ -51,7 +51,9 @@ type creditTracker struct {
 func (cr *creditTracker) initAgent(a *agent) {
 	cr.dispatchSeq++
 	a.lastDispatchSeq = cr.dispatchSeq
-	a.backoff.agent, a.backoff.maxUnstartedJobs, a.backoff.pauseTimer.Owner = a, initialMaxUnstartedJobs, &a.backoff
+	a.backoff.agent = a
+	a.backoff.maxUnstartedJobs = initialMaxUnstartedJobs
+	a.backoff.pauseTimer.Owner = &a.backoff
 }
 
 // availableCredit returns how many more jobs the agent may receive now.

@@ -40,8 +40,10 @@ func (s *Scheduler) DryRun(ctx context.Context, namespace string, spec *model.Sp
 
 func (ex *waitExplainer) dryRun(row *model.Job, matches selectorMatchResult) (r DryRunResult) {
 	agentReasons, free := ex.findAgentOrReasons(row, matches)
-	if r.Reasons = append(ex.explainNewGroup(groupKeyOf(row)), agentReasons...); len(r.Reasons) == 0 && free != nil {
-		r.Agent, r.PlacementReason = free.id, ex.explainPlacement(row, free)
+	r.Reasons = append(ex.explainNewGroup(groupKeyOf(row)), agentReasons...)
+	if len(r.Reasons) == 0 && free != nil {
+		r.Agent = free.id
+		r.PlacementReason = ex.explainPlacement(row, free)
 	}
 	return r
 }

@@ -145,7 +145,8 @@ func (p *dueJobProcessor) findDueJobs(ctx context.Context, now job.Time) (items 
 	ids, next, err := p.machine.DueJobIDs(ctx, now, dueJobsPageSize)
 	for len(ids) > 0 {
 		n := p.machine.JobsFittingInCommand(ids[:min(len(ids), maxJobsPerReadyCommand)], 0, maxBytesPerReadyCommand)
-		items, ids = append(items, command.Item{Command: &command.MarkPending{Jobs: ids[:n:n]}}), ids[n:]
+		items = append(items, command.Item{Command: &command.MarkPending{Jobs: ids[:n:n]}})
+		ids = ids[n:]
 	}
 	return items, next, err
 }

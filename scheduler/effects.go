@@ -44,7 +44,8 @@ func (o *envelopeOutbox) push(envelopes []wire.Envelope) (sender bool) {
 // calling goroutine must stop sending.
 func (o *envelopeOutbox) take() []wire.Envelope {
 	envelopes := o.envelopes
-	o.envelopes, o.senderActive = nil, len(envelopes) > 0
+	o.envelopes = nil
+	o.senderActive = len(envelopes) > 0
 	return envelopes
 }
 

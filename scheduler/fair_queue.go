@@ -45,7 +45,8 @@ func (l *tenantLane) virtualTime() float64 { return l.tenant.usage + l.offset }
 // the link is already queued, push moves it only if the new key sorts earlier than the old key.
 func (q *fairQueue) push(l *groupClassLink, t *tenant, first window.Job, now time.Duration) {
 	if l.lane == nil {
-		if l.lane = q.findLane(t); l.lane == nil {
+		l.lane = q.findLane(t)
+		if l.lane == nil {
 			l.lane = q.addLane(t, now)
 		}
 	}
@@ -163,7 +164,8 @@ func (q *fairQueue) drain() (groups []*readyGroup) {
 	for len(q.lanes) > 0 {
 		lane := q.lanes[len(q.lanes)-1]
 		for _, l := range lane.groupLinks {
-			l.Position, l.lane = minheap.Position{}, nil
+			l.Position = minheap.Position{}
+			l.lane = nil
 			groups = append(groups, l.group)
 		}
 		lane.groupLinks = nil

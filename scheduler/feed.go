@@ -252,7 +252,8 @@ func (t *leaderTerm) handleDispatched(row *model.Job, now time.Duration, fx *def
 	}
 	a := t.getOrAddAgent(row.AgentKey())
 	att := t.attempts.add(a, row)
-	att.phase, att.unsentJob = phaseUnsent, row
+	att.phase = phaseUnsent
+	att.unsentJob = row
 	if ahead := a.jobsBeyondSlots(); ahead > 0 {
 		att.startsAfterReturns = a.returnedAttempts + ahead
 	}

@@ -75,13 +75,15 @@ func (t *leaderTerm) backOffHandler(att *attempt, failure *job.Failure, requeste
 	if att.previousFence != 0 && b.lastSuccess >= att.previousFence {
 		return false
 	}
-	if b.streak++; b.streak == 1 {
+	b.streak++
+	if b.streak == 1 {
 		b.since = now
 	}
 	inOutage = b.streak >= handlerOutageStreak
 	if inOutage && b.pausedBy == nil {
 		setPause := func(cause *job.Failure) {
-			b.pausedBy, a.prefetchSuspended = cause, true
+			b.pausedBy = cause
+			a.prefetchSuspended = true
 			if a.class != nil {
 				t.placement.enableAgent(a)
 			}

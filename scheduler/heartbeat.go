@@ -60,7 +60,10 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 	if hb.HighestDispatchSeq < a.seenSeqs.welcomeSeq {
 		return // don't renew the lease: the agent sent this heartbeat before it received this session's Welcome message
 	}
-	session, seq, seen, arrivedAt := env.Session, hb.Seq, hb.HighestDispatchSeq, max(now, 1)
+	session := env.Session
+	seq := hb.Seq
+	seen := hb.HighestDispatchSeq
+	arrivedAt := max(now, 1)
 	t.leaderConfirmQueue.afterConfirmation(func(now time.Duration, fx *deferredEffects) {
 		if a.hasOpenSession(session) {
 			a.lease.acceptOfferIfSeen(seen)
@@ -74,7 +77,8 @@ func (t *leaderTerm) handleHeartbeat(env wire.Envelope, hb *wire.Heartbeat, now 
 }
 
 func (t *leaderTerm) setGauges(a *agent, gauges map[string]float64) {
-	if a.gauges = gauges; gauges == nil {
+	a.gauges = gauges
+	if gauges == nil {
 		a.gauges = map[string]float64{} // nil would mean that the agent has not reported yet
 	}
 	t.placement.handleGaugeChange(a)
@@ -84,7 +88,8 @@ func (t *leaderTerm) setGauges(a *agent, gauges map[string]float64) {
 // heartbeat, it sends the rate-limited dispatches that sendDispatch has held back.
 func (t *leaderTerm) recordAckedHeartbeat(a *agent, arrivedAt, now time.Duration, fx *deferredEffects) {
 	first := a.lease.ackedHeartbeatAt == 0
-	if a.lease.ackedHeartbeatAt = arrivedAt; first {
+	a.lease.ackedHeartbeatAt = arrivedAt
+	if first {
 		for _, att := range a.attempts {
 			t.sendIfUndelivered(att, now, fx)
 		}
@@ -206,7 +211,8 @@ func (t *leaderTerm) expireIfUnlistedInHellos(att *attempt, now time.Duration, f
 // earlier term. It does nothing if the attempt's timeout has already been started.
 func (t *leaderTerm) startAckTimeout(att *attempt, now time.Duration) {
 	if att.dispatchSentAt == 0 {
-		att.dispatchSentAt, att.ackDeadline = max(now, 1), now+t.settings.DispatchAckTimeout().Duration()
+		att.dispatchSentAt = max(now, 1)
+		att.ackDeadline = now + t.settings.DispatchAckTimeout().Duration()
 	}
 }
 

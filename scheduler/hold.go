@@ -139,14 +139,17 @@ func (li *limiters) placeHold(g *readyGroup) {
 func (li *limiters) stopWaiting(g *readyGroup) {
 	if b := g.blockedBy; b != nil {
 		g.blockedBy = nil
-		if b.blockedGroups.remove(&g.blockerWaitLink); b.limiter != nil {
+		b.blockedGroups.remove(&g.blockerWaitLink)
+		if b.limiter != nil {
 			li.queueRecheck(b) // the next group may need fewer units
 		}
 	}
 	if g.holdSeq == 0 {
 		return
 	}
-	g.holdSeq, g.plannedStartMicros, g.awaitsSlotWithHold = 0, 0, false
+	g.holdSeq = 0
+	g.plannedStartMicros = 0
+	g.awaitsSlotWithHold = false
 	for _, t := range g.constraints.limitTenants {
 		t.limit.holds = slices.DeleteFunc(t.limit.holds, func(h *readyGroup) bool { return h == g })
 		li.queueRecheck(t.limit)
@@ -166,7 +169,8 @@ func (li *limiters) releaseIfOvertaken(g *readyGroup, b *dispatchBlocker) {
 // endTurn resets g's missed turns and releases its hold. Call it when a job leaves the front of the
 // group, after reserving the job's units.
 func (rg *readyGroups) endTurn(g *readyGroup) {
-	if g.missedTurns = 0; g.holdSeq != 0 {
+	g.missedTurns = 0
+	if g.holdSeq != 0 {
 		rg.limiters.stopWaiting(g)
 		rg.offerGroupToClasses(g)
 	}

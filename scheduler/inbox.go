@@ -91,9 +91,11 @@ func (t *leaderTerm) handleMessage(env *wire.Envelope, m *wire.Message, now time
 	case m.Twin != nil && newest:
 		t.reportProposer.handleTwinReport(a, m.Twin, fx)
 	case m.TwinAck != nil && newest:
-		a.twinSync.ackedVersion, a.twinSync.ackOverdue = m.TwinAck.DesiredVersion, false
+		a.twinSync.ackedVersion = m.TwinAck.DesiredVersion
+		a.twinSync.ackOverdue = false
 	case m.Schedules != nil && newest:
-		a.scheduleSync.subscribed, a.scheduleSync.listVersion = true, m.Schedules.ListVersion
+		a.scheduleSync.subscribed = true
+		a.scheduleSync.listVersion = m.Schedules.ListVersion
 		t.localSchedules.sendToAgentIfChanged(a)
 	case m.Ticks != nil && newest:
 		if !t.localSchedules.rejectForeignTicks(a, m.Ticks, fx) {

@@ -62,7 +62,8 @@ func (li *limiters) collectKeyUsage(namespace, prefix string, prefetched map[*te
 	}
 	for key, l := range li.rateLimiters {
 		if u := find(key); u != nil {
-			if u.Rate = l.declaredRate; u.Rate == nil && l.requestedRate.N > 0 {
+			u.Rate = l.declaredRate
+			if u.Rate == nil && l.requestedRate.N > 0 {
 				u.Rate = new(l.requestedRate)
 			}
 			addWaitingJobsToUsage(u, &l.blockedGroups)

@@ -52,7 +52,8 @@ type agentLease struct {
 // offerDuration records that the welcome message with sequence number seq offers the agent a lease
 // of duration d.
 func (l *agentLease) offerDuration(d time.Duration, seq uint64) {
-	l.offeredDuration, l.offerWelcomeSeq = d, seq
+	l.offeredDuration = d
+	l.offerWelcomeSeq = seq
 	l.grantedDuration = max(l.grantedDuration, d)
 	l.expiresAt = max(l.expiresAt, l.renewedAt+l.grantedDuration)
 }
@@ -70,7 +71,8 @@ func (l *agentLease) acceptOfferIfSeen(seen uint64) {
 // for an agent that has never had a lease. Any other agent could still be running jobs under its
 // longer lease.
 func (l *agentLease) resetForNewAgent(d, now time.Duration) {
-	l.grantedDuration, l.expiresAt = d, now+d
+	l.grantedDuration = d
+	l.expiresAt = now + d
 }
 
 // mayLastLongerThan reports whether the agent may be using a lease longer than d.
@@ -85,21 +87,26 @@ type leaseManager struct{ timers *timerq.Queue }
 // start gives a new agent a lease of d.
 func (ls leaseManager) start(a *agent, d, now time.Duration) {
 	l := &a.lease
-	l.renewedAt, l.grantedDuration, l.expiresAt, l.expiryTimer.Owner = now, d, now+d, a
+	l.renewedAt = now
+	l.grantedDuration = d
+	l.expiresAt = now + d
+	l.expiryTimer.Owner = a
 	ls.timers.Set(&l.expiryTimer, l.expiresAt)
 }
 
 // renew restarts the lease. It never moves the expiry to an earlier time.
 func (ls leaseManager) renew(a *agent, now time.Duration) {
 	l := &a.lease
-	l.renewedAt, l.renewedAtWall = now, time.Now()
+	l.renewedAt = now
+	l.renewedAtWall = time.Now()
 	l.expiresAt = max(l.expiresAt, now+l.grantedDuration)
 	ls.timers.Set(&l.expiryTimer, l.expiresAt)
 }
 
 // rollBackRenewal reverts a renewal that was never sent to the agent.
 func (ls leaseManager) rollBackRenewal(a *agent, renewedAt, end time.Duration) {
-	a.lease.renewedAt, a.lease.expiresAt = renewedAt, end
+	a.lease.renewedAt = renewedAt
+	a.lease.expiresAt = end
 	ls.scheduleExpiryCheck(a, end)
 }
 

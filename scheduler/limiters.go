@@ -276,16 +276,19 @@ const maxIdleRateLimiters = 10_000
 
 // unrefConstraints releases one reference to s, and deletes the limiters that are no longer used.
 func (li *limiters) unrefConstraints(s *dispatchConstraints) {
-	if s.refCount--; s.refCount > 0 {
+	s.refCount--
+	if s.refCount > 0 {
 		return
 	}
 	for _, c := range s.semaphoreClaims {
-		if c.refCount--; c.refCount == 0 {
+		c.refCount--
+		if c.refCount == 0 {
 			delete(li.semaphores, c.key)
 		}
 	}
 	for _, c := range s.rateClaims {
-		if c.refCount--; c.refCount == 0 {
+		c.refCount--
+		if c.refCount == 0 {
 			li.timers.Stop(&c.wakeupTimer)
 			delete(li.rateLimiters, c.rateLimiter.key)
 			if c.state.NextStartMicros > li.rateClockMicros() && len(li.idleRates) < maxIdleRateLimiters {
@@ -321,7 +324,8 @@ func (li *limiters) reserveForDispatch(g *readyGroup, to *agent) (res limitReser
 		now := li.rateClockMicros()
 		for _, c := range s.rateClaims {
 			cost := c.costMicros()
-			if res.rateCostsMicros = append(res.rateCostsMicros, cost); cost > 0 {
+			res.rateCostsMicros = append(res.rateCostsMicros, cost)
+			if cost > 0 {
 				next := max(c.state.NextStartMicros, now) + cost
 				c.state = record.RateLimiterRow{NextStartMicros: next, LastStartMicros: now, LastUnits: c.unitsPerJob}
 				charges = append(charges, command.RateLimitUpdate{Key: c.rateLimiter.key, DelayMicros: next - now, Units: c.unitsPerJob})

@@ -175,7 +175,8 @@ func (rg *readyGroups) unblockLimitWaiters() bool {
 		b.blockedGroups.remove(l)
 		l.group.blockedBy = nil
 		l.group.missedTurns++ // a dispatch resets the count
-		if rg.offerGroupToClasses(l.group); len(rg.classesToMatch) > 0 {
+		rg.offerGroupToClasses(l.group)
+		if len(rg.classesToMatch) > 0 {
 			return true
 		}
 	}

@@ -33,7 +33,8 @@ type localSchedules struct {
 
 func (l *localSchedules) add(row *model.Schedule) {
 	if l.keysByAgent == nil {
-		l.keysByAgent, l.agentBySchedule = make(map[model.Key][]model.Key), make(map[model.Key]model.Key)
+		l.keysByAgent = make(map[model.Key][]model.Key)
+		l.agentBySchedule = make(map[model.Key]model.Key)
 	}
 	agent := model.KeyOf(row.Namespace, row.Agent)
 	l.agentBySchedule[row.Key()] = agent
@@ -160,7 +161,8 @@ func (l *localSchedules) encodeForAgent(a *agent) (*wire.ScheduleSync, error) {
 			def.Template.Spec = model.TemplateSpecWithDefaults(&row.Template, defaults)
 		}
 		if clusterPaused || access.Resolve(l.store, row.ResponsibleIdentity()).CheckSchedule(row.Namespace, &row.ScheduleSpec, defaults) != nil {
-			def.Paused, def.PausedUntil = true, 0
+			def.Paused = true
+			def.PausedUntil = 0
 		}
 		var text bytes.Buffer
 		enc := json.NewEncoder(&text)
@@ -222,7 +224,10 @@ func localTickFromWire(m *wire.Tick) command.LocalTick {
 	if j == nil {
 		return c
 	}
-	c.Type, c.Payload, c.PayloadBytes, c.MaxAttempts = j.Type, j.Payload, j.PayloadBytes, j.MaxAttempts
+	c.Type = j.Type
+	c.Payload = j.Payload
+	c.PayloadBytes = j.PayloadBytes
+	c.MaxAttempts = j.MaxAttempts
 	c.Result, c.ResultBytes = j.Result, j.ResultBytes
 	var last job.Attempt
 	for _, at := range j.Attempts {

@@ -58,7 +58,8 @@ func (buf *reportProposer) proposeNewLogLines(att *attempt, m *wire.Log, now tim
 		return
 	}
 	last := lines[len(lines)-1].Seq
-	att.acceptedLogSeq, att.logResendCount = last, 0
+	att.acceptedLogSeq = last
+	att.logResendCount = 0
 	buf.proposeAppendLog(&command.AppendLog{Job: att.jobID, Fence: att.fence, Lines: lines}, size, fx, func(recorded int64, known bool, fx *deferredEffects) {
 		switch {
 		case !known, recorded < last:
@@ -190,7 +191,8 @@ func (buf *reportProposer) requestMissingLogLines(att *attempt, from wire.Envelo
 	if res.LastLogSeq <= att.acceptedLogSeq || att.diskFullRejections.logRejected {
 		return false
 	}
-	if att.logResendCount++; att.logResendCount > maxLogResends {
+	att.logResendCount++
+	if att.logResendCount > maxLogResends {
 		buf.log.Warn("log lines are missing; storing the result without them", obs.JobID(att.jobID), obs.Fence(att.fence), obs.Count(int(res.LastLogSeq-att.acceptedLogSeq)))
 		return false
 	}

@@ -62,7 +62,8 @@ func newMatcher(cfg matcherConfig) *dispatchMatcher {
 	mt.placement = newPlacement(&cfg, mt.readyGroups, mt.credits)
 	// Set these fields last, because the components depend on each other. Groups use placement to
 	// look up their pools, and placement links pools to groups.
-	mt.readyGroups.placement, mt.limiters.placement = mt.placement, mt.placement
+	mt.readyGroups.placement = mt.placement
+	mt.limiters.placement = mt.placement
 	return mt
 }
 

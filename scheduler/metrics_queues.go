@@ -107,7 +107,8 @@ func (q *queueMetrics) collectBacklogs(c chan<- prometheus.Metric) {
 func (q *queueMetrics) refreshOldestJobAges(named []record.QueueInfo, now time.Time) {
 	ctx, cancel := context.WithTimeout(context.Background(), oldestJobAgeQueryTimeout)
 	defer cancel()
-	q.oldestReadyAt, q.agesRefreshedAt = make(map[model.Key]job.Time, len(named)), now
+	q.oldestReadyAt = make(map[model.Key]job.Time, len(named))
+	q.agesRefreshedAt = now
 	if q.scheduler.machine.WaitFlushed(ctx) != nil {
 		return
 	}
@@ -115,7 +116,8 @@ func (q *queueMetrics) refreshOldestJobAges(named []record.QueueInfo, now time.T
 		var since job.Time
 		if named[i].CountsByState[job.Pending] > 0 {
 			var err error
-			if since, err = q.scheduler.machine.OldestReadyTime(ctx, named[i].Key(), maxSeeksPerJobAgeQuery); err != nil {
+			since, err = q.scheduler.machine.OldestReadyTime(ctx, named[i].Key(), maxSeeksPerJobAgeQuery)
+			if err != nil {
 				q.scheduler.cfg.Log.WarnContext(ctx, "cannot read the age of the oldest pending job", obs.Err(err))
 				return
 			}
@@ -166,7 +168,8 @@ func (m *jobCountSeries) collect(c chan<- prometheus.Metric, all []record.QueueI
 	rest := record.QueueInfo{Queue: model.Queue{Name: overflowMetricLabel}}
 	for _, x := range all {
 		if len(named) < limit && x.Key() != overflowMetricLabel {
-			named, m.labeled[x.Key()] = append(named, x), true
+			named = append(named, x)
+			m.labeled[x.Key()] = true
 			report(&x)
 			continue
 		}

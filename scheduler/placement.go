@@ -93,7 +93,8 @@ func (pl *placement) retainStickyOrSpread(c *dispatchConstraints, k groupKey, p 
 // unrefStickyOrSpread reverses retainStickyOrSpread.
 func (pl *placement) unrefStickyOrSpread(c *dispatchConstraints) {
 	if c.stickyKey != nil {
-		if c.stickyKey.refCount--; c.stickyKey.refCount == 0 {
+		c.stickyKey.refCount--
+		if c.stickyKey.refCount == 0 {
 			delete(pl.stickyKeys, c.stickyKey.key)
 		}
 	}

@@ -33,7 +33,9 @@ func requirementOf(k groupKey) agentRequirement {
 	r := agentRequirement{queue: k.queue, jobType: k.jobType}
 	if k.constraintKey != "" {
 		c, _ := k.constraintKey.Constraints() // keys from ConstraintKeyOf are always valid
-		r.selectorText, r.restoredAgentID, r.pinnedVersion = c.AgentSelector, c.RestoresAgent, c.PinnedVersion
+		r.selectorText = c.AgentSelector
+		r.restoredAgentID = c.RestoresAgent
+		r.pinnedVersion = c.PinnedVersion
 		if p, _ := model.ParsePlacement(c.Placement); placementOrderOf(p) != nil {
 			r.placement = c.Placement
 		}
@@ -49,7 +51,8 @@ func addToSet[K, V comparable](to map[K]map[V]struct{}, key K, v V) {
 }
 
 func removeFromSet[K, V comparable](from map[K]map[V]struct{}, key K, v V) {
-	if delete(from[key], v); len(from[key]) == 0 {
+	delete(from[key], v)
+	if len(from[key]) == 0 {
 		delete(from, key)
 	}
 }
@@ -63,9 +66,11 @@ func (pl *placement) getOrAddPool(r agentRequirement) *agentClass {
 	pl.closeIdlePools()
 	c := &agentClass{poolRequirement: &r}
 	strategy, _ := model.ParsePlacement(r.placement)
-	c.availableAgents.order, c.spreadZones = placementOrderOf(strategy), newSpreadZonesIfSpread(c, strategy)
+	c.availableAgents.order = placementOrderOf(strategy)
+	c.spreadZones = newSpreadZonesIfSpread(c, strategy)
 	pl.pools[r] = c
-	if c.selectorIsSimple = selector.IsSimple(r.selectorText); c.selectorIsSimple {
+	c.selectorIsSimple = selector.IsSimple(r.selectorText)
+	if c.selectorIsSimple {
 		s, err := pl.selectorCache.Parse(r.selectorText)
 		pl.initPool(c, s, err)
 	} else {
@@ -89,7 +94,8 @@ func (pl *placement) updatePoolMemoryCharge(c *agentClass) {
 		members = len(pl.agentsByIndexKey[c.selectorIndexKey])
 	}
 	pl.readyGroups.memoryBudget.charge(c.poolRequirement.queue, poolMemberBytes*members-c.chargedBytes)
-	if c.chargedBytes = poolMemberBytes * members; pl.readyGroups.memoryBudget.usedBytes > pl.readyGroups.memoryBudget.maxBytes {
+	c.chargedBytes = poolMemberBytes * members
+	if pl.readyGroups.memoryBudget.usedBytes > pl.readyGroups.memoryBudget.maxBytes {
 		chanutil.Notify(pl.readyGroups.memoryBudget.spillWakeup)
 	}
 }
@@ -99,7 +105,8 @@ func (pl *placement) initPool(c *agentClass, s *selector.Selector, err error) {
 	r := c.poolRequirement
 	// Parsing can fail if the selector was stored by an older version that had looser limits. The
 	// pool then matches no agent, and Scheduler.Explain reports the error to users.
-	c.selectorIsInvalid, c.selectorPhase = err != nil, selectorCompiled
+	c.selectorIsInvalid = err != nil
+	c.selectorPhase = selectorCompiled
 	if s.NeedsGauges() || c.availableAgents.order.usesGauges() {
 		pl.gaugeDependentPools[c] = struct{}{}
 	}
@@ -110,7 +117,8 @@ func (pl *placement) initPool(c *agentClass, s *selector.Selector, err error) {
 	}
 	for _, k := range facts {
 		if of := pl.agentsByIndexKey[k]; len(of) <= len(candidates) {
-			c.selectorIndexKey, candidates = k, of
+			c.selectorIndexKey = k
+			candidates = of
 		}
 	}
 	addToSet(pl.poolsByIndexKey, c.selectorIndexKey, c)

@@ -38,7 +38,8 @@ func (b *preTermBuffer) add(envelopes []wire.Envelope, now time.Time) {
 			limit = maxPreTermAnnouncements
 		}
 		if size := b.resultBytes + envelopeResultBytes(&env); len(b.entries) < limit && size <= maxPreTermResultBytes {
-			b.entries, b.resultBytes = append(b.entries, preTermEnvelope{now, env}), size
+			b.entries = append(b.entries, preTermEnvelope{now, env})
+			b.resultBytes = size
 		}
 	}
 }

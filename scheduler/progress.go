@@ -60,6 +60,8 @@ func (t *leaderTerm) handleProgress(a *agent, m *wire.Progress, now time.Duratio
 
 func (t *leaderTerm) proposePendingProgress(att *attempt, now time.Duration, fx *deferredEffects) {
 	p := *att.pendingProgress
-	att.pendingProgress, att.progressRecordedAt, att.nextProgressCommitAt = nil, max(now, 1), 0
+	att.pendingProgress = nil
+	att.progressRecordedAt = max(now, 1)
+	att.nextProgressCommitAt = 0
 	fx.queueProposal(&command.SetProgress{Job: att.jobID, Fence: att.fence, Progress: p}, nil)
 }

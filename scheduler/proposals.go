@@ -65,7 +65,9 @@ func (t *leaderTerm) runProposalCallbacks(ctx context.Context, part []pendingPro
 			}
 			err := err
 			if leader.IsDiskFull(r.Error()) {
-				r, err = command.Result{}, r.Err // treat a full disk as a failed proposal, so that the agent resends its report
+				// Treat a full disk as a failed proposal, so that the agent resends its report.
+				err = r.Err
+				r = command.Result{}
 			}
 			if part[i].onResult != nil {
 				part[i].onResult(r, err, fx)

@@ -59,7 +59,8 @@ func (rg *readyGroups) addJob(row *model.Job) {
 // addToWindow adds a job to the window of g. If g has been removed in the meantime, the job goes to
 // the current group with the same key.
 func (rg *readyGroups) addToWindow(g *readyGroup, j window.Job) {
-	if g = rg.getGroupOrMarkSpilled(g.key); g == nil {
+	g = rg.getGroupOrMarkSpilled(g.key)
+	if g == nil {
 		return
 	}
 	g.arrivalCount++
@@ -121,7 +122,8 @@ func (rg *readyGroups) addGroupIfServed(k groupKey) *readyGroup {
 
 func (rg *readyGroups) addGroup(g *readyGroup) {
 	rg.groups[g.key] = g
-	g.blockerWaitLink.group, g.constraints = g, rg.limiters.retainConstraints(g.key)
+	g.blockerWaitLink.group = g
+	g.constraints = rg.limiters.retainConstraints(g.key)
 	if g.constraints != nil && g.constraints.stickyKey != nil {
 		g.constraints.stickyKey.groups = append(g.constraints.stickyKey.groups, g)
 	}
@@ -140,7 +142,8 @@ func (rg *readyGroups) addGroup(g *readyGroup) {
 // the agents that can run its jobs. If r needs a pool, g is linked to that pool. Otherwise g is
 // linked to each agent class that serves it.
 func (rg *readyGroups) indexAndLinkGroup(g *readyGroup, r agentRequirement) {
-	g.agentRequirement, g.indexInRequirementList = r, len(rg.byRequirement[r])
+	g.agentRequirement = r
+	g.indexInRequirementList = len(rg.byRequirement[r])
 	rg.byRequirement[r] = append(rg.byRequirement[r], g)
 	rg.groupsByPin[r.pinnedVersion]++
 	if r.needsPool() {
@@ -164,9 +167,13 @@ func (rg *readyGroups) unindexGroup(g *readyGroup) {
 	r := g.agentRequirement
 	list := rg.byRequirement[r]
 	last := len(list) - 1
-	list[g.indexInRequirementList], list[last].indexInRequirementList = list[last], g.indexInRequirementList
+	// The list is unordered, so the last group can fill the gap.
+	moved := list[last]
+	moved.indexInRequirementList = g.indexInRequirementList
+	list[g.indexInRequirementList] = moved
 	list[last] = nil
-	if rg.byRequirement[r] = list[:last]; last == 0 {
+	rg.byRequirement[r] = list[:last]
+	if last == 0 {
 		delete(rg.byRequirement, r)
 	}
 	rg.groupsByPin[r.pinnedVersion]--
@@ -261,7 +268,8 @@ func (rg *readyGroups) getOrAddClass(a *model.Agent) *agentClass {
 // addClassMember records that an agent has joined a class or pool. If the agent is the first
 // member, the groups that the class serves become available for matching.
 func (rg *readyGroups) addClassMember(c *agentClass) {
-	switch c.enabledAgentCount++; {
+	c.enabledAgentCount++
+	switch {
 	case c.enabledAgentCount > 1:
 	case c.poolRequirement != nil:
 		rg.forEachGroupOfClass(c, func(g *readyGroup) { rg.linkGroupToClass(g, c) })
@@ -273,7 +281,8 @@ func (rg *readyGroups) addClassMember(c *agentClass) {
 // removeClassMember records that an agent has left a class or pool. If the agent was the last
 // member, the class is unlinked from its groups.
 func (rg *readyGroups) removeClassMember(c *agentClass) {
-	if c.enabledAgentCount--; c.enabledAgentCount > 0 {
+	c.enabledAgentCount--
+	if c.enabledAgentCount > 0 {
 		return
 	}
 	if c.poolRequirement == nil {

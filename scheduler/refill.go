@@ -100,7 +100,8 @@ func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed er
 	gl.mu.Lock()
 	defer gl.mu.Unlock()
 	late := g.arrivedDuringRefill
-	g.refilling, g.arrivedDuringRefill = false, nil
+	g.refilling = false
+	g.arrivedDuringRefill = nil
 	if err != nil {
 		// There is no need to retry here. Another refill is requested when the next event for the
 		// group arrives or the next agent connects.
@@ -114,7 +115,8 @@ func (gl *groupLoader) fillWindow(ctx context.Context, g *readyGroup, flushed er
 	}
 	entries, reached := make([]window.Job, 0, len(rows)), after
 	for _, row := range rows {
-		if reached = windowJobOf(row); gl.attempts.byJobID[row.ID] == nil {
+		reached = windowJobOf(row)
+		if gl.attempts.byJobID[row.ID] == nil {
 			entries = append(entries, reached)
 		}
 	}

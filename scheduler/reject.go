@@ -126,7 +126,8 @@ func (rb *rejectBackoffs) parkJob(g *readyGroup, j window.Job) {
 			earliest = min(earliest, at)
 		}
 	}
-	av.parkedGroup, av.parkedJob = g, j
+	av.parkedGroup = g
+	av.parkedJob = j
 	rb.timers.Set(&av.timer, earliest)
 }
 

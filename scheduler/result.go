@@ -75,7 +75,9 @@ func (t *leaderTerm) handleResult(env wire.Envelope, res *wire.Result, now time.
 	}
 	fin.Shielded = res.Shielded
 	fin.Unhandled = max(res.Unhandled, 0)
-	fin.LastLogLineSeq, fin.OutputBytes, fin.RunMicros = res.LastLogSeq, res.TotalOutputBytes, res.RunMicros
+	fin.LastLogLineSeq = res.LastLogSeq
+	fin.OutputBytes = res.TotalOutputBytes
+	fin.RunMicros = res.RunMicros
 	t.proposeFinish(att, fin, fx, func(accepted bool, reason string, fx *deferredEffects) {
 		if !accepted {
 			t.scheduler.metrics.rejectedResults.Inc()

@@ -109,7 +109,8 @@ func (op *outcomePolicy) decideRetry(att *attempt, outcome job.Outcome, failure 
 				delay := cmp.Or(p.Delay, att.retryPolicy.Delay(att.failureCount+1))
 				return op.finishAsSnoozed(att, outcome, failure, jittered(delay, att.retryPolicy.NoJitter))
 			}
-			last, retryAfter = p.Action == job.ErrorFail, jittered(p.Delay, att.retryPolicy.NoJitter)
+			last = p.Action == job.ErrorFail
+			retryAfter = jittered(p.Delay, att.retryPolicy.NoJitter)
 		}
 	}
 	inOutage := !last && !att.cancelRequested && op.circuits.recordFailure(att, failure)
@@ -137,7 +138,8 @@ func (op *outcomePolicy) retryOrFail(att *attempt, outcome job.Outcome, failure 
 	}
 	fin.NextState = job.Pending
 	if delay > 0 {
-		fin.NextState, fin.RunAt = job.Scheduled, op.store.Now().Add(delay)
+		fin.NextState = job.Scheduled
+		fin.RunAt = op.store.Now().Add(delay)
 	}
 	return fin
 }

@@ -128,13 +128,15 @@ func (pl *placement) selectionLoop(ctx context.Context, mu *sync.Mutex) {
 // nextSelectionRound takes the first waiting pool and the agents to evaluate for it.
 func (pl *placement) nextSelectionRound() *selectionRound {
 	c := pl.poolsAwaitingSelection[0]
-	pl.poolsAwaitingSelection[0], pl.poolsAwaitingSelection = nil, pl.poolsAwaitingSelection[1:]
+	pl.poolsAwaitingSelection[0] = nil
+	pl.poolsAwaitingSelection = pl.poolsAwaitingSelection[1:]
 	r := &selectionRound{pool: c, compileOnly: c.selectorPhase == selectorNew}
 	candidates := c.agentsToEvaluate
 	if c.evaluateAllAgents {
 		candidates = pl.agentsByIndexKey[c.selectorIndexKey]
 	}
-	c.agentsToEvaluate, c.evaluateAllAgents = nil, false
+	c.agentsToEvaluate = nil
+	c.evaluateAllAgents = false
 	for a := range candidates {
 		if !c.closed && a.class != nil && c.isPoolCandidate(a) {
 			r.agents = append(r.agents, a)
@@ -155,7 +157,8 @@ func (r *selectionRound) evaluate(ctx context.Context, cache *selector.Cache) {
 // finishSelectionRound applies the results of a round.
 func (pl *placement) finishSelectionRound(r *selectionRound) {
 	c := r.pool
-	if c.evaluationQueued = false; c.closed {
+	c.evaluationQueued = false
+	if c.closed {
 		return
 	}
 	if r.compileOnly {

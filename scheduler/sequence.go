@@ -52,7 +52,8 @@ func (sq *messageSequencer) next(a *agent) uint64 {
 func (sq *messageSequencer) nextAwaitingSeen(a *agent, now time.Duration) uint64 {
 	n := sq.next(a)
 	if a.seenSeqs.firstUnseenSeq == 0 {
-		a.seenSeqs.firstUnseenSeq, a.seenSeqs.unseenSince = n, now
+		a.seenSeqs.firstUnseenSeq = n
+		a.seenSeqs.unseenSince = now
 	}
 	return n
 }

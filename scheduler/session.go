@@ -99,8 +99,14 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	if a.sessionID != env.Session {
 		a.connectedAt = time.Now()
 	}
-	a.sessionID, a.nodeID, a.session, a.leaseExpired, a.byeReceived = env.Session, env.Node, sessionOpened, false, false
-	a.seenSeqs.welcomeSeq, a.seenSeqs.firstUnseenSeq, a.sentStopOrderIndex = 0, 0, 0
+	a.sessionID = env.Session
+	a.nodeID = env.Node
+	a.session = sessionOpened
+	a.leaseExpired = false
+	a.byeReceived = false
+	a.seenSeqs.welcomeSeq = 0
+	a.seenSeqs.firstUnseenSeq = 0
+	a.sentStopOrderIndex = 0
 	t.sequencer.skipPastSeenSeq(a, env.OpenSessionHello.HighestDispatchSeq)
 	a.twinSync = newTwinSync(env.OpenSessionHello)
 	a.scheduleSync.subscribed = false // the agent subscribes again after each welcome
@@ -108,11 +114,13 @@ func (t *leaderTerm) openSession(env wire.Envelope, now time.Duration, fx *defer
 	t.leases.renew(a, now)
 	first := a.registration.FirstSeenAt
 	draining := a.registration.Session == env.Session && a.registration.Status == job.AgentDraining
-	a.registration, a.pinVersions = row, pinVersionsOf(&row)
+	a.registration = row
+	a.pinVersions = pinVersionsOf(&row)
 	if draining {
 		a.registration.Status = job.AgentDraining // the agent started draining after it sent this hello, so keep that status
 	}
-	a.registration.FirstSeenAt, a.registration.ConnectedAt = first, job.TimeOf(a.connectedAt)
+	a.registration.FirstSeenAt = first
+	a.registration.ConnectedAt = job.TimeOf(a.connectedAt)
 	t.loadCordonAndLabelsOnConnect(a, &env, fx)
 
 	drop := t.rebindAttemptsToSession(a, env, now, fx)
@@ -232,7 +240,8 @@ const duplicateAgentIDWindow = 2 * time.Minute
 // replaceSession closes an agent's current session because the agent has opened a new one.
 func (t *leaderTerm) replaceSession(a *agent, env *wire.Envelope, now time.Duration, fx *deferredEffects) {
 	fx.closeSession(a.newEnvelope(), sessionReplacedError())
-	if a.recentReplacements++; a.recentReplacements == 1 || now-a.lastReplacedAt > duplicateAgentIDWindow {
+	a.recentReplacements++
+	if a.recentReplacements == 1 || now-a.lastReplacedAt > duplicateAgentIDWindow {
 		a.recentReplacements = 1
 		t.log.Info("session replaced", obs.Agent(a.id), obs.Session(a.sessionID), obs.Node(a.nodeID))
 	} else {
@@ -310,7 +319,9 @@ func (t *leaderTerm) sendWelcome(a *agent, reannounced bool, drop []wire.HeldAtt
 // activateSession sends the messages that were waiting for the welcome. If the agent is ready, it
 // becomes eligible for dispatch.
 func (t *leaderTerm) activateSession(a *agent, fx *deferredEffects) {
-	a.session, a.seenSeqs.latestWelcomeSeq, a.lease.ackedHeartbeatAt = sessionWelcomed, a.lease.offerWelcomeSeq, 0
+	a.session = sessionWelcomed
+	a.seenSeqs.latestWelcomeSeq = a.lease.offerWelcomeSeq
+	a.lease.ackedHeartbeatAt = 0
 	now := t.clock.now()
 	for _, att := range a.attempts {
 		if att.dispatchSeq == 0 && att.phase != phaseUnsent {

@@ -112,7 +112,8 @@ func (b *groupMemoryBudget) charge(queue model.Key, bytes int) {
 		return
 	}
 	b.usedBytes += bytes
-	if b.bytesByQueue[queue] += bytes; b.bytesByQueue[queue] == 0 {
+	b.bytesByQueue[queue] += bytes
+	if b.bytesByQueue[queue] == 0 {
 		delete(b.bytesByQueue, queue)
 	}
 }
@@ -262,7 +263,8 @@ func (gl *groupLoader) spillLoop(ctx context.Context) {
 		}
 		gl.mu.Lock()
 		gl.evictGroups()
-		if gl.placement.idlePoolSweepThreshold = 0; len(gl.budget.spilledQueues) > 0 {
+		gl.placement.idlePoolSweepThreshold = 0
+		if len(gl.budget.spilledQueues) > 0 {
 			gl.placement.idlePoolSweepThreshold = -1 // force idle pools to close, so that evicted job groups have memory to be reloaded into
 		}
 		gl.placement.closeIdlePools()
@@ -282,11 +284,14 @@ func (gl *groupLoader) scanSpilledQueues(ctx context.Context) (more bool, err er
 		if s.nextReloadPassAt > gl.clock.now() {
 			continue
 		}
-		if s.waitingForMemory = !gl.budget.queueUsageBelowFreeFraction(queue, 1); s.waitingForMemory {
+		s.waitingForMemory = !gl.budget.queueUsageBelowFreeFraction(queue, 1)
+		if s.waitingForMemory {
 			continue
 		}
-		if due[queue] = s; s.cursor.Queue == "" {
-			s.needsRescan, flush = false, true
+		due[queue] = s
+		if s.cursor.Queue == "" {
+			s.needsRescan = false
+			flush = true
 		}
 	}
 	gl.mu.Unlock()
@@ -358,7 +363,8 @@ func (gl *groupLoader) finishSpillScan(queue model.Key, s *spilledQueueReload) {
 	if s.waitingForMemorySince != 0 {
 		s.nextReloadPassAt = 2*gl.clock.now() - s.waitingForMemorySince
 	}
-	s.cursor, s.waitingForMemorySince = query.ReadyGroup{}, 0
+	s.cursor = query.ReadyGroup{}
+	s.waitingForMemorySince = 0
 }
 
 // evictGroups frees memory by spilling groups (removing them from memory). It acts only if a scan
@@ -370,7 +376,8 @@ func (gl *groupLoader) finishSpillScan(queue model.Key, s *spilledQueueReload) {
 func (gl *groupLoader) evictGroups() {
 	stalled := false
 	for _, s := range gl.budget.spilledQueues {
-		if stalled = stalled || s.waitingForMemory; s.waitingForMemory && s.waitingForMemorySince == 0 {
+		stalled = stalled || s.waitingForMemory
+		if s.waitingForMemory && s.waitingForMemorySince == 0 {
 			s.waitingForMemorySince = gl.clock.now()
 		}
 	}
@@ -392,8 +399,10 @@ func (gl *groupLoader) evictGroups() {
 		if g.isBlocked() {
 			grace = blockedGroupGraceRounds
 		}
-		if g.evictionsSurvived++; excess > 0 || g.evictionsSurvived > grace {
-			victims, excess = append(victims, g), excess-g.chargedBytes
+		g.evictionsSurvived++
+		if excess > 0 || g.evictionsSurvived > grace {
+			victims = append(victims, g)
+			excess -= g.chargedBytes
 			if c := gl.placement.pools[g.agentRequirement]; c != nil && len(gl.readyGroups.byRequirement[g.agentRequirement]) == 1 {
 				excess -= c.chargedBytes
 			}

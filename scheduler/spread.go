@@ -37,7 +37,8 @@ func (s *spreadZones) zoneOf(a *agent) *spreadZone {
 	z := s.byLabelValue[value]
 	if z == nil {
 		z = &spreadZone{zoneSet: s}
-		z.poolEntry.class, z.poolEntry.spreadZone = s.pool, z
+		z.poolEntry.class = s.pool
+		z.poolEntry.spreadZone = z
 		s.byLabelValue[value] = z
 	}
 	return z

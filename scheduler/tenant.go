@@ -155,7 +155,8 @@ func (li *limiters) retainTenant(key tenantKey) *tenant {
 // tenants that arrive later. Otherwise, a stream of tenants with one job each would always go
 // before a tenant that has already been served.
 func (li *limiters) unrefTenant(t *tenant) {
-	if t.refCount--; t.refCount > 0 {
+	t.refCount--
+	if t.refCount > 0 {
 		return
 	}
 	delete(li.tenants, t.tenantKey)

@@ -96,8 +96,13 @@ func newTerm(s *Scheduler, number uint64) *leaderTerm {
 		store: store, clock: t.clock, feedCursor: t.feedCursor, timers: t.timers, agents: t.agents, log: t.log, backoffTripCounters: s.metrics.backoffTrips,
 		maxGroupBytes: cfg.MaxGroupBytes, maxInflightBytes: cfg.MaxInflightBytes,
 	})
-	t.matcher, t.readyGroups, t.gates, t.limiters = m, m.readyGroups, m.gates, m.limiters
-	t.placement, t.credits, t.rejectBackoffs = m.placement, m.credits, m.rejectBackoffs
+	t.matcher = m
+	t.readyGroups = m.readyGroups
+	t.gates = m.gates
+	t.limiters = m.limiters
+	t.placement = m.placement
+	t.credits = m.credits
+	t.rejectBackoffs = m.rejectBackoffs
 	t.outcomePolicy = outcomePolicy{store: store, circuits: &m.gates.circuits}
 	t.setSettings(nil) // use the default settings until loadState reads the stored ones
 
@@ -194,9 +199,13 @@ func (t *leaderTerm) loadState(ctx context.Context) (feedSubscription, error) {
 			continue
 		}
 		a := t.getOrAddAgent(row.Key())
-		a.registration, a.sessionID, a.nodeID = *row, row.Session, row.Node
-		a.registration.Slots, a.registration.History = max(1, row.Slots), nil // History is dropped because the state machine maintains it
-		a.connectedAt, a.byeReceived = row.ConnectedAt.Time(), row.Status == job.AgentLeft
+		a.registration = *row
+		a.sessionID = row.Session
+		a.nodeID = row.Node
+		a.registration.Slots = max(1, row.Slots)
+		a.registration.History = nil // History is dropped because the state machine maintains it
+		a.connectedAt = row.ConnectedAt.Time()
+		a.byeReceived = row.Status == job.AgentLeft
 		t.agents.unannouncedRows[row.Key()] = row
 	}
 	if err := m.EachActiveJob(ctx, func(row *model.Job) error { return t.adoptAttempt(ctx, row) }); err != nil {
@@ -214,7 +223,8 @@ func (t *leaderTerm) adoptAttempt(ctx context.Context, row *model.Job) (err erro
 	a := t.getOrAddAgent(row.AgentKey())
 	att := t.attempts.add(a, row)
 	if row.Attempts[len(row.Attempts)-1].HasLog {
-		if att.acceptedLogSeq, err = t.scheduler.machine.LastLogLineSeq(ctx, row.ID, row.Fence); err != nil {
+		att.acceptedLogSeq, err = t.scheduler.machine.LastLogLineSeq(ctx, row.ID, row.Fence)
+		if err != nil {
 			return fmt.Errorf("read log of job %d: %w", row.ID, err)
 		}
 		att.committedLogSeq = att.acceptedLogSeq

@@ -38,13 +38,17 @@ func (t *leaderTerm) sendTwin(a *agent, fx *deferredEffects) {
 	}
 	m := wire.Twin{}
 	if row := t.scheduler.machine.Twin(a.key); row != nil {
-		m.DesiredVersion, m.Desired, m.Difference = row.Desired.Version, row.Desired.State, row.Difference()
+		m.DesiredVersion = row.Desired.Version
+		m.Desired = row.Desired.State
+		m.Difference = row.Difference()
 		if row.Desired.Version != 0 && row.ObservedVersion != row.Desired.Version {
-			a.twinSync.sentVersion, a.twinSync.ackedVersion = 0, 0
+			a.twinSync.sentVersion = 0
+			a.twinSync.ackedVersion = 0
 		}
 	}
 	if m.DesiredVersion != a.twinSync.sentVersion {
-		a.twinSync.sentVersion, a.twinSync.ackOverdue = m.DesiredVersion, false
+		a.twinSync.sentVersion = m.DesiredVersion
+		a.twinSync.ackOverdue = false
 		fx.sendToAgent(a, wire.Message{Twin: &m})
 	}
 }

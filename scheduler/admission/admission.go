@@ -166,7 +166,8 @@ func (a *Admitter) AdmitTemplate(by access.Principal, namespace string, t *model
 		return rejection
 	}
 	copyKeysToTemplate(t, typ, &c.Spec)
-	t.Unique, t.CreatedBy = c.Spec.Unique, by.Name
+	t.Unique = c.Spec.Unique
+	t.CreatedBy = by.Name
 	return nil
 }
 
@@ -252,7 +253,8 @@ func (a *Admitter) admit(by access.Principal, namespace string, typ *model.Type,
 	spec := c.Spec
 	model.ResolveRelativeTimes(&spec, now, t.Delay, t.ExpiresIn)
 	if a.resubmission {
-		spec.RunAt, spec.ExpiresAt = 0, 0
+		spec.RunAt = 0
+		spec.ExpiresAt = 0
 	}
 	fieldErrs := append(model.ValidateSpec(&spec), computed...)
 	if spec.ExpiresAt != 0 && spec.ExpiresAt <= now {

@@ -59,15 +59,21 @@ func (e *EditAdmitter) checkKeysUnchanged(stored *model.Spec) *Rejection {
 	if !model.MayChangeKeys(c) || stored.Unique == nil && len(stored.KeyExpressions) == 0 {
 		return nil
 	}
-	before, after, pointer := *stored, *stored, ""
+	before := *stored
+	after := *stored
+	pointer := ""
 	if c.Priority != nil {
-		after.Priority, pointer = *c.Priority, "/priority"
+		after.Priority = *c.Priority
+		pointer = "/priority"
 	}
 	if c.Queue != "" {
-		after.Queue, pointer = c.Queue, "/queue"
+		after.Queue = c.Queue
+		pointer = "/queue"
 	}
 	if c.SetsPayload() {
-		after.Payload, after.PayloadBytes, pointer = c.Payload, c.PayloadBytes, "/payload"
+		after.Payload = c.Payload
+		after.PayloadBytes = c.PayloadBytes
+		pointer = "/payload"
 	}
 	changes := func(description string) *Rejection {
 		return newRejection(codeKeyChanged, []job.FieldError{{Pointer: pointer, Detail: "cannot be set: the edit would change " + description + "; submit a new job instead"}})

@@ -55,12 +55,14 @@ func (a *Admitter) computeLimitKeys(s *model.Spec, fairness string) []job.FieldE
 		return nil
 	}
 	// Clone the slices, because they may be shared with the job type's defaults.
-	s.Concurrency, s.Rate = slices.Clone(s.Concurrency), slices.Clone(s.Rate)
+	s.Concurrency = slices.Clone(s.Concurrency)
+	s.Rate = slices.Clone(s.Rate)
 	list := keyExpressions(s, new(fairness)) // new(fairness) copies the string here; &fairness would cause a heap allocation even on calls that return early
 	fieldErrs := a.evaluateKeyExpressions(s, list)
 	if len(fieldErrs) == 0 {
 		for _, e := range list {
-			s.KeyExpressions, *e.expressionPtr = append(s.KeyExpressions, *e.expressionPtr), ""
+			s.KeyExpressions = append(s.KeyExpressions, *e.expressionPtr)
+			*e.expressionPtr = ""
 		}
 	}
 	return fieldErrs
@@ -109,18 +111,22 @@ func (a *Admitter) evaluateKeyExpressions(s *model.Spec, list []keyExpression) (
 // has a key expression. See job.Template.
 func copyKeysToTemplate(t *model.Template, typ *model.Type, admitted *model.Spec) {
 	spec, fairness := specWithTypeDefaults(typ, t)
-	t.Concurrency, t.Rate = nil, nil
+	t.Concurrency = nil
+	t.Rate = nil
 	for i, c := range spec.Concurrency {
-		if c.Key = admitted.Concurrency[i].Key; c.KeyFrom != "" || t.OmittedFields&model.FieldConcurrency == 0 {
+		c.Key = admitted.Concurrency[i].Key
+		if c.KeyFrom != "" || t.OmittedFields&model.FieldConcurrency == 0 {
 			t.Concurrency = append(t.Concurrency, c)
 		}
 	}
 	for i, r := range spec.Rate {
-		if r.Key = admitted.Rate[i].Key; r.KeyFrom != "" || t.OmittedFields&model.FieldRate == 0 {
+		r.Key = admitted.Rate[i].Key
+		if r.KeyFrom != "" || t.OmittedFields&model.FieldRate == 0 {
 			t.Rate = append(t.Rate, r)
 		}
 	}
-	t.FairnessKeyFrom, t.FairnessKey = fairness, admitted.FairnessKey
+	t.FairnessKeyFrom = fairness
+	t.FairnessKey = admitted.FairnessKey
 	if fairness == "" && t.OmittedFields&model.FieldFairness != 0 {
 		t.FairnessKey = ""
 	}

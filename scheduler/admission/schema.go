@@ -31,7 +31,8 @@ func (a *Admitter) validatePayloadSchema(typ *model.Type, s *model.Spec) (fieldE
 		payload = job.JSON("null")
 	}
 	for _, f := range compiled.CheckWithin(payload, a.workBudget) {
-		if fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/payload" + f.Pointer, Detail: f.Detail}); len(fieldErrs) == maxPayloadErrors {
+		fieldErrs = append(fieldErrs, job.FieldError{Pointer: "/payload" + f.Pointer, Detail: f.Detail})
+		if len(fieldErrs) == maxPayloadErrors {
 			break
 		}
 	}

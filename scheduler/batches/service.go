@@ -101,7 +101,8 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 	filter := model.JobFilter{Namespace: b.Namespace, Batches: []job.ID{id}, States: []job.State{job.Scheduled, job.Pending, job.Dispatched, job.Running}}
 	for after := job.ID(0); err == nil; {
 		var jobs []*model.Job
-		if jobs, after, err = s.machine.Query().ListJobsWithoutTimeout(ctx, filter, after, cancelPageSize); err != nil {
+		jobs, after, err = s.machine.Query().ListJobsWithoutTimeout(ctx, filter, after, cancelPageSize)
+		if err != nil {
 			break
 		}
 		var items []command.Item
@@ -112,7 +113,8 @@ func (s *Service) cancelBatch(ctx context.Context, id job.ID) error {
 		}
 		n, e := s.proposeAndCountApplied(ctx, items)
 		s.cancelledJobsCounter.Add(float64(n))
-		if err = e; after == 0 {
+		err = e
+		if after == 0 {
 			break
 		}
 	}

@@ -123,7 +123,8 @@ func (r retryingProposer) proposeRetryingDiskFull(ctx context.Context, items ...
 		)
 		for i := range results {
 			if IsDiskFull(results[i].Error()) {
-				rejected, indexes = append(rejected, items[i]), append(indexes, i)
+				rejected = append(rejected, items[i])
+				indexes = append(indexes, i)
 			}
 		}
 		if len(rejected) == 0 {
@@ -180,7 +181,8 @@ const minDiskFullSplitBytes = 64 << 10
 // bytes.
 func exceedsEncodedSize(items []command.Item, limit int) bool {
 	for i := range items {
-		if limit -= items[i].MaxEncodedSize(); limit < 0 {
+		limit -= items[i].MaxEncodedSize()
+		if limit < 0 {
 			return true
 		}
 	}

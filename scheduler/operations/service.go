@@ -78,7 +78,8 @@ func (s *Service) Lead(ctx context.Context, _ uint64) error {
 				continue // it may be the mistake that the restore undid
 			}
 			w := cmp.Or(workers[o.Key()], &operationWorker{service: s, operationKey: o.Key()})
-			running[o.Key()], wait = w, min(wait, w.runStepIfDue(ctx))
+			running[o.Key()] = w
+			wait = min(wait, w.runStepIfDue(ctx))
 		}
 		workers = running
 		awaitStart(wait)

@@ -77,7 +77,8 @@ func (w *operationWorker) runStepIfDue(ctx context.Context) time.Duration {
 		if !w.diskWarningLogged {
 			w.service.log.WarnContext(ctx, "operation paused until disk space is available", operationLogAttr(w.operationKey))
 		}
-		w.diskWarningLogged, minDuration = true, stepRetryDelay
+		w.diskWarningLogged = true
+		minDuration = stepRetryDelay
 	case err != nil:
 		w.service.log.ErrorContext(ctx, "operation step failed; retrying", operationLogAttr(w.operationKey), obs.Err(err))
 		w.discardSelection()
@@ -90,7 +91,10 @@ func (w *operationWorker) runStepIfDue(ctx context.Context) time.Duration {
 
 // discardSelection drops the jobs that the worker has selected. The next step selects jobs again,
 // starting at the cursor that is stored with the operation.
-func (w *operationWorker) discardSelection() { w.selectedJobs, w.operationRev = nil, 0 }
+func (w *operationWorker) discardSelection() {
+	w.selectedJobs = nil
+	w.operationRev = 0
+}
 
 // step runs one step of the operation: it selects more jobs if necessary, and proposes a change to
 // the next few selected jobs.
@@ -119,7 +123,10 @@ func (w *operationWorker) step(ctx context.Context) (minDuration time.Duration, 
 		// selected jobs and restart from the stored position. This happens in three cases: the
 		// worker is new, the worker has already discarded its selection, or a previous leader's
 		// step was applied.
-		w.selectedJobs, w.scannedThroughJobID, w.operationRev, w.checkpointedAt = nil, o.Position, o.Rev, time.Now()
+		w.selectedJobs = nil
+		w.scannedThroughJobID = o.Position
+		w.operationRev = o.Rev
+		w.checkpointedAt = time.Now()
 	}
 	reselected, err := w.changedJobsStillMatching(ctx, o)
 	if err != nil {
@@ -194,7 +201,9 @@ func (w *operationWorker) proposeStep(ctx context.Context, o *model.Operation, r
 		}
 		return 0, err
 	}
-	w.selectedJobs, w.operationRev, w.checkpointedAt = w.selectedJobs[n:], o.Rev+1, time.Now()
+	w.selectedJobs = w.selectedJobs[n:]
+	w.operationRev = o.Rev + 1
+	w.checkpointedAt = time.Now()
 	w.updateMetrics(o)
 	if o.PerSecond > 0 {
 		minDuration = time.Duration(len(c.Jobs)) * time.Second / time.Duration(o.PerSecond)
@@ -223,7 +232,8 @@ func (w *operationWorker) admitIntoStep(ctx context.Context, o *model.Operation,
 				}
 			}
 		}
-		c.Jobs, c.JobRevs = append(c.Jobs, r.ID), append(c.JobRevs, r.Rev)
+		c.Jobs = append(c.Jobs, r.ID)
+		c.JobRevs = append(c.JobRevs, r.Rev)
 	}
 	return nil
 }

@@ -54,7 +54,8 @@ func (s *Service) expireArtifacts(ctx context.Context, due []*model.Artifact) (e
 		}
 	}
 	if len(unreferenced) > 0 {
-		if unreferenced, err = s.machine.Query().UnreferencedArtifacts(ctx, unreferenced); err != nil {
+		unreferenced, err = s.machine.Query().UnreferencedArtifacts(ctx, unreferenced)
+		if err != nil {
 			return err
 		}
 	}

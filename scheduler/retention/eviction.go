@@ -63,10 +63,12 @@ func (e *eviction) collect(ctx context.Context, scan *evictionScan, minAge job.D
 			e.addJob(ctx, j)
 		}
 		if r := f.Run; r != nil && e.mayEvictRun(ctx, r) {
-			e.runs, e.bytes = append(e.runs, r.ID), e.bytes+f.Bytes
+			e.runs = append(e.runs, r.ID)
+			e.bytes += f.Bytes
 		}
 		if b := f.Batch; b != nil && !e.batchInUse(ctx, b.ID) {
-			e.batches, e.bytes = append(e.batches, b.ID), e.bytes+f.Bytes
+			e.batches = append(e.batches, b.ID)
+			e.bytes += f.Bytes
 		}
 		return e.hasRoom()
 	})
@@ -89,9 +91,11 @@ func (e *eviction) addJob(ctx context.Context, j query.FinishedJob) {
 	switch {
 	case j.RunStep != nil && e.runInUse(ctx, j.RunStep.Run), j.Batch != 0 && e.batchInUse(ctx, j.Batch):
 	case !e.keyIsLive(j.IdempotencyKey, j.CreatedAt) && record.DedupKeyExpiry(j.Job) <= e.now && !record.IsUniqueByState(j.Job):
-		e.deletedJobs, e.bytes = append(e.deletedJobs, j.ID), e.bytes+j.Bytes
+		e.deletedJobs = append(e.deletedJobs, j.ID)
+		e.bytes += j.Bytes
 	case j.State == job.Completed: // other jobs can be retried, so they need their payload
-		e.trimmedJobs, e.bytes = append(e.trimmedJobs, j.ID), e.bytes+j.Bytes
+		e.trimmedJobs = append(e.trimmedJobs, j.ID)
+		e.bytes += j.Bytes
 	}
 }
 
@@ -157,7 +161,8 @@ func (e *eviction) apply(ctx context.Context) error {
 	}
 	for n := len(e.runs); n > 0; {
 		var err error
-		if n, err = s.deleteOrphanRuns(ctx); err != nil {
+		n, err = s.deleteOrphanRuns(ctx)
+		if err != nil {
 			return err
 		}
 	}

@@ -39,7 +39,8 @@ func (s *Service) deleteOrphanRuns(ctx context.Context) (int, error) {
 	for after, more := job.ID(0), true; more; {
 		parents, err := s.machine.Query().DeletedParentRunIDs(ctx, after, sweepPageSize)
 		for i := 0; i < len(parents) && err == nil; i++ {
-			after, err = parents[i], s.deleteChildRuns(ctx, &d, parents[i])
+			after = parents[i]
+			err = s.deleteChildRuns(ctx, &d, parents[i])
 		}
 		if err != nil {
 			return 0, err
@@ -54,7 +55,8 @@ func (s *Service) deleteChildRuns(ctx context.Context, d *deleter, parent job.ID
 	for after := job.ID(0); ; {
 		children, err := s.machine.Query().ChildRuns(ctx, parent, after, maxDeletesPerCommand)
 		for i := 0; i < len(children) && err == nil; i++ {
-			after, err = children[i].ID, d.add(ctx, children[i].ID, children[i].StoredBytes)
+			after = children[i].ID
+			err = d.add(ctx, children[i].ID, children[i].StoredBytes)
 		}
 		if err != nil || len(children) < maxDeletesPerCommand {
 			return err

@@ -34,7 +34,8 @@ const (
 func (s *Service) sweepLoop(ctx context.Context, _ uint64) error {
 	for wait := sweepInterval; ctxutil.Sleep(ctx, wait); {
 		removed, err := s.sweepJobs(ctx)
-		if wait = sweepInterval; removed >= sweepPageSize {
+		wait = sweepInterval
+		if removed >= sweepPageSize {
 			wait /= backlogSweepSpeedup
 		}
 		err = errors.Join(err, s.pruneAgents(ctx), s.pruneEnrollments(ctx), s.sweepRuns(ctx), s.pruneStickyKeys(ctx), s.sweepBatches(ctx), s.pruneWatchTokens(ctx))
@@ -54,12 +55,15 @@ func (s *Service) sweepJobs(ctx context.Context) (removed int, err error) {
 	}
 	var page []job.ID
 	err = s.machine.Query().EachExpiredJob(ctx, sweep, func(ids ...job.ID) error {
-		if page = append(page, ids...); len(page) < sweepPageSize {
+		page = append(page, ids...)
+		if len(page) < sweepPageSize {
 			return nil
 		}
 		n, err := s.deleteExpiredJobs(ctx, page, sweep.Now)
 		sweep.Pause()
-		page, removed, sweep.Rules = nil, removed+n, s.currentRules()
+		page = nil
+		removed += n
+		sweep.Rules = s.currentRules()
 		return err
 	})
 	if err != nil {

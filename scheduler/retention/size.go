@@ -80,7 +80,8 @@ func (s *Service) measure(ctx context.Context, target int64) (int64, error) {
 	usage, err := s.machine.DiskUsage(ctx)
 	if err == nil && target != model.SettingOff && usage.UsedBytes-artifacts > target {
 		// A deleted artifact keeps its pages until the next flush.
-		if err = s.machine.Flush(ctx); err == nil {
+		err = s.machine.Flush(ctx)
+		if err == nil {
 			usage, err = s.machine.DiskUsage(ctx)
 		}
 	}
@@ -98,7 +99,8 @@ func (s *Service) limitSize(ctx context.Context, scans []evictionScan) (time.Dur
 	}
 	for i := range scans {
 		if scan := &scans[i]; scan.limit != limit || scan.keyLifetime != settings.IdempotencyKeyLifetime {
-			scan.limit, scan.keyLifetime = limit, settings.IdempotencyKeyLifetime
+			scan.limit = limit
+			scan.keyLifetime = settings.IdempotencyKeyLifetime
 			scan.restart()
 		}
 	}

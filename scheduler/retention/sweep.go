@@ -29,7 +29,8 @@ type deleter struct {
 }
 
 func (d *deleter) add(ctx context.Context, id job.ID, bytes int) error {
-	d.ids, d.bytes = append(d.ids, id), d.bytes+bytes
+	d.ids = append(d.ids, id)
+	d.bytes += bytes
 	if len(d.ids) < maxDeletesPerCommand && d.bytes < maxDeletedRunBytesPerEntry {
 		return nil
 	}
@@ -44,7 +45,9 @@ func (d *deleter) flush(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.ids, d.bytes, d.deletedCount = nil, 0, d.deletedCount+results[0].AffectedCount
+	d.ids = nil
+	d.bytes = 0
+	d.deletedCount += results[0].AffectedCount
 	ctxutil.Sleep(ctx, pauseBetweenSweepPages)
 	if d.sweep != nil {
 		d.sweep.Rules = d.service.currentRules()

@@ -75,7 +75,8 @@ func (a *leaderAction) claimCommand(release bool) command.Item {
 // again after the next transition that leaves the blocking run unpaused.
 func (t *leaderTerm) holdIfBlocked(ctx context.Context, a *leaderAction, claimed bool) bool {
 	blocker, err := t.findBlockingRun(ctx, a)
-	if err = cmp.Or(err, ctx.Err()); blocker == nil && err == nil {
+	err = cmp.Or(err, ctx.Err())
+	if blocker == nil && err == nil {
 		return false
 	}
 	if claimed { // if the release fails, so does the next claim, which handles the error

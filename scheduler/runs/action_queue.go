@@ -35,7 +35,8 @@ func (q *actionQueue) mayUseSlot(chain job.ID) bool {
 func (q *actionQueue) charge(a *leaderAction, n int) {
 	a.slots += n
 	q.used += n
-	if q.usedByChain[a.chainRoot] += n; q.usedByChain[a.chainRoot] == 0 {
+	q.usedByChain[a.chainRoot] += n
+	if q.usedByChain[a.chainRoot] == 0 {
 		delete(q.usedByChain, a.chainRoot)
 	}
 	chanutil.Notify(q.wakeup)

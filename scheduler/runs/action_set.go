@@ -135,7 +135,8 @@ func (s *leaderActionSet) endUnsent(a *leaderAction, result command.Item) {
 func (s *leaderActionSet) takeResults() (results []command.Item) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	results, s.results = s.results, nil
+	results = s.results
+	s.results = nil
 	return results
 }
 
@@ -147,7 +148,8 @@ func (s *leaderActionSet) start(ctx context.Context, q *actionQueue) (*leaderAct
 	for a := q.pop(); a != nil; a = q.pop() {
 		if a.phase == actionWaiting {
 			actionCtx, cancel := context.WithCancel(ctx)
-			a.phase, a.cancel = actionStarted, cancel
+			a.phase = actionStarted
+			a.cancel = cancel
 			q.charge(a, 1)
 			return a, actionCtx
 		}

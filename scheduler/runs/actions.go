@@ -70,7 +70,8 @@ func (t *leaderTerm) startAction(ctx context.Context, a *leaderAction, wg *sync.
 func (t *leaderTerm) renderAction(ctx context.Context, a *leaderAction) (rendered *workflow.RenderedAction, err error) {
 	defer func() {
 		if isPermanentTransitionError(err) {
-			rendered, err = &workflow.RenderedAction{Error: &job.RunError{Kind: "internal", Message: "the request was not sent: " + err.Error()}}, nil
+			rendered = &workflow.RenderedAction{Error: &job.RunError{Kind: "internal", Message: "the request was not sent: " + err.Error()}}
+			err = nil
 		}
 	}()
 	defer t.recoverPanic(ctx, a.run, &err)
@@ -79,12 +80,15 @@ func (t *leaderTerm) renderAction(ctx context.Context, a *leaderAction) (rendere
 		return nil, err
 	}
 	e := t.newEnv(ctx, r)
-	switch rendered = d.RenderAction(r, e, a.step, a.attempt); {
+	rendered = d.RenderAction(r, e, a.step, a.attempt)
+	switch {
 	case rendered == nil:
 	case rendered.Call != nil:
-		rendered.Call.Audit, rendered.Call.Traceparent = r.StepAuditEntry(a.step), t.Tracer.StepTraceparent(r, a.step)
+		rendered.Call.Audit = r.StepAuditEntry(a.step)
+		rendered.Call.Traceparent = t.Tracer.StepTraceparent(r, a.step)
 	case rendered.Notify != nil:
-		rendered.Notify.Audit, rendered.Notify.Traceparent = r.StepAuditEntry(a.step), t.Tracer.StepTraceparent(r, a.step)
+		rendered.Notify.Audit = r.StepAuditEntry(a.step)
+		rendered.Notify.Traceparent = t.Tracer.StepTraceparent(r, a.step)
 	}
 	return rendered, e.firstErr
 }
@@ -126,7 +130,8 @@ func (t *leaderTerm) sendNotification(ctx context.Context, a *leaderAction, n *w
 	names := n.SecretNames()
 	if m := n.Message; m != nil {
 		var err *job.Error
-		if m.Channel, err = ResolveChannel(t.Machine, a.namespace, m.ChannelName); err != nil {
+		m.Channel, err = ResolveChannel(t.Machine, a.namespace, m.ChannelName)
+		if err != nil {
 			return nil, &job.RunError{Kind: err.Code, Message: err.Message}
 		}
 		names = m.Channel.SecretNames()
@@ -138,9 +143,13 @@ func (t *leaderTerm) sendNotification(ctx context.Context, a *leaderAction, n *w
 		return nil, deniedRunError(explainDenial(err, "the workflow's identity may not use the step's secrets"))
 	}
 	var err error
-	if n.SecretValues, err = t.SecretKeys.Values(t.Machine, a.namespace, names...); err == nil {
+	n.SecretValues, err = t.SecretKeys.Values(t.Machine, a.namespace, names...)
+	if err == nil {
 		e := n.Audit
-		e.Action, e.Target, e.Result, e.Detail = "useSecrets", "/v1/runs/"+a.run.String(), job.AuditStarted, strings.Join(names, " ")
+		e.Action = "useSecrets"
+		e.Target = "/v1/runs/" + a.run.String()
+		e.Result = job.AuditStarted
+		e.Detail = strings.Join(names, " ")
 		_, err = t.Propose(ctx, command.Item{Command: &command.RecordAudit{Entry: e}})
 	}
 	if err != nil {
@@ -155,9 +164,12 @@ func (a *leaderAction) resultCommand(output job.JSON, failed *job.RunError) comm
 	m := model.RunMessage{Kind: model.RunStepEnded, Step: a.step, AttemptID: a.attempt, State: job.StepCompleted, Payload: output}
 	if failed != nil {
 		failed.Step = a.step
-		m.State, m.Payload, m.Error = job.StepFailed, nil, workflow.TruncateError(failed)
+		m.State = job.StepFailed
+		m.Payload = nil
+		m.Error = workflow.TruncateError(failed)
 	} else if a.kind == workflow.CallAction && len(output) > workflow.MaxCallOutputBytes {
-		m.Payload, m.OutputOmitted = nil, true
+		m.Payload = nil
+		m.OutputOmitted = true
 	}
 	return messageTo(a.namespace, a.run, m)
 }

@@ -172,7 +172,8 @@ func (t *leaderTerm) checkComputedJob(p access.Principal, namespace string, s *m
 // inheritInputAuthors copies the parent's input authors to the child and adds the parent's identity,
 // because any of them can influence the child's input.
 func inheritInputAuthors(child *model.RunSpec, parent *model.Run) {
-	child.InputAuthors, child.ExternalInput = parent.InputAuthors, parent.ExternalInput
+	child.InputAuthors = parent.InputAuthors
+	child.ExternalInput = parent.ExternalInput
 	if name := parent.RunAs; name != "" && name != child.RunAs && !slices.Contains(child.InputAuthors, name) {
 		child.InputAuthors = append(slices.Clip(child.InputAuthors), name)
 	}

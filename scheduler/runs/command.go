@@ -41,12 +41,15 @@ func (t *leaderTerm) buildTransition(e *runEnv, change *workflow.Transition) *tr
 // addStarts admits the jobs and child runs of a change, and adds them to x. One that is rejected fails its step.
 // addStarts stops and returns false if there are several and they are too large or too costly for one transition.
 func (t *leaderTerm) addStarts(e *runEnv, x *transition, change *workflow.Transition) bool {
-	c, size, work := x.command, 0, budget.Unlimited()
+	c := x.command
+	size := 0
+	work := budget.Unlimited()
 	endStep := func(step string, item int64, failure *job.RunError) {
 		m := model.RunMessage{Kind: model.RunStepEnded, Step: step, Item: item, State: job.StepCompleted}
 		if failure != nil {
 			failure.Step, failure.Item = step, item
-			m.State, m.Error = job.StepFailed, workflow.TruncateError(failure)
+			m.State = job.StepFailed
+			m.Error = workflow.TruncateError(failure)
 		}
 		c.StepEndedMessages = append(c.StepEndedMessages, m)
 	}
@@ -58,7 +61,8 @@ func (t *leaderTerm) addStarts(e *runEnv, x *transition, change *workflow.Transi
 			endStep(j.Step, j.Item, failure)
 		} else {
 			submit.RunStep = &job.StepRef{Run: c.Run, Step: j.Step, Item: j.Item}
-			submit.Spec.RestoresAgent, submit.Spec.Traceparent = j.RestoresAgent, t.stepJobTraceparent(x.runAfter, j.Step, &submit.Spec)
+			submit.Spec.RestoresAgent = j.RestoresAgent
+			submit.Spec.Traceparent = t.stepJobTraceparent(x.runAfter, j.Step, &submit.Spec)
 			c.JobsToSubmit = append(c.JobsToSubmit, *submit)
 			size += submit.Msgsize()
 		}
@@ -101,13 +105,15 @@ func (t *leaderTerm) admitStepJob(e *runEnv, j workflow.StepJob, work *budget.Bu
 	r := e.run
 	by := access.Resolve(t.Machine, r.RunAs)
 	if e.isInline() {
-		if c = t.Admitter.AdmitSimpleJob(by, r.Namespace, j.Template, e.now); c == nil || t.Machine.CheckResidentMemory(&command.Item{Namespace: r.Namespace, Command: c}) != nil {
+		c = t.Admitter.AdmitSimpleJob(by, r.Namespace, j.Template, e.now)
+		if c == nil || t.Machine.CheckResidentMemory(&command.Item{Namespace: r.Namespace, Command: c}) != nil {
 			e.obstacle = leftToShard
 			return nil, new(job.RunError)
 		}
 	} else {
 		var rejection *admission.Rejection
-		if c, rejection = t.Admitter.WithoutBuiltinPayloads().WithBudget(work).AdmitJob(by, r.Namespace, j.Template, e.now); rejection != nil {
+		c, rejection = t.Admitter.WithoutBuiltinPayloads().WithBudget(work).AdmitJob(by, r.Namespace, j.Template, e.now)
+		if rejection != nil {
 			return nil, cmp.Or(deniedRunError(explainDenial(rejection.Denied, stepDeniedMessage)), &job.RunError{Kind: "invalid", Message: rejection.Error()})
 		}
 	}
@@ -124,13 +130,18 @@ func (t *leaderTerm) childRunSpec(ctx context.Context, r *model.Run, c *workflow
 	spec := &model.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: c.LoopBodyStepID, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Retention: r.Retention, Agent: c.Agent, Fanout: c.Fanout}
 	spec.InCompensation = r.InCompensation || strings.HasPrefix(c.Step, job.CompensationPrefix)
 	if c.Detached {
-		spec.Depth, spec.Cause = 1, model.RunCause{Kind: "run", Name: c.Step, ID: r.ID.String()}
+		spec.Depth = 1
+		spec.Cause = model.RunCause{Kind: "run", Name: c.Step, ID: r.ID.String()}
 	} else {
 		spec.Parent = &job.StepRef{Run: r.ID, Step: c.Step, Item: c.Item}
 	}
 	if c.LoopBodyStepID != "" {
-		spec.Depth, spec.StepCount, spec.LoopIndex, spec.EventCursor = r.Depth, c.BodyStepCount, c.LoopIndex, c.EventCursor
-		spec.ConcurrencyKey, spec.RunAs = c.Lock, r.RunAs
+		spec.Depth = r.Depth
+		spec.StepCount = c.BodyStepCount
+		spec.LoopIndex = c.LoopIndex
+		spec.EventCursor = c.EventCursor
+		spec.ConcurrencyKey = c.Lock
+		spec.RunAs = r.RunAs
 		inheritInputAuthors(spec, r)
 		return spec, nil
 	}
@@ -138,8 +149,13 @@ func (t *leaderTerm) childRunSpec(ctx context.Context, r *model.Run, c *workflow
 	if err != nil {
 		return nil, &job.RunError{Kind: "run", Message: err.Error()}
 	}
-	spec.Workflow, spec.Version, spec.Input, spec.ConcurrencyKey, spec.Retention = resolved.Workflow, resolved.Version, resolved.Input, resolved.ConcurrencyKey, resolved.Retention
-	spec.StepCount, spec.RunAs = resolved.StepCount, resolved.RunAs
+	spec.Workflow = resolved.Workflow
+	spec.Version = resolved.Version
+	spec.Input = resolved.Input
+	spec.ConcurrencyKey = resolved.ConcurrencyKey
+	spec.Retention = resolved.Retention
+	spec.StepCount = resolved.StepCount
+	spec.RunAs = resolved.RunAs
 	inheritInputAuthors(spec, r)
 	if slices.Contains(resolved.Tags, api.RolloutTag) && !slices.Contains(spec.Tags, api.RolloutTag) {
 		spec.Tags = append(slices.Clip(spec.Tags), api.RolloutTag)

@@ -82,7 +82,8 @@ func (t *leaderTerm) watchRun(ctx context.Context, r *model.Run, wakeAt job.Time
 			t.retryLater(ctx, r.ID, ignoreNotFound(err))
 			return
 		}
-		r, want = stored, d.LeaderActions(stored, t.newEnv(ctx, stored))
+		r = stored
+		want = d.LeaderActions(stored, t.newEnv(ctx, stored))
 	}
 	t.eventWaits.setRunWaits(r, want)
 	t.actions.reconcile(r, want)

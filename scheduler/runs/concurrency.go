@@ -67,7 +67,9 @@ func (q *concurrencyRecheckQueue) requestRecheckAll() {
 func (q *concurrencyRecheckQueue) take() (keys []runConcurrencyKey, needsFlush bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	keys, needsFlush, q.needsFlush = slices.Collect(maps.Keys(q.pendingKeys)), q.needsFlush, false
+	keys = slices.Collect(maps.Keys(q.pendingKeys))
+	needsFlush = q.needsFlush
+	q.needsFlush = false
 	clear(q.pendingKeys)
 	return keys, needsFlush
 }
@@ -169,7 +171,8 @@ func (t *leaderTerm) admitWaitingRunsLoop(ctx context.Context, _ uint64) error {
 		}
 		keys, needsFlush := q.take()
 		held, err := t.admitRunsForKeys(ctx, keys, needsFlush)
-		if maps.Copy(heldByJobs, held); len(held) > 0 && retry == nil {
+		maps.Copy(heldByJobs, held)
+		if len(held) > 0 && retry == nil {
 			retry = time.After(time.Second)
 		}
 		if err != nil && ctx.Err() == nil {
@@ -248,10 +251,12 @@ func (t *leaderTerm) admitRunsForKey(ctx context.Context, k runConcurrencyKey) e
 	newer := 0        // the number of such runs that the second loop has not reached
 	for _, r := range open {
 		if !r.CompensationRequested {
-			newer, newest = newer+1, r.ID
+			newer++
+			newest = r.ID
 		}
 		if !awaitsConcurrencySlot(r) {
-			running, active = running+1, cmp.Or(active, r.ID)
+			running++
+			active = cmp.Or(active, r.ID)
 		}
 	}
 	for _, r := range open {
@@ -273,7 +278,8 @@ func (t *leaderTerm) admitRunsForKey(ctx context.Context, k runConcurrencyKey) e
 		case !waits:
 		case running < limit && !queued:
 			send(r, model.RunAdmit, "")
-			running, active = running+1, cmp.Or(active, r.ID)
+			running++
+			active = cmp.Or(active, r.ID)
 		case whenFull == job.KeepNewest && newer > 0:
 			send(r, model.RunCancel, fmt.Sprintf("replaced by run %d, which is newer and has the same concurrency key", newest))
 		case whenFull == job.DropWhenFull:

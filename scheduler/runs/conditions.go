@@ -33,14 +33,16 @@ func (t *leaderTerm) evaluateCondition(ctx context.Context, m *eventMatcher, w *
 	c := t.eventWaits.conditionCache
 	size := c.conditions.RetainedBytes()
 	if c.byWait[w] == nil {
-		if c.byWait[w], err = t.loadCondition(ctx, c, w); err != nil {
+		c.byWait[w], err = t.loadCondition(ctx, c, w)
+		if err != nil {
 			return false, nil, ignoreNotFound(err)
 		}
 	}
 	b := budget.Unlimited()
 	matches, failed = c.byWait[w].Matches(event, b)
 	m.sliceCostUsed += eventCompareCost + b.Used() + (c.conditions.RetainedBytes()-size)/cachedBytesPerCostUnit
-	if err = c.readErrorCollector.firstErr; err != nil || c.conditions.RetainedBytes() > t.ConditionCacheBytes {
+	err = c.readErrorCollector.firstErr
+	if err != nil || c.conditions.RetainedBytes() > t.ConditionCacheBytes {
 		t.eventWaits.conditionCache = newConditionCache()
 	}
 	return matches && err == nil, failed, ignoreNotFound(err)

@@ -214,11 +214,13 @@ func (d *DefinitionCache) newRunSpec(ctx context.Context, namespace, name string
 		spec.Tags = []string{api.RolloutTag}
 	}
 	var fieldErrs []job.FieldError
-	if spec.Input, fieldErrs = def.ValidateInputWithin(input, b); len(fieldErrs) > 0 {
+	spec.Input, fieldErrs = def.ValidateInputWithin(input, b)
+	if len(fieldErrs) > 0 {
 		return nil, &RunInputError{fieldErrs}
 	}
 	var failed *job.RunError
-	if spec.ConcurrencyKey, failed = def.ConcurrencyKey(spec.Input, b); failed != nil {
+	spec.ConcurrencyKey, failed = def.ConcurrencyKey(spec.Input, b)
+	if failed != nil {
 		return nil, job.Errorf(job.Invalid, "invalid_key", "%s", failed.Message)
 	}
 	return spec, nil

@@ -39,7 +39,8 @@ func replaceOutputsWithInboxRefs(c *command.AdvanceRun, inbox []model.RunMessage
 			return
 		}
 		if i, ok := messages[&(*output)[0]]; ok && len(*output) == len(inbox[i].Payload) {
-			ref.InboxIndex, *output = i, nil
+			ref.InboxIndex = i
+			*output = nil
 			c.OutputRefs = append(c.OutputRefs, ref)
 		}
 	}

@@ -103,7 +103,8 @@ func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 		m.activateNewWaits()
 		barrier := len(due) == 0 && len(m.expiredWaits) > 0
 		if barrier {
-			due, m.expiredWaits = m.expiredWaits, nil
+			due = m.expiredWaits
+			m.expiredWaits = nil
 		}
 		from, types := m.feedPosition, slices.Collect(maps.Keys(m.waitsByEventType))
 		w.mu.Unlock()
@@ -120,7 +121,8 @@ func (t *leaderTerm) runMatcher(ctx context.Context, m *eventMatcher) {
 		at := from
 		if len(types) > 0 {
 			var err error
-			if at, err = t.matchNextEvents(ctx, m, from, types); err != nil {
+			at, err = t.matchNextEvents(ctx, m, from, types)
+			if err != nil {
 				if ctx.Err() == nil {
 					t.log.ErrorContext(ctx, "reading events for waiting steps failed", obs.Workflow(string(m.workflow)), obs.Err(err))
 				}
@@ -298,7 +300,8 @@ func (t *leaderTerm) resolveWait(m *eventMatcher, w *eventWait, e *model.Event, 
 	t.eventWaits.closeWait(w)
 	w.noMatchThroughTime = 0 // an error holds every timer until it is delivered
 	if e != nil {
-		w.noMatchThroughTime, w.matchedAtStart = e.Time-1, e.ID.Index <= w.startLogIndex
+		w.noMatchThroughTime = e.Time - 1
+		w.matchedAtStart = e.ID.Index <= w.startLogIndex
 	}
 	m.pendingPayloadBytes += len(text)
 	m.pendingMessages = append(m.pendingMessages, messageTo(w.run.Namespace, w.run.ID, model.RunMessage{Kind: model.RunEvent, Step: w.stepID, AttemptID: w.stepAttempt, Payload: text, Error: failed}))
@@ -318,5 +321,6 @@ func (t *leaderTerm) releaseMatchSlotAndPropose(ctx context.Context, m *eventMat
 	for part := range slices.Chunk(m.pendingMessages, maxRunsPerBatch) {
 		t.proposeIdempotent(ctx, part...)
 	}
-	m.pendingMessages, m.pendingPayloadBytes = nil, 0
+	m.pendingMessages = nil
+	m.pendingPayloadBytes = 0
 }

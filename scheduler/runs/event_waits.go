@@ -121,7 +121,8 @@ func (w *eventWaitRegistry) setRunWaits(r *model.Run, want []workflow.LeaderActi
 			w.closeWait(wait)
 		}
 	}
-	if w.waitsByRun[r.ID] = next; len(next) == 0 {
+	w.waitsByRun[r.ID] = next
+	if len(next) == 0 {
 		delete(w.waitsByRun, r.ID)
 	}
 }
@@ -158,7 +159,8 @@ func (w *eventWaitRegistry) closeWait(wait *eventWait) {
 	wait.closed = true
 	m := wait.matcher
 	for _, typ := range wait.eventTypes {
-		if delete(m.waitsByEventType[typ], wait); len(m.waitsByEventType[typ]) == 0 {
+		delete(m.waitsByEventType[typ], wait)
+		if len(m.waitsByEventType[typ]) == 0 {
 			delete(m.waitsByEventType, typ)
 		}
 	}

@@ -25,7 +25,8 @@ func (t *leaderTerm) withoutHeldLocks(ctx context.Context, keys []runConcurrency
 		}
 		if len(open) > 0 && !slices.ContainsFunc(open, func(r *model.Run) bool { return !awaitsConcurrencySlot(r) }) {
 			agent := model.KeyOf(open[0].Namespace, open[0].Agent.ID)
-			free, wanted[agent] = append(free, k), append(wanted[agent], k)
+			free = append(free, k)
+			wanted[agent] = append(wanted[agent], k)
 		}
 	}
 	if len(wanted) == 0 || t.ActiveJobsOn == nil {

@@ -50,7 +50,8 @@ func (d *DefinitionCache) RouteMessage(ctx context.Context, r *model.Run, m *mod
 func (d *DefinitionCache) nestedRunError(ctx context.Context, r *model.Run, kind model.RunMessageKind) (err error) {
 	owner := r
 	for owner.LoopStep != "" || owner.Parent != nil && kind == model.RunRetry {
-		if owner, err = d.machine.WorkflowRun(ctx, owner.Parent.Run); err != nil {
+		owner, err = d.machine.WorkflowRun(ctx, owner.Parent.Run)
+		if err != nil {
 			return err
 		}
 	}

@@ -116,7 +116,10 @@ func (t *leaderTerm) runAfterJob(c *command.FinishAttempt) *model.Run {
 		return nil // the shard checks whether an ancestor is being paused or cancelled
 	}
 	ended := new(*j)
-	ended.State, ended.Result, ended.ResultBytes, ended.Error = c.NextState, c.Result, c.ResultBytes, c.Error
+	ended.State = c.NextState
+	ended.Result = c.Result
+	ended.ResultBytes = c.ResultBytes
+	ended.Error = c.Error
 	r := new(*row)
 	m := fsm.StepEndedMessage(ended)
 	m.At = t.wallNow()

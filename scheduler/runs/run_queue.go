@@ -48,7 +48,8 @@ func (q *runQueue) dequeue(taken []job.ID) (id job.ID, ok bool) {
 	if len(q.ids) == 0 || slices.Contains(taken, q.ids[0]) {
 		return 0, false
 	}
-	id, q.ids = q.ids[0], q.ids[1:]
+	id = q.ids[0]
+	q.ids = q.ids[1:]
 	delete(q.queuedIDs, id)
 	return id, true
 }

@@ -79,7 +79,8 @@ func (t *leaderTerm) withInboxPrefix(ctx context.Context, r *model.Run) (*model.
 			if row == nil { // after r was read, a transition from an earlier leader consumed this message
 				return nil, fmt.Errorf("the output of step %s is no longer in the inbox", m.Step)
 			}
-			m.Payload, m.SpilledPayloadRow = row.Output, 0
+			m.Payload = row.Output
+			m.SpilledPayloadRow = 0
 		}
 		size += len(m.Payload) + inboxMessageOverheadBytes
 	}
@@ -100,7 +101,8 @@ func (t *leaderTerm) proposeLargeStops(ctx context.Context, x *transition) bool 
 	if rowBytes <= maxCancelledBytesPerEntry {
 		return true
 	}
-	x.command.JobsToCancel, x.command.MessagesToRuns = nil, slices.DeleteFunc(x.command.MessagesToRuns, isSafeToRepeat)
+	x.command.JobsToCancel = nil
+	x.command.MessagesToRuns = slices.DeleteFunc(x.command.MessagesToRuns, isSafeToRepeat)
 	for _, chunk := range chunks {
 		// Any other rejection means that the job or child run has already ended.
 		if results, err := t.Propose(ctx, chunk...); err != nil || slices.ContainsFunc(results, isTransientRejection) {
@@ -125,7 +127,9 @@ func (t *leaderTerm) stopRequestChunks(ctx context.Context, x *transition) (chun
 	chunkBytes := 0
 	add := func(c command.Command, rowBytes int) {
 		if len(chunk) == maxRunsPerBatch || len(chunk) >= maxCancelsPerEntry && chunkBytes+rowBytes > maxBatchBytes {
-			chunks, chunk, chunkBytes = append(chunks, chunk), nil, 0
+			chunks = append(chunks, chunk)
+			chunk = nil
+			chunkBytes = 0
 		}
 		chunk = append(chunk, command.Item{Namespace: x.runBefore.Namespace, Command: c})
 		chunkBytes += rowBytes

@@ -15,7 +15,9 @@ func (t *leaderTerm) agentsDueInOlderRollouts(e *runEnv, step, lock string) map[
 	if lock == "" {
 		return nil
 	}
-	agents, root, startedAt := map[string]bool{}, e.rootID(e.run), e.run.Step(step).StartedAt
+	agents := map[string]bool{}
+	root := e.rootID(e.run)
+	startedAt := e.run.Step(step).StartedAt
 	for key := range t.targetWatches.Range {
 		w, _ := key.(*targetWatch)
 		r, env := e.Run(w.action.run)

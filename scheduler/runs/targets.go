@@ -96,7 +96,8 @@ func (w *targetWatch) updateOfflineTimes(e *runEnv) (anyUnreachable bool) {
 		case wasOnline && !online:
 			w.offlineSince[i] = time.Now()
 		case online && !wasOnline:
-			w.offlineSince[i], w.searchedAt = time.Time{}, 0
+			w.offlineSince[i] = time.Time{}
+			w.searchedAt = 0
 		}
 		anyUnreachable = anyUnreachable || w.isUnreachable(int64(i+1))
 	}
@@ -159,7 +160,8 @@ func (w *targetWatch) releaseWaiting(e *runEnv, r *model.Rollout) (items []comma
 func (e *runEnv) eachOpenJob(id, child job.ID, visit func(*model.Job)) {
 	if id != 0 {
 		j, err := e.term.Machine.Job(e.ctx, id)
-		if e.recordFirstErr(ignoreNotFound(err)); err == nil {
+		e.recordFirstErr(ignoreNotFound(err))
+		if err == nil {
 			visit(j)
 		}
 	}

@@ -54,7 +54,8 @@ func (t *leaderTerm) plan(e *runEnv) *transition {
 		return t.planForcedEnd(e, change)
 	}
 	x, err := t.planAdvance(e)
-	switch err = cmp.Or(e.firstErr, err); {
+	err = cmp.Or(e.firstErr, err)
+	switch {
 	case err == nil:
 		return x
 	case e.isInline():
@@ -139,7 +140,8 @@ func (t *leaderTerm) planAbort(ctx context.Context, r *model.Run, cause error) *
 // planForcedEnd returns the transition for an abort or a termination, which cannot be made smaller.
 func (t *leaderTerm) planForcedEnd(e *runEnv, change *workflow.Transition) *transition {
 	x := t.buildTransition(e, change)
-	x.outcome, x.err = e.outcome(), e.firstErr
+	x.outcome = e.outcome()
+	x.err = e.firstErr
 	if x.outcome == ready && !logAccepts(x, e.diskLevel) {
 		x.outcome = awaitsDisk
 	}

@@ -92,6 +92,9 @@ func (b *triggerBatch) flush(ctx context.Context, through uint64) bool {
 	if through > 0 || len(b.triggerErrors) > 0 {
 		_, ok = b.term.proposeIdempotent(ctx, command.Item{Command: &command.AdvanceTriggerCursor{ThroughIndex: through, Errors: b.triggerErrors}})
 	}
-	b.startRunItems, b.triggerErrors, b.sizeBytes, b.cursorNeedsSave = nil, nil, 0, through == 0
+	b.startRunItems = nil
+	b.triggerErrors = nil
+	b.sizeBytes = 0
+	b.cursorNeedsSave = through == 0
 	return ok
 }

@@ -84,7 +84,8 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 		for _, of := range d.Triggers {
 			if of.Event != nil {
 				trigger := eventTrigger{workflow: w.Key(), startLogIndex: w.TriggerCursor, workflowVersion: version, name: strings.Clone(of.Name), eventTypes: eventTypesOf(of.Event)}
-				list, types = append(list, trigger), append(types, trigger.eventTypes...)
+				list = append(list, trigger)
+				types = append(types, trigger.eventTypes...)
 			}
 		}
 	}
@@ -253,10 +254,12 @@ func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *m
 		}
 		c := &command.StartRun{IdempotencyKey: "trigger/" + name + "/" + trigger.name + "/" + e.ID.String(), Initiator: e.Initiator, AfterTriggerError: e.Type == job.WorkflowTriggerFailed}
 		if origin != nil {
-			c.TriggeringRunID, c.AfterTriggerError = origin.ID, origin.Chain != nil && origin.Chain.AfterTriggerError
+			c.TriggeringRunID = origin.ID
+			c.AfterTriggerError = origin.Chain != nil && origin.Chain.AfterTriggerError
 		}
 		matches, err := t.matchTrigger(ctx, &trigger, text, c)
-		c.Spec.Workflow, c.Spec.Cause = name, model.RunCause{Kind: "event", Name: trigger.name, ID: e.ID.String()}
+		c.Spec.Workflow = name
+		c.Spec.Cause = model.RunCause{Kind: "event", Name: trigger.name, ID: e.ID.String()}
 		if err != nil {
 			out.addStartError(namespace, c, err)
 		} else if matches {
@@ -321,7 +324,8 @@ func (t *leaderTerm) parentOf(ctx context.Context, r *model.Run) *model.Run {
 
 // jobOf returns the job that an event is about, or nil.
 func (t *leaderTerm) jobOf(ctx context.Context, e *model.Event) (j *model.Job) {
-	if j = e.Row; j == nil && e.Job != 0 {
+	j = e.Row
+	if j == nil && e.Job != 0 {
 		j, _ = t.Machine.Job(ctx, e.Job)
 	}
 	return j
@@ -349,7 +353,8 @@ func (t *leaderTerm) matchTrigger(ctx context.Context, trigger *eventTrigger, ev
 	}
 	spec, err := t.Definitions.TriggeredRunSpec(ctx, namespace, name, of, workflow.TriggerData{Payload: event})
 	if err == nil {
-		c.Spec, c.CreatedBy = *spec, d.runAs
+		c.Spec = *spec
+		c.CreatedBy = d.runAs
 	}
 	return err == nil, err
 }

@@ -63,7 +63,8 @@ func (q *wakeupQueue) schedule(when, now job.Time, id job.ID) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if when < max(q.loadedThrough, now.Add(wakeupLookahead)) {
-		if heap.Push(&q.heap, query.DueRun{ID: id, WakeAt: when}); q.heap[0].ID == id {
+		heap.Push(&q.heap, query.DueRun{ID: id, WakeAt: when})
+		if q.heap[0].ID == id {
 			chanutil.Notify(q.headChanged)
 		}
 	}

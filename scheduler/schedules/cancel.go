@@ -59,7 +59,8 @@ func (t *leaderTerm) cancelUnlistedOpenJobs(ctx context.Context, key model.Key) 
 	for _, list := range []func(context.Context, *model.Schedule, job.ID) ([]command.Command, job.ID, error){t.jobsToCancel, t.runsToCancel} {
 		for after, more := job.ID(0), true; more && err == nil; more = after != 0 {
 			var cancels []command.Command
-			if cancels, after, err = list(ctx, row, after); err != nil || len(cancels) == 0 {
+			cancels, after, err = list(ctx, row, after)
+			if err != nil || len(cancels) == 0 {
 				continue
 			}
 			// Stop if the schedule has changed or its queued tick has fired since the schedule was

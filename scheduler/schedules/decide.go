@@ -104,8 +104,11 @@ func (d *tickDecider) describeOpenJobs() string {
 
 // addTick fills in the fields common to all ticks, and appends c to the commands.
 func (d *tickDecider) addTick(c *command.RecordTick) {
-	c.Schedule, c.ScheduleRev, c.Count = d.schedule.Name, d.schedule.Rev, max(1, c.Count)
-	c.RequiredCursor, d.tickCursor = d.tickCursor, max(c.Planned, c.LastPlanned)
+	c.Schedule = d.schedule.Name
+	c.ScheduleRev = d.schedule.Rev
+	c.Count = max(1, c.Count)
+	c.RequiredCursor = d.tickCursor
+	d.tickCursor = max(c.Planned, c.LastPlanned)
 	c.NextTickAt = due.NextTick(d.cronRule, d.tickCursor)
 	d.addCommand(c)
 }

@@ -167,7 +167,8 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 			}
 		}
 		item := command.Item{Namespace: row.Namespace, Command: c}
-		b.items, b.sources = append(b.items, item), append(b.sources, commandSource{e, at})
+		b.items = append(b.items, item)
+		b.sources = append(b.sources, commandSource{e, at})
 		b.sizeBytes += item.MaxEncodedSize() + row.Msgsize()
 	}
 }
@@ -208,12 +209,16 @@ func (t *leaderTerm) applyAdmission(c *command.RecordTick, a *jobOrRunAdmission)
 		markRejected(c, a.rejectReason)
 		return
 	}
-	c.RunSpec, c.TemplateKeys = a.runSpec, a.templateKeys
+	c.RunSpec = a.runSpec
+	c.TemplateKeys = a.templateKeys
 }
 
 // markRejected changes c into a tick that is skipped because its job or run was rejected.
 func markRejected(c *command.RecordTick, reason string) {
-	c.Action, c.Rejected, c.Reason, c.RunSpec = job.TickSkipped, true, reason, nil
+	c.Action = job.TickSkipped
+	c.Rejected = true
+	c.Reason = reason
+	c.RunSpec = nil
 }
 
 // admitJobOrRun validates the job or workflow run that a schedule starts, and prepares it for
@@ -236,7 +241,8 @@ func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *model.Schedule, now
 		a.templateKeys = command.TemplateKeysIfChanged(&row.Template, &template)
 	default:
 		var err error
-		if a.runSpec, err = t.newRunSpec(ctx, row.Namespace, row.Workflow, row.Input); err != nil {
+		a.runSpec, err = t.newRunSpec(ctx, row.Namespace, row.Workflow, row.Input)
+		if err != nil {
 			a.rejectReason = "workflow " + row.Workflow + " cannot be started: " + err.Error()
 		} else if growsRow := queued && row.QueuedRun == nil; growsRow && len(a.runSpec.Input) > maxQueuedRunInputBytes && t.machine.ResidentMemoryFull() {
 			a.rejectReason = "there is no memory left to queue the run's input; use a smaller input or raise --memory"
@@ -334,7 +340,8 @@ func (e *scheduleEntry) getOrCompileRule(row *model.Schedule) (*cron.Rule, error
 	if err != nil {
 		return nil, err
 	}
-	e.compiledRule, e.ruleRev = nil, row.Rev
+	e.compiledRule = nil
+	e.ruleRev = row.Rev
 	if len(row.Expressions)+len(row.Exclude) <= maxExprsInCachedRule {
 		e.compiledRule = rule
 	}

@@ -64,7 +64,8 @@ func (q *scheduleQueue) add(row *model.Schedule) {
 // put inserts or moves e, behind the entries with the same due time.
 func (q *scheduleQueue) put(e *scheduleEntry, dueAt job.Time) {
 	q.lastSeq++
-	e.dueAt, e.seq = dueAt, q.lastSeq
+	e.dueAt = dueAt
+	e.seq = q.lastSeq
 	minheap.Put(&q.heap, e, dueBefore)
 }
 
@@ -116,7 +117,8 @@ func (q *scheduleQueue) popDue(now job.Time) (e *scheduleEntry, wait time.Durati
 	if len(q.heap) == 0 || q.heap[0].dueAt == maxTime {
 		return nil, maxTickLoopSleep
 	}
-	if e = q.heap[0]; e.dueAt > now {
+	e = q.heap[0]
+	if e.dueAt > now {
 		return nil, e.dueAt.Sub(now).Duration()
 	}
 	minheap.Remove(&q.heap, e, dueBefore)
@@ -139,7 +141,9 @@ func (q *scheduleQueue) requeue(entries []*scheduleEntry, now job.Time) {
 		default:
 			q.put(e, max(e.dueAt, now))
 		}
-		e.changedWhileDequeued, e.deleted, e.rejectedForDiskFull = false, false, false
+		e.changedWhileDequeued = false
+		e.deleted = false
+		e.rejectedForDiskFull = false
 	}
 }
 

@@ -31,8 +31,11 @@ func Remove[S ~[]E, E element](h *S, x E, less func(a, b E) bool) {
 	if !p.InHeap() {
 		return
 	}
-	s, i, last := *h, p.indexPlusOne-1, len(*h)-1
-	p.indexPlusOne, s[i] = 0, s[last]
+	s := *h
+	i := p.indexPlusOne - 1
+	last := len(*h) - 1
+	p.indexPlusOne = 0
+	s[i] = s[last]
 	clear(s[last:])
 	*h = s[:last]
 	if i < last {
@@ -52,7 +55,8 @@ func siftUp[E element](s []E, i int, less func(a, b E) bool) int {
 		s[i].position().indexPlusOne = i + 1
 		i = parent
 	}
-	s[i], x.position().indexPlusOne = x, i+1
+	s[i] = x
+	x.position().indexPlusOne = i + 1
 	return i
 }
 
@@ -70,5 +74,6 @@ func siftDown[E element](s []E, i int, less func(a, b E) bool) {
 		s[i].position().indexPlusOne = i + 1
 		i = child
 	}
-	s[i], x.position().indexPlusOne = x, i+1
+	s[i] = x
+	x.position().indexPlusOne = i + 1
 }

@@ -260,7 +260,8 @@ func (w *Window) truncateToCapacity() {
 	}
 	w.addUsage(size - len(w.heap))
 	w.heap = slices.Clip(w.heap[:size])
-	w.CoveredThrough, w.HoldsAllJobs = w.heap[size-1], false
+	w.CoveredThrough = w.heap[size-1]
+	w.HoldsAllJobs = false
 }
 
 func (w *Window) dropHead() {
@@ -270,7 +271,8 @@ func (w *Window) dropHead() {
 	if last > 0 {
 		w.siftDown(0)
 	} else if cap(w.heap) > minCapacity {
-		w.heap, w.sortPositionByJob = nil, nil
+		w.heap = nil
+		w.sortPositionByJob = nil
 	}
 }
 

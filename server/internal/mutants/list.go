@@ -117,8 +117,8 @@ func (p *Proposer) encodeEntry(`},
 		name: "lines", removedSafeguard: "log lines are acknowledged before they are committed",
 		detectingInvariants: "10", chaosFaults: "kill-leader", chaosRunDuration: "25s",
 		sourceEdits: []sourceEdit{{
-			"scheduler/logs.go", "	att.acceptedLogSeq, att.logResendCount = last, 0\n",
-			"	att.acceptedLogSeq, att.logResendCount = last, 0\n	if MUTATED { fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, AckedThroughSeq: last}}) }\n",
+			"scheduler/logs.go", "	att.acceptedLogSeq = last\n",
+			"	att.acceptedLogSeq = last\n	if MUTATED { fx.sendToAgent(att.agent, wire.Message{LogAck: &wire.LogAck{Job: att.jobID, Fence: att.fence, AckedThroughSeq: last}}) }\n",
 		}},
 	},
 	{
