@@ -55,7 +55,8 @@ func (h *Hub) ReannounceSessions(ctx context.Context) {
 	for i, s := range h.sessionsByUrgency() {
 		groupDone := i > 0 && i%announceGroupSize == 0 && time.Now().Before(s.announceBy)
 		if groupDone || burst >= announceBurstBytes {
-			if burst = 0; !ctxutil.Sleep(ctx, announcePause) {
+			burst = 0
+			if !ctxutil.Sleep(ctx, announcePause) {
 				return
 			}
 		}
@@ -80,7 +81,8 @@ func (s *session) announceToLeader() {
 		return
 	}
 	hello, snapshot := *s.announcedHello, s.snapshotAttempts()
-	hello.HeldAttempts, hello.UnackedResults = snapshot.queuedOrRunningAttempts, snapshot.pendingResults
+	hello.HeldAttempts = snapshot.queuedOrRunningAttempts
+	hello.UnackedResults = snapshot.pendingResults
 	hello.HighestDispatchSeq = max(hello.HighestDispatchSeq, snapshot.highestDispatchNumber) // so that a new leader numbers its dispatches above those already sent
 	env := wire.Envelope{OpenSessionHello: &hello, Reannounced: snapshot.welcomed, UnackedDispatches: snapshot.unackedDispatches, Messages: s.unackedRejects.unackedMessages()}
 	if snapshot.welcomed && len(snapshot.pendingResults) == 0 {

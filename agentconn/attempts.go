@@ -185,7 +185,8 @@ type attemptSnapshot struct {
 
 func (s *session) snapshotAttempts() (all attemptSnapshot) {
 	s.mu.Lock()
-	all.welcomed, all.highestDispatchNumber = s.welcomeSent, s.heartbeats.highestDispatchNumber
+	all.welcomed = s.welcomeSent
+	all.highestDispatchNumber = s.heartbeats.highestDispatchNumber
 	for a, h := range s.attempts.states {
 		x := wire.HeldAttempt{Job: a.jobID, Fence: a.fence, NotStarted: h == attemptQueued}
 		switch h {

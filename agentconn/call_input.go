@@ -145,7 +145,8 @@ func (in *CallInput) dropConsumedChunks() {
 		in.bufferedBytes -= in.chunks[i].CreditCost()
 	}
 	clear(in.chunks[:n])
-	if in.chunks = in.chunks[n:]; len(in.chunks) == 0 {
+	in.chunks = in.chunks[n:]
+	if len(in.chunks) == 0 {
 		in.chunks = nil
 	}
 	in.firstChunkIndex = minIndex

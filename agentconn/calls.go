@@ -128,7 +128,8 @@ func (a *ActiveCall) grantReplyCredit(m *wire.Message) {
 	if m.Chunk == nil {
 		return
 	}
-	if a.bytesReadSinceCredit += m.Chunk.CreditCost(); a.bytesReadSinceCredit >= callFlowWindowBytes/2 {
+	a.bytesReadSinceCredit += m.Chunk.CreditCost()
+	if a.bytesReadSinceCredit >= callFlowWindowBytes/2 {
 		a.session.sendToAgent([]wire.Message{{Credit: &wire.Credit{CallID: a.id, Bytes: a.bytesReadSinceCredit}}})
 		a.bytesReadSinceCredit = 0
 	}
@@ -141,7 +142,8 @@ func (a *ActiveCall) Close(reason string) {
 	a.mu.Lock()
 	finished := a.finished && !a.chunkDropped
 	a.chunkDropped = false
-	a.finished, a.unreadMessages = true, nil
+	a.finished = true
+	a.unreadMessages = nil
 	a.memory.Release()
 	a.wakeWaiters()
 	a.mu.Unlock()
@@ -188,8 +190,11 @@ func (s *session) handleCallMessage(m *wire.Message) *closeReason {
 		}
 		sanitizeChunk(c)
 	}
-	if x.unreadBytes += int64(m.Msgsize()); !x.memory.Grow(memory.Unread, x.unreadBytes) {
-		x.finished, x.err, x.chunkDropped = true, errNoReplyMemory, m.Chunk != nil
+	x.unreadBytes += int64(m.Msgsize())
+	if !x.memory.Grow(memory.Unread, x.unreadBytes) {
+		x.finished = true
+		x.err = errNoReplyMemory
+		x.chunkDropped = m.Chunk != nil
 		x.wakeWaiters()
 		return nil
 	}
@@ -223,7 +228,8 @@ func (s *session) failOpenCalls() {
 	for _, c := range all {
 		c.mu.Lock()
 		if !c.finished {
-			c.finished, c.err = true, job.Errorf(job.Unavailable, "agent_gone", "the agent disconnected before it replied")
+			c.finished = true
+			c.err = job.Errorf(job.Unavailable, "agent_gone", "the agent disconnected before it replied")
 		}
 		c.wakeWaiters()
 		c.mu.Unlock()
@@ -241,7 +247,10 @@ var reservedErrorKinds = []string{"agent_busy", "agent_gone", "agent_moving", "a
 func sanitizeReply(r *wire.Reply) {
 	result := wire.Result{Outcome: r.Outcome, Result: r.Result, ResultBytes: r.ResultBytes, Error: r.Error}
 	sanitizeResult(&result)
-	r.Outcome, r.Result, r.ResultBytes, r.Error = result.Outcome, result.Result, result.ResultBytes, result.Error
+	r.Outcome = result.Outcome
+	r.Result = result.Result
+	r.ResultBytes = result.ResultBytes
+	r.Error = result.Error
 	if r.Error != nil && slices.Contains(reservedErrorKinds, r.Error.Kind) {
 		r.Error.Kind = "handler_" + r.Error.Kind
 	}
@@ -272,7 +281,8 @@ func (s *session) openCall(c *wire.Call) (call *ActiveCall, _ error) {
 		return nil, job.Errorf(job.Overloaded, "agent_busy", "agent %q is overloaded: it has too many open calls", id)
 	}
 	s.calls.lastCallID++
-	if c.CallID = s.calls.lastCallID; !c.FireAndForget {
+	c.CallID = s.calls.lastCallID
+	if !c.FireAndForget {
 		c.InitialCreditBytes = callFlowWindowBytes
 		call = &ActiveCall{
 			session: s, id: c.CallID, memory: s.hub.cfg.Memory.NewCharge(),

@@ -104,7 +104,9 @@ func (s *session) handleOutputChunk(c *wire.Chunk) *closeReason {
 	if len(c.Data) > 0 && !c.Data.Valid() {
 		c.Data, c.Bytes = nil, append(c.Data, '\n')
 	}
-	c.CallID, c.LogLine, c.Progress = 0, nil, nil
+	c.CallID = 0
+	c.LogLine = nil
+	c.Progress = nil
 	cost := c.CreditCost()
 	flushed := mask.nextOutput(c)
 	return s.storeOutput(a, cost, flushed, *c)
@@ -117,8 +119,12 @@ func (s *session) storeOutput(a attemptKey, cost int64, chunks ...wire.Chunk) *c
 	defer r.mu.Unlock()
 	o := r.getOrCreate(a)
 	if o.session != s {
-		o.agentKey, o.creditAdjustment = s.agentKey, 0
-		o.session, o.creditUsedBytes, o.creditWindowBytes, o.firstUncreditedChunk = s, 0, wire.InitialOutputCredit, o.endChunkIndex()
+		o.agentKey = s.agentKey
+		o.creditAdjustment = 0
+		o.session = s
+		o.creditUsedBytes = 0
+		o.creditWindowBytes = wire.InitialOutputCredit
+		o.firstUncreditedChunk = o.endChunkIndex()
 	}
 	if cost > 0 && o.creditUsedBytes > o.creditWindowBytes {
 		return protocolViolationReason("credit_exceeded", "the agent exceeded its flow control credit for job output", websocket.StatusPolicyViolation, false)
@@ -173,8 +179,10 @@ func (r *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
 	}
 	if more >= wire.InitialOutputCredit/2 || r.totalBytes > r.maxTotalBytes || o.attemptEnded {
 		o.firstUncreditedChunk = max(o.firstUncreditedChunk, read)
-		o.creditAdjustment, more = min(more, 0), max(more, 0)
-		if o.creditUsedBytes -= more; more > 0 && o.session != nil && !o.attemptEnded {
+		o.creditAdjustment = min(more, 0)
+		more = max(more, 0)
+		o.creditUsedBytes -= more
+		if more > 0 && o.session != nil && !o.attemptEnded {
 			readersKeepUp := read == o.endChunkIndex() && len(o.readers) > 0
 			if readersKeepUp && o.creditWindowBytes < maxOutputWindowBytes && r.totalBytes < r.maxTotalBytes/2 {
 				more += o.creditWindowBytes
@@ -191,7 +199,9 @@ func (r *outputRegistry) grantCreditAndTrim(o *attemptOutput) {
 	}
 	if n > 0 {
 		clear(o.chunks[:n])
-		if o.chunks, o.firstChunkIndex = o.chunks[n:], o.firstChunkIndex+n; len(o.chunks) == 0 {
+		o.chunks = o.chunks[n:]
+		o.firstChunkIndex += n
+		if len(o.chunks) == 0 {
 			o.chunks = nil // release the backing array
 		}
 	}
@@ -272,7 +282,8 @@ func (r *outputRegistry) detachSession(s *session) {
 		if o.session != s && !awaited {
 			continue
 		}
-		o.session, o.agentKey = nil, s.agentKey
+		o.session = nil
+		o.agentKey = s.agentKey
 		o.wakeReaders()
 		time.AfterFunc(finishedOutputTTL, func() { r.expireIfDetached(o) })
 	}
@@ -353,7 +364,8 @@ func (r *OutputReader) adjustReaderCountAtChunk(by int) (last bool) {
 	if r.lossy {
 		return false
 	}
-	if r.output.readerCountByChunkIndex[r.nextChunkIndex] += by; r.output.readerCountByChunkIndex[r.nextChunkIndex] > 0 {
+	r.output.readerCountByChunkIndex[r.nextChunkIndex] += by
+	if r.output.readerCountByChunkIndex[r.nextChunkIndex] > 0 {
 		return false
 	}
 	delete(r.output.readerCountByChunkIndex, r.nextChunkIndex)
@@ -373,7 +385,8 @@ func (r *OutputReader) Next(ctx context.Context) (wire.Chunk, error) {
 	registry.mu.Lock()
 	defer registry.mu.Unlock()
 	for {
-		switch r.nextChunkIndex = max(r.nextChunkIndex, o.firstChunkIndex); {
+		r.nextChunkIndex = max(r.nextChunkIndex, o.firstChunkIndex)
+		switch {
 		case r.nextChunkIndex < o.endChunkIndex():
 			if c := r.takeChunk(); r.byteOffset < c.OutputOffset+c.OutputLength() {
 				if skip := r.byteOffset - c.OutputOffset; skip > 0 {
@@ -397,7 +410,8 @@ func (r *OutputReader) Next(ctx context.Context) (wire.Chunk, error) {
 // trimChunkPrefix returns c without its first n bytes.
 func trimChunkPrefix(c wire.Chunk, n int64) wire.Chunk {
 	if len(c.Data) > 0 {
-		c.Bytes, c.Data = append(c.Data[n:len(c.Data):len(c.Data)], '\n'), nil
+		c.Bytes = append(c.Data[n:len(c.Data):len(c.Data)], '\n')
+		c.Data = nil
 	} else {
 		c.Bytes = c.Bytes[n:]
 	}

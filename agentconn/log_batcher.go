@@ -109,7 +109,8 @@ func (s *session) bufferLog(out []wire.Message, l *wire.Log) []wire.Message {
 		// The agent is resending from an earlier line, which the leader may need. The buffered
 		// lines are unacknowledged too, so they will arrive again.
 		s.bufferedLogBytes -= b.bufferedBytes
-		b.lines, b.bufferedBytes = nil, 0
+		b.lines = nil
+		b.bufferedBytes = 0
 	}
 	b.lines = slices.Grow(b.lines, min(len(l.Lines), 16))
 	for _, line := range l.Lines {
@@ -157,7 +158,8 @@ func (s *session) flushLogBuffer(out []wire.Message, a attemptKey, b *logBuffer)
 		out = append(out, wire.Message{Log: &wire.Log{Job: a.jobID, Fence: a.fence, Lines: b.lines}})
 		s.bufferedLogBytes -= b.bufferedBytes
 		b.burstBytesUsed += b.bufferedBytes
-		b.lines, b.bufferedBytes = nil, 0
+		b.lines = nil
+		b.bufferedBytes = 0
 	}
 	if b.latestProgress != nil {
 		out = append(out, wire.Message{Progress: b.latestProgress})
@@ -199,7 +201,8 @@ func (s *session) onLogTimer() {
 	}
 	s.sendBufferedLogs()
 	for a, b := range s.logBuffers {
-		if b.burstBytesUsed -= logBytesPerInterval; b.burstBytesUsed <= 0 {
+		b.burstBytesUsed -= logBytesPerInterval
+		if b.burstBytesUsed <= 0 {
 			delete(s.logBuffers, a)
 		}
 	}

@@ -154,7 +154,8 @@ func (h *Hub) publishLog(id job.ID, m *wire.Message) {
 			size += len(lines[n].Text) + logLineOverheadBytes
 			n++
 		}
-		u.Lines, lines = lines[:n:n], lines[n:]
+		u.Lines = lines[:n:n]
+		lines = lines[n:]
 		for _, s := range to {
 			s.Enqueue(u)
 		}

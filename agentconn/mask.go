@@ -138,7 +138,9 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 		k.maskFailure(m.Result.Error)
 		if f := m.Result.Error; f != nil && k.rejectedProgress {
 			// The SDKs treat the rejection as permanent, but the next attempt receives the current values.
-			f.Kind, f.BaseKinds, f.Permanent = secret.ErrorKind, nil, false
+			f.Kind = secret.ErrorKind
+			f.BaseKinds = nil
+			f.Permanent = false
 		}
 	case m.Log != nil:
 		k.maskLog(m.Log)
@@ -151,7 +153,8 @@ func (k *attemptMask) apply(m *wire.Message) (rejection *wire.Message) {
 	case m.Step != nil:
 		if problem := k.describeUnsafeStep(m.Step); problem != "" {
 			ack := m.Step.Ack()
-			ack.Name, ack.RejectionReason = ack.Name[:min(len(ack.Name), maxRejectedNameBytes)], problem
+			ack.Name = ack.Name[:min(len(ack.Name), maxRejectedNameBytes)]
+			ack.RejectionReason = problem
 			return &wire.Message{StepAck: ack}
 		}
 		k.maskFailure(m.Step.Error)

@@ -193,7 +193,9 @@ func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason 
 		return r
 	}
 	s.mu.Lock()
-	s.id, s.agentKey, s.agentSlots = rand.Text(), string(model.KeyOf(s.namespace, m.Hello.ID)), m.Hello.Slots
+	s.id = rand.Text()
+	s.agentKey = string(model.KeyOf(s.namespace, m.Hello.ID))
+	s.agentSlots = m.Hello.Slots
 	s.mu.Unlock()
 	s.trackAttempts([]wire.Message{m})
 	if !s.hub.indexSession(s) {
@@ -210,7 +212,10 @@ func (s *session) openSession(ctx context.Context, m wire.Message) *closeReason 
 // sendToLeader fills in the envelope's session, node and agent, and sends it to the leader.
 // s.upstreamMu must be held.
 func (s *session) sendToLeader(env wire.Envelope) {
-	env.Session, env.Node, env.Agent, env.Identity = s.id, s.hub.cfg.NodeID, s.agentKey, s.authorization.Identity
+	env.Session = s.id
+	env.Node = s.hub.cfg.NodeID
+	env.Agent = s.agentKey
+	env.Identity = s.authorization.Identity
 	s.hub.cfg.SendToLeader([]wire.Envelope{env})
 }
 
@@ -229,7 +234,8 @@ func (s *session) readFrame(ctx context.Context) ([]wire.Message, *closeReason) 
 	}
 	buf := s.hub.getBuffer()
 	defer s.hub.putBuffer(buf)
-	if *buf, err = s.readFrameBytes(r, *buf); err != nil {
+	*buf, err = s.readFrameBytes(r, *buf)
+	if err != nil {
 		return nil, s.closeReasonForReadError(err)
 	}
 	s.currentFrameReservation.frameBytes = len(*buf)

@@ -28,7 +28,8 @@ func (x *subscribers[K, S]) add(key K, s S) {
 func (x *subscribers[K, S]) remove(key K, s S) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.byKey[key] = slices.DeleteFunc(x.byKey[key], func(other S) bool { return other == s }); len(x.byKey[key]) == 0 {
+	x.byKey[key] = slices.DeleteFunc(x.byKey[key], func(other S) bool { return other == s })
+	if len(x.byKey[key]) == 0 {
 		delete(x.byKey, key)
 	}
 	x.count.Add(-1)

@@ -70,7 +70,8 @@ func (h *Hub) accept(w http.ResponseWriter, r *http.Request, a Authorization) {
 		return
 	}
 	conn.SetReadLimit(-1) // readFrame enforces the limit, so that it can send the agent an error
-	s.conn, s.socket = conn, recorder.conn
+	s.conn = conn
+	s.socket = recorder.conn
 	s.wireFormat, _ = wire.FormatForSubprotocol(conn.Subprotocol())
 	_ = s.socket.SetReadDeadline(time.Now().Add(helloTimeout))
 	h.metrics.connectionsOpened.Inc()

@@ -59,7 +59,9 @@ func (l *UserMessageListener) Take() (messages []*wire.AgentMessage, dropped int
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	messages, dropped = l.messages, l.droppedMessages
-	l.messages, l.bufferedBytes, l.droppedMessages = nil, 0, 0
+	l.messages = nil
+	l.bufferedBytes = 0
+	l.droppedMessages = 0
 	return messages, dropped
 }
 

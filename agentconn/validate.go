@@ -163,7 +163,8 @@ func sanitizeResult(r *wire.Result) string {
 	if !areStepNames(r.Waits) || len(r.Waits) > 0 && r.Outcome != job.OutcomeSnoozed.String() {
 		return replaceWithPermanentFailure(r, errorKindResultInvalid, "the result has an invalid waits field; the field requires the outcome snoozed, and may list at most %d step names", job.MaxSteps)
 	}
-	r.LastLogSeq, r.SnoozeMillis = min(max(r.LastLogSeq, 0), maxLogSeq), min(max(r.SnoozeMillis, 0), int64(job.MaxDuration))
+	r.LastLogSeq = min(max(r.LastLogSeq, 0), maxLogSeq)
+	r.SnoozeMillis = min(max(r.SnoozeMillis, 0), int64(job.MaxDuration))
 	r.RunMicros = min(max(r.RunMicros, 0), job.MaxDuration.Duration().Microseconds())
 	r.TotalOutputBytes = min(max(r.TotalOutputBytes, 0), maxLogSeq)
 	switch r.Outcome {
@@ -207,7 +208,9 @@ func sanitizeFailure(f *wire.Failure) {
 // probably produce the same invalid result. It returns kind.
 func replaceWithPermanentFailure(r *wire.Result, kind, format string, args ...any) string {
 	r.Outcome = job.OutcomeFailed.String()
-	r.Result, r.ResultBytes, r.Waits = nil, nil, nil
+	r.Result = nil
+	r.ResultBytes = nil
+	r.Waits = nil
 	r.Error = &wire.Failure{Kind: kind, Message: fmt.Sprintf(format, args...), Permanent: true}
 	return kind
 }

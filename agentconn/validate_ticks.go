@@ -34,7 +34,8 @@ func validateTicks(m *wire.TickReport) string {
 // validateTick sanitizes a tick and describes its first problem. It returns "" if the tick is
 // valid.
 func validateTick(t *wire.Tick) string {
-	t.Reason, t.Count = sanitizeText(t.Reason, maxReasonBytes), min(max(t.Count, 1), math.MaxInt32)
+	t.Reason = sanitizeText(t.Reason, maxReasonBytes)
+	t.Count = min(max(t.Count, 1), math.MaxInt32)
 	var action job.TickAction
 	switch err := action.UnmarshalText([]byte(t.Action)); {
 	case err != nil, action == 0, action == job.TickQueued, action == job.TickManual, action == job.TickBackfilled:

@@ -47,8 +47,10 @@ func (s *session) enqueue(msgs []wire.Message) {
 	for _, m := range msgs {
 		switch {
 		case m.Welcome != nil:
-			s.welcomeSent, s.heartbeats.dispatchNumbersRequired = true, m.Welcome.DispatchSeq != 0
-			s.resume.leaseMillis, s.resume.restoreIndex = m.Welcome.LeaseMillis, m.Welcome.RestoreIndex
+			s.welcomeSent = true
+			s.heartbeats.dispatchNumbersRequired = m.Welcome.DispatchSeq != 0
+			s.resume.leaseMillis = m.Welcome.LeaseMillis
+			s.resume.restoreIndex = m.Welcome.RestoreIndex
 			m.Welcome = s.addNodeInfoToWelcome(*m.Welcome)
 			s.attempts.untrack(m.Welcome.RevokedAttempts...)
 		case m.HeartbeatAck != nil:
@@ -101,7 +103,9 @@ func dispatchNumberOf(m *wire.Message) uint64 {
 // addNodeInfoToWelcome returns a copy of w with this node's details filled in. It also derives the
 // session's read timeout from the heartbeat interval.
 func (s *session) addNodeInfoToWelcome(w wire.Welcome) *wire.Welcome {
-	w.SessionID, w.NodeID, w.NodeURLs = s.id, s.hub.cfg.NodeID, s.hub.cfg.NodeURLs()
+	w.SessionID = s.id
+	w.NodeID = s.hub.cfg.NodeID
+	w.NodeURLs = s.hub.cfg.NodeURLs()
 	if w.HeartbeatIntervalMillis > 0 {
 		s.heartbeats.silenceTimeout = maxMissedHeartbeats * time.Duration(w.HeartbeatIntervalMillis) * time.Millisecond
 		_ = s.socket.SetReadDeadline(time.Now().Add(s.heartbeats.silenceTimeout))
@@ -118,7 +122,8 @@ func (s *session) takeSendQueue() ([]wire.Message, *closeReason) {
 	msgs := s.sendQueue.msgs
 	s.sendQueue = sendQueue{unwrittenMessages: len(msgs), writerActive: true}
 	s.writingPayloads.release()
-	s.writingPayloads, s.queuedPayloads = s.queuedPayloads, nil
+	s.writingPayloads = s.queuedPayloads
+	s.queuedPayloads = nil
 	for i := range msgs {
 		switch m := &msgs[i]; {
 		case m.Dispatch != nil:
@@ -155,7 +160,8 @@ func (s *session) writeLoop(ctx context.Context) {
 		wire.ReleasePooled(msgs)
 		s.mu.Lock()
 		s.writingPayloads.release()
-		if more = len(s.sendQueue.msgs) > 0 || s.closeReason != nil; !more {
+		more = len(s.sendQueue.msgs) > 0 || s.closeReason != nil
+		if !more {
 			s.sendQueue = sendQueue{} // clears writerActive, so the next message starts a new writer
 		}
 		s.mu.Unlock()
@@ -171,7 +177,8 @@ func (s *session) writeBatch(ctx context.Context, msgs []wire.Message, r *closeR
 	if err := s.writeAsFrames(ctx, msgs); err != nil {
 		reason := s.closeReasonForLostConnection()
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			reason.code, reason.reason = "slow_agent", "the agent is reading too slowly"
+			reason.code = "slow_agent"
+			reason.reason = "the agent is reading too slowly"
 		}
 		s.beginClose(*reason)
 		_ = s.socket.SetDeadline(time.Unix(1, 0)) // unblock the reader explicitly, because beginClose does nothing if the session was already closing
@@ -217,7 +224,8 @@ func (s *session) writeAsFrames(ctx context.Context, msgs []wire.Message) error 
 // writeFrame writes msgs as one frame. If a message cannot be encoded, writeFrame logs and drops
 // that message, and sends each remaining message in a separate frame.
 func (s *session) writeFrame(ctx context.Context, buf *[]byte, msgs []wire.Message) (err error) {
-	if *buf, err = wire.AppendFrame((*buf)[:0], s.wireFormat, msgs); err != nil {
+	*buf, err = wire.AppendFrame((*buf)[:0], s.wireFormat, msgs)
+	if err != nil {
 		if len(msgs) == 1 {
 			s.hub.log.ErrorContext(ctx, "dropped a message that could not be encoded", obs.Agent(s.agentKey), slog.String("kind", msgs[0].Kind().String()), obs.Err(err))
 			return nil

@@ -38,7 +38,8 @@ func (r *Relay) AgentLoad(key model.Key) (api.AgentLoad, bool) {
 	r.agentLoadCache.mu.Lock()
 	defer r.agentLoadCache.mu.Unlock()
 	if r.agentLoadCache.leaderID != leader || time.Since(r.agentLoadCache.fetchedAt) > agentLoadCacheTTL {
-		r.agentLoadCache.byAgent, r.agentLoadCache.leaderID = r.fetchAgentLoads(leader), leader
+		r.agentLoadCache.byAgent = r.fetchAgentLoads(leader)
+		r.agentLoadCache.leaderID = leader
 		r.agentLoadCache.fetchedAt = time.Now()
 	}
 	load, ok := r.agentLoadCache.byAgent[key]

@@ -125,7 +125,8 @@ func (r *Relay) callAgentsOnNode(ctx context.Context, node string, request *perN
 	unanswered := make(map[model.Key]bool, len(request.agents))
 	envs := make([]wire.Envelope, len(request.agents))
 	for i, a := range request.agents {
-		unanswered[a], envs[i].Agent = true, string(a)
+		unanswered[a] = true
+		envs[i].Agent = string(a)
 	}
 	envs[0].Messages = []wire.Message{{Call: request.call}}
 	if len(request.inputReaders) > 0 {

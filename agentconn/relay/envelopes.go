@@ -81,9 +81,11 @@ func batchEnvelopes(envs []wire.Envelope) iter.Seq2[[]wire.Envelope, int] {
 			for first := true; first || len(e.Messages) > 0; first = false {
 				part := e
 				n := wire.MessagesInNextFrame(e.Messages)
-				part.Messages, e.Messages = e.Messages[:n:n], e.Messages[n:]
+				part.Messages = e.Messages[:n:n]
+				e.Messages = e.Messages[n:]
 				if !first {
-					part.OpenSessionHello, part.Reannounced = nil, false
+					part.OpenSessionHello = nil
+					part.Reannounced = false
 				}
 				if len(e.Messages) > 0 {
 					part.CloseSessionError = nil // only the last part may close the session

@@ -39,9 +39,11 @@ func (r *Relay) addToBatch(envs []wire.Envelope) bool {
 	if len(envs) == 1 && canBatch(&envs[0]) {
 		now := time.Now()
 		if !now.Before(b.intervalEnd) {
-			b.intervalEnd, b.count = now.Add(heartbeatBatchInterval), 0
+			b.intervalEnd = now.Add(heartbeatBatchInterval)
+			b.count = 0
 		}
-		if b.count++; b.count == unbatchedHeartbeats+1 {
+		b.count++
+		if b.count == unbatchedHeartbeats+1 {
 			time.AfterFunc(b.intervalEnd.Sub(now), func() {
 				b.mu.Lock()
 				defer b.mu.Unlock()

@@ -67,7 +67,8 @@ func queryLeader[Q, A any](ctx context.Context, r *Relay, method string, q Q, ha
 	if err != nil {
 		return a, err
 	}
-	if b, err = r.mesh.Call(ctx, leader, method, b); err != nil {
+	b, err = r.mesh.Call(ctx, leader, method, b)
+	if err != nil {
 		return a, err
 	}
 	err = json.Unmarshal(b, &a)

@@ -172,7 +172,10 @@ func New(cfg Config) *Relay {
 
 // Bind connects the relay to this node's hub and scheduler. New cannot take them as arguments,
 // because the relay must exist before the hub and the scheduler can be created.
-func (r *Relay) Bind(hub Hub, sched Scheduler) { r.hub, r.scheduler = hub, sched }
+func (r *Relay) Bind(hub Hub, sched Scheduler) {
+	r.hub = hub
+	r.scheduler = sched
+}
 
 // Handler returns a handler that accepts an agent's WebSocket connection to this node.
 func (r *Relay) Handler(a agentconn.Authorization) http.HandlerFunc { return r.hub.Handler(a) }

@@ -33,8 +33,11 @@ func (r *Relay) handleAnnounceRequest(from string, body []byte) {
 		r.mu.Unlock()
 		return
 	}
-	r.leaderID, r.highestTerm, r.needsAnnounceToLeader = from, term, true
-	r.lastRequester, r.announceNotBefore = from, time.Time{}
+	r.leaderID = from
+	r.highestTerm = term
+	r.needsAnnounceToLeader = true
+	r.lastRequester = from
+	r.announceNotBefore = time.Time{}
 	r.publishLeadership()
 	r.mu.Unlock()
 	chanutil.Notify(r.resyncNow)
@@ -53,7 +56,8 @@ func (r *Relay) publishLeadership() {
 func (r *Relay) LeaderChanged(id string) {
 	r.mu.Lock()
 	if id != "" && id != r.leaderID {
-		r.needsAnnounceToLeader, r.announceNotBefore = r.needsAnnounceToLeader || id != r.nodeID, time.Time{}
+		r.needsAnnounceToLeader = r.needsAnnounceToLeader || id != r.nodeID
+		r.announceNotBefore = time.Time{}
 		if id != r.lastRequester {
 			r.announceNotBefore = time.Now().Add(announceRequestWait)
 		}
@@ -68,8 +72,11 @@ func (r *Relay) LeaderChanged(id string) {
 // announce its sessions. The caller must call the returned function when the term is over.
 func (r *Relay) BeginTerm(term uint64) (end func()) {
 	r.mu.Lock()
-	r.isLeader, r.highestTerm, r.needsAnnounceToLeader = true, max(term, r.highestTerm), true
-	r.lastRequester, r.announceNotBefore = r.nodeID, time.Time{}
+	r.isLeader = true
+	r.highestTerm = max(term, r.highestTerm)
+	r.needsAnnounceToLeader = true
+	r.lastRequester = r.nodeID
+	r.announceNotBefore = time.Time{}
 	r.publishLeadership()
 	r.mu.Unlock()
 	chanutil.Notify(r.resyncNow)
