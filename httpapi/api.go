@@ -182,7 +182,8 @@ func New(cfg Config) *API {
 	resources = a.newHandlersAndResources(&cfg)
 	for _, r := range resources {
 		r.Complete()
-		a.routes, a.apiTags = append(a.routes, r.Routes...), append(a.apiTags, r.Tag)
+		a.routes = append(a.routes, r.Routes...)
+		a.apiTags = append(a.apiTags, r.Tag)
 	}
 	a.registerRoutes(a.routes)
 	a.registerDashboard(&auth.SessionHandler{Auth: a.authenticator, Backend: a.backend, CheckWritable: cfg.CheckWritable, SSO: cfg.SSO, NodeVersion: cfg.Version, BackupTime: cfg.BackupTime})

@@ -33,8 +33,10 @@ func (a *API) applyTarget(cfg *Config, cluster *API) *applyapi.Target {
 // newSandbox returns a second set of handlers, whose commands change only a copy of the resources.
 func (a *API) newSandbox(cfg Config) *applyapi.Target {
 	sandbox := cfg.Machine.NewSandbox()
-	cfg.Machine, cfg.Node = sandbox.Machine, sandboxNode{cfg.Node, sandbox}
-	cfg.Admitter, cfg.ChannelError = admission.NewWithCacheSize(cfg.Machine, applyapi.SandboxCacheBytes), nil
+	cfg.Machine = sandbox.Machine
+	cfg.Node = sandboxNode{cfg.Node, sandbox}
+	cfg.Admitter = admission.NewWithCacheSize(cfg.Machine, applyapi.SandboxCacheBytes)
+	cfg.ChannelError = nil
 	cfg.WorkflowDefinitions = runs.NewDefinitionCache(cfg.Machine, workflow.ParseOptions{ParseSubmission: DecodeStepTemplate}, applyapi.SandboxCacheBytes)
 	cfg.setDefaults()
 	s := &API{restServer: a.restServer, backend: backend.New(cfg.Machine, cfg.Node, nil, a.log), machine: cfg.Machine, log: a.log, mux: new(router)}
@@ -73,7 +75,9 @@ func (*responseBuffer) WriteHeader(int)     {}
 func (a *API) responseAs(ctx context.Context, caller *rest.Exchange, w http.ResponseWriter) *rest.Exchange {
 	// The caller has reserved the memory.
 	r := rest.NewServer(rest.MemoryBudget{HeapNearLimit: caller.HeapNearLimit}, a.log).NewExchange(w, caller.Request)
-	r.Principal, r.TokenGrant, r.Audit = caller.Principal, caller.TokenGrant, caller.Audit
+	r.Principal = caller.Principal
+	r.TokenGrant = caller.TokenGrant
+	r.Audit = caller.Audit
 	if g := caller.TokenGrant; g != nil && g.Credential != "" {
 		r.Principal = access.Resolve(a.machine, caller.Principal.Name)
 		r.TokenGrant = &tokenset.Grant{ID: g.ID, Name: g.Name, Credential: access.Credential(g.ID, r.Principal), RevocationCtx: ctx}
@@ -101,8 +105,11 @@ func (a *API) sendAs(ctx context.Context, caller *rest.Exchange, in applyapi.Req
 
 	var body responseBuffer
 	x := a.responseAs(ctx, caller, &body)
-	x.Request, x.Route, x.Audit = r, rt, rest.AuditState{}
-	if err = cmp.Or(ctx.Err(), a.authorize(x, a.targetCheckFor(rt))); err == nil {
+	x.Request = r
+	x.Route = rt
+	x.Audit = rest.AuditState{}
+	err = cmp.Or(ctx.Err(), a.authorize(x, a.targetCheckFor(rt)))
+	if err == nil {
 		err = rt.Serve(x)
 	}
 	if p, ok := rest.ProblemFromError(err); ok && p.Status == http.StatusForbidden {
@@ -115,7 +122,8 @@ func (a *API) sendAs(ctx context.Context, caller *rest.Exchange, in applyapi.Req
 func (a *API) proposeAs(ctx context.Context, caller *rest.Exchange, scope access.Target, c command.Command) error {
 	x := a.responseAs(ctx, caller, new(responseBuffer))
 	route := *caller.Route
-	if route.Namespaced = scope != access.Cluster(); route.Namespaced {
+	route.Namespaced = scope != access.Cluster()
+	if route.Namespaced {
 		x.Namespace = scope.Namespace
 	}
 	x.Route = &route

@@ -40,7 +40,8 @@ func (a *API) auditRequest(x *rest.Exchange) {
 	case status >= http.StatusOK && status < http.StatusBadRequest:
 		e.Result = job.AuditOK
 	case status == 0 || status >= rest.StatusClientGone && status != http.StatusServiceUnavailable:
-		e.Result, e.Detail = job.AuditUnknown, state.ErrorCode
+		e.Result = job.AuditUnknown
+		e.Detail = state.ErrorCode
 	default:
 		return // the request had no effect
 	}
@@ -59,7 +60,8 @@ func (a *API) denialEntry(x *rest.Exchange) *model.AuditEntry {
 		}
 	}
 	if id := x.Audit.EnrollingAgent; id != "" {
-		e.Namespace, e.Target = cmp.Or(x.Namespace, job.DefaultNamespace), rest.AuditText(e.Target+"/"+id)
+		e.Namespace = cmp.Or(x.Namespace, job.DefaultNamespace)
+		e.Target = rest.AuditText(e.Target + "/" + id)
 	}
 	return e
 }

@@ -33,7 +33,9 @@ func (a *API) identify(x *rest.Exchange) {
 	// later data, so the copy contains only what the token was allowed to read.
 	mayBeStale := x.AuthError == nil && x.Request.URL.Path == "/v1/cluster/backup"
 	if a.backend.CatchUpWithLeader(ctx) != nil && !mayBeStale {
-		x.Principal, x.TokenGrant, x.AuthError = access.Principal{}, nil, errTokenUnverifiable
+		x.Principal = access.Principal{}
+		x.TokenGrant = nil
+		x.AuthError = errTokenUnverifiable
 		return
 	}
 	a.authenticator.Identify(x)
@@ -77,7 +79,8 @@ func (a *API) authorize(x *rest.Exchange, checkTarget targetCheck) (err error) {
 	if !rt.Namespaced {
 		return cmp.Or(x.Require(rt.Permission, access.Cluster()), parsePath(x))
 	}
-	if x.Namespace, err = requestNamespace(x.Request, x.Query); err != nil {
+	x.Namespace, err = requestNamespace(x.Request, x.Query)
+	if err != nil {
 		return err
 	}
 	x.Query.Namespace = x.Namespace

@@ -17,7 +17,9 @@ var errReadOnly = job.Errorf(job.Forbidden, "read_only_backup", "this is a read-
 
 // makeReadOnly replaces the dependencies that assume a live cluster.
 func (cfg *Config) makeReadOnly() {
-	cfg.Node, cfg.Scheduler, cfg.ChannelError = readOnlyNode{cfg.Node}, stoppedScheduler{cfg.Scheduler}, nil
+	cfg.Node = readOnlyNode{cfg.Node}
+	cfg.Scheduler = stoppedScheduler{cfg.Scheduler}
+	cfg.ChannelError = nil
 	cfg.CheckHealth = func(context.Context) api.HealthReport {
 		return api.HealthReport{Status: "ok", CheckedAt: cfg.BackupTime, Conditions: []api.Condition{}}
 	}

@@ -120,7 +120,9 @@ func (a *API) handlePanic(x *rest.Exchange, v any) {
 func (a *API) registerRoutes(routes []rest.Route) {
 	for i := range routes {
 		rt := &routes[i]
-		names, buildsPage, checkTarget := rt.QueryParamNames(), rt.BuildsPage(), a.targetCheckFor(rt)
+		names := rt.QueryParamNames()
+		buildsPage := rt.BuildsPage()
+		checkTarget := a.targetCheckFor(rt)
 		a.handle(rt.Pattern, func(x *rest.Exchange) error {
 			x.Route = rt
 			err := a.admit(x, names)
@@ -204,7 +206,8 @@ func (a *API) handle(pattern string, serve func(*rest.Exchange) error) {
 		if err == nil {
 			return
 		}
-		if err = backend.DistrustIfStale(x, err); !isWatch(x.Request) || !askToReconnect(x, err) {
+		err = backend.DistrustIfStale(x, err)
+		if !isWatch(x.Request) || !askToReconnect(x, err) {
 			x.WriteError(err)
 		}
 	})
@@ -232,7 +235,8 @@ func (a *API) admit(x *rest.Exchange, queryNames []string) (err error) {
 		return err
 	}
 	if raw := x.Request.URL.RawQuery; raw != "" {
-		if x.Query, err = rest.ParseQuery(raw, queryNames); err != nil {
+		x.Query, err = rest.ParseQuery(raw, queryNames)
+		if err != nil {
 			return err
 		}
 	}

@@ -42,18 +42,25 @@ func (h *Handler) agentActionRoutes() []rest.Route {
 	add := func(r rest.Route, verb, singleSummary, bulkSummary string, read agentActionDecoder) {
 		method := cmp.Or(r.Method, http.MethodPost)
 		curl := cmp.Or(r.CurlExample, " -X POST")
-		r.Pattern, r.Permission, r.Summary, r.Returns = method+" /v1/agents/{id}"+verb, access.Operate, singleSummary, "The updated agent."
-		r.CurlExample, r.Handler = `$ORRERY/v1/agents/laptop`+verb+curl, h.singleAgentActionHandler(read)
+		r.Pattern = method + " /v1/agents/{id}" + verb
+		r.Permission = access.Operate
+		r.Summary = singleSummary
+		r.Returns = "The updated agent."
+		r.CurlExample = `$ORRERY/v1/agents/laptop` + verb + curl
+		r.Handler = h.singleAgentActionHandler(read)
 		all = append(all, r)
 
 		r.OperationID += "s"
-		r.Pattern, r.Summary, r.Returns = method+" /v1/agents"+verb, bulkSummary, "The matching agents and the number that changed."
+		r.Pattern = method + " /v1/agents" + verb
+		r.Summary = bulkSummary
+		r.Returns = "The matching agents and the number that changed."
 		r.Description = "Applies to every agent that matches the selector. Use id=* to match all agents. " +
 			"Returns 404 if the selector names an ID that is not registered, and 409 or 503 if it cannot be determined whether an agent matches. " +
 			"Agents are updated in batches of up to 1,000, and each batch is atomic. " + r.Description
 		r.Params = []rest.Param{SelectorParam, {Name: "dry_run", Kind: "boolean", Doc: "Return the matching agents without changing them."}}
 		r.ErrorStatuses = []int{http.StatusConflict}
-		r.CurlExample, r.Handler = `"$ORRERY/v1/agents`+verb+`?selector=env=prod"`+curl, h.bulkAgentActionHandler(read, maxAgentsPerCommand)
+		r.CurlExample = `"$ORRERY/v1/agents` + verb + `?selector=env=prod"` + curl
+		r.Handler = h.bulkAgentActionHandler(read, maxAgentsPerCommand)
 		all = append(all, r)
 	}
 	add(rest.Route{

@@ -35,7 +35,9 @@ func (h *Handler) agentGroupsRoute() rest.Route {
 }
 
 func (h *Handler) groupAgents(x *rest.Exchange) (*api.AgentGroups, error) {
-	s, by, gauge := ParseSelector(x.Query), x.Query.NonEmptyString("by", job.MaxNameBytes), x.Query.NonEmptyString("gauge", job.MaxNameBytes)
+	s := ParseSelector(x.Query)
+	by := x.Query.NonEmptyString("by", job.MaxNameBytes)
+	gauge := x.Query.NonEmptyString("gauge", job.MaxNameBytes)
 	agents, err := h.filterAgents(x.Context(), s, h.AgentsInNamespace(x.Namespace))
 	if err != nil {
 		return nil, err
@@ -46,7 +48,9 @@ func (h *Handler) groupAgents(x *rest.Exchange) (*api.AgentGroups, error) {
 // buildAgentGroups groups agents by the given attribute or label. The agents must be sorted by ID.
 func (h *Handler) buildAgentGroups(agents []*model.Agent, by, gauge string) *api.AgentGroups {
 	sum, groups := &api.AgentGroups{Total: len(agents)}, map[string]*agentGroupBuilder{}
-	labels, gauges, types := boundedNameSet{}, boundedNameSet{}, boundedNameSet{}
+	labels := boundedNameSet{}
+	gauges := boundedNameSet{}
+	types := boundedNameSet{}
 	for _, a := range agents {
 		name := agentGroupNameBy(a, by)
 		g := groups[name]
@@ -57,7 +61,8 @@ func (h *Handler) buildAgentGroups(agents []*model.Agent, by, gauge string) *api
 		load, known := h.Scheduler.AgentLoad(a.Key())
 		var value *float64
 		if v, ok := gaugeOrSlotUtilization(a, &load, gauge); known && ok {
-			value, sum.Max = &v, max(sum.Max, v)
+			value = &v
+			sum.Max = max(sum.Max, v)
 		}
 		g.addAgent(a, value)
 		for _, l := range a.AllLabels() {
@@ -70,8 +75,11 @@ func (h *Handler) buildAgentGroups(agents []*model.Agent, by, gauge string) *api
 			types.add(c.Type)
 		}
 	}
-	sum.Groups, sum.OmittedGroupCount = trimToLargestGroups(groups), max(0, len(groups)-MaxAgentGroups)
-	sum.Labels, sum.Gauges, sum.Types = labels.sorted(), gauges.sorted(), types.sorted()
+	sum.Groups = trimToLargestGroups(groups)
+	sum.OmittedGroupCount = max(0, len(groups)-MaxAgentGroups)
+	sum.Labels = labels.sorted()
+	sum.Gauges = gauges.sorted()
+	sum.Types = types.sorted()
 	return sum
 }
 

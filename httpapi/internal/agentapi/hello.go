@@ -55,7 +55,9 @@ func applyGrant(p access.Principal, g *model.AgentGrant, hello *wire.Hello) *job
 	if hello.Group != "" && hello.Group != g.Group {
 		return job.Errorf(job.Forbidden, access.CodeDenied, "%s was not granted the group %q", p.Name, hello.Group).WithHint(hint)
 	}
-	hello.Labels, hello.Group, hello.Name = granted, g.Group, hello.ID
+	hello.Labels = granted
+	hello.Group = g.Group
+	hello.Name = hello.ID
 	return nil
 }
 

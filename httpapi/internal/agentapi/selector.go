@@ -67,7 +67,8 @@ func (h *Handler) SelectTargets(ctx context.Context, namespace string, s *select
 	}
 	known := make([]selector.AgentAttributes, len(agents))
 	for i, a := range agents {
-		if known[i].Agent = a; !a.Status.Offline() {
+		known[i].Agent = a
+		if !a.Status.Offline() {
 			known[i] = h.selectorInput(s, a)
 		}
 	}
@@ -81,7 +82,9 @@ func UndecidedError(t selector.Targets) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	kind, reason, hint := job.Unavailable, "their gauges are not known yet", "retry when the cluster has a leader and the agents have sent a heartbeat"
+	kind := job.Unavailable
+	reason := "their gauges are not known yet"
+	hint := "retry when the cluster has a leader and the agents have sent a heartbeat"
 	if len(t.UndecidedUnregistered) > 0 || slices.ContainsFunc(t.Undecided, func(a *model.Agent) bool { return a.Status.Offline() }) {
 		kind, reason = job.Conflict, "they are offline or not registered"
 		hint = "connect the agents, or exclude them with id!=ID"

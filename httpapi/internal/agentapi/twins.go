@@ -90,7 +90,9 @@ func (h *Handler) twinRoutes() []rest.Route {
 
 // twinStateRoutes returns the PATCH and PUT routes for the desired or the reported state.
 func (h *Handler) twinStateRoutes(side model.TwinSide) []rest.Route {
-	path, name, subject := "/v1/agents/{id}/twin/"+side.String(), "Desired", "an agent's desired state"
+	path := "/v1/agents/{id}/twin/" + side.String()
+	name := "Desired"
+	subject := "an agent's desired state"
 	doc := "The state is stored even if the agent is offline or has never connected. A connected agent receives it immediately."
 	if side == model.TwinReported {
 		name, subject = "Reported", "an agent's reported state"

@@ -271,7 +271,8 @@ func (h *Handler) publicAlert(client access.Principal, row *model.Alert) *api.Al
 			target = access.Cluster()
 		}
 		if p.ResolvedAt == 0 && client.Can(access.View, target) {
-			a.Status, a.Problems = api.AlertFiring, append(a.Problems, p.Public())
+			a.Status = api.AlertFiring
+			a.Problems = append(a.Problems, p.Public())
 		}
 	}
 	now := h.Machine.Now()

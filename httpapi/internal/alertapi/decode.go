@@ -21,7 +21,8 @@ func decodeSpec(body rest.RawJSON) (*model.AlertSpec, error) {
 	s := new(model.AlertSpec)
 	duration := func(field string, to *job.Duration) rest.Field {
 		return rest.FuncField(field, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
-			if *to = d.Duration(p, raw, false); *to > 0 && *to < job.Second {
+			*to = d.Duration(p, raw, false)
+			if *to > 0 && *to < job.Second {
 				d.AddErrorf("invalid_value", p, "must be at least 1s")
 			}
 		})
@@ -40,7 +41,8 @@ func decodeSpec(body rest.RawJSON) (*model.AlertSpec, error) {
 	for _, list := range []*[]string{&s.Conditions, &s.Events, &s.CustomEvents} {
 		*list = slices.Compact(slices.Sorted(slices.Values(*list))) // a repeated type would be counted twice
 	}
-	s.GroupWait, s.Interval = cmp.Or(s.GroupWait, job.DefaultAlertGroupWait), cmp.Or(s.Interval, job.DefaultAlertInterval)
+	s.GroupWait = cmp.Or(s.GroupWait, job.DefaultAlertGroupWait)
+	s.Interval = cmp.Or(s.Interval, job.DefaultAlertInterval)
 	switch {
 	case s.WatchesEvents():
 		s.ResolveAfter = cmp.Or(s.ResolveAfter, job.DefaultAlertResolveAfter)
@@ -65,7 +67,8 @@ func decodeMute(body rest.RawJSON, now job.Time) (from, until job.Time, err erro
 		return 0, 0, rest.InvalidField("invalid_value", "/for", "or until is required, but not both")
 	}
 	from = cmp.Or(from, now)
-	if until = cmp.Or(until, from.Add(length)); until <= max(from, now) {
+	until = cmp.Or(until, from.Add(length))
+	if until <= max(from, now) {
 		return 0, 0, rest.InvalidField("invalid_value", "/until", fmt.Sprintf("is %s, but must be after %s", until, max(from, now)))
 	}
 	return from, until, nil

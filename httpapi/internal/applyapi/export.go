@@ -44,7 +44,8 @@ func (h *Handler) export(x *rest.Exchange) (*api.ResourceExport, error) {
 			return nil, err
 		}
 		n := escapedSize(text)
-		if size += n; size > maxBytes {
+		size += n
+		if size > maxBytes {
 			return nil, rest.TooLarge("", fmt.Sprintf("the export exceeds %d MiB; export one namespace at a time, or use `orrery backup`", maxBytes>>20))
 		}
 		if err := t.reserve(3 * n); err != nil { // encoding the response makes two copies
@@ -68,9 +69,11 @@ func exportResource(ctx context.Context, m *fsm.Machine, r ref) (file, text stri
 	if n == nil {
 		return "", "", err
 	}
-	if file = kinds[r.kind].file; r.kind.isNamespaced() {
+	file = kinds[r.kind].file
+	if r.kind.isNamespaced() {
 		namespace := cmp.Or(r.namespace, job.DefaultNamespace)
-		file, n = namespace+"/"+file, withDefault(n, "namespace", stringNode(namespace))
+		file = namespace + "/" + file
+		n = withDefault(n, "namespace", stringNode(namespace))
 	}
 	if r.name != "" {
 		n = withDefault(n, "name", stringNode(r.name))

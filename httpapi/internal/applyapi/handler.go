@@ -180,7 +180,8 @@ func (h *Handler) newPlan(ctx context.Context, t *task, in *api.ApplyRequest) (*
 		return nil, err
 	}
 	p := &plan{request: in, caller: t.caller, task: t, cluster: h.cluster, sandbox: h.newSandbox()}
-	if p.asViewer = in.DryRun && isViewer(t.caller.Principal, t.caller.Namespace); p.asViewer {
+	p.asViewer = in.DryRun && isViewer(t.caller.Principal, t.caller.Namespace)
+	if p.asViewer {
 		p.sandbox.HideIdentities()
 	}
 	return p, nil

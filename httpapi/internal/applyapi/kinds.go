@@ -113,7 +113,8 @@ func (r ref) putSteps(fields *yaml.Node) ([]step, error) {
 		if v := field(fields, p.field); v != nil && v.Tag != nullTag {
 			body = yamldoc.AppendJSON(nil, v)
 		}
-		steps, fields = append(steps, r.newStep(p.operationID, "/"+p.field, body)), without(fields, p.field)
+		steps = append(steps, r.newStep(p.operationID, "/"+p.field, body))
+		fields = without(fields, p.field)
 	}
 	switch {
 	case put == "" && len(fields.Content) > 0:

@@ -32,7 +32,8 @@ type task struct {
 
 // reserve charges n more bytes to the request.
 func (t *task) reserve(n int) error {
-	if t.reservedBytes += int64(n); t.reservedBytes > t.maxBytes {
+	t.reservedBytes += int64(n)
+	if t.reservedBytes > t.maxBytes {
 		return rest.TooLarge("", fmt.Sprintf("these resources need more than the %d MiB of memory that this node allows for one request; "+
 			"apply smaller sets, export one namespace at a time, or raise --memory", t.maxBytes>>20))
 	}

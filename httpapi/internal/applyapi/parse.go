@@ -73,7 +73,8 @@ func (p *plan) parseFiles(ctx context.Context) (list []*document, _ error) {
 			if root == nil {
 				continue
 			}
-			if count++; root.Tag == nullTag {
+			count++
+			if root.Tag == nullTag {
 				continue
 			}
 			d := &document{section: s, root: root}
@@ -88,7 +89,8 @@ func (p *plan) parseFiles(ctx context.Context) (list []*document, _ error) {
 			if d.kind == kindWorkflow && len(d.fields.Content) == len(root.Content) {
 				plainWorkflow = d
 			}
-			defined[d.ref], list = d.locate(""), append(list, d)
+			defined[d.ref] = d.locate("")
+			list = append(list, d)
 			d.unload()
 		}
 		if plainWorkflow != nil && count == 1 {
@@ -110,9 +112,12 @@ func (p *plan) parseSection(ctx context.Context, s section) (root *yaml.Node, _ 
 		p.problems.add(s.describe(err))
 	} else if n != nil {
 		measured := measure(n)
-		if root, size = n, measured.jsonBytes; size > maxDocumentBytes {
+		root = n
+		size = measured.jsonBytes
+		if size > maxDocumentBytes {
 			p.problems.add(s.location(n.Line), fmt.Sprintf("the document is larger than %d MiB as JSON, after aliases are expanded", maxDocumentBytes>>20))
-			root, size = nil, 0
+			root = nil
+			size = 0
 		} else if field(n, "steps") != nil { // a workflow is stored as YAML
 			size += min(measured.layoutBytes, job.MaxDefinitionBytes)
 		}
@@ -128,7 +133,10 @@ func (d *document) load() {
 	}
 }
 
-func (d *document) unload() { d.root, d.fields = nil, nil }
+func (d *document) unload() {
+	d.root = nil
+	d.fields = nil
+}
 
 // readHeader sets d.ref and d.fields. If it cannot, it returns the invalid field and the problem.
 func (d *document) readHeader(defaultKind, namespace string) (at, problem string) {
@@ -138,16 +146,20 @@ func (d *document) readHeader(defaultKind, namespace string) (at, problem string
 	header := map[string]string{"kind": defaultKind}
 	expectWorkflow := defaultKind == kindWorkflow.String() && field(d.root, "kind") == nil
 	if name := field(d.root, "workflow"); name != nil && (expectWorkflow || field(d.root, "steps") != nil) {
-		header["kind"], header["name"] = kindWorkflow.String(), name.Value
+		header["kind"] = kindWorkflow.String()
+		header["name"] = name.Value
 	}
 	for _, name := range []string{"kind", "name", "namespace"} {
 		if v := field(d.root, name); v != nil {
-			if header[name] = v.Value; v.Value == "" || v.Tag == nullTag {
+			header[name] = v.Value
+			if v.Value == "" || v.Tag == nullTag {
 				return name, name + " must be a string that is not empty"
 			}
 		}
 	}
-	d.kind, d.name, d.fields = kind(slices.Index(kindNames(), header["kind"])), header["name"], without(d.root, "kind", "name", "namespace")
+	d.kind = kind(slices.Index(kindNames(), header["kind"]))
+	d.name = header["name"]
+	d.fields = without(d.root, "kind", "name", "namespace")
 	switch {
 	case header["kind"] == "":
 		return "", "kind is required; use " + textutil.FormatChoices(kindNames())

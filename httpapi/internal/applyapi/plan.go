@@ -66,7 +66,8 @@ func (p *plan) build(ctx context.Context) error {
 		return rest.BadRequest("invalid_value", "the files define no resources")
 	}
 	if p.asViewer {
-		if documents, err = p.viewableDocuments(documents); err != nil {
+		documents, err = p.viewableDocuments(documents)
+		if err != nil {
 			return err
 		}
 	}
@@ -167,14 +168,16 @@ func (p *plan) put(ctx context.Context, d *document) error {
 // save saves a document in the sandbox, and compares the resource with its earlier definition.
 func (p *plan) save(ctx context.Context, d *document) (err error) {
 	m, c := p.sandbox.Machine, &change{ref: d.ref, action: api.ResourceUpdate}
-	if c.steps, err = d.putSteps(d.fields); err != nil {
+	c.steps, err = d.putSteps(d.fields)
+	if err != nil {
 		return err
 	}
 	if d.source != "" {
 		c.steps[0].Body = []byte(d.source)
 	}
 	if d.kind == kindWorkflow { // free the nodes, because the workflow is parsed three more times
-		d.root, d.fields = nil, compact(d.fields)
+		d.root = nil
+		d.fields = compact(d.fields)
 	}
 	before, ranAs, err := definitionOf(ctx, m, d)
 	if err != nil {
@@ -212,7 +215,9 @@ func (p *plan) save(ctx context.Context, d *document) (err error) {
 		p.unchanged++
 		return nil
 	case same:
-		c.action, c.steps, c.warnings = api.ResourceAdopt, nil, nil
+		c.action = api.ResourceAdopt
+		c.steps = nil
+		c.warnings = nil
 	case before == nil && !d.isImplicit():
 		c.action = api.ResourceCreate
 	}
@@ -234,7 +239,8 @@ func sameFields(a, b *yaml.Node) bool {
 
 func (p *plan) add(c *change, before, after *yaml.Node) {
 	p.resultBytes += changeOverheadBytes + len(c.name) + escapedSize(strings.Join(c.warnings, ""))
-	if p.changes = append(p.changes, c); !p.request.DryRun {
+	p.changes = append(p.changes, c)
+	if !p.request.DryRun {
 		return
 	}
 	if p.resultBytes > maxDiffBytes {
@@ -297,7 +303,8 @@ func (p *plan) execute(ctx context.Context) error {
 		if c.action == api.ResourceDelete {
 			err = p.checkPrunable(ctx, p.cluster, c.ref) // the cluster may have changed since the dry run
 		}
-		if err = cmp.Or(err, context.Cause(ctx)); err == nil {
+		err = cmp.Or(err, context.Cause(ctx))
+		if err == nil {
 			// Finish the change even if the client disconnects, or the resource could be left outside its set.
 			changeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeTimeout)
 			err = p.perform(changeCtx, p.cluster, c)

@@ -41,7 +41,8 @@ func (p *plan) prune(ctx context.Context, documents []*document) error {
 		if !p.mayInspect(r) {
 			return job.Errorf(job.Forbidden, access.CodeDenied, "the set %s manages resources that you lack the permission to delete", p.set)
 		}
-		if err = conflicts[r]; err == nil {
+		err = conflicts[r]
+		if err == nil {
 			err = p.remove(ctx, r)
 		}
 		if err := p.report(r, func(job.FieldError) string { return "prune" }, err); err != nil {

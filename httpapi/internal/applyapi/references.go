@@ -182,7 +182,8 @@ func (t *Target) workflowReferences(ctx context.Context, r ref, version int) (li
 			switch e.Kind {
 			case workflow.StartsWorkflow:
 				child := versionRef{ref{kindWorkflow, r.namespace, e.Name}, e.Version}
-				if list = append(list, child.ref); e.Version != 0 && len(queue) <= maxInspectedVersions && !slices.Contains(queue, child) {
+				list = append(list, child.ref)
+				if e.Version != 0 && len(queue) <= maxInspectedVersions && !slices.Contains(queue, child) {
 					queue = append(queue, child)
 				}
 			case workflow.SendsRequest:

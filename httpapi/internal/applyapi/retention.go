@@ -91,7 +91,8 @@ func (p *plan) checkRetentionOrder() {
 func dipsWhileApplied(levels, final [4]job.Duration) bool {
 	floor := min(cmp.Or(levels[:]...), cmp.Or(final[:]...))
 	for i := len(levels) - 1; i > 0; i-- {
-		if levels[i] = final[i]; cmp.Or(levels[:]...) < floor {
+		levels[i] = final[i]
+		if cmp.Or(levels[:]...) < floor {
 			return true
 		}
 	}

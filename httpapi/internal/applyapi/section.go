@@ -22,7 +22,11 @@ type section struct {
 // splitFile splits a file before each line that starts a document. YAML allows no such line inside a value.
 func splitFile(path, text string) iter.Seq[section] {
 	return func(yield func(section) bool) {
-		start, end, linesBefore, lines, afterDirective := 0, 0, 0, 0, false
+		start := 0
+		end := 0
+		linesBefore := 0
+		lines := 0
+		afterDirective := false
 		for line := range strings.Lines(text) {
 			isMarker := line == "---" || strings.HasPrefix(line, "---") && strings.ContainsAny(line[3:4], " \t\r\n")
 			if isMarker || strings.HasPrefix(line, "%YAML ") {
@@ -34,7 +38,8 @@ func splitFile(path, text string) iter.Seq[section] {
 				}
 				afterDirective = !isMarker
 			}
-			end, lines = end+len(line), lines+1
+			end += len(line)
+			lines++
 		}
 		yield(section{path, text[start:], linesBefore})
 	}
@@ -47,7 +52,8 @@ func (s section) parse() (*yaml.Node, error) {
 	var fromLine *yaml.Node
 	isOneObject := strings.HasPrefix(line, "{") && !strings.Contains(line, "\n")
 	if isOneObject && len(line) <= maxDocumentBytes && json.Valid([]byte(line)) {
-		if fromLine = fromLargeJSON([]byte(line)); fromLine != nil && isLargeJSON(line) {
+		fromLine = fromLargeJSON([]byte(line))
+		if fromLine != nil && isLargeJSON(line) {
 			return fromLine, nil
 		}
 	}

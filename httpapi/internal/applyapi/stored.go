@@ -164,7 +164,8 @@ func namespaceDefinition(m *fsm.Machine, name string) *containerDefinition {
 		return d
 	}
 	if n := m.Namespace(name); n != nil {
-		d.Description, d.Retention = n.Description, n.Retention
+		d.Description = n.Description
+		d.Retention = n.Retention
 		return d
 	}
 	return nil

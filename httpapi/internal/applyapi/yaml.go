@@ -125,7 +125,8 @@ const maxBlockDepth = 16
 // forEncoding returns a copy of n without anchors and explicit tags.
 func forEncoding(n *yaml.Node, quote bool, depth int) *yaml.Node {
 	c := *n
-	c.Anchor, c.Content = "", nil
+	c.Anchor = ""
+	c.Content = nil
 	switch {
 	case c.Tag != "!!str":
 		c.Tag = ""

@@ -62,7 +62,8 @@ func (c *chunkReader) ReadAt(p []byte, offset int64) (n int, err error) {
 			if err := c.ctx.Err(); err != nil {
 				return n, err
 			}
-			if c.chunk, err = c.reader.ArtifactChunk(c.ctx, c.artifact, seq); err != nil {
+			c.chunk, err = c.reader.ArtifactChunk(c.ctx, c.artifact, seq)
+			if err != nil {
 				return n, err
 			}
 			c.seq = seq

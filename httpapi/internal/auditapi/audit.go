@@ -126,7 +126,8 @@ func (h *Handler) export(x *rest.Exchange, f *query.AuditFilter, before job.ID) 
 			for i := 0; i < len(rows) && err == nil; i++ {
 				err = s.WriteEvent("", "", rows[i])
 			}
-			if before = next; err != nil || next == 0 {
+			before = next
+			if err != nil || next == 0 {
 				return err
 			}
 		}

@@ -69,7 +69,8 @@ var ErrUnknownToken = job.Errorf(job.Unauthorized, "invalid_token", "the token w
 // request has valid credentials, and response.AuthError otherwise.
 func (a *Authenticator) Identify(x *rest.Exchange) {
 	if a.tokens == nil {
-		if x.AuthError = a.checkHostAndOrigin(x.Request); x.AuthError != nil {
+		x.AuthError = a.checkHostAndOrigin(x.Request)
+		if x.AuthError != nil {
 			return
 		}
 	}

@@ -89,7 +89,8 @@ func (h *SessionHandler) WriteSession(x *rest.Exchange) error {
 		}
 	}
 	if h.SSO != nil {
-		s.SSO, s.SSOURL = true, h.SSO.BaseURL()+SSOStartPath
+		s.SSO = true
+		s.SSOURL = h.SSO.BaseURL() + SSOStartPath
 	}
 	x.Header().Set("Cache-Control", "no-store")
 	return x.WriteJSON(http.StatusOK, &s)
@@ -200,7 +201,8 @@ func (h *SessionHandler) revokeSession(ctx context.Context, x *rest.Exchange, se
 		if err := h.Backend.CatchUpWithLeader(ctx); err != nil {
 			return err
 		}
-		if row = h.Auth.issued.find(secret); row == nil {
+		row = h.Auth.issued.find(secret)
+		if row == nil {
 			return nil
 		}
 	}

@@ -197,7 +197,8 @@ func (h *SessionHandler) createSSOSession(x *rest.Exchange, flow sso.Flow, code 
 		return "", h.rejectUserWithoutRoles(x, user)
 	}
 	session, c := newSession(user.Identity)
-	if c.Groups = user.Groups; len(c.Groups) > maxGroups {
+	c.Groups = user.Groups
+	if len(c.Groups) > maxGroups {
 		c.Groups = withRoles[:min(len(withRoles), maxGroups)]
 	}
 	return session, h.propose(x.Context(), x, c)

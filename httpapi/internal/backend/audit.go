@@ -31,7 +31,8 @@ const (
 func attachAudit(x *rest.Exchange, item *command.Item) {
 	switch {
 	case x.IsAudited():
-		item.Audit, x.Audit.Recorded = x.NewAuditEntry(), true
+		item.Audit = x.NewAuditEntry()
+		x.Audit.Recorded = true
 		if x.Route == nil {
 			describeSessionCommand(item)
 		}
@@ -46,11 +47,14 @@ func attachAudit(x *rest.Exchange, item *command.Item) {
 func describeSessionCommand(item *command.Item) {
 	switch c := item.Command.(type) {
 	case *command.CreateToken: // the client has no identity until the session exists
-		item.Audit.Identity, item.Audit.TokenID = c.Token.Identity, ""
+		item.Audit.Identity = c.Token.Identity
+		item.Audit.TokenID = ""
 	case *command.RevokeToken:
-		item.Audit.Action, item.Audit.TokenID = "signOut", c.ID
+		item.Audit.Action = "signOut"
+		item.Audit.TokenID = c.ID
 	case *command.DeleteIdentity:
-		item.Audit.Action, item.Audit.TokenID = "deleteIdentity", ""
+		item.Audit.Action = "deleteIdentity"
+		item.Audit.TokenID = ""
 	}
 }
 
@@ -93,7 +97,9 @@ func (b *Backend) RecordDenial(ctx context.Context, e *model.AuditEntry, code st
 	if n == 0 || n > maxDenialsPerWindow {
 		return
 	}
-	e.Category, e.Result, e.Detail = job.AuditDenial, job.AuditDenied, code
+	e.Category = job.AuditDenial
+	e.Result = job.AuditDenied
+	e.Detail = code
 	if n == maxDenialsPerWindow {
 		e.Detail += "; further denials are omitted for up to a minute"
 	}
@@ -103,7 +109,9 @@ func (b *Backend) RecordDenial(ctx context.Context, e *model.AuditEntry, code st
 // RecordRemoteCommand records a call or message before it is sent. If mayOmitRepeats is set, it
 // records identical entries only once in each auditWindow.
 func (b *Backend) RecordRemoteCommand(ctx context.Context, e *model.AuditEntry, mayOmitRepeats bool) {
-	e.Category, e.Result, e.Detail = job.AuditExecution, job.AuditStarted, rest.AuditText(e.Detail)
+	e.Category = job.AuditExecution
+	e.Result = job.AuditStarted
+	e.Detail = rest.AuditText(e.Detail)
 	key := remoteCommandKey{e.Identity, strings.Join(e.RequestedBy, " "), e.TokenID, e.Address, e.Namespace, e.Target, e.Detail}
 	if !mayOmitRepeats || b.remoteCommands.add(key) <= 1 {
 		b.RecordAudit(ctx, e)
@@ -126,7 +134,8 @@ func (w *windowCounter[K]) add(key K) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.counts == nil || time.Since(w.start) >= auditWindow {
-		w.start, w.counts = time.Now(), map[K]int{}
+		w.start = time.Now()
+		w.counts = map[K]int{}
 	}
 	if w.counts[key] > 0 || len(w.counts) < maxWindowKeys {
 		w.counts[key]++

@@ -47,7 +47,8 @@ func (m *stalenessMonitor) add(x *rest.Exchange, cancel context.CancelFunc) {
 	defer m.mu.Unlock()
 	if len(m.requests) == 0 {
 		ctx, stop := context.WithCancel(context.Background())
-		m.requests, m.stop = map[*rest.Exchange]context.CancelFunc{}, stop
+		m.requests = map[*rest.Exchange]context.CancelFunc{}
+		m.stop = stop
 		go m.run(ctx)
 	}
 	m.requests[x] = cancel

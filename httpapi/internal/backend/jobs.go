@@ -48,7 +48,8 @@ func (b *Backend) ReserveJobResponseMemory(x *rest.Exchange, j *model.Job) (*mod
 			return nil, err
 		}
 		var err error
-		if j, err = b.Machine.Job(x.Context(), id); err != nil {
+		j, err = b.Machine.Job(x.Context(), id)
+		if err != nil {
 			return nil, err
 		}
 	}

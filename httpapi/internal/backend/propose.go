@@ -63,7 +63,9 @@ func (b *Backend) ProposeItems(ctx context.Context, x *rest.Exchange, items ...c
 	}
 	b.attachTraces(ctx, x, items)
 	for i := range items {
-		items[i].Actor, items[i].Credential, items[i].Namespace = x.Principal.Name, credential, x.Namespace
+		items[i].Actor = x.Principal.Name
+		items[i].Credential = credential
+		items[i].Namespace = x.Namespace
 		if err := b.CheckCommandSupported(ctx, items[i].Command); err != nil {
 			return nil, err
 		}

@@ -61,7 +61,8 @@ func (ws *watcherSet) addWatcher(id job.ID, terminalOnly bool) *Watcher {
 	ws.watchersByID[id] = append(ws.watchersByID[id], w)
 	if ws.stopDispatchLoop == nil && !ws.closed {
 		ctx, stop := context.WithCancel(context.Background())
-		ws.stopDispatchLoop, ws.dispatchLoopDone = stop, make(chan struct{})
+		ws.stopDispatchLoop = stop
+		ws.dispatchLoopDone = make(chan struct{})
 		go ws.dispatchLoop(ctx, ws.subscribeToFeed())
 	}
 	return w

@@ -98,7 +98,8 @@ func (h *Handler) explainUnfinishedBatch(ctx context.Context, p access.Principal
 	h.JobHandler.ExplainJobState(ctx, p, one, jobs[0], h.Machine.Now())
 	for _, reason := range one.Reasons {
 		text := fmt.Sprintf("job %d in the batch is waiting: %s", jobs[0].ID, reason)
-		if e.Reasons = append(e.Reasons, text); slices.Contains(one.Warnings, reason) {
+		e.Reasons = append(e.Reasons, text)
+		if slices.Contains(one.Warnings, reason) {
 			e.Warnings = append(e.Warnings, text)
 		}
 	}

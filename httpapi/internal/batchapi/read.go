@@ -12,7 +12,8 @@ import (
 
 func batchView(b *model.Batch) *api.Batch {
 	p := api.BatchProgress{Total: b.Jobs.Total()}
-	if p.Ended = p.Total - b.Jobs.Unfinished(); p.Total > 0 {
+	p.Ended = p.Total - b.Jobs.Unfinished()
+	if p.Total > 0 {
 		p.Percent = float64(p.Ended*1000/p.Total) / 10
 	}
 	own := *b

@@ -140,7 +140,8 @@ func (h *Handler) decodeBatch(x *rest.Exchange, raw []byte, now job.Time) (*comm
 		rest.ValueField("metadata", &s.Metadata, (*rest.Decoder).Labels), rest.IntField("parent", &s.Parent, 1, 1<<62), rest.BoolField("open", &c.KeepOpen),
 		rest.FuncField("jobs", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			jobs, err := h.decodeBatchJobs(x, d, p, value, now)
-			c.Jobs, inner = jobs, cmp.Or(inner, rest.MergeFieldErrors(d, err))
+			c.Jobs = jobs
+			inner = cmp.Or(inner, rest.MergeFieldErrors(d, err))
 		}),
 		rest.ValueField("on_success", &s.OnSuccess, callback), rest.ValueField("on_failure", &s.OnFailure, callback), rest.ValueField("on_complete", &s.OnComplete, callback),
 	})
@@ -190,7 +191,8 @@ func (h *Handler) decodeBatchJobs(x *rest.Exchange, d *rest.Decoder, p rest.Fiel
 	d.ForEachElement(p, raw, "jobs", job.MaxBatchJobs, func(p rest.FieldPath, raw []byte) {
 		// Check for cancellation before each job. Admitting a job can be slow, because it may
 		// evaluate a schema and expressions.
-		if stopErr = cmp.Or(stopErr, x.Context().Err()); stopErr != nil {
+		stopErr = cmp.Or(stopErr, x.Context().Err())
+		if stopErr != nil {
 			return
 		}
 		var c *command.Submit
@@ -201,11 +203,13 @@ func (h *Handler) decodeBatchJobs(x *rest.Exchange, d *rest.Decoder, p rest.Fiel
 		if itemErr == nil {
 			c, itemErr = h.SubmitHandler.AdmitSubmission(x, s, p, now)
 		}
-		if stopErr = budget.ChargeJob(c, itemErr); stopErr != nil {
+		stopErr = budget.ChargeJob(c, itemErr)
+		if stopErr != nil {
 			return
 		}
 		if itemErr != nil {
-			if itemErr = rest.MergeFieldErrors(d, itemErr); itemErr != nil && err == nil {
+			itemErr = rest.MergeFieldErrors(d, itemErr)
+			if itemErr != nil && err == nil {
 				err = itemErr
 			}
 			return

@@ -36,7 +36,8 @@ func (h *Handler) auditCallOutcome(ctx context.Context, c *activeCall, end *api.
 		counts[t.Status]++
 	}
 	e := c.auditEntry()
-	e.Category, e.Detail = job.AuditExecution, "type "+c.callMessage.Type
+	e.Category = job.AuditExecution
+	e.Detail = "type " + c.callMessage.Type
 	for _, status := range slices.Sorted(maps.Keys(counts)) {
 		e.Detail += fmt.Sprintf(", %d %s", counts[status], status)
 	}
@@ -62,10 +63,13 @@ func (c *activeCall) auditEntry() *model.AuditEntry {
 	for _, a := range c.targetAgents[:min(len(c.targetAgents), maxAuditedAgents)] {
 		agents = append(agents, a.ID)
 	}
-	e.Action, e.Namespace = "call", cmp.Or(c.targetAgents[0].Namespace, job.DefaultNamespace)
-	e.Target, e.Detail = "/v1/agents/"+agents[0], "type "+c.callMessage.Type
+	e.Action = "call"
+	e.Namespace = cmp.Or(c.targetAgents[0].Namespace, job.DefaultNamespace)
+	e.Target = "/v1/agents/" + agents[0]
+	e.Detail = "type " + c.callMessage.Type
 	if n := len(c.targetAgents); n > 1 {
-		e.Target, e.Detail = "/v1/agents", fmt.Sprintf("%s on %d agents, including %s", e.Detail, n, strings.Join(agents, ", "))
+		e.Target = "/v1/agents"
+		e.Detail = fmt.Sprintf("%s on %d agents, including %s", e.Detail, n, strings.Join(agents, ", "))
 	}
 	return &e
 }

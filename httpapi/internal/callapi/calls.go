@@ -76,7 +76,8 @@ func (h *Handler) Resource() rest.Resource {
 		rest.MediaText:   "The handlers' log lines and replies, one per line.",
 	}
 	results := maps.Clone(streams)
-	results[rest.MediaJSON], results[rest.MediaBinary] = "The JSON value that the handler returned.", "The raw bytes that the handler returned."
+	results[rest.MediaJSON] = "The JSON value that the handler returned."
+	results[rest.MediaBinary] = "The raw bytes that the handler returned."
 	commonParams := []rest.Param{
 		{Name: "timeout", Kind: "duration", DefaultValue: "30s", Doc: "The time that handlers have to reply. The maximum is 24h."},
 		{Name: "idle_timeout", Kind: "duration", Doc: "End the call if no agent sends anything for this long. Disabled by default."},
@@ -234,7 +235,8 @@ func (h *Handler) callAgents(x *rest.Exchange) error {
 	c.stopAfterReplyCount = int(x.Query.Integer("max_replies", 0, 1, 1<<20))
 	err = h.chooseTargetsFromQuery(x.Context(), x.Namespace, c, x.Query)
 	if !x.Principal.CanViewAgents(x.Namespace) {
-		c.skippedTargets, err = nil, concealAgents(err, c.callMessage.Type)
+		c.skippedTargets = nil
+		err = concealAgents(err, c.callMessage.Type)
 	}
 	if err != nil {
 		return err

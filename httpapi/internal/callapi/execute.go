@@ -110,7 +110,8 @@ func (h *Handler) callNow(ctx context.Context, c *activeCall, onMessage func(mod
 		canRetry := len(c.targetAgents) == 1 && len(c.spareAgents) > 0 && c.spareAgents[0].Status == job.AgentReady
 		req := &agentconn.CallAgentsRequest{Agents: agents, Call: c.callMessage, Input: c.streamedInput}
 		err := h.Caller.CallAgents(ctx, req, func(agent model.Key, m *wire.Message) error {
-			if retry = canRetry && m.Reply != nil && canTryAnotherAgent(m.Reply); retry {
+			retry = canRetry && m.Reply != nil && canTryAnotherAgent(m.Reply)
+			if retry {
 				return nil
 			}
 			return onMessage(agent, m)
@@ -118,7 +119,8 @@ func (h *Handler) callNow(ctx context.Context, c *activeCall, onMessage func(mod
 		if !retry {
 			return err
 		}
-		c.targetAgents, c.spareAgents = c.spareAgents[:1], c.spareAgents[1:]
+		c.targetAgents = c.spareAgents[:1]
+		c.spareAgents = c.spareAgents[1:]
 		h.auditCall(ctx, c)
 		agents = c.targetAgents
 	}

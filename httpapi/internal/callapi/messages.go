@@ -61,7 +61,8 @@ func (h *Handler) sendMessage(x *rest.Exchange) error {
 		return err
 	}
 	var err error
-	if p.Data, p.Bytes, err = readPayload(x); err != nil {
+	p.Data, p.Bytes, err = readPayload(x)
+	if err != nil {
 		return err
 	}
 	agent, err := h.Machine.Agent(x.Key())

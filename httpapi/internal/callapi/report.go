@@ -25,7 +25,8 @@ func (r *callReport) addReply(reply *api.CallReply) (offline bool) {
 	t := api.CallTarget{Agent: reply.Agent, Status: api.TargetFailed}
 	switch completed := reply.Outcome == job.OutcomeCompleted.String(); {
 	case completed && r.call.callMessage.FireAndForget:
-		t.Status, t.Reason = api.TargetUnknown, "sent without waiting for a reply"
+		t.Status = api.TargetUnknown
+		t.Reason = "sent without waiting for a reply"
 	case completed:
 		t.Status = api.TargetSucceeded
 	case reply.Error == nil:
@@ -34,7 +35,8 @@ func (r *callReport) addReply(reply *api.CallReply) (offline bool) {
 		r.addOffline(t, reply)
 		return true
 	case slices.Contains([]string{"agent_gone", "link_broken", "memory_full"}, reply.Error.Kind):
-		t.Status, t.Reason = api.TargetUnknown, "the reply was lost"
+		t.Status = api.TargetUnknown
+		t.Reason = "the reply was lost"
 	}
 	r.targets = append(r.targets, t)
 	return false
@@ -42,13 +44,15 @@ func (r *callReport) addReply(reply *api.CallReply) (offline bool) {
 
 // addOffline records a target whose handler did not start, as unreachable or skipped.
 func (r *callReport) addOffline(t api.CallTarget, reply *api.CallReply) {
-	if t.Status = api.TargetUnreachable; r.call.offline == offlineSkip {
+	t.Status = api.TargetUnreachable
+	if r.call.offline == offlineSkip {
 		t.Status = api.TargetSkipped
 	}
 	if slices.Contains(r.call.unregisteredIDs, t.Agent) {
 		t.Reason = "not registered"
 	}
-	r.targets, r.offlineReplies = append(r.targets, t), append(r.offlineReplies, reply)
+	r.targets = append(r.targets, t)
+	r.offlineReplies = append(r.offlineReplies, reply)
 }
 
 // addUndecided records the targets that were not called because their match is not known.

@@ -144,11 +144,12 @@ func (h *Handler) callAndCollectReplies(ctx context.Context, end context.CancelC
 		return nil
 	})
 	var err error
-	if res.CallEnd, err = h.executeCall(ctx, end, c, func(p *api.CallPart) error {
+	res.CallEnd, err = h.executeCall(ctx, end, c, func(p *api.CallPart) error {
 		if p.Reply != nil {
 			size += rest.EstimateFailureJSONSize(p.Reply.Error) + len(p.Reply.Result) + len(p.Reply.ResultBytes)
 		}
-		if size += len(p.DataBytes); size > maxCollectedReplyBytes {
+		size += len(p.DataBytes)
+		if size > maxCollectedReplyBytes {
 			return job.Errorf(job.TooLarge, "too_large", "the total size of the replies exceeds the limit of %d bytes", maxCollectedReplyBytes).WithHint("stream them with Accept: %s", rest.MediaNDJSON)
 		}
 		// If memory is short, report too_large instead of status 429. A 429 would make the
@@ -157,7 +158,8 @@ func (h *Handler) callAndCollectReplies(ctx context.Context, end context.CancelC
 			return job.Errorf(job.TooLarge, "too_large", "the handlers ran, but this node does not have enough memory to collect %d bytes of replies", size).WithHint("stream them with Accept: %s", rest.MediaNDJSON)
 		}
 		return collect(p)
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	return x.WriteJSON(http.StatusOK, &res)

@@ -121,5 +121,6 @@ func (c *activeCall) chooseTargets(candidates []*model.Agent, n int) {
 		}
 	}
 	ready = append(ready, others...)
-	c.targetAgents, c.spareAgents = ready[:n:n], ready[n:]
+	c.targetAgents = ready[:n:n]
+	c.spareAgents = ready[n:]
 }

@@ -30,7 +30,9 @@ func (h *Handler) testChannel(x *rest.Exchange) (*api.ChannelTest, error) {
 		return nil, job.Errorf(job.Overloaded, "overloaded", "too many test messages are in flight; try again in a few seconds")
 	}
 	entry := x.NewAuditEntry()
-	entry.Category, entry.Result, entry.Detail = job.AuditExecution, job.AuditStarted, strings.Join(c.SecretNames(), " ")
+	entry.Category = job.AuditExecution
+	entry.Result = job.AuditStarted
+	entry.Detail = strings.Join(c.SecretNames(), " ")
 	h.RecordAudit(x.Context(), entry)
 	n := &workflow.NotifyRequest{Timeout: testTimeout, Message: &workflow.ChannelMessage{
 		ID: "msg_" + rand.Text(), Channel: c, Title: "Test message from Orrery", Text: "The channel " + x.Name + " works.", Data: job.JSON(`{"test":true}`),
@@ -38,7 +40,8 @@ func (h *Handler) testChannel(x *rest.Exchange) (*api.ChannelTest, error) {
 	n.Message.Incidents = []workflow.Incident{{Key: n.Message.ID, Summary: n.Message.Title}, {Key: n.Message.ID, Resolved: true}}
 	var result api.ChannelTest
 	var err error
-	if n.SecretValues, err = h.Keys.Values(h.Machine, c.Namespace, c.SecretNames()...); err != nil {
+	n.SecretValues, err = h.Keys.Values(h.Machine, c.Namespace, c.SecretNames()...)
+	if err != nil {
 		result.Error = err.Error()
 	} else if _, failed := h.Send(x.Context(), n); failed != nil {
 		result.Error = workflow.TruncateError(failed).Message

@@ -187,7 +187,8 @@ func (h *Handler) downloadBackup(x *rest.Exchange) error {
 			release() // a client that has the last chunk may immediately request another backup
 		}
 		_ = rc.SetWriteDeadline(time.Now().Add(TransferChunkTimeout))
-		if err = ctx.Err(); err == nil {
+		err = ctx.Err()
+		if err == nil {
 			_, err = x.Write(chunk[:n])
 		}
 		if err != nil {

@@ -181,7 +181,9 @@ func (p *apiPage) writeFields(s *apiSchema, isRequest bool) {
 	}
 	var required, optional strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(s.Properties)) {
-		field, rows, note := s.Properties[name], &optional, ""
+		field := s.Properties[name]
+		rows := &optional
+		note := ""
 		if isRequest && slices.Contains(s.Required, name) {
 			rows, note = &required, ", required"
 		}

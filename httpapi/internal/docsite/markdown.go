@@ -153,7 +153,8 @@ func (b *pageBuilder) addHeading(n *ast.Heading) {
 	if id, ok := n.AttributeString("id"); ok {
 		s.anchor = fmt.Sprintf("%s", id)
 	}
-	if b.anchors[s.anchor]++; b.anchors[s.anchor] > 1 {
+	b.anchors[s.anchor]++
+	if b.anchors[s.anchor] > 1 {
 		s.anchor = fmt.Sprintf("%s-%d", s.anchor, b.anchors[s.anchor]-1)
 	}
 	n.SetAttributeString("id", []byte(s.anchor))

@@ -248,7 +248,9 @@ func (x *searchIndex) search(query string) []searchResult {
 	results = results[:min(len(results), maxResults)]
 	for i := range results {
 		r := &results[i]
-		r.url, r.title, r.snippet = sectionURL(r.page, r.section), r.page.title, x.snippet(r.section.fullText(), terms)
+		r.url = sectionURL(r.page, r.section)
+		r.title = r.page.title
+		r.snippet = x.snippet(r.section.fullText(), terms)
 		if r.section.level > 1 {
 			r.title += " › " + r.section.heading
 		}

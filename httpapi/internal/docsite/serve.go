@@ -106,7 +106,8 @@ func (s *Site) suggest(name string) ([]searchResult, error) {
 	var links []navLink
 	for _, group := range s.nav {
 		for _, link := range group.links {
-			known, links = append(known, path.Base(link.name)), append(links, link)
+			known = append(known, path.Base(link.name))
+			links = append(links, link)
 		}
 	}
 	var results []searchResult

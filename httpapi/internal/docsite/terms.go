@@ -72,7 +72,8 @@ func (v vocabulary) terms(text string) (all []string) {
 		if alias, ok := v.aliases[previous+" "+term]; ok {
 			all, term = all[:len(all)-1], alias
 		}
-		all, previous = append(all, term), term
+		all = append(all, term)
+		previous = term
 	}
 	return all
 }

@@ -69,7 +69,8 @@ func (h *Handler) followChanges(x *rest.Exchange) error {
 	if name, _ := x.Query.String("namespace"); name != "" {
 		namespaces = []string{name}
 	}
-	if namespaces, err = namespacesOrHeader(x.Request, namespaces); err != nil {
+	namespaces, err = namespacesOrHeader(x.Request, namespaces)
+	if err != nil {
 		return err
 	}
 	visible, err := h.visibilityFor(x.Principal, namespaces)
@@ -131,7 +132,8 @@ func (h *Handler) streamChanges(ctx context.Context, s *rest.Stream, aggregator 
 // takeChangesMessage returns a message with the aggregated changes and resets the aggregator.
 func (h *Handler) takeChangesMessage(aggregator *changeAggregator) *api.ChangeSummary {
 	c := aggregator.takeChanges()
-	c.At, c.Leader = h.Machine.Now(), h.Node.Status().Leader
+	c.At = h.Machine.Now()
+	c.Leader = h.Node.Status().Leader
 	c.Index, _ = h.Machine.AppliedPosition()
 	return c
 }
@@ -208,7 +210,8 @@ func (c *changeAggregator) addResource(s *model.Subject) {
 	if _, known := set.keys[key]; known {
 		return
 	}
-	if set.truncated = len(set.orderedKeys) == maxChangedPerKind; !set.truncated {
+	set.truncated = len(set.orderedKeys) == maxChangedPerKind
+	if !set.truncated {
 		set.keys[key] = struct{}{}
 		set.orderedKeys = append(set.orderedKeys, key)
 	}

@@ -103,10 +103,12 @@ func (h *Handler) listOrFollowEvents(x *rest.Exchange) error {
 		return err
 	}
 	filter := parseEventFilter(q)
-	if filter.namespaces, err = namespacesOrHeader(x.Request, filter.namespaces); err != nil {
+	filter.namespaces, err = namespacesOrHeader(x.Request, filter.namespaces)
+	if err != nil {
 		return err
 	}
-	if filter.visible, err = h.visibilityFor(x.Principal, filter.namespaces); err != nil {
+	filter.visible, err = h.visibilityFor(x.Principal, filter.namespaces)
+	if err != nil {
 		return err
 	}
 	limit := int(q.Integer("limit", 100, 1, 5000))
@@ -124,13 +126,15 @@ func (h *Handler) listOrFollowEvents(x *rest.Exchange) error {
 		list := api.EventList{Events: []job.Event{}}
 		dataBytes := 0
 		next, more, err := h.scanStoredEvents(x.Context(), after, h.Machine.Feed().LastEvent(), filter, func(e *model.Event) (bool, error) {
-			list.Events, dataBytes = append(list.Events, *e.Public()), dataBytes+len(e.Data)
+			list.Events = append(list.Events, *e.Public())
+			dataBytes += len(e.Data)
 			return len(list.Events) < limit && dataBytes < maxDataBytesPerPage, nil
 		})
 		if err != nil {
 			return err
 		}
-		list.NextAfter, list.More = feed.FormatCursor(next), more
+		list.NextAfter = feed.FormatCursor(next)
+		list.More = more
 		return x.WriteJSON(http.StatusOK, &list)
 	}
 	if !q.Values.Has("limit") {
@@ -185,7 +189,8 @@ func (h *Handler) streamStoredEvents(x *rest.Exchange, format string, after job.
 			if err != nil {
 				return err
 			}
-			if after = next; !more || limit == 0 {
+			after = next
+			if !more || limit == 0 {
 				return s.WriteSSE("end", map[string]string{"next_after": feed.FormatCursor(next)})
 			}
 			if err := s.SendKeepAlive(feed.FormatCursor(next)); err != nil {
@@ -201,7 +206,8 @@ func (h *Handler) followEvents(x *rest.Exchange, format string, after job.EventI
 	sub := h.Machine.Feed().SubscribeWithoutRows(after)
 	return h.Follow(x, format, func(ctx context.Context, s *rest.Stream) (err error) {
 		for last := ""; err == nil && ctx.Err() == nil; {
-			if last, err = forwardEvents(ctx, s, sub, &filter, last); err == nil && ctx.Err() == nil {
+			last, err = forwardEvents(ctx, s, sub, &filter, last)
+			if err == nil && ctx.Err() == nil {
 				err = s.SendKeepAlive(last)
 			}
 		}

@@ -42,7 +42,9 @@ func parseEventFilter(q *rest.Query) eventFilter {
 			f.subjectIDs = append(f.subjectIDs, job.ID(id))
 		}
 	}
-	f.jobIDs, f.types, f.kinds = q.IDs("job", "a job"), parseTypePatterns(q), q.Choices("kind", "a resource kind", job.EventKinds())
+	f.jobIDs = q.IDs("job", "a job")
+	f.types = parseTypePatterns(q)
+	f.kinds = q.Choices("kind", "a resource kind", job.EventKinds())
 	return f
 }
 

@@ -47,7 +47,8 @@ func (v *visibility) includes(e *model.Event) bool {
 	}
 	switch e.Subject.Kind {
 	case job.KindJob:
-		t.Queue, t.Type = e.Queue, e.JobType
+		t.Queue = e.Queue
+		t.Type = e.JobType
 	case job.KindRun:
 		t.Workflow = e.Subject.Name
 	}

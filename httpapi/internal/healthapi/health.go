@@ -80,7 +80,8 @@ func (h *Handler) filter(all *api.HealthReport, p access.Principal, only string)
 			continue
 		}
 		if namespaces, ok := all.UncheckedIn[kind]; ok {
-			if namespaces = slices.DeleteFunc(namespaces, hidden); len(namespaces) == 0 {
+			namespaces = slices.DeleteFunc(namespaces, hidden)
+			if len(namespaces) == 0 {
 				continue
 			}
 			out.UncheckedIn[kind] = namespaces

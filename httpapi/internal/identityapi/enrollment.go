@@ -132,19 +132,23 @@ func (h *EnrollmentHandler) enroll(x *rest.Exchange, body rest.Body[api.EnrollRe
 		if h.CatchUpWithLeader(ctx) != nil {
 			return nil, job.Errorf(job.Unavailable, "token_unverifiable", "this node cannot reach the leader to check the join token").WithHint("try again, or use another node")
 		}
-		if row, rejection = h.Machine.CheckEnrollment(namespace, c, h.Machine.Now()); rejection != nil {
+		row, rejection = h.Machine.CheckEnrollment(namespace, c, h.Machine.Now())
+		if rejection != nil {
 			if rejection.Code != fsm.CodeInvalidJoinToken { // the client has a join token or key of this namespace
-				x.Namespace, x.Audit.EnrollingAgent = namespace, c.Agent
+				x.Namespace = namespace
+				x.Audit.EnrollingAgent = c.Agent
 			}
 			return nil, rejection
 		}
 	}
 	if row == nil {
-		x.Namespace, x.Principal = namespace, access.Principal{Name: access.AgentIdentity(namespace, c.Agent)}
+		x.Namespace = namespace
+		x.Principal = access.Principal{Name: access.AgentIdentity(namespace, c.Agent)}
 		if _, err := h.ProposeItem(x.Context(), x, command.Item{Command: c}); err != nil {
 			return nil, err
 		}
-		if row = h.Machine.Enrollment(model.KeyOf(namespace, c.Agent)); row == nil {
+		row = h.Machine.Enrollment(model.KeyOf(namespace, c.Agent))
+		if row == nil {
 			return nil, fsm.ErrNoEnrollment(c.Agent)
 		}
 	}

@@ -85,7 +85,8 @@ func (h *Handler) getIdentity(x *rest.Exchange) (*job.Identity, error) {
 // computed list happens to be empty does not grant the whole namespace by accident.
 func patternsField(name string, to *[]string) rest.Field {
 	return rest.FuncField(name, func(d *rest.Decoder, p rest.FieldPath, value []byte) {
-		if *to = d.Strings(p, value, access.MaxPatternsPerBinding); len(*to) == 0 && value[0] == '[' {
+		*to = d.Strings(p, value, access.MaxPatternsPerBinding)
+		if len(*to) == 0 && value[0] == '[' {
 			d.AddErrorf("invalid_value", p, "is empty; list at least one name, or omit the field")
 		}
 	})

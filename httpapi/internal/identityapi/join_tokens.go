@@ -92,7 +92,8 @@ func (h *EnrollmentHandler) createJoinToken(x *rest.Exchange, body rest.Body[api
 	if err != nil {
 		return nil, err
 	}
-	t.MaxUses, c.ExpiresIn = cmp.Or(t.MaxUses, 1), cmp.Or(c.ExpiresIn, job.Hour)
+	t.MaxUses = cmp.Or(t.MaxUses, 1)
+	c.ExpiresIn = cmp.Or(c.ExpiresIn, job.Hour)
 	join := token.Join{Namespace: cmp.Or(x.Namespace, job.DefaultNamespace)}
 	if h.ClusterCAs != nil {
 		join.CAFingerprint = trust.Fingerprint(h.ClusterCAs()[0])

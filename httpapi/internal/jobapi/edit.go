@@ -56,14 +56,16 @@ func DecodeJobPatch(d *rest.Decoder, p rest.FieldPath, raw []byte) (c job.JobCha
 		rest.ValueField("pinned_version", &c.PinnedVersion, decodeNonEmptyString),
 		rest.TimeField("run_at", &c.RunAt),
 		rest.FuncField("delay", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
-			if c.Delay = d.Duration(p, value, true); c.Delay == 0 {
+			c.Delay = d.Duration(p, value, true)
+			if c.Delay == 0 {
 				c.RunAt = runImmediatelyTime
 			}
 		}),
 		rest.RawJSONField("payload", &c.Payload),
 		rest.FuncField("payload_bytes", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
 			before := len(d.FieldErrors)
-			if c.PayloadBytes = d.Base64(p, value); len(c.PayloadBytes) == 0 && len(d.FieldErrors) == before {
+			c.PayloadBytes = d.Base64(p, value)
+			if len(c.PayloadBytes) == 0 && len(d.FieldErrors) == before {
 				d.AddErrorf("invalid_value", p, "is empty; specify a value or omit the field")
 			}
 		}),

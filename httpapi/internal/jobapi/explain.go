@@ -149,7 +149,8 @@ var concealedAgentReasons = map[scheduler.WaitReasonKind]string{
 func VisibleReasons(p access.Principal, j *model.Job, reasons []scheduler.WaitReason) (visible []scheduler.WaitReason) {
 	for _, r := range reasons {
 		if text, ok := concealedAgentReasons[r.Kind]; ok && !p.CanViewAgents(j.Namespace) {
-			r.Text, r.Agent = text, "ID"
+			r.Text = text
+			r.Agent = "ID"
 		}
 		if r.Kind == scheduler.FairnessWait && !p.Can(access.View, access.Target{Namespace: j.Namespace, Queue: j.Queue}) {
 			r.Text = "queue " + j.Queue + " is serving other jobs first"
@@ -273,7 +274,8 @@ func (e *Explainer) ExplainPending(j *model.Job, reasons []scheduler.WaitReason,
 			e.Stuck = e.Stuck || r.Until == 0
 			e.addNextStep("POST /v1/limits/%s/resume resumes the jobs with this key", url.PathEscape(r.Key))
 		case scheduler.AgentCordoned:
-			start, wait = start || r.Until == 0, wait || r.Until != 0
+			start = start || r.Until == 0
+			wait = wait || r.Until != 0
 			e.addNextStep("POST /v1/agents/%s/uncordon lets the agent receive jobs again", r.Agent)
 		case scheduler.RestoreHold:
 			e.addNextStep("wait until %s, when dispatching resumes automatically", r.Until)

@@ -44,7 +44,8 @@ func (h *Handler) explainChildSteps(ctx context.Context, p access.Principal, e *
 		}
 		e.Suggestions = append(e.Suggestions, inner.Suggestions...)
 		e.addNextStep("GET /v1/jobs/%d shows the descendant that the job is waiting for", d.job.ID)
-		e.Stuck, e.Warnings = inner.Stuck && !d.optional, inner.Warnings
+		e.Stuck = inner.Stuck && !d.optional
+		e.Warnings = inner.Warnings
 	}
 }
 

@@ -64,7 +64,8 @@ func FilterParams() []rest.Param {
 // ParseFilter parses the job filter in a query.
 func ParseFilter(q *rest.Query, now job.Time) (f model.JobFilter) {
 	f.States = rest.ParseEnumListParam[job.State](q, "state")
-	f.Retrying, f.Owned = q.Choice("retrying", "true") != "", q.Choice("owned", "true") != ""
+	f.Retrying = q.Choice("retrying", "true") != ""
+	f.Owned = q.Choice("owned", "true") != ""
 	f.Queues = q.ValidatedNames("queue")
 	f.Types = q.ValidatedNames("type")
 	f.Agents = q.ValidatedNames("agent")

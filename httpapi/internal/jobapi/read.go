@@ -63,8 +63,13 @@ func (h *Handler) listJobs(x *rest.Exchange) (*api.JobList, error) {
 func withoutLargeFields(j *job.Job) *job.Job {
 	short, spec := *j, *j.Spec
 	spec.Payload, spec.PayloadBytes = nil, nil
-	short.Spec, short.Result, short.ResultBytes = &spec, nil, nil
-	short.Attempts, short.Steps, short.Collected, short.WaitingFor = nil, nil, nil, nil
+	short.Spec = &spec
+	short.Result = nil
+	short.ResultBytes = nil
+	short.Attempts = nil
+	short.Steps = nil
+	short.Collected = nil
+	short.WaitingFor = nil
 	if n := len(j.Attempts); n > 0 {
 		short.Attempts = []job.Attempt{j.Attempts[n-1]}
 		short.Attempts[0].Error = nil

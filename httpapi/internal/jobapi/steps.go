@@ -84,7 +84,8 @@ func (h *Handler) listChildren(x *rest.Exchange) (*api.JobChildren, error) {
 		if r.bytes >= maxTreeBytes {
 			break
 		}
-		if offset++; r.mayViewRecord(&c) || r.visibleJob(ctx, &c) != nil {
+		offset++
+		if r.mayViewRecord(&c) || r.visibleJob(ctx, &c) != nil {
 			page.Children = append(page.Children, c)
 		}
 	}

@@ -182,10 +182,13 @@ func (r *treeReader) recordNode(ctx context.Context, c *job.Child) *api.TreeNode
 		Detail: outcomeDetail(c.Result, c.Error), StartedAt: c.CreatedAt, FinishedAt: c.FinishedAt,
 	}
 	if c.Workflow != "" {
-		n.Kind, n.Name = api.TreeRun, c.Workflow
+		n.Kind = api.TreeRun
+		n.Name = c.Workflow
 		if run, err := r.machine.WorkflowRun(ctx, c.ID); r.check(err) {
 			r.bytes += run.Msgsize()
-			n.Deleted, n.State, n.FinishedAt = false, run.State.String(), run.FinishedAt
+			n.Deleted = false
+			n.State = run.State.String()
+			n.FinishedAt = run.FinishedAt
 		}
 	}
 	return n

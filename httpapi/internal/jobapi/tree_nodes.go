@@ -98,7 +98,8 @@ func finishedStep(s *job.Step) treeStep {
 		n.Periods, n.RunTimeMS = backend.SummarizePeriods([]api.TimelinePeriod{{StartedAt: s.StartedAt, FinishedAt: s.At, Failed: s.Error != nil}}, s.At)
 	}
 	if s.Children != nil {
-		n.Omitted, n.Detail = s.Children.Count, childrenDetail(s)
+		n.Omitted = s.Children.Count
+		n.Detail = childrenDetail(s)
 	}
 	return treeStep{n, s.Children}
 }
@@ -157,7 +158,9 @@ func openSteps(j *model.Job) (steps []treeStep) {
 	for _, w := range j.Steps.Waits {
 		n := &api.TreeNode{Kind: string(w.Kind()), Name: w.Step, State: stepWaiting, Detail: model.DescribeWait(w, w.Until.String()), StartedAt: w.StartedAt}
 		if j.State.Terminal() {
-			n.State, n.Detail, n.FinishedAt = stepCancelled, "", j.FinishedAt
+			n.State = stepCancelled
+			n.Detail = ""
+			n.FinishedAt = j.FinishedAt
 		}
 		steps = append(steps, treeStep{TreeNode: n})
 	}

@@ -110,7 +110,8 @@ func (h *Handler) listLimits(x *rest.Exchange) (*api.LimitList, error) {
 	size := 0
 	for _, l := range h.Machine.Limits() {
 		if l.Namespace == x.Namespace && strings.HasPrefix(l.Key, prefix) {
-			declared, size = append(declared, l), size+l.Msgsize()+rest.EstimateJSONStringSize(l.Description)-len(l.Description)
+			declared = append(declared, l)
+			size += l.Msgsize() + rest.EstimateJSONStringSize(l.Description) - len(l.Description)
 		}
 	}
 	if err := x.ReserveEncodingMemory(size); err != nil {
@@ -147,7 +148,8 @@ func (h *Handler) getLimit(x *rest.Exchange) (*api.Limit, error) {
 func (h *Handler) limitView(x *rest.Exchange) (*api.Limit, error) {
 	view := &api.Limit{Limit: job.Limit{Namespace: x.Namespace, Key: x.Name}}
 	if l, ok := h.Machine.Limit(x.Key()); ok {
-		view.Limit, view.Declared = *l.Public(), l.Declared()
+		view.Limit = *l.Public()
+		view.Declared = l.Declared()
 	}
 	uses, _, err := h.Scheduler.KeyUsage(x.Context(), x.Namespace, x.Name, 1000)
 	if err != nil && !errors.Is(err, job.ErrNotLeader) {

@@ -228,7 +228,8 @@ func buildParameter(p *rest.Param) *huma.Param {
 	s := &huma.Schema{Type: huma.TypeString, Default: p.DefaultValue}
 	switch p.Kind {
 	case "integer":
-		s.Type, s.Format = huma.TypeInteger, "int64"
+		s.Type = huma.TypeInteger
+		s.Format = "int64"
 	case "boolean":
 		s.Type = huma.TypeBoolean
 		if !p.NoDefault {
@@ -237,7 +238,8 @@ func buildParameter(p *rest.Param) *huma.Param {
 	case "list":
 		s.Type = huma.TypeArray
 		s.Items = &huma.Schema{Type: huma.TypeString}
-		d.Style, d.Explode = "form", new(false)
+		d.Style = "form"
+		d.Explode = new(false)
 		if p.Example != nil {
 			d.Example = strings.Split(fmt.Sprint(p.Example), ",")
 		}
@@ -245,7 +247,9 @@ func buildParameter(p *rest.Param) *huma.Param {
 	if prefix, ok := strings.CutSuffix(p.Name, ".*"); ok {
 		// Document a parameter such as meta.* as an object. Clients send each field of the object
 		// as a separate parameter, either meta[env]=prod or meta.env=prod.
-		d.Name, d.Style, d.Explode = prefix, "deepObject", new(true)
+		d.Name = prefix
+		d.Style = "deepObject"
+		d.Explode = new(true)
 		s = rest.LabelsSchema{}.Schema(nil)
 	}
 	for _, v := range p.Enum {
@@ -268,7 +272,8 @@ func annotateSchemas(schemas map[string]*huma.Schema, requests map[string]bool) 
 		}
 		for _, f := range s.Properties {
 			if requests[name] {
-				f.Description, f.Default = appendDefaultToDescription(f.Description, f.Default), nil
+				f.Description = appendDefaultToDescription(f.Description, f.Default)
+				f.Default = nil
 			}
 			// Mark arrays as not nullable, because the API encodes an empty list as [] instead of
 			// null.

@@ -72,12 +72,14 @@ func (h *Handler) readDeadLetterRequest(x *rest.Exchange, action job.BulkAction)
 			})
 		}),
 		rest.FuncField("filter", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
-			request.hasFilter, request.filter = true, jobapi.DecodeFilter(d, p, value, now)
+			request.hasFilter = true
+			request.filter = jobapi.DecodeFilter(d, p, value, now)
 		}),
 	}
 	if action == job.BulkRetry {
 		fields = append(fields, rest.FuncField("payload", func(d *rest.Decoder, _ rest.FieldPath, value []byte) {
-			if payloadSize = len(value); payloadSize <= job.MaxPayloadBytes {
+			payloadSize = len(value)
+			if payloadSize <= job.MaxPayloadBytes {
 				request.change.Payload = append(job.JSON(nil), value...)
 			}
 			check := model.Spec{Type: "x", Queue: "x", MaxAttempts: 1, Payload: request.change.Payload}
@@ -247,7 +249,8 @@ func (h *Handler) selectDeadLetters(ctx context.Context, r *deadLetterRequest, r
 				return nil, err
 			}
 		}
-		if after = next; err != nil || after == 0 {
+		after = next
+		if err != nil || after == 0 {
 			return ids, err
 		}
 	}

@@ -113,7 +113,8 @@ func (h *Handler) listDeadLetters(x *rest.Exchange) (*api.DeadLetters, error) {
 		return nil, err
 	}
 	rest.SetSearchTiming(x, start)
-	list.Jobs, list.Scanned = rest.Views(found.Jobs, (*model.Job).Public), max(list.Scanned, found.ScannedJobCount)
+	list.Jobs = rest.Views(found.Jobs, (*model.Job).Public)
+	list.Scanned = max(list.Scanned, found.ScannedJobCount)
 	list.NextCursor = x.LinkNextPage(found.NextAfterID, p.CursorScope)
 	return &list, nil
 }

@@ -96,7 +96,8 @@ func (h *Handler) listOperations(x *rest.Exchange) (*api.OperationList, error) {
 		if o.Namespace == x.Namespace {
 			shown := *o
 			shown.Set.Payload, shown.Set.PayloadBytes = nil, nil
-			list.Operations, size = append(list.Operations, operationView(&shown)), size+shown.Msgsize()
+			list.Operations = append(list.Operations, operationView(&shown))
+			size += shown.Msgsize()
 		}
 	}
 	if err := x.ReserveEncodingMemory(size); err != nil {
@@ -133,7 +134,8 @@ func (h *Handler) awaitOperationFinished(x *rest.Exchange, o *model.Operation, d
 	waiting, cancel := context.WithTimeout(waiting, d)
 	defer cancel()
 	for {
-		if o, err = h.Machine.Operation(o.Key()); err != nil || o.State != job.OperationRunning {
+		o, err = h.Machine.Operation(o.Key())
+		if err != nil || o.State != job.OperationRunning {
 			return o, err
 		}
 		if _, err := ended.Next(waiting); err != nil {
@@ -171,7 +173,8 @@ func (h *Handler) previewOperation(x *rest.Exchange, c *command.StartOperation, 
 	p := &api.OperationPreview{DryRun: true, Action: c.Action, Filter: c.Filter, MatchedIsLowerBound: c.TotalIsLowerBound}
 	if c.Action == job.BulkRetry {
 		f.Owned = true
-		if p.Owned, _, err = h.Machine.Query().CountJobsWithin(x.Context(), f, countJobsTimeout); err != nil {
+		p.Owned, _, err = h.Machine.Query().CountJobsWithin(x.Context(), f, countJobsTimeout)
+		if err != nil {
 			return err
 		}
 	}
@@ -231,7 +234,8 @@ func validateAndRestrictOperation(c *command.StartOperation, f *model.JobFilter,
 		return rest.InvalidField("invalid_value", pointer, fmt.Sprintf(format, args...))
 	}
 	otherChanges := c.JobChange
-	otherChanges.Queue, otherChanges.Payload = "", nil
+	otherChanges.Queue = ""
+	otherChanges.Payload = nil
 	switch {
 	case c.Action == 0:
 		return bad("/action", "is required; use cancel, retry, delete or set")
@@ -263,7 +267,9 @@ func (h *Handler) countJobs(x *rest.Exchange, c *command.StartOperation, f *mode
 		return err
 	}
 	n, all, err := h.Machine.Query().CountJobsWithin(x.Context(), *f, countJobsTimeout)
-	c.Filter, c.MatchedJobCount, c.TotalIsLowerBound = f.String(), n, !all
+	c.Filter = f.String()
+	c.MatchedJobCount = n
+	c.TotalIsLowerBound = !all
 	return err
 }
 

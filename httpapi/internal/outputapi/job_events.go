@@ -20,7 +20,8 @@ func (h *Handler) getJobEvents(x *rest.Exchange) error {
 	}
 	var last job.EventID
 	if text := x.Request.Header.Get("Last-Event-ID"); text != "" {
-		if last, err = job.ParseEventID(text); err != nil {
+		last, err = job.ParseEventID(text)
+		if err != nil {
 			return rest.InvalidHeader("Last-Event-ID", err.Error())
 		}
 	}

@@ -78,7 +78,9 @@ func (h *Handler) streamJob(x *rest.Exchange) error {
 		return err
 	}
 	if len(resume) > 0 {
-		s.currentAttempt, s.lastSentSeq, s.outputOffset = int(resume[0]), resume[1], resume[2]
+		s.currentAttempt = int(resume[0])
+		s.lastSentSeq = resume[1]
+		s.outputOffset = resume[2]
 	}
 	j, err := h.FindJob(x, x.ID)
 	if err != nil {
@@ -152,7 +154,9 @@ func (s *jobStream) run(ctx context.Context) error {
 			return err
 		}
 		if s.currentAttempt < j.LatestAttemptNumber() {
-			s.currentAttempt, s.lastSentSeq, s.outputOffset = s.currentAttempt+1, 0, 0
+			s.currentAttempt++
+			s.lastSentSeq = 0
+			s.outputOffset = 0
 			continue
 		}
 		if j.State.Terminal() {
@@ -189,7 +193,8 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 		case !more:
 			parts = nil
 		case c.PrecedingLogSeq > s.lastSentSeq: // hold the chunk until the earlier log lines have been sent
-			s.chunkAwaitingLogLines, s.linesOverdue = c, time.After(3*storedLogDelay)
+			s.chunkAwaitingLogLines = c
+			s.linesOverdue = time.After(3 * storedLogDelay)
 		default:
 			return s.sendChunk(c)
 		}
@@ -207,7 +212,8 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 		linesOverdue := ended || s.linesOverdue == nil
 		if held := s.chunkAwaitingLogLines; held != nil && (linesOverdue || held.PrecedingLogSeq <= s.lastSentSeq) {
 			err = s.sendChunk(s.chunkAwaitingLogLines)
-			s.chunkAwaitingLogLines, s.linesOverdue = nil, nil
+			s.chunkAwaitingLogLines = nil
+			s.linesOverdue = nil
 			continue
 		}
 		from := parts
@@ -223,7 +229,8 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 			default:
 			}
 		}
-		if err = s.stream.Flush(); err != nil {
+		err = s.stream.Flush()
+		if err != nil {
 			return err
 		}
 		select {
@@ -237,13 +244,15 @@ func (s *jobStream) streamAttempt(ctx context.Context, j *model.Job) error {
 			}
 			j, ended, err = s.handleLiveUpdate(ctx, j, u)
 		case <-s.jobWatcher.WakeCh:
-			if j, ended, err = s.catchUpFromStoredLog(ctx); err == nil && !ended {
+			j, ended, err = s.catchUpFromStoredLog(ctx)
+			if err == nil && !ended {
 				err = s.sendState(j)
 			}
 		case <-s.linesOverdue:
 			s.linesOverdue = nil
 		case <-s.logChanged:
-			s.logChanged, s.readDue = nil, time.After(storedLogDelay)
+			s.logChanged = nil
+			s.readDue = time.After(storedLogDelay)
 		case <-s.readDue:
 			j, ended, err = s.catchUpFromStoredLog(ctx)
 		case <-s.stream.KeepAliveDue:
@@ -266,7 +275,9 @@ type Fetch struct {
 func (h *Handler) OpenOutput(ctx context.Context, j *model.Job, number int, opts agentconn.OutputOptions) Fetch {
 	ctx, cancel := context.WithCancel(ctx)
 	recordedCtx, markRecorded := context.WithCancel(ctx)
-	chunks, namespace, at := make(chan *wire.Chunk), j.Namespace, AttemptOf(j, number)
+	chunks := make(chan *wire.Chunk)
+	namespace := j.Namespace
+	at := AttemptOf(j, number)
 	opts.Job = j.ID
 	go func() {
 		defer close(chunks)
@@ -287,7 +298,9 @@ func (f *Fetch) Close() {
 // parts channel. It continues until the output ends. If the agent reconnects to another node,
 // fetchOutput switches to the new node.
 func (h *Handler) fetchOutput(ctx, recordedCtx context.Context, namespace string, at job.Attempt, opts agentconn.OutputOptions, parts chan<- *wire.Chunk) {
-	if opts.Fence, opts.AttemptEnded = at.Fence, at.FinishedAt != 0; at.Fence == 0 {
+	opts.Fence = at.Fence
+	opts.AttemptEnded = at.FinishedAt != 0
+	if at.Fence == 0 {
 		return // the attempt has been dropped from the job's history
 	}
 	if uint64(at.Fence) < h.Machine.Settings().ForeignRestoreIndex {
@@ -377,7 +390,8 @@ func (s *jobStream) sendEvent(name string, p *api.JobPart) error {
 	if s.stream.MediaType == rest.MediaBinary {
 		return nil
 	}
-	p.ID, p.Attempt = s.lastEventID(), s.currentAttempt
+	p.ID = s.lastEventID()
+	p.Attempt = s.currentAttempt
 	return s.stream.WriteEvent(p.ID, name, p)
 }
 

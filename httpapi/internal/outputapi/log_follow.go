@@ -77,7 +77,8 @@ func (h *Handler) followLog(x *rest.Exchange, format string, req logRequest) err
 func (t *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentconn.LogUpdate, wake <-chan struct{}) error {
 	j, finished, err := t.catchUpFromStoredLog(ctx)
 	for err == nil && !finished {
-		if err = s.Flush(); err != nil {
+		err = s.Flush()
+		if err != nil {
 			return err
 		}
 		select {
@@ -92,7 +93,8 @@ func (t *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentco
 		case <-wake:
 			j, finished, err = t.catchUpFromStoredLog(ctx)
 		case <-t.logChanged:
-			t.logChanged, t.readDue = nil, time.After(storedLogDelay)
+			t.logChanged = nil
+			t.readDue = time.After(storedLogDelay)
 		case <-t.readDue:
 			j, finished, err = t.catchUpFromStoredLog(ctx)
 		case <-s.KeepAliveDue:
@@ -108,10 +110,12 @@ func (t *logTailer) run(ctx context.Context, s *rest.Stream, live <-chan agentco
 // catchUpFromStoredLog sends the stored lines that have not been sent yet, and reports whether the
 // log is complete.
 func (t *logTailer) catchUpFromStoredLog(ctx context.Context) (j *model.Job, finished bool, err error) {
-	t.logChanged, t.readDue = t.h.Machine.LogChanged(t.jobID), nil
+	t.logChanged = t.h.Machine.LogChanged(t.jobID)
+	t.readDue = nil
 	// Read the job before its log. An attempt's log lines are stored before its result, so if the
 	// job shows that an attempt has finished, the log read afterward is complete for that attempt.
-	if j, err = t.h.Machine.Job(ctx, t.jobID); err != nil {
+	j, err = t.h.Machine.Job(ctx, t.jobID)
+	if err != nil {
 		return nil, false, err
 	}
 	newest := j.LatestAttemptNumber()
@@ -125,7 +129,8 @@ func (t *logTailer) catchUpFromStoredLog(ctx context.Context) (j *model.Job, fin
 		if t.onlyAttempt != 0 || t.currentAttempt >= newest {
 			break
 		}
-		t.currentAttempt, t.lastSentSeq = t.currentAttempt+1, 0
+		t.currentAttempt++
+		t.lastSentSeq = 0
 	}
 	if err := t.sendContiguousLines(); err != nil {
 		return j, false, err
@@ -158,7 +163,8 @@ func (t *logTailer) handleLiveUpdate(ctx context.Context, j *model.Job, u agentc
 	number, finished := attemptNumberForFence(j, u.Fence), false
 	if number == 0 || t.onlyAttempt == 0 && number > t.currentAttempt {
 		var err error
-		if j, finished, err = t.catchUpFromStoredLog(ctx); err != nil || finished {
+		j, finished, err = t.catchUpFromStoredLog(ctx)
+		if err != nil || finished {
 			return j, finished, err
 		}
 		number = attemptNumberForFence(j, u.Fence)

@@ -227,7 +227,8 @@ func (h *Handler) resumePosition(x *rest.Exchange, example string) (numbers []in
 	if text == "" {
 		return numbers, nil
 	}
-	if text, err = h.CutRestoreIndexSuffix(text); err != nil {
+	text, err = h.CutRestoreIndexSuffix(text)
+	if err != nil {
 		return nil, err
 	}
 	for part := range strings.SplitSeq(text, ".") {
@@ -268,7 +269,8 @@ func (h *Handler) eachStoredLine(ctx context.Context, j *model.Job, req logReque
 				return err
 			}
 		}
-		if remaining -= len(page.Lines); remaining == 0 || page.NextCursor == "" {
+		remaining -= len(page.Lines)
+		if remaining == 0 || page.NextCursor == "" {
 			return nil
 		}
 		last := page.Lines[len(page.Lines)-1]

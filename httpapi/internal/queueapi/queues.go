@@ -140,7 +140,8 @@ func (h *Handler) getQueue(x *rest.Exchange) (*api.Queue, error) {
 	q.Types, q.OmittedTypeCount, q.QueueActivity = h.typeStats(x.Context(), "", types, finder, q.QueueActivity)
 	// Tenant data comes from the leader, so it is omitted if there is no leader.
 	if tenants, all, err := h.Scheduler.Tenants(x.Context(), x.Key(), maxTenantsInResponse); err == nil {
-		q.Tenants, q.OmittedTenantCount = tenants, all-len(tenants)
+		q.Tenants = tenants
+		q.OmittedTenantCount = all - len(tenants)
 	}
 	return &q, finder.firstErr
 }

@@ -51,7 +51,8 @@ func (x *Exchange) NewAuditEntry() *model.AuditEntry {
 		e.TokenID = x.TokenGrant.ID
 	}
 	if r := x.Request; r != nil {
-		e.Action, e.Target = cmp.Or(x.Audit.Action, r.Pattern), AuditText(r.URL.Path)
+		e.Action = cmp.Or(x.Audit.Action, r.Pattern)
+		e.Target = AuditText(r.URL.Path)
 		e.Address, _, _ = net.SplitHostPort(r.RemoteAddr)
 	}
 	if rt := x.Route; rt != nil {

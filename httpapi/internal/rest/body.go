@@ -85,7 +85,8 @@ func (b RawJSON) Decode(fields Fields) error {
 
 // ReadBytes reads a body that has one of the given media types, and returns the body and its type.
 func (x *Exchange) ReadBytes(limit int64, mediaTypes ...string) (body []byte, media string, err error) {
-	if media, err = CheckContentType(x.Request, mediaTypes...); err != nil {
+	media, err = CheckContentType(x.Request, mediaTypes...)
+	if err != nil {
 		return nil, "", err
 	}
 	b, err := x.ReadBody(limit)
@@ -101,9 +102,13 @@ func (x *Exchange) ReadBytes(limit int64, mediaTypes ...string) (body []byte, me
 
 // ReadJSON reads the JSON body that the route describes. A request without a route needs a small body.
 func (x *Exchange) ReadJSON() (RawJSON, error) {
-	limit, mediaTypes, optional := int64(MaxSmallBodyBytes), []string{MediaJSON}, false
+	limit := int64(MaxSmallBodyBytes)
+	mediaTypes := []string{MediaJSON}
+	optional := false
 	if rt := x.Route; rt != nil {
-		limit, mediaTypes, optional = rt.MaxBodyBytes, rt.RequestMediaTypes, rt.BodyOptional || rt.RequestBodyType == nil
+		limit = rt.MaxBodyBytes
+		mediaTypes = rt.RequestMediaTypes
+		optional = rt.BodyOptional || rt.RequestBodyType == nil
 	}
 	if optional && x.hasNoBody() {
 		return RawJSON{}, nil

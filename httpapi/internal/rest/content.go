@@ -32,7 +32,8 @@ type rangeErrorInterceptor struct {
 
 // WriteHeader implements http.ResponseWriter.
 func (w *rangeErrorInterceptor) WriteHeader(status int) {
-	if w.rangeUnsatisfiable = status == http.StatusRequestedRangeNotSatisfiable; !w.rangeUnsatisfiable {
+	w.rangeUnsatisfiable = status == http.StatusRequestedRangeNotSatisfiable
+	if !w.rangeUnsatisfiable {
 		w.Exchange.WriteHeader(status)
 	}
 }

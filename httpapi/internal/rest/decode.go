@@ -117,7 +117,8 @@ func (d *Decoder) ForEachFieldIndex(p FieldPath, raw []byte, names []string, set
 		n := indexOfQuoted(names, key)
 		if n < 0 {
 			name, err := jsonscan.Unquote(key)
-			if n = slices.Index(names, name); n < 0 || err != nil {
+			n = slices.Index(names, name)
+			if n < 0 || err != nil {
 				d.AddErrorf("unknown_field", FieldAt(p.String(), name), "%s", d.unknownFieldMessage(name, names))
 				continue
 			}

@@ -172,7 +172,11 @@ func ProblemFromError(err error) (*api.Problem, bool) {
 	if e.Kind == job.Internal {
 		return nil, false
 	}
-	p.Status, p.Code, p.Detail, p.Hint, p.Job = statusForKind(e.Kind), e.Code, e.Message, e.Hint, e.Job
+	p.Status = statusForKind(e.Kind)
+	p.Code = e.Code
+	p.Detail = e.Message
+	p.Hint = e.Hint
+	p.Job = e.Job
 	if isHTTPError {
 		p.Errors = f.FieldErrors
 		if f.StatusOverride != 0 {

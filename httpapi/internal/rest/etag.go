@@ -22,7 +22,10 @@ var ETagCRCTable = crc32.MakeTable(crc32.Castagnoli)
 //
 // The checksum is needed because a body can change while its revision stays the same. If-None-Match
 // is compared with the whole ETag, but If-Match is compared with only the revision.
-func (x *Exchange) SetETagRevision(rev uint64) { x.etagRevision, x.hasETagRevision = rev, true }
+func (x *Exchange) SetETagRevision(rev uint64) {
+	x.etagRevision = rev
+	x.hasETagRevision = true
+}
 
 // Write304IfETagMatches sets the ETag header for the given body. If the ETag matches the
 // If-None-Match header, it responds with 304 and reports true.
@@ -34,7 +37,8 @@ func (x *Exchange) Write304IfETagMatches(body []byte) bool {
 	}
 	for _, line := range x.Request.Header["If-None-Match"] {
 		for one := range strings.SplitSeq(line, ",") {
-			if one = strings.TrimPrefix(strings.TrimSpace(one), "W/"); one == tag || one == "*" {
+			one = strings.TrimPrefix(strings.TrimSpace(one), "W/")
+			if one == tag || one == "*" {
 				x.WriteHeader(http.StatusNotModified)
 				return true
 			}
@@ -79,7 +83,8 @@ var errInvalidIfMatch = InvalidHeader("If-Match", `must be * or a single ETag, s
 // reports whether they name a revision, which may be zero.
 func (x *Exchange) ParsePrecondition() (c command.Precondition, hasRevision bool, err error) {
 	match, none := x.Request.Header["If-Match"], x.Request.Header["If-None-Match"]
-	c.MustExist, c.MustNotExist = len(match) > 0, len(none) > 0
+	c.MustExist = len(match) > 0
+	c.MustNotExist = len(none) > 0
 	switch tag := strings.Join(slices.Concat(match, none), ","); {
 	case c.MustNotExist && !x.Route.HasParam("If-None-Match"):
 		err = InvalidHeader("If-None-Match", "is not supported by this endpoint")
@@ -89,7 +94,8 @@ func (x *Exchange) ParsePrecondition() (c command.Precondition, hasRevision bool
 	case c.MustNotExist:
 		err = InvalidHeader("If-None-Match", "must be *, which applies the request only if the resource does not exist")
 	case c.MustExist:
-		if c.ExpectedRev, hasRevision = ParseETag(tag); !hasRevision {
+		c.ExpectedRev, hasRevision = ParseETag(tag)
+		if !hasRevision {
 			err = errInvalidIfMatch
 		}
 	}
@@ -128,6 +134,7 @@ func (x *Exchange) preconditionError(err error) error {
 // PreconditionFailed returns a 412 error with the text of cause and the resource's current revision.
 func PreconditionFailed(cause *job.Error, rev uint64) error {
 	e := *cause
-	e.Kind, e.Code = job.Conflict, "precondition_failed"
+	e.Kind = job.Conflict
+	e.Code = "precondition_failed"
 	return &HTTPError{Cause: &e, StatusOverride: http.StatusPreconditionFailed, CurrentRevision: rev}
 }

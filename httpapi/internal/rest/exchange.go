@@ -194,7 +194,8 @@ func (x *Exchange) WriteBody(status int, media string, b *bytes.Buffer) {
 	if x.buildsPage && status == http.StatusOK {
 		err = x.ReserveEncodingMemory(b.Len())
 	}
-	if err = cmp.Or(err, x.checkMaySendData(status)); err != nil {
+	err = cmp.Or(err, x.checkMaySendData(status))
+	if err != nil {
 		x.WriteError(err)
 		return
 	}

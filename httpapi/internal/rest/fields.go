@@ -83,7 +83,8 @@ func RawJSONField(name string, to *job.JSON) Field {
 // ReasonField returns the field "reason", a string of at most MaxReasonBytes.
 func ReasonField(to *string) Field {
 	return FuncField("reason", func(d *Decoder, p FieldPath, raw []byte) {
-		if *to = d.String(p, raw); len(*to) > MaxReasonBytes {
+		*to = d.String(p, raw)
+		if len(*to) > MaxReasonBytes {
 			d.AddErrorf("out_of_range", p, "is %d bytes long; the limit is %d", len(*to), MaxReasonBytes)
 		}
 	})
@@ -106,7 +107,8 @@ func NameField(name string, to *string) Field { return ValueField(name, to, (*De
 // DescriptionField returns the field "description".
 func DescriptionField(to *string) Field {
 	return FuncField("description", func(d *Decoder, p FieldPath, value []byte) {
-		if *to = d.String(p, value); len(*to) > job.MaxDescriptionBytes {
+		*to = d.String(p, value)
+		if len(*to) > job.MaxDescriptionBytes {
 			d.AddErrorf("invalid_value", p, "is %d bytes long; the limit is %d", len(*to), job.MaxDescriptionBytes)
 		}
 	})

@@ -56,7 +56,8 @@ func (rt *Route) Serve(x *Exchange) error {
 		return err
 	}
 	result, err := rt.Handler.call(x, body)
-	switch err = cmp.Or(x.Query.Err(), err); {
+	err = cmp.Or(x.Query.Err(), err)
+	switch {
 	case err != nil:
 		return x.preconditionError(err)
 	case x.Created && result != nil:

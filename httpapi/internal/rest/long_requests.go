@@ -134,7 +134,8 @@ func (x *Exchange) countLongRequest(namespace string, n int64) {
 		groups = append(groups, requestGroup{token: x.WatchToken})
 	}
 	for _, g := range groups {
-		if counts[g] += n; counts[g] == 0 {
+		counts[g] += n
+		if counts[g] == 0 {
 			delete(counts, g)
 		}
 	}

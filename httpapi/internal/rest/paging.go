@@ -102,7 +102,9 @@ func SetSearchTiming(x *Exchange, start time.Time) {
 // must be sorted by name. The function name also reports whether a row belongs in the list.
 func List[Row interface{ Msgsize() int }, View any](x *Exchange, list string, rows []Row, name func(Row) (string, bool), view func(Row) View) (page []View, next string) {
 	p := x.Query.ParsePage(list)
-	page, last, size := []View{}, p.After, 0
+	page = []View{}
+	last := p.After
+	size := 0
 	for _, row := range rows {
 		n, listed := name(row)
 		if !listed || n <= last {

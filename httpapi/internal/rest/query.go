@@ -94,7 +94,8 @@ func (q *Query) List(name string) []string {
 	var out []string
 	for _, v := range q.Values[name] {
 		for part := range strings.SplitSeq(v, ",") {
-			if part = strings.TrimSpace(part); part != "" {
+			part = strings.TrimSpace(part)
+			if part != "" {
 				out = append(out, part)
 			} else {
 				q.AddErrorf("invalid_value", name, "has an empty entry")

@@ -80,7 +80,8 @@ func (x *Exchange) storeRequestBodyDigest(body []byte) {
 	text := b.AvailableBuffer()
 	if media := x.Request.Header.Get("Content-Type"); strings.Contains(media, "ndjson") || strings.Contains(media, "jsonl") {
 		for line := range bytes.Lines(body) {
-			if line = jsonscan.Trim(line); len(line) > 0 {
+			line = jsonscan.Trim(line)
+			if len(line) > 0 {
 				text = append(jsonscan.AppendCanonical(text, line), '\n')
 			}
 		}

@@ -239,7 +239,8 @@ func (rt *Route) describeBodies() {
 	case rt.RequestMediaTypes == nil:
 		rt.RequestMediaTypes = []string{MediaJSON}
 	}
-	if rt.Status = cmp.Or(rt.Status, rt.Handler.status); rt.Status != 0 {
+	rt.Status = cmp.Or(rt.Status, rt.Handler.status)
+	if rt.Status != 0 {
 		rt.SuccessResponses = []ResponseSpec{{Status: rt.Status, Doc: rt.Returns, JSONBodyType: rt.Handler.out}}
 	}
 	if rt.Created != "" {

@@ -211,7 +211,8 @@ func (s *Stream) WriteReconnectDelay() {
 // "error" event. The other formats cannot report it, so their response is aborted.
 func (s *Stream) EndWithError(ctx context.Context, err error) {
 	if s.ClusterRestored != nil && s.ClusterRestored() {
-		err, s.ClusterRestored = errClusterRestored, nil
+		err = errClusterRestored
+		s.ClusterRestored = nil
 		s.Buf.Reset()
 	}
 	if errors.Is(err, ErrClientWriteFailed) || ctx.Err() != nil {

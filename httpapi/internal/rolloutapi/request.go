@@ -89,7 +89,8 @@ func decodePositiveSize(d *rest.Decoder, p rest.FieldPath, raw []byte) size {
 
 func choiceField(name string, to *string, choices ...string) rest.Field {
 	return rest.FuncField(name, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
-		if *to = d.String(p, raw); !slices.Contains(choices, *to) {
+		*to = d.String(p, raw)
+		if !slices.Contains(choices, *to) {
 			d.AddErrorf("invalid_value", p, "must be one of %s, not %.40s", strings.Join(choices, ", "), raw)
 		}
 	})
@@ -97,7 +98,8 @@ func choiceField(name string, to *string, choices ...string) rest.Field {
 
 func commandField(name string, to *[]string) rest.Field {
 	return rest.FuncField(name, func(d *rest.Decoder, p rest.FieldPath, raw []byte) {
-		if *to = d.Strings(p, raw, maxArguments); len(*to) == 0 || (*to)[0] == "" {
+		*to = d.Strings(p, raw, maxArguments)
+		if len(*to) == 0 || (*to)[0] == "" {
 			d.AddErrorf("invalid_value", p, `must start with the name of a program, as in ["systemctl", "restart", "app"]`)
 		}
 	})
@@ -182,7 +184,8 @@ func (req *request) validate() error {
 		}
 	}
 	var err error
-	if req.selector, err = selector.Parse(req.Agents.Match); err != nil {
+	req.selector, err = selector.Parse(req.Agents.Match)
+	if err != nil {
 		d.AddErrorf("invalid_selector", rest.FieldAt("", "match"), "%v", err)
 	}
 	d.AddInvalid(rest.FieldPath{}, model.ValidateTags(req.tags))

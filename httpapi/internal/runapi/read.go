@@ -33,9 +33,11 @@ func visibleRun(p access.Principal, r *model.Run) *api.Run {
 // displayedRun is like r.ClientView, but also shows a finished run as compensating as soon as its
 // rollback is acknowledged. A client would otherwise take the earlier result for the rollback's.
 func displayedRun(r *model.Run) *model.Run {
-	if r = r.ClientView(); r.State.Ended() && r.HasMessage(model.RunCompensate) {
+	r = r.ClientView()
+	if r.State.Ended() && r.HasMessage(model.RunCompensate) {
 		r = new(*r)
-		r.State, r.FinishedAt = job.RunCompensating, 0
+		r.State = job.RunCompensating
+		r.FinishedAt = 0
 	}
 	return r
 }
@@ -159,7 +161,8 @@ func (h *Handler) awaitsApproval(ctx context.Context, run *model.Run) bool {
 func StepsWithoutOutputs(steps []model.RunStep) []model.RunStep {
 	short := append([]model.RunStep{}, steps...) // the slice must not be nil, because a nil slice is encoded as JSON null
 	for i := range short {
-		short[i].Output, short[i].Votes = nil, slices.Clone(short[i].Votes)
+		short[i].Output = nil
+		short[i].Votes = slices.Clone(short[i].Votes)
 		for k := range short[i].Votes {
 			short[i].Votes[k].Form = nil
 		}
@@ -211,10 +214,12 @@ func (h *Handler) runResponse(x *rest.Exchange, run *model.Run, graph bool) (*ap
 	v.AwaitingApproval = h.awaitsApproval(x.Context(), run)
 	if graph {
 		if d, err := h.Definitions.ForRun(x.Context(), run); err == nil {
-			v.Graph, v.Unavailable = d.Graph(), h.unavailableActions(x.Context(), d, run)
+			v.Graph = d.Graph()
+			v.Unavailable = h.unavailableActions(x.Context(), d, run)
 			// Ignore a not-found error. The run may be deleted while WaitingSteps is reading it,
 			// and a deleted run has no waiting steps.
-			if v.Waiting, err = h.Definitions.WaitingSteps(x.Context(), d, run); err != nil && job.KindOf(err) != job.NotFound {
+			v.Waiting, err = h.Definitions.WaitingSteps(x.Context(), d, run)
+			if err != nil && job.KindOf(err) != job.NotFound {
 				return nil, err
 			}
 		}
@@ -239,7 +244,9 @@ func (h *Handler) withJobStepSummaries(steps []model.RunStep) []model.RunStep {
 
 func (h *Handler) listRunItems(x *rest.Exchange) (*api.RunItems, error) {
 	step := x.Request.PathValue("step")
-	states, after, limit := rest.ParseEnumListParam[job.RunStepState](x.Query, "state"), x.Query.Integer("after", 0, 0, 1<<62), int(x.Query.Integer("limit", 50, 1, 1000))
+	states := rest.ParseEnumListParam[job.RunStepState](x.Query, "state")
+	after := x.Query.Integer("after", 0, 0, 1<<62)
+	limit := int(x.Query.Integer("limit", 50, 1, 1000))
 	run, err := h.FindRun(x, x.ID)
 	if err != nil {
 		return nil, err

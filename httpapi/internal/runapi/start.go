@@ -60,7 +60,9 @@ func (h *Handler) runWriteRoutes() []rest.Route {
 // set and a run has the request's idempotency key, that is not an error. The command then has no spec,
 // so it finds the existing run and cannot start a new one.
 func (h *Handler) decodeStartRun(x *rest.Exchange, p rest.FieldPath, raw []byte, findExisting bool) (*command.StartRun, error) {
-	c, version, parent := new(command.StartRun), 0, p.String()
+	c := new(command.StartRun)
+	version := 0
+	parent := p.String()
 	var input job.JSON
 	var tags []string
 	var d rest.Decoder

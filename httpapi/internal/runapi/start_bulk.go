@@ -44,13 +44,15 @@ func (h *Handler) startRuns(x *rest.Exchange, body rest.Body[[]api.RunRequest]) 
 	budget := h.SubmitHandler.NewExpansionBudget(x, "runs", maxBulkStartBodyBytes)
 	var stopErr error
 	d.ForEachElement(rest.FieldPath{}, body.RawJSON, "runs", MaxRunsPerRequest, func(p rest.FieldPath, raw []byte) {
-		if stopErr = cmp.Or(stopErr, x.Context().Err()); stopErr != nil {
+		stopErr = cmp.Or(stopErr, x.Context().Err())
+		if stopErr != nil {
 			return
 		}
 		index := len(resp.Runs)
 		resp.Runs = append(resp.Runs, api.StartRunResult{})
 		c, err := h.decodeStartRun(x, p, raw, true)
-		if stopErr = budget.ChargeRun(c, err); stopErr != nil {
+		stopErr = budget.ChargeRun(c, err)
+		if stopErr != nil {
 			return
 		}
 		part := rest.ItemPartNumber(index)
@@ -59,7 +61,8 @@ func (h *Handler) startRuns(x *rest.Exchange, body rest.Body[[]api.RunRequest]) 
 			return
 		}
 		res, found, lookupErr := h.RecordedResult(x, part)
-		if stopErr = lookupErr; found {
+		stopErr = lookupErr
+		if found {
 			resultByIndex[index] = res
 		} else {
 			resp.Runs[index].Problem = x.ToProblem(x.Context(), err)
@@ -89,7 +92,8 @@ func addStartResults(x *rest.Exchange, resp *api.StartRunsResult, resultByIndex 
 		allReplayed = allReplayed && res.Replayed
 		switch err := res.Error(); {
 		case err == nil:
-			resp.Runs[index].ID, resp.Runs[index].Existing = res.Job, res.Existing
+			resp.Runs[index].ID = res.Job
+			resp.Runs[index].Existing = res.Existing
 		case rest.IsRequestIDError(err):
 			return err
 		default:

@@ -148,7 +148,8 @@ func (t *timelineReader) executions(ctx context.Context, run *model.Run, st *mod
 		t.addChildRuns(ctx, run, st, top)
 	}
 	top.trim()
-	timeline.Spans, timeline.Examined = append([]api.TimelineSpan{}, top.spans...), top.examined
+	timeline.Spans = append([]api.TimelineSpan{}, top.spans...)
+	timeline.Examined = top.examined
 	return timeline
 }
 
@@ -176,7 +177,10 @@ func (t *timelineReader) addItems(ctx context.Context, run *model.Run, st *model
 			}
 			t.charge(it.Msgsize())
 			span := t.jobOrRunSpan(ctx, it.Job, it.Child)
-			span.Step, span.Number, span.State, span.FinishedAt = st.ID, it.Item, it.State.String(), cmp.Or(span.FinishedAt, it.FinishedAt)
+			span.Step = st.ID
+			span.Number = it.Item
+			span.State = it.State.String()
+			span.FinishedAt = cmp.Or(span.FinishedAt, it.FinishedAt)
 			top.add(&span)
 			after = it.Item
 		}
@@ -206,7 +210,8 @@ func (t *timelineReader) addChildRuns(ctx context.Context, run *model.Run, st *m
 func (t *timelineReader) addJobs(ctx context.Context, run *model.Run, st *model.RunStep, top *topSpans) {
 	filter, before := model.JobFilter{Namespace: run.Namespace, CreatedAfter: run.CreatedAt}, job.ID(0)
 	if latest := readRow(ctx, t, st.Job, t.h.Machine.Job); latest != nil {
-		filter.Types, before = []string{latest.Type}, latest.ID+1
+		filter.Types = []string{latest.Type}
+		before = latest.ID + 1
 	}
 	for number := int64(st.StartCount); number > 0 && !t.exhausted(); {
 		page, err := t.h.Machine.Query().ListJobs(ctx, filter, before, timelinePageSize, rest.MaxUnindexedScanTime)
@@ -223,7 +228,8 @@ func (t *timelineReader) addJobs(ctx context.Context, run *model.Run, st *model.
 				number--
 			}
 		}
-		if before = page.NextAfterID; before == 0 {
+		before = page.NextAfterID
+		if before == 0 {
 			return
 		}
 	}
@@ -244,7 +250,8 @@ func (s *topSpans) add(span *api.TimelineSpan) {
 		return
 	}
 	s.examined++
-	if s.spans = append(s.spans, *span); len(s.spans) >= 2*s.limit {
+	s.spans = append(s.spans, *span)
+	if len(s.spans) >= 2*s.limit {
 		s.trim()
 	}
 }

@@ -33,7 +33,10 @@ type definitionKey struct {
 	version            int
 }
 
-func (t *timelineReader) charge(bytes int) { t.rows, t.bytes = t.rows+1, t.bytes+bytes }
+func (t *timelineReader) charge(bytes int) {
+	t.rows++
+	t.bytes += bytes
+}
 
 func (t *timelineReader) exhausted() bool {
 	return t.err != nil || t.rows >= maxTimelineRows || t.bytes >= maxTimelineBytes
@@ -114,7 +117,8 @@ func (t *timelineReader) stepSpan(ctx context.Context, run *model.Run, st *model
 	kind := t.node(ctx, run, st.ID).Kind
 	switch n := executionCount(st, kind); {
 	case n > 0 || isGroup(kind) && st.Run == 0:
-		span.Executions, span.Group = n, true
+		span.Executions = n
+		span.Group = true
 	case st.Job != 0 || st.Run != 0:
 		span = t.jobOrRunSpan(ctx, st.Job, st.Run)
 		span.Group = span.StartedAt == 0 // the wait and run times are unknown
@@ -122,7 +126,10 @@ func (t *timelineReader) stepSpan(ctx context.Context, run *model.Run, st *model
 		span.Attempts = st.StartCount
 		span.Periods, span.RunTimeMS = backend.SummarizePeriods([]api.TimelinePeriod{latestAttempt(st)}, t.now)
 	}
-	span.Step, span.State, span.StartedAt, span.FinishedAt = st.ID, st.State.String(), t.firstStart(ctx, run, st), st.FinishedAt
+	span.Step = st.ID
+	span.State = st.State.String()
+	span.StartedAt = t.firstStart(ctx, run, st)
+	span.FinishedAt = st.FinishedAt
 	return span
 }
 

@@ -87,12 +87,17 @@ func (h *Handler) startDelivery(x *rest.Exchange, owner string, trigger *workflo
 	}
 	data := workflow.TriggerData{Payload: body, Headers: webhook.HeadersJSON(x.Request.Header)}
 	var spec *model.RunSpec
-	if accepted, failed := trigger.Webhook.Accepts(data); failed != nil {
+	accepted, failed := trigger.Webhook.Accepts(data)
+	switch {
+	case failed != nil:
 		err = rest.BadRequest("invalid_webhook", "cannot evaluate the condition of webhook %s for this request: %s", x.Name, failed.Message)
-	} else if !accepted {
+	case !accepted:
 		return x.WriteJSON(http.StatusOK, &api.WebhookResult{Skipped: api.WebhookFiltered})
-	} else if spec, err = h.Definitions.TriggeredRunSpec(x.Context(), x.Namespace, owner, trigger, data); err != nil {
-		err = rest.BadRequest("invalid_webhook", "cannot start workflow %s with this request body: %s", owner, err)
+	default:
+		spec, err = h.Definitions.TriggeredRunSpec(x.Context(), x.Namespace, owner, trigger, data)
+		if err != nil {
+			err = rest.BadRequest("invalid_webhook", "cannot start workflow %s with this request body: %s", owner, err)
+		}
 	}
 	switch {
 	case err != nil:
@@ -157,7 +162,8 @@ func (h *Handler) readDelivery(x *rest.Exchange, hook *workflow.WebhookTrigger, 
 		return nil, delivery, err
 	}
 	if media == mediaForm {
-		if body, err = webhook.JSONFromFormBody(body); err != nil {
+		body, err = webhook.JSONFromFormBody(body)
+		if err != nil {
 			return nil, delivery, rest.BadRequest("invalid_webhook", "%s", err)
 		}
 	}

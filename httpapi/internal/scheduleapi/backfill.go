@@ -107,7 +107,8 @@ func (h *Handler) readBackfillRequest(body rest.RawJSON) (*backfillRequest, erro
 	err := body.Decode(rest.Fields{
 		rest.TimeField("from", &b.from),
 		rest.FuncField("to", func(d *rest.Decoder, p rest.FieldPath, value []byte) {
-			if b.to = d.Timestamp(p, value); b.to > now {
+			b.to = d.Timestamp(p, value)
+			if b.to > now {
 				d.AddErrorf("invalid_value", p, "must not be in the future; future ticks fire automatically")
 			}
 		}),
@@ -144,7 +145,8 @@ func ticksBetween(ctx context.Context, rule *cron.Rule, from, to job.Time, maxTi
 			return nil, rest.WithStatus(http.StatusUnprocessableEntity, job.Errorf(job.Invalid, "range_too_expensive", "finding the planned times in this range takes longer than %s", timeout).
 				WithHint("split the range at %q or earlier, or simplify the schedule's expressions and exclusions", t))
 		}
-		if partial = timedOut || n == maxTicksCountedForError; partial {
+		partial = timedOut || n == maxTicksCountedForError
+		if partial {
 			break
 		}
 		switch {
@@ -179,7 +181,9 @@ func (h *Handler) recordedBackfill(x *rest.Exchange, res *command.Result) (*api.
 		if err != nil {
 			return nil, err
 		}
-		resp.First, resp.Last, resp.Workflow = cmp.Or(resp.First, tick), tick, workflow
+		resp.First = cmp.Or(resp.First, tick)
+		resp.Last = tick
+		resp.Workflow = workflow
 	}
 	return resp, res.Error()
 }

@@ -67,7 +67,8 @@ func cronFieldErrors(cronErr *cron.Error, s *model.ScheduleSpec) []job.FieldErro
 		} else if f.Field != cron.FieldZone { // the detail must read as a sentence after the field's name; a time zone message already does
 			e.Detail = "is invalid: " + f.Message
 		}
-		if fields = append(fields, e); len(fields) == rest.MaxFieldErrors {
+		fields = append(fields, e)
+		if len(fields) == rest.MaxFieldErrors {
 			break
 		}
 	}

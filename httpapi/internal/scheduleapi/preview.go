@@ -40,7 +40,8 @@ func (h *Handler) previewSchedule(x *rest.Exchange, body rest.Body[api.ScheduleP
 	if resp.Warnings == nil {
 		resp.Warnings = []string{}
 	}
-	if resp.Next, err = nextTicks(rule, preview.Key(), p.spec, after.Time(), p.tickCount, nextTicksSearchTimeout); err != nil {
+	resp.Next, err = nextTicks(rule, preview.Key(), p.spec, after.Time(), p.tickCount, nextTicksSearchTimeout)
+	if err != nil {
 		return nil, err
 	}
 	return &resp, nil

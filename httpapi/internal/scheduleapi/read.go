@@ -89,7 +89,9 @@ func parseScheduleFilter(q *rest.Query) (f scheduleFilter) {
 	f.states = q.Choices("state", "a schedule state", scheduleStates())
 	f.namePrefix = q.NonEmptyString("prefix", job.MaxNameBytes)
 	f.searchText = strings.ToLower(q.NonEmptyString("text", rest.MaxSearchTextBytes))
-	f.jobTypes, f.queues, f.tags = q.ValidatedNames("type"), q.ValidatedNames("queue"), q.List("tag")
+	f.jobTypes = q.ValidatedNames("type")
+	f.queues = q.ValidatedNames("queue")
+	f.tags = q.List("tag")
 	return f
 }
 
@@ -155,7 +157,8 @@ func (h *Handler) getNextTicks(x *rest.Exchange) (*api.NextTicks, error) {
 	if row.Paused {
 		after = max(after, row.PausedUntil)
 	}
-	if list.Next, err = nextTicks(rule, row.Key(), &row.ScheduleSpec, after.Time(), n, nextTicksSearchTimeout); err != nil {
+	list.Next, err = nextTicks(rule, row.Key(), &row.ScheduleSpec, after.Time(), n, nextTicksSearchTimeout)
+	if err != nil {
 		return nil, err
 	}
 	return &list, nil

@@ -106,7 +106,8 @@ func (h *Handler) admitSchedule(x *rest.Exchange, name string, old *model.Schedu
 func NewSetScheduleCommand(name string, old *model.Schedule, spec *model.ScheduleSpec, now job.Time) (*command.SetSchedule, error) {
 	c := &command.SetSchedule{Name: name, Spec: *spec, IntervalAnchor: now - now%job.Time(job.Second)}
 	if old != nil {
-		c.ExpectedRev, c.IntervalAnchor = old.Rev, old.IntervalAnchor
+		c.ExpectedRev = old.Rev
+		c.IntervalAnchor = old.IntervalAnchor
 	}
 	rule, err := compileCronRule(&model.Schedule{Name: name, IntervalAnchor: c.IntervalAnchor, ScheduleSpec: *spec})
 	if err != nil {

@@ -44,7 +44,8 @@ func (s *Session) admitPage(ctx context.Context, by access.Principal, parent *mo
 		if err != nil {
 			return nil, s.childError(ctx, page.Offset+i, err)
 		}
-		children, size = append(children, child), size+child.Msgsize()
+		children = append(children, child)
+		size += child.Msgsize()
 	}
 	return children, nil
 }

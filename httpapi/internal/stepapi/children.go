@@ -25,7 +25,8 @@ func (s *Session) startChildren(ctx context.Context, j *model.Job, m *wire.Step,
 		return nil
 	}
 	by, c := access.Resolve(s.Machine, s.identity), startCommand(m)
-	if c.Children, err = s.admitPage(ctx, by, j, page); err != nil {
+	c.Children, err = s.admitPage(ctx, by, j, page)
+	if err != nil {
 		return err
 	}
 	if j.PinnedVersion != "" && page.Kind != job.StepDetach {
@@ -34,7 +35,8 @@ func (s *Session) startChildren(ctx context.Context, j *model.Job, m *wire.Step,
 	if err := s.commitAs(ctx, by, c); err != nil {
 		return err
 	}
-	if j, err = s.load(ctx, m); err != nil {
+	j, err = s.load(ctx, m)
+	if err != nil {
 		return err
 	}
 	return s.reportChildren(ctx, j, m, ack)
@@ -51,7 +53,8 @@ func (s *Session) resumeRecorded(ctx context.Context, j *model.Job, m *wire.Step
 		if err := s.commitAs(ctx, access.Resolve(s.Machine, s.identity), c); err != nil {
 			return err
 		}
-		if j, err = s.load(ctx, m); err != nil {
+		j, err = s.load(ctx, m)
+		if err != nil {
 			return err
 		}
 	}

@@ -19,7 +19,8 @@ func (s *Session) startWait(ctx context.Context, j *model.Job, m *wire.Step, ack
 		if err := s.commit(ctx, &command.StartWait{Job: m.Job, Fence: m.Fence, Name: m.Name, After: m.After, Wait: waitOf(*m.Wait)}); err != nil {
 			return err
 		}
-		if j, err = s.load(ctx, m); err != nil {
+		j, err = s.load(ctx, m)
+		if err != nil {
 			return err
 		}
 	}
@@ -48,7 +49,8 @@ func (s *Session) poll(ctx context.Context, m *wire.Step, ack *wire.StepAck) err
 		if err := s.commit(ctx, &command.EndWaits{Job: m.Job, Fence: m.Fence, Seen: p.Seen, Waits: p.Waits, Cancel: p.Cancel}); err != nil {
 			return err
 		}
-		if j, err = s.load(ctx, m); err != nil {
+		j, err = s.load(ctx, m)
+		if err != nil {
 			return err
 		}
 	}

@@ -59,7 +59,8 @@ func (s *Submission) Decode(p rest.FieldPath, raw []byte) error {
 		f := &submissionFields[n]
 		switch to := f.destinationIn(s).(type) {
 		case *job.JSON:
-			if payload = len(value); payload <= job.MaxPayloadBytes {
+			payload = len(value)
+			if payload <= job.MaxPayloadBytes {
 				*to = append(job.JSON(nil), value...)
 			}
 		default:
@@ -106,7 +107,8 @@ func (s *Submission) Template() model.Template {
 // context, and the absolute times that are computed from delays.
 func (s *Submission) IdempotencyHash() []byte {
 	spec := s.Spec
-	spec.IdempotencyKey, spec.Traceparent = "", ""
+	spec.IdempotencyKey = ""
+	spec.Traceparent = ""
 	spec.Batch = 0 // the batch ID is compared separately, so leave it out of the hash
 	model.NormalizeSpec(&spec)
 	var inputBuf [2048]byte // avoids an allocation for a small submission

@@ -13,7 +13,8 @@ import (
 var typeDefaultFields, TypeDefaultFieldNames = func() (fields []*submissionField, names []string) {
 	for i := range submissionFields {
 		if f := &submissionFields[i]; f.typeDefaultBit != 0 {
-			fields, names = append(fields, f), append(names, f.Name)
+			fields = append(fields, f)
+			names = append(names, f.Name)
 		}
 	}
 	return fields, names

@@ -81,7 +81,8 @@ func (h *Handler) SubmitBulk(x *rest.Exchange, to BatchTarget) error {
 	case atomic:
 		result, err = h.proposeAtomic(x, b, err)
 	case err == nil:
-		result, err = &b.response, h.proposeEach(x, b)
+		result = &b.response
+		err = h.proposeEach(x, b)
 	}
 	if err != nil {
 		return err
@@ -141,7 +142,8 @@ func (h *Handler) decodeBulk(x *rest.Exchange, body bulkBody, to BatchTarget) (*
 		return nil, rest.ErrNoMemory
 	}
 	b := &bulkSubmission{batchTarget: to, itemsNeedJSONCheck: body.isNDJSON, admittedSubmits: make([]*command.Submit, 0, len(raw)), responseIndexBySubmit: make([]int, 0, len(raw))}
-	b.atomic, b.dependencyStates = body.atomic, map[job.ID]job.State{}
+	b.atomic = body.atomic
+	b.dependencyStates = map[job.ID]job.State{}
 	b.response.Items = make([]api.BatchItem, len(raw))
 	now := h.Machine.Now()
 	var fieldErrs []job.FieldError
@@ -165,7 +167,8 @@ func (h *Handler) decodeBulk(x *rest.Exchange, body bulkBody, to BatchTarget) (*
 		}
 		switch {
 		case err == nil:
-			b.admittedSubmits, b.responseIndexBySubmit = append(b.admittedSubmits, submit), append(b.responseIndexBySubmit, i)
+			b.admittedSubmits = append(b.admittedSubmits, submit)
+			b.responseIndexBySubmit = append(b.responseIndexBySubmit, i)
 		case body.atomic:
 			if first == nil {
 				first = err
@@ -192,7 +195,8 @@ func (h *Handler) decodeBulk(x *rest.Exchange, body bulkBody, to BatchTarget) (*
 func (h *Handler) replayOrRejectItem(x *rest.Exchange, b *bulkSubmission, index int, rejection error) error {
 	res, found, err := h.RecordedResult(x, rest.ItemPartNumber(index))
 	if found {
-		b.recordedResults, b.responseIndexByRecorded = append(b.recordedResults, res), append(b.responseIndexByRecorded, index)
+		b.recordedResults = append(b.recordedResults, res)
+		b.responseIndexByRecorded = append(b.responseIndexByRecorded, index)
 	} else if err == nil {
 		b.rejectItem(index, x.ToProblem(x.Context(), rejection))
 	}
@@ -220,7 +224,8 @@ func (h *Handler) readSubmittedJobs(x *rest.Exchange, items []api.BatchItem, omi
 		if omitPayloads && !item.Existing {
 			j = withoutPayload(j)
 		}
-		if size += rest.EstimateJobJSONSize(j); size > rest.MaxPageBytes || !x.TryReserveEncodingMemory(size) {
+		size += rest.EstimateJobJSONSize(j)
+		if size > rest.MaxPageBytes || !x.TryReserveEncodingMemory(size) {
 			return jobs
 		}
 		jobs[i] = j
@@ -253,7 +258,8 @@ func (h *Handler) decodeBulkItem(x *rest.Exchange, b *bulkSubmission, p rest.Fie
 		err = h.ResolveDependencies(x, p, c, b.dependencyStates)
 	}
 	if err != nil {
-		if c, err = h.admitResubmission(x, s, err); err != nil {
+		c, err = h.admitResubmission(x, s, err)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -267,8 +273,10 @@ func (b bulkBody) splitItems() (items [][]byte, _ error) {
 	body := b.raw
 	if b.isNDJSON {
 		for line := range bytes.Lines(body) {
-			if line = jsonscan.Trim(line); len(line) > 0 {
-				if items = append(items, line); len(items) > job.MaxBatchJobs {
+			line = jsonscan.Trim(line)
+			if len(line) > 0 {
+				items = append(items, line)
+				if len(items) > job.MaxBatchJobs {
 					return nil, errTooManyJobs()
 				}
 			}
@@ -283,7 +291,8 @@ func (b bulkBody) splitItems() (items [][]byte, _ error) {
 		return nil, rest.InvalidField("wrong_type", "", "must be an array of jobs, not "+rest.JSONTypeName(body))
 	}
 	for _, item := range jsonscan.Elements(body) {
-		if items = append(items, item); len(items) > job.MaxBatchJobs {
+		items = append(items, item)
+		if len(items) > job.MaxBatchJobs {
 			return nil, errTooManyJobs()
 		}
 	}
@@ -366,7 +375,8 @@ func (h *Handler) proposeEach(x *rest.Exchange, b *bulkSubmission) error {
 	}
 	var results []command.Result
 	if len(items) > 0 {
-		if results, err = h.ProposeItems(x.Context(), x, items...); err != nil {
+		results, err = h.ProposeItems(x.Context(), x, items...)
+		if err != nil {
 			return err
 		}
 	}

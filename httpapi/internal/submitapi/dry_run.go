@@ -101,13 +101,16 @@ func (h *Handler) explainPredictedJob(ctx context.Context, p access.Principal, r
 	explainer := &jobapi.Explainer{Reasons: run.Reasons, Suggestions: run.Suggestions}
 	prediction, err := h.Scheduler.DryRun(ctx, j.Namespace, &spec)
 	prediction.Reasons = jobapi.VisibleReasons(p, j, prediction.Reasons)
-	if run.Outcome = "wait"; j.State == job.Pending {
+	run.Outcome = "wait"
+	if j.State == job.Pending {
 		explainer.ExplainPending(j, prediction.Reasons, err)
 		if prediction.Agent != "" {
-			run.Outcome, explainer.Reasons = "start", []string{"an agent has a free slot"}
+			run.Outcome = "start"
+			explainer.Reasons = []string{"an agent has a free slot"}
 		}
 		if prediction.Agent != "" && p.CanViewAgents(j.Namespace) {
-			run.Agent, explainer.Reasons = prediction.Agent, []string{"agent " + prediction.Agent + " has a free slot"}
+			run.Agent = prediction.Agent
+			explainer.Reasons = []string{"agent " + prediction.Agent + " has a free slot"}
 			if prediction.PlacementReason != "" {
 				explainer.Reasons[0] += ", and " + prediction.PlacementReason
 			}
@@ -120,5 +123,7 @@ func (h *Handler) explainPredictedJob(ctx context.Context, p access.Principal, r
 			}
 		}
 	}
-	run.Stuck, run.Reasons, run.Suggestions = explainer.Stuck, explainer.Reasons, explainer.Suggestions
+	run.Stuck = explainer.Stuck
+	run.Reasons = explainer.Reasons
+	run.Suggestions = explainer.Suggestions
 }

@@ -83,7 +83,8 @@ func (e *BulkRequestBudget) countSelectorMatches(spec *model.Spec) {
 	if e.seenSelectors == nil {
 		e.seenSelectors = make(map[selectorKey]bool)
 	}
-	if e.seenSelectors[key] = true; len(e.seenSelectors) == 1 {
+	e.seenSelectors[key] = true
+	if len(e.seenSelectors) == 1 {
 		return // do not count the first selector, so that most requests do not have to load the agents
 	}
 	if e.agentCountByIndexKey == nil {

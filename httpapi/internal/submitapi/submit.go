@@ -163,7 +163,8 @@ func (h *Handler) ResolveDependencies(x *rest.Exchange, p rest.FieldPath, c *com
 			if err != nil {
 				return err
 			}
-			if state = j.State; states != nil {
+			state = j.State
+			if states != nil {
 				states[id] = state
 			}
 		}

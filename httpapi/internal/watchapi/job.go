@@ -24,7 +24,8 @@ type jobWatch struct {
 func (w *jobWatch) run(ctx context.Context, changed <-chan struct{}) error {
 	ended, err := w.refresh(ctx)
 	for err == nil && !ended {
-		if err = w.stream.Flush(); err != nil {
+		err = w.stream.Flush()
+		if err != nil {
 			return err
 		}
 		select {
@@ -71,7 +72,8 @@ func (w *jobWatch) restartIfRetried(j *model.Job) error {
 		return nil
 	}
 	w.output.Close()
-	w.attempt, w.offset = first, 0
+	w.attempt = first
+	w.offset = 0
 	if previous == 0 {
 		return nil
 	}
@@ -97,7 +99,8 @@ func (w *jobWatch) advanceOutput(ctx context.Context, j *model.Job) error {
 		w.output.MarkRecorded()
 	case w.attempt < j.LatestAttemptNumber():
 		err := w.skipTo(at.OutputBytes)
-		w.attempt, w.offset = w.attempt+1, 0
+		w.attempt++
+		w.offset = 0
 		return cmp.Or(err, w.advanceOutput(ctx, j))
 	case j.State.Terminal() && (at.Outcome == job.OutcomeLost || at.OutputBytes < w.offset):
 		return w.send("missing", event{}) // the agent never reported the size of the output

@@ -130,7 +130,8 @@ func (w *watch) refreshRun(ctx context.Context) (ended bool, err error) {
 	if def, err := w.h.Definitions.ForRun(ctx, r); err == nil { // a finished run can outlive its workflow
 		progress = def.Progress(r)
 	}
-	if r = r.ClientView(); r.State.Ended() {
+	r = r.ClientView()
+	if r.State.Ended() {
 		return true, cmp.Or(w.sendProgress(progress), w.sendEnd(r.State, r.Output, nil))
 	}
 	return false, cmp.Or(w.sendState(r.State, 0), w.sendProgress(progress))

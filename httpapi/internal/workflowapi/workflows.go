@@ -158,7 +158,8 @@ func (h *Handler) getWorkflow(x *rest.Exchange) (*api.Workflow, error) {
 	view := &api.Workflow{Workflow: *row.Public(), Source: string(v.Source)}
 	view.Version = version
 	if d, err := h.Definitions.Get(x.Context(), row.Key(), version); err == nil {
-		view.Steps, view.Input = d.Graph(), api.JSONObject(d.InputSchema())
+		view.Steps = d.Graph()
+		view.Input = api.JSONObject(d.InputSchema())
 	}
 	h.ReportAppliedIndex(x)
 	x.SetETagRevision(row.Rev)
@@ -195,10 +196,12 @@ func (h *Handler) validateWorkflow(x *rest.Exchange) (*api.WorkflowValidation, e
 	d, problems := h.parseDefinition(x.Context(), x.Namespace, source)
 	check := api.WorkflowValidation{Valid: d != nil, Problems: append([]api.WorkflowProblem{}, problems...)}
 	if d != nil {
-		check.Steps, check.Input = d.Graph(), api.JSONObject(d.InputSchema())
+		check.Steps = d.Graph()
+		check.Input = api.JSONObject(d.InputSchema())
 	}
 	if d != nil && dryRun {
-		if check.Plan, err = h.planForInput(x, d, []byte(input)); err != nil {
+		check.Plan, err = h.planForInput(x, d, []byte(input))
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -313,7 +316,8 @@ func (h *Handler) addOpenRunsHint(ctx context.Context, e *job.Error, key model.K
 			}
 			root = parent
 		}
-		if names[i] = "run " + run.ID.String(); root != run {
+		names[i] = "run " + run.ID.String()
+		if root != run {
 			names[i] += " (part of run " + root.ID.String() + ")"
 		}
 	}
