@@ -33,15 +33,18 @@ func (s *Server) openShipper(conf *cluster.Config) (err error) {
 		if !strings.Contains(cfg.Location, "://") && isWithin(cfg.Location, s.dataDir.EntryPath(".")) {
 			return fmt.Errorf("%w: backup-to: %s is inside the data directory, and would be lost with it; use a bucket or a directory on another disk", ErrConfig, cfg.Location)
 		}
-		if cfg.Store, err = objectstore.Open(cfg.Location); err != nil {
+		cfg.Store, err = objectstore.Open(cfg.Location)
+		if err != nil {
 			return fmt.Errorf("%w: backup-to: %w", ErrConfig, err)
 		}
 	}
-	if s.shipper, err = backup.NewShipper(cfg); err != nil || cfg.Store == nil {
+	s.shipper, err = backup.NewShipper(cfg)
+	if err != nil || cfg.Store == nil {
 		return err
 	}
 	s.leaderServiceList = append(s.leaderServiceList, leader.Service{Name: "continuous backup", Lead: s.shipper.Lead})
-	conf.BackupStatus, conf.MaxUnshippedBytes = s.shipper.Status, 4*s.capToDiskReserve(64*mib)
+	conf.BackupStatus = s.shipper.Status
+	conf.MaxUnshippedBytes = 4 * s.capToDiskReserve(64*mib)
 	return nil
 }
 

@@ -109,7 +109,8 @@ func New(cfg Config) (_ *Server, err error) {
 	}()
 	ctx := context.Background()
 	for _, open := range []func(context.Context) error{s.computeSocketLimits, s.loadSecrets, s.configureSSO, s.openHTTPListeners, s.openDataDir, s.openDiskBudget, s.openStateMachine, s.openTracing, s.openClusterComponents, s.openAgentHub, s.openBackups, s.openHealthChecker} {
-		if err = open(ctx); err != nil {
+		err = open(ctx)
+		if err != nil {
 			return nil, err
 		}
 	}

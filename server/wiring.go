@@ -39,7 +39,8 @@ func (s *Server) computeSocketLimits(ctx context.Context) (err error) {
 }
 
 func (s *Server) loadSecrets(ctx context.Context) (err error) {
-	if s.backupRecipients, err = backupfile.ParseRecipients(s.cfg.BackupEncryptTo); err != nil {
+	s.backupRecipients, err = backupfile.ParseRecipients(s.cfg.BackupEncryptTo)
+	if err != nil {
 		return configerr.Errorf("--backup-encrypt-to: %v", err)
 	}
 	s.secrets, err = secrets.Load(ctx, secrets.Config{
@@ -58,7 +59,8 @@ func (s *Server) configureSSO(context.Context) (err error) {
 	if s.secrets.Tokens == nil {
 		return configerr.Errorf("single sign-on needs --token-file, because a node without tokens lets every local client in without signing in")
 	}
-	if s.ssoProvider, err = sso.New(s.cfg.OIDC, nil, s.log); err != nil {
+	s.ssoProvider, err = sso.New(s.cfg.OIDC, nil, s.log)
+	if err != nil {
 		return configerr.Errorf("%v", err)
 	}
 	return nil
@@ -71,14 +73,17 @@ func (s *Server) openHTTPListeners(ctx context.Context) (err error) {
 		RequiresToken: s.secrets.Tokens != nil, HasShortToken: s.cfg.Token != "" && len(s.cfg.Token) < token.MinSecretLength,
 		UsesTLS: s.secrets.Certificate != nil, AllowPublicPlaintext: s.cfg.Insecure,
 	}
-	if s.trustedProxies, err = httpserver.ParseTrustedProxies(s.cfg.TrustedProxies, security); err != nil {
+	s.trustedProxies, err = httpserver.ParseTrustedProxies(s.cfg.TrustedProxies, security)
+	if err != nil {
 		return err
 	}
-	if s.httpListener, err = httpserver.Listen(ctx, s.network(), s.cfg.HTTP, security); err != nil {
+	s.httpListener, err = httpserver.Listen(ctx, s.network(), s.cfg.HTTP, security)
+	if err != nil {
 		return err
 	}
 	if s.cfg.PprofAddr != "" {
-		if s.profileListener, err = httpserver.ListenPprof(ctx, s.cfg.PprofAddr); err != nil {
+		s.profileListener, err = httpserver.ListenPprof(ctx, s.cfg.PprofAddr)
+		if err != nil {
 			return err
 		}
 	}
@@ -98,7 +103,8 @@ func (s *Server) openDataDir(ctx context.Context) (err error) {
 	if s.newClusterErr != nil && s.isStandalone() && datadir.LacksDatabaseAndLog(s.cfg.Data) {
 		return s.newClusterErr // return before creating any file, because a rebuild needs an empty directory
 	}
-	if s.dataDir, err = datadir.Open(s.cfg.Data, s.cfg.Version); err != nil {
+	s.dataDir, err = datadir.Open(s.cfg.Data, s.cfg.Version)
+	if err != nil {
 		return err
 	}
 	if s.dataDir.IsNew() {
@@ -115,12 +121,15 @@ func (s *Server) openStateMachine(ctx context.Context) (err error) {
 	s.metricsRegistry.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(live)), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	registerStorageWrites(s.metricsRegistry)
 	conf := withFSMMemoryLimits(s.memoryBudget, fsm.Config{Dir: s.dataDir.EntryPath(datadir.DatabaseDir), FilePinRegistry: s.dataDir.PinnedFiles(), OnDamage: s.onDatabaseDamage, DiskReserve: s.diskBudget.ReserveBytes, Log: s.log, Registerer: s.metricsRegistry})
-	conf.Clock, conf.BackupRecipients = &s.clock, s.backupRecipients
+	conf.Clock = &s.clock
+	conf.BackupRecipients = s.backupRecipients
 	conf.MaxDirtyBytes = int(s.capToDiskReserve(int64(conf.MaxDirtyBytes)))
-	if s.stateMachine, err = cluster.OpenOrQuarantineMachine(ctx, conf, s.dataDir.EntryPath(datadir.RaftDir), s.dataDir.NodeID(), s.isStandalone()); err != nil {
+	s.stateMachine, err = cluster.OpenOrQuarantineMachine(ctx, conf, s.dataDir.EntryPath(datadir.RaftDir), s.dataDir.NodeID(), s.isStandalone())
+	if err != nil {
 		return err
 	}
-	if err = s.dataDir.SetClusterID(s.stateMachine.ClusterID()); err != nil {
+	err = s.dataDir.SetClusterID(s.stateMachine.ClusterID())
+	if err != nil {
 		return err
 	}
 	if s.newClusterErr != nil && s.isStandalone() && s.dataDir.ClusterID() == "" {
@@ -132,15 +141,18 @@ func (s *Server) openStateMachine(ctx context.Context) (err error) {
 // openClusterComponents creates the peer network, the relay, the leader's services and the Raft node.
 func (s *Server) openClusterComponents(context.Context) (err error) {
 	if !s.isStandalone() {
-		if err = s.openPeerNetwork(); err != nil {
+		err = s.openPeerNetwork()
+		if err != nil {
 			return err
 		}
 	}
-	if s.advertisedURL, err = httpserver.AdvertisedURL(s.cfg.HTTPAdvertise, s.Addr(), s.ClusterAddr(), s.secrets.Certificate != nil); err != nil {
+	s.advertisedURL, err = httpserver.AdvertisedURL(s.cfg.HTTPAdvertise, s.Addr(), s.ClusterAddr(), s.secrets.Certificate != nil)
+	if err != nil {
 		return err
 	}
 	if s.secrets.Tokens == nil {
-		if err = httpserver.CheckAdvertisedWithoutToken(s.cfg.HTTPAdvertise, s.ClusterAddr()); err != nil {
+		err = httpserver.CheckAdvertisedWithoutToken(s.cfg.HTTPAdvertise, s.ClusterAddr())
+		if err != nil {
 			return err
 		}
 	}
@@ -163,21 +175,25 @@ func (s *Server) openClusterComponents(context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	s.runs, s.leaderServiceList = workflows, s.leaderServices(workflows)
+	s.runs = workflows
+	s.leaderServiceList = s.leaderServices(workflows)
 	if err := s.addHeartbeatService(); err != nil {
 		return err
 	}
 	conf := withClusterMemoryLimits(s.memoryBudget, s.clusterConfig(s.prepareEntryFunc(workflows)))
-	conf.DiskReserveBytes, conf.DiskAllowance = s.diskBudget.ReserveBytes, s.diskBudget.WriteAllowance
+	conf.DiskReserveBytes = s.diskBudget.ReserveBytes
+	conf.DiskAllowance = s.diskBudget.WriteAllowance
 	conf.RefreshDiskAllowance = s.diskBudget.RefreshWriteAllowance
 	if s.cfg.DiskReserve >= 0 { // a negative reserve disables the disk budget, whose cached free space is then rarely refreshed
 		conf.CachedDiskFreeBytes = s.diskBudget.FreeBytes
 	}
-	conf.DiskLevel, conf.SnapshotThresholdBytes = s.diskBudget.SpaceLevel, cmp.Or(chaosSnapshotThreshold, s.capToDiskReserve(conf.SnapshotThresholdBytes))
+	conf.DiskLevel = s.diskBudget.SpaceLevel
+	conf.SnapshotThresholdBytes = cmp.Or(chaosSnapshotThreshold, s.capToDiskReserve(conf.SnapshotThresholdBytes))
 	if err := s.openShipper(&conf); err != nil {
 		return err
 	}
-	if s.raftNode, err = s.newRaftNode(conf); err != nil {
+	s.raftNode, err = s.newRaftNode(conf)
+	if err != nil {
 		return err
 	}
 	if s.peerNetwork != nil {
@@ -216,7 +232,8 @@ func (s *Server) openPeerNetwork() (err error) {
 func (s *Server) newRelay() *relay.Relay {
 	cfg := relay.Config{NodeID: s.dataDir.NodeID(), IsResultBacklogFull: s.resultsCongested, Memory: s.memoryBudget.InFlight, Log: s.log}
 	if s.peerNetwork != nil {
-		cfg.Mesh, cfg.PeerIDs = s.peerNetwork.Mesh(), s.peerNetwork.AgentHostIDs
+		cfg.Mesh = s.peerNetwork.Mesh()
+		cfg.PeerIDs = s.peerNetwork.AgentHostIDs
 	}
 	return relay.New(cfg)
 }
@@ -243,7 +260,9 @@ func (s *Server) clusterConfig(prepare func([]command.Item) func([]command.Resul
 	}
 	if s.peerNetwork != nil {
 		s.peerNetwork.ConfigureRaftNode(&conf)
-		conf.HTTPAddress, conf.IsDraining, conf.IsStopping = s.advertisedURL, s.draining.Load, s.stopping.Load
+		conf.HTTPAddress = s.advertisedURL
+		conf.IsDraining = s.draining.Load
+		conf.IsStopping = s.stopping.Load
 	}
 	return conf
 }

@@ -34,7 +34,8 @@ func (r *Recovery) openBackup(ctx context.Context) error {
 	if err := r.lockEmptyDataDir(); err != nil {
 		return err
 	}
-	r.dbDir, r.raftLogDir = r.dataDir.EntryPath(datadir.RebuildDir), r.dataDir.EntryPath(datadir.RaftDir)
+	r.dbDir = r.dataDir.EntryPath(datadir.RebuildDir)
+	r.raftLogDir = r.dataDir.EntryPath(datadir.RaftDir)
 	return r.convertBackup(ctx)
 }
 
@@ -63,12 +64,17 @@ func (r *Recovery) convertBackup(ctx context.Context) error {
 	if err := errors.Join(fsm.CreateDatabaseFromBackup(ctx, r.dbDir, path, info), os.Remove(path)); err != nil {
 		return err
 	}
-	r.Backup, r.Node, r.Cluster = &info, r.dataDir.NodeID(), info.ClusterID
-	r.LastUsableTerm, r.LastUsableIndex = info.AppliedTerm, info.AppliedIndex
-	if r.machine, err = fsm.Open(ctx, fsm.Config{Dir: r.dbDir, ReadOnly: true, Log: r.cfg.Log}); err != nil {
+	r.Backup = &info
+	r.Node = r.dataDir.NodeID()
+	r.Cluster = info.ClusterID
+	r.LastUsableTerm = info.AppliedTerm
+	r.LastUsableIndex = info.AppliedIndex
+	r.machine, err = fsm.Open(ctx, fsm.Config{Dir: r.dbDir, ReadOnly: true, Log: r.cfg.Log})
+	if err != nil {
 		return err
 	}
-	r.LastCommandTime, r.BackupSettings = r.machine.LastEntryTime(), r.machine.Settings().EffectiveSettings()
+	r.LastCommandTime = r.machine.LastEntryTime()
+	r.BackupSettings = r.machine.Settings().EffectiveSettings()
 	return nil
 }
 
@@ -77,7 +83,8 @@ func (r *Recovery) convertBackup(ctx context.Context) error {
 func (r *Recovery) lockEmptyDataDir() (err error) {
 	dir := r.cfg.Data
 	if r.cfg.DryRun {
-		if dir, r.removeDryRunDir, err = scratch.Dir(); err != nil {
+		dir, r.removeDryRunDir, err = scratch.Dir()
+		if err != nil {
 			return err
 		}
 	}
@@ -104,7 +111,8 @@ func copyBackup(ctx context.Context, from, to string) error {
 		return err
 	}
 	_, err = io.Copy(dst, ctxutil.NewReader(ctx, src))
-	if err = errors.Join(err, dst.Close()); err != nil {
+	err = errors.Join(err, dst.Close())
+	if err != nil {
 		return fmt.Errorf("copy the backup %s: %w", from, err)
 	}
 	return nil

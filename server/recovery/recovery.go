@@ -94,15 +94,18 @@ func Open(ctx context.Context, cfg Config) (_ *Recovery, err error) {
 		}
 		return r, nil
 	}
-	if r.dataDir, r.identityFileLost, err = datadir.OpenForRecovery(cfg.Data, cfg.Version, cfg.DryRun, logstore.OwnerNodeID); err != nil {
+	r.dataDir, r.identityFileLost, err = datadir.OpenForRecovery(cfg.Data, cfg.Version, cfg.DryRun, logstore.OwnerNodeID)
+	if err != nil {
 		return nil, err
 	}
 	r.Node = r.dataDir.NodeID()
 	if err := r.chooseDatabase(ctx); err != nil {
 		return nil, err
 	}
-	r.Cluster, r.LastCommandTime = cmp.Or(r.machine.ClusterID(), r.dataDir.ClusterID()), r.machine.LastEntryTime()
-	if r.logFromOtherCluster = r.dataDir.ClusterID() != "" && r.dataDir.ClusterID() != r.Cluster; r.logFromOtherCluster {
+	r.Cluster = cmp.Or(r.machine.ClusterID(), r.dataDir.ClusterID())
+	r.LastCommandTime = r.machine.LastEntryTime()
+	r.logFromOtherCluster = r.dataDir.ClusterID() != "" && r.dataDir.ClusterID() != r.Cluster
+	if r.logFromOtherCluster {
 		// The log belongs to a different cluster than the database, so it must never be replayed.
 		// Mark it as unusable even if it appears to continue the database: the terms and indexes of
 		// two clusters can match by chance.
@@ -150,17 +153,21 @@ func (r *Recovery) openDatabaseAndChooseLog(ctx context.Context, dbDir string) (
 	if err := r.closeMachine(); err != nil {
 		return err
 	}
-	if r.machine, err = fsm.Open(ctx, fsm.Config{Dir: dbDir, ReadOnly: true, Log: r.cfg.Log}); err != nil {
+	r.machine, err = fsm.Open(ctx, fsm.Config{Dir: dbDir, ReadOnly: true, Log: r.cfg.Log})
+	if err != nil {
 		return err
 	}
-	r.dbDir, r.raftLogDir = dbDir, r.dataDir.EntryPath(datadir.RaftDir)
+	r.dbDir = dbDir
+	r.raftLogDir = r.dataDir.EntryPath(datadir.RaftDir)
 	r.RecoveryInspection, err = cluster.InspectForRecovery(r.clusterConfig(r.raftLogDir))
 	quarantined := filepath.Join(r.raftLogDir, logstore.QuarantineDir)
 	if err != nil && !errors.Is(err, cluster.ErrNothingToRecover) || logstore.FileSize(quarantined) == 0 {
 		return err
 	}
 	if in, failed := cluster.InspectForRecovery(r.clusterConfig(quarantined)); failed == nil && lastUsableLogPosition(r.RecoveryInspection).Before(lastUsableLogPosition(in)) {
-		r.RecoveryInspection, r.raftLogDir, err = in, quarantined, nil
+		r.RecoveryInspection = in
+		r.raftLogDir = quarantined
+		err = nil
 	}
 	return err
 }
@@ -285,7 +292,8 @@ func (r *Recovery) moveFilesIntoPlace(ctx context.Context) (moved []string, err 
 			return
 		}
 		var aside string
-		if aside, err = atomicfs.MoveAside(r.dataDir.EntryPath(name)); err != nil || aside == "" {
+		aside, err = atomicfs.MoveAside(r.dataDir.EntryPath(name))
+		if err != nil || aside == "" {
 			return
 		}
 		moved = append(moved, aside)

@@ -55,7 +55,8 @@ func New(t *testing.T, seed uint64) *Cluster {
 	t.Helper()
 	c := &Cluster{Net: nettest.New(seed), t: t, dir: t.TempDir()}
 	c.Net.SetDelay(MinDelay, MaxDelay)
-	c.Host, c.KeyFile = c.Net.Host(c.NewIP()), filepath.Join(c.dir, "cluster.key")
+	c.Host = c.Net.Host(c.NewIP())
+	c.KeyFile = filepath.Join(c.dir, "cluster.key")
 	c.check(os.WriteFile(c.KeyFile, []byte(keyring.GenerateKey()+"\n"), 0o600))
 	t.Cleanup(c.close)
 	return c
@@ -98,10 +99,12 @@ func (c *Cluster) Start(size int, configure ...func(*server.Config)) []*Node {
 	var addrs []string
 	for range size {
 		n := c.AddNode(configure...)
-		nodes, addrs = append(nodes, n), append(addrs, n.Config.Cluster)
+		nodes = append(nodes, n)
+		addrs = append(addrs, n.Config.Cluster)
 	}
 	for _, n := range nodes {
-		if n.Config.BootstrapExpect = size; size > 1 {
+		n.Config.BootstrapExpect = size
+		if size > 1 {
 			n.Config.Join = addrs
 		}
 		c.check(n.Launch())
@@ -142,11 +145,13 @@ func (c *Cluster) Leader(among ...*Node) (leader *Node) {
 			if err != nil {
 				return err
 			}
-			if reported = append(reported, info.Leader); info.Leader == info.Node {
+			reported = append(reported, info.Leader)
+			if info.Leader == info.Node {
 				leader = n
 			}
 		}
-		if reported = slices.Compact(reported); leader == nil || len(reported) > 1 {
+		reported = slices.Compact(reported)
+		if leader == nil || len(reported) > 1 {
 			return fmt.Errorf("the nodes report the leaders %q", reported)
 		}
 		return nil

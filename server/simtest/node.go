@@ -84,7 +84,10 @@ func (c *Cluster) AddNode(configure ...func(*server.Config)) *Node {
 }
 
 // MoveTo sets the IP address for the node's next start.
-func (n *Node) MoveTo(ip string) { n.Config.HTTP, n.Config.Cluster = ip+":7700", ip+":7701" }
+func (n *Node) MoveTo(ip string) {
+	n.Config.HTTP = ip + ":7700"
+	n.Config.Cluster = ip + ":7701"
+}
 
 // IP returns the address of the node's machine.
 func (n *Node) IP() string {

@@ -83,11 +83,13 @@ func OpenForRecovery(path, version string, readOnly bool, logOwner func(raftDir 
 	} else if err := checkRecoveryUser(path); err != nil {
 		return nil, false, err
 	}
-	if d, err = lock(path, version, "stop that node, then run the recovery again"); err != nil {
+	d, err = lock(path, version, "stop that node, then run the recovery again")
+	if err != nil {
 		return nil, false, err
 	}
 	err = d.loadIdentity()
-	if _, identityLost = errors.AsType[*identityError](err); identityLost {
+	_, identityLost = errors.AsType[*identityError](err)
+	if identityLost {
 		d.identity = nodeIdentity{LayoutVersion: layoutVersion, NodeID: cmp.Or(logOwner(d.EntryPath(RaftDir)), newNodeID()), WriterVersion: version}
 	} else if err != nil {
 		_ = d.Close()
@@ -151,7 +153,8 @@ func lockDirReadOnly(path, version, inUseAdvice string) (*Dir, error) {
 		return nil, fmt.Errorf("data directory %s: %w", path, err)
 	}
 	d := &Dir{path: abs, programVersion: version}
-	switch d.lockFile, err = os.Open(d.EntryPath("LOCK")); {
+	d.lockFile, err = os.Open(d.EntryPath("LOCK"))
+	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return d, nil
 	case err != nil:

@@ -94,7 +94,8 @@ func findRescueFilesAndMarkers(dataDir string) (files, markers []RescueFile) {
 			}
 			f := RescueFile{Path: filepath.Join(parent, entry.Name()), ClusterID: m[3], NodeID: m[4], SameDataDir: m[5] == dataDirTag(abs)}
 			var accepted bool
-			if f.UnverifiedOwner, accepted = checkRescueOwner(f.Path, abs, os.Geteuid()); !accepted {
+			f.UnverifiedOwner, accepted = checkRescueOwner(f.Path, abs, os.Geteuid())
+			if !accepted {
 				continue
 			}
 			f.Index, _ = strconv.ParseUint(m[1], 10, 64) // the pattern allows only valid numbers

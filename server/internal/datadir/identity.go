@@ -106,7 +106,8 @@ func (d *Dir) SetClusterID(id string) error {
 	if d.identity.ClusterID != "" {
 		return fmt.Errorf("%s; put the original db directory back if you have it; %s", d.ClusterMismatchMessage(id), remedy.RejoinOrRecoverAdvice(d.path))
 	}
-	d.identity.ClusterID, d.identity.WriterVersion = id, d.programVersion
+	d.identity.ClusterID = id
+	d.identity.WriterVersion = d.programVersion
 	return d.saveIdentity()
 }
 
@@ -125,7 +126,10 @@ func (d *Dir) LeaveCluster() error {
 	if s := d.identity.SplitBrain; s != nil {
 		d.identity.DismissedClusterIDs = append(d.identity.DismissedClusterIDs, s.ClusterID)
 	}
-	d.identity.ClusterID, d.identity.PeerAddresses, d.identity.SeenMemberIDs, d.identity.SplitBrain = "", nil, nil, nil
+	d.identity.ClusterID = ""
+	d.identity.PeerAddresses = nil
+	d.identity.SeenMemberIDs = nil
+	d.identity.SplitBrain = nil
 	return d.saveIdentity()
 }
 
@@ -139,7 +143,8 @@ func (d *Dir) SetPeers(ids, addrs []string) error {
 	if slices.Equal(d.identity.PeerAddresses, addrs) && slices.Equal(d.identity.SeenMemberIDs, ids) {
 		return nil
 	}
-	d.identity.PeerAddresses, d.identity.SeenMemberIDs = addrs, ids
+	d.identity.PeerAddresses = addrs
+	d.identity.SeenMemberIDs = ids
 	return d.saveIdentity()
 }
 
@@ -178,7 +183,8 @@ func (d *Dir) saveIdentity() error {
 	d.pinnedFiles.SetGroup("identity")
 	err = atomicfs.WriteFile(file, append(b, '\n'))
 	d.pinnedFiles.SetGroup("identity", file)
-	if d.lastSaveFailed = err != nil; err != nil {
+	d.lastSaveFailed = err != nil
+	if err != nil {
 		return explainPathError(file, err)
 	}
 	return nil

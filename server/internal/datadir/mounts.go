@@ -35,7 +35,8 @@ func missingMount(dir, configured, mounted string) string {
 	}
 	dir, present := resolveLinks(dir), mountPoints(mounted)
 	for _, point := range mountPoints(configured) {
-		if point = resolveLinks(point); strings.HasPrefix(dir+"/", point+"/") && !slices.Contains(present, point) {
+		point = resolveLinks(point)
+		if strings.HasPrefix(dir+"/", point+"/") && !slices.Contains(present, point) {
 			return point
 		}
 	}

@@ -83,7 +83,8 @@ func Compute(ctx context.Context, b *memory.Budget, requested int, log *slog.Log
 	open, _ := os.ReadDir("/dev/fd") // count the descriptors that are already open, such as inherited ones or those of an embedding program
 	available := b.Limit() - max(b.Limit()/4, memory.MinBudgetBytes)
 	desired := cmp.Or(requested, int(min(max(available/connBytes, 256), 1<<16)))
-	if l, err = allocateDescriptors(b, limit, len(open), desired); err != nil {
+	l, err = allocateDescriptors(b, limit, len(open), desired)
+	if err != nil {
 		return l, err
 	}
 	attrs := []any{slog.Int("open_file_limit", limit), slog.Int("max_connections", l.MaxClientConns)}

@@ -120,7 +120,8 @@ func AdvertisedURL(explicit, listening, clusterAddr string, tls bool) (string, e
 		return "", err
 	}
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-		if host, _, err = net.SplitHostPort(cmp.Or(clusterAddr, "127.0.0.1:0")); err != nil {
+		host, _, err = net.SplitHostPort(cmp.Or(clusterAddr, "127.0.0.1:0"))
+		if err != nil {
 			return "", err
 		}
 	}

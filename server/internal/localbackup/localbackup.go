@@ -147,7 +147,8 @@ func copyDurably(ctx context.Context, from, to string) error {
 		return err
 	}
 	defer os.Remove(part)
-	if _, err = io.Copy(dst, ctxutil.NewReader(ctx, src)); err == nil {
+	_, err = io.Copy(dst, ctxutil.NewReader(ctx, src))
+	if err == nil {
 		err = dst.Sync()
 	}
 	if err := errors.Join(err, dst.Close()); err != nil {

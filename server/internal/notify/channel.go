@@ -69,7 +69,8 @@ func (s *Sender) postMessage(ctx context.Context, m *workflow.ChannelMessage, se
 		if key != "" {
 			r.SecretValues[key] = key
 		}
-		if r.Body, err = encodeJSON(webhookMessage(m, now)); err == nil {
+		r.Body, err = encodeJSON(webhookMessage(m, now))
+		if err == nil {
 			r.Headers, err = webhookHeaders(m, now, r.Body, key)
 		}
 	}

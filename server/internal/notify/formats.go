@@ -82,7 +82,8 @@ func teamsMessage(m *workflow.ChannelMessage) object {
 	title := object{"type": "TextRun", "text": singleLine(m.Title), "weight": "Bolder", "size": "Medium"}
 	body := []object{{"type": "RichTextBlock", "inlines": []object{title}}}
 	for _, line := range strings.SplitN(chatText(m), "\n", maxTeamsLines) {
-		if line = singleLine(line); line != "" {
+		line = singleLine(line)
+		if line != "" {
 			body = append(body, object{"type": "RichTextBlock", "spacing": "Small", "inlines": []object{{"type": "TextRun", "text": line}}})
 		}
 	}

@@ -63,7 +63,8 @@ func (h *Heartbeat) Lead(ctx context.Context, term uint64) error {
 	retryDelay := min(h.Interval, heartbeatRetryDelay)
 	for delay := retryDelay; ctxutil.Sleep(ctx, delay); {
 		err := h.send(ctx, term)
-		if delay = h.Interval; err != nil {
+		delay = h.Interval
+		if err != nil {
 			delay = retryDelay
 			if ctx.Err() == nil && time.Since(warnedAt) >= time.Minute {
 				warnedAt = time.Now()

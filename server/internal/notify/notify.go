@@ -142,7 +142,9 @@ func (e *sendError) RetryAfter() time.Duration { return e.retryAfter }
 func maskError(err error, secrets map[string]string) *sendError {
 	masked := &sendError{kind: unreachableKind, message: err.Error()}
 	if e, ok := errors.AsType[*sendError](err); ok {
-		masked.kind, masked.httpStatus, masked.retryAfter = e.kind, e.httpStatus, e.retryAfter
+		masked.kind = e.kind
+		masked.httpStatus = e.httpStatus
+		masked.retryAfter = e.retryAfter
 	}
 	if len(secrets) > 0 {
 		masked.message = new(secret.Masker).With(secrets).Text(masked.message, secret.Edges{})

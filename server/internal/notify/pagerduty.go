@@ -33,7 +33,8 @@ func (s *Sender) sendToPagerDuty(ctx context.Context, m *workflow.ChannelMessage
 	}
 	r := &workflow.NotifyRequest{Method: http.MethodPost, URL: cmp.Or(m.Channel.URL, pagerDutyURL), SecretValues: map[string]string{key: key}}
 	for _, incident := range incidents {
-		if r.Body, err = encodeJSON(pagerDutyEvent(key, m.Channel.Namespace, incident)); err != nil {
+		r.Body, err = encodeJSON(pagerDutyEvent(key, m.Channel.Namespace, incident))
+		if err != nil {
 			return err
 		}
 		if err := s.sendWithoutRevealingURL(ctx, r); err != nil {
@@ -58,7 +59,8 @@ func pagerDutyEvent(key, namespace string, incident workflow.Incident) object {
 		return event
 	}
 	summary := cmp.Or(singleLine(incident.Summary), "Message from Orrery")
-	event["event_action"], event["payload"] = "trigger", object{
+	event["event_action"] = "trigger"
+	event["payload"] = object{
 		"summary":        textutil.Truncate(summary, maxSummaryBytes-len("…")),
 		"source":         "orrery/" + cmp.Or(namespace, job.DefaultNamespace),
 		"severity":       cmp.Or(incident.Severity, "error"),

@@ -110,7 +110,8 @@ func Open(cfg Config) (*Network, error) {
 
 func (n *Network) open() (err error) {
 	cfg := &n.cfg
-	if n.keyring, err = keyring.Load(cfg.KeyFile); err != nil {
+	n.keyring, err = keyring.Load(cfg.KeyFile)
+	if err != nil {
 		return err
 	}
 	if token.IsWorldAccessible(cfg.KeyFile) {
@@ -118,7 +119,7 @@ func (n *Network) open() (err error) {
 	}
 	cfg.Reloader.Add("cluster key", n.reloadKeys, cfg.KeyFile)
 	id := n.localNodeID
-	if n.clusterPort, err = port.Listen(port.Config{
+	n.clusterPort, err = port.Listen(port.Config{
 		Network:              cfg.Sockets,
 		Listen:               cfg.ListenAddr,
 		AdvertiseAddress:     cfg.AdvertiseAddr,
@@ -133,7 +134,8 @@ func (n *Network) open() (err error) {
 		MaxPendingHandshakes: cfg.MaxHandshakes,
 		Log:                  cfg.Log,
 		Registerer:           cfg.Registerer,
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	n.linkMesh = link.New(link.Config{
@@ -152,7 +154,7 @@ func (n *Network) open() (err error) {
 		LookupAddress: n.addressOf,
 		Log:           cfg.Log,
 	})
-	if n.gossip, err = gossip.New(gossip.Config{
+	n.gossip, err = gossip.New(gossip.Config{
 		NodeID:           id,
 		AdvertiseAddress: n.clusterPort.AdvertisedAddress(),
 		PacketConn:       n.clusterPort.PacketConn(),
@@ -164,7 +166,8 @@ func (n *Network) open() (err error) {
 		KnownAddresses:   n.cfg.DataDir.PeerAddresses,
 		Log:              cfg.Log,
 		Registerer:       cfg.Registerer,
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	n.bootstrapper, err = bootstrap.New(bootstrap.Config{
@@ -186,7 +189,8 @@ func (n *Network) open() (err error) {
 }
 
 func (n *Network) reloadKeys() (changed bool, err error) {
-	if changed, err = n.keyring.Reload(); changed {
+	changed, err = n.keyring.Reload()
+	if changed {
 		keys := n.keyring.KeyIDs()
 		n.cfg.Log.Info("cluster keys changed", obs.Path(n.cfg.KeyFile), slog.String("used", keys[0]), slog.Any("accepted", keys))
 	}
@@ -305,10 +309,16 @@ func (n *Network) Close() {
 
 // ConfigureRaftNode sets the fields of cfg that connect a Raft node to this network.
 func (n *Network) ConfigureRaftNode(cfg *cluster.Config) {
-	cfg.Transport, cfg.SnapshotProgress = n.raftTransport, n.raftTransport.SnapshotProgress
-	cfg.Bootstrap, cfg.SeedNodeIDs = n.bootstrapper.Run, n.bootstrapper.SeedNodeIDs
-	cfg.WasMember, cfg.SaveMembers, cfg.CheckSplitBrain = n.cfg.DataDir.HasSeenMember, n.SaveMembersOrWarn, n.CheckSplitBrain
-	cfg.Peers, cfg.RaftAddress, cfg.Conflicts = n.linkMesh, n.clusterPort.AdvertisedAddress(), n.identityConflictTracker
+	cfg.Transport = n.raftTransport
+	cfg.SnapshotProgress = n.raftTransport.SnapshotProgress
+	cfg.Bootstrap = n.bootstrapper.Run
+	cfg.SeedNodeIDs = n.bootstrapper.SeedNodeIDs
+	cfg.WasMember = n.cfg.DataDir.HasSeenMember
+	cfg.SaveMembers = n.SaveMembersOrWarn
+	cfg.CheckSplitBrain = n.CheckSplitBrain
+	cfg.Peers = n.linkMesh
+	cfg.RaftAddress = n.clusterPort.AdvertisedAddress()
+	cfg.Conflicts = n.identityConflictTracker
 }
 
 // AttachNode connects a Raft node to this network and registers the RPC handlers. The node must

@@ -50,7 +50,8 @@ type addressConflict struct {
 func (c *addressConflict) set(peer port.PeerMismatch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.claimant, c.lastSeenAt = peer, time.Now()
+	c.claimant = peer
+	c.lastSeenAt = time.Now()
 }
 
 func (c *addressConflict) recentClaimant() (port.PeerMismatch, bool) {

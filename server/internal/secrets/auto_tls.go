@@ -48,7 +48,9 @@ func (s *Secrets) loadAutoTLS(ctx context.Context) error {
 	if err := c.reissue(); err != nil {
 		return err
 	}
-	s.Certificate, s.ClusterCAs, s.ClusterCAIDs = c, ring.HTTPSCAs, ring.KeyIDs
+	s.Certificate = c
+	s.ClusterCAs = ring.HTTPSCAs
+	s.ClusterCAIDs = ring.KeyIDs
 	s.warnIfWorldAccessible(ctx, "the cluster key file", cfg.ClusterKeyFile)
 	cfg.Log.InfoContext(ctx, "the API is using HTTPS with a certificate from the cluster's CA; `orrery cluster ca` prints the CA's certificate", obs.Path(cfg.ClusterKeyFile))
 	cfg.Reloader.Add("HTTPS CA", func() (bool, error) {

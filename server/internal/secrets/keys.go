@@ -18,7 +18,8 @@ func (s *Secrets) loadKeys(ctx context.Context) (err error) {
 	if rel, err := filepath.Rel(resolvePath(s.cfg.DataDir), resolvePath(path)); err == nil && filepath.IsLocal(rel) {
 		return configerr.Errorf("the secrets key file %s is in the data directory, so a copy of that directory would reveal the secrets; move the file elsewhere", path)
 	}
-	if s.Keys, err = secret.Load(path, s.cfg.CreateSecretsKey); err != nil {
+	s.Keys, err = secret.Load(path, s.cfg.CreateSecretsKey)
+	if err != nil {
 		if s.cfg.CreateSecretsKey { // nobody asked for this file, and its directory may be read-only
 			s.cfg.Log.InfoContext(ctx, "secrets are disabled; to enable them, set --secrets-key-file", obs.Err(err))
 			return nil

@@ -84,7 +84,8 @@ func (s *Secrets) load(ctx context.Context) (err error) {
 		return configerr.Errorf("TLS needs a certificate and its key; set both --tls-cert FILE and --tls-key FILE")
 	}
 	c := NewCertificate(cfg.TLSCert, cfg.TLSKey, cfg.Registerer)
-	if _, err = c.reload(); err != nil {
+	_, err = c.reload()
+	if err != nil {
 		return err
 	}
 	s.Certificate = c
@@ -101,7 +102,8 @@ func (s *Secrets) load(ctx context.Context) (err error) {
 
 // reloadTokens reads the token file again, and logs the token names if they have changed.
 func (s *Secrets) reloadTokens() (changed bool, err error) {
-	if changed, err = s.Tokens.Reload(); changed {
+	changed, err = s.Tokens.Reload()
+	if changed {
 		s.cfg.Log.Info("tokens changed", obs.TokenNames(s.Tokens.Names()))
 		s.warnIfWorldAccessible(context.Background(), "the token file", s.cfg.TokenFile)
 	}
