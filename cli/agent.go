@@ -96,7 +96,8 @@ func (a *app) warnOutdatedHandlers(agents []api.Agent) {
 		const maxShown = 5
 		ids, more := by[text], ""
 		if len(ids) > maxShown {
-			ids, more = ids[:maxShown], fmt.Sprintf(" and %d more", len(ids)-maxShown)
+			more = fmt.Sprintf(" and %d more", len(ids)-maxShown)
+			ids = ids[:maxShown]
 		}
 		a.out.StderrPrintf("warning: the newest handler for %s; older versions run on %s%s\n", text, strings.Join(ids, ", "), more)
 	}
@@ -217,7 +218,8 @@ func agentThrottleText(ag api.Agent, now time.Time) string {
 func capabilityNames(ag api.Agent) []string {
 	names := make([]string, len(ag.Capabilities))
 	for i, c := range ag.Capabilities {
-		if names[i] = c.Type; c.Version != "" {
+		names[i] = c.Type
+		if c.Version != "" {
 			names[i] += "@" + c.Version
 		}
 	}

@@ -73,10 +73,12 @@ func (b *builtinHandlerFlags) addHandlers(ag *agent.Agent, cfg *agent.Config) er
 		if err != nil {
 			return exit.Usagef("--exec-limit: %s", err)
 		}
-		if b.execConfig.Dialer, err = builtin.PublicDialer(b.httpConfig.Allow); err != nil {
+		b.execConfig.Dialer, err = builtin.PublicDialer(b.httpConfig.Allow)
+		if err != nil {
 			return exit.Usagef("--http-allow: %s", err)
 		}
-		b.execConfig.Limits, b.execConfig.Log = limits, cfg.Log
+		b.execConfig.Limits = limits
+		b.execConfig.Log = cfg.Log
 		builtin.RegisterExec(ag, b.execConfig)
 	}
 	if b.enableHTTP {
@@ -144,7 +146,8 @@ func (b *builtinHandlerFlags) addWorkers(ag *agent.Agent, cfg *agent.Config) err
 
 // newBuiltinAgent creates an agent with the built-in handlers that the flags enable.
 func (a *app) newBuiltinAgent(cfg agent.Config, builtins builtinHandlerFlags) (*agent.Agent, error) {
-	cfg.Gauges, cfg.Dial = builtin.Gauges(), a.dial
+	cfg.Gauges = builtin.Gauges()
+	cfg.Dial = a.dial
 	if builtins.selfUpdate.updaterClient != nil {
 		cfg.Hooks.Connected = func(string) { builtins.selfUpdate.updaterClient.ReportReady() }
 	}

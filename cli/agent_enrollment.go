@@ -67,7 +67,8 @@ standard error. You cannot read the token again.`,
 			if req.MaxUses < 1 || expiresIn < time.Second {
 				return exit.Usagef("--uses must be at least 1, and --expires-in at least 1s; a join token cannot be unlimited")
 			}
-			req.Grant.Labels, req.ExpiresIn = job.LabelsOf(labels), job.Duration(expiresIn.Milliseconds())
+			req.Grant.Labels = job.LabelsOf(labels)
+			req.ExpiresIn = job.Duration(expiresIn.Milliseconds())
 			t, err := a.client.CreateJoinToken(ctx, req)
 			if err != nil {
 				return err

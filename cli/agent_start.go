@@ -84,7 +84,8 @@ func newAgentStartCmd(a *app) *cobra.Command {
 			if ended || err != nil {
 				return err
 			}
-			if cfg.Token, err = a.loadToken(); err != nil {
+			cfg.Token, err = a.loadToken()
+			if err != nil {
 				return err
 			}
 			if token.HasKind(cfg.Token, token.KindJoin) && len(watch.dirs) > 0 {
@@ -99,9 +100,14 @@ func newAgentStartCmd(a *app) *cobra.Command {
 				cfg.TokenFile = a.tokenPath()
 			}
 			cfg.HealthAddr = cmp.Or(cfg.HealthAddr, a.getenv("ORRERY_AGENT_HEALTH_ADDR"))
-			cfg.CAFile, cfg.Pins, cfg.Insecure = a.caFilePath(), a.keyPins(), a.isInsecure()
-			cfg.Addrs, cfg.Version, cfg.DrainTimeout = a.nodeAddrs(), version(), drain
-			cfg.Name, cfg.Namespace = cmp.Or(cfg.Name, cfg.ID), a.activeNamespace()
+			cfg.CAFile = a.caFilePath()
+			cfg.Pins = a.keyPins()
+			cfg.Insecure = a.isInsecure()
+			cfg.Addrs = a.nodeAddrs()
+			cfg.Version = version()
+			cfg.DrainTimeout = drain
+			cfg.Name = cmp.Or(cfg.Name, cfg.ID)
+			cfg.Namespace = a.activeNamespace()
 			ag, err := a.awaitBuiltinAgent(ctx, cfg, builtins)
 			if err != nil {
 				return err

@@ -41,14 +41,16 @@ func (a *app) runUpdaterIfEnabled(ctx context.Context, u *selfUpdateConfig, drai
 	if err != nil {
 		return ctx, false, exit.Usagef("--update-key: %s", err)
 	}
-	if u.publicKey, err = builtin.ParseUpdateKey(text); err != nil {
+	u.publicKey, err = builtin.ParseUpdateKey(text)
+	if err != nil {
 		return ctx, false, exit.Usagef("--update-key %s: %s; export a public key with `openssl pkey -in key.pem -pubout`", u.publicKeyFile, err)
 	}
 	if runtime.GOOS == "windows" {
 		return ctx, false, exit.Usagef("--update-key is not supported on Windows")
 	}
 	agentCtx, cancel := context.WithCancelCause(ctx)
-	if u.updaterClient = updater.Connect(func() { cancel(exit.ErrInterrupted) }, func() { a.flushAndExit(exit.Failure) }); u.updaterClient != nil {
+	u.updaterClient = updater.Connect(func() { cancel(exit.ErrInterrupted) }, func() { a.flushAndExit(exit.Failure) })
+	if u.updaterClient != nil {
 		return agentCtx, false, os.Unsetenv("NOTIFY_SOCKET") // the updater notifies systemd
 	}
 	cancel(nil)
@@ -56,7 +58,8 @@ func (a *app) runUpdaterIfEnabled(ctx context.Context, u *selfUpdateConfig, drai
 	if err != nil {
 		return ctx, false, err
 	}
-	if path, err = filepath.EvalSymlinks(path); err != nil {
+	path, err = filepath.EvalSymlinks(path)
+	if err != nil {
 		return ctx, false, err
 	}
 	// Prevent other processes from inspecting the updater process. Otherwise, a command started by

@@ -106,7 +106,8 @@ func (a *app) loadClientConfig() (client.Config, error) {
 	}
 	cfg.EnqueueTimeout = a.defaultEnqueueTimeout
 	if text := a.getenv("ORRERY_ENQUEUE_TIMEOUT"); text != "" {
-		if cfg.EnqueueTimeout, err = time.ParseDuration(text); err != nil || cfg.EnqueueTimeout <= 0 {
+		cfg.EnqueueTimeout, err = time.ParseDuration(text)
+		if err != nil || cfg.EnqueueTimeout <= 0 {
 			return cfg, exit.Usagef("invalid ORRERY_ENQUEUE_TIMEOUT %q; use a positive duration such as 5s", text)
 		}
 	}

@@ -29,7 +29,8 @@ namespaces that you read.`,
 			if err := checkLimit(limit); err != nil {
 				return err
 			}
-			opts.Namespace, opts.Limit = a.activeNamespace(), output.LimitPlusOne(limit)
+			opts.Namespace = a.activeNamespace()
+			opts.Limit = output.LimitPlusOne(limit)
 			return output.ListFormat[*job.AuditEntry]{
 				Header:       []string{"TIME", "IDENTITY", "ADDRESS", "NAMESPACE", "ACTION", "TARGET", "RESULT", "DETAIL"},
 				EmptyMessage: "no audit entries", MaxItems: limit,

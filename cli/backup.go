@@ -134,7 +134,8 @@ func (a *app) streamBackup(ctx context.Context, w io.Writer, to backupfile.Recip
 	if err != nil {
 		return info, err
 	}
-	if info, err = a.client.BackupTo(ctx, out, progress); err != nil {
+	info, err = a.client.BackupTo(ctx, out, progress)
+	if err != nil {
 		return info, err // without Close, so that the partial output fails to decrypt
 	}
 	return info, out.Close()
@@ -221,7 +222,8 @@ func (a *app) restoreBackup(ctx context.Context, source, path string, yes bool, 
 		}
 		question := fmt.Sprintf("All data in cluster %s (%s, applied index %d) will be replaced with the %s backup %s. Continue?",
 			cmp.Or(cl.ClusterID, "(no ID)"), textutil.FormatCount(len(cl.Servers), "node"), cl.Applied, textutil.FormatBytes(info.Size()), source)
-		if opts.Paused, err = a.confirmRestore(ctx, question, opts.Paused); err != nil {
+		opts.Paused, err = a.confirmRestore(ctx, question, opts.Paused)
+		if err != nil {
 			return err
 		}
 	}

@@ -37,7 +37,8 @@ space for three times the database.`,
 			}
 			defer cleanup()
 			cfg := server.Config{Data: filepath.Join(dir, "data"), HTTP: "127.0.0.1:0", Token: rand.Text(), BackupEvery: -1, DiskReserve: -1, Version: version()}
-			if cfg.ReadOnlyAt, err = a.unpackBackup(ctx, &source, args[0], cfg.Data); err != nil {
+			cfg.ReadOnlyAt, err = a.unpackBackup(ctx, &source, args[0], cfg.Data)
+			if err != nil {
 				return err
 			}
 			return a.runWithLocalNode(ctx, cfg, func(ctx context.Context, s *server.Server) error {

@@ -100,7 +100,8 @@ func decryptFile(ctx context.Context, from, to string, keys backupfile.Identitie
 }
 
 func (a *app) replayBackup(ctx context.Context, source, path string, cfg archive.Config) (err error) {
-	if cfg.Store, err = objectstore.Open(source); err != nil {
+	cfg.Store, err = objectstore.Open(source)
+	if err != nil {
 		return err
 	}
 	cfg.Progress = a.stepProgress()

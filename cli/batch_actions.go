@@ -74,7 +74,8 @@ as a JSON object. Each callback job is submitted only once.`,
 // parseBatchCallback parses a callback that is either a job type or a JSON submission. It returns
 // nil if text is empty.
 func parseBatchCallback(flag, text string) (*api.Submission, error) {
-	if text = strings.TrimSpace(text); text == "" {
+	text = strings.TrimSpace(text)
+	if text == "" {
 		return nil, nil
 	}
 	if text[0] != '{' {
@@ -95,7 +96,8 @@ func (a *app) createBatch(ctx context.Context, f *batchCreateFlags, args []strin
 	defer from.close()
 	// If the jobs do not fit in one request, keep the batch open until all of them have been added.
 	d := f.BatchDefinition
-	if d.Jobs, err = from.readJobsForOneRequest(); err != nil {
+	d.Jobs, err = from.readJobsForOneRequest()
+	if err != nil {
 		return err
 	}
 	d.Open = d.Open || !from.eof

@@ -63,7 +63,8 @@ func (f *batchInputFlags) openSubmissionReader(a *app, args []string) (*submissi
 		if err != nil {
 			return nil, err
 		}
-		r.file, r.reader = file, bufio.NewReader(file)
+		r.file = file
+		r.reader = bufio.NewReader(file)
 	}
 	return r, nil
 }
@@ -85,12 +86,14 @@ const (
 func (r *submissionReader) readJobsForOneRequest() (jobs []api.Submission, err error) {
 	for size := 0; !r.eof && len(jobs) < maxJobsPerRequest && size < maxJobBytesPerRequest; {
 		text, err := r.reader.ReadBytes('\n')
-		if r.eof = errors.Is(err, io.EOF); err != nil && !r.eof {
+		r.eof = errors.Is(err, io.EOF)
+		if err != nil && !r.eof {
 			return nil, exit.Failuref("", "read jobs: %s", err)
 		}
 		r.lineNumber++
 		size += len(text)
-		if text = bytes.TrimSpace(text); len(text) == 0 {
+		text = bytes.TrimSpace(text)
+		if len(text) == 0 {
 			continue
 		}
 		s, err := r.flags.parseLine(text)
@@ -105,11 +108,13 @@ func (r *submissionReader) readJobsForOneRequest() (jobs []api.Submission, err e
 
 func (f *batchInputFlags) parseLine(text []byte) (s api.Submission, err error) {
 	if f.jobType == "" {
-		if s, err = parseSubmission(text); err != nil && text[0] != '{' {
+		s, err = parseSubmission(text)
+		if err != nil && text[0] != '{' {
 			err = fmt.Errorf("%w; use --type if each line is only a payload", err)
 		}
 	} else {
-		s.Type, s.Payload = f.jobType, json.RawMessage(text)
+		s.Type = f.jobType
+		s.Payload = json.RawMessage(text)
 		if !json.Valid(text) {
 			err = fmt.Errorf("the payload is not valid JSON; strings need quotes, as in \"text\"")
 		}

@@ -87,7 +87,8 @@ func (a *app) benchCommand(cfg bench.Config, cmd *cobra.Command) *cobra.Command 
 			flagtypes.RestrictRange(cmd, name, to, 1, maximum, strconv.Itoa)
 		}
 	}
-	cfg.Duration, cfg.PayloadBytes = 10*time.Second, workload.PayloadBytes
+	cfg.Duration = 10 * time.Second
+	cfg.PayloadBytes = workload.PayloadBytes
 	flags.Var(flagtypes.Duration(&cfg.Duration), "duration", "length of the measurement")
 	count(&cfg.Agents, "agents", 1_000_000, "number of agents")
 	count(&cfg.Slots, "slots", 10_000, "number of concurrent jobs per agent")
@@ -110,7 +111,8 @@ func (a *app) benchCommand(cfg bench.Config, cmd *cobra.Command) *cobra.Command 
 	cmd.Args = noArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if realistic {
-			cfg.Progress, cfg.Keys = true, cfg.Keys || !flags.Changed("keys")
+			cfg.Progress = true
+			cfg.Keys = cfg.Keys || !flags.Changed("keys")
 			cfg.ResultBytes = cmp.Or(cfg.ResultBytes, workload.ResultBytes)
 			if !flags.Changed("log-lines") {
 				cfg.LogLines = workload.LogLines
@@ -129,7 +131,8 @@ func (a *app) runBench(ctx context.Context, cfg bench.Config) error {
 		return exit.Usagef("--rate and --jobs cannot be negative, and --payload cannot exceed %d bytes", job.MaxPayloadBytes)
 	}
 	var err error
-	if cfg.Client, err = a.loadClientConfig(); err != nil {
+	cfg.Client, err = a.loadClientConfig()
+	if err != nil {
 		return err
 	}
 	if !a.out.JSONMode {

@@ -52,7 +52,9 @@ func (f *callFlags) callOptions() client.CallOptions {
 		opts.Target = "all"
 	}
 	if opts.Agent != "" && job.ValidateName(opts.Agent) != "" { // the --on value is not a valid agent ID, so treat it as a selector
-		opts.Agent, opts.Selector, opts.Target = "", opts.Agent, cmp.Or(opts.Target, "all")
+		opts.Selector = opts.Agent
+		opts.Agent = ""
+		opts.Target = cmp.Or(opts.Target, "all")
 	}
 	return opts
 }
@@ -297,7 +299,8 @@ func (c *callPrinter) reportFailures() error {
 	}
 	status, hint := map[string]api.TargetState{}, ""
 	for _, t := range c.endSummary.Targets {
-		if status[t.Agent] = t.Status; t.Status == api.TargetUnreachable {
+		status[t.Agent] = t.Status
+		if t.Status == api.TargetUnreachable {
 			hint = "use --offline skip or --offline wait, or remove a retired agent with `orrery agent rm`"
 			if c.opts.Offline == "wait" {
 				hint = "use a longer --timeout or --offline skip, or remove a retired agent with `orrery agent rm`"

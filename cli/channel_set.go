@@ -145,7 +145,8 @@ func (a *app) readChannelCredentials(channelName string, f *channelFlags) (_ map
 	}
 	s := &f.spec
 	if f.urlFile != "" {
-		if s.URL, err = read(f.urlFile); err != nil {
+		s.URL, err = read(f.urlFile)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -155,7 +156,8 @@ func (a *app) readChannelCredentials(channelName string, f *channelFlags) (_ map
 		if _, problem := channel.ParseURL(url); problem != "" {
 			return nil, exit.Usagef("the channel's address %s", problem)
 		}
-		s.URL, s.URLSecret = "", add("URL", url)
+		s.URL = ""
+		s.URLSecret = add("URL", url)
 	}
 	if f.passwordFile != "" {
 		password, err := read(f.passwordFile)

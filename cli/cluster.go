@@ -127,7 +127,10 @@ func membersOrLocalView(cl *api.ClusterInfo) []api.Member {
 	for i, s := range cl.Servers {
 		m := api.Member{Server: s, Leader: s.ID == cl.Leader, Stale: true}
 		if s.ID == cl.Node {
-			m.Alive, m.Applied, m.Version, m.Installing = true, cl.Applied, cl.Version, cl.Installing
+			m.Alive = true
+			m.Applied = cl.Applied
+			m.Version = cl.Version
+			m.Installing = cl.Installing
 		}
 		members[i] = m
 	}
@@ -194,7 +197,9 @@ const lagWarningThreshold = 1000
 func clusterWarnings(cl *api.ClusterInfo, members []api.Member, now time.Time) []string {
 	var all []string
 	warnf := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
-	voters, alive, stale := 0, 0, false
+	voters := 0
+	alive := 0
+	stale := false
 	for _, m := range members {
 		stale = stale || m.Stale
 		if m.Voter {

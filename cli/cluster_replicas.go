@@ -128,7 +128,9 @@ func (p scalePlan) podOf(m api.Member) (pod string, stops bool) {
 // objection explains why the plan is unsafe and what to do. It returns "" if the plan is safe.
 func (p scalePlan) objection(cl *api.ClusterInfo) string {
 	var extraUp, extraDown []api.Member
-	voters, keptVoters, execPod := 0, 0, p.name+"-0"
+	voters := 0
+	keptVoters := 0
+	execPod := p.name + "-0"
 	for _, m := range membersOrLocalView(cl) {
 		pod, stops := p.podOf(m)
 		switch {

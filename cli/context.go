@@ -39,7 +39,8 @@ type savedContexts struct {
 }
 
 func (all *savedContexts) remove(name string) {
-	if delete(all.Contexts, name); all.Current == name {
+	delete(all.Contexts, name)
+	if all.Current == name {
 		all.Current = ""
 	}
 }
@@ -103,14 +104,17 @@ func (a *app) applyContext(cmd *cobra.Command) error {
 		return nil
 	}
 	all, err := a.loadContexts()
-	if name = cmp.Or(name, all.Current); err != nil || name == "" {
+	name = cmp.Or(name, all.Current)
+	if err != nil || name == "" {
 		return err
 	}
 	saved, ok := all.Contexts[name]
 	if !ok || len(saved.Addrs) == 0 {
 		return errNoContext(name)
 	}
-	a.contextName, a.contextToken, a.contextIsBackup = name, saved.Token, saved.Backup
+	a.contextName = name
+	a.contextToken = saved.Token
+	a.contextIsBackup = saved.Backup
 	a.useSettingsOf(&saved)
 	return nil
 }
@@ -118,8 +122,10 @@ func (a *app) applyContext(cmd *cobra.Command) error {
 // useSettingsOf selects the addresses of a context, and its other settings except for the token
 // unless the user has set them.
 func (a *app) useSettingsOf(saved *savedContext) {
-	a.addrsFlag, a.insecureFlag = saved.Addrs, a.insecureFlag || saved.Insecure
-	a.namespaceFlag, a.caFileFlag = cmp.Or(a.activeNamespace(), saved.Namespace), cmp.Or(a.caFilePath(), saved.CAFile)
+	a.addrsFlag = saved.Addrs
+	a.insecureFlag = a.insecureFlag || saved.Insecure
+	a.namespaceFlag = cmp.Or(a.activeNamespace(), saved.Namespace)
+	a.caFileFlag = cmp.Or(a.caFilePath(), saved.CAFile)
 	if len(a.keyPins()) == 0 {
 		a.pinsFlag = saved.Pins
 	}

@@ -123,7 +123,8 @@ func (a *app) runDeadLetterBulkByFilter(ctx context.Context, f *deadLetterFlags,
 	} else if states := strings.Join(query["state"], ","); !deadLetterStates.MatchString(states) {
 		return exit.Usagef("--filter has state=%s, but dead letters are failed or timed_out", states).WithHint("use `orrery job " + f.action.String() + " --filter` for other jobs")
 	}
-	f.bulk.skipConfirmation, f.bulk.dryRun = f.skipConfirmation, f.dryRun
+	f.bulk.skipConfirmation = f.skipConfirmation
+	f.bulk.dryRun = f.dryRun
 	return a.runBulkOperation(ctx, &f.bulk, b, done)
 }
 
@@ -175,9 +176,13 @@ Unless you pass IDs or --yes, the command shows how many match and asks for conf
 // shows the number of matches and asks for confirmation first. The --yes flag skips the
 // confirmation.
 func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, args []string) error {
-	do, done, explain := a.client.Purge, "permanently deleted", explainUnpurgedJob
+	do := a.client.Purge
+	done := "permanently deleted"
+	explain := explainUnpurgedJob
 	if f.action == job.BulkRetry {
-		do, done, explain = a.client.RetryDeadLetters, "retried", explainOwnedJob
+		do = a.client.RetryDeadLetters
+		done = "retried"
+		explain = explainOwnedJob
 	}
 	ids, err := parseIDs("job", args)
 	if err != nil {
@@ -188,7 +193,8 @@ func (a *app) retryOrPurgeDeadLetters(cmd *cobra.Command, f deadLetterFlags, arg
 		filtered = filtered || cmd.Flags().Changed(name)
 	}
 	sel := client.DeadLetterSelection{IDs: ids, Queue: f.targetQueue}
-	if sel.Payload, err = a.readPayload(cmd, f.newPayload); err != nil {
+	sel.Payload, err = a.readPayload(cmd, f.newPayload)
+	if err != nil {
 		return err
 	}
 	all := done

@@ -55,7 +55,8 @@ func newDemoAgentCmd(a *app) *cobra.Command {
 		Hidden: true,
 		Args:   noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg.Addrs, cfg.Version = a.nodeAddrs(), version()
+			cfg.Addrs = a.nodeAddrs()
+			cfg.Version = version()
 			cfg.Log = slog.New(slog.NewTextHandler(a.out.Stderr, nil))
 			return demo.RunAgent(cmd.Context(), cfg, a.stdin)
 		},

@@ -59,7 +59,8 @@ You can also set each flag with an environment variable, such as ORRERY_DEV_HTTP
 				return err
 			}
 			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
-			if cfg.Token, err = a.loadTokenWithCreateHint(); err != nil {
+			cfg.Token, err = a.loadTokenWithCreateHint()
+			if err != nil {
 				return err
 			}
 			cfg.TokenFile = a.tokenPath()
@@ -68,12 +69,14 @@ You can also set each flag with an environment variable, such as ORRERY_DEV_HTTP
 				opts.hasRandomToken = cfg.Token == ""
 				cfg.Token = cmp.Or(cfg.Token, rand.Text())
 			}
-			if cfg.SecretsKeyFile = cmp.Or(cfg.SecretsKeyFile, a.getenv(config.EnvVarForFlag("secrets-key-file"))); cfg.SecretsKeyFile == "" {
+			cfg.SecretsKeyFile = cmp.Or(cfg.SecretsKeyFile, a.getenv(config.EnvVarForFlag("secrets-key-file")))
+			if cfg.SecretsKeyFile == "" {
 				data, err := filepath.Abs(cfg.Data)
 				if err != nil {
 					return err
 				}
-				cfg.SecretsKeyFile, cfg.CreateSecretsKey = data+".secrets-key", true
+				cfg.SecretsKeyFile = data + ".secrets-key"
+				cfg.CreateSecretsKey = true
 			}
 			cfg.Version = version()
 			cfg.NotifyAllow = []string{"127.0.0.0/8", "::1"} // let workflows notify local services during development

@@ -44,7 +44,8 @@ Exit codes:
 			report = &api.HealthReport{Status: api.HealthUnknown, CheckedAt: job.TimeOf(time.Now()), Conditions: []api.Condition{}, Unchecked: health.Kinds()}
 		}
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "token_unverifiable" {
-			report.Status, err = api.SeverityCritical, nil
+			report.Status = api.SeverityCritical
+			err = nil
 			report.Conditions = []api.Condition{{
 				ID: api.ConditionQuorumLost, Kind: api.ConditionQuorumLost, Severity: api.SeverityCritical,
 				Cause: "The node cannot reach a leader, so it cannot verify your token.",

@@ -42,10 +42,12 @@ is behind the leader does not have the newest events yet.`,
   orrery events --job 42 --json`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if opts.Types, err = parseEventTypes(names); err != nil {
+			opts.Types, err = parseEventTypes(names)
+			if err != nil {
 				return err
 			}
-			if opts.Jobs, err = parseIDs("job", jobs); err != nil {
+			opts.Jobs, err = parseIDs("job", jobs)
+			if err != nil {
 				return err
 			}
 			switch {

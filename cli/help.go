@@ -73,7 +73,9 @@ func (a *app) printHelp(cmd *cobra.Command) {
 		return
 	}
 	common, other := splitFlags(cmd)
-	intro, details, otherTitle := cmp.Or(cmd.Long, cmd.Short), "", "Flags:\n"
+	intro := cmp.Or(cmd.Long, cmd.Short)
+	details := ""
+	otherTitle := "Flags:\n"
 	if common.HasFlags() {
 		intro, details, _ = strings.Cut(intro, "\n\n")
 		otherTitle = "Other flags:\n"

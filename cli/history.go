@@ -71,7 +71,8 @@ func applyHistoryDefaults(opts *client.HistoryOptions) {
 	if opts.Step != 0 {
 		return
 	}
-	opts.Compare, opts.TotalsOnly = true, true
+	opts.Compare = true
+	opts.TotalsOnly = true
 	if len(opts.Schedules) > 0 { // grouping by type would omit workflow runs
 		opts.GroupBy = cmp.Or(opts.GroupBy, "schedule")
 	}

@@ -149,7 +149,8 @@ not exist. It keeps its other roles, so to narrow a role, first remove it with "
 		Example: `  orrery identity grant ann admin --all-namespaces
   orrery identity grant shop submitter --namespace billing --queue mail --type 'email.*'`,
 	}, func(identity *job.Identity, b job.RoleBinding) error {
-		scope.Role, scope.Namespace = b.Role, b.Namespace
+		scope.Role = b.Role
+		scope.Namespace = b.Namespace
 		if !slices.ContainsFunc(identity.Roles, func(held job.RoleBinding) bool { return reflect.DeepEqual(held, scope) }) {
 			identity.Roles = append(identity.Roles, scope)
 		}

@@ -83,13 +83,16 @@ func (f *importCrontabFlags) newImporter() (*crontab.Importer, error) {
 		}
 	}
 	hostname, _ := os.Hostname()
-	if cfg.Host = cmp.Or(cfg.Host, hostname); cfg.Host == "" {
+	cfg.Host = cmp.Or(cfg.Host, hostname)
+	if cfg.Host == "" {
 		return nil, exit.Usagef("cannot determine this machine's hostname; pass --host")
 	}
-	if cfg.Timezone = cmp.Or(cfg.Timezone, crontab.DetectTimezone(root)); cfg.Timezone == "" {
+	cfg.Timezone = cmp.Or(cfg.Timezone, crontab.DetectTimezone(root))
+	if cfg.Timezone == "" {
 		return nil, exit.Usagef("cannot determine this machine's time zone; pass --timezone")
 	}
-	cfg.Dialect, cfg.Now = cmp.Or(cfg.Dialect, crontab.DetectDialect(root)), time.Now()
+	cfg.Dialect = cmp.Or(cfg.Dialect, crontab.DetectDialect(root))
+	cfg.Now = time.Now()
 	importer, err := crontab.NewImporter(*cfg)
 	if err != nil {
 		return nil, exit.Usagef("%s", err)

@@ -63,7 +63,8 @@ func loadOrCreateSetup(target install.Target, nodes []string, heartbeatFile stri
 		if err != nil {
 			return nil, exit.Failuref("", "read the heartbeat URL: %s", err)
 		}
-		if heartbeatURL = strings.TrimSpace(string(text)); heartbeatURL == "" {
+		heartbeatURL = strings.TrimSpace(string(text))
+		if heartbeatURL == "" {
 			return nil, exit.Usagef("%s is empty; put the heartbeat URL in it", heartbeatFile)
 		}
 	}

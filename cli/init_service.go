@@ -159,7 +159,8 @@ func (a *app) readAgentConnection(ctx context.Context, cfg *install.Agent) (err 
 	if len(a.addrsFlag) == 0 && a.getenv("ORRERY_ADDR") == "" {
 		return exit.Usagef("--addr is required").WithHint("list the nodes, such as --addr https://10.0.0.1:7700,https://10.0.0.2:7700")
 	}
-	if cfg.JoinToken, err = a.loadToken(); err == nil && cfg.JoinToken == "" {
+	cfg.JoinToken, err = a.loadToken()
+	if err == nil && cfg.JoinToken == "" {
 		cfg.JoinToken, err = a.promptForToken(ctx)
 	}
 	if err != nil {
@@ -176,7 +177,9 @@ func (a *app) readAgentConnection(ctx context.Context, cfg *install.Agent) (err 
 	if err != nil {
 		return err
 	}
-	cfg.Addrs, cfg.Pins, cfg.Insecure = c.Addrs(), a.keyPins(), a.isInsecure()
+	cfg.Addrs = c.Addrs()
+	cfg.Pins = a.keyPins()
+	cfg.Insecure = a.isInsecure()
 	for _, addr := range cfg.Addrs {
 		if trust.LacksPort(addr) {
 			a.out.StderrPrintf("warning: %s has no port; unless it is a proxy or load balancer, add the node's port (7700 by default) in agent.yaml\n", addr)

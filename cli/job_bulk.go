@@ -83,7 +83,8 @@ func (a *app) runBulkOperation(ctx context.Context, f *bulkFlags, b client.Bulk,
 	if err != nil {
 		return err
 	}
-	b.Filter, b.PerSecond = client.Filter{Query: query}, f.jobsPerSecond
+	b.Filter = client.Filter{Query: query}
+	b.PerSecond = f.jobsPerSecond
 	if f.dryRun || !f.skipConfirmation {
 		p, err := a.client.PreviewOperation(ctx, b)
 		if err != nil {
@@ -130,7 +131,8 @@ func (a *app) followOperation(ctx context.Context, o *api.Operation, done string
 			}
 			return err
 		}
-		if o = next; o.State == job.OperationRunning && output.IsTerminal(a.out.Stderr) {
+		o = next
+		if o.State == job.OperationRunning && output.IsTerminal(a.out.Stderr) {
 			a.out.StderrPrintf("\r%3.0f%%, %d %s", o.Progress, o.Done, done)
 			shown = true
 		}

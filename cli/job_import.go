@@ -125,7 +125,8 @@ func (im *jobImporter) add(ctx context.Context, j *job.Job) error {
 	if err != nil {
 		return err
 	}
-	if im.NewIDs[j.ID] = created.ID; outcome == 0 {
+	im.NewIDs[j.ID] = created.ID
+	if outcome == 0 {
 		im.Imported++
 	} else {
 		im.Existing++
@@ -138,13 +139,19 @@ func (im *jobImporter) submissionFor(j *job.Job) (s api.Submission, err error) {
 	spec := *j.Spec
 	spec.IdempotencyKey = fmt.Sprintf("import-%d-%d", j.ID, j.CreatedAt)
 	spec.RunAt = cmp.Or(j.ReadyAt, j.RunAt)
-	spec.Payload, spec.Debounce, spec.Collect, spec.DependsOn = nil, nil, nil, nil
-	spec.Batch, spec.CreatedBy = 0, ""
+	spec.Payload = nil
+	spec.Debounce = nil
+	spec.Collect = nil
+	spec.DependsOn = nil
+	spec.Batch = 0
+	spec.CreatedBy = ""
 	text, err := json.Marshal(spec)
-	if err = cmp.Or(err, json.Unmarshal(text, &s)); err != nil {
+	err = cmp.Or(err, json.Unmarshal(text, &s))
+	if err != nil {
 		return s, err
 	}
-	if s.Payload = json.RawMessage(j.Payload); j.Collected != nil {
+	s.Payload = json.RawMessage(j.Payload)
+	if j.Collected != nil {
 		s.Payload = j.Collected.Payloads
 	}
 	if s.Unique != nil {

@@ -35,7 +35,8 @@ func newJobLsCmd(a *app) *cobra.Command {
 				}
 			}
 			var err error
-			if opts.Query, err = a.expandAndJoinFilters(slices.Concat(args, filters)); err != nil {
+			opts.Query, err = a.expandAndJoinFilters(slices.Concat(args, filters))
+			if err != nil {
 				return err
 			}
 			if err := rejectFilterOverlap(cmd, opts.Query); err != nil {

@@ -30,7 +30,8 @@ dead letter or a cancelled job; a filter selects those only if it lists their st
 			if cmd.Flags().Changed("filter") && cmd.Flags().Changed("if-revision") {
 				return exit.Usagef("--if-revision cannot be combined with --filter")
 			}
-			if bulk.Set.Payload, err = a.readPayload(cmd, payload); err != nil {
+			bulk.Set.Payload, err = a.readPayload(cmd, payload)
+			if err != nil {
 				return err
 			}
 			if reflect.ValueOf(bulk.Set).IsZero() {

@@ -142,7 +142,8 @@ func (a *app) reportSubmittedJob(ctx context.Context, j *job.Job, f submitFlags)
 	}
 	if f.waits() && !j.State.Terminal() {
 		id := j.ID
-		if j, err = a.client.Wait(ctx, id); err != nil {
+		j, err = a.client.Wait(ctx, id)
+		if err != nil {
 			return waitInterruptedError(ctx, id, fmt.Errorf("job %d was submitted, but waiting for it failed: %w", id, err))
 		}
 	}

@@ -70,7 +70,9 @@ func newLimitLsCmd(a *app) *cobra.Command {
 			err = output.ListFormat[api.Limit]{
 				Header: []string{"KEY", "CONCURRENCY", "RATE", "WEIGHT", "IN USE", "WAITING", "DECLARED", "DESCRIPTION"},
 				RowCells: func(l api.Limit) []any {
-					running, waiting, declared := "", "", "no"
+					running := ""
+					waiting := ""
+					declared := "no"
 					if l.Usage != nil {
 						running, waiting = limitRunningText(l.Usage), limitWaitingText(l.Usage)
 					}
@@ -172,14 +174,19 @@ were submitted with applies.`,
 }
 
 func (a *app) printLimitDetails(l *api.Limit, now time.Time) error {
-	declared, running, waiting, next := l.Summary(), "", "", ""
+	declared := l.Summary()
+	running := ""
+	waiting := ""
+	next := ""
 	if !l.Declared {
 		declared = "no; the limits are set by the jobs themselves or by a key pattern"
 	}
 	concurrency, rate := effectiveLimitTexts(l)
 	var queues []string
 	if u := l.Usage; u != nil {
-		running, waiting, next = limitRunningText(u), limitWaitingText(u), output.DurationOrEmpty(u.StartsIn)
+		running = limitRunningText(u)
+		waiting = limitWaitingText(u)
+		next = output.DurationOrEmpty(u.StartsIn)
 		for _, usage := range u.TenantUsageByQueue {
 			queues = append(queues, fmt.Sprintf("%s: %s active, weight %d", usage.Queue, textutil.FormatCount(usage.RunningJobs, "job"), usage.Weight))
 		}

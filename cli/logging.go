@@ -16,7 +16,8 @@ type logFlags struct {
 
 func (f *logFlags) register(cmd *cobra.Command, level string) {
 	flags := cmd.Flags()
-	f.level, f.format = level, "text"
+	f.level = level
+	f.format = "text"
 	flagtypes.RegisterEnum(cmd, &f.level, "log-level", "a log level", []string{"debug", "info", "warn", "error"}, "minimum `level` to log: debug, info, warn or error")
 	flagtypes.RegisterEnum(cmd, &f.format, "log-format", "a log format", []string{"text", "json"}, "log `format`: text or json")
 	flags.BoolVarP(&f.verbose, "verbose", "v", false, "enable debug logging (same as --log-level debug)")

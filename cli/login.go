@@ -120,7 +120,8 @@ func (a *app) saveLogin(ctx context.Context, name, secret string) error {
 		saved.Namespace = onlyNamespace(me.Roles)
 	}
 	if file := a.caFilePath(); file != "" {
-		if saved.CAFile, err = filepath.Abs(file); err != nil {
+		saved.CAFile, err = filepath.Abs(file)
+		if err != nil {
 			return err
 		}
 	}
@@ -128,7 +129,8 @@ func (a *app) saveLogin(ctx context.Context, name, secret string) error {
 		if all.Contexts == nil {
 			all.Contexts = map[string]savedContext{}
 		}
-		all.Current, all.Contexts[name] = name, saved
+		all.Current = name
+		all.Contexts[name] = saved
 		return nil
 	})
 	if err != nil {
@@ -143,7 +145,8 @@ func (a *app) saveLogin(ctx context.Context, name, secret string) error {
 // onlyNamespace returns the namespace of the roles if they all apply to just that one, and otherwise "".
 func onlyNamespace(roles []*job.RoleBinding) (namespace string) {
 	for _, b := range roles {
-		if namespace = roles[0].Namespace; b.Namespace != namespace || namespace == access.AllNamespaces {
+		namespace = roles[0].Namespace
+		if b.Namespace != namespace || namespace == access.AllNamespaces {
 			return ""
 		}
 	}
@@ -163,7 +166,8 @@ An API token stays valid until you revoke it with "orrery token revoke".`,
 			}
 			err := a.updateContexts(func(all *savedContexts) error {
 				saved := all.Contexts[a.contextName]
-				saved.Identity, saved.Token = "", ""
+				saved.Identity = ""
+				saved.Token = ""
 				all.Contexts[a.contextName] = saved
 				return nil
 			})

@@ -104,7 +104,8 @@ func (a *app) runNode(ctx context.Context, cfg server.Config, body func(context.
 		fail(err)
 		ended <- err
 	}()
-	if err = a.waitNodeReady(inner, srv, cfg); err == nil {
+	err = a.waitNodeReady(inner, srv, cfg)
+	if err == nil {
 		err = body(inner, srv)
 	} else if cfg.Cluster != "" {
 		err = exit.IgnoreInterrupt(err) // Ctrl-C while waiting for other nodes is not an error

@@ -13,7 +13,8 @@ import (
 func reexec() error {
 	path, err := exec.LookPath(os.Args[0])
 	if err != nil {
-		if path, err = os.Executable(); err != nil {
+		path, err = os.Executable()
+		if err != nil {
 			return err
 		}
 	}

@@ -46,7 +46,8 @@ func newRolloutLsCmd(a *app) *cobra.Command {
 				return err
 			}
 			limit := opts.Limit
-			opts.Limit, opts.Tags = output.LimitPlusOne(limit), append(opts.Tags, api.RolloutTag)
+			opts.Limit = output.LimitPlusOne(limit)
+			opts.Tags = append(opts.Tags, api.RolloutTag)
 			return output.ListFormat[*api.Run]{
 				Header: []string{"ID", "STATE", "SUCCEEDED", "AGE", "AGENTS", "WORK"},
 				RowCells: func(r *api.Run) []any {
@@ -131,7 +132,8 @@ The exit code is 3 if a target could not be restored.`,
 		RunE: withID("rollout", func(ctx context.Context, id job.ID) (err error) {
 			confirmed, rollBack := yes, a.client.RollBackRun
 			if !confirmed {
-				if confirmed, err = a.confirmIfSuperseded(ctx, id); err != nil {
+				confirmed, err = a.confirmIfSuperseded(ctx, id)
+				if err != nil {
 					return err
 				}
 			}
@@ -169,7 +171,8 @@ func (a *app) confirmIfSuperseded(ctx context.Context, id job.ID) (asked bool, e
 		if err != nil || newer.ID <= id {
 			return false, err
 		}
-		if newer, err = a.client.GetRun(ctx, newer.ID); err != nil {
+		newer, err = a.client.GetRun(ctx, newer.ID)
+		if err != nil {
 			return false, err
 		}
 		agents, err := changedAgents(ctx, a.client, newer)

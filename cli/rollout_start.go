@@ -44,7 +44,8 @@ if the rollout completed within its budgets, and 3 otherwise.`,
 			}
 			req := f.request(args)
 			var err error
-			if req.Input, err = a.buildRunInput(cmd.Context(), req.Workflow, f.input, f.inputValues); err != nil {
+			req.Input, err = a.buildRunInput(cmd.Context(), req.Workflow, f.input, f.inputValues)
+			if err != nil {
 				return err
 			}
 			if f.dryRun {
@@ -108,8 +109,12 @@ func (f *rolloutStartFlags) request(args []string) api.RolloutRequest {
 	if job.ValidateName(req.Match) == "" {
 		req.Match = "id=" + req.Match
 	}
-	req.Command, req.RollbackCommand, req.HealthCommand = args, shellArgv(f.rollbackScript), shellArgv(f.healthScript)
-	req.Timeout, req.UnreachableAfter, req.Delay = job.DurationOf(f.timeout), job.DurationOf(f.unreachableAfter), job.DurationOf(f.delay)
+	req.Command = args
+	req.RollbackCommand = shellArgv(f.rollbackScript)
+	req.HealthCommand = shellArgv(f.healthScript)
+	req.Timeout = job.DurationOf(f.timeout)
+	req.UnreachableAfter = job.DurationOf(f.unreachableAfter)
+	req.Delay = job.DurationOf(f.delay)
 	return req
 }
 

@@ -75,7 +75,8 @@ func (a *app) watchRollout(ctx context.Context, id job.ID, outcome func(*rollout
 		if !r.State.Ended() && time.Since(loadedAt) < targetsRefreshInterval {
 			return nil
 		}
-		if status, err = loadRolloutStatus(ctx, a.client, r); err == nil && !a.out.JSONMode {
+		status, err = loadRolloutStatus(ctx, a.client, r)
+		if err == nil && !a.out.JSONMode {
 			progress.print(status)
 		}
 		loadedAt = time.Now()
@@ -290,7 +291,8 @@ func rolloutOutcome(s *rolloutStatus) error {
 	}
 	e := &exit.Error{Code: exit.JobFailed, Message: fmt.Sprintf("rollout %d %s", r.ID, textutil.StatePhrase(r.State.String()))}
 	if r.Error != nil {
-		if e.Message += ": "; r.Error.Agent != "" {
+		e.Message += ": "
+		if r.Error.Agent != "" {
 			e.Message += runErrorMessage(r.Error)
 		} else { // a gate or another step failed
 			e.Message += runErrorText(r.Error)

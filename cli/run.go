@@ -57,7 +57,9 @@ func (a *app) listRuns(cmd *cobra.Command, opts client.RunListOptions) error {
 	return output.ListFormat[*api.Run]{
 		Header: []string{"ID", "WORKFLOW", "VERSION", "STATE", "STEPS", "AGE", "DURATION", "ERROR"},
 		RowCells: func(r *api.Run) []any {
-			ended, errorText, elapsed := 0, "", ""
+			ended := 0
+			errorText := ""
+			elapsed := ""
 			for i := range r.Steps {
 				if r.Steps[i].State.Ended() {
 					ended++
@@ -93,7 +95,8 @@ func newRunShowCmd(a *app) *cobra.Command {
 			}
 			var reasons []string
 			if !r.State.Ended() {
-				if reasons, err = a.client.ExplainRun(ctx, id); err != nil {
+				reasons, err = a.client.ExplainRun(ctx, id)
+				if err != nil {
 					return err
 				}
 			}

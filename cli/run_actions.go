@@ -140,7 +140,8 @@ func newRunApprovalCmd(a *app, verb, short, done string, vote func(*client.Clien
 			}
 			if step == "" {
 				var err error
-				if step, err = pendingApprovalStep(ctx, a.client, id, v.Request); err != nil {
+				step, err = pendingApprovalStep(ctx, a.client, id, v.Request)
+				if err != nil {
 					return err
 				}
 			}

@@ -36,7 +36,8 @@ func formatWorkflowGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) st
 		branchKey := s.ParentStep + "\n" + s.Branch
 		d := 0
 		if s.ParentStep != "" {
-			if d = depth[s.ParentStep] + 1; s.Branch != "" {
+			d = depth[s.ParentStep] + 1
+			if s.Branch != "" {
 				if !branches[branchKey] {
 					branches[branchKey] = true
 					lines = append(lines, line{left: strings.Repeat("  ", d) + "┌ " + s.Branch})
@@ -48,12 +49,14 @@ func formatWorkflowGraph(steps []api.WorkflowStep, r *api.Run, now time.Time) st
 		var inner *job.Steps
 		if r != nil {
 			if step := r.Step(s.ID); step != nil {
-				mark, text, inner = stepStateSymbols[step.State], stepStatusText(step, winningBranchName(steps, &s, step), now), step.JobSteps
+				mark = stepStateSymbols[step.State]
+				text = stepStatusText(step, winningBranchName(steps, &s, step), now)
+				inner = step.JobSteps
 				if inner != nil && step.State.Ended() { // a cancelled job keeps its waits
 					inner = &job.Steps{Done: inner.Done}
 				}
-			} else if text = waitingInLoopText(r, s.ID); text != "" {
-				mark = stepStateSymbols[job.StepWaiting]
+			} else if waiting := waitingInLoopText(r, s.ID); waiting != "" {
+				mark, text = stepStateSymbols[job.StepWaiting], waiting
 			} else if loop := startedLoopAround(steps, &s, r); loop != "" {
 				mark, text = "↻", "see the iterations of "+loop
 			}
@@ -172,7 +175,8 @@ func winningBranchName(steps []api.WorkflowStep, s *api.WorkflowStep, st *job.Ru
 	var branches []string
 	for i := range steps {
 		if child := &steps[i]; child.ParentStep == s.ID && !slices.Contains(branches, child.Branch) {
-			if branches = append(branches, child.Branch); len(branches) == st.Branch {
+			branches = append(branches, child.Branch)
+			if len(branches) == st.Branch {
 				return child.Branch
 			}
 		}

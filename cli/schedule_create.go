@@ -73,7 +73,8 @@ func (a *app) createSchedule(ctx context.Context, name string, d api.ScheduleDef
 	s, err := a.client.PutSchedule(ctx, name, d, client.Precondition{Absent: !replace})
 	switch {
 	case isScheduleExistsError(err) && keep:
-		if s, err = a.client.Schedule(ctx, name); err != nil {
+		s, err = a.client.Schedule(ctx, name)
+		if err != nil {
 			return err
 		}
 		return a.out.PrintResult(s, "schedule %s already exists and was not changed: %s\n", name, s.Summary)

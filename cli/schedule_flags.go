@@ -119,7 +119,8 @@ func (f *scheduleFlags) fillWorkflowInput(cmd *cobra.Command, d *api.ScheduleDef
 			return exit.Usagef("--%s applies only to jobs and cannot be combined with --workflow or --input", name)
 		}
 	}
-	d.Template, d.Input = api.ScheduleTemplate{}, job.JSON(f.input)
+	d.Template = api.ScheduleTemplate{}
+	d.Input = job.JSON(f.input)
 	return nil
 }
 
@@ -175,7 +176,8 @@ func (f *scheduleFlags) buildMergePatch(cmd *cobra.Command, d *api.ScheduleDefin
 	if d.Workflow != "" {
 		patch["template"] = nil
 	} else if cmd.Flags().Changed("type") {
-		patch["workflow"], patch["input"] = nil, nil
+		patch["workflow"] = nil
+		patch["input"] = nil
 	}
 	// The patch was built by decoding JSON into a map, which turns numbers into float64 and can
 	// lose digits. Replace the patch's payload and input with the original JSON.

@@ -89,7 +89,9 @@ func newScheduleTicksCmd(a *app) *cobra.Command {
 func (a *app) showTicks(ticks []*api.Tick) error {
 	t := a.out.NewTable("PLANNED", "ACTION", "LATE", "JOB", "REASON")
 	for _, tick := range ticks {
-		action, late, id := tick.Action.String(), "", ""
+		action := tick.Action.String()
+		late := ""
+		id := ""
 		if tick.Count > 1 || tick.CountIsLowerBound {
 			action += fmt.Sprintf(" ×%d", tick.Count)
 			if tick.CountIsLowerBound {

@@ -69,11 +69,14 @@ override environment variables, which override the file.`,
 			}
 			cfg.Log = a.initDaemonOutput(cmd.Context(), &logs)
 			var err error
-			if cfg.Token, err = a.loadTokenWithCreateHint(); err != nil {
+			cfg.Token, err = a.loadTokenWithCreateHint()
+			if err != nil {
 				return err
 			}
-			cfg.TokenFile, cfg.Insecure = a.tokenPath(), a.isInsecure()
-			cfg.Version, cfg.Watchdog = version(), nodeWatchdogTimeout
+			cfg.TokenFile = a.tokenPath()
+			cfg.Insecure = a.isInsecure()
+			cfg.Version = version()
+			cfg.Watchdog = nodeWatchdogTimeout
 			if cfg.MetricsLabelLimit == 0 {
 				cfg.MetricsLabelLimit = -1 // 0 on the command line means a limit of zero; server.Config uses -1 for that, because its 0 selects the default
 			}

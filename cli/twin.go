@@ -174,7 +174,8 @@ func (a *app) parseTwinPatch(args []string) (job.JSON, error) {
 	text := job.JSON(args[0])
 	if len(args) == 1 && args[0] == "-" {
 		var err error
-		if text, err = io.ReadAll(io.LimitReader(a.stdin, job.MaxTwinStateBytes+1)); err != nil {
+		text, err = io.ReadAll(io.LimitReader(a.stdin, job.MaxTwinStateBytes+1))
+		if err != nil {
 			return nil, err
 		}
 	} else if len(args) > 1 || !strings.HasPrefix(args[0], "{") {
@@ -189,7 +190,8 @@ func (a *app) parseTwinPatch(args []string) (job.JSON, error) {
 			}
 		}
 		var err error
-		if text, err = json.Marshal(fields); err != nil {
+		text, err = json.Marshal(fields)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -36,7 +36,8 @@ With -f, show the changes that "orrery workflow apply" would make.`,
 			var err error
 			versions := []int{0, 0}
 			for i, text := range args[1:] {
-				if versions[i], err = strconv.Atoi(text); err != nil || versions[i] < 1 {
+				versions[i], err = strconv.Atoi(text)
+				if err != nil || versions[i] < 1 {
 					return exit.Usagef("invalid version %q; list the versions with `orrery workflow versions %s`", text, args[0])
 				}
 			}
@@ -45,7 +46,8 @@ With -f, show the changes that "orrery workflow apply" would make.`,
 				return err
 			}
 			if versions[0] == 0 {
-				if versions[0], err = previousWorkflowVersion(ctx, a.client, next); err != nil {
+				versions[0], err = previousWorkflowVersion(ctx, a.client, next)
+				if err != nil {
 					return err
 				}
 			}

@@ -183,7 +183,8 @@ func (b *benchmark) measure(ctx context.Context) (first, last sample, err error)
 	submit := func(ctx context.Context) error { return b.submit(ctx, requests) }
 	if b.Jobs > 0 {
 		first = b.sample(ctx)
-		if err = submit(ctx); err == nil && b.Agents > 0 {
+		err = submit(ctx)
+		if err == nil && b.Agents > 0 {
 			b.awaitResults(ctx)
 		}
 		return first, b.sample(ctx), err

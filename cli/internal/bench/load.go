@@ -37,7 +37,8 @@ func (b *benchmark) submit(ctx, requests context.Context) error {
 		cfg := b.Client
 		cfg.Addrs = b.addrsFor(i)
 		var err error
-		if clients[i], err = client.New(cfg); err != nil {
+		clients[i], err = client.New(cfg)
+		if err != nil {
 			return err
 		}
 	}

@@ -49,7 +49,8 @@ func (b *benchmark) sample(ctx context.Context) sample {
 	}
 	for _, addr := range b.client.Addrs() {
 		metrics, err := b.scrape(context.WithoutCancel(ctx), addr+"/metrics")
-		s.nodes, s.err = append(s.nodes, nodeSample{time.Now(), metrics}), errors.Join(s.err, err)
+		s.nodes = append(s.nodes, nodeSample{time.Now(), metrics})
+		s.err = errors.Join(s.err, err)
 	}
 	return s
 }

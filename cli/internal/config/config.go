@@ -42,7 +42,8 @@ func FillUnsetFlags(flags *pflag.FlagSet, src Sources) error {
 	var file map[string]fileSetting
 	if src.YAMLPath != "" {
 		var err error
-		if file, err = readSettingsFile(src.YAMLPath, names); err != nil {
+		file, err = readSettingsFile(src.YAMLPath, names)
+		if err != nil {
 			return err
 		}
 	}

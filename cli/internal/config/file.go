@@ -115,7 +115,8 @@ func addSetting(all map[string]fileSetting, key, value *yaml.Node, names []strin
 			s.values = append(s.values, v.Value)
 		}
 	default:
-		s.lineNumber, s.isMapping = key.Line, true
+		s.lineNumber = key.Line
+		s.isMapping = true
 		for pair := range slices.Chunk(value.Content, 2) {
 			k, v := pair[0], pair[1]
 			if v.Kind != yaml.ScalarNode || v.Tag == "!!null" {

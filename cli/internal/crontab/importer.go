@@ -239,7 +239,8 @@ func (p *fileParser) parseEntry(line string) error {
 func (p *fileParser) parseCommand(rest string) (*Payload, error) {
 	user := p.file.User
 	if first, after := cutWord(rest); user == "" {
-		if user, rest = first, after; !userPattern().MatchString(user) || rest == "" {
+		user, rest = first, after
+		if !userPattern().MatchString(user) || rest == "" {
 			return nil, errors.New("expected a user and a command after the time fields; if the crontab has no user column, pass --user")
 		}
 	} else if first == "root" || first == "www-data" || first == user {

@@ -118,7 +118,8 @@ func (p *fileParser) addSchedule(name string, times *entryTimes, command *Payloa
 			ExpiresIn: jobExpiry, Payload: command,
 		},
 	}
-	if s.Expressions, s.Exclude = times.translate(); len(s.Expressions) > job.MaxExpressionBytes {
+	s.Expressions, s.Exclude = times.translate()
+	if len(s.Expressions) > job.MaxExpressionBytes {
 		return fmt.Errorf("the time fields exceed %d bytes; split the entry in two", job.MaxExpressionBytes)
 	}
 	if p.delayMinutes > 0 {
@@ -154,7 +155,8 @@ func alertName(schedule, channel string) string {
 	const maxPrefixBytes = 54
 	full := schedule + "-" + channel
 	name := nonAlphanumeric().ReplaceAllString(strings.ToLower(full), "-")
-	if name = name[:min(len(name), maxPrefixBytes)]; name == full {
+	name = name[:min(len(name), maxPrefixBytes)]
+	if name == full {
 		return name
 	}
 	hash := sha256.Sum256([]byte(full))

@@ -34,7 +34,8 @@ func Find(path string, dialect Dialect, defaultUser string) (files []File, ignor
 		return nil, nil, err
 	}
 	if info.IsDir() {
-		if paths, ignored, err = listDirectory(path); err != nil {
+		paths, ignored, err = listDirectory(path)
+		if err != nil {
 			return nil, nil, err
 		}
 	}

@@ -54,7 +54,8 @@ func cutTimeFields(line string) (fields []string, rest string, err error) {
 	}
 	fields = make([]string, 5)
 	for i := range fields {
-		if fields[i], line = cutWord(line); fields[i] == "" {
+		fields[i], line = cutWord(line)
+		if fields[i] == "" {
 			return nil, "", errors.New("expected NAME=VALUE, or five time fields and a command")
 		}
 	}
@@ -91,7 +92,9 @@ func (p *fileParser) parseTimes(words []string, seed string) (*entryTimes, error
 // parseItem returns the values of one list item.
 func (s *fieldSpec) parseItem(item string, dialect Dialect, seed string) (values []int, ok bool) {
 	base, stepText, stepped := strings.Cut(item, "/")
-	low, high, step := -1, -1, 1
+	low := -1
+	high := -1
+	step := 1
 	if stepped {
 		step = parseNumber(stepText)
 	}
@@ -174,7 +177,8 @@ func (f field) String() string {
 		case f.star && evenlySpaced && rest[n-1]+step > f.spec.last:
 			return fmt.Sprintf("*/%d", step)
 		case n < 3:
-			items, n = append(items, strconv.Itoa(rest[0])), 1
+			items = append(items, strconv.Itoa(rest[0]))
+			n = 1
 		case step == 1:
 			items = append(items, fmt.Sprintf("%d-%d", rest[0], rest[n-1]))
 		default:

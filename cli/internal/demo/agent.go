@@ -91,7 +91,8 @@ func (d *demo) startAgent() error {
 	}
 	d.agentsStarted++
 	p := &agentProcess{id: agentID(d.agentsStarted), exited: make(chan struct{})}
-	if p.logFile, err = os.Create(filepath.Join(d.tempDir, fmt.Sprintf("agent-%d.log", d.agentsStarted))); err != nil {
+	p.logFile, err = os.Create(filepath.Join(d.tempDir, fmt.Sprintf("agent-%d.log", d.agentsStarted)))
+	if err != nil {
 		return err
 	}
 	// Use exec.Command so that the agent can shut down gracefully when its stdin is closed.
@@ -99,7 +100,8 @@ func (d *demo) startAgent() error {
 	p.cmd = exec.Command(self, "demo-agent", "--addr", d.nodeURL, "--id", p.id) //nolint:noctx // see above
 	p.cmd.Stdout, p.cmd.Stderr = p.logFile, p.logFile
 	p.cmd.Env = append(os.Environ(), "ORRERY_ADDR=", "ORRERY_TOKEN=", "ORRERY_TOKEN_FILE=")
-	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
+	p.stdin, err = p.cmd.StdinPipe()
+	if err != nil {
 		return err
 	}
 	if err := p.cmd.Start(); err != nil {

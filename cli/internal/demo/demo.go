@@ -79,7 +79,8 @@ func Run(ctx context.Context, cfg Config, out *output.Printer) (err error) {
 	d.inputFiles = found.files
 	d.showFiles(found)
 
-	if d.tempDir, err = os.MkdirTemp("", "orrery-demo-"); err != nil {
+	d.tempDir, err = os.MkdirTemp("", "orrery-demo-")
+	if err != nil {
 		return exit.Failuref("", "create a temporary directory: %s", err)
 	}
 	defer func() { err = cmp.Or(err, os.RemoveAll(d.tempDir)) }()
@@ -100,7 +101,8 @@ func Run(ctx context.Context, cfg Config, out *output.Printer) (err error) {
 func (d *demo) run(ctx context.Context, out *output.Printer, found *fileScanResult) error {
 	start := time.Now()
 	var err error
-	if d.client, err = client.New(client.Config{Addr: d.nodeURL, EnqueueTimeout: time.Minute}); err != nil {
+	d.client, err = client.New(client.Config{Addr: d.nodeURL, EnqueueTimeout: time.Minute})
+	if err != nil {
 		return err
 	}
 	d.printf("node     running at %s, with temporary data in %s\n", d.nodeURL, d.tempDir)

@@ -75,7 +75,8 @@ func Copy(ctx context.Context, cluster *client.Client, out *output.Printer, opts
 		case remote && i > 0 && from != agent:
 			return exit.Usagef("all sources must be on the same agent")
 		case remote:
-			agent, sources[i] = from, name
+			agent = from
+			sources[i] = name
 		}
 	}
 	sourceByName := make(map[string]string)

@@ -69,7 +69,8 @@ func (c *copier) downloadDir(ctx context.Context, source string, entries listing
 	switch {
 	case created:
 	case c.opts.DeleteExtraneous:
-		if existing, err = dest.list(); err != nil {
+		existing, err = dest.list()
+		if err != nil {
 			return err
 		}
 	default: // the destination may hold many unrelated files, so do not list it

@@ -99,12 +99,14 @@ func (t remoteTree) list(ctx context.Context, top *entry) (listing, error) {
 			if !decoded || !inside || !all.accepts(name) {
 				return nil, fmt.Errorf("the agent returned the file name %q, which is repeated or is not a valid name inside %q", f.Path, t.dir)
 			}
-			if all[name], err = remoteEntry(f); err != nil {
+			all[name], err = remoteEntry(f)
+			if err != nil {
 				return nil, err
 			}
 			bytes += len(f.Path) + len(f.Error) + entryOverheadBytes
 		}
-		switch after = page.Next; {
+		after = page.Next
+		switch {
 		case after == "":
 			return all, nil
 		case len(page.Files) == 0:

@@ -41,7 +41,8 @@ func (c *copier) upload(ctx context.Context, source, target string, multipleSour
 	}
 	if multipleSources || copiesInto(source, target, e.isDir(), old.isDir()) {
 		target = path.Join(target, baseName(source, true))
-		if old, err = c.lookupRemote(ctx, target, statOptions{}); err != nil {
+		old, err = c.lookupRemote(ctx, target, statOptions{})
+		if err != nil {
 			return err
 		}
 	}
@@ -73,7 +74,8 @@ func (c *copier) uploadDir(ctx context.Context, source string, dest remoteTree, 
 	}
 	var existing listing
 	if top != nil {
-		if existing, err = dest.list(ctx, top); err != nil {
+		existing, err = dest.list(ctx, top)
+		if err != nil {
 			return err
 		}
 	}
@@ -141,7 +143,9 @@ func (c *copier) uploadFile(ctx context.Context, f *os.File, target string, old 
 			return fmt.Errorf("%q changed during the upload: %w", f.Name(), err)
 		}
 		part := sha256.Sum256(buf[:n])
-		args["offset"], args["data"], args["data_sha256"] = offset, map[string][]byte{"base64": buf[:n]}, hex.EncodeToString(part[:])
+		args["offset"] = offset
+		args["data"] = map[string][]byte{"base64": buf[:n]}
+		args["data_sha256"] = hex.EncodeToString(part[:])
 	}
 }
 

@@ -76,7 +76,8 @@ func New(cfg Config) (*Watcher, error) {
 		return nil, err
 	}
 	defer root.Close()
-	if cfg.Dir, err = filepath.Abs(cfg.Dir); err != nil {
+	cfg.Dir, err = filepath.Abs(cfg.Dir)
+	if err != nil {
 		return nil, err
 	}
 	return &Watcher{cfg: cfg, maxFiles: defaultMaxFiles, files: make(map[string]*version)}, nil

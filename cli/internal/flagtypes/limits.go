@@ -72,14 +72,16 @@ func Concurrency(list *[]job.Concurrency) pflag.Value {
 			return err
 		}
 		n := ""
-		if c.Key, n, err = cutLimitKey(s); err != nil {
+		c.Key, n, err = cutLimitKey(s)
+		if err != nil {
 			return err
 		}
 		if n == "" && bareLimitPattern.MatchString(c.Key) {
 			return fmt.Errorf("%.60q has no limit key; use KEY=N, such as api=5", s)
 		}
 		if n != "" {
-			if c.Limit, err = strconv.Atoi(n); err != nil || c.Limit < 1 {
+			c.Limit, err = strconv.Atoi(n)
+			if err != nil || c.Limit < 1 {
 				return fmt.Errorf("invalid concurrency limit %.60q; use KEY=N with a positive integer, such as tenant:acme=10", s)
 			}
 		}
@@ -91,7 +93,8 @@ func Concurrency(list *[]job.Concurrency) pflag.Value {
 // parseRate parses a rate of the form N/DURATION.
 func parseRate(s string) (l job.RateLimit, err error) {
 	n, per, ok := strings.Cut(s, "/")
-	if l.N, err = strconv.Atoi(n); err == nil && ok {
+	l.N, err = strconv.Atoi(n)
+	if err == nil && ok {
 		if per != "" && (per[0] < '0' || per[0] > '9') {
 			per = "1" + per // accept 100/m as well as 100/1m
 		}
@@ -113,7 +116,8 @@ func JobRates(list *[]job.Rate) pflag.Value {
 			return err
 		}
 		rateText := ""
-		if r.Key, rateText, err = cutLimitKey(s); err != nil {
+		r.Key, rateText, err = cutLimitKey(s)
+		if err != nil {
 			return err
 		}
 		if rateText == "" && bareLimitPattern.MatchString(r.Key) {

@@ -33,7 +33,9 @@ func (s *Setup) NodeFiles(t Target, host string, joinOnly bool) ([]File, error) 
 		for _, node := range s.Nodes {
 			join = append(join, net.JoinHostPort(node, clusterPort))
 		}
-		options["cluster"], options["advertise"], options["join"] = net.JoinHostPort(listen, clusterPort), net.JoinHostPort(host, clusterPort), join
+		options["cluster"] = net.JoinHostPort(listen, clusterPort)
+		options["advertise"] = net.JoinHostPort(host, clusterPort)
+		options["join"] = join
 		if !joinOnly {
 			options["bootstrap-expect"] = len(s.Nodes)
 		}

@@ -24,7 +24,8 @@ func (l ListFormat[T]) Print(p *Printer, items iter.Seq2[T, error]) error {
 		if err != nil {
 			return err
 		}
-		if truncated = l.MaxItems > 0 && n == l.MaxItems; truncated {
+		truncated = l.MaxItems > 0 && n == l.MaxItems
+		if truncated {
 			break
 		}
 		n++

@@ -102,7 +102,8 @@ func (p *Printer) PrintResult(v any, format string, args ...any) error {
 
 // PrintSection writes a heading and indented text. It writes nothing if text is blank.
 func (p *Printer) PrintSection(heading, text string) {
-	if text = strings.TrimSpace(Sanitize(text)); text != "" {
+	text = strings.TrimSpace(Sanitize(text))
+	if text != "" {
 		p.Printf("\n%s\n  %s\n", heading, strings.ReplaceAll(text, "\n", "\n  "))
 	}
 }

@@ -60,21 +60,26 @@ type snapshot struct {
 
 func fetchSnapshot(ctx context.Context, c *client.Client, namespace string) (s snapshot, err error) {
 	s.FetchedAt = time.Now()
-	if s.Overview, err = c.Overview(ctx); err != nil {
+	s.Overview, err = c.Overview(ctx)
+	if err != nil {
 		return s, err
 	}
-	if s.Health, err = c.HealthReport(ctx, namespace); err != nil {
+	s.Health, err = c.HealthReport(ctx, namespace)
+	if err != nil {
 		return s, err
 	}
-	if s.Stats, err = c.Stats(ctx); err != nil {
+	s.Stats, err = c.Stats(ctx)
+	if err != nil {
 		return s, err
 	}
-	if s.History, err = c.History(ctx, client.HistoryOptions{}); err != nil {
+	s.History, err = c.History(ctx, client.HistoryOptions{})
+	if err != nil {
 		return s, err
 	}
 	s.Cluster, err = c.Cluster(ctx)
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusForbidden {
-		s.Cluster, err = nil, nil
+		s.Cluster = nil
+		err = nil
 	}
 	return s, err
 }
@@ -131,7 +136,8 @@ func (v *view) run(ctx context.Context, screen tcell.Screen, c *client.Client) e
 			return context.Cause(ctx)
 		case <-tick.C:
 		case u := <-updates:
-			if v.fetchErr = u.err; u.err == nil {
+			v.fetchErr = u.err
+			if u.err == nil {
 				v.snapshot = u.data
 			}
 		case event := <-screen.EventQ():
@@ -155,7 +161,8 @@ func (v *view) handleKey(e *tcell.EventKey) bool {
 	case text == "q", key == tcell.KeyEscape, key == tcell.KeyCtrlC:
 		return true
 	case text == "s":
-		v.sortOrderIndex, v.scrollOffset = (v.sortOrderIndex+1)%len(typeSortOrders), 0
+		v.sortOrderIndex = (v.sortOrderIndex + 1) % len(typeSortOrders)
+		v.scrollOffset = 0
 	case text == "j", key == tcell.KeyDown:
 		v.scrollOffset++
 	case text == "k", key == tcell.KeyUp:

@@ -113,11 +113,15 @@ func (v *view) summaryLines(width, maxItems int, now time.Time) (all []styledLin
 		var longest int64
 		switch {
 		case m.NoData:
-			m.Completed, m.FailedAttempts, longest = output.NoData, output.NoData, output.NoData
+			m.Completed = output.NoData
+			m.FailedAttempts = output.NoData
+			longest = output.NoData
 		case m.Wait != nil:
 			wait, longest = m.Wait.Max, int64(m.Wait.Max)
 		}
-		done, failed, waits = append(done, m.Completed), append(failed, m.FailedAttempts), append(waits, longest)
+		done = append(done, m.Completed)
+		failed = append(failed, m.FailedAttempts)
+		waits = append(waits, longest)
 	}
 	add(color.Green, "completed  %-14s %s", output.FormatThousands(v.Stats.CompletedLastMinute)+"/min", output.Sparkline(done))
 	add(color.Red, "errors     %-14s %s", output.FormatThousands(v.Stats.FailedLastMinute)+"/min", output.Sparkline(failed))
@@ -160,7 +164,8 @@ func (v *view) typeTableLines(width int) (all []styledLine) {
 	})
 	var text strings.Builder
 	t := TypeStatsTable(&text, sorted, v.FetchedAt)
-	t.MaxWidth, t.DroppableHeaders = width, []string{"SCHEDULED", "DEAD", "OLDEST", "ERRORS/MIN"}
+	t.MaxWidth = width
+	t.DroppableHeaders = []string{"SCHEDULED", "DEAD", "OLDEST", "ERRORS/MIN"}
 	_ = t.Flush() // writing to a strings.Builder cannot fail
 	for line := range strings.Lines(text.String()) {
 		all = append(all, styledLine{text: strings.TrimSuffix(line, "\n")})
@@ -182,7 +187,8 @@ func nodeSummaryText(c *api.ClusterInfo) (string, color.Color) {
 	parts, textColor := []string{fmt.Sprintf("%d, leader %s", len(c.Servers), c.Leader)}, color.Default
 	for i := range c.Members {
 		if m := &c.Members[i]; m.State != "ready" {
-			parts, textColor = append(parts, m.ID+" is "+string(cmp.Or(m.State, "unknown"))), color.Red
+			parts = append(parts, m.ID+" is "+string(cmp.Or(m.State, "unknown")))
+			textColor = color.Red
 		}
 	}
 	return strings.Join(parts, ", "), textColor
