@@ -47,7 +47,9 @@ func startPostgres(ctx context.Context, env *environment) (string, error) {
 		return "", err
 	}
 	initdb := exec.CommandContext(ctx, "initdb", "--pgdata", data, "--username", "bench", "--auth", "trust", "--encoding", "UTF8", "--no-locale", "--no-sync")
-	initdb.Dir, initdb.Stderr, initdb.SysProcAttr = env.dir, os.Stderr, &syscall.SysProcAttr{Credential: owner}
+	initdb.Dir = env.dir
+	initdb.Stderr = os.Stderr
+	initdb.SysProcAttr = &syscall.SysProcAttr{Credential: owner}
 	if err := initdb.Run(); err != nil {
 		return "", fmt.Errorf("initdb: %w", err)
 	}

@@ -98,7 +98,9 @@ func runPlan(ctx context.Context, plan [][]row, cfg trialConfig, r *results, out
 			if ctx.Err() != nil {
 				return errors.New("interrupted; the finished trials are saved")
 			}
-			t.row, t.Time, t.Failed = cfg.Row, began.UTC().Truncate(time.Second), err != nil
+			t.row = cfg.Row
+			t.Time = began.UTC().Truncate(time.Second)
+			t.Failed = err != nil
 			if err != nil {
 				failures = errors.Join(failures, fmt.Errorf("%v failed: %w", cfg.Row, err))
 			}

@@ -20,7 +20,8 @@ func natsSystem(name string, nodes int, fsync bool) system {
 	s := system{name: name, title: "NATS JetStream", durability: "No fsync (every 2 minutes)"}
 	interval := ""
 	if fsync {
-		s.durability, interval = synced, "always"
+		s.durability = synced
+		interval = "always"
 		if nodes > 1 {
 			s.durability = syncedMajority
 		}
@@ -147,7 +148,8 @@ func (n *natsQueue) Submit(ctx context.Context, caller int, jobs []submission) (
 	}
 	acks := make([]jetstream.PubAckFuture, len(jobs))
 	for i, j := range jobs {
-		if acks[i], err = js.PublishMsgAsync(natsMessage(j)); err != nil {
+		acks[i], err = js.PublishMsgAsync(natsMessage(j))
+		if err != nil {
 			return err
 		}
 	}

@@ -159,7 +159,8 @@ func (s *selection) addFlags(flags *flag.FlagSet) {
 	add := func(list *[]string, name string, known []string) {
 		choices := "all, " + strings.Join(known, ", ")
 		flags.Func(name, "comma-separated `list` of: "+choices, func(text string) error {
-			if *list = strings.Split(text, ","); text == "all" {
+			*list = strings.Split(text, ",")
+			if text == "all" {
 				*list = known
 			}
 			for _, item := range *list {

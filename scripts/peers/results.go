@@ -81,7 +81,9 @@ func (r *results) summarize(id row) (s summary) {
 		case t.Failed:
 			s.failures++
 		default:
-			s.rates, s.micros, s.jobs = append(s.rates, t.Rate), append(s.micros, t.ServerMicros), t.Jobs
+			s.rates = append(s.rates, t.Rate)
+			s.micros = append(s.micros, t.ServerMicros)
+			s.jobs = t.Jobs
 		}
 	}
 	slices.Sort(s.rates)

@@ -39,7 +39,8 @@ func startRiver(ctx context.Context, env *environment) (application, error) {
 		return nil, err
 	}
 	r := &riverQueue{env: env}
-	if r.workerPool, err = pgxpool.New(ctx, url+"&pool_max_conns=8"); err != nil {
+	r.workerPool, err = pgxpool.New(ctx, url+"&pool_max_conns=8")
+	if err != nil {
 		return nil, err
 	}
 	migrator, err := rivermigrate.New(riverpgxv5.New(pool), &rivermigrate.Config{Logger: slog.Default()})
@@ -49,7 +50,8 @@ func startRiver(ctx context.Context, env *environment) (application, error) {
 	if _, err := migrator.Migrate(ctx, rivermigrate.DirectionUp, nil); err != nil {
 		return nil, fmt.Errorf("create River's tables: %w", err)
 	}
-	if r.producer, err = river.NewClient(riverpgxv5.New(pool), &river.Config{Logger: slog.Default()}); err != nil {
+	r.producer, err = river.NewClient(riverpgxv5.New(pool), &river.Config{Logger: slog.Default()})
+	if err != nil {
 		return nil, err
 	}
 	return startProducer(ctx, env, r), nil

@@ -107,11 +107,13 @@ func (s *script) startProducer() (err error) {
 		return err
 	}
 	var commands, replies *os.File
-	if commands, s.commands, err = os.Pipe(); err != nil {
+	commands, s.commands, err = os.Pipe()
+	if err != nil {
 		return err
 	}
 	defer commands.Close()
-	if s.replies, replies, err = os.Pipe(); err != nil {
+	s.replies, replies, err = os.Pipe()
+	if err != nil {
 		return err
 	}
 	defer replies.Close()

@@ -61,8 +61,11 @@ const (
 func (env *environment) start(c command) error {
 	c.stopSignal = cmp.Or(c.stopSignal, syscall.SIGKILL)
 	cmd := exec.Command(c.program, c.args...) //nolint:noctx // close stops the server with stopSignal
-	cmd.Dir, cmd.Stdout, cmd.Stderr = env.dir, os.Stderr, os.Stderr
-	cmd.Env, cmd.ExtraFiles = append(os.Environ(), c.env...), c.files
+	cmd.Dir = env.dir
+	cmd.Stdout = os.Stderr
+	cmd.Stderr = os.Stderr
+	cmd.Env = append(os.Environ(), c.env...)
+	cmd.ExtraFiles = c.files
 	// Start the server in its own process group, so that Ctrl-C does not reach it directly. The
 	// clients can then be stopped before the server. Pdeathsig stops the server if this process
 	// exits unexpectedly.

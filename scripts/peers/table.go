@@ -47,7 +47,10 @@ func (r *results) renderShape(profile string, g group, sh shape) (lines []string
 	}
 	title := sh.title
 	for i, sys := range g.systems {
-		s, rate, ratio, cpu := summaries[i], "Not measured", "", ""
+		s := summaries[i]
+		rate := "Not measured"
+		ratio := ""
+		cpu := ""
 		note, supported := sys.remark(sh)
 		if !supported {
 			rate = "No equivalent"

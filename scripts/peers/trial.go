@@ -60,7 +60,8 @@ func trialMain(ctx context.Context, config string) (err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	env := &environment{shape: sh, cloud: cfg.Row.Profile == cloudProfile, fail: fail}
-	if env.dir, err = os.MkdirTemp(cfg.Dir, "orrery-peers."); err != nil {
+	env.dir, err = os.MkdirTemp(cfg.Dir, "orrery-peers.")
+	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, env.close()) }()
