@@ -36,7 +36,8 @@ func deviceConfig(id string, addrs ...string) agent.Config {
 // submitMeasurement submits a job for the device. If the device is offline, the job waits for it.
 func submitMeasurement(ctx context.Context, c *client.Client, id string, m MeasureArgs) (*job.Job, error) {
 	return client.Submit(ctx, c, "measure", m, func(s *api.Submission) {
-		s.Queue, s.Lease = "device/"+id, time.Hour
+		s.Queue = "device/" + id
+		s.Lease = time.Hour
 	})
 }
 
