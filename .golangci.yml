@@ -41,7 +41,7 @@ linters:
         apply:
           list-mode: lax
           files:
-            - "**/fsm/apply*.go"
+            - "**/fsm/internal/apply/**"
             - "!$test"
           allow:
             - github.com/orrery-io/orrery/internal/auth/access # pure permission checks
@@ -107,7 +107,7 @@ linters:
           msg: use slog or the command's output writer
         - pattern: ^yaml\.(Unmarshal|NewDecoder|Node\.Decode)$
           msg: read YAML with internal/text/yamldoc
-        # These two rules apply only to fsm/apply*.go. An exclusion below turns them off for other
+        # These two rules apply only to fsm/internal/apply. An exclusion below turns them off for other
         # files.
         - pattern: ^time\.(Now|Since|Until|Sleep|After|AfterFunc|Tick|NewTimer|NewTicker|Local|LoadLocation)$
           pkg: ^time$
@@ -146,7 +146,7 @@ linters:
         path: ^internal/telemetry/tracing/|/tracing\.go$
         text: snake_case
       # Reading the clock is forbidden only in the state machine.
-      - path-except: fsm/apply[^/]*\.go$
+      - path-except: ^fsm/internal/apply/
         linters: [forbidigo]
         text: apply must not use the clock
       - path: _test\.go$

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/runs"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -245,7 +246,7 @@ func TestOnlyTheLatestErrorsAreKeptInFull(t *testing.T) {
 	id := h.mustApply(submitCommand(nil)).Job
 	full := job.Failure{Kind: "panic", Message: strings.Repeat("m", 8000), Stack: strings.Repeat("s", 32000)}
 	const shortened = 3
-	for range maxAttemptsWithFullError + shortened {
+	for range runs.MaxAttemptsWithFullError + shortened {
 		h.mustApply(&command.FinishAttempt{Job: id, Fence: h.dispatch(id), Outcome: job.OutcomeFailed, NextState: job.Pending, Error: new(full)})
 	}
 	for i, at := range h.job(id).Attempts {

@@ -40,9 +40,9 @@ func TestFullAuditLogEvictsFromLargestStream(t *testing.T) {
 	h.reopen()
 	h.mustApply(auditCommand("mallory", "last"))
 	h.machine.liveStore.ApplyMu.Lock()
-	a := newEntryApplier(h.machine.state)
-	a.begin(h.lastIndex, h.now)
-	a.audit.prune(3)
+	a := h.machine.state.newApplier()
+	a.Begin(h.lastIndex, h.now)
+	a.Audit.Prune(3)
 	h.machine.liveStore.ApplyMu.Unlock()
 	if n := h.machine.AuditEvictions(); n != 29 {
 		t.Errorf("got %d evictions, want 29", n)

@@ -47,7 +47,7 @@ func (ha *harness) failJob(id job.ID) {
 // callbackJobTypes returns the types of a batch's callback jobs, in creation order.
 func (ha *harness) callbackJobTypes(of job.ID) (types []string) {
 	ha.t.Helper()
-	for id := job.ID(1); id <= ha.machine.state.lastIssuedID; id++ {
+	for id := job.ID(1); id <= ha.machine.state.LastIssuedID; id++ {
 		if j, err := ha.machine.Job(ha.t.Context(), id); err == nil && j.CallbackOf == of {
 			types = append(types, j.Type)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -104,11 +105,11 @@ func TestRaceKeepsFirstSuccess(t *testing.T) {
 
 func TestNoDescendantStartsDuringCancellation(t *testing.T) {
 	f := newStepsFixture(t)
-	last := f.child(f.spawn(f.childPage(job.StepMap, maxNotifyCostPerEntry+1))[maxNotifyCostPerEntry])
+	last := f.child(f.spawn(f.childPage(job.StepMap, jobs.MaxNotifyCostPerEntry+1))[jobs.MaxNotifyCostPerEntry])
 	grandchild := last.spawn(last.childPage(job.StepInvoke, 1))[0]
 	last.suspend("s")
 	f.complete("1")
-	f.mustReject(&command.Dispatch{Job: grandchild, Assign: testAssignment()}, CodeRunStopping)
+	f.mustReject(&command.Dispatch{Job: grandchild, Assign: testAssignment()}, jobs.CodeRunStopping)
 	f.mustApply(&command.Delete{Jobs: []job.ID{f.id}})
 	f.reopen()
 	if due, _, _ := f.machine.Query().JobIDsDueForCheck(t.Context(), 1, 10); !slices.Equal(due, []job.ID{f.id}) {

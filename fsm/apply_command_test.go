@@ -35,9 +35,9 @@ func (*gatedCommand) MinSchemaVersion() int { return schema.NewestSupportedVersi
 func TestCommandsRequireTheirSchema(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{migrations: futureMigrations()})
-	a := newEntryApplier(h.machine.state)
-	a.begin(1, h.now)
-	err := a.applyCommand(&command.Item{Command: new(gatedCommand)}, new(command.Result))
+	a := h.machine.state.newApplier()
+	a.Begin(1, h.now)
+	err := a.ApplyCommand(&command.Item{Command: new(gatedCommand)}, new(command.Result))
 	if want := command.ErrTooNew(command.KindVerifyState); err == nil || err.Error() != want.Error() {
 		t.Errorf("got %v, want %v", err, want)
 	}

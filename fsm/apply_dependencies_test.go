@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
@@ -213,7 +214,7 @@ func TestDependsOnInAtomicSubmit(t *testing.T) {
 func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)
-	const n = 2*maxNotifyCostPerEntry + 7
+	const n = 2*jobs.MaxNotifyCostPerEntry + 7
 	rest := func(h *harness) (steps int) {
 		h.t.Helper()
 		for {
@@ -242,7 +243,7 @@ func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 		}
 		h.mustApply(all)
 		h.dispatchAndFinish(x, job.OutcomeCompleted, job.Completed)
-		if got := h.machine.Stats().Jobs[job.Pending]; got != maxNotifyCostPerEntry {
+		if got := h.machine.Stats().Jobs[job.Pending]; got != jobs.MaxNotifyCostPerEntry {
 			t.Errorf("one entry made %d jobs ready, want maxNotifyCostPerEntry", got)
 		}
 		if r := h.mustApply(&command.Delete{Jobs: []job.ID{x}}); r.AffectedCount != 0 {
@@ -264,7 +265,7 @@ func TestManyDependentsAreNotifiedInSteps(t *testing.T) {
 		}
 		first := h.mustApply(all).Jobs[0]
 		h.mustApply(&command.Cancel{Job: first})
-		if got := h.machine.Stats().Jobs[job.Failed]; got != maxNotifyCostPerEntry {
+		if got := h.machine.Stats().Jobs[job.Failed]; got != jobs.MaxNotifyCostPerEntry {
 			t.Errorf("one entry failed %d jobs, want maxNotifyCostPerEntry", got)
 		}
 		rest(h)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
 	"github.com/orrery-io/orrery/fsm/query"
 )
 
@@ -114,7 +115,7 @@ func TestLogGaps(t *testing.T) {
 		h.mustReject(late("agent-2", 1), job.ErrStaleFence.Code)
 		h.mustApply(late("agent-1", 1))
 		h.mustApply(&command.AppendLog{Job: id, Fence: second, Lines: logLines(1, 2, 10)})
-		h.now += lateLogGraceMillis - 10
+		h.now += jobs.LateLogGraceMillis - 10
 		h.mustApply(late("agent-1", 2))
 		h.now += 10
 		h.mustReject(late("agent-1", 3), job.ErrStaleFence.Code)

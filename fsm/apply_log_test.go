@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/fsm/record"
 )
@@ -49,7 +50,7 @@ func TestAttemptLog(t *testing.T) {
 		}
 		rev := h.job(id).Rev
 		for i := range 10 {
-			h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(i*10+1, 10, maxInlineLogBytes/100)})
+			h.mustApply(&command.AppendLog{Job: id, Fence: f, Lines: logLines(i*10+1, 10, jobs.MaxInlineLogBytes/100)})
 			if i == 4 {
 				h.reopen()
 			}
@@ -116,7 +117,7 @@ func TestAttemptLog(t *testing.T) {
 		if gaps != 1 || rows[0].Seq != 1 || rows[len(rows)-1].Seq != total {
 			t.Errorf("got %d gaps in lines %d to %d, want one gap with the first and last lines kept", gaps, rows[0].Seq, rows[len(rows)-1].Seq)
 		}
-		if kept > limit || kept < limit-2*maxLogChunkBytes {
+		if kept > limit || kept < limit-2*jobs.MaxLogChunkBytes {
 			t.Errorf("kept %d bytes, want just under the limit of %d", kept, limit)
 		}
 		h.flush()

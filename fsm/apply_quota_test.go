@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/model"
 )
@@ -119,7 +120,7 @@ func TestClusterWideCountLimits(t *testing.T) {
 			store: func(s *tables.Set, name string) { s.Workflows.Put(model.Key(name), &model.Workflow{Name: name}) },
 		},
 		{
-			code: "too_many_limits", limit: maxDeclaredLimits,
+			code: "too_many_limits", limit: jobs.MaxDeclaredLimits,
 			add: func(name string) command.Command {
 				return &command.SetLimit{Limit: model.Limit{Key: name, Concurrency: 1}}
 			},

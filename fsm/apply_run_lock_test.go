@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/runs"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -13,14 +14,14 @@ func TestRolloutLockIsBoundedAndPruned(t *testing.T) {
 	h := newHarness(t, Config{})
 	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("x")})
 	var newest job.ID
-	for range 2 * maxLockUses {
+	for range 2 * runs.MaxLockUses {
 		newest = h.mustApply(&command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, Depth: 1, LoopStep: "s", ConcurrencyKey: "app/a"}}).Job
 		h.mustApply(&command.SendRunMessage{Run: newest, Message: model.RunMessage{Kind: model.RunAdmit}})
 	}
 	locks, key := h.machine.liveStore.Tables.RolloutLocks, model.KeyOf("", "app/a")
 	h.mustApply(&command.DeleteRuns{Runs: []job.ID{newest}, OldestRun: newest})
-	if row, _ := locks.Peek(key); row == nil || len(row.Uses) != maxLockUses || row.Uses[0].Target != 0 {
-		t.Fatalf("got the lock %+v, want %d uses, of which the first is permanent", row, maxLockUses)
+	if row, _ := locks.Peek(key); row == nil || len(row.Uses) != runs.MaxLockUses || row.Uses[0].Target != 0 {
+		t.Fatalf("got the lock %+v, want %d uses, of which the first is permanent", row, runs.MaxLockUses)
 	}
 	h.mustApply(&command.DeleteRuns{Runs: []job.ID{newest}, OldestRun: newest + 1})
 	if row, _ := locks.Peek(key); row != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
@@ -39,7 +40,7 @@ func TestEntrySeesItsOwnChangesToLoadedRun(t *testing.T) {
 func TestFitEntryCountsStoredRunsOnce(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)
-	const fit, rounds = MaxRelatedBytes / largeRunBytes, 3
+	const fit, rounds = jobs.MaxRelatedBytes / largeRunBytes, 3
 	h, ids := startLargeRuns(t, fit+1)
 	for name, build := range map[string]func(job.ID) command.Command{
 		"transition":     func(id job.ID) command.Command { return &command.AdvanceRun{Run: id} },
@@ -52,7 +53,7 @@ func TestFitEntryCountsStoredRunsOnce(t *testing.T) {
 		for _, id := range append(slices.Repeat(ids[:fit], rounds), ids[fit]) {
 			items = append(items, command.Item{Command: build(id)})
 		}
-		if got, _ := h.machine.ItemsFittingInEntry(items, MaxRelatedBytes); got != fit*rounds {
+		if got, _ := h.machine.ItemsFittingInEntry(items, jobs.MaxRelatedBytes); got != fit*rounds {
 			t.Errorf("%s: %d commands share an entry, want %d", name, got, fit*rounds)
 		}
 	}

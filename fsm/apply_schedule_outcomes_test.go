@@ -151,15 +151,3 @@ func TestScheduleCountsOverrunsAndMissedTicks(t *testing.T) {
 	h.completeJob(h.tickNow(job.TickFired))
 	want(0, 0)
 }
-
-func TestRetriedRunHasNoScheduleDuration(t *testing.T) {
-	t.Parallel()
-	a := &outcomeRecorder{entryContext: new(entryContext)}
-	for retries, want := range []job.Duration{5, 0} {
-		var s model.Schedule
-		a.recordRunResult(&s, &model.Run{RunStatus: model.RunStatus{State: job.RunCompleted, StartedAt: 1, FinishedAt: 6, Retries: retries}})
-		if got := s.Outcomes.LastSuccess.Duration; got != want {
-			t.Errorf("after %d retries, the duration is %s, want %s", retries, got, want)
-		}
-	}
-}

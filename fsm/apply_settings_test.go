@@ -29,7 +29,7 @@ func TestSettings(t *testing.T) {
 		if s := row.EffectiveSettings(); row.Rev != rev || row.UpdatedAt != h.now || s.MaxLostAttempts != 2 || s.AttemptLogBytes != 1<<15 || s.EventFeedBytes != 64<<20 {
 			t.Errorf("got %+v", row)
 		}
-		if h.machine.state.applier.settings.AttemptLogBytes != 1<<15 {
+		if h.machine.state.applier.Settings.AttemptLogBytes != 1<<15 {
 			t.Error("the state machine does not use the stored settings after a restart")
 		}
 		events := allFeedEvents(t, h.machine)

@@ -10,12 +10,14 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
 	"github.com/orrery-io/orrery/fsm/retryplan"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
 
 // largeResult moves its step, and all later ones, out of the job's row.
-var largeResult = job.JSON(strconv.Quote(strings.Repeat("x", maxInlineStepBytes)))
+var largeResult = job.JSON(strconv.Quote(strings.Repeat("x", jobs.MaxInlineStepBytes)))
 
 func (f stepsFixture) fence() job.Fence { return f.job(f.id).Fence }
 
@@ -43,7 +45,7 @@ func (f stepsFixture) rethrow(step string) {
 func (f stepsFixture) history() (names []string) {
 	f.t.Helper()
 	for len(names) < f.seen() {
-		page := must(f.machine.Query().JobSteps(f.t.Context(), f.job(f.id), len(names), 3))
+		page := entry.Must(f.machine.Query().JobSteps(f.t.Context(), f.job(f.id), len(names), 3))
 		if len(page) == 0 {
 			f.t.Fatalf("the history ends after %v, but has %d steps", names, f.seen())
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -35,7 +36,7 @@ func (f stepsFixture) dispatch() {
 func (f stepsFixture) wait(name, signal string, timeout job.Duration) string {
 	f.mustApply(&command.StartWait{Job: f.id, Fence: f.fence(), Name: name, After: f.seen(), Wait: command.Wait{Signal: signal, Timeout: timeout}})
 	f.poll(name)
-	switch done := must(f.machine.Query().JobStep(f.t.Context(), f.job(f.id), name)); {
+	switch done := entry.Must(f.machine.Query().JobStep(f.t.Context(), f.job(f.id), name)); {
 	case done == nil:
 		return "pending"
 	case done.Error != nil:

@@ -112,8 +112,8 @@ func (m *Machine) backupToSnapshot(ctx context.Context, path string, at Snapshot
 	s := m.state
 	target := backupfile.RestoreTarget{
 		Index: at.Index, Term: at.Term, ConfigurationIndex: at.ConfigurationIndex, Configuration: at.Configuration,
-		ClusterID: s.clusterID, LastID: s.lastIssuedID, LastLogChunkID: s.lastLogChunkID, LastEntryTime: s.lastEntryTime,
-		Now: now, LongestLease: s.applier.settings.LongestLease, RestoreHoldDuration: hold, FormerClusterIDs: settings.FormerClusterIDs,
+		ClusterID: s.ClusterID, LastID: s.LastIssuedID, LastLogChunkID: s.LastLogChunkID, LastEntryTime: s.LastEntryTime,
+		Now: now, LongestLease: s.applier.Settings.LongestLease, RestoreHoldDuration: hold, FormerClusterIDs: settings.FormerClusterIDs,
 		AccessState: s.tables.AccessState(), Database: m.liveStore.DB, HadForeignRestore: settings.ForeignRestoreIndex != 0,
 		DefaultRetentionBytes: settings.DefaultRetentionBytes, RolloutLocks: map[model.Key]*record.LockRow{},
 	}

@@ -4,6 +4,10 @@ import (
 	"slices"
 	"sort"
 	"sync"
+
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply"
+	"github.com/orrery-io/orrery/internal/model"
 )
 
 // minDigestsKept is the minimum number of recent digests kept for comparison with lagging nodes.
@@ -52,4 +56,23 @@ func (m *Machine) Digest(index uint64) Digest {
 		return Digest{}
 	}
 	return h.digests[n-1]
+}
+
+// Digest is a running checksum of the results of all log entries up to a position. Two nodes that
+// have applied the same entries have the same Sum, unless one of them has diverged.
+type Digest struct {
+	// Index and Term identify the last entry that is included. Index is 0 if there is none.
+	Index uint64 `json:"index"`
+	Term  uint64 `json:"term"`
+	Sum   uint64 `json:"sum"`
+	// Origin is a hash of the first command in Term; see TermSpan.Origin. Digests with different
+	// origins come from different logs.
+	Origin uint64 `json:"origin"`
+}
+
+// extendDigest adds an applied entry to the digest and the term history.
+func (m *metaRow) extendDigest(e *Entry, results []command.Result, events []model.Event) {
+	sum := apply.Checksum(m.digest.Sum, e.Index, &m.Meta, results, events)
+	m.terms = m.terms.Extend(e)
+	m.digest = Digest{Index: e.Index, Term: e.Term, Sum: sum, Origin: m.terms[len(m.terms)-1].Origin}
 }

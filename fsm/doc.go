@@ -9,25 +9,6 @@
 // transaction. The Raft log provides durability: after a crash, unflushed entries are applied again,
 // and entries that SQLite already has are skipped.
 //
-// # Components
-//
-// Each resource has a component that owns its rules, such as batchApplier or scheduleApplier. Its
-// struct lists the tables and the other components that it may use, and its commands method lists its
-// handlers. All components share only an entryContext: the log index, the time, the actor and the
-// events. They are connected once, when the state is loaded, so applying an entry allocates none of them.
-//
-// A handler returns a *job.Error to reject its command. Permission checks that depend on stored rows
-// run in the handlers too, so that the state cannot change between a check and its effect. A row that
-// cannot be read is not a rejection: it aborts the entry and stops the node (see apply_abort.go).
-//
-// # Determinism
-//
-// The code in apply*.go must be a pure function of the state and the log entry. It must not depend
-// on clocks, randomness, goroutines or map iteration order. The leader makes every policy decision
-// and puts it into the command, and Apply only checks preconditions and stores the result. IDs and
-// sequence numbers are assigned by Apply, never by SQLite, and no stored value may depend on when a
-// flush happens. A row must be identical after encoding and decoding, so an empty list must be nil.
-//
 // # Snapshots
 //
 // The local database is the Raft snapshot. These rules keep it consistent with the log:
@@ -50,9 +31,8 @@
 // # Files
 //
 //   - machine.go, config.go: opening and closing; state.go, meta.go: the state and how it is loaded
-//   - entries.go: Apply; apply.go: the steps that every command goes through
-//   - apply_components.go: all components and their dependencies
-//   - apply_*.go: the commands for one resource or feature, such as apply_submit.go and apply_run.go
+//   - entries.go: Apply, which passes each entry to internal/apply
+//   - rules.go, errors.go: the rules and errors that callers share with apply
 //   - dry_run.go: dry runs of submissions
 //   - entry_size.go, resident.go: the size checks that precede a proposal
 //   - flush.go: writing to SQLite
@@ -65,6 +45,7 @@
 //
 // Each subpackage imports only the subpackages listed after it.
 //
+//   - internal/apply: what each command checks and stores
 //   - query: lists, searches and the scheduler's indexes
 //   - feed: the event feed
 //   - backupfile: the backup file format

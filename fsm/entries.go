@@ -5,6 +5,7 @@ import (
 
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/feed"
+	"github.com/orrery-io/orrery/fsm/internal/apply"
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
 )
 
@@ -50,23 +51,23 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 		return nil, err
 	}
 	a, clusterID := m.state.applier, m.ClusterID()
-	a.begin(e.Index, decoded.LeaderTime)
-	defer a.end()
+	a.Begin(e.Index, decoded.LeaderTime)
+	defer a.End()
 	results, events, flushSoon, err := m.applyLocked(e, a, decoded.Items)
 	if err != nil {
 		return nil, err
 	}
 	m.metrics.appliedCommands.Add(float64(len(decoded.Items)))
 	decoded.Release()
-	m.feed.Publish(events, m.state.feedTrimmedIndex, m.flusher.flushedIndex.Load())
+	m.feed.Publish(events, m.state.FeedTrimmedIndex, m.flusher.flushedIndex.Load())
 	m.appliedSignal.Broadcast()
-	if a.accessChanged {
+	if a.AccessChanged {
 		m.accessSignal.Broadcast()
 	}
-	for _, id := range a.revokedWatchTokens {
+	for _, id := range a.RevokedWatchTokens {
 		m.watchSignals.For(id).Broadcast()
 	}
-	for _, id := range a.loggedJobs {
+	for _, id := range a.LoggedJobs {
 		m.logSignals.For(id.String()).Broadcast()
 	}
 	m.metrics.appliedEntries.Inc()
@@ -75,7 +76,7 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 		chanutil.Notify(m.flusher.urgentWakeCh)
 	}
 	// Store a new cluster ID immediately, because a node that restarts without one joins as a new member.
-	if a.verifyRequested || m.ClusterID() != clusterID || m.state.schemaVersion != int(m.liveStore.CurrentSchemaVersion.Load()) {
+	if a.VerifyRequested || m.ClusterID() != clusterID || m.state.SchemaVersion != int(m.liveStore.CurrentSchemaVersion.Load()) {
 		if err := m.flushAndVerify(a); err != nil {
 			return nil, err
 		}
@@ -85,7 +86,7 @@ func (m *Machine) applyEntry(e *Entry) ([]command.Result, error) {
 
 // applyLocked applies the items while holding ApplyMu, so that a flush never sees a partly applied
 // entry. It also reports whether a flush has become urgent.
-func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (_ []command.Result, events *feed.Entry, flushSoon bool, err error) {
+func (m *Machine) applyLocked(e *Entry, a *apply.Applier, items []command.Item) (_ []command.Result, events *feed.Entry, flushSoon bool, err error) {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
 	defer func() {
@@ -96,23 +97,23 @@ func (m *Machine) applyLocked(e *Entry, a *entryApplier, items []command.Item) (
 	if e.Term < m.state.appliedTerm {
 		return nil, nil, false, fmt.Errorf("log entry %d has term %d, but term %d was already applied: the log does not belong to this database", e.Index, e.Term, m.state.appliedTerm)
 	}
-	a.advanceClock(e.Term)
-	results, err := a.applyItems(items)
+	a.AdvanceClock(e.Term)
+	results, err := a.ApplyItems(items)
 	if err != nil {
 		return nil, nil, false, fmt.Errorf("apply entry %d: %w", e.Index, err)
 	}
-	if err := m.state.requestLog.FinishEntry(e.Index, a.now); err != nil {
+	if err := m.state.requestLog.FinishEntry(e.Index, a.Now); err != nil {
 		return nil, nil, false, err
 	}
-	m.state.lastEntryTime = a.now
-	m.state.extendDigest(e, results, a.events.events)
+	m.state.LastEntryTime = a.Now
+	m.state.extendDigest(e, results, a.Events.Events)
 	m.digests.add(m.state.digest, m.state.terms)
-	if id := m.state.clusterID; id != *m.clusterID.Load() {
+	if id := m.state.ClusterID; id != *m.clusterID.Load() {
 		m.clusterID.Store(&id)
 	}
 	m.setAppliedPosition(e.Index, e.Term)
-	if len(a.events.events) > 0 {
-		events = feed.NewEntry(a.index, a.now, a.events.events, a.events.replacedSpecBytes)
+	if len(a.Events.Events) > 0 {
+		events = feed.NewEntry(a.Index, a.Now, a.Events.Events, a.Events.ReplacedSpecBytes)
 		m.state.unflushedFeedEntries = append(m.state.unflushedFeedEntries, events)
 		m.state.unflushedFeedBytes += events.UnsharedMemoryBytes
 	}
@@ -146,15 +147,15 @@ func (m *Machine) flushIfOverBudget() error {
 // and then starts the verification if one was requested. Migrate needs the flush because migrations
 // are executed as part of a flush. Verify needs the flush because only flushed rows are included in
 // the state hash.
-func (m *Machine) flushAndVerify(a *entryApplier) error {
+func (m *Machine) flushAndVerify(a *apply.Applier) error {
 	if err := m.flushNow(flushOptions{}); err != nil {
 		return err
 	}
-	if !a.verifyRequested {
+	if !a.VerifyRequested {
 		return nil
 	}
-	if err := m.startVerification(a.index); err != nil {
-		return fmt.Errorf("verify at log entry %d: %w", a.index, err)
+	if err := m.startVerification(a.Index); err != nil {
+		return fmt.Errorf("verify at log entry %d: %w", a.Index, err)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
@@ -16,9 +17,6 @@ import (
 // They are called before a proposal, never by Apply.
 
 const (
-	// MaxRelatedBytes caps the rows that commands change as a side effect: dependencies, duplicates
-	// that are replaced, and runs.
-	MaxRelatedBytes = 32 << 20
 	// maxSharedRowsPerCommand caps the dependencies, batches and runs of a bulk command's jobs, because
 	// loading a dependency may require decompressing a segment.
 	maxSharedRowsPerCommand = 10 * job.MaxDependencies
@@ -64,7 +62,7 @@ func (m *Machine) RelatedJobsFit(items ...command.Item) bool {
 	for i := range items {
 		r.addSubmissions(&items[i])
 	}
-	return r.related <= MaxRelatedBytes
+	return r.related <= jobs.MaxRelatedBytes
 }
 
 // rowTotals adds up the sizes of rows. It ignores read errors, which Apply will report.
@@ -79,7 +77,7 @@ type rowTotals struct {
 func (r *rowTotals) fit(count, maxOwnBytes, maxShared int, add func(int)) (n, bytes int) {
 	for ; n < count; n++ {
 		add(n)
-		full := r.own > maxOwnBytes || r.related > MaxRelatedBytes || len(r.shared) > maxShared
+		full := r.own > maxOwnBytes || r.related > jobs.MaxRelatedBytes || len(r.shared) > maxShared
 		if full && n > 0 {
 			break
 		}
@@ -90,7 +88,7 @@ func (r *rowTotals) fit(count, maxOwnBytes, maxShared int, add func(int)) (n, by
 
 // needsCounting reports true once for each shared row, and never after the cap is exceeded.
 func (r *rowTotals) needsCounting(id job.ID) bool {
-	if id == 0 || r.shared[id] || r.related > MaxRelatedBytes {
+	if id == 0 || r.shared[id] || r.related > jobs.MaxRelatedBytes {
 		return false
 	}
 	if r.shared == nil {

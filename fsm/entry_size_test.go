@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
@@ -33,7 +34,7 @@ func TestFitEntry(t *testing.T) {
 		if k == command.KindAppendLog || k == command.KindDelete {
 			want = 0 // these commands keep no job row in memory
 		}
-		if _, got := h.machine.ItemsFittingInEntry([]command.Item{{Command: c}}, MaxRelatedBytes); got < want || want == 0 && got != 0 {
+		if _, got := h.machine.ItemsFittingInEntry([]command.Item{{Command: c}}, jobs.MaxRelatedBytes); got < want || want == 0 && got != 0 {
 			t.Errorf("%s costs %d bytes, want %d or more", k, got, want)
 		}
 	}
@@ -56,7 +57,7 @@ func TestFitEntryCountsRelatedJobs(t *testing.T) {
 		"new batch":    &command.CreateBatch{Jobs: []command.Submit{*dependent(), *dependent()}},
 		"cancellation": &command.Cancel{Job: h.mustApply(dependent()).Job},
 	} {
-		if _, got := h.machine.ItemsFittingInEntry([]command.Item{{Command: c}}, MaxRelatedBytes); got < size || got >= 2*size {
+		if _, got := h.machine.ItemsFittingInEntry([]command.Item{{Command: c}}, jobs.MaxRelatedBytes); got < size || got >= 2*size {
 			t.Errorf("%s costs %d bytes, want one row of about %d", name, got, size)
 		}
 	}
@@ -67,7 +68,7 @@ func TestFitEntryCountsSharedJobsOnce(t *testing.T) {
 	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
 	const size = 1_000_000
-	const fit = MaxRelatedBytes / size
+	const fit = jobs.MaxRelatedBytes / size
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
 	var submits, cancels []command.Item
 	for range fit + 1 {
@@ -90,7 +91,7 @@ func TestFailureCascadeCountsOtherDependencies(t *testing.T) {
 	testenv.SkipIfShort(t)
 	h := newHarness(t, Config{})
 	const size = 1_000_000
-	const perEntry = 1 + maxNotifyCostPerEntry/(1+size/bytesPerNotifyCost) // the number of large dependencies that fit within one log entry's memory limit
+	const perEntry = 1 + jobs.MaxNotifyCostPerEntry/(1+size/jobs.BytesPerNotifyCost) // the number of large dependencies that fit within one log entry's memory limit
 	root := h.mustApply(submitCommand(nil)).Job
 	payload := job.JSON(`"` + strings.Repeat("x", size) + `"`)
 	for range perEntry + 1 {
@@ -116,11 +117,11 @@ func TestEntryLoadsDependencyOnce(t *testing.T) {
 		ids = append(ids, h.mustApply(submitCommand(func(s *model.Spec) { s.Payload = payload })).Job)
 	}
 	h.reopen()
-	a := newEntryApplier(h.machine.state)
-	a.begin(0, 0)
+	a := h.machine.state.newApplier()
+	a.Begin(0, 0)
 	loaded := map[*model.Job]bool{}
 	for _, id := range slices.Repeat(ids, 3) {
-		loaded[a.dependencies.loadDependency(id)] = true
+		loaded[a.Dependencies.LoadDependency(id)] = true
 	}
 	if len(loaded) != len(ids) {
 		t.Errorf("loaded %d rows for %d dependencies", len(loaded), len(ids))

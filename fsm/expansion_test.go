@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -30,7 +31,7 @@ func TestSmallCommandsCountAtExpandedSize(t *testing.T) {
 		"local ticks":      {&command.ReportTicks{Schedule: "s", Ticks: []command.LocalTick{fired, {}, fired}}, 3},
 		"retry":            {&command.RetryDeadLetters{Jobs: make([]job.ID, 4), NewPayload: text}, 4},
 	} {
-		if _, got := h.machine.ItemsFittingInEntry([]command.Item{{Command: c.command}}, MaxRelatedBytes); got/size != c.copies {
+		if _, got := h.machine.ItemsFittingInEntry([]command.Item{{Command: c.command}}, jobs.MaxRelatedBytes); got/size != c.copies {
 			t.Errorf("%s costs %d bytes, want %d copies of %d", name, got, c.copies, size)
 		}
 	}

@@ -150,7 +150,7 @@ func (m *Machine) flushLocked(opts flushOptions) error {
 		if err := m.liveStore.Tables.Write(tx); err != nil {
 			return err
 		}
-		feedBytes, err := m.feed.Write(tx, f.feedEntries, f.feedTrimmedIndex, f.restoreIndex)
+		feedBytes, err := m.feed.Write(tx, f.feedEntries, f.FeedTrimmedIndex, f.restoreIndex)
 		if err != nil {
 			return err
 		}
@@ -191,7 +191,7 @@ func (m *Machine) collectDirty(f *flushBatch, opts flushOptions) bool {
 		}
 		m.adoptMarkerRaftConfig(m.snapshotMarker)
 	}
-	if s.appliedIndex == m.flusher.flushedIndex.Load() && s.pendingSchemaVersion == 0 && !opts.evenIfUnchanged {
+	if s.appliedIndex == m.flusher.flushedIndex.Load() && s.PendingSchemaVersion == 0 && !opts.evenIfUnchanged {
 		return false
 	}
 	select {
@@ -200,10 +200,10 @@ func (m *Machine) collectDirty(f *flushBatch, opts flushOptions) bool {
 	}
 	f.metaRow, f.restoreIndex = s.metaRow, s.tables.SettingsRow().RestoreIndex
 	f.terms = slices.Clone(s.terms)
-	f.snapshotMarker, f.migrateToVersion = opts.snapshotMarker, s.pendingSchemaVersion
-	s.pendingSchemaVersion = 0
+	f.snapshotMarker, f.migrateToVersion = opts.snapshotMarker, s.PendingSchemaVersion
+	s.PendingSchemaVersion = 0
 	f.feedEntries, s.unflushedFeedEntries, s.unflushedFeedBytes = s.unflushedFeedEntries, f.feedEntries[:0], 0
-	f.rowCount = len(f.feedEntries) + s.requestLog.TakeDirty() + s.tables.TakeDirty(tables.FlushInfo{LastEntryTime: s.lastEntryTime, LastIssuedID: s.lastIssuedID})
+	f.rowCount = len(f.feedEntries) + s.requestLog.TakeDirty() + s.tables.TakeDirty(tables.FlushInfo{LastEntryTime: s.LastEntryTime, LastIssuedID: s.LastIssuedID})
 	return true
 }
 

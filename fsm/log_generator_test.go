@@ -528,6 +528,6 @@ func (a *logGenerator) applyRandomEntries(entries int) {
 				a.createdBatches = append(a.createdBatches, r.Job)
 			}
 		}
-		a.lastJobID = a.modelHarness.machine.state.lastIssuedID
+		a.lastJobID = a.modelHarness.machine.state.LastIssuedID
 	}
 }

@@ -137,14 +137,14 @@ func (m *Machine) openGeneration(ctx context.Context) error {
 	m.flusher.reusableBatch = flushBatch{}
 	m.flusher.flushedIndex.Store(s.appliedIndex)
 	m.flusher.syncedIndex.Store(s.appliedIndex)
-	m.liveStore.CurrentSchemaVersion.Store(int64(s.schemaVersion))
-	id := s.clusterID // use a copy, because Apply may later modify s.clusterID
+	m.liveStore.CurrentSchemaVersion.Store(int64(s.SchemaVersion))
+	id := s.ClusterID // use a copy, because Apply may later modify s.ClusterID
 	m.clusterID.Store(&id)
 	m.stateLoadCount.Add(1)
 	m.accessSignal.Broadcast()
 	m.watchSignals.BroadcastAll()
 	m.logSignals.BroadcastAll()
-	m.feed.Reset(s.appliedIndex, s.feedTrimmedIndex, feedBytes)
+	m.feed.Reset(s.appliedIndex, s.FeedTrimmedIndex, feedBytes)
 	m.flusher.flushDone.Broadcast()
 	return nil
 }
@@ -204,7 +204,7 @@ func (m *Machine) StateLoadCount() uint64 { return m.stateLoadCount.Load() }
 // setAppliedPosition records the last applied entry. The caller must hold liveStore.ApplyMu.
 func (m *Machine) setAppliedPosition(index, term uint64) {
 	m.state.appliedIndex, m.state.appliedTerm = index, term
-	m.appliedPos.Store(&logPosition{index, term, m.state.lastEntryTime})
+	m.appliedPos.Store(&logPosition{index, term, m.state.LastEntryTime})
 	m.appliedIndex.Store(index)
 }
 
@@ -291,7 +291,7 @@ func (m *Machine) unpinDatabaseFiles() { m.cfg.FilePinRegistry.SetGroup("databas
 func (m *Machine) RequestStats() requestlog.Stats {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
-	return m.state.requestLog.Stats(m.state.lastEntryTime)
+	return m.state.requestLog.Stats(m.state.LastEntryTime)
 }
 
 // RecordedRequestResult returns the stored result for one part of a request, or false if this node
@@ -302,7 +302,7 @@ func (m *Machine) RecordedRequestResult(r *command.IdempotentRequest, part uint3
 	defer m.liveStore.SwapMu.RUnlock()
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
-	result, ok, err := m.state.requestLog.Result(r, part, m.state.lastEntryTime)
+	result, ok, err := m.state.requestLog.Result(r, part, m.state.LastEntryTime)
 	if err != nil {
 		err = m.liveStore.HandleReadError(err)
 	}

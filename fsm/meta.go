@@ -22,7 +22,7 @@ const (
 // loadState reads the meta row, the resident tables and the request log from the database.
 func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, marker SnapshotMarker, feedBytes int64, err error) {
 	s = new(state)
-	s.schemaVersion, s.maxSchemaVersion = db.SchemaVersion(), schema.LastVersionOf(cfg.migrations)
+	s.SchemaVersion, s.MaxSchemaVersion = db.SchemaVersion(), schema.LastVersionOf(cfg.migrations)
 	if marker, feedBytes, err = s.loadMeta(ctx, db); err != nil {
 		return nil, marker, 0, fmt.Errorf("load state: %w", database.ExplainError(db.Path, err))
 	}
@@ -42,16 +42,16 @@ func loadState(ctx context.Context, db *database.DB, cfg *Config) (s *state, mar
 	if s.tables, err = tables.Load(ctx, db, limits); err != nil {
 		return nil, marker, 0, err
 	}
-	s.applier = newEntryApplier(s)
 	if s.requestLog, err = requestlog.Load(ctx, db, cfg.maxRequestLogBytes); err != nil {
 		return nil, marker, 0, err
 	}
+	s.applier = s.newApplier()
 	return s, marker, feedBytes, nil
 }
 
 func (s *state) loadMeta(ctx context.Context, db *database.DB) (marker SnapshotMarker, feedBytes int64, err error) {
 	err = db.LookupRow(ctx, sqlReadMeta, nil,
-		&s.appliedIndex, &s.appliedTerm, &s.lastEntryTime, &s.lastIssuedID, &s.lastLogChunkID, &s.clusterID, &s.feedTrimmedIndex, &feedBytes,
+		&s.appliedIndex, &s.appliedTerm, &s.LastEntryTime, &s.LastIssuedID, &s.LastLogChunkID, &s.ClusterID, &s.FeedTrimmedIndex, &feedBytes,
 		&s.raftConfig.logIndex, &s.raftConfig.encoded, &marker.Index, &marker.Term, &marker.ConfigurationIndex, &marker.Configuration,
 	)
 	if err != nil {
@@ -74,8 +74,8 @@ func (f *flushBatch) writeMeta(tx *database.Tx, feedBytes int64) error {
 	if err := writeDigest(tx, f.digest, f.terms); err != nil {
 		return err
 	}
-	return tx.Exec(sqlPutMeta, int64(f.appliedIndex), int64(f.appliedTerm), int64(f.lastEntryTime), int64(f.lastIssuedID), f.lastLogChunkID, f.clusterID, //nolint:gosec // log indexes
-		int64(f.feedTrimmedIndex), feedBytes, int64(f.raftConfig.logIndex), record.CopyWithChecksum(f.raftConfig.encoded)) //nolint:gosec // log indexes
+	return tx.Exec(sqlPutMeta, int64(f.appliedIndex), int64(f.appliedTerm), int64(f.LastEntryTime), int64(f.LastIssuedID), f.LastLogChunkID, f.ClusterID, //nolint:gosec // log indexes
+		int64(f.FeedTrimmedIndex), feedBytes, int64(f.raftConfig.logIndex), record.CopyWithChecksum(f.raftConfig.encoded)) //nolint:gosec // log indexes
 }
 
 // writeDigest stores the digest, followed by the term history. Both must match the stored rows, so

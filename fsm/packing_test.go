@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/zstd"
+
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/backupfile"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
 	"github.com/orrery-io/orrery/fsm/query"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
@@ -130,7 +132,7 @@ func TestInlineLogsReadLikeChunkedLogs(t *testing.T) {
 	chunked, h := c.withoutSegments, c.withSegments
 	rng := rand.New(rand.NewPCG(1, 2))
 	id := h.mustApply(submitCommand(nil)).Job
-	chunked.mustApply(submitCommand(func(s *model.Spec) { s.Payload, s.PayloadBytes = nil, make([]byte, maxJobBytesWithInlineLogs) })) // too large for inline logs
+	chunked.mustApply(submitCommand(func(s *model.Spec) { s.Payload, s.PayloadBytes = nil, make([]byte, jobs.MaxJobBytesWithInlineLogs) })) // too large for inline logs
 	for attempt := range job.MaxAttemptsKept + 3 {
 		fence := job.Fence(c.apply(&command.Dispatch{Job: id, Assign: testAssignment()})[0].Index)
 		var seq int64

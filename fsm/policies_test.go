@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/testing/testenv"
 )
@@ -115,7 +116,7 @@ func TestNotifyLargeDependents(t *testing.T) {
 	h.dispatchAndFinish(on, job.OutcomeCompleted, job.Completed)
 	notified := 0
 	for h.job(on).NotifyingDependents() {
-		if now := h.machine.Stats().Jobs[job.Pending]; now-int64(notified) < 1 || (now-int64(notified))*size > 2*maxNotifyCostPerEntry*bytesPerNotifyCost {
+		if now := h.machine.Stats().Jobs[job.Pending]; now-int64(notified) < 1 || (now-int64(notified))*size > 2*jobs.MaxNotifyCostPerEntry*jobs.BytesPerNotifyCost {
 			t.Fatalf("one entry notified %d jobs, want at least 1 and no more than the budget allows", now-int64(notified))
 		} else {
 			notified = int(now)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/schema"
 	"github.com/orrery-io/orrery/internal/model"
@@ -113,7 +114,7 @@ func TestStoredBytesQuotaRejectsNewInputForExistingWork(t *testing.T) {
 func TestStoredBytesQuotaNeverDiscardsProgress(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t, Config{})
-	id := h.mustApply(submitCommand(func(s *model.Spec) { s.Payload, s.PayloadBytes = nil, make([]byte, storageHeadroomBytes) })).Job
+	id := h.mustApply(submitCommand(func(s *model.Spec) { s.Payload, s.PayloadBytes = nil, make([]byte, store.StorageHeadroomBytes) })).Job
 	h.mustApply(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 1}})
 	fence := h.dispatch(id)
 	for _, c := range []command.Command{
@@ -187,7 +188,7 @@ func TestResidentQuotaAllowsUrgentAndNeutralChanges(t *testing.T) {
 
 func TestAuditShowsQuotas(t *testing.T) {
 	t.Parallel()
-	got := auditDetail(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 100}}, new(command.Result))
+	got := store.AuditDetail(&command.SetQuotas{Limits: model.QuotaLimits{StoredBytes: 100}}, new(command.Result))
 	if !strings.Contains(got, "stored_bytes=100 resident_bytes=none") {
 		t.Errorf("got %q", got)
 	}

@@ -6,6 +6,9 @@ import (
 	"slices"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/resources"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
@@ -59,8 +62,8 @@ func (m *Machine) UptimeRecordDue(now job.Time, term uint64) bool {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
 	p := m.liveStore.Tables.HistoryPeriods.Uptime()
-	current := p.Continues(now, term) && p.Term >= term && p.RestoreIndex == m.state.applier.settings.RestoreIndex
-	return !current || m.state.lastEntryTime.Sub(now) > MaxClockLag || now >= p.End.Add(record.UptimeInterval)
+	current := p.Continues(now, term) && p.Term >= term && p.RestoreIndex == m.state.applier.Settings.RestoreIndex
+	return !current || m.state.LastEntryTime.Sub(now) > entry.MaxClockLag || now >= p.End.Add(record.UptimeInterval)
 }
 
 // Job returns the newest version of a job, or job.ErrJobNotFound.
@@ -141,13 +144,13 @@ func (m *Machine) Twin(agent model.Key) *model.Twin {
 
 // Twins returns all twins, sorted by namespace and agent ID.
 func (m *Machine) Twins() []*model.Twin {
-	return allRows(m.memory().Twins)
+	return entry.AllRows(m.memory().Twins)
 }
 
 // StickyAgent returns the agent that most recently received a job with the given sticky placement
 // key, or "" if there is none.
 func (m *Machine) StickyAgent(key model.Key) string {
-	return copyOrZero(m.memory().StickyKeys.Row(key)).Agent
+	return entry.CopyOrZero(m.memory().StickyKeys.Row(key)).Agent
 }
 
 // HasPrunableStickyKeys reports whether any sticky placement key was last used before the given
@@ -164,12 +167,12 @@ func (m *Machine) Type(key model.Key) *model.Type {
 
 // Types returns all job type definitions, sorted by key.
 func (m *Machine) Types() []*model.Type {
-	return allRows(m.memory().Types)
+	return entry.AllRows(m.memory().Types)
 }
 
 // Limits returns all declared or paused limits, sorted by namespace and key.
 func (m *Machine) Limits() []*model.Limit {
-	return allRows(m.memory().Limits)
+	return entry.AllRows(m.memory().Limits)
 }
 
 // Limit returns the limit that was declared or paused with exactly the given key. It does no
@@ -182,7 +185,7 @@ func (m *Machine) Limit(id model.Key) (*model.Limit, bool) {
 // RateLimiter returns the stored state of a rate limit key. The zero value means that a job may
 // start at any time.
 func (m *Machine) RateLimiter(key model.Key) record.RateLimiterRow {
-	return *copyOrZero(m.memory().RateLimitStates.Row(key))
+	return *entry.CopyOrZero(m.memory().RateLimitStates.Row(key))
 }
 
 // HasPrunableRates reports whether command.PruneRateLimiters would delete anything. That is the case if
@@ -199,25 +202,17 @@ func (m *Machine) HasNamespace(name string) bool {
 }
 
 // NamespaceInfo is a namespace with the counts of its resources.
-type NamespaceInfo struct {
-	model.Namespace
-	// Jobs holds the job counts, indexed by job.State. The other fields count the namespace's
-	// resources of each kind. Agents includes only connected agents.
-	Jobs                                [10]int64
-	Schedules, Workflows, Types, Agents int
-	// Artifacts includes unfinished uploads.
-	Artifacts int64
-}
+type NamespaceInfo = resources.NamespaceInfo
 
 // Namespaces returns all namespaces with their resource counts. The default namespace comes first,
 // and the rest are sorted by name.
 func (m *Machine) Namespaces() []NamespaceInfo {
 	t := m.memory()
 	list := []NamespaceInfo{{Namespace: model.Namespace{Name: job.DefaultNamespace}}}
-	for _, row := range allRows(t.Namespaces) {
+	for _, row := range entry.AllRows(t.Namespaces) {
 		list = append(list, NamespaceInfo{Namespace: *row})
 	}
-	countNamespaceResources(t, list)
+	resources.CountNamespaceResources(t, list)
 	return list
 }
 
@@ -245,7 +240,7 @@ func (m *Machine) CountBatches() (n [job.BatchCancelled + 1]int64) {
 
 // Operations returns all bulk operations, newest first.
 func (m *Machine) Operations() []*model.Operation {
-	list := allRows(m.memory().Operations)
+	list := entry.AllRows(m.memory().Operations)
 	slices.SortFunc(list, func(a, b *model.Operation) int { return int(b.ID - a.ID) })
 	return list
 }
@@ -270,7 +265,7 @@ func (m *Machine) SchedulesFrom(key model.Key) iter.Seq[*model.Schedule] {
 // LocalSchedules returns all local schedules, in unspecified order. A local schedule is one that is
 // assigned to a specific agent and fires on that agent.
 func (m *Machine) LocalSchedules() []*model.Schedule {
-	return rowsWhere(m.memory().Schedules.Table, func(x *model.Schedule) bool { return x.Agent != "" })
+	return entry.RowsWhere(m.memory().Schedules.Table, func(x *model.Schedule) bool { return x.Agent != "" })
 }
 
 // Schedule returns the newest version of a schedule, or job.ErrScheduleNotFound.
@@ -289,7 +284,7 @@ func (m *Machine) Workflow(key model.Key) *model.Workflow {
 
 // Workflows returns all workflows, sorted by namespace and name.
 func (m *Machine) Workflows() []*model.Workflow {
-	return allRows(m.memory().Workflows)
+	return entry.AllRows(m.memory().Workflows)
 }
 
 // WorkflowVersion returns one version of a workflow, or nil if it does not exist.
@@ -315,7 +310,7 @@ func (m *Machine) WorkflowRun(ctx context.Context, id job.ID) (*model.Run, error
 		return nil, m.liveStore.HandleReadError(err)
 	}
 	if r == nil || m.liveStore.Tables.InDeletedNamespace(r.Namespace, id) {
-		return nil, ErrNoRun(id)
+		return nil, store.ErrNoRun(id)
 	}
 	return r, nil
 }
@@ -340,7 +335,7 @@ func (m *Machine) RunItem(ctx context.Context, ref job.StepRef) (*model.RunItem,
 func (m *Machine) LastID() job.ID {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
-	return m.state.lastIssuedID
+	return m.state.LastIssuedID
 }
 
 // FailureStats returns the failure statistics of a namespace's job types and workflows, in no particular order.

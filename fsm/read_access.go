@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -12,7 +13,7 @@ func (m *Machine) Identity(name string) *model.Identity {
 
 // Identities returns all identities, sorted by name.
 func (m *Machine) Identities() []*model.Identity {
-	return allRows(m.memory().Identities)
+	return entry.AllRows(m.memory().Identities)
 }
 
 // Token returns the token with the given ID, or nil if there is none. The token may have expired.
@@ -22,7 +23,7 @@ func (m *Machine) Token(id string) *model.Token {
 
 // Tokens returns all tokens, sorted by ID. Some of them may have expired.
 func (m *Machine) Tokens() []*model.Token {
-	return allRows(m.memory().Tokens)
+	return entry.AllRows(m.memory().Tokens)
 }
 
 // AccessChanged returns a channel that is closed when an identity next changes, a token is revoked or

@@ -3,6 +3,8 @@ package fsm
 import (
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/agents"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -13,7 +15,7 @@ func (m *Machine) JoinToken(id string) *model.JoinToken {
 
 // JoinTokens returns a namespace's join tokens that are unexpired at the given time, sorted by ID.
 func (m *Machine) JoinTokens(namespace string, now job.Time) []*model.JoinToken {
-	return rowsWhere(m.memory().JoinTokens, func(x *model.JoinToken) bool { return x.Namespace == namespace && x.ExpiresAt > now })
+	return entry.RowsWhere(m.memory().JoinTokens, func(x *model.JoinToken) bool { return x.Namespace == namespace && x.ExpiresAt > now })
 }
 
 // Enrollment returns an agent's enrollment, or nil if there is none.
@@ -30,7 +32,7 @@ func (m *Machine) Enrollments(namespace string) []*model.Enrollment {
 // and that command.PruneEnrollments would delete.
 func (m *Machine) AbandonedEnrollments(before job.Time) (keys []string) {
 	for _, e := range m.selectEnrollments(func(e *model.Enrollment) bool { return e.Ephemeral && e.CreatedAt <= before }) {
-		if isAbandoned(m.memory(), e) {
+		if agents.IsAbandoned(m.memory(), e) {
 			keys = append(keys, string(e.Key()))
 		}
 	}
@@ -40,7 +42,7 @@ func (m *Machine) AbandonedEnrollments(before job.Time) (keys []string) {
 // selectEnrollments returns the matching enrollments, sorted by key.
 func (m *Machine) selectEnrollments(match func(*model.Enrollment) bool) (list []*model.Enrollment) {
 	t := m.memory()
-	for _, key := range keysWhere(t.Enrollments, match) {
+	for _, key := range entry.KeysWhere(t.Enrollments, match) {
 		if e := t.Enrollment(key); e != nil {
 			list = append(list, e)
 		}
@@ -51,5 +53,5 @@ func (m *Machine) selectEnrollments(match func(*model.Enrollment) bool) (list []
 // CheckEnrollment returns the existing enrollment if c repeats an earlier command, nil if c would
 // create an enrollment, or the error that would reject c.
 func (m *Machine) CheckEnrollment(namespace string, c *command.EnrollAgent, now job.Time) (*model.Enrollment, *job.Error) {
-	return checkEnrollment(m.memory(), namespace, c, now)
+	return agents.CheckEnrollment(m.memory(), namespace, c, now)
 }

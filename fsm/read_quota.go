@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -30,5 +31,5 @@ func (m *Machine) QuotaUsage(namespace string, now job.Time) model.QuotaLimits {
 // workflow step may start, not even for cleanup.
 func (m *Machine) CheckStorageCeiling(namespace string) *job.Error {
 	t := m.memory()
-	return checkStorageCeiling(t.Quota(namespace), t.StoredBytes, namespace, storageCleanup, 0)
+	return store.CheckStorageCeiling(t.Quota(namespace), t.StoredBytes, namespace, store.StorageCleanup, 0)
 }

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
@@ -8,12 +10,12 @@ import (
 
 // ResourceOwner returns the set that manages a resource, or "" if there is none.
 func (m *Machine) ResourceOwner(kind, namespace, name string) string {
-	return copyOrZero(m.memory().ResourceOwners.Row(ownerKey(kind, namespace, name))).Set
+	return entry.CopyOrZero(m.memory().ResourceOwners.Row(store.OwnerKey(kind, namespace, name))).Set
 }
 
 // ResourcesInSet returns the resources that a set manages, in no particular order.
 func (m *Machine) ResourcesInSet(set string) []*record.ResourceOwner {
-	return rowsWhere(m.memory().ResourceOwners, func(x *record.ResourceOwner) bool { return x.Set == set })
+	return entry.RowsWhere(m.memory().ResourceOwners, func(x *record.ResourceOwner) bool { return x.Set == set })
 }
 
 // DeletedWithNamespace describes the configuration that deleting a namespace would also delete, as in
@@ -31,12 +33,12 @@ func (m *Machine) DeletedWithNamespace(name string) (list []string) {
 			queues++
 		}
 	}
-	add(countInNamespace(t.Secrets, name), "secret")
-	add(countInNamespace(t.Limits, name), "limit")
-	add(countInNamespace(t.Twins, name), "twin")
-	add(countInNamespace(t.Enrollments, name), "enrolled agent")
+	add(entry.CountInNamespace(t.Secrets, name), "secret")
+	add(entry.CountInNamespace(t.Limits, name), "limit")
+	add(entry.CountInNamespace(t.Twins, name), "twin")
+	add(entry.CountInNamespace(t.Enrollments, name), "enrolled agent")
 	add(queues, "configured queue")
-	add(countWhere(t.JoinTokens, func(x *model.JoinToken) bool { return x.Namespace == name }), "join token")
+	add(entry.CountWhere(t.JoinTokens, func(x *model.JoinToken) bool { return x.Namespace == name }), "join token")
 	return list
 }
 
@@ -52,7 +54,7 @@ func (m *Machine) Secret(key model.Key) *model.Secret {
 
 // Secrets returns the encrypted secrets of all namespaces, sorted by namespace and name.
 func (m *Machine) Secrets() []*model.Secret {
-	return allRows(m.memory().Secrets)
+	return entry.AllRows(m.memory().Secrets)
 }
 
 // Channel returns a channel, or nil if there is none with the given key.
@@ -62,7 +64,7 @@ func (m *Machine) Channel(key model.Key) *model.Channel {
 
 // Channels returns the channels of a namespace, sorted by name.
 func (m *Machine) Channels(namespace string) []*model.Channel {
-	return rowsWhere(m.memory().Channels, func(x *model.Channel) bool { return x.Namespace == namespace })
+	return entry.RowsWhere(m.memory().Channels, func(x *model.Channel) bool { return x.Namespace == namespace })
 }
 
 // Alert returns an alert, or nil if there is none with the given key.
@@ -72,5 +74,5 @@ func (m *Machine) Alert(key model.Key) *model.Alert {
 
 // Alerts returns the alerts of all namespaces, sorted by namespace and name.
 func (m *Machine) Alerts() []*model.Alert {
-	return allRows(m.memory().Alerts)
+	return entry.AllRows(m.memory().Alerts)
 }

@@ -188,7 +188,7 @@ func compareReplicas(t *testing.T, harnesses ...*harness) {
 		if got := allFeedEvents(t, h.machine); !reflect.DeepEqual(got, feed) {
 			t.Errorf("machine %d: feeds differ: got %d events, want %d", i+1, len(got), len(feed))
 		}
-		for id := job.ID(1); id <= first.machine.state.lastIssuedID; id += 7 {
+		for id := job.ID(1); id <= first.machine.state.LastIssuedID; id += 7 {
 			x, err1 := first.machine.Job(t.Context(), id)
 			y, err2 := h.machine.Job(t.Context(), id)
 			if !errors.Is(err1, err2) || x != nil && (x.Rev != y.Rev || x.State != y.State) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/runs"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
@@ -43,7 +44,7 @@ func TestLongInboxShortensStepResults(t *testing.T) {
 	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 	id := h.mustApply(&command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
 	text := strings.Repeat("m", 4096)
-	for range minInboxLengthToShorten + 1 {
+	for range runs.MinInboxLengthToShorten + 1 {
 		h.mustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{
 			Kind: model.RunStepEnded, Step: "a", State: job.StepFailed,
 			Error: &job.RunError{Kind: "error", Message: text}, JobSteps: &job.Steps{Done: []job.Step{{Name: "s"}}},
@@ -56,10 +57,10 @@ func TestLongInboxShortensStepResults(t *testing.T) {
 	if got, _ := h.machine.liveStore.Tables.Runs.CachedRowBytes(id); got != record.RunSize(r) {
 		t.Errorf("the cache counts %d bytes for the run, want %d", got, record.RunSize(r))
 	}
-	if m := r.Inbox[minInboxLengthToShorten-1]; m.Error.Message != text || m.JobSteps == nil {
+	if m := r.Inbox[runs.MinInboxLengthToShorten-1]; m.Error.Message != text || m.JobSteps == nil {
 		t.Error("a result was truncated before the inbox reached minInboxLengthToShorten")
 	}
-	if m := r.Inbox[minInboxLengthToShorten]; m.Error.Message != record.TruncateEventDetail(text) || m.Error.Kind != "error" || m.JobSteps != nil {
+	if m := r.Inbox[runs.MinInboxLengthToShorten]; m.Error.Message != record.TruncateEventDetail(text) || m.Error.Kind != "error" || m.JobSteps != nil {
 		t.Errorf("the last result was not truncated correctly (%d bytes)", model.RunMessageSize(&m))
 	}
 }
@@ -69,15 +70,15 @@ func TestBacklogSpillsSmallOutputs(t *testing.T) {
 	h := newHarness(t, Config{})
 	h.mustApply(&command.SetWorkflow{Name: "w", Source: []byte("steps: []")})
 	id := h.mustApply(&command.StartRun{Spec: model.RunSpec{Workflow: "w", Version: 1, Depth: 1}}).Job
-	output := job.JSON(`"` + strings.Repeat("x", maxBacklogOutputBytes) + `"`)
-	for range backlogInboxLength + 1 {
+	output := job.JSON(`"` + strings.Repeat("x", runs.MaxBacklogOutputBytes) + `"`)
+	for range runs.BacklogInboxLength + 1 {
 		h.mustApply(&command.SendRunMessage{Run: id, Message: model.RunMessage{Kind: model.RunStepEnded, Step: "a", State: job.StepCompleted, Payload: output}})
 	}
 	r, err := h.machine.WorkflowRun(t.Context(), id)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if before, last := r.Inbox[backlogInboxLength-1], r.Inbox[backlogInboxLength]; before.SpilledPayloadRow != 0 || last.SpilledPayloadRow == 0 || last.Payload != nil {
+	if before, last := r.Inbox[runs.BacklogInboxLength-1], r.Inbox[runs.BacklogInboxLength]; before.SpilledPayloadRow != 0 || last.SpilledPayloadRow == 0 || last.Payload != nil {
 		t.Errorf("only the last output should be spilled: %+v, %+v", before, last)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
@@ -34,9 +35,9 @@ func (m *Machine) NewSandbox() *Sandbox {
 	m.liveStore.ApplyMu.Lock()
 	defer m.liveStore.ApplyMu.Unlock()
 	s := m.state
-	c.state = &state{metaRow: s.metaRow, schemaVersions: s.schemaVersions, tables: set}
-	c.state.applier = newEntryApplier(c.state)
-	c.liveStore.CurrentSchemaVersion.Store(int64(s.schemaVersion))
+	c.state = &state{metaRow: s.metaRow, SchemaVersions: s.SchemaVersions, tables: set}
+	c.state.applier = c.state.newApplier()
+	c.liveStore.CurrentSchemaVersion.Store(int64(s.SchemaVersion))
 	c.setAppliedPosition(s.appliedIndex, s.appliedTerm)
 	return &Sandbox{Machine: c}
 }
@@ -50,19 +51,19 @@ func (s *Sandbox) HideIdentities() {
 // Apply applies commands that change declarative resources, as one log entry with the given time. It
 // ignores the items' credentials, request IDs and audit entries.
 func (s *Sandbox) Apply(ctx context.Context, now job.Time, items ...command.Item) (_ []command.Result, err error) {
-	defer catchAbort(&err)
+	defer entry.CatchAbort(&err)
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
 	m := s.Machine
 	a := m.state.applier
-	a.begin(m.state.appliedIndex+1, now)
-	defer a.end()
+	a.Begin(m.state.appliedIndex+1, now)
+	defer a.End()
 	results := make([]command.Result, len(items))
 	for i := range items {
 		item := command.Item{Command: items[i].Command, Namespace: items[i].Namespace, Actor: items[i].Actor}
-		a.applyItem(&item, &results[i])
+		a.ApplyItem(&item, &results[i])
 	}
-	m.setAppliedPosition(a.index, m.state.appliedTerm)
+	m.setAppliedPosition(a.Index, m.state.appliedTerm)
 	return results, nil
 }

@@ -167,7 +167,7 @@ func (ha *harness) listAllPages(f model.JobFilter, timeout time.Duration) (ids [
 // query that bulk operations use.
 func (ha *harness) selectAllJobIDs(f model.JobFilter) (ids []job.ID) {
 	ha.t.Helper()
-	through := ha.machine.state.lastIssuedID
+	through := ha.machine.state.LastIssuedID
 	for after := job.ID(0); after < through; {
 		jobs, reached, err := ha.machine.Query().SelectJobRevisions(ha.t.Context(), f, after, through, 101, time.Nanosecond)
 		if err != nil || reached <= after {

@@ -1,8 +1,9 @@
 package fsm
 
 import (
-	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/feed"
+	"github.com/orrery-io/orrery/fsm/internal/apply"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
 	"github.com/orrery-io/orrery/fsm/internal/requestlog"
 	"github.com/orrery-io/orrery/fsm/internal/tables"
 )
@@ -21,12 +22,12 @@ type SnapshotMarker struct {
 // state holds all the replicated data that Apply reads and modifies. Modifications require ApplyMu.
 type state struct {
 	metaRow
-	schemaVersions
+	entry.SchemaVersions
 
 	tables     *tables.Set
 	requestLog *requestlog.Log
 
-	applier *entryApplier
+	applier *apply.Applier
 
 	unflushedFeedEntries []*feed.Entry // not collected by a flush yet
 	unflushedFeedBytes   int           // memory that unflushedFeedEntries uses
@@ -34,22 +35,11 @@ type state struct {
 
 // metaRow is the part of the state that the meta table stores.
 type metaRow struct {
-	appliedIndex, appliedTerm uint64   // position of the last applied entry
-	lastEntryTime             job.Time // timestamp of the last applied entry
-	lastIssuedID              job.ID
-	lastLogChunkID            int64
-	clusterID                 string
-	feedTrimmedIndex          uint64 // the events up to this log index have been trimmed
+	entry.Meta
+	appliedIndex, appliedTerm uint64 // position of the last applied entry
 	digest                    Digest // checksum of the results of all applied entries
 	terms                     TermHistory
 	raftConfig                raftConfiguration
-}
-
-// schemaVersions holds the versions on which changes to apply are gated.
-type schemaVersions struct {
-	schemaVersion        int // the schema version in effect
-	pendingSchemaVersion int // the version that the next flush migrates to, or 0
-	maxSchemaVersion     int // the highest version that this build supports
 }
 
 // raftConfiguration is the encoded Raft membership and the index of the log entry that set it.
@@ -63,4 +53,8 @@ type raftConfiguration struct {
 func (s *state) dirtyJobsAndBytes() (jobs, bytes int) {
 	jobs, _ = s.tables.Jobs.Stats.DirtyRowsAndBytes()
 	return jobs, s.unflushedFeedBytes + s.tables.DirtyBytes()
+}
+
+func (s *state) newApplier() *apply.Applier {
+	return apply.New(apply.State{Meta: &s.Meta, Versions: &s.SchemaVersions, Tables: s.tables, RequestLog: s.requestLog})
 }

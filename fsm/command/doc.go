@@ -5,7 +5,7 @@
 // everything that needs a clock, randomness or a policy and puts it into the command. Package fsm
 // checks preconditions, stores the change and returns a [Result] for each item.
 //
-// To add a command, define its struct, add it to the tables in kinds.go and fsm/apply_components.go,
+// To add a command, define its struct, add it to the tables in kinds.go and to a component in fsm/internal/apply,
 // and add a sample to the tests. A new command or field needs a new schema version, because
 // decoders skip unknown fields and a node stops at an unknown kind; see [VersionGated] and
 // docs/internals/compatibility.md.

@@ -17,7 +17,7 @@
 //     rejects commands that create work (cluster/admission.go).
 //  4. Two disk levels do the same for storage (package disk). At Low, the cluster rejects new work. At
 //     Full, it also stops dispatching jobs and storing large results.
-//  5. Quotas, which an administrator sets, bound one namespace (fsm/apply_quota.go). The other limits
+//  5. Quotas, which an administrator sets, bound one namespace (fsm/internal/apply/store/quota.go). The other limits
 //     do not distinguish namespaces.
 //
 // The leader also rejects new work while a follower lags or proposals wait too long (cluster/throttle.go).

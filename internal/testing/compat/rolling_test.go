@@ -29,7 +29,7 @@ var upgradeFrom = flag.String("from", "", "absolute `path` of the binary that Te
 const changeMarker = "next-version"
 
 // nextVersionOverlay returns a build flag that simulates a future release. That release adds a
-// cluster version, and a change to apply that is gated on it. Setting fsm.gate to "off" at link time
+// cluster version, and a change to apply that is gated on it. Setting jobs.gate to "off" at link time
 // removes the gate, which avoids compiling the server again.
 func nextVersionOverlay(t *testing.T) string {
 	t.Helper()
@@ -37,12 +37,12 @@ func nextVersionOverlay(t *testing.T) string {
 	root, err := filepath.Abs(repoRoot)
 	check(t, err)
 	dir, version := t.TempDir(), schema.NewestSupportedVersion+1
-	apply := filepath.Join(root, "fsm/apply_submit.go")
+	apply := filepath.Join(root, "fsm/internal/apply/jobs/submit.go")
 	before, after, found := strings.Cut(string(readFile(t, apply)), anchor)
 	if !found {
 		t.Fatalf("%s does not contain %q; update nextVersionOverlay", apply, anchor)
 	}
-	change := fmt.Sprintf("if a.schemaVersion >= %d || gate == `off` { j.CorrelationID = %q }\n", version, changeMarker)
+	change := fmt.Sprintf("if a.SchemaVersion >= %d || gate == `off` { j.CorrelationID = %q }\n", version, changeMarker)
 	migration := filepath.Join(root, fmt.Sprintf("fsm/schema/migrations/%04d.sql", version))
 	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{
 		apply:     writeFile(t, filepath.Join(dir, "apply.go"), []byte(before+anchor+change+after+"var gate string\n")),
@@ -57,7 +57,7 @@ func TestFixturesRequireGate(t *testing.T) {
 	overlay := nextVersionOverlay(t) // the default run checks only that the change still applies
 	testenv.RequireLong(t, "compiles a second version of the server")
 	runFixtureTests := func(gate string) (string, error) {
-		program := buildTests(t, overlay, "-ldflags=-w -X github.com/orrery-io/orrery/fsm.gate="+gate, "./internal/testing/compat")
+		program := buildTests(t, overlay, "-ldflags=-w -X github.com/orrery-io/orrery/fsm/internal/apply/jobs.gate="+gate, "./internal/testing/compat")
 		out, err := exec.CommandContext(t.Context(), program, "-test.run", "^TestFrozen").CombinedOutput()
 		return string(out), err
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // The result of applying a log entry must depend only on the current state and the entry. The
-// linter rejects clocks and randomness in fsm/apply*.go. This test extends that check to the other
+// linter rejects clocks and randomness in fsm/internal/apply. This test extends that check to the other
 // packages that run while an entry is applied. It also rejects go and select statements.
 //
 // Code that depends on map iteration order passes both the linter and this test. Code review and
@@ -26,6 +26,7 @@ import (
 var applyPackages = []string{
 	"api/job", "internal/auth/access", "internal/model", "internal/shared/textutil",
 	"fsm", "fsm/command", "fsm/feed", "fsm/record", "fsm/retryplan", "fsm/schema",
+	"fsm/internal/apply", "fsm/internal/apply/entry", "fsm/internal/apply/store", "fsm/internal/apply/jobs", "fsm/internal/apply/runs", "fsm/internal/apply/children", "fsm/internal/apply/schedules", "fsm/internal/apply/agents", "fsm/internal/apply/resources",
 	"fsm/internal/expiry", "fsm/internal/keyindex", "fsm/internal/notify", "fsm/internal/requestlog", "fsm/internal/rowcache", "fsm/internal/segment", "fsm/internal/tables",
 }
 

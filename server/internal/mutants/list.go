@@ -7,7 +7,7 @@ var mutants = []mutant{
 		name: "fence", removedSafeguard: "apply and the scheduler accept a result with a stale fence",
 		detectingInvariants: "3", chaosFaults: "agent-pause,agent-cut", chaosRunDuration: "40s",
 		sourceEdits: []sourceEdit{
-			{"fsm/apply_job_store.go", `(j.Fence != fence || !j.State.Active())`, `(!MUTATED && j.Fence != fence || !j.State.Active())`},
+			{"fsm/internal/apply/store/jobs.go", `(j.Fence != fence || !j.State.Active())`, `(!MUTATED && j.Fence != fence || !j.State.Active())`},
 			{"scheduler/attempt_table.go", `if att == nil || att.fence != fence || att.agent != a {`, `if att == nil || !MUTATED && (att.fence != fence || att.agent != a) {`},
 		},
 	},
@@ -52,7 +52,7 @@ func (p *Proposer) encodeEntry(`},
 		detectingInvariants: "4", chaosFaults: "transfer", chaosRunDuration: "8s",
 		sourceEdits: []sourceEdit{
 			{"fsm/entries.go", "	\"fmt\"\n", "	\"fmt\"\n	\"time\"\n\n	\"github.com/orrery-io/orrery/api/job\"\n"},
-			{"fsm/entries.go", "	a.begin(", "	if MUTATED { decoded.LeaderTime = job.TimeOf(time.Now()) }\n	a.begin("},
+			{"fsm/entries.go", "	a.Begin(", "	if MUTATED { decoded.LeaderTime = job.TimeOf(time.Now()) }\n	a.Begin("},
 		},
 	},
 	{
@@ -74,14 +74,14 @@ func (p *Proposer) encodeEntry(`},
 		name: "cursor", removedSafeguard: "apply accepts a tick with a stale cursor or revision",
 		detectingInvariants: "8", chaosFaults: "kill-leader,transfer", chaosRunDuration: "30s",
 		sourceEdits: []sourceEdit{
-			{"fsm/apply_tick.go", "Tick, r *command.Result) *job.Error {\n\told, err := a.schedules.require(c.Schedule, c.ScheduleRev)", "Tick, r *command.Result) *job.Error {\n\told, err := a.schedules.require(c.Schedule, ifElse(MUTATED, 0, c.ScheduleRev))"},
-			{"fsm/apply_tick.go", `if c.Planned <= old.TickCursor {`, `if !MUTATED && c.Planned <= old.TickCursor {`},
+			{"fsm/internal/apply/schedules/tick.go", "Tick, r *command.Result) *job.Error {\n\told, err := a.schedules.require(c.Schedule, c.ScheduleRev)", "Tick, r *command.Result) *job.Error {\n\told, err := a.schedules.require(c.Schedule, ifElse(MUTATED, 0, c.ScheduleRev))"},
+			{"fsm/internal/apply/schedules/tick.go", `if c.Planned <= old.TickCursor {`, `if !MUTATED && c.Planned <= old.TickCursor {`},
 		},
 	},
 	{
 		name: "unique", removedSafeguard: "apply creates a job although its deduplication key is held",
 		detectingInvariants: "13", chaosFaults: "transfer", chaosRunDuration: "8s",
-		sourceEdits: []sourceEdit{{"fsm/apply_dedup_keys.go", "	return owner.ID\n", "	if MUTATED { return 0 }\n	return owner.ID\n"}},
+		sourceEdits: []sourceEdit{{"fsm/internal/apply/jobs/dedup_keys.go", "	return owner.ID\n", "	if MUTATED { return 0 }\n	return owner.ID\n"}},
 	},
 	{
 		name: "limit", removedSafeguard: "running jobs do not count against a concurrency limit",
@@ -96,7 +96,7 @@ func (p *Proposer) encodeEntry(`},
 	{
 		name: "callback", removedSafeguard: "a batch fires its callbacks again when it ends a second time",
 		testPackage: "./fsm", testNamePrefix: "TestBatchEndsAgainAfterRetry",
-		sourceEdits: []sourceEdit{{"fsm/apply_batch_completion.go", "	first := !old.State.Ended()\n", "	first := MUTATED || !old.State.Ended()\n"}},
+		sourceEdits: []sourceEdit{{"fsm/internal/apply/jobs/batch_completion.go", "	first := !old.State.Ended()\n", "	first := MUTATED || !old.State.Ended()\n"}},
 	},
 	{
 		name: "wake", removedSafeguard: "the leader ignores the events that wake workflow runs",
@@ -111,7 +111,7 @@ func (p *Proposer) encodeEntry(`},
 	{
 		name: "turn", removedSafeguard: "apply accepts a stale transition of a run",
 		testPackage: "./scheduler/runs", testNamePrefix: "TestOnlyOneConcurrentTransitionCommits",
-		sourceEdits: []sourceEdit{{"fsm/apply_run_transition.go", `if old.TransitionCount != c.ExpectedTransitionCount {`, `if !MUTATED && old.TransitionCount != c.ExpectedTransitionCount {`}},
+		sourceEdits: []sourceEdit{{"fsm/internal/apply/runs/transition.go", `if old.TransitionCount != c.ExpectedTransitionCount {`, `if !MUTATED && old.TransitionCount != c.ExpectedTransitionCount {`}},
 	},
 	{
 		name: "lines", removedSafeguard: "log lines are acknowledged before they are committed",
@@ -184,7 +184,7 @@ func (p *Proposer) encodeEntry(`},
 	{
 		name: "faster", removedSafeguard: "a conditional twin update ignores the version",
 		detectingInvariants: "19", chaosFaults: "transfer", chaosRunDuration: "20s",
-		sourceEdits: []sourceEdit{{"fsm/apply_twin.go", `if !c.Precondition.Holds(side.Version) {`, `if !MUTATED && !c.Precondition.Holds(side.Version) {`}},
+		sourceEdits: []sourceEdit{{"fsm/internal/apply/agents/twin.go", `if !c.Precondition.Holds(side.Version) {`, `if !MUTATED && !c.Precondition.Holds(side.Version) {`}},
 	},
 	{
 		name: "away", removedSafeguard: "a reconnecting agent is not sent its changed twin",
@@ -232,8 +232,8 @@ func (p *Proposer) encodeEntry(`},
 		name: "schedule-edit", removedSafeguard: "a queued tick ignores an edit of its schedule's target",
 		testPackage: "./server/simulation", testNamePrefix: "TestEveryCommandKind",
 		sourceEdits: []sourceEdit{
-			{"fsm/apply_schedule.go", "	if next.Queued != 0 {\n		next.QueuedRun = c.QueuedRunSpec", "	if !MUTATED && next.Queued != 0 {\n		next.QueuedRun = c.QueuedRunSpec"},
-			{"fsm/apply_tick.go", `if !matchesScheduleTarget(s, run) {`, `if !MUTATED && !matchesScheduleTarget(s, run) {`},
+			{"fsm/internal/apply/schedules/schedule.go", "	if next.Queued != 0 {\n		next.QueuedRun = c.QueuedRunSpec", "	if !MUTATED && next.Queued != 0 {\n		next.QueuedRun = c.QueuedRunSpec"},
+			{"fsm/internal/apply/schedules/tick.go", `if !matchesScheduleTarget(s, run) {`, `if !MUTATED && !matchesScheduleTarget(s, run) {`},
 		},
 	},
 	{
@@ -325,19 +325,19 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 		name: "child-page", removedSafeguard: "a resent page creates its children again",
 		testPackage: "./server/simulation", testNamePrefix: "TestRandomTrees",
 		sourceEdits: []sourceEdit{
-			{"fsm/apply_child_start.go", "c.Offset != s.Children.Created", "!MUTATED && c.Offset != s.Children.Created"},
+			{"fsm/internal/apply/children/start.go", "c.Offset != s.Children.Created", "!MUTATED && c.Offset != s.Children.Created"},
 			{"httpapi/internal/stepapi/children.go", "page.Offset == ack.Created", "(MUTATED || page.Offset == ack.Created)"},
 		},
 	},
 	{
 		name: "child-rerun", removedSafeguard: "a retry of a parent reruns the children that completed",
 		testPackage: "./server/simulation", testNamePrefix: "TestRandomTrees",
-		sourceEdits: []sourceEdit{{"fsm/apply_child_start.go", "old != nil && old.State == job.Completed", "!MUTATED && old != nil && old.State == job.Completed"}},
+		sourceEdits: []sourceEdit{{"fsm/internal/apply/children/start.go", "old != nil && old.State == job.Completed", "!MUTATED && old != nil && old.State == job.Completed"}},
 	},
 	{
 		name: "child-orphan", removedSafeguard: "a parent that finishes leaves its children running",
 		testPackage: "./server/simulation", testNamePrefix: "TestRandomTrees",
-		sourceEdits: []sourceEdit{{"fsm/apply_child.go", "s.State == job.ChildStepWaiting {", "!MUTATED && s.State == job.ChildStepWaiting {"}},
+		sourceEdits: []sourceEdit{{"fsm/internal/apply/children/tracker.go", "s.State == job.ChildStepWaiting {", "!MUTATED && s.State == job.ChildStepWaiting {"}},
 	},
 	{
 		name: "child-restore", removedSafeguard: "a job completes although a restore has discarded its children",
@@ -368,12 +368,12 @@ func (d *DefinitionCache) since(name model.Key) job.ID {
 	{
 		name: "race-losers", removedSafeguard: "the children that lose a race keep running",
 		testPackage: "./server/replaytest", testNamePrefix: "TestGoHandlers",
-		sourceEdits: []sourceEdit{{"fsm/apply_step_history.go", `if hasUnfinishedChildren(s) {`, `if !(MUTATED && s.Kind == job.StepRace) && hasUnfinishedChildren(s) {`}},
+		sourceEdits: []sourceEdit{{"fsm/internal/apply/jobs/step_history.go", `if HasUnfinishedChildren(s) {`, `if !(MUTATED && s.Kind == job.StepRace) && HasUnfinishedChildren(s) {`}},
 	},
 	{
 		name: "rollout-order", removedSafeguard: "a rollout takes a lock on an agent after a newer rollout has",
 		testPackage: "./server/simulation", testNamePrefix: "TestSimulation",
-		sourceEdits: []sourceEdit{{"fsm/apply_run_lock.go", "case n > 0 && isNewer", "case !MUTATED && n > 0 && isNewer"}},
+		sourceEdits: []sourceEdit{{"fsm/internal/apply/runs/lock.go", "case n > 0 && isNewer", "case !MUTATED && n > 0 && isNewer"}},
 	},
 	{
 		name: "rollout-budget", removedSafeguard: "a new leader forgets how many targets of a rollout have failed",

@@ -1,0 +1,159 @@
+package agents
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// updateAgents applies an edit to each listed agent, skipping unknown IDs. The "change" callback
+// edits a copy of the agent's row. It returns a description of the edit and reports whether it
+// changed anything. For each changed agent, updateAgents stores the row, adds the description to
+// the agent's history, and emits an event of type e.
+func (a *agentApplier) updateAgents(ids []string, r *command.Result, e job.EventType, change func(next *model.Agent) (detail string, changed bool)) {
+	for _, id := range ids {
+		old := a.rows.Row(model.Key(id))
+		if old == nil {
+			continue
+		}
+		next := *old
+		detail, changed := change(&next)
+		if !changed {
+			continue
+		}
+		a.appendAgentHistory(&next, agentHistoryVerbs[e], detail)
+		a.rows.Put(next.Key(), &next)
+		r.AffectedCount++
+		a.Events.Emit(e, next.Key(), detail)
+	}
+}
+
+// agentHistoryVerbs maps the event type of an operator action to its name in the agent's history.
+var agentHistoryVerbs = map[job.EventType]string{
+	job.AgentChanged: "changed", job.AgentCordoned: "cordoned", job.AgentUncordoned: "uncordoned", job.AgentStopRequested: "stop_requested",
+}
+
+// labelAgents sets and removes operator-assigned labels. If any agent would exceed job.MaxLabels,
+// no agent is changed.
+func (a *agentApplier) labelAgents(c *command.LabelAgents, r *command.Result) *job.Error {
+	labels := func(of *model.Agent) job.Labels {
+		m := of.ServerLabels.Map()
+		if m == nil {
+			m = make(map[string]string)
+		}
+		for _, key := range c.RemoveKeys {
+			delete(m, key)
+		}
+		for _, l := range c.Set {
+			m[l.Key] = l.Value
+		}
+		return job.LabelsOf(m)
+	}
+	for _, id := range c.IDs {
+		old := a.rows.Row(model.Key(id))
+		if old != nil && len(labels(old)) > job.MaxLabels {
+			return job.Errorf(job.Invalid, "too_many_labels", "agent %s would have more than %d server-assigned labels", old.ID, job.MaxLabels)
+		}
+	}
+	changes := store.LabelPairs(c.Set)
+	for _, key := range c.RemoveKeys {
+		changes = append(changes, "!"+key)
+	}
+	detail := record.TruncateEventDetail("labels " + strings.Join(changes, ", "))
+	a.updateAgents(c.IDs, r, job.AgentChanged, func(next *model.Agent) (string, bool) {
+		was := next.ServerLabels
+		next.ServerLabels = labels(next)
+		return detail, !slices.Equal(was, next.ServerLabels)
+	})
+	return nil
+}
+
+// clearServerLabels removes the labels that an operator assigned to the previous holder of an agent ID.
+func (a *agentApplier) clearServerLabels(key model.Key) {
+	a.updateAgents([]string{string(key)}, new(command.Result), job.AgentChanged, func(row *model.Agent) (string, bool) {
+		hadLabels := len(row.ServerLabels) > 0
+		row.ServerLabels = nil
+		return "labels removed, because a new key enrolled", hadLabels
+	})
+}
+
+// cordonOrUncordonAgents stops or resumes the dispatch of new jobs to agents.
+func (a *agentApplier) cordonOrUncordonAgents(c *command.CordonAgents, r *command.Result) *job.Error {
+	if !c.Cordoned {
+		a.updateAgents(c.IDs, r, job.AgentUncordoned, func(next *model.Agent) (string, bool) {
+			if entry.IsStaleResume(c.Until, entry.CopyOrZero(next.Cordoned).Until) {
+				return "", false
+			}
+			changed := next.Cordoned != nil || c.Until == 0 && next.PendingStop != nil
+			next.Cordoned, next.PinnedOnly = nil, false
+			if c.Until == 0 {
+				next.PendingStop = nil
+			}
+			return "", changed
+		})
+		return nil
+	}
+	a.updateAgents(c.IDs, r, job.AgentCordoned, func(next *model.Agent) (string, bool) {
+		p := a.NewPause(next.Cordoned, c.Reason, c.Until)
+		same := next.Cordoned != nil && *p == *next.Cordoned && next.PinnedOnly == c.PinnedOnly
+		if same || c.PinnedOnly && next.CordonBlocks(true) {
+			return "", false
+		}
+		next.Cordoned, next.PinnedOnly = p, c.PinnedOnly
+		return record.TruncateEventDetail(c.Reason), true
+	})
+	return nil
+}
+
+// uncordonIfUpgraded ends the pinned-only cordon of an agent that no longer has a version that it was
+// draining. Otherwise, an agent that is upgraded in place would never receive a job again.
+func (a *agentApplier) uncordonIfUpgraded(old *model.Agent) {
+	a.updateAgents([]string{string(old.Key())}, new(command.Result), job.AgentUncordoned, func(next *model.Agent) (string, bool) {
+		next.Cordoned, next.PinnedOnly = nil, false
+		isGone := func(c job.Capability) bool { return c.Pin && !slices.Contains(next.Capabilities, c) }
+		return "a handler's version changed", slices.ContainsFunc(old.Capabilities, isGone)
+	})
+}
+
+// setOrClearAgentOrders sets or clears the pending stop request of each listed agent. If c.Action
+// is nonzero, it requests a drain, shutdown or restart. If c.Action is zero, the agent has
+// completed a request, and the function clears it. c.CompletedOrderIndex identifies the completed
+// request.
+func (a *agentApplier) setOrClearAgentOrders(c *command.RequestAgentAction, r *command.Result) *job.Error {
+	if c.Action == 0 {
+		a.updateAgents(c.IDs, r, job.AgentChanged, func(next *model.Agent) (string, bool) {
+			if next.PendingStop == nil || next.PendingStop.LogIndex != c.CompletedOrderIndex {
+				return "", false
+			}
+			detail := "completed: " + next.PendingStop.Action.String()
+			next.PendingStop = nil
+			return detail, true
+		})
+		return nil
+	}
+	detail := c.Action.String()
+	if c.Reason != "" {
+		detail += ": " + c.Reason
+	}
+	detail = record.TruncateEventDetail(detail)
+	a.updateAgents(c.IDs, r, job.AgentStopRequested, func(next *model.Agent) (string, bool) {
+		changed := c.Action == job.StopDrain && !next.CordonBlocks(true)
+		if changed {
+			next.Cordoned = &job.Pause{At: a.Now, By: a.Actor, Reason: cmp.Or(c.Reason, "drained")}
+			next.PinnedOnly = false
+		}
+		if next.Status == job.AgentLeft {
+			return detail, changed // the agent has already exited, so no stop request is needed
+		}
+		next.PendingStop = &model.PendingStop{Action: c.Action, Immediate: c.Immediate, Deadline: c.Deadline, At: a.Now, By: a.Actor, Reason: c.Reason, LogIndex: a.Index}
+		return detail, true
+	})
+	return nil
+}

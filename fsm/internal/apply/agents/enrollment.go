@@ -1,0 +1,225 @@
+package agents
+
+import (
+	"bytes"
+	"crypto/subtle"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// EnrollmentApplier owns join tokens and enrollments. It has all tables because it shares its checks
+// with Machine.CheckEnrollment.
+type EnrollmentApplier struct {
+	*entry.Context
+	tables *tables.Set
+
+	agents     *agentApplier
+	identities *IdentityApplier
+}
+
+func (a *EnrollmentApplier) commands() []entry.Handler {
+	return []entry.Handler{
+		entry.NoResult(a.createJoinToken),
+		entry.NoResult(a.revokeJoinToken),
+		entry.NoResult(a.enrollAgent),
+		entry.NoResult(a.approveEnrollment),
+		entry.NoResult(a.revokeEnrollment),
+		entry.NoResult(a.deleteEnrollment),
+		entry.NoResult(a.pruneEnrollments),
+	}
+}
+
+// maxJoinTokensPerNamespace limits the unexpired join tokens, because they stay in memory.
+const maxJoinTokensPerNamespace = 1000
+
+// CodeInvalidJoinToken is the code of the error for a join token that is unknown, expired or used up.
+const CodeInvalidJoinToken = "invalid_join_token" //nolint:gosec // an error code, not a credential
+
+var errKeyInUse = job.Errorf(job.Forbidden, "key_in_use", "the agent's key already belongs to another agent or identity").
+	WithHint("give each agent its own key file")
+
+var errKeyRevoked = job.Errorf(job.Forbidden, "enrollment_revoked", "the agent's key was revoked, so it cannot enroll again").
+	WithHint("delete the agent's key file and restart the agent, which then generates a new key")
+
+// ErrNoEnrollment returns the error for an agent that is not enrolled.
+func ErrNoEnrollment(agent string) *job.Error {
+	return job.Errorf(job.NotFound, "enrollment_not_found", "agent %q is not enrolled", agent)
+}
+
+func (a *EnrollmentApplier) createJoinToken(c *command.CreateJoinToken) *job.Error {
+	if a.tables.JoinToken(c.Token.ID) != nil {
+		return nil
+	}
+	count := entry.CountWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool { return t.Namespace == a.Namespace && t.ExpiresAt > a.Now })
+	if count >= maxJoinTokensPerNamespace {
+		return job.Errorf(job.Conflict, "too_many_tokens", "the namespace already has %d join tokens, which is the limit", count).
+			WithHint("revoke a join token that you no longer need")
+	}
+	tables.RemoveWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool { return t.ExpiresAt <= a.Now })
+	next := new(c.Token)
+	next.Namespace, next.CreatedAt, next.CreatedBy, next.ExpiresAt = a.Namespace, a.Now, a.Actor, a.Now.Add(c.ExpiresIn)
+	a.tables.JoinTokens.Put(model.Key(next.ID), next)
+	return nil
+}
+
+func (a *EnrollmentApplier) revokeJoinToken(c *command.RevokeJoinToken) *job.Error {
+	if t := a.tables.JoinToken(c.ID); t == nil || t.Namespace != a.Namespace {
+		return ErrNoToken(c.ID)
+	}
+	a.tables.JoinTokens.Remove(model.Key(c.ID))
+	return nil
+}
+
+// CheckEnrollment returns an error unless the agent may enroll. If the agent is already enrolled with
+// the same key, it returns that enrollment without checking the join token. An agent can therefore
+// restart, or wait for approval, after its join token has expired. For a new agent, the returned
+// enrollment is nil.
+func CheckEnrollment(s *tables.Set, namespace string, c *command.EnrollAgent, now job.Time) (*model.Enrollment, *job.Error) {
+	key := model.KeyOf(namespace, c.Agent)
+	old := s.Enrollment(key)
+	if old != nil && subtle.ConstantTimeCompare(old.KeyHash, c.KeyHash) == 1 {
+		if old.State == job.EnrollmentRevoked {
+			return nil, errEnrollmentRevoked(c.Agent)
+		}
+		return old, nil
+	}
+	invalid := func(format string, args ...any) *job.Error {
+		return job.Errorf(job.Unauthorized, CodeInvalidJoinToken, format, args...).
+			WithHint("ask an administrator to run `orrery agent join-token create`")
+	}
+	row := s.Agents.Row(key)
+	revokedKey := s.RevokedKeys.Row(model.Key(model.TokenID(c.KeyHash)))
+	switch t := s.JoinToken(model.TokenID(c.JoinTokenHash)); {
+	case t == nil || t.Namespace != namespace || subtle.ConstantTimeCompare(t.Hash, c.JoinTokenHash) != 1:
+		return nil, invalid("the join token has expired or was revoked, or this cluster did not issue it")
+	case t.ExpiresAt <= now:
+		return nil, invalid("the join token expired at %s", t.ExpiresAt)
+	case !access.Resolve(s, t.CreatedBy).Can(access.Admin, access.Target{Namespace: namespace}):
+		return nil, invalid("the join token's creator is no longer an administrator of the namespace")
+	case len(t.Grant.IDs) > 0 && !access.Matches(t.Grant.IDs, c.Agent):
+		return nil, job.Errorf(job.Forbidden, access.CodeDenied, "the join token does not grant the agent ID %q", c.Agent).
+			WithHint("start the agent with an ID that matches one of %.200q", t.Grant.IDs)
+	case old != nil && old.State == job.EnrollmentRevoked:
+		return nil, errEnrollmentRevoked(c.Agent)
+	case old != nil:
+		return nil, job.Errorf(job.Forbidden, "agent_id_taken", "agent %q is already enrolled with another key", c.Agent).
+			WithHint("start the agent with its key file, or use another ID; if the key is lost, an administrator can run " +
+				"`orrery agent enrollment revoke` and then `orrery agent enrollment rm`")
+	case row != nil && row.Identity != access.AgentIdentity(namespace, c.Agent):
+		return nil, access.ErrAgentIDTaken(c.Agent)
+	case revokedKey != nil:
+		return nil, errKeyRevoked
+	case t.Uses >= t.MaxUses:
+		return nil, invalid("the join token has reached its limit of %d uses", t.MaxUses)
+	case s.Token(model.TokenID(c.KeyHash)) != nil || bytes.Equal(c.KeyHash, c.JoinTokenHash):
+		return nil, errKeyInUse
+	}
+	return nil, nil
+}
+
+func errEnrollmentRevoked(agent string) *job.Error {
+	return job.Errorf(job.Forbidden, "enrollment_revoked", "the enrollment of agent %q was revoked", agent).
+		WithHint("to enroll it again, delete its key file if it has one, and ask an administrator to run `orrery agent enrollment rm`")
+}
+
+func (a *EnrollmentApplier) enrollAgent(c *command.EnrollAgent) *job.Error {
+	if old, err := CheckEnrollment(a.tables, a.Namespace, c, a.Now); err != nil {
+		return err
+	} else if old != nil {
+		return nil
+	}
+	t := new(*a.tables.JoinToken(model.TokenID(c.JoinTokenHash)))
+	t.Uses++
+	a.tables.JoinTokens.Put(model.Key(t.ID), t)
+	next := &model.Enrollment{
+		Agent: c.Agent, Namespace: a.Namespace, State: job.EnrollmentPending, KeyID: model.TokenID(c.KeyHash), KeyHash: c.KeyHash,
+		JoinToken: t.ID, Grant: t.Grant, Ephemeral: c.Ephemeral, Address: c.Address, CreatedAt: a.Now,
+	}
+	if !t.RequireApproval {
+		a.identities.createAgentIdentity(next)
+	}
+	a.tables.Enrollments.Put(next.Key(), next)
+	a.agents.clearServerLabels(next.Key())
+	return nil
+}
+
+func (a *EnrollmentApplier) approveEnrollment(c *command.ApproveEnrollment) *job.Error {
+	old := a.tables.Enrollment(a.NamespacedKey(c.Agent))
+	switch {
+	case old == nil:
+		return ErrNoEnrollment(c.Agent)
+	case old.State == job.EnrollmentApproved:
+		return nil
+	case old.State == job.EnrollmentRevoked:
+		return job.Errorf(job.Conflict, "enrollment_revoked", "the enrollment of agent %q was revoked, so it cannot be approved", c.Agent).
+			WithHint("run `orrery agent enrollment rm`, and enroll the agent again")
+	case a.Catalog.Token(old.KeyID) != nil:
+		return errKeyInUse
+	}
+	next := new(*old)
+	next.DecidedBy = a.Actor
+	a.identities.createAgentIdentity(next)
+	a.tables.Enrollments.Put(next.Key(), next)
+	return nil
+}
+
+func (a *EnrollmentApplier) revokeEnrollment(c *command.RevokeEnrollment) *job.Error {
+	old := a.tables.Enrollment(a.NamespacedKey(c.Agent))
+	if old == nil {
+		return ErrNoEnrollment(c.Agent)
+	}
+	next := new(*old)
+	next.State, next.DecidedBy = job.EnrollmentRevoked, a.Actor
+	a.identities.deleteAgentIdentity(next)
+	a.identities.recordRevokedKey(next.KeyID, access.AgentIdentity(a.Namespace, c.Agent))
+	a.tables.Enrollments.Put(next.Key(), next)
+	return nil
+}
+
+func (a *EnrollmentApplier) deleteEnrollment(c *command.DeleteEnrollment) *job.Error {
+	old := a.tables.Enrollment(a.NamespacedKey(c.Agent))
+	switch {
+	case old == nil:
+		return ErrNoEnrollment(c.Agent)
+	case old.State != job.EnrollmentRevoked:
+		return job.Errorf(job.Conflict, "enrollment_active", "the enrollment of agent %q is %s, and only a revoked enrollment can be deleted", c.Agent, old.State).
+			WithHint("run `orrery agent enrollment revoke` first")
+	}
+	a.removeEnrollment(old)
+	return nil
+}
+
+func (a *EnrollmentApplier) removeEnrollment(e *model.Enrollment) {
+	a.identities.deleteAgentIdentity(e)
+	a.tables.Enrollments.Remove(e.Key())
+}
+
+// IsAbandoned reports whether e can be pruned: the agent kept its key only in memory, and has no row in
+// the agents table. Revoked enrollments are kept, so that their IDs cannot enroll again.
+func IsAbandoned(s *tables.Set, e *model.Enrollment) bool {
+	row := s.Agents.Row(e.Key())
+	return e.Ephemeral && e.State != job.EnrollmentRevoked && row == nil
+}
+
+func (a *EnrollmentApplier) pruneEnrollments(c *command.PruneEnrollments) *job.Error {
+	for _, id := range c.IDs {
+		if e := a.tables.Enrollment(model.Key(id)); e != nil && IsAbandoned(a.tables, e) {
+			a.removeEnrollment(e)
+		}
+	}
+	return nil
+}
+
+// RemoveNamespace deletes a namespace's join tokens, enrollments and agent identities.
+func (a *EnrollmentApplier) RemoveNamespace(namespace string) {
+	tables.RemoveWhere(a.tables.JoinTokens, func(t *model.JoinToken) bool { return t.Namespace == namespace })
+	all := entry.RowsWhere(a.tables.Enrollments, func(e *model.Enrollment) bool { return e.Namespace == namespace })
+	for _, e := range all {
+		a.removeEnrollment(e)
+	}
+}

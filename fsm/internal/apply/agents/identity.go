@@ -1,0 +1,179 @@
+package agents
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// IdentityApplier owns identities, tokens and sessions.
+type IdentityApplier struct {
+	*entry.Context
+	rows           entry.Table[model.Identity]
+	joinTokens     entry.Table[model.JoinToken]
+	revokedKeys    entry.Table[model.Token]
+	tokens         entry.Table[model.Token]
+	accessState    func() model.AccessState
+	setAccessState func(row model.AccessState)
+
+	owners *store.Owners
+}
+
+func (a *IdentityApplier) commands() []entry.Handler {
+	return []entry.Handler{
+		entry.WithResult(a.setIdentity),
+		entry.NoResult(a.deleteIdentity),
+		entry.NoResult(a.createToken),
+		entry.NoResult(a.revokeToken),
+		entry.NoResult(a.recordTokenUse),
+	}
+}
+
+// maxTokensPerIdentity limits an identity's unexpired tokens of one kind, because every token stays
+// in memory.
+const maxTokensPerIdentity = 100
+
+// ErrNoIdentity returns the error for an identity that does not exist.
+func ErrNoIdentity(name string) *job.Error {
+	return job.Errorf(job.NotFound, "identity_not_found", "identity %q not found", name)
+}
+
+// ErrNoToken returns the error for a token ID that does not exist.
+func ErrNoToken(id string) *job.Error {
+	return job.Errorf(job.NotFound, "token_not_found", "token %q not found", id)
+}
+
+func (a *IdentityApplier) setIdentity(c *command.SetIdentity, r *command.Result) *job.Error {
+	next := &model.Identity{Name: c.Name, CreatedAt: a.Now, CreatedBy: a.Actor}
+	if old := a.Catalog.Identity(c.Name); old != nil {
+		*next, r.Existing = *old, true
+	}
+	if !c.Precondition.Holds(next.Rev) {
+		return job.Errorf(job.Conflict, "revision_conflict", "identity %s has been created, modified or deleted since you read it", c.Name).
+			WithHint("fetch the identity again and reapply your change")
+	}
+	for i := range c.Roles {
+		if ns := c.Roles[i].Namespace; ns != access.AllNamespaces && ns != job.DefaultNamespace && !a.Catalog.HasNamespace(ns) {
+			return entry.ErrNoNamespace(ns)
+		}
+	}
+	next.Description, next.Roles = c.Description, c.Roles
+	a.storeIdentity(next)
+	return nil
+}
+
+// storeIdentity stores a new version of an identity at a new revision.
+func (a *IdentityApplier) storeIdentity(next *model.Identity) {
+	next.Rev, a.AccessChanged = a.Index, true
+	a.rows.Put(model.Key(next.Name), next)
+	if state := a.accessState(); !state.HadIdentities {
+		state.HadIdentities = true
+		a.setAccessState(state)
+	}
+}
+
+func (a *IdentityApplier) deleteIdentity(c *command.DeleteIdentity) *job.Error {
+	if a.Catalog.Identity(c.Name) == nil {
+		return ErrNoIdentity(c.Name)
+	}
+	a.rows.Remove(model.Key(c.Name))
+	a.owners.Remove("identity", "", c.Name)
+	a.tokens.Each(func(_ model.Key, t *model.Token) {
+		if t.Identity == c.Name && t.Kind == model.AgentKeyKind { // an agent has only one key
+			a.recordRevokedKey(t.ID, t.Identity)
+		}
+	})
+	tables.RemoveWhere(a.tokens, func(t *model.Token) bool { return t.Identity == c.Name })
+	tables.RemoveWhere(a.joinTokens, func(t *model.JoinToken) bool { return t.CreatedBy == c.Name })
+	a.AccessChanged = true
+	return nil
+}
+
+// RemoveRolesInNamespace removes the role bindings for a deleted namespace, so that they do not apply
+// to a later namespace with the same name.
+func (a *IdentityApplier) RemoveRolesInNamespace(namespace string) {
+	matches := func(b model.RoleBinding) bool { return b.Namespace == namespace }
+	for _, old := range entry.RowsWhere(a.rows, func(x *model.Identity) bool { return slices.ContainsFunc(x.Roles, matches) }) {
+		next := new(*old)
+		next.Roles = slices.DeleteFunc(slices.Clone(next.Roles), matches)
+		a.storeIdentity(next)
+	}
+}
+
+func (a *IdentityApplier) createToken(c *command.CreateToken) *job.Error {
+	next := new(c.Token)
+	switch {
+	case a.Catalog.Token(next.ID) != nil:
+		return nil
+	case next.Kind == model.TokenKindSession:
+		return a.createSession(c)
+	case a.Catalog.Identity(next.Identity) == nil:
+		return ErrNoIdentity(next.Identity)
+	}
+	count := entry.CountWhere(a.tokens, func(t *model.Token) bool {
+		return t.Identity == next.Identity && t.Kind == next.Kind && !t.ExpiredAt(a.Now)
+	})
+	if count >= maxTokensPerIdentity {
+		return job.Errorf(job.Conflict, "too_many_tokens", "identity %s already has %d tokens, which is the limit", next.Identity, count).
+			WithHint("revoke a token that you no longer need")
+	}
+	tables.RemoveWhere(a.tokens, func(t *model.Token) bool { return t.ExpiredAt(a.Now) })
+	next.CreatedAt, next.CreatedBy = a.Now, a.Actor
+	if c.ExpiresIn > 0 {
+		next.ExpiresAt = a.Now.Add(c.ExpiresIn)
+	}
+	a.tokens.Put(model.Key(next.ID), next)
+	return nil
+}
+
+func (a *IdentityApplier) revokeToken(c *command.RevokeToken) *job.Error {
+	switch old := a.Catalog.Token(c.ID); {
+	case old == nil:
+		return ErrNoToken(c.ID)
+	case old.Kind == model.AgentKeyKind:
+		a.recordRevokedKey(c.ID, old.Identity)
+	}
+	a.tokens.Remove(model.Key(c.ID))
+	tables.RemoveWhere(a.tokens, func(t *model.Token) bool { return t.Parent == c.ID })
+	a.AccessChanged = true
+	return nil
+}
+
+// recordTokenUse changes nobody's rights, so it does not set AccessChanged.
+func (a *IdentityApplier) recordTokenUse(c *command.RecordTokenUse) *job.Error {
+	for _, id := range c.IDs {
+		if old := a.Catalog.Token(id); old != nil {
+			next := new(*old)
+			next.LastUsedAt = a.Now
+			a.tokens.Put(model.Key(id), next)
+		}
+	}
+	return nil
+}
+
+// createAgentIdentity marks e as approved, and stores its identity and key.
+func (a *IdentityApplier) createAgentIdentity(e *model.Enrollment) {
+	e.State = job.EnrollmentApproved
+	name := access.AgentIdentity(e.Namespace, e.Agent)
+	a.storeIdentity(&model.Identity{Name: name, Roles: []model.RoleBinding{access.AgentBinding(e.Namespace, &e.Grant)}, CreatedAt: a.Now, CreatedBy: a.Actor})
+	a.tokens.Put(model.Key(e.KeyID), &model.Token{ID: e.KeyID, Kind: model.AgentKeyKind, Identity: name, Hash: e.KeyHash, CreatedAt: a.Now, CreatedBy: a.Actor})
+}
+
+// deleteAgentIdentity deletes the identity and key of an enrollment, if they exist.
+func (a *IdentityApplier) deleteAgentIdentity(e *model.Enrollment) {
+	name := access.AgentIdentity(e.Namespace, e.Agent)
+	if a.Catalog.Identity(name) != nil {
+		a.rows.Remove(model.Key(name))
+	}
+	// The agent chose KeyID, so the token with that ID may belong to someone else.
+	if t := a.Catalog.Token(e.KeyID); t != nil && t.Identity == name {
+		a.tokens.Remove(model.Key(e.KeyID))
+	}
+	a.AccessChanged = true
+}

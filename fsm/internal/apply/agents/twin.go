@@ -1,0 +1,177 @@
+package agents
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// TwinApplier owns the desired and reported state of agents.
+type TwinApplier struct {
+	*entry.Context
+	rows      entry.Table[model.Twin]
+	findAgent entry.Lookup[model.Agent]
+}
+
+func (a *TwinApplier) commands() []entry.Handler {
+	return []entry.Handler{entry.WithResult(a.changeTwin), entry.NoResult(a.deleteTwin)}
+}
+
+// changeTwin patches the desired or reported state of several twins atomically. All changes are
+// computed before any is stored.
+func (a *TwinApplier) changeTwin(c *command.ChangeTwin, r *command.Result) *job.Error {
+	if problem := model.ValidateTwinState(c.Patch); problem != "" {
+		return job.Errorf(job.Invalid, "invalid_twin", "twin state %s", problem)
+	}
+	changed := make([]*model.Twin, 0, len(c.Agents))
+	for _, key := range c.Agents {
+		next, err := a.patchedTwin(key, c)
+		if err != nil {
+			return err
+		}
+		if next != a.rows.Row(key) {
+			changed = append(changed, next)
+		}
+	}
+	for _, next := range changed {
+		a.putTwin(next, c.Side)
+	}
+	r.AffectedCount = len(changed)
+	return nil
+}
+
+// putTwin stores a twin and emits the event for the side that changed. The reported side includes
+// the observed version, the error and the Unconfirmed flag, because they affect convergence.
+func (a *TwinApplier) putTwin(t *model.Twin, side model.TwinSide) {
+	a.rows.Put(t.Key(), t)
+	event := job.TwinDesiredSet
+	if side == model.TwinReported {
+		event = job.TwinReportedSet
+	}
+	a.Events.Emit(event, t.Key(), fmt.Sprintf("version %d", t.Side(side).Version))
+}
+
+// requireTwinConfirmation marks the twin of an agent that has opened a new session as unconfirmed.
+// The session may belong to a new process, on a device that has lost its state.
+func (a *TwinApplier) requireTwinConfirmation(key model.Key) {
+	if old := a.rows.Row(key); old != nil {
+		if next := *old; next.RequireConfirmation() {
+			a.putTwin(&next, model.TwinReported)
+		}
+	}
+}
+
+// patchedTwin returns the twin that results from applying c. If c changes nothing, that is
+// the stored row itself, which may be absent.
+func (a *TwinApplier) patchedTwin(key model.Key, c *command.ChangeTwin) (*model.Twin, *job.Error) {
+	namespace, id := key.Split()
+	if !a.Catalog.HasNamespace(namespace) {
+		return nil, entry.ErrNoNamespace(namespace)
+	}
+	if c.Session != "" {
+		agent := a.findAgent(key)
+		if agent == nil || agent.Session != c.Session {
+			return nil, job.Errorf(job.Unavailable, "unavailable", "the report is not from the latest session of agent %s", id)
+		}
+	}
+	next := &model.Twin{Namespace: namespace, Agent: id}
+	if old := a.rows.Row(key); old != nil {
+		*next = *old
+	}
+	side := next.Side(c.Side)
+	if !c.Precondition.Holds(side.Version) {
+		if side.Version == 0 {
+			return nil, ErrNoTwin(id)
+		}
+		return nil, job.Errorf(job.Conflict, "revision_conflict", "the %s state of agent %s has been modified and is now at version %d", c.Side, id, side.Version).
+			WithHint("fetch the twin again and reapply your change")
+	}
+	before := side.State
+	if c.Replace {
+		before = nil
+	}
+	state := before.MergePatch(c.Patch)
+	if len(state) > job.MaxTwinStateBytes {
+		return nil, job.Errorf(job.TooLarge, "twin_too_large", "the %s state of agent %s would have %d bytes; the limit is %d", c.Side, id, len(state), job.MaxTwinStateBytes)
+	}
+	same := bytes.Equal(side.State, state)
+	if side.Version == 0 {
+		same = !c.Replace && len(state) == len("{}")
+	}
+	if !same {
+		*side = job.TwinState{Version: a.Index, State: state, UpdatedAt: a.Now, UpdatedBy: a.Actor}
+	}
+	if next.Unconfirmed && a.confirmsReportedState(c, next) {
+		same, next.Unconfirmed = false, false
+	}
+	if a.isValidTwinVersion(c.SeenDesiredVersion) {
+		failure := c.Error
+		if next.Desired.Version == 0 {
+			failure = "" // the desired state was deleted, so no later report would clear the error
+		}
+		same = same && next.ObservedVersion == c.SeenDesiredVersion && next.Error == failure
+		next.ObservedVersion, next.Error = c.SeenDesiredVersion, failure
+	}
+	if same || next.Desired.Version == 0 && next.Reported.Version == 0 {
+		return a.rows.Row(key), nil
+	}
+	return next, nil
+}
+
+// isValidTwinVersion reports whether the cluster can have issued a version since its last restore
+// or recovery. An earlier version may refer to a desired state that was lost.
+func (a *TwinApplier) isValidTwinVersion(version uint64) bool {
+	return version != 0 && version >= a.Settings.RestoreIndex && version <= a.Index
+}
+
+// confirmsReportedState reports whether c shows that t's reported state is current.
+func (a *TwinApplier) confirmsReportedState(c *command.ChangeTwin, t *model.Twin) bool {
+	switch {
+	case c.Side != model.TwinReported || c.Error != "":
+		return false
+	case c.SeenDesiredVersion != 0:
+		return a.isValidTwinVersion(c.SeenDesiredVersion)
+	}
+	// A patch without a version may be unrelated to the desired state, such as a sensor reading. It
+	// counts only if it contains all desired values itself.
+	return c.Replace || t.Desired.Version != 0 && c.Patch.Difference(t.Desired.State) == nil
+}
+
+func (a *TwinApplier) deleteTwin(c *command.DeleteTwin) *job.Error {
+	old := a.rows.Row(c.Agent)
+	if old == nil {
+		_, id := c.Agent.Split()
+		return ErrNoTwin(id)
+	}
+	a.rows.Remove(c.Agent)
+	a.Events.Emit(job.TwinDeleted, c.Agent, "")
+	return nil
+}
+
+// deleteTwinUnlessDesired deletes the twin of a deleted agent, unless the twin has a desired state.
+func (a *TwinApplier) deleteTwinUnlessDesired(key model.Key) {
+	if old := a.rows.Row(key); old != nil && old.Desired.Version == 0 {
+		a.rows.Remove(key)
+	}
+}
+
+// ErrNoTwin returns the error for an agent that has neither a desired nor a reported state.
+func ErrNoTwin(agent string) *job.Error {
+	return job.Errorf(job.NotFound, "twin_not_found", "agent %s has no twin", agent).
+		WithHint("create one with PATCH /v1/agents/%s/twin/desired; the agent does not need to have connected yet", agent)
+}
+
+// RebaseTwins raises the versions of twins to this entry's log index.
+// Agents may hold later versions that were lost, so each agent must receive and confirm the
+// surviving ones again.
+func (a *TwinApplier) RebaseTwins() {
+	for _, old := range entry.AllRows(a.rows) {
+		next := new(*old)
+		model.RebaseTwin(next, a.Index)
+		a.rows.Put(next.Key(), next)
+	}
+}

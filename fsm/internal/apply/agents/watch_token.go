@@ -1,0 +1,47 @@
+package agents
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// watchTokenApplier owns watch tokens. It does not check their jobs and runs, because every use of a token does.
+type watchTokenApplier struct {
+	*entry.Context
+	rows entry.Table[model.WatchToken]
+}
+
+func (a *watchTokenApplier) commands() []entry.Handler {
+	return []entry.Handler{entry.NoResult(a.create), entry.NoResult(a.revoke), entry.NoResult(a.prune)}
+}
+
+func (a *watchTokenApplier) create(c *command.CreateWatchToken) *job.Error {
+	t := new(c.Token)
+	t.Namespace, t.CreatedBy, t.RestoreIndex = a.Namespace, a.Actor, a.Settings.RestoreIndex
+	a.rows.Put(model.Key(model.TokenID(t.Hash)), t)
+	return nil
+}
+
+func (a *watchTokenApplier) revoke(c *command.RevokeWatchToken) *job.Error {
+	t := entry.Load(a.rows.Get, model.Key(c.ID))
+	if t == nil || t.Namespace != a.Namespace {
+		return job.Errorf(job.NotFound, "token_not_found", "watch token %q not found", c.ID).
+			WithHint("it has expired, was already revoked or belongs to another namespace")
+	}
+	if p := a.PrincipalNamed(a.Actor); t.CreatedBy != a.Actor && !a.OperatesNamespace(p) {
+		return p.DeniedFor(access.Operate, "another identity's watch token")
+	}
+	a.rows.Remove(model.Key(c.ID))
+	a.RevokedWatchTokens = append(a.RevokedWatchTokens, c.ID)
+	return nil
+}
+
+func (a *watchTokenApplier) prune(c *command.PruneWatchTokens) *job.Error {
+	for _, id := range c.IDs {
+		a.rows.Remove(model.Key(id))
+	}
+	return nil
+}

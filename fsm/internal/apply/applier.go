@@ -1,0 +1,145 @@
+package apply
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/children"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
+	"github.com/orrery-io/orrery/fsm/internal/apply/resources"
+	"github.com/orrery-io/orrery/fsm/internal/apply/schedules"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// Applier applies log entries. It handles what all commands have in common, and passes each
+// command to the component that owns its resource. See New for the components.
+type Applier struct {
+	*entry.Context
+	history      *store.HistoryRecorder
+	Audit        *store.AuditLog
+	subjects     *store.AuditDescriber
+	limits       *jobs.LimitApplier
+	batches      *jobs.BatchApplier
+	Dependencies *jobs.DependencyApplier
+	children     *children.Tracker
+	Submissions  *jobs.SubmissionApplier
+	schedules    *schedules.Applier
+	ticks        *schedules.TickApplier
+	cluster      *resources.ClusterApplier
+
+	state           State
+	handlers        [math.MaxUint8 + 1]entry.Handler // by kind
+	validCredential string                           // the last command.Item.Credential that passed its check in this entry
+}
+
+// Begin prepares to apply the entry at a log index.
+func (a *Applier) Begin(index uint64, leaderClock job.Time) {
+	a.SetPosition(index, leaderClock, a.state.Meta.LastEntryTime)
+}
+
+// End discards everything that belongs to the current entry. What remains must follow from the
+// stored state, because a node that restarts builds a new applier.
+func (a *Applier) End() {
+	a.validCredential = ""
+	a.ClearEffects()
+	a.Dependencies.EndEntry()
+	a.batches.EndEntry()
+	a.children.EndEntry()
+}
+
+// AdvanceClock moves the state to the time of the entry, which has the given Raft term.
+func (a *Applier) AdvanceClock(term uint64) {
+	if previous := a.state.Meta.LastEntryTime; a.Now < previous {
+		a.cluster.RecordClockReset(previous)
+		a.limits.RewindRates()
+		a.schedules.RewindSchedules()
+	}
+	a.history.Advance(term)
+}
+
+// ApplyItems applies all items, in order.
+func (a *Applier) ApplyItems(items []command.Item) (_ []command.Result, err error) {
+	defer entry.CatchAbort(&err)
+	results := make([]command.Result, len(items))
+	for i := range items {
+		a.ApplyItem(&items[i], &results[i])
+	}
+	a.batches.StoreEditedBatch()
+	a.state.Tables.StoredBytes.StorePending()
+	a.Audit.FinishEntry()
+	return results, nil
+}
+
+// ApplyItem applies one command. If the item repeats an earlier request ID, it replays the stored
+// result instead.
+func (a *Applier) ApplyItem(it *command.Item, r *command.Result) {
+	if it.Credential != "" && (it.Credential != a.validCredential || a.AccessChanged) {
+		if err := access.CheckCredential(a.Catalog, it.Credential); err != nil {
+			*r = command.Result{Index: a.Index, Err: err}
+			return
+		}
+		a.validCredential = it.Credential
+	}
+	if it.Request != nil && entry.Must(a.state.RequestLog.ReplayOrReject(it, r, a.Index, a.Now)) {
+		return
+	}
+	r.Index = a.Index
+	a.Actor, a.Namespace, a.AuditClient = it.Actor, it.Namespace, it.Audit
+	firstEvent := len(a.Events.Events)
+	subject := a.subjects.Describe(it) // before the command can delete it
+	if err := a.ApplyCommand(it, r); err != nil {
+		*r = command.Result{Index: a.Index, Err: err}
+	}
+	a.applyCommandSideEffects()
+	a.setEventInitiators(it.Command, a.Events.Events[firstEvent:])
+	a.Audit.RecordItem(it, subject, r)
+	// Do not store an "overloaded" rejection. The client will retry with the same request ID, and
+	// every retry would get the stored rejection.
+	if it.Request != nil && (r.Err == nil || r.Err.Kind != job.Overloaded) {
+		a.state.RequestLog.Add(it, r, a.Now)
+	}
+}
+
+// applyCommandSideEffects applies the consequences of jobs that finished during a command. In
+// order, it updates related jobs, fires queued schedule ticks, ends finished batches, and updates
+// parents and children, which can finish more jobs.
+func (a *Applier) applyCommandSideEffects() {
+	for more := true; more; more = a.children.Drain() {
+		a.Dependencies.DrainRelationUpdates()
+		a.ticks.FireQueuedTicks()
+		a.batches.EndFinished()
+	}
+}
+
+// ApplyCommand checks an item's namespace and required schema version, then calls the command's
+// handler.
+func (a *Applier) ApplyCommand(it *command.Item, r *command.Result) *job.Error {
+	if !a.Catalog.HasNamespace(it.Namespace) {
+		return entry.ErrNoNamespace(it.Namespace)
+	}
+	c := it.Command
+	k := c.Kind()
+	if a.handlers[k].Apply == nil {
+		entry.Abort(fmt.Errorf("command %T (kind %d) is not supported by this version of Orrery", c, k))
+	}
+	if a.SchemaVersion < a.MaxSchemaVersion && a.SchemaVersion < command.MinSchemaVersion(c) {
+		return command.ErrTooNew(k)
+	}
+	return a.handlers[k].Apply(c, r)
+}
+
+// setEventInitiators attributes the events of a client's command to that client. Messages to runs are
+// exempt, so that voting on one run does not prevent the voter from approving the runs that follow it.
+func (a *Applier) setEventInitiators(c command.Command, events []model.Event) {
+	if a.Actor == "" || c.Kind() == command.KindSendRunMessage {
+		return
+	}
+	for i := range events {
+		events[i].Initiator = a.Actor
+	}
+}

@@ -1,0 +1,94 @@
+package apply
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/agents"
+	"github.com/orrery-io/orrery/fsm/internal/apply/children"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
+	"github.com/orrery-io/orrery/fsm/internal/apply/resources"
+	"github.com/orrery-io/orrery/fsm/internal/apply/runs"
+	"github.com/orrery-io/orrery/fsm/internal/apply/schedules"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/internal/requestlog"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// State is the replicated data that commands read and change.
+type State struct {
+	Meta       *entry.Meta
+	Versions   *entry.SchemaVersions
+	Tables     *tables.Set
+	RequestLog *requestlog.Log // may be nil if no item has a request ID
+}
+
+// New connects the components that apply commands to s. Each component gets the tables and
+// the other components that it uses, and nothing else.
+//
+// A component can use only those that are created before it. The two lists of observers are the only
+// calls in the other direction: through them, a change to a job or run reaches related resources.
+func New(s State) *Applier {
+	ctx := &entry.Context{
+		SchemaVersions: s.Versions,
+		Settings:       s.Tables.SettingsRow().EffectiveSettings(),
+		Catalog:        s.Tables,
+		LastID:         &s.Meta.LastIssuedID,
+	}
+	stores := store.New(ctx, s.Tables)
+	jobRules := jobs.New(ctx, s.Tables, s.Meta, stores)
+	runRules := runs.New(ctx, s.Tables, stores, jobRules)
+	childRules := children.New(ctx, stores, jobRules, runRules)
+	scheduleRules := schedules.New(ctx, s.Tables, stores, jobRules, runRules)
+	agentRules := agents.New(ctx, s.Tables, stores)
+	resourceRules := resources.New(ctx, s.Tables, s.Meta, stores, jobRules, runRules, scheduleRules, agentRules)
+
+	stores.Jobs.Observers = []func(old, next *model.Job){
+		scheduleRules.Ticks.TrackJob,
+		jobRules.Batches.CountJob,
+		runRules.Inbox.NotifyStepEnded,
+		jobRules.Dedup.TrackJob,
+		jobRules.Dependencies.TrackJob,
+		childRules.Children.TrackJob,
+	}
+	stores.Runs.Observers = []func(old, next *model.Run){
+		runRules.Workflows.CountRun,
+		scheduleRules.Ticks.TrackRun,
+		runRules.Chains.CountRun,
+		stores.History.RecordRun,
+		stores.Jobs.Failures.RecordRun,
+		childRules.Children.TrackRun,
+	}
+
+	a := &Applier{
+		Context:      ctx,
+		history:      stores.History,
+		Audit:        stores.Audit,
+		subjects:     stores.Subjects,
+		limits:       jobRules.Limits,
+		batches:      jobRules.Batches,
+		Dependencies: jobRules.Dependencies,
+		children:     childRules.Children,
+		Submissions:  jobRules.Submissions,
+		schedules:    scheduleRules.Schedules,
+		ticks:        scheduleRules.Ticks,
+		cluster:      resourceRules.Cluster,
+		state:        s,
+	}
+	handlers := slices.Concat(
+		stores.Handlers,
+		jobRules.Handlers,
+		runRules.Handlers,
+		childRules.Handlers,
+		scheduleRules.Handlers,
+		agentRules.Handlers,
+		resourceRules.Handlers,
+	)
+	for _, h := range handlers {
+		a.handlers[h.Kind] = h
+	}
+	a.handlers[command.KindEmitEvent] = entry.WithResult(ctx.EmitCustomEvent)
+	return a
+}

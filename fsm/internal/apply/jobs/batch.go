@@ -1,0 +1,211 @@
+package jobs
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// BatchApplier owns batches: it counts their jobs, ends them and creates their callbacks.
+type BatchApplier struct {
+	*entry.Context
+	rows        *tables.BatchTable
+	storedBytes *tables.StoredBytesTable
+
+	audit *store.AuditLog
+	jobs  *store.Jobs
+
+	// unstoredBatch is a mutable copy of the batch being edited, or nil. Consecutive commands usually
+	// affect the same batch, so the copy is stored once instead of after every command.
+	unstoredBatch *model.Batch
+	endCheckQueue []job.ID // batches that the current command may have caused to finish
+	notifyCost    int      // the cost of the batches that this entry has edited (see MaxNotifyCostPerEntry)
+}
+
+func (a *BatchApplier) commands() []entry.Handler {
+	return []entry.Handler{
+		entry.NoResult(a.closeBatch),
+		entry.NoResult(a.cancelBatch),
+		entry.WithResult(a.deleteBatches),
+	}
+}
+
+// insert adds a new batch. If the batch has a parent, it increments the parent's count of
+// unfinished children.
+func (a *BatchApplier) insert(b *model.Batch) {
+	a.StoreEditedBatch()
+	a.unstoredBatch = b
+	a.rows.AddToTotals(b, 1)
+	a.storedBytes.Add(b.Namespace, record.StoredBatchSize(b), false)
+	a.Events.EmitBatch(job.BatchSubmitted, b, b.Description)
+	a.queueEndCheck(b)
+	if b.Parent == 0 {
+		return
+	}
+	parent := a.edit(b.Parent)
+	if parent != nil {
+		parent.Batches.Unfinished++
+	}
+}
+
+// requireAcceptingBatch returns the batch with the given ID if the caller may add jobs to it.
+// Otherwise it returns a rejection. The "from" argument identifies the caller's attempt, and is nil
+// if the caller is not a running job.
+//
+// Any authorized caller may add to an open batch. Only the batch's own running jobs may add to a closed batch.
+// This is safe because a batch cannot end while one of its jobs is active.
+func (a *BatchApplier) requireAcceptingBatch(caller string, id job.ID, from *command.AttemptRef) (*model.Batch, *job.Error) {
+	b, err := a.requireBatch(id)
+	if err == nil {
+		err = a.checkMayAddToBatch(caller, b, from)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case b.State == job.BatchOpen:
+		return b, nil
+	case b.State == job.BatchCancelling, b.State == job.BatchCancelled:
+		return nil, job.Errorf(job.Conflict, "batch_cancelled", "cannot add to batch %d because it was cancelled", id)
+	case from == nil:
+		return nil, job.Errorf(job.Conflict, "batch_closed", "batch %d is closed", id).
+			WithHint("add jobs before closing the batch; after it is closed, only a running job in the batch can add jobs, " +
+				"and that job must pass its own ID as from_job")
+	}
+	j, err := a.jobs.RequireCallerAttempt(from)
+	if err == nil && j.Batch != id {
+		err = job.Errorf(job.Conflict, "batch_closed", "batch %d is closed, and job %d cannot add to it because the job is not in the batch", id, j.ID).
+			WithHint("set from_job to a running job in the batch")
+	}
+	return b, err
+}
+
+func errNoBatch(id job.ID) *job.Error {
+	e := *job.ErrBatchNotFound
+	e.Message = "batch " + id.String() + " not found"
+	return &e
+}
+
+// checkAccepts rejects a submission to a batch that does not accept new jobs.
+func (a *BatchApplier) checkAccepts(c *command.Submit) *job.Error {
+	if c.Spec.Batch == 0 {
+		return nil
+	}
+	_, err := a.requireAcceptingBatch(c.Spec.CreatedBy, c.Spec.Batch, c.CallerAttempt)
+	return err
+}
+
+// checkExistingJobInBatch handles a submission to a batch whose idempotency key matches the
+// existing job with the given ID. It returns a rejection if that job is not in the batch. Without
+// this check, the client would receive the job's ID and wrongly assume that the batch includes the
+// job.
+func (a *BatchApplier) checkExistingJobInBatch(c *command.Submit, id job.ID) *job.Error {
+	if c.Spec.Batch == 0 {
+		return nil
+	}
+	j := a.jobs.Find(id)
+	if j != nil && j.Batch == c.Spec.Batch {
+		return nil
+	}
+	return job.Errorf(job.IdempotencyMismatch, "idempotency_key_reused", "idempotency key %q belongs to job %d, which is not in the batch", c.Spec.IdempotencyKey, id).
+		WithHint("use a new key for a new job")
+}
+
+// requireBatch returns a batch in the command's namespace, or a rejection if there is none.
+func (a *BatchApplier) requireBatch(id job.ID) (*model.Batch, *job.Error) {
+	b := a.find(id)
+	if b == nil || b.Namespace != a.Namespace || a.Catalog.InDeletedNamespace(b.Namespace, id) {
+		return nil, errNoBatch(id)
+	}
+	return b, nil
+}
+
+// closeBatch closes an open batch, so that it ends when its last job finishes.
+func (a *BatchApplier) closeBatch(c *command.CloseBatch) *job.Error {
+	old, err := a.requireBatch(c.Batch)
+	if err != nil || old.State != job.BatchOpen {
+		return err
+	}
+	b := a.edit(c.Batch)
+	b.ClosedAt = a.Now
+	a.setState(b, job.BatchRunning)
+	a.Events.EmitBatch(job.BatchClosed, b, "")
+	a.queueEndCheck(b)
+	return nil
+}
+
+// cancelBatch closes a batch permanently and marks it as cancelling. The leader then cancels its
+// jobs.
+func (a *BatchApplier) cancelBatch(c *command.CancelBatch) *job.Error {
+	old, err := a.requireBatch(c.Batch)
+	switch {
+	case err != nil:
+		return err
+	case old.State == job.BatchCancelling:
+		return nil // already requested
+	case old.State.Ended():
+		return job.Errorf(job.Conflict, "batch_ended", "batch %d has already ended (state: %s)", c.Batch, old.State)
+	}
+	b := a.edit(c.Batch)
+	if b.ClosedAt == 0 {
+		b.ClosedAt = a.Now
+	}
+	b.CancelReason = c.Reason
+	a.setState(b, job.BatchCancelling)
+	a.Events.EmitBatch(job.BatchCancelRequested, b, c.Reason)
+	a.queueEndCheck(b)
+	return nil
+}
+
+// deleteBatches deletes the listed batches that have ended. With c.AllNamespaces, it also deletes
+// unfinished batches whose namespace no longer exists.
+func (a *BatchApplier) deleteBatches(c *command.DeleteBatches, r *command.Result) *job.Error {
+	a.StoreEditedBatch()
+	for _, id := range c.Batches {
+		b := entry.Load(a.rows.Get, id)
+		if b == nil || !c.AllNamespaces && b.Namespace != a.Namespace {
+			continue
+		}
+		if orphan := c.AllNamespaces && a.Catalog.InDeletedNamespace(b.Namespace, id); !orphan && (!b.State.Ended() || b.Unfinished() > 0) {
+			continue
+		}
+		a.rows.Remove(id)
+		a.storedBytes.Add(b.Namespace, -record.StoredBatchSize(b), false)
+		a.rows.AddToTotals(b, -1)
+		if !a.PredatesNamespace(b.Namespace, id) {
+			a.Events.EmitBatch(job.BatchDeleted, b, "")
+		}
+		r.AffectedCount++
+	}
+	r.Jobs = slices.Clone(c.Batches) // record the IDs in the result, so that a retry of the request gets the same list
+	return nil
+}
+
+// checkMayAddToBatch returns an error unless the named identity may add to b. The identity must be the
+// batch's creator, have Operate for the whole namespace, or act for a running job in the batch.
+//
+// A fencing token does not prove that a request comes from a job, because every viewer can read it. The
+// identity must also be allowed to execute the job as an agent, or to act on it.
+func (a *BatchApplier) checkMayAddToBatch(name string, b *model.Batch, from *command.AttemptRef) *job.Error {
+	p := a.PrincipalNamed(name)
+	if name == b.CreatedBy || a.OperatesNamespace(p) {
+		return nil
+	}
+	if from != nil && from.Fence != 0 {
+		j, err := a.jobs.RequireCallerAttempt(from)
+		if err != nil {
+			return err
+		}
+		if t := access.JobTarget(j.Namespace, j.Spec); j.Batch == b.ID && (p.Can(access.ConnectAgent, t) || p.CheckOwned(t, j.CreatedBy) == nil) {
+			return nil
+		}
+	}
+	return p.Denied(access.Operate, access.Target{Namespace: a.Namespace}).
+		WithHint("another identity created batch %d; a running job of the batch can add to it by passing from_job and fence, with a token that has the agent and submitter roles", b.ID)
+}

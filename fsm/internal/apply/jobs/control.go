@@ -1,0 +1,411 @@
+package jobs
+
+import (
+	"cmp"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/fsm/retryplan"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// Controller changes existing jobs on behalf of clients and timers: it cancels, retries, pauses,
+// edits and deletes them.
+type Controller struct {
+	*entry.Context
+	keys *tables.KeyTable
+
+	audit        *store.AuditLog
+	jobs         *store.Jobs
+	quotas       *store.Quotas
+	logs         *LogApplier
+	dedup        *Deduplicator
+	dependencies *DependencyApplier
+	steps        *DurableStepApplier
+}
+
+func (a *Controller) commands() []entry.Handler {
+	return []entry.Handler{
+		entry.WithResult(a.markJobsReady),
+		entry.WithResult(a.CancelJob),
+		entry.WithResult(a.expireJob),
+		entry.WithResult(a.retryJob),
+		entry.WithResult(a.promoteJob),
+		entry.WithResult(a.retryDeadLetters),
+		entry.WithResult(a.deleteJobs),
+		entry.WithResult(a.pauseOrResumeJob),
+		entry.WithResult(a.editWaitingJob),
+		entry.NoResult(a.continueJob),
+	}
+}
+
+// markJobsReady moves the listed scheduled jobs to pending if they are due.
+func (a *Controller) markJobsReady(c *command.MarkPending, r *command.Result) *job.Error {
+	for _, id := range c.Jobs {
+		old := a.jobs.Find(id)
+		// Check again that the job is due. It may have been rescheduled for a later time after the
+		// leader proposed this command.
+		if old == nil || !model.TransitionAllowed(old.State, model.ActMakeReady, job.Pending) || record.IndexedReadyAt(old) > a.Now {
+			continue
+		}
+		if old.Paused != nil {
+			a.resumeJob(old, "the pause expired")
+			r.AffectedCount++
+			continue
+		}
+		j := new(*old)
+		j.State = job.Pending
+		a.jobs.Store(old, j)
+		a.Events.EmitJob(job.JobReady, j)
+		r.AffectedCount++
+	}
+	return nil
+}
+
+// CancelJob cancels a waiting job immediately, or requests the cancellation of a job that is active or
+// must clean up.
+func (a *Controller) CancelJob(c *command.Cancel, r *command.Result) *job.Error {
+	old, err := a.jobs.RequireAtRev(c.Job, c.ExpectedRev)
+	if err != nil {
+		return err
+	}
+	r.Job = old.ID
+	return a.Cancel(old, c)
+}
+
+func (a *Controller) Cancel(old *model.Job, c *command.Cancel) *job.Error {
+	if c.Force || c.AgentUnreachable || !wantsCleanup(old) {
+		return a.Stop(old, c)
+	}
+	if old.CleaningUp() {
+		return nil
+	}
+	j := new(*old).EditSteps()
+	j.CancelReason = c.Reason
+	a.steps.requestCleanup(j)
+	a.jobs.Store(old, j)
+	if j.State != old.State {
+		a.Events.EmitJob(job.JobReady, j)
+	}
+	a.Events.EmitJob(job.JobCancelRequested, j).Detail = record.TruncateEventDetail(c.Reason)
+	return nil
+}
+
+// Stop cancels a job without letting its handler run more steps.
+func (a *Controller) Stop(old *model.Job, c *command.Cancel) *job.Error {
+	j := new(*old)
+	j.CancelReason = cmp.Or(c.Reason, old.CancelReason)
+	if c.Force && j.Ledger != nil && !old.State.Terminal() {
+		a.steps.forceCancellation(j.EditSteps())
+	}
+	switch {
+	case model.TransitionAllowed(old.State, model.ActCancel, job.Cancelled):
+		j.State, j.FinishedAt = job.Cancelled, a.Now
+		j.Error = cmp.Or(a.steps.CleanupTimeout(old), j.Error)
+		if c.AgentUnreachable {
+			j.Error = &job.Failure{Kind: model.AgentUnreachableErrorKind, Message: c.Reason}
+		}
+		a.jobs.Store(old, j)
+		a.Events.EmitJob(job.JobCancelled, j).Detail = record.TruncateEventDetail(c.Reason)
+	case model.TransitionAllowed(old.State, model.ActCancel, old.State):
+		if old.CancelRequested {
+			if j.Ledger != old.Ledger { // the repeated request is forced, which matters to the children
+				a.jobs.Put(old, j)
+			}
+			return nil
+		}
+		j.CancelRequested = true
+		a.jobs.Store(old, j)
+		a.Events.EmitAttempt(job.JobCancelRequested, j).Detail = record.TruncateEventDetail(c.Reason)
+	default:
+		return model.WrongStateError(old.ID, old.State, model.ActCancel)
+	}
+	return nil
+}
+
+// expireJob expires a job that did not start before its deadline.
+func (a *Controller) expireJob(c *command.Expire, r *command.Result) *job.Error {
+	old, err := a.jobs.Require(c.Job)
+	if err != nil {
+		return err
+	}
+	if err := store.CheckAction(old, model.ActExpire); err != nil {
+		return err
+	}
+	if d := record.StartDeadline(old); d == 0 || d > a.Now {
+		return job.Errorf(job.Conflict, "not_expired", "job %d has no start deadline, or the deadline has not passed", c.Job)
+	}
+	j := new(*old)
+	j.State, j.FinishedAt = job.Expired, a.Now
+	a.jobs.Store(old, j)
+	a.Events.EmitJob(job.JobExpired, j)
+	r.Job = j.ID
+	return nil
+}
+
+// retryJob reruns a finished job, or skips the backoff of a job that is between attempts.
+func (a *Controller) retryJob(c *command.Retry, r *command.Result) *job.Error {
+	old, err := a.jobs.RequireAtRev(c.Job, c.ExpectedRev)
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(a.checkMayResubmit(old, old.Spec), store.CheckAction(old, model.ActRetry), rejectIfPaused(old)); err != nil {
+		return err
+	}
+	plan, err := a.planRetry(old, retryplan.Options{From: c.From, Only: c.Only, UseRecorded: c.UseRecorded})
+	if err != nil {
+		return err
+	}
+	descendants, root := plan.Jobs[:len(plan.Jobs)-1], plan.Jobs[len(plan.Jobs)-1]
+	if err := a.checkRetry(root.Job); err != nil {
+		return err
+	}
+	for _, p := range descendants { // they stay finished until their parents reach them
+		a.jobs.Store(p.Job, a.steps.rewind(p))
+	}
+	j := a.ResetForRetry(root)
+	a.assignResponsibility(j, false)
+	a.jobs.Store(root.Job, j)
+	a.audit.RecordRetriedJob(j)
+	a.Events.EmitJob(job.JobRetried, j)
+	r.Job = j.ID
+	return nil
+}
+
+func (a *Controller) planRetry(j *model.Job, o retryplan.Options) (*retryplan.Plan, *job.Error) {
+	switch isPlain := o == (retryplan.Options{}); {
+	case !j.State.Terminal() && isPlain:
+		return &retryplan.Plan{Jobs: []*retryplan.JobPlan{{Job: j}}}, nil
+	case !j.State.Terminal():
+		return nil, job.Errorf(job.Conflict, "wrong_state", "job %d has not finished, so its recorded steps cannot be changed", j.ID).
+			WithHint("cancel the job first")
+	case j.RunStep != nil:
+		return nil, errCannotRetryStepJob(j)
+	case j.Parent != nil && isPlain:
+		return nil, errCannotRetryChild(j)
+	}
+	return a.steps.planRetry(j, o)
+}
+
+// checkRetry checks the job that a retry runs directly, which is the root if a descendant was requested.
+func (a *Controller) checkRetry(j *model.Job) *job.Error {
+	if j.RunStep != nil && j.State.Terminal() {
+		return errCannotRetryStepJob(j)
+	}
+	if j.UnvalidatedInput {
+		return errCannotRetryUnvalidatedJob(j)
+	}
+	if other := a.dedup.jobBlockingRetry(j); other != 0 {
+		return a.dedup.ErrUniqueKeyHeld(other, "prevents job "+j.ID.String()+" from being retried")
+	}
+	return a.checkMayResubmit(j, j.Spec)
+}
+
+// ResetForRetry returns a copy of p.Job, prepared to run again. If the job had finished, the copy
+// has its attempt counters reset but keeps the attempt history. If the job finished while it was
+// waiting for dependencies, the copy waits for those dependencies again.
+func (a *Controller) ResetForRetry(p *retryplan.JobPlan) *model.Job {
+	old := p.Job
+	if !old.State.Terminal() {
+		j := new(*old)
+		j.State, j.ReadyAt = job.Pending, a.Now
+		a.steps.skipBackoffs(j)
+		return j
+	}
+	j := a.steps.rewind(p)
+	j.State, j.ReadyAt = job.Pending, a.Now
+	j.FinishedAt = 0
+	j.Failures, j.Lost, j.Snoozed = 0, 0, 0
+	if !j.CleaningUp() {
+		j.CancelReason = ""
+	}
+	if j.ExpiresAt != 0 && j.ExpiresAt <= a.LeaderClock {
+		j.MutableSpec().ExpiresAt = 0 // otherwise the job would expire immediately
+	}
+	a.dependencies.link(j, old.WaitingFor, true)
+	return j
+}
+
+// promoteJob makes a scheduled job pending immediately. It ends the sleeps and waits of a suspended job.
+func (a *Controller) promoteJob(c *command.Promote, r *command.Result) *job.Error {
+	old, err := a.jobs.RequireAtRev(c.Job, c.ExpectedRev)
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(store.CheckAction(old, model.ActPromote), rejectIfPaused(old)); err != nil {
+		return err
+	}
+	j := new(*old)
+	j.State, j.ReadyAt = job.Pending, a.Now
+	a.steps.endWaitsEarly(j)
+	a.jobs.Store(old, j)
+	a.Events.EmitJob(job.JobPromoted, j)
+	r.Job = j.ID
+	return nil
+}
+
+// retryDeadLetters retries jobs in the dead-letter queue. It skips jobs that cannot be retried:
+//   - Jobs that execute a workflow step (see errCannotRetryStepJob), and child jobs.
+//   - Jobs whose input was not validated (see errCannotRetryUnvalidatedJob).
+//   - Unique jobs whose key is now held by another job.
+//   - Jobs that must be retried from a step (see retryplan.Refusal).
+//
+// If checkRetryDeadLetters rejects any job, no job is retried.
+func (a *Controller) retryDeadLetters(c *command.RetryDeadLetters, r *command.Result) *job.Error {
+	if err := a.checkRetryDeadLetters(c); err != nil {
+		return err
+	}
+	if len(c.NewPayload) > 0 {
+		if exceeded := a.quotas.CheckStoredBytesAfter(a.Namespace, store.StorageNewInput, (len(c.Jobs)-1)*len(c.NewPayload)); exceeded != nil {
+			return exceeded
+		}
+	}
+	r.Jobs = c.Jobs // returned again if the request is replayed
+	for _, id := range c.Jobs {
+		old := a.jobs.Find(id)
+		if !a.canRetryDeadLetter(old) || a.dedup.jobBlockingRetry(old) != 0 {
+			continue
+		}
+		plan, refusal := a.steps.planRetry(old, retryplan.Options{})
+		if refusal != nil {
+			continue
+		}
+		j := a.ResetForRetry(plan.Jobs[0])
+		applyRetryChanges(j, c)
+		a.assignResponsibility(j, len(c.NewPayload) > 0 || j.Queue != old.Queue)
+		a.jobs.Store(old, j)
+		a.audit.RecordRetriedJob(j)
+		a.Events.EmitJob(job.JobRetried, j)
+		r.AffectedCount++
+		a.dependencies.DrainRelationUpdates() // give j its unique key back now, so that a later duplicate of j in c.Jobs is detected and skipped
+	}
+	return nil
+}
+
+// canRetryDeadLetter reports whether j, which may be nil, is a dead letter that this command may retry.
+func (a *Controller) canRetryDeadLetter(j *model.Job) bool {
+	if j == nil || j.Namespace != a.Namespace {
+		return false
+	}
+	isIndependent := j.RunStep == nil && j.Parent == nil
+	return isIndependent && !j.UnvalidatedInput && j.State.DeadLetter()
+}
+
+// applyRetryChanges sets the new payload and queue of a retry in j, which must be a copy.
+func applyRetryChanges(j *model.Job, c *command.RetryDeadLetters) {
+	if len(c.NewPayload) > 0 {
+		own := j.MutableSpec()
+		own.Payload, own.PayloadBytes = c.NewPayload, nil
+	}
+	if c.NewQueue != "" {
+		j.MutableSpec().Queue = c.NewQueue
+	}
+}
+
+// checkRetryDeadLetters rejects a retry that would change the payload of a job that has saved progress, or
+// that would result in a job that the actor may not submit.
+func (a *Controller) checkRetryDeadLetters(c *command.RetryDeadLetters) *job.Error {
+	for _, id := range c.Jobs {
+		j := a.jobs.Find(id)
+		if !a.canRetryDeadLetter(j) {
+			continue
+		}
+		next := new(*j)
+		applyRetryChanges(next, c)
+		if err := a.checkMayResubmit(j, next.Spec); err != nil {
+			return err
+		}
+		if cause := j.CheckPayloadChange(); cause != nil && len(c.NewPayload) > 0 {
+			return cause
+		}
+	}
+	return nil
+}
+
+// deleteJobs deletes finished jobs, along with their logs and their idempotency and deduplication
+// keys.
+func (a *Controller) deleteJobs(c *command.Delete, r *command.Result) *job.Error {
+	r.Jobs = c.Jobs // record the IDs, so that a retry of the request gets them too
+	for _, id := range c.Jobs {
+		if old := a.jobs.Find(id); old != nil && a.canDelete(old, c) {
+			a.deleteOrTrimJob(old, c.Trim)
+			r.AffectedCount++
+		}
+	}
+	return nil
+}
+
+func (a *Controller) canDelete(j *model.Job, c *command.Delete) bool {
+	switch {
+	case j.HasDependents():
+		return false // a dependent has not been notified yet, or is waiting for j to be retried
+	case j.CancellingChildren():
+		return false
+	case c.OnlyDeadLetters && (j.Namespace != a.Namespace || !j.State.DeadLetter()):
+		return false
+	case c.FinishedBy != 0 && j.FinishedAt > c.FinishedBy:
+		return false
+	case c.Trim:
+		return j.State == job.Completed && !j.Trimmed
+	}
+	return model.ActionAllowed(j.State, model.ActDelete)
+}
+
+func (a *Controller) deleteOrTrimJob(old *model.Job, trim bool) {
+	for i := range old.Attempts {
+		a.logs.deleteChunks(old, i)
+	}
+	if trim {
+		a.trimJob(old)
+		return
+	}
+	a.dedup.releaseForDeletedJob(old)
+	if old.IdempotencyKey != "" {
+		a.keys.Remove(model.KeyOf(old.Namespace, old.IdempotencyKey))
+	}
+	a.jobs.UpdateCounters(old, nil)
+	a.jobs.Put(old, nil)
+	e := a.Events.EmitJob(job.JobDeleted, old)
+	e.State, e.Row = 0, nil
+}
+
+// trimJob removes the content of a completed job whose log chunks have been deleted. It emits no
+// event, because events take up space too.
+func (a *Controller) trimJob(old *model.Job) {
+	j := old.Clone()
+	j.Trimmed, j.Rev = true, a.NextRev(old.ID, old.Rev)
+	spec := j.MutableSpec()
+	spec.Payload, spec.PayloadBytes = nil, nil
+	j.Result, j.ResultBytes, j.InlineLogs, j.Progress, j.Checkpoint = nil, nil, nil, nil, nil
+	j.Steps, j.Ledger = nil, nil
+	for i := range j.Attempts {
+		j.Attempts[i].HasLog = false
+	}
+	a.jobs.Put(old, j)
+}
+
+// errCannotRetryStepJob rejects a retry of a job that executed a workflow step. The step's workflow
+// run has already recorded the job's outcome, so retrying the job alone would cause these problems:
+//   - The run would ignore the new result.
+//   - The run could not compensate for the retried work.
+//   - A later retry of the run would execute the step yet again.
+func errCannotRetryStepJob(j *model.Job) *job.Error {
+	return job.Errorf(job.Conflict, "job_owned_by_run", "job %d cannot be retried on its own because it executed %s of run %d", j.ID, model.DescribeStep(j.RunStep.Step), j.RunStep.Run).
+		WithHint("retry the step with `orrery run retry %d`; if that run was terminated, start a new run instead", j.RunStep.Run)
+}
+
+// errCannotRetryChild rejects a retry of a finished child, whose parent has already recorded its outcome.
+func errCannotRetryChild(j *model.Job) *job.Error {
+	return job.Errorf(job.Conflict, "job_owned_by_parent", "job %d cannot be retried on its own because it is a child of job %d", j.ID, j.Parent.Job).
+		WithHint("if job %d failed, `orrery job retry %[1]d` reruns its failed descendants and keeps those that succeeded; otherwise, submit a new job", j.Parent.Root)
+}
+
+// errCannotRetryUnvalidatedJob rejects a retry of a job whose input came from an agent. See job.Job.UnvalidatedInput.
+func errCannotRetryUnvalidatedJob(j *model.Job) *job.Error {
+	return job.Errorf(job.Conflict, "schedule_mismatch", "job %d cannot be retried: the job type or payload that its agent reported does not match schedule %s", j.ID, j.Schedule).
+		WithHint("run the current definition with `orrery schedule run %s`, or submit a new job", j.Schedule)
+}

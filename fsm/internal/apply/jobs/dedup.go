@@ -1,0 +1,234 @@
+package jobs
+
+import (
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// Deduplicator matches a submission to an existing unique, debounced or collecting job. Its keys are
+// stored in the same table as idempotency keys. A key exists only while a job holds it, and the job
+// records the key in Relations.DedupKey.
+type Deduplicator struct {
+	*entry.Context
+	keys *tables.KeyTable
+
+	audit *store.AuditLog
+	jobs  *store.Jobs
+
+	reacquireQueue []job.ID // unique jobs that may get their keys back after the current command
+}
+
+func errNotUnique(id job.ID, format string, args ...any) *job.Error {
+	e := job.Errorf(job.Conflict, "not_unique", "job %d has the same unique key and %s", id, fmt.Sprintf(format, args...)).
+		WithHint("see the existing job with GET /v1/jobs/%d; set unique.on_conflict to choose how duplicates are handled", id)
+	e.Job = id
+	return e
+}
+
+// ErrUniqueKeyHeld is like errNotUnique, but identifies the holder only if the actor may view it.
+func (a *Deduplicator) ErrUniqueKeyHeld(holder job.ID, effect string) *job.Error {
+	j := a.jobs.Find(holder)
+	if p := a.PrincipalNamed(a.Actor); j != nil && !p.Can(access.View, access.JobTarget(j.Namespace, j.Spec)) {
+		return ErrKeyHeldByOther(p, "unique key")
+	}
+	return errNotUnique(holder, "%s", effect)
+}
+
+// checkUniqueConflict rejects a submission that duplicates a unique job and cannot be merged into
+// it. It also rejects any duplicate of a job that the submitter may not act on.
+func (a *Deduplicator) checkUniqueConflict(s *model.Spec) *job.Error {
+	id := a.JobHoldingKey(a.Namespace, s)
+	if id == 0 {
+		return nil
+	}
+	if err := a.checkMayShareKey(s, id, "unique, debounce or collect key"); err != nil {
+		return err
+	}
+	if s.Unique == nil || s.Unique.OnConflict == job.ConflictReturn {
+		return nil
+	}
+	if s.Unique.OnConflict == job.ConflictReject {
+		return errNotUnique(id, "blocks this submission")
+	}
+	j := a.jobs.Find(id)
+	switch {
+	case j == nil:
+		return nil
+	case j.State.Terminal():
+		return errNotUnique(id, "cannot be replaced because it has already finished (state: %s)", j.State)
+	case j.State == job.Pending && !j.HasSavedProgress() && model.ConstraintKeyOf(j.Spec) != model.ConstraintKeyOf(s):
+		return errNotUnique(id, "is pending with different limits; to replace that job, submit the new job with the same limits")
+	}
+	return nil
+}
+
+// duplicateMatch describes the existing job that a submission duplicates.
+type duplicateMatch struct {
+	ExistingID job.ID // zero if there is no duplicate
+	// The outcome field specifies how to merge the submission into the existing job. Zero means
+	// that the two are not merged: the submission becomes a new job, which waits for the existing
+	// job.
+	//
+	// The existingJob field holds the existing job's row. It is nil if the row needs no update.
+	Outcome     job.DedupOutcome
+	existingJob *model.Job
+}
+
+// FindDuplicate determines how an accepted submission is deduplicated. It does not modify any
+// state.
+func (a *Deduplicator) FindDuplicate(s *model.Spec) (m duplicateMatch) {
+	id := a.JobHoldingKey(a.Namespace, s)
+	if id == 0 {
+		return m
+	}
+	if u := s.Unique; u != nil && u.OnConflict != job.ConflictReplace {
+		return duplicateMatch{ExistingID: id, Outcome: job.DedupReturned}
+	}
+	old := a.jobs.Find(id)
+	switch {
+	case old == nil || s.Collect != nil && old.Collected == nil:
+		return m
+	case s.Collect != nil:
+		return duplicateMatch{id, job.DedupCollected, old}
+	case !model.ActionAllowed(old.State, model.ActReplace) || old.HasSavedProgress():
+		return duplicateMatch{ExistingID: id, existingJob: old}
+	case s.Debounce != nil:
+		return duplicateMatch{id, job.DedupDebounced, old}
+	}
+	return duplicateMatch{id, job.DedupReplaced, old}
+}
+
+// mergeIntoDuplicate tries to merge an accepted submission into an existing job with the same
+// deduplication key. If it succeeds, it sets r.Existing. Otherwise the caller must create a new
+// job.
+//
+// In some cases the new job must wait for the existing job to finish. mergeIntoDuplicate then
+// returns the existing job's ID as the predecessor.
+func (a *Deduplicator) mergeIntoDuplicate(c *command.Submit, r *command.Result) (predecessor job.ID) {
+	m := a.FindDuplicate(&c.Spec)
+	if m.ExistingID == 0 {
+		return 0
+	}
+	switch m.Outcome {
+	case job.DedupReturned:
+	case job.DedupCollected:
+		if !a.collectPayload(m.existingJob, c.Spec.Payload) {
+			return 0
+		}
+		a.audit.RecordChangedJob(m.existingJob, c.Spec.CreatedBy)
+	case job.DedupReplaced, job.DedupDebounced:
+		a.replaceJob(m.existingJob, c)
+	default:
+		j := new(*m.existingJob)
+		a.release(j) // the new job takes over the key
+		a.jobs.Put(m.existingJob, j)
+		return j.ID
+	}
+	r.Job, r.Existing, r.DedupOutcome = m.ExistingID, true, m.Outcome
+	return 0
+}
+
+// replaceJob replaces the spec of a waiting job with the spec of a newer submission and resets the
+// job's attempt counters. The job keeps its ID, history, idempotency key, batch and dependencies. A
+// paused job stays paused. A unique job also keeps its original Unique.States and Unique.Period.
+//
+// The job must not have saved progress. It keeps its stored signals, which were sent to its ID.
+func (a *Deduplicator) replaceJob(old *model.Job, c *command.Submit) {
+	a.jobs.ResolveDelays(c)
+	j := new(*old)
+	spec := c.Spec
+	spec.IdempotencyKey, spec.DependsOn, spec.Batch = old.IdempotencyKey, old.DependsOn, old.Batch
+	if u := old.Unique; u != nil {
+		spec.Unique = new(*c.Spec.Unique)
+		spec.Unique.States, spec.Unique.Period = u.States, u.Period
+	}
+	j.Spec = &spec
+	j.Failures, j.Lost, j.Snoozed = 0, 0, 0
+	switch {
+	case j.Debounce != nil:
+		j.ReadyAt = a.LeaderClock.Add(j.Debounce.Wait)
+		if maxWait := j.Debounce.MaxWait; maxWait != 0 {
+			j.ReadyAt = min(j.ReadyAt, j.CreatedAt.Add(maxWait))
+		}
+	case len(j.WaitingFor) > 0: // keep waiting for the dependencies
+	case j.RunAt > a.LeaderClock:
+		j.State, j.ReadyAt = job.Scheduled, j.RunAt
+	case old.State != job.Pending || old.Priority != j.Priority:
+		a.jobs.MakeReadyUnlessPaused(j)
+	}
+	a.jobs.Store(old, j)
+	a.audit.RecordChangedJob(j, j.CreatedBy)
+	e := a.Events.EmitJob(job.JobMerged, j)
+	e.Detail = "replaced by a newer submission"
+	if j.Queue != old.Queue {
+		e.FromQueue = old.Queue
+	}
+}
+
+// collectPayload adds a payload to a job that is collecting payloads. When the job has Collect.Max
+// payloads, it becomes ready to run.
+//
+// collectPayload returns false if the payload would make the job exceed the size limit. The job
+// then becomes ready with the payloads that it already has.
+func (a *Deduplicator) collectPayload(old *model.Job, payload job.JSON) bool {
+	j := new(*old)
+	got := *old.Collected
+	size, fits := collectedPayloadSize(old, payload)
+	if fits {
+		got.Payloads, got.Bytes = append(got.Payloads, record.JSONOrNull(payload)), size
+		j.Collected = &got
+	}
+	n := len(got.Payloads)
+	full := !fits || old.Collect == nil || n >= old.Collect.Max
+	if full {
+		if a.jobs.MakeReadyUnlessPaused(j); j.Paused != nil { // the job is full, so it must stop collecting payloads even if a pause keeps it scheduled
+			a.release(j)
+			j.MutableSpec().Payload, j.Collected = record.CollectedPayload(j.Collected), nil
+		}
+	}
+	a.jobs.Store(old, j)
+	if fits {
+		e := a.Events.EmitJob(job.JobMerged, j)
+		e.Detail = fmt.Sprintf("collected %d payloads", n)
+		e.Row = nil // omit the job's row, because it may be large and every collected payload emits an event
+	}
+	if j.State == job.Pending {
+		a.Events.EmitJob(job.JobReady, j)
+	}
+	return fits
+}
+
+// collectedPayloadSize returns the size in bytes of j's collected payloads after adding payload, and
+// reports whether that is within job.MaxPayloadBytes.
+func collectedPayloadSize(j *model.Job, payload job.JSON) (size int, fits bool) {
+	size = j.Collected.Bytes + 1 + len(record.JSONOrNull(payload))
+	return size, size <= job.MaxPayloadBytes
+}
+
+// startCollecting schedules the new job j to wait for more payloads. The job's own payload becomes
+// the first one collected.
+func (a *Deduplicator) startCollecting(j *model.Job) {
+	first := record.JSONOrNull(j.Payload)
+	j.Collected = &model.Collected{Payloads: []job.JSON{first}, Bytes: len(first) + 2}
+	j.MutableSpec().Payload = nil
+	j.State, j.ReadyAt = job.Scheduled, a.LeaderClock.Add(j.Collect.Wait)
+}
+
+// startDebounceOrCollect schedules a new debounced or collecting job to wait for more submissions.
+// j must not have been stored yet.
+func (a *Deduplicator) startDebounceOrCollect(j *model.Job) {
+	switch {
+	case j.Collect != nil:
+		a.startCollecting(j)
+	case j.Debounce != nil:
+		j.State, j.ReadyAt = job.Scheduled, a.LeaderClock.Add(j.Debounce.Wait)
+	}
+}

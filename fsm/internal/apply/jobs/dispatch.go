@@ -1,0 +1,170 @@
+package jobs
+
+import (
+	"cmp"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// dispatchApplier starts attempts.
+type dispatchApplier struct {
+	*entry.Context
+	queueRows  *tables.QueueTable
+	stickyKeys entry.Table[record.StickyRow]
+	typePaused func(j *model.Job) bool
+
+	jobs   *store.Jobs
+	runs   *store.Runs
+	limits *LimitApplier
+	logs   *LogApplier
+}
+
+func (a *dispatchApplier) commands() []entry.Handler {
+	return []entry.Handler{entry.WithResult(a.dispatchJob), entry.NoResult(a.pruneStickyKeys)}
+}
+
+// CodeDispatchPaused is the error code for a dispatch that is rejected because the cluster or the
+// job's queue, type or limit is paused. The job remains pending.
+const CodeDispatchPaused = "held"
+
+// CodeRunStopping is the error code for a dispatch that is rejected because a run or parent is about
+// to cancel the job. The job remains pending until then.
+const CodeRunStopping = "run_stopping"
+
+// dispatchJob assigns a pending job to an agent and starts a new attempt.
+func (a *dispatchApplier) dispatchJob(c *command.Dispatch, r *command.Result) *job.Error {
+	old, err := a.jobs.Require(c.Job)
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(store.CheckAction(old, model.ActDispatch), a.checkNotPaused(old)); err != nil {
+		return err
+	}
+	if movedToOtherQueue(old, c) {
+		return job.Errorf(job.Conflict, "job_moved", "job %d has been moved to queue %s", old.ID, old.Queue)
+	}
+	if old.PinnedVersion != c.ExpectedPin {
+		return job.Errorf(job.Conflict, "job_moved", "the pinned version of job %d has changed", old.ID)
+	}
+	if err := cmp.Or(a.checkRunNotStopping(old), a.checkAncestorsWait(old)); err != nil {
+		return err
+	}
+	if len(old.Attempts) >= job.MaxAttemptsKept {
+		a.logs.deleteChunks(old, 0)
+	}
+	j := new(*old)
+	a.openAttempt(j, &c.Assign)
+	a.jobs.Store(old, j)
+	a.Events.EmitAttempt(job.JobDispatched, j)
+	r.Job, r.Dispatched = j.ID, true
+	return nil
+}
+
+// canDispatchNewJob reports whether j may be dispatched by the command that creates it.
+func (a *dispatchApplier) canDispatchNewJob(j *model.Job, run *model.Run) bool {
+	return j.State == job.Pending && a.checkNotPaused(j) == nil && a.findStoppingRun(run, j) == nil
+}
+
+// checkNotPaused returns an error that names the paused cluster, queue, type or limit blocking j, or nil if
+// there is none.
+func (a *dispatchApplier) checkNotPaused(j *model.Job) *job.Error {
+	resource := ""
+	if l := a.limits.pausedLimitFor(j); l != nil {
+		resource = "limit " + l.Key
+	}
+	if a.typePaused(j) {
+		resource = "type " + j.Type
+	}
+	if a.queueRows.IsPaused(j.QueueKey()) {
+		resource = "queue " + j.Queue
+	}
+	if a.Settings.Paused {
+		resource = "the cluster"
+	}
+	if resource == "" {
+		return nil
+	}
+	return job.Errorf(job.Conflict, CodeDispatchPaused, "%s is paused", resource)
+}
+
+// movedToOtherQueue reports whether a job was moved to another queue after the leader chose an
+// agent for it.
+func movedToOtherQueue(j *model.Job, c *command.Dispatch) bool {
+	return j.QueueChanged && j.Queue != cmp.Or(c.ExpectedQueue, job.DefaultQueue)
+}
+
+// checkRunNotStopping returns a rejection if j executes a workflow step to which a recorded
+// cancellation, termination or timeout applies.
+//
+// It does not cancel j. The step's run has not received the cancellation yet, and would treat a
+// cancelled job as a failure of the step.
+func (a *dispatchApplier) checkRunNotStopping(j *model.Job) *job.Error {
+	if j.RunStep == nil || j.CleaningUp() {
+		return nil
+	}
+	run := a.runs.Find(j.RunStep.Run)
+	blocker := a.findStoppingRun(run, j)
+	if blocker == nil {
+		return nil
+	}
+	return job.Errorf(job.Conflict, CodeRunStopping, "job %d cannot start because run %d is cancelling it", j.ID, blocker.ID)
+}
+
+// checkAncestorsWait returns a rejection if a cancellation is on its way from one of j's ancestors. It ends at a
+// job that is cleaning up, which has already received that cancellation.
+func (a *dispatchApplier) checkAncestorsWait(j *model.Job) *job.Error {
+	for child := j; child.Parent != nil && !child.CleaningUp(); {
+		ref := child.Parent
+		parent := a.jobs.Find(ref.Job)
+		if parent.AwaitingStep(ref) == nil || parent.CancelRequested {
+			return job.Errorf(job.Conflict, CodeRunStopping, "job %d cannot start because job %d is cancelling it", j.ID, ref.Job)
+		}
+		child = parent
+	}
+	return nil
+}
+
+// findStoppingRun returns the run that is about to cancel j, or nil. The run argument is the run
+// that contains j's step, or nil if there is none. Pauses do not affect submitted jobs.
+func (a *dispatchApplier) findStoppingRun(run *model.Run, j *model.Job) *model.Run {
+	if j.RunStep == nil {
+		return nil
+	}
+	return entry.Must(model.FindBlockingRun(run, j.RunStep.Step, false, a.runs.Read))
+}
+
+// openAttempt adds an attempt to j, which must be a copy that has not been stored yet. The entry's
+// log index becomes the attempt's fencing token.
+func (a *dispatchApplier) openAttempt(j *model.Job, to *command.Assignment) {
+	number := j.LatestAttemptNumber() + 1
+	if len(j.Attempts) >= job.MaxAttemptsKept {
+		j.DroppedRunTime = j.RunTimeBefore(1)
+		record.SetInlineLog(j, 0, nil)
+		j.AttemptsDropped++
+	}
+	j.Attempts = entry.AppendKeepingLast(j.Attempts, job.Attempt{
+		Number:       number,
+		Fence:        job.Fence(a.Index),
+		Agent:        to.Agent,
+		Node:         to.Node,
+		DispatchedAt: a.Now,
+	}, job.MaxAttemptsKept)
+	j.State = job.Dispatched
+	j.Fence = job.Fence(a.Index)
+	j.Agent = to.Agent
+	j.PinnedVersion = cmp.Or(j.PinnedVersion, to.PinVersion)
+	j.StartedAt = 0
+	j.Progress = nil
+	endSuspension(j)
+	for _, m := range to.RateCharges {
+		a.limits.chargeRate(m)
+	}
+	a.recordStickyAgent(j)
+	j.QueueChanged = false
+}

@@ -1,0 +1,55 @@
+package jobs
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// DryRunResult describes the effect that a submission would have if it were applied.
+type DryRunResult struct {
+	// ExistingJob is the ID of the existing job that the submission would return instead of
+	// creating a new job, or zero. DedupOutcome describes how the submission would be merged into
+	// that job. DedupOutcome is zero if the job matched by idempotency key.
+	ExistingJob  job.ID
+	DedupOutcome job.DedupOutcome
+	// Job is the job that would be created, without an ID. It is nil if ExistingJob is set.
+	Job *model.Job
+}
+
+// DryRunSubmit is like submitJob, but stores nothing.
+func (a *SubmissionApplier) DryRunSubmit(c *command.Submit) (_ *DryRunResult, err error) {
+	defer entry.CatchAbort(&err)
+	switch first, rejection := a.CheckSubmission(c, 0); {
+	case rejection != nil:
+		return nil, rejection
+	case first != 0:
+		return &DryRunResult{ExistingJob: first}, nil
+	}
+	predecessor := job.ID(0)
+	if c.Spec.Deduplicates() {
+		switch m := a.Dedup.FindDuplicate(&c.Spec); {
+		case m.Outcome == job.DedupCollected:
+			if _, fits := collectedPayloadSize(m.existingJob, c.Spec.Payload); fits {
+				return &DryRunResult{ExistingJob: m.ExistingID, DedupOutcome: m.Outcome}, nil
+			}
+		case m.Outcome != 0:
+			return &DryRunResult{ExistingJob: m.ExistingID, DedupOutcome: m.Outcome}, nil
+		default:
+			predecessor = m.ExistingID
+		}
+	}
+	a.jobs.ResolveDelays(c)
+	j := a.jobs.NewJobWithoutID(a.Namespace, &c.Spec)
+	waits, failed := a.dependencies.pending(j.Spec, record.JobsToWaitFor(j.Spec, predecessor, c.CompletedDeps))
+	switch j.WaitingFor = jobIDs(waits); {
+	case failed != nil:
+		a.dependencies.failByDependency(j, failed)
+	case len(waits) > 0:
+		j.State, j.ReadyAt = job.Scheduled, 0
+	}
+	a.Dedup.startDebounceOrCollect(j)
+	return &DryRunResult{Job: j}, nil
+}

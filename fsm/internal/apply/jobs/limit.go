@@ -1,0 +1,195 @@
+package jobs
+
+import (
+	"cmp"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// LimitApplier owns the declared limits and the state of rate limits.
+type LimitApplier struct {
+	*entry.Context
+	rows  entry.Table[model.Limit]
+	rates entry.Table[record.RateLimiterRow]
+
+	owners *store.Owners
+
+	pausedLimitKeys *model.PausedLimitIndex // computed on demand, and reset when a limit changes
+}
+
+func (a *LimitApplier) commands() []entry.Handler {
+	return []entry.Handler{
+		entry.WithResult(a.setLimit),
+		entry.NoResult(a.deleteLimit),
+		entry.NoResult(a.pruneRates),
+		entry.NoResult(a.pauseOrResumeLimit),
+	}
+}
+
+// MaxDeclaredLimits is the maximum number of declared limits. The number is capped because every
+// declared limit stays in memory, and resolving a new key scans them all.
+const MaxDeclaredLimits = 10_000
+
+// chargeRate records the start of a rate-limited job. It advances the earliest start time of the
+// next job with the same key.
+func (a *LimitApplier) chargeRate(m command.RateLimitUpdate) {
+	now := int64(a.Now) * 1000
+	next := now + m.DelayMicros
+	if old := a.rates.Row(m.Key); old != nil {
+		next = max(next, old.NextStartMicros) // concurrent dispatches can be committed out of order
+	}
+	a.rates.Put(m.Key, &record.RateLimiterRow{NextStartMicros: next, LastStartMicros: now, LastUnits: m.Units})
+}
+
+// RefundRate reverses the charge of an attempt that was dispatched at the given time, unless a later
+// dispatch has used the key.
+func (a *LimitApplier) RefundRate(m command.RateRefund, dispatchedAt job.Time) {
+	if old := a.rates.Row(m.Key); old != nil && old.LastStartMicros == int64(dispatchedAt)*1000 {
+		row := *old
+		row.NextStartMicros = max(0, row.NextStartMicros-m.Micros)
+		a.rates.Put(m.Key, &row)
+	}
+}
+
+// pruneRates deletes rate limit state that no longer delays any job.
+func (a *LimitApplier) pruneRates(c *command.PruneRateLimiters) *job.Error {
+	tables.RemoveWhere(a.rates, func(r *record.RateLimiterRow) bool { return r.NextStartMicros < c.BeforeMicros })
+	return nil
+}
+
+// setLimit creates or updates a declared limit, preserving any pause.
+func (a *LimitApplier) setLimit(c *command.SetLimit, r *command.Result) *job.Error {
+	next := c.Limit
+	next.Namespace = a.Namespace
+	if fieldErrs := model.ValidateLimit(&next); len(fieldErrs) > 0 {
+		return job.Errorf(job.Invalid, "invalid_limit", "%s", fieldErrs[0].Error())
+	}
+	old := a.rows.Row(next.ID())
+	if err := cmp.Or(checkLimitRevision(old, c.ExpectedRev, next.Key), a.checkLimitCount(old)); err != nil {
+		return err
+	}
+	next.Paused = entry.CopyOrZero(old).Paused
+	next.Rev, next.UpdatedAt, next.UpdatedBy = a.Index, a.Now, a.Actor
+	a.storeOrRemoveLimit(&next)
+	a.Events.Emit(job.LimitSet, next.ID(), next.Summary())
+	r.Existing = old != nil && old.Declared()
+	return nil
+}
+
+// checkLimitCount rejects a new limit beyond MaxDeclaredLimits. old is nil
+// for a new limit. An update to an existing limit always passes.
+func (a *LimitApplier) checkLimitCount(old *model.Limit) *job.Error {
+	if old != nil || entry.CountWhere(a.rows, entry.EveryRow) < MaxDeclaredLimits {
+		return nil
+	}
+	return entry.ErrClusterLimit("limit", MaxDeclaredLimits, "use a pattern such as tenant:* to cover many keys with one limit")
+}
+
+// storeOrRemoveLimit stores a limit, or deletes its row if it is neither declared nor paused.
+func (a *LimitApplier) storeOrRemoveLimit(l *model.Limit) {
+	if l.Declared() || l.Paused != nil {
+		a.rows.Put(l.ID(), l)
+	} else {
+		a.rows.Remove(l.ID())
+	}
+	a.pausedLimitKeys = nil
+}
+
+// pauseOrResumeLimit stops or resumes the dispatch of jobs that use a limit key.
+func (a *LimitApplier) pauseOrResumeLimit(c *command.PauseLimit) *job.Error {
+	probe := model.Limit{Namespace: a.Namespace, Key: c.Key}
+	if fieldErrs := model.ValidateLimit(&probe); len(fieldErrs) > 0 {
+		return job.Errorf(job.Invalid, "invalid_limit", "%s", fieldErrs[0].Error())
+	}
+	old := a.rows.Row(probe.ID())
+	if err := checkLimitRevision(old, c.ExpectedRev, c.Key); err != nil {
+		return err
+	}
+	next := new(*cmp.Or(old, &probe))
+	if !c.Paused && (next.Paused == nil || entry.IsStaleResume(c.Until, next.Paused.Until)) {
+		return nil
+	}
+	if err := a.checkLimitCount(old); err != nil {
+		return err
+	}
+	next.Rev = a.Index
+	if c.Paused {
+		next.Paused = a.NewPause(next.Paused, c.Reason, c.Until)
+		a.Events.Emit(job.LimitPaused, next.ID(), c.Reason)
+	} else {
+		next.Paused = nil
+		a.Events.Emit(job.LimitResumed, next.ID(), "")
+	}
+	a.storeOrRemoveLimit(next)
+	return nil
+}
+
+// pausedLimitFor returns the paused limit that blocks j's dispatch, or nil.
+func (a *LimitApplier) pausedLimitFor(j *model.Job) *model.Limit {
+	if !j.HasLimitKeys() {
+		return nil
+	}
+	if a.pausedLimitKeys == nil {
+		a.pausedLimitKeys = new(model.NewPausedLimitIndex(entry.AllRows(a.rows)))
+	}
+	return a.pausedLimitKeys.PausingLimitForSpec(j.Namespace, j.Spec)
+}
+
+// deleteLimit deletes the declared limit for a key. Afterward, the limits that individual jobs
+// specify for the key take effect again. If the key is paused, it stays paused.
+func (a *LimitApplier) deleteLimit(c *command.DeleteLimit) *job.Error {
+	id := a.NamespacedKey(c.Key)
+	old := a.rows.Row(id)
+	if old == nil || !old.Declared() {
+		return ErrNoLimit(c.Key).WithHint("GET /v1/limits lists the limits; only a declared limit can be deleted")
+	}
+	if err := checkLimitRevision(old, c.ExpectedRev, c.Key); err != nil {
+		return err
+	}
+	a.storeOrRemoveLimit(&model.Limit{Namespace: a.Namespace, Key: c.Key, Paused: old.Paused, Rev: a.Index})
+	a.owners.Remove("limit", a.Namespace, c.Key)
+	a.Events.Emit(job.LimitDeleted, id, "")
+	return nil
+}
+
+func (a *LimitApplier) RemoveNamespace(name string) {
+	tables.RemoveInNamespace(a.rows, name)
+	tables.RemoveInNamespace(a.rates, name)
+	a.pausedLimitKeys = nil
+}
+
+// checkLimitRevision returns a rejection unless the limit exists and has revision rev. A zero rev
+// disables the check.
+func checkLimitRevision(old *model.Limit, rev uint64, key string) *job.Error {
+	switch {
+	case rev == 0:
+		return nil
+	case old == nil:
+		return ErrNoLimit(key)
+	case old.Rev != rev:
+		return entry.ErrRevisionConflict("limit", key, old.Rev)
+	}
+	return nil
+}
+
+// ErrNoLimit returns the error for a key that has no declared limit.
+func ErrNoLimit(key string) *job.Error {
+	return job.Errorf(job.NotFound, "limit_not_found", "no limit is declared for %q", key).
+		WithHint("declare it with PUT /v1/limits/KEY; limits specified on individual jobs do not need to be declared")
+}
+
+// RewindRates releases the rate limits that would wait for a clock that was set back to catch up.
+func (a *LimitApplier) RewindRates() {
+	nowMicros := int64(a.Now) * 1000
+	for _, key := range entry.KeysWhere(a.rates, func(r *record.RateLimiterRow) bool { return r.LastStartMicros > nowMicros }) {
+		old := a.rates.Row(key)
+		wait := max(0, old.NextStartMicros-old.LastStartMicros)
+		a.rates.Put(key, &record.RateLimiterRow{NextStartMicros: nowMicros + wait, LastStartMicros: nowMicros, LastUnits: old.LastUnits})
+	}
+}

@@ -1,0 +1,183 @@
+package jobs
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/retryplan"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// A job whose handler has asked to clean up passes through three phases after it is cancelled:
+//
+//  1. Requested (Cleanup.Until is set). The handler finishes its running steps and starts only shielded ones.
+//  2. Delivered (Cleanup.Step is set). Every step that the handler was blocked on has failed with
+//     job.JobCancelledKind. That is part of the history, so each replay is cancelled at the same place.
+//     Later steps run normally.
+//  3. Finished. The handler has returned, or the cancellation was forced by an operator or the deadline.
+
+func (a *DurableStepApplier) allowCleanup(c *command.AllowCleanup) *job.Error {
+	old, err := a.jobs.RequireAttempt(c.Job, c.Fence)
+	if err != nil {
+		return err
+	}
+	j := new(*old).EditSteps()
+	editCleanup(j).Timeout = c.Timeout
+	a.jobs.Put(old, j)
+	return nil
+}
+
+// editCleanup replaces j.Steps.Cleanup with a copy, and returns the copy.
+func editCleanup(j *model.Job) *job.Cleanup {
+	j.Steps.Cleanup = entry.CopyOrZero(j.Steps.Cleanup)
+	return j.Steps.Cleanup
+}
+
+// wantsCleanup reports whether a cancellation that is not forced goes to j's handler.
+func wantsCleanup(j *model.Job) bool {
+	return j.Steps != nil && j.Steps.Cleanup != nil && !j.State.Terminal() && !j.CancelRequested
+}
+
+func (a *DurableStepApplier) restartCleanupDeadline(j *model.Job) {
+	cleanup := editCleanup(j)
+	cleanup.Until = a.LeaderClock.Add(cleanup.Timeout)
+}
+
+// requestCleanup begins the cancellation of j, and wakes it if necessary.
+func (a *DurableStepApplier) requestCleanup(j *model.Job) {
+	a.restartCleanupDeadline(j)
+	if j.Steps.Suspended && j.Ledger.CaughtUp {
+		a.deliverCancellation(j, model.AwaitedSteps(j.Steps)) // stop the children even if no agent is free
+	}
+	if j.State == job.Scheduled {
+		j.State = job.Pending
+		j.ReadyAt = a.Now
+	}
+}
+
+// deliverCancellation fails the named steps, which need not be stored, and all other unfinished steps.
+func (a *DurableStepApplier) deliverCancellation(j *model.Job, names []string) {
+	cause := &job.Failure{Kind: job.JobCancelledKind, Message: cmp.Or(j.CancelReason, "the job was cancelled")}
+	seen := j.Steps.FinishedCount()
+	names = slices.Clone(names)
+	for _, step := range model.UnfinishedSteps(j.Steps) {
+		names = append(names, step.Name)
+	}
+	for _, name := range names {
+		if a.history.Finished(j, name) != nil {
+			continue
+		}
+		if !a.interrupt(j, name, cause) {
+			a.history.Append(j, job.Step{Name: name, Kind: job.StepFunction, After: seen, Epoch: j.Ledger.Epoch, Error: cause, StartedAt: a.Now, At: a.Now})
+		}
+		if j.CancellationUndelivered() {
+			editCleanup(j).Step = name
+			a.restartCleanupDeadline(j)
+		}
+	}
+}
+
+// forceCancellation makes the children of j skip their cleanup, including those that have already begun it.
+func (a *DurableStepApplier) forceCancellation(j *model.Job) {
+	j.Ledger.ForceCancel = true
+	if !j.CleaningUp() || j.CancellationUndelivered() {
+		return
+	}
+	for step := range model.StepsBackward(j, a.history.Finished) {
+		if step.Children != nil && model.DeliveredCancellation(step) {
+			a.history.cancelChildren(j, model.Cancellation{Step: step.Name, End: step.Children.Created, Reason: j.CancelReason, Force: true})
+		}
+		if step.Name == j.Steps.Cleanup.Step {
+			return
+		}
+	}
+}
+
+// CleanupTimeout returns the error of a job whose cleanup is overdue, or nil.
+func (a *DurableStepApplier) CleanupTimeout(j *model.Job) *job.Failure {
+	if !j.CleaningUp() || j.Steps.CleanupDeadline() > a.LeaderClock {
+		return nil
+	}
+	return &job.Failure{Kind: job.CleanupTimeoutKind, Message: fmt.Sprintf("the handler did not finish its cleanup within %s", j.Steps.Cleanup.Timeout)}
+}
+
+// CleanupResult returns the error with which c ends the cleanup of j, or nil if c is an ordinary outcome. It also
+// returns the outcome. If the cleanup is incomplete, the job fails like any other, so that an operator is alerted.
+func (a *DurableStepApplier) CleanupResult(j *model.Job, c *command.FinishAttempt) (*job.Failure, job.Outcome) {
+	if !j.CleaningUp() {
+		return nil, c.Outcome
+	}
+	if j.CancelRequested && c.Outcome != job.OutcomeCompleted {
+		return a.CleanupTimeout(j), job.OutcomeCancelled
+	}
+	cancellation := a.history.Finished(j, j.Steps.Cleanup.Step)
+	if cancellation == nil {
+		return nil, c.Outcome
+	}
+	cause := a.history.Finished(j, entry.CopyOrZero(c.Error).Step)
+	isRethrown := cause != nil && model.DeliveredCancellation(cause) && c.Error.Kind != job.DivergedKind
+	endsCancelled := isRethrown || c.Outcome == job.OutcomeCompleted || j.Ledger.Next != nil && c.Outcome != job.OutcomeFailed
+	// A handler that reports an earlier failure was compensating for it when the cancellation arrived.
+	wasCompensating := cause != nil && cause.Error != nil && cause.Number < cancellation.Number
+	if !endsCancelled && !wasCompensating {
+		return nil, c.Outcome
+	}
+	if step := a.possibleCleanup(j, cancellation); step != nil && !c.Shielded {
+		return &job.Failure{
+			Kind: retryplan.CleanupSkippedKind, Step: step.Name, Permanent: true,
+			Message: fmt.Sprintf("the cancellation stopped step %q, which may be part of the cleanup; put all cleanup steps inside shield", step.Name),
+		}, job.OutcomeFailed
+	}
+	if step := a.failedCleanup(j, cancellation); step != nil {
+		failure := *step.Error
+		failure.Step = step.Name
+		failure.Permanent = true
+		return &failure, job.OutcomeFailed
+	}
+	if !endsCancelled {
+		return nil, c.Outcome
+	}
+	return &job.Failure{Kind: job.JobCancelledKind, Message: cancellation.Error.Message, Step: cancellation.Name}, job.OutcomeCancelled
+}
+
+// failedCleanup returns the last function or child step that failed after the cancellation, or nil. The handler's
+// own error is no guide, because parallel branches report only their first error, which is the cancellation.
+func (a *DurableStepApplier) failedCleanup(j *model.Job, cancellation *job.Step) *job.Step {
+	for step := range model.StepsBackward(j, a.history.Finished) {
+		if step.Number <= cancellation.Number {
+			break
+		}
+		isWait := step.Kind == job.StepSleep || step.Kind == job.StepSignal
+		if step.Error != nil && !isWait && !model.DeliveredCancellation(step) {
+			return step
+		}
+	}
+	return nil
+}
+
+// possibleCleanup returns a cancelled step that may have been cleaning up, as the first step of a finally
+// block or a refund does, or nil. Only a handler that shields its cleanup rules that out.
+func (a *DurableStepApplier) possibleCleanup(j *model.Job, first *job.Step) *job.Step {
+	if first.Number == 1 && j.Steps.Continuations == 0 {
+		return nil // there was nothing to clean up
+	}
+	var child *job.Step
+	for step := range model.StepsBackward(j, a.history.Finished) {
+		switch {
+		case step.Number < first.Number && step.Error != nil:
+			return child
+		case step.Number < first.Number:
+			return nil
+		case !model.DeliveredCancellation(step):
+		case step.Kind == job.StepFunction:
+			return step
+		case step.Kind == job.StepInvoke, step.Kind == job.StepMap:
+			child = step
+		}
+	}
+	return nil
+}

@@ -1,0 +1,71 @@
+package jobs
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// continueJob records the input with which a job continues as new. The history is cleared only when the
+// attempt ends, so that none of its messages can reach the new history.
+func (a *Controller) continueJob(c *command.ContinueJob) *job.Error {
+	old, err := a.jobs.RequireCallerAttempt(&command.AttemptRef{Job: c.Job, Fence: c.Fence})
+	if err != nil || a.steps.PredatesRestore(c.Fence) {
+		return err
+	}
+	j := new(*old).EditSteps()
+	if c.Next.SetsPayload() {
+		// The job may next run on another agent, with its secrets, so new input is like a submission.
+		spec := *old.Spec
+		spec.Payload, spec.PayloadBytes = c.Next.Payload, c.Next.PayloadBytes
+		if err := a.PrincipalNamed(a.Actor).CheckJobOfType(j.Namespace, &spec, "", a.TypeDefaults(j.Namespace, j.Type)); err != nil {
+			return err.WithHint("an agent passes new input as its own identity; %s", err.Hint)
+		}
+		if err := a.quotas.CheckStoredBytes(j.Namespace, store.StorageAcceptedWork); err != nil {
+			return err
+		}
+		if a.Actor != "" && a.Actor != j.CreatedBy && !slices.Contains(j.Initiators, a.Actor) {
+			j.Initiators = append(slices.Clip(j.Initiators), a.Actor)
+		}
+	}
+	j.Ledger.Next = new(c.Next)
+	a.jobs.Put(old, j)
+	return nil
+}
+
+// continueAsNew clears the progress of j, and gives it the input in j.Ledger.Next.
+func (a *DurableStepApplier) continueAsNew(j *model.Job) {
+	if j.Steps.Cleanup != nil && j.Steps.Cleanup.Step != "" {
+		return // the new history would not contain the cancellation
+	}
+	reason := fmt.Sprintf("its parent, job %d, continued as new", j.ID)
+	for _, step := range model.UnfinishedSteps(j.Steps) {
+		a.history.discardChildren(j, &step, reason)
+	}
+	for j.Steps.FinishedCount() > 0 {
+		a.history.discardChildren(j, a.history.pop(j), reason)
+	}
+	j.Steps = &job.Steps{Signals: j.Steps.Signals, Cleanup: j.Steps.Cleanup, Continuations: j.Steps.Continuations + 1}
+	if next := j.Ledger.Next; next.SetsPayload() {
+		spec := j.MutableSpec()
+		spec.Payload, spec.PayloadBytes = next.Payload, next.PayloadBytes
+	}
+	j.Ledger.Epoch++
+	j.Ledger.Reacted = 0
+	j.Ledger.Descendants = 0
+	j.Ledger.MustReach = ""
+	j.Ledger.Digests = nil
+	j.Checkpoint = nil
+	if j.Parent == nil || !j.Parent.Pinned {
+		j.PinnedVersion = "" // an endless job must not keep an old version alive
+	}
+	if j.State.Waiting() {
+		recordProgress(j)
+		j.ReadyAt = a.Now
+		j.Error = nil
+	}
+}

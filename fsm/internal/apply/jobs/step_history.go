@@ -1,0 +1,224 @@
+package jobs
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/expiry"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// StepHistory stores the finished steps of jobs and the records of their children. Its methods modify a
+// job on which EditSteps was called, and the caller then stores that job.
+type StepHistory struct {
+	*entry.Context
+	steps    *rowcache.Table[tables.StepKey, job.Step]
+	children *rowcache.Table[tables.StepKey, job.Child]
+	lookUp   func(context.Context, *model.Job, string) (*job.Step, error)
+
+	// Cancelling lists the jobs whose new cancellations children.Tracker has yet to work on in this entry.
+	Cancelling []job.ID
+}
+
+// MaxInlineStepBytes limits the finished steps in a job's row, which travel with each dispatch.
+const MaxInlineStepBytes = 32 << 10
+
+var ErrHistoryTooLarge = job.Errorf(job.TooLarge, model.HistoryLimitErrorKind,
+	"the results of the job's steps and children would exceed the history_size limit of %d MiB; store large results elsewhere, return references, and submit a new job", job.MaxHistoryBytes>>20)
+
+// Finished returns the finished step with the given name, or nil.
+func (h *StepHistory) Finished(j *model.Job, name string) *job.Step {
+	return entry.Must(h.lookUp(context.Background(), j, name))
+}
+
+func ResultFits(j *model.Job, result job.JSON) bool {
+	return j.Ledger.ResultBytes+len(result) <= job.MaxHistoryBytes
+}
+
+// checkNewStep returns an error if j cannot have another step of the given kind.
+func checkNewStep(j *model.Job, kind job.StepKind) *job.Error {
+	switch total := model.DurableStepCount(j.Steps); {
+	case total >= job.MaxSteps:
+		return job.Errorf(job.TooLarge, "too_many_steps", "the job has reached the steps limit of %d, which includes sleeps and waits; use continue-as-new to start a new history", job.MaxSteps)
+	case kind != job.StepFunction && total-j.Steps.FinishedCount()-backoffCount(j.Steps) >= job.MaxPendingSteps:
+		return job.Errorf(job.TooLarge, "too_many_steps", "the job has reached the pending_steps limit of %d unfinished sleeps, waits and child steps; use map to wait for many children", job.MaxPendingSteps)
+	}
+	return nil
+}
+
+// backoffCount returns the number of steps that wait for a retry. They are exempt from job.MaxPendingSteps,
+// so that an outage cannot make a job exceed it.
+func backoffCount(s *job.Steps) (n int) {
+	for _, waits := range [][]job.StepWait{s.Waits, s.AbandonedWaits} {
+		for _, w := range waits {
+			if w.Retry != nil {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// Append adds a step that has just finished.
+func (h *StepHistory) Append(j *model.Job, step job.Step) {
+	j.Ledger.CaughtUp = false
+	if step.Error == nil {
+		recordProgress(j)
+	}
+	h.store(j, step)
+}
+
+// recordProgress gives j all its attempts back, so that unrelated failures do not add up in a long job.
+func recordProgress(j *model.Job) {
+	j.Failures = 0
+	j.Lost = 0
+	j.Snoozed = 0
+	j.Ledger.ProgressAttempt = j.LatestAttemptNumber()
+}
+
+// store numbers a step and puts it at the end of the history.
+func (h *StepHistory) store(j *model.Job, step job.Step) {
+	s, previous := j.Steps, j.Ledger.LastStep
+	step.Number = s.FinishedCount() + 1
+	step.Previous = ""
+	j.Ledger.LastStep = step.Name
+	j.Ledger.ResultBytes += len(step.Result)
+	inline := model.StepSize(&step)
+	for i := 0; s.More == 0 && i < len(s.Done); i++ {
+		inline += model.StepSize(&s.Done[i])
+	}
+	if s.More == 0 && inline <= MaxInlineStepBytes {
+		s.Done = append(s.Done, step)
+		return
+	}
+	s.More++
+	step.Previous = previous
+	j.Ledger.RowBytes += model.StepSize(&step)
+	j.Ledger.Digests = expiry.AppendDigests(j.Ledger.Digests, step.Result)
+	h.steps.Put(tables.StepKey{Job: j.ID, Step: step.Name}, &step)
+}
+
+// pop removes and returns the latest finished step, which must exist. It leaves the step's children.
+func (h *StepHistory) pop(j *model.Job) *job.Step {
+	s, step := j.Steps, h.Finished(j, j.Ledger.LastStep)
+	if step == nil {
+		entry.Abort(fmt.Errorf("the record of step %q of job %d is missing", j.Ledger.LastStep, j.ID))
+	}
+	j.Ledger.Rewritten = true
+	j.Ledger.ResultBytes -= len(step.Result)
+	j.Ledger.LastStep = step.Previous
+	switch n := len(s.Done) - 1; {
+	case s.More > 0:
+		s.More--
+		j.Ledger.RowBytes -= model.StepSize(step)
+		h.steps.Remove(tables.StepKey{Job: j.ID, Step: step.Name})
+	case n == 0:
+		s.Done = nil
+	default:
+		s.Done = slices.Clip(s.Done[:n])
+		j.Ledger.LastStep = s.Done[n-1].Name
+	}
+	return step
+}
+
+// Finalize replaces a child step with its final record.
+func (h *StepHistory) Finalize(j *model.Job, step job.Step) {
+	removeChildStep(j, step.Name)
+	h.Append(j, step)
+}
+
+func removeChildStep(j *model.Job, name string) {
+	if i := slices.IndexFunc(j.Steps.ChildSteps, func(s job.ChildStep) bool { return s.Name == name }); i >= 0 {
+		j.Steps.ChildSteps = withoutElement(j.Steps.ChildSteps, i)
+	}
+}
+
+// Win stops the other branches of s, and returns its record without a result. child is zero if a signal or
+// timer has won.
+func (h *StepHistory) Win(j *model.Job, s *job.ChildStep, child job.ID, index int) job.Step {
+	s.Children.Child, s.Children.Index = child, index
+	s.Error = nil
+	h.StopWaiting(j, s, fmt.Sprintf("another branch won step %q of job %d", s.Name, j.ID))
+	return s.AsStep()
+}
+
+// FailChildStep ends s for a reason other than the failure of a child.
+func (h *StepHistory) FailChildStep(j *model.Job, s *job.ChildStep, cause *job.Failure) {
+	s.Children.Child, s.Children.Index = 0, 0
+	s.Error = cause
+	h.StopWaiting(j, s, fmt.Sprintf("%s in parent job %d, step %q", cause.Kind, j.ID, s.Name))
+	h.Finalize(j, s.AsStep())
+}
+
+// StopWaiting records the end of s, and queues the cancellation of its unfinished children.
+func (h *StepHistory) StopWaiting(j *model.Job, s *job.ChildStep, reason string) {
+	s.At = h.Now
+	s.Blocked = ""
+	if HasUnfinishedChildren(s) {
+		h.cancelChildren(j, model.Cancellation{Step: s.Name, End: s.Children.Created, Reason: reason, Force: j.Ledger.ForceCancel})
+	}
+}
+
+// discardChildren queues the cancellation and deletion of the children of a step that has been removed.
+func (h *StepHistory) discardChildren(j *model.Job, step *job.Step, reason string) {
+	if step.Children != nil {
+		j.Ledger.Rewritten = true
+		j.Ledger.Children -= step.Children.Stored
+		j.Ledger.Descendants = max(0, j.Ledger.Descendants-step.Children.Stored)
+		h.cancelChildren(j, model.Cancellation{Step: step.Name, End: step.Children.Stored, Reason: reason, Discard: true})
+	}
+}
+
+func (h *StepHistory) cancelChildren(j *model.Job, x model.Cancellation) {
+	if x.End == 0 {
+		return
+	}
+	j.Ledger.Cancellations = append(j.Ledger.Cancellations, x)
+	if !slices.Contains(h.Cancelling, j.ID) {
+		h.Cancelling = append(h.Cancelling, j.ID)
+	}
+}
+
+// FindChild returns the record of a child, or nil.
+func (h *StepHistory) FindChild(parent job.ID, step string, index int) *job.Child {
+	return entry.Load(h.children.Get, tables.StepKey{Job: parent, Step: step, Index: index})
+}
+
+// Child returns the record of a child, which must exist.
+func (h *StepHistory) Child(parent job.ID, step string, index int) *job.Child {
+	c := h.FindChild(parent, step, index)
+	if c == nil {
+		entry.Abort(fmt.Errorf("the record of child %d in step %q of job %d is missing", index, step, parent))
+	}
+	return c
+}
+
+// PutChild replaces the record of a child. old is nil for a new one.
+func (h *StepHistory) PutChild(j *model.Job, step string, old, next *job.Child) {
+	j.Ledger.RowBytes += record.StoredChildSize(step, next) - record.StoredChildSize(step, old)
+	j.Ledger.ResultBytes += len(next.Result) - len(entry.CopyOrZero(old).Result)
+	j.Ledger.Digests = expiry.AppendDigests(j.Ledger.Digests, next.Result)
+	h.children.Put(tables.StepKey{Job: j.ID, Step: step, Index: next.Index}, next)
+}
+
+// DeleteChild deletes the record of a child.
+func (h *StepHistory) DeleteChild(j *model.Job, step string, c *job.Child) {
+	j.Ledger.RowBytes -= record.StoredChildSize(step, c)
+	j.Ledger.ResultBytes -= len(c.Result)
+	h.children.Remove(tables.StepKey{Job: j.ID, Step: step, Index: c.Index})
+}
+
+// withoutElement returns a copy of list without element i. Like a list that was decoded from disk, the
+// copy is nil if it is empty.
+func withoutElement[T any](list []T, i int) []T { return slices.Concat(list[:i], list[i+1:]) }
+
+// HasUnfinishedChildren ignores the children that s has yet to create.
+func HasUnfinishedChildren(s *job.ChildStep) bool {
+	return s.Children.Created > s.Children.Completed+s.Children.Failed
+}

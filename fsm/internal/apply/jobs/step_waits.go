@@ -1,0 +1,274 @@
+package jobs
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// Sleeps, waits and races end in the order in which they became due, however late the handler runs. They
+// normally end when a running attempt polls them. A job can therefore be dispatched early without
+// shortening a sleep, and a wait that the handler has abandoned consumes no signal.
+
+func (a *DurableStepApplier) startWait(c *command.StartWait) *job.Error {
+	old, err := a.jobs.RequireAttempt(c.Job, c.Fence)
+	if err != nil || a.PredatesRestore(c.Fence) || a.history.Finished(old, c.Name) != nil {
+		return err
+	}
+	j := new(*old).EditSteps()
+	w := a.NewWait(c.Name, c.Wait)
+	w.After = ClampAfter(j, c.After)
+	if err := CheckStepKind(j, c.Name, w.Kind()); err != nil {
+		return err
+	}
+	if stored, ok := model.FindWait(j.Steps, c.Name); ok {
+		w = stored
+		w.Signal = c.Wait.Signal
+		removeWait(j, c.Name)
+	}
+	j.Steps.Waits = append(j.Steps.Waits, w)
+	a.jobs.Put(old, j)
+	return nil
+}
+
+// PredatesRestore reports whether an attempt may have received outcomes that a restore has discarded.
+func (a *DurableStepApplier) PredatesRestore(fence job.Fence) bool {
+	return uint64(fence) < a.Settings.RestoreIndex
+}
+
+func (a *DurableStepApplier) NewWait(step string, c command.Wait) job.StepWait {
+	w := job.StepWait{Step: step, Signal: c.Signal, StartedAt: a.Now}
+	if c.Timeout > 0 || c.Signal == "" {
+		// The clock is truncated to milliseconds, so add one. Otherwise, a sleep could end early.
+		w.Until = a.LeaderClock.Add(c.Timeout + min(c.Timeout, 1))
+	}
+	return w
+}
+
+func removeWait(j *model.Job, name string) {
+	for _, waits := range []*[]job.StepWait{&j.Steps.Waits, &j.Steps.AbandonedWaits} {
+		if i := slices.IndexFunc(*waits, func(w job.StepWait) bool { return w.Step == name }); i >= 0 {
+			*waits = withoutElement(*waits, i)
+		}
+	}
+}
+
+func (a *DurableStepApplier) endWaits(c *command.EndWaits) *job.Error {
+	old, err := a.jobs.RequireAttempt(c.Job, c.Fence)
+	if err != nil || a.PredatesRestore(c.Fence) {
+		return err
+	}
+	j := new(*old).EditSteps()
+	a.endDue(j, c.Waits, c.Seen == j.Steps.FinishedCount())
+	if c.Cancel && c.Seen == j.Steps.FinishedCount() && j.CancellationUndelivered() {
+		a.deliverCancellation(j, c.Waits)
+	}
+	a.jobs.Put(old, j)
+	return nil
+}
+
+// endDue ends those of the named steps that are due. Each outcome could make the handler stop waiting for
+// the others, so only the first may consume a signal, and only if the handler has every earlier outcome.
+func (a *DurableStepApplier) endDue(j *model.Job, names []string, isCaughtUp bool) {
+	for i, due := range model.DueWaits(j.Steps, names, a.LeaderClock) {
+		if due.Signal >= 0 && (i > 0 || !isCaughtUp) {
+			return
+		}
+		a.endWait(j, due)
+	}
+}
+
+// EndEarlierWaits precedes an event that could end the named child step. It ends what became due before
+// that event, but has not been polled, so that a late child does not win a race.
+func (a *DurableStepApplier) EndEarlierWaits(j *model.Job, step string) {
+	if j.Steps.Suspended && model.HasWaits(j.Steps) {
+		a.endDue(j, model.AwaitedSteps(j.Steps), j.Ledger.CaughtUp)
+	}
+	if s := j.Steps.ChildStep(step); s != nil && len(s.Waits) > 0 {
+		a.endDue(j, []string{step}, true)
+	}
+}
+
+// endWait records the outcome of a sleep, wait or race, unless another branch has already ended it.
+func (a *DurableStepApplier) endWait(j *model.Job, due model.DueWait) {
+	if s := j.Steps.ChildStep(due.Step); s != nil {
+		step := a.history.Win(j, s, 0, s.Children.Count+due.Branch)
+		step.Signal = s.Waits[due.Branch].Signal
+		step.Result = consumeSignal(j, due.Signal)
+		a.history.Finalize(j, step)
+	} else if w, ok := model.FindWait(j.Steps, due.Step); ok {
+		removeWait(j, w.Step)
+		step := a.outcomeOf(w)
+		step.Result = consumeSignal(j, due.Signal)
+		if w.Signal != "" && due.Signal < 0 {
+			step.Error = &job.Failure{Kind: "timeout", Message: "no signal was received"}
+		}
+		a.history.Append(j, step)
+	}
+}
+
+// consumeSignal removes the signal with the given index and returns its payload. The index -1 means none.
+func consumeSignal(j *model.Job, i int) job.JSON {
+	if i < 0 {
+		return nil
+	}
+	payload := j.Steps.Signals[i].Payload
+	j.Steps.Signals = withoutElement(j.Steps.Signals, i)
+	return payload
+}
+
+// signalJob stores a signal. If the job is suspended and waits for that signal, the job becomes due.
+func (a *DurableStepApplier) signalJob(c *command.SignalJob, r *command.Result) *job.Error {
+	old, err := a.jobs.RequireAtRev(c.Job, c.ExpectedRev)
+	if err != nil {
+		return err
+	}
+	if old.State.Terminal() {
+		return job.Errorf(job.Conflict, "wrong_state", "job %d has finished (state: %s) and cannot receive signals", old.ID, old.State)
+	}
+	j := new(*old)
+	j.Steps = model.CopyDurableSteps(old)
+	if unclaimedSignalCount(j.Steps, c.Name) > job.MaxSignals {
+		return job.Errorf(job.TooLarge, "too_many_signals", "job %d already has %d signals that it is not waiting for, which is the limit", old.ID, job.MaxSignals)
+	}
+	j.Steps.Signals = append(j.Steps.Signals, job.Signal{Name: c.Name, Payload: c.Payload, At: a.Now, By: a.Actor})
+	if size := model.DurableStepsSize(&job.Steps{Signals: j.Steps.Signals}); size > job.MaxSignalBytes {
+		return job.Errorf(job.TooLarge, "signals_too_large", "the job's stored signals would total %d bytes, but the limit is %d", size, job.MaxSignalBytes)
+	}
+	if exceeded := a.quotas.CheckSignalStorage(j.Namespace, c.Payload); exceeded != nil {
+		return exceeded
+	}
+	isAwaited := slices.ContainsFunc(openWaits(j.Steps), func(w job.StepWait) bool { return w.Signal == c.Name })
+	isAsleep := j.State == job.Scheduled && (j.ReadyAt == 0 || j.ReadyAt > a.LeaderClock)
+	if isAwaited && j.Steps.Suspended && isAsleep {
+		j.ReadyAt = a.LeaderClock
+	}
+	a.jobs.Store(old, j)
+	a.Events.EmitJob(job.JobSignaled, j).Detail = c.Name
+	r.Job = j.ID
+	return nil
+}
+
+// unclaimedSignalCount returns how many signals no pending wait would consume, if a signal with the
+// given name were added to s.
+func unclaimedSignalCount(s *job.Steps, added string) int {
+	counts, n := map[string]int{added: 1}, 1+len(s.Signals)
+	for i := range s.Signals {
+		counts[s.Signals[i].Name]++
+	}
+	for _, w := range openWaits(s) {
+		if counts[w.Signal] > 0 {
+			counts[w.Signal]--
+			n--
+		}
+	}
+	return n
+}
+
+// openWaits returns the pending waits, including the branches of races.
+func openWaits(s *job.Steps) []job.StepWait {
+	waits := slices.Clip(s.Waits)
+	for _, race := range model.AwaitedChildSteps(s) {
+		waits = append(waits, race.Waits...)
+	}
+	return waits
+}
+
+// SuspendJob makes j, which has not been stored yet, wait until the first of the named steps can
+// continue. The job's other waits become abandoned.
+func (a *DurableStepApplier) SuspendJob(j *model.Job, names []string, isShielded bool) {
+	steps := j.EditSteps().Steps
+	j.ReadyAt = 0
+	j.Ledger.CaughtUp = !isShielded // only the handler can choose when to receive a cancellation
+	isNamed := make(map[string]bool, len(names))
+	for _, name := range names {
+		isNamed[name] = true
+		at, isPending := a.wakeTime(j, name)
+		j.ReadyAt = model.EarlierDeadline(j.ReadyAt, at)
+		j.Ledger.CaughtUp = j.Ledger.CaughtUp && isPending
+	}
+	if j.CancellationUndelivered() && !isShielded || len(model.DueWaits(steps, names, a.LeaderClock)) > 0 {
+		j.ReadyAt = a.LeaderClock
+	}
+	waits := slices.Concat(steps.AbandonedWaits, steps.Waits)
+	steps.Waits, steps.AbandonedWaits = nil, nil
+	for _, w := range waits {
+		if isNamed[w.Step] {
+			steps.Waits = append(steps.Waits, w)
+		} else {
+			steps.AbandonedWaits = append(steps.AbandonedWaits, w)
+		}
+	}
+	steps.Suspended = len(steps.Waits) > 0
+	for i := range steps.ChildSteps {
+		s := &steps.ChildSteps[i]
+		s.Awaited = isNamed[s.Name]
+		steps.Suspended = steps.Suspended || s.Awaited
+	}
+}
+
+// blockedStepDelay is how long a job is suspended if a quota or overload keeps it from creating children.
+const blockedStepDelay = 2 * job.Second
+
+// wakeTime returns when the named step can continue, or zero if only an event can wake it. It also reports
+// whether the step is stored and unfinished.
+func (a *DurableStepApplier) wakeTime(j *model.Job, name string) (_ job.Time, isPending bool) {
+	w, isWait := model.FindWait(j.Steps, name)
+	switch s := j.Steps.ChildStep(name); {
+	case a.PredatesRestore(j.Fence):
+		return a.LeaderClock, false
+	case isWait:
+		return w.Until, true
+	case s == nil && a.history.Finished(j, name) != nil, s != nil && s.State != job.ChildStepWaiting:
+		return a.LeaderClock, false // it ended while the handler was returning
+	case s == nil || s.Reopened || s.Children.Created < s.Children.Count:
+		return a.LeaderClock.Add(blockedStepDelay), s != nil
+	}
+	return 0, true
+}
+
+// endSuspension records that j, which has not been stored yet, is no longer suspended.
+func endSuspension(j *model.Job) {
+	if j.Steps.IsSuspended() {
+		j.Steps = model.CopyDurableSteps(j)
+		j.Steps.Suspended = false
+	}
+}
+
+// endWaitsEarly ends the sleeps, waits and backoffs of a suspended job, which has not been stored yet, and
+// lets timers win their races. Its other child steps keep waiting.
+func (a *DurableStepApplier) endWaitsEarly(j *model.Job) {
+	if !j.Steps.IsSuspended() {
+		return
+	}
+	a.skipBackoffs(j)
+	a.endDue(j, model.AwaitedSteps(j.Steps), j.Ledger.CaughtUp)
+	for _, race := range model.AwaitedChildSteps(j.Steps) {
+		first := model.ChildStepDeadline(race)
+		if i := slices.IndexFunc(race.Waits, func(w job.StepWait) bool { return w.Until == first }); first != 0 && i >= 0 {
+			a.endWait(j, model.DueWait{Step: race.Name, Branch: i, Signal: -1})
+		}
+	}
+	for _, w := range j.Steps.Waits {
+		if w.Retry == nil {
+			a.endWait(j, model.DueWait{Step: w.Step, Signal: model.SignalForWait(j.Steps, w, a.LeaderClock)})
+		}
+	}
+	j.Steps.Suspended = false
+}
+
+// skipBackoffs lets the failed steps of j, which has not been stored yet, run again immediately.
+func (a *DurableStepApplier) skipBackoffs(j *model.Job) {
+	if j.Steps == nil {
+		return
+	}
+	steps := j.EditSteps().Steps
+	steps.Waits = slices.Clone(steps.Waits)
+	for i := range steps.Waits {
+		if w := &steps.Waits[i]; w.Retry != nil {
+			w.Until = a.LeaderClock
+		}
+	}
+}

@@ -1,0 +1,199 @@
+package jobs
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+)
+
+// DurableStepApplier owns the durable steps, waits and signals of jobs. Its methods that take a job
+// modify it, so that job must be a new version on which EditSteps was called.
+type DurableStepApplier struct {
+	*entry.Context
+	jobs    *store.Jobs
+	runs    *store.Runs
+	quotas  *store.Quotas
+	history *StepHistory
+}
+
+func (a *DurableStepApplier) commands() []entry.Handler {
+	return []entry.Handler{
+		entry.NoResult(a.saveDurableStep), entry.NoResult(a.startWait), entry.NoResult(a.endWaits), entry.WithResult(a.signalJob), entry.NoResult(a.allowCleanup),
+	}
+}
+
+// Stack traces are kept only while they cannot make a job much larger.
+const (
+	maxStepStackBytes   = 8 << 10
+	maxWaitsWithStack   = 8
+	maxRowBytesForStack = 1 << 20
+)
+
+// saveDurableStep stores the outcome of a durable step, or its next retry. Like saveCheckpoint, it emits no
+// event and keeps the job's revision.
+func (a *DurableStepApplier) saveDurableStep(c *command.SaveStep) *job.Error {
+	old, err := a.jobs.RequireAttempt(c.Job, c.Fence)
+	if err != nil || a.history.Finished(old, c.Name) != nil {
+		return err
+	}
+	j := new(*old).EditSteps()
+	if c.Error != nil && c.Error.Kind == job.StepCancelledKind && a.interrupt(j, c.Name, c.Error) {
+		a.jobs.Put(old, j)
+		return nil
+	}
+	if err := CheckStepKind(j, c.Name, job.StepFunction); err != nil {
+		return err
+	}
+	if !ResultFits(j, c.Result) {
+		return ErrHistoryTooLarge
+	}
+	w, isRetry := model.FindWait(j.Steps, c.Name)
+	if !isRetry {
+		w = job.StepWait{Step: c.Name, StartedAt: a.Now.Add(-c.RunTime), Retry: &job.StepRetry{Epoch: j.Ledger.Epoch}}
+	}
+	if c.Error != nil && isRetry && c.Attempt <= w.Retry.Attempts {
+		return nil // a duplicate
+	}
+	w.After = max(w.After, ClampAfter(j, c.After))
+	removeWait(j, c.Name)
+	if c.RetryAt != 0 {
+		a.scheduleRetry(j, w, c)
+	} else {
+		a.history.Append(j, a.functionOutcome(j, w, c))
+	}
+	a.jobs.Put(old, j)
+	return nil
+}
+
+// ClampAfter limits what an agent claims to have received to the outcomes that exist.
+func ClampAfter(j *model.Job, after int) int { return min(max(after, 0), j.Steps.FinishedCount()) }
+
+func (a *DurableStepApplier) scheduleRetry(j *model.Job, w job.StepWait, c *command.SaveStep) {
+	retry := *w.Retry
+	retry.Attempts = max(retry.Attempts+1, c.Attempt)
+	cause := entry.CopyOrZero(c.Error)
+	retry.Error = ChildFailure(cause.Kind, cause.Message)
+	if len(j.Steps.Waits)+len(j.Steps.AbandonedWaits) < maxWaitsWithStack {
+		retry.Error.Stack = textutil.ValidUTF8Prefix(cause.Stack, maxStepStackBytes)
+	}
+	if !c.Snoozed {
+		retry.Failures++
+		a.jobs.Failures.RecordStepRetry(j, &retry, c.ErrorPattern)
+	}
+	w.Until = c.RetryAt
+	w.Retry = &retry
+	j.Steps.Waits = append(j.Steps.Waits, w)
+}
+
+func (a *DurableStepApplier) functionOutcome(j *model.Job, w job.StepWait, c *command.SaveStep) job.Step {
+	step := a.outcomeOf(w)
+	step.Result = c.Result
+	step.Digest = c.Digest
+	if step.Attempts > 0 {
+		step.Attempts++
+	}
+	if c.Error != nil {
+		step.Error = new(*c.Error)
+		step.Error.Stack = ""
+		if j.Ledger.RowBytes < maxRowBytesForStack {
+			step.Error.Stack = textutil.ValidUTF8Prefix(c.Error.Stack, maxStepStackBytes)
+		}
+	}
+	return step
+}
+
+// outcomeOf returns the record of a wait or backoff that ends now, without a result or an error.
+func (a *DurableStepApplier) outcomeOf(w job.StepWait) job.Step {
+	retry := entry.CopyOrZero(w.Retry)
+	return job.Step{
+		Name: w.Step, Kind: w.Kind(), Signal: w.Signal, After: w.After, StartedAt: w.StartedAt, At: a.Now,
+		Attempts: retry.Attempts, Epoch: retry.Epoch,
+	}
+}
+
+// interrupt fails an unfinished step of any kind. It reports whether j has such a step.
+func (a *DurableStepApplier) interrupt(j *model.Job, name string, cause *job.Failure) bool {
+	cause = &job.Failure{Kind: cause.Kind, Message: cause.Message, Step: cause.Step}
+	if s := j.Steps.ChildStep(name); s != nil {
+		a.history.FailChildStep(j, s, cause)
+		return true
+	}
+	w, ok := model.FindWait(j.Steps, name)
+	if ok {
+		removeWait(j, name)
+		step := a.outcomeOf(w)
+		step.Error = cause
+		a.history.Append(j, step)
+	}
+	return ok
+}
+
+// CheckStepKind rejects a step that contradicts an unfinished one, or a new one that would exceed a limit.
+func CheckStepKind(j *model.Job, name string, kind job.StepKind) *job.Error {
+	if w, ok := model.FindWait(j.Steps, name); ok {
+		return model.CheckStepKind(name, w.Kind(), kind)
+	}
+	if s := j.Steps.ChildStep(name); s != nil {
+		return model.CheckStepKind(name, s.Kind, kind)
+	}
+	return checkNewStep(j, kind)
+}
+
+// EndAttempt updates the steps of j, which has not been stored yet, for the attempt that c has finished.
+func (a *DurableStepApplier) EndAttempt(j *model.Job, c *command.FinishAttempt) {
+	if j.Ledger == nil || j.Steps == nil {
+		return
+	}
+	j.EditSteps()
+	j.Ledger.Unhandled = c.Unhandled
+	switch {
+	case j.Ledger.Next != nil && j.State != job.Completed && c.Outcome != job.OutcomeFailed:
+		a.continueAsNew(j)
+	case len(c.Waits) > 0:
+		j.Ledger.MustReach = ""
+	case c.Outcome == job.OutcomeFailed && c.Error != nil && c.Error.Step == "":
+		if last := a.history.Finished(j, j.Ledger.LastStep); last != nil && last.At >= j.DispatchedAt() {
+			j.Ledger.MustReach = last.Name
+		}
+	}
+	j.Ledger.Next = nil
+}
+
+// DescribeStepFailure adds the step's stack trace to the error of an attempt that rethrew its failure.
+func (a *DurableStepApplier) DescribeStepFailure(j *model.Job, f *job.Failure) *job.Failure {
+	if f == nil || f.Step == "" {
+		return f
+	}
+	step := a.history.Finished(j, f.Step)
+	if step == nil || step.Error == nil || step.Error.Stack == "" {
+		return f
+	}
+	f = new(*f)
+	f.Stack = step.Error.Stack + "\n" + f.Stack
+	return f
+}
+
+// DropWaitsAndSignals removes what the completed job j, which has not been stored yet, can no longer use.
+func DropWaitsAndSignals(j *model.Job) {
+	s := j.Steps
+	if s == nil {
+		return
+	}
+	j.Steps = &job.Steps{Done: s.Done, More: s.More, ChildSteps: s.ChildSteps, Continuations: s.Continuations}
+	if model.DurableStepCount(j.Steps)+s.Continuations == 0 {
+		j.Steps = nil
+	}
+}
+
+func ChildFailure(kind, message string) *job.Failure {
+	if len(message) > maxChildErrorBytes {
+		message = textutil.ValidUTF8Prefix(message, maxChildErrorBytes) + "…"
+	}
+	return &job.Failure{Kind: kind, Message: message}
+}
+
+// maxChildErrorBytes limits the error message in the record of a child.
+const maxChildErrorBytes = 1 << 10

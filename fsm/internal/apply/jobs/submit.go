@@ -1,0 +1,306 @@
+package jobs
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// SubmissionApplier creates the jobs and batches that clients and workflow steps submit.
+type SubmissionApplier struct {
+	*entry.Context
+	keys      *tables.KeyTable
+	queueRows *tables.QueueTable
+
+	audit        *store.AuditLog
+	jobs         *store.Jobs
+	quotas       *store.Quotas
+	Dedup        *Deduplicator
+	batches      *BatchApplier
+	dependencies *DependencyApplier
+	dispatcher   *dispatchApplier
+}
+
+func (a *SubmissionApplier) commands() []entry.Handler {
+	return []entry.Handler{
+		entry.WithResult(a.submitJob),
+		entry.WithResult(a.submitAll),
+		entry.WithResult(a.createBatch),
+	}
+}
+
+// submitJob creates a job, or returns the existing job for a repeated idempotency key.
+func (a *SubmissionApplier) submitJob(c *command.Submit, r *command.Result) *job.Error {
+	first, err := a.CheckSubmission(c, 0)
+	if err != nil {
+		return err
+	}
+	if first != 0 {
+		r.Job, r.Existing = first, true
+		return nil
+	}
+	if err := a.admitSubmissions(nil, *c); err != nil {
+		return err
+	}
+	a.RecordSubmission(c, r)
+	return nil
+}
+
+// CheckSubmission validates a submission against the current state. It returns the ID of the job
+// that already has the submission's idempotency key, or zero.
+func (a *SubmissionApplier) CheckSubmission(c *command.Submit, itemIndex int) (first job.ID, err *job.Error) {
+	if first, err = a.findByIdempotencyKey(c); err != nil || first != 0 {
+		return first, err
+	}
+	if err := a.batches.checkAccepts(c); err != nil {
+		return 0, err
+	}
+	return 0, a.checkDedupAndDependencies(c, itemIndex)
+}
+
+// checkDedupAndDependencies rejects a submission that conflicts with a unique job or has invalid
+// dependencies. itemIndex is its position in the request.
+func (a *SubmissionApplier) checkDedupAndDependencies(c *command.Submit, itemIndex int) *job.Error {
+	if !c.Spec.Deduplicates() && !c.Spec.WaitsBeforeDispatch() {
+		return nil
+	}
+	if c.Spec.Batch != 0 && mayMerge(&c.Spec) {
+		return job.Errorf(job.Invalid, "deduplication_in_batch", "a job in a batch cannot be merged into an existing job, because the batch would not wait for that job").
+			WithHint("remove the debounce and collect fields; if you use the unique field, set unique.on_conflict to reject")
+	}
+	if err := a.Dedup.checkUniqueConflict(&c.Spec); err != nil {
+		return err
+	}
+	return a.dependencies.check(c, itemIndex)
+}
+
+// mayMerge reports whether a submission can result in an existing job because of its deduplication key.
+func mayMerge(s *model.Spec) bool {
+	return s.Deduplicates() && (s.Unique == nil || s.Unique.OnConflict != job.ConflictReject)
+}
+
+// RecordSubmission creates a job for a validated submission. If the submission duplicates an
+// existing job, it may be merged into that job instead.
+func (a *SubmissionApplier) RecordSubmission(c *command.Submit, r *command.Result) {
+	var predecessor job.ID
+	if c.Spec.Deduplicates() {
+		if predecessor = a.Dedup.mergeIntoDuplicate(c, r); r.Existing {
+			return
+		}
+	}
+	r.Job, r.Dispatched = a.InsertJob(c, predecessor, nil)
+}
+
+// submitAll submits jobs atomically. If any submission is rejected, no job is created.
+func (a *SubmissionApplier) submitAll(c *command.SubmitAll, r *command.Result) *job.Error {
+	if len(c.Jobs) == 0 {
+		return nil // leave r.Jobs nil rather than empty, so that the result is the same after it is reloaded from disk
+	}
+	ids := make([]job.ID, len(c.Jobs))
+	var keys map[string]int // the index of the first job with each idempotency key
+	dedupKeys := map[string]int{}
+	for i := range c.Jobs {
+		s := &c.Jobs[i]
+		first, err := a.CheckSubmission(s, i)
+		if err == nil && first == 0 {
+			err = checkDedupKeyWithinRequest(dedupKeys, i, &s.Spec)
+		}
+		if err != nil {
+			return wrapBatchItemError(i, err)
+		}
+		ids[i] = first
+		if s.Spec.IdempotencyKey == "" {
+			continue
+		}
+		if keys == nil {
+			keys = make(map[string]int, len(c.Jobs)-i)
+		}
+		k, again := keys[s.Spec.IdempotencyKey]
+		if !again {
+			keys[s.Spec.IdempotencyKey] = i
+		} else if !bytes.Equal(c.Jobs[k].BodyHash, s.BodyHash) || c.Jobs[k].Spec.Batch != s.Spec.Batch {
+			return wrapBatchItemError(i, ErrIdempotencyKeyReused(s.Spec.IdempotencyKey))
+		}
+	}
+	if err := a.admitSubmissions(ids, c.Jobs...); err != nil {
+		return err
+	}
+	for i := range c.Jobs {
+		s := &c.Jobs[i]
+		if k, again := keys[s.Spec.IdempotencyKey]; again && k < i {
+			ids[i] = ids[k]
+		}
+		if ids[i] != 0 {
+			r.Duplicates = append(r.Duplicates, command.Duplicate{Item: i})
+			continue
+		}
+		resolveItemDependencies(s, ids)
+		var one command.Result
+		a.RecordSubmission(s, &one)
+		ids[i] = one.Job
+		if one.Existing {
+			r.Duplicates = append(r.Duplicates, command.Duplicate{Item: i, Outcome: one.DedupOutcome})
+		}
+	}
+	r.Jobs, r.Existing, r.AffectedCount = ids, len(r.Duplicates) == len(ids), len(ids)-len(r.Duplicates)
+	return nil
+}
+
+// checkDedupKeyWithinRequest checks whether item i of a request repeats the deduplication key of an
+// earlier item. If so, and item i uses job.ConflictReject, it returns a rejection.
+//
+// dedupIndexes maps each key seen so far to the first item that used the key. The function adds a
+// new key to this map.
+func checkDedupKeyWithinRequest(dedupIndexes map[string]int, i int, s *model.Spec) *job.Error {
+	key := record.DedupKey(s)
+	switch k, again := dedupIndexes[key]; {
+	case key == "":
+	case !again:
+		dedupIndexes[key] = i
+	case !mayMerge(s):
+		return job.Errorf(job.Conflict, "not_unique", "it has the same unique key as the job at index %d", k)
+	}
+	return nil
+}
+
+// resolveItemDependencies replaces the indexes in DependsOn.Items with the IDs of the corresponding
+// jobs.
+func resolveItemDependencies(c *command.Submit, ids []job.ID) {
+	if c.Spec.DependsOn == nil || len(c.Spec.DependsOn.Items) == 0 {
+		return
+	}
+	d := *c.Spec.DependsOn
+	for _, itemIndex := range d.Items {
+		if id := ids[itemIndex]; !slices.Contains(d.Jobs, id) {
+			d.Jobs = append(d.Jobs, id)
+		}
+	}
+	d.Items = nil
+	c.Spec.DependsOn = &d
+}
+
+// wrapBatchItemError adds the index of the rejected job to a rejection.
+func wrapBatchItemError(i int, err *job.Error) *job.Error {
+	cause := *err
+	cause.Message = fmt.Sprintf("job at index %d of the batch: %s", i, cause.Message)
+	return &cause
+}
+
+// findByIdempotencyKey returns the job that already has the submission's idempotency key, or 0. It
+// rejects a reuse of the key with a different body.
+func (a *SubmissionApplier) findByIdempotencyKey(c *command.Submit) (job.ID, *job.Error) {
+	key := c.Spec.IdempotencyKey
+	if key == "" {
+		return 0, nil
+	}
+	owner := entry.Load(a.keys.Get, a.NamespacedKey(key))
+	if owner.ID == 0 {
+		return 0, nil
+	}
+	if err := a.Dedup.checkMayShareKey(&c.Spec, owner.ID, "idempotency key"); err != nil {
+		return 0, err
+	}
+	if !owner.MatchesBody(c.BodyHash) {
+		return 0, ErrIdempotencyKeyReused(key)
+	}
+	return owner.ID, a.batches.checkExistingJobInBatch(c, owner.ID)
+}
+
+func ErrIdempotencyKeyReused(key string) *job.Error {
+	return job.Errorf(job.IdempotencyMismatch, "idempotency_key_reused",
+		"idempotency key %q was already used with a different request body", key).
+		WithHint("use a new key for a new job, or resend exactly the same body")
+}
+
+// InsertJob stores a new job. If predecessor is nonzero, the new job must wait for the job with
+// that ID. If the job executes a workflow step, run is the step's run.
+//
+// If c assigns the job to an agent, InsertJob also dispatches the job. The assignment is ignored if
+// the job is not ready. It is also ignored if the job's queue, type or limit is paused, or if a
+// workflow run is about to cancel the job.
+func (a *SubmissionApplier) InsertJob(c *command.Submit, predecessor job.ID, run *model.Run) (id job.ID, dispatched bool) {
+	a.jobs.ResolveDelays(c)
+	j := a.jobs.NewJob(a.Namespace, &c.Spec)
+	if c.Spec.Deduplicates() || c.Spec.WaitsBeforeDispatch() {
+		a.linkNewJob(j, predecessor, c.CompletedDeps)
+	}
+	j.RunStep = c.RunStep
+	j.Parent, j.Initiators = c.Parent, c.Initiators
+	j.PinnedVersion = c.PinnedVersion
+	if run != nil {
+		j.Schedule, j.Tick = run.Schedule, run.Tick
+	}
+	if j.IdempotencyKey != "" {
+		a.keys.Put(a.NamespacedKey(j.IdempotencyKey), j.ID, c.BodyHash)
+	}
+	a.audit.RecordNewJob(j, run)
+	a.Events.EmitJob(job.JobSubmitted, j)
+	if dispatched = c.Assign != nil && a.dispatcher.canDispatchNewJob(j, run); dispatched {
+		a.dispatcher.openAttempt(j, c.Assign)
+		j.Rev++
+	}
+	a.batches.CountJob(nil, j)
+	a.jobs.Insert(j)
+	switch {
+	case dispatched:
+		a.Events.EmitAttempt(job.JobDispatched, j)
+	case j.State == job.Failed:
+		a.Events.EmitJob(job.JobFailed, j).Detail = j.Error.Message
+	}
+	return j.ID, dispatched
+}
+
+// linkNewJob sets up the dependencies and deduplication of the new job j, which must not have been
+// stored yet:
+//   - It makes j wait for its dependencies. The parameter "done" lists the dependencies that are
+//     known to have completed, which are skipped.
+//   - If predecessor is nonzero, it makes j wait for that job too.
+//   - If j uses debouncing or collecting, it starts the waiting period.
+//   - If j is deduplicated, it acquires j's deduplication key.
+func (a *SubmissionApplier) linkNewJob(j *model.Job, predecessor job.ID, done []job.ID) {
+	a.dependencies.link(j, record.JobsToWaitFor(j.Spec, predecessor, done), false)
+	a.Dedup.startDebounceOrCollect(j)
+	if j.Deduplicates() && retainsDedupKey(j) {
+		a.Dedup.Acquire(j)
+	}
+}
+
+// admitSubmissions rejects valid submissions that exceed a quota, and otherwise counts them. It must
+// be the command's last check. It ignores submission i if existing[i] is set, and any submission that
+// is certain to be merged into an existing job without enlarging it.
+func (a *SubmissionApplier) admitSubmissions(existing []job.ID, jobs ...command.Submit) *job.Error {
+	if a.Catalog.Quota(a.Namespace) == nil {
+		return nil
+	}
+	n := 0
+	for i := range jobs {
+		if existing != nil && existing[i] != 0 {
+			continue
+		}
+		if s := &jobs[i].Spec; s.Deduplicates() && s.Collect == nil { // a collected payload that does not fit becomes a new job
+			m := a.Dedup.FindDuplicate(s)
+			if m.existingJob != nil && model.SpecSize(s) > model.SpecSize(m.existingJob.Spec) {
+				if exceeded := a.quotas.CheckStoredBytes(a.Namespace, store.StorageNewInput); exceeded != nil {
+					return exceeded
+				}
+			}
+			if m.Outcome != 0 {
+				continue
+			}
+		}
+		n++
+	}
+	if err := a.quotas.Check(a.Namespace, n, 0); err != nil {
+		return err
+	}
+	a.quotas.CountSubmissions(a.Namespace, n)
+	return nil
+}

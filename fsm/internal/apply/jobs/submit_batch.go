@@ -1,0 +1,81 @@
+package jobs
+
+import (
+	"cmp"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// createBatch creates a batch and its initial jobs.
+func (a *SubmissionApplier) createBatch(c *command.CreateBatch, r *command.Result) *job.Error {
+	depth := 1
+	if c.Spec.Parent != 0 {
+		parent, err := a.batches.requireAcceptingBatch(a.Actor, c.Spec.Parent, c.CallerAttempt)
+		if err != nil {
+			return err
+		}
+		if depth = parent.Depth + 1; depth > job.MaxBatchDepth {
+			return job.Errorf(job.Conflict, "batch_too_deep", "batch %d is already at the maximum nesting depth of %d", parent.ID, parent.Depth).
+				WithHint("create the batch without a parent, or choose a parent that is less deeply nested")
+		}
+	}
+	b := &model.Batch{
+		ID: *a.LastID + 1, Namespace: a.Namespace, BatchSpec: c.Spec, State: job.BatchOpen,
+		CreatedAt: a.Now, CreatedBy: a.Actor, Depth: depth,
+	}
+	if !c.KeepOpen {
+		b.State, b.ClosedAt = job.BatchRunning, a.Now
+	}
+	err := a.checkBatchJobs(b.ID, c.Jobs)
+	if err != nil {
+		return err
+	}
+	if err = a.quotas.AdmitBatch(c); err != nil {
+		return err
+	}
+	for _, queue := range c.CallbackQueues() { // create them now, because a callback cannot be rejected
+		if queue != "" {
+			a.queueRows.EnsureQueue(a.NamespacedKey(queue))
+		}
+	}
+	a.IssueID()
+	a.batches.insert(b)
+	r.Jobs = make([]job.ID, len(c.Jobs))
+	for i := range c.Jobs {
+		s := &c.Jobs[i]
+		resolveItemDependencies(s, r.Jobs)
+		r.Jobs[i], _ = a.InsertJob(s, 0, nil)
+	}
+	r.Job, r.AffectedCount = b.ID, len(r.Jobs)
+	return nil
+}
+
+// checkBatchJobs validates the initial jobs of a new batch and sets their batch ID.
+//
+// It rejects a job whose idempotency key is already in use. Such a submission would return the
+// existing job instead of adding a job to the batch. The batch could then finish without waiting
+// for that job.
+func (a *SubmissionApplier) checkBatchJobs(batch job.ID, jobs []command.Submit) *job.Error {
+	seen := make(map[string]bool)    // idempotency keys of earlier items; used only for lookups
+	dedupIndexes := map[string]int{} // deduplication key to item index; used only for lookups
+	for i := range jobs {
+		s := &jobs[i]
+		s.Spec.Batch = batch
+		if err := cmp.Or(a.checkDedupAndDependencies(s, i), checkDedupKeyWithinRequest(dedupIndexes, i, &s.Spec)); err != nil {
+			return wrapBatchItemError(i, err)
+		}
+		if s.Spec.IdempotencyKey == "" {
+			continue
+		}
+		if _, err := a.findByIdempotencyKey(s); err != nil {
+			return wrapBatchItemError(i, err)
+		}
+		if seen[s.Spec.IdempotencyKey] {
+			return wrapBatchItemError(i, ErrIdempotencyKeyReused(s.Spec.IdempotencyKey))
+		}
+		seen[s.Spec.IdempotencyKey] = true
+	}
+	return nil
+}

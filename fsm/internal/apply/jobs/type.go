@@ -1,0 +1,153 @@
+package jobs
+
+import (
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// typeApplier owns the definitions of job types.
+type typeApplier struct {
+	*entry.Context
+	rows entry.Table[model.Type]
+
+	owners *store.Owners
+}
+
+func (a *typeApplier) commands() []entry.Handler {
+	return []entry.Handler{
+		entry.WithResult(a.setType),
+		entry.NoResult(a.deleteType),
+		entry.NoResult(a.pauseOrResumeType),
+		entry.NoResult(a.setCircuit),
+	}
+}
+
+// typeIfMatch returns the job type with the given name, or nil if the type is not defined. It
+// returns a rejection if the precondition cond is not met.
+func (a *typeApplier) typeIfMatch(name string, cond command.Precondition) (*model.Type, *job.Error) {
+	t := a.Catalog.JobTypeByKey(a.NamespacedKey(name))
+	rev := entry.CopyOrZero(t).Rev
+	switch {
+	case cond.Holds(rev):
+		return t, nil
+	case t == nil:
+		return nil, ErrNoType(name)
+	default:
+		return nil, entry.ErrRevisionConflict("job type", name, rev)
+	}
+}
+
+// ErrNoType returns the error for a job type that has no definition.
+func ErrNoType(name string) *job.Error {
+	e := *job.ErrTypeNotFound
+	e.Message = fmt.Sprintf("job type %q is not defined", name)
+	return &e
+}
+
+// setType creates or replaces the definition of a job type.
+func (a *typeApplier) setType(c *command.SetJobType, r *command.Result) *job.Error {
+	old, err := a.typeIfMatch(c.Name, c.Precondition)
+	if err != nil {
+		return err
+	}
+	if denied := a.PrincipalNamed(a.Actor).CheckTypeDefaults(a.Namespace, c.Name, a.TypeDefaults(a.Namespace, c.Name), c.Spec.Defaults); denied != nil {
+		return denied
+	}
+	next, detail := a.newTypeRevision(c.Name, old), "changed"
+	r.Existing = old != nil
+	if old == nil {
+		detail = "created"
+	} else if model.TypeSpecsEqual(&old.TypeSpec, &c.Spec) {
+		return nil
+	}
+	next.TypeSpec, next.UpdatedBy = c.Spec, a.Actor
+	a.rows.Put(next.Key(), next)
+	a.Events.Emit(job.TypeSet, next.Key(), detail)
+	if !next.CircuitBreaker {
+		a.storeCircuit(next, false, "the circuit breaker was turned off")
+	}
+	return nil
+}
+
+// newTypeRevision returns a copy of the old job type at a new revision, or a new job type if old is
+// nil. It does not store the result.
+func (a *typeApplier) newTypeRevision(name string, old *model.Type) *model.Type {
+	next := &model.Type{Namespace: a.Namespace, Name: name, CreatedAt: a.Now}
+	if old != nil {
+		*next = *old
+	}
+	next.Rev, next.UpdatedAt = a.Index, a.Now
+	return next
+}
+
+func (a *typeApplier) deleteType(c *command.DeleteJobType) *job.Error {
+	cond := c.Precondition
+	cond.MustExist = true
+	old, err := a.typeIfMatch(c.Name, cond)
+	if err != nil {
+		return err
+	}
+	if denied := a.PrincipalNamed(a.Actor).CheckTypeDefaults(a.Namespace, c.Name, old.Defaults, nil); denied != nil {
+		return denied
+	}
+	a.rows.Remove(old.Key())
+	a.owners.Remove("type", a.Namespace, c.Name)
+	a.Events.Emit(job.TypeDeleted, old.Key(), "")
+	return nil
+}
+
+// pauseOrResumeType pauses or resumes a job type. Pausing an undefined type creates it.
+func (a *typeApplier) pauseOrResumeType(c *command.PauseJobType) *job.Error {
+	cond := c.Precondition
+	cond.MustExist = cond.MustExist || !c.Paused
+	old, err := a.typeIfMatch(c.Name, cond)
+	if err != nil {
+		return err
+	}
+	if !c.Paused && (!old.Paused || entry.IsStaleResume(c.Until, old.PausedUntil)) {
+		return nil
+	}
+	next, event := a.newTypeRevision(c.Name, old), job.TypeResumed
+	next.Paused, next.PauseReason, next.PausedUntil, next.PausedBy = c.Paused, c.Reason, c.Until, a.Actor
+	if c.Paused {
+		event = job.TypePaused
+		if old == nil || !old.Paused {
+			next.PausedAt = a.Now
+		}
+	} else {
+		next.PausedAt, next.PauseReason, next.PausedUntil, next.PausedBy = 0, "", 0, ""
+	}
+	a.rows.Put(next.Key(), next)
+	a.Events.Emit(event, next.Key(), c.Reason)
+	return nil
+}
+
+func (a *typeApplier) setCircuit(c *command.SetCircuit) *job.Error {
+	if t := a.Catalog.JobTypeByKey(a.NamespacedKey(c.Name)); t != nil && t.CircuitBreaker {
+		a.storeCircuit(t, c.Open, record.TruncateEventDetail(c.Reason))
+	}
+	return nil
+}
+
+// storeCircuit opens or closes a type's circuit. It keeps the revision, so that an outage does not
+// conflict with an operator's edit.
+func (a *typeApplier) storeCircuit(old *model.Type, open bool, reason string) {
+	if open == (old.CircuitOpenedAt != 0) {
+		return
+	}
+	next := new(*old)
+	if open {
+		next.CircuitOpenedAt, next.CircuitError = a.Now, reason
+		a.Events.Emit(job.TypeCircuitOpened, next.Key(), "")
+	} else {
+		next.CircuitOpenedAt, next.CircuitError = 0, ""
+		a.Events.Emit(job.TypeCircuitClosed, next.Key(), reason)
+	}
+	a.rows.Put(next.Key(), next)
+}

@@ -1,0 +1,170 @@
+package resources
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+)
+
+// alertApplier owns the definitions and states of alerts.
+type alertApplier struct {
+	*entry.Context
+	rows         entry.Table[model.Alert]
+	findChannel  entry.Lookup[model.Channel]
+	findSchedule entry.Lookup[model.Schedule]
+	findWorkflow entry.Lookup[model.Workflow]
+
+	owners *store.Owners
+}
+
+func (a *alertApplier) commands() []entry.Handler {
+	return []entry.Handler{
+		entry.WithResult(a.setAlert),
+		entry.NoResult(a.deleteAlert),
+		entry.NoResult(a.muteAlert),
+		entry.NoResult(a.advanceAlert),
+	}
+}
+
+// alertEditLookback limits the age of the past schedule failures that an edited alert reports. Wider
+// filters must not bring up old failures, but the leader may not have seen the latest ones yet.
+const alertEditLookback = 10 * job.Second
+
+// ErrNoAlert returns the error for an alert that does not exist.
+func ErrNoAlert(name string) *job.Error {
+	return job.Errorf(job.NotFound, "alert_not_found", "alert %q not found", name)
+}
+
+func (a *alertApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Error {
+	next := &model.Alert{
+		Namespace: a.Namespace, Name: c.Name, AlertSpec: c.Spec, UpdatedAt: a.Now, UpdatedBy: a.Actor, Version: a.Index,
+		AuthorViewsCluster: a.PrincipalNamed(a.Actor).Can(access.View, access.Cluster()) && a.PrincipalNamed(c.Spec.RunAs).Can(access.View, access.Cluster()),
+	}
+	old := a.rows.Row(next.Key())
+	if err := cmp.Or(a.checkMayChangeAlerts(old, next), a.checkAlertReferences(&c.Spec)); err != nil {
+		return err
+	}
+	if r.Existing = old != nil; r.Existing {
+		next.State, next.Version = old.State, max(old.Version+1, a.Index)
+		next.MutedFrom, next.MutedUntil = old.MutedFrom, old.MutedUntil
+	} else if entry.CountInNamespace(a.rows, a.Namespace) >= job.MaxAlertsPerNamespace {
+		return entry.ErrTooMany("alert", job.MaxAlertsPerNamespace).
+			WithHint("delete an alert that you no longer need; one alert without filters covers all schedules and queues")
+	}
+	if old == nil || !old.WatchesEvents() {
+		next.State.Cursor = a.Index
+	}
+	next.State.FailuresThrough = max(next.State.FailuresThrough, a.LeaderClock.Add(-alertEditLookback))
+	if old == nil {
+		next.State.FailuresThrough = a.LeaderClock
+	}
+	a.rows.Put(next.Key(), next)
+	return nil
+}
+
+// checkMayChangeAlerts keeps the operators of one namespace from creating, redirecting or deleting an
+// alert that covers all namespaces. It ignores nil alerts.
+func (a *alertApplier) checkMayChangeAlerts(alerts ...*model.Alert) *job.Error {
+	if !slices.ContainsFunc(alerts, func(x *model.Alert) bool { return x != nil && x.AllNamespaces }) {
+		return nil
+	}
+	return a.PrincipalNamed(a.Actor).Check(access.Operate, access.Cluster())
+}
+
+// checkAlertReferences rejects a channel, schedule or workflow that does not exist. Queues and job
+// types are not checked, because they exist only after their first use.
+func (a *alertApplier) checkAlertReferences(s *model.AlertSpec) *job.Error {
+	unknown := func(noun, name string) *job.Error {
+		return job.Errorf(job.Invalid, "unknown_"+noun, "the alert names the %s %q, which does not exist", noun, name).
+			WithHint("check the spelling with `orrery %s ls`", noun)
+	}
+	if a.findChannel(a.NamespacedKey(s.Channel)) == nil {
+		return unknown("channel", s.Channel)
+	}
+	schedule := a.findSchedule(a.NamespacedKey(s.Schedule))
+	if schedule == nil && s.Schedule != "" {
+		return unknown("schedule", s.Schedule)
+	}
+	if a.findWorkflow(a.NamespacedKey(s.Workflow)) == nil && s.Workflow != "" {
+		return unknown("workflow", s.Workflow)
+	}
+	if schedule != nil {
+		return checkAlertMatchesSchedule(s, schedule)
+	}
+	return nil
+}
+
+// checkAlertMatchesSchedule rejects an alert that selects only the jobs of a schedule that starts runs,
+// or the reverse.
+func checkAlertMatchesSchedule(s *model.AlertSpec, schedule *model.Schedule) *job.Error {
+	starts, other, otherFilters := job.KindJob, job.KindRun, s.Workflow
+	if schedule.Workflow != "" {
+		starts, other, otherFilters = job.KindRun, job.KindJob, s.Queue+s.Type
+	}
+	canMatch := func(event string) bool { return !strings.HasPrefix(event, other+".") }
+	if otherFilters == "" && (len(s.Events) == 0 || slices.ContainsFunc(s.Events, canMatch)) {
+		return nil
+	}
+	return job.Errorf(job.Invalid, "invalid_value", "the alert would never fire, because it selects %ss and schedule %q starts %ss", other, s.Schedule, starts).
+		WithHint("filter only by the schedule, and report its conditions or %s.failed events", starts)
+}
+
+// checkChannelUnused rejects the deletion of a channel that an alert sends to.
+func (a *alertApplier) checkChannelUnused(channel string) *job.Error {
+	var names []string
+	for _, x := range entry.RowsWhere(a.rows, func(x *model.Alert) bool { return x.Namespace == a.Namespace && x.Channel == channel }) {
+		names = append(names, x.Name)
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return job.Errorf(job.Conflict, "channel_in_use", "channel %q is used by these alerts: %s", channel, textutil.ListNames(names)).
+		WithHint("give the alerts another channel, or delete them with `orrery alert rm` if you no longer need them")
+}
+
+func (a *alertApplier) deleteAlert(c *command.DeleteAlert) *job.Error {
+	old := a.rows.Row(a.NamespacedKey(c.Name))
+	if old == nil {
+		return ErrNoAlert(c.Name)
+	}
+	if err := a.checkMayChangeAlerts(old); err != nil {
+		return err
+	}
+	a.rows.Remove(old.Key())
+	a.owners.Remove("alert", a.Namespace, c.Name)
+	return nil
+}
+
+func (a *alertApplier) muteAlert(c *command.MuteAlert) *job.Error {
+	old := a.rows.Row(a.NamespacedKey(c.Name))
+	if old == nil {
+		return ErrNoAlert(c.Name)
+	}
+	if err := a.checkMayChangeAlerts(old); err != nil {
+		return err
+	}
+	next := new(*old)
+	next.MutedFrom, next.MutedUntil, next.Version = c.From, c.Until, max(old.Version+1, a.Index)
+	a.rows.Put(next.Key(), next)
+	return nil
+}
+
+// advanceAlert emits no event, so an alert's own activity cannot trigger an alert.
+func (a *alertApplier) advanceAlert(c *command.AdvanceAlert) *job.Error {
+	old := a.rows.Row(a.NamespacedKey(c.Name))
+	if old == nil || old.Version != c.ExpectedVersion {
+		return job.Errorf(job.Conflict, "alert_changed", "alert %q has changed since its state was computed", c.Name)
+	}
+	next := new(*old)
+	next.State, next.Version = c.State, max(old.Version+1, a.Index)
+	a.rows.Put(next.Key(), next)
+	return nil
+}

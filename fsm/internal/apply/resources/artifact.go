@@ -1,0 +1,160 @@
+package resources
+
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// artifactApplier owns artifacts and their uploads.
+type artifactApplier struct {
+	*entry.Context
+	rows          entry.Table[model.Artifact]
+	chunks        *rowcache.Table[record.ChunkKey, model.ArtifactChunk]
+	usage         entry.Table[model.ArtifactUsage]
+	artifactBytes func() (bytes int64)
+	usageOf       func(namespace string) model.ArtifactUsage
+}
+
+func (a *artifactApplier) commands() []entry.Handler {
+	return []entry.Handler{
+		entry.WithResult(a.startUpload),
+		entry.NoResult(a.appendUpload),
+		entry.NoResult(a.deleteArtifact),
+		entry.NoResult(a.expireArtifact),
+	}
+}
+
+// uploadIdleTimeout is how long after its latest chunk an upload expires. It applies when the
+// receiving node could not delete a failed upload itself, for example because it crashed.
+const uploadIdleTimeout = 3 * job.Minute
+
+var errInvalidUpload = job.Errorf(job.Invalid, "invalid_value", "the upload has an invalid ID, digest or size")
+
+// findArtifact returns the row for a digest or an upload ID, or nil if there is none.
+func (a *artifactApplier) findArtifact(name string) *model.Artifact {
+	return entry.Load(a.rows.Get, a.NamespacedKey(name))
+}
+
+// maxArtifacts limits the number of a namespace's artifacts, because even an empty one needs a row.
+func maxArtifacts(quotaBytes int64) int64 { return max(100, quotaBytes>>10) }
+
+func (a *artifactApplier) startUpload(c *command.StartUpload, r *command.Result) *job.Error {
+	if hasNames := c.Upload != "" && c.Digest != "" && c.Upload != c.Digest; !hasNames || c.Size < 0 {
+		return errInvalidUpload
+	}
+	if a.findArtifact(c.Upload) != nil {
+		return nil
+	}
+	existing := a.findArtifact(c.Digest)
+	sizeLimit := a.Settings.RetentionBytes
+	switch used := a.usageOf(a.Namespace).Bytes; {
+	case existing != nil && existing.Size != c.Size:
+		return job.Errorf(job.Invalid, "checksum_mismatch", "the upload has %d bytes, but the content with digest %s has %d", c.Size, c.Digest, existing.Size)
+	case existing != nil:
+		a.renewArtifact(existing, a.Now.Add(c.Retention))
+		r.Existing = true
+		return nil
+	case c.Size > c.QuotaBytes-used:
+		return job.Errorf(job.Conflict, "artifact_quota_exceeded", "cannot store another %d bytes: the namespace's artifacts and unfinished uploads use %d of its %d bytes",
+			c.Size, used, c.QuotaBytes).
+			WithHint("delete artifacts with `orrery artifact rm`, or raise the artifact_quota setting")
+	case a.usageOf(a.Namespace).Count >= maxArtifacts(c.QuotaBytes):
+		return job.Errorf(job.Conflict, "artifact_quota_exceeded", "the namespace has reached its limit of %d artifacts", maxArtifacts(c.QuotaBytes)).
+			WithHint("delete artifacts with `orrery artifact rm`, or raise the artifact_quota setting, which allows one artifact per KiB")
+	case sizeLimit != model.SettingOff && c.Size > sizeLimit/2-a.artifactBytes():
+		return job.Errorf(job.Conflict, "artifact_quota_exceeded", "cannot store another %d bytes: the artifacts of all namespaces may use %d bytes, which is half of retention_size", c.Size, sizeLimit/2).
+			WithHint("delete artifacts with `orrery artifact rm`, or raise the retention_size setting")
+	}
+	row := &model.Artifact{
+		Namespace: a.Namespace, Digest: c.Digest, Name: c.Name, Upload: c.Upload, Size: c.Size, Retention: c.Retention,
+		CreatedAt: a.Now, CreatedBy: a.Actor, ExpiresAt: a.Now.Add(uploadIdleTimeout),
+	}
+	a.rows.Put(row.Key(), row)
+	a.addArtifactUsage(1, c.Size)
+	return nil
+}
+
+func (a *artifactApplier) appendUpload(c *command.AppendUpload) *job.Error {
+	upload := a.findArtifact(c.Upload)
+	existing := a.findArtifact(c.Digest)
+	switch {
+	case upload == nil && existing != nil && c.Offset+int64(len(c.Data)) == existing.Size:
+		return nil // the last chunk was repeated
+	case upload == nil || c.Offset > upload.Received:
+		return job.Errorf(job.Unavailable, "upload_interrupted", "the upload has expired, or a restore has discarded it").WithHint("upload the file again")
+	case c.Offset < upload.Received:
+		return nil // an earlier chunk was repeated
+	case upload.Complete || c.Digest != upload.Digest || int64(len(c.Data)) != min(model.ArtifactChunkBytes, upload.Size-c.Offset):
+		return errInvalidUpload
+	}
+	next := *upload
+	next.Received += int64(len(c.Data))
+	next.ExpiresAt = a.Now.Add(uploadIdleTimeout)
+	if next.Received == next.Size {
+		next.Complete, next.CreatedAt, next.ExpiresAt = true, a.Now, a.Now.Add(next.Retention)
+		if existing != nil { // a concurrent upload finished first
+			a.removeArtifact(upload)
+			a.renewArtifact(existing, next.ExpiresAt)
+			return nil
+		}
+		a.rows.Remove(upload.Key())
+	}
+	if len(c.Data) > 0 {
+		a.chunks.Put(record.ChunkKey{Upload: c.Upload, Seq: upload.ChunkCount()}, &model.ArtifactChunk{Data: c.Data})
+	}
+	a.rows.Put(next.Key(), &next)
+	return nil
+}
+
+func (a *artifactApplier) deleteArtifact(c *command.DeleteArtifact) *job.Error {
+	row := a.findArtifact(c.Name)
+	if row == nil {
+		return job.Errorf(job.NotFound, "artifact_not_found", "artifact %s not found", c.Name)
+	}
+	a.removeArtifact(row)
+	return nil
+}
+
+func (a *artifactApplier) expireArtifact(c *command.ExpireArtifact) *job.Error {
+	row := a.findArtifact(c.Name)
+	switch {
+	case row == nil || row.ExpiresAt != c.ExpiresAt:
+	case c.KeepUntil != 0:
+		a.renewArtifact(row, c.KeepUntil)
+	default:
+		a.removeArtifact(row)
+	}
+	return nil
+}
+
+// renewArtifact postpones the expiry of an artifact. It never moves the expiry to an earlier time.
+func (a *artifactApplier) renewArtifact(row *model.Artifact, until job.Time) {
+	if until > row.ExpiresAt {
+		next := *row
+		next.ExpiresAt = until
+		a.rows.Put(next.Key(), &next)
+	}
+}
+
+// removeArtifact deletes an artifact or an upload with all of its chunks.
+func (a *artifactApplier) removeArtifact(row *model.Artifact) {
+	for seq := range row.ChunkCount() {
+		a.chunks.Remove(record.ChunkKey{Upload: row.Upload, Seq: seq})
+	}
+	a.rows.Remove(row.Key())
+	a.addArtifactUsage(-1, -row.Size)
+}
+
+func (a *artifactApplier) addArtifactUsage(count, bytes int64) {
+	u := a.usageOf(a.Namespace)
+	u.Count, u.Bytes = u.Count+count, u.Bytes+bytes
+	if u.Count == 0 {
+		a.usage.Remove(model.Key(a.Namespace))
+	} else {
+		a.usage.Put(model.Key(a.Namespace), &u)
+	}
+}

@@ -1,0 +1,193 @@
+package resources
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/agents"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
+	"github.com/orrery-io/orrery/fsm/internal/apply/runs"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+)
+
+// namespaceApplier owns namespaces. It has all tables, because deleting a namespace inspects or
+// empties most of them.
+type namespaceApplier struct {
+	*entry.Context
+	tables *tables.Set
+
+	owners      *store.Owners
+	quotas      *store.Quotas
+	limits      *jobs.LimitApplier
+	workflows   *runs.WorkflowApplier
+	identities  *agents.IdentityApplier
+	enrollments *agents.EnrollmentApplier
+}
+
+func (a *namespaceApplier) commands() []entry.Handler {
+	return []entry.Handler{entry.WithResult(a.setNamespace), entry.NoResult(a.deleteNamespace)}
+}
+
+// MaxNamespaces is the maximum number of namespaces. The number is capped because every namespace
+// row stays in memory.
+const MaxNamespaces = 10_000
+
+// CountNamespaceResources fills in the resource counts of each namespace in list.
+func CountNamespaceResources(s *tables.Set, list []NamespaceInfo) {
+	byName := make(map[string]*NamespaceInfo, len(list))
+	for i := range list {
+		byName[list[i].Name] = &list[i]
+	}
+	byName[""] = byName[job.DefaultNamespace]
+	unlisted := new(NamespaceInfo)
+	of := func(namespace string) *NamespaceInfo { return cmp.Or(byName[namespace], unlisted) }
+	for _, q := range s.Queues.All() {
+		for state, count := range q.CountsByState {
+			of(q.Namespace).Jobs[state] += count
+		}
+	}
+	s.Schedules.Each(func(_ model.Key, x *model.Schedule) { of(x.Namespace).Schedules++ })
+	s.Types.Each(func(_ model.Key, x *model.Type) { of(x.Namespace).Types++ })
+	s.ArtifactUsage.Each(func(namespace model.Key, u *model.ArtifactUsage) { of(string(namespace)).Artifacts = u.Count })
+	s.Workflows.Each(func(_ model.Key, x *model.Workflow) {
+		if !model.IsGeneratedWorkflow(x.Name) {
+			of(x.Namespace).Workflows++
+		}
+	})
+	s.Agents.Each(func(_ model.Key, x *model.Agent) {
+		if !x.Status.Offline() {
+			of(x.Namespace).Agents++
+		}
+	})
+}
+
+// setNamespace creates a namespace or updates its description.
+func (a *namespaceApplier) setNamespace(c *command.SetNamespace, r *command.Result) *job.Error {
+	key := model.Key(c.Name)
+	old := a.tables.Namespaces.Row(key)
+	next := &model.Namespace{Name: c.Name, Description: c.Description, CreatedAt: a.Now, CreatedBy: a.Actor}
+	switch r.Existing = old != nil; {
+	case c.Name == job.DefaultNamespace:
+		return job.Errorf(job.Conflict, "default_namespace", "namespace %s is built in and cannot be created or modified", c.Name)
+	case old != nil && old.Description == c.Description:
+		return nil
+	case old != nil:
+		*next = *old
+		next.Description = c.Description
+	default:
+		next.CreatedAfterID, next.CreatedIndex = *a.LastID, a.Index
+		if entry.CountWhere(a.tables.Namespaces, entry.EveryRow) >= MaxNamespaces {
+			return entry.ErrClusterLimit("namespace", MaxNamespaces, "delete a namespace that you no longer need")
+		}
+	}
+	a.tables.Namespaces.Put(key, next)
+	a.Events.Emit(job.NamespaceSet, key, c.Description).Subject.Namespace = ""
+	return nil
+}
+
+// deleteNamespace deletes an empty namespace, along with its empty queues, offline agents, limits,
+// twins, secrets, operations and role bindings. Its runs and batches become inaccessible, and the
+// retention service deletes them later.
+func (a *namespaceApplier) deleteNamespace(c *command.DeleteNamespace) *job.Error {
+	key := model.Key(c.Name)
+	row := a.tables.Namespaces.Row(key)
+	switch {
+	case c.Name == job.DefaultNamespace:
+		return job.Errorf(job.Conflict, "default_namespace", "namespace %s cannot be deleted", c.Name)
+	case row == nil:
+		return entry.ErrNoNamespace(c.Name)
+	}
+	has := []NamespaceInfo{{Namespace: *row}}
+	CountNamespaceResources(a.tables, has)
+	if err := a.checkNamespaceEmpty(&has[0]); err != nil {
+		return err
+	}
+	for _, q := range a.tables.Queues.All() {
+		if q.Namespace == c.Name {
+			a.tables.Queues.Remove(q.Key())
+		}
+	}
+	for _, w := range a.workflows.GeneratedWorkflows(c.Name) {
+		a.workflows.RemoveWorkflow(w)
+	}
+	tables.RemoveInNamespace(a.tables.Agents.Table, c.Name)
+	tables.RemoveInNamespace(a.tables.Operations, c.Name)
+	tables.RemoveInNamespace(a.tables.Twins, c.Name)
+	tables.RemoveInNamespace(a.tables.Secrets, c.Name)
+	tables.RemoveInNamespace(a.tables.StickyKeys, c.Name)
+	tables.RemoveInNamespace(a.tables.RolloutLocks, c.Name)
+	a.limits.RemoveNamespace(c.Name)
+	a.enrollments.RemoveNamespace(c.Name)
+	a.identities.RemoveRolesInNamespace(c.Name)
+	a.tables.History.RemoveNamespace(c.Name)
+	a.tables.ErrorGroups.RemoveNamespace(c.Name)
+	a.tables.FailureStats.RemoveNamespace(c.Name)
+	a.quotas.RemoveQuotas(c.Name)
+	tables.RemoveInNamespace(a.tables.ResourceOwners, c.Name)
+	a.tables.Namespaces.Remove(key)
+	a.owners.Remove("namespace", "", c.Name)
+	a.Events.Emit(job.NamespaceDeleted, key, "").Subject.Namespace = ""
+	return nil
+}
+
+// checkNamespaceEmpty returns an error that lists the resources that prevent the namespace from being
+// deleted, or nil if there are none.
+func (a *namespaceApplier) checkNamespaceEmpty(n *NamespaceInfo) *job.Error {
+	var has []string
+	addCount := func(count int64, noun string) {
+		if count > 0 {
+			has = append(has, textutil.FormatCount(count, noun))
+		}
+	}
+	addCount(int64(n.Schedules), "schedule")
+	addCount(int64(n.Workflows), "workflow")
+	var rollouts int64
+	for _, w := range a.workflows.GeneratedWorkflows(n.Name) {
+		rollouts += max(w.Runs.Open(), min(1, w.OpenChildRunCount))
+	}
+	addCount(rollouts, "unfinished rollout")
+	addCount(int64(n.Types), "type")
+	addCount(entry.CountInNamespace(a.tables.Alerts, n.Name), "alert")
+	addCount(entry.CountInNamespace(a.tables.Channels, n.Name), "channel")
+	addCount(n.Artifacts, "artifact")
+	addCount(int64(n.Agents), "connected agent")
+	for _, s := range job.States {
+		addCount(n.Jobs[s], s.String()+" job")
+	}
+	if len(has) == 0 {
+		return nil
+	}
+	return job.Errorf(job.Conflict, "namespace_not_empty", "namespace %q is not empty: it contains %s", n.Name, strings.Join(has, ", ")).
+		WithHint("delete its schedules, workflows, types, alerts, channels and artifacts, stop its agents, cancel its waiting jobs and purge its " +
+			"dead-letter queue; other finished jobs are deleted when their retention period ends")
+}
+
+func (a *namespaceApplier) setNamespaceRetention(keep *job.Retention) *job.Error {
+	old := a.tables.Namespaces.Row(model.Key(a.Namespace))
+	if old == nil {
+		return job.Errorf(job.Conflict, "default_namespace", "retention for namespace %s is controlled by the cluster settings", job.DefaultNamespace).
+			WithHint("change retention_completed and the other retention settings with PATCH /v1/settings")
+	}
+	next := new(*old)
+	next.Retention = keep
+	a.tables.Namespaces.Put(model.Key(next.Name), next)
+	a.Events.Emit(job.NamespaceSet, model.Key(next.Name), describeRetention(keep)).Subject.Namespace = ""
+	return nil
+}
+
+// NamespaceInfo is a namespace with the counts of its resources.
+type NamespaceInfo struct {
+	model.Namespace
+	// Jobs holds the job counts, indexed by job.State. The other fields count the namespace's
+	// resources of each kind. Agents includes only connected agents.
+	Jobs                                [10]int64
+	Schedules, Workflows, Types, Agents int
+	// Artifacts includes unfinished uploads.
+	Artifacts int64
+}

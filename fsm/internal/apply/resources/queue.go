@@ -1,0 +1,138 @@
+package resources
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+)
+
+// queueApplier owns the pauses and retention policies of queues.
+type queueApplier struct {
+	*entry.Context
+	rows *tables.QueueTable
+
+	owners     *store.Owners
+	namespaces *namespaceApplier
+}
+
+func (a *queueApplier) commands() []entry.Handler {
+	return []entry.Handler{
+		entry.NoResult(a.pauseOrResumeQueue),
+		entry.NoResult(a.deleteQueue),
+		entry.NoResult(a.setRetention),
+	}
+}
+
+// pauseOrResumeQueue pauses or resumes a queue.
+func (a *queueApplier) pauseOrResumeQueue(c *command.PauseQueue) *job.Error {
+	key := a.NamespacedKey(c.Queue)
+	if _, ok := a.rows.Get(key); !ok && !c.Paused {
+		return errNoQueue(c.Queue)
+	}
+	old := a.rows.EnsureQueue(key)
+	if !c.Paused && entry.IsStaleResume(c.Until, old.PausedUntil) {
+		return nil
+	}
+	next := tables.EmptyQueue(key)
+	next.Paused, next.Retention = c.Paused, old.Retention
+	if c.Paused {
+		next.Reason, next.PausedAt, next.PausedBy, next.PausedUntil = c.Reason, a.Now, a.Actor, c.Until
+		if old.Paused {
+			next.PausedAt = old.PausedAt
+		}
+	}
+	a.rows.Put(key, &next)
+	if old.Paused == next.Paused && old.PausedUntil == next.PausedUntil {
+		return nil
+	}
+	t := job.QueueResumed
+	if c.Paused {
+		t = job.QueuePaused
+	}
+	a.Events.Emit(t, key, c.Reason)
+	return nil
+}
+
+// deleteQueue deletes an empty queue.
+func (a *queueApplier) deleteQueue(c *command.DeleteQueue) *job.Error {
+	key := a.NamespacedKey(c.Queue)
+	info, ok := a.rows.Get(key)
+	if !ok {
+		return errNoQueue(c.Queue)
+	}
+	if err := checkQueueEmpty(&info); err != nil {
+		return err
+	}
+	a.rows.Remove(key)
+	a.owners.Remove("queue", a.Namespace, c.Queue)
+	a.Events.Emit(job.QueueDeleted, key, "")
+	return nil
+}
+
+// checkQueueEmpty returns an error if a queue has jobs that prevent its deletion. Unfinished jobs
+// prevent deletion. So do dead-letter jobs, because they may still be retried.
+func checkQueueEmpty(q *record.QueueInfo) *job.Error {
+	var has []string
+	open, dead := false, false
+	for _, s := range job.States {
+		if n := q.CountsByState[s]; n != 0 && (!s.Terminal() || s.DeadLetter()) {
+			has = append(has, fmt.Sprintf("%d %s", n, s))
+			open, dead = open || !s.Terminal(), dead || s.DeadLetter()
+		}
+	}
+	if len(has) == 0 {
+		return nil
+	}
+	var hints []string
+	if open {
+		hints = append(hints, "cancel its jobs or wait for them to finish")
+	}
+	if dead {
+		hints = append(hints, "retry or purge its dead-letter jobs")
+	}
+	return job.Errorf(job.Conflict, "queue_not_empty", "queue %q still has jobs (%s)", q.Name, strings.Join(has, ", ")).
+		WithHint("%s, then delete the queue", strings.Join(hints, ", "))
+}
+
+func errNoQueue(name string) *job.Error {
+	e := *job.ErrQueueNotFound
+	e.Message = fmt.Sprintf("queue %q not found", name)
+	return &e
+}
+
+// setRetention sets how long the finished jobs of a queue or namespace are kept.
+func (a *queueApplier) setRetention(c *command.SetRetention) *job.Error {
+	keep := c.Retention.OrNil()
+	if c.Queue == "" {
+		return a.namespaces.setNamespaceRetention(keep)
+	}
+	key := a.NamespacedKey(c.Queue)
+	if _, ok := a.rows.Get(key); !ok && keep == nil {
+		return errNoQueue(c.Queue)
+	}
+	next := new(*a.rows.EnsureQueue(key))
+	next.Retention = keep
+	a.rows.Put(key, next)
+	a.Events.Emit(job.QueueSet, key, describeRetention(keep))
+	return nil
+}
+
+// describeRetention returns the event detail for a change of retention policy.
+func describeRetention(r *job.Retention) string {
+	var parts []string
+	for _, s := range job.States {
+		if d := r.ForState(s); d != 0 {
+			parts = append(parts, s.String()+" jobs are kept for "+d.String())
+		}
+	}
+	if len(parts) == 0 {
+		return "retention policy removed"
+	}
+	return strings.Join(parts, ", ")
+}

@@ -1,0 +1,56 @@
+package resources
+
+import (
+	"bytes"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// secretApplier owns the encrypted secrets.
+type secretApplier struct {
+	*entry.Context
+	rows entry.Table[model.Secret]
+}
+
+func (a *secretApplier) commands() []entry.Handler {
+	return []entry.Handler{
+		entry.WithResult(a.setSecret),
+		entry.NoResult(a.deleteSecret),
+		entry.NoResult(a.reencryptSecret),
+	}
+}
+
+func (a *secretApplier) setSecret(c *command.SetSecret, r *command.Result) *job.Error {
+	next := &model.Secret{Namespace: a.Namespace, Name: c.Name, KeyID: c.KeyID, Ciphertext: c.Ciphertext, UpdatedAt: a.Now, UpdatedBy: a.Actor}
+	old := a.rows.Row(next.Key())
+	r.Existing = old != nil
+	if old == nil && entry.CountInNamespace(a.rows, a.Namespace) >= job.MaxSecretsPerNamespace {
+		return entry.ErrTooMany("secret", job.MaxSecretsPerNamespace)
+	}
+	if old != nil && bytes.Equal(old.Ciphertext, c.Ciphertext) {
+		return nil // a new UpdatedAt would make nodes withhold the output of running attempts
+	}
+	a.rows.Put(next.Key(), next)
+	return nil
+}
+
+func (a *secretApplier) deleteSecret(c *command.DeleteSecret) *job.Error {
+	key := a.NamespacedKey(c.Name)
+	if a.rows.Row(key) == nil {
+		return job.Errorf(job.NotFound, "secret_not_found", "secret %q not found", c.Name)
+	}
+	a.rows.Remove(key)
+	return nil
+}
+
+func (a *secretApplier) reencryptSecret(c *command.ReencryptSecret) *job.Error {
+	if old := a.rows.Row(model.KeyOf(c.Namespace, c.Name)); old != nil && bytes.Equal(old.Ciphertext, c.OldCiphertext) {
+		next := new(*old)
+		next.KeyID, next.Ciphertext = c.KeyID, c.Ciphertext
+		a.rows.Put(next.Key(), next)
+	}
+	return nil
+}

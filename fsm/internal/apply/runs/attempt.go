@@ -1,0 +1,334 @@
+package runs
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// attemptApplier records the start, progress and outcome of attempts.
+type attemptApplier struct {
+	*entry.Context
+	history     *store.HistoryRecorder
+	jobs        *store.Jobs
+	limits      *jobs.LimitApplier
+	logs        *jobs.LogApplier
+	steps       *jobs.DurableStepApplier
+	transitions *transitionApplier
+}
+
+func (a *attemptApplier) commands() []entry.Handler {
+	return []entry.Handler{
+		entry.WithResult(a.markAttemptRunning),
+		entry.WithResult(a.recordProgress),
+		entry.WithResult(a.finishAttempt),
+		entry.NoResult(a.saveCheckpoint),
+		entry.NoResult(a.extendLease),
+		entry.NoResult(a.markKeptRunning),
+	}
+}
+
+// markAttemptRunning moves a dispatched job to the running state.
+func (a *attemptApplier) markAttemptRunning(c *command.StartAttempt, r *command.Result) *job.Error {
+	old, err := a.jobs.RequireAttempt(c.Job, c.Fence)
+	if err != nil {
+		return err
+	}
+	if err := store.CheckAction(old, model.ActStart); err != nil {
+		return err
+	}
+	j := new(*old)
+	j.State, j.Attempts = job.Running, slices.Clone(old.Attempts)
+	a.recordStart(j, c.Elapsed)
+	a.jobs.Store(old, j)
+	a.Events.EmitAttempt(job.JobStarted, j)
+	r.Job = j.ID
+	return nil
+}
+
+// recordStart records that the handler of j's current attempt started the given time ago. Reports can
+// be delayed, so the earliest time wins. The caller must own j.Attempts.
+func (a *attemptApplier) recordStart(j *model.Job, elapsed job.Duration) {
+	at, isFirstReport := &j.Attempts[len(j.Attempts)-1], j.StartedAt == 0
+	j.StartedAt = min(cmp.Or(j.StartedAt, a.Now), max(at.DispatchedAt, a.Now.Add(-elapsed)))
+	at.StartedAt, at.Wait = j.StartedAt, max(0, j.StartedAt.Sub(max(j.WaitingSince(), j.CreatedAt)))
+	if isFirstReport {
+		a.history.StatsOf(j).Wait.Add(at.Wait)
+	}
+}
+
+func (a *attemptApplier) recordProgress(c *command.SetProgress, r *command.Result) *job.Error {
+	old, err := a.jobs.RequireAttempt(c.Job, c.Fence)
+	if err != nil {
+		return err
+	}
+	j := new(*old)
+	p := c.Progress
+	p.At = cmp.Or(p.At, a.Now)
+	j.Progress = &p
+	a.jobs.Store(old, j)
+	a.Events.EmitAttempt(job.JobProgressed, j).Detail = record.TruncateEventDetail(p.Message)
+	r.Job = j.ID
+	return nil
+}
+
+// saveCheckpoint stores data that lets the next attempt resume the job. It does not emit an event
+// or change the job's revision, because clients do not watch checkpoints.
+func (a *attemptApplier) saveCheckpoint(c *command.SaveCheckpoint) *job.Error {
+	old, err := a.jobs.RequireAttempt(c.Job, c.Fence)
+	if err != nil {
+		return err
+	}
+	if x := old.Checkpoint; x != nil && x.Fence == c.Fence && x.Seq >= c.Seq {
+		return nil // duplicate or out-of-order checkpoint
+	}
+	j := new(*old)
+	j.Checkpoint = &model.Checkpoint{Fence: c.Fence, Seq: c.Seq, At: a.Now, Bytes: len(c.Data), Data: c.Data}
+	a.jobs.Put(old, j)
+	return nil
+}
+
+// extendLease changes neither the job's revision nor the feed, because no client needs to react to it.
+func (a *attemptApplier) extendLease(c *command.ExtendLease) *job.Error {
+	old, err := a.jobs.RequireAttempt(c.Job, c.Fence)
+	if err != nil {
+		return err
+	}
+	j := new(*old)
+	j.Attempts = slices.Clone(old.Attempts)
+	last := &j.Attempts[len(j.Attempts)-1]
+	last.Lease = max(last.Lease, c.Lease)
+	a.jobs.Put(old, j)
+	return nil
+}
+
+// markKeptRunning ignores an attempt that is no longer on record, or that another agent ran.
+func (a *attemptApplier) markKeptRunning(c *command.MarkKeptRunning) *job.Error {
+	old := a.jobs.Find(c.Job)
+	if old == nil {
+		return nil
+	}
+	i := slices.IndexFunc(old.Attempts, func(at job.Attempt) bool {
+		return at.Fence == c.Fence && string(model.KeyOf(old.Namespace, at.Agent)) == c.AgentKey
+	})
+	if i < 0 || old.Attempts[i].KeptRunning {
+		return nil
+	}
+	j := new(*old)
+	j.Rev = a.NextRev(old.ID, old.Rev)
+	j.Attempts = slices.Clone(old.Attempts)
+	j.Attempts[i].KeptRunning = true
+	a.jobs.Put(old, j)
+	return nil
+}
+
+// actionByOutcome maps each attempt outcome to the action used to validate the job's state
+// transition.
+var actionByOutcome = [...]model.JobAction{
+	job.OutcomeCompleted: model.ActComplete,
+	job.OutcomeFailed:    model.ActFail,
+	job.OutcomeTimedOut:  model.ActTimeOut,
+	job.OutcomeLost:      model.ActMarkLost,
+	job.OutcomeRevoked:   model.ActRevoke,
+	job.OutcomeCancelled: model.ActConfirmCancel,
+	job.OutcomeSnoozed:   model.ActSnooze,
+}
+
+// finishAttempt records the outcome of an attempt and moves the job to the state that the leader
+// chose.
+func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Result) *job.Error {
+	old, err := a.jobs.RequireAttempt(c.Job, c.Fence)
+	if err != nil {
+		return err
+	}
+	if c.Outcome == 0 || int(c.Outcome) >= len(actionByOutcome) {
+		return job.Errorf(job.Invalid, "invalid_outcome", "invalid attempt outcome %d", c.Outcome)
+	}
+	c = a.adjustForSteps(old, c)
+	action, next := actionByOutcome[c.Outcome], c.NextState
+	if old.CancelRequested && next.Waiting() {
+		// The leader decided to run the job again, but a cancellation request was applied before
+		// this command. Cancel the job instead of retrying it.
+		action, next = model.ActConfirmCancel, job.Cancelled
+	}
+	if !model.TransitionAllowed(old.State, action, next) {
+		return model.WrongStateError(c.Job, old.State, action)
+	}
+	j := new(*old)
+	j.Attempts = slices.Clone(old.Attempts)
+	a.closeAttempt(j, c)
+	if c.LastLogLineSeq > 0 {
+		a.logs.MarkMissingTail(j, c.LastLogLineSeq)
+	}
+	for _, m := range c.RateRefunds {
+		a.limits.RefundRate(m, old.DispatchedAt())
+	}
+	j.State = next
+	switch {
+	case next.Waiting():
+		a.setNextReadyTime(j, c)
+	default:
+		j.FinishedAt = a.Now
+		if next == job.Completed {
+			j.Checkpoint = nil
+			jobs.DropWaitsAndSignals(j)
+		}
+	}
+	setResultOrError(j, c)
+	a.steps.EndAttempt(j, c)
+	j.PinnedVersion = j.RequiredVersion()
+	a.jobs.AssignErrorGroup(j, c.ErrorPattern)
+	a.jobs.Failures.RecordAttempt(old, j, c)
+	a.jobs.Store(old, j)
+	e := a.Events.EmitAttempt(FinishEventType(c.Outcome, next), j)
+	if c.Error != nil {
+		e.Detail = record.TruncateEventDetail(c.Error.Message)
+	}
+	r.Job = j.ID
+	if j.RunStep == nil {
+		return nil
+	}
+	// If the job has finished, jobs.Store has added its result to the run's inbox (step_job.go).
+	return a.transitions.applyPrepared(c.NextTransition, j.RunStep.Run, r)
+}
+
+// adjustForSteps returns c, or a copy with the changes that follow from the job's recorded steps.
+func (a *attemptApplier) adjustForSteps(j *model.Job, c *command.FinishAttempt) *command.FinishAttempt {
+	if j.Steps == nil {
+		return c
+	}
+	c = new(*c)
+	c.Error = a.steps.DescribeStepFailure(j, c.Error)
+	if cause, outcome := a.steps.CleanupResult(j, c); cause != nil {
+		c.Outcome = outcome
+		c.NextState = job.Cancelled
+		if outcome == job.OutcomeFailed {
+			c.NextState = job.Failed
+		}
+		c.Error = cause
+		c.NextTransition = nil // it was planned for another outcome
+	}
+	return c
+}
+
+func (a *attemptApplier) closeAttempt(j *model.Job, c *command.FinishAttempt) {
+	last := &j.Attempts[len(j.Attempts)-1]
+	switch {
+	case c.RunMicros > 0:
+		a.recordStart(j, job.Duration((c.RunMicros+500)/1000))
+	case c.Outcome == job.OutcomeLost, c.Outcome == job.OutcomeRevoked, c.Outcome == job.OutcomeCancelled: // the handler may not have started
+	case j.StartedAt == 0:
+		a.recordStart(j, a.Now.Sub(last.DispatchedAt))
+	}
+	last.FinishedAt = a.Now
+	last.Outcome = c.Outcome
+	last.Error = c.Error
+	last.OutputBytes = c.OutputBytes
+	a.history.RecordAttempt(j, len(j.Attempts)-1)
+	ShortenOldErrors(j.Attempts)
+	if suspended := c.Outcome == job.OutcomeSnoozed && (len(c.Waits) > 0 || c.Replay); !suspended && !c.Uncounted {
+		IncrementOutcomeCounter(j, c.Outcome)
+	}
+}
+
+// MaxAttemptsWithFullError is how many of a job's latest errors are stored in full. Older errors
+// are shortened. Otherwise, reading a job with 200 stack traces could use hundreds of megabytes.
+const MaxAttemptsWithFullError = 5
+
+// ShortenOldErrors keeps the latest MaxAttemptsWithFullError errors intact. For each older error,
+// it removes the stack trace and truncates the message.
+//
+// It modifies the slice in place, so the caller must own the slice. The errors themselves may be
+// shared with other slices, because each error is copied before it is changed.
+func ShortenOldErrors(attempts []job.Attempt) {
+	newer := 0
+	for i := range slices.Backward(attempts) {
+		f := attempts[i].Error
+		if f == nil {
+			continue
+		}
+		if newer++; newer > MaxAttemptsWithFullError && (f.Stack != "" || len(f.Message) > record.MaxEventDetailBytes+len("…")) {
+			short := *f
+			short.Message, short.Stack = record.TruncateEventDetail(f.Message), ""
+			attempts[i].Error = &short
+		}
+	}
+}
+
+func IncrementOutcomeCounter(j *model.Job, o job.Outcome) {
+	switch o {
+	case job.OutcomeFailed, job.OutcomeTimedOut:
+		j.Failures++
+	case job.OutcomeLost:
+		j.Lost++
+	case job.OutcomeSnoozed:
+		j.Snoozed++
+	case job.OutcomeCompleted, job.OutcomeRevoked, job.OutcomeCancelled:
+	}
+}
+
+// setNextReadyTime sets the time at which a job becomes ready for its next attempt. The first
+// matching rule applies:
+//   - If c.Waits is set, the job waits for the timers or signals of those steps.
+//   - If c.RunAt is set, the job becomes ready at that time.
+//   - If the attempt was revoked or lost, the job was not at fault. It keeps its ready time, and
+//     therefore its position in the queue.
+//   - Otherwise the job is ready now.
+func (a *attemptApplier) setNextReadyTime(j *model.Job, c *command.FinishAttempt) {
+	switch {
+	case len(c.Waits) > 0:
+		a.steps.SuspendJob(j, c.Waits, c.Shielded)
+	case c.RunAt != 0:
+		j.ReadyAt = c.RunAt
+	case c.Outcome == job.OutcomeRevoked || c.Outcome == job.OutcomeLost:
+	default:
+		j.ReadyAt = a.Now
+	}
+}
+
+// setResultOrError copies the attempt's result or error to the job and clears any cancellation
+// request.
+func setResultOrError(j *model.Job, c *command.FinishAttempt) {
+	if c.Outcome == job.OutcomeCompleted {
+		j.Result, j.ResultBytes, j.Error = c.Result, c.ResultBytes, nil
+	} else if c.Error != nil && !c.Replay {
+		j.Error = c.Error
+	}
+	j.CancelRequested = false
+	if j.State != job.Cancelled && !j.CleaningUp() {
+		j.CancelReason = ""
+	}
+}
+
+// FinishEventType returns the event type for an attempt that finished with outcome o and left its
+// job in state next.
+func FinishEventType(o job.Outcome, next job.State) job.EventType {
+	switch next {
+	case job.Completed:
+		return job.JobCompleted
+	case job.Failed:
+		return job.JobFailed
+	case job.TimedOut:
+		return job.JobTimedOut
+	case job.Cancelled:
+		return job.JobCancelled
+	default: // the job will run again
+	}
+	switch o {
+	case job.OutcomeLost:
+		return job.JobLost
+	case job.OutcomeRevoked:
+		return job.JobRevoked
+	case job.OutcomeSnoozed:
+		return job.JobSnoozed
+	default:
+		return job.JobRetrying
+	}
+}

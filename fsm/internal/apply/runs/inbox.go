@@ -1,0 +1,263 @@
+package runs
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// Inbox delivers messages from clients, jobs and other runs to workflow runs.
+type Inbox struct {
+	*entry.Context
+	items *tables.RunItemTable
+
+	runs   *store.Runs
+	quotas *store.Quotas
+	locks  *rolloutLocker
+}
+
+func (a *Inbox) commands() []entry.Handler {
+	return []entry.Handler{entry.WithResult(a.sendRunMessage)}
+}
+
+// Each workflow run has an inbox. Appending a message to the inbox emits an event, which wakes the
+// leader. The leader processes the inbox and proposes a transition. If another transition of the
+// same run is applied first, the proposed transition is rejected.
+
+// maxInboxMessages is the maximum number of client messages that a workflow run can receive between
+// two transitions. Step results do not count toward the limit. They need no limit, because each
+// started step produces only one result.
+const maxInboxMessages = 1000
+
+// A large step output is "spilled": it is stored in a separate row instead of in the run's inbox
+// (see model.SpilledPayloadItemRef). The more messages the inbox holds, the smaller the outputs
+// that are spilled:
+//
+//	messages in the inbox             spill outputs larger than
+//	any number                        maxInboxOutputBytes
+//	at least minInboxLengthToSpill    maxInlineOutputBytes
+//	at least backlogInboxLength       maxBacklogOutputBytes
+const (
+	maxInboxOutputBytes   = 256 << 10
+	minInboxLengthToSpill = 8
+	maxInlineOutputBytes  = 1 << 10
+	BacklogInboxLength    = 2048
+	MaxBacklogOutputBytes = 128
+)
+
+func shouldSpillOutput(output, messages int) bool {
+	switch {
+	case messages >= BacklogInboxLength:
+		return output > MaxBacklogOutputBytes
+	case messages >= minInboxLengthToSpill:
+		return output > maxInlineOutputBytes
+	}
+	return output > maxInboxOutputBytes
+}
+
+// MinInboxLengthToShorten keeps the inbox of a workflow run from growing too large. Once the inbox
+// holds this many messages, new step results are truncated.
+//
+// A run can have thousands of steps and loop items in flight. Each result can carry 4 KiB of error
+// text, plus a 4 KiB summary of the job's durable steps.
+const MinInboxLengthToShorten = 256
+
+// Append appends a message to the inbox of a run. It does nothing if the run was deleted.
+func (a *Inbox) Append(id job.ID, m *model.RunMessage, text string) {
+	old := a.runs.Find(id)
+	if old == nil || isRedundantMessage(old.Inbox, m) {
+		return
+	}
+	next := new(*old)
+	if m.Force && m.Kind == model.RunCompensate {
+		next.MayUndoThrough = *a.LastID
+	}
+	m.At = cmp.Or(m.At, a.Now) // a signal forwarded from another run keeps its original timestamp
+	if m.Kind == model.RunStepEnded && shouldSpillOutput(len(m.Payload), len(old.Inbox)) {
+		m = a.spillOutput(old, *m)
+	}
+	if m.Kind == model.RunStepEnded && len(old.Inbox) >= MinInboxLengthToShorten {
+		m = trimRunMessage(*m)
+	}
+	if m.Kind == model.RunRetry || m.Kind == model.RunCompensate {
+		next.ReopenedBy = cmp.Or(m.By, old.ReopenedBy)
+	}
+	next.Inbox = append(old.Inbox, *m) //nolint:gocritic // versions share the array, and none reads past its own length
+	next.NoteInboxMessage(m)
+	a.runs.Grow(next, record.InboxMessageSize(m))
+	a.Events.EmitRun(job.RunNotified, next, text)
+}
+
+// trimRunMessage returns a copy of m with a truncated error message and without the summary of the
+// job's durable steps. The summary is safe to omit because it is used only for display.
+func trimRunMessage(m model.RunMessage) *model.RunMessage {
+	m.JobSteps = nil
+	if m.Error != nil {
+		m.Error = new(*m.Error)
+		m.Error.Message = record.TruncateEventDetail(m.Error.Message)
+	}
+	return &m
+}
+
+// isRedundantMessage reports whether a new cancel or pause message would only repeat a message that
+// is already in the inbox. It returns false for all other kinds.
+//
+// A repeat is not redundant if the run may have resumed in between. For example, a new pause is
+// redundant if the inbox holds [pause], but not if it holds [pause, resume].
+func isRedundantMessage(inbox []model.RunMessage, m *model.RunMessage) bool {
+	if m.Kind != model.RunCancel && m.Kind != model.RunPause {
+		return false
+	}
+	for i := range slices.Backward(inbox) {
+		switch inbox[i].Kind {
+		case m.Kind:
+			escalates := m.Terminate && !inbox[i].Terminate
+			otherSender := m.Kind == model.RunPause && m.Run != inbox[i].Run // a user's pause outlasts the parent's
+			if !escalates && !otherSender {
+				return true
+			}
+		case model.RunResume, model.RunRetry, model.RunCompensate, model.RunRecover, model.RunAdmit:
+			return false
+		default:
+		}
+	}
+	return false
+}
+
+// countsTowardInboxLimit reports whether a kind of message counts toward maxInboxMessages. The
+// remaining kinds cannot flood the inbox:
+//   - A step finishes only once.
+//   - A workflow run is admitted only once.
+//   - Redundant cancellations and pauses are dropped.
+func countsTowardInboxLimit(kind model.RunMessageKind) bool {
+	switch kind {
+	case model.RunSignal, model.RunVote, model.RunResume, model.RunRetry, model.RunCompensate, model.RunRecover:
+		return true
+	default:
+		return false
+	}
+}
+
+// inboxFull reports whether another client message with a payload of size bytes would exceed the
+// inbox's limits.
+func inboxFull(inbox []model.RunMessage, size int) bool {
+	n := 0
+	for i := range inbox {
+		if countsTowardInboxLimit(inbox[i].Kind) {
+			n, size = n+1, size+len(inbox[i].Payload)
+		}
+	}
+	return n >= maxInboxMessages || n > 0 && size > job.MaxRunSignalBytes
+}
+
+// spillOutput moves m's payload to a separate row and returns a message that refers to that row.
+func (a *Inbox) spillOutput(run *model.Run, m model.RunMessage) *model.RunMessage {
+	m.SpilledPayloadRow = 1
+	for i := len(run.Inbox) - 1; i >= 0 && m.SpilledPayloadRow == 1; i-- {
+		m.SpilledPayloadRow = run.Inbox[i].SpilledPayloadRow + 1
+	}
+	ref := model.SpilledPayloadItemRef(run.ID, m.SpilledPayloadRow)
+	a.items.Put(ref, &model.RunItem{StepRef: ref, State: job.StepCompleted, Output: m.Payload})
+	m.Payload = nil
+	return &m
+}
+
+func (a *Inbox) removeSpilledOutputs(run job.ID, messages []model.RunMessage) {
+	for i := range messages {
+		if n := messages[i].SpilledPayloadRow; n != 0 {
+			a.items.Remove(model.SpilledPayloadItemRef(run, n))
+		}
+	}
+}
+
+// sendRunMessage appends a client message, such as a signal or cancellation, to a run's inbox.
+func (a *Inbox) sendRunMessage(c *command.SendRunMessage, r *command.Result) *job.Error {
+	old, err := a.runs.Require(c.Run)
+	if err != nil {
+		return err
+	}
+	if c.Message.Kind == model.RunResume && c.Message.Run == 0 { // a user sent it, not the parent
+		if err := a.checkParentNotPaused(old); err != nil {
+			return err
+		}
+	}
+	if isStaleVote(old, &c.Message) {
+		return job.Errorf(job.Conflict, "no_pending_approval", "the request of step %s was decided or replaced before the vote arrived", c.Message.Step).
+			WithHint("review the run again with `orrery run show %d`", old.ID)
+	}
+	if countsTowardInboxLimit(c.Message.Kind) && inboxFull(old.Inbox, len(c.Message.Payload)) {
+		return job.Errorf(job.Overloaded, "run_busy", "run %d has too many unprocessed messages", old.ID).
+			WithHint("try again shortly")
+	}
+	if err := a.quotas.AdmitRunMessage(old, &c.Message); err != nil {
+		return err
+	}
+	m := c.Message
+	m.By, m.At = a.Actor, a.Now
+	if m.Kind == model.RunAdmit && old.HasRolloutLock() {
+		a.locks.take(old, &m)
+	}
+	r.Job = old.ID
+	a.Append(old.ID, &m, m.Kind.String())
+	return nil
+}
+
+// isStaleVote reports whether m is a vote for an attempt that is no longer waiting.
+func isStaleVote(r *model.Run, m *model.RunMessage) bool {
+	if m.Kind != model.RunVote || m.AttemptID == 0 {
+		return false
+	}
+	st := r.Step(m.Step)
+	return st == nil || st.State != job.StepWaiting || st.AttemptID != m.AttemptID
+}
+
+// copyOutputs fills in step and item outputs in c.Transition. Each entry of c.OutputRefs
+// names an output and the inbox message whose payload becomes that output.
+func (a *Inbox) copyOutputs(run *model.Run, c *command.AdvanceRun) *job.Error {
+	for _, ref := range c.OutputRefs {
+		var output *job.JSON
+		switch {
+		case ref.TargetIndex < 0:
+		case ref.TargetIsItem && ref.TargetIndex < len(c.Transition.ChangedItems):
+			output = &c.Transition.ChangedItems[ref.TargetIndex].Output
+		case !ref.TargetIsItem && ref.TargetIndex < len(c.Transition.ChangedSteps):
+			output = &c.Transition.ChangedSteps[ref.TargetIndex].Output
+		}
+		if output == nil || ref.InboxIndex < 0 || ref.InboxIndex >= len(run.Inbox) {
+			return job.Errorf(job.Invalid, "invalid_transition", "a transition of run %d has an invalid output reference: %+v", run.ID, ref)
+		}
+		m := &run.Inbox[ref.InboxIndex]
+		if *output = m.Payload; m.SpilledPayloadRow != 0 {
+			row := entry.Load(a.items.Get, model.SpilledPayloadItemRef(run.ID, m.SpilledPayloadRow))
+			if row != nil {
+				*output = row.Output
+			}
+		}
+	}
+	return nil
+}
+
+// checkParentNotPaused returns a rejection if the parent of the run r is paused. If the parent's
+// own ancestors are paused too, the rejection names the topmost run in that chain of paused runs.
+func (a *Inbox) checkParentNotPaused(r *model.Run) *job.Error {
+	origin := r
+	for origin.Parent != nil {
+		parent := a.runs.Find(origin.Parent.Run)
+		if parent == nil || parent.PausedAt == 0 {
+			break
+		}
+		origin = parent
+	}
+	if origin == r {
+		return nil
+	}
+	return job.Errorf(job.Conflict, "parent_paused", "run %d cannot be resumed, because it is part of run %d, which is paused", r.ID, origin.ID).
+		WithHint("resume run %d instead", origin.ID)
+}

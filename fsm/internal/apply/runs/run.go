@@ -1,0 +1,159 @@
+package runs
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/auth/access"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// runApplier starts and deletes workflow runs.
+type runApplier struct {
+	*entry.Context
+	items *tables.RunItemTable
+	keys  *tables.KeyTable
+
+	runs        *store.Runs
+	quotas      *store.Quotas
+	workflows   *WorkflowApplier
+	locks       *rolloutLocker
+	chains      *runChainer
+	inbox       *Inbox
+	transitions *transitionApplier
+}
+
+func (a *runApplier) commands() []entry.Handler {
+	return []entry.Handler{entry.WithResult(a.startRun), entry.WithResult(a.deleteRuns)}
+}
+
+// startRun creates a workflow run, or returns the existing run for a repeated idempotency key.
+func (a *runApplier) startRun(c *command.StartRun, r *command.Result) *job.Error {
+	key := record.RunIdempotencyKey(a.Namespace, c.IdempotencyKey)
+	if c.IdempotencyKey != "" {
+		owner := entry.Load(a.keys.Get, key)
+		if owner.ID != 0 && !a.Catalog.InDeletedNamespace(a.Namespace, owner.ID) {
+			if err := a.checkMayShareRunKey(c.IdempotencyKey, owner.ID); err != nil {
+				return err
+			}
+			if !owner.MatchesBody(c.BodyHash) {
+				return jobs.ErrIdempotencyKeyReused(c.IdempotencyKey)
+			}
+			r.Job, r.Existing = owner.ID, true
+			return nil
+		}
+	}
+	if err := cmp.Or(a.workflows.CheckExists(a.Namespace, &c.Spec), a.quotas.Check(a.Namespace, 0, 1)); err != nil {
+		return err
+	}
+	link, err := a.chains.admitRunToChain(c)
+	if err != nil {
+		return err
+	}
+	a.quotas.CountSubmissions(a.Namespace, 1)
+	run := a.runs.NewRun(&c.Spec, c.IdempotencyKey)
+	run.Chain, run.CreatedBy = link, cmp.Or(c.CreatedBy, a.Actor)
+	a.addStartInitiators(run, c)
+	a.claimRunKey(run, c.BodyHash)
+	a.runs.Store(nil, run)
+	a.Events.EmitRun(job.RunSubmitted, run, run.Workflow)
+	r.Job = run.ID
+	return a.transitions.applyPrepared(c.FirstTransition, run.ID, r)
+}
+
+// claimRunKey stores the idempotency key of a new run, if it has one. A run of a deleted namespace may
+// still hold the key. That run loses it, so that deleting the old run does not delete the new run's key.
+func (a *runApplier) claimRunKey(r *model.Run, bodyHash []byte) {
+	if r.IdempotencyKey == "" {
+		return
+	}
+	key := record.RunIdempotencyKey(r.Namespace, r.IdempotencyKey)
+	if owner := entry.Load(a.keys.Get, key); owner.ID != 0 {
+		if old := a.runs.Find(owner.ID); old != nil {
+			next := new(*old)
+			next.IdempotencyKey = ""
+			a.runs.Store(old, next)
+		}
+	}
+	a.keys.Put(key, r.ID, bodyHash)
+}
+
+// deleteRuns deletes the listed workflow runs that have finished. It keeps a child run whose parent
+// still exists, unless the child is superseded. It also keeps the root of a chain while any run in
+// the chain is unfinished, and a run that has an unprocessed retry.
+func (a *runApplier) deleteRuns(c *command.DeleteRuns, r *command.Result) *job.Error {
+	for _, id := range c.Runs {
+		run := a.runs.Find(id)
+		if run == nil || !c.AllNamespaces && run.Namespace != a.Namespace {
+			continue
+		}
+		if c.FinishedBy != 0 && run.FinishedAt > c.FinishedBy {
+			continue
+		}
+		if orphan := c.AllNamespaces && a.Catalog.InDeletedNamespace(run.Namespace, id); !orphan && mayContinue(run) {
+			continue
+		}
+		if run.Parent != nil {
+			parent := a.runs.Find(run.Parent.Run)
+			if parent != nil && !run.IsSuperseded(parent) {
+				continue // the parent may still read, compensate or retry this run
+			}
+		}
+		if run.IdempotencyKey != "" {
+			a.keys.Remove(record.RunIdempotencyKey(run.Namespace, run.IdempotencyKey))
+		}
+		if run.HasItemRows || slices.ContainsFunc(run.Steps, func(s model.RunStep) bool { return s.Loop != nil }) {
+			a.items.RemoveRun(id)
+		}
+		a.inbox.removeSpilledOutputs(id, run.Inbox)
+		a.runs.Store(run, nil)
+		if !a.PredatesNamespace(run.Namespace, id) {
+			a.Events.EmitRun(job.RunDeleted, run, "")
+		}
+		r.AffectedCount++
+	}
+	if c.OldestRun != 0 {
+		a.locks.prune(c.OldestRun)
+	}
+	r.Jobs = c.Runs // record the IDs, so that a retry of the request gets them too
+	return nil
+}
+
+// mayContinue reports whether r, or the chain that it is the root of, has work left.
+func mayContinue(r *model.Run) bool {
+	return !r.State.Ended() || r.HasUnprocessedRetry() || entry.CopyOrZero(r.ChainTotals).OpenRuns > 0
+}
+
+// checkMayShareRunKey is like checkMayShareKey, for the idempotency key of a run. The keys of triggers
+// are exempt, so that deduplication still works after a workflow's identity changes. This is safe
+// because clients cannot use those keys.
+func (a *runApplier) checkMayShareRunKey(key string, id job.ID) *job.Error {
+	p := a.PrincipalNamed(a.Actor)
+	if a.OperatesNamespace(p) || model.IsTriggerIdempotencyKey(key) {
+		return nil
+	}
+	r := a.runs.Find(id)
+	if r != nil && p.CheckOwned(access.Target{Namespace: r.Namespace, Workflow: r.Workflow}, r.CreatedBy) != nil {
+		return jobs.ErrKeyHeldByOther(p, "idempotency key")
+	}
+	return nil
+}
+
+// addStartInitiators sets the initiators of the new run that c starts.
+func (a *runApplier) addStartInitiators(r *model.Run, c *command.StartRun) {
+	AddInitiators(r, a.Actor, c.Initiator)
+	if c.TriggeringRunID == 0 {
+		return
+	}
+	origin := a.runs.Find(c.TriggeringRunID)
+	if origin != nil {
+		inheritInitiators(r, origin)
+	}
+}

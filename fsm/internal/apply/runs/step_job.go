@@ -1,0 +1,99 @@
+package runs
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// NotifyStepEnded reports the outcome of j to its run, if j executes a workflow step and has just
+// finished.
+func (a *Inbox) NotifyStepEnded(old, j *model.Job) {
+	if j.RunStep == nil || !j.State.Terminal() || old.State.Terminal() {
+		return
+	}
+	m := StepEndedMessage(j)
+	a.Append(j.RunStep.Run, m, stepEventDetail(m))
+}
+
+// StepEndedMessage returns the inbox message that reports a finished job's outcome to its run. j
+// must be in a terminal state and have a RunStep.
+func StepEndedMessage(j *model.Job) *model.RunMessage {
+	m := &model.RunMessage{Kind: model.RunStepEnded, Step: j.RunStep.Step, Item: j.RunStep.Item, Job: j.ID, State: job.StepFailed}
+	switch j.State { //nolint:exhaustive // only terminal states occur here
+	case job.Completed:
+		m.State, m.Payload = job.StepCompleted, StepOutput(j)
+		if len(m.Payload) > job.MaxStepOutputBytes {
+			m.Payload, m.OutputOmitted = nil, true
+		}
+	case job.Cancelled:
+		m.State = job.StepCancelled
+	case job.TimedOut:
+		m.State = job.StepTimedOut
+	}
+	if m.State != job.StepCompleted {
+		m.Error = &job.RunError{Kind: j.State.String(), Message: cmp.Or(j.CancelReason, fmt.Sprintf("job %d finished with state %s", j.ID, j.State))}
+		if j.Error != nil && j.State != job.Cancelled {
+			m.Error = &job.RunError{
+				Kind: j.Error.Kind, BaseKinds: j.Error.BaseKinds, Message: record.TruncateEventDetail(j.Error.Message),
+				ExitCode: j.Error.ExitCodeOrZero(), HTTPStatus: j.Error.HTTPStatus,
+			}
+		}
+		if !j.EverStarted() {
+			m.Flags = model.JobNeverStarted
+		}
+		// A handler can also report this kind, but then the job has started.
+		if j.Error != nil && j.Error.Kind == model.AgentUnreachableErrorKind {
+			if m.State, m.Error.Kind = job.StepFailed, model.AgentUnreachableErrorKind; j.EverStarted() {
+				m.Error.Kind = model.AgentLostErrorKind
+			}
+		}
+		m.Error.Step, m.Error.Item = j.RunStep.Step, j.RunStep.Item
+	}
+	if hasDurableWork(j.Steps) {
+		m.Flags |= model.HasDurableWork
+	}
+	if m.Item == 0 { // omit the summary of durable steps for a loop item, because a run may have a million items
+		m.JobSteps = model.SummarizeSteps(j.Steps)
+	}
+	return m
+}
+
+// hasDurableWork reports whether a job with the steps s, which may be nil, may have completed more than sleeps and
+// waits. Every child counts, because even a failed child may have completed steps of its own.
+func hasDurableWork(s *job.Steps) bool {
+	if s == nil {
+		return false
+	}
+	didWork := func(step job.Step) bool {
+		if step.Children != nil && step.Children.Stored > 0 {
+			return true
+		}
+		return step.Error == nil && step.Kind != job.StepSleep && step.Kind != job.StepSignal
+	}
+	hasChildren := func(step job.ChildStep) bool { return step.Children.Stored > 0 }
+	return s.More > 0 || s.Continuations > 0 || slices.ContainsFunc(s.Done, didWork) || slices.ContainsFunc(s.ChildSteps, hasChildren)
+}
+
+func StepOutput(j *model.Job) job.JSON {
+	if len(j.ResultBytes) == 0 {
+		return j.Result
+	}
+	text, err := json.Marshal(j.ResultBytes) // binary results are base64-encoded, as in the API
+	if err != nil {
+		return nil
+	}
+	return text
+}
+
+func stepEventDetail(m *model.RunMessage) string {
+	if m.Item > 0 {
+		return fmt.Sprintf("item %d of %s %s", m.Item, m.Step, m.State)
+	}
+	return model.StepLabel(m.Step) + " " + m.State.String()
+}

@@ -1,0 +1,285 @@
+package runs
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// transitionApplier stores the transitions that the leader computes for workflow runs.
+type transitionApplier struct {
+	*entry.Context
+	runs        *store.Runs
+	quotas      *store.Quotas
+	submissions *jobs.SubmissionApplier
+	control     *jobs.Controller
+	workflows   *WorkflowApplier
+	locks       *rolloutLocker
+	chains      *runChainer
+	inbox       *Inbox
+}
+
+func (a *transitionApplier) commands() []entry.Handler {
+	return []entry.Handler{entry.NoResult(a.claimRequest), entry.WithResult(a.advanceRun)}
+}
+
+// applyPrepared applies a transition that the leader computed in advance and attached to
+// the current command. An outdated transition is skipped. A transition is outdated if the workflow
+// run advanced or received other messages after the leader computed it.
+func (a *transitionApplier) applyPrepared(c *command.AdvanceRun, id job.ID, r *command.Result) *job.Error {
+	if c == nil {
+		return nil
+	}
+	run := a.runs.Find(id)
+	isCurrent := run != nil && run.TransitionCount == c.ExpectedTransitionCount && len(run.Inbox) == c.Transition.ConsumedMessageCount
+	if !isCurrent || a.reopensRunWithoutWorkflow(run, c) {
+		return nil
+	}
+	c.Run = id
+	for i := range c.Transition.ChangedItems {
+		c.Transition.ChangedItems[i].Run = id
+	}
+	for i := range c.JobsToSubmit {
+		c.JobsToSubmit[i].RunStep.Run = id
+	}
+	for i := range c.RunsToStart {
+		if ref := c.RunsToStart[i].Parent; ref != nil {
+			ref.Run = id
+		} else {
+			c.RunsToStart[i].Cause.ID = id.String()
+		}
+	}
+	for i := range c.MessagesToRuns {
+		if of := c.MessagesToRuns[i].NewParentStep; of != nil {
+			of.Run = id
+		}
+	}
+	var own command.Result
+	if err := a.advanceRun(c, &own); err != nil {
+		return err
+	}
+	r.Run, r.Transitioned, r.Dispatched = id, true, own.Dispatched
+	return nil
+}
+
+// advanceRun applies a transition to a workflow run. It also starts and cancels the jobs and child
+// runs that the transition specifies.
+func (a *transitionApplier) advanceRun(c *command.AdvanceRun, r *command.Result) *job.Error {
+	old, err := a.runs.Require(c.Run)
+	if err != nil {
+		return err
+	}
+	if old.TransitionCount != c.ExpectedTransitionCount {
+		return job.Errorf(job.Conflict, "run_advanced", "run %d has advanced since this transition was computed", old.ID)
+	}
+	if a.reopensRunWithoutWorkflow(old, c) {
+		return ErrNoWorkflow(old.Workflow)
+	}
+	if err := a.inbox.copyOutputs(old, c); err != nil {
+		return err
+	}
+	next := model.ApplyTransition(old, &c.Transition)
+	a.inbox.removeSpilledOutputs(old.ID, old.Inbox[:len(old.Inbox)-len(next.Inbox)])
+	for i := range next.Steps {
+		if s := &next.Steps[i]; s.State == job.StepWaiting && s.WaitStartLogIndex == 0 {
+			s.WaitStartLogIndex = a.Index
+		}
+	}
+	for i := range c.Transition.ChangedItems {
+		if it := &c.Transition.ChangedItems[i]; it.Removed {
+			a.runs.PutItem(next, it.StepRef, nil)
+		} else {
+			a.runs.PutItem(next, it.StepRef, it)
+		}
+	}
+	a.emitStepEvents(next, c.Events)
+	a.startWorkAndStore(old, next, c, r)
+	a.cancelJobsAndMessageRuns(next, c)
+	if !c.Transition.RunEnded {
+		a.Events.EmitRun(job.RunAdvanced, next, transitionEventDetail(c.Transition.ChangedSteps, next))
+		return nil
+	}
+	a.finishRun(next)
+	return nil
+}
+
+// startWorkAndStore creates the jobs and child runs of a transition, links them to their steps in next,
+// and stores next. A step whose work cannot start gets a failure in the inbox.
+func (a *transitionApplier) startWorkAndStore(old, next *model.Run, c *command.AdvanceRun, r *command.Result) {
+	r.Job, r.Dispatched = next.ID, len(c.JobsToSubmit) > 0
+	find := next.StepFinder(len(c.JobsToSubmit) + len(c.RunsToStart) + len(c.MessagesToRuns) + len(c.StepEndedMessages))
+	rejected := a.insertStepJobs(next, find, c, r)
+	for i := range c.MessagesToRuns {
+		a.linkStepToJobOrRun(next, find, c.MessagesToRuns[i].NewParentStep, 0, c.MessagesToRuns[i].Run)
+	}
+	chain, children, ended := a.chains.newChildRuns(next, c)
+	ended = slices.Concat(ended, rejected)
+	for _, child := range children {
+		a.linkStepToJobOrRun(next, find, child.Parent, 0, child.ID)
+	}
+	for i := range ended {
+		a.linkStepToJobOrRun(next, find, &job.StepRef{Run: next.ID, Step: ended[i].Step, Item: ended[i].Item}, 0, 0)
+	}
+	// Store the parent run before its children. If the parent is the root of its chain, storing a
+	// child updates the chain totals in the parent's row. Storing the parent afterward would
+	// overwrite the updated totals.
+	a.runs.Store(old, next)
+	for _, child := range children {
+		a.runs.Store(nil, child)
+	}
+	a.chains.saveChainTotals(chain)
+	for i := range ended {
+		a.inbox.Append(next.ID, &ended[i], stepEventDetail(&ended[i]))
+	}
+}
+
+// finishRun reports the end of a stored run and releases what the run held.
+func (a *transitionApplier) finishRun(next *model.Run) {
+	text := next.State.String()
+	if next.Error != nil {
+		text += ": " + next.Error.Message
+	}
+	a.Events.EmitRun(job.RunEnded, next, text)
+	a.locks.removeLockUse(next)
+	a.workflows.retainWorkflowForRollback(next)
+	a.notifyParentRun(next)
+}
+
+// reopensRunWithoutWorkflow reports whether c would reopen a finished run whose workflow no longer
+// exists. This can happen if the workflow was deleted after the leader computed c.
+func (a *transitionApplier) reopensRunWithoutWorkflow(r *model.Run, c *command.AdvanceRun) bool {
+	return r.State.Ended() && !c.Transition.Status.State.Ended() && a.workflows.workflowOf(r) == nil
+}
+
+// insertStepJobs creates the jobs of a transition. It returns a failed step result for each job that
+// the namespace has no room for.
+func (a *transitionApplier) insertStepJobs(run *model.Run, find func(string) *model.RunStep, c *command.AdvanceRun, r *command.Result) (rejected []model.RunMessage) {
+	for i := range c.JobsToSubmit {
+		s := &c.JobsToSubmit[i]
+		if s.RunStep != nil {
+			if exceeded := a.quotas.CheckStepStorage(run, s.RunStep.Step); exceeded != nil {
+				rejected = append(rejected, stepFailure(*s.RunStep, exceeded.Code, exceeded.Message))
+				r.Dispatched = r.Dispatched && s.Assign == nil
+				continue
+			}
+		}
+		id, dispatched := a.submissions.InsertJob(s, 0, run)
+		r.Dispatched = r.Dispatched && dispatched == (s.Assign != nil)
+		a.linkStepToJobOrRun(run, find, s.RunStep, id, 0)
+	}
+	return rejected
+}
+
+// linkStepToJobOrRun records which job or child run executes a step or loop item. It modifies the
+// step in place. This is safe because the step belongs to a new version of the workflow run, which
+// readers cannot see yet.
+func (a *transitionApplier) linkStepToJobOrRun(run *model.Run, find func(string) *model.RunStep, ref *job.StepRef, id, child job.ID) {
+	if ref == nil {
+		return
+	}
+	if ref.Item > 0 {
+		a.runs.PutItem(run, *ref, &model.RunItem{StepRef: *ref, State: job.StepRunning, Job: id, Child: child})
+		return
+	}
+	if s := find(ref.Step); s != nil {
+		s.Job, s.Run = id, child
+	}
+}
+
+// emitStepEvents adds the events of a run's "emit" steps to the feed. If r is a child run that
+// executes a loop iteration, the events carry the ID of the enclosing workflow run instead of r's
+// ID. This matches the value of run.id in expressions.
+func (a *transitionApplier) emitStepEvents(r *model.Run, events []model.CustomEvent) {
+	for len(events) > 0 && r.LoopStep != "" && r.Parent != nil {
+		parent := a.runs.Find(r.Parent.Run)
+		if parent == nil {
+			break
+		}
+		r = parent
+	}
+	for i := range events {
+		a.Events.EmitCustom(r.Namespace, &events[i], r.ID).Initiator = r.CreatedBy
+	}
+}
+
+// cancelJobsAndMessageRuns cancels the jobs in c.JobsToCancel and delivers c.MessagesToRuns.
+// It skips a job that has already finished, because the workflow run has already
+// been sent that job's result.
+func (a *transitionApplier) cancelJobsAndMessageRuns(run *model.Run, c *command.AdvanceRun) {
+	for _, id := range c.JobsToCancel {
+		_ = a.control.CancelJob(&command.Cancel{Job: id, Reason: fmt.Sprintf("cancelled by run %d", c.Run)}, new(command.Result))
+	}
+	for i := range c.MessagesToRuns {
+		x := &c.MessagesToRuns[i]
+		a.reparentRun(run, x)
+		a.inbox.Append(x.Run, new(x.Message), x.Message.Kind.String())
+	}
+}
+
+// reparentRun attaches a finished child run to a new parent step, so that the child can be
+// compensated or retried.
+func (a *transitionApplier) reparentRun(parent *model.Run, x *command.MessageToRun) {
+	if x.NewParentStep == nil {
+		return
+	}
+	old := a.runs.Find(x.Run)
+	if old == nil {
+		return
+	}
+	next := new(*old)
+	next.Parent, next.ReopenedBy = x.NewParentStep, parent.ReopenedBy
+	a.runs.Store(old, next)
+}
+
+// notifyParentRun sends the outcome of a finished child run to its parent's inbox.
+func (a *transitionApplier) notifyParentRun(r *model.Run) {
+	if r.Parent == nil {
+		return
+	}
+	m := model.ResultMessage(r)
+	a.inbox.Append(r.Parent.Run, m, stepEventDetail(m))
+}
+
+// transitionEventDetail lists the steps that a transition changed, with their new states.
+func transitionEventDetail(steps []model.RunStep, r *model.Run) string {
+	if len(steps) == 0 {
+		return r.State.String()
+	}
+	var b strings.Builder
+	for i := range steps {
+		if i > 0 {
+			b.WriteString(", ")
+		}
+		if b.Len() > record.MaxEventDetailBytes {
+			break
+		}
+		b.WriteString(model.StepLabel(steps[i].ID))
+		b.WriteByte(' ')
+		b.WriteString(steps[i].State.String())
+	}
+	return b.String()
+}
+
+// claimRequest records that the request of a call or notify step may be sent from now on, or reverses that.
+func (a *transitionApplier) claimRequest(c *command.ClaimRequest) *job.Error {
+	old, err := a.runs.Require(c.Run)
+	if err != nil {
+		return err
+	}
+	if s := old.Step(c.Step); s == nil || s.AttemptID != c.AttemptID || s.Unsent == c.Release {
+		return job.Errorf(job.Conflict, "wrong_state", "step %s of run %d has no unsent request for attempt %d", c.Step, c.Run, c.AttemptID)
+	}
+	next := new(*old)
+	next.Steps = slices.Clone(old.Steps)
+	next.Step(c.Step).Unsent = c.Release
+	a.runs.Grow(next, 0)
+	return nil
+}

@@ -1,0 +1,63 @@
+package schedules
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
+	"github.com/orrery-io/orrery/fsm/internal/apply/runs"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+)
+
+// Components holds the parts of this package that other packages use.
+type Components struct {
+	Schedules *Applier
+	Ticks     *TickApplier
+
+	Handlers []entry.Handler
+}
+
+// New connects the components of this package.
+func New(ctx *entry.Context, t *tables.Set, stores *store.Components, jobRules *jobs.Components, runRules *runs.Components) *Components {
+	outcomes := &outcomeRecorder{Context: ctx, tickRows: t.Ticks}
+	schedules := &Applier{
+		Context:  ctx,
+		rows:     t.Schedules,
+		tickRows: t.Ticks,
+		owners:   stores.Owners,
+		outcomes: outcomes,
+	}
+	ticks := &TickApplier{
+		Context:      ctx,
+		scheduleRows: t.Schedules,
+		audit:        stores.Audit,
+		jobs:         stores.Jobs,
+		runs:         stores.Runs,
+		quotas:       stores.Quotas,
+		dedup:        jobRules.Dedup,
+		workflows:    runRules.Workflows,
+		outcomes:     outcomes,
+		schedules:    schedules,
+	}
+	localTicks := &localTickApplier{
+		Context:      ctx,
+		scheduleRows: t.Schedules,
+		history:      stores.History,
+		jobs:         stores.Jobs,
+		quotas:       stores.Quotas,
+		logs:         jobRules.Logs,
+		outcomes:     outcomes,
+		schedules:    schedules,
+		ticks:        ticks,
+	}
+	return &Components{
+		Schedules: schedules,
+		Ticks:     ticks,
+		Handlers: slices.Concat(
+			schedules.commands(),
+			ticks.commands(),
+			localTicks.commands(),
+		),
+	}
+}

@@ -1,0 +1,7 @@
+// Package schedules applies the commands for schedules and their ticks.
+//
+//   - schedule.go: definitions and pauses
+//   - tick.go: ticks that the leader fires; local.go: ticks that an agent ran by itself
+//   - outcomes.go: the results of recent ticks
+//   - rewind.go: recovery after the clock was set back
+package schedules

@@ -1,0 +1,57 @@
+package schedules
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// RewindSchedules releases the schedules that would wait for a clock that was set back to catch up.
+func (a *Applier) RewindSchedules() {
+	for _, key := range entry.KeysWhere(a.rows.Table, func(s *model.Schedule) bool { return s.MissedTime.Contains(a.Now) }) {
+		a.rewindSchedule(key)
+	}
+}
+
+// rewindSchedule reopens the ticks that a schedule missed when the clock jumped over them. The ticks
+// that it processed after the jump do not fire again.
+func (a *Applier) rewindSchedule(key model.Key) {
+	old := a.rows.Row(key)
+	s := new(*old)
+	if s.TickCursor > s.MissedTime.Through {
+		s.ProcessedEarly = slices.DeleteFunc(slices.Clone(s.ProcessedEarly), func(r model.TimeRange) bool { return r.Through <= s.MissedTime.From })
+		s.ProcessedEarly = append(s.ProcessedEarly, model.TimeRange{From: s.MissedTime.Through + 1, Through: s.TickCursor})
+	}
+	s.TickCursor, s.Next = s.MissedTime.From, s.FirstMissed
+	s.MissedTime, s.LastResumedAt = model.TimeRange{}, min(s.LastResumedAt, a.Now)
+	s.LastTick, s.LastMissAt = min(s.LastTick, a.Now), min(s.LastMissAt, a.Now)
+	clampOutcomes(editOutcomes(s), a.Now)
+	s.Rev = a.Index // rejects ticks that were decided before the clock changed
+	a.rows.Put(key, s)
+	a.Events.Emit(job.ScheduleSet, key, "rewound, because the clock was set back")
+}
+
+func wasProcessedEarly(s *model.Schedule, tick job.Time) bool {
+	return slices.ContainsFunc(s.ProcessedEarly, func(r model.TimeRange) bool { return r.Contains(tick) })
+}
+
+// clampOutcomes moves the future times in o to now. Results are ordered by time, so a success in the
+// future would hide every new failure.
+func clampOutcomes(o *job.ScheduleOutcomes, now job.Time) {
+	clamp := func(r *job.ScheduleResult) *job.ScheduleResult {
+		if r != nil {
+			r = new(*r)
+			r.PlannedAt, r.FinishedAt = min(r.PlannedAt, now), min(r.FinishedAt, now)
+		}
+		return r
+	}
+	o.LastSuccess, o.LastFailure, o.Recent = clamp(o.LastSuccess), clamp(o.LastFailure), slices.Clone(o.Recent)
+	for i := range o.Recent {
+		o.Recent[i] = *clamp(&o.Recent[i])
+	}
+	for _, t := range []*job.Time{&o.FailingSince, &o.MissedSince, &o.OverrunSince, &o.LastOverrun, &o.OpenSince} {
+		*t = min(*t, now)
+	}
+}

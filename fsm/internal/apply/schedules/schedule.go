@@ -1,0 +1,222 @@
+package schedules
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// Applier owns the definitions of schedules.
+type Applier struct {
+	*entry.Context
+	rows     rowcache.SortedTable[model.Key, model.Schedule]
+	tickRows *rowcache.Table[record.TickKey, model.Tick]
+
+	owners   *store.Owners
+	outcomes *outcomeRecorder
+}
+
+func (a *Applier) commands() []entry.Handler {
+	return []entry.Handler{
+		entry.WithResult(a.setSchedule),
+		entry.NoResult(a.pauseOrResumeSchedule),
+		entry.NoResult(a.deleteSchedule),
+	}
+}
+
+// require returns a schedule, or a rejection if the schedule does not exist. If rev is
+// nonzero, it also returns a rejection unless the schedule has that revision.
+func (a *Applier) require(name string, rev uint64) (*model.Schedule, *job.Error) {
+	s := a.rows.Row(a.NamespacedKey(name))
+	switch {
+	case s == nil:
+		return nil, job.ErrScheduleNotFound
+	case rev != 0 && rev != s.Rev:
+		return nil, errScheduleRevision(s)
+	}
+	return s, nil
+}
+
+func errScheduleRevision(s *model.Schedule) *job.Error {
+	return entry.ErrRevisionConflict("schedule", s.Name, s.Rev)
+}
+
+// setSchedule creates a schedule or replaces its definition.
+func (a *Applier) setSchedule(c *command.SetSchedule, r *command.Result) *job.Error {
+	old := a.rows.Row(a.NamespacedKey(c.Name))
+	if err := a.checkLocalSchedule(old, c); err != nil {
+		return err
+	}
+	var next *model.Schedule
+	if old == nil {
+		if c.ExpectedRev != 0 {
+			return job.ErrScheduleNotFound
+		}
+		next = &model.Schedule{ID: a.IssueID(), Namespace: a.Namespace, Name: c.Name, CreatedAt: a.Now, IntervalAnchor: c.IntervalAnchor}
+	} else {
+		if c.ExpectedRev != old.Rev {
+			return errScheduleRevision(old)
+		}
+		if c.TickCursor != 0 && c.TickCursor < old.TickCursor {
+			// The schedule recorded another tick after this command was built, so c.NextTickAt is
+			// out of date. Storing it could skip ticks without reporting them as missed.
+			return errScheduleRevision(old)
+		}
+		if c.TickCursor == 0 && model.ScheduleSpecsEqual(&old.ScheduleSpec, &c.Spec) {
+			r.Existing = true
+			return nil // the definition is unchanged; the command was proposed only to record its request ID
+		}
+		next = new(*old)
+	}
+	next.ScheduleSpec = c.Spec
+	a.outcomes.adjustOutcomesForEdit(old, next)
+	next.UpdatedBy, next.FormerTypes = a.Actor, formerTypes(old, &c.Spec)
+	next.Rev, next.UpdatedAt = a.Index, a.Now
+	if next.Queued != 0 {
+		next.QueuedRun = c.QueuedRunSpec // a queued tick uses the new definition
+	}
+	switch {
+	case c.TickCursor == 0:
+	case old != nil && old.Agent != "":
+		a.editLocalTimes(next, c)
+	default:
+		if old != nil && old.Next > old.TickCursor && old.Next <= c.TickCursor {
+			a.recordSupersededTicks(old, next)
+		}
+		next.TickCursor, next.Next = max(next.TickCursor, c.TickCursor), c.NextTickAt
+	}
+	a.rows.Put(next.Key(), next)
+	detail := "changed"
+	if old == nil {
+		detail = "created"
+	}
+	a.Events.Emit(job.ScheduleSet, next.Key(), detail)
+	r.Existing = old != nil
+	return nil
+}
+
+// recordSupersededTicks is called when a schedule's timing changes. It records the overdue ticks of
+// the old timing, which will now never fire. Ticks can be overdue because the schedule was paused
+// or the cluster had no leader, for example.
+//
+// The recorded count is only a lower bound. An exact count would require evaluating the old cron
+// expressions.
+func (a *Applier) recordSupersededTicks(old, next *model.Schedule) {
+	t := model.Tick{Planned: old.Next, Count: 1, CountIsLowerBound: true, Action: job.TickChanged, Reason: "the schedule's timing changed before the tick fired"}
+	if old.Paused || old.Next <= old.LastResumedAt {
+		t.Action, t.Reason = job.TickPaused, "the schedule's timing changed while the tick was blocked by a pause"
+	}
+	a.outcomes.recordUnfiredTicks(next, t)
+}
+
+// pauseOrResumeSchedule pauses or resumes a schedule. Pausing discards a queued tick.
+func (a *Applier) pauseOrResumeSchedule(c *command.PauseSchedule) *job.Error {
+	old, err := a.require(c.Name, c.ExpectedRev)
+	if err != nil {
+		return err
+	}
+	if !c.Paused && !old.Paused {
+		return nil
+	}
+	next := new(*old)
+	next.Rev, next.UpdatedAt = a.Index, a.Now
+	next.Paused, next.PauseReason, next.PausedUntil, next.PausedBy = c.Paused, c.Reason, c.Until, a.Actor
+	t := job.ScheduleResumed
+	if c.Paused {
+		t = job.SchedulePaused
+		if !old.Paused {
+			next.PausedAt = a.Now
+		}
+		if next.Queued != 0 {
+			a.outcomes.recordUnfiredTicks(next, model.Tick{Planned: next.Queued, Count: 1, Action: job.TickPaused, Reason: "the schedule was paused while the tick was queued"})
+			next.Queued, next.QueuedRun = 0, nil
+		}
+	} else {
+		next.PausedAt, next.PauseReason, next.PausedUntil, next.PausedBy = 0, "", 0, ""
+		next.LastResumedAt = a.LeaderClock
+		if old.PausedUntil != 0 {
+			// The pause may have expired long ago, while there was no leader. Ticks after its expiry
+			// follow the catch-up policy.
+			next.LastResumedAt = min(a.LeaderClock, max(old.PausedUntil, old.LastResumedAt))
+		}
+	}
+	a.rows.Put(next.Key(), next)
+	a.Events.Emit(t, next.Key(), c.Reason)
+	return nil
+}
+
+// SkipDueTicks makes every schedule treat the ticks up to now as paused.
+func (a *Applier) SkipDueTicks() {
+	for _, old := range slices.Collect(a.rows.RowsFrom("")) {
+		next := new(*old)
+		next.Rev, next.UpdatedAt, next.LastResumedAt = a.Index, a.Now, a.LeaderClock
+		a.rows.Put(next.Key(), next)
+	}
+}
+
+// deleteSchedule deletes a schedule and its tick history.
+func (a *Applier) deleteSchedule(c *command.DeleteSchedule) *job.Error {
+	old, err := a.require(c.Name, c.ExpectedRev)
+	if err != nil {
+		return err
+	}
+	for seq := max(1, old.LastHistorySeq-job.MaxTicksKept+1); seq <= old.LastHistorySeq; seq++ {
+		a.tickRows.Remove(record.TickKey{Schedule: old.Key(), Seq: seq})
+	}
+	a.rows.Remove(old.Key())
+	a.owners.Remove("schedule", a.Namespace, c.Name)
+	a.Events.Emit(job.ScheduleDeleted, old.Key(), "")
+	return nil
+}
+
+// checkLocalSchedule rejects a definition that would move an existing schedule to a different
+// agent. It also rejects a new schedule if its agent already has the maximum number of local
+// schedules. For a new schedule, old is nil.
+func (a *Applier) checkLocalSchedule(old *model.Schedule, c *command.SetSchedule) *job.Error {
+	if old != nil && old.Agent != c.Spec.Agent {
+		return job.Errorf(job.Conflict, "schedule_agent_immutable", "cannot change the agent of schedule %s, because the same tick could then run twice", c.Name).
+			WithHint("create a new schedule and delete this one")
+	}
+	if old != nil || c.Spec.Agent == "" {
+		return nil
+	}
+	n := entry.CountWhere(a.rows.Table, func(s *model.Schedule) bool { return s.Agent == c.Spec.Agent && s.Namespace == a.Namespace })
+	if n >= job.MaxLocalSchedules {
+		return job.Errorf(job.Conflict, "too_many_schedules", "agent %s already has the maximum of %d local schedules", c.Spec.Agent, n)
+	}
+	return nil
+}
+
+// editLocalTimes records that a local schedule's tick times changed. It leaves TickCursor unchanged,
+// because the agent may still report ticks of the old definition.
+func (a *Applier) editLocalTimes(s *model.Schedule, c *command.SetSchedule) {
+	unconfirmed := s.UnconfirmedTick
+	if s.AgentRev < a.Settings.RestoreIndex { // the agent has not confirmed the restored times
+		unconfirmed = s.Next
+	}
+	s.Next = c.NextTickAt
+	if unconfirmed != 0 && unconfirmed <= c.TickCursor { // the agent will never receive those times, so it cannot report their ticks
+		a.outcomes.recordUnfiredTicks(s, model.Tick{
+			Planned: unconfirmed, Count: 1, CountIsLowerBound: true, Action: job.TickChanged,
+			Reason: "these times were replaced before the agent confirmed them; any tick that the agent did run has its own entry",
+		})
+	}
+	s.TimesEditedAt, s.UnconfirmedTick = c.TickCursor, c.NextTickAt
+}
+
+// RebaseLocalSchedules is like RebaseTwins, for the revisions of local schedules.
+func (a *Applier) RebaseLocalSchedules() {
+	for _, old := range slices.Collect(a.rows.RowsFrom("")) {
+		if old.Agent != "" {
+			next := new(*old)
+			next.Rev = a.Index
+			a.rows.Put(next.Key(), next)
+		}
+	}
+}

@@ -1,0 +1,351 @@
+package schedules
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/apply/jobs"
+	"github.com/orrery-io/orrery/fsm/internal/apply/runs"
+	"github.com/orrery-io/orrery/fsm/internal/apply/store"
+	"github.com/orrery-io/orrery/fsm/internal/rowcache"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// TickApplier fires the ticks of schedules, and tracks the jobs and runs that they create.
+type TickApplier struct {
+	*entry.Context
+	scheduleRows rowcache.SortedTable[model.Key, model.Schedule]
+
+	audit     *store.AuditLog
+	jobs      *store.Jobs
+	runs      *store.Runs
+	quotas    *store.Quotas
+	dedup     *jobs.Deduplicator
+	workflows *runs.WorkflowApplier
+	outcomes  *outcomeRecorder
+	schedules *Applier
+
+	schedulesReadyToFire []model.Key // schedules that can fire a queued tick after the current command
+}
+
+func (a *TickApplier) commands() []entry.Handler {
+	return []entry.Handler{entry.WithResult(a.recordTick), entry.WithResult(a.triggerScheduleManually)}
+}
+
+// recordTick records the outcome of one tick, or of a range of consecutive ticks. The schedule's
+// cursor only moves forward and leaves no gaps, so each tick is processed exactly once.
+func (a *TickApplier) recordTick(c *command.RecordTick, r *command.Result) *job.Error {
+	old, err := a.schedules.require(c.Schedule, c.ScheduleRev)
+	if err != nil {
+		return err
+	}
+	if c.Planned <= old.TickCursor {
+		return job.Errorf(job.Conflict, "tick_decided", "schedule %s has already processed its ticks up to %s", c.Schedule, old.TickCursor)
+	}
+	if c.RequiredCursor > old.TickCursor {
+		return job.Errorf(job.Conflict, "tick_out_of_order", "schedule %s has unprocessed ticks before %s", c.Schedule, c.Planned)
+	}
+	if wasProcessedEarly(old, c.Planned) && (c.Action.Fires() || c.Action == job.TickQueued) {
+		c = new(*c)
+		c.Action, c.Reason = job.TickSkipped, "already processed while the clock was ahead"
+	}
+	fires := c.Action.Fires()
+	if fires && old.Overlap != job.OverlapAllow && old.Open > 0 {
+		return job.Errorf(job.Conflict, "jobs_open", "schedule %s has %d unfinished jobs", c.Schedule, old.Open)
+	}
+	if fires {
+		reason, rejected := a.tickSkipReason(old, c.RunSpec)
+		if reason != "" {
+			c = new(*c)
+			c.Action, c.Reason, c.Rejected = job.TickSkipped, reason, rejected
+		}
+	}
+	s := new(*old)
+	s.TickCursor, s.Next = max(c.Planned, c.LastPlanned), c.NextTickAt
+	if c.Action == job.TickMissed {
+		s.MissedTime, s.FirstMissed = model.TimeRange{From: old.TickCursor, Through: s.TickCursor}, c.Planned
+	}
+	c.TemplateKeys.StoreIn(&s.Template)
+	t := model.Tick{Planned: c.Planned, Through: c.LastPlanned, Count: max(1, c.Count), CountIsLowerBound: c.CountIsLowerBound, Action: c.Action, Reason: c.Reason}
+	switch {
+	case c.Rejected:
+		a.outcomes.recordRejectedTick(s, &t)
+	case c.Action != job.TickPaused && c.Action != job.TickMissed && overruns(old, t.Planned):
+		a.outcomes.recordOverrun(s, &t)
+	case fires && c.Action == job.TickSkipped:
+		a.outcomes.recordBlockedTick(s, &t)
+	}
+	switch c.Action {
+	case job.TickFired, job.TickCaughtUp:
+		a.createTickJobOrRun(s, &t, c.RunSpec, c.Traceparent)
+		r.Job, r.Run = t.Job, t.Run
+	case job.TickQueued:
+		a.queueTick(s, c.Planned)
+		s.QueuedRun, s.QueuedTraceparent = c.RunSpec, c.Traceparent
+		a.Events.EmitUnfiredTicks(job.ScheduleQueued, s, &t)
+		a.outcomes.appendTickHistory(s, t)
+	case job.TickSkipped, job.TickMissed, job.TickPaused:
+		a.outcomes.recordUnfiredTicks(s, t)
+	default:
+		return job.Errorf(job.Invalid, "unknown_action", "invalid tick action %s", c.Action)
+	}
+	a.scheduleRows.Put(s.Key(), s)
+	return nil
+}
+
+// tickSkipReason checks whether a tick of s can still create its job or workflow run. It returns ""
+// if so, and otherwise the reason for skipping the tick. The result rejected is true if the reason is
+// a failure, and false if the tick is merely obsolete or a duplicate.
+//
+// The check is needed because the state can change after the leader decides to fire a tick,
+// especially while the tick is queued. For example, the workflow may have been deleted.
+func (a *TickApplier) tickSkipReason(s *model.Schedule, run *model.RunSpec) (reason string, rejected bool) {
+	if !matchesScheduleTarget(s, run) {
+		return "the schedule's target changed while the tick was queued", false
+	}
+	if err := cmp.Or(a.checkScheduleIdentity(s), a.workflows.CheckExists(s.Namespace, run), a.quotas.CheckTicks(s, run, 1)); err != nil {
+		return err.Message, true
+	}
+	other := a.dedup.JobHoldingKey(s.Namespace, &s.Template.Spec)
+	if other == 0 {
+		return "", false
+	}
+	return duplicateTickReason(other), false
+}
+
+func duplicateTickReason(holder job.ID) string {
+	return fmt.Sprintf("job %d has the same unique key", holder)
+}
+
+// queueTick queues a tick until all of the schedule's jobs have finished. The new tick replaces any
+// tick that is already queued. If the schedule has no unfinished jobs, the tick fires at the end of
+// the current command.
+func (a *TickApplier) queueTick(s *model.Schedule, planned job.Time) {
+	if s.Queued != 0 {
+		a.outcomes.recordUnfiredTicks(s, model.Tick{Planned: s.Queued, Count: 1, Action: job.TickSkipped, Reason: "replaced by a newer tick while queued"})
+	}
+	s.Queued = planned
+	if s.Open == 0 {
+		a.schedulesReadyToFire = append(a.schedulesReadyToFire, s.Key())
+	}
+}
+
+// FireQueuedTicks runs at the end of a command. It fires the queued tick of each schedule whose
+// jobs have now all finished. No separate command is needed, because the leader decided that the
+// tick should fire when it queued the tick.
+func (a *TickApplier) FireQueuedTicks() {
+	for _, key := range a.schedulesReadyToFire {
+		old := a.scheduleRows.Row(key)
+		if old == nil || !canFireQueuedTick(old) {
+			continue
+		}
+		reason, rejected := a.tickSkipReason(old, old.QueuedRun)
+		s := new(*old)
+		t := model.Tick{Planned: s.Queued, Count: 1, Action: job.TickFired, Reason: "the previous jobs have finished"}
+		run := s.QueuedRun
+		s.Queued, s.QueuedRun, s.QueuedTraceparent = 0, nil, ""
+		if reason != "" {
+			t.Action, t.Reason = job.TickSkipped, reason
+			if rejected {
+				a.outcomes.recordRejectedTick(s, &t)
+			} else {
+				a.outcomes.recordBlockedTick(s, &t)
+			}
+			a.outcomes.recordUnfiredTicks(s, t)
+		} else {
+			a.createTickJobOrRun(s, &t, run, old.QueuedTraceparent)
+		}
+		a.scheduleRows.Put(s.Key(), s)
+	}
+	a.schedulesReadyToFire = a.schedulesReadyToFire[:0]
+}
+
+func canFireQueuedTick(s *model.Schedule) bool { return s.Queued != 0 && s.Open == 0 && !s.Paused }
+
+// matchesScheduleTarget reports whether a tick still agrees with its schedule about what to start.
+// If run is nil, the tick creates a job, so the schedule must also create jobs. Otherwise, the tick
+// and the schedule must name the same workflow.
+func matchesScheduleTarget(s *model.Schedule, run *model.RunSpec) bool {
+	if run == nil {
+		return s.Workflow == ""
+	}
+	return run.Workflow == s.Workflow
+}
+
+// createTickJobOrRun creates the job or starts the workflow run for a tick. It modifies s, which
+// the caller must store.
+func (a *TickApplier) createTickJobOrRun(s *model.Schedule, t *model.Tick, run *model.RunSpec, traceparent string) {
+	a.quotas.CountSubmissions(s.Namespace, 1)
+	s.Ticks.Fired++
+	s.LastTick = max(s.LastTick, t.Planned)
+	a.startScheduledWork(s, t, t.Planned, run, "", traceparent)
+	a.outcomes.appendTickHistory(s, *t)
+}
+
+// startScheduledWork starts a run of s, or creates a job if run is nil. The history entry t refers to
+// the first job or run that is created for it.
+func (a *TickApplier) startScheduledWork(s *model.Schedule, t *model.Tick, planned job.Time, run *model.RunSpec, requestedBy, traceparent string) (id job.ID) {
+	if run != nil {
+		id = a.startScheduledRun(s, planned, run, requestedBy, traceparent)
+		t.Run = cmp.Or(t.Run, id)
+	} else {
+		id = a.insertScheduledJob(s, planned, requestedBy, traceparent)
+		t.Job = cmp.Or(t.Job, id)
+	}
+	a.addOpenJobToSchedule(s, id)
+	a.outcomes.recordScheduleStart(s, id, planned)
+	return id
+}
+
+// startScheduledRun starts a run of s. The argument requestedBy is the identity that ran or backfilled
+// the schedule manually, or "" for a regular tick.
+func (a *TickApplier) startScheduledRun(s *model.Schedule, planned job.Time, spec *model.RunSpec, requestedBy, traceparent string) job.ID {
+	own := *spec
+	own.Schedule, own.Tick, own.Traceparent = s.Name, planned, traceparent
+	own.Cause = model.RunCause{Kind: record.RunCauseSchedule, Name: s.Name}
+	if planned != 0 {
+		own.Cause.ID = planned.String()
+	}
+	run := a.runs.NewRun(&own, "")
+	run.Namespace, run.CreatedBy = s.Namespace, s.ResponsibleIdentity()
+	runs.AddInitiators(run, requestedBy, s.UpdatedBy)
+	a.runs.Store(nil, run)
+	a.Events.EmitRun(job.RunSubmitted, run, run.Workflow)
+	a.Events.Emit(job.ScheduleFired, s.Key(), planned.String()).Initiator = run.CreatedBy
+	return run.ID
+}
+
+func (a *TickApplier) insertScheduledJob(s *model.Schedule, planned job.Time, requestedBy, traceparent string) job.ID {
+	j := a.newScheduledJob(s, planned, requestedBy)
+	j.Traceparent = cmp.Or(traceparent, j.Traceparent)
+	if j.Unique != nil {
+		a.dedup.Acquire(j)
+	}
+	a.jobs.Insert(j)
+	a.Events.EmitJob(job.JobSubmitted, j)
+	a.Events.EmitScheduleFired(s, j)
+	return j.ID
+}
+
+// newScheduledJob returns a new job for a schedule without storing it. If the schedule is local to
+// an agent, the job is pinned to that agent. The job then runs there even if it is triggered
+// manually or retried.
+func (a *TickApplier) newScheduledJob(s *model.Schedule, planned job.Time, requestedBy string) *model.Job {
+	j := a.jobs.NewFromTemplate(s.Namespace, &s.Template, s.ResponsibleIdentity())
+	j.Schedule, j.Tick = s.Name, planned
+	if s.Agent != "" {
+		j.Requires = "id=" + s.Agent
+	}
+	a.audit.RecordScheduledJob(j, s, requestedBy)
+	return j
+}
+
+// triggerScheduleManually creates one job or run immediately, or one for each backfill time.
+func (a *TickApplier) triggerScheduleManually(c *command.TriggerSchedule, r *command.Result) *job.Error {
+	old, err := a.schedules.require(c.Schedule, c.ExpectedRev)
+	if err != nil {
+		return err
+	}
+	if !matchesScheduleTarget(old, c.RunSpec) {
+		return errScheduleRevision(old)
+	}
+	if denied := a.checkScheduleIdentity(old); denied != nil {
+		return denied.WithHint("the schedule runs as that identity; restore its role, or set the schedule's run_as field to another identity")
+	}
+	if err := a.workflows.CheckExists(old.Namespace, c.RunSpec); err != nil {
+		return err
+	}
+	if other := a.dedup.JobHoldingKey(old.Namespace, &old.Template.Spec); other != 0 {
+		return a.dedup.ErrUniqueKeyHeld(other, "blocks this submission")
+	}
+	if len(c.BackfillTimes) > 1 && old.Template.Unique != nil {
+		return job.Errorf(job.Conflict, "not_unique", "schedule %s creates unique jobs, so only one tick can be backfilled at a time", c.Schedule).
+			WithHint("backfill the ticks one by one, or remove unique from the job template")
+	}
+	ticks := max(len(c.BackfillTimes), 1)
+	if exceeded := a.quotas.CheckTicks(old, c.RunSpec, ticks); exceeded != nil {
+		return exceeded
+	}
+	a.quotas.CountSubmissions(old.Namespace, ticks)
+	s := new(*old)
+	c.TemplateKeys.StoreIn(&s.Template)
+	// A backfill is one history entry, because thousands of entries would evict the rest of the history.
+	t, times := model.Tick{Planned: a.Now, Count: ticks, Action: job.TickManual, Reason: c.Reason}, []job.Time{0}
+	if len(c.BackfillTimes) > 0 {
+		t.Planned, t.Action, times = c.BackfillTimes[0], job.TickBackfilled, c.BackfillTimes
+	}
+	if ticks > 1 {
+		t.Through = times[ticks-1]
+	}
+	for _, planned := range times {
+		r.Jobs = append(r.Jobs, a.startScheduledWork(s, &t, planned, c.RunSpec, a.Actor, c.Traceparent))
+	}
+	r.AffectedCount = ticks
+	if t.Action == job.TickManual {
+		r.Job = r.Jobs[0]
+	}
+	a.outcomes.appendTickHistory(s, t)
+	a.scheduleRows.Put(s.Key(), s)
+	return nil
+}
+
+// checkScheduleIdentity returns an error unless the identity that s runs as may start its job or run.
+func (a *TickApplier) checkScheduleIdentity(s *model.Schedule) *job.Error {
+	return a.PrincipalNamed(s.ResponsibleIdentity()).CheckSchedule(s.Namespace, &s.ScheduleSpec, a.TypeDefaults(s.Namespace, s.Template.Type))
+}
+
+// TrackJob is called when a job changes from old to next. If a schedule created the
+// job, it updates that schedule's record of open (unfinished) jobs.
+func (a *TickApplier) TrackJob(old, next *model.Job) {
+	if next.OwningSchedule() == "" || old.State.Terminal() == next.State.Terminal() {
+		return
+	}
+	a.updateScheduleOpenJobs(next.ScheduleKey(), next.ID, next.State.Terminal(), func(s *model.Schedule) { a.outcomes.recordJobResult(s, next) })
+}
+
+// TrackRun is like TrackJob, for a run.
+func (a *TickApplier) TrackRun(old, next *model.Run) {
+	endedOrReopened := old != nil && next != nil && old.State.Ended() != next.State.Ended()
+	if endedOrReopened && next.Cause.Kind == record.RunCauseSchedule {
+		a.updateScheduleOpenJobs(model.KeyOf(next.Namespace, next.Cause.Name), next.ID, next.State.Ended(), func(s *model.Schedule) { a.outcomes.recordRunResult(s, next) })
+	}
+}
+
+// updateScheduleOpenJobs updates a schedule's record of its unfinished jobs and workflow runs. If
+// ended is true, the given job or run has finished, and recordResult is called with the new row.
+// Otherwise, a retry has reopened the job or run.
+//
+// If the schedule has a queued tick, that tick becomes ready to fire when no unfinished job or run
+// remains.
+func (a *TickApplier) updateScheduleOpenJobs(key model.Key, id job.ID, ended bool, recordResult func(*model.Schedule)) {
+	row := a.scheduleRows.Row(key)
+	if row == nil || id < row.ID {
+		return // the schedule was deleted, and possibly recreated, after it created this job
+	}
+	s := new(*row)
+	if ended {
+		s.Open--
+		s.OpenJobs = entry.WithoutID(s.OpenJobs, id)
+		recordResult(s)
+		if s.Open == 0 && s.Queued != 0 {
+			a.schedulesReadyToFire = append(a.schedulesReadyToFire, s.Key())
+		}
+	} else { // retried
+		a.addOpenJobToSchedule(s, id)
+	}
+	a.scheduleRows.Put(s.Key(), s)
+}
+
+// addOpenJobToSchedule records that a schedule has another unfinished job or workflow run. The
+// count in s.Open is exact, but s.OpenJobs keeps only the latest job.MaxOpenJobs IDs.
+func (a *TickApplier) addOpenJobToSchedule(s *model.Schedule, id job.ID) {
+	if s.Open == 0 {
+		editOutcomes(s).OpenSince = a.LeaderClock
+	}
+	s.Open++
+	s.OpenJobs = entry.AppendKeepingLast(s.OpenJobs, id, job.MaxOpenJobs)
+}

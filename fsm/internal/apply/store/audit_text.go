@@ -1,0 +1,255 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/textutil"
+)
+
+// AuditDescriber describes the rows that a command acts on. It reads many tables and changes none.
+type AuditDescriber struct {
+	*entry.Context
+	tables *tables.Set
+}
+
+// maxDescribedRows limits the rows that are read for the subject of one audit entry.
+const maxDescribedRows = 10
+
+// Describe returns the Subject field for an item's audit entry. It describes the rows that the
+// request identifies only by an ID or a selector, but never those of another namespace.
+func (a *AuditDescriber) Describe(it *command.Item) string {
+	if it.Audit == nil || it.Audit.Action == "" {
+		return ""
+	}
+	return cmp.Or(it.Audit.Subject, a.describeWork(it.Command), a.describeResource(it.Command))
+}
+
+// describeWork describes the jobs, runs or batches that a command acts on.
+func (a *AuditDescriber) describeWork(c command.Command) string {
+	switch c := c.(type) {
+	case *command.Cancel:
+		return a.describeJobs(c.Job)
+	case *command.Retry:
+		return a.describeJobs(c.Job)
+	case *command.Promote:
+		return a.describeJobs(c.Job)
+	case *command.PauseJob:
+		return a.describeJobs(c.Job)
+	case *command.EditJob:
+		return a.describeJobs(c.Job)
+	case *command.SignalJob:
+		return a.describeJobs(c.Job)
+	case *command.RetryDeadLetters:
+		return a.describeJobs(c.Jobs...)
+	case *command.Delete:
+		return a.describeJobs(c.Jobs...)
+	case *command.SendRunMessage:
+		return a.describeRuns(c.Run)
+	case *command.DeleteRuns:
+		return a.describeRuns(c.Runs...)
+	case *command.CancelBatch:
+		return a.describeBatches(c.Batch)
+	case *command.DeleteBatches:
+		return a.describeBatches(c.Batches...)
+	case *command.StartOperation:
+		return c.Action.String() + " " + c.Filter
+	case *command.StopOperation:
+		if o := a.tables.Operations.Row(model.BulkOperationKey(a.Namespace, c.Operation)); o != nil {
+			return o.Action.String() + " " + o.Filter + clause(", created by ", o.CreatedBy)
+		}
+	}
+	return ""
+}
+
+// describeResource describes the definition, credential or agents that a command acts on.
+func (a *AuditDescriber) describeResource(c command.Command) string {
+	switch c := c.(type) {
+	case *command.SetWorkflow:
+		return "workflow " + c.Name + clause(", run as ", c.RunAs)
+	case *command.SetSchedule:
+		return describeSchedule(&c.Spec, cmp.Or(c.Spec.RunAs, a.Actor))
+	case *command.TriggerSchedule:
+		if s := a.tables.Schedules.Row(a.NamespacedKey(c.Schedule)); s != nil {
+			return describeSchedule(&s.ScheduleSpec, s.ResponsibleIdentity())
+		}
+	case *command.RevokeToken:
+		if t := a.Catalog.Token(c.ID); t != nil {
+			return t.Kind + " token of " + t.Identity
+		}
+	case *command.RevokeJoinToken:
+		return a.describeJoinToken(c.ID)
+	case *command.EnrollAgent:
+		return a.describeJoinToken(model.TokenID(c.JoinTokenHash))
+	case *command.LabelAgents:
+		return describeAgents(c.IDs)
+	case *command.CordonAgents:
+		return describeAgents(c.IDs)
+	case *command.RequestAgentAction:
+		return describeAgents(c.IDs)
+	case *command.ChangeTwin:
+		return describeAgents(c.Agents)
+	}
+	return ""
+}
+
+func (a *AuditDescriber) describeJobs(ids ...job.ID) string {
+	return describeRows(a, ids, a.tables.Jobs.Get, func(j *model.Job) (string, string) {
+		return j.Namespace, j.AuditSubject() + clause(", created by ", j.CreatedBy)
+	})
+}
+
+func (a *AuditDescriber) describeRuns(ids ...job.ID) string {
+	return describeRows(a, ids, a.tables.Runs.Get, func(r *model.Run) (string, string) {
+		return r.Namespace, r.AuditSubject() + clause(", created by ", r.CreatedBy)
+	})
+}
+
+func (a *AuditDescriber) describeBatches(ids ...job.ID) string {
+	return describeRows(a, ids, a.tables.Batches.Get, func(b *model.Batch) (string, string) {
+		return b.Namespace, "batch" + clause(" ", b.Description) + clause(", created by ", b.CreatedBy)
+	})
+}
+
+// describeRows joins the distinct descriptions of the first rows that are in the command's namespace.
+func describeRows[T any](a *AuditDescriber, ids []job.ID, get func(context.Context, job.ID) (*T, error), describe func(*T) (namespace, text string)) string {
+	var texts []string
+	for _, id := range ids[:min(len(ids), maxDescribedRows)] {
+		row := entry.Load(get, id)
+		if row == nil || a.PredatesNamespace(a.Namespace, id) {
+			continue
+		}
+		if namespace, text := describe(row); namespace == a.Namespace && !slices.Contains(texts, text) {
+			texts = append(texts, text)
+		}
+	}
+	if more := len(ids) - maxDescribedRows; more > 0 {
+		texts = append(texts, fmt.Sprintf("%d more", more))
+	}
+	return strings.Join(texts, "; ")
+}
+
+func (a *AuditDescriber) describeJoinToken(id string) string {
+	if t := a.tables.JoinToken(id); t != nil && t.Namespace == a.Namespace {
+		return "join token" + clause(" created by ", t.CreatedBy)
+	}
+	return ""
+}
+
+func describeSchedule(s *model.ScheduleSpec, runAs string) string {
+	return cmp.Or(clause("workflow ", s.Workflow), "type "+s.Template.Type) + clause(", run as ", runAs)
+}
+
+func describeAgents[K ~string](keys []K) string {
+	ids := make([]string, len(keys))
+	for i, key := range keys {
+		_, ids[i] = model.Key(key).Split()
+	}
+	return "agents " + textutil.ListNames(ids)
+}
+
+// AuditDetail returns the Detail field for a successful command. It holds information that is not in
+// the request's URL, such as the granted roles or a new token's ID.
+func AuditDetail(c command.Command, r *command.Result) string {
+	switch c := c.(type) {
+	case *command.SetIdentity:
+		roles := make([]string, len(c.Roles))
+		for i := range c.Roles {
+			b := &c.Roles[i]
+			roles[i] = b.Role + " in " + b.Namespace
+			if narrowedTo := slices.Concat(b.Queues, b.Types, b.Workflows); len(narrowedTo) > 0 {
+				roles[i] += " (" + strings.Join(narrowedTo, " ") + ")"
+			}
+			if len(b.Secrets) > 0 {
+				roles[i] += " with secrets " + strings.Join(b.Secrets, " ")
+			}
+		}
+		return "roles: " + cmp.Or(strings.Join(roles, ", "), "none")
+	case *command.SetResourceOwner:
+		return fmt.Sprintf("%s=%s set=%s", c.ResourceKind, c.Name, c.Set)
+	case *command.SetQuotas:
+		l := &c.Limits
+		return strings.ReplaceAll(fmt.Sprintf("pending_jobs=%d unfinished_runs=%d submissions_per_minute=%d stored_bytes=%d resident_bytes=%d agents=%d streams=%d",
+			l.PendingJobs, l.UnfinishedRuns, l.SubmissionsPerMinute, l.StoredBytes, l.ResidentBytes, l.Agents, l.Streams), "=0", "=none")
+	case *command.MuteAlert:
+		if c.Until == 0 {
+			return ""
+		}
+		return fmt.Sprintf("from=%s until=%s", c.From, c.Until)
+	case *command.SetAlert:
+		return fmt.Sprintf("channel=%s run_as=%s all_namespaces=%t", c.Spec.Channel, c.Spec.RunAs, c.Spec.AllNamespaces)
+	case *command.CreateJoinToken:
+		return "join token " + c.Token.ID + clause(", labels ", labelsText(c.Token.Grant.Labels)) + clause(", group ", c.Token.Grant.Group)
+	case *command.EnrollAgent:
+		return "key " + model.TokenID(c.KeyHash) + " with join token " + model.TokenID(c.JoinTokenHash)
+	case *command.CreateToken:
+		return c.Token.Kind + " token " + c.Token.ID + " for " + c.Token.Identity + clause(" in groups ", strings.Join(c.Groups, ", "))
+	case *command.LabelAgents:
+		return "labels" + clause(" set: ", labelsText(c.Set)) + clause(" removed: ", strings.Join(c.RemoveKeys, " "))
+	case *command.SetSettings:
+		return "settings" + clause(" set: ", settingsText(c.Set)) + clause(" reset: ", strings.Join(c.ResetNames, " "))
+	}
+	text := c.Kind().String()
+	if id := cmp.Or(r.Job, r.Run); id != 0 {
+		text += fmt.Sprintf(", ID %d", id)
+	}
+	if r.AffectedCount > 0 {
+		text += fmt.Sprintf(", %d affected", r.AffectedCount)
+	}
+	return text + clause(", ", auditedOption(c))
+}
+
+// auditedOption names an option that makes a command repeat or skip work, or returns "".
+func auditedOption(c command.Command) string {
+	switch c := c.(type) {
+	case *command.Retry:
+		if c.UseRecorded {
+			return "with recorded input"
+		}
+		return clause("from step ", c.From) + clause("only step ", c.Only)
+	case *command.Cancel:
+		if c.Force {
+			return "forced"
+		}
+	case *command.StartOperation:
+		if c.Force {
+			return "forced"
+		}
+	}
+	return ""
+}
+
+func labelsText(labels job.Labels) string { return strings.Join(LabelPairs(labels), " ") }
+
+func LabelPairs(labels job.Labels) (pairs []string) {
+	for _, l := range labels {
+		pairs = append(pairs, l.Key+"="+l.Value)
+	}
+	return pairs
+}
+
+func settingsText(values []model.SettingValue) string {
+	var parts []string
+	for _, v := range values {
+		if s, ok := model.FindSetting(v.Name); ok {
+			parts = append(parts, v.Name+"="+s.Format(v.Value))
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+// clause returns prefix followed by value, or "" if value is empty.
+func clause(prefix, value string) string {
+	if value == "" {
+		return ""
+	}
+	return prefix + value
+}

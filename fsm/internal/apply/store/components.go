@@ -1,0 +1,62 @@
+package store
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+)
+
+// Components holds the parts of this package that other packages use.
+type Components struct {
+	Owners   *Owners
+	History  *HistoryRecorder
+	Audit    *AuditLog
+	Subjects *AuditDescriber
+	Jobs     *Jobs
+	Runs     *Runs
+	Quotas   *Quotas
+
+	Handlers []entry.Handler
+}
+
+// New connects the components of this package.
+func New(ctx *entry.Context, t *tables.Set) *Components {
+	owners := &Owners{Context: ctx, rows: t.ResourceOwners}
+	history := &HistoryRecorder{Context: ctx, rows: t.History, periods: t.HistoryPeriods}
+	audit := &AuditLog{
+		Context:        ctx,
+		rows:           t.Audit,
+		streams:        t.AuditStreams,
+		accessState:    t.AccessState,
+		setAccessState: t.SetAccessState,
+	}
+	subjects := &AuditDescriber{Context: ctx, tables: t}
+	jobs := &Jobs{
+		Context:     ctx,
+		rows:        t.Jobs,
+		errorGroups: t.ErrorGroups,
+		queueRows:   t.Queues,
+		storedBytes: t.StoredBytes,
+		typeCounts:  t.TypeCounts,
+		history:     history,
+		Failures:    &failureRecorder{Context: ctx, rows: t.FailureStats},
+	}
+	runs := &Runs{Context: ctx, rows: t.Runs, items: t.RunItems, storedBytes: t.StoredBytes}
+	quotas := &Quotas{Context: ctx, rows: t.Quotas, storedBytes: t.StoredBytes, usage: t.Usage, runs: runs}
+	return &Components{
+		Owners:   owners,
+		History:  history,
+		Audit:    audit,
+		Subjects: subjects,
+		Jobs:     jobs,
+		Runs:     runs,
+		Quotas:   quotas,
+		Handlers: slices.Concat(
+			owners.commands(),
+			history.commands(),
+			audit.commands(),
+			quotas.commands(),
+		),
+	}
+}

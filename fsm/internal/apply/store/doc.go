@@ -1,0 +1,8 @@
+// Package store writes job and run rows, and keeps the records that every change must update.
+//
+//   - jobs.go, runs.go: the rows, their counters and their observers
+//   - quota.go, storage_quota.go: a namespace's quotas
+//   - history.go: counts over time
+//   - audit*.go: the audit log
+//   - owner.go: the owners of declarative resources
+package store

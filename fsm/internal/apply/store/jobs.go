@@ -1,0 +1,236 @@
+package store
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// Jobs reads and writes the rows of jobs, and keeps their counters exact. The rules for changing a
+// job are in the components that use it.
+type Jobs struct {
+	*entry.Context
+	rows        *tables.JobTable
+	errorGroups *tables.ErrorGroupTable
+	queueRows   *tables.QueueTable
+	storedBytes *tables.StoredBytesTable
+	typeCounts  *tables.TypeCountTable
+
+	history  *HistoryRecorder
+	Failures *failureRecorder
+
+	// Observers are called in order when a job changes its state. They may modify next, which has not
+	// been stored yet.
+	Observers []func(old, next *model.Job)
+}
+
+// Find returns a job, or nil if it does not exist.
+func (a *Jobs) Find(id job.ID) *model.Job {
+	return entry.Load(a.rows.Get, id)
+}
+
+// Peek is like find, but never reads from disk. It reports whether the result is known.
+func (a *Jobs) Peek(id job.ID) (*model.Job, bool) { return a.rows.Peek(id) }
+
+// Require returns a job, or a rejection if it does not exist.
+func (a *Jobs) Require(id job.ID) (*model.Job, *job.Error) {
+	j := a.Find(id)
+	if j == nil {
+		return nil, job.ErrJobNotFound
+	}
+	return j, nil
+}
+
+// RequireAtRev returns a job in the command's namespace, or a rejection if the job does not
+// exist. If rev is nonzero, it also returns a rejection unless the job has that revision.
+func (a *Jobs) RequireAtRev(id job.ID, rev uint64) (*model.Job, *job.Error) {
+	j, err := a.Require(id)
+	if err == nil && j.Namespace != a.Namespace {
+		return nil, job.ErrJobNotFound
+	}
+	if err == nil && rev != 0 && rev != j.Rev {
+		err = job.Errorf(job.Conflict, "revision_conflict", "job %d has been modified and is now at revision %d", id, j.Rev).
+			WithHint("fetch the job again and retry with its current revision")
+	}
+	return j, err
+}
+
+// RequireAttempt returns the job with the given ID. It rejects the command if the job has no active
+// attempt with the given fencing token.
+func (a *Jobs) RequireAttempt(id job.ID, fence job.Fence) (*model.Job, *job.Error) {
+	j, err := a.Require(id)
+	if err == nil && (j.Fence != fence || !j.State.Active()) {
+		err = job.ErrStaleFence
+	}
+	return j, err
+}
+
+// RequireCallerAttempt returns the running job that issued a command. It rejects the command if the
+// given attempt is not the job's active attempt. If at.Fence is zero, any active attempt of the job
+// is accepted.
+func (a *Jobs) RequireCallerAttempt(at *command.AttemptRef) (*model.Job, *job.Error) {
+	j, err := a.Require(at.Job)
+	if err != nil {
+		return nil, err
+	}
+	if j.Namespace != a.Namespace {
+		return nil, job.ErrStaleFence
+	}
+	return a.RequireAttempt(j.ID, cmp.Or(at.Fence, j.Fence))
+}
+
+// CheckAction rejects an action that j's state does not allow.
+func CheckAction(j *model.Job, action model.JobAction) *job.Error {
+	if !model.ActionAllowed(j.State, action) {
+		return model.WrongStateError(j.ID, j.State, action)
+	}
+	return nil
+}
+
+// NewJob allocates an ID and returns a new job with a copy of spec, without storing it.
+func (a *Jobs) NewJob(namespace string, spec *model.Spec) *model.Job {
+	j := a.NewJobWithoutID(namespace, spec)
+	j.ID, j.EventIndexes = a.IssueID(), AppendEventIndex(nil, a.Index)
+	return j
+}
+
+// NewJobWithoutID returns a new job with a copy of spec. It does not allocate an ID or store the
+// job.
+func (a *Jobs) NewJobWithoutID(namespace string, spec *model.Spec) *model.Job {
+	j := &model.Job{
+		Namespace: namespace,
+		Spec:      new(*spec),
+		State:     job.Pending,
+		Rev:       1,
+		CreatedAt: a.Now,
+		ReadyAt:   a.Now,
+	}
+	if j.RunAt > a.LeaderClock {
+		j.State, j.ReadyAt = job.Scheduled, j.RunAt
+	}
+	return j
+}
+
+// NewFromTemplate returns a new job built from a template, using the job type's defaults for
+// unset fields. The argument creator is the identity that is responsible for the job.
+func (a *Jobs) NewFromTemplate(namespace string, t *model.Template, creator string) *model.Job {
+	defaults := a.TypeDefaults(namespace, t.Type)
+	spec, unevaluated := model.InstantiateTemplate(t, a.LeaderClock, defaults), model.TemplateSpecWithDefaults(t, defaults)
+	spec.CreatedBy, spec.DisplacementScope = creator, a.PrincipalNamed(creator).DisplacementScope(namespace, &unevaluated, defaults)
+	return a.NewJob(namespace, &spec)
+}
+
+// ResolveDelays converts a submission's relative delay and expiry to timestamps, using the leader's
+// clock.
+func (a *Jobs) ResolveDelays(c *command.Submit) {
+	model.ResolveRelativeTimes(&c.Spec, a.LeaderClock, c.Delay, c.ExpiresIn)
+}
+
+// MakeReadyUnlessPaused makes j, which has not been stored yet, ready to run now. A paused job
+// stays scheduled and becomes pending when it is resumed.
+func (a *Jobs) MakeReadyUnlessPaused(j *model.Job) {
+	j.ReadyAt = a.Now
+	if j.Paused == nil {
+		j.State = job.Pending
+	}
+}
+
+// Insert stores and counts a new job.
+func (a *Jobs) Insert(j *model.Job) {
+	a.AssignErrorGroup(j, "")
+	a.UpdateCounters(nil, j)
+	a.Put(nil, j)
+}
+
+// Store stores next as the new version of the job old. It also updates the job's revision, the
+// counters, and calls the observers.
+func (a *Jobs) Store(old, next *model.Job) {
+	next.Rev = a.NextRev(old.ID, old.Rev)
+	next.EventIndexes = AppendEventIndex(old.EventIndexes, a.Index)
+	if next.State != job.Scheduled {
+		next.Paused = nil
+	}
+	if old.Queue != next.Queue {
+		next.QueueChanged = true
+	}
+	if old.Spec != next.Spec {
+		a.Events.ReplacedSpecBytes += record.SpecSize(old.Spec)
+	}
+	if old.State != next.State || old.Queue != next.Queue {
+		a.AssignErrorGroup(next, "")
+		a.UpdateCounters(old, next)
+	}
+	if old.State != next.State {
+		for _, observe := range a.Observers {
+			observe(old, next)
+		}
+	}
+	a.Put(old, next)
+}
+
+// Put replaces a job's row and updates its namespace's stored bytes. Every change to a job
+// must go through it. old is nil for a new job, and next is nil for a deleted job.
+func (a *Jobs) Put(old, next *model.Job) {
+	j := cmp.Or(next, old)
+	a.storedBytes.Add(j.Namespace, -record.StoredJobSize(old), old != nil && !old.State.Terminal())
+	a.storedBytes.Add(j.Namespace, record.StoredJobSize(next), next != nil && !next.State.Terminal())
+	switch {
+	case old == nil:
+		a.rows.Insert(j.ID, j)
+	case next == nil:
+		a.rows.Remove(j.ID)
+	default:
+		a.rows.Put(j.ID, j)
+	}
+}
+
+// AssignErrorGroup sets j's error group if j is in the dead-letter queue, and clears it otherwise.
+// j must not have been stored yet.
+func (a *Jobs) AssignErrorGroup(j *model.Job, pattern string) {
+	switch {
+	case !j.State.DeadLetter():
+		j.ErrorGroup = ""
+	case j.ErrorGroup == "":
+		a.errorGroups.AssignGroupToJob(j, pattern)
+	}
+}
+
+// UpdateCounters updates the queue, type and error group counters for a job that changed from
+// old to next. old is nil for a new job, and next is nil for a deleted job.
+func (a *Jobs) UpdateCounters(old, next *model.Job) {
+	a.queueRows.UpdateJobCounts(old, next)
+	a.typeCounts.UpdateJobCounts(old, next, a.Now)
+	if next != nil {
+		a.history.recordJob(old, next)
+		a.Failures.recordJob(old, next)
+	}
+	if hasErrorGroup(old) || hasErrorGroup(next) {
+		a.errorGroups.UpdateForJobChange(old, next, a.Now)
+	}
+}
+
+func hasErrorGroup(j *model.Job) bool { return j != nil && j.ErrorGroup != "" }
+
+// AppendEventIndex appends a log index to t and keeps only the latest job.MaxEventIndexes indexes.
+//
+// It usually appends in place, so successive versions of a row share one backing array. Sharing is
+// safe because only the newest version is appended to. An older version has a shorter slice and
+// never sees the added elements.
+func AppendEventIndex(t []uint64, index uint64) []uint64 {
+	if n := len(t); n > 0 && t[n-1] == index {
+		return t
+	}
+	if len(t) >= job.MaxEventIndexes {
+		t = slices.Clone(t[len(t)-job.MaxEventIndexes+1:])
+	}
+	if t == nil {
+		t = make([]uint64, 0, 4)
+	}
+	return append(t, index)
+}

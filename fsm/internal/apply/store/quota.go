@@ -1,0 +1,169 @@
+package store
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// Quotas stores and enforces the quotas of namespaces.
+type Quotas struct {
+	*entry.Context
+	rows        entry.Table[model.Quota]
+	storedBytes *tables.StoredBytesTable
+	usage       func(namespace string) *tables.Usage
+
+	runs *Runs
+}
+
+func (a *Quotas) commands() []entry.Handler {
+	return []entry.Handler{entry.NoResult(a.setQuotas)}
+}
+
+// The state machine enforces the quotas on pending jobs, runs, submissions, stored bytes and agents.
+// They reject only new work. What accepted work leads to, such as a step's job, a batch's callback or
+// a job's retry, counts toward the usage. Only CheckDetachedRun and the ceilings of storageClass
+// limit it.
+//
+// The other two quotas depend on a node's memory. See Machine.CheckResidentMemory and
+// httpapi/internal/rest/long_requests.go.
+
+// setQuotas replaces the quotas of the command's namespace.
+func (a *Quotas) setQuotas(c *command.SetQuotas) *job.Error {
+	next := &model.Quota{Limits: c.Limits}
+	if old := a.Catalog.Quota(a.Namespace); old != nil && old.Limits.SubmissionsPerMinute == c.Limits.SubmissionsPerMinute {
+		next.RateLevel, next.RateLevelAt = old.RateLevel, old.RateLevelAt
+	}
+	if c.Limits == (model.QuotaLimits{}) {
+		a.RemoveQuotas(a.Namespace)
+	} else {
+		a.rows.Put(model.Key(a.Namespace), next)
+	}
+	a.Events.Emit(job.NamespaceSet, model.Key(cmp.Or(a.Namespace, job.DefaultNamespace)), "quotas changed").Subject.Namespace = ""
+	return nil
+}
+
+func (a *Quotas) RemoveQuotas(namespace string) {
+	if a.Catalog.Quota(namespace) != nil {
+		a.rows.Remove(model.Key(namespace))
+	}
+}
+
+// Check returns an error unless the namespace may accept the given numbers of new jobs and
+// runs. After creating them, call CountSubmissions.
+//
+// A new run also needs room for one pending job, because that quota never rejects the jobs of its steps.
+func (a *Quotas) Check(namespace string, jobs, runs int) *job.Error {
+	q := a.Catalog.Quota(namespace)
+	if q == nil || jobs+runs == 0 {
+		return nil
+	}
+	u := a.usage(namespace)
+	check := func(name string, used int64, more int, limit int64, advice string) *job.Error {
+		if limit == 0 || more == 0 || used+int64(more) <= limit {
+			return nil
+		}
+		if int64(more) > limit {
+			advice = fmt.Sprintf("the request needs %d, which is more than the whole quota, so split it up", more)
+		}
+		return model.ErrQuotaExceeded(namespace, name, used, limit, advice)
+	}
+	return cmp.Or(
+		a.CheckStoredBytes(namespace, StorageNewInput),
+		check(job.QuotaUnfinishedRuns, u.UnfinishedRuns.Load(), runs, q.Limits.UnfinishedRuns, "wait for runs to finish, or cancel some"),
+		check(job.QuotaPendingJobs, u.PendingJobs.Load(), max(jobs, 1), q.Limits.PendingJobs, "wait for jobs to start, or cancel some"),
+		check(job.QuotaSubmissionsPerMinute, q.RecentSubmissions(a.Now), jobs+runs, q.Limits.SubmissionsPerMinute, "submit more slowly"),
+	)
+}
+
+// CheckDetachStep returns an error if a job must wait before it detaches a job or run. The quotas on pending
+// jobs and unfinished runs do not apply, because the waiting jobs and their ancestors could fill them forever.
+func (a *Quotas) CheckDetachStep() *job.Error {
+	if q := a.Catalog.Quota(a.Namespace); q != nil {
+		if used, limit := q.RecentSubmissions(a.Now), q.Limits.SubmissionsPerMinute; limit > 0 && used >= limit {
+			return model.ErrQuotaExceeded(a.Namespace, job.QuotaSubmissionsPerMinute, used, limit, "submit more slowly")
+		}
+	}
+	return a.CheckStoredBytes(a.Namespace, StorageAcceptedWork)
+}
+
+// AdmitRunMessage rejects a client's message that exceeds a quota. A retry counts as a new run,
+// unless it finishes a rollback. It must be the command's last check.
+func (a *Quotas) AdmitRunMessage(r *model.Run, m *model.RunMessage) *job.Error {
+	switch m.Kind {
+	case model.RunRetry:
+		if r.HasFailedCompensation() {
+			return nil // its steps are still subject to StorageCleanup
+		}
+		if exceeded := a.Check(a.Namespace, 0, 1); exceeded != nil {
+			return exceeded
+		}
+		a.CountSubmissions(a.Namespace, 1)
+	case model.RunSignal, model.RunVote:
+		if exceeded := a.CheckSignalStorage(a.Namespace, m.Payload); exceeded != nil {
+			return exceeded
+		}
+	default:
+	}
+	return nil
+}
+
+// CheckDetachedRun returns an error if spec is a detached run that would raise the unfinished
+// runs above twice their quota. The headroom lets every accepted run start a successor. "unstored" is
+// the number of detached runs that the parent's transition has already started.
+func (a *Quotas) CheckDetachedRun(parent *model.Run, spec *model.RunSpec, unstored int64) *job.Error {
+	q := a.Catalog.Quota(parent.Namespace)
+	if spec.Parent != nil || q == nil || q.Limits.UnfinishedRuns == 0 {
+		return nil
+	}
+	used := a.usage(parent.Namespace).UnfinishedRuns.Load() + unstored
+	if used < 2*q.Limits.UnfinishedRuns || a.runs.isWithinCleanup(parent, spec.Cause.Name) {
+		return nil
+	}
+	return model.ErrQuotaExceeded(parent.Namespace, job.QuotaUnfinishedRuns, used, q.Limits.UnfinishedRuns, "wait for runs to finish, or cancel some")
+}
+
+// CountSubmissions charges n new jobs or runs to the namespace's submission rate.
+func (a *Quotas) CountSubmissions(namespace string, n int) {
+	if q := a.Catalog.Quota(namespace); q != nil && q.Limits.SubmissionsPerMinute > 0 && n > 0 {
+		a.rows.Put(model.Key(namespace), q.WithSubmissions(n, a.Now))
+	}
+}
+
+// AdmitBatch is admitSubmissions for a new batch. Callbacks are never rejected when they fire, so they
+// are counted now. An empty batch counts as one submission.
+func (a *Quotas) AdmitBatch(c *command.CreateBatch) *job.Error {
+	n := max(len(c.Jobs)+len(c.CallbackQueues()), 1)
+	if err := a.Check(a.Namespace, n, 0); err != nil {
+		return err
+	}
+	a.CountSubmissions(a.Namespace, n)
+	return nil
+}
+
+// CheckTicks is check for n ticks of a schedule. run is nil if the ticks create jobs.
+func (a *Quotas) CheckTicks(s *model.Schedule, run *model.RunSpec, n int) *job.Error {
+	if run != nil {
+		return a.Check(s.Namespace, 0, n)
+	}
+	return a.Check(s.Namespace, n, 0)
+}
+
+// CheckAgent rejects a change to an agent's row that would exceed the agents quota. old is nil
+// for a new agent.
+func (a *Quotas) CheckAgent(old, next *model.Agent) *job.Error {
+	q := a.Catalog.Quota(next.Namespace)
+	joins := !tables.CountsTowardAgentQuota(old) && tables.CountsTowardAgentQuota(next)
+	if q == nil || q.Limits.Agents == 0 || !joins {
+		return nil
+	}
+	if used := a.usage(next.Namespace).Agents.Load(); used >= q.Limits.Agents {
+		return model.ErrQuotaExceeded(next.Namespace, job.QuotaAgents, used, q.Limits.Agents, "stop another agent")
+	}
+	return nil
+}
