@@ -44,7 +44,7 @@ var mutableTables = []struct {
 	{"operations", []string{"name", "doc"}},
 	{"type_counts", []string{"queue", "type", "doc"}},
 	{"error_groups", []string{"name", "doc"}},
-	{"failure_stats", []string{"name", "doc"}},
+	{"result_logs", []string{"name", "doc"}},
 	{"history", []string{"step", "seq", "namespace", "type", "queue", "schedule", "activity", "doc"}},
 	{"history_periods", []string{"step", "seq", "doc"}},
 	{"meta", []string{"applied_index", "applied_term", "last_time", "last_id", "last_chunk", "cluster_id", "feed_trimmed", "feed_bytes", "marker_index", "conf"}},

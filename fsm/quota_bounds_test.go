@@ -27,7 +27,7 @@ var commandsByBound = map[string]string{
 	"adds only what an admitted job or batch declared, and at most MaxAttemptsKept attempts": "dispatch close_batch cancel_batch",
 	"overwrites fields of limited size": `mark_pending start_attempt set_progress cancel expire retry promote end_agent_session
 		pause_schedule notify_dependents pause_job cordon_agents request_agent_action advance_trigger_cursor claim_request
-		approve_enrollment advance_alert mute_alert set_circuit revoke_join_token stop_children record_token_use extend_lease mark_kept_running`,
+		approve_enrollment advance_alert mute_alert set_circuit revoke_join_token stop_children record_token_use extend_lease mark_kept_running checkpoint_results`,
 	"only removes data": `delete prune_agents trim_feed delete_schedule delete_queue delete_batches delete_job_type prune_operations
 		delete_limit prune_rate_limiters delete_twin delete_workflow delete_runs prune_sticky_keys delete_artifact expire_artifact
 		delete_secret delete_channel delete_alert prune_enrollments revoke_watch_token prune_watch_tokens`,
@@ -43,7 +43,7 @@ var tablesByBound = map[string]string{
 	"resident_bytes":                   "queues agents schedules limits rates types workflows twins sticky rollout_locks secrets channels alerts resource_owners join_tokens enrollments",
 	"artifact_quota":                   "artifacts artifact_chunks",
 	"expiry within a day":              "watch_tokens",
-	"a maximum row count":              "ticks operations type_counts error_groups failure_stats history history_periods identities tokens audit audit_streams revoked_keys",
+	"a maximum row count":              "ticks operations type_counts error_groups result_logs history history_periods identities tokens audit audit_streams revoked_keys",
 	"one row per namespace or cluster": "namespaces settings artifact_usage quotas access_state stored_bytes",
 }
 

@@ -338,7 +338,8 @@ func (m *Machine) LastID() job.ID {
 	return m.state.LastIssuedID
 }
 
-// FailureStats returns the failure statistics of a namespace's job types and workflows, in no particular order.
-func (m *Machine) FailureStats(namespace string) []record.FailureStats {
-	return m.memory().FailureStats.InNamespace(namespace)
+// ResultLogs returns copies of the matching result logs, in no particular order. match blocks the state
+// machine, and must not keep or modify its argument.
+func (m *Machine) ResultLogs(match func(*record.ResultLog) bool) []record.ResultLog {
+	return m.memory().ResultLogs.Matching(match)
 }

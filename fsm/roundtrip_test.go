@@ -29,7 +29,7 @@ func rowTypes(t *testing.T) []reflect.Type {
 	t.Helper()
 	// List these row types by hand. Their tables do not expose a row cache, so the
 	// loop below does not find them.
-	types := []reflect.Type{reflect.TypeFor[record.QueueInfo](), reflect.TypeFor[record.JobTypeCounts](), reflect.TypeFor[record.FailureStats](), reflect.TypeFor[record.StoredBytesRow]()}
+	types := []reflect.Type{reflect.TypeFor[record.QueueInfo](), reflect.TypeFor[record.JobTypeCounts](), reflect.TypeFor[record.ResultLog](), reflect.TypeFor[record.StoredBytesRow]()}
 	types = append(types, reflect.TypeFor[record.HistoryStats](), reflect.TypeFor[record.HistoryPeriod]())
 	for field := range reflect.TypeFor[tables.Set]().Fields() {
 		table := field.Type

@@ -13,6 +13,7 @@ import (
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/batches"
+	"github.com/orrery-io/orrery/scheduler/detector"
 	"github.com/orrery-io/orrery/scheduler/leader"
 	"github.com/orrery-io/orrery/scheduler/operations"
 	"github.com/orrery-io/orrery/scheduler/pauses"
@@ -44,6 +45,7 @@ func (s *Server) leaderServices(workflows *runs.Service) []leader.Service {
 		{Name: "pauses", Lead: pauses.New(pauses.Config{Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log}).Lead},
 		{Name: "retention", Lead: s.retention.Lead},
 		leader.AfterResume(s.stateMachine, leader.Service{Name: "runs", Lead: workflows.Lead}),
+		{Name: "detector", Lead: detector.New(detector.Config{Machine: s.stateMachine, Propose: s.proposeBackground, Log: s.cfg.Log}).Lead},
 		{Name: "alerts", Lead: s.newAlertService().Lead},
 		{Name: "operations", Lead: operations.New(operations.Config{
 			Machine: s.stateMachine, Admitter: s.admitter, Propose: s.proposeBackground, DiskLow: s.diskLow, Log: s.cfg.Log, Registerer: s.metricsRegistry,

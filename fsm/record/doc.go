@@ -13,7 +13,7 @@
 //   - job.go: values that both the state machine and its readers derive from a job
 //   - size.go: estimates of memory use
 //   - recent.go: counts of the last minute
-//   - failures.go, failure_rules.go: the detection of unusual failures
+//   - results.go: the recent results of job types and workflows
 //   - history.go, histogram.go: the history of jobs; error_trend.go: the history of an error group
 package record
 

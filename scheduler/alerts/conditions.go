@@ -20,6 +20,10 @@ import (
 // that it does not see a report from during the election.
 const healthInterval = 4 * time.Second
 
+// editLookback limits the age of the past schedule failures that an edited alert reports. Wider
+// filters must not bring up old failures, but the latest ones may not have been examined yet.
+const editLookback = 10 * job.Second
+
 // noSuccessID is the ID of the problem that AlertSpec.NoSuccessFor causes.
 const noSuccessID = "no_success"
 
@@ -97,6 +101,9 @@ func (t *term) observeConditions(ctx context.Context, all []*tracker) {
 		current := conditions.selectFor(k)
 		k.state.FailuresThrough = min(k.state.FailuresThrough, now) // the clock may have been set back
 		examined := k.state.FailuresThrough
+		if cutoff := k.row.UpdatedAt.Add(-editLookback); cutoff <= now {
+			examined = max(examined, cutoff)
+		}
 		for _, p := range failures.selectFor(k) {
 			// Only a success resolves a failure. The report may be outdated, and it omits paused schedules.
 			isNew := examined < p.Since && p.Since <= now

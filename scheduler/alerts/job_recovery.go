@@ -8,10 +8,10 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm/query"
-	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/lang/budget"
 	"github.com/orrery-io/orrery/internal/lang/selector"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/internal/failures"
 )
 
 // selectorBudget limits the steps spent on the selectors of one problem.
@@ -89,18 +89,20 @@ func anyMatches(agents []*model.Agent, requires string, work *budget.Budget) boo
 	}) && work.Err() == nil
 }
 
-// failuresEndReason requires that a job or run has succeeded since the problem started, and that no streak
-// of failures has followed.
-func (r *recoveryCheck) failuresEndReason(p *model.AlertProblem) string {
-	subject := record.FailureSubject{Namespace: model.StoredNamespace(p.Namespace), Queue: p.Queue, Type: p.Type, Workflow: p.Workflow}
-	var s record.FailureStats
-	list := r.machine.FailureStats(subject.Namespace)
-	if i := slices.IndexFunc(list, func(s record.FailureStats) bool { return s.FailureSubject == subject }); i >= 0 {
-		s = list[i]
+// failureStats returns the statistics of p's workflow, or else of its queue and job type.
+func (r *recoveryCheck) failureStats(p *model.AlertProblem) *failures.Stats {
+	subject := model.ResultSubject{Queue: p.Queue, Type: p.Type}
+	if p.Workflow != "" {
+		subject = model.ResultSubject{Workflow: p.Workflow}
 	}
-	if slices.ContainsFunc(s.Meters[:], func(m record.FailureMeter) bool { return m.AcceptedAt > p.Since }) {
+	return failures.Of(r.machine, model.StoredNamespace(p.Namespace), subject)
+}
+
+// failuresEndReason handles the conditions about jobs and runs that failed.
+func (r *recoveryCheck) failuresEndReason(p *model.AlertProblem) string {
+	s := r.failureStats(p)
+	if s.AcceptedSince(p.Since) {
 		return "the failure rate has lasted a day, and now counts as usual"
 	}
-	recovered := s.SucceededAt > p.Since && !slices.ContainsFunc(s.Meters[:], func(m record.FailureMeter) bool { return m.Streak >= 3 })
-	return reasonUnless(recovered, "nothing has succeeded since")
+	return reasonUnless(s.RecoveredSince(p.Since), "nothing has succeeded since")
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/fsm"
-	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/auth/access"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/scheduler/health"
+	"github.com/orrery-io/orrery/scheduler/internal/failures"
 )
 
 // recoveryCheck determines why a problem is missing from a health report. The problem may
@@ -315,7 +315,7 @@ func jobEndReason(j *model.Job, p *model.AlertProblem) string {
 }
 
 func (r *recoveryCheck) circuitEndReason(p *model.AlertProblem) string {
-	recovered := slices.ContainsFunc(r.machine.FailureStats(model.StoredNamespace(p.Namespace)), func(s record.FailureStats) bool {
+	recovered := slices.ContainsFunc(failures.InNamespace(r.machine, model.StoredNamespace(p.Namespace)), func(s *failures.Stats) bool {
 		return s.Type == p.Type && s.SucceededAt > p.Since
 	})
 	return reasonUnless(recovered, "the circuit closed, but no job has succeeded")

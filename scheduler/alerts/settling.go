@@ -1,12 +1,8 @@
 package alerts
 
 import (
-	"cmp"
-	"slices"
-
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 )
 
@@ -25,7 +21,7 @@ func (r *recoveryCheck) mayPass(k *tracker, p *model.AlertProblem) bool {
 		return startIsKnown && r.now.Sub(p.Since) < restartGraces*r.machine.Settings().EffectiveSettings().HealthGrace
 	case api.ConditionScheduleFailing:
 		s := r.schedule(p)
-		return s != nil && p.Job+p.Run != 0 && isIsolatedFailure(s, func() bool { return r.hasKnownError(p) })
+		return s != nil && p.Job+p.Run != 0 && isIsolatedFailure(s, func() bool { return r.failureStats(p).LatestErrorIsKnown() })
 	}
 	return false
 }
@@ -44,15 +40,4 @@ func isIsolatedFailure(s *model.Schedule, hasKnownError func() bool) bool {
 	default:
 		return interval <= job.Hour && o.ConsecutiveFailures < 2 && hasKnownError()
 	}
-}
-
-// hasKnownError reports whether the latest error of p's job type or workflow had occurred before.
-func (r *recoveryCheck) hasKnownError(p *model.AlertProblem) bool {
-	for _, s := range r.machine.FailureStats(model.StoredNamespace(p.Namespace)) {
-		matches := s.Workflow == p.Workflow && (s.Workflow != "" || [2]string{s.Queue, s.Type} == [2]string{p.Queue, p.Type})
-		if matches && len(s.KnownErrors) > 0 {
-			return slices.MaxFunc(s.KnownErrors, func(a, b record.KnownError) int { return cmp.Compare(a.LastAt, b.LastAt) }).Count > 1
-		}
-	}
-	return false
 }

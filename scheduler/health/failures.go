@@ -9,18 +9,17 @@ import (
 	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
+	"github.com/orrery-io/orrery/scheduler/internal/failures"
 )
 
-// checkFailures describes the incidents in the failure statistics. Package record has the rules.
+// checkFailures describes the incidents in the failure statistics. Package failures has the rules.
 func (c *Checker) checkFailures(ctx context.Context, n *namespace) error {
 	counts := map[[2]string]record.JobTypeCounts{}
 	n.idleSince = map[[2]string]job.Time{}
 	for _, row := range c.cfg.Machine.JobCountsByQueueAndType(n.storedName) {
 		counts[[2]string{row.Queue, row.Type}] = row
 	}
-	list := c.cfg.Machine.FailureStats(n.storedName)
-	for i := range list {
-		s := &list[i]
+	for _, s := range failures.InNamespace(c.cfg.Machine, n.storedName) {
 		key := [2]string{s.Queue, s.Type}
 		if done := record.SlidingWindowCounts(counts[key].RecentCompleted); done.LastMinute(s.UpdatedAt.Add(-20*job.Second)) > 0 {
 			n.idleSince[key] = s.UpdatedAt
@@ -29,7 +28,7 @@ func (c *Checker) checkFailures(ctx context.Context, n *namespace) error {
 			n.checkFailureRate(s, jobs)
 			c.checkDeadLetters(ctx, n, s, jobs)
 			n.checkExpiredJobs(s, jobs)
-		} else if c.cfg.Machine.Workflow(model.KeyOf(s.Namespace, s.Workflow)) != nil {
+		} else if c.cfg.Machine.Workflow(model.KeyOf(n.storedName, s.Workflow)) != nil {
 			n.checkRuns(s)
 		}
 	}
@@ -38,7 +37,7 @@ func (c *Checker) checkFailures(ctx context.Context, n *namespace) error {
 
 // incident returns a condition, without a cause or a fix, for the first of the episodes that is an incident.
 // It also returns that episode, or nil if there is none.
-func (n *namespace) incident(kind string, s *record.FailureStats, episodes ...*record.Episode) (c api.Condition, first *record.Episode) {
+func (n *namespace) incident(kind string, s *failures.Stats, episodes ...*failures.Episode) (c api.Condition, first *failures.Episode) {
 	for _, e := range episodes {
 		if e == nil || !e.IsIncident(n.now, n.settings.HealthWindow) {
 			continue
@@ -60,13 +59,13 @@ func (n *namespace) incident(kind string, s *record.FailureStats, episodes ...*r
 }
 
 // isOutage reports whether an incident is large, or has recently become much worse.
-func (n *namespace) isOutage(s *record.FailureStats, e *record.Episode) bool {
+func (n *namespace) isOutage(s *failures.Stats, e *failures.Episode) bool {
 	worsened := s.WorsenedAt >= e.Since && n.now.Sub(s.WorsenedAt) < n.settings.HealthWindow
 	return worsened || e.Failed >= criticalBacklog && !e.IsMild()
 }
 
 // newError returns the episode of the latest new error if its example's Final field equals final, and otherwise nil.
-func newError(s *record.FailureStats, final bool) *record.Episode {
+func newError(s *failures.Stats, final bool) *failures.Episode {
 	if s.NewError.Example.Final != final {
 		return nil
 	}
@@ -85,8 +84,8 @@ func countUnfinished(jobs [10]int64) int64 {
 	return jobs[job.Scheduled] + jobs[job.Pending] + jobs[job.Dispatched] + jobs[job.Running]
 }
 
-func (n *namespace) checkFailureRate(s *record.FailureStats, jobs [10]int64) {
-	c, e := n.incident(api.ConditionFailureRate, s, &s.Meters[record.FailedAttempts].Episode, &s.Meters[record.LostAttempts].Episode, newError(s, false))
+func (n *namespace) checkFailureRate(s *failures.Stats, jobs [10]int64) {
+	c, e := n.incident(api.ConditionFailureRate, s, &s.Meters[failures.FailedAttempts].Episode, &s.Meters[failures.LostAttempts].Episode, newError(s, false))
 	if e == nil {
 		return
 	}
@@ -98,8 +97,8 @@ func (n *namespace) checkFailureRate(s *record.FailureStats, jobs [10]int64) {
 	n.add(c)
 }
 
-func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, s *record.FailureStats, jobs [10]int64) {
-	meter, stored := &s.Meters[record.DeadLetters], jobs[job.Failed]+jobs[job.TimedOut]
+func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, s *failures.Stats, jobs [10]int64) {
+	meter, stored := &s.Meters[failures.DeadLetters], jobs[job.Failed]+jobs[job.TimedOut]
 	found, e := n.incident(api.ConditionDeadLetters, s, &meter.Episode, newError(s, true))
 	if e == nil {
 		n.addUsual(api.ConditionDeadLetters, s, meter, stored, "failed permanently", "dead ls")
@@ -118,8 +117,8 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, s *record.
 	n.add(found)
 }
 
-func (n *namespace) checkExpiredJobs(s *record.FailureStats, jobs [10]int64) {
-	meter := &s.Meters[record.ExpiredJobs]
+func (n *namespace) checkExpiredJobs(s *failures.Stats, jobs [10]int64) {
+	meter := &s.Meters[failures.ExpiredJobs]
 	c, e := n.incident(api.ConditionJobsExpired, s, &meter.Episode)
 	if e == nil {
 		n.addUsual(api.ConditionJobsExpired, s, meter, jobs[job.Expired], "expired without starting", "job ls --state expired")
@@ -132,7 +131,7 @@ func (n *namespace) checkExpiredJobs(s *record.FailureStats, jobs [10]int64) {
 
 // addUsual reports recent failures that are not an incident. The condition has its own ID, so that it does
 // not keep an incident's alert open.
-func (n *namespace) addUsual(kind string, s *record.FailureStats, m *record.FailureMeter, stored int64, outcome, list string) {
+func (n *namespace) addUsual(kind string, s *failures.Stats, m *failures.Meter, stored int64, outcome, list string) {
 	if stored == 0 || n.now.Sub(m.FailedAt) >= n.settings.HealthWindow {
 		return
 	}
@@ -143,8 +142,8 @@ func (n *namespace) addUsual(kind string, s *record.FailureStats, m *record.Fail
 	})
 }
 
-func (n *namespace) checkRuns(s *record.FailureStats) {
-	c, e := n.incident(api.ConditionRunsFailing, s, &s.Meters[record.FailedRuns].Episode, &s.NewError)
+func (n *namespace) checkRuns(s *failures.Stats) {
+	c, e := n.incident(api.ConditionRunsFailing, s, &s.Meters[failures.FailedRuns].Episode, &s.NewError)
 	if e == nil {
 		return
 	}

@@ -5,15 +5,15 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
-	"github.com/orrery-io/orrery/fsm/record"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/internal/failures"
 )
 
 func TestLargeOutageIsCritical(t *testing.T) {
 	n := &namespace{findings: findings{now: 1, settings: &model.Settings{HealthWindow: job.Hour}}}
 	for counts, want := range map[[2]int64]string{{999, 999}: "warning", {1000, 9000}: "warning", {1000, 1200}: "critical"} {
-		e := &record.Episode{Since: 1, RaisedAt: 1, LastAt: 1, Failed: counts[0], Total: counts[1]}
-		if c, _ := n.incident(api.ConditionFailureRate, &record.FailureStats{}, e); c.Severity != want {
+		e := &failures.Episode{Since: 1, RaisedAt: 1, LastAt: 1, Failed: counts[0], Total: counts[1]}
+		if c, _ := n.incident(api.ConditionFailureRate, &failures.Stats{}, e); c.Severity != want {
 			t.Errorf("%d failures in %d jobs are %s, want %s", e.Failed, e.Total, c.Severity, want)
 		}
 	}
@@ -21,7 +21,7 @@ func TestLargeOutageIsCritical(t *testing.T) {
 
 func TestRetriedJobsAreNotCountedAsDeadLetters(t *testing.T) {
 	n := &namespace{findings: findings{now: 1, settings: &model.Settings{HealthWindow: job.Hour}}}
-	s := &record.FailureStats{NewError: record.Episode{Since: 1, RaisedAt: 1, LastAt: 1, Failed: 15, Total: 99, Example: record.FailureExample{Final: true}}}
+	s := &failures.Stats{NewError: failures.Episode{Since: 1, RaisedAt: 1, LastAt: 1, Failed: 15, Total: 99, Example: failures.Example{Final: true}}}
 	New(Config{Machine: startTestMachine(t)}).checkDeadLetters(t.Context(), n, s, [10]int64{job.Failed: 1})
 	if c := n.conditions[0]; c.Count != 1 {
 		t.Errorf("got the count %d, want 1: %s", c.Count, c.Cause)

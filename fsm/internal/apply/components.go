@@ -58,7 +58,7 @@ func New(s State) *Applier {
 		scheduleRules.Ticks.TrackRun,
 		runRules.Chains.CountRun,
 		stores.History.RecordRun,
-		stores.Jobs.Failures.RecordRun,
+		stores.Jobs.Results.RecordRun,
 		childRules.Children.TrackRun,
 	}
 

@@ -48,7 +48,7 @@ func addCounters[K comparable, V any, P record.DocumentPtr[V]](s *Set, st storag
 			for key := range c.dirty { // map order affects only the order in which different rows are written
 				change := rowcache.Change[K, V]{Key: key}
 				if row := c.rows[key]; row != nil {
-					change.Row = new(*row)
+					change.Row = new(copyRow(row))
 				}
 				flushing = append(flushing, change)
 			}
@@ -85,8 +85,17 @@ func copyCounters[K comparable, V any](c *counters[K, V], match func(*V) bool) (
 	defer c.mu.RUnlock()
 	for _, row := range c.rows {
 		if match(row) {
-			list = append(list, *row)
+			list = append(list, copyRow(row))
 		}
 	}
 	return list
+}
+
+// copyRow returns a copy that later updates do not affect. A row needs a Clone method if updates modify
+// memory that it refers to.
+func copyRow[V any](row *V) V {
+	if r, ok := any(row).(interface{ Clone() V }); ok {
+		return r.Clone()
+	}
+	return *row
 }

@@ -21,7 +21,7 @@ func newSet(db *database.DB, cfg Config) *Set {
 	s.addQueueTable()
 	s.addTypeCountTable()
 	s.addErrorGroupTable()
-	s.addFailureStatsTable()
+	s.addResultLogTable()
 	s.addHistoryTable()
 	s.addHistoryPeriodTable()
 	s.addResidentTables()

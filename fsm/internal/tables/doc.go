@@ -11,6 +11,6 @@
 //   - live.go: the locks that protect readers
 //   - table.go, counters.go: the generic tables; spec.go: their SQL
 //   - jobs.go, job_rows.go, job_payloads.go: writing jobs; keys.go: idempotency and deduplication keys
-//   - queues.go, type_counts.go, error_groups.go, failure_stats.go, history.go: counters
+//   - queues.go, type_counts.go, error_groups.go, results.go, history.go: counters
 //   - batches.go, runs.go, steps.go: tables with index columns
 package tables

@@ -41,7 +41,7 @@ type Set struct {
 	Operations              *rowcache.Table[model.Key, model.Operation]
 	TypeCounts              *TypeCountTable
 	ErrorGroups             *ErrorGroupTable
-	FailureStats            *FailureStatsTable
+	ResultLogs              *ResultLogTable
 	History                 *HistoryTable
 	HistoryPeriods          *HistoryPeriodTable
 	Batches                 *BatchTable

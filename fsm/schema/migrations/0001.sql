@@ -231,8 +231,8 @@ CREATE TABLE type_counts (
 -- and the group ID.
 CREATE TABLE error_groups (name TEXT PRIMARY KEY, doc BLOB NOT NULL) WITHOUT ROWID;
 
--- The usual and recent failures of each job type in a queue, and of each workflow.
-CREATE TABLE failure_stats (name TEXT PRIMARY KEY, doc BLOB NOT NULL) WITHOUT ROWID;
+-- The recent results of each job type in a queue, and of each workflow.
+CREATE TABLE result_logs (name TEXT PRIMARY KEY, doc BLOB NOT NULL) WITHOUT ROWID;
 
 -- The declared limits.
 CREATE TABLE limits (name TEXT PRIMARY KEY, doc BLOB NOT NULL) WITHOUT ROWID;

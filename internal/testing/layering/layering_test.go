@@ -32,7 +32,7 @@ var sdkImporterDirs = []string{"examples", "cli", "server", "sdk"}
 // leaderServices lists the packages whose services run concurrently on the leader. They communicate
 // with each other only through the Raft log.
 var leaderServices = []string{
-	"scheduler", "scheduler/alerts", "scheduler/batches", "scheduler/jobspans", "scheduler/operations", "scheduler/pauses", "scheduler/retention", "scheduler/runs", "scheduler/schedules",
+	"scheduler", "scheduler/alerts", "scheduler/batches", "scheduler/detector", "scheduler/jobspans", "scheduler/operations", "scheduler/pauses", "scheduler/retention", "scheduler/runs", "scheduler/schedules",
 }
 
 // isTestSupport reports whether rel is a test support package, which only tests and other test

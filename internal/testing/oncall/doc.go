@@ -1,5 +1,6 @@
 // Package oncall tests that the default alert reports incidents and is otherwise quiet. It replays
-// traffic in virtual time: a few hours by default, and a week as a long test.
+// traffic in virtual time: a few hours by default, and a week as a long test. The leader fails over
+// twice during each incident.
 //
 //	ORRERY_TEST_LONG=1 go test ./internal/testing/oncall -v -seed 2
 //

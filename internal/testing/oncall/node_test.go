@@ -12,20 +12,23 @@ import (
 	"github.com/orrery-io/orrery/fsm/command"
 	"github.com/orrery-io/orrery/fsm/fsmtest"
 	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/alerts"
+	"github.com/orrery-io/orrery/scheduler/detector"
 	"github.com/orrery-io/orrery/scheduler/health"
 	"github.com/orrery-io/orrery/scheduler/runs"
 	"github.com/orrery-io/orrery/scheduler/schedules"
 )
 
-// node is a healthy standalone node with the real state machine, health checker, and alert, run and
-// schedule services. It implements health.Cluster.
+// node is a healthy standalone node with the real state machine, health checker, and detector, alert,
+// run and schedule services. It implements health.Cluster.
 type node struct {
 	*fsmtest.FakeRaftLog
 	t           *testing.T
 	epoch       time.Time
 	definitions *runs.DefinitionCache
+	stops       []func() // of the running services
 
 	mu   sync.Mutex
 	sent []*message
@@ -49,7 +52,7 @@ func (n *node) Members(context.Context) ([]api.Member, error) {
 	return []api.Member{{Server: api.Server{ID: "n1", Voter: true}, Leader: true, Alive: true}}, nil
 }
 
-func (n *node) start() (stop func()) {
+func (n *node) start() {
 	m := n.Machine
 	n.definitions = runs.NewDefinitionCache(m, workflow.ParseOptions{}, 1<<20)
 	checker := health.New(health.Config{
@@ -61,33 +64,41 @@ func (n *node) start() (stop func()) {
 	})
 	workflows := runs.New(runs.Config{Machine: m, Propose: n.Propose, Definitions: n.definitions})
 	n.SetPrepareHook(workflows.PrepareEntry)
-	stops := []func(){
+	n.stops = []func(){
 		n.StartLeaderService(func(ctx context.Context, _ uint64) error { return checker.Run(ctx) }),
 		n.StartLeaderService(workflows.Lead),
+		n.StartLeaderService(detector.New(detector.Config{Machine: m, Propose: n.Propose}).Lead),
 		n.StartLeaderService(schedules.New(schedules.Config{Machine: m, Propose: n.Propose}).Lead),
 		n.StartLeaderService(alerts.New(alerts.Config{
 			Machine: m, Propose: n.Propose, NodeStatuses: checker.NodeStatuses, Send: n.send,
 			CheckHealth: func(ctx context.Context) api.HealthReport {
-				n.paceChecks()
+				n.paceChecks(ctx)
 				return checker.Check(ctx)
 			},
 		}).Lead),
 	}
-	return func() {
-		for _, stop := range slices.Backward(stops) {
-			stop()
-		}
+}
+
+func (n *node) stop() {
+	for _, stop := range slices.Backward(n.stops) {
+		stop()
 	}
+}
+
+// failover replaces all services, so that only the replicated state remains.
+func (n *node) failover() {
+	n.stop()
+	n.start()
 }
 
 // paceChecks slows the alert service to one check a minute, because checks would otherwise take most
 // of the test's time. The service keeps its own pace during deployments and when an incident begins.
-func (n *node) paceChecks() {
+func (n *node) paceChecks(ctx context.Context) {
 	now := n.now()
 	isRecent := func(start time.Duration) bool { return start <= now && now <= start+maxReportDelay }
 	beginning := slices.ContainsFunc(incidents, func(in incident) bool { return isRecent(in.start) })
 	if !*everyCheck && !beginning && !isRecent(now.Truncate(day)+deploymentTime) {
-		time.Sleep(time.Minute - now%time.Minute + time.Second)
+		ctxutil.Sleep(ctx, time.Minute-now%time.Minute+time.Second)
 	}
 }
 

@@ -94,10 +94,18 @@ func TestDefaultAlert(t *testing.T) {
 	fsmtest.RunInVirtualTime(t, func(t *testing.T, l *fsmtest.FakeRaftLog) {
 		n := &node{FakeRaftLog: l, t: t, epoch: time.Now()}
 		time.Sleep(warmUp)
-		defer n.start()()
+		n.start()
+		defer n.stop()
 		s := newShop(n, list)
 		s.runUntil(start)
 		n.setDefaultAlert()
+		for _, in := range list {
+			// The leader changes while the evidence builds up, and again after the report.
+			for _, elapsed := range []time.Duration{40 * time.Second, in.lasts / 2} {
+				s.runUntil(in.start + elapsed)
+				n.failover()
+			}
+		}
 		s.runUntil(end)
 		t.Logf("seed %d: %d jobs, %d retries, %d dead letters", *seed,
 			s.events[job.JobSubmitted], s.events[job.JobRetrying], s.events[job.JobFailed]+s.events[job.JobTimedOut])

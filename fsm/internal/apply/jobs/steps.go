@@ -81,7 +81,7 @@ func (a *DurableStepApplier) scheduleRetry(j *model.Job, w job.StepWait, c *comm
 	}
 	if !c.Snoozed {
 		retry.Failures++
-		a.jobs.Failures.RecordStepRetry(j, &retry, c.ErrorPattern)
+		a.jobs.Results.RecordStepRetry(j, &retry, c.ErrorPattern)
 	}
 	w.Until = c.RetryAt
 	w.Retry = &retry

@@ -34,10 +34,6 @@ func (a *alertApplier) commands() []entry.Handler {
 	}
 }
 
-// alertEditLookback limits the age of the past schedule failures that an edited alert reports. Wider
-// filters must not bring up old failures, but the leader may not have seen the latest ones yet.
-const alertEditLookback = 10 * job.Second
-
 // ErrNoAlert returns the error for an alert that does not exist.
 func ErrNoAlert(name string) *job.Error {
 	return job.Errorf(job.NotFound, "alert_not_found", "alert %q not found", name)
@@ -62,7 +58,6 @@ func (a *alertApplier) setAlert(c *command.SetAlert, r *command.Result) *job.Err
 	if old == nil || !old.WatchesEvents() {
 		next.State.Cursor = a.Index
 	}
-	next.State.FailuresThrough = max(next.State.FailuresThrough, a.LeaderClock.Add(-alertEditLookback))
 	if old == nil {
 		next.State.FailuresThrough = a.LeaderClock
 	}

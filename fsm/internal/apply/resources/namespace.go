@@ -127,7 +127,7 @@ func (a *namespaceApplier) deleteNamespace(c *command.DeleteNamespace) *job.Erro
 	a.identities.RemoveRolesInNamespace(c.Name)
 	a.tables.History.RemoveNamespace(c.Name)
 	a.tables.ErrorGroups.RemoveNamespace(c.Name)
-	a.tables.FailureStats.RemoveNamespace(c.Name)
+	a.tables.ResultLogs.RemoveNamespace(c.Name)
 	a.quotas.RemoveQuotas(c.Name)
 	tables.RemoveInNamespace(a.tables.ResourceOwners, c.Name)
 	a.tables.Namespaces.Remove(key)

@@ -185,7 +185,7 @@ func (a *attemptApplier) finishAttempt(c *command.FinishAttempt, r *command.Resu
 	a.steps.EndAttempt(j, c)
 	j.PinnedVersion = j.RequiredVersion()
 	a.jobs.AssignErrorGroup(j, c.ErrorPattern)
-	a.jobs.Failures.RecordAttempt(old, j, c)
+	a.jobs.Results.RecordAttempt(old, j, c)
 	a.jobs.Store(old, j)
 	e := a.Events.EmitAttempt(FinishEventType(c.Outcome, next), j)
 	if c.Error != nil {

@@ -40,7 +40,7 @@ func New(ctx *entry.Context, t *tables.Set) *Components {
 		storedBytes: t.StoredBytes,
 		typeCounts:  t.TypeCounts,
 		history:     history,
-		Failures:    &failureRecorder{Context: ctx, rows: t.FailureStats},
+		Results:     &resultRecorder{Context: ctx, rows: t.ResultLogs},
 	}
 	runs := &Runs{Context: ctx, rows: t.Runs, items: t.RunItems, storedBytes: t.StoredBytes}
 	quotas := &Quotas{Context: ctx, rows: t.Quotas, storedBytes: t.StoredBytes, usage: t.Usage, runs: runs}
@@ -55,6 +55,7 @@ func New(ctx *entry.Context, t *tables.Set) *Components {
 		Handlers: slices.Concat(
 			owners.commands(),
 			history.commands(),
+			jobs.Results.commands(),
 			audit.commands(),
 			quotas.commands(),
 		),

@@ -2,7 +2,7 @@
 //
 //   - jobs.go, runs.go: the rows, their counters and their observers
 //   - quota.go, storage_quota.go: a namespace's quotas
-//   - history.go: counts over time
+//   - history.go: counts over time; results.go: the recent results of job types and workflows
 //   - audit*.go: the audit log
 //   - owner.go: the owners of declarative resources
 package store

@@ -22,8 +22,8 @@ type Jobs struct {
 	storedBytes *tables.StoredBytesTable
 	typeCounts  *tables.TypeCountTable
 
-	history  *HistoryRecorder
-	Failures *failureRecorder
+	history *HistoryRecorder
+	Results *resultRecorder
 
 	// Observers are called in order when a job changes its state. They may modify next, which has not
 	// been stored yet.
@@ -208,7 +208,7 @@ func (a *Jobs) UpdateCounters(old, next *model.Job) {
 	a.typeCounts.UpdateJobCounts(old, next, a.Now)
 	if next != nil {
 		a.history.recordJob(old, next)
-		a.Failures.recordJob(old, next)
+		a.Results.recordJob(old, next)
 	}
 	if hasErrorGroup(old) || hasErrorGroup(next) {
 		a.errorGroups.UpdateForJobChange(old, next, a.Now)

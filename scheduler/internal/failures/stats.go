@@ -1,41 +1,39 @@
-package record
+package failures
 
-//go:generate go run ../../internal/cmd/msgpgen failures.go
+//go:generate go run ../../../internal/cmd/msgpgen stats.go
 
 //msgp:replace job.ID with:int64
 //msgp:replace job.Time with:int64
 
-import "github.com/orrery-io/orrery/api/job"
+import (
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
 
-// FailureStats compares the recent failures of a job type in one queue, or of a workflow, with its usual
-// failures. Deleting or retrying jobs does not change it. failure_rules.go updates it.
-type FailureStats struct {
-	FailureSubject `msg:"s"`
+// Stats compares the recent failures of a job type in one queue, or of a workflow, with its usual
+// failures. rules.go updates it.
+//
+// Other releases read its encoding, and skip unknown keys. If a field changes its type or unit, give it a new key.
+type Stats struct {
+	// ResultSubject and UpdatedAt are copied from the result log.
+	model.ResultSubject `msg:"-"`
+	UpdatedAt           job.Time `msg:"-"`
 	// Results counts all attempts or runs.
 	Results     int64    `msg:"n,omitempty"`
-	UpdatedAt   job.Time `msg:"u,omitempty"`
 	SucceededAt job.Time `msg:"ok,omitempty"`
 	// WorsenedAt is when a meter's Surge was last at its limit.
 	WorsenedAt job.Time `msg:"w,omitempty"`
-	// Meters is indexed by FailureClass.
-	Meters [5]FailureMeter `msg:"m"`
-	// KnownErrors is shared between copies of the row, so it is never modified in place.
+	// Meters is indexed by Class.
+	Meters [5]Meter `msg:"m"`
+	// KnownErrors lists the recent error groups, oldest first.
 	KnownErrors []KnownError `msg:"k,omitempty"`
 	// NewError counts the failures with the latest new kind of error.
 	NewError Episode `msg:"e"`
 }
 
-// FailureSubject names either a queue and a job type, or a workflow.
-type FailureSubject struct {
-	Namespace string `msg:"ns,omitempty"`
-	Queue     string `msg:"q,omitempty"`
-	Type      string `msg:"t,omitempty"`
-	Workflow  string `msg:"w,omitempty"`
-}
-
-// FailureMeter detects a rise in one class of failures with a cumulative sum (CUSUM). It counts results
+// Meter detects a rise in one class of failures with a cumulative sum (CUSUM). It counts results
 // instead of time, so it suits any volume of traffic.
-type FailureMeter struct {
+type Meter struct {
 	Episode `msg:"e"`
 	// UsualFailed and UsualTotal count the results before the episode, except for those of incidents.
 	UsualFailed int64 `msg:"f,omitempty"`
@@ -64,14 +62,14 @@ type Episode struct {
 	// LastAt is the time of the latest failure. An incident ignores failures within the tolerated rate.
 	LastAt job.Time `msg:"l,omitempty"`
 	// Failed and Total count the jobs or runs through LastAt, and Passed counts the later ones.
-	Failed  int64          `msg:"f,omitempty"`
-	Total   int64          `msg:"t,omitempty"`
-	Passed  int64          `msg:"p,omitempty"`
-	Example FailureExample `msg:"e"`
+	Failed  int64   `msg:"f,omitempty"`
+	Total   int64   `msg:"t,omitempty"`
+	Passed  int64   `msg:"p,omitempty"`
+	Example Example `msg:"e"`
 }
 
-// FailureExample is a job or run with its error message and error group.
-type FailureExample struct {
+// Example is a job or run with its error message and error group.
+type Example struct {
 	ID    job.ID `msg:"i,omitempty"`
 	Error string `msg:"e,omitempty"`
 	Group string `msg:"g,omitempty"`
@@ -85,6 +83,6 @@ type KnownError struct {
 	FirstAt job.Time `msg:"f"`
 	LastAt  job.Time `msg:"l"`
 	Count   int64    `msg:"c"`
-	// ResultsBefore is FailureStats.Results before the first occurrence.
+	// ResultsBefore is Stats.Results before the first occurrence.
 	ResultsBefore int64 `msg:"b"`
 }

@@ -1,4 +1,4 @@
-package record
+package failures
 
 import (
 	"math/rand/v2"
@@ -11,7 +11,7 @@ import (
 
 // traffic feeds evenly spaced jobs to the rules. Every failed job uses up five attempts.
 type traffic struct {
-	FailureStats
+	Stats
 	random *rand.Rand
 	now    job.Time
 	gap    job.Duration
@@ -22,13 +22,13 @@ type traffic struct {
 func (x *traffic) run(d job.Duration, rate float64, group string) (changes int) {
 	settings := &model.Settings{HealthGrace: 30 * job.Second, HealthWindow: job.Hour}
 	for end := x.now.Add(d); x.now < end; x.now = x.now.Add(x.gap) {
-		if example := (FailureExample{Group: group}); x.random.Float64() < rate {
+		if example := (Example{Group: group}); x.random.Float64() < rate {
 			for attempt := range 5 {
-				x.AddFailure(Failure{FailureExample: example, Class: FailedAttempts, Repeated: attempt > 0}, x.now, settings)
+				x.addFailure(failure{Example: example, Class: FailedAttempts, Repeated: attempt > 0}, x.now, settings)
 			}
-			x.AddFailure(Failure{FailureExample: example, Class: DeadLetters, Repeated: false}, x.now, settings)
+			x.addFailure(failure{Example: example, Class: DeadLetters, Repeated: false}, x.now, settings)
 		} else {
-			x.AddSuccess(x.now, settings)
+			x.addSuccess(x.now, settings)
 		}
 		firing := x.NewError.IsIncident(x.now, job.Hour) || x.Meters[FailedAttempts].IsIncident(x.now, job.Hour) || x.Meters[DeadLetters].IsIncident(x.now, job.Hour)
 		if firing != x.firing {

@@ -1,4 +1,4 @@
-package record
+package failures
 
 import (
 	"cmp"
@@ -8,27 +8,27 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 )
 
-// FailureClass selects a meter of FailureStats.
-type FailureClass int
+// Class selects a meter of Stats.
+type Class int
 
 // The classes of failures.
 const (
-	FailedAttempts FailureClass = iota // includes timeouts
-	LostAttempts                       // includes those that were snoozed during an outage of their handler
+	FailedAttempts Class = iota // includes timeouts
+	LostAttempts                // includes those that were snoozed during an outage of their handler
 	DeadLetters
 	ExpiredJobs
 	FailedRuns
 )
 
-// failureRule defines when an episode becomes an incident. At a steady failure rate of 1%, chance meets
+// meterRule defines when an episode becomes an incident. At a steady failure rate of 1%, chance meets
 // a rule about once in a million failures.
-type failureRule struct {
+type meterRule struct {
 	margin int64        // the tolerated rate is twice the usual rate plus this margin
 	limit  int64        // the excess that is too high
 	graces job.Duration // how long the episode must last, in multiples of health_grace
 }
 
-var failureRules = [...]failureRule{
+var rules = [...]meterRule{
 	FailedAttempts: {4 * percent, 5 * oneFailure, 1},
 	LostAttempts:   {4 * percent, 5 * oneFailure, 3}, // outlasts a restart of the agents
 	DeadLetters:    {1 * percent, 9 * oneFailure, 0},
@@ -36,7 +36,7 @@ var failureRules = [...]failureRule{
 	FailedRuns:     {5 * percent, 5 * oneFailure, 0},
 }
 
-// Rates are fixed-point numbers, so that every node computes the same row.
+// Rates are fixed-point numbers, so that every node reports the same incidents.
 const (
 	percent    = 100
 	oneFailure = 100 * percent
@@ -55,10 +55,10 @@ const (
 	rareSuccess = 6 * job.Hour
 )
 
-// Failure is a failed attempt, job or run.
-type Failure struct {
-	FailureExample
-	Class FailureClass
+// failure is a failed attempt, job or run.
+type failure struct {
+	Example
+	Class Class
 	// Repeated is set if the job has been counted before. It can then prolong an episode, but adds no
 	// excess, so the retries of one bad job are not an incident.
 	Repeated bool
@@ -66,8 +66,8 @@ type Failure struct {
 	InOutage bool
 }
 
-// AddSuccess counts a completed job or run.
-func (s *FailureStats) AddSuccess(now job.Time, settings *model.Settings) {
+// addSuccess counts a completed job or run.
+func (s *Stats) addSuccess(now job.Time, settings *model.Settings) {
 	s.Results++
 	s.SucceededAt = now
 	for class := range s.Meters {
@@ -75,18 +75,18 @@ func (s *FailureStats) AddSuccess(now job.Time, settings *model.Settings) {
 		m.closeIfOver(now, settings.HealthWindow)
 		m.Passed++
 		m.Surge = max(m.Surge-m.SurgeRate, 0)
-		m.Streak, m.Excess = 0, max(m.Excess-2*m.usualOdds()-failureRules[class].margin, 0)
+		m.Streak, m.Excess = 0, max(m.Excess-2*m.usualOdds()-rules[class].margin, 0)
 	}
 	s.NewError.Passed++
 }
 
-// AddFailure counts a failure.
-func (s *FailureStats) AddFailure(f Failure, now job.Time, settings *model.Settings) {
+// addFailure counts a failure.
+func (s *Stats) addFailure(f failure, now job.Time, settings *model.Settings) {
 	if f.Class == FailedAttempts || f.Class == FailedRuns {
 		s.addError(f, now, settings.HealthWindow)
 		s.Results++
 	}
-	m, rule := &s.Meters[f.Class], failureRules[f.Class]
+	m, rule := &s.Meters[f.Class], rules[f.Class]
 	m.closeIfOver(now, settings.HealthWindow)
 	m.FailedAt = now
 	rule.limit += m.slack()
@@ -105,21 +105,21 @@ func (s *FailureStats) AddFailure(f Failure, now job.Time, settings *model.Setti
 		return
 	}
 	m.extend(f, now)
-	m.vote(f.FailureExample)
+	m.vote(f.Example)
 	if high && now.Sub(m.Since) >= rule.graces*settings.HealthGrace {
 		m.RaisedAt, m.Excess = cmp.Or(m.RaisedAt, now), rule.limit+2*oneFailure
 	}
 }
 
 // extendSurge counts a failure, and detects that an open incident has become much worse.
-func (s *FailureStats) extendSurge(class FailureClass, now job.Time, window job.Duration) {
+func (s *Stats) extendSurge(class Class, now job.Time, window job.Duration) {
 	m := &s.Meters[class]
 	if m.Surge == 0 {
 		rate, known := s.incidentRate(now, window)
 		if !known || class == LostAttempts { // a restart of the agents loses many attempts at once
 			return
 		}
-		m.SurgeRate = min(2*max(rate, m.usualRate())+failureRules[class].margin, oneFailure)
+		m.SurgeRate = min(2*max(rate, m.usualRate())+rules[class].margin, oneFailure)
 	}
 	if m.Surge = min(m.Surge+oneFailure-m.SurgeRate, surgeLimit); m.Surge == surgeLimit {
 		s.WorsenedAt = now
@@ -128,7 +128,7 @@ func (s *FailureStats) extendSurge(class FailureClass, now job.Time, window job.
 
 // incidentRate returns the highest failure rate of the current episodes, and whether one of them is an
 // incident with a known rate.
-func (s *FailureStats) incidentRate(now job.Time, window job.Duration) (rate int64, known bool) {
+func (s *Stats) incidentRate(now job.Time, window job.Duration) (rate int64, known bool) {
 	if s.NewError.IsIncident(now, window) {
 		rate, known = s.NewError.rate(), s.NewError.hasKnownRate()
 	}
@@ -149,21 +149,21 @@ func (e *Episode) rate() int64 { return max(e.Failed-1, 0) * oneFailure / max(e.
 func (e *Episode) IsMild() bool { return 2*e.Failed < e.Total }
 
 // usualOdds is the usual number of failures for each success.
-func (m *FailureMeter) usualOdds() int64 {
+func (m *Meter) usualOdds() int64 {
 	return m.usualRate() * oneFailure / (oneFailure - m.usualRate())
 }
 
 // slack raises a rule's limit if failures are common, because chance then causes larger clusters of them.
-func (m *FailureMeter) slack() int64 { return 150 * max(m.usualRate()-2*percent, 0) }
+func (m *Meter) slack() int64 { return 150 * max(m.usualRate()-2*percent, 0) }
 
 // usualRate starts at 1% and approaches the observed rate.
-func (m *FailureMeter) usualRate() int64 {
+func (m *Meter) usualRate() int64 {
 	return (m.UsualFailed + 3) * oneFailure / (m.UsualTotal + 300)
 }
 
 // closeIfOver clears an episode that has ended. Unless it was an incident or a burst, its results become
 // part of the usual rate. A mild incident that lasts a day replaces the usual rate.
-func (m *FailureMeter) closeIfOver(now job.Time, window job.Duration) {
+func (m *Meter) closeIfOver(now job.Time, window job.Duration) {
 	switch {
 	case m.RaisedAt != 0 && m.IsMild() && m.LastAt.Sub(m.RaisedAt) >= job.Day:
 		scale := m.Total/maxUsualTotal + 1
@@ -180,10 +180,10 @@ func (m *FailureMeter) closeIfOver(now job.Time, window job.Duration) {
 	if m.UsualTotal >= maxUsualTotal {
 		m.UsualFailed, m.UsualTotal = m.UsualFailed/2, m.UsualTotal/2
 	}
-	*m = FailureMeter{UsualFailed: m.UsualFailed, UsualTotal: m.UsualTotal, FailedAt: m.FailedAt, Streak: m.Streak, AcceptedAt: m.AcceptedAt}
+	*m = Meter{UsualFailed: m.UsualFailed, UsualTotal: m.UsualTotal, FailedAt: m.FailedAt, Streak: m.Streak, AcceptedAt: m.AcceptedAt}
 }
 
-func (m *FailureMeter) vote(x FailureExample) {
+func (m *Meter) vote(x Example) {
 	if m.Lead == 0 || x.Group == m.Example.Group {
 		m.Example, m.Lead = x, min(m.Lead+1, 10)
 	} else {
@@ -191,7 +191,7 @@ func (m *FailureMeter) vote(x FailureExample) {
 	}
 }
 
-func (e *Episode) extend(f Failure, now job.Time) {
+func (e *Episode) extend(f failure, now job.Time) {
 	if !f.Repeated || e.Failed == 0 {
 		e.Failed++
 		e.Total++
@@ -216,8 +216,12 @@ func (e *Episode) IsIncident(now job.Time, window job.Duration) bool {
 }
 
 // addError counts an error, and raises an incident if it is new. An error is new for at most a day.
-func (s *FailureStats) addError(f Failure, now job.Time, window job.Duration) {
-	e, k := &s.NewError, s.knownError(f.Group, now)
+func (s *Stats) addError(f failure, now job.Time, window job.Duration) {
+	if f.Group == "" {
+		return // the result log had too many groups
+	}
+	e := &s.NewError
+	k := s.knownError(f.Group, now)
 	if k == nil {
 		return
 	}
@@ -237,17 +241,16 @@ func (s *FailureStats) addError(f Failure, now job.Time, window job.Duration) {
 		if e.IsIncident(now, window) && now.Sub(e.Since) < job.Day {
 			e.extend(f, now)
 			f.Final = f.Final || e.Example.Final
-			e.Example = f.FailureExample
+			e.Example = f.Example
 		}
 	case isRecent && (sudden || prevailing):
-		*e = Episode{Since: k.FirstAt, RaisedAt: now, LastAt: now, Failed: k.Count, Total: results, Example: f.FailureExample}
+		*e = Episode{Since: k.FirstAt, RaisedAt: now, LastAt: now, Failed: k.Count, Total: results, Example: f.Example}
 	}
 }
 
 // knownError returns a group's entry for editing. It returns nil if the subject had so many recurring errors
 // in the last day that another one means nothing.
-func (s *FailureStats) knownError(group string, now job.Time) *KnownError {
-	s.KnownErrors = slices.Clone(s.KnownErrors)
+func (s *Stats) knownError(group string, now job.Time) *KnownError {
 	if i := slices.IndexFunc(s.KnownErrors, func(k KnownError) bool { return k.Group == group }); i >= 0 {
 		return &s.KnownErrors[i]
 	}
@@ -263,4 +266,23 @@ func (s *FailureStats) knownError(group string, now job.Time) *KnownError {
 	}
 	s.KnownErrors = append(s.KnownErrors, KnownError{Group: group, FirstAt: now, ResultsBefore: s.Results})
 	return &s.KnownErrors[len(s.KnownErrors)-1]
+}
+
+// LatestErrorIsKnown reports whether the latest error had occurred before.
+func (s *Stats) LatestErrorIsKnown() bool {
+	if len(s.KnownErrors) == 0 {
+		return false
+	}
+	latest := slices.MaxFunc(s.KnownErrors, func(a, b KnownError) int { return cmp.Compare(a.LastAt, b.LastAt) })
+	return latest.Count > 1
+}
+
+// AcceptedSince reports whether an incident has become the usual rate after t.
+func (s *Stats) AcceptedSince(t job.Time) bool {
+	return slices.ContainsFunc(s.Meters[:], func(m Meter) bool { return m.AcceptedAt > t })
+}
+
+// RecoveredSince reports whether a job or run has succeeded after t, and no streak of failures has followed.
+func (s *Stats) RecoveredSince(t job.Time) bool {
+	return s.SucceededAt > t && !slices.ContainsFunc(s.Meters[:], func(m Meter) bool { return m.Streak >= 3 })
 }

@@ -1,0 +1,120 @@
+package store
+
+import (
+	"cmp"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/internal/apply/entry"
+	"github.com/orrery-io/orrery/fsm/internal/tables"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// resultRecorder counts the results of attempts, jobs and runs. The leader decides what they mean.
+type resultRecorder struct {
+	*entry.Context
+	rows *tables.ResultLogTable
+}
+
+func (a *resultRecorder) commands() []entry.Handler {
+	return []entry.Handler{entry.NoResult(a.checkpointResults)}
+}
+
+func (a *resultRecorder) checkpointResults(c *command.CheckpointResults) *job.Error {
+	if !a.rows.HasVersion(a.Namespace, c.Subject, c.ExpectedVersion) {
+		return nil
+	}
+	a.rows.Update(a.Namespace, c.Subject, func(l *record.ResultLog) {
+		l.Subtract(c.Covered)
+		l.Checkpoint = c.Checkpoint
+		l.Version = max(l.Version+1, a.Index)
+	})
+	return nil
+}
+
+func (a *resultRecorder) add(namespace string, subject model.ResultSubject, r record.Result, id job.ID, message string) {
+	a.rows.Update(namespace, subject, func(l *record.ResultLog) {
+		l.Version = cmp.Or(l.Version, a.Index)
+		l.Add(r, id, record.TruncateEventDetail(message), a.LeaderClock)
+	})
+}
+
+func subjectOf(j *model.Job) model.ResultSubject {
+	return model.ResultSubject{Queue: j.Queue, Type: j.Type}
+}
+
+// addJobFailure counts r with j's error, whose message the leader normalized to pattern.
+func (a *resultRecorder) addJobFailure(j *model.Job, r record.Result, pattern string) {
+	err := cmp.Or(j.Error, &job.Failure{})
+	r.ErrorGroup = cmp.Or(j.ErrorGroup, model.ErrorGroupOf(j.Type, err.Kind, pattern))
+	r.Final = j.State.Terminal()
+	a.add(j.Namespace, subjectOf(j), r, j.ID, err.Message)
+}
+
+// wasRetriedManually reports whether j has failed attempts from before a manual retry.
+func wasRetriedManually(j *model.Job) bool { return countFailedAttempts(j) > j.Failures }
+
+// countFailedAttempts includes the attempts before a manual retry, which resets j.Failures. It leaves
+// out those before the last successful step.
+func countFailedAttempts(j *model.Job) (n int) {
+	for i := range j.Attempts {
+		if j.Ledger != nil && j.Attempts[i].Number < j.Ledger.ProgressAttempt {
+			continue
+		}
+		if o := j.Attempts[i].Outcome; o == job.OutcomeFailed || o == job.OutcomeTimedOut {
+			n++
+		}
+	}
+	return n
+}
+
+// RecordAttempt counts the attempt that changed a job from old to j, if it failed, was lost or met an outage.
+func (a *resultRecorder) RecordAttempt(old, j *model.Job, c *command.FinishAttempt) {
+	switch pattern := c.ErrorPattern; {
+	case c.Uncounted && c.Outcome == job.OutcomeSnoozed:
+		a.addJobFailure(j, record.Result{Kind: record.ResultHandlerDown, Repeated: len(j.Attempts) > 1}, pattern)
+	case j.Lost > old.Lost:
+		a.addJobFailure(j, record.Result{Kind: record.ResultAttemptLost, Repeated: old.Lost > 0}, pattern)
+	case j.Failures > old.Failures:
+		a.addJobFailure(j, record.Result{Kind: record.ResultAttemptFailed, Repeated: old.Failures > 0, Retried: wasRetriedManually(j)}, pattern)
+	}
+}
+
+// RecordStepRetry counts a failure of a step that will run again, like a failed attempt of its job.
+func (a *resultRecorder) RecordStepRetry(j *model.Job, retry *job.StepRetry, pattern string) {
+	failed := *j
+	failed.Error = retry.Error
+	a.addJobFailure(&failed, record.Result{Kind: record.ResultAttemptFailed, Repeated: retry.Failures > 1}, pattern)
+}
+
+// recordJob counts a job that has finished. old is nil for a new job.
+func (a *resultRecorder) recordJob(old, j *model.Job) {
+	switch {
+	case old != nil && old.State == j.State:
+	case j.State == job.Completed:
+		a.add(j.Namespace, subjectOf(j), record.Result{Kind: record.ResultCompleted}, 0, "")
+	case j.State == job.Expired:
+		a.add(j.Namespace, subjectOf(j), record.Result{Kind: record.ResultExpired}, j.ID, "")
+	case j.State.DeadLetter():
+		a.addJobFailure(j, record.Result{Kind: record.ResultDeadLetter, Retried: wasRetriedManually(j)}, "")
+	}
+}
+
+// RecordRun counts a run that has finished, unless it is an iteration of a loop.
+func (a *resultRecorder) RecordRun(old, r *model.Run) {
+	wasOpen := old == nil || IsOpenRun(old)
+	if r == nil || !wasOpen || IsOpenRun(r) {
+		return
+	}
+	subject := model.ResultSubject{Workflow: r.Workflow}
+	switch {
+	case r.LoopStep != "", r.State == job.RunCancelled, r.CompensationRequested, a.Catalog.InDeletedNamespace(r.Namespace, r.ID):
+	case r.State == job.RunCompleted:
+		a.add(r.Namespace, subject, record.Result{Kind: record.ResultCompleted}, 0, "")
+	default:
+		err := cmp.Or(r.Error, &job.RunError{})
+		result := record.Result{Kind: record.ResultRunFailed, ErrorGroup: model.ErrorGroupOf(err.Step, err.Kind, ""), Retried: r.Retries > 0, Final: true}
+		a.add(r.Namespace, subject, result, r.ID, err.Message)
+	}
+}

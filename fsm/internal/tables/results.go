@@ -1,0 +1,90 @@
+package tables
+
+import (
+	"context"
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/database"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// maxResultLogs is the number of rows at which the least recently updated half is deleted.
+const maxResultLogs = 5000
+
+type resultLogKey struct {
+	namespace string
+	model.ResultSubject
+}
+
+// ResultLogTable holds the recent results of job types and workflows. It may be changed only while
+// applying a log entry. Reads are safe for concurrent use.
+type ResultLogTable struct {
+	*counters[resultLogKey, record.ResultLog]
+}
+
+func (s *Set) addResultLogTable() {
+	t := new(ResultLogTable)
+	load := func(ctx context.Context) error {
+		return s.db.ForEachRow(ctx, "SELECT name, doc FROM result_logs", func(r database.RowScanner) error {
+			stored, err := database.DecodeRow[record.ResultLog](r, new(string))
+			if err == nil {
+				t.Update(stored.Namespace, stored.Subject, func(row *record.ResultLog) { *row = *stored })
+			}
+			return err
+		})
+	}
+	t.counters = addCounters(s, storage[resultLogKey, record.ResultLog]{
+		Spec: Spec{"result_logs", "name", ""}, load: load,
+		key: func(k resultLogKey) []any {
+			return []any{string(model.KeyOf(k.namespace, k.Queue+" "+k.Type+" "+k.Workflow))}
+		},
+	}, func(resultLogKey, int) {})
+	s.ResultLogs = t
+}
+
+// HasVersion reports whether a subject has a row with the given version.
+func (t *ResultLogTable) HasVersion(namespace string, subject model.ResultSubject, version uint64) bool {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	row := t.rows[resultLogKey{namespace, subject}]
+	return row != nil && row.Version == version
+}
+
+// Update passes a subject's row to change, and creates the row if necessary.
+func (t *ResultLogTable) Update(namespace string, subject model.ResultSubject, change func(*record.ResultLog)) {
+	key := resultLogKey{namespace, subject}
+	if len(t.rows) >= maxResultLogs && t.rows[key] == nil {
+		times := make([]job.Time, 0, len(t.rows))
+		for _, row := range t.rows {
+			times = append(times, row.UpdatedAt)
+		}
+		slices.Sort(times)
+		t.remove(func(row *record.ResultLog) bool { return row.UpdatedAt <= times[len(times)/2] })
+	}
+	updateRow(t.counters, key, func(row *record.ResultLog) bool {
+		row.Namespace = namespace
+		row.Subject = subject
+		change(row)
+		return true
+	})
+}
+
+func (t *ResultLogTable) remove(match func(*record.ResultLog) bool) {
+	for key, row := range t.rows {
+		if match(row) {
+			updateRow(t.counters, key, func(*record.ResultLog) bool { return false })
+		}
+	}
+}
+
+// RemoveNamespace removes the rows of a namespace.
+func (t *ResultLogTable) RemoveNamespace(namespace string) {
+	t.remove(func(row *record.ResultLog) bool { return row.Namespace == namespace })
+}
+
+// Matching returns copies of the matching rows, in no particular order.
+func (t *ResultLogTable) Matching(match func(*record.ResultLog) bool) []record.ResultLog {
+	return copyCounters(t.counters, match)
+}

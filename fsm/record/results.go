@@ -1,0 +1,130 @@
+package record
+
+//go:generate go run ../../internal/cmd/msgpgen results.go
+
+//msgp:replace job.ID with:int64
+//msgp:replace job.Time with:int64
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/internal/model"
+)
+
+// These limits bound a ResultLog between two checkpoints. Beyond them, it loses detail but no results.
+const (
+	// maxOrderedCounts is the length from which the order of results is not recorded.
+	maxOrderedCounts = 48
+	// maxGroupedCounts is the length from which further error groups are not recorded.
+	maxGroupedCounts = 64
+)
+
+// ResultLog counts how the attempts, jobs or runs of one subject have ended since its last checkpoint.
+// Deleting or retrying jobs does not change the counts.
+type ResultLog struct {
+	Namespace string              `msg:"ns,omitempty"`
+	Subject   model.ResultSubject `msg:"s"`
+	// Version increases with every checkpoint. It is not reused after a deletion.
+	Version uint64 `msg:"v,omitempty"`
+	// UpdatedAt is the time of the latest result.
+	UpdatedAt job.Time `msg:"u,omitempty"`
+	// Checkpoint is the leader's summary of all earlier results. The state machine does not interpret it.
+	Checkpoint []byte `msg:"c,omitempty"`
+	// Counts is ordered from oldest to newest. A count keeps its position until the next checkpoint.
+	Counts []ResultCount `msg:"n,omitempty"`
+}
+
+// ResultKind is how an attempt, job or run ended.
+type ResultKind string
+
+// The kinds of results.
+const (
+	ResultCompleted     ResultKind = "completed"      // a job or run
+	ResultAttemptFailed ResultKind = "attempt_failed" // includes timeouts, and durable steps that will run again
+	ResultAttemptLost   ResultKind = "attempt_lost"
+	ResultHandlerDown   ResultKind = "handler_down" // an attempt was snoozed because its handler can run no job
+	ResultDeadLetter    ResultKind = "dead_letter"
+	ResultExpired       ResultKind = "expired"
+	ResultRunFailed     ResultKind = "run_failed"
+)
+
+// Result holds the properties by which results are counted.
+type Result struct {
+	Kind ResultKind `msg:"k"`
+	// ErrorGroup is empty if there was no error, or if the log had too many groups.
+	ErrorGroup string `msg:"g,omitempty"`
+	// Repeated is set if an earlier attempt of the job had the same kind of result.
+	Repeated bool `msg:"r,omitempty"`
+	// Retried is set if the job or run had failed before, and was retried manually.
+	Retried bool `msg:"m,omitempty"`
+	// Final is set if a failed job or run will not be retried automatically.
+	Final bool `msg:"f,omitempty"`
+}
+
+// ResultCount counts equal results that followed each other within one second.
+type ResultCount struct {
+	Result `msg:"r"`
+	Count  int64 `msg:"n"`
+	// Unordered is set if the results were instead mixed with those of the adjacent unordered counts,
+	// over any period.
+	Unordered bool `msg:"u,omitempty"`
+	// At is the time of the latest result.
+	At job.Time `msg:"t"`
+	// ID and Error are the job or run and the error message of the latest result, if it is a failure.
+	ID    job.ID `msg:"i,omitempty"`
+	Error string `msg:"e,omitempty"`
+}
+
+// Add counts one result.
+func (l *ResultLog) Add(r Result, id job.ID, message string, now job.Time) {
+	c := l.countFor(r, now)
+	c.Count++
+	c.At = now
+	c.ID = id
+	c.Error = message
+	l.UpdatedAt = now
+}
+
+// countFor returns the count to which a result belongs, and appends one if necessary.
+func (l *ResultLog) countFor(r Result, now job.Time) *ResultCount {
+	n := len(l.Counts)
+	for i := maxOrderedCounts; i < n; i++ {
+		if l.Counts[i].Result == r {
+			return &l.Counts[i]
+		}
+	}
+	if n > 0 {
+		last := &l.Counts[n-1]
+		if last.Result == r && StartOfStep(last.At, job.Second) == StartOfStep(now, job.Second) {
+			return last
+		}
+	}
+	if n >= maxGroupedCounts && r.ErrorGroup != "" {
+		r.ErrorGroup = ""
+		return l.countFor(r, now)
+	}
+	l.Counts = append(l.Counts, ResultCount{Result: r, Unordered: n >= maxOrderedCounts})
+	return &l.Counts[n]
+}
+
+// Subtract removes covered[i] results from each Counts[i], and deletes the counts that become empty.
+func (l *ResultLog) Subtract(covered []int64) {
+	var remaining []ResultCount
+	for i, c := range l.Counts {
+		if i < len(covered) {
+			c.Count -= covered[i]
+		}
+		if c.Count > 0 {
+			remaining = append(remaining, c)
+		}
+	}
+	l.Counts = remaining
+}
+
+// Clone returns a copy that later changes to l do not affect.
+func (l *ResultLog) Clone() ResultLog {
+	c := *l
+	c.Counts = slices.Clone(l.Counts)
+	return c
+}

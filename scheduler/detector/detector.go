@@ -1,0 +1,102 @@
+package detector
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/orrery-io/orrery/fsm"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/record"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/orrery-io/orrery/scheduler/internal/failures"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
+
+// A result log gets a checkpoint when it has dueCounts counts or dueResults results. Readers evaluate the
+// later results themselves, so these values limit the size of a row and the work of a health check, and
+// do not delay an alert.
+const (
+	dueCounts  = 16
+	dueResults = 256
+)
+
+const (
+	scanInterval = time.Second
+	// maxBatch limits the checkpoints in one proposal. Each has at most a few kilobytes.
+	maxBatch = 128
+)
+
+// Config holds the dependencies of a Service.
+type Config struct {
+	Machine *fsm.Machine
+	Propose leader.ProposeFunc
+	// Log may be nil.
+	Log *slog.Logger
+}
+
+// Service writes the checkpoints of result logs.
+type Service struct {
+	cfg Config
+}
+
+// New returns a Service, which is idle until Lead is called.
+func New(cfg Config) *Service {
+	cfg.Log = obs.OrDiscard(cfg.Log)
+	cfg.Propose = leader.WithRetryExceptDiskFull(cfg.Propose, cfg.Log)
+	return &Service{cfg: cfg}
+}
+
+// Lead runs the service for one leadership term, until ctx is done.
+func (s *Service) Lead(ctx context.Context, _ uint64) error {
+	for ctxutil.Sleep(ctx, scanInterval) {
+		if err := s.saveCheckpoints(ctx); err != nil && ctx.Err() == nil {
+			s.cfg.Log.ErrorContext(ctx, "failed to save failure statistics", obs.Err(err))
+		}
+	}
+	return nil
+}
+
+// saveCheckpoints does not need the results of its commands, because a log stays due until one succeeds.
+func (s *Service) saveCheckpoints(ctx context.Context) error {
+	for logs := range slices.Chunk(s.cfg.Machine.ResultLogs(isDue), maxBatch) {
+		settings := s.cfg.Machine.Settings().EffectiveSettings()
+		items := make([]command.Item, len(logs))
+		for i := range logs {
+			c, err := checkpoint(&logs[i], settings)
+			if err != nil {
+				return err
+			}
+			items[i] = command.Item{Namespace: logs[i].Namespace, Command: c}
+		}
+		if _, err := s.cfg.Propose(ctx, items...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isDue(l *record.ResultLog) bool {
+	var results int64
+	for i := range l.Counts {
+		results += l.Counts[i].Count
+	}
+	return len(l.Counts) >= dueCounts || results >= dueResults
+}
+
+// checkpoint returns the command that summarizes all of l's results.
+func checkpoint(l *record.ResultLog, settings *model.Settings) (*command.CheckpointResults, error) {
+	encoded, err := failures.Evaluate(l, settings).MarshalMsg(nil)
+	if err != nil {
+		return nil, fmt.Errorf("encode the statistics of %v: %w", l.Subject, err)
+	}
+	c := &command.CheckpointResults{Subject: l.Subject, ExpectedVersion: l.Version, Checkpoint: encoded}
+	for i := range l.Counts {
+		c.Covered = append(c.Covered, l.Counts[i].Count)
+	}
+	return c, nil
+}
