@@ -2,6 +2,7 @@ package fsmtest
 
 import (
 	"context"
+	"database/sql"
 	"path/filepath"
 	"sync"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/fsm/database"
 	"github.com/orrery-io/orrery/fsm/schema"
 )
 
@@ -18,6 +20,7 @@ import (
 type FakeRaftLog struct {
 	Machine *fsm.Machine
 	t       testing.TB
+	dir     string
 
 	mu         sync.Mutex
 	sequencer  Sequencer
@@ -31,7 +34,7 @@ type FakeRaftLog struct {
 func Open(t testing.TB, dir string) (l *FakeRaftLog, stop func()) {
 	t.Helper()
 	m, stop := StartMachine(t, dir)
-	l = &FakeRaftLog{Machine: m, t: t, sequencer: Sequencer{Term: 1}}
+	l = &FakeRaftLog{Machine: m, t: t, dir: dir, sequencer: Sequencer{Term: 1}}
 	l.MustApply(&command.Migrate{ToVersion: schema.NewestSupportedVersion}, &command.InitCluster{ClusterID: "test"})
 	return l, stop
 }
@@ -121,4 +124,29 @@ func (l *FakeRaftLog) StartLeaderService(lead func(ctx context.Context, term uin
 		cancel()
 		<-done
 	})
+}
+
+// FailReads evicts all cached rows, and makes the reads of a table fail until repair is called. Stop
+// all services before you call it.
+func (l *FakeRaftLog) FailReads(table string) (repair func()) {
+	l.t.Helper()
+	l.Restore(l.Backup())
+	l.renameTable(table, "hidden")
+	return func() { l.renameTable("hidden", table) }
+}
+
+func (l *FakeRaftLog) renameTable(from, to string) {
+	l.t.Helper()
+	g, err := database.FindCurrentGeneration(l.dir)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	db, err := sql.Open("sqlite", g.DatabasePath()+"?_pragma=busy_timeout(10000)")
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	defer db.Close()
+	if _, err := db.ExecContext(l.t.Context(), "ALTER TABLE "+from+" RENAME TO "+to); err != nil {
+		l.t.Fatal(err)
+	}
 }

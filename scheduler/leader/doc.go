@@ -8,7 +8,8 @@
 //   - The service reads this node's state machine and proposes commands. The state machine rejects
 //     a stale command, so it is harmless if an earlier leader proposed the same command.
 //   - The service detects changes through the event feed. It does not call other services.
-//   - If the service cannot process a row, it logs the problem and skips the row.
+//   - If the service cannot process a row, it logs the problem and skips the row. A failed read is
+//     different from a missing or invalid row: the service decides nothing, and retries.
 //   - An error from Lead stops all services, but not the node. Lead may then be called again, even
 //     for the same term.
 //

@@ -2,7 +2,6 @@ package runs
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/workflow"
 	"github.com/orrery-io/orrery/scheduler/admission"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // buildTransition turns the engine's result into the command that commits it.
@@ -75,7 +75,7 @@ func (t *leaderTerm) addStarts(e *runEnv, x *transition, change *workflow.Transi
 		if child.LoopBodyStepID == "" && !e.mayBlock() { // the child's definition must be parsed, and its input validated
 			return false
 		}
-		spec, failure := t.childRunSpec(e.ctx, e.run, child, work)
+		spec, failure := t.childRunSpec(e, child, work)
 		if failure == nil {
 			failure = cmp.Or(checkKeyNotHeldByAncestor(e, spec), checkStaysWithinLock(e, spec))
 		}
@@ -125,8 +125,9 @@ func (t *leaderTerm) admitStepJob(e *runEnv, j workflow.StepJob, work *budget.Bu
 	return c, nil
 }
 
-// childRunSpec returns the spec of the child run that c describes. The parent run is r.
-func (t *leaderTerm) childRunSpec(ctx context.Context, r *model.Run, c *workflow.ChildRun, work *budget.Budget) (*model.RunSpec, *job.RunError) {
+// childRunSpec returns the spec of the child run that c describes. The parent is e's run.
+func (t *leaderTerm) childRunSpec(e *runEnv, c *workflow.ChildRun, work *budget.Budget) (*model.RunSpec, *job.RunError) {
+	r := e.run
 	spec := &model.RunSpec{Workflow: r.Workflow, Version: r.Version, LoopStep: c.LoopBodyStepID, Input: c.Input, Depth: r.Depth + 1, Tags: r.Tags, Retention: r.Retention, Agent: c.Agent, Fanout: c.Fanout}
 	spec.InCompensation = r.InCompensation || strings.HasPrefix(c.Step, job.CompensationPrefix)
 	if c.Detached {
@@ -145,7 +146,10 @@ func (t *leaderTerm) childRunSpec(ctx context.Context, r *model.Run, c *workflow
 		inheritInputAuthors(spec, r)
 		return spec, nil
 	}
-	resolved, err := t.Definitions.NewRunSpecWithin(ctx, r.Namespace, c.Workflow, c.Version, c.Input, work)
+	resolved, err := t.Definitions.NewRunSpecWithin(e.ctx, r.Namespace, c.Workflow, c.Version, c.Input, work)
+	if leader.IsReadError(err) {
+		e.recordFirstErr(err) // discards the transition, so the step does not fail
+	}
 	if err != nil {
 		return nil, &job.RunError{Kind: "run", Message: err.Error()}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // A workflow run with a concurrency key stays pending until it receives a RunAdmit message. The
@@ -261,6 +262,9 @@ func (t *leaderTerm) admitRunsForKey(ctx context.Context, k runConcurrencyKey) e
 	}
 	for _, r := range open {
 		d, err := t.Definitions.ForRun(ctx, r)
+		if leader.IsReadError(err) {
+			return err
+		}
 		limit, whenFull := 1, job.QueueWhenFull
 		if err == nil && d.Concurrency != nil {
 			limit, whenFull = d.Concurrency.Limit, d.Concurrency.WhenFull

@@ -16,6 +16,7 @@ import (
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/overload/memory"
 	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // DefinitionCache parses and caches stored workflow definitions. It is safe for concurrent use.
@@ -95,7 +96,7 @@ func (d *DefinitionCache) Get(ctx context.Context, name model.Key, version int) 
 func (d *DefinitionCache) getCacheEntry(ctx context.Context, name model.Key, version int) (*cachedDefinition, error) {
 	row, err := d.machine.WorkflowVersion(ctx, name, version)
 	if err != nil {
-		return nil, err
+		return nil, &leader.ReadError{Err: err}
 	}
 	if row == nil {
 		_, text := name.Split()

@@ -237,7 +237,11 @@ func (t *leaderTerm) matchEvent(ctx context.Context, m *eventMatcher, e *model.E
 		}
 		if text == nil {
 			m.sliceCostUsed += eventEncodeCost
-			if t.isItemRunEvent(ctx, e) {
+			isItem, err := t.isItemRunEvent(ctx, e)
+			if err != nil {
+				return nil, err
+			}
+			if isItem {
 				return append(rest, list[i:]...), nil
 			}
 			text, _ = json.Marshal(e) //nolint:errchkjson // nothing in an event can fail

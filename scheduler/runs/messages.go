@@ -121,8 +121,16 @@ func (d *DefinitionCache) checkSignalBuffer(ctx context.Context, r *model.Run, m
 	if len(r.Signals) < job.MaxRunSignals && size+len(m.Payload) <= job.MaxRunSignalBytes {
 		return nil
 	}
-	if def, err := d.ForRun(ctx, r); err == nil && def.AwaitsSignal(r, d.readOnlyEnv(ctx, r), m.Name) {
+	def, err := d.ForRun(ctx, r)
+	if err != nil {
+		return err
+	}
+	env := d.readOnlyEnv(ctx, r)
+	if def.AwaitsSignal(r, env, m.Name) {
 		return nil
+	}
+	if env.firstErr != nil {
+		return env.firstErr
 	}
 	return wrongStateError(r, fmt.Sprintf("cannot store another signal, because it already holds %d signals (%d KiB) that no step has consumed", len(r.Signals), size>>10),
 		"send the signal when a step is waiting for it")

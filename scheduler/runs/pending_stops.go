@@ -102,14 +102,19 @@ func (t *leaderTerm) releaseDescendants(ancestor job.ID) {
 
 // holdForStopRequest reports whether r must wait until an ancestor has processed a stop request. If
 // so, r is enqueued again at that time. A run that has received its own stop request never waits.
-func (t *leaderTerm) holdForStopRequest(ctx context.Context, r *model.Run) bool {
+func (t *leaderTerm) holdForStopRequest(ctx context.Context, r *model.Run) (bool, error) {
 	if t.trackStopRequest(r) || t.stops.isEmpty() {
-		return false
+		return false, nil
 	}
-	for inner := r; inner != nil && inner.Parent != nil; inner = t.parentOf(ctx, inner) {
+	for inner := r; inner != nil && inner.Parent != nil; {
 		if t.stops.waitForAncestor(r, inner.Parent.Run) {
-			return true
+			return true, nil
 		}
+		parent, err := t.findRun(ctx, inner.Parent.Run)
+		if err != nil {
+			return false, err
+		}
+		inner = parent
 	}
-	return false
+	return false, nil
 }

@@ -64,7 +64,13 @@ func (t *leaderTerm) visit(ctx context.Context, run job.ID) *transition {
 		t.releaseDescendants(run)
 		t.watchRun(ctx, &model.Run{ID: run}, 0)
 		return nil
-	case t.holdForStopRequest(ctx, r):
+	}
+	held, err := t.holdForStopRequest(ctx, r)
+	if err != nil {
+		t.retryLater(ctx, run, err)
+		return nil
+	}
+	if held {
 		return nil
 	}
 	e := t.newEnv(ctx, r)

@@ -165,7 +165,9 @@ func (e *runEnv) eachOpenJob(id, child job.ID, visit func(*model.Job)) {
 			visit(j)
 		}
 	}
-	if r := e.term.findRun(e.ctx, child); r != nil {
+	r, err := e.term.findRun(e.ctx, child)
+	e.recordFirstErr(err)
+	if r != nil {
 		for id, child := range e.envFor(r).runningWork {
 			e.eachOpenJob(id, child, visit)
 		}

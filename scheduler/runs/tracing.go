@@ -20,12 +20,12 @@ func (t *leaderTerm) stepJobTraceparent(r *model.Run, step string, spec *model.S
 
 // triggeredRunTraceparent returns the traceparent of a run that an event starts. The run continues the
 // trace of the job or run that caused the event, if there is one.
-func (t *leaderTerm) triggeredRunTraceparent(ctx context.Context, e *model.Event, origin *model.Run, workflowName string) string {
+func (t *leaderTerm) triggeredRunTraceparent(origin *eventOrigin, workflowName string) string {
 	parent := ""
-	if j := t.jobOf(ctx, e); j != nil {
-		parent = t.Tracer.JobTraceparent(j)
-	} else if origin != nil {
-		parent = t.Tracer.RunTraceparent(origin)
+	if origin.job != nil {
+		parent = t.Tracer.JobTraceparent(origin.job)
+	} else if origin.run != nil {
+		parent = t.Tracer.RunTraceparent(origin.run)
 	}
 	return t.Tracer.Sample(traceparent.Sanitize(parent), workflowName)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // A trigger starts exactly one run for each matching event. The position in the feed is committed
@@ -33,7 +34,7 @@ import (
 const (
 	// triggerCursorSaveInterval is how often the feed position is committed while triggers exist.
 	triggerCursorSaveInterval = 10 * time.Second
-	// triggerRetryDelay is the delay before a failed proposal or feed read is retried.
+	// triggerRetryDelay is the delay before a failed proposal or read is retried.
 	triggerRetryDelay = time.Second
 	// minTriggeredRunRetention is the minimum retention period of a triggered run, even if the
 	// workflow definition sets a shorter period.
@@ -58,8 +59,8 @@ var triggerChangeEvents = []job.EventType{job.WorkflowSet, job.WorkflowDeleted}
 
 // loadTriggers returns the event triggers that apply to the next unprocessed events. It also returns
 // the log index at which to start reading the feed, and the event types to subscribe to. If a
-// workflow's definition cannot be loaded, loadTriggers records a trigger error on that workflow.
-func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, from uint64, types []job.EventType) {
+// workflow's definition is missing or invalid, loadTriggers records a trigger error on that workflow.
+func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, from uint64, types []job.EventType, _ error) {
 	types = slices.Clone(triggerChangeEvents)
 	from, _ = t.Machine.AppliedPosition()
 	for _, w := range t.Machine.Workflows() {
@@ -68,10 +69,13 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 		}
 		// Read from the cursor even if this version has no event triggers, because the next version may.
 		from = min(from, w.TriggerCursor)
-		var d *cachedDefinition
 		version, err := t.versionAtCursor(ctx, w)
-		if err == nil {
-			d, err = t.Definitions.getCacheEntry(ctx, w.Key(), version)
+		if err != nil {
+			return nil, 0, nil, &leader.ReadError{Err: err}
+		}
+		d, err := t.Definitions.getCacheEntry(ctx, w.Key(), version)
+		if leader.IsReadError(err) {
+			return nil, 0, nil, err
 		}
 		if err != nil {
 			t.log.ErrorContext(ctx, "failed to load the triggers of a workflow", obs.Workflow(w.Name), obs.Err(err))
@@ -89,7 +93,7 @@ func (t *leaderTerm) loadTriggers(ctx context.Context) (list []eventTrigger, fro
 			}
 		}
 	}
-	return list, from, types
+	return list, from, types, nil
 }
 
 // versionAtCursor returns the version of w whose triggers apply to the next unprocessed event. That
@@ -110,7 +114,14 @@ func (t *leaderTerm) versionAtCursor(ctx context.Context, w *model.Workflow) (ve
 // triggerLoop starts runs for the events that match triggers, until ctx is done.
 func (t *leaderTerm) triggerLoop(ctx context.Context, _ uint64) error {
 	for ctx.Err() == nil {
-		if err := t.runTriggersUntilChanged(ctx); err != nil {
+		err := t.runTriggersUntilChanged(ctx)
+		switch {
+		case ctx.Err() != nil: // the term is over
+		case leader.IsReadError(err):
+			// Start again from the committed position, as a new leader would.
+			t.log.ErrorContext(ctx, "failed to evaluate triggers; retrying", obs.Err(err))
+			ctxutil.Sleep(ctx, triggerRetryDelay)
+		case err != nil:
 			return err
 		}
 	}
@@ -120,7 +131,10 @@ func (t *leaderTerm) triggerLoop(ctx context.Context, _ uint64) error {
 // runTriggersUntilChanged evaluates the current triggers against the feed. It returns when a
 // workflow is set or deleted, so that the caller can reload the triggers.
 func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
-	list, from, types := t.loadTriggers(ctx)
+	list, from, types, err := t.loadTriggers(ctx)
+	if err != nil {
+		return err
+	}
 	sub := t.Machine.Feed().SubscribeIncludingTrimmed(job.EventID{Index: from, N: 1<<32 - 1}, types...)
 	out := &triggerBatch{term: t, chainErrors: make(map[model.Key]string)}
 	byNamespace := make(map[string][]eventTrigger)
@@ -158,7 +172,9 @@ func (t *leaderTerm) runTriggersUntilChanged(ctx context.Context) error {
 			if !changed && slices.Contains(triggerChangeEvents, e.Type) {
 				through, changed = e.ID.Index, true
 			}
-			t.fireTriggers(ctx, byNamespace[e.Subject.Namespace], e, out)
+			if err := t.fireTriggers(ctx, byNamespace[e.Subject.Namespace], e, out); err != nil {
+				return err
+			}
 		}
 		saveIsDue := changed || time.Since(recorded) >= triggerCursorSaveInterval
 		if out.cursorNeedsSave || saveIsDue && t.Machine.MinTriggerCursor() < through {
@@ -187,89 +203,56 @@ func (t *leaderTerm) proposeIdempotent(ctx context.Context, items ...command.Ite
 	return nil, true
 }
 
-// originRunOf returns the run that an event is about. For an event about a job, it returns the run
-// that the job belongs to. For a custom event, it returns the run that emitted the event. It
-// returns nil if there is no such run.
-func (t *leaderTerm) originRunOf(ctx context.Context, e *model.Event) *model.Run {
-	if e.Subject.Kind == job.KindRun {
-		return t.findRun(ctx, e.Subject.ID)
-	}
-	if j := t.jobOf(ctx, e); e.Run == 0 && j != nil && j.RunStep != nil {
-		return t.findRun(ctx, j.RunStep.Run)
-	}
-	return t.findRun(ctx, e.Run)
-}
-
-// causedByWorkflow reports whether the named workflow caused an event. Such an event must not
-// trigger the same workflow, or the workflow would loop forever. A workflow causes the events
-// about:
-//
-//   - its own runs
-//   - the jobs and child runs that its steps start
-//   - its trigger errors
-//
-// Custom events are exempt. A workflow cannot avoid the events above, but it emits a custom event
-// on purpose. If that creates a cycle, the limits of the run's chain stop it.
-func (t *leaderTerm) causedByWorkflow(ctx context.Context, e *model.Event, origin *model.Run, name string) bool {
-	if e.Type.IsCustom() {
-		return false
-	}
-	if e.Subject.Name == name && (e.Subject.Kind == job.KindRun || e.Type == job.WorkflowTriggerFailed) {
-		return true
-	}
-	for r := origin; r != nil; r = t.parentOf(ctx, r) {
-		if r.Workflow == name {
-			return true
-		}
-	}
-	return false
-}
-
-// isItemRunEvent reports whether an event is about the internal child run that executes one loop
-// item. Triggers and waits must ignore such events. The child run has the same workflow name as its
-// parent, so it would be mistaken for a run of the whole workflow.
-func (t *leaderTerm) isItemRunEvent(ctx context.Context, e *model.Event) bool {
-	if e.Subject.Kind != job.KindRun {
-		return false
-	}
-	r := t.findRun(ctx, e.Subject.ID)
-	return r != nil && r.LoopStep != ""
-}
-
 // fireTriggers evaluates a list of triggers for one event. The triggers must belong to the event's
 // namespace. It adds the resulting workflow runs and errors to the given triggerBatch.
-func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *model.Event, out *triggerBatch) {
+func (t *leaderTerm) fireTriggers(ctx context.Context, list []eventTrigger, e *model.Event, out *triggerBatch) error {
 	listens := func(of eventTrigger) bool {
 		return e.ID.Index > of.startLogIndex && slices.Contains(of.eventTypes, e.Type)
 	}
-	if !slices.ContainsFunc(list, listens) || t.isItemRunEvent(ctx, e) {
-		return
+	if !slices.ContainsFunc(list, listens) {
+		return nil
 	}
-	origin := t.originRunOf(ctx, e)
+	isItem, err := t.isItemRunEvent(ctx, e)
+	if err != nil {
+		return &leader.ReadError{Err: err}
+	}
+	if isItem {
+		return nil
+	}
+	origin, err := t.originOf(ctx, e)
+	if err != nil {
+		return &leader.ReadError{Err: err}
+	}
 	text, _ := json.Marshal(e) //nolint:errchkjson // nothing in an event can fail
 	for _, trigger := range list {
 		namespace, name := trigger.workflow.Split()
-		if !listens(trigger) || t.causedByWorkflow(ctx, e, origin, name) {
+		if !listens(trigger) || causedByWorkflow(e, origin, name) {
 			continue
 		}
 		c := &command.StartRun{IdempotencyKey: "trigger/" + name + "/" + trigger.name + "/" + e.ID.String(), Initiator: e.Initiator, AfterTriggerError: e.Type == job.WorkflowTriggerFailed}
-		if origin != nil {
-			c.TriggeringRunID = origin.ID
-			c.AfterTriggerError = origin.Chain != nil && origin.Chain.AfterTriggerError
+		if r := origin.run; r != nil {
+			c.TriggeringRunID = r.ID
+			c.AfterTriggerError = r.Chain != nil && r.Chain.AfterTriggerError
 		}
 		matches, err := t.matchTrigger(ctx, &trigger, text, c)
+		if leader.IsReadError(err) {
+			return err
+		}
 		c.Spec.Workflow = name
 		c.Spec.Cause = model.RunCause{Kind: "event", Name: trigger.name, ID: e.ID.String()}
 		if err != nil {
 			out.addStartError(namespace, c, err)
 		} else if matches {
-			c.Spec.Traceparent = t.triggeredRunTraceparent(ctx, e, origin, name)
+			c.Spec.Traceparent = t.triggeredRunTraceparent(origin, name)
 			out.addStart(namespace, c)
 		}
-		if out.sizeBytes > maxBatchBytes && !out.flush(ctx, 0) {
-			return
+		if out.sizeBytes > maxBatchBytes {
+			if !out.flush(ctx, 0) {
+				return ctx.Err()
+			}
 		}
 	}
+	return nil
 }
 
 // TriggeredRunSpec returns the spec of the run that a trigger starts.
@@ -304,31 +287,6 @@ func eventTypesOf(filter *workflow.EventFilter) (types []job.EventType) {
 		types = append(types, job.EventType(strings.Clone(name)))
 	}
 	return types
-}
-
-// findRun returns a run, or nil if the ID is zero or the run cannot be read.
-func (t *leaderTerm) findRun(ctx context.Context, id job.ID) (r *model.Run) {
-	if id != 0 {
-		r, _ = t.Machine.WorkflowRun(ctx, id)
-	}
-	return r
-}
-
-// parentOf returns the parent of r, or nil if it has none or the parent cannot be read.
-func (t *leaderTerm) parentOf(ctx context.Context, r *model.Run) *model.Run {
-	if r.Parent == nil {
-		return nil
-	}
-	return t.findRun(ctx, r.Parent.Run)
-}
-
-// jobOf returns the job that an event is about, or nil.
-func (t *leaderTerm) jobOf(ctx context.Context, e *model.Event) (j *model.Job) {
-	j = e.Row
-	if j == nil && e.Job != 0 {
-		j, _ = t.Machine.Job(ctx, e.Job)
-	}
-	return j
 }
 
 // matchTrigger reports whether a trigger starts a run for an event. If so, it sets the spec and the creator in c.

@@ -40,6 +40,8 @@ const (
 	maxTickLoopSleep = time.Second
 	// proposeRetryDelay is the delay after a failed proposal.
 	proposeRetryDelay = 50 * time.Millisecond
+	// readRetryDelay is the delay before a schedule's ticks are decided again after a failed read.
+	readRetryDelay = 500 * time.Millisecond
 	// diskFullRetryDelay is how long schedules wait after a rejection for lack of disk space.
 	diskFullRetryDelay = job.Second
 )
@@ -77,6 +79,8 @@ type tickBatch struct {
 	items     []command.Item
 	sources   []commandSource // parallel to items
 	sizeBytes int
+	// readFailed is set if a schedule added no commands because of a failed read. That schedule is still due.
+	readFailed bool
 }
 
 // commandSource records which schedule produced a command in a tickBatch.
@@ -101,7 +105,14 @@ func (t *leaderTerm) nextTickBatch(ctx context.Context, now job.Time) (*tickBatc
 			return b, wait
 		}
 		b.entries = append(b.entries, e)
-		t.addScheduleCommands(ctx, e, now, b)
+		before := *b
+		if err := t.addScheduleCommands(ctx, e, now, b); err != nil {
+			*b = before // a tick must not be proposed without its cancellations
+			b.readFailed = true
+			if ctx.Err() == nil {
+				t.log.WarnContext(ctx, "failed to decide schedule ticks; retrying", obs.Schedule(string(e.key)), obs.Err(err))
+			}
+		}
 	}
 	return b, 0
 }
@@ -123,23 +134,26 @@ func (t *leaderTerm) commitBatch(ctx context.Context, b *tickBatch) {
 			ctxutil.Sleep(ctx, proposeRetryDelay)
 		}
 	}
+	if b.readFailed {
+		ctxutil.Sleep(ctx, readRetryDelay)
+	}
 	for _, e := range b.entries {
 		t.updateDueTime(e)
 	}
 	t.queue.requeue(b.entries, t.machine.Now())
 }
 
-// addScheduleCommands adds as many of a schedule's due commands to b as fit.
-func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, now job.Time, b *tickBatch) {
+// addScheduleCommands adds as many of a schedule's due commands to b as fit. It returns an error if a read fails.
+func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, now job.Time, b *tickBatch) error {
 	row, err := t.machine.Schedule(e.key)
 	if err != nil {
-		return // the schedule was deleted; updateDueTime will mark its entry as deleted
+		return nil //nolint:nilerr // the schedule was deleted; updateDueTime will mark its entry as deleted
 	}
 	rule, err := e.getOrCompileRule(row)
 	if err != nil {
 		// The rule was validated when it was stored, but possibly by a different version of Orrery.
 		t.log.ErrorContext(ctx, "schedule cannot fire because its cron rule is invalid", obs.Schedule(string(e.key)), obs.Err(err))
-		return
+		return nil
 	}
 	d := tickDecider{schedule: row, cronRule: rule, now: now, isCancelling: func(id job.ID) bool { return t.isCancelling(ctx, id) }}
 	var admitted *jobOrRunAdmission // computed once, then reused for this schedule's other ticks in this pass
@@ -150,14 +164,20 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 			if admitted != nil && admitted.rejectReason != "" {
 				continue // the tick was skipped, so do not cancel the unfinished jobs
 			}
-			c = t.cancelJobOrRunCommand(ctx, v)
+			c, err = t.cancelJobOrRunCommand(ctx, v)
+			if err != nil {
+				return err
+			}
 		case *command.RecordTick:
 			if b.full() {
-				return // the schedule stays due, so a later batch continues with this tick
+				return nil // the schedule stays due, so a later batch continues with this tick
 			}
 			if v.Action.Fires() || v.Action == job.TickQueued {
 				if admitted == nil {
-					admitted = t.admitJobOrRun(ctx, row, now, v.Action == job.TickQueued)
+					admitted, err = t.admitJobOrRun(ctx, row, now, v.Action == job.TickQueued)
+					if err != nil {
+						return err
+					}
 				}
 				t.applyAdmission(v, admitted)
 				v.Traceparent = t.tracer.NewTrace(row.Name)
@@ -171,6 +191,7 @@ func (t *leaderTerm) addScheduleCommands(ctx context.Context, e *scheduleEntry, 
 		b.sources = append(b.sources, commandSource{e, at})
 		b.sizeBytes += item.MaxEncodedSize() + row.Msgsize()
 	}
+	return nil
 }
 
 // isCancelling reports whether the job or workflow run with the given ID is already being
@@ -186,11 +207,15 @@ func (t *leaderTerm) isCancelling(ctx context.Context, id job.ID) bool {
 
 // cancelJobOrRunCommand returns a command that cancels the job or workflow run whose ID is c.Job.
 // For a job, it returns c itself. For a run, it returns a SendRunMessage command.
-func (t *leaderTerm) cancelJobOrRunCommand(ctx context.Context, c *command.Cancel) command.Command {
-	if _, err := t.machine.WorkflowRun(ctx, c.Job); err != nil {
-		return c
+func (t *leaderTerm) cancelJobOrRunCommand(ctx context.Context, c *command.Cancel) (command.Command, error) {
+	_, err := t.machine.WorkflowRun(ctx, c.Job)
+	if job.KindOf(err) == job.NotFound {
+		return c, nil
 	}
-	return &command.SendRunMessage{Run: c.Job, Message: model.RunMessage{Kind: model.RunCancel, Text: c.Reason}}
+	if err != nil {
+		return nil, err
+	}
+	return &command.SendRunMessage{Run: c.Job, Message: model.RunMessage{Kind: model.RunCancel, Text: c.Reason}}, nil
 }
 
 // jobOrRunAdmission is the result of admitting the job or run that a schedule starts.
@@ -227,7 +252,7 @@ func markRejected(c *command.RecordTick, reason string) {
 //
 // A queued tick stores the run's input in the schedule's row, which stays in memory. While memory
 // is full, the input of a queued tick is therefore limited to maxQueuedRunInputBytes.
-func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *model.Schedule, now job.Time, queued bool) *jobOrRunAdmission {
+func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *model.Schedule, now job.Time, queued bool) (*jobOrRunAdmission, error) {
 	a := new(jobOrRunAdmission)
 	by := access.Resolve(t.machine, row.ResponsibleIdentity())
 	switch denied := t.admitter.CheckSchedule(by, row.Namespace, &row.ScheduleSpec); {
@@ -242,6 +267,9 @@ func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *model.Schedule, now
 	default:
 		var err error
 		a.runSpec, err = t.newRunSpec(ctx, row.Namespace, row.Workflow, row.Input)
+		if leader.IsReadError(err) {
+			return nil, err
+		}
 		if err != nil {
 			a.rejectReason = "workflow " + row.Workflow + " cannot be started: " + err.Error()
 		} else if growsRow := queued && row.QueuedRun == nil; growsRow && len(a.runSpec.Input) > maxQueuedRunInputBytes && t.machine.ResidentMemoryFull() {
@@ -251,7 +279,7 @@ func (t *leaderTerm) admitJobOrRun(ctx context.Context, row *model.Schedule, now
 	if a.rejectReason != "" {
 		t.log.WarnContext(ctx, "tick skipped because its job or run was rejected", obs.Schedule(string(row.Key())), obs.Reason(a.rejectReason))
 	}
-	return a
+	return a, nil
 }
 
 // recordTickOutcomes processes the results of a batch. It reports whether a tick was rejected because the

@@ -27,7 +27,8 @@ type Config struct {
 	Admitter *admission.Admitter
 	// Propose submits commands to the Raft log.
 	Propose leader.ProposeFunc
-	// NewRunSpec validates the input and returns the spec for a new run of a workflow.
+	// NewRunSpec validates the input and returns the spec for a new run of a workflow. Any error
+	// except a leader.ReadError skips the tick.
 	NewRunSpec func(ctx context.Context, namespace, workflow string, input job.JSON) (*model.RunSpec, error)
 	// Tracer is nil if tracing is off.
 	Tracer *tracing.Tracer

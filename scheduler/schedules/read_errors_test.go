@@ -1,0 +1,36 @@
+package schedules
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/fsm/command"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/leader"
+)
+
+func TestTickWaitsForAnUnreadableWorkflow(t *testing.T) {
+	runTest(t, func(h *harness) {
+		h.stopTerm()
+		repairedAt := time.Now().Add(10*time.Second + time.Millisecond)
+		h.service.newRunSpec = func(_ context.Context, _, workflow string, _ job.JSON) (*model.RunSpec, error) {
+			if time.Now().Before(repairedAt) {
+				return nil, &leader.ReadError{Err: errors.New("disk I/O error")}
+			}
+			return &model.RunSpec{Workflow: workflow, Version: 1}, nil
+		}
+		h.startTerm()
+		h.applyCommands(&command.SetWorkflow{Name: "w", Source: []byte("workflow: w")})
+		row := h.putSchedule("s", "@every 10s", func(*model.ScheduleSpec) {})
+		spec := row.ScheduleSpec
+		spec.Template = model.Template{}
+		spec.Workflow = "w"
+		h.applyCommands(&command.SetSchedule{Name: "s", ExpectedRev: row.Rev, Spec: spec})
+
+		h.advanceClock(15 * time.Second)
+		h.wantTickHistory("s", "fired 00:00:10")
+	})
+}
