@@ -215,7 +215,11 @@ func (h *Handler) proposeAgentChunks(x *rest.Exchange, chunks [][]string, newCom
 			part = crc32.ChecksumIEEE([]byte(strings.Join(chunk, "\n")))<<16 | uint32(i+1) //nolint:gosec // a small index
 		}
 		if finished { // do not change additional agents that match the selector by now
-			if _, recorded, err := h.RecordedResult(x, part); err == nil && !recorded {
+			_, recorded, err := h.RecordedResult(x, part)
+			if err != nil {
+				return changed, err
+			}
+			if !recorded {
 				continue
 			}
 		}

@@ -86,22 +86,28 @@ func (b *Backend) replayItems(x *rest.Exchange, items []command.Item, rejection 
 //
 // A submission that was valid the first time can fail validation when the client retries it. If the
 // job already exists, callers propose the submission anyway, so that the client receives that job.
-func (b *Backend) JobAlreadySubmitted(x *rest.Exchange, key string) bool {
-	return key != "" && b.hasIdempotencyKey(x, x.NamespacedKey(key))
+// After an error, the job may exist, so callers must return the error instead of their rejection.
+func (b *Backend) JobAlreadySubmitted(x *rest.Exchange, key string) (bool, error) {
+	if key == "" {
+		return false, nil
+	}
+	return b.hasIdempotencyKey(x, x.NamespacedKey(key))
 }
 
 // RunAlreadyStarted reports whether a workflow run with the given idempotency key exists. Callers
 // use it in the same way as JobAlreadySubmitted.
-func (b *Backend) RunAlreadyStarted(x *rest.Exchange, key string) bool {
-	return key != "" && b.hasIdempotencyKey(x, record.RunIdempotencyKey(x.Namespace, key))
+func (b *Backend) RunAlreadyStarted(x *rest.Exchange, key string) (bool, error) {
+	if key == "" {
+		return false, nil
+	}
+	return b.hasIdempotencyKey(x, record.RunIdempotencyKey(x.Namespace, key))
 }
 
-func (b *Backend) hasIdempotencyKey(x *rest.Exchange, key model.Key) bool {
-	if b.CatchUpOnce(x) != nil {
-		return false
+func (b *Backend) hasIdempotencyKey(x *rest.Exchange, key model.Key) (bool, error) {
+	if err := b.CatchUpOnce(x); err != nil {
+		return false, err
 	}
-	found, err := b.Machine.HasIdempotencyKey(x.Context(), key)
-	return found && err == nil
+	return b.Machine.HasIdempotencyKey(x.Context(), key)
 }
 
 // CatchUpOnce calls CatchUpWithLeader, unless this request has already caught up or is a stale read.

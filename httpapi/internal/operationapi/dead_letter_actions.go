@@ -166,7 +166,11 @@ func (h *Handler) serveDeadLetterAction(x *rest.Exchange, action job.BulkAction)
 		return err
 	}
 	inline := !c.TotalIsLowerBound && c.MatchedJobCount <= MaxInlineDeadLetters
-	if first, resent, err := h.RecordedResult(x, 0); err == nil && resent {
+	first, resent, err := h.RecordedResult(x, 0)
+	if err != nil {
+		return err
+	}
+	if resent {
 		inline = first.Job == 0 // do what the first try did; only an operation's result has an ID
 	}
 	if inline {

@@ -211,9 +211,13 @@ func (h *Handler) startRollout(x *rest.Exchange, body rest.Body[api.RolloutReque
 		hash := sha256.Sum256(append([]byte(name+"\n"), jsonscan.Canonical(input)...))
 		start.BodyHash = hash[:]
 	}
+	started, err := h.RunAlreadyStarted(x, start.IdempotencyKey)
+	if err != nil {
+		return nil, err
+	}
 	// A repeated request needs no checks. Its command has no spec, so it cannot start a new run.
 	var rejection error
-	if !h.RunAlreadyStarted(x, start.IdempotencyKey) {
+	if !started {
 		rejection = h.prepareRun(x, req, start, name, source, input)
 	}
 	res, err := h.ProposeChecked(x, 0, start, rejection)

@@ -87,8 +87,14 @@ func (h *Handler) decodeStartRun(x *rest.Exchange, p rest.FieldPath, raw []byte,
 	}
 	spec, err := h.Definitions.NewRunSpecWithin(x.Context(), x.Namespace, x.Name, version, input, x.AdmissionWorkBudget)
 	if err != nil {
-		if findExisting && h.RunAlreadyStarted(x, c.IdempotencyKey) {
-			return c, nil
+		if findExisting {
+			started, lookupErr := h.RunAlreadyStarted(x, c.IdempotencyKey)
+			if lookupErr != nil {
+				return nil, lookupErr
+			}
+			if started {
+				return c, nil
+			}
 		}
 		return nil, InputError(p, err)
 	}

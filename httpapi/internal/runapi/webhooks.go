@@ -17,6 +17,7 @@ import (
 	"github.com/orrery-io/orrery/internal/shared/jsonscan"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/workflow"
+	"github.com/orrery-io/orrery/scheduler/leader"
 )
 
 // A webhook lets an external service start a run without an API token. The sender signs the body
@@ -55,7 +56,11 @@ func (h *Handler) webhookRoute() rest.Route {
 }
 
 func (h *Handler) receiveWebhook(x *rest.Exchange) error {
-	owner, trigger := h.findWebhookTrigger(x.Context(), x.Namespace, x.Name)
+	owner, trigger, err := h.findWebhookTrigger(x.Context(), x.Namespace, x.Name)
+	if err != nil {
+		// The sender is not authenticated yet. An internal error makes it retry, and only the log gets the cause.
+		return errors.New("look up the webhook: " + err.Error())
+	}
 	// For an unknown webhook, owner is "", so the target is the whole namespace.
 	permitted := x.Principal.Can(access.Submit, access.Target{Namespace: x.Namespace, Workflow: owner})
 	signed := trigger != nil && trigger.Webhook.SecretName != ""
@@ -95,6 +100,9 @@ func (h *Handler) startDelivery(x *rest.Exchange, owner string, trigger *workflo
 		return x.WriteJSON(http.StatusOK, &api.WebhookResult{Skipped: api.WebhookFiltered})
 	default:
 		spec, err = h.Definitions.TriggeredRunSpec(x.Context(), x.Namespace, owner, trigger, data)
+		if leader.IsReadError(err) {
+			return err
+		}
 		if err != nil {
 			err = rest.BadRequest("invalid_webhook", "cannot start workflow %s with this request body: %s", owner, err)
 		}
@@ -103,7 +111,11 @@ func (h *Handler) startDelivery(x *rest.Exchange, owner string, trigger *workflo
 	case err != nil:
 		// The sender may be repeating a delivery that already started a run, and the workflow may
 		// have changed since then. In that case, ignore the error and return the existing run.
-		if !h.RunAlreadyStarted(x, c.IdempotencyKey) {
+		started, lookupErr := h.RunAlreadyStarted(x, c.IdempotencyKey)
+		if lookupErr != nil {
+			return lookupErr
+		}
+		if !started {
 			return err
 		}
 	default:
@@ -175,22 +187,25 @@ func (h *Handler) readDelivery(x *rest.Exchange, hook *workflow.WebhookTrigger, 
 
 // findWebhookTrigger finds the workflow that uses the named webhook. It returns the workflow's name
 // and the matching trigger. The trigger is nil if no workflow uses the webhook.
-func (h *Handler) findWebhookTrigger(ctx context.Context, namespace, name string) (string, *workflow.Trigger) {
+func (h *Handler) findWebhookTrigger(ctx context.Context, namespace, name string) (string, *workflow.Trigger, error) {
 	for _, row := range h.Machine.Workflows() {
 		if !row.HasTriggers || row.Namespace != namespace {
 			continue
 		}
 		d, err := h.Definitions.Get(ctx, row.Key(), row.Version)
+		if leader.IsReadError(err) {
+			return "", nil, err
+		}
 		if err != nil {
-			continue
+			continue // an unusable definition must not disable the webhooks of other workflows
 		}
 		for i := range d.Triggers {
 			if t := &d.Triggers[i]; t.Webhook != nil && t.Webhook.Name == name {
-				return row.Name, t
+				return row.Name, t, nil
 			}
 		}
 	}
-	return "", nil
+	return "", nil, nil
 }
 
 // CheckWebhooksUnique returns an error if another workflow in the namespace already uses one of the
@@ -200,7 +215,11 @@ func (h *Handler) CheckWebhooksUnique(ctx context.Context, by access.Principal, 
 		if t.Webhook == nil {
 			continue
 		}
-		if owner, trigger := h.findWebhookTrigger(ctx, namespace, t.Webhook.Name); trigger != nil && owner != d.Name {
+		owner, trigger, err := h.findWebhookTrigger(ctx, namespace, t.Webhook.Name)
+		if err != nil {
+			return err
+		}
+		if trigger != nil && owner != d.Name {
 			user := "another workflow"
 			if by.Can(access.View, access.Target{Namespace: namespace, Workflow: owner}) {
 				user = "workflow " + owner

@@ -112,10 +112,14 @@ func (h *Handler) runSchedule(x *rest.Exchange, body rest.Body[api.ReasonRequest
 	// res.Job can be the ID of a workflow run or of a job, so check whether such a run exists. The
 	// schedule's current definition is not a reliable guide. This request may be a retry, and the
 	// schedule may have been edited since the original request.
-	if _, err := h.Machine.WorkflowRun(x.Context(), res.Job); err == nil {
-		return h.RunHandler.StartedRun(x, &res, wait)
+	_, err = h.Machine.WorkflowRun(x.Context(), res.Job)
+	if job.KindOf(err) == job.NotFound {
+		return h.SubmitHandler.SubmittedJob(x, &res, wait)
 	}
-	return h.SubmitHandler.SubmittedJob(x, &res, wait)
+	if err != nil {
+		return nil, err
+	}
+	return h.RunHandler.StartedRun(x, &res, wait)
 }
 
 func (h *Handler) setSchedulePaused(x *rest.Exchange, p backend.PauseRequest) (*api.Schedule, error) {

@@ -115,7 +115,11 @@ func (h *Handler) AdmitSubmission(x *rest.Exchange, s *submission.Submission, p 
 // passed or a dependency was deleted. If a job with its idempotency key exists, admitResubmission returns a
 // command that finds that job. Otherwise, it returns the rejection.
 func (h *Handler) admitResubmission(x *rest.Exchange, s *submission.Submission, rejection error) (*command.Submit, error) {
-	if h.JobAlreadySubmitted(x, s.Spec.IdempotencyKey) {
+	submitted, err := h.JobAlreadySubmitted(x, s.Spec.IdempotencyKey)
+	if err != nil {
+		return nil, err
+	}
+	if submitted {
 		if c, invalid := h.admitWith(h.Admitter.ForResubmission(), x, s, h.Machine.Now()); invalid == nil {
 			return c, nil
 		}
