@@ -119,9 +119,10 @@ func (s *session) storeOutput(a attemptKey, cost int64, chunks ...wire.Chunk) *c
 	defer r.mu.Unlock()
 	o := r.getOrCreate(a)
 	if o.session != s {
-		o.agentKey = s.agentKey
-		o.creditAdjustment = 0
 		o.session = s
+		o.agentKey = s.agentKey
+		// Flow control starts over, because credit belongs to one connection.
+		o.creditAdjustment = 0
 		o.creditUsedBytes = 0
 		o.creditWindowBytes = wire.InitialOutputCredit
 		o.firstUncreditedChunk = o.endChunkIndex()

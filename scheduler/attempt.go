@@ -400,7 +400,10 @@ func (t *leaderTerm) proposeFinish(att *attempt, fin *command.FinishAttempt, fx 
 // A job with max_attempts 1 must not run twice. If such a job may have reached the agent,
 // revokeAttempt finishes the attempt as lost instead.
 func (t *leaderTerm) revokeAttempt(att *attempt, reason string, fx *deferredEffects) {
-	if att.phase.finishingOrFinished() || t.finishIfOverdue(att, fx) {
+	if att.phase.finishingOrFinished() {
+		return
+	}
+	if t.finishIfOverdue(att, fx) {
 		return
 	}
 	if att.phase.mayHaveReachedAgent() && att.maxAttempts == 1 {
@@ -419,7 +422,10 @@ func (t *leaderTerm) revokeAttempt(att *attempt, reason string, fx *deferredEffe
 // unreachable. A lost attempt does not count as a failure. However, the job fails if it has lost
 // too many attempts or has max_attempts 1.
 func (t *leaderTerm) finishAsLost(att *attempt, reason string, fx *deferredEffects) {
-	if att.phase.finishingOrFinished() || t.finishIfOverdue(att, fx) {
+	if att.phase.finishingOrFinished() {
+		return
+	}
+	if t.finishIfOverdue(att, fx) {
 		return
 	}
 	t.sendDropOrder(att, reason, fx)

@@ -221,7 +221,10 @@ func (t *leaderTerm) startAckTimeout(att *attempt, now time.Duration) {
 func (t *leaderTerm) revokeUndelivered(a *agent, env *wire.Envelope, fx *deferredEffects) {
 	reached, _ := t.attempts.splitByOwnership(a, env.UnackedDispatches)
 	for _, att := range a.attempts {
-		if att.dispatchSessionID == env.Session && !reached[att] && att.advancePhase(onUndelivered) {
+		if att.dispatchSessionID != env.Session || reached[att] {
+			continue
+		}
+		if att.advancePhase(onUndelivered) {
 			t.revokeAttempt(att, "the agent disconnected before the dispatch reached it", fx)
 		}
 	}

@@ -64,7 +64,8 @@ func (rg *readyGroups) addToWindow(g *readyGroup, j window.Job) {
 		return
 	}
 	g.arrivalCount++
-	if !g.jobWindow.Add(j) && g.refilling {
+	added := g.jobWindow.Add(j)
+	if !added && g.refilling {
 		g.arrivedDuringRefill = append(g.arrivedDuringRefill, j)
 	}
 	g.clearLargeWindowIfUnserved()

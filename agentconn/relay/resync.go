@@ -99,7 +99,10 @@ func (r *Relay) BeginTerm(term uint64) (end func()) {
 // requestSessionAnnounce asks a node to announce its sessions.
 func (r *Relay) requestSessionAnnounce(node string) {
 	l := r.leadershipSnapshot.Load()
-	if l.isLocal && !r.mesh.Send(node, methodRequestAnnounce, binary.AppendUvarint(nil, l.term)) {
+	if !l.isLocal {
+		return
+	}
+	if !r.mesh.Send(node, methodRequestAnnounce, binary.AppendUvarint(nil, l.term)) {
 		r.markNodeNeedsResync(node)
 	}
 }

@@ -73,13 +73,18 @@ func abort(r *model.Run, w Env, messages int, cause *job.RunError) *Transition {
 	}
 	s.End(job.RunFailed, now)
 	s.Error = cause
+	t.RunEnded = true
+
+	// The run may have computed a result before its cleanup began.
 	s.Output = nil
 	s.OutputOmitted = false
 	s.Flags &^= model.SucceededEarly
+
+	// No step is left to use the leader, a timer or a buffered signal.
 	s.NeedsLeader = false
 	s.WakeAt = 0
 	s.Signals = nil
-	t.RunEnded = true
+
 	if s.RollbackRule == model.RollbackAlways {
 		s.RollbackRule = model.RollbackByPolicy
 	}
@@ -120,15 +125,17 @@ func (t *Transition) abortStep(step model.RunStep, w Env, now job.Time) {
 	step.FinishedAt = now
 	step.EndOrder = t.Status.LastSequence
 	step.Error = stopped
-	step.Stopping = 0
-	step.StopSent = 0
+
+	// The step no longer waits for a stop, a timer, votes or its job's durable steps.
+	clearStopRequest(&step)
 	step.Until = 0
 	step.Reason = ""
 	step.Votes = nil
 	step.JobSteps = nil
+
 	cancel(step.Job, step.Run)
 	if step.Loop != nil {
-		step.Loop = new(*step.Loop)
+		step.Loop = new(*step.Loop) // the stored row is immutable
 		step.Loop.Cancelled += step.Loop.Running
 		step.Loop.Running = 0
 		w.EachItem(step.ID, job.StepRunning, func(running *model.RunItem) bool {

@@ -57,13 +57,15 @@ func (ev *evaluator) beginAttempt(s *step) *model.RunStep {
 	st.StartCount++
 	st.AttemptID = ev.nextSequence()
 	st.Unsent = s.runsOnLeader()
+	st.IsCleanup = s.isCleanup()
+
+	// Discard what the previous attempt left.
 	st.Job = 0
 	st.Run = 0
 	st.JobSteps = nil
 	st.Error = nil
 	st.Reason = ""
 	st.Flags &^= model.Resumable | workFlags
-	st.IsCleanup = s.isCleanup()
 	if s.timeout > 0 {
 		st.Until = ev.now.Add(s.timeout)
 	}
@@ -254,8 +256,7 @@ func (ev *evaluator) completeRepetition(s *step, result *model.RunItem) {
 	}
 	ev.setOutput(s, result.Output, result.OutputOmitted)
 	st.ConsecutiveFailures = 0
-	st.Stopping = 0
-	st.StopSent = 0
+	clearStopRequest(st)
 	st.Reason = ""
 	switch {
 	case evalErr != nil:
@@ -338,8 +339,7 @@ func (ev *evaluator) retryOrFail(s *step, state job.RunStepState, e *job.RunErro
 	}
 	st.State = job.StepWaiting
 	st.Error = e
-	st.Stopping = 0
-	st.StopSent = 0
+	clearStopRequest(st)
 	st.Until = ev.timerAfter(max(s.retryPolicy.Delay(st.ConsecutiveFailures), job.Millisecond))
 	st.Reason = "waiting to retry after an error: " + truncateStepMessage(e.Message)
 }
@@ -359,8 +359,7 @@ func (ev *evaluator) failStep(s *step, state job.RunStepState, e *job.RunError) 
 			st.Error = nil
 			st.Flags &^= model.SucceededEarly // the handler decides the step's result
 			st.StartedAt = cmp.Or(st.StartedAt, ev.now)
-			st.Stopping = 0
-			st.StopSent = 0
+			clearStopRequest(st)
 			st.Until = 0
 			st.Reason = ""
 			return
@@ -416,8 +415,7 @@ func (ev *evaluator) endStep(s *step, state job.RunStepState, e *job.RunError) {
 		st.Reason = ""
 	}
 	st.Error = TruncateError(e)
-	st.Stopping = 0
-	st.StopSent = 0
+	clearStopRequest(st)
 	st.Until = 0
 	if s.finallySteps != nil && st.StartCount > 0 && state != job.StepSkipped {
 		st.State = job.StepRunning
@@ -427,4 +425,11 @@ func (ev *evaluator) endStep(s *step, state job.RunStepState, e *job.RunError) {
 	st.State = state
 	st.FinishedAt = ev.now
 	st.EndOrder = ev.nextSequence()
+}
+
+// clearStopRequest records that the work that a step asked to stop has ended, so that the request
+// does not apply to the step's next attempt, catch handler or finally steps.
+func clearStopRequest(st *model.RunStep) {
+	st.Stopping = 0
+	st.StopSent = 0
 }

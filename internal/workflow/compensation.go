@@ -265,7 +265,8 @@ func (ev *evaluator) advanceCompensationLoop(s *step) {
 	if s.runsPerAgent() {
 		start = ev.compensateBatches
 	}
-	if !start(s) || ev.loopOf(u).Running > 0 {
+	allStarted := start(s)
+	if !allStarted || ev.loopOf(u).Running > 0 {
 		return
 	}
 	st := ev.mutableStep(u)

@@ -60,9 +60,7 @@ func (ev *evaluator) handleRetry(m *model.RunMessage) {
 func (ev *evaluator) queueRetry(m *model.RunMessage) {
 	status := ev.status
 	status.QueuedRetry = &model.QueuedRetry{From: m.Step, Outcome: status.Outcome, Error: status.Error}
-	status.Outcome = 0
-	status.Error = nil
-	status.Reason = ""
+	clearOutcome(status)
 	ev.openRun(model.OnRetryQueued)
 }
 
@@ -152,9 +150,7 @@ func (ev *evaluator) reopenForRetry(m *model.RunMessage) *job.Error {
 		}
 	}
 	ev.clearLists(ev.def.finallySteps)
-	status.Outcome = 0
-	status.Error = nil
-	status.Reason = ""
+	clearOutcome(status)
 	ev.startRun()
 	return nil
 }
@@ -433,4 +429,11 @@ func mayHaveCompletedWork(st *model.RunStep) bool {
 	}
 	hasParts := st.Loop != nil || st.Repetitions > 0 || st.Run != 0
 	return hasParts || cmp.Or(st.Outcome, st.State) == job.StepCompleted
+}
+
+// clearOutcome discards the outcome of a run that is retried.
+func clearOutcome(status *model.RunStatus) {
+	status.Outcome = 0
+	status.Error = nil
+	status.Reason = ""
 }

@@ -109,8 +109,10 @@ func (s *step) mayStartTargets(st *model.RunStep) bool {
 // to do.
 func (ev *evaluator) advanceRollout(s *step, stop stopRequest) {
 	for again := true; again; {
-		if ev.loopOf(s).Rollout.Phase == model.RolloutInGate && !ev.advanceGate(s, stop) {
-			return
+		if ev.loopOf(s).Rollout.Phase == model.RolloutInGate {
+			if !ev.advanceGate(s, stop) {
+				return
+			}
 		}
 		again = stop.level == 0 && ev.startTargets(s)
 	}
@@ -259,7 +261,10 @@ func (ev *evaluator) startTargets(s *step) (startedGate bool) {
 			continue
 		}
 		batch := r.Batch
-		if !s.mayStartTargets(st) || !ev.takePlaceInBatch(s, earlier != nil && didWork(earlier)) {
+		if !s.mayStartTargets(st) {
+			break
+		}
+		if !ev.takePlaceInBatch(s, earlier != nil && didWork(earlier)) {
 			break
 		}
 		if r.Batch != batch {

@@ -47,15 +47,20 @@ func (ev *evaluator) compensateBatches(s *step) bool {
 // reopenRollout begins a new round, in which the targets that did not succeed start again.
 func (ev *evaluator) reopenRollout(s *step, l *model.LoopProgress) {
 	r := l.Rollout
+	r.Round++
+
+	// The targets that start again are counted again, against the full budgets.
 	l.Unreachable = 0
 	l.Skipped = 0
 	l.Waiting = 0
-	r.Round++
-	r.SizesUsed = 0
-	r.BatchRoom = 0
 	r.ExcusedFailed = 0
 	r.ExcusedUnreachable = 0
 	r.NamedAgents = nil
+
+	// The round begins with the first batch size.
+	r.SizesUsed = 0
+	r.BatchRoom = 0
+
 	r.AdvancePhase(model.OnRetried)
 	if s.compensatedStep != nil {
 		r.Batch = ev.loopOf(s.compensatedStep).Rollout.Batch

@@ -57,10 +57,13 @@ func (t *leaderTerm) startAction(ctx context.Context, a *leaderAction, wg *sync.
 	default:
 		t.actions.chargePayload(a, renderedBytes(rendered))
 		wg.Go(func() {
-			if a.kind == workflow.WatchAction || t.claimRequest(ctx, a) {
-				t.executeAction(ctx, a, rendered)
-				t.actions.release(a)
+			if a.kind != workflow.WatchAction { // a watch sends no request
+				if !t.claimRequest(ctx, a) {
+					return
+				}
 			}
+			t.executeAction(ctx, a, rendered)
+			t.actions.release(a)
 		})
 	}
 }

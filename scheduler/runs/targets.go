@@ -58,7 +58,8 @@ func (t *leaderTerm) checkTargets(ctx context.Context, w *targetWatch) error {
 	}
 	e := &runEnv{term: t, ctx: ctx, run: r}
 	var items []command.Item
-	if w.updateOfflineTimes(e) && l.Running > 0 {
+	anyUnreachable := w.updateOfflineTimes(e)
+	if anyUnreachable && l.Running > 0 {
 		items = w.cancelUnreachable(e)
 	}
 	if l.Waiting > 0 && w.searchedAt != r.TransitionCount && !r.HasMessage(model.RunTargetOnline) {

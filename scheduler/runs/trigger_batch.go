@@ -95,6 +95,6 @@ func (b *triggerBatch) flush(ctx context.Context, through uint64) bool {
 	b.startRunItems = nil
 	b.triggerErrors = nil
 	b.sizeBytes = 0
-	b.cursorNeedsSave = through == 0
+	b.cursorNeedsSave = through == 0 // a flush without a position leaves the cursor behind the runs
 	return ok
 }

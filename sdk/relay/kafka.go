@@ -38,7 +38,8 @@ func (s *kafkaSource) Fetch(ctx context.Context) ([]*message, error) {
 			return nil, e.Err
 		}
 	}
-	if s.revoked.Swap(false) && len(s.uncommitted) > 0 {
+	revoked := s.revoked.Swap(false)
+	if revoked && len(s.uncommitted) > 0 {
 		return nil, errors.New("partitions were reassigned while records were postponed")
 	}
 	for _, fetch := range fetches {

@@ -151,8 +151,9 @@ func (w *workdir) remove() {
 	if w.root != nil {
 		_ = w.root.Close()
 	}
+	err := os.RemoveAll(w.path)
 	// Root ignores permissions, and must not change the mode of paths that another user controls.
-	if !errors.Is(os.RemoveAll(w.path), fs.ErrPermission) || os.Geteuid() == 0 {
+	if !errors.Is(err, fs.ErrPermission) || os.Geteuid() == 0 {
 		return
 	}
 	_ = filepath.WalkDir(w.path, func(name string, d fs.DirEntry, _ error) error {

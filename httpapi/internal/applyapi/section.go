@@ -22,10 +22,8 @@ type section struct {
 // splitFile splits a file before each line that starts a document. YAML allows no such line inside a value.
 func splitFile(path, text string) iter.Seq[section] {
 	return func(yield func(section) bool) {
-		start := 0
-		end := 0
-		linesBefore := 0
-		lines := 0
+		var start, end int         // the byte offsets of the current section
+		var linesBefore, lines int // the number of lines before each offset
 		afterDirective := false
 		for line := range strings.Lines(text) {
 			isMarker := line == "---" || strings.HasPrefix(line, "---") && strings.ContainsAny(line[3:4], " \t\r\n")

@@ -113,9 +113,12 @@ func (b *Backend) RecordRemoteCommand(ctx context.Context, e *model.AuditEntry, 
 	e.Result = job.AuditStarted
 	e.Detail = rest.AuditText(e.Detail)
 	key := remoteCommandKey{e.Identity, strings.Join(e.RequestedBy, " "), e.TokenID, e.Address, e.Namespace, e.Target, e.Detail}
-	if !mayOmitRepeats || b.remoteCommands.add(key) <= 1 {
-		b.RecordAudit(ctx, e)
+	if mayOmitRepeats {
+		if count := b.remoteCommands.add(key); count > 1 {
+			return
+		}
 	}
+	b.RecordAudit(ctx, e)
 }
 
 // remoteCommandKey identifies repeated calls and messages. It omits the subject, which differs for each run.

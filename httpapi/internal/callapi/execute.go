@@ -52,8 +52,10 @@ func (h *Handler) executeCall(ctx context.Context, stop context.CancelCauseFunc,
 	onMessage := func(agent model.Key, m *wire.Message) error {
 		resetStallTimer()
 		p := callPartFromMessage(agent, m, start)
-		if p.Reply != nil && report.addReply(p.Reply) {
-			return nil
+		if p.Reply != nil {
+			if report.addReply(p.Reply) {
+				return nil
+			}
 		}
 		if err := each(p); err != nil {
 			return err

@@ -114,6 +114,7 @@ func (s *Schema) newMeteredSchema(x jsonschema.Schema) *meteredSchema {
 		{x.ExclusiveMinimum, -1, true, &kind.ExclusiveMinimum{Want: x.ExclusiveMinimum}},
 		{x.ExclusiveMaximum, 1, true, &kind.ExclusiveMaximum{Want: x.ExclusiveMaximum}},
 	}, func(b numberBound) bool { return b.limit == nil })
+	// Clear the keywords that are handled here, so that x keeps only those for the library.
 	x.Minimum = nil
 	x.Maximum = nil
 	x.ExclusiveMinimum = nil

@@ -130,7 +130,10 @@ func (q *Queue) drain() {
 
 func (q *Queue) reportDropped() {
 	total := q.droppedLines.Load()
-	if total > q.reportedDrops && q.writeDropReport != nil && q.writeDropReport(total-q.reportedDrops) == nil {
+	if total <= q.reportedDrops || q.writeDropReport == nil {
+		return
+	}
+	if err := q.writeDropReport(total - q.reportedDrops); err == nil {
 		q.reportedDrops = total
 		q.lastDropReportAt = time.Now()
 	}

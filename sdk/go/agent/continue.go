@@ -113,7 +113,10 @@ func (s *stepState) withdrawContinuation(err error) {
 // rejectIfContinued fails the job if the handler begins a step after ContinueAsNew. Other goroutines have
 // received ErrSuspended, so their steps may be compensation that must not run.
 func (s *stepState) rejectIfContinued(name string, from stepCaller) {
-	if from == fromHandlerGoroutine && s.hasContinued.Swap(false) {
+	if from != fromHandlerGoroutine {
+		return
+	}
+	if s.hasContinued.Swap(false) {
 		s.withdrawContinuation(mistakeAt(name, "step %q cannot run after ContinueAsNew; return the result of ContinueAsNew immediately, and run deferred steps before the call", name))
 	}
 }

@@ -90,8 +90,11 @@ func (a *Agent) runHeartbeats(ctx context.Context) {
 		if t.heartbeatDue {
 			a.executor.sendHeartbeat(a.collectGauges(&gauges))
 		}
-		if s != nil && !s.heartbeatAckOverdue.Swap(t.nodeUnresponsive) && t.nodeUnresponsive {
-			closers.Go(func() { s.closeIfUnresponsive(ctx) })
+		if s != nil {
+			wasOverdue := s.heartbeatAckOverdue.Swap(t.nodeUnresponsive)
+			if t.nodeUnresponsive && !wasOverdue {
+				closers.Go(func() { s.closeIfUnresponsive(ctx) })
+			}
 		}
 		timer.Reset(t.nextTickIn)
 	}

@@ -254,7 +254,12 @@ func (q *sendQueue) fillNextFrame(f *frameBuilder) bool {
 	n = 0
 	for _, at := range q.attemptsWithResults {
 		size := at.result.Msgsize()
-		if q.hasQueuedOutput(at.result) || f.addLogLines(at) || f.wouldOverflow(size) {
+		// A result must not overtake its attempt's output or log lines.
+		if q.hasQueuedOutput(at.result) {
+			break
+		}
+		linesRemain := f.addLogLines(at)
+		if linesRemain || f.wouldOverflow(size) {
 			break
 		}
 		if !at.revoked.Load() {

@@ -279,9 +279,7 @@ func (t *twinState) handleWelcome(w *wire.Welcome) {
 		return
 	}
 	t.epoch = epoch
-	t.desiredVersion = 0
-	t.desiredState = nil
-	t.applyingDiscarded = true
+	t.discardDesiredLocked()
 	t.reported = withoutFields(t.reported, t.handlerResult)
 	t.handlerResult = nil
 	if t.reported != nil {
@@ -294,6 +292,10 @@ func (t *twinState) handleWelcome(w *wire.Welcome) {
 func (t *twinState) discardDesired() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.discardDesiredLocked()
+}
+
+func (t *twinState) discardDesiredLocked() {
 	t.desiredVersion = 0
 	t.desiredState = nil
 	t.applyingDiscarded = true
