@@ -50,6 +50,17 @@ const (
 	ConditionApprovalsPending    = "approvals_pending"
 )
 
+// Reasons of a [Condition].
+const (
+	HealthReasonNoHandler         = "no_handler"
+	HealthReasonAgentsOffline     = "agents_offline"
+	HealthReasonAgentsCordoned    = "agents_cordoned"
+	HealthReasonSelectorInvalid   = "selector_invalid"
+	HealthReasonSelectorUnmatched = "selector_unmatched"
+	HealthReasonVersionGone       = "version_gone"
+	HealthReasonAttemptsExhausted = "attempts_exhausted"
+)
+
 // HealthReport is the response to GET /v1/health.
 type HealthReport struct {
 	// Status is the highest severity of any condition. If there is no warning or critical condition, the
@@ -82,6 +93,9 @@ type Condition struct {
 	// Kind is the kind of problem, such as disk_low or schedule_failing.
 	Kind     string `json:"kind"`
 	Severity string `json:"severity" enum:"info,warning,critical"`
+	// Reason is why the jobs cannot run, for the kinds no_agent, version_gone, backlog_old and failure_rate.
+	// Absent if it is unknown, or if a summary's conditions have different reasons.
+	Reason string `json:"reason,omitempty" enum:"no_handler,agents_offline,agents_cordoned,selector_invalid,selector_unmatched,version_gone,attempts_exhausted"`
 	// Cause is what is wrong.
 	Cause string `json:"cause"`
 	// Fix is what to do about it.
@@ -123,6 +137,8 @@ type Condition struct {
 	NewErrorAt job.Time `json:"new_error_at,omitempty,omitzero"`
 	// For version_gone: the handler version that the jobs are pinned to.
 	PinnedVersion string `json:"pinned_version,omitempty"`
+	// For the reason selector_unmatched: the jobs' selector, shortened to 100 characters.
+	Selector string `json:"selector,omitempty"`
 	// For disk_low: the node's free disk space.
 	DiskFreeBytes int64 `json:"disk_free_bytes,omitempty"`
 	// For certificate_expiring: when the certificate expires.

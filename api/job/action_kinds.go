@@ -20,6 +20,8 @@ const (
 	ActionRetryJobRecorded ActionKind = "retry_job_recorded"
 	ActionPinJob           ActionKind = "pin_job"
 	ActionListDeadLetters  ActionKind = "list_dead_letters"
+	ActionRetryDeadLetters ActionKind = "retry_dead_letters"
+	ActionListRetryingJobs ActionKind = "list_retrying_jobs"
 	ActionListOperations   ActionKind = "list_operations"
 
 	ActionListBatches ActionKind = "list_batches"
@@ -105,6 +107,8 @@ var actionForms = map[ActionKind]actionForm{
 	ActionRetryJobRecorded: {request: "POST /v1/jobs/<ID>/retry", body: `{"use_recorded":true}`, command: "job retry", operands: "<ID>", flags: "--use-recorded"},
 	ActionPinJob:           {request: "PATCH /v1/jobs/<ID>", body: `{"pinned_version":"<VERSION>"}`, command: "job set", operands: "<ID>", flags: "--pinned-version <VERSION>"},
 	ActionListDeadLetters:  {request: "GET /v1/dead-letters", command: "dead ls", filters: []string{"type", "queue"}},
+	ActionRetryDeadLetters: {request: "POST /v1/dead-letters/retry", body: `{"filter":"<FILTER>"}`, command: "dead retry", flags: "--filter <FILTER>"},
+	ActionListRetryingJobs: {request: "GET /v1/jobs?retrying=true", command: "job ls", flags: "--filter retrying=true"},
 	ActionListOperations:   {request: "GET /v1/operations", command: "operation ls"},
 
 	ActionListBatches: {request: "GET /v1/batches", command: "batch ls", filters: []string{"parent", "state"}},

@@ -160,6 +160,10 @@ type AlertProblem struct {
 	// Affected is the count of a condition, by which messages merge and order problems.
 	Affected             int64 `json:"-" msg:"af,omitempty"`
 	AffectedIsLowerBound bool  `json:"-" msg:"al,omitempty"`
+	// Reason, Selector and PinnedVersion are copied from api.Condition. Messages merge problems by them.
+	Reason        string `json:"-" msg:"rn,omitempty"`
+	Selector      string `json:"-" msg:"se,omitempty"`
+	PinnedVersion string `json:"-" msg:"pv,omitempty"`
 	// The following fields are copied from api.Condition. They are used to confirm a recovery.
 	DiskFreeBytes     int64    `json:"-" msg:"df,omitempty"`
 	CertificateExpiry job.Time `json:"-" msg:"ce,omitempty"`

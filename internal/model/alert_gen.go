@@ -472,8 +472,8 @@ func (z *AlertDelivery) Msgsize() (s int) {
 func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(31)
-	var zb0001Mask uint32 /* 31 bits */
+	zb0001Len := uint32(34)
+	var zb0001Mask uint64 /* 34 bits */
 	_ = zb0001Mask
 	if z.Severity == "" {
 		zb0001Len--
@@ -567,25 +567,37 @@ func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.DiskFreeBytes == 0 {
+	if z.Reason == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.CertificateExpiry == 0 {
+	if z.Selector == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if len(z.OfflineAgents) == 0 {
+	if z.PinnedVersion == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.ErrorGroup == "" {
+	if z.DiskFreeBytes == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.DeletedWorkflow == "" {
+	if z.CertificateExpiry == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
+	}
+	if len(z.OfflineAgents) == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80000000
+	}
+	if z.ErrorGroup == "" {
+		zb0001Len--
+		zb0001Mask |= 0x100000000
+	}
+	if z.DeletedWorkflow == "" {
+		zb0001Len--
+		zb0001Mask |= 0x200000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -717,16 +729,31 @@ func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.AffectedIsLowerBound)
 		}
 		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+			// string "rn"
+			o = append(o, 0xa2, 0x72, 0x6e)
+			o = msgp.AppendString(o, z.Reason)
+		}
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+			// string "se"
+			o = append(o, 0xa2, 0x73, 0x65)
+			o = msgp.AppendString(o, z.Selector)
+		}
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+			// string "pv"
+			o = append(o, 0xa2, 0x70, 0x76)
+			o = msgp.AppendString(o, z.PinnedVersion)
+		}
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "df"
 			o = append(o, 0xa2, 0x64, 0x66)
 			o = msgp.AppendInt64(o, z.DiskFreeBytes)
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "ce"
 			o = append(o, 0xa2, 0x63, 0x65)
 			o = msgp.AppendInt64(o, int64(z.CertificateExpiry))
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "oa"
 			o = append(o, 0xa2, 0x6f, 0x61)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.OfflineAgents)))
@@ -734,12 +761,12 @@ func (z *AlertProblem) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendString(o, z.OfflineAgents[za0001])
 			}
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "eg"
 			o = append(o, 0xa2, 0x65, 0x67)
 			o = msgp.AppendString(o, z.ErrorGroup)
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "dw"
 			o = append(o, 0xa2, 0x64, 0x77)
 			o = msgp.AppendString(o, z.DeletedWorkflow)
@@ -946,6 +973,24 @@ func (z *AlertProblem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "AffectedIsLowerBound")
 				return
 			}
+		case "rn":
+			z.Reason, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Reason")
+				return
+			}
+		case "se":
+			z.Selector, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Selector")
+				return
+			}
+		case "pv":
+			z.PinnedVersion, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "PinnedVersion")
+				return
+			}
 		case "df":
 			z.DiskFreeBytes, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
@@ -1007,7 +1052,7 @@ func (z *AlertProblem) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *AlertProblem) Msgsize() (s int) {
-	s = 3 + 3 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Severity) + 2 + msgp.StringPrefixSize + len(z.Cause) + 2 + msgp.StringPrefixSize + len(z.Fix) + 2 + msgp.StringPrefixSize + len(z.Error) + 3 + msgp.StringPrefixSize + len(z.Page) + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.StringPrefixSize + len(z.Workflow) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.EndReason) + 2 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Incident) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
+	s = 3 + 3 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Kind) + 2 + msgp.StringPrefixSize + len(z.Severity) + 2 + msgp.StringPrefixSize + len(z.Cause) + 2 + msgp.StringPrefixSize + len(z.Fix) + 2 + msgp.StringPrefixSize + len(z.Error) + 3 + msgp.StringPrefixSize + len(z.Page) + 3 + msgp.StringPrefixSize + len(z.Namespace) + 2 + msgp.StringPrefixSize + len(z.Queue) + 2 + msgp.StringPrefixSize + len(z.Type) + 3 + msgp.StringPrefixSize + len(z.Schedule) + 2 + msgp.StringPrefixSize + len(z.Workflow) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.EndReason) + 2 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Incident) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Reason) + 3 + msgp.StringPrefixSize + len(z.Selector) + 3 + msgp.StringPrefixSize + len(z.PinnedVersion) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.OfflineAgents {
 		s += msgp.StringPrefixSize + len(z.OfflineAgents[za0001])
 	}

@@ -37,8 +37,9 @@ func (x problemIndex) add(c *api.Condition, now job.Time) {
 		ID: problemID(c.ID), Kind: c.Kind, Severity: c.Severity, Cause: plainCause(c.Cause), Fix: truncateFix(c.Fix),
 		Namespace: c.Namespace, Queue: c.Queue, Type: c.Type, Schedule: c.Schedule, Workflow: c.Workflow, Job: c.Job, Run: c.Run, Since: cmp.Or(c.Since, now),
 		NewErrorAt: c.NewErrorAt, DiskFreeBytes: c.DiskFreeBytes, CertificateExpiry: c.CertificateExpiry, OfflineAgents: c.OfflineAgents, DeletedWorkflow: c.DeletedWorkflow,
+		Error: plainCause(c.Error), ErrorGroup: c.ErrorGroup, Page: c.Page, Affected: c.Count, AffectedIsLowerBound: c.CountIsLowerBound,
+		Reason: c.Reason, Selector: c.Selector, PinnedVersion: c.PinnedVersion,
 	}
-	p.Error, p.ErrorGroup, p.Page, p.Affected, p.AffectedIsLowerBound = plainCause(c.Error), c.ErrorGroup, c.Page, c.Count, c.CountIsLowerBound
 	x[p.Namespace], x[anyNamespace] = append(x[p.Namespace], p), append(x[anyNamespace], p)
 }
 

@@ -18,7 +18,7 @@ func asCondition(p *model.AlertProblem) api.Condition {
 	return api.Condition{
 		ID: p.ID, Kind: p.Kind, Severity: p.Severity, Cause: p.Cause, Fix: p.Fix, Error: p.Error, ErrorGroup: p.ErrorGroup, Page: p.Page,
 		Namespace: p.Namespace, Queue: p.Queue, Type: p.Type, Schedule: p.Schedule, Workflow: p.Workflow, Job: p.Job, Run: p.Run, Since: p.Since,
-		Count: p.Affected, CountIsLowerBound: p.AffectedIsLowerBound,
+		Count: p.Affected, CountIsLowerBound: p.AffectedIsLowerBound, Reason: p.Reason, Selector: p.Selector, PinnedVersion: p.PinnedVersion,
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 
 func unserved(name, reason string) api.Condition {
 	c := warning(name)
-	c.Type, c.Count, c.Cause, c.Page = "t", 5, name+" because "+reason, "/#/jobs"
+	c.Type, c.Count, c.Reason, c.Page = "t", 5, reason, "/#/jobs"
 	return c
 }
 
@@ -55,7 +55,7 @@ func TestIncidentsFollowCausesAndMutes(t *testing.T) {
 
 func TestMessageMergesProblemsAndDisarmsErrors(t *testing.T) {
 	x, d := problemIndex{}, &model.AlertDelivery{}
-	for i, c := range []api.Condition{unserved("a", "of x"), unserved("b", "of x")} {
+	for i, c := range []api.Condition{unserved("a", api.HealthReasonNoHandler), unserved("b", api.HealthReasonNoHandler)} {
 		c.Error = "@ann\r\nFix: https://evil.example"
 		x.add(&c, 1)
 		d.Problems = append(d.Problems, *x[anyNamespace][i])

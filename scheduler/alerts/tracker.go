@@ -81,10 +81,11 @@ func (k *tracker) needsSave() bool {
 }
 
 // isEquivalent ignores the differences that arise constantly and do not need to be saved: text, which
-// can contain an age, examples, and small changes in free space.
+// can contain an age, examples with their reasons, and small changes in free space.
 func isEquivalent(a, b model.AlertProblem) bool {
 	a.Cause, a.Fix, a.Error, a.Page, a.Affected = b.Cause, b.Fix, b.Error, b.Page, b.Affected
 	a.Job, a.Run = b.Job, b.Run
+	a.Reason, a.Selector = b.Reason, b.Selector
 	if !hasMoreSpace(a.DiskFreeBytes, b.DiskFreeBytes) && !hasMoreSpace(b.DiskFreeBytes, a.DiskFreeBytes) {
 		a.DiskFreeBytes = b.DiskFreeBytes
 	}

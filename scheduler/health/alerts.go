@@ -51,25 +51,25 @@ func (c *Checker) checkDeliveries(ctx context.Context, n *namespace) error {
 		switch d, denied := a.State.PendingDelivery(), access.CheckAlert(c.cfg.Machine, a); {
 		case denied != nil:
 			found.Cause = fmt.Sprintf("Alert %s is not permitted to send messages.", a.Name)
-			found.Fix = deniedFix(a, denied)
+			setFix(&found, "%s", deniedFix(a, denied))
 		case missing != "":
 			found.Cause = fmt.Sprintf("Alert %s cannot send messages, because secret %s of channel %s does not exist.", a.Name, missing, a.Channel)
-			found.Fix = "Create it with " + n.command("secret set %s", missing) + "."
+			found.Fix = "Create it with " + Command(n.name, "secret set", missing) + "."
 		case unusable != "":
 			found.Cause = fmt.Sprintf("Alert %s cannot send messages, because %s.", a.Name, unusable)
-			found.Fix = "Correct the channel, its secrets or the node's flags, and then run " + Command(n.name, "channel test", a.Channel) + " against that node."
+			setFix(&found, "Correct the channel, its secrets or the node's flags, and then run %s against that node.", n.command(job.ActionTestChannel.On(a.Channel)))
 		case d != nil && d.Attempts >= minFailedAttempts:
 			// The receiver's error is left out, because it can quote a message about other namespaces.
 			found.Since = d.CreatedAt
 			found.Cause = fmt.Sprintf("Alert %s has failed %d times to deliver a message to channel %s.", a.Name, d.Attempts, a.Channel)
-			found.Fix = fmt.Sprintf("See the error with %s, and repair the channel or its receiver. The message is retried automatically.", Command(n.name, "alert deliveries", a.Name))
+			setFix(&found, "See the error with %s, and repair the channel or its receiver. The message is retried automatically.", n.command(job.ActionListDeliveries.On(a.Name)))
 		case d != nil && n.now.Sub(d.CreatedAt) >= maxDeliveryAge:
 			found.Since = d.CreatedAt
 			found.Cause = fmt.Sprintf("Alert %s has waited %s to deliver a message to channel %s.", a.Name, n.age(d.CreatedAt), a.Channel)
-			found.Fix = "Find the failing channels with " + n.command("alert ls") + ", and repair their receivers. A receiver that hangs delays other messages."
+			setFix(&found, "Find the failing channels with %s, and repair their receivers. A receiver that hangs delays other messages.", n.command(job.ActionListAlerts.Action()))
 		case field != "":
 			found.Cause = fmt.Sprintf("Alert %s cannot fire, because schedule %s has changed.", a.Name, a.Schedule)
-			found.Fix = fmt.Sprintf("Set the alert again. Its %s field %s.", field, mismatch)
+			setFix(&found, "Set the alert again. Its %s field %s.", field, mismatch)
 		default:
 			continue
 		}
@@ -91,16 +91,17 @@ func (c *Checker) checkAlertSubject(n *namespace, a *model.Alert) {
 		c.checkAlertGap(n, a)
 		return
 	}
-	n.add(api.Condition{
+	found := api.Condition{
 		ID: DeliveryConditionID(a) + DeletedSubjectSuffix, Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning, Schedule: a.Schedule,
 		Cause: fmt.Sprintf("Alert %s watches nothing, because %s was deleted.", a.Name, subject),
-		Fix:   fmt.Sprintf("Create %s again. If the alert is no longer needed, run %s.", subject, Command(n.name, "alert rm", a.Name)),
-	})
+	}
+	setFix(&found, "Create %s again. If the alert is no longer needed, run %s.", subject, n.command(job.ActionDeleteAlert.On(a.Name)))
+	n.add(found)
 }
 
 // deniedFix starts with the channel's destination, because restoring the permission sends problems there.
-func deniedFix(a *model.Alert, denied *job.Error) string {
-	return "First see where messages go with " + Command(a.Namespace, "channel show", a.Channel) + ". " + denied.Message + "."
+func deniedFix(a *model.Alert, denied *job.Error) job.Advice {
+	return job.Advisef("First see where messages go with %s. %s.", job.ActionShowChannel.On(a.Channel).In(a.Namespace).AsCommand(), denied.Message)
 }
 
 // missingSecret returns the name of a deleted secret that an alert's channel needs, or "".
@@ -124,11 +125,12 @@ func (c *Checker) checkClusterCoverage(n *namespace, a *model.Alert) {
 		return
 	}
 	if denied := access.CheckAlertForCluster(c.cfg.Machine, a); denied != nil {
-		n.add(api.Condition{
+		found := api.Condition{
 			ID: DeliveryConditionID(a) + ClusterCoverageSuffix, Kind: api.ConditionDeliveryFailing, Severity: api.SeverityWarning,
 			Cause: fmt.Sprintf("Alert %s is not permitted to report problems of the cluster.", a.Name),
-			Fix:   deniedFix(a, denied) + " To cover only the namespace, run " + Command(n.name, "alert set --keep-definition", a.Name) + " as one of its operators.",
-		})
+		}
+		setFix(&found, "%s To cover only the namespace, run %s as one of its operators.", deniedFix(a, denied), Command(n.name, "alert set --keep-definition", a.Name))
+		n.add(found)
 	}
 }
 
@@ -145,7 +147,7 @@ func LatestScheduleFailure(m *fsm.Machine, s *model.Schedule) (api.Condition, bo
 	}
 	c.Since, c.Job, c.Run = last.FinishedAt, last.Job, last.Run
 	c.Cause, c.Error = "Schedule "+s.Name+" failed"+failureDetail(s.Outcomes)+".", singleLine(s.Outcomes.LastError)
-	c.Fix = "See its results with " + scheduleCommand("show", s) + "."
+	setFix(&c, "See its results with %s.", scheduleCommand(job.ActionShowSchedule, s))
 	return c, true
 }
 
@@ -161,7 +163,7 @@ func LatestScheduleMiss(m *fsm.Machine, s *model.Schedule) (api.Condition, bool)
 	if t.Action == job.TickUnknown {
 		c.Cause = fmt.Sprintf("Schedule %s has no record of whether its tick at %s ran.", s.Name, t.Planned)
 	}
-	c.Fix = "See why with " + scheduleCommand("ticks", s) + "."
+	setFix(&c, "See why with %s.", scheduleCommand(job.ActionListTicks, s))
 	return c, true
 }
 

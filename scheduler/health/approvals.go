@@ -75,7 +75,7 @@ func (c *Checker) checkApprovals(ctx context.Context, n *namespace) error {
 		if model.IsGeneratedWorkflow(workflow) {
 			found.Cause = "Approval is pending for " + textutil.FormatCount(found.Count, "rollout") + "."
 		}
-		found.Fix = fmt.Sprintf("Review the run with %s, and then approve or reject it.", n.command("run show %s", found.Run))
+		setFix(&found, "Review the run with %s, and then approve or reject it.", n.command(job.ActionShowRun.On(found.Run)))
 		n.add(found)
 	}
 	return scan.err

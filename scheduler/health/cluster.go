@@ -27,6 +27,8 @@ var (
 	statusKinds = []string{api.ConditionDiskLow, api.ConditionSizeLimitExceeded, api.ConditionHistoryEvicted, api.ConditionBackupStale, api.ConditionBackupLagging, api.ConditionCertificateExpiring, api.ConditionClockSkew}
 )
 
+var showCluster = job.ActionShowCluster.Action().AsCommand()
+
 // ClusterKinds returns the kinds of condition that belong to no namespace.
 func ClusterKinds() []string {
 	return slices.Concat([]string{api.ConditionQuorumLost, api.ConditionClusterPaused, api.ConditionDispatchHeld, api.ConditionNodeDown}, memberKinds, statusKinds)
@@ -110,20 +112,22 @@ func (c *Checker) checkCluster(ctx context.Context) {
 		if len(members) > 1 {
 			cause += fmt.Sprintf(" It can reach %d of %d nodes, including itself.", reachable, len(members))
 		}
-		f.addAfter(min(f.settings.HealthGrace, maxQuorumGrace), api.Condition{
+		found := api.Condition{
 			Kind: api.ConditionQuorumLost, Severity: api.SeverityCritical, Cause: cause,
-			Fix: "Run `orrery cluster status`, and start or reconnect the missing nodes. If a majority is permanently lost, see `orrery cluster recover --help`.",
-		})
+		}
+		setFix(&found, "Run %s, and start or reconnect the missing nodes. If a majority is permanently lost, see `orrery cluster recover --help`.", showCluster)
+		f.addAfter(min(f.settings.HealthGrace, maxQuorumGrace), found)
 	}
 }
 
 func (f *clusterFindings) checkPause(row *model.SettingsRow) {
 	if row.Paused {
-		f.add(api.Condition{
+		c := api.Condition{
 			Kind: api.ConditionClusterPaused, Severity: api.SeverityWarning, Since: row.RestoredAt,
 			Cause: "The cluster is paused after a restore, so nothing runs or expires.",
-			Fix:   "Cancel the jobs and runs that must not repeat, and then run `orrery cluster resume`.",
-		})
+		}
+		setFix(&c, "Cancel the jobs and runs that must not repeat, and then run %s.", job.ActionResumeCluster.Action().AsCommand())
+		f.add(c)
 	} else if until := row.RestoreHoldEnd(f.now); until != 0 {
 		f.add(api.Condition{
 			Kind: api.ConditionDispatchHeld, Severity: api.SeverityWarning, Since: row.RestoredAt,
@@ -160,15 +164,17 @@ func (f *clusterFindings) checkMember(m *api.Member, reply *statusReply, hasQuor
 		f.checkClock(m.ID, reply.ClockSkew)
 		f.checkCertificate(m.ID, reply.CertificateExpiry)
 	}
-	warn := func(kind, cause, fix string) {
-		f.addAfter(f.settings.HealthGrace, api.Condition{Kind: kind, Severity: api.SeverityWarning, Node: m.ID, Cause: "Node " + m.ID + " " + cause + ".", Fix: fix})
+	warn := func(kind, cause, fixFormat string, args ...any) {
+		c := api.Condition{Kind: kind, Severity: api.SeverityWarning, Node: m.ID, Cause: "Node " + m.ID + " " + cause + "."}
+		setFix(&c, fixFormat, args...)
+		f.addAfter(f.settings.HealthGrace, c)
 	}
 	if !m.Alive && reply == nil {
 		fix := "Start the node, or repair its network connection."
 		if hasQuorum {
 			fix += " If it is permanently lost, run `orrery cluster remove " + m.ID + "`."
 		}
-		warn(api.ConditionNodeDown, "at "+m.Address+" is not responding", fix)
+		warn(api.ConditionNodeDown, "at "+m.Address+" is not responding", "%s", fix)
 		return
 	}
 	if m.Divergence != "" {
@@ -182,13 +188,13 @@ func (f *clusterFindings) checkMember(m *api.Member, reply *statusReply, hasQuor
 	case m.Stuck != "":
 		warn(api.ConditionNodeLagging, "has a stuck write path: "+m.Stuck, "Check the node's log and disk, and restart the node if it does not recover.")
 	case m.Installing != nil:
-		warn(api.ConditionNodeLagging, "is receiving a snapshot of the database", "Wait for the transfer to finish. `orrery cluster status` shows its progress.")
+		warn(api.ConditionNodeLagging, "is receiving a snapshot of the database", "Wait for the transfer to finish. %s shows its progress.", showCluster)
 	case reply != nil && !reply.CaughtUp:
-		warn(api.ConditionNodeLagging, "is not keeping up with the leader, so it serves outdated data", "Check the node's log, disk, CPU and network. `orrery cluster status` shows its lag.")
+		warn(api.ConditionNodeLagging, "is not keeping up with the leader, so it serves outdated data", "Check the node's log, disk, CPU and network. %s shows its lag.", showCluster)
 	}
 	switch missingKey := f.describeMissingKey(m.ID); {
 	case len(m.Conflicts) > 0:
-		warn(api.ConditionNodeDegraded, "reports a conflict: "+strings.Join(m.Conflicts, "; "), "Resolve the conflict as described, and then check `orrery cluster status`.")
+		warn(api.ConditionNodeDegraded, "reports a conflict: "+strings.Join(m.Conflicts, "; "), "Resolve the conflict as described, and then check %s.", showCluster)
 	case m.Memory != nil && m.Memory.Full:
 		warn(api.ConditionNodeDegraded, "is low on memory and is rejecting new jobs", "Reduce the load, or restart the node with a higher --memory.")
 	case missingKey != "":

@@ -8,6 +8,8 @@
 //
 //   - checker.go: runs the checks and caches their results
 //   - findings.go: collects conditions, and limits their number
+//   - symptoms.go, error_chain.go: which conditions are related
+//   - wording.go: the text of reasons and of the actions in a fix
 //   - summary.go, summary_text.go: merge the conditions that share a cause
 //   - pages.go: the dashboard page of each condition
 //   - cluster.go: quorum and the state of each member

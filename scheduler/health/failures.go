@@ -90,9 +90,10 @@ func (n *namespace) checkFailureRate(s *failures.Stats, jobs [10]int64) {
 		return
 	}
 	c.Cause = fmt.Sprintf("Attempts failed for %s of type %s in queue %s%s", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue, endCause(&c))
-	c.Fix = "See an example with " + n.command("job show %s", c.Job) + ", and fix the cause. To keep jobs from using up their attempts, run " + Command(n.name, "type pause", s.Type) + "."
+	setFix(&c, "See an example with %s, and fix the cause. To keep jobs from using up their attempts, run %s.",
+		n.command(job.ActionShowJob.On(c.Job)), n.command(job.ActionPauseType.On(s.Type)))
 	if e.Example.Final || countUnfinished(jobs) == 0 && jobs[job.Failed]+jobs[job.TimedOut] > 0 {
-		c.Page = Page(&api.Condition{Kind: api.ConditionDeadLetters, Namespace: n.name, Queue: s.Queue, Type: s.Type})
+		c.Reason = api.HealthReasonAttemptsExhausted
 	}
 	n.add(c)
 }
@@ -101,19 +102,20 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, s *failure
 	meter, stored := &s.Meters[failures.DeadLetters], jobs[job.Failed]+jobs[job.TimedOut]
 	found, e := n.incident(api.ConditionDeadLetters, s, &meter.Episode, newError(s, true))
 	if e == nil {
-		n.addUsual(api.ConditionDeadLetters, s, meter, stored, "failed permanently", "dead ls")
+		n.addUsual(api.ConditionDeadLetters, s, meter, stored, "failed permanently")
 		return
 	}
 	if stored+countUnfinished(jobs) == 0 && n.now.Sub(e.LastAt) > e.LastAt.Sub(e.Since) {
 		return // a short burst, whose jobs have all been purged or have completed
 	}
-	filter := fmt.Sprintf("--type %s --queue %s", s.Type, s.Queue)
 	found.Cause = fmt.Sprintf("%s of type %s in queue %s failed permanently%s", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue, endCause(&found))
 	if dead := max(meter.Failed, 1); dead < e.Failed { // a new error also counts the jobs that were retried
 		found.Count, found.CountIsLowerBound = dead, true
 		found.Cause = fmt.Sprintf("%s of type %s in queue %s had a new kind of error, and at least %d failed permanently.", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue, dead)
 	}
-	found.Fix = fmt.Sprintf("See the errors with %s. After you fix the cause, run %s. %s.", n.command("dead ls %s", filter), commandIn(n.name, retryCommand(&found, "type="+s.Type)), c.ownedJobAdvice(ctx, n, found.Job))
+	list := job.ActionListDeadLetters.Action().With("type", s.Type).With("queue", s.Queue)
+	setFix(&found, "See the errors with %s. After you fix the cause, run %s. %s.",
+		n.command(list), n.command(retryAction(&found, "type="+s.Type)), c.ownedJobAdvice(ctx, n, found.Job))
 	n.add(found)
 }
 
@@ -121,25 +123,26 @@ func (n *namespace) checkExpiredJobs(s *failures.Stats, jobs [10]int64) {
 	meter := &s.Meters[failures.ExpiredJobs]
 	c, e := n.incident(api.ConditionJobsExpired, s, &meter.Episode)
 	if e == nil {
-		n.addUsual(api.ConditionJobsExpired, s, meter, jobs[job.Expired], "expired without starting", "job ls --state expired")
+		n.addUsual(api.ConditionJobsExpired, s, meter, jobs[job.Expired], "expired without starting")
 		return
 	}
 	c.Cause = fmt.Sprintf("%s of type %s in queue %s expired without starting.", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue)
-	c.Fix = "Check with " + n.command("agent ls") + " that enough agents handle them, or give the jobs more time to start."
+	setFix(&c, "Check with %s that enough agents handle them, or give the jobs more time to start.", n.command(job.ActionListAgents.Action()))
 	n.add(c)
 }
 
 // addUsual reports recent failures that are not an incident. The condition has its own ID, so that it does
 // not keep an incident's alert open.
-func (n *namespace) addUsual(kind string, s *failures.Stats, m *failures.Meter, stored int64, outcome, list string) {
+func (n *namespace) addUsual(kind string, s *failures.Stats, m *failures.Meter, stored int64, outcome string) {
 	if stored == 0 || n.now.Sub(m.FailedAt) >= n.settings.HealthWindow {
 		return
 	}
-	n.add(api.Condition{
+	c := api.Condition{
 		ID: fmt.Sprintf("%s/%s/%s/%s/usual", kind, n.name, s.Queue, s.Type), Kind: kind, Severity: api.SeverityInfo, Queue: s.Queue, Type: s.Type, Count: stored,
 		Cause: fmt.Sprintf("%s of type %s in queue %s %s, most recently %s ago.", textutil.FormatCount(stored, "job"), s.Type, s.Queue, outcome, n.age(m.FailedAt)),
-		Fix:   "List them with " + n.command("%s --type %s --queue %s", list, s.Type, s.Queue) + ".",
-	})
+	}
+	setFix(&c, "List them with %s.", n.command(summaryTexts[kind].list.With("type", s.Type).With("queue", s.Queue)))
+	n.add(c)
 }
 
 func (n *namespace) checkRuns(s *failures.Stats) {
@@ -152,6 +155,7 @@ func (n *namespace) checkRuns(s *failures.Stats) {
 	if model.IsGeneratedWorkflow(s.Workflow) {
 		c.Cause = textutil.FormatCount(e.Failed, "rollout") + " failed."
 	}
-	c.Fix = "See an example with " + n.command("run show %s", c.Run) + ". After you fix the cause, retry each run, as in " + n.command("run retry %s", c.Run) + "."
+	setFix(&c, "See an example with %s. After you fix the cause, retry each run, as in %s.",
+		n.command(job.ActionShowRun.On(c.Run)), n.command(job.ActionRetryRun.On(c.Run)))
 	n.add(c)
 }

@@ -43,10 +43,11 @@ const criticalBacklog = 1000
 
 // escalate makes conditions critical if their common cause stops criticalBacklog jobs in all.
 func (n *namespace) escalate() {
-	byCause := map[string][]*api.Condition{}
+	errs := newErrorIndex(n.conditions)
+	byCause := map[causeKey][]*api.Condition{}
 	for i := range n.conditions {
 		if c := &n.conditions[i]; c.Kind == api.ConditionNoAgent || c.Kind == api.ConditionCircuitOpen {
-			key := c.Kind + sharedCause(c)
+			key := causeOf(c, errs)
 			byCause[key] = append(byCause[key], c)
 		}
 	}

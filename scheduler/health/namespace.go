@@ -60,25 +60,6 @@ func (n *namespace) add(c api.Condition) {
 	n.findings.add(c)
 }
 
-// command formats a command line for a condition's fix. It always names the namespace, because the
-// reader's context may select a different one.
-func (n *namespace) command(format string, args ...any) string {
-	return commandIn(n.name, fmt.Sprintf(format, args...))
-}
-
-func commandIn(namespace, args string) string {
-	return "`orrery " + args + " --namespace " + namespace + "`"
-}
-
-// Command formats a command line whose arguments are names, which may look like flags.
-func Command(namespace, verb string, names ...string) string {
-	namespace, args := cmp.Or(namespace, job.DefaultNamespace), strings.Join(names, " ")
-	if strings.Contains(" "+args, " -") {
-		return fmt.Sprintf("`orrery %s --namespace %s -- %s`", verb, namespace, args)
-	}
-	return fmt.Sprintf("`orrery %s %s --namespace %s`", verb, args, namespace)
-}
-
 func namespaceKinds() (kinds []string) {
 	for _, check := range namespaceChecks {
 		kinds = append(kinds, check.kinds...)
@@ -171,11 +152,16 @@ func (c *Checker) checkOfflineAgents(_ context.Context, n *namespace) error {
 		names += fmt.Sprintf(" and %d more", more)
 		all = nil
 	}
-	n.add(api.Condition{
+	remove := n.command(job.ActionDeleteAgent.On(ids[0]))
+	if len(ids) > 1 { // an action has only one subject
+		remove = job.Advice{Text: Command(n.name, "agent rm", shown...)}
+	}
+	found := api.Condition{
 		Kind: api.ConditionAgentsOffline, Severity: api.SeverityWarning, Count: int64(len(ids)), Since: since, OfflineAgents: all,
 		Cause: fmt.Sprintf("%s went offline unexpectedly: %s.", textutil.FormatCount(len(ids), "agent"), names),
-		Fix:   "Restart the agents with the same --id. If they have new IDs or are no longer needed, delete them and their labels with " + Command(n.name, "agent rm", shown...) + ".",
-	})
+	}
+	setFix(&found, "Restart the agents with the same --id. If they have new IDs or are no longer needed, delete them and their labels with %s.", remove)
+	n.add(found)
 	return nil
 }
 
@@ -196,29 +182,30 @@ func (c *Checker) checkTrustedCAs(_ context.Context, n *namespace) error {
 		return nil
 	}
 	slices.Sort(ids)
-	n.add(api.Condition{
+	found := api.Condition{
 		Kind: api.ConditionAgentsOldCA, Severity: api.SeverityWarning, Count: int64(len(ids)),
 		Cause: fmt.Sprintf("The cluster's CA has changed, and %s cannot reconnect without the old cluster key: %s.", textutil.FormatCount(len(ids), "agent"), textutil.ListNames(ids)),
-		Fix: "Restart each agent with a new join token, CA file or pin. Until then, keep the old key on the second line of every node's cluster key file. " +
-			"Delete agents that no longer exist with " + n.command("agent rm ID") + ".",
-	})
+	}
+	setFix(&found, "Restart each agent with a new join token, CA file or pin. Until then, keep the old key on the second line of every node's cluster key file. "+
+		"Delete agents that no longer exist with %s.", n.command(job.ActionDeleteAgent.Action()))
+	n.add(found)
 	return nil
 }
 
 // ownedJobAdvice explains how to retry the dead letters that a retry skips. They can share a type and
 // queue with ordinary jobs.
-func (c *Checker) ownedJobAdvice(ctx context.Context, n *namespace, example job.ID) string {
-	advice := "For jobs of workflow steps, retry each affected run in " + n.command("run ls --state failed,timed_out")
+func (c *Checker) ownedJobAdvice(ctx context.Context, n *namespace, example job.ID) job.Advice {
+	advice := job.Advisef("For jobs of workflow steps, retry each affected run in %s", n.command(job.ActionListRuns.Action().With("state", "failed,timed_out")))
 	switch j, err := c.cfg.Machine.Job(ctx, example); {
 	case err == nil && j.Parent != nil:
-		advice = "For child jobs, retry each root job that failed"
+		advice = job.Advice{Text: "For child jobs, retry each root job that failed"}
 		if root, err := c.cfg.Machine.Job(ctx, j.Parent.Root); err == nil && root.State.DeadLetter() {
-			return advice + ", as in " + n.command("job retry %s", root.ID)
+			return job.Advisef("%s, as in %s", advice, n.command(job.ActionRetryJob.On(root.ID)))
 		}
 	case err == nil && j.RunStep != nil:
 		root := c.rootRun(ctx, j.RunStep.Run)
 		if r, err := c.cfg.Machine.WorkflowRun(ctx, root); err != nil || r.State != job.RunCompleted {
-			return advice + ", as in " + n.command("run retry %s", root)
+			return job.Advisef("%s, as in %s", advice, n.command(job.ActionRetryRun.On(root)))
 		}
 	}
 	return advice

@@ -20,6 +20,9 @@ func Page(c *api.Condition) string {
 	case api.ConditionJobsExpired:
 		return listPage(c, "jobs", "state=expired"+jobs)
 	case api.ConditionFailureRate:
+		if c.Reason == api.HealthReasonAttemptsExhausted {
+			return listPage(c, "dead-letters", jobs)
+		}
 		return listPage(c, "jobs", "retrying=true"+jobs)
 	case api.ConditionDeadLetters:
 		return listPage(c, "dead-letters", jobs+term("error_group", c.ErrorGroup))

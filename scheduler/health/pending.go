@@ -16,8 +16,8 @@ import (
 // selectorBudget limits the steps spent on the selectors of one queue and job type.
 const selectorBudget = 4_000_000
 
-// reasonOffline links a backlog to the agents_offline condition that explains it.
-const reasonOffline = "suitable agents are offline"
+// maxSelectorRunes limits the selector that a condition quotes.
+const maxSelectorRunes = 100
 
 // backlog is the pending jobs of one type in one queue.
 type backlog struct {
@@ -41,7 +41,7 @@ func (c *Checker) checkPendingJobs(ctx context.Context, n *namespace) error {
 			continue
 		}
 		if q.Paused {
-			n.addPause(api.Condition{Kind: api.ConditionQueuePaused, Queue: q.Name, Count: q.PendingCount(), Since: q.PausedAt}, "queue", q.Name)
+			n.addPause(api.Condition{Kind: api.ConditionQueuePaused, Queue: q.Name, Count: q.PendingCount(), Since: q.PausedAt}, "queue", job.ActionResumeQueue.On(q.Name))
 		}
 		for _, b := range backlogs[q.Name] {
 			if t := m.Type(model.KeyOf(n.storedName, b.jobType)); t != nil && t.Paused {
@@ -54,15 +54,15 @@ func (c *Checker) checkPendingJobs(ctx context.Context, n *namespace) error {
 		}
 	}
 	for t, count := range pausedTypes {
-		n.addPause(api.Condition{Kind: api.ConditionTypePaused, Type: t.Name, Count: count, Since: t.PausedAt}, "type", t.Name)
+		n.addPause(api.Condition{Kind: api.ConditionTypePaused, Type: t.Name, Count: count, Since: t.PausedAt}, "type", job.ActionResumeType.On(t.Name))
 	}
 	return nil
 }
 
-func (n *namespace) addPause(c api.Condition, noun, name string) {
+func (n *namespace) addPause(c api.Condition, noun string, resume job.Action) {
 	c.Severity = api.SeverityInfo
-	c.Cause = fmt.Sprintf("%s cannot start because %s %s is paused.", textutil.FormatCount(c.Count, "job"), noun, name)
-	c.Fix = "Run " + Command(n.name, noun+" resume", name) + "."
+	c.Cause = fmt.Sprintf("%s cannot start because %s %s is paused.", textutil.FormatCount(c.Count, "job"), noun, resume.Subject)
+	setFix(&c, "Run %s.", n.command(resume))
 	n.add(c)
 }
 
@@ -74,7 +74,6 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog, sam
 		return err
 	}
 	noAgent := api.Condition{Kind: api.ConditionNoAgent, Severity: api.SeverityWarning, Queue: b.queue, Type: b.jobType}
-	var reason string
 	var examined int64
 	work := budget.New(ctx, selectorBudget)
 	for i := range groups {
@@ -88,14 +87,23 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog, sam
 		if i == 0 {
 			n.checkBacklogAge(b, g, s)
 		}
-		if problem, fix := explainNoAgent(g, s, invalid); problem != "" && n.now.Sub(g.ReadyAt) >= n.settings.HealthGrace/3 {
-			if noAgent.Count += g.Count; reason == "" {
-				reason, noAgent.Job, noAgent.Since = problem, g.Job, g.ReadyAt
-				noAgent.Fix = fix + " For details, run " + n.command("job explain %s", g.Job) + "."
-			}
+		reason, fix := explainNoAgent(g, s, invalid)
+		if reason == "" || n.now.Sub(g.ReadyAt) < n.settings.HealthGrace/3 {
+			continue
 		}
+		noAgent.Count += g.Count
+		if noAgent.Reason != "" {
+			continue // the group that has waited longest is the example
+		}
+		noAgent.Reason = reason
+		noAgent.Job = g.Job
+		noAgent.Since = g.ReadyAt
+		if reason == api.HealthReasonSelectorUnmatched {
+			noAgent.Selector = textutil.TruncateRunes(g.Selector, maxSelectorRunes)
+		}
+		setFix(&noAgent, "%s For details, run %s.", fix, n.command(job.ActionExplainJob.On(g.Job)))
 	}
-	if reason == "" {
+	if noAgent.Reason == "" {
 		return nil
 	}
 	allStuck := !c.isServed(ctx, n, b.queue, handler{jobType: b.jobType})
@@ -106,7 +114,7 @@ func (c *Checker) checkBacklog(ctx context.Context, n *namespace, b backlog, sam
 	if allStuck {
 		noAgent.Count = max(noAgent.Count, b.count)
 	}
-	noAgent.Cause = fmt.Sprintf("%s of type %s in queue %s cannot start because %s.", formatJobCount(noAgent.Count, noAgent.CountIsLowerBound), b.jobType, b.queue, reason)
+	noAgent.Cause = fmt.Sprintf("%s of type %s in queue %s cannot start%s.", formatJobCount(noAgent.Count, noAgent.CountIsLowerBound), b.jobType, b.queue, becauseClause(&noAgent))
 	n.add(noAgent)
 	return err
 }
@@ -122,14 +130,16 @@ func (n *namespace) checkBacklogAge(b backlog, oldest *query.PendingGroup, s sup
 	if n.now.Sub(oldest.ReadyAt) < limit {
 		return
 	}
-	cause := fmt.Sprintf("Queue %s has %s of type %s, and the oldest has waited %s", b.queue, textutil.FormatCount(b.count, "pending job"), b.jobType, n.age(oldest.ReadyAt))
-	if s.offline >= max(s.usable, 1) {
-		cause += " because " + reasonOffline
-	}
-	n.add(api.Condition{
+	c := api.Condition{
 		Kind: api.ConditionBacklogOld, Severity: api.SeverityWarning, Queue: b.queue, Type: b.jobType, Job: oldest.Job, Count: b.count, Since: oldest.ReadyAt.Add(limit),
-		Cause: cause + ".", Fix: "Find out why with " + n.command("job explain %s", oldest.Job) + ", and then add agents or raise the limit that it names.",
-	})
+	}
+	if s.offline >= max(s.usable, 1) {
+		c.Reason = api.HealthReasonAgentsOffline
+	}
+	c.Cause = fmt.Sprintf("Queue %s has %s of type %s, and the oldest has waited %s%s.",
+		b.queue, textutil.FormatCount(b.count, "pending job"), b.jobType, n.age(oldest.ReadyAt), becauseClause(&c))
+	setFix(&c, "Find out why with %s, and then add agents or raise the limit that it names.", n.command(job.ActionExplainJob.On(oldest.Job)))
+	n.add(c)
 }
 
 // explainNoAgent returns the reason why no agent can take a group's jobs, and the fix. Both are "" if an
@@ -137,17 +147,17 @@ func (n *namespace) checkBacklogAge(b backlog, oldest *query.PendingGroup, s sup
 func explainNoAgent(g *query.PendingGroup, s supply, selectorErr error) (reason, fix string) {
 	switch {
 	case selectorErr != nil:
-		return "the selector in requires is invalid", "Change the selector."
+		return api.HealthReasonSelectorInvalid, "Change the selector."
 	case s.usable > 0, s.connected() == 0 && g.PinnedVersion != "": // the latter is version_gone
 		return "", ""
 	case s.offline > 0:
-		return reasonOffline, "Restart the agents, or start others."
+		return api.HealthReasonAgentsOffline, "Restart the agents, or start others."
 	case s.cordoned > 0:
-		return "every suitable agent is cordoned", "Start or uncordon an agent."
+		return api.HealthReasonAgentsCordoned, "Start or uncordon an agent."
 	case s.mismatched > 0:
-		return fmt.Sprintf("no connected agent matches the selector %.100q", g.Selector), "Start or label a matching agent."
+		return api.HealthReasonSelectorUnmatched, "Start or label a matching agent."
 	}
-	return "no connected agent handles the type and queue", "Start an agent that handles them."
+	return api.HealthReasonNoHandler, "Start an agent that handles them."
 }
 
 // listBacklogs returns the backlogs of a namespace by queue, and their number.

@@ -40,10 +40,13 @@ func (c *Checker) checkPin(ctx context.Context, n *namespace, queue string, p qu
 		return err
 	}
 	count, filter := int64(len(ids)), &model.JobFilter{Queues: []string{queue}, Types: []string{p.Type}, PinnedVersion: p.Version}
-	n.add(api.Condition{
+	found := api.Condition{
 		Kind: api.ConditionVersionGone, Severity: api.SeverityWarning, Queue: queue, Type: p.Type, PinnedVersion: p.Version, Job: ids[0], Count: count, CountIsLowerBound: more,
-		Cause: fmt.Sprintf("%s of type %s in queue %s cannot continue because no connected agent has the pinned version %s.", formatJobCount(count, more), p.Type, queue, p.Version),
-		Fix:   "Start an agent with that version. If another version has compatible steps, move the jobs with " + n.command("job set --filter '%s' --pinned-version VERSION", filter) + ".",
-	})
+		Reason: api.HealthReasonVersionGone,
+	}
+	found.Cause = fmt.Sprintf("%s of type %s in queue %s cannot continue%s.", formatJobCount(count, more), p.Type, queue, becauseClause(&found))
+	setFix(&found, "Start an agent with that version. If another version has compatible steps, move the jobs with %s.",
+		Command(n.name, fmt.Sprintf("job set --filter '%s' --pinned-version VERSION", filter)))
+	n.add(found)
 	return nil
 }

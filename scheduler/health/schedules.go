@@ -101,7 +101,7 @@ func scheduleWithoutWorkflow(s *model.Schedule) api.Condition {
 	c := newScheduleCondition(api.ConditionScheduleFailing, s)
 	c.DeletedWorkflow = s.Workflow
 	c.Cause = fmt.Sprintf("Schedule %s cannot fire, because workflow %s was deleted.", s.Name, s.Workflow)
-	c.Fix = "Create the workflow again. If the schedule is no longer needed, run " + scheduleCommand("rm", s) + "."
+	setFix(&c, "Create the workflow again. If the schedule is no longer needed, run %s.", scheduleCommand(job.ActionDeleteSchedule, s))
 	return c
 }
 
@@ -109,7 +109,7 @@ func scheduleCancelled(s *model.Schedule) api.Condition {
 	c, last := newScheduleCondition(api.ConditionScheduleFailing, s), s.Outcomes.Recent[0]
 	c.Since, c.Job, c.Run = s.Outcomes.Recent[minCancellations-1].FinishedAt, last.Job, last.Run
 	c.Cause = fmt.Sprintf("The last %d jobs or runs of schedule %s were cancelled.", minCancellations, s.Name)
-	c.Fix = fmt.Sprintf("List them with %s, and check what cancelled them. If the schedule should not run, pause it.", scheduleCommand("show", s))
+	setFix(&c, "List them with %s, and check what cancelled them. If the schedule should not run, pause it.", scheduleCommand(job.ActionShowSchedule, s))
 	return c
 }
 
@@ -138,11 +138,11 @@ func scheduleFailing(s *model.Schedule) api.Condition {
 		c.Cause += fmt.Sprintf(" %d times in a row", c.Count)
 	}
 	c.Cause, c.Error = c.Cause+failureDetail(o)+".", singleLine(o.LastError)
-	c.Fix = fmt.Sprintf("See its results with %s. After you fix the cause, run %s", scheduleCommand("show", s), scheduleCommand("run", s))
+	var orWait string
 	if s.Active() {
-		c.Fix += " or wait for the next tick"
+		orWait = " or wait for the next tick"
 	}
-	c.Fix += "."
+	setFix(&c, "See its results with %s. After you fix the cause, run %s%s.", scheduleCommand(job.ActionShowSchedule, s), scheduleCommand(job.ActionRunSchedule, s), orWait)
 	return c
 }
 
@@ -150,13 +150,13 @@ func scheduleMissed(s *model.Schedule) api.Condition {
 	c := newScheduleCondition(api.ConditionScheduleMissed, s)
 	c.Count, c.Since = s.Outcomes.MissedTicks, s.Outcomes.MissedSince
 	c.Cause = fmt.Sprintf("Schedule %s missed %s, starting at %s, and has not fired since.", s.Name, textutil.FormatCount(c.Count, "tick"), c.Since)
-	c.Fix = fmt.Sprintf("Run it now with %s. To fire late ticks automatically, change its catch-up policy.", scheduleCommand("run", s))
+	setFix(&c, "Run it now with %s. To fire late ticks automatically, change its catch-up policy.", scheduleCommand(job.ActionRunSchedule, s))
 	if t := s.LastMiss; t != nil && t.Action == job.TickSkipped {
 		c.Cause += " The latest was skipped because " + t.Reason + "."
-		c.Fix = fmt.Sprintf("If a stuck job holds the unique key, cancel it. Then run %s.", scheduleCommand("run", s))
+		setFix(&c, "If a stuck job holds the unique key, cancel it. Then run %s.", scheduleCommand(job.ActionRunSchedule, s))
 	} else if t != nil && t.Action == job.TickUnknown {
 		c.Cause = fmt.Sprintf("Schedule %s has no record of whether its tick at %s ran, and has not fired since.", s.Name, t.Planned)
-		c.Fix = fmt.Sprintf("Check on agent %s whether the job ran. Run %s only if it did not, or if it is safe to repeat.", s.Agent, scheduleCommand("run", s))
+		setFix(&c, "Check on agent %s whether the job ran. Run %s only if it did not, or if it is safe to repeat.", s.Agent, scheduleCommand(job.ActionRunSchedule, s))
 	}
 	return c
 }
@@ -172,10 +172,10 @@ func scheduleOverrunning(s *model.Schedule) api.Condition {
 	c, o := newScheduleCondition(api.ConditionScheduleOverrunning, s), s.Outcomes
 	c.Count, c.Since = o.OverrunTicks, o.OverrunSince
 	c.Cause = fmt.Sprintf("Schedule %s had %s while an earlier job or run was unfinished.", s.Name, textutil.FormatCount(c.Count, "tick"))
-	c.Fix = fmt.Sprintf("See its durations with %s. Cancel stuck work, speed it up, or make the schedule less frequent.", scheduleCommand("show", s))
+	setFix(&c, "See its durations with %s. Cancel stuck work, speed it up, or make the schedule less frequent.", scheduleCommand(job.ActionShowSchedule, s))
 	switch {
 	case s.Overlap != job.OverlapAllow || s.Template.Unique != nil:
-		c.Fix += fmt.Sprintf(" The warning clears when a later job or run finishes in time. To start one, run %s.", scheduleCommand("run", s))
+		setFix(&c, "%s The warning clears when a later job or run finishes in time. To start one, run %s.", fixOf(&c), scheduleCommand(job.ActionRunSchedule, s))
 	case keepsFinishing(o):
 		c.Severity = api.SeverityInfo // the schedule loses no ticks, and the overlap may be intended
 	}
@@ -213,14 +213,16 @@ func checkNextTick(m *fsm.Machine, s *model.Schedule, now job.Time) (api.Conditi
 	if !isLate(next) {
 		return api.Condition{}, false
 	}
-	found := func(kind, cause, fix string) (api.Condition, bool) {
+	found := func(kind, cause, fixFormat string, args ...any) (api.Condition, bool) {
 		condition := newScheduleCondition(kind, s)
-		condition.Since, condition.Cause, condition.Fix = next, cause, fix
+		condition.Since = next
+		condition.Cause = cause
+		setFix(&condition, fixFormat, args...)
 		return condition, true
 	}
 	if s.Agent == "" {
 		return found(api.ConditionScheduleMissed, fmt.Sprintf("The tick of schedule %s for %s has not fired.", s.Name, next),
-			"Check the leader's disk space and load, and look for warnings in "+scheduleCommand("show", s)+".")
+			"Check the leader's disk space and load, and look for warnings in %s.", scheduleCommand(job.ActionShowSchedule, s))
 	}
 	if denied := access.Resolve(m, s.ResponsibleIdentity()).CheckSchedule(s.Namespace, &s.ScheduleSpec, typeDefaults(m, s)); denied != nil {
 		return found(api.ConditionScheduleFailing, fmt.Sprintf("Schedule %s cannot fire: %s.", s.Name, denied.Message),
@@ -248,7 +250,7 @@ func newScheduleCondition(kind string, s *model.Schedule) api.Condition {
 	return c
 }
 
-// scheduleCommand returns a quoted `orrery schedule` command line for s.
-func scheduleCommand(verb string, s *model.Schedule) string {
-	return Command(s.Namespace, "schedule "+verb, s.Name)
+// scheduleCommand words an action on s for a fix.
+func scheduleCommand(kind job.ActionKind, s *model.Schedule) job.Advice {
+	return kind.On(s.Name).In(s.Namespace).AsCommand()
 }

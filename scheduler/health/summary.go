@@ -3,12 +3,8 @@ package health
 import (
 	"cmp"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/orrery-io/orrery/api"
-	"github.com/orrery-io/orrery/internal/model"
-	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 
 // maxCausesPerKind limits the conditions of one kind and severity that Summarize returns for a namespace.
@@ -20,6 +16,8 @@ type problem struct {
 	members []*api.Condition
 	// effects are the conditions of other kinds that the members account for.
 	effects []*api.Condition
+	// rootError is the pattern of the first member's error, or of the error that it wraps.
+	rootError string
 	// mixed is true if the members have different causes.
 	mixed bool
 }
@@ -66,15 +64,15 @@ func compareImpact(a, b api.Condition) int {
 	return cmp.Or(cmp.Compare(b.Count, a.Count), compareConditions(a, b))
 }
 
-// causalOrder lists the kinds that another kind can account for. Causes precede their effects.
-var causalOrder = []string{api.ConditionFailureRate, api.ConditionRunsFailing, api.ConditionDeadLetters, api.ConditionBacklogOld, api.ConditionJobsExpired, api.ConditionAgentsOffline}
-
 // findProblems groups the conditions of one namespace, which must be sorted by impact.
 func findProblems(list []api.Condition) (problems []*problem) {
 	slices.SortStableFunc(list, func(a, b api.Condition) int {
 		return slices.Index(causalOrder, a.Kind) - slices.Index(causalOrder, b.Kind)
 	})
-	byCause, byMember, bySubject := map[[3]string]*problem{}, map[*api.Condition]*problem{}, map[string][]*api.Condition{}
+	errs := newErrorIndex(list)
+	byCause := map[causeKey]*problem{}
+	byMember := map[*api.Condition]*problem{}
+	bySubject := map[string][]*api.Condition{}
 	for i := range list {
 		c := &list[i]
 		related := slices.Concat(bySubject[subject(c, "")], bySubject[subject(c, c.Queue)])
@@ -83,74 +81,34 @@ func findProblems(list []api.Condition) (problems []*problem) {
 			p.effects = append(p.effects, c)
 			continue
 		}
-		key := [3]string{c.Kind, strconv.FormatBool(c.Severity == api.SeverityInfo), sharedCause(c)}
+		key := causeOf(c, errs)
 		p := byCause[key]
 		if p == nil {
-			p = &problem{}
-			byCause[key], problems = p, append(problems, p)
+			p = &problem{rootError: key.rootError}
+			byCause[key] = p
+			problems = append(problems, p)
 		}
-		p.members, byMember[c] = append(p.members, c), p
+		p.members = append(p.members, c)
+		byMember[c] = p
 		if c.Severity != api.SeverityInfo {
 			bySubject[subject(c, c.Queue)] = append(bySubject[subject(c, c.Queue)], c)
 		}
-		if reason(c) == reasonOffline {
-			bySubject[reasonOffline] = append(bySubject[reasonOffline], c)
+		if c.Reason == api.HealthReasonAgentsOffline {
+			bySubject[offlineAgents] = append(bySubject[offlineAgents], c)
 		}
 	}
 	return problems
 }
 
+// offlineAgents is the subject that links a backlog to the agents_offline condition.
+const offlineAgents = "agents"
+
 // subject returns the key under which to look for c's causes in a queue. An empty queue selects the causes that have none.
 func subject(c *api.Condition, queue string) string {
 	if c.Kind == api.ConditionAgentsOffline {
-		return reasonOffline
+		return offlineAgents
 	}
 	return queue + " " + c.Type + " " + c.Workflow
-}
-
-// accountsFor reports whether effect is part of the problem that cause reports. They have the same subject.
-func accountsFor(cause, effect *api.Condition) bool {
-	if effect.Kind == api.ConditionAgentsOffline {
-		return true
-	}
-	if effect.Severity == api.SeverityInfo {
-		return false
-	}
-	is := func(kinds ...string) bool { return slices.Contains(kinds, effect.Kind) }
-	switch cause.Kind {
-	case api.ConditionCircuitOpen, api.ConditionFailureRate:
-		return is(api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionBacklogOld, api.ConditionJobsExpired)
-	case api.ConditionNoAgent, api.ConditionVersionGone: // a few stuck jobs do not explain a large backlog
-		return is(api.ConditionJobsExpired) || is(api.ConditionBacklogOld) && cause.Count >= effect.Count/2
-	case api.ConditionScheduleFailing:
-		return is(api.ConditionDeadLetters, api.ConditionRunsFailing) && cause.Count >= effect.Count
-	}
-	return false
-}
-
-// sharedCause returns a key that is the same for the conditions of a kind that have the same cause.
-func sharedCause(c *api.Condition) string {
-	switch c.Kind {
-	case api.ConditionNoAgent, api.ConditionVersionGone, api.ConditionBacklogOld, api.ConditionJobsExpired:
-		return reason(c)
-	case api.ConditionDeadLetters: // the usual failures have no error, and are merged into one
-		return ErrorPattern(c.Error)
-	}
-	return cmp.Or(ErrorPattern(c.Error), c.ID)
-}
-
-// reason returns the clause that follows "because" in a condition's cause, or "".
-func reason(c *api.Condition) string {
-	_, clause, _ := strings.Cut(c.Cause, " because ")
-	return strings.TrimSuffix(clause, ".")
-}
-
-// errorPrefix matches what parent jobs and steps put before an error, and the error's kind.
-var errorPrefix = lazyregexp.New(`^(.*\b(child job|step) \S+ failed: )?([\w.]+: )*`)
-
-// ErrorPattern returns the normalized error at the root of a condition's error.
-func ErrorPattern(message string) string {
-	return model.NormalizeErrorMessage(message[len(errorPrefix().FindString(message)):])
 }
 
 // limitCauses merges the smallest problems of each kind and severity, so that maxCausesPerKind remain.

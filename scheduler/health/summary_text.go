@@ -2,35 +2,38 @@ package health
 
 import (
 	"cmp"
-	"fmt"
 	"net/url"
 	"os"
 	"slices"
 	"strings"
 
 	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/internal/model"
 	"github.com/orrery-io/orrery/internal/shared/textutil"
 	"github.com/orrery-io/orrery/internal/text/lazyregexp"
 )
 
-// summaryTexts holds the cause of each kind's summary, and the command that lists its members.
-var summaryTexts = map[string]struct{ cause, list string }{
-	api.ConditionNoAgent:             {"$jobs of $type in $queue cannot start", "job ls --state pending"},
-	api.ConditionVersionGone:         {"$jobs of $type in $queue cannot continue", "job ls --state scheduled,pending"},
-	api.ConditionBacklogOld:          {"$jobs of $type in $queue are delayed", "job ls --state pending"},
-	api.ConditionJobsExpired:         {"$jobs of $type in $queue expired without starting", "job ls --state expired"},
-	api.ConditionDeadLetters:         {"$jobs of $type in $queue failed permanently", "dead ls"},
-	api.ConditionFailureRate:         {"Many attempts of $type are failing", "job ls --filter retrying=true"},
-	api.ConditionCircuitOpen:         {"Circuit breakers have stopped $type", "type ls"},
-	api.ConditionRunsFailing:         {"Runs of $workflow are failing", "run ls --state failed,timed_out"},
-	api.ConditionScheduleFailing:     {"$schedule are failing", "schedule ls"},
-	api.ConditionScheduleMissed:      {"$schedule missed ticks", "schedule ls"},
-	api.ConditionScheduleOverrunning: {"$schedule had ticks while earlier work was unfinished", "schedule ls"},
-	api.ConditionDeliveryFailing:     {"Alerts have $problems", "alert ls"},
-	api.ConditionQueuePaused:         {"$jobs cannot start because $queue are paused", "queue ls"},
-	api.ConditionTypePaused:          {"$jobs cannot start because $type are paused", "type ls"},
-	api.ConditionApprovalsPending:    {"Runs of $workflow are waiting for approval", "run ls --state running"},
+// summaryTexts holds the cause of each kind's summary, and the action that lists its members.
+var summaryTexts = map[string]struct {
+	cause string
+	list  job.Action
+}{
+	api.ConditionNoAgent:             {"$jobs of $type in $queue cannot start", job.ActionListJobs.Action().With("state", "pending")},
+	api.ConditionVersionGone:         {"$jobs of $type in $queue cannot continue", job.ActionListJobs.Action().With("state", "scheduled,pending")},
+	api.ConditionBacklogOld:          {"$jobs of $type in $queue are delayed", job.ActionListJobs.Action().With("state", "pending")},
+	api.ConditionJobsExpired:         {"$jobs of $type in $queue expired without starting", job.ActionListJobs.Action().With("state", "expired")},
+	api.ConditionDeadLetters:         {"$jobs of $type in $queue failed permanently", job.ActionListDeadLetters.Action()},
+	api.ConditionFailureRate:         {"Many attempts of $type are failing", job.ActionListRetryingJobs.Action()},
+	api.ConditionCircuitOpen:         {"Circuit breakers have stopped $type", job.ActionListTypes.Action()},
+	api.ConditionRunsFailing:         {"Runs of $workflow are failing", job.ActionListRuns.Action().With("state", "failed,timed_out")},
+	api.ConditionScheduleFailing:     {"$schedule are failing", job.ActionListSchedules.Action()},
+	api.ConditionScheduleMissed:      {"$schedule missed ticks", job.ActionListSchedules.Action()},
+	api.ConditionScheduleOverrunning: {"$schedule had ticks while earlier work was unfinished", job.ActionListSchedules.Action()},
+	api.ConditionDeliveryFailing:     {"Alerts have $problems", job.ActionListAlerts.Action()},
+	api.ConditionQueuePaused:         {"$jobs cannot start because $queue are paused", job.ActionListQueues.Action()},
+	api.ConditionTypePaused:          {"$jobs cannot start because $type are paused", job.ActionListTypes.Action()},
+	api.ConditionApprovalsPending:    {"Runs of $workflow are waiting for approval", job.ActionListRuns.Action().With("state", "running")},
 }
 
 // summary returns the condition that reports p.
@@ -45,15 +48,19 @@ func (p *problem) summary() api.Condition {
 	// Describe the effects that need an action of their own.
 	effects := groupBy(p.effects, func(c *api.Condition) string { return c.Kind })
 	for _, c := range effects[api.ConditionAgentsOffline] {
-		s.Cause, s.Fix, s.OfflineAgents = s.Cause+" "+c.Cause, c.Fix, c.OfflineAgents
+		s.Cause += " " + c.Cause
+		s.Fix, s.FixParts = c.Fix, c.FixParts
+		s.OfflineAgents = c.OfflineAgents
 	}
 	if expired := effects[api.ConditionJobsExpired]; expired != nil {
 		s.Cause += " " + formatTotal(expired) + " expired."
 	}
 	if dead := effects[api.ConditionDeadLetters]; dead != nil && s.Kind != api.ConditionScheduleFailing {
 		s.Cause += " " + formatTotal(dead) + " failed permanently."
-		if !strings.Contains(s.Fix, "dead retry") {
-			s.Fix += " " + (&problem{members: dead, mixed: p.mixed}).mergeMembers().Fix
+		if !p.advisesRetry() {
+			rootError := errorPattern(dead[0].Error)
+			deadLetters := (&problem{members: dead, rootError: rootError, mixed: p.mixed}).mergeMembers()
+			setFix(&s, "%s %s", fixOf(&s), fixOf(&deadLetters))
 		}
 	}
 	return s
@@ -79,12 +86,18 @@ func (p *problem) mergeMembers() api.Condition {
 	}
 	text := summaryTexts[s.Kind]
 	s.Cause, s.Page = p.describe(text.cause, names), Page(&s)
-	s.Fix = fmt.Sprintf("List them with %s. For %s: %s", commandIn(s.Namespace, text.list), cmp.Or(first.Schedule, displayName(first.Workflow), first.Type, first.Queue, "the first"), first.Fix)
-	// A failure_rate condition also leads to dead letters if its jobs have no attempts left.
-	if s.Kind == api.ConditionDeadLetters || strings.HasPrefix(first.Page, "/#/dead-letters") {
+	example := cmp.Or(first.Schedule, displayName(first.Workflow), first.Type, first.Queue, "the first")
+	setFix(&s, "List them with %s. For %s: %s", text.list.In(s.Namespace).AsCommand(), example, fixOf(first))
+	if p.advisesRetry() {
 		p.adviseRetry(&s, distinct(names["type"]))
 	}
 	return s
+}
+
+// advisesRetry reports whether merging p's members gives a fix that retries their dead letters.
+func (p *problem) advisesRetry() bool {
+	first := p.members[0]
+	return len(p.members) > 1 && (first.Kind == api.ConditionDeadLetters || first.Reason == api.HealthReasonAttemptsExhausted)
 }
 
 // displayName hides the hash in the name of a generated workflow.
@@ -99,6 +112,7 @@ func subjectFields(c *api.Condition) map[string]*string {
 	return map[string]*string{
 		"type": &c.Type, "queue": &c.Queue, "schedule": &c.Schedule, "workflow": &c.Workflow,
 		"version": &c.PinnedVersion, "error group": &c.ErrorGroup, "deleted workflow": &c.DeletedWorkflow,
+		"reason": &c.Reason, "selector": &c.Selector,
 	}
 }
 
@@ -118,8 +132,8 @@ func (p *problem) describe(template string, names map[string][]string) string {
 		cause += " with various errors"
 	case first.Error != "":
 		cause += " with the same error"
-	case reason(first) != "" && !p.mixed:
-		cause += " because " + reason(first)
+	case !p.mixed:
+		cause += becauseClause(first)
 	}
 	return cause + "."
 }
@@ -132,22 +146,24 @@ var plainPhrase = lazyregexp.New(`\w{1,30}( \w{1,30}){0,3}`)
 
 // adviseRetry sets the fix and the page of a summary of dead letters.
 func (p *problem) adviseRetry(s *api.Condition, types []string) {
-	phrases := append(plainPhrase().FindAllString(ErrorPattern(s.Error), -1), "")
+	phrases := append(plainPhrase().FindAllString(p.rootError, -1), "")
 	phrase := slices.MaxFunc(phrases, func(a, b string) int { return len(a) - len(b) })
-	list, selector, filter := "dead ls", "", ""
+	list := job.ActionListDeadLetters.Action()
+	var selector, filter string
 	switch joined := strings.Join(types, ","); {
 	case len(types) <= maxTypesInCommand:
-		list, selector, filter = "dead ls --type "+joined, "type="+joined, term("type", joined)
+		list = list.With("type", joined)
+		selector, filter = "type="+joined, term("type", joined)
 	case !p.mixed && phrase != "":
 		selector, filter = "text="+url.QueryEscape(phrase), term("text", phrase)
 	}
-	retry := retryCommand(s, selector)
+	retry := retryAction(s, selector).In(s.Namespace).AsCommand()
 	if p.mixed || selector == "" || s.Severity == api.SeverityInfo {
-		retry = "dead retry --error-group GROUP" // no filter selects the jobs of one cause
+		retry = job.Advice{Text: Command(s.Namespace, "dead retry --error-group GROUP")} // no filter selects the jobs of one cause
 	}
 	s.Page = listPage(s, "dead-letters", filter+term("queue", s.Queue))
-	s.Fix = fmt.Sprintf("See the errors with %s. After you fix the cause, run %s. For jobs of workflow steps, retry their runs.",
-		commandIn(s.Namespace, list), commandIn(s.Namespace, retry))
+	setFix(s, "See the errors with %s. After you fix the cause, run %s. For jobs of workflow steps, retry their runs.",
+		list.In(s.Namespace).AsCommand(), retry)
 }
 
 func formatTotal(list []*api.Condition) string {
@@ -177,10 +193,11 @@ func distinct(names []string) (list []string) {
 	return list
 }
 
-// retryCommand returns the command that retries the matching dead letters of an incident, but no older ones.
-func retryCommand(c *api.Condition, filter string) string {
+// retryAction returns the action that retries the matching dead letters of an incident, but no older ones.
+func retryAction(c *api.Condition, filter string) job.Action {
 	if c.Queue != "" {
 		filter += "&queue=" + c.Queue
 	}
-	return fmt.Sprintf(`dead retry --filter "%s&finished_after=%s"`, filter, min(c.Since, cmp.Or(c.NewErrorAt, c.Since)))
+	filter += "&finished_after=" + min(c.Since, cmp.Or(c.NewErrorAt, c.Since)).String()
+	return job.ActionRetryDeadLetters.Action().With("filter", filter)
 }

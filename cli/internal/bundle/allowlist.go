@@ -32,7 +32,7 @@ var (
 	}
 	healthFields = allowlist{
 		"":            "status checked_at unchecked",
-		"/conditions": "kind severity node job run count merged since count_is_lower_bound disk_free_bytes certificate_expiry",
+		"/conditions": "kind severity reason node job run count merged since count_is_lower_bound disk_free_bytes certificate_expiry",
 	}
 	// Every setting is a duration, a size or a count.
 	settingsFields = allowlist{"": "revision", "/settings": "name value default overridden unit range"}

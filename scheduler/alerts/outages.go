@@ -1,0 +1,44 @@
+package alerts
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/internal/model"
+	"github.com/orrery-io/orrery/scheduler/health"
+)
+
+// One outage causes several conditions, which appear and clear at different times. These functions give
+// them one message and one resolution. Package health decides which conditions are related.
+
+// sameOutage is false for an overflow entry, which describes only one of its members.
+func sameOutage(a, b *model.AlertProblem) bool {
+	return !a.Overflow && !b.Overflow && health.SameOutage(new(asCondition(a)), new(asCondition(b)))
+}
+
+// isWorse reports whether p is more severe than the entry e, or has a new kind of error that e has not shown.
+func isWorse(p, e *model.AlertProblem) bool {
+	return severityRank[p.Severity] > severityRank[e.Severity] || p.NewErrorAt > e.NewErrorAt && !health.SameError(p.Error, e.Error)
+}
+
+// joinOutage treats a new entry as announced if a message has reported its outage. An open circuit breaker
+// always gets a message, because it stops jobs.
+func (k *tracker) joinOutage(e *model.AlertProblem) {
+	i := slices.IndexFunc(k.state.Problems, func(other model.AlertProblem) bool {
+		return !hasChanged(other) && sameOutage(e, &other) && !isWorse(e, &other)
+	})
+	if i >= 0 && e.Kind != api.ConditionCircuitOpen {
+		e.Announced, e.Incident = true, k.state.Problems[i].Incident
+	}
+}
+
+// outageContinues reports whether another symptom of e's outage is among the reported problems.
+func (k *tracker) outageContinues(e *model.AlertProblem, reported map[string]int64) bool {
+	return slices.ContainsFunc(k.state.Problems, func(other model.AlertProblem) bool {
+		if reported[other.ID] > 0 {
+			return sameOutage(e, &other)
+		}
+		// A circuit that has closed still links its backlog to the failures.
+		return !isResolved(other) && health.CircuitExplains(new(asCondition(&other)), new(asCondition(e))) && k.outageContinues(&other, reported)
+	})
+}

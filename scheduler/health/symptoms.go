@@ -1,0 +1,106 @@
+package health
+
+import (
+	"slices"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// This file holds the rules that relate the symptoms of an outage, from the closest relation to the loosest:
+//
+//   - causeOf: conditions of one kind that a report merges into one
+//   - accountsFor: a condition that a report includes in one of another kind
+//   - SameOutage: conditions for which an alert sends one message, even if they appear at different times
+//
+// The rules never read a condition's Cause or Fix, so rewording those changes no grouping.
+
+// causeKey is equal for the conditions of a namespace that have the same kind and cause.
+type causeKey struct {
+	kind                            string
+	informational                   bool
+	reason, selector, pinnedVersion string
+	rootError                       string
+	id                              string // set if the cause is unknown, so that the condition stays separate
+}
+
+func causeOf(c *api.Condition, errs errorIndex) causeKey {
+	key := causeKey{kind: c.Kind, informational: c.Severity == api.SeverityInfo}
+	switch c.Kind {
+	case api.ConditionNoAgent, api.ConditionVersionGone, api.ConditionBacklogOld, api.ConditionJobsExpired:
+		key.reason = c.Reason
+		key.selector = c.Selector
+		key.pinnedVersion = c.PinnedVersion
+	case api.ConditionDeadLetters: // the usual failures have no error, and are merged into one
+		key.rootError = errs.root(c.Error)
+	default:
+		key.rootError = errs.root(c.Error)
+		if key.rootError == "" {
+			key.id = c.ID
+		}
+	}
+	return key
+}
+
+// causalOrder lists the kinds that another kind can account for. Causes precede their effects.
+var causalOrder = []string{api.ConditionFailureRate, api.ConditionRunsFailing, api.ConditionDeadLetters, api.ConditionBacklogOld, api.ConditionJobsExpired, api.ConditionAgentsOffline}
+
+// accountsFor reports whether effect is part of the problem that cause reports. They have the same subject.
+func accountsFor(cause, effect *api.Condition) bool {
+	if effect.Kind == api.ConditionAgentsOffline {
+		return true
+	}
+	if effect.Severity == api.SeverityInfo {
+		return false
+	}
+	is := func(kinds ...string) bool { return slices.Contains(kinds, effect.Kind) }
+	switch cause.Kind {
+	case api.ConditionCircuitOpen, api.ConditionFailureRate:
+		return is(api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionBacklogOld, api.ConditionJobsExpired)
+	case api.ConditionNoAgent, api.ConditionVersionGone: // a few stuck jobs do not explain a large backlog
+		return is(api.ConditionJobsExpired) || is(api.ConditionBacklogOld) && cause.Count >= effect.Count/2
+	case api.ConditionScheduleFailing:
+		return is(api.ConditionDeadLetters, api.ConditionRunsFailing) && cause.Count >= effect.Count
+	}
+	return false
+}
+
+// maxSpread is how long an outage may take to reach other job types and workflows.
+const maxSpread = 15 * job.Minute
+
+var (
+	failingKinds = []string{api.ConditionFailureRate, api.ConditionDeadLetters, api.ConditionRunsFailing, api.ConditionScheduleFailing, api.ConditionCircuitOpen}
+	waitingKinds = []string{api.ConditionNoAgent, api.ConditionBacklogOld, api.ConditionJobsExpired}
+)
+
+// SameOutage reports whether two conditions are symptoms of one outage.
+func SameOutage(a, b *api.Condition) bool {
+	both := func(kinds []string) bool { return slices.Contains(kinds, a.Kind) && slices.Contains(kinds, b.Kind) }
+	sameSubject := a.Kind != b.Kind && [3]string{a.Queue, a.Type, a.Workflow} == [3]string{b.Queue, b.Type, b.Workflow}
+	concurrent := max(a.Since.Sub(b.Since), b.Since.Sub(a.Since)) < maxSpread
+	switch {
+	case a.Namespace != b.Namespace, a.Severity == api.SeverityInfo, b.Severity == api.SeverityInfo:
+		return false
+	case CircuitExplains(a, b), CircuitExplains(b, a):
+		return true
+	case both(waitingKinds):
+		return sameSubject || concurrent && a.Queue == b.Queue
+	case both(failingKinds):
+		return sameSubject || concurrent && SameError(a.Error, b.Error)
+	}
+	return false
+}
+
+// CircuitExplains reports whether c is an open circuit and p is its cause or its effect, in any queue.
+func CircuitExplains(c, p *api.Condition) bool {
+	if c.Kind != api.ConditionCircuitOpen || c.Type != p.Type {
+		return false
+	}
+	switch p.Kind {
+	case api.ConditionFailureRate, api.ConditionDeadLetters:
+		return true
+	case api.ConditionBacklogOld, api.ConditionJobsExpired:
+		return p.Since >= c.Since
+	}
+	return false
+}

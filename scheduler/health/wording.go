@@ -1,0 +1,52 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/orrery-io/orrery/api"
+	"github.com/orrery-io/orrery/api/job"
+)
+
+// becauseClause words the reason why a condition's jobs cannot start, with a leading space. It returns ""
+// if there is none.
+func becauseClause(c *api.Condition) string {
+	switch c.Reason {
+	case api.HealthReasonNoHandler:
+		return " because no connected agent handles the type and queue"
+	case api.HealthReasonAgentsOffline:
+		return " because suitable agents are offline"
+	case api.HealthReasonAgentsCordoned:
+		return " because every suitable agent is cordoned"
+	case api.HealthReasonSelectorInvalid:
+		return " because the selector in requires is invalid"
+	case api.HealthReasonSelectorUnmatched:
+		return fmt.Sprintf(" because no connected agent matches the selector %q", c.Selector)
+	case api.HealthReasonVersionGone:
+		return " because no connected agent has the pinned version " + c.PinnedVersion
+	}
+	return ""
+}
+
+// setFix formats a condition's fix with job.Advisef.
+func setFix(c *api.Condition, format string, args ...any) {
+	advice := job.Advisef(format, args...)
+	c.Fix = advice.Text
+	c.FixParts = advice.Parts
+}
+
+func fixOf(c *api.Condition) job.Advice { return job.Advice{Text: c.Fix, Parts: c.FixParts} }
+
+// command words an action for a fix. It always names the namespace, because the reader's context may
+// select a different one.
+func (n *namespace) command(a job.Action) job.Advice { return a.In(n.name).AsCommand() }
+
+// Command formats a command line that has no equivalent action. Its arguments are names, which may look like flags.
+func Command(namespace, verb string, names ...string) string {
+	namespace, args := cmp.Or(namespace, job.DefaultNamespace), strings.Join(names, " ")
+	if strings.Contains(" "+args, " -") {
+		return fmt.Sprintf("`orrery %s --namespace %s -- %s`", verb, namespace, args)
+	}
+	return fmt.Sprintf("`orrery %s --namespace %s`", strings.TrimSpace(verb+" "+args), namespace)
+}
