@@ -40,7 +40,8 @@ func (x problemIndex) add(c *api.Condition, now job.Time) {
 		Error: plainCause(c.Error), ErrorGroup: c.ErrorGroup, Page: c.Page, Affected: c.Count, AffectedIsLowerBound: c.CountIsLowerBound,
 		Reason: c.Reason, Selector: c.Selector, PinnedVersion: c.PinnedVersion,
 	}
-	x[p.Namespace], x[anyNamespace] = append(x[p.Namespace], p), append(x[anyNamespace], p)
+	x[p.Namespace] = append(x[p.Namespace], p)
+	x[anyNamespace] = append(x[anyNamespace], p)
 }
 
 // controlCodes matches ANSI control sequences, and control characters other than tabs and line breaks.
@@ -80,7 +81,9 @@ func (t *term) observeConditions(ctx context.Context, all []*tracker) {
 		return
 	}
 	report := t.cfg.CheckHealth(ctx)
-	conditions, failures, now := problemIndex{}, problemIndex{}, t.cfg.Machine.Now()
+	conditions := problemIndex{}
+	failures := problemIndex{}
+	now := t.cfg.Machine.Now()
 	for i := range report.Conditions {
 		conditions.add(&report.Conditions[i], now)
 	}
@@ -112,7 +115,8 @@ func (t *term) observeConditions(ctx context.Context, all []*tracker) {
 				current = append(current, p)
 			}
 			if isNew {
-				k.state.FailuresThrough, k.mustSave = max(k.state.FailuresThrough, p.Since), true
+				k.state.FailuresThrough = max(k.state.FailuresThrough, p.Since)
+				k.mustSave = true
 			}
 		}
 		if p := k.noSuccessProblem(t.schedule(k), now); p != nil {
@@ -144,7 +148,8 @@ func (k *tracker) noSuccessProblem(s *model.Schedule, now job.Time) *model.Alert
 		p.Fix = "Create the schedule again. If the alert is no longer needed, run " + health.Command(p.Namespace, "alert rm", k.row.Name) + "."
 		return p
 	}
-	if p.Since = lastSuccessTime(s, k.row.NoSuccessFor); now.Sub(p.Since) <= k.row.NoSuccessFor {
+	p.Since = lastSuccessTime(s, k.row.NoSuccessFor)
+	if now.Sub(p.Since) <= k.row.NoSuccessFor {
 		return nil
 	}
 	p.Cause = fmt.Sprintf("Schedule %s has not succeeded in %s.", name, k.row.NoSuccessFor)
@@ -179,7 +184,8 @@ func (k *tracker) updateConditions(ctx context.Context, current []*model.AlertPr
 		}
 		seen[p.ID] = true
 		e := k.entryFor(p)
-		if members[e.ID]++; members[e.ID] > 1 {
+		members[e.ID]++
+		if members[e.ID] > 1 {
 			continue
 		}
 		isNew, worse := e.Kind == "", isWorse(p, e)
@@ -196,9 +202,13 @@ func (k *tracker) updateConditions(ctx context.Context, current []*model.AlertPr
 		disappeared, announcedOverflow := n == 0 && !isResolved(*e), e.Overflow && e.Announced
 		switch {
 		case disappeared && !recovery.isHidden(e, k.row.AllNamespaces) && !k.outageContinues(e, members):
-			e.ResolvedAt, e.EndReason, k.mustSave = recovery.now, recovery.endReason(ctx, e), true
+			e.ResolvedAt = recovery.now
+			e.EndReason = recovery.endReason(ctx, e)
+			k.mustSave = true
 		case e.Overflow && n > e.Total:
-			e.Total, e.Announced, k.mustSave = n, false, true
+			e.Total = n
+			e.Announced = false
+			k.mustSave = true
 		case announcedOverflow && n > 0 && !recovery.isHidden(e, k.row.AllNamespaces):
 			e.Total = n
 		}

@@ -129,9 +129,15 @@ func (k *tracker) recordAttempt() {
 	if !sameDelivery || d.Attempts >= a.number {
 		return
 	}
-	d.Attempts, d.LastAttemptAt, k.mustSave = a.number, a.started, true
+	d.Attempts = a.number
+	d.LastAttemptAt = a.started
+	k.mustSave = true
 	if a.err == nil {
-		d.State, d.Error, d.NextAttemptAt, d.Problems, d.EndedIncidents = job.DeliveryDelivered, "", 0, nil, nil
+		d.State = job.DeliveryDelivered
+		d.Error = ""
+		d.NextAttemptAt = 0
+		d.Problems = nil
+		d.EndedIncidents = nil
 		return
 	}
 	d.Error = textutil.Truncate(a.err.Error(), maxTextBytes)

@@ -52,7 +52,9 @@ func (t *term) observeEvents(ctx context.Context, all []*tracker) error {
 	if len(list) == 0 {
 		return nil
 	}
-	f, started, now := t.cfg.Machine.Feed(), time.Now(), t.cfg.Machine.Now()
+	f := t.cfg.Machine.Feed()
+	started := time.Now()
+	now := t.cfg.Machine.Now()
 	end := f.LastEvent().Index
 	cursor := slices.MinFunc(list, func(a, b *tracker) int { return cmp.Compare(a.state.Cursor, b.state.Cursor) }).state.Cursor
 	byTopic, types := subscribersOf(list)
@@ -98,7 +100,9 @@ func (k *tracker) skipTrimmed(trimmed uint64, now job.Time) {
 	if k.state.Cursor >= trimmed {
 		return
 	}
-	k.state.Cursor, k.observingSince, k.mustSave = trimmed, time.Now(), true
+	k.state.Cursor = trimmed
+	k.observingSince = time.Now()
+	k.mustSave = true
 	if k.find(job.AlertEventsMissed) == nil {
 		k.state.Problems = append(k.state.Problems, model.AlertProblem{
 			ID: job.AlertEventsMissed, Kind: job.AlertEventsMissed, Severity: api.SeverityWarning, Namespace: k.namespace(), Since: now, ResolvedAt: now,
@@ -163,7 +167,8 @@ func eventProblem(kind, subject string, e *model.Event) model.AlertProblem {
 	case job.KindJob:
 		subject = e.JobType
 	case job.KindRun, "workflow":
-		p.Workflow, p.Run = e.Subject.Name, e.Subject.ID
+		p.Workflow = e.Subject.Name
+		p.Run = e.Subject.ID
 	case job.KindQueue:
 		p.Queue = subject
 	case job.KindType:

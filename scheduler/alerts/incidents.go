@@ -28,7 +28,8 @@ func merge(problems []model.AlertProblem) []model.AlertProblem {
 	byStatus, byID := map[string][]api.Condition{}, map[string]model.AlertProblem{}
 	for _, p := range problems {
 		if key := status(&p); isFromReport(&p) && !p.Overflow {
-			byStatus[key], byID[p.ID] = append(byStatus[key], asCondition(&p)), p
+			byStatus[key] = append(byStatus[key], asCondition(&p))
+			byID[p.ID] = p
 		} else {
 			others = append(others, p)
 		}
@@ -36,7 +37,13 @@ func merge(problems []model.AlertProblem) []model.AlertProblem {
 	for _, key := range slices.Sorted(maps.Keys(byStatus)) {
 		for _, c := range health.Summarize(byStatus[key]) {
 			p := byID[c.ID]
-			p.Severity, p.Cause, p.Fix, p.Error, p.Page, p.Since, p.Schedule = c.Severity, c.Cause, c.Fix, c.Error, c.Page, c.Since, c.Schedule
+			p.Severity = c.Severity
+			p.Cause = c.Cause
+			p.Fix = c.Fix
+			p.Error = c.Error
+			p.Page = c.Page
+			p.Since = c.Since
+			p.Schedule = c.Schedule
 			merged = append(merged, p)
 		}
 	}
@@ -55,7 +62,8 @@ func (k *tracker) updateIncidents(messageID string, selected func(model.AlertPro
 		p := &k.state.Problems[i]
 		incidents[p.Incident] = true
 		if worse := !p.Announced && !isResolved(*p); selected(*p) && (p.Incident == "" || worse) {
-			if opening = append(opening, p); isFromReport(p) {
+			opening = append(opening, p)
+			if isFromReport(p) {
 				conditions = append(conditions, asCondition(p))
 			}
 		}

@@ -41,14 +41,16 @@ func newMessage(row *model.Alert, d *model.AlertDelivery, baseURL string) *Messa
 		m.Data.Problems = append(m.Data.Problems, d.Problems[i].Public())
 	}
 	problems := merge(d.Problems)
-	m.Link, m.Incidents = baseURL+page(&problems[0]), incidentsOf(d, baseURL)
+	m.Link = baseURL + page(&problems[0])
+	m.Incidents = incidentsOf(d, baseURL)
 	var footer string
 	if d.StillFiring > 0 {
 		footer = fmt.Sprintf("Still unresolved: %s. See `orrery alert show %s%s`.",
 			textutil.FormatCount(d.StillFiring, "other problem"), row.Name, namespaceFlag(m.Data.Namespace))
 	}
 	m.Text = joinNonEmpty("\n\n", describeAll(problems, baseURL), footer)
-	if m.ChatText = m.Text; len(m.Text) > workflow.MaxChatTextBytes {
+	m.ChatText = m.Text
+	if len(m.Text) > workflow.MaxChatTextBytes {
 		footer = m.Link + "\n" + cmp.Or(footer, fmt.Sprintf("For details, see `orrery alert show %s%s`.", row.Name, namespaceFlag(m.Data.Namespace)))
 		m.ChatText = shorten(problems, workflow.MaxChatTextBytes-len(footer)) + footer
 	}
@@ -62,7 +64,8 @@ func shorten(problems []model.AlertProblem, maxBytes int) string {
 	for i, p := range problems {
 		var prefix string
 		if mixed && p.Namespace != "" {
-			prefix, p.Namespace = "["+p.Namespace+"] ", ""
+			prefix = "[" + p.Namespace + "] "
+			p.Namespace = ""
 		}
 		p.Fix = ""
 		share := (maxBytes - b.Len()) / (len(problems) - i)
@@ -88,7 +91,8 @@ func title(alert string, d *model.AlertDelivery) string {
 	more, firing := len(problems)-1, 0
 	if isResolved(problems[0]) {
 		listed := countFiringExcept(problems, nil)
-		more, firing = more-listed, listed+d.StillFiring
+		more = more - listed
+		firing = listed + d.StillFiring
 	}
 	if more > 0 {
 		text += fmt.Sprintf(" (and %d more)", more)

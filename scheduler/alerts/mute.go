@@ -14,7 +14,8 @@ func (k *tracker) applyMute() {
 	k.mustSave = k.mustSave || len(s.Problems) < before
 	for i := range s.Problems {
 		if p := &s.Problems[i]; p.Announced != isResolved(*p) {
-			p.Announced, k.mustSave = isResolved(*p), true
+			p.Announced = isResolved(*p)
+			k.mustSave = true
 		}
 	}
 }

@@ -28,7 +28,8 @@ func (k *tracker) joinOutage(e *model.AlertProblem) {
 		return !hasChanged(other) && sameOutage(e, &other) && !isWorse(e, &other)
 	})
 	if i >= 0 && e.Kind != api.ConditionCircuitOpen {
-		e.Announced, e.Incident = true, k.state.Problems[i].Incident
+		e.Announced = true
+		e.Incident = k.state.Problems[i].Incident
 	}
 }
 

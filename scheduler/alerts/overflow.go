@@ -27,7 +27,8 @@ func (k *tracker) announceNewMembers(current []*model.AlertProblem, appearedAt m
 			highest := e.Severity
 			refresh(e, *p)
 			k.mustSave = k.mustSave || e.Announced
-			e.Severity, e.Announced = highest, false
+			e.Severity = highest
+			e.Announced = false
 		}
 	}
 }

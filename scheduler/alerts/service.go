@@ -114,7 +114,8 @@ func (t *term) evaluate(ctx context.Context) {
 	}
 	pending := 0
 	for _, k := range list {
-		if k.createMessageIfDue(t.cfg.Machine.Now()); k.state.PendingDelivery() != nil {
+		k.createMessageIfDue(t.cfg.Machine.Now())
+		if k.state.PendingDelivery() != nil {
 			pending++
 		}
 	}
@@ -133,7 +134,8 @@ func (t *term) loadTrackers() (list []*tracker) {
 		}
 		k.load(row, access.AlertViewsCluster(t.cfg.Machine, row))
 		k.announceAfterRestore(t.cfg.Machine.Settings().EffectiveSettings().RestoreIndex)
-		t.trackers[row.Key()], list = k, append(list, k)
+		t.trackers[row.Key()] = k
+		list = append(list, k)
 	}
 	return list
 }

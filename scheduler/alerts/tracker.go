@@ -34,7 +34,8 @@ type tracker struct {
 
 func cloneState(s *model.AlertState) model.AlertState {
 	c := *s
-	c.Problems, c.Deliveries = slices.Clone(s.Problems), slices.Clone(s.Deliveries)
+	c.Problems = slices.Clone(s.Problems)
+	c.Deliveries = slices.Clone(s.Deliveries)
 	return c
 }
 
@@ -42,17 +43,24 @@ func cloneState(s *model.AlertState) model.AlertState {
 // no longer covers. They get no recovery message, because they may still exist.
 func (k *tracker) load(row *model.Alert, viewsCluster bool) {
 	if k.row == nil || k.row.Version != row.Version {
-		k.row, k.state, k.loadedAt, k.mustSave = row, cloneState(&row.State), time.Now(), false
+		k.row = row
+		k.state = cloneState(&row.State)
+		k.loadedAt = time.Now()
+		k.mustSave = false
 		k.recordAttempt()
 	}
 	k.viewsCluster = viewsCluster
 	if slices.ContainsFunc(k.state.Problems, k.excludes) {
-		k.state.Problems, k.mustSave = slices.DeleteFunc(k.state.Problems, k.excludes), true
+		k.state.Problems = slices.DeleteFunc(k.state.Problems, k.excludes)
+		k.mustSave = true
 	}
 	if d := k.state.PendingDelivery(); d != nil && slices.ContainsFunc(d.Problems, k.outOfScope) {
-		d.Problems, d.StillFiring, k.mustSave = slices.DeleteFunc(slices.Clone(d.Problems), k.outOfScope), countFiringExcept(k.state.Problems, d.Problems), true
+		d.StillFiring = countFiringExcept(k.state.Problems, d.Problems)
+		d.Problems = slices.DeleteFunc(slices.Clone(d.Problems), k.outOfScope) // the stored row shares the slice
+		k.mustSave = true
 		if len(d.Problems) == 0 {
-			d.State, d.NextAttemptAt = job.DeliveryDropped, 0
+			d.State = job.DeliveryDropped
+			d.NextAttemptAt = 0
 		}
 	}
 }
@@ -66,7 +74,8 @@ func (k *tracker) announceAfterRestore(restoreIndex uint64) {
 	k.state.RestoreIndex = restoreIndex
 	for i := range k.state.Problems {
 		if p := &k.state.Problems[i]; p.Announced && !isResolved(*p) && !k.row.WatchesEvents() {
-			p.Announced, k.mustSave = false, true
+			p.Announced = false
+			k.mustSave = true
 		}
 	}
 }
@@ -83,9 +92,15 @@ func (k *tracker) needsSave() bool {
 // isEquivalent ignores the differences that arise constantly and do not need to be saved: text, which
 // can contain an age, examples with their reasons, and small changes in free space.
 func isEquivalent(a, b model.AlertProblem) bool {
-	a.Cause, a.Fix, a.Error, a.Page, a.Affected = b.Cause, b.Fix, b.Error, b.Page, b.Affected
-	a.Job, a.Run = b.Job, b.Run
-	a.Reason, a.Selector = b.Reason, b.Selector
+	a.Cause = b.Cause
+	a.Fix = b.Fix
+	a.Error = b.Error
+	a.Page = b.Page
+	a.Affected = b.Affected
+	a.Job = b.Job
+	a.Run = b.Run
+	a.Reason = b.Reason
+	a.Selector = b.Selector
 	if !hasMoreSpace(a.DiskFreeBytes, b.DiskFreeBytes) && !hasMoreSpace(b.DiskFreeBytes, a.DiskFreeBytes) {
 		a.DiskFreeBytes = b.DiskFreeBytes
 	}
@@ -165,21 +180,31 @@ func (k *tracker) entryFor(p *model.AlertProblem) *model.AlertProblem {
 	}
 	added := model.AlertProblem{ID: p.ID, Since: p.Since}
 	if n := len(k.state.Problems); n >= maxEntries {
-		added.ID, added.Overflow = sharedOverflowID(p.Kind), true
+		added.ID = sharedOverflowID(p.Kind)
+		added.Overflow = true
 	} else if n >= job.MaxAlertProblems {
-		added.ID, added.Overflow = namespaceOverflowID(p), true
+		added.ID = namespaceOverflowID(p)
+		added.Overflow = true
 	}
-	k.state.Problems, k.mustSave = append(k.state.Problems, added), true
+	k.state.Problems = append(k.state.Problems, added)
+	k.mustSave = true
 	return &k.state.Problems[len(k.state.Problems)-1]
 }
 
 // refresh copies the description of p to the entry e, and marks e as unresolved.
 func refresh(e *model.AlertProblem, p model.AlertProblem) {
-	p.ID, p.Overflow, p.Since, p.Count, p.Total, p.Announced = e.ID, e.Overflow, e.Since, e.Count, e.Total, e.Announced
+	p.ID = e.ID
+	p.Overflow = e.Overflow
+	p.Since = e.Since
+	p.Count = e.Count
+	p.Total = e.Total
+	p.Announced = e.Announced
 	p.Incident = e.Incident
 	p.NewErrorAt = max(p.NewErrorAt, e.NewErrorAt)
 	if e.Announced && p.ErrorGroup != e.ErrorGroup {
-		p.Error, p.ErrorGroup = e.Error, e.ErrorGroup // a new error is compared with the one that was sent
+		// A new error is compared with the one that was sent.
+		p.Error = e.Error
+		p.ErrorGroup = e.ErrorGroup
 	}
 	*e = p
 }
@@ -213,7 +238,8 @@ func (k *tracker) createMessageIfDue(now job.Time) {
 		isNews = isResolved
 	}
 	reminds := k.row.RemindEvery > 0 && !muted
-	if s.ChangedAt = cmp.Or(s.ChangedAt, now); !slices.ContainsFunc(s.Problems, isNews) {
+	s.ChangedAt = cmp.Or(s.ChangedAt, now)
+	if !slices.ContainsFunc(s.Problems, isNews) {
 		s.ChangedAt = 0
 	}
 	var previous job.Time
@@ -237,13 +263,17 @@ func (k *tracker) createMessage(now job.Time, selected func(model.AlertProblem) 
 	d.EndedIncidents = k.updateIncidents(d.ID, selected)
 	for i := range s.Problems {
 		if p := &s.Problems[i]; selected(*p) {
-			d.Problems, d.ClusterWide = append(d.Problems, *p), d.ClusterWide || p.Namespace == ""
-			p.Announced, p.Count = true, 0
+			d.Problems = append(d.Problems, *p)
+			d.ClusterWide = d.ClusterWide || p.Namespace == ""
+			p.Announced = true
+			p.Count = 0
 		}
 	}
 	sortForMessage(d.Problems)
 	d.StillFiring = countFiringExcept(s.Problems, d.Problems)
 	d.Title = title(k.row.Name, &d)
-	s.Problems, s.ChangedAt, k.mustSave = slices.DeleteFunc(s.Problems, isResolved), 0, true
+	s.Problems = slices.DeleteFunc(s.Problems, isResolved)
+	s.ChangedAt = 0
+	k.mustSave = true
 	s.Deliveries = slices.Insert(s.Deliveries[:min(len(s.Deliveries), job.MaxAlertDeliveries-1)], 0, d)
 }

@@ -145,8 +145,11 @@ func LatestScheduleFailure(m *fsm.Machine, s *model.Schedule) (api.Condition, bo
 	if t := m.Type(model.KeyOf(s.Namespace, s.Template.Type)); t != nil {
 		c.Queue = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, t.Defaults).Queue
 	}
-	c.Since, c.Job, c.Run = last.FinishedAt, last.Job, last.Run
-	c.Cause, c.Error = "Schedule "+s.Name+" failed"+failureDetail(s.Outcomes)+".", singleLine(s.Outcomes.LastError)
+	c.Since = last.FinishedAt
+	c.Job = last.Job
+	c.Run = last.Run
+	c.Cause = "Schedule " + s.Name + " failed" + failureDetail(s.Outcomes) + "."
+	c.Error = singleLine(s.Outcomes.LastError)
 	setFix(&c, "See its results with %s.", scheduleCommand(job.ActionShowSchedule, s))
 	return c, true
 }
@@ -158,7 +161,8 @@ func LatestScheduleMiss(m *fsm.Machine, s *model.Schedule) (api.Condition, bool)
 		return api.Condition{}, false
 	}
 	c := newScheduleCondition(api.ConditionScheduleMissed, s)
-	c.Queue, c.Since = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(m, s)).Queue, s.LastMissAt
+	c.Queue = access.ScheduleTarget(s.Namespace, &s.ScheduleSpec, typeDefaults(m, s)).Queue
+	c.Since = s.LastMissAt
 	c.Cause = fmt.Sprintf("Schedule %s missed %s, starting at %s.", s.Name, textutil.FormatCount(int64(t.Count), "tick"), t.Planned)
 	if t.Action == job.TickUnknown {
 		c.Cause = fmt.Sprintf("Schedule %s has no record of whether its tick at %s ran.", s.Name, t.Planned)

@@ -44,7 +44,8 @@ type approvalScan struct {
 func (c *Checker) checkApprovals(ctx context.Context, n *namespace) error {
 	cache, start := &c.approvals, time.Now()
 	if loads := c.cfg.Machine.StateLoadCount(); cache.scansByNamespace == nil || loads != cache.stateLoadCountAtScan {
-		cache.scansByNamespace, cache.stateLoadCountAtScan = map[string]approvalScan{}, loads
+		cache.scansByNamespace = map[string]approvalScan{}
+		cache.stateLoadCountAtScan = loads
 	}
 	maps.DeleteFunc(cache.scansByNamespace, func(_ string, s approvalScan) bool { return !start.Before(s.expiresAt) })
 	scan, ok := cache.scansByNamespace[n.name]
@@ -64,13 +65,17 @@ func (c *Checker) checkApprovals(ctx context.Context, n *namespace) error {
 	byWorkflow := map[string]api.Condition{}
 	for run, since := range scan.sinceByRun {
 		found := byWorkflow[run.workflow]
-		if found.Count++; found.Count == 1 || run.id < found.Run {
-			found.Run, found.Since = run.id, since
+		found.Count++
+		if found.Count == 1 || run.id < found.Run {
+			found.Run = run.id
+			found.Since = since
 		}
 		byWorkflow[run.workflow] = found
 	}
 	for workflow, found := range byWorkflow {
-		found.Kind, found.Severity, found.Workflow = api.ConditionApprovalsPending, api.SeverityInfo, workflow
+		found.Kind = api.ConditionApprovalsPending
+		found.Severity = api.SeverityInfo
+		found.Workflow = workflow
 		found.Cause = fmt.Sprintf("Workflow %s has %s waiting for approval.", workflow, textutil.FormatCount(found.Count, "run"))
 		if model.IsGeneratedWorkflow(workflow) {
 			found.Cause = "Approval is pending for " + textutil.FormatCount(found.Count, "rollout") + "."
@@ -101,13 +106,15 @@ func (c *Checker) scanApprovals(ctx context.Context, namespace string) (sinceByR
 		if err != nil {
 			return nil, 0, err
 		}
-		if read += len(running); next != 0 {
+		read += len(running)
+		if next != 0 {
 			read = maxApprovalScanRuns
 		}
 		for _, r := range running {
 			since, ok := c.awaitsApproval(ctx, r)
 			for ok && r.LoopStep != "" {
-				if r, err = c.cfg.Machine.WorkflowRun(ctx, r.Parent.Run); err != nil && job.KindOf(err) != job.NotFound {
+				r, err = c.cfg.Machine.WorkflowRun(ctx, r.Parent.Run)
+				if err != nil && job.KindOf(err) != job.NotFound {
 					return nil, 0, err
 				}
 				ok = err == nil

@@ -33,7 +33,8 @@ func (c *Checker) reportChannels() *channelReport {
 	r := &channelReport{Errors: map[string]string{}}
 	for id, alerts := range groupBy(c.cfg.Machine.Alerts(), channelID) {
 		if problem := c.localChannelError(alerts[0]); problem != "" {
-			if r.Truncated = len(r.Errors) == maxChannelErrors; r.Truncated {
+			r.Truncated = len(r.Errors) == maxChannelErrors
+			if r.Truncated {
 				break
 			}
 			r.Errors[id] = problem

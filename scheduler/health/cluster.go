@@ -52,7 +52,8 @@ type clusterFindings struct {
 func (f *clusterFindings) addAfter(grace job.Duration, c api.Condition) {
 	key := [2]string{c.Kind, c.Node}
 	since := cmp.Or(f.seenBefore[key], f.startedAt)
-	f.firstSeen[key], c.Since = since, job.TimeOf(since)
+	f.firstSeen[key] = since
+	c.Since = job.TimeOf(since)
 	if f.startedAt.Sub(since) < grace.Duration() {
 		f.skip(c.Kind)
 		return
@@ -63,14 +64,16 @@ func (f *clusterFindings) addAfter(grace job.Duration, c api.Condition) {
 // checkCluster runs the cluster checks and stores the results in c.latestCluster.
 func (c *Checker) checkCluster(ctx context.Context) {
 	f := &clusterFindings{startedAt: time.Now(), firstSeen: map[[2]string]time.Time{}}
-	f.now, f.settings = c.cfg.Machine.Now(), c.cfg.Machine.Settings().EffectiveSettings()
+	f.now = c.cfg.Machine.Now()
+	f.settings = c.cfg.Machine.Settings().EffectiveSettings()
 	if previous := c.latestCluster.Load(); previous != nil {
 		f.seenBefore = previous.firstSeen
 	}
 	defer c.latestCluster.Store(f)
 
 	members, index, caughtUp := c.queryLeader(ctx)
-	if f.caughtUp = caughtUp; caughtUp {
+	f.caughtUp = caughtUp
+	if caughtUp {
 		f.storedKeyIDs = c.storedKeyIDs()
 	} else {
 		f.skip(api.ConditionNodeDegraded)

@@ -43,11 +43,14 @@ func (n *namespace) incident(kind string, s *failures.Stats, episodes ...*failur
 			continue
 		}
 		if first == nil {
-			first, c = e, api.Condition{Kind: kind, Severity: api.SeverityWarning, Queue: s.Queue, Type: s.Type, Workflow: s.Workflow, Count: e.Failed, Since: e.Since}
+			first = e
+			c = api.Condition{Kind: kind, Severity: api.SeverityWarning, Queue: s.Queue, Type: s.Type, Workflow: s.Workflow, Count: e.Failed, Since: e.Since}
 		} else if e != &s.NewError || e.RaisedAt < first.Since {
 			continue // only an error that appeared during the incident replaces the prevailing one
 		}
-		c.Job, c.Error, c.ErrorGroup = e.Example.ID, singleLine(e.Example.Error), e.Example.Group
+		c.Job = e.Example.ID
+		c.Error = singleLine(e.Example.Error)
+		c.ErrorGroup = e.Example.Group
 		if e == &s.NewError {
 			c.NewErrorAt = e.Since
 		}
@@ -110,7 +113,8 @@ func (c *Checker) checkDeadLetters(ctx context.Context, n *namespace, s *failure
 	}
 	found.Cause = fmt.Sprintf("%s of type %s in queue %s failed permanently%s", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue, endCause(&found))
 	if dead := max(meter.Failed, 1); dead < e.Failed { // a new error also counts the jobs that were retried
-		found.Count, found.CountIsLowerBound = dead, true
+		found.Count = dead
+		found.CountIsLowerBound = true
 		found.Cause = fmt.Sprintf("%s of type %s in queue %s had a new kind of error, and at least %d failed permanently.", textutil.FormatCount(e.Failed, "job"), s.Type, s.Queue, dead)
 	}
 	list := job.ActionListDeadLetters.Action().With("type", s.Type).With("queue", s.Queue)
@@ -150,7 +154,10 @@ func (n *namespace) checkRuns(s *failures.Stats) {
 	if e == nil {
 		return
 	}
-	c.Run, c.Job, c.ErrorGroup = c.Job, 0, ""
+	// The example is a run, and only jobs can be listed by error group.
+	c.Run = c.Job
+	c.Job = 0
+	c.ErrorGroup = ""
 	c.Cause = fmt.Sprintf("%s of workflow %s failed%s", textutil.FormatCount(e.Failed, "run"), s.Workflow, endCause(&c))
 	if model.IsGeneratedWorkflow(s.Workflow) {
 		c.Cause = textutil.FormatCount(e.Failed, "rollout") + " failed."

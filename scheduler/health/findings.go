@@ -44,7 +44,8 @@ func (f *findings) add(c api.Condition) {
 		parts := []string{c.Kind, c.Node, c.Namespace, c.Queue, c.Type, c.PinnedVersion, c.Schedule, c.Workflow}
 		c.ID = strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "/")
 	}
-	c.Cause, c.Page = singleLine(c.Cause), cmp.Or(c.Page, Page(&c))
+	c.Cause = singleLine(c.Cause)
+	c.Page = cmp.Or(c.Page, Page(&c))
 	f.conditions = append(f.conditions, c)
 }
 
@@ -54,7 +55,8 @@ func (f *findings) merge(namespace string, from *findings) {
 	slices.SortFunc(from.conditions, compareConditions)
 	counts := map[string]int{}
 	for _, c := range from.conditions {
-		if counts[c.Kind]++; counts[c.Kind] > maxConditionsPerKind {
+		counts[c.Kind]++
+		if counts[c.Kind] > maxConditionsPerKind {
 			from.skip(c.Kind)
 			continue
 		}

@@ -58,7 +58,9 @@ func (n *namespace) pools(queue string, h handler) []*pool {
 }
 
 func newPools(agents []*model.Agent) map[handler][]*pool {
-	seed, byHash, byHandler := maphash.MakeSeed(), map[uint64]*pool{}, map[handler][]*pool{}
+	seed := maphash.MakeSeed()
+	byHash := map[uint64]*pool{}
+	byHandler := map[handler][]*pool{}
 	for _, a := range agents {
 		var hash uint64
 		for i := range a.Capabilities {
@@ -94,7 +96,8 @@ func (c *Checker) supplyFor(n *namespace, queue string, h handler, requires stri
 	for _, p := range n.pools(queue, h) {
 		s, ok := p.supplies[d]
 		if !ok {
-			if s = n.countSupply(p.agents, d.pinned, matches); work.Err() == nil {
+			s = n.countSupply(p.agents, d.pinned, matches)
+			if work.Err() == nil {
 				p.supplies[d] = s
 			}
 		}

@@ -89,7 +89,8 @@ func (c *Checker) checkNamespaces(ctx context.Context) *findings {
 		start := time.Now()
 		c.checkNamespace(ctx, n)
 		all.merge(n.name, &n.findings)
-		if costs[n.name] = time.Since(start); ctx.Err() != nil {
+		costs[n.name] = time.Since(start)
+		if ctx.Err() != nil {
 			costs[n.name] = max(costs[n.name], c.costByNamespace[n.name])
 		}
 	}
@@ -139,7 +140,8 @@ func (c *Checker) checkOfflineAgents(_ context.Context, n *namespace) error {
 	since := n.now
 	for _, a := range n.agents {
 		if n.wentOffline(a) && !replaced[a] {
-			ids, since = append(ids, a.ID), min(since, a.DisconnectedAt)
+			ids = append(ids, a.ID)
+			since = min(since, a.DisconnectedAt)
 		}
 	}
 	if len(ids) == 0 {
@@ -242,7 +244,8 @@ func (n *namespace) replacedAgents() map[*model.Agent]bool {
 		slices.SortFunc(pool, func(a, b *model.Agent) int { return cmp.Compare(b.FirstSeenAt, a.FirstSeenAt) })
 		for _, a := range missing {
 			if pool[0].FirstSeenAt > min(a.DisconnectedAt, max(a.DisconnectedAt.Add(-overlap), a.FirstSeenAt.Add(overlap))) {
-				replaced[a], pool = true, pool[1:]
+				replaced[a] = true
+				pool = pool[1:]
 			}
 		}
 	}

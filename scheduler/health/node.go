@@ -108,7 +108,8 @@ func (f *clusterFindings) checkDisk(m *api.Member, s *NodeStatus) {
 		Fix:   "Add disk space. If you no longer need finished jobs, runs or artifacts, delete them, or lower retention_size or the retention periods that `orrery settings` lists.",
 	}
 	if m.DiskProblem != "" {
-		c.Severity, c.Cause = api.SeverityCritical, fmt.Sprintf("Node %s has too little disk space for new work: %s.", m.ID, m.DiskProblem)
+		c.Severity = api.SeverityCritical
+		c.Cause = fmt.Sprintf("Node %s has too little disk space for new work: %s.", m.ID, m.DiskProblem)
 	}
 	if m.DiskProblem != "" || s.DiskRunningLow {
 		f.add(c)
@@ -159,7 +160,8 @@ func (f *clusterFindings) checkBackups(node string, s *NodeStatus) {
 		Fix: "Make sure that the node's backups directory is writable and has enough space. The node retries within an hour. Until then, take a backup with `orrery backup orrery-backup.db`.",
 	}
 	if s.LastBackup != 0 {
-		c.Since, c.Cause = due, fmt.Sprintf("The newest automatic backup of node %s is %s old, but one is due every %s.", node, f.age(s.LastBackup), s.BackupInterval)
+		c.Since = due
+		c.Cause = fmt.Sprintf("The newest automatic backup of node %s is %s old, but one is due every %s.", node, f.age(s.LastBackup), s.BackupInterval)
 	}
 	if s.BackupError != "" {
 		c.Cause += " The last attempt failed: " + s.BackupError + "."
@@ -185,7 +187,8 @@ func (f *clusterFindings) checkContinuousBackup(leader string) {
 	case b.Lag > maxBackupLag:
 		c.Cause = fmt.Sprintf("The continuous backup to %s is %s behind.", b.Location, b.Lag.Short())
 	case mismatch != "":
-		c.Cause, c.Fix = mismatch, "Start every node with the same --backup-to."
+		c.Cause = mismatch
+		c.Fix = "Start every node with the same --backup-to."
 	default:
 		return
 	}

@@ -70,7 +70,8 @@ func listPage(c *api.Condition, path, filter string) string {
 
 // itemPage returns the page of a list's item, or of the list if name is "".
 func itemPage(c *api.Condition, list, name string) string {
-	if name = url.PathEscape(name); name == "new" {
+	name = url.PathEscape(name)
+	if name == "new" {
 		name = "%6Eew" // otherwise the dashboard opens a form
 	}
 	return listPage(c, strings.TrimSuffix(list+"/"+name, "/"), "")

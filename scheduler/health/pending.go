@@ -166,7 +166,8 @@ func (c *Checker) listBacklogs(ctx context.Context, n *namespace) (byQueue map[s
 	counted, known := map[string]int64{}, map[[2]string]bool{}
 	for _, row := range c.cfg.Machine.JobCountsByQueueAndType(n.storedName) {
 		if pending := row.CountsByState[job.Pending]; pending > 0 {
-			byQueue[row.Queue], known[[2]string{row.Queue, row.Type}] = append(byQueue[row.Queue], backlog{row.Queue, row.Type, pending}), true
+			byQueue[row.Queue] = append(byQueue[row.Queue], backlog{row.Queue, row.Type, pending})
+			known[[2]string{row.Queue, row.Type}] = true
 			counted[row.Queue] += pending
 		}
 	}
@@ -181,7 +182,8 @@ func (c *Checker) listBacklogs(ctx context.Context, n *namespace) (byQueue map[s
 				return nil, 0, err
 			}
 			if !known[[2]string{q.Name, jobType}] {
-				byQueue[q.Name], count = append(byQueue[q.Name], backlog{q.Name, jobType, 1}), count+1
+				byQueue[q.Name] = append(byQueue[q.Name], backlog{q.Name, jobType, 1})
+				count = count + 1
 			}
 		}
 	}

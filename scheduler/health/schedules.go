@@ -107,7 +107,9 @@ func scheduleWithoutWorkflow(s *model.Schedule) api.Condition {
 
 func scheduleCancelled(s *model.Schedule) api.Condition {
 	c, last := newScheduleCondition(api.ConditionScheduleFailing, s), s.Outcomes.Recent[0]
-	c.Since, c.Job, c.Run = s.Outcomes.Recent[minCancellations-1].FinishedAt, last.Job, last.Run
+	c.Since = s.Outcomes.Recent[minCancellations-1].FinishedAt
+	c.Job = last.Job
+	c.Run = last.Run
 	c.Cause = fmt.Sprintf("The last %d jobs or runs of schedule %s were cancelled.", minCancellations, s.Name)
 	setFix(&c, "List them with %s, and check what cancelled them. If the schedule should not run, pause it.", scheduleCommand(job.ActionShowSchedule, s))
 	return c
@@ -132,12 +134,16 @@ func failureDetail(o *job.ScheduleOutcomes) string {
 
 func scheduleFailing(s *model.Schedule) api.Condition {
 	c, o := newScheduleCondition(api.ConditionScheduleFailing, s), s.Outcomes
-	c.Count, c.Since, c.Job, c.Run = o.ConsecutiveFailures, o.FailingSince, o.LastFailure.Job, o.LastFailure.Run
+	c.Count = o.ConsecutiveFailures
+	c.Since = o.FailingSince
+	c.Job = o.LastFailure.Job
+	c.Run = o.LastFailure.Run
 	c.Cause = "Schedule " + s.Name + " failed"
 	if c.Count > 1 {
 		c.Cause += fmt.Sprintf(" %d times in a row", c.Count)
 	}
-	c.Cause, c.Error = c.Cause+failureDetail(o)+".", singleLine(o.LastError)
+	c.Cause = c.Cause + failureDetail(o) + "."
+	c.Error = singleLine(o.LastError)
 	var orWait string
 	if s.Active() {
 		orWait = " or wait for the next tick"
@@ -148,7 +154,8 @@ func scheduleFailing(s *model.Schedule) api.Condition {
 
 func scheduleMissed(s *model.Schedule) api.Condition {
 	c := newScheduleCondition(api.ConditionScheduleMissed, s)
-	c.Count, c.Since = s.Outcomes.MissedTicks, s.Outcomes.MissedSince
+	c.Count = s.Outcomes.MissedTicks
+	c.Since = s.Outcomes.MissedSince
 	c.Cause = fmt.Sprintf("Schedule %s missed %s, starting at %s, and has not fired since.", s.Name, textutil.FormatCount(c.Count, "tick"), c.Since)
 	setFix(&c, "Run it now with %s. To fire late ticks automatically, change its catch-up policy.", scheduleCommand(job.ActionRunSchedule, s))
 	if t := s.LastMiss; t != nil && t.Action == job.TickSkipped {
@@ -170,7 +177,8 @@ func scheduleAhead(s *model.Schedule) api.Condition {
 
 func scheduleOverrunning(s *model.Schedule) api.Condition {
 	c, o := newScheduleCondition(api.ConditionScheduleOverrunning, s), s.Outcomes
-	c.Count, c.Since = o.OverrunTicks, o.OverrunSince
+	c.Count = o.OverrunTicks
+	c.Since = o.OverrunSince
 	c.Cause = fmt.Sprintf("Schedule %s had %s while an earlier job or run was unfinished.", s.Name, textutil.FormatCount(c.Count, "tick"))
 	setFix(&c, "See its durations with %s. Cancel stuck work, speed it up, or make the schedule less frequent.", scheduleCommand(job.ActionShowSchedule, s))
 	switch {
@@ -244,7 +252,8 @@ func newScheduleCondition(kind string, s *model.Schedule) api.Condition {
 	namespace := cmp.Or(s.Namespace, job.DefaultNamespace)
 	c := api.Condition{ID: kind + "/" + namespace + "/" + s.Name, Kind: kind, Severity: api.SeverityWarning, Namespace: namespace, Schedule: s.Name, Workflow: s.Workflow}
 	if s.Workflow == "" {
-		c.Queue, c.Type = s.Template.Queue, s.Template.Type
+		c.Queue = s.Template.Queue
+		c.Type = s.Template.Type
 	}
 	c.Page = Page(&c)
 	return c

@@ -118,7 +118,9 @@ func limitCauses(all []*problem) (kept []*problem) {
 		n := min(len(list), maxCausesPerKind)
 		last := list[n-1]
 		for _, p := range list[n:] {
-			last.members, last.effects, last.mixed = append(last.members, p.members...), append(last.effects, p.effects...), true
+			last.members = append(last.members, p.members...)
+			last.effects = append(last.effects, p.effects...)
+			last.mixed = true
 		}
 		kept = append(kept, list[:n]...)
 	}

@@ -40,7 +40,8 @@ var summaryTexts = map[string]struct {
 func (p *problem) summary() api.Condition {
 	s := p.mergeMembers()
 	for _, c := range p.effects {
-		s.Merged, s.Error = len(p.members)+len(p.effects), cmp.Or(s.Error, c.Error)
+		s.Merged = len(p.members) + len(p.effects)
+		s.Error = cmp.Or(s.Error, c.Error)
 		if c.Severity == api.SeverityCritical {
 			s.Severity = c.Severity
 		}
@@ -49,7 +50,8 @@ func (p *problem) summary() api.Condition {
 	effects := groupBy(p.effects, func(c *api.Condition) string { return c.Kind })
 	for _, c := range effects[api.ConditionAgentsOffline] {
 		s.Cause += " " + c.Cause
-		s.Fix, s.FixParts = c.Fix, c.FixParts
+		s.Fix = c.Fix
+		s.FixParts = c.FixParts
 		s.OfflineAgents = c.OfflineAgents
 	}
 	if expired := effects[api.ConditionJobsExpired]; expired != nil {
@@ -73,19 +75,24 @@ func (p *problem) mergeMembers() api.Condition {
 	if len(p.members) == 1 {
 		return s
 	}
-	s.Merged, s.Count, s.Run = len(p.members), total(p.members), 0
+	s.Merged = len(p.members)
+	s.Count = total(p.members)
+	s.Run = 0
 	names := map[string][]string{}
 	shared := subjectFields(&s)
 	for _, c := range p.members {
-		s.Since, s.CountIsLowerBound = min(cmp.Or(s.Since, c.Since), cmp.Or(c.Since, s.Since)), s.CountIsLowerBound || c.CountIsLowerBound
+		s.Since = min(cmp.Or(s.Since, c.Since), cmp.Or(c.Since, s.Since))
+		s.CountIsLowerBound = s.CountIsLowerBound || c.CountIsLowerBound
 		for noun, value := range subjectFields(c) {
-			if names[noun] = append(names[noun], displayName(*value)); *value != *shared[noun] {
+			names[noun] = append(names[noun], displayName(*value))
+			if *value != *shared[noun] {
 				*shared[noun] = ""
 			}
 		}
 	}
 	text := summaryTexts[s.Kind]
-	s.Cause, s.Page = p.describe(text.cause, names), Page(&s)
+	s.Cause = p.describe(text.cause, names)
+	s.Page = Page(&s)
 	example := cmp.Or(first.Schedule, displayName(first.Workflow), first.Type, first.Queue, "the first")
 	setFix(&s, "List them with %s. For %s: %s", text.list.In(s.Namespace).AsCommand(), example, fixOf(first))
 	if p.advisesRetry() {
@@ -153,9 +160,11 @@ func (p *problem) adviseRetry(s *api.Condition, types []string) {
 	switch joined := strings.Join(types, ","); {
 	case len(types) <= maxTypesInCommand:
 		list = list.With("type", joined)
-		selector, filter = "type="+joined, term("type", joined)
+		selector = "type=" + joined
+		filter = term("type", joined)
 	case !p.mixed && phrase != "":
-		selector, filter = "text="+url.QueryEscape(phrase), term("text", phrase)
+		selector = "text=" + url.QueryEscape(phrase)
+		filter = term("text", phrase)
 	}
 	retry := retryAction(s, selector).In(s.Namespace).AsCommand()
 	if p.mixed || selector == "" || s.Severity == api.SeverityInfo {
@@ -187,7 +196,8 @@ func distinct(names []string) (list []string) {
 	seen := map[string]bool{}
 	for _, name := range names {
 		if !seen[name] {
-			seen[name], list = true, append(list, name)
+			seen[name] = true
+			list = append(list, name)
 		}
 	}
 	return list

@@ -75,7 +75,8 @@ func (s *Stats) addSuccess(now job.Time, settings *model.Settings) {
 		m.closeIfOver(now, settings.HealthWindow)
 		m.Passed++
 		m.Surge = max(m.Surge-m.SurgeRate, 0)
-		m.Streak, m.Excess = 0, max(m.Excess-2*m.usualOdds()-rules[class].margin, 0)
+		m.Streak = 0
+		m.Excess = max(m.Excess-2*m.usualOdds()-rules[class].margin, 0)
 	}
 	s.NewError.Passed++
 }
@@ -107,7 +108,8 @@ func (s *Stats) addFailure(f failure, now job.Time, settings *model.Settings) {
 	m.extend(f, now)
 	m.vote(f.Example)
 	if high && now.Sub(m.Since) >= rule.graces*settings.HealthGrace {
-		m.RaisedAt, m.Excess = cmp.Or(m.RaisedAt, now), rule.limit+2*oneFailure
+		m.RaisedAt = cmp.Or(m.RaisedAt, now)
+		m.Excess = rule.limit + 2*oneFailure
 	}
 }
 
@@ -121,7 +123,8 @@ func (s *Stats) extendSurge(class Class, now job.Time, window job.Duration) {
 		}
 		m.SurgeRate = min(2*max(rate, m.usualRate())+rules[class].margin, oneFailure)
 	}
-	if m.Surge = min(m.Surge+oneFailure-m.SurgeRate, surgeLimit); m.Surge == surgeLimit {
+	m.Surge = min(m.Surge+oneFailure-m.SurgeRate, surgeLimit)
+	if m.Surge == surgeLimit {
 		s.WorsenedAt = now
 	}
 }
@@ -130,11 +133,13 @@ func (s *Stats) extendSurge(class Class, now job.Time, window job.Duration) {
 // incident with a known rate.
 func (s *Stats) incidentRate(now job.Time, window job.Duration) (rate int64, known bool) {
 	if s.NewError.IsIncident(now, window) {
-		rate, known = s.NewError.rate(), s.NewError.hasKnownRate()
+		rate = s.NewError.rate()
+		known = s.NewError.hasKnownRate()
 	}
 	for i := range s.Meters {
 		m := &s.Meters[i]
-		rate, known = max(rate, m.rate()), known || m.IsIncident(now, window) && m.hasKnownRate()
+		rate = max(rate, m.rate())
+		known = known || m.IsIncident(now, window) && m.hasKnownRate()
 	}
 	return rate, known
 }
@@ -167,7 +172,9 @@ func (m *Meter) closeIfOver(now job.Time, window job.Duration) {
 	switch {
 	case m.RaisedAt != 0 && m.IsMild() && m.LastAt.Sub(m.RaisedAt) >= job.Day:
 		scale := m.Total/maxUsualTotal + 1
-		m.UsualFailed, m.UsualTotal, m.AcceptedAt = m.Failed/scale, m.Total/scale, now
+		m.UsualFailed = m.Failed / scale
+		m.UsualTotal = m.Total / scale
+		m.AcceptedAt = now
 	case m.IsIncident(now, window):
 		return
 	case m.RaisedAt != 0:
@@ -178,14 +185,16 @@ func (m *Meter) closeIfOver(now job.Time, window job.Duration) {
 		m.UsualTotal += m.Total + m.Passed
 	}
 	if m.UsualTotal >= maxUsualTotal {
-		m.UsualFailed, m.UsualTotal = m.UsualFailed/2, m.UsualTotal/2
+		m.UsualFailed = m.UsualFailed / 2
+		m.UsualTotal = m.UsualTotal / 2
 	}
 	*m = Meter{UsualFailed: m.UsualFailed, UsualTotal: m.UsualTotal, FailedAt: m.FailedAt, Streak: m.Streak, AcceptedAt: m.AcceptedAt}
 }
 
 func (m *Meter) vote(x Example) {
 	if m.Lead == 0 || x.Group == m.Example.Group {
-		m.Example, m.Lead = x, min(m.Lead+1, 10)
+		m.Example = x
+		m.Lead = min(m.Lead+1, 10)
 	} else {
 		m.Lead--
 	}
@@ -196,7 +205,11 @@ func (e *Episode) extend(f failure, now job.Time) {
 		e.Failed++
 		e.Total++
 	}
-	e.Since, e.LastAt, e.Total, e.Passed = cmp.Or(e.Since, now), now, e.Total+e.Passed, 0
+	e.Since = cmp.Or(e.Since, now)
+	e.LastAt = now
+	// The successes since the previous failure are now inside the episode.
+	e.Total += e.Passed
+	e.Passed = 0
 }
 
 // hasRecovered reports whether there have been enough successes that the episode's rate would have caused
@@ -225,7 +238,8 @@ func (s *Stats) addError(f failure, now job.Time, window job.Duration) {
 	if k == nil {
 		return
 	}
-	if k.LastAt = now; !f.Repeated {
+	k.LastAt = now
+	if !f.Repeated {
 		k.Count++
 	}
 	results := s.Results + 1 - k.ResultsBefore
