@@ -91,7 +91,7 @@ func title(alert string, d *model.AlertDelivery) string {
 	more, firing := len(problems)-1, 0
 	if isResolved(problems[0]) {
 		listed := countFiringExcept(problems, nil)
-		more = more - listed
+		more -= listed
 		firing = listed + d.StillFiring
 	}
 	if more > 0 {

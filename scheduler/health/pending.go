@@ -183,7 +183,7 @@ func (c *Checker) listBacklogs(ctx context.Context, n *namespace) (byQueue map[s
 			}
 			if !known[[2]string{q.Name, jobType}] {
 				byQueue[q.Name] = append(byQueue[q.Name], backlog{q.Name, jobType, 1})
-				count = count + 1
+				count++
 			}
 		}
 	}

@@ -185,8 +185,8 @@ func (m *Meter) closeIfOver(now job.Time, window job.Duration) {
 		m.UsualTotal += m.Total + m.Passed
 	}
 	if m.UsualTotal >= maxUsualTotal {
-		m.UsualFailed = m.UsualFailed / 2
-		m.UsualTotal = m.UsualTotal / 2
+		m.UsualFailed /= 2
+		m.UsualTotal /= 2
 	}
 	*m = Meter{UsualFailed: m.UsualFailed, UsualTotal: m.UsualTotal, FailedAt: m.FailedAt, Streak: m.Streak, AcceptedAt: m.AcceptedAt}
 }
