@@ -69,8 +69,9 @@ type ResultCount struct {
 	// Unordered is set if the results were instead mixed with those of the adjacent unordered counts,
 	// over any period.
 	Unordered bool `msg:"u,omitempty"`
-	// At is the time of the latest result.
-	At job.Time `msg:"t"`
+	// FirstAt and LastAt are the times of the earliest and the latest result.
+	FirstAt job.Time `msg:"f"`
+	LastAt  job.Time `msg:"l"`
 	// ID and Error are the job or run and the error message of the latest result, if it is a failure.
 	ID    job.ID `msg:"i,omitempty"`
 	Error string `msg:"e,omitempty"`
@@ -80,7 +81,7 @@ type ResultCount struct {
 func (l *ResultLog) Add(r Result, id job.ID, message string, now job.Time) {
 	c := l.countFor(r, now)
 	c.Count++
-	c.At = now
+	c.LastAt = now
 	c.ID = id
 	c.Error = message
 	l.UpdatedAt = now
@@ -96,7 +97,7 @@ func (l *ResultLog) countFor(r Result, now job.Time) *ResultCount {
 	}
 	if n > 0 {
 		last := &l.Counts[n-1]
-		if last.Result == r && StartOfStep(last.At, job.Second) == StartOfStep(now, job.Second) {
+		if last.Result == r && StartOfStep(last.LastAt, job.Second) == StartOfStep(now, job.Second) {
 			return last
 		}
 	}
@@ -104,7 +105,7 @@ func (l *ResultLog) countFor(r Result, now job.Time) *ResultCount {
 		r.ErrorGroup = ""
 		return l.countFor(r, now)
 	}
-	l.Counts = append(l.Counts, ResultCount{Result: r, Unordered: n >= maxOrderedCounts})
+	l.Counts = append(l.Counts, ResultCount{Result: r, Unordered: n >= maxOrderedCounts, FirstAt: now})
 	return &l.Counts[n]
 }
 

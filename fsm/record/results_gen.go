@@ -136,8 +136,8 @@ func (z *Result) Msgsize() (s int) {
 func (z *ResultCount) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
 	if z.Unordered == false {
 		zb0001Len--
@@ -145,11 +145,11 @@ func (z *ResultCount) MarshalMsg(b []byte) (o []byte, err error) {
 	}
 	if z.ID == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x10
+		zb0001Mask |= 0x20
 	}
 	if z.Error == "" {
 		zb0001Len--
-		zb0001Mask |= 0x20
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -171,15 +171,18 @@ func (z *ResultCount) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0xa1, 0x75)
 			o = msgp.AppendBool(o, z.Unordered)
 		}
-		// string "t"
-		o = append(o, 0xa1, 0x74)
-		o = msgp.AppendInt64(o, int64(z.At))
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		// string "f"
+		o = append(o, 0xa1, 0x66)
+		o = msgp.AppendInt64(o, int64(z.FirstAt))
+		// string "l"
+		o = append(o, 0xa1, 0x6c)
+		o = msgp.AppendInt64(o, int64(z.LastAt))
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "i"
 			o = append(o, 0xa1, 0x69)
 			o = msgp.AppendInt64(o, int64(z.ID))
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "e"
 			o = append(o, 0xa1, 0x65)
 			o = msgp.AppendString(o, z.Error)
@@ -224,25 +227,35 @@ func (z *ResultCount) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Unordered")
 				return
 			}
-		case "t":
+		case "f":
 			{
 				var zb0002 int64
 				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "At")
+					err = msgp.WrapError(err, "FirstAt")
 					return
 				}
-				z.At = job.Time(zb0002)
+				z.FirstAt = job.Time(zb0002)
 			}
-		case "i":
+		case "l":
 			{
 				var zb0003 int64
 				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
 				if err != nil {
+					err = msgp.WrapError(err, "LastAt")
+					return
+				}
+				z.LastAt = job.Time(zb0003)
+			}
+		case "i":
+			{
+				var zb0004 int64
+				zb0004, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
 					err = msgp.WrapError(err, "ID")
 					return
 				}
-				z.ID = job.ID(zb0003)
+				z.ID = job.ID(zb0004)
 			}
 		case "e":
 			z.Error, bts, err = msgp.ReadStringBytes(bts)
@@ -264,7 +277,7 @@ func (z *ResultCount) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *ResultCount) Msgsize() (s int) {
-	s = 1 + 2 + z.Result.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Error)
+	s = 1 + 2 + z.Result.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.StringPrefixSize + len(z.Error)
 	return
 }
 

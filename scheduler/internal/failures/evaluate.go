@@ -52,12 +52,17 @@ func Evaluate(l *record.ResultLog, settings *model.Settings) *Stats {
 // another would turn scattered failures into a streak.
 func (s *Stats) addInterleaved(counts []record.ResultCount, settings *model.Settings) {
 	var rounds int64
-	var now job.Time
+	now, end := counts[0].FirstAt, counts[0].LastAt
 	for i := range counts {
 		rounds = max(rounds, counts[i].Count)
-		now = max(now, counts[i].At)
+		end = max(end, counts[i].LastAt)
 	}
 	for round := range rounds {
+		// Assume the earliest time until the last round. The start of an incident selects the jobs to
+		// retry, so it must not be late.
+		if round > 0 && round == rounds-1 {
+			now = end
+		}
 		for i := range counts {
 			c := &counts[i]
 			phase := rounds * int64(i) / int64(len(counts)) // keeps small counts out of the same round

@@ -40,3 +40,15 @@ func TestUnreadableCheckpointIsIgnored(t *testing.T) {
 		t.Errorf("got %d results, want 1", s.Results)
 	}
 }
+
+func TestIncidentSpansResultsThatShareACount(t *testing.T) {
+	const start = 1_700_000_000_000
+	var l record.ResultLog
+	for elapsed := range job.Time(20) {
+		l.Add(record.Result{Kind: record.ResultDeadLetter}, 1, "", start+elapsed)
+	}
+	m := Evaluate(&l, &model.Settings{HealthWindow: job.Hour}).Meters[DeadLetters]
+	if m.Since != start || m.LastAt != start+19 {
+		t.Errorf("got an incident from %d to %d, want it from the first failure to the last", m.Since, m.LastAt)
+	}
+}
