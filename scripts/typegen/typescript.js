@@ -131,12 +131,40 @@ export const freeFormFields: ReadonlySet<string> = new Set(${literal(freeFormFie
 `;
 }
 
+/** Returns the TypeScript type of a JSON body. Only a named schema has known fields. */
+function bodyType(schema) {
+  if (schema?.$ref) return `Api<"${refName(schema.$ref)}">`;
+  if (schema?.oneOf) return schema.oneOf.map(bodyType).join(" | ");
+  return schema?.items ? `Array<${bodyType(schema.items)}>` : "unknown";
+}
+
+const union = (types) => [...new Set(types)].join(" | ") || "never";
+
+/** Returns the member of the Routes interface for one operation. */
+function routeType(method, path, { parameters = [], requestBody, responses }) {
+  const jsonType = ({ content }) => (content ? bodyType(content["application/json"]?.schema) : "null");
+  const successes = Object.entries(responses).filter(([status]) => status.startsWith("2"));
+  return `    "${method.toUpperCase()} ${path}": {
+        query: ${union(parameters.filter((p) => p.in === "query").map((p) => literal(p.name)))};
+        body: ${requestBody ? jsonType(requestBody) : "never"};
+        response: ${union(successes.map(([, response]) => jsonType(response)))};
+    };`;
+}
+
 export async function dashboardTypes() {
+  const routes = Object.entries(document.paths).flatMap(([path, operations]) =>
+    Object.entries(operations).map(([method, operation]) => routeType(method, path, operation)),
+  );
   return `// ${header}
 
 ${await declarations(structuredClone(document.components.schemas))}
 /** The API type with the given schema name. */
 export type Api<Name extends keyof components["schemas"]> = components["schemas"][Name];
+
+/** For each route, the names of its query parameters, its JSON body and its successful JSON response. */
+export interface Routes {
+${routes.join("\n")}
+}
 
 /** The submission fields that can be reused for more than one job. */
 export const templateFields: string[];

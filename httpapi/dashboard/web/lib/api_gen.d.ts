@@ -6243,5 +6243,1054 @@ export interface components {
 /** The API type with the given schema name. */
 export type Api<Name extends keyof components["schemas"]> = components["schemas"][Name];
 
+/** For each route, the names of its query parameters, its JSON body and its successful JSON response. */
+export interface Routes {
+    "GET /docs": {
+        query: never;
+        body: never;
+        response: unknown;
+    };
+    "GET /healthz": {
+        query: never;
+        body: never;
+        response: Api<"Health">;
+    };
+    "GET /metrics": {
+        query: never;
+        body: never;
+        response: unknown;
+    };
+    "GET /openapi.json": {
+        query: never;
+        body: never;
+        response: unknown;
+    };
+    "GET /readyz": {
+        query: never;
+        body: never;
+        response: Api<"Health">;
+    };
+    "GET /v1/agent-groups": {
+        query: "selector" | "by" | "gauge" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"AgentGroups">;
+    };
+    "GET /v1/agents": {
+        query: "selector" | "limit" | "cursor" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"AgentList">;
+    };
+    "PATCH /v1/agents": {
+        query: "selector" | "dry_run" | "namespace";
+        body: unknown;
+        response: Api<"AgentActionResult">;
+    };
+    "GET /v1/agents/connect": {
+        query: "namespace";
+        body: never;
+        response: never;
+    };
+    "POST /v1/agents/cordon": {
+        query: "selector" | "dry_run" | "namespace";
+        body: Api<"CordonRequest">;
+        response: Api<"AgentActionResult">;
+    };
+    "POST /v1/agents/drain": {
+        query: "selector" | "dry_run" | "namespace";
+        body: Api<"AgentStopRequest">;
+        response: Api<"AgentActionResult">;
+    };
+    "POST /v1/agents/restart": {
+        query: "selector" | "dry_run" | "namespace";
+        body: Api<"AgentStopRequest">;
+        response: Api<"AgentActionResult">;
+    };
+    "POST /v1/agents/shutdown": {
+        query: "selector" | "dry_run" | "namespace";
+        body: Api<"AgentStopRequest">;
+        response: Api<"AgentActionResult">;
+    };
+    "POST /v1/agents/uncordon": {
+        query: "selector" | "dry_run" | "namespace";
+        body: never;
+        response: Api<"AgentActionResult">;
+    };
+    "DELETE /v1/agents/{id}": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "GET /v1/agents/{id}": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"Agent">;
+    };
+    "PATCH /v1/agents/{id}": {
+        query: "namespace";
+        body: unknown;
+        response: Api<"Agent">;
+    };
+    "POST /v1/agents/{id}/call/{type}": {
+        query: "timeout" | "idle_timeout" | "input" | "mode" | "offline" | "sentinel" | "namespace";
+        body: unknown;
+        response: unknown;
+    };
+    "POST /v1/agents/{id}/cordon": {
+        query: "namespace";
+        body: Api<"CordonRequest">;
+        response: Api<"Agent">;
+    };
+    "POST /v1/agents/{id}/drain": {
+        query: "namespace";
+        body: Api<"AgentStopRequest">;
+        response: Api<"Agent">;
+    };
+    "GET /v1/agents/{id}/history": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"AgentHistory">;
+    };
+    "GET /v1/agents/{id}/messages": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: unknown;
+    };
+    "POST /v1/agents/{id}/messages": {
+        query: "topic" | "namespace";
+        body: unknown;
+        response: null;
+    };
+    "POST /v1/agents/{id}/restart": {
+        query: "namespace";
+        body: Api<"AgentStopRequest">;
+        response: Api<"Agent">;
+    };
+    "POST /v1/agents/{id}/shutdown": {
+        query: "namespace";
+        body: Api<"AgentStopRequest">;
+        response: Api<"Agent">;
+    };
+    "DELETE /v1/agents/{id}/twin": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "GET /v1/agents/{id}/twin": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"Twin">;
+    };
+    "PATCH /v1/agents/{id}/twin/desired": {
+        query: "namespace";
+        body: unknown;
+        response: Api<"Twin">;
+    };
+    "PUT /v1/agents/{id}/twin/desired": {
+        query: "namespace";
+        body: unknown;
+        response: Api<"Twin">;
+    };
+    "PATCH /v1/agents/{id}/twin/reported": {
+        query: "namespace";
+        body: unknown;
+        response: Api<"Twin">;
+    };
+    "PUT /v1/agents/{id}/twin/reported": {
+        query: "namespace";
+        body: unknown;
+        response: Api<"Twin">;
+    };
+    "POST /v1/agents/{id}/uncordon": {
+        query: "namespace";
+        body: never;
+        response: Api<"Agent">;
+    };
+    "GET /v1/alerts": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"AlertList">;
+    };
+    "DELETE /v1/alerts/{name}": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "GET /v1/alerts/{name}": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"Alert">;
+    };
+    "PUT /v1/alerts/{name}": {
+        query: "namespace";
+        body: Api<"AlertSpec">;
+        response: Api<"Alert">;
+    };
+    "GET /v1/alerts/{name}/deliveries": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"AlertDeliveryList">;
+    };
+    "POST /v1/alerts/{name}/mute": {
+        query: "namespace";
+        body: Api<"AlertMute">;
+        response: Api<"Alert">;
+    };
+    "POST /v1/alerts/{name}/unmute": {
+        query: "namespace";
+        body: never;
+        response: Api<"Alert">;
+    };
+    "POST /v1/apply": {
+        query: "namespace";
+        body: Api<"ApplyRequest">;
+        response: Api<"ApplyResult">;
+    };
+    "GET /v1/artifacts": {
+        query: "limit" | "cursor" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"ArtifactList">;
+    };
+    "DELETE /v1/artifacts/{digest}": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "GET /v1/artifacts/{digest}": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"Artifact">;
+    };
+    "PUT /v1/artifacts/{digest}": {
+        query: "name" | "retention" | "namespace";
+        body: unknown;
+        response: Api<"Artifact">;
+    };
+    "GET /v1/artifacts/{digest}/content": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: unknown;
+    };
+    "GET /v1/audit": {
+        query: "namespace" | "identity" | "action" | "result" | "category" | "target" | "since" | "until" | "limit" | "cursor" | "consistency" | "min_index";
+        body: never;
+        response: Api<"AuditList">;
+    };
+    "GET /v1/auth/can-i": {
+        query: "permission" | "namespace" | "queue" | "type" | "workflow" | "consistency" | "min_index";
+        body: never;
+        response: Api<"PermissionCheck">;
+    };
+    "GET /v1/auth/whoami": {
+        query: "consistency" | "min_index";
+        body: never;
+        response: Api<"WhoAmI">;
+    };
+    "GET /v1/batches": {
+        query: "state" | "parent" | "tag" | "text" | "limit" | "cursor" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"BatchList">;
+    };
+    "POST /v1/batches": {
+        query: "from_job" | "fence" | "namespace";
+        body: Api<"BatchDefinition">;
+        response: Api<"CreatedBatch">;
+    };
+    "DELETE /v1/batches/{id}": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "GET /v1/batches/{id}": {
+        query: "wait" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"Batch">;
+    };
+    "POST /v1/batches/{id}/cancel": {
+        query: "namespace";
+        body: Api<"ReasonRequest">;
+        response: Api<"Batch">;
+    };
+    "POST /v1/batches/{id}/close": {
+        query: "namespace";
+        body: never;
+        response: Api<"Batch">;
+    };
+    "GET /v1/batches/{id}/explain": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"BatchExplanation">;
+    };
+    "POST /v1/batches/{id}/jobs": {
+        query: "atomic" | "from_job" | "fence" | "namespace";
+        body: Array<Api<"Submission">>;
+        response: Api<"BatchResult">;
+    };
+    "GET /v1/ca": {
+        query: never;
+        body: never;
+        response: Api<"CertificateAuthorities">;
+    };
+    "POST /v1/call/{type}": {
+        query: "selector" | "target" | "placement" | "max_replies" | "timeout" | "idle_timeout" | "input" | "mode" | "offline" | "sentinel" | "namespace";
+        body: unknown;
+        response: Api<"CallResult">;
+    };
+    "GET /v1/changes": {
+        query: "namespace" | "interval" | "consistency" | "min_index";
+        body: never;
+        response: Api<"ChangeSummary">;
+    };
+    "GET /v1/channels": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"ChannelList">;
+    };
+    "DELETE /v1/channels/{name}": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "GET /v1/channels/{name}": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"Channel">;
+    };
+    "PUT /v1/channels/{name}": {
+        query: "namespace";
+        body: Api<"ChannelSpec">;
+        response: null;
+    };
+    "POST /v1/channels/{name}/test": {
+        query: "namespace";
+        body: never;
+        response: Api<"ChannelTest">;
+    };
+    "GET /v1/cluster": {
+        query: never;
+        body: never;
+        response: Api<"ClusterInfo">;
+    };
+    "POST /v1/cluster/backup": {
+        query: never;
+        body: never;
+        response: unknown;
+    };
+    "POST /v1/cluster/drain": {
+        query: never;
+        body: Api<"DrainRequest">;
+        response: Api<"ClusterInfo">;
+    };
+    "POST /v1/cluster/join": {
+        query: never;
+        body: Api<"JoinRequest">;
+        response: Api<"ClusterInfo">;
+    };
+    "POST /v1/cluster/remove": {
+        query: never;
+        body: Api<"RemoveRequest">;
+        response: Api<"ClusterInfo">;
+    };
+    "POST /v1/cluster/restore": {
+        query: "confirm" | "paused" | "allow_diverged" | "allow_id_reuse";
+        body: unknown;
+        response: Api<"ClusterInfo">;
+    };
+    "POST /v1/cluster/resume": {
+        query: "force";
+        body: never;
+        response: Api<"ClusterInfo">;
+    };
+    "POST /v1/cluster/rotate-secrets": {
+        query: never;
+        body: never;
+        response: Api<"SecretRotation">;
+    };
+    "POST /v1/cluster/snapshot": {
+        query: never;
+        body: never;
+        response: Api<"SnapshotResult">;
+    };
+    "POST /v1/cluster/transfer": {
+        query: never;
+        body: Api<"TransferRequest">;
+        response: Api<"TransferResult">;
+    };
+    "POST /v1/cluster/verify": {
+        query: never;
+        body: never;
+        response: Api<"Verification">;
+    };
+    "GET /v1/dead-letters": {
+        query: "state" | "retrying" | "owned" | "queue" | "type" | "tag" | "agent" | "schedule" | "batch" | "error_kind" | "error_group" | "meta" | "correlation_id" | "pinned_version" | "text" | "created_after" | "created_before" | "finished_after" | "finished_before" | "limit" | "cursor" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"DeadLetters">;
+    };
+    "POST /v1/dead-letters/purge": {
+        query: "dry_run" | "namespace";
+        body: Api<"PurgeRequest">;
+        response: Api<"DeadLetterResult">;
+    };
+    "POST /v1/dead-letters/retry": {
+        query: "dry_run" | "namespace";
+        body: Api<"DeadLetterRetryRequest">;
+        response: Api<"DeadLetterResult">;
+    };
+    "GET /v1/enrollments": {
+        query: "limit" | "cursor" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"EnrollmentList">;
+    };
+    "POST /v1/enrollments": {
+        query: never;
+        body: Api<"EnrollRequest">;
+        response: Api<"Enrollment">;
+    };
+    "DELETE /v1/enrollments/{id}": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "POST /v1/enrollments/{id}/approve": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "POST /v1/enrollments/{id}/revoke": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "GET /v1/events": {
+        query: "after" | "types" | "kind" | "namespace" | "subject" | "queue" | "job" | "job_type" | "schedule" | "limit" | "follow" | "consistency" | "min_index";
+        body: never;
+        response: Api<"EventList">;
+    };
+    "POST /v1/events": {
+        query: "namespace";
+        body: Api<"EventRequest">;
+        response: Api<"EmittedEvent">;
+    };
+    "POST /v1/explain": {
+        query: "consistency" | "min_index" | "namespace";
+        body: Api<"Submission">;
+        response: Api<"SubmissionDryRun">;
+    };
+    "GET /v1/export": {
+        query: "all" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"ResourceExport">;
+    };
+    "GET /v1/health": {
+        query: "namespace";
+        body: never;
+        response: Api<"HealthReport">;
+    };
+    "GET /v1/history": {
+        query: "since" | "until" | "step" | "type" | "queue" | "schedule" | "group_by" | "limit" | "compare" | "points" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"History">;
+    };
+    "POST /v1/hooks/{name}": {
+        query: "namespace";
+        body: unknown;
+        response: Api<"WebhookResult">;
+    };
+    "GET /v1/identities": {
+        query: "limit" | "cursor" | "consistency" | "min_index";
+        body: never;
+        response: Api<"IdentityList">;
+    };
+    "DELETE /v1/identities/{name}": {
+        query: never;
+        body: never;
+        response: null;
+    };
+    "GET /v1/identities/{name}": {
+        query: "consistency" | "min_index";
+        body: never;
+        response: Api<"Identity">;
+    };
+    "PUT /v1/identities/{name}": {
+        query: never;
+        body: Api<"IdentityRequest">;
+        response: Api<"Identity">;
+    };
+    "GET /v1/jobs": {
+        query: "brief" | "state" | "retrying" | "owned" | "queue" | "type" | "tag" | "agent" | "schedule" | "batch" | "error_kind" | "error_group" | "meta" | "correlation_id" | "pinned_version" | "text" | "created_after" | "created_before" | "finished_after" | "finished_before" | "limit" | "cursor" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"JobList">;
+    };
+    "POST /v1/jobs": {
+        query: "wait" | "namespace";
+        body: Api<"Submission">;
+        response: Api<"Job">;
+    };
+    "POST /v1/jobs/batch": {
+        query: "atomic" | "namespace";
+        body: Array<Api<"Submission">>;
+        response: Api<"BatchResult">;
+    };
+    "DELETE /v1/jobs/{id}": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "GET /v1/jobs/{id}": {
+        query: "wait" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"Job">;
+    };
+    "PATCH /v1/jobs/{id}": {
+        query: "namespace";
+        body: Api<"JobPatch">;
+        response: Api<"Job">;
+    };
+    "POST /v1/jobs/{id}/cancel": {
+        query: "namespace";
+        body: Api<"JobCancelRequest">;
+        response: Api<"Job">;
+    };
+    "GET /v1/jobs/{id}/checkpoint": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: unknown;
+    };
+    "GET /v1/jobs/{id}/children": {
+        query: "step" | "offset" | "limit" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"JobChildren">;
+    };
+    "GET /v1/jobs/{id}/events": {
+        query: "follow" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"JobEvents">;
+    };
+    "GET /v1/jobs/{id}/explain": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"Explanation">;
+    };
+    "GET /v1/jobs/{id}/logs": {
+        query: "attempt" | "tail" | "after" | "before" | "limit" | "cursor" | "follow" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"JobLog">;
+    };
+    "POST /v1/jobs/{id}/pause": {
+        query: "namespace";
+        body: Api<"PauseRequest">;
+        response: Api<"Job">;
+    };
+    "GET /v1/jobs/{id}/payload": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: unknown;
+    };
+    "POST /v1/jobs/{id}/promote": {
+        query: "namespace";
+        body: never;
+        response: Api<"Job">;
+    };
+    "GET /v1/jobs/{id}/result": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: unknown;
+    };
+    "POST /v1/jobs/{id}/resume": {
+        query: "namespace";
+        body: never;
+        response: Api<"Job">;
+    };
+    "POST /v1/jobs/{id}/retry": {
+        query: "namespace";
+        body: Api<"JobRetryRequest">;
+        response: Api<"Job">;
+    };
+    "GET /v1/jobs/{id}/retry-plan": {
+        query: "from" | "only" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"RetryPlan">;
+    };
+    "POST /v1/jobs/{id}/signals/{name}": {
+        query: "namespace";
+        body: unknown;
+        response: Api<"Job">;
+    };
+    "GET /v1/jobs/{id}/steps": {
+        query: "offset" | "limit" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"JobSteps">;
+    };
+    "GET /v1/jobs/{id}/stream": {
+        query: "attempt" | "drop_if_slow" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: unknown;
+    };
+    "GET /v1/jobs/{id}/tree": {
+        query: "steps" | "children" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"TreeNode">;
+    };
+    "GET /v1/join-tokens": {
+        query: "limit" | "cursor" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"JoinTokenList">;
+    };
+    "POST /v1/join-tokens": {
+        query: "namespace";
+        body: Api<"JoinTokenRequest">;
+        response: Api<"CreatedJoinToken">;
+    };
+    "DELETE /v1/join-tokens/{id}": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "GET /v1/limits": {
+        query: "prefix" | "max_keys" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"LimitList">;
+    };
+    "GET /v1/limits/system": {
+        query: "consistency" | "min_index";
+        body: never;
+        response: Api<"SystemLimits">;
+    };
+    "DELETE /v1/limits/{key}": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "GET /v1/limits/{key}": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"Limit">;
+    };
+    "PATCH /v1/limits/{key}": {
+        query: "namespace";
+        body: unknown;
+        response: Api<"Limit">;
+    };
+    "PUT /v1/limits/{key}": {
+        query: "namespace";
+        body: Api<"LimitRequest">;
+        response: Api<"Limit">;
+    };
+    "POST /v1/limits/{key}/pause": {
+        query: "namespace";
+        body: Api<"PauseRequest">;
+        response: Api<"Limit">;
+    };
+    "POST /v1/limits/{key}/resume": {
+        query: "namespace";
+        body: never;
+        response: Api<"Limit">;
+    };
+    "GET /v1/namespaces": {
+        query: "consistency" | "min_index";
+        body: never;
+        response: Api<"NamespaceList">;
+    };
+    "DELETE /v1/namespaces/{name}": {
+        query: never;
+        body: never;
+        response: null;
+    };
+    "GET /v1/namespaces/{name}": {
+        query: "consistency" | "min_index";
+        body: never;
+        response: Api<"Namespace">;
+    };
+    "PUT /v1/namespaces/{name}": {
+        query: never;
+        body: Api<"NamespaceRequest">;
+        response: Api<"Namespace">;
+    };
+    "GET /v1/namespaces/{name}/quotas": {
+        query: "consistency" | "min_index";
+        body: never;
+        response: Api<"NamespaceQuotas">;
+    };
+    "PUT /v1/namespaces/{name}/quotas": {
+        query: never;
+        body: Api<"QuotaLimits">;
+        response: Api<"NamespaceQuotas">;
+    };
+    "PUT /v1/namespaces/{name}/retention": {
+        query: never;
+        body: unknown | unknown;
+        response: Api<"Namespace">;
+    };
+    "GET /v1/operations": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"OperationList">;
+    };
+    "POST /v1/operations": {
+        query: "dry_run" | "namespace";
+        body: Api<"OperationRequest">;
+        response: Api<"OperationPreview"> | Api<"Operation">;
+    };
+    "GET /v1/operations/{id}": {
+        query: "wait" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"Operation">;
+    };
+    "POST /v1/operations/{id}/cancel": {
+        query: "namespace";
+        body: never;
+        response: Api<"Operation">;
+    };
+    "GET /v1/overview": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"Overview">;
+    };
+    "GET /v1/queues": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"QueueList">;
+    };
+    "DELETE /v1/queues/{name}": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "GET /v1/queues/{name}": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"Queue">;
+    };
+    "GET /v1/queues/{name}/backlog": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"QueueBacklog">;
+    };
+    "POST /v1/queues/{name}/pause": {
+        query: "namespace";
+        body: Api<"PauseRequest">;
+        response: Api<"Queue">;
+    };
+    "POST /v1/queues/{name}/resume": {
+        query: "namespace";
+        body: never;
+        response: Api<"Queue">;
+    };
+    "PUT /v1/queues/{name}/retention": {
+        query: "namespace";
+        body: unknown | unknown;
+        response: Api<"Queue">;
+    };
+    "POST /v1/rollouts": {
+        query: "namespace";
+        body: Api<"RolloutRequest">;
+        response: Api<"Run">;
+    };
+    "POST /v1/rollouts/plan": {
+        query: "consistency" | "min_index" | "namespace";
+        body: Api<"RolloutRequest">;
+        response: Api<"RolloutPlan">;
+    };
+    "GET /v1/runs": {
+        query: "workflow" | "state" | "tag" | "parent" | "limit" | "cursor" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"RunList">;
+    };
+    "DELETE /v1/runs/{id}": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "GET /v1/runs/{id}": {
+        query: "wait" | "graph" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"Run">;
+    };
+    "POST /v1/runs/{id}/cancel": {
+        query: "namespace";
+        body: Api<"ReasonRequest">;
+        response: Api<"Run">;
+    };
+    "GET /v1/runs/{id}/explain": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"RunExplanation">;
+    };
+    "POST /v1/runs/{id}/pause": {
+        query: "namespace";
+        body: Api<"ReasonRequest">;
+        response: Api<"Run">;
+    };
+    "POST /v1/runs/{id}/resume": {
+        query: "namespace";
+        body: Api<"ReasonRequest">;
+        response: Api<"Run">;
+    };
+    "POST /v1/runs/{id}/retry": {
+        query: "namespace";
+        body: Api<"RetryRunRequest">;
+        response: Api<"Run">;
+    };
+    "POST /v1/runs/{id}/rollback": {
+        query: "namespace";
+        body: Api<"RollbackRequest">;
+        response: Api<"Run">;
+    };
+    "POST /v1/runs/{id}/signals/{name}": {
+        query: "namespace";
+        body: unknown;
+        response: Api<"Run">;
+    };
+    "POST /v1/runs/{id}/steps/{step}/approve": {
+        query: "namespace";
+        body: Api<"VoteRequest">;
+        response: Api<"Run">;
+    };
+    "GET /v1/runs/{id}/steps/{step}/items": {
+        query: "state" | "after" | "limit" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"RunItems">;
+    };
+    "POST /v1/runs/{id}/steps/{step}/reject": {
+        query: "namespace";
+        body: Api<"VoteRequest">;
+        response: Api<"Run">;
+    };
+    "GET /v1/runs/{id}/targets": {
+        query: "step" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"RolloutTargets">;
+    };
+    "POST /v1/runs/{id}/terminate": {
+        query: "namespace";
+        body: Api<"ReasonRequest">;
+        response: Api<"Run">;
+    };
+    "GET /v1/runs/{id}/timeline": {
+        query: "step" | "order" | "after" | "limit" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"RunTimeline">;
+    };
+    "GET /v1/schedules": {
+        query: "state" | "prefix" | "text" | "type" | "queue" | "tag" | "limit" | "cursor" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"ScheduleList">;
+    };
+    "POST /v1/schedules/preview": {
+        query: "consistency" | "min_index" | "namespace";
+        body: Api<"SchedulePreviewRequest">;
+        response: Api<"SchedulePreview">;
+    };
+    "DELETE /v1/schedules/{name}": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "GET /v1/schedules/{name}": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"Schedule">;
+    };
+    "PATCH /v1/schedules/{name}": {
+        query: "replace" | "namespace";
+        body: unknown;
+        response: Api<"Schedule">;
+    };
+    "PUT /v1/schedules/{name}": {
+        query: "namespace";
+        body: Api<"ScheduleDefinition">;
+        response: Api<"Schedule">;
+    };
+    "POST /v1/schedules/{name}/backfill": {
+        query: "namespace";
+        body: Api<"BackfillRequest">;
+        response: Api<"BackfillResult">;
+    };
+    "GET /v1/schedules/{name}/next": {
+        query: "n" | "from" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"NextTicks">;
+    };
+    "POST /v1/schedules/{name}/pause": {
+        query: "namespace";
+        body: Api<"PauseRequest">;
+        response: Api<"Schedule">;
+    };
+    "POST /v1/schedules/{name}/resume": {
+        query: "namespace";
+        body: never;
+        response: Api<"Schedule">;
+    };
+    "POST /v1/schedules/{name}/run": {
+        query: "wait" | "namespace";
+        body: Api<"ReasonRequest">;
+        response: Api<"Job"> | Api<"Run">;
+    };
+    "GET /v1/schedules/{name}/ticks": {
+        query: "limit" | "cursor" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"TickList">;
+    };
+    "GET /v1/schemas/resources.json": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: unknown;
+    };
+    "GET /v1/schemas/workflow.json": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: unknown;
+    };
+    "GET /v1/secrets": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"SecretList">;
+    };
+    "DELETE /v1/secrets/{name}": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "PUT /v1/secrets/{name}": {
+        query: "namespace";
+        body: Api<"SecretRequest">;
+        response: null;
+    };
+    "GET /v1/settings": {
+        query: "consistency" | "min_index";
+        body: never;
+        response: Api<"Settings">;
+    };
+    "PATCH /v1/settings": {
+        query: never;
+        body: unknown;
+        response: Api<"Settings">;
+    };
+    "GET /v1/stats": {
+        query: "text" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"Stats">;
+    };
+    "GET /v1/tokens": {
+        query: "identity" | "limit" | "cursor" | "consistency" | "min_index";
+        body: never;
+        response: Api<"TokenList">;
+    };
+    "POST /v1/tokens": {
+        query: never;
+        body: Api<"TokenRequest">;
+        response: Api<"CreatedToken">;
+    };
+    "DELETE /v1/tokens/{id}": {
+        query: never;
+        body: never;
+        response: null;
+    };
+    "GET /v1/twins": {
+        query: "differs" | "limit" | "cursor" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"TwinList">;
+    };
+    "PATCH /v1/twins": {
+        query: "selector" | "dry_run" | "namespace";
+        body: unknown;
+        response: Api<"AgentActionResult">;
+    };
+    "GET /v1/types": {
+        query: "prefix" | "text" | "paused" | "limit" | "cursor" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"JobTypeList">;
+    };
+    "DELETE /v1/types/{name}": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "GET /v1/types/{name}": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"JobType">;
+    };
+    "PUT /v1/types/{name}": {
+        query: "namespace";
+        body: Api<"JobTypeDefinition">;
+        response: Api<"JobType">;
+    };
+    "POST /v1/types/{name}/pause": {
+        query: "namespace";
+        body: Api<"PauseRequest">;
+        response: Api<"JobType">;
+    };
+    "POST /v1/types/{name}/resume": {
+        query: "namespace";
+        body: never;
+        response: Api<"JobType">;
+    };
+    "GET /v1/watch": {
+        query: "token" | "after" | "consistency" | "min_index";
+        body: never;
+        response: unknown | null;
+    };
+    "POST /v1/watch-tokens": {
+        query: "namespace";
+        body: Api<"WatchTokenRequest">;
+        response: Api<"WatchToken">;
+    };
+    "DELETE /v1/watch-tokens/{id}": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "GET /v1/workflows": {
+        query: "prefix" | "text" | "limit" | "cursor" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"WorkflowList">;
+    };
+    "POST /v1/workflows/validate": {
+        query: "input" | "consistency" | "min_index" | "namespace";
+        body: unknown;
+        response: Api<"WorkflowValidation">;
+    };
+    "DELETE /v1/workflows/{name}": {
+        query: "namespace";
+        body: never;
+        response: null;
+    };
+    "GET /v1/workflows/{name}": {
+        query: "version" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"Workflow">;
+    };
+    "PUT /v1/workflows/{name}": {
+        query: "namespace";
+        body: unknown;
+        response: Api<"Workflow">;
+    };
+    "GET /v1/workflows/{name}/diff": {
+        query: "from" | "to" | "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"WorkflowDiff">;
+    };
+    "POST /v1/workflows/{name}/plan": {
+        query: "consistency" | "min_index" | "namespace";
+        body: Api<"RunRequest">;
+        response: Api<"WorkflowPlan">;
+    };
+    "POST /v1/workflows/{name}/runs": {
+        query: "wait" | "namespace";
+        body: Api<"RunRequest">;
+        response: Api<"Run">;
+    };
+    "POST /v1/workflows/{name}/runs/batch": {
+        query: "namespace";
+        body: Array<Api<"RunRequest">>;
+        response: Api<"StartRunsResult">;
+    };
+    "GET /v1/workflows/{name}/versions": {
+        query: "consistency" | "min_index" | "namespace";
+        body: never;
+        response: Api<"WorkflowVersions">;
+    };
+}
+
 /** The submission fields that can be reused for more than one job. */
 export const templateFields: string[];
