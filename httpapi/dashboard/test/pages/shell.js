@@ -1,6 +1,7 @@
 // Tests of the application shell: sign-in, permissions, namespaces and the change stream.
 
 import assert from "node:assert/strict";
+import { pages, sections } from "../../web/pages.js";
 import { token, until } from "../harness.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
@@ -200,4 +201,13 @@ export async function suggested_commands_name_the_namespace({ page, api, visit }
     const command = await page.locator("main code", { hasText: "orrery " }).first().innerText();
     assert.match(command.replace(/ -- .*/, ""), / --namespace vacant/);
   }
+}
+
+/** @param {Tools} t */
+export async function the_menu_leads_to_every_page({ page, visit }) {
+  const topLevel = pages.map((p) => p.path).filter((path) => !path.includes("/"));
+  assert.deepEqual(sections.flatMap((s) => s.paths).sort(), topLevel.sort());
+  await visit("queues");
+  await page.locator("nav.menu").getByRole("link", { name: "Agents" }).click();
+  await page.getByLabel("Agent selector").waitFor();
 }
