@@ -77,12 +77,13 @@ func TestImportsResolve(t *testing.T) {
 	s := Load()
 	imports := regexp.MustCompile(`(?:^|[^"\w.])(?:from|import)\s*\(?["']([\w@./-]+)["']`)
 	statements := regexp.MustCompile(`(?m)^(?:import|export) .* from ["'](.+)["']`)
+	typeImports := regexp.MustCompile(`/\*\* @import .*`) // only the type checker loads these
 	for name, a := range s.assetsByPath {
 		find := imports
 		if path.Dir(name) == "vendor/lazy" {
 			find = statements // comments in these vendored files contain example imports, so match only whole import statements
 		}
-		for _, m := range find.FindAllSubmatch(a.uncompressed, -1) {
+		for _, m := range find.FindAllSubmatch(typeImports.ReplaceAll(a.uncompressed, nil), -1) {
 			if to := path.Join(path.Dir(name), string(m[1])); s.assetsByPath[to] == nil || !strings.HasPrefix(string(m[1]), ".") {
 				t.Errorf("%s imports %s, which is not a relative path to an embedded file", name, m[1])
 			}

@@ -9,26 +9,25 @@
 // default export is its component:
 //
 //	import { html } from "../lib/ui.js";
-//	import { path } from "../lib/api.js";
+//	import { path, request } from "../lib/api.js";
 //	import { Actions } from "../lib/action.js";
 //	import { useResource } from "../lib/resource.js";
-//	import { Card, Loaded, PageHeader } from "../lib/components.js";
+//	import { Card, loaded, PageHeader } from "../lib/components.js";
 //
 //	/** @param {{params: Record<string, string>, query: Record<string, string>}} props */
 //	export default function Queue({ params }) {
 //	  const name = params["name"] ?? "";
-//	  const queue = useResource(path`/v1/queues/${name}`, { watch: ["queue:" + name] });
-//	  return html`<${Loaded} of=${queue}>
-//	    ${(q) => html`<${PageHeader} title=${q.name}>
+//	  const queue = useResource(path("/v1/queues/{name}", name), { watch: ["queue:" + name] });
+//	  return loaded(queue, (q) =>
+//	    html`<${PageHeader} title=${q.name}>
 //	        <${Actions} of=${[{
 //	          label: "Pause", needs: "operate", reason: true, done: `${name} is paused`,
-//	          call: { method: "POST", path: path`/v1/queues/${name}/pause` },
-//	          undo: { method: "POST", path: path`/v1/queues/${name}/resume` },
+//	          call: request("POST", path("/v1/queues/{name}/pause", name)),
+//	          undo: request("POST", path("/v1/queues/{name}/resume", name)),
 //	          cli: ["queue", "pause", name],
 //	        }]} />
 //	      </>
-//	      <${Card} title="Jobs">…</>`}
-//	  </>`;
+//	      <${Card} title="Jobs">…</>`);
 //	}
 //
 // The shared modules are in web/lib. They never import a page, and no imports form a cycle (eslint-rules.js).
@@ -36,14 +35,15 @@
 //   - ui.js: html`…` templates, hooks and signals; loadPreference and savePreference for browser storage
 //   - resource.js: useResource loads one API resource and reloads it when it changes
 //   - auto-refresh.js: limits how often resources are reloaded
-//   - list.js and table.js: useList and Table, for paginated lists that render only the visible rows
-//   - table-sort.js: sorts a Table by the columns that have a sort function
-//   - components.js: Loaded, ErrorMessage, PageHeader, Card, DetailList, StateBadge
+//   - list.js and table.js: useList and table, for paginated lists that render only the visible rows
+//   - table-sort.js: sorts a table by the columns that have a sort function
+//   - components.js: loaded, ErrorMessage, PageHeader, Card, DetailList, StateBadge
 //   - format.js: Time, Elapsed, formatDuration, formatBytes, formatNumber, formatCount
 //   - action.js: Actions renders buttons with confirmation, undo and an equivalent command line; mutate sends other writes
-//   - api.js: path, get, send and Problem, for direct requests; access.js: hasPermission, for a target as in roles.js
+//   - api.js: path, request, get, send and Problem, for direct requests; access.js: hasPermission, for a target as in roles.js
 //   - link.js: Link, for a link that some of a page's users may not follow; list-scope.js: filters for narrowed roles
 //   - api_gen.js and api_gen.d.ts: field lists and types generated from api/openapi.json by scripts/generate-types.sh
+//   - routes.d.ts: derives the types of a request's query, body and response from its route
 //   - filter.js: Filter, an input for a route's filter syntax with completion from the OpenAPI document
 //   - form.js: SchemaField renders a form from a JSON Schema (openapi.js loads the API's); json-view.js: JsonView
 //   - chart.js: TimeChart and Sparkline; time-range.js: TimePicker. web/pages/history.js combines them in HistoryCharts.
@@ -56,6 +56,7 @@
 //
 //   - Do not poll for anything that GET /v1/changes reports. List the page's subjects in the watch option instead.
 //   - Load only what is visible.
+//   - Let the route determine the types, and write Api<"Name"> where they cannot be inferred. Lint rejects any.
 //   - Request and offer only what the user's roles permit. test/pages/roles.js checks this for every page.
 //   - Pass user text to templates as values, so that it is never parsed as markup. The content security policy
 //     forbids inline scripts and assigning strings as HTML.

@@ -63,4 +63,48 @@ const layeredImports = {
   }),
 };
 
-export const rules = { "layered-imports": layeredImports };
+/**
+ * Returns the text in braces, which is where a JSDoc comment has its types.
+ * @param {string} comment
+ */
+function typesIn(comment) {
+  let depth = 0;
+  let types = "";
+  for (const char of comment) {
+    if (char === "{") depth++;
+    if (depth > 0) types += char;
+    if (char === "}") depth--;
+  }
+  return types;
+}
+
+/**
+ * Rejects the type any, its JSDoc spellings, and the comments that turn the type checker off.
+ * @type {import("eslint").Rule.RuleModule}
+ */
+const noAny = {
+  create: (context) => ({
+    Program() {
+      for (const { value, loc } of context.sourceCode.getAllComments()) {
+        const hasAny = value.startsWith("*") && /\bany\b(?!")|[{<,:] ?[*?][}>,[]/.test(typesIn(value));
+        if (loc && (hasAny || /@ts-(ignore|nocheck|expect-error)/.test(value)))
+          context.report({ loc, message: 'This disables type checking. Use Api<"Name"> or unknown.' });
+      }
+    },
+  }),
+};
+
+/**
+ * Rejects a request that is written as an object, because the type checker would not see its route.
+ * @type {import("eslint").Rule.RuleModule}
+ */
+const typedRequests = {
+  create: (context) => ({
+    /** @param {import("eslint").Rule.Node} node */
+    "ObjectExpression:has(> [key.name='path'][shorthand=false]) > [key.name='method'][value.type='Literal']"(node) {
+      context.report({ node, message: "Use request(method, path), which checks the route." });
+    },
+  }),
+};
+
+export const rules = { "layered-imports": layeredImports, "no-any": noAny, "typed-requests": typedRequests };

@@ -35,7 +35,7 @@ export default [
     files: ["web/**"],
     languageOptions: { globals: globals.browser },
     plugins: { dashboard: { rules } },
-    rules: { "dashboard/layered-imports": "error" },
+    rules: { "dashboard/layered-imports": "error", "dashboard/no-any": "error", "dashboard/typed-requests": "error" },
   },
   {
     files: ["*.js", "test/**"],

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import WebSocket from "ws";
-import { token } from "../harness.js";
+import { token, until } from "../harness.js";
 
 /** @typedef {import("../pages.test.js").Tools} Tools */
 
@@ -168,4 +168,16 @@ export async function retry_from_a_step_and_force_a_cancellation(t) {
   await button("Force cancel").click();
   await confirm();
   await state("cancelled");
+}
+
+/** @param {Tools} t */
+export async function a_run_shows_what_its_handler_waits_for(t) {
+  const { page, api, visit } = t;
+  await api("PUT", "/v1/workflows/shop", { workflow: "shop", steps: [{ id: "buy", job: "order" }] });
+  const leave = await takeOrders(t);
+  const { id } = await api("POST", "/v1/workflows/shop/runs", {});
+  await until(async () => (await api("GET", `/v1/runs/${id}`)).steps[0]?.steps?.suspended);
+  leave();
+  await visit(`runs/${id}`);
+  await page.locator(".inner-steps").getByText("waiting for signal approved").waitFor();
 }

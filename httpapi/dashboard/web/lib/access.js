@@ -68,7 +68,6 @@ let latestLoad = 0;
 async function loadPrincipal() {
   const load = ++latestLoad;
   try {
-    /** @type {import("./roles.js").Principal} */
     const loaded = await get("/v1/auth/whoami");
     if (load !== latestLoad) return;
     const mayView = (/** @type {string} */ name) => isAllowed(loaded, "view", name, { part: true });

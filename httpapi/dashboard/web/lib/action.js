@@ -12,18 +12,22 @@ import { docsUrl } from "./openapi.js";
 import { session } from "./session.js";
 import { toastError, toast } from "./toast.js";
 
+/** @import { ApiRequest } from "./routes.js" */
+/** @import { Children } from "./ui.js" */
+
 /**
+ * @template [R=unknown]
  * @typedef {object} Action
  * @property {string} label  The button text, which is a verb such as "Pause".
- * @property {import("./api.js").ApiRequest} call
+ * @property {ApiRequest<R>} call
  * @property {string} [needs]  The required permission. The action is hidden from users who lack it. The default
  *   is "admin", and "" means none.
  * @property {import("./roles.js").Target} [on]  What the permission is needed for. The default is set by Actions.
  * @property {(string | number)[]} [cli]  The arguments of the equivalent orrery command, such as ["queue", "pause",
  *   name].
  * @property {string} [done]  The notification to show on success, such as "Queue mail paused".
- * @property {import("./api.js").ApiRequest} [undo]
- * @property {any} [confirm]  The text of the confirmation dialog. There is no dialog unless confirm or reason is
+ * @property {ApiRequest} [undo]
+ * @property {Children} [confirm]  The text of the confirmation dialog. There is no dialog unless confirm or reason is
  *   set.
  * @property {boolean} [reason]  Whether to prompt for a reason, which is added to the request body.
  * @property {string | false} [unavailable]  Why the action cannot succeed. The button is then disabled, and pressing
@@ -31,7 +35,7 @@ import { toastError, toast } from "./toast.js";
  * @property {boolean} [danger]
  * @property {boolean} [primary]
  * @property {import("./icons.js").IconName} [icon]
- * @property {(response: any) => void} [then]
+ * @property {(response: R) => void} [then]
  * @property {() => void} [run]  If set, the button calls run instead of sending call, for example to open a form.
  */
 
@@ -47,7 +51,8 @@ const retryTimeout = 15_000;
  * After a temporary failure, such as a missing leader, the request is retried. Every retry has the
  * same request ID, so the cluster applies the write at most once. Routes under /v1/cluster/ do not
  * support request IDs, so requests to those routes are not retried.
- * @param {import("./api.js").ApiRequest} call
+ * @template R
+ * @param {ApiRequest<R>} call
  */
 export async function mutate(call) {
   const headers = { "Orrery-Request-Id": newRequestId(), ...call.headers };
@@ -67,7 +72,8 @@ export async function mutate(call) {
 /**
  * Performs an action. If the action requires confirmation, the user is asked first. Returns true
  * only if the action's request was sent and succeeded.
- * @param {Action} action
+ * @template R
+ * @param {Action<R>} action
  */
 export async function performAction(action) {
   if (action.unavailable) {
@@ -167,7 +173,7 @@ export function Actions({ of, about = "This page", on }) {
 
 /**
  * Opens a dialog that shows the CLI and curl commands for the actions.
- * @param {{label: string, call?: import("./api.js").ApiRequest, cli?: (string | number)[], stdin?: string}[]} actions
+ * @param {{label: string, call?: ApiRequest, cli?: (string | number)[], stdin?: string}[]} actions
  */
 export const showCommands = (actions) =>
   openDialog(
@@ -184,7 +190,7 @@ export const showCommands = (actions) =>
     { wide: true },
   );
 
-/** @param {{call: import("./api.js").ApiRequest}} props */
+/** @param {{call: ApiRequest}} props */
 function DocsLink({ call }) {
   const [href, setHref] = useState("docs");
   useEffect(() => void docsUrl(call).then(setHref, () => {}), [call]);

@@ -5,17 +5,7 @@ import { signal } from "./ui.js";
 import { unwrapEnvelope } from "./envelope.js";
 import { parseJson } from "./json.js";
 
-/**
- * @typedef {string | number | boolean | null | undefined} QueryValue
- * @typedef {object} ApiRequest
- * @property {string} method
- * @property {string} path  The URL path, already percent-encoded. See the path template tag.
- * @property {Record<string, QueryValue | string[]>} [query]  Arrays are joined with commas. Empty strings, null and
- *   undefined are omitted.
- * @property {unknown} [body]  Sent as JSON.
- * @property {string} [text]  A raw body to send instead of body. Set its Content-Type in headers.
- * @property {Record<string, string>} [headers]
- */
+/** @import { ApiRequest, BodyOf, ExpandedPath, Method, Path, PathValues, Pattern, QueryOf, ResponseOf } from "./routes.js" */
 
 /** The selected namespace, which applies to every request. */
 export const namespace = signal("default");
@@ -46,11 +36,27 @@ export class Problem extends Error {
 }
 
 /**
- * A template tag that percent-encodes the values in a URL path, as in path`/v1/jobs/${id}`.
- * @param {TemplateStringsArray} parts
- * @param {...(string | number)} values
+ * Replaces the parameters of a route's pattern with percent-encoded values, as in
+ * path("/v1/jobs/{id}", 42).
+ * @template {Pattern} P
+ * @param {P} pattern
+ * @param {PathValues<P>} values
  */
-export const path = (parts, ...values) => String.raw({ raw: parts }, ...values.map((v) => encodeURIComponent(v)));
+export function path(pattern, ...values) {
+  const expanded = String.raw({ raw: pattern.split(/\{\w+\}/) }, ...values.map(encodeURIComponent));
+  return /** @type {ExpandedPath<P>} */ (expanded);
+}
+
+/**
+ * Describes a request without sending it. The route determines the types of its query, body and response.
+ * @template {Method} M
+ * @template {Path<M>} P
+ * @param {M} method
+ * @param {P} path
+ * @param {{query?: QueryOf<M, P> | undefined, body?: NoInfer<BodyOf<M, P>> | undefined} & Pick<ApiRequest, "text" | "headers">} [options]
+ * @returns {ApiRequest<ResponseOf<M, P>>}
+ */
+export const request = (method, path, options) => ({ method, path, ...options });
 
 /** @param {ApiRequest["query"]} query */
 export function queryString(query) {
@@ -105,44 +111,47 @@ export async function fetchResponse(call, signal) {
 
 /**
  * Sends a request and returns the parsed JSON response, or null if the body is empty.
- * @param {ApiRequest} call
+ * @template R
+ * @param {ApiRequest<R>} call
  * @param {AbortSignal} [signal]
- * @returns {Promise<any>}
  */
 export async function send(call, signal) {
   const text = await (await fetchResponse(call, signal)).text();
-  return text ? parseJson(text) : null;
+  return /** @type {R} */ (text ? parseJson(text) : null);
 }
 
 /**
  * Sends a GET request and returns the raw Response, for text, downloads and streams.
- * @param {string} path
- * @param {ApiRequest["query"]} [query]
+ * @template {Path<"GET">} P
+ * @param {P} path
+ * @param {QueryOf<"GET", P>} [query]
  * @param {{accept?: string, signal?: AbortSignal, headers?: Record<string, string>}} [options]
  */
 export const getResponse = (path, query, { accept = "*/*", signal, headers } = {}) =>
-  fetchResponse({ method: "GET", path, query: query ?? {}, headers: { Accept: accept, ...headers } }, signal);
+  fetchResponse(request("GET", path, { query, headers: { Accept: accept, ...headers } }), signal);
 
 /**
- * @param {string} path
- * @param {ApiRequest["query"]} [query]
+ * @template {Path<"GET">} P
+ * @param {P} path
+ * @param {QueryOf<"GET", P>} [query]
  * @param {AbortSignal} [signal]
  */
-export const get = (path, query, signal) => send({ method: "GET", path, query: query ?? {} }, signal);
+export const get = (path, query, signal) => send(request("GET", path, { query }), signal);
 
 /**
  * Works like get(), but returns the response as `data` together with its `cost`. The cost is the
  * number of milliseconds that the node spent searching, according to the Server-Timing header. It
  * is 0 if the header reports no search time.
- * @param {string} path
- * @param {ApiRequest["query"]} query
+ * @template {Path<"GET">} P
+ * @param {P} path
+ * @param {QueryOf<"GET", P> | undefined} query
  * @param {AbortSignal} signal
- * @returns {Promise<{data: any, cost: number}>}
  */
 export async function getWithCost(path, query, signal) {
   const response = await getResponse(path, query, { accept: "application/json", signal });
   const cost = /\bsearch;dur=([\d.]+)/.exec(response.headers.get("Server-Timing") ?? "")?.[1];
-  return { data: parseJson(await response.text()), cost: Number(cost ?? 0) };
+  const data = /** @type {ResponseOf<"GET", P>} */ (parseJson(await response.text()));
+  return { data, cost: Number(cost ?? 0) };
 }
 
 /** @param {string} text */

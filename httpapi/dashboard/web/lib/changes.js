@@ -12,11 +12,13 @@ import { computed, effect, signal } from "./ui.js";
 import { namespace, unauthorizedCount, queryString } from "./api.js";
 import { session } from "./session.js";
 
+/** @import { Api } from "./api_gen.js" */
+
 /**
  * A message from GET /v1/changes. If the `all` field is true, any data may have changed. For
  * example, the dashboard sets `all` after the stream reconnects. It also sets `polled` if the
  * message comes from a timer.
- * @typedef {Omit<import("./api_gen.js").Api<"ChangeSummary">, "index"> & {index?: number, all?: boolean, polled?: boolean}} Changes
+ * @typedef {Omit<Api<"ChangeSummary">, "index"> & {index?: number, all?: boolean, polled?: boolean}} Changes
  */
 
 /**

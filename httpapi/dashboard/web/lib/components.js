@@ -2,6 +2,8 @@
 
 import { cx, html } from "./ui.js";
 
+/** @import { Children } from "./ui.js" */
+
 export const Loading = () => html`<p class="loading" role="status">Loading…</p>`;
 
 /**
@@ -18,13 +20,15 @@ export function ErrorMessage({ error, retry }) {
 }
 
 /**
- * Passes a resource's data to the children() function and renders the result. If there is no data
+ * Passes a resource's data to render() and renders the result. If there is no data
  * yet, renders a loading indicator instead. If there is no data and the request failed, renders the
  * error.
- * @param {{of: {data: any, error: Error | undefined, reload: () => void}, children: (data: any) => any}} props
+ * @template T
+ * @param {{data: T | undefined, error: Error | undefined, reload: () => void}} of
+ * @param {(data: T) => Children} render
  */
-export function Loaded({ of, children }) {
-  if (of.data !== undefined) return children(of.data);
+export function loaded(of, render) {
+  if (of.data !== undefined) return render(of.data);
   return of.error ? html`<${ErrorMessage} error=${of.error} retry=${of.reload} />` : html`<${Loading} />`;
 }
 
@@ -85,7 +89,7 @@ export const StateBadge = ({ of, quiet }) =>
 
 /**
  * Renders a page section with a heading.
- * @param {{title: any, actions?: any, children: any, class?: string}} props
+ * @param {{title: Children, actions?: Children, children: Children, class?: string}} props
  */
 export const Card = ({ title, actions, children, class: name }) =>
   html`<section class=${cx("card", name)}>
@@ -98,7 +102,7 @@ export const Card = ({ title, actions, children, class: name }) =>
 
 /**
  * Renders a page's title, subtitle and action buttons.
- * @param {{title: any, note?: any, children?: any}} props
+ * @param {{title: Children, note?: Children, children?: Children}} props
  */
 export const PageHeader = ({ title, note, children }) =>
   html`<header class="page-head">
@@ -112,7 +116,7 @@ export const PageHeader = ({ title, note, children }) =>
 /**
  * Renders a list of [label, value] pairs. A falsy entry is skipped. A pair is also skipped if its
  * value is undefined or an empty string.
- * @param {{of: ([string, any] | false | null | undefined)[]}} props
+ * @param {{of: ([string, Children] | false | null | undefined)[]}} props
  */
 export const DetailList = ({ of }) =>
   html`<dl class="facts">

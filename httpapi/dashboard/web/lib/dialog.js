@@ -3,12 +3,14 @@
 import { html, signal, useId, useLayoutEffect, useRef, useState } from "./ui.js";
 import { Icon } from "./icons.js";
 
+/** @import { Children, FieldEvent } from "./ui.js" */
+
 /**
  * @typedef {object} DialogState
  * @property {string} title
- * @property {(close: (result?: any) => void) => any} content
+ * @property {(close: (result?: unknown) => void) => Children} content
  * @property {boolean} [wide]
- * @property {(result: any) => void} resolve
+ * @property {(result: unknown) => void} resolve
  */
 
 const dialogs = signal(/** @type {DialogState[]} */ ([]));
@@ -17,13 +19,17 @@ const dialogs = signal(/** @type {DialogState[]} */ ([]));
  * Opens a dialog and returns a promise for the result. The content() function receives a close()
  * callback, and the promise resolves to the value passed to close(). If the user dismisses the
  * dialog, the promise resolves to undefined.
+ * @template Result
  * @param {string} title
- * @param {(close: (result?: any) => void) => any} content
+ * @param {(close: (result?: Result) => void) => Children} content
  * @param {{wide?: boolean}} [options]
- * @returns {Promise<any>}
+ * @returns {Promise<Result | undefined>}
  */
 export function openDialog(title, content, options = {}) {
-  return new Promise((resolve) => (dialogs.value = [...dialogs.value, { title, content, resolve, ...options }]));
+  return new Promise((resolve) => {
+    const dialog = /** @type {DialogState} */ ({ title, content, resolve, ...options });
+    dialogs.value = [...dialogs.value, dialog];
+  });
 }
 
 /** Dismisses every open dialog. */
@@ -37,7 +43,7 @@ export const Dialogs = () => dialogs.value.map((d) => html`<${Dialog} key=${d} o
 /** @param {{of: DialogState}} props */
 function Dialog({ of }) {
   const element = useRef(/** @type {HTMLDialogElement | null} */ (null));
-  const result = useRef(/** @type {any} */ (undefined));
+  const result = useRef(/** @type {unknown} */ (undefined));
   const title = useId();
   useLayoutEffect(() => {
     const before = document.activeElement;
@@ -47,7 +53,7 @@ function Dialog({ of }) {
       if (before instanceof HTMLElement && before.isConnected) before.focus();
     };
   }, []);
-  const close = (/** @type {any} */ value = undefined) => {
+  const close = (/** @type {unknown} */ value = undefined) => {
     result.current = value;
     element.current?.close();
   };
@@ -77,14 +83,14 @@ function Dialog({ of }) {
 /**
  * Asks the user to confirm an action. The promise resolves to null if the user declines. Otherwise
  * it resolves to the reason that the user entered, which may be empty.
- * @param {{title: string, text?: any, yes: string, danger?: boolean | undefined, reason?: boolean | undefined}} question
+ * @param {{title: string, text?: Children, yes: string, danger?: boolean | undefined, reason?: boolean | undefined}} question
  * @returns {Promise<string | null>}
  */
 export async function confirmDialog(question) {
   return (await openDialog(question.title, (close) => html`<${ConfirmForm} ...${question} close=${close} />`)) ?? null;
 }
 
-/** @param {{text?: any, yes: string, danger?: boolean, reason?: boolean, close: (result?: string) => void}} props */
+/** @param {{text?: Children, yes: string, danger?: boolean, reason?: boolean, close: (result?: string) => void}} props */
 function ConfirmForm({ text, yes, danger, reason, close }) {
   const [why, setWhy] = useState("");
   return html`<form
@@ -99,7 +105,12 @@ function ConfirmForm({ text, yes, danger, reason, close }) {
       reason &&
       html`<label class="field">
         <span>Reason <small>optional</small></span>
-        <input autofocus maxlength="500" value=${why} onInput=${(/** @type {any} */ e) => setWhy(e.target.value)} />
+        <input
+          autofocus
+          maxlength="500"
+          value=${why}
+          onInput=${(/** @type {FieldEvent} */ e) => setWhy(e.target.value)}
+        />
       </label>`
     }
     <footer>

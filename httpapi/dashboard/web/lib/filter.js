@@ -7,6 +7,8 @@ import { parseTerms } from "./filter-syntax.js";
 import { Icon } from "./icons.js";
 import { useCommands } from "./shortcuts.js";
 
+/** @import { FieldEvent } from "./ui.js" */
+
 /** @typedef {{text: string, label: string, about: string}} Suggestion */
 
 /**
@@ -39,13 +41,13 @@ async function suggestCompletions(path, text, caret) {
   const from = start + text.slice(start, caret).lastIndexOf(",") + 1;
   const typed = text.slice(from, caret).toLowerCase();
   const values =
-    p?.schema?.enum ??
-    p?.schema?.items?.enum ??
+    p?.schema?.enum?.map(String) ??
+    p?.schema?.items?.enum?.map(String) ??
     (await findNames(term.name.replace("job_", ""), text.slice(from, caret)));
   const offers = values
-    .filter((/** @type {string} */ v) => v.toLowerCase().includes(typed) && v.toLowerCase() !== typed)
+    .filter((v) => v.toLowerCase().includes(typed) && v.toLowerCase() !== typed)
     .slice(0, 50)
-    .map((/** @type {string} */ v) => ({ text: v, label: v, about: "" }));
+    .map((v) => ({ text: v, label: v, about: "" }));
   return { from, to: term.to, offers };
 }
 
@@ -124,7 +126,7 @@ export function Filter({ path, value, onChange, placeholder = "state=failed queu
       autocomplete="off"
       placeholder=${placeholder}
       value=${text}
-      onInput=${(/** @type {any} */ e) => {
+      onInput=${(/** @type {FieldEvent} */ e) => {
         setText(e.target.value);
         void offer();
       }}

@@ -7,30 +7,37 @@ import { openDialog } from "./dialog.js";
 import { initialValue, JsonInput, SchemaField } from "./form.js";
 import { ErrorMessage } from "./components.js";
 
+/** @import { Schema } from "./openapi.js" */
+/** @import { ApiRequest } from "./routes.js" */
+/** @import { Children } from "./ui.js" */
+
 /**
+ * @template Value  The type that the schema describes. Declare it on the parameter of call.
+ * @template R
  * @typedef {object} FormDialogOptions
  * @property {string} title
- * @property {any} [text]  The introductory text above the form.
- * @property {import("./form.js").Schema | null} schema  If the schema has no properties, the form accepts any JSON.
- * @property {any} [value]  The initial value. If it is omitted, the schema's defaults are used.
+ * @property {Children} [text]  The introductory text above the form.
+ * @property {Schema | null} schema  If the schema has no properties, the form accepts any JSON.
+ * @property {unknown} [value]  The initial value. If it is omitted, the schema's defaults are used.
  * @property {string} [pointer]  The JSON Pointer of the value in the request body, such as "/input".
  * @property {string} yes  The label of the submit button.
- * @property {(value: any) => import("./api.js").ApiRequest} call
- * @property {(value: any) => Promise<void>} [prepare]  Runs before call is sent. An error is shown in the form.
- * @property {(value: any) => (string | number)[]} [cli]
+ * @property {(value: Value) => ApiRequest<R>} call
+ * @property {(value: Value) => Promise<void>} [prepare]  Runs before call is sent. An error is shown in the form.
+ * @property {(value: Value) => (string | number)[]} [cli]
  * @property {boolean} [wide]
  */
 
 /**
  * Opens a form dialog. The promise resolves to the response body after a successful submission, or
  * to undefined if the dialog is dismissed.
- * @param {FormDialogOptions} of
- * @returns {Promise<any>}
+ * @template Value, R
+ * @param {FormDialogOptions<Value, R>} of
+ * @returns {Promise<R | undefined>}
  */
 export const openFormDialog = (of) =>
   openDialog(of.title, (close) => html`<${Form} of=${of} close=${close} />`, { wide: of.wide ?? false });
 
-/** @param {{of: FormDialogOptions, close: (response?: any) => void}} props */
+/** @param {{of: FormDialogOptions<unknown, unknown>, close: (response?: unknown) => void}} props */
 function Form({ of, close }) {
   const { schema, pointer = "" } = of;
   const [value, setValue] = useState(() => of.value ?? (schema ? initialValue(schema) : undefined));
@@ -73,7 +80,7 @@ function Form({ of, close }) {
 
 /**
  * Renders the fields of a schema, or a single JSON input if the schema has no properties.
- * @param {{schema: import("./form.js").Schema | null | undefined, value: any, onChange: (value: any) => void, pointer?: string, errors?: import("./form.js").Errors, title?: string}} props
+ * @param {{schema: Schema | null | undefined, value: unknown, onChange: (value: unknown) => void, pointer?: string, errors?: import("./form.js").Errors, title?: string}} props
  */
 export function SchemaOrJsonField({ schema, value, onChange, pointer = "", errors = [], title = "Input" }) {
   if (schema?.properties && Object.keys(schema.properties).length) {

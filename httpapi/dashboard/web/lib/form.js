@@ -3,31 +3,17 @@
 import { html, useEffect, useId, useState } from "./ui.js";
 import { fieldText, parseJson, parseNumber, prettyJson } from "./json.js";
 
+/** @import { Api } from "./api_gen.js" */
+/** @import { Schema } from "./openapi.js" */
+/** @import { FieldEvent } from "./ui.js" */
+
 /**
- * @typedef {object} Schema
- * @property {string | string[]} [type]
- * @property {string} [title]
- * @property {string} [description]
- * @property {any} [default]
- * @property {any[]} [enum]
- * @property {any} [const]
- * @property {Record<string, Schema>} [properties]
- * @property {string[]} [required]
- * @property {Schema} [items]
- * @property {number} [minimum]
- * @property {number} [maximum]
- * @property {number} [minLength]
- * @property {number} [maxLength]
- * @property {string} [pattern]
- * @property {string} [format]
- * @property {any[]} [examples]
- *
- * @typedef {import("./api_gen.js").Api<"FieldError">[]} Errors
+ * @typedef {Api<"FieldError">[]} Errors
  *
  * @typedef {object} FieldProps
  * @property {Schema} schema
- * @property {any} value  The current value, or undefined if the field is empty.
- * @property {(value: any) => void} onChange
+ * @property {unknown} value  The current value, or undefined if the field is empty.
+ * @property {(value: unknown) => void} onChange
  * @property {string} [name]
  * @property {boolean} [required]
  * @property {string} [pointer]  The JSON Pointer of the value in the request body, used to match errors to fields.
@@ -44,13 +30,15 @@ const isScalar = (s) => ["string", "number", "integer"].includes(typeOf(s)) && !
 /**
  * Returns the initial form value for a schema, built from its default and const keywords.
  * @param {Schema} schema
- * @returns {any}
+ * @returns {unknown}
  */
 export function initialValue(schema) {
   if (schema.default !== undefined) return parseJson(JSON.stringify(schema.default));
   if (schema.const !== undefined) return schema.const;
   if (typeOf(schema) !== "object") return undefined;
-  const fields = Object.entries(schema.properties ?? {}).map(([name, s]) => [name, initialValue(s)]);
+  const fields = Object.entries(schema.properties ?? {}).map(
+    ([name, s]) => /** @type {const} */ ([name, initialValue(s)]),
+  );
   // Omit each optional nested object that has no default values. Otherwise the form would send it
   // as {}, and validation would fail if the object has required properties.
   return Object.fromEntries(
@@ -83,7 +71,7 @@ export function SchemaField(props) {
   </div>`;
 }
 
-/** @param {FieldProps} props */
+/** @param {FieldProps & {value: Record<string, unknown> | undefined}} props */
 function ObjectField({ schema, value, onChange, name, required: needed, pointer = "", errors = [] }) {
   // The user may leave an optional object completely empty, so do not enforce its required
   // properties until the user fills in at least one of its fields.
@@ -101,7 +89,7 @@ function ObjectField({ schema, value, onChange, name, required: needed, pointer 
         value=${value?.[key]}
         pointer=${`${pointer}/${key.replaceAll("~", "~0").replaceAll("/", "~1")}`}
         errors=${errors}
-        onChange=${(/** @type {any} */ v) => {
+        onChange=${(/** @type {unknown} */ v) => {
           const next = { ...value, [key]: v };
           if (v === undefined) delete next[key];
           onChange(name && !needed && !Object.keys(next).length ? undefined : next);
@@ -121,11 +109,11 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
   const common = { id, "aria-describedby": about, "aria-invalid": invalid || undefined, required };
   // Keep a secret out of the browser's form history and away from its spelling service.
   if (s.format === "password") Object.assign(common, { spellcheck: false, autocomplete: "off" });
-  const set = (/** @type {any} */ e) => onChange(e.target.value === "" ? undefined : e.target.value);
+  const set = (/** @type {FieldEvent} */ e) => onChange(e.target.value === "" ? undefined : e.target.value);
   if (s.enum) {
     return html`<select
       ...${common}
-      onChange=${(/** @type {any} */ e) => onChange(e.target.value === "" ? undefined : s.enum?.[e.target.value])}
+      onChange=${(/** @type {FieldEvent} */ e) => onChange(e.target.value === "" ? undefined : s.enum?.[Number(e.target.value)])}
     >
       ${(!required || value === undefined) && html`<option value="" selected=${value === undefined}>–</option>`}
       ${s.enum.map((v, i) => html`<option value=${i} selected=${JSON.stringify(v) === JSON.stringify(value)}>${fieldText(v)}</option>`)}
@@ -137,7 +125,7 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
       required=${false}
       type="checkbox"
       checked=${!!value}
-      onChange=${(/** @type {any} */ e) => onChange(e.target.checked)}
+      onChange=${(/** @type {FieldEvent} */ e) => onChange(e.target.checked)}
     />`;
   }
   if (type === "integer" || type === "number") {
@@ -151,7 +139,7 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
       min=${fieldText(s.minimum)}
       max=${fieldText(s.maximum)}
       value=${fieldText(value ?? "")}
-      onInput=${(/** @type {any} */ e) => onChange(e.target.value === "" ? undefined : parse(e.target.value))}
+      onInput=${(/** @type {FieldEvent} */ e) => onChange(e.target.value === "" ? undefined : parse(e.target.value))}
     />`;
   }
   if (type === "string") {
@@ -168,20 +156,17 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
     />`;
   }
   if (type === "array" && s.items && isScalar(s.items)) {
+    const items = Array.isArray(value) ? value : [];
     const isNumber = typeOf(s.items) !== "string";
-    const lines = (/** @type {any} */ e) => {
+    const lines = (/** @type {FieldEvent} */ e) => {
       const all = e.target.value.split("\n");
-      onChange(
-        e.target.value === ""
-          ? undefined
-          : all.map((/** @type {string} */ l) => (isNumber ? (parseNumber(l) ?? l) : l)),
-      );
+      onChange(e.target.value === "" ? undefined : all.map((l) => (isNumber ? (parseNumber(l) ?? l) : l)));
     };
     return html`<textarea
       ...${common}
-      rows=${Math.min(6, (value?.length ?? 0) + 1)}
+      rows=${Math.min(6, items.length + 1)}
       placeholder="One per line"
-      value=${(value ?? []).map(fieldText).join("\n")}
+      value=${items.map(fieldText).join("\n")}
       onInput=${lines}
     ></textarea>`;
   }
@@ -191,7 +176,7 @@ function Input({ schema: s, value, onChange, id, about, invalid, required }) {
 /**
  * Renders a text area for any JSON value. If the text is not valid JSON, the text is kept and
  * onChange() is not called. The form cannot be submitted until the user corrects the text.
- * @param {{value: any, onChange: (value: any) => void, rows?: number} & Record<string, any>} props
+ * @param {{value: unknown, onChange: (value: unknown) => void, rows?: number} & Record<string, unknown>} props
  */
 export function JsonInput({ value, onChange, rows, ...common }) {
   const [text, setText] = useState(() => (value === undefined ? "" : prettyJson(value)));
@@ -205,7 +190,7 @@ export function JsonInput({ value, onChange, rows, ...common }) {
       // The text is not valid JSON yet, so leave it while the user is typing.
     }
   }, [value]);
-  const input = (/** @type {any} */ e) => {
+  const input = (/** @type {FieldEvent} */ e) => {
     const next = e.target.value;
     setText(next);
     try {

@@ -7,7 +7,10 @@ import { now, Time } from "./format.js";
 import { Link } from "./link.js";
 import { currentRoute, parseRoute } from "./router.js";
 
-/** @typedef {import("./api_gen.js").Api<"Condition">} Condition */
+/** @import { Api } from "./api_gen.js" */
+/** @import { Children } from "./ui.js" */
+
+/** @typedef {Api<"Condition">} Condition */
 /** @typedef {{status: string, conditions: Condition[], unchecked?: string[], error?: string}} Report */
 
 const pollInterval = 3000;
@@ -89,7 +92,7 @@ export const withCode = (text) => text.split("`").map((part, i) => (i % 2 ? html
 
 /**
  * Renders a condition on one line, which expands to show the fix and its commands.
- * @param {{of: Condition, action?: any}} props
+ * @param {{of: Condition, action?: Children}} props
  */
 export const ConditionRow = ({ of: c, action }) =>
   html`<li class=${c.severity}>

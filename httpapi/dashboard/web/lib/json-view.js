@@ -5,6 +5,8 @@ import { html, useState } from "./ui.js";
 import { renderAnsi } from "./ansi.js";
 import { formatNumber } from "./format.js";
 
+/** @import { Children } from "./ui.js" */
+
 /**
  * The viewer initially renders at most `maxEntries` entries of an object or array, and at most
  * `maxTextLength` characters of a string. The user can click a button to see more.
@@ -13,7 +15,7 @@ const maxEntries = 200;
 const maxTextLength = 2000;
 
 /**
- * @param {{value: any, name?: string, depth?: number}} props
+ * @param {{value: unknown, name?: string, depth?: number}} props
  */
 export function JsonView({ value, name, depth = 0 }) {
   const isRaw = value !== null && typeof value === "object" && "rawJSON" in value && Object.isFrozen(value);
@@ -32,7 +34,7 @@ export function JsonView({ value, name, depth = 0 }) {
 /**
  * Renders a long or multiline string without JSON escapes. A very long string is truncated until
  * the user expands it.
- * @param {{value: string, label: any}} props
+ * @param {{value: string, label: Children}} props
  */
 function LongText({ value, label }) {
   const [all, setAll] = useState(false);
@@ -44,7 +46,7 @@ function LongText({ value, label }) {
   </div>`;
 }
 
-/** @param {{value: any, label: any, depth: number}} props */
+/** @param {{value: object, label: Children, depth: number}} props */
 function CollapsibleNode({ value, label, depth }) {
   const entries = Object.entries(value);
   const list = Array.isArray(value);
@@ -55,7 +57,7 @@ function CollapsibleNode({ value, label, depth }) {
   return html`<details
     class="json"
     open=${open}
-    onToggle=${(/** @type {any} */ e) => e.target === e.currentTarget && setOpen(e.target.open)}
+    onToggle=${(/** @type {Event & {target: HTMLDetailsElement}} */ e) => e.target === e.currentTarget && setOpen(e.target.open)}
   >
     <summary>
       ${label}${before}<small>${open ? "" : ` ${entries.length} ${list ? "items" : "fields"} ${after}`}</small>

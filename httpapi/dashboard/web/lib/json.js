@@ -3,18 +3,17 @@
 
 const longDigitRun = /\d{16}/;
 
+const { rawJSON } = /** @type {{rawJSON?: (text: string) => object}} */ (JSON);
+
 /**
  * @param {string} text
- * @returns {any}
+ * @returns {unknown}
  */
 export function parseJson(text) {
-  if (!longDigitRun.test(text)) return JSON.parse(text);
-  const raw = /** @type {any} */ (JSON).rawJSON;
-  if (!raw) return JSON.parse(text);
-  const exact = /** @type {any} */ (
-    (/** @type {string} */ _key, /** @type {any} */ value, /** @type {{source: string}} */ context) =>
-      typeof value === "number" && Number.isInteger(value) && !Number.isSafeInteger(value) ? raw(context.source) : value
-  );
+  if (!rawJSON || !longDigitRun.test(text)) return JSON.parse(text);
+  /** @type {(key: string, value: unknown, context?: {source: string}) => unknown} */
+  const exact = (_key, value, context) =>
+    context && Number.isInteger(value) && !Number.isSafeInteger(value) ? rawJSON(context.source) : value;
   return JSON.parse(text, exact);
 }
 
@@ -32,8 +31,7 @@ export function parseNumber(text) {
     .replace(/(?<=^-?)0+(?=\d)/, "")
     .replace(/(?<=^-?)\./, "0.");
   if (!/^-?\d+(\.\d+)?(e[+-]?\d+)?$/i.test(source)) return undefined;
-  const raw = /** @type {any} */ (JSON).rawJSON;
-  return raw && String(Number(source)) !== source ? raw(source) : Number(source);
+  return rawJSON && String(Number(source)) !== source ? rawJSON(source) : Number(source);
 }
 
 /**
@@ -42,3 +40,11 @@ export function parseNumber(text) {
  * @param {unknown} value
  */
 export const fieldText = (value) => (typeof value === "string" ? value : (JSON.stringify(value) ?? ""));
+
+/**
+ * Returns a field of arbitrary JSON, such as a payload, or undefined if the value is not an object.
+ * @param {unknown} value
+ * @param {string} name
+ * @returns {unknown}
+ */
+export const fieldOf = (value, name) => (value && typeof value === "object" ? Reflect.get(value, name) : undefined);

@@ -5,6 +5,8 @@ import { sitemap } from "./sitemap.js";
 import { hasPermission } from "./access.js";
 import { link, matchPage, navigate, parseRoute } from "./router.js";
 
+/** @import { Children } from "./ui.js" */
+
 /**
  * @param {import("./sitemap.js").Page} page
  * @param {Record<string, string>} [params]
@@ -21,7 +23,7 @@ export function mayFollow(href) {
 /**
  * Renders a link to a page. If the user may not open the page, it renders only the link's text, or
  * nothing if the link is optional.
- * @param {{href: string, optional?: boolean, children: any}} props
+ * @param {{href: string, optional?: boolean, children: Children}} props
  */
 export function Link({ optional, children, ...attributes }) {
   if (mayFollow(attributes.href)) return html`<a ...${attributes}>${children}</a>`;

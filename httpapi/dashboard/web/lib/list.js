@@ -4,15 +4,22 @@ import { useEffect, useRef, useState } from "./ui.js";
 import { getWithCost, namespace } from "./api.js";
 import { autoRefresh } from "./auto-refresh.js";
 
+/** @import { ListField, Path, QueryOf, RowOf } from "./routes.js" */
+
 /**
  * A PageRef identifies one page of a list. `cursor` is the cursor that requests the page. `after`
  * is the key of the row just before the page, or null if no row precedes the page. `scanned` is the
  * number of rows that the node scanned for the page without an index.
- * @typedef {{after: string | null, cursor: string | undefined, scanned?: number}} PageRef
- *
+ * @typedef {{after: string | null, cursor: string | undefined, scanned?: number | undefined}} PageRef
+ */
+
+/** @typedef {Record<string, unknown> & {previews?: unknown[], next_cursor?: string, scanned?: number}} Page */
+
+/**
+ * @template Row
  * @typedef {object} ListState
  * @property {string} of  Identifies the path, query and namespace. State from a different list is not displayed.
- * @property {any[]} rows
+ * @property {Row[]} rows
  * @property {PageRef[]} parts
  * @property {string | undefined} next  The cursor of the page after the last row.
  * @property {boolean} ended  Whether the last page has been loaded.
@@ -26,15 +33,16 @@ import { autoRefresh } from "./auto-refresh.js";
  * To find the last row to replace, this function looks up the new page's last row in the list. If
  * that row is not in the list, there is no way to tell where the page ends. All rows after the page
  * are then dropped, and are loaded again when needed.
- * @param {ListState} s
+ * @template Row
+ * @param {ListState<Row>} s
  * @param {PageRef} part
- * @param {any} response
- * @param {{items: string, key: (row: any) => string}} of
- * @returns {ListState}
+ * @param {Page} response
+ * @param {{items: string, key: (row: Row) => string}} of
+ * @returns {ListState<Row>}
  */
 export function mergePage(s, part, response, { items, key }) {
   const { previews } = response; // a brief list of jobs has one for each row
-  const fresh = /** @type {any[]} */ (response[items]).map((row, i) =>
+  const fresh = /** @type {Row[]} */ (response[items]).map((row, i) =>
     previews ? { ...row, preview: previews[i] } : row,
   );
   const keys = s.rows.map(key);
@@ -57,8 +65,9 @@ export function mergePage(s, part, response, { items, key }) {
 }
 
 /**
+ * @template [Row=unknown]
  * @typedef {object} List
- * @property {any[]} rows
+ * @property {Row[]} rows
  * @property {boolean} ended
  * @property {boolean} loading
  * @property {number} scanned
@@ -70,15 +79,17 @@ export function mergePage(s, part, response, { items, key }) {
 
 /**
  * Loads an API list that is paginated with next_cursor, and keeps it up to date.
- * @param {string | null} path  The route to load, or null to load nothing.
- * @param {{items: string, key: (row: any) => string, kind?: string, counts?: string, query?: import("./api.js").ApiRequest["query"], size?: number, every?: number}} options
+ * @template {Path<"GET">} P
+ * @template {ListField<P>} F
+ * @param {P | null} path  The route to load, or null to load nothing.
+ * @param {{items: F, key: (row: RowOf<P, F>) => string, kind?: string, counts?: string, query?: QueryOf<"GET", P>, size?: number, every?: number}} options
  *   items is the response field that holds the rows. kind is the rows' resource kind in the change stream, and
  *   counts is a second kind whose changes also affect them. every is a polling interval, as in useResource.
- * @returns {List}
+ * @returns {List<RowOf<P, F>>}
  */
 export function useList(path, { items, key, kind, counts, query, size = 100, every }) {
   const of = JSON.stringify([path, query, namespace.value]);
-  /** @type {ListState} */
+  /** @type {ListState<RowOf<P, F>>} */
   const none = { of, rows: [], parts: [], next: undefined, ended: false, error: undefined };
   const [shown, set] = useState(none);
   const state = useRef(none);
@@ -97,8 +108,9 @@ export function useList(path, { items, key, kind, counts, query, size = 100, eve
     let spent = 0;
     const load = async (/** @type {PageRef} */ part) => {
       try {
-        const { data, cost } = await getWithCost(path, { ...query, limit: size, cursor: part.cursor }, end.signal);
-        set((state.current = mergePage(state.current, part, data, { items, key })));
+        const pageQuery = { ...query, limit: size, cursor: part.cursor };
+        const { data, cost } = await getWithCost(path, pageQuery, end.signal);
+        set((state.current = mergePage(state.current, part, /** @type {Page} */ (data), { items, key })));
         spent += cost;
       } catch (err) {
         const error = /** @type {import("./api.js").Problem} */ (err);
@@ -110,7 +122,8 @@ export function useList(path, { items, key, kind, counts, query, size = 100, eve
       if (loading || ended || error || !next || end.signal.aborted || seen.current.last < rows.length - size / 4)
         return;
       loading = true;
-      await load({ after: rows.length ? key(rows[rows.length - 1]) : null, cursor: next });
+      const lastRow = rows.at(-1);
+      await load({ after: lastRow ? key(lastRow) : null, cursor: next });
       loading = false;
       await more.current(); // the page may have been short or empty, so check whether another page is needed
     };

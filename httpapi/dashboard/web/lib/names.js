@@ -4,47 +4,52 @@ import { useEffect, useState } from "./ui.js";
 import { hasPermission } from "./access.js";
 import { get } from "./api.js";
 
+/** @import { ResponseOf } from "./routes.js" */
+
 /** The maximum number of names of one kind. */
 const limit = 50;
 
-/**
- * Returns one field of each row in a list, or nothing if the request fails.
- * @param {string} items
- * @param {Record<string, string | number | undefined>} query
- * @returns {Promise<string[]>}
- */
-const load = (items, query, field = "name", path = "/v1/" + items) =>
-  get(path, query).then(
-    (list) => (list[items] ?? []).map((/** @type {any} */ row) => String(row[field])),
-    () => [],
-  );
+const byName = (/** @type {{name: string}} */ row) => row.name;
 
 /**
  * Searches a list that is sorted by name. The search by prefix finds a full name that many others contain.
- * @param {string} items
- * @param {string} [text]
+ * @template {"/v1/types" | "/v1/schedules" | "/v1/workflows"} P
+ * @param {P} path
+ * @param {string | undefined} text
+ * @param {(list: ResponseOf<"GET", P>) => {name: string}[]} rowsOf
  */
-const search = (items, text) => [load(items, { text, limit }), load(items, { prefix: text, limit })];
+const search = (path, text, rowsOf) =>
+  [
+    { text, limit },
+    { prefix: text, limit },
+  ].map(async (query) => rowsOf(await get(path, query)).map(byName));
 
 /** @type {Record<string, (text?: string) => Promise<string[]>[]>} */
 const sources = {
-  queue: () => [load("queues", {})],
-  type: (text) => [load("types", { text }, "type", "/v1/stats"), ...search("types", text)],
-  schedule: (text) => search("schedules", text),
-  workflow: (text) => search("workflows", text),
+  queue: () => [get("/v1/queues").then((list) => list.queues.map(byName))],
+  type: (text) => [
+    get("/v1/stats", { text }).then((stats) => stats.types.map((t) => t.type)),
+    ...search("/v1/types", text, (list) => list.types),
+  ],
+  schedule: (text) => search("/v1/schedules", text, (list) => list.schedules),
+  workflow: (text) => search("/v1/workflows", text, (list) => list.workflows),
   agent: (text = "") =>
-    ["", "*"].map((start) => load("agents", { selector: `id=${text && start + text}*`, limit }, "id")),
-  batch: () => [load("batches", {}, "id")],
+    ["", "*"].map(async (start) => {
+      const { agents } = await get("/v1/agents", { selector: `id=${text && start + text}*`, limit });
+      return agents.map((a) => a.id);
+    }),
+  batch: () => [get("/v1/batches").then((list) => list.batches.map((b) => String(b.id)))],
 };
 
 /**
- * Returns the names of one kind that contain the text, shortest first.
+ * Returns the names of one kind that contain the text, shortest first. A failed request adds no names.
  * @param {string} kind
  * @param {string} text
  */
 export async function findNames(kind, text) {
   if (!/^[\w.:@/-]{0,200}$/.test(text) || !hasPermission("view")) return []; // a narrowed role may not read these lists
-  const found = await Promise.all(sources[kind]?.(text || undefined) ?? []);
+  const searches = sources[kind]?.(text || undefined) ?? [];
+  const found = await Promise.all(searches.map((names) => names.catch(() => [])));
   return [...new Set(found.flat())]
     .filter((name) => name.toLowerCase().includes(text.toLowerCase()))
     .sort((a, b) => a.length - b.length)

@@ -3,6 +3,8 @@
 import { getResponse } from "./api.js";
 import { parseJson } from "./json.js";
 
+/** @import { Path, QueryOf } from "./routes.js" */
+
 /** A stream is reopened after this many milliseconds without data or a keep-alive. */
 const idleTimeout = 15_000;
 
@@ -10,9 +12,11 @@ const idleTimeout = 15_000;
  * Reads a stream until the stream ends or the signal is aborted. After a failure, this function
  * normally reconnects with backoff. A 4xx status stops it permanently, except for 429 (Too Many
  * Requests).
- * @param {string} path
- * @param {import("./api.js").ApiRequest["query"]} query
- * @param {{from?: string, signal: AbortSignal, onMessages: (parts: any[]) => void, onError?: (err: unknown) => void}} options
+ * @template {Path<"GET">} P
+ * @template {{id?: string, end?: unknown}} Message
+ * @param {P} path
+ * @param {QueryOf<"GET", P>} query
+ * @param {{from?: string, signal: AbortSignal, onMessages: (parts: Message[]) => void, onError?: (err: unknown) => void}} options
  *   from is the ID to resume after. onMessages receives each batch of messages. onError receives the error when the
  *   connection fails.
  */
@@ -34,7 +38,7 @@ export async function followNdjson(path, query, { from = "", signal, onMessages,
         if (done) break;
         const lines = (rest + decoder.decode(value, { stream: true })).split("\n");
         rest = lines.pop() ?? "";
-        const parts = lines.filter(Boolean).map(parseJson);
+        const parts = /** @type {Message[]} */ (lines.filter(Boolean).map(parseJson));
         if (!parts.length) continue;
         wait = 500;
         last = parts.findLast((p) => p.id)?.id ?? last;

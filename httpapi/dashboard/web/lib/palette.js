@@ -8,6 +8,8 @@ import { navigate, link } from "./router.js";
 import { useNames } from "./names.js";
 import { mayFollow } from "./link.js";
 
+/** @import { FieldEvent } from "./ui.js" */
+
 let isOpen = false;
 
 export async function openPalette() {
@@ -82,7 +84,7 @@ function Palette({ close }) {
       aria-activedescendant=${found.length ? "palette-" + at : undefined}
       placeholder="Type a command, page, name or job ID…"
       value=${text}
-      onInput=${(/** @type {any} */ e) => {
+      onInput=${(/** @type {FieldEvent} */ e) => {
         setText(e.target.value);
         setAt(0);
       }}

@@ -5,9 +5,12 @@ import { getWithCost, namespace } from "./api.js";
 import { autoRefresh } from "./auto-refresh.js";
 import { affectsSubjects } from "./changes.js";
 
+/** @import { Path, QueryOf, ResponseOf } from "./routes.js" */
+
 /**
+ * @template P
  * @typedef {object} ResourceOptions
- * @property {import("./api.js").ApiRequest["query"]} [query]
+ * @property {QueryOf<"GET", P> | undefined} [query]
  * @property {string[]} [watch]  The subjects whose changes trigger a reload. A subject is a kind, such as
  *   "schedule", or a single resource, such as "job:42".
  * @property {number} [every]  A polling interval in milliseconds, for data that the change stream does not cover.
@@ -16,16 +19,19 @@ import { affectsSubjects } from "./changes.js";
 /**
  * Loads a resource, and reloads it when it changes. The previous data stays available during a
  * reload.
- * @template [T=any]
- * @param {string | null} path  The route to load, or null to load nothing.
- * @param {ResourceOptions} [options]
- * @returns {{data: T | undefined, error: import("./api.js").Problem | undefined, loading: boolean, reload: () => void, invalidate: () => void}}
+ * @template {Path<"GET">} P
+ * @param {P | null} path  The route to load, or null to load nothing.
+ * @param {ResourceOptions<P>} [options]
+ * @returns {{data: ResponseOf<"GET", P> | undefined, error: import("./api.js").Problem | undefined, loading: boolean, reload: () => void, invalidate: () => void}}
  *   Unlike reload, invalidate postpones the request if it is expensive for the node.
  */
 export function useResource(path, { query, watch = [], every } = {}) {
   const key = JSON.stringify([path, query, namespace.value]);
   const [state, set] = useState(
-    /** @type {{key: string, data?: T, error?: import("./api.js").Problem}} */ ({ key: "" }),
+    /** @type {{key: string, data: ResponseOf<"GET", P> | undefined, error?: import("./api.js").Problem}} */ ({
+      key: "",
+      data: undefined,
+    }),
   );
   const refresher = useRef({ again() {}, invalidate() {} });
   useEffect(() => {
@@ -41,7 +47,9 @@ export function useResource(path, { query, watch = [], every } = {}) {
         const error = /** @type {import("./api.js").Problem} */ (err);
         // If the node is temporarily unavailable, keep showing the old data instead of the error.
         // The top bar already shows the age of the data while the page is disconnected.
-        set((old) => (old.key === key && old.data !== undefined && error.temporary ? old : { key, error }));
+        set((old) =>
+          old.key === key && old.data !== undefined && error.temporary ? old : { key, data: undefined, error },
+        );
         return 0;
       }
     };

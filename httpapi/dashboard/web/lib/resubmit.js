@@ -2,16 +2,20 @@
 
 import { templateFields } from "./api_gen.js";
 
+/** @import { Api } from "./api_gen.js" */
+
 /**
  * Returns a submission for a new job with the same settings as an existing job. Only the fields
  * that are allowed in a schedule's job template are copied. The trace context is left out, because
  * it belongs to the request that created the existing job.
- * @param {import("./api_gen.js").Api<"Job">} job
- * @returns {Record<string, any>}
+ * @param {Api<"Job">} job
+ * @returns {Api<"Submission">}
  */
-export const submissionFromJob = (job) =>
-  Object.fromEntries(
+export const submissionFromJob = (job) => ({
+  type: job.type,
+  ...Object.fromEntries(
     Object.entries(job).filter(
       ([name, value]) => templateFields.includes(name) && name !== "traceparent" && value !== "",
     ),
-  );
+  ),
+});

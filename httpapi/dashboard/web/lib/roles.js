@@ -1,9 +1,11 @@
 // Evaluates role bindings in the same way as the Go package internal/auth/access. The result only decides
 // what the dashboard shows, because the node checks every request itself.
 
+/** @import { Api } from "./api_gen.js" */
+
 /**
- * @typedef {{role: string, namespace: string, queues?: string[], types?: string[], workflows?: string[], secrets?: string[]}} Binding
- * @typedef {{identity: string, roles: Binding[], token?: {id: string}}} Principal
+ * @typedef {Api<"RoleBinding">} Binding
+ * @typedef {Api<"WhoAmI">} Principal
  *
  * @typedef {object} Target  What an action applies to. Without any field, it is the whole namespace.
  * @property {string} [queue]

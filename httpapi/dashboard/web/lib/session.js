@@ -1,11 +1,11 @@
 // The user's session.
 
 import { computed, effect, signal } from "./ui.js";
-import { get, unauthorizedCount, send } from "./api.js";
+import { get, request, send, unauthorizedCount } from "./api.js";
 import { backupTime, now } from "./format.js";
 import { toastError } from "./toast.js";
 
-/** @typedef {{signed_in: boolean, name?: string, groups?: string[], permissions: string[], sso: boolean, sso_url?: string, version: string, backup_time?: string}} Session */
+/** @import { Session } from "./routes.js" */
 
 /** The current session, or null until it has loaded. */
 export const session = signal(/** @type {Session | null} */ (null));
@@ -41,12 +41,12 @@ async function loadSession() {
 
 /** @param {string} token */
 export async function signIn(token) {
-  session.value = await send({ method: "PUT", path: "/dashboard/session", body: { token } });
+  session.value = await send(request("PUT", "/dashboard/session", { body: { token } }));
   await loadSession(); // check that the browser accepted the cookie
   if (mustSignIn.value) throw new Error("The browser rejected the session cookie. Connect to the node over HTTPS.");
 }
 
 export async function signOut() {
-  await send({ method: "DELETE", path: "/dashboard/session" }).catch((err) => toastError(err, "Sign out"));
+  await send(request("DELETE", "/dashboard/session")).catch((err) => toastError(err, "Sign out"));
   await loadSession();
 }

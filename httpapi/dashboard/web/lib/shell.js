@@ -21,6 +21,8 @@ import { backupTime, formatDuration, now } from "./format.js";
 import { mayOpen } from "./link.js";
 import { confirmLeave } from "./unsaved.js";
 
+/** @import { FieldEvent } from "./ui.js" */
+
 const menuOpen = signal(false);
 
 const showShortcuts = () =>
@@ -119,7 +121,7 @@ const NotFoundPage = () =>
 
 /** @param {{page: import("./sitemap.js").Page, params: Record<string, string>}} props */
 function PageView({ page, params }) {
-  const [view, setView] = useState(/** @type {{show?: any, error?: Error}} */ ({}));
+  const [view, setView] = useState(/** @type {{show?: unknown, error?: Error}} */ ({}));
   const load = () => {
     page.load().then(
       (m) => setView({ show: m.default }),
@@ -209,16 +211,16 @@ function TopBar() {
 
 function NamespacePicker() {
   const { data } = useResource("/v1/namespaces", { watch: ["namespace"] });
-  const names = data?.namespaces.map((/** @type {any} */ n) => n.name) ?? [namespace.value];
+  const names = data?.namespaces.map((n) => n.name) ?? [namespace.value];
   if (!names.includes(namespace.value)) names.push(namespace.value);
-  const select = (/** @type {any} */ e) => {
+  const select = (/** @type {FieldEvent} */ e) => {
     switchNamespace(e.target.value);
     e.target.value = namespace.value; // the user may have chosen to keep unsaved changes
   };
   return html`<label class="namespace"
     ><span>Namespace</span>
     <select onChange=${select}>
-      ${names.map((/** @type {string} */ n) => html`<option value=${n} selected=${n === namespace.value}>${n}</option>`)}
+      ${names.map((n) => html`<option value=${n} selected=${n === namespace.value}>${n}</option>`)}
     </select>
   </label>`;
 }

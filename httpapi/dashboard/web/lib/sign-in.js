@@ -5,9 +5,11 @@ import { session, signIn } from "./session.js";
 import { currentRoute, link } from "./router.js";
 import { ssoLink } from "./sso.js";
 
+/** @import { FieldEvent } from "./ui.js" */
+
 export function SignIn() {
   const [token, setToken] = useState("");
-  const [error, setError] = useState(/** @type {any} */ (null));
+  const [error, setError] = useState(/** @type {Error | null} */ (null));
   const [busy, setBusy] = useState(false);
   const submit = async (/** @type {Event} */ e) => {
     e.preventDefault();
@@ -15,7 +17,7 @@ export function SignIn() {
     try {
       await signIn(token);
     } catch (err) {
-      setError(err);
+      setError(/** @type {Error} */ (err));
     }
     setBusy(false);
   };
@@ -38,7 +40,7 @@ export function SignIn() {
           aria-invalid=${!!error}
           aria-describedby="token-about"
           value=${token}
-          onInput=${(/** @type {any} */ e) => setToken(e.target.value)}
+          onInput=${(/** @type {FieldEvent} */ e) => setToken(e.target.value)}
         />
         <small id="token-about">${hint}</small>
       </div>

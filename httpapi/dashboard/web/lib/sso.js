@@ -2,6 +2,8 @@
 // one address, which may belong to another node. Session storage is separate for each address, so a
 // sign-in first opens the dashboard at that address, with the query "?sso", and saves the route there.
 
+/** @import { Session } from "./routes.js" */
+
 const storageKey = "orrery.sso-route";
 
 /**
@@ -13,7 +15,7 @@ export const ssoLink = (ssoUrl, hash) => new URL("../?sso" + hash, ssoUrl).href;
 
 /**
  * Saves the route and continues to the identity provider, if the page was opened through ssoLink.
- * @param {import("./session.js").Session | null} session
+ * @param {Session | null} session
  */
 export function continueSso(session) {
   if (location.search !== "?sso") return;

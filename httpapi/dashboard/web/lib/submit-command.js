@@ -2,6 +2,8 @@
 
 import { fieldText } from "./json.js";
 
+/** @import { Api } from "./api_gen.js" */
+
 /** @param {string} field */
 const flagName = (field) => "--" + field.replaceAll("_", "-");
 
@@ -25,7 +27,7 @@ const hasSeparator = (value) =>
 /**
  * Returns the flags for one field, or undefined if the CLI cannot express it.
  * @param {string} field
- * @param {any} value
+ * @param {unknown} value
  * @returns {string[] | undefined}
  */
 function fieldFlags(field, value) {
@@ -64,7 +66,7 @@ function fieldFlags(field, value) {
 /**
  * Returns an object whose `cli` field holds the arguments of the command that submits the job. If
  * any field has no flag, the object is empty, because the command would submit a different job.
- * @param {Record<string, any>} submission
+ * @param {Api<"Submission">} submission
  * @returns {{cli?: string[]}}
  */
 export function submitCommand({ type, ...fields }) {

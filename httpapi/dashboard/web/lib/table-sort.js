@@ -3,7 +3,11 @@
 import { useRef } from "./ui.js";
 import { currentRoute, setQuery } from "./router.js";
 
-/** @typedef {{title: string, sort?: (row: any) => string | number | null | undefined, end?: boolean}} Column */
+/**
+ * The fields of a table's column that affect sorting.
+ * @template [Row=never]
+ * @typedef {{title: string, sort?: (row: Row) => string | number | null | undefined, end?: boolean}} Column
+ */
 
 /** The API returns each list in one order, so the browser must load a whole list to sort it. */
 export const maxSortedRows = 1000;
@@ -21,8 +25,9 @@ export const sortsBy = (column, order = "") => !!column.sort && columnKey(column
 
 /**
  * Returns a sorted copy of the rows. Rows without a value come last in both directions.
- * @param {any[]} rows
- * @param {NonNullable<Column["sort"]>} valueOf
+ * @template Row
+ * @param {Row[]} rows
+ * @param {NonNullable<Column<Row>["sort"]>} valueOf
  * @param {boolean} descending
  */
 function sortRows(rows, valueOf, descending) {
@@ -39,9 +44,10 @@ function sortRows(rows, valueOf, descending) {
 /**
  * Returns the rows to display and the state of the column headers. A paginated list is sorted only
  * when all of its pages have loaded. A list with too many rows keeps the API's order.
+ * @template Row
  * @param {string} param  The URL parameter that holds the order.
- * @param {Column[]} columns
- * @param {any[]} rows
+ * @param {Column<Row>[]} columns
+ * @param {Row[]} rows
  * @param {import("./list.js").List} [list]
  */
 export function useSort(param, columns, rows, list) {

@@ -5,12 +5,16 @@ import { cx, html, useEffect, useId, useRef, useState } from "./ui.js";
 import { ErrorMessage, Loading } from "./components.js";
 import { formatNumber } from "./format.js";
 import { maxSortedRows, useSort } from "./table-sort.js";
+import { fieldOf } from "./json.js";
+
+/** @import { Children } from "./ui.js" */
 
 /**
+ * @template Row
  * @typedef {object} Column
  * @property {string} title
- * @property {(row: any) => any} cell
- * @property {(row: any) => string | number | null | undefined} [sort]  Returns the value to sort by. If it is
+ * @property {(row: Row) => Children} cell
+ * @property {(row: Row) => string | number | null | undefined} [sort]  Returns the value to sort by. If it is
  *   omitted, the column is not sortable.
  * @property {string} [width]  A CSS grid track size, such as "7rem" or "2fr". The default is "1fr".
  * @property {boolean} [end]  Whether to align the content to the end of the cell, as for numbers.
@@ -28,35 +32,48 @@ addEventListener("keydown", (e) => {
   const idle = { ArrowDown: "body, main, a, button", ArrowUp: "body, main", Enter: "body, main" }[e.key];
   if (!idle || [e.defaultPrevented, e.altKey, e.ctrlKey, e.metaKey].includes(true)) return;
   if (!document.activeElement?.matches(idle) || document.querySelector("dialog[open]")) return;
-  const table = document.querySelector("main .table:has(.rows)");
-  if (!(table instanceof HTMLElement)) return;
-  const { top, bottom } = table.getBoundingClientRect();
+  const first = document.querySelector("main .table:has(.rows)");
+  if (!(first instanceof HTMLElement)) return;
+  const { top, bottom } = first.getBoundingClientRect();
   if (bottom < 0 || top > innerHeight) return;
   e.preventDefault();
-  table.focus();
-  table.dispatchEvent(new KeyboardEvent("keydown", { key: e.key }));
+  first.focus();
+  first.dispatchEvent(new KeyboardEvent("keydown", { key: e.key }));
 });
 
-/** @param {Column} c */
+/** @param {Column<never>} c */
 const cellClass = (c) => cx(c.end && "end", c.wide && "wide", c.wide && /^[2-9]fr$/.test(c.width ?? "") && "long");
 
 /** @param {string} [width] */
 const gridTrack = (width = "1fr") => (width.endsWith("fr") ? `minmax(0,${width})` : width);
 
 /**
- * @param {object} props
- * @param {string} props.label  The table's accessible name.
- * @param {Column[]} props.columns
- * @param {any[]} props.rows
- * @param {(row: any) => string} props.rowKey
- * @param {(row: any) => void} [props.onOpen]
- * @param {Set<string>} [props.selected]  The keys of the selected rows. If it is omitted, rows cannot be selected.
- * @param {(selected: Set<string>) => void} [props.onSelect]
- * @param {import("./list.js").List} [props.list]  The source of the rows, if they are paginated.
- * @param {any} [props.empty]  The content to show when there are no rows.
- * @param {string} [props.sortParam]  The URL parameter for the order, if the page has several sortable tables.
+ * @template Row
+ * @typedef {object} TableProps
+ * @property {string} label  The table's accessible name.
+ * @property {Column<Row>[]} columns
+ * @property {Row[]} rows
+ * @property {(row: Row) => string} rowKey
+ * @property {(row: Row) => void} [onOpen]
+ * @property {Set<string>} [selected]  The keys of the selected rows. If it is omitted, rows cannot be selected.
+ * @property {((selected: Set<string>) => void) | undefined} [onSelect]
+ * @property {import("./list.js").List} [list]  The source of the rows, if they are paginated.
+ * @property {Children} [empty]  The content to show when there are no rows.
+ * @property {string} [sortParam]  The URL parameter for the order, if the page has several sortable tables.
  */
-export function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect, list, empty, sortParam }) {
+
+/**
+ * Renders a table. Unlike a tag in a template, this call passes the type of the rows to the columns.
+ * @template {object} Row
+ * @param {TableProps<Row>} props
+ */
+export const table = (props) => html`<${Table} ...${props} />`;
+
+/**
+ * @template {object} Row
+ * @param {TableProps<Row>} props
+ */
+function Table({ label, columns, rows: given, rowKey, onOpen, selected, onSelect, list, empty, sortParam }) {
   const sort = useSort(sortParam ?? "sort", columns, given, list);
   const { rows } = sort;
   const box = useRef(/** @type {HTMLElement | null} */ (null));
@@ -84,7 +101,7 @@ export function Table({ label, columns, rows: given, rowKey, onOpen, selected, o
     else list?.show(Math.floor(view.top / rowHeight), Math.ceil((view.top + view.height) / rowHeight));
   }, [view, given, sort.needsAllRows]);
 
-  const toggle = (/** @type {any} */ row) => {
+  const toggle = (/** @type {Row} */ row) => {
     const next = new Set(selected);
     const key = rowKey(row);
     if (!next.delete(key)) next.add(key);
@@ -102,24 +119,27 @@ export function Table({ label, columns, rows: given, rowKey, onOpen, selected, o
       Home: 0,
       End: rows.length - 1,
     }[e.key];
-    if (to !== undefined && rows.length) {
-      const i = Math.max(0, Math.min(rows.length - 1, to));
-      setActive(rowKey(rows[i]));
+    const i = Math.max(0, Math.min(rows.length - 1, to ?? at));
+    const row = rows[i];
+    if (!row) return;
+    if (to !== undefined) {
+      setActive(rowKey(row));
       const { top, height } = view;
       const head = lineHeight;
       if (i * rowHeight < top) box.current?.scrollTo({ top: i * rowHeight });
       else if ((i + 1) * rowHeight + head > top + height)
         box.current?.scrollTo({ top: (i + 1) * rowHeight + head - height });
-    } else if (e.key === "Enter" && rows.length) onOpen?.(rows[Math.max(0, at)]);
-    else if (e.key === " " && at >= 0 && onSelect) toggle(rows[at]);
+    } else if (e.key === "Enter") onOpen?.(row);
+    else if (e.key === " " && at >= 0 && onSelect) toggle(row);
     else return;
     e.preventDefault();
     e.stopPropagation();
   };
   const tick = selected && onSelect ? "2.2rem " : "";
+  const firstId = fieldOf(rows[0], "id");
   // IDs have 13 or more digits after a restore.
-  const idWidth = `max(5rem, ${String(rows[0]?.id).length * 0.65}rem)`;
-  const track = (/** @type {Column} */ c) => (c.title === "ID" && Number(rows[0]?.id) ? idWidth : gridTrack(c.width));
+  const idWidth = `max(5rem, ${String(firstId).length * 0.65}rem)`;
+  const track = (/** @type {Column<Row>} */ c) => (c.title === "ID" && Number(firstId) ? idWidth : gridTrack(c.width));
   const style = {
     "--tracks": tick + columns.map(track).join(" "),
   };
@@ -128,7 +148,7 @@ export function Table({ label, columns, rows: given, rowKey, onOpen, selected, o
     ((list?.loading || sort.loading) && html`<${Loading} />`) ||
     (!rows.length && html`<div class="empty">${list && !list.ended ? "Searching…" : (empty ?? "No results.")}</div>`);
   const activeAt = rows.findIndex((r) => rowKey(r) === active);
-  const header = (/** @type {Column} */ c) =>
+  const header = (/** @type {Column<Row>} */ c) =>
     html`<span role="columnheader" aria-sort=${sort.direction(c)} class=${cx(c.end && "end", c.wide && "wide")}>
       ${c.sort ? html`<button type="button" class="sort" aria-label=${"Sort by " + c.title} onClick=${() => sort.toggle(c)}>${c.title}</button>` : c.title}
     </span>`;

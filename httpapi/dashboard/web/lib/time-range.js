@@ -5,6 +5,8 @@ import { openDialog } from "./dialog.js";
 import { clusterNow, formatPeriod, parseDuration } from "./format.js";
 import { currentRoute, setQuery } from "./router.js";
 
+/** @import { FieldEvent } from "./ui.js" */
+
 const presets = { "1h": "1 hour", "6h": "6 hours", "24h": "24 hours", "7d": "7 days", "30d": "30 days" };
 const maxRangeDuration = parseDuration("30d");
 
@@ -86,7 +88,7 @@ function RangeForm({ close }) {
           <input
             type="datetime-local"
             value=${value}
-            onInput=${(/** @type {any} */ e) => setText({ ...text, [name]: e.target.value })}
+            onInput=${(/** @type {FieldEvent} */ e) => setText({ ...text, [name]: e.target.value })}
           />
         </label>`,
     )}

@@ -4,11 +4,13 @@
 import { html, signal } from "./ui.js";
 import { Icon } from "./icons.js";
 
+/** @import { Children } from "./ui.js" */
+
 /**
  * @typedef {object} Toast
- * @property {any} text
+ * @property {Children} text
  * @property {"done" | "error" | "busy"} [kind]
- * @property {any} [detail]
+ * @property {Children} [detail]
  * @property {number} [progress]  The completed fraction, from 0 to 1.
  * @property {{label: string, run: () => void}} [action]  An optional button, such as Undo, Stop or View.
  */

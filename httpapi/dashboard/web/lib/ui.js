@@ -5,15 +5,17 @@ import htm from "../vendor/htm.mjs";
 
 /** @typedef {import("../vendor/preact.mjs").ComponentChildren} Children */
 
-export { render };
+/** @typedef {Event & {target: HTMLInputElement}} FieldEvent  An event of a form control. */
+
+export { h, render };
 export { useEffect, useErrorBoundary, useLayoutEffect, useMemo, useRef, useState, useId } from "../vendor/hooks.mjs";
 export { batch, computed, effect, signal, untracked, useComputed, useSignal } from "../vendor/signals.mjs";
 
 /**
  * Creates elements from a template, as in html`<b class=${c}>${text}</b>`. Interpolated strings are
- * never parsed as HTML.
+ * never parsed as HTML. The type checker cannot see the props in a template, as it can in h(Component, props).
  */
-export const html = /** @type {(parts: TemplateStringsArray, ...values: unknown[]) => any} */ (htm.bind(h));
+export const html = /** @type {(parts: TemplateStringsArray, ...values: unknown[]) => Children} */ (htm.bind(h));
 
 /**
  * Joins CSS class names, skipping falsy values.

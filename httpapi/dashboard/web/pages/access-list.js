@@ -5,18 +5,23 @@ import { CopyableCommand } from "../lib/action.js";
 import { ErrorMessage, Loading } from "../lib/components.js";
 import { openDialog } from "../lib/dialog.js";
 
+/** @import { Children } from "../lib/ui.js" */
+
 /** How often these pages reload, in milliseconds. The change stream does not cover all of their data. */
 export const pollInterval = 5000;
 
 /**
  * Renders a paginated list whose rows wrap, so that each row can have its own buttons.
- * @param {{list: import("../lib/list.js").List, empty: string, children: (row: any) => any}} props
+ * @template Row
+ * @param {import("../lib/list.js").List<Row>} list
+ * @param {string} empty  The text to show if there are no rows.
+ * @param {(row: Row) => Children} render
  */
-export const ItemList = ({ list, empty, children }) =>
+export const itemList = (list, empty, render) =>
   html`${list.error && html`<${ErrorMessage} error=${list.error} retry=${list.reload} />`}
     ${list.loading && html`<${Loading} />`} ${list.ended && !list.rows.length && html`<p class="dim">${empty}</p>`}
     <ul class="items">
-      ${list.rows.map((row) => children(row))}
+      ${list.rows.map(render)}
     </ul>
     ${
       !list.ended &&
@@ -52,7 +57,10 @@ export const patternList = (title, description) => ({ type: "array", items: { ty
 
 /**
  * Removes the blank lines from the lists in a form's value.
- * @param {Record<string, any>} value
+ * @template {object} T
+ * @param {T} value
  */
 export const withoutBlankLines = (value) =>
-  Object.fromEntries(Object.entries(value).map(([k, v]) => [k, Array.isArray(v) ? v.filter(Boolean) : v]));
+  /** @type {T} */ (
+    Object.fromEntries(Object.entries(value).map(([k, v]) => [k, Array.isArray(v) ? v.filter(Boolean) : v]))
+  );

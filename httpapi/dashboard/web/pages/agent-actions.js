@@ -1,16 +1,18 @@
 // Actions on a single agent, or on all agents that match a selector.
 
 import { performAction } from "../lib/action.js";
-import { cliFlags, path, send } from "../lib/api.js";
+import { cliFlags, path, request, send } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { navigate, link } from "../lib/router.js";
 import { toastError, toast } from "../lib/toast.js";
 import { formatCount } from "../lib/format.js";
 
+/** @import { ApiRequest } from "../lib/routes.js" */
 /** @import { Api } from "../lib/api_gen.js" */
 
 /** @typedef {import("../lib/action.js").Action} Action */
 
+/** @type {{verb: "cordon" | "uncordon" | "drain" | "restart" | "shutdown", label: string, will: string, waits?: boolean, danger?: boolean}[]} */
 const agentCommands = [
   { verb: "cordon", label: "Cordon", will: "receive no new jobs. Running jobs will continue" },
   { verb: "uncordon", label: "Uncordon", will: "receive jobs again" },
@@ -37,7 +39,7 @@ const timeoutField = {
  * Asks the user to confirm an agent command, and then sends it.
  * @param {(typeof agentCommands)[number]} command
  * @param {string} target
- * @param {import("../lib/api.js").ApiRequest} call
+ * @param {ApiRequest} call
  * @param {string[]} cli
  */
 async function confirmAndSend({ verb, label, will, waits }, target, call, cli) {
@@ -49,7 +51,7 @@ async function confirmAndSend({ verb, label, will, waits }, target, call, cli) {
     text,
     schema: { properties: { reason: reasonField, ...options } },
     yes: label,
-    call: (body) => ({ ...call, body }),
+    call: (/** @type {Api<"CordonRequest"> | Api<"AgentStopRequest">} */ body) => ({ ...call, body }),
     cli: (body) => [...cli, ...cliFlags(body)],
   });
   if (response !== undefined) toast({ text });
@@ -58,15 +60,14 @@ async function confirmAndSend({ verb, label, will, waits }, target, call, cli) {
 /** @param {Api<"Agent">} agent */
 export const isConnected = (agent) => agent.status === "ready" || agent.status === "draining";
 
-/** @param {any} a @returns {(Action | false)[]} */
+/** @param {Api<"Agent">} a @returns {(Action | false)[]} */
 export function agentActions(a) {
-  const at = path`/v1/agents/${a.id}`;
   const offered = agentCommands.filter(
     (v) => v.verb !== (a.cordoned ? "cordon" : "uncordon") && !(v.waits && a.status === "left"),
   );
   return [
     ...offered.map((v) => {
-      const call = { method: "POST", path: `${at}/${v.verb}` };
+      const call = request("POST", path(`/v1/agents/{id}/${v.verb}`, a.id));
       const cli = ["agent", v.verb, a.id];
       return { ...v, needs: "operate", call, cli, run: () => void confirmAndSend(v, a.id, call, cli) };
     }),
@@ -74,7 +75,7 @@ export function agentActions(a) {
       label: "Remove",
       needs: "operate",
       danger: true,
-      call: { method: "DELETE", path: at },
+      call: request("DELETE", path("/v1/agents/{id}", a.id)),
       cli: ["agent", "rm", a.id],
       done: `Agent ${a.id} removed`,
       then: () => navigate(link("agents")),
@@ -90,7 +91,7 @@ export function agentActions(a) {
  */
 export const bulkAgentActions = (selector) =>
   agentCommands.map((v) => {
-    const call = { method: "POST", path: "/v1/agents/" + v.verb, query: { selector } };
+    const call = request("POST", `/v1/agents/${v.verb}`, { query: { selector } });
     const cli = ["agent", v.verb, "--selector", selector];
     const run = async () => {
       const { agents } = await send({ ...call, query: { selector, dry_run: true } });

@@ -2,7 +2,7 @@
 
 import { html, useState } from "../lib/ui.js";
 import { showCommands } from "../lib/action.js";
-import { cliFlags, path, send } from "../lib/api.js";
+import { cliFlags, path, request, send } from "../lib/api.js";
 import { SchemaOrJsonField } from "../lib/form-dialog.js";
 import { initialValue } from "../lib/form.js";
 import { JsonView } from "../lib/json-view.js";
@@ -10,6 +10,10 @@ import { useResource } from "../lib/resource.js";
 import { hasPermission } from "../lib/access.js";
 import { Card, ErrorMessage, StateBadge } from "../lib/components.js";
 import { formatDuration, formatNumber } from "../lib/format.js";
+import { fieldOf } from "../lib/json.js";
+
+/** @import { Api } from "../lib/api_gen.js" */
+/** @import { FieldEvent } from "../lib/ui.js" */
 
 /** @param {string} type */
 export const mayCall = (type) => hasPermission("submit", { type, call: true });
@@ -21,21 +25,19 @@ export const mayCall = (type) => hasPermission("submit", { type, call: true });
 export function CallForm({ types: offered, total, first, selector }) {
   const types = offered.filter(mayCall);
   const [type, setType] = useState(types.includes("exec") ? "exec" : (types[0] ?? ""));
-  const [payload, setPayload] = useState(/** @type {any} */ (type === "exec" ? { argv: ["uptime"] } : undefined));
-  const [result, setResult] = useState(/** @type {any} */ (null));
+  const [payload, setPayload] = useState(/** @type {unknown} */ (type === "exec" ? { argv: ["uptime"] } : undefined));
+  const [result, setResult] = useState(/** @type {Api<"CallResult"> | null} */ (null));
   const [problem, setProblem] = useState(/** @type {import("../lib/api.js").Problem | null} */ (null));
   const [busy, setBusy] = useState(false);
   const schema = useResource(type ? "/v1/types" : null, { query: { prefix: type } }).data?.types.find(
-    (/** @type {any} */ t) => t.name === type,
+    (t) => t.name === type,
   )?.schema;
   if (!types.length) return null;
   const body = payload ?? (schema && initialValue(schema));
-  const call = {
-    method: "POST",
-    path: path`/v1/call/${type}`,
+  const call = request("POST", path("/v1/call/{type}", type), {
     query: { selector, timeout: "30s", target: "all" },
     body: body ?? null,
-  };
+  });
   const submit = async (/** @type {Event} */ e) => {
     e.preventDefault();
     setBusy(true);
@@ -53,7 +55,7 @@ export function CallForm({ types: offered, total, first, selector }) {
         <label class="field">
           <span>Type</span>
           <select
-            onChange=${(/** @type {any} */ e) => {
+            onChange=${(/** @type {FieldEvent} */ e) => {
               setType(e.target.value);
               setPayload(undefined);
             }}
@@ -73,16 +75,14 @@ export function CallForm({ types: offered, total, first, selector }) {
       result &&
       html`<div class="cards" role="status">
         ${result.replies.map(
-          (/** @type {any} */ a) =>
+          (a) =>
             html`<${Card} key=${a.agent} title=${a.agent} actions=${html`<small>${formatDuration(a.duration_ms)}</small> <${StateBadge} of=${a.outcome} />`}>
               <${CallOutput} of=${a} />
             </>`,
         )}
         ${result.targets
-          .filter((/** @type {any} */ t) => !result.replies.some((/** @type {any} */ a) => a.agent === t.agent))
-          .map(
-            (/** @type {any} */ t) => html`<${Card} key=${t.agent} title=${t.agent}><p>${t.status}: ${t.reason}</p></>`,
-          )}
+          .filter((t) => !result.replies.some((a) => a.agent === t.agent))
+          .map((t) => html`<${Card} key=${t.agent} title=${t.agent}><p>${t.status}: ${t.reason}</p></>`)}
       </div>`
     }`;
 }
@@ -90,14 +90,18 @@ export function CallForm({ types: offered, total, first, selector }) {
 /**
  * Renders one agent's reply. If the result is the output of a command, it is shown as plain text.
  * Any other result is shown as JSON.
- * @param {{of: any}} props
+ * @param {{of: Api<"CallReply">}} props
  */
 function CallOutput({ of: { result, result_bytes: base64, error } }) {
   if (error) return html`<pre class="step-error">${error.message}</pre>`;
-  const stdout = result?.stdout ?? result?.stdout_truncated;
+  const stdout = fieldOf(result, "stdout") ?? fieldOf(result, "stdout_truncated");
   if (typeof stdout === "string") {
-    return html`<pre class="step-log" tabindex="0">${stdout}<span class="wrong">${result.stderr}</span></pre>
-      ${result.exit_code > 0 && html`<p class="wrong">Exit code ${result.exit_code}</p>`}`;
+    const exitCode = Number(fieldOf(result, "exit_code"));
+    return html`<pre
+        class="step-log"
+        tabindex="0"
+      >${stdout}<span class="wrong">${fieldOf(result, "stderr")}</span></pre>
+      ${exitCode > 0 && html`<p class="wrong">Exit code ${exitCode}</p>`}`;
   }
   return html`<${JsonView} value=${base64 ? { base64 } : (result ?? null)} />`;
 }

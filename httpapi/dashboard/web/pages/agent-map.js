@@ -6,18 +6,17 @@ import { link } from "../lib/router.js";
 import { Card } from "../lib/components.js";
 import { formatCount, formatNumber } from "../lib/format.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /** Tiles show agent IDs only if at most this many agents match the selector. */
 const maxNamedTiles = 60;
 
-/**
- * @param {{fleet: any, by: string, color: string, selector: string}} props  fleet is the response of GET
- *   /v1/agent-groups.
- */
+/** @param {{fleet: Api<"AgentGroups">, by: string, color: string, selector: string}} props */
 export function AgentMap({ fleet, by, color, selector }) {
   if (!fleet.total) return html`<div class="empty">No agents match the selector.</div>`;
   const top = Math.max(1, fleet.max);
   return html`<div class="cards">
-    ${fleet.groups.map((/** @type {any} */ { name, count: size, offline, mean, agents }) => {
+    ${fleet.groups.map(({ name, count: size, offline, mean, agents }) => {
       const value = /[,|*"]/.test(name) ? JSON.stringify(name) : name;
       const select = by === "status" || !name ? selector : [selector, `${by}=${value}`].filter(Boolean).join(",");
       return html`<${Card}
@@ -26,7 +25,7 @@ export function AgentMap({ fleet, by, color, selector }) {
         actions=${html`<small>${formatCount(size, "agent")}, ${offline > 0 && `${formatNumber(offline)} offline, `}${formatGauge(mean, color)} on average</small>`}
       >
         <div class="tiles">
-          ${agents.map((/** @type {any} */ a) => html`<${Tile} key=${a.id} agent=${a} color=${color} top=${top} named=${fleet.total <= maxNamedTiles} />`)}
+          ${agents.map((a) => html`<${Tile} key=${a.id} agent=${a} color=${color} top=${top} named=${fleet.total <= maxNamedTiles} />`)}
           ${size > agents.length && html`<small>and ${formatNumber(size - agents.length)} more</small>`}
         </div>
       </>`;
@@ -41,7 +40,7 @@ const formatGauge = (value, color) =>
     ? Math.round(value * 100) + "% busy"
     : `${color} ${value >= 100 ? formatNumber(value) : value.toFixed(2).replace(/\.?0+$/, "")}`;
 
-/** @param {{agent: any, color: string, top: number, named: boolean}} props */
+/** @param {{agent: Api<"AgentValue">, color: string, top: number, named: boolean}} props */
 function Tile({ agent: a, color, top, named }) {
   const { value, state } = a;
   const away = state === "lost" || state === "disconnected" || state === "left";

@@ -1,14 +1,14 @@
 // The agent page: an agent's load, capabilities, twin, history and actions.
 
-import { html } from "../lib/ui.js";
+import { h, html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { path } from "../lib/api.js";
+import { path, request } from "../lib/api.js";
 import { withTerm } from "../lib/filter-syntax.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
-import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
+import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
 import { Time, formatCount, formatNumber } from "../lib/format.js";
 import { agentActions, isConnected } from "./agent-actions.js";
@@ -19,8 +19,8 @@ import { CallForm } from "./agent-call.js";
 /** @param {{params: Record<string, string>}} props */
 export default function Agent({ params }) {
   const id = params["id"] ?? "";
-  const agent = useResource(path`/v1/agents/${id}`, { watch: ["agent:" + id], every: 5000 });
-  return html`<${Loaded} of=${agent}>${(/** @type {any} */ a) => html`<${AgentDetails} agent=${a} />`}</>`;
+  const agent = useResource(path("/v1/agents/{id}", id), { watch: ["agent:" + id], every: 5000 });
+  return loaded(agent, (a) => h(AgentDetails, { agent: a }));
 }
 
 /** @param {{agent: Api<"Agent">}} props */
@@ -55,10 +55,7 @@ function AgentDetails({ agent: a }) {
       <${Card} title="Details">
         <${DetailList}
           of=${[
-            [
-              "Job types",
-              a.capabilities.map((/** @type {any} */ c) => c.type + (c.version ? "@" + c.version : "")).join(", "),
-            ],
+            ["Job types", a.capabilities.map((c) => c.type + (c.version ? "@" + c.version : "")).join(", ")],
             ...a.capabilities.filter((c) => c.pin).map(pinnedJobsRow),
             ["Queues", a.queues.join(", ")],
             ["Version", a.version],
@@ -71,7 +68,7 @@ function AgentDetails({ agent: a }) {
     </div>
     <${Twin} id=${a.id} />
     <${History} id=${a.id} />
-    ${!gone && html`<${CallForm} types=${a.capabilities.map((/** @type {any} */ c) => c.type).sort()} total=${1} first=${a.id} selector=${"id=" + (/[,|*"]/.test(a.id) ? JSON.stringify(a.id) : a.id)} />`}`;
+    ${!gone && html`<${CallForm} types=${a.capabilities.map((c) => c.type).sort()} total=${1} first=${a.id} selector=${"id=" + (/[,|*"]/.test(a.id) ? JSON.stringify(a.id) : a.id)} />`}`;
 }
 
 /** @param {Api<"Capability">} handler */
@@ -85,18 +82,21 @@ function pinnedJobsRow({ type, version = "" }) {
  * @param {{id: string}} props
  */
 function History({ id }) {
-  const history = useResource(path`/v1/agents/${id}/history`, { watch: ["agent:" + id] });
-  const line = (/** @type {any} */ c) =>
+  const history = useResource(path("/v1/agents/{id}/history", id), { watch: ["agent:" + id] });
+  const line = (/** @type {Api<"AgentChange">} */ c) =>
     html`<li>
       <${StateBadge} of=${c.event} />
       <span class="text" title=${c.detail}>${c.detail ?? c.node}</span>
       <small>${c.by && `${c.by}, `}<${Time} at=${c.at} ago /></small>
     </li>`;
   return html`<${Card} title="History">
-    <${Loaded} of=${history}>${(/** @type {any} */ h) =>
-      html`<ul class="items">
-        ${h.changes.toReversed().map(line)}
-      </ul>`}</>
+    ${loaded(
+      history,
+      (h) =>
+        html`<ul class="items">
+          ${h.changes.toReversed().map(line)}
+        </ul>`,
+    )}
   </>`;
 }
 
@@ -105,8 +105,9 @@ function History({ id }) {
  * @param {{id: string}} props
  */
 function Twin({ id }) {
-  const at = path`/v1/agents/${id}/twin`;
-  const { data: twin, reload } = useResource(at, { watch: ["twin:" + id, "agent:" + id] });
+  const { data: twin, reload } = useResource(path("/v1/agents/{id}/twin", id), {
+    watch: ["twin:" + id, "agent:" + id],
+  });
   const edit = async () => {
     const { desired } = twin ?? {};
     const response = await openFormDialog({
@@ -116,12 +117,11 @@ function Twin({ id }) {
       value: desired?.state ?? {},
       yes: "Save",
       cli: (value) => ["twin", "set", id, "--replace", JSON.stringify(value ?? {})],
-      call: (value) => ({
-        method: "PUT",
-        path: at + "/desired",
-        body: value ?? {},
-        headers: desired?.version ? { "If-Match": `"${desired.version}"` } : {},
-      }),
+      call: (value) =>
+        request("PUT", path("/v1/agents/{id}/twin/desired", id), {
+          body: value ?? {},
+          headers: desired?.version ? { "If-Match": `"${desired.version}"` } : {},
+        }),
     });
     if (response) toast({ text: `Desired state of ${id} saved` });
     reload();
@@ -129,7 +129,7 @@ function Twin({ id }) {
   const change = {
     label: "Set desired state",
     needs: "operate",
-    call: { method: "PUT", path: at + "/desired", body: {} },
+    call: request("PUT", path("/v1/agents/{id}/twin/desired", id), { body: {} }),
     cli: ["twin", "set", id, "FIELD=VALUE"],
     run: () => void edit(),
   };

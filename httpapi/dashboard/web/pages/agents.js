@@ -7,13 +7,16 @@ import { Icon } from "../lib/icons.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link, setQuery } from "../lib/router.js";
-import { PageHeader, Loaded, StateBadge } from "../lib/components.js";
-import { Table } from "../lib/table.js";
+import { PageHeader, loaded, StateBadge } from "../lib/components.js";
+import { table } from "../lib/table.js";
 import { Time, formatCount, formatNumber } from "../lib/format.js";
 import { bulkAgentActions } from "./agent-actions.js";
 import { CallForm, mayCall } from "./agent-call.js";
 import { AgentMap } from "./agent-map.js";
 import { cliCommand } from "../lib/api.js";
+
+/** @import { Api } from "../lib/api_gen.js" */
+/** @import { FieldEvent } from "../lib/ui.js" */
 
 /** @param {{query: Record<string, string>}} props */
 export default function Agents({ query }) {
@@ -30,7 +33,7 @@ export default function Agents({ query }) {
     <form
       class="bar"
       role="search"
-      onSubmit=${(/** @type {any} */ e) => {
+      onSubmit=${(/** @type {Event & {target: {elements: {select: HTMLInputElement}}}} */ e) => {
         e.preventDefault();
         setQuery({ select: e.target.elements.select.value.trim() });
       }}
@@ -45,28 +48,27 @@ export default function Agents({ query }) {
           autocomplete="off"
           placeholder="env=prod,labels.disk>=200 …"
           value=${typed}
-          onInput=${(/** @type {any} */ e) => setTyped(e.target.value)}
-          onBlur=${(/** @type {any} */ e) => setQuery({ select: e.target.value.trim() })}
+          onInput=${(/** @type {FieldEvent} */ e) => setTyped(e.target.value)}
+          onBlur=${(/** @type {FieldEvent} */ e) => setQuery({ select: e.target.value.trim() })}
         />
       </div>
     </form>
-    <${Loaded} of=${agents}>
-      ${(/** @type {any} */ all) =>
-        all.total || selector
-          ? html`<${AgentViews} fleet=${all} query=${query} selector=${selector} />`
-          : html`<div class="empty">
-              <p>No agents have connected yet. To start one, run:</p>
-              <code>${cliCommand("agent", "start", "--addr", location.origin)}</code>
-            </div>`}
-    </>`;
+    ${loaded(agents, (all) =>
+      all.total || selector
+        ? html`<${AgentViews} fleet=${all} query=${query} selector=${selector} />`
+        : html`<div class="empty">
+            <p>No agents have connected yet. To start one, run:</p>
+            <code>${cliCommand("agent", "start", "--addr", location.origin)}</code>
+          </div>`,
+    )}`;
 }
 
-/** @param {{fleet: any, query: Record<string, string>, selector: string}} props */
+/** @param {{fleet: Api<"AgentGroups">, query: Record<string, string>, selector: string}} props */
 function AgentViews({ fleet, query, selector }) {
   const by = query["by"] ?? "group";
   const color = query["color"] ?? "busy";
   const view = query["view"] ?? "map";
-  const pick = (/** @type {string} */ name) => (/** @type {any} */ e) => setQuery({ [name]: e.target.value });
+  const pick = (/** @type {string} */ name) => (/** @type {FieldEvent} */ e) => setQuery({ [name]: e.target.value });
   const option = (/** @type {string} */ value, /** @type {string} */ now) =>
     html`<option value=${value} selected=${value === now}>${value}</option>`;
   return html`<div class="bar tabs">
@@ -91,7 +93,7 @@ function AgentViews({ fleet, query, selector }) {
     </div>
     ${view === "map" && html`<${AgentMap} fleet=${fleet} by=${by} color=${color} selector=${selector} />`}
     ${view === "list" && html`<${AgentTable} selector=${selector} />`}
-    ${view === "call" && html`<${CallForm} types=${fleet.types} total=${fleet.total} first=${fleet.groups[0]?.agents[0].id} selector=${selector} />`}`;
+    ${view === "call" && html`<${CallForm} types=${fleet.types} total=${fleet.total} first=${fleet.groups[0]?.agents[0]?.id} selector=${selector} />`}`;
 }
 
 /** @param {{selector: string}} props */
@@ -103,63 +105,62 @@ function AgentTable({ selector }) {
     query: { selector },
     every: 5000,
   });
-  return html`<${Table}
-    label="Agents"
-    list=${list}
-    rows=${list.rows}
-    rowKey=${(/** @type {any} */ a) => a.id}
-    onOpen=${(/** @type {any} */ a) => navigate(link(["agents", a.id]))}
-    empty="No agents match the selector."
-    columns=${[
+  return table({
+    label: "Agents",
+    list,
+    rows: list.rows,
+    rowKey: (a) => a.id,
+    onOpen: (a) => navigate(link(["agents", a.id])),
+    empty: "No agents match the selector.",
+    columns: [
       {
         title: "ID",
-        sort: (/** @type {any} */ a) => a.id,
+        sort: (a) => a.id,
         width: "2fr",
-        cell: (/** @type {any} */ a) => html`<a href=${link(["agents", a.id])}>${a.id}</a>`,
+        cell: (a) => html`<a href=${link(["agents", a.id])}>${a.id}</a>`,
       },
       {
         title: "Status",
-        sort: (/** @type {any} */ a) => a.state,
+        sort: (a) => a.state,
         width: "7rem",
-        cell: (/** @type {any} */ a) => html`<${StateBadge} of=${a.state} />`,
+        cell: (a) => html`<${StateBadge} of=${a.state} />`,
       },
       {
         title: "Busy",
-        sort: (/** @type {any} */ a) => a.load && a.load.held - a.load.waiting,
+        sort: (a) => a.load && a.load.held - a.load.waiting,
         width: "4.5rem",
         end: true,
-        cell: (/** @type {any} */ a) =>
-          `${formatNumber(a.load && a.load.held - a.load.waiting)}/${formatNumber(a.slots)}`,
+        cell: (a) => `${formatNumber(a.load && a.load.held - a.load.waiting)}/${formatNumber(a.slots)}`,
       },
       {
         title: "Group",
-        sort: (/** @type {any} */ a) => a.group,
+        sort: (a) => a.group,
         width: "1fr",
         wide: true,
-        cell: (/** @type {any} */ a) => a.group,
+        cell: (a) => a.group,
       },
       {
         title: "Node",
-        sort: (/** @type {any} */ a) => a.node,
+        sort: (a) => a.node,
         width: "1fr",
         wide: true,
-        cell: (/** @type {any} */ a) => a.node,
+        cell: (a) => a.node,
       },
       {
         title: "Version",
-        sort: (/** @type {any} */ a) => a.version,
+        sort: (a) => a.version,
         width: "1fr",
         wide: true,
-        cell: (/** @type {any} */ a) => a.version,
+        cell: (a) => a.version,
       },
       {
         title: "Since",
-        sort: (/** @type {any} */ a) => Date.parse(a.disconnected_at ?? a.connected_at),
+        sort: (a) => Date.parse(a.disconnected_at ?? a.connected_at),
         width: "7rem",
         wide: true,
         end: true,
-        cell: (/** @type {any} */ a) => html`<${Time} at=${a.disconnected_at ?? a.connected_at} ago />`,
+        cell: (a) => html`<${Time} at=${a.disconnected_at ?? a.connected_at} ago />`,
       },
-    ]}
-  />`;
+    ],
+  });
 }

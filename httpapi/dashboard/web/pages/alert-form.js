@@ -1,7 +1,7 @@
 // The form that creates or edits an alert, and the actions that open it.
 
 import { hasPermission } from "../lib/access.js";
-import { cliFlags, get, path } from "../lib/api.js";
+import { cliFlags, get, path, request } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { schemaOf } from "../lib/openapi.js";
 import { link, navigate } from "../lib/router.js";
@@ -9,7 +9,11 @@ import { toast, toastError } from "../lib/toast.js";
 import { withoutBlankLines } from "./access-list.js";
 import { editChannel } from "./channel-form.js";
 
-/** @typedef {import("../lib/api_gen.js").Api<"Alert">} Alert */
+/** @import { Api } from "../lib/api_gen.js" */
+/** @import { Draft } from "../lib/routes.js" */
+
+/** @typedef {Api<"Alert">} Alert */
+/** @typedef {Draft<Api<"AlertSpec"> & {name?: string}>} FormValue */
 
 /** The titles of an alert's settings, in the order in which they are shown. */
 export const alertFields = {
@@ -31,53 +35,56 @@ export const alertFields = {
   run_as: "Run as",
 };
 
+/** Only administrators can keep another identity. */
+const isEditable = (/** @type {string} */ field) =>
+  field in alertFields && (field !== "run_as" || hasPermission("admin"));
+
 /**
- * Returns the fields of an alert that the user may send back. Only administrators can keep another identity.
- * @param {object} alert
+ * Returns the fields of an alert that the user may send back.
+ * @param {FormValue} alert
+ * @returns {Draft<Api<"AlertSpec">>}
  */
 const specOf = (alert) =>
-  withoutBlankLines(
-    Object.fromEntries(
-      Object.entries(alert).filter(([k]) => k in alertFields && (k !== "run_as" || hasPermission("admin"))),
-    ),
-  );
+  withoutBlankLines({
+    channel: alert.channel,
+    ...Object.fromEntries(Object.entries(alert).filter(([field]) => isEditable(field))),
+  });
 
-/** @param {Record<string, any>} alert */
-const request = (alert) => ({ method: "PUT", path: path`/v1/alerts/${alert["name"] ?? "NAME"}`, body: specOf(alert) });
+/** @param {FormValue} alert */
+const saveRequest = (alert) => request("PUT", path("/v1/alerts/{name}", alert.name ?? "NAME"), { body: specOf(alert) });
 
-/** @param {Record<string, any>} alert */
+/** @param {FormValue} alert */
 function command(alert) {
   const { conditions, events, custom_events, all_namespaces, ...rest } = specOf(alert);
   const lists = { condition: conditions?.join(), event: events?.join(), custom_event: custom_events?.join() };
   return [
     "alert",
     "set",
-    alert["name"] ?? "NAME",
+    alert.name ?? "NAME",
     ...cliFlags({ ...rest, ...lists }),
     ...(all_namespaces ? ["--all-namespaces"] : []),
   ];
 }
 
-/** @param {"alerts" | "channels"} kind */
-const namesOf = async (kind) => (await get("/v1/" + kind))[kind].map((/** @type {{name: string}} */ x) => x.name);
+const channelNames = async () => (await get("/v1/channels")).channels.map((c) => c.name);
 
 /**
  * Opens the form. If the namespace has no channel, the user creates one first.
- * @param {{title: string, text: string, value: Record<string, any>, isNew: boolean, fields?: string[]}} form
+ * @param {{title: string, text: string, value: Partial<FormValue>, isNew: boolean, fields?: string[]}} form
  */
-async function openAlertForm({ title, text, value, isNew, fields = Object.keys(specOf(alertFields)) }) {
-  let channels = await namesOf("channels");
+async function openAlertForm({ title, text, value, isNew, fields = Object.keys(alertFields).filter(isEditable) }) {
+  let channels = await channelNames();
   if (!channels.length) {
     if (!(await editChannel())) return;
-    channels = await namesOf("channels");
+    channels = await channelNames();
   }
-  const { properties: documented } = await schemaOf("AlertSpec");
-  documented.channel.enum = channels;
+  const { properties: documented = {} } = await schemaOf("AlertSpec");
+  documented["channel"] = { ...documented["channel"], enum: channels };
   const shown = Object.entries(alertFields)
     .filter(([k]) => fields.includes(k) && (k !== "all_namespaces" || hasPermission("operate", { cluster: true })))
     .map(([k, title]) => [k, { ...documented[k], title, examples: [] }]);
   // run_as cannot name a token from a token file, so the alert runs as the user who saves it.
-  if (value["run_as"]?.startsWith("file:")) value = { ...value, run_as: undefined };
+  if (value.run_as?.startsWith("file:")) value = { ...value, run_as: undefined };
   const saved = await openFormDialog({
     title,
     text,
@@ -89,9 +96,10 @@ async function openAlertForm({ title, text, value, isNew, fields = Object.keys(s
     value: { ...(channels.length === 1 && { channel: channels[0] }), ...value },
     yes: "Save",
     prepare: async ({ name }) => {
-      if (isNew && (await namesOf("alerts")).includes(name)) throw new Error(`The alert ${name} already exists.`);
+      if (isNew && (await get("/v1/alerts")).alerts.some((a) => a.name === name))
+        throw new Error(`The alert ${name} already exists.`);
     },
-    call: request,
+    call: saveRequest,
     cli: command,
   });
   if (saved)
@@ -103,14 +111,14 @@ async function openAlertForm({ title, text, value, isNew, fields = Object.keys(s
 
 /**
  * @param {string} label
- * @param {Record<string, any>} example  The alert that the equivalent commands show.
+ * @param {Partial<FormValue>} example  The alert that the equivalent commands show.
  * @param {() => Promise<void>} open
  */
 const formAction = (label, example, open) => ({
   label,
   needs: "operate",
-  on: { cluster: !!example["all_namespaces"] },
-  call: request({ channel: "CHANNEL", ...example }),
+  on: { cluster: !!example.all_namespaces },
+  call: saveRequest({ channel: "CHANNEL", ...example }),
   cli: command({ channel: "CHANNEL", ...example }),
   run: () => void open().catch((e) => toastError(e, label)),
 });
@@ -133,7 +141,7 @@ export const editAlertAction = (alert) =>
 export const scheduleAlertAction = (schedule) =>
   formAction("Alert me", { name: schedule, schedule }, async () => {
     const { alerts } = await get("/v1/alerts");
-    const existing = alerts.find((/** @type {Alert} */ a) => a.name === schedule && a.schedule === schedule);
+    const existing = alerts.find((a) => a.name === schedule && a.schedule === schedule);
     await openAlertForm({
       title: existing ? `Edit alert ${schedule}` : `Alert me about ${schedule}`,
       text: "You receive a message when the schedule fails, and another when it recovers. To detect a schedule that stops running, enter a duration such as 26h.",

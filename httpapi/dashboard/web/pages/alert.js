@@ -2,8 +2,8 @@
 
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { cliFlags, path } from "../lib/api.js";
-import { Card, DetailList, Loaded, PageHeader, StateBadge } from "../lib/components.js";
+import { cliFlags, path, request } from "../lib/api.js";
+import { Card, DetailList, loaded, PageHeader, StateBadge } from "../lib/components.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { Time, formatNumber } from "../lib/format.js";
 import { withCode } from "../lib/health.js";
@@ -13,7 +13,9 @@ import { pollInterval } from "./access-list.js";
 import { alertFields, editAlertAction } from "./alert-form.js";
 import { AlertBadge, DeliveryOutcome, describeAlert } from "./alerts.js";
 
-/** @param {{of: import("../lib/api_gen.js").Api<"AlertProblem">}} props */
+/** @import { Api } from "../lib/api_gen.js" */
+
+/** @param {{of: Api<"AlertProblem">}} props */
 function ProblemItem({ of: p }) {
   const subjects = Object.entries({ schedule: p.schedule, job: p.job, run: p.run });
   return html`<li>
@@ -26,21 +28,22 @@ function ProblemItem({ of: p }) {
   </li>`;
 }
 
-/** @param {{at: string}} props */
-function Deliveries({ at }) {
-  const list = useResource(at + "/deliveries", { watch: ["alert"], every: pollInterval });
+/** @param {{name: string}} props */
+function Deliveries({ name }) {
+  const list = useResource(path("/v1/alerts/{name}/deliveries", name), { watch: ["alert"], every: pollInterval });
   return html`<${Card} title="Deliveries" actions=${html`<a href=${link("channels")}>View channels</a>`}>
-    <${Loaded} of=${list}>
-      ${(/** @type {{deliveries: import("./alerts.js").Delivery[]}} */ { deliveries }) =>
+    ${loaded(
+      list,
+      ({ deliveries }) =>
         html`${!deliveries.length && html`<p class="dim">No messages yet.</p>`}
           <ul class="items">
             ${deliveries.map((d) => html`<li key=${d.id}><span class="summary">${d.title ?? d.id}</span><${DeliveryOutcome} of=${d} /></li>`)}
-          </ul>`}
-    </>
+          </ul>`,
+    )}
   </>`;
 }
 
-/** @param {Record<string, any>} alert */
+/** @param {Record<string, unknown>} alert */
 const settingsOf = (alert) =>
   Object.entries(alertFields).map(([k, title]) => [title, alert[k] === true ? "yes" : [alert[k]].flat().join(", ")]);
 
@@ -56,11 +59,11 @@ const muteSchema = {
 /** @param {import("./alert-form.js").Alert} alert */
 function muteAction({ name, muted_until }) {
   if (muted_until) {
-    const call = { method: "POST", path: path`/v1/alerts/${name}/unmute` };
+    const call = request("POST", path("/v1/alerts/{name}/unmute", name));
     return { label: "Unmute", needs: "operate", call, cli: ["alert", "unmute", name], done: `Alert ${name} unmuted` };
   }
   const value = { for: "1h" };
-  const call = (body = value) => ({ method: "POST", path: path`/v1/alerts/${name}/mute`, body });
+  const call = (body = value) => request("POST", path("/v1/alerts/{name}/mute", name), { body });
   const cli = (body = value) => ["alert", "mute", name, ...cliFlags(body)];
   const text = "When the mute ends, the alert reports the problems that remain.";
   const form = { title: `Mute alert ${name}`, text, schema: muteSchema, value, yes: "Mute", call, cli };
@@ -69,20 +72,21 @@ function muteAction({ name, muted_until }) {
 
 /** @param {{params: Record<string, string>}} props */
 export default function AlertPage({ params: { name = "" } }) {
-  const at = path`/v1/alerts/${name}`;
+  const at = path("/v1/alerts/{name}", name);
   const alert = useResource(at, { watch: ["alert"], every: pollInterval });
   const remove = {
     label: "Delete",
     needs: "operate",
     danger: true,
     confirm: `This also discards any message of ${name} that has not been delivered. If the alert covers the cluster, you need permission to view the cluster.`,
-    call: { method: "DELETE", path: at },
+    call: request("DELETE", at),
     cli: ["alert", "rm", name],
     done: `Alert ${name} deleted`,
     then: () => navigate(link("alerts")),
   };
-  return html`<${Loaded} of=${alert}>
-    ${(/** @type {import("./alert-form.js").Alert} */ a) =>
+  return loaded(
+    alert,
+    (a) =>
       html`<${PageHeader} title=${a.name} note=${html`<${AlertBadge} of=${a} /> ${describeAlert(a)}`}>
           <${Actions} on=${{ cluster: !!a.all_namespaces }} of=${[muteAction(a), editAlertAction(a), remove]} />
         </>
@@ -94,7 +98,7 @@ export default function AlertPage({ params: { name = "" } }) {
             <ul class="items">${a.problems.map((p) => html`<${ProblemItem} key=${p.id} of=${p} />`)}</ul>
           </>`
         }
-        <${Deliveries} at=${at} />
-        <${Card} title="Settings"><${DetailList} of=${settingsOf(a)} /></>`}
-  </>`;
+        <${Deliveries} name=${name} />
+        <${Card} title="Settings"><${DetailList} of=${settingsOf(a)} /></>`,
+  );
 }

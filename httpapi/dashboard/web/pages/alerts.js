@@ -2,15 +2,17 @@
 
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { Card, Loaded, PageHeader, StateBadge } from "../lib/components.js";
+import { Card, loaded, PageHeader, StateBadge } from "../lib/components.js";
 import { Time, formatCount } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 import { pollInterval } from "./access-list.js";
 import { editAlertAction } from "./alert-form.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /** @typedef {import("./alert-form.js").Alert} Alert */
-/** @typedef {import("../lib/api_gen.js").Api<"AlertDelivery">} Delivery */
+/** @typedef {Api<"AlertDelivery">} Delivery */
 
 /** @param {Alert} a */
 export function describeAlert(a) {
@@ -45,8 +47,9 @@ export default function Alerts() {
       <${Actions} of=${[{ ...editAlertAction(), primary: true }]} />
     </>
     <${Card} title="Status and latest delivery">
-      <${Loaded} of=${list}>
-        ${(/** @type {{alerts: Alert[]}} */ { alerts }) =>
+      ${loaded(
+        list,
+        ({ alerts }) =>
           html`${!alerts.length && html`<p class="dim">No alerts yet.</p>`}
             <ul class="items">
               ${alerts.map(
@@ -59,7 +62,7 @@ export default function Alerts() {
                     ${a.error && html`<div class="detail">${a.error}</div>`}
                   </li>`,
               )}
-            </ul>`}
-      </>
+            </ul>`,
+      )}
     </>`;
 }

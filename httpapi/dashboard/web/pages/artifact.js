@@ -1,10 +1,10 @@
 // The artifact page: an artifact's metadata, with actions to download and delete it.
 
-import { html } from "../lib/ui.js";
+import { h, html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { namespace, path, queryString } from "../lib/api.js";
+import { namespace, path, queryString, request } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
-import { Card, DetailList, PageHeader, Loaded } from "../lib/components.js";
+import { Card, DetailList, PageHeader, loaded } from "../lib/components.js";
 import { Time, formatBytes } from "../lib/format.js";
 import { returnToList } from "../lib/link.js";
 
@@ -23,12 +23,13 @@ export const artifactName = (a) => a.name || a.digest.replace("sha256:", "").sli
  * Returns the URL of the artifact's content. A link to it lets the browser stream the file to disk.
  * @param {Api<"Artifact">} a
  */
-export const downloadUrl = (a) => path`v1/artifacts/${a.digest}/content` + queryString({ namespace: namespace.value });
+export const downloadUrl = (a) =>
+  path("/v1/artifacts/{digest}/content", a.digest).slice(1) + queryString({ namespace: namespace.value });
 
 /** @param {{params: Record<string, string>}} props */
 export default function Artifact({ params }) {
-  const artifact = useResource(path`/v1/artifacts/${params["digest"] ?? ""}`, { every: pollInterval });
-  return html`<${Loaded} of=${artifact}>${(/** @type {any} */ a) => html`<${ArtifactDetails} artifact=${a} />`}</>`;
+  const artifact = useResource(path("/v1/artifacts/{digest}", params["digest"] ?? ""), { every: pollInterval });
+  return loaded(artifact, (a) => h(ArtifactDetails, { artifact: a }));
 }
 
 /** @param {{artifact: Api<"Artifact">}} props */
@@ -42,7 +43,7 @@ function ArtifactDetails({ artifact: a }) {
             needs: "download",
             on: { part: true },
             primary: true,
-            call: { method: "GET", path: path`/v1/artifacts/${a.digest}/content` },
+            call: request("GET", path("/v1/artifacts/{digest}/content", a.digest)),
             cli: ["artifact", "download", a.digest, "FILE"],
             run: () => Object.assign(document.createElement("a"), { href: downloadUrl(a), download: name }).click(),
           },
@@ -51,7 +52,7 @@ function ArtifactDetails({ artifact: a }) {
             needs: "operate",
             danger: true,
             confirm: "This permanently deletes the artifact. Jobs and runs that still need it may fail.",
-            call: { method: "DELETE", path: path`/v1/artifacts/${a.digest}` },
+            call: request("DELETE", path("/v1/artifacts/{digest}", a.digest)),
             cli: ["artifact", "rm", a.digest],
             done: `Artifact ${name} deleted`,
             then: () => returnToList("artifacts"),

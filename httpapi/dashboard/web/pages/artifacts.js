@@ -5,15 +5,18 @@ import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link } from "../lib/router.js";
 import { PageHeader } from "../lib/components.js";
-import { Table } from "../lib/table.js";
+import { table } from "../lib/table.js";
 import { Time, formatBytes } from "../lib/format.js";
 import { artifactName, downloadUrl, pollInterval } from "./artifact.js";
 import { cliCommand } from "../lib/api.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+/** @import { Column } from "../lib/table.js" */
+
 export default function Artifacts() {
   const list = useList("/v1/artifacts", { items: "artifacts", key: (a) => a.digest, every: pollInterval });
   const usage = useResource("/v1/artifacts", { query: { limit: 1 }, every: pollInterval }).data;
-  /** @type {import("../lib/table.js").Column[]} */
+  /** @type {Column<Api<"Artifact">>[]} */
   const columns = [
     {
       title: "Name",
@@ -50,14 +53,14 @@ export default function Artifacts() {
       title="Artifacts"
       note=${usage && `${formatBytes(usage.used_bytes)} of ${formatBytes(usage.quota_bytes)} used`}
     />
-    <${Table}
-      label="Artifacts"
-      list=${list}
-      rows=${list.rows}
-      rowKey=${(/** @type {any} */ a) => a.digest}
-      onOpen=${(/** @type {any} */ a) => navigate(link(["artifacts", a.digest]))}
-      columns=${columns}
-      empty=${html`<p>No artifacts yet. To upload one, run:</p>
-        <code>${cliCommand("artifact", "upload", "FILE")}</code>`}
-    />`;
+    ${table({
+      label: "Artifacts",
+      list,
+      rows: list.rows,
+      rowKey: (a) => a.digest,
+      onOpen: (a) => navigate(link(["artifacts", a.digest])),
+      columns,
+      empty: html`<p>No artifacts yet. To upload one, run:</p>
+        <code>${cliCommand("artifact", "upload", "FILE")}</code>`,
+    })}`;
 }

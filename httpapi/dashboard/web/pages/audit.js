@@ -11,11 +11,15 @@ import { Time } from "../lib/format.js";
 import { Icon } from "../lib/icons.js";
 import { useList } from "../lib/list.js";
 import { setQuery } from "../lib/router.js";
-import { Table } from "../lib/table.js";
+import { table } from "../lib/table.js";
 import { toastError } from "../lib/toast.js";
 import { pollInterval } from "./access-list.js";
 
-/** @type {import("../lib/table.js").Column[]} */
+/** @import { Api } from "../lib/api_gen.js" */
+/** @import { QueryOf } from "../lib/routes.js" */
+/** @import { Column } from "../lib/table.js" */
+
+/** @type {Column<Api<"AuditEntry">>[]} */
 const columns = [
   { title: "Time", width: "6.5rem", wide: true, cell: (e) => html`<${Time} at=${e.time} ago />` },
   { title: "Identity", cell: (e) => [e.identity, e.requested_by?.join(", ")].filter(Boolean).join(" for ") },
@@ -26,14 +30,14 @@ const columns = [
   { title: "Result", width: "5.5rem", cell: (e) => html`<${StateBadge} of=${e.result} />` },
 ];
 
-/** @param {Record<string, unknown>} entry */
+/** @param {Api<"AuditEntry">} entry */
 const showEntry = (entry) =>
-  openDialog(`Audit entry ${entry["id"]}`, () => html`<${DetailList} of=${Object.entries(entry)} />`, { wide: true });
+  openDialog(`Audit entry ${entry.id}`, () => html`<${DetailList} of=${Object.entries(entry)} />`, { wide: true });
 
 /**
  * Saves all matching entries as JSON lines. A plain link cannot do this, because the format depends on
  * the Accept header.
- * @param {import("../lib/api.js").ApiRequest["query"]} query
+ * @param {QueryOf<"GET", "/v1/audit">} query
  */
 async function exportEntries(query) {
   try {
@@ -71,13 +75,13 @@ export default function Audit({ query }) {
         onChange=${(/** @type {string} */ text) => setQuery({ filter: text })}
       />
     </div>
-    <${Table}
-      label="Audit log"
-      list=${list}
-      rows=${list.rows}
-      rowKey=${(/** @type {any} */ e) => String(e.id)}
-      onOpen=${showEntry}
-      columns=${columns}
-      empty="No entries match."
-    />`;
+    ${table({
+      label: "Audit log",
+      list,
+      rows: list.rows,
+      rowKey: (e) => String(e.id),
+      onOpen: showEntry,
+      columns,
+      empty: "No entries match.",
+    })}`;
 }

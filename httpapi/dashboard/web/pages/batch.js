@@ -1,34 +1,37 @@
 // The batch page: a batch's progress, the reasons it has not finished, and its callback jobs.
 
-import { html } from "../lib/ui.js";
+import { h, html } from "../lib/ui.js";
 import { principal } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
-import { path } from "../lib/api.js";
+import { path, request } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
-import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
+import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
 import { Sentence, Time, Elapsed, formatCount, formatNumber } from "../lib/format.js";
 import { Link, returnToList } from "../lib/link.js";
 import { StateCountsBar, sumStates } from "./state-counts.js";
 import { Suggestions } from "./suggestions.js";
 
+/** @import { Children } from "../lib/ui.js" */
 /** @import { Api } from "../lib/api_gen.js" */
 
 /** @param {{params: Record<string, string>}} props */
 export default function Batch({ params }) {
   const id = params["id"] ?? "";
-  const batch = useResource(path`/v1/batches/${id}`, { watch: ["batch:" + id, "job"] });
-  return html`<${Loaded} of=${batch}>${(/** @type {any} */ b) => html`<${BatchDetails} batch=${b} />`}</>`;
+  const batch = useResource(path("/v1/batches/{id}", id), { watch: ["batch:" + id, "job"] });
+  return loaded(batch, (b) => h(BatchDetails, { batch: b }));
 }
 
 /** @param {{batch: Api<"Batch">}} props */
 function BatchDetails({ batch: b }) {
-  const at = path`/v1/batches/${b.id}`;
   const name = `Batch ${b.id}`;
   const open = !b.finished_at;
   const bad = sumStates(b.jobs, "failed", "timed_out");
-  const why = useResource(open ? at + "/explain" : null, { watch: ["batch:" + b.id, "job"] }).data;
-  const callback = (/** @type {string} */ label, /** @type {any} */ template, /** @type {number | undefined} */ job) =>
+  const why = useResource(open ? path("/v1/batches/{id}/explain", b.id) : null, {
+    watch: ["batch:" + b.id, "job"],
+  }).data;
+  /** @type {(label: string, template?: {type: string}, job?: number) => Children} */
+  const callback = (label, template, job) =>
     template && [
       label,
       job ? html`${template.type}, <${Link} href=${link(["jobs", job])}>job ${job}</>` : template.type,
@@ -40,7 +43,7 @@ function BatchDetails({ batch: b }) {
           b.state === "open" && {
             label: "Close",
             needs: "submit",
-            call: { method: "POST", path: at + "/close" },
+            call: request("POST", path("/v1/batches/{id}/close", b.id)),
             cli: ["batch", "close", b.id],
             done: `${name} closed. It will finish when all of its jobs have finished.`,
           },
@@ -51,7 +54,7 @@ function BatchDetails({ batch: b }) {
               danger: true,
               reason: true,
               confirm: "This cancels all unfinished jobs in the batch, including those in nested batches.",
-              call: { method: "POST", path: at + "/cancel" },
+              call: request("POST", path("/v1/batches/{id}/cancel", b.id)),
               cli: ["batch", "cancel", b.id],
               done: `Cancellation requested for batch ${b.id}`,
             },
@@ -61,7 +64,7 @@ function BatchDetails({ batch: b }) {
             on: {},
             danger: true,
             confirm: "This deletes the batch. Its jobs are kept.",
-            call: { method: "DELETE", path: at },
+            call: request("DELETE", path("/v1/batches/{id}", b.id)),
             cli: ["batch", "rm", b.id],
             done: `${name} deleted`,
             then: () => returnToList("batches"),
@@ -73,7 +76,7 @@ function BatchDetails({ batch: b }) {
       <${StateCountsBar} counts=${b.jobs} total=${b.progress.total} words />
       ${bad > 0 && html`<p><${Link} optional href=${link("dead-letters", { filter: "batch=" + b.id })}>View ${formatCount(bad, "failed job")}</></p>`}
     </>
-    ${why?.reasons?.length > 0 && html`<section class="card why" aria-label="Why the batch has not finished">${why.reasons.map((/** @type {string} */ r) => html`<p><${Sentence} text=${r} /></p>`)}<${Suggestions} of=${why.suggestions} subject=${b.id} /></section>`}
+    ${!!why?.reasons.length && html`<section class="card why" aria-label="Why the batch has not finished">${why.reasons.map((r) => html`<p><${Sentence} text=${r} /></p>`)}<${Suggestions} of=${why.suggestions} subject=${b.id} /></section>`}
     <${Card} title="Details">
       <${DetailList}
         of=${[

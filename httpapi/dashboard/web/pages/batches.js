@@ -6,7 +6,7 @@ import { toQuery } from "../lib/filter-syntax.js";
 import { useList } from "../lib/list.js";
 import { navigate, link, setQuery } from "../lib/router.js";
 import { PageHeader, StateBadge } from "../lib/components.js";
-import { Table } from "../lib/table.js";
+import { table } from "../lib/table.js";
 import { Time, formatNumber } from "../lib/format.js";
 import { StateCountsBar } from "./state-counts.js";
 import { cliCommand } from "../lib/api.js";
@@ -30,49 +30,49 @@ export default function Batches({ query }) {
         onChange=${(/** @type {string} */ t) => setQuery({ filter: t })}
       />
     </div>
-    <${Table}
-      label="Batches"
-      list=${list}
-      rows=${list.rows}
-      rowKey=${(/** @type {any} */ b) => String(b.id)}
-      onOpen=${(/** @type {any} */ b) => navigate(link(["batches", b.id]))}
-      empty=${html`<p>No batches found. To create one, run:</p>
-        <code>seq 100 | ${cliCommand("batch", "create", "-", "--type", "echo")}</code>`}
-      columns=${[
+    ${table({
+      label: "Batches",
+      list,
+      rows: list.rows,
+      rowKey: (b) => String(b.id),
+      onOpen: (b) => navigate(link(["batches", b.id])),
+      empty: html`<p>No batches found. To create one, run:</p>
+        <code>seq 100 | ${cliCommand("batch", "create", "-", "--type", "echo")}</code>`,
+      columns: [
         {
           title: "ID",
-          sort: (/** @type {any} */ b) => Number(b.id),
+          sort: (b) => Number(b.id),
           width: "5rem",
-          cell: (/** @type {any} */ b) => html`<a href=${link(["batches", b.id])}>${b.id}</a>`,
+          cell: (b) => html`<a href=${link(["batches", b.id])}>${b.id}</a>`,
         },
         {
           title: "State",
-          sort: (/** @type {any} */ b) => b.state,
+          sort: (b) => b.state,
           width: "6.5rem",
-          cell: (/** @type {any} */ b) => html`<${StateBadge} of=${b.state} />`,
+          cell: (b) => html`<${StateBadge} of=${b.state} />`,
         },
-        { title: "Description", width: "2fr", wide: true, cell: (/** @type {any} */ b) => b.description },
+        { title: "Description", width: "2fr", wide: true, cell: (b) => b.description },
         {
           title: "Progress",
           width: "1.5fr",
-          cell: (/** @type {any} */ b) => html`<${StateCountsBar} counts=${b.jobs} total=${b.progress.total} />`,
+          cell: (b) => html`<${StateCountsBar} counts=${b.jobs} total=${b.progress.total} />`,
         },
         {
           title: "Jobs",
-          sort: (/** @type {any} */ b) => b.progress.total,
+          sort: (b) => b.progress.total,
           width: "5rem",
           wide: true,
           end: true,
-          cell: (/** @type {any} */ b) => formatNumber(b.progress.total),
+          cell: (b) => formatNumber(b.progress.total),
         },
         {
           title: "Created",
-          sort: (/** @type {any} */ b) => Date.parse(b.created_at),
+          sort: (b) => Date.parse(b.created_at),
           width: "7rem",
           wide: true,
           end: true,
-          cell: (/** @type {any} */ b) => html`<${Time} at=${b.created_at} ago />`,
+          cell: (b) => html`<${Time} at=${b.created_at} ago />`,
         },
-      ]}
-    />`;
+      ],
+    })}`;
 }

@@ -3,13 +3,16 @@
 import { html } from "../lib/ui.js";
 import { hasPermission } from "../lib/access.js";
 import { mutate } from "../lib/action.js";
-import { cliFlags, get, path } from "../lib/api.js";
+import { cliFlags, get, path, request } from "../lib/api.js";
 import { openDialog } from "../lib/dialog.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { toast } from "../lib/toast.js";
 import { patternList, showOnce, withoutBlankLines } from "./access-list.js";
 
-/** @typedef {import("../lib/api_gen.js").Api<"Channel">} Channel */
+/** @import { Api } from "../lib/api_gen.js" */
+
+/** @typedef {Api<"Channel">} Channel */
+/** @typedef {Api<"ChannelSpec"> & {name?: string, new_url?: string, new_password?: string, new_routing_key?: string, new_key?: boolean}} FormValue */
 
 /** @type {Record<string, string>} */
 export const channelTypes = {
@@ -69,19 +72,19 @@ function fieldsOf(type, secrets) {
 
 /**
  * Splits a form's value into the channel's definition and the new secrets, which are named as in the CLI.
- * @param {Record<string, any>} value
+ * @param {FormValue} value
  * @param {string} signingKey
  */
 function splitCredentials({ name = "NAME", new_url, new_password, new_routing_key, new_key, ...rest }, signingKey) {
   const spec = withoutBlankLines(rest);
   /** @type {Record<string, string>} */
   const secrets = {};
-  for (const [field, suffix, value] of [
+  for (const [field, suffix, value] of /** @type {const} */ ([
     ["url_secret", "URL", new_url],
     ["password_secret", "PASSWORD", new_password],
     ["routing_key_secret", "ROUTING_KEY", new_routing_key],
     ["signing_secret", "KEY", new_key && signingKey],
-  ]) {
+  ])) {
     if (!value) continue;
     spec[field] = `CHANNEL_${name.toUpperCase().replaceAll("-", "_")}_${suffix}`;
     secrets[spec[field]] = value;
@@ -97,10 +100,10 @@ async function checkNewName(name) {
   if (!/^[a-z\d][a-z\d-]{0,62}$/.test(name))
     throw new Error("Use up to 63 lowercase letters, digits and hyphens in the name.");
   const { channels } = await get("/v1/channels");
-  if (channels.some((/** @type {Channel} */ c) => c.name === name))
-    throw new Error(`The channel ${name} already exists.`);
+  if (channels.some((c) => c.name === name)) throw new Error(`The channel ${name} already exists.`);
 }
 
+/** @returns {Promise<string | undefined>} */
 const chooseType = () =>
   openDialog(
     "New channel",
@@ -120,7 +123,7 @@ export async function editChannel(channel) {
   if (!type) return false;
   const fields = fieldsOf(
     type,
-    (await get("/v1/secrets")).secrets.map((/** @type {{name: string}} */ s) => s.name),
+    (await get("/v1/secrets")).secrets.map((s) => s.name),
   );
   const key = "whsec_" + btoa(String.fromCharCode(...crypto.getRandomValues(new Uint8Array(32))));
   let storedKey = false;
@@ -135,17 +138,18 @@ export async function editChannel(channel) {
     value: { type, ...Object.fromEntries(Object.entries(channel ?? {}).filter(([k]) => k === "name" || k in fields)) },
     yes: "Save",
     prepare: async (v) => {
-      if (!channel) await checkNewName(v.name);
+      if (!channel) await checkNewName(v.name ?? "");
       if (v.new_url && !/^\s*https?:\/\/\S+\s*$/.test(v.new_url)) throw new Error("Enter an https:// or http:// URL.");
       for (const [name, value] of Object.entries(splitCredentials(v, key).secrets)) {
-        await mutate({ method: "PUT", path: path`/v1/secrets/${name}`, body: { value } });
+        await mutate(request("PUT", path("/v1/secrets/{name}", name), { body: { value } }));
         storedKey ||= value === key;
       }
     },
-    call: (v) => ({ method: "PUT", path: path`/v1/channels/${v.name ?? "NAME"}`, body: splitCredentials(v, key).spec }),
+    call: (/** @type {FormValue} */ v) =>
+      request("PUT", path("/v1/channels/{name}", v.name ?? "NAME"), { body: splitCredentials(v, key).spec }),
     cli: (v) => {
       const { spec } = splitCredentials(v, key);
-      return ["channel", "set", v.name ?? "NAME", ...cliFlags({ ...spec, to: spec["to"]?.join(",") })];
+      return ["channel", "set", v.name ?? "NAME", ...cliFlags({ ...spec, to: spec.to?.join(",") })];
     },
   });
   if (saved !== undefined) toast({ text: "Channel saved" });

@@ -2,8 +2,8 @@
 
 import { html, useState } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { path, send } from "../lib/api.js";
-import { Card, Loaded, PageHeader, StateBadge } from "../lib/components.js";
+import { path, request, send } from "../lib/api.js";
+import { Card, loaded, PageHeader, StateBadge } from "../lib/components.js";
 import { useResource } from "../lib/resource.js";
 import { toastError } from "../lib/toast.js";
 import { pollInterval } from "./access-list.js";
@@ -16,11 +16,9 @@ const editAction = (channel) => ({
   label: channel ? "Edit" : "New channel",
   needs: "operate",
   primary: !channel,
-  call: {
-    method: "PUT",
-    path: path`/v1/channels/${channel?.name ?? "NAME"}`,
+  call: request("PUT", path("/v1/channels/{name}", channel?.name ?? "NAME"), {
     body: { type: channel?.type ?? "slack" },
-  },
+  }),
   cli: ["channel", "set", channel?.name ?? "NAME", "--type", channel?.type ?? "slack"],
   run: () => void editChannel(channel).catch((e) => toastError(e, "Channel")),
 });
@@ -29,14 +27,13 @@ const editAction = (channel) => ({
 function ChannelItem({ channel: c, alerts = [], reload }) {
   const usedBy = alerts.filter((a) => a.channel === c.name).map((a) => a.name);
   const [test, setTest] = useState({ state: "", error: "" });
-  const at = path`/v1/channels/${c.name}`;
-  const testCall = { method: "POST", path: at + "/test" };
+  const testCall = request("POST", path("/v1/channels/{name}/test", c.name));
   // Do not retry, because each request sends a message.
   const runTest = async () => {
     if (test.state === "pending") return;
     setTest({ state: "pending", error: "" });
-    const result = await send(testCall).catch((e) => ({ error: e.message }));
-    setTest({ state: result.delivered ? "delivered" : "failed", error: result.error });
+    const result = await send(testCall).catch((/** @type {Error} */ e) => ({ delivered: false, error: e.message }));
+    setTest({ state: result.delivered ? "delivered" : "failed", error: result.error ?? "" });
   };
   return html`<li>
     <b>${c.name}</b>
@@ -56,7 +53,7 @@ function ChannelItem({ channel: c, alerts = [], reload }) {
           needs: "operate",
           danger: true,
           confirm: `Workflow steps that send to ${c.name} will fail. The channel's secrets are kept.`,
-          call: { method: "DELETE", path: at },
+          call: request("DELETE", path("/v1/channels/{name}", c.name)),
           cli: ["channel", "rm", c.name],
           done: `Channel ${c.name} deleted`,
           then: reload,
@@ -74,12 +71,13 @@ export default function Channels() {
   const alerts = useResource("/v1/alerts", { watch: ["alert"], every: pollInterval }).data?.alerts;
   return html`<${PageHeader} title="Channels" note="Where alerts and workflows send messages"><${Actions} of=${[editAction()]} /></>
     <${Card} title="Destinations">
-      <${Loaded} of=${list}>
-        ${(/** @type {{channels: Channel[]}} */ { channels }) =>
+      ${loaded(
+        list,
+        ({ channels }) =>
           html`${!channels.length && html`<p class="dim">No channels yet. A channel sends to Slack, Microsoft Teams, PagerDuty, email or a webhook.</p>`}
             <ul class="items">
               ${channels.map((c) => html`<${ChannelItem} key=${c.name + c.updated_at} channel=${c} alerts=${alerts} reload=${list.reload} />`)}
-            </ul>`}
-      </>
+            </ul>`,
+      )}
     </>`;
 }

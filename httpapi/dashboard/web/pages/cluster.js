@@ -1,37 +1,36 @@
 // The cluster page: the leader, each node's status and replication lag, and node actions.
 
-import { html } from "../lib/ui.js";
+import { h, html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { fetchResponse, send } from "../lib/api.js";
+import { fetchResponse, request, send } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
 import { hasPermission } from "../lib/access.js";
-import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
+import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
 import { toastError, toast } from "../lib/toast.js";
 import { Time, formatBytes, formatCount, formatNumber } from "../lib/format.js";
 
+/** @import { BodyOf } from "../lib/routes.js" */
 /** @import { Api } from "../lib/api_gen.js" */
 
 export default function Cluster() {
   const cluster = useResource("/v1/cluster", { every: 2000 });
   return html`<${PageHeader} title="Cluster" note=${cluster.data && `${formatCount(cluster.data.servers.length, "node")}, ${cluster.data.leader ? `leader: ${cluster.data.leader}` : "no leader"}`}>
-      <${Actions} of=${[{ label: "Verify", needs: "admin", on: { cluster: true }, call: { method: "POST", path: "/v1/cluster/verify" }, cli: ["cluster", "verify"], run: () => void verify() }]} />
+      <${Actions} of=${[{ label: "Verify", needs: "admin", on: { cluster: true }, call: request("POST", "/v1/cluster/verify"), cli: ["cluster", "verify"], run: () => void verify() }]} />
     </>
-    <${Loaded} of=${cluster}>${(/** @type {any} */ c) => html`<${ClusterDetails} cluster=${c} />`}</>`;
+    ${loaded(cluster, (c) => h(ClusterDetails, { cluster: c }))}`;
 }
 
 /** Checks that all nodes have the same data, and shows the result in a toast. */
 async function verify() {
   const change = toast({ kind: "busy", text: "Comparing data across nodes…" });
   try {
-    const v = await send({ method: "POST", path: "/v1/cluster/verify" });
+    const v = await send(request("POST", "/v1/cluster/verify"));
     const missing = v.missing?.length ? ` No response from ${v.missing.join(", ")}.` : "";
     if (v.equal && v.anomalies) {
       change({
         kind: "error",
         text: `All nodes have the same data, but it contains ${formatCount(v.anomalies.count, "anomaly", "anomalies")}.${missing}`,
-        detail: v.anomalies.list
-          .map((/** @type {any} */ a) => `${a.resource} ${a.problem}. Repair: ${a.repair}`)
-          .join("\n"),
+        detail: v.anomalies.list?.map((a) => `${a.resource} ${a.problem}. Repair: ${a.repair}`).join("\n"),
       });
       return;
     }
@@ -58,7 +57,7 @@ function ClusterDetails({ cluster: c }) {
     ${c.members_error && html`<p class="card why waiting">${c.members_error}</p>`}
     ${backupStopped && html`<p class="card why bad">The continuous backup has stopped. Restart the leader with <code>--backup-to</code>.</p>`}
     ${c.upgrade && html`<p class="card why waiting">${c.upgrade.summary}</p>`}
-    <div class="cards narrow">${members.map((/** @type {any} */ m) => html`<${Member} key=${m.id} member=${m} here=${m.id === c.node} many=${members.length > 1} />`)}</div>
+    <div class="cards narrow">${members.map((m) => html`<${Member} key=${m.id} member=${m} here=${m.id === c.node} many=${members.length > 1} />`)}</div>
     <div class="cards">
       <${Card} title="Raft log">
         <${DetailList}
@@ -103,17 +102,22 @@ function Member({ member: m, here, many }) {
     ${m.backup?.error && html`<p class="wrong">The continuous backup is failing: ${m.backup.error}</p>`}
     ${m.stuck && html`<p class="wrong">The write path is stuck: ${m.stuck}</p>`}
     ${m.divergence && html`<p class="wrong">Replicas have diverged and no majority agrees: ${m.divergence}</p>`}
-    ${m.conflicts?.map((/** @type {string} */ text) => html`<p class="wrong">${text}</p>`)}
+    ${m.conflicts?.map((text) => html`<p class="wrong">${text}</p>`)}
     ${many && html`<${Actions} about=${m.id} of=${memberActions(m)} />`}
   </>`;
 }
 
 /** @param {Api<"Member">} member */
 function memberActions({ id, leader, draining, voter, alive }) {
-  const post = (/** @type {string} */ verb, /** @type {object} */ body) => ({
+  /**
+   * @template {"transfer" | "drain" | "remove"} Verb
+   * @param {Verb} verb
+   * @param {BodyOf<"POST", `/v1/cluster/${Verb}`>} body
+   */
+  const post = (verb, body) => ({
     needs: "admin",
     on: { cluster: true },
-    call: { method: "POST", path: "/v1/cluster/" + verb, body },
+    call: request("POST", `/v1/cluster/${verb}`, { body }),
     cli: ["cluster", verb, id],
   });
   return [
@@ -149,7 +153,7 @@ function memberActions({ id, leader, draining, voter, alive }) {
   ];
 }
 
-const backupRequest = { method: "POST", path: "/v1/cluster/backup", headers: { Accept: "*/*" } };
+const backupRequest = request("POST", "/v1/cluster/backup", { headers: { Accept: "*/*" } });
 
 async function downloadBackup() {
   const show = toast({ kind: "busy", text: "Creating backup…" });

@@ -3,7 +3,7 @@
 
 import { html, useMemo } from "../lib/ui.js";
 import { Actions, performAction } from "../lib/action.js";
-import { cliFlags, get, queryString, send } from "../lib/api.js";
+import { cliFlags, get, queryString, request, send } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { StaleSearchNotice } from "../lib/auto-refresh.js";
 import { Filter } from "../lib/filter.js";
@@ -12,7 +12,7 @@ import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link, setQuery } from "../lib/router.js";
 import { Card, ErrorMessage, PageHeader } from "../lib/components.js";
-import { Table } from "../lib/table.js";
+import { table } from "../lib/table.js";
 import { toastError, toast } from "../lib/toast.js";
 import { Time, formatCount, formatNumber } from "../lib/format.js";
 import { hasPermission } from "../lib/access.js";
@@ -20,9 +20,11 @@ import { Sparkline } from "../lib/chart.js";
 import { CountedNotice } from "./history-notice.js";
 import { OtherFailures } from "./outage.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+/** @import { Column } from "../lib/table.js" */
+
 /** @typedef {Record<string, string>} Query */
-/** @typedef {import("../lib/api_gen.js").Api<"DeadLetterGroup">} ErrorGroup */
-/** @typedef {import("../lib/api_gen.js").Api<"Job">} Job */
+/** @typedef {Api<"DeadLetterGroup"> & {mayBeOlder?: boolean}} ErrorGroup */
 
 const ownerAdvice =
   "The job of a workflow step can be retried only through its run, and a child job through its root job.";
@@ -35,7 +37,6 @@ const skipNotice = (owned) => (owned ? ` ${formatCount(owned, "other job")} will
  * @param {{filter: Query}} props
  */
 function OwnerLink({ filter }) {
-  /** @type {Job | undefined} */
   const job = useResource("/v1/jobs", { query: { ...filter, brief: true, limit: 1 } }).data?.jobs[0];
   if (!job) return null;
   const owner = link(job.parent ? ["jobs", job.parent.root] : ["runs", job.run_step?.run ?? ""]);
@@ -51,7 +52,7 @@ const filterFlags = (filter) => (queryString(filter) ? ["--filter", queryString(
 /**
  * Shows a toast with the number of jobs that were changed. If the change continues in the
  * background as a bulk operation, the toast also links to the list of bulk operations.
- * @param {any} response
+ * @param {Api<"DeadLetterResult">} response
  * @param {string} verb
  */
 function toastResult(response, verb) {
@@ -91,7 +92,8 @@ async function retryWithChanges(filter) {
       },
       value: total === 1 ? { payload: jobs[0]?.payload } : {},
       yes: "Retry",
-      call: (value) => ({ method: "POST", path: "/v1/dead-letters/retry", body: { filter, ...value } }),
+      call: (/** @type {Api<"DeadLetterRetryRequest">} */ value) =>
+        request("POST", "/v1/dead-letters/retry", { body: { filter, ...value } }),
       cli: ({ payload, queue }) => ["dead", "retry", ...filterFlags(filter), ...cliFlags({ payload, to_queue: queue })],
     });
     if (response) toastResult(response, "retried");
@@ -105,7 +107,7 @@ async function retryWithChanges(filter) {
  * @param {Query} filter
  */
 async function purge(filter) {
-  const call = { method: "POST", path: "/v1/dead-letters/purge", body: { filter } };
+  const call = request("POST", "/v1/dead-letters/purge", { body: { filter } });
   try {
     const { matched } = await send({ ...call, body: { filter, dry_run: true } });
     await performAction({
@@ -133,8 +135,7 @@ function useGroupLifetimes(groups, { type, queue, error_kind, error_group, ...na
   if (!narrowed) return groups;
   if (whole.loading) return undefined;
   return groups?.map((g) => {
-    const found =
-      g.error_group && whole.data?.groups.find((/** @type {ErrorGroup} */ w) => w.error_group === g.error_group);
+    const found = g.error_group && whole.data?.groups.find((w) => w.error_group === g.error_group);
     return found
       ? { ...g, oldest: found.oldest, newest: found.newest, trend: found.trend }
       : { ...g, mayBeOlder: true };
@@ -153,7 +154,7 @@ export default function DeadLetters({ query }) {
   const owned = all.data?.owned ?? 0;
   const unavailable = !all.data?.total_is_lower_bound && owned >= total && ownerAdvice;
   const which = filterFlags(filter);
-  const retry = { method: "POST", path: "/v1/dead-letters/retry", body: { filter } };
+  const retry = request("POST", "/v1/dead-letters/retry", { body: { filter } });
   return html`<${PageHeader} title="Dead-letter queue" note=${all.data && `${formatCount(total, "job")}${all.data.total_is_lower_bound ? " or more" : ""} failed with no attempts left`}>
       ${
         total > 0 &&
@@ -167,7 +168,7 @@ export default function DeadLetters({ query }) {
               confirm: `${formatCount(total - owned, "job")} will be retried without changes.${skipNotice(owned)}`,
               call: retry,
               cli: ["dead", "retry", ...which],
-              then: (/** @type {any} */ a) => toastResult(a, "retried"),
+              then: (/** @type {Api<"DeadLetterResult">} */ a) => toastResult(a, "retried"),
             },
             {
               label: "Retry with changes",
@@ -181,7 +182,7 @@ export default function DeadLetters({ query }) {
               label: "Delete",
               needs: "operate",
               danger: true,
-              call: { method: "POST", path: "/v1/dead-letters/purge", body: { filter } },
+              call: request("POST", "/v1/dead-letters/purge", { body: { filter } }),
               cli: ["dead", "purge", ...which],
               run: () => void purge(filter),
             },
@@ -215,11 +216,9 @@ const retryGroup = (group, filter) =>
   performAction({
     label: `Retry ${formatCount(group.count - (group.owned ?? 0), "job")}`,
     confirm: `This retries the matching ${group.type} jobs that failed with an error like "${group.message ?? group.error_kind}".${skipNotice(group.owned)}`,
-    call: {
-      method: "POST",
-      path: "/v1/dead-letters/retry",
+    call: request("POST", "/v1/dead-letters/retry", {
       body: { filter: { ...filter, error_group: group.error_group } },
-    },
+    }),
     then: (response) => toastResult(response, "retried"),
   });
 
@@ -230,7 +229,7 @@ const retryGroup = (group, filter) =>
 export function ErrorGroups({ title, groups, omitted, filter, onOpen }) {
   if (!groups?.length) return null;
   const recent = (/** @type {ErrorGroup} */ g) => g.trend.reduce((sum, n) => sum + n, 0);
-  /** @type {import("../lib/table.js").Column[]} */
+  /** @type {Column<ErrorGroup>[]} */
   const columns = [
     { title: "Jobs", width: "3.5rem", end: true, sort: (g) => g.count, cell: (g) => formatNumber(g.count) },
     {
@@ -281,7 +280,7 @@ export function ErrorGroups({ title, groups, omitted, filter, onOpen }) {
       width: "4.6rem",
       end: true,
       cell: (g) => {
-        if (g.error_group && g.owned >= g.count)
+        if (g.error_group && (g.owned ?? 0) >= g.count)
           return html`<${OwnerLink} filter=${{ ...filter, error_group: g.error_group }} />`;
         return (
           g.error_group &&
@@ -292,14 +291,14 @@ export function ErrorGroups({ title, groups, omitted, filter, onOpen }) {
       },
     });
   return html`<${Card} title=${title} class="holds-table" actions=${omitted && html`<small>${formatCount(omitted, "smaller group")} not listed</small>`}>
-    <${Table}
-      label="Error groups"
-      sortParam="sort_errors"
-      rows=${groups}
-      rowKey=${(/** @type {ErrorGroup} */ g) => g.error_group ?? g.type + g.error_kind}
-      onOpen=${(/** @type {ErrorGroup} */ g) => onOpen(g.error_group ?? "")}
-      columns=${columns}
-    />
+    ${table({
+      label: "Error groups",
+      sortParam: "sort_errors",
+      rows: groups,
+      rowKey: (g) => g.error_group ?? g.type + g.error_kind,
+      onOpen: (g) => onOpen(g.error_group ?? ""),
+      columns,
+    })}
   </>`;
 }
 
@@ -312,37 +311,38 @@ function useDeadLetters(filter) {
 
 /** @param {{list: ReturnType<typeof useDeadLetters>}} props */
 function DeadLetterTable({ list }) {
-  return html`<${Table}
-    label="Dead-letter queue"
-    list=${list}
-    rows=${list.rows}
-    rowKey=${(/** @type {any} */ j) => String(j.id)}
-    onOpen=${(/** @type {any} */ j) => navigate(link(["jobs", j.id]))}
-    empty="No dead-lettered jobs. Jobs that fail with no attempts left appear here, where you can retry or delete them."
-    columns=${[
+  return table({
+    label: "Dead-letter queue",
+    list,
+    rows: list.rows,
+    rowKey: (j) => String(j.id),
+    onOpen: (j) => navigate(link(["jobs", j.id])),
+    empty:
+      "No dead-lettered jobs. Jobs that fail with no attempts left appear here, where you can retry or delete them.",
+    columns: [
       {
         title: "ID",
-        sort: (/** @type {any} */ j) => Number(j.id),
+        sort: (j) => Number(j.id),
         width: "5rem",
-        cell: (/** @type {any} */ j) => html`<a href=${link(["jobs", j.id])}>${j.id}</a>`,
+        cell: (j) => html`<a href=${link(["jobs", j.id])}>${j.id}</a>`,
       },
-      { title: "Type", width: "1fr", cell: (/** @type {any} */ j) => j.type },
-      { title: "Error", width: "3fr", wide: true, cell: (/** @type {any} */ j) => j.error?.message },
+      { title: "Type", width: "1fr", cell: (j) => j.type },
+      { title: "Error", width: "3fr", wide: true, cell: (j) => j.error?.message },
       {
         title: "Failures",
-        sort: (/** @type {any} */ j) => j.failures,
+        sort: (j) => j.failures,
         width: "5.5rem",
         wide: true,
         end: true,
-        cell: (/** @type {any} */ j) => formatNumber(j.failures),
+        cell: (j) => formatNumber(j.failures),
       },
       {
         title: "Failed",
-        sort: (/** @type {any} */ j) => Date.parse(j.finished_at),
+        sort: (j) => Date.parse(j.finished_at ?? ""),
         width: "7rem",
         end: true,
-        cell: (/** @type {any} */ j) => html`<${Time} at=${j.finished_at} ago />`,
+        cell: (j) => html`<${Time} at=${j.finished_at} ago />`,
       },
-    ]}
-  />`;
+    ],
+  });
 }

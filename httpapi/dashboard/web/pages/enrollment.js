@@ -2,12 +2,16 @@
 
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { cliFlags, path } from "../lib/api.js";
+import { cliFlags, path, request } from "../lib/api.js";
 import { Card, PageHeader, StateBadge } from "../lib/components.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { Time } from "../lib/format.js";
 import { useList } from "../lib/list.js";
-import { ItemList, patternList, pollInterval, showOnce, withoutBlankLines } from "./access-list.js";
+import { itemList, patternList, pollInterval, showOnce, withoutBlankLines } from "./access-list.js";
+
+/** @import { Api } from "../lib/api_gen.js" */
+
+/** @typedef {Omit<Api<"JoinTokenRequest"> & Api<"AgentGrant">, "grant" | "labels"> & {labels?: string[]}} FormValue */
 
 const joinTokenSchema = {
   type: "object",
@@ -24,21 +28,21 @@ const joinTokenSchema = {
   },
 };
 
-/** @param {Record<string, any>} form */
+/** @param {FormValue} form */
 function createRequest(form) {
   const { ids, labels, group, queues, types, ...body } = withoutBlankLines(form);
-  const pairs = labels?.map((/** @type {string} */ label) => label.split(/=(.*)/).concat("").slice(0, 2));
+  const pairs = labels?.map((label) => label.split(/=(.*)/).concat("").slice(0, 2));
   const grant = { ids, labels: pairs && Object.fromEntries(pairs), group, queues, types };
-  return { method: "POST", path: "/v1/join-tokens", body: { ...body, grant } };
+  return request("POST", "/v1/join-tokens", { body: { ...body, grant } });
 }
 
-/** @param {Record<string, any>} form */
+/** @param {FormValue} form */
 function createCommand(form) {
   const { ids, labels = [], queues, types, max_uses, require_approval, ...rest } = withoutBlankLines(form);
   return [
     ...["agent", "join-token", "create"],
     ...cliFlags({ ...rest, uses: max_uses, ids: ids?.join(","), queues: queues?.join(","), types: types?.join(",") }),
-    ...labels.flatMap((/** @type {string} */ label) => ["--label", label]),
+    ...labels.flatMap((label) => ["--label", label]),
     ...(require_approval ? ["--require-approval"] : []),
   ];
 }
@@ -53,8 +57,8 @@ async function createJoinToken() {
   });
   if (!created) return;
   const address = new URL(".", document.baseURI).href.replace(/\/$/, "");
-  const queues = created.grant.queues?.filter((/** @type {string} */ q) => !q.endsWith("*")).join(",");
-  const id = (created.grant.ids?.length === 1 ? created.grant.ids[0] : "*").replace("*", '"$(hostname)"');
+  const queues = created.grant.queues?.filter((q) => !q.endsWith("*")).join(",");
+  const id = ((created.grant.ids?.length === 1 && created.grant.ids[0]) || "*").replace("*", '"$(hostname)"');
   await showOnce(
     "Run this on the new machine",
     `ORRERY_TOKEN=${created.token} orrery agent start --addr ${address} --id ${id} --key-file agent.key` +
@@ -62,7 +66,7 @@ async function createJoinToken() {
   );
 }
 
-/** @param {{ids?: string[], labels?: Record<string, string>, group?: string, queues?: string[], types?: string[]}} grant */
+/** @param {Api<"AgentGrant">} grant */
 const describeGrant = ({ ids, labels = {}, group, queues, types }) =>
   [
     Object.entries(labels)
@@ -77,17 +81,16 @@ const describeGrant = ({ ids, labels = {}, group, queues, types }) =>
     .join("; ");
 
 /**
- * @param {{agent: string, state: string, key_id: string}} enrollment
+ * @param {Api<"Enrollment">} enrollment
  * @param {() => void} reload
  */
 function enrollmentActions({ agent, state, key_id }, reload) {
-  const at = path`/v1/enrollments/${agent}`;
   return [
     state === "pending" && {
       label: "Approve",
       primary: true,
       confirm: `Check that the log of ${agent} shows the key ${key_id}.`,
-      call: { method: "POST", path: at + "/approve" },
+      call: request("POST", path("/v1/enrollments/{id}/approve", agent)),
       cli: ["agent", "enrollment", "approve", agent],
       done: `Agent ${agent} approved`,
     },
@@ -95,14 +98,14 @@ function enrollmentActions({ agent, state, key_id }, reload) {
       label: state === "pending" ? "Reject" : "Revoke",
       danger: true,
       confirm: `The key of ${agent} will not work, and no agent can use the ID until you delete the enrollment.`,
-      call: { method: "POST", path: at + "/revoke" },
+      call: request("POST", path("/v1/enrollments/{id}/revoke", agent)),
       cli: ["agent", "enrollment", "revoke", agent],
       done: `Agent ${agent} revoked`,
     },
     state === "revoked" && {
       label: "Delete",
       confirm: `An agent with a valid join token can then enroll as ${agent} again.`,
-      call: { method: "DELETE", path: at },
+      call: request("DELETE", path("/v1/enrollments/{id}", agent)),
       cli: ["agent", "enrollment", "rm", agent],
       done: `Enrollment of ${agent} deleted`,
       then: reload,
@@ -126,15 +129,17 @@ export default function Enrollment() {
     label: "Revoke",
     danger: true,
     confirm: "No more agents can enroll with this token. Enrolled agents are not affected.",
-    call: { method: "DELETE", path: path`/v1/join-tokens/${id}` },
+    call: request("DELETE", path("/v1/join-tokens/{id}", id)),
     cli: ["agent", "join-token", "revoke", id],
     done: "Join token revoked",
     then: tokens.reload,
   });
   return html`<${PageHeader} title="Enrollment"><${Actions} of=${[create]} /></>
     <${Card} title="Join tokens">
-      <${ItemList} list=${tokens} empty="No join tokens.">
-        ${(/** @type {any} */ t) =>
+      ${itemList(
+        tokens,
+        "No join tokens.",
+        (t) =>
           html`<li key=${t.id}>
             <code>${t.id}</code>
             <span class="text">${t.description} ${describeGrant(t.grant)}</span>
@@ -143,18 +148,20 @@ export default function Enrollment() {
               <${Time} at=${t.expires_at} ago
             /></small>
             <${Actions} about=${`Join token ${t.id}`} of=${[revoke(t.id)]} />
-          </li>`}
-      </>
+          </li>`,
+      )}
     </>
     <${Card} title="Enrolled agents">
-      <${ItemList} list=${agents} empty="No agents have enrolled.">
-        ${(/** @type {any} */ e) =>
+      ${itemList(
+        agents,
+        "No agents have enrolled.",
+        (e) =>
           html`<li key=${e.agent}>
             <b>${e.agent}</b> <${StateBadge} of=${e.state} />
             <span class="text">${describeGrant(e.grant)}</span>
             <small>key ${e.key_id}, ${e.address && `from ${e.address}, `}<${Time} at=${e.created_at} ago /></small>
             <${Actions} about=${e.agent} of=${enrollmentActions(e, agents.reload)} />
-          </li>`}
-      </>
+          </li>`,
+      )}
     </>`;
 }

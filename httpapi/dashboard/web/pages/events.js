@@ -8,8 +8,10 @@ import { onChanges } from "../lib/changes.js";
 import { navigate, link, setQuery } from "../lib/router.js";
 import { ErrorMessage, PageHeader } from "../lib/components.js";
 import { isGenerated } from "./run-start.js";
-import { Table } from "../lib/table.js";
+import { table } from "../lib/table.js";
 import { TextWithTimes, Time } from "../lib/format.js";
+
+/** @import { Api } from "../lib/api_gen.js" */
 
 /** The maximum number of events kept on the page. */
 const maxEvents = 2000;
@@ -36,7 +38,7 @@ const eventColor = (type) =>
 
 /**
  * Returns the URL of the page for an event's subject.
- * @param {any} e
+ * @param {Api<"Event">} e
  * @returns {string | undefined}
  */
 function eventLink({ subject: s, job, run }) {
@@ -52,15 +54,15 @@ function eventLink({ subject: s, job, run }) {
     twin: "agents",
   };
   const page = pages[/** @type {keyof typeof pages} */ (s.kind)];
-  if (s.kind === "workflow" && isGenerated(s.name)) return link("rollouts");
-  if (page) return link([page, s.id ?? s.name]);
+  if (s.kind === "workflow" && isGenerated(s.name ?? "")) return link("rollouts");
+  if (page) return link([page, s.id ?? s.name ?? ""]);
   if (run) return link(["runs", run]);
   return job ? link(["jobs", job]) : undefined;
 }
 
 /**
  * Returns the contents of an event's Detail cell. For a custom event, that is its data.
- * @param {any} e
+ * @param {Api<"Event">} e
  */
 function eventDetail(e) {
   if (e.data !== undefined) {
@@ -70,15 +72,15 @@ function eventDetail(e) {
   return html`<span title=${e.detail}>${e.detail ? html`<${TextWithTimes} text=${e.detail} />` : e.agent}</span>`;
 }
 
-/** @param {{kind: string, name?: string, id?: number}} subject */
+/** @param {Api<"Subject">} subject */
 const subjectName = ({ kind, name = "", id }) =>
   isGenerated(name) ? `rollout ${id ?? ""}` : name || `${kind} ${id ?? ""}`;
 
 /** @param {{query: Record<string, string>}} props */
 export default function Events({ query }) {
   const filter = query["filter"] ?? "";
-  const [events, setEvents] = useState(/** @type {any[] | null} */ (null));
-  const [error, setError] = useState(/** @type {any} */ (null));
+  const [events, setEvents] = useState(/** @type {Api<"Event">[] | null} */ (null));
+  const [error, setError] = useState(/** @type {unknown} */ (null));
   // The page starts reading events this many entries before the end of the Raft log.
   const [back, setBack] = useState(200);
   const [held, setHeld] = useState(false);
@@ -122,7 +124,7 @@ export default function Events({ query }) {
         setError(null);
       } catch (err) {
         // The feed starts later than the cursor, for example because the cluster was just restored.
-        if (/** @type {any} */ (err).code === "events_trimmed" && after !== "oldest")
+        if (/** @type {import("../lib/api.js").Problem} */ (err).code === "events_trimmed" && after !== "oldest")
           [after, again, gap] = ["oldest", true, true];
         else if (!end.signal.aborted) setError(err);
       }
@@ -156,34 +158,34 @@ export default function Events({ query }) {
       <button type="button" onClick=${() => setBack(back * 10)}>Load older</button>
     </div>
     ${error && html`<${ErrorMessage} error=${error} />`}
-    <${Table}
-      label="Events"
-      rows=${events ?? []}
-      rowKey=${(/** @type {any} */ e) => e.id}
-      onOpen=${(/** @type {any} */ e) => {
+    ${table({
+      label: "Events",
+      rows: events ?? [],
+      rowKey: (e) => e.id,
+      onOpen: (e) => {
         const to = eventLink(e);
         if (to) navigate(to);
-      }}
-      empty=${events ? "No recent events match." : "Loading…"}
-      columns=${[
-        { title: "Time", width: "6.5rem", cell: (/** @type {any} */ e) => html`<${Time} at=${e.time} />` },
+      },
+      empty: events ? "No recent events match." : "Loading…",
+      columns: [
+        { title: "Time", width: "6.5rem", cell: (e) => html`<${Time} at=${e.time} />` },
         {
           title: "Event",
           width: "clamp(10rem, 20vw, 13.5rem)",
-          cell: (/** @type {any} */ e) => html`<span class=${"state " + eventColor(e.type)}>${e.type}</span>`,
+          cell: (e) => html`<span class=${"state " + eventColor(e.type)}>${e.type}</span>`,
         },
         {
           title: "Subject",
           width: "1fr",
-          cell: (/** @type {any} */ e) => html`<a href=${eventLink(e)}>${subjectName(e.subject)}</a>`,
+          cell: (e) => html`<a href=${eventLink(e)}>${subjectName(e.subject)}</a>`,
         },
-        { title: "Job type", width: "1fr", wide: true, cell: (/** @type {any} */ e) => e.job_type },
+        { title: "Job type", width: "1fr", wide: true, cell: (e) => e.job_type },
         {
           title: "Detail",
           width: "2fr",
           wide: true,
           cell: eventDetail,
         },
-      ]}
-    />`;
+      ],
+    })}`;
 }

@@ -1,15 +1,17 @@
 // The history charts of the overview, queue, type and schedule pages.
 
-import { html, useLayoutEffect, useRef } from "../lib/ui.js";
+import { h, html, useLayoutEffect, useRef } from "../lib/ui.js";
 import { hasPermission } from "../lib/access.js";
 import { TimeChart } from "../lib/chart.js";
-import { Card, Loaded } from "../lib/components.js";
+import { Card, loaded } from "../lib/components.js";
 import { formatCompact, formatDuration, formatNumber, parseDuration } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 import { historyStart, setTimeRange, TimePicker, timeRange, toTimestamp } from "../lib/time-range.js";
 import { countedQuery } from "./history-notice.js";
 
+/** @import { QueryOf } from "../lib/routes.js" */
+/** @import { Children } from "../lib/ui.js" */
 /** @import { Api } from "../lib/api_gen.js" */
 /** @typedef {{type?: string, queue?: string, schedule?: string}} Scope */
 
@@ -21,7 +23,7 @@ const maxSteps = 72;
 /**
  * Loads the history of the selected time range. It polls, because points appear as time passes. While
  * another range loads, the previous data remains, so that the page keeps its height.
- * @param {import("../lib/api.js").ApiRequest["query"]} query
+ * @param {QueryOf<"GET", "/v1/history">} query
  */
 export function useHistory(query) {
   const range = timeRange();
@@ -30,7 +32,7 @@ export function useHistory(query) {
   const history = useResource("/v1/history", { query: { ...query, ...range.query, step }, every });
   useLayoutEffect(() => {
     const gap = range.query.since === "24h" && history.data?.gaps[0];
-    if (gap && gap.since === history.data.since) historyStart.value = Date.parse(gap.until);
+    if (gap && gap.since === history.data?.since) historyStart.value = Date.parse(gap.until);
   }, [history.data]);
   const shown = useRef(/** @type {Api<"History"> | undefined} */ (undefined));
   if (!history.loading) shown.current = history.data;
@@ -45,7 +47,6 @@ export function useHistory(query) {
 export function useComparableCounts(history) {
   const [since, until] = history ? [Date.parse(history.since), Date.parse(history.until)] : [0, 0];
   const query = { since: toTimestamp(2 * since - until), until: history?.since, step: history?.step, points: false };
-  /** @type {Api<"History"> | undefined} */
   const previous = useResource(history?.series[0]?.previous ? "/v1/history" : null, { query }).data;
   const missing = previous?.gaps.reduce((sum, g) => sum + Date.parse(g.until) - Date.parse(g.since), 0);
   return missing !== undefined && missing <= (until - since) / 10;
@@ -143,7 +144,7 @@ export function HistoryCharts({ scope = {}, runs = false }) {
       <small>${!runs && "Click a chart to see its jobs. "}Drag to zoom.</small>
     </header>
     <${IncompleteNotice} history=${history.data} />
-    <${Loaded} of=${history}>${(/** @type {Api<"History">} */ h) => html`<${Charts} history=${h} scope=${scope} runs=${runs} />`}</>
+    ${loaded(history, (data) => h(Charts, { history: data, scope, runs }))}
   </section>`;
 }
 
@@ -181,7 +182,7 @@ function Charts({ history, scope, runs }) {
       <${TimeChart} label=${title} ...${{ kind, since, step, gaps, series }} href=${linkTo} onZoom=${setTimeRange} />
     </>`;
   };
-  /** @type {(title: string, field: "run" | "wait", sort: string, filter: (index: number) => string) => any} */
+  /** @type {(title: string, field: "run" | "wait", sort: string, filter: (index: number) => string) => Children} */
   const durationChart = (title, field, sort, filter) =>
     chart(
       title,

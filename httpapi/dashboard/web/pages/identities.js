@@ -1,14 +1,14 @@
 // The identities and their roles.
 
-import { html } from "../lib/ui.js";
+import { h, html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { namespace, path } from "../lib/api.js";
+import { namespace, path, request } from "../lib/api.js";
 import { Card, PageHeader } from "../lib/components.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { useList } from "../lib/list.js";
 import { rolePermissions } from "../lib/roles.js";
 import { link } from "../lib/router.js";
-import { ItemList, patternList, pollInterval, withoutBlankLines } from "./access-list.js";
+import { itemList, patternList, pollInterval, withoutBlankLines } from "./access-list.js";
 import { createTokenAction } from "./tokens.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
@@ -48,14 +48,13 @@ const roleCommand = (verb, name, b) => [
 /**
  * Returns the request that replaces an identity's roles, unless the identity has changed since it was loaded.
  * @param {Api<"Identity">} identity
- * @param {unknown[]} roles
+ * @param {Binding[]} roles
  */
-const setRoles = (identity, roles) => ({
-  method: "PUT",
-  path: path`/v1/identities/${identity.name}`,
-  headers: { "If-Match": `"${identity.revision}"` },
-  body: { description: identity.description, roles },
-});
+const setRoles = (identity, roles) =>
+  request("PUT", path("/v1/identities/{name}", identity.name), {
+    headers: { "If-Match": `"${identity.revision}"` },
+    body: { description: identity.description, roles },
+  });
 
 const createIdentity = () =>
   openFormDialog({
@@ -73,12 +72,11 @@ const createIdentity = () =>
     value: { role: "viewer", namespace: namespace.value },
     pointer: "/roles/0",
     yes: "Create",
-    call: ({ name = "", description, ...binding }) => ({
-      method: "PUT",
-      path: path`/v1/identities/${name}`,
-      headers: { "If-None-Match": "*" },
-      body: { description, roles: [withoutBlankLines(binding)] },
-    }),
+    call: (/** @type {Binding & {name?: string, description?: string}} */ { name = "", description, ...binding }) =>
+      request("PUT", path("/v1/identities/{name}", name), {
+        headers: { "If-None-Match": "*" },
+        body: { description, roles: [withoutBlankLines(binding)] },
+      }),
     cli: (value) => roleCommand("grant", value.name ?? "NAME", value),
   });
 
@@ -90,7 +88,8 @@ const grantRole = (identity) =>
     value: { role: "viewer", namespace: namespace.value },
     pointer: `/roles/${identity.roles?.length ?? 0}`,
     yes: "Grant",
-    call: (binding) => setRoles(identity, [...(identity.roles ?? []), withoutBlankLines(binding)]),
+    call: (/** @type {Binding} */ binding) =>
+      setRoles(identity, [...(identity.roles ?? []), withoutBlankLines(binding)]),
     cli: (binding) => roleCommand("grant", identity.name, binding),
   });
 
@@ -105,16 +104,15 @@ export default function Identities() {
       <button type="button" class="primary" onClick=${createIdentity}>New identity</button>
     </>
     <${Card} title="Identities and roles">
-      <${ItemList} list=${list} empty="No identities yet.">
-        ${(/** @type {any} */ identity) => html`<${Identity} key=${identity.name} identity=${identity} />`}
-      </>
+      ${itemList(list, "No identities yet.", (identity) => h(Identity, { key: identity.name, identity }))}
     </>`;
 }
 
 /** @param {{identity: Api<"Identity">}} props */
 function Identity({ identity }) {
   const { name } = identity;
-  const roles = /** @type {Binding[]} */ (identity.roles ?? []);
+  const roles = identity.roles ?? [];
+  /** @type {Binding} */
   const viewer = { role: "viewer", namespace: namespace.value };
   /** @param {Binding} b */
   const revoke = (b) => ({
@@ -146,7 +144,7 @@ function Identity({ identity }) {
           label: "Delete",
           danger: true,
           confirm: `This revokes all tokens of ${name}. Schedules and workflows that run as ${name} will stop working.`,
-          call: { method: "DELETE", path: path`/v1/identities/${name}` },
+          call: request("DELETE", path("/v1/identities/{name}", name)),
           cli: ["identity", "rm", name],
           done: `Identity ${name} deleted`,
         },

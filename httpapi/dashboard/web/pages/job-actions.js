@@ -1,6 +1,6 @@
 // The actions that are available for a job in its current state.
 
-import { cliFlags, path } from "../lib/api.js";
+import { cliFlags, path, request } from "../lib/api.js";
 import { jobTarget, executionTarget } from "../lib/access.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { submissionFromJob } from "../lib/resubmit.js";
@@ -8,6 +8,7 @@ import { navigate, link } from "../lib/router.js";
 import { toast } from "../lib/toast.js";
 import { submitCommand } from "../lib/submit-command.js";
 import { retryFromAction, retryRecordedAction } from "./job-retry.js";
+import { fieldOf } from "../lib/json.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -80,16 +81,15 @@ function editableFields(job, fields) {
 /** @param {Api<"Job">} job */
 async function editJob(job) {
   const changed = (/** @type {object} */ value) =>
-    Object.fromEntries(
-      Object.entries(value).filter(([k, v]) => JSON.stringify(v) !== JSON.stringify(/** @type {any} */ (job)[k])),
-    );
+    Object.fromEntries(Object.entries(value).filter(([k, v]) => JSON.stringify(v) !== JSON.stringify(fieldOf(job, k))));
   const headers = { "If-Match": `"${job.revision}"` };
   const response = await openFormDialog({
     title: `Edit job ${job.id}`,
     schema: { ...jobPatchSchema, properties: editableFields(job, jobPatchSchema.properties) },
     value: editableFields(job, { priority: job.priority, queue: job.queue, payload: job.payload }),
     yes: "Save",
-    call: (value) => ({ method: "PATCH", path: path`/v1/jobs/${job.id}`, body: changed(value), headers }),
+    call: (/** @type {Api<"JobPatch">} */ value) =>
+      request("PATCH", path("/v1/jobs/{id}", job.id), { body: changed(value), headers }),
     cli: ({ delay, ...value }) => ["job", "set", job.id, ...cliFlags({ ...changed(value), run_at: delay })],
   });
   if (response) toast({ text: `Job ${job.id} updated` });
@@ -102,7 +102,7 @@ async function repinJob({ id, pinned_version }) {
     schema: { properties: { pinned_version: pinnedVersionField }, required: ["pinned_version"] },
     value: { pinned_version },
     yes: "Save",
-    call: (body) => ({ method: "PATCH", path: path`/v1/jobs/${id}`, body }),
+    call: (/** @type {Api<"JobPatch">} */ body) => request("PATCH", path("/v1/jobs/{id}", id), { body }),
     cli: (body) => ["job", "set", id, ...cliFlags(body)],
   });
   if (response) toast({ text: `Job ${id} updated` });
@@ -127,7 +127,8 @@ export function jobActions(job, advice) {
     hasChildren && "The job's unfinished descendants will be cancelled too.",
     job.parent && `Its parent, job ${job.parent.job}, will see it as a failed child.`,
   ];
-  const post = (/** @type {string} */ verb) => ({ method: "POST", path: path`/v1/jobs/${id}` + "/" + verb });
+  const post = (/** @type {"retry" | "promote" | "pause" | "resume" | "cancel"} */ verb) =>
+    request("POST", path(`/v1/jobs/{id}/${verb}`, id));
   return [
     !!advice?.use_recorded && retryRecordedAction(advice.job),
     !!job.finished_at &&
@@ -177,7 +178,7 @@ export function jobActions(job, advice) {
       needs: "submit",
       on: executionTarget(job),
       run: () => void editJob(job),
-      call: { method: "PATCH", path: path`/v1/jobs/${id}`, body: { priority: 9 } },
+      call: request("PATCH", path("/v1/jobs/{id}", id), { body: { priority: 9 } }),
       cli: ["job", "set", id, "--priority", 9],
     },
     !!job.pinned_version &&
@@ -186,7 +187,7 @@ export function jobActions(job, advice) {
         needs: "submit",
         on: executionTarget(job),
         run: () => void repinJob(job),
-        call: { method: "PATCH", path: path`/v1/jobs/${id}`, body: { pinned_version: "VERSION" } },
+        call: request("PATCH", path("/v1/jobs/{id}", id), { body: { pinned_version: "VERSION" } }),
         cli: ["job", "set", id, "--pinned-version", "VERSION"],
       },
     jobAllows.cancel(job) &&
@@ -207,7 +208,7 @@ export function jobActions(job, advice) {
         danger: true,
         reason: true,
         confirm: "The job and its descendants stop without finishing their cleanup.",
-        call: { ...post("cancel"), body: { force: true } },
+        call: request("POST", path("/v1/jobs/{id}/cancel", id), { body: { force: true } }),
         cli: ["job", "cancel", id, "--force"],
         done: waits ? `Job ${id} cancelled` : `Cancellation requested for job ${id}`,
       },
@@ -216,7 +217,7 @@ export function jobActions(job, advice) {
       needs: "submit",
       on: { queue: job.queue, type: job.type, executes: true, secrets: job.secrets },
       run: () => navigate(link("jobs/new", { from: String(id) })),
-      call: { method: "POST", path: "/v1/jobs", body: submissionFromJob(job) },
+      call: request("POST", "/v1/jobs", { body: submissionFromJob(job) }),
       ...submitCommand(submissionFromJob(job)),
     },
     jobAllows.delete(job) && {
@@ -224,7 +225,7 @@ export function jobActions(job, advice) {
       needs: "operate",
       danger: true,
       confirm: "This permanently deletes the job, including its log and result.",
-      call: { method: "DELETE", path: path`/v1/jobs/${id}` },
+      call: request("DELETE", path("/v1/jobs/{id}", id)),
       cli: ["job", "delete", id],
       done: `Job ${id} deleted`,
       then: () => navigate(link("jobs")),

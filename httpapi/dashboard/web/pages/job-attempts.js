@@ -13,15 +13,15 @@ const wentWrong = (/** @type {Api<"Attempt">} */ a) => a.outcome && !["snoozed",
 
 /** @param {{job: Api<"Job">}} props */
 export function Attempts({ job }) {
-  const attempts = /** @type {any[]} */ (job.attempts ?? []).filter((a) => !job.steps || wentWrong(a));
+  const attempts = (job.attempts ?? []).filter((a) => !job.steps || wentWrong(a));
   const dropped = job.steps ? 0 : (job.attempts_dropped ?? 0);
   const [from, setFrom] = useState(-10);
-  if (!attempts.length) return null;
   const shown = attempts.slice(from);
+  if (!shown[0]) return null;
   const begin = Date.parse(from < -10 || attempts.length <= 10 ? job.created_at : shown[0].dispatched_at);
   const end = job.finished_at ? Date.parse(job.finished_at) : now.value;
   const span = Math.max(1, end - begin);
-  const place = (/** @type {any} */ a) => {
+  const place = (/** @type {Api<"Attempt">} */ a) => {
     const start = Date.parse(a.started_at ?? a.finished_at ?? a.dispatched_at) - begin;
     const stop = (a.finished_at ? Date.parse(a.finished_at) : end) - begin;
     return { insetInlineStart: `${(99 * start) / span}%`, width: `${(99 * Math.max(0, stop - start)) / span}%` };

@@ -3,13 +3,14 @@
 import { cx, html, loadPreference, savePreference, useEffect, useMemo, useRef, useState } from "../lib/ui.js";
 import { showCommands } from "../lib/action.js";
 import { renderAnsi, stripAnsi } from "../lib/ansi.js";
-import { get, path } from "../lib/api.js";
+import { get, path, request } from "../lib/api.js";
 import { Icon } from "../lib/icons.js";
 import { useCommands } from "../lib/shortcuts.js";
 import { Card, ErrorMessage, Loading } from "../lib/components.js";
 import { toastError } from "../lib/toast.js";
 import { formatCount } from "../lib/format.js";
 
+/** @import { FieldEvent } from "../lib/ui.js" */
 /** @import { Api } from "../lib/api_gen.js" */
 
 /** @typedef {import("./job-stream.js").Line} Line */
@@ -60,11 +61,11 @@ const renderLines = (lines, find, before, marksAttempts) =>
  */
 async function downloadLog(job, attempt) {
   const texts = [];
-  for (const a of attempt ? [attempt] : (job.attempts ?? []).map((/** @type {any} */ x) => x.number)) {
+  for (const a of attempt ? [attempt] : (job.attempts ?? []).map((x) => x.number)) {
     for (let cursor = null; ;) {
       /** @type {Api<"JobLog">} */
-      const log = await get(path`/v1/jobs/${job.id}/logs`, { attempt: a, cursor, limit: 10_000 });
-      texts.push(...log.lines.map((/** @type {any} */ l) => `${l.time} ${l.level.padEnd(6)} ${stripAnsi(l.text)}\n`));
+      const log = await get(path("/v1/jobs/{id}/logs", job.id), { attempt: a, cursor, limit: 10_000 });
+      texts.push(...log.lines.map((l) => `${l.time} ${l.level.padEnd(6)} ${stripAnsi(l.text)}\n`));
       if (!log.next_cursor) break;
       cursor = log.next_cursor;
     }
@@ -113,9 +114,9 @@ export function Log({ job, feed, attempt, onAttempt }) {
   const tools = html`<div class="actions">
     ${
       attempts.length > 1 &&
-      html`<select aria-label="Attempt" onChange=${(/** @type {any} */ e) => onAttempt(Number(e.target.value))}>
+      html`<select aria-label="Attempt" onChange=${(/** @type {FieldEvent} */ e) => onAttempt(Number(e.target.value))}>
         ${attempts.map(
-          (/** @type {any} */ a, /** @type {number} */ i) =>
+          (a, i) =>
             html`<option value=${i ? a.number : 0} selected=${attempt === (i ? a.number : 0)}>
               Attempt ${a.number}
             </option>`,
@@ -129,7 +130,7 @@ export function Log({ job, feed, attempt, onAttempt }) {
       aria-label="Search log"
       placeholder="Search"
       value=${search}
-      onInput=${(/** @type {any} */ e) => setSearch(e.target.value)}
+      onInput=${(/** @type {FieldEvent} */ e) => setSearch(e.target.value)}
     />
     ${find && html`<small role="status">${formatCount(found, "line")}</small>`}
     <button
@@ -162,12 +163,10 @@ export function Log({ job, feed, attempt, onAttempt }) {
           {
             label: "Log",
             cli: ["job", "logs", job.id, "--follow"],
-            call: {
-              method: "GET",
-              path: path`/v1/jobs/${job.id}/logs`,
+            call: request("GET", path("/v1/jobs/{id}/logs", job.id), {
               query: { follow: true },
               headers: { Accept: "text/plain" },
-            },
+            }),
           },
         ])}
     >

@@ -3,7 +3,7 @@
 
 import { html, useEffect, useLayoutEffect, useRef, useState } from "../lib/ui.js";
 import { mutate, showCommands } from "../lib/action.js";
-import { get, path, newRequestId, send } from "../lib/api.js";
+import { get, newRequestId, path, request, send } from "../lib/api.js";
 import { initialValue, JsonInput, SchemaField } from "../lib/form.js";
 import { schemaOf } from "../lib/openapi.js";
 import { useNames } from "../lib/names.js";
@@ -15,7 +15,11 @@ import { hasPermission } from "../lib/access.js";
 import { submitCommand } from "../lib/submit-command.js";
 import { useUnsavedChanges } from "../lib/unsaved.js";
 
-/** @typedef {Record<string, any>} Submission */
+/** @import { Api } from "../lib/api_gen.js" */
+/** @import { Schema } from "../lib/openapi.js" */
+/** @import { FieldEvent } from "../lib/ui.js" */
+
+/** @typedef {Api<"Submission">} Submission */
 
 /** The most commonly used options. The others are listed under "More options". */
 const commonFields = ["queue", "priority", "delay", "tags"];
@@ -26,17 +30,17 @@ export default function NewJob({ query }) {
   const [job, setJob] = useState(/** @type {Submission} */ ({ type: query["type"] ?? "" }));
   const [problem, setProblem] = useState(/** @type {import("../lib/api.js").Problem | null} */ (null));
   const [busy, setBusy] = useState(false);
-  const [fields, setFields] = useState(/** @type {any} */ (null));
+  const [fields, setFields] = useState(/** @type {Schema | null} */ (null));
   // Keep the same request ID until the user edits the form. If the user submits the form twice, the
   // cluster detects the repeated ID and creates only one job.
-  const request = useRef(newRequestId());
+  const requestId = useRef(newRequestId());
   useEffect(() => {
     schemaOf("Submission").then(setFields, setProblem);
     const from = query["from"];
     if (!from) return;
-    get(path`/v1/jobs/${from}`)
+    get(path("/v1/jobs/{id}", from))
       .then(async (j) => {
-        if (j.trimmed) await get(path`/v1/jobs/${from}/payload`); // fails with the server's explanation
+        if (j.trimmed) await get(path("/v1/jobs/{id}/payload", from)); // fails with the server's explanation
         setJob(submissionFromJob(j));
       })
       .catch(setProblem);
@@ -45,18 +49,18 @@ export default function NewJob({ query }) {
   useLayoutEffect(() => typeField.current?.focus(), []); // focus manually, because the autofocus attribute works only once per page load
   const [edited, setEdited] = useState(false);
   const markSaved = useUnsavedChanges(edited);
-  const [known = []] = useNames(["type"], job["type"] ?? "");
-  const type = useTypeSchema(job["type"]);
+  const [known = []] = useNames(["type"], job.type ?? "");
+  const type = useTypeSchema(job.type);
   const edit = (/** @type {Submission} */ next) => {
-    request.current = newRequestId();
+    requestId.current = newRequestId();
     setJob(next);
   };
-  const call = { method: "POST", path: "/v1/jobs", body: job };
+  const call = request("POST", "/v1/jobs", { body: job });
   const submit = async (/** @type {Event} */ e) => {
     e.preventDefault();
     setBusy(true);
     try {
-      const made = await mutate({ ...call, headers: { "Orrery-Request-Id": request.current } });
+      const made = await mutate({ ...call, headers: { "Orrery-Request-Id": requestId.current } });
       toast({ text: `Job ${made.id} submitted` });
       markSaved();
       navigate(link(["jobs", made.id]));
@@ -69,7 +73,7 @@ export default function NewJob({ query }) {
   const part = (/** @type {(name: string) => boolean} */ pick) =>
     fields && {
       type: "object",
-      properties: Object.fromEntries(Object.entries(fields.properties).filter(([name]) => pick(name))),
+      properties: Object.fromEntries(Object.entries(fields.properties ?? {}).filter(([name]) => pick(name))),
     };
   return html`<${PageHeader} title="Submit a job" />
     <form class="new-job" onSubmit=${submit} onInput=${() => setEdited(true)}>
@@ -84,8 +88,8 @@ export default function NewJob({ query }) {
               list="job-types"
               autocomplete="off"
               spellcheck=${false}
-              value=${job["type"]}
-              onInput=${(/** @type {any} */ e) => edit({ ...job, type: e.target.value })}
+              value=${job.type}
+              onInput=${(/** @type {FieldEvent} */ e) => edit({ ...job, type: e.target.value })}
             />
             <datalist id="job-types">${known.map((t) => html`<option value=${t}></option>`)}</datalist>
             ${type?.description && html`<small>${type.description}</small>`}
@@ -114,17 +118,17 @@ export default function NewJob({ query }) {
 /**
  * Renders the payload input. If the job type has a schema, the input is a form, and the user can
  * switch to raw JSON. Otherwise the input accepts only raw JSON.
- * @param {{schema: any, job: Submission, onChange: (job: Submission) => void, errors: import("../lib/form.js").Errors}} props
+ * @param {{schema: Schema | undefined, job: Submission, onChange: (job: Submission) => void, errors: import("../lib/form.js").Errors}} props
  */
 function PayloadField({ schema, job, onChange, errors }) {
   const [asJson, setAsJson] = useState(false);
-  const set = (/** @type {any} */ payload) => {
+  const set = (/** @type {unknown} */ payload) => {
     const next = { ...job, payload };
     if (payload === undefined) delete next.payload;
     onChange(next);
   };
   useEffect(() => {
-    if (schema && job["payload"] === undefined) set(initialValue(schema));
+    if (schema && job.payload === undefined) set(initialValue(schema));
   }, [schema]);
   const form = schema?.properties && !asJson;
   return html`${schema?.properties && html`<button type="button" onClick=${() => setAsJson(!asJson)}>${asJson ? "Edit as form" : "Edit as JSON"}</button>`}
@@ -135,7 +139,7 @@ function PayloadField({ schema, job, onChange, errors }) {
           name="payload"
           required
           pointer="/payload"
-          value=${job["payload"]}
+          value=${job.payload}
           errors=${errors}
           onChange=${set}
         />`
@@ -145,7 +149,7 @@ function PayloadField({ schema, job, onChange, errors }) {
             id="job-payload"
             rows="8"
             placeholder='{"hello": "world"}'
-            value=${job["payload"]}
+            value=${job.payload}
             onChange=${set}
           />
           ${errors.filter((e) => e.pointer.startsWith("/payload")).map((e) => html`<small class="wrong">${e.pointer} ${e.detail}</small>`)}
@@ -158,13 +162,13 @@ function PayloadField({ schema, job, onChange, errors }) {
  * @param {{job: Submission}} props
  */
 function DryRunPreview({ job }) {
-  const [seen, setSeen] = useState(/** @type {any} */ (null));
+  const [seen, setSeen] = useState(/** @type {Api<"SubmissionDryRun"> | null} */ (null));
   const body = JSON.stringify(job);
   useEffect(() => {
-    if (!job["type"]) return setSeen(null);
+    if (!job.type) return setSeen(null);
     const end = new AbortController();
     const timer = setTimeout(() => {
-      send({ method: "POST", path: "/v1/explain", body: job }, end.signal).then(setSeen, () => {});
+      send(request("POST", "/v1/explain", { body: job }), end.signal).then(setSeen, () => {});
     }, 400);
     return () => {
       clearTimeout(timer);
@@ -179,10 +183,10 @@ function DryRunPreview({ job }) {
     deduplicate: `The job would be deduplicated into job ${seen.job}.`,
     fail: "The job would fail immediately.",
     reject: "The job would be rejected.",
-  }[/** @type {string} */ (seen.outcome)];
+  }[seen.outcome];
   return html`<section class=${"card why " + look} role="status" aria-label="Dry run result">
     <p><b>${summary}</b></p>
-    ${[...seen.reasons, ...seen.suggestions].map((/** @type {string} */ r) => html`<p>${r}</p>`)}
+    ${[...seen.reasons, ...seen.suggestions].map((r) => html`<p>${r}</p>`)}
     ${seen.outcome === "reject" && html`<p>${seen.problem?.detail}</p>`}
   </section>`;
 }
@@ -193,12 +197,12 @@ function DryRunPreview({ job }) {
  * @param {string} name
  */
 function useTypeSchema(name) {
-  const [type, setType] = useState(/** @type {any} */ (null));
+  const [type, setType] = useState(/** @type {Api<"JobType"> | null} */ (null));
   useEffect(() => {
     setType(null);
     if (!name || !hasPermission("view", { type: name })) return;
     const end = new AbortController();
-    const timer = setTimeout(() => get(path`/v1/types/${name}`, {}, end.signal).then(setType, () => {}), 250);
+    const timer = setTimeout(() => get(path("/v1/types/{name}", name), {}, end.signal).then(setType, () => {}), 250);
     return () => {
       clearTimeout(timer);
       end.abort();

@@ -4,14 +4,14 @@
 import { html } from "../lib/ui.js";
 import { showCommands } from "../lib/action.js";
 import { renderAnsi } from "../lib/ansi.js";
-import { path } from "../lib/api.js";
+import { path, request } from "../lib/api.js";
 import { Icon } from "../lib/icons.js";
 import { Card } from "../lib/components.js";
 import { formatBytes } from "../lib/format.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
-/** @param {any} part */
+/** @param {import("./job-stream.js").Part} part */
 function chunkText(part) {
   if (!part.data_bytes) return JSON.stringify(part.data) + "\n";
   const raw = atob(part.data_bytes);
@@ -29,11 +29,7 @@ export function Output({ feed, job }) {
   const raw = {
     label: "Output",
     cli: ["job", "watch", job.id, "--raw"],
-    call: {
-      method: "GET",
-      path: path`/v1/jobs/${job.id}/stream`,
-      headers: { Accept: "application/octet-stream" },
-    },
+    call: request("GET", path("/v1/jobs/{id}/stream", job.id), { headers: { Accept: "application/octet-stream" } }),
   };
   return html`<${Card}
     title="Output"

@@ -2,20 +2,21 @@
 
 import { html, useState } from "../lib/ui.js";
 import { mutate } from "../lib/action.js";
-import { path } from "../lib/api.js";
-import { ErrorMessage, Loaded, StateBadge } from "../lib/components.js";
+import { path, request } from "../lib/api.js";
+import { ErrorMessage, loaded, StateBadge } from "../lib/components.js";
 import { openDialog } from "../lib/dialog.js";
 import { useResource } from "../lib/resource.js";
 import { toast } from "../lib/toast.js";
 
+/** @import { FieldEvent } from "../lib/ui.js" */
 /** @import { Api } from "../lib/api_gen.js" */
 /** @import { Action } from "../lib/action.js" */
 
 /**
  * @param {number} id
- * @param {object} body
+ * @param {Api<"JobRetryRequest">} body
  */
-const retryCall = (id, body) => ({ method: "POST", path: path`/v1/jobs/${id}/retry`, body });
+const retryCall = (id, body) => request("POST", path("/v1/jobs/{id}/retry", id), { body });
 
 /**
  * @param {number} id
@@ -53,13 +54,12 @@ export const retryRecordedAction = (id) => ({
 function RetryForm({ id, from = "", close }) {
   const [step, setStep] = useState(from);
   const [option, setOption] = useState("from");
-  const tree = useResource(path`/v1/jobs/${id}/tree`, { query: { steps: 500, children: 1 } });
-  /** @type {Api<"TreeNode">[]} */
+  const tree = useResource(path("/v1/jobs/{id}/tree", id), { query: { steps: 500, children: 1 } });
   const nodes = tree.data?.nodes ?? [];
   const names = new Set([...nodes.map((n) => n.name), from]);
   return html`<label class="field">
       <span>Step</span>
-      <select onChange=${(/** @type {any} */ e) => setStep(e.target.value)}>
+      <select onChange=${(/** @type {FieldEvent} */ e) => setStep(e.target.value)}>
         ${[...names].map((name) => html`<option key=${name} value=${name} selected=${name === step} hidden=${!name}>${name || "Choose a step"}</option>`)}
       </select>
       <small
@@ -67,7 +67,10 @@ function RetryForm({ id, from = "", close }) {
       >
     </label>
     <label>
-      <input type="checkbox" onChange=${(/** @type {any} */ e) => setOption(e.target.checked ? "only" : "from")} />
+      <input
+        type="checkbox"
+        onChange=${(/** @type {FieldEvent} */ e) => setOption(e.target.checked ? "only" : "from")}
+      />
       Keep the step's completed children and the later steps
     </label>
     ${tree.error && html`<${ErrorMessage} error=${tree.error} />`}
@@ -79,14 +82,14 @@ function RetryForm({ id, from = "", close }) {
  * @param {{id: number, option: string, from: string, close: () => void}} props
  */
 function Plan({ id, option, from, close }) {
-  const plan = useResource(path`/v1/jobs/${id}/retry-plan`, { query: { [option]: from } });
+  const plan = useResource(path("/v1/jobs/{id}/retry-plan", id), { query: { [option]: from } });
   const [problem, setProblem] = useState(/** @type {unknown} */ (null));
   const [busy, setBusy] = useState(false);
   const submit = async (/** @type {Event} */ e) => {
     e.preventDefault();
     setBusy(true);
     try {
-      await mutate({ ...retryCall(id, { [option]: from }), headers: { "If-Match": `"${plan.data.revision}"` } });
+      await mutate({ ...retryCall(id, { [option]: from }), headers: { "If-Match": `"${plan.data?.revision}"` } });
       toast({ text: `Job ${id} will run again from step ${from}` });
       close();
     } catch (err) {
@@ -95,8 +98,7 @@ function Plan({ id, option, from, close }) {
     }
   };
   return html`<form onSubmit=${submit}>
-    <${Loaded} of=${plan}>${(/** @type {Api<"RetryPlan">} */ p) => p.jobs.map(retriedJob)}</>
-    ${problem && html`<${ErrorMessage} error=${problem} />`}
+    ${loaded(plan, (p) => p.jobs.map(retriedJob))} ${problem && html`<${ErrorMessage} error=${problem} />`}
     <footer>
       <button type="button" onClick=${() => close()}>Cancel</button>
       <button class="danger" disabled=${busy || !plan.data}>Retry</button>

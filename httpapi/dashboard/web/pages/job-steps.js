@@ -1,11 +1,11 @@
 // The timeline of a job's durable steps and descendants. Whatever the server omits loads on demand.
 
-import { html, useEffect, useState } from "../lib/ui.js";
-import { cliFlags, path } from "../lib/api.js";
+import { h, html, useEffect, useState } from "../lib/ui.js";
+import { cliFlags, path, request } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { JsonView } from "../lib/json-view.js";
 import { hasPermission, jobTarget } from "../lib/access.js";
-import { Loaded } from "../lib/components.js";
+import { loaded } from "../lib/components.js";
 import { formatCount, TextWithTimes } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { useResource } from "../lib/resource.js";
@@ -62,15 +62,15 @@ function Tree({ owner, axis, finishedAt, initialSize = 0 }) {
   const [size, setSize] = useState(initialSize);
   const [last, setLast] = useState(/** @type {Node | undefined} */ (undefined));
   const settledAt = last && isOngoing(last) ? undefined : finishedAt; // descendants stop after their parent
-  const tree = usePolled(path`/v1/jobs/${owner.id}/tree`, settledAt, {
+  const tree = usePolled(path("/v1/jobs/{id}/tree", owner.id), settledAt, {
     query: treeSizes[size],
     watch: ["job:" + owner.id],
   });
   useEffect(() => tree.data && setLast(tree.data), [tree.data]);
   const showMore = size < treeSizes.length - 1 && (() => setSize(size + 1));
-  return html`<${Loaded} of=${tree.loading ? { ...tree, data: last } : tree}>
-    ${(/** @type {Node} */ node) => html`<${Nodes} node=${node} owner=${{ ...owner, showMore }} axis=${axis} />`}
-  </>`;
+  return loaded(tree.loading ? { ...tree, data: last } : tree, (node) =>
+    h(Nodes, { node, owner: { ...owner, showMore }, axis }),
+  );
 }
 
 /**
@@ -141,9 +141,11 @@ function contents(props) {
 
 /** @param {NodeProps} props */
 function Outcome({ node, owner }) {
-  const page = useResource(path`/v1/jobs/${owner.id}/steps`, { query: { offset: (node.number ?? 1) - 1, limit: 1 } });
+  const page = useResource(path("/v1/jobs/{id}/steps", owner.id), {
+    query: { offset: (node.number ?? 1) - 1, limit: 1 },
+  });
   return html`<div class="span-detail">
-    <${Loaded} of=${page}>${(/** @type {Api<"JobSteps">} */ { steps: [s] }) => html`<${JsonView} value=${s?.error ?? s?.result ?? null} />`}</>
+    ${loaded(page, ({ steps: [s] }) => h(JsonView, { value: s?.error ?? s?.result ?? null }))}
   </div>`;
 }
 
@@ -157,7 +159,7 @@ function Wait({ node, owner: { id, job } }) {
       title: `Send signal ${signal}`,
       schema: null,
       yes: "Send",
-      call: (payload) => ({ method: "POST", path: path`/v1/jobs/${id}/signals/${signal}`, body: payload ?? null }),
+      call: (payload) => request("POST", path("/v1/jobs/{id}/signals/{name}", id, signal), { body: payload ?? null }),
       cli: (payload) => ["job", "signal", id, signal, ...cliFlags({ payload })],
     });
   const maySend = job && hasPermission("submit", jobTarget(job));

@@ -8,11 +8,19 @@ import { followNdjson } from "../lib/ndjson.js";
 /** @import { Api } from "../lib/api_gen.js" */
 
 /**
- * @typedef {import("../lib/api_gen.js").Api<"LogLine">} Line
+ * @typedef {Api<"LogLine">} Line
+ *
+ * @typedef {object} Part  A message of GET /v1/jobs/{id}/stream. The OpenAPI document has no schema for it.
+ * @property {string} [id]
+ * @property {number} attempt
+ * @property {Line} [line]
+ * @property {unknown} [data]
+ * @property {string} [data_bytes]
+ * @property {number} [missing]
  *
  * @typedef {object} JobStream
  * @property {Line[][]} groups  The log lines, in groups that never change once they are full.
- * @property {any[]} output  The most recent output chunks, each holding JSON or base64-encoded bytes.
+ * @property {Part[]} output  The most recent output chunks, each holding JSON or base64-encoded bytes.
  * @property {number} missing  The number of output bytes that are no longer available.
  * @property {boolean} loading
  * @property {Error | undefined} error
@@ -51,11 +59,11 @@ function appendLines(groups, lines) {
 
 /**
  * @param {JobStream} state
- * @param {any[]} parts  Messages from GET /v1/jobs/{id}/stream.
+ * @param {Part[]} parts
  * @returns {JobStream}
  */
 export function applyStreamParts(state, parts) {
-  const lines = parts.filter((p) => p.line).map((p) => ({ ...p.line, attempt: p.attempt }));
+  const lines = parts.flatMap((p) => (p.line ? { ...p.line, attempt: p.attempt } : []));
   const output = parts.filter((p) => p.data !== undefined || p.data_bytes);
   return {
     groups: lines.length ? appendLines(state.groups, lines) : state.groups,
@@ -94,12 +102,12 @@ export function useJobStream(job, attempt) {
       const last = log.lines.at(-1);
       const from = log.attempt ? `${log.attempt}.${last?.attempt === log.attempt ? last.seq : 0}.0` : "";
       await followNdjson(
-        path`/v1/jobs/${id}/stream`,
+        path("/v1/jobs/{id}/stream", id),
         { drop_if_slow: true },
         {
           from,
           signal: end.signal,
-          onMessages: (parts) => set((s) => applyStreamParts(s, parts)),
+          onMessages: (/** @type {Part[]} */ parts) => set((s) => applyStreamParts(s, parts)),
         },
       );
     };
@@ -130,11 +138,11 @@ function earlierLinesQuery(job, line) {
 /**
  * Loads the last lines of a log. If the lines are long, they may not fit in one response, so this
  * function may send several requests.
- * @param {any} id
+ * @param {number} id
  * @param {{attempt: number | null, before?: number}} query
  */
 async function readTail(id, query) {
-  const logs = path`/v1/jobs/${id}/logs`;
+  const logs = path("/v1/jobs/{id}/logs", id);
   const log = await get(logs, { ...query, tail: initialLines, limit: initialLines });
   const lines = [...log.lines];
   for (let cursor = log.next_cursor; cursor && lines.length < initialLines;) {

@@ -1,13 +1,13 @@
 // The job page: a job's state, attempts, log, payload and result.
 
-import { html, useState } from "../lib/ui.js";
+import { h, html, useState } from "../lib/ui.js";
 import { jobTarget, hasPermission, principal } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { path } from "../lib/api.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
-import { Card, DetailList, PageHeader, Loaded, Loading, StateBadge } from "../lib/components.js";
+import { Card, DetailList, PageHeader, loaded, Loading, StateBadge } from "../lib/components.js";
 import { formatBytes, formatDuration, now, Sentence, Time } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { isCleaningUp, jobActions } from "./job-actions.js";
@@ -22,17 +22,18 @@ import { WatchTokenAction } from "./watch-token.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 import { describeTrace } from "../lib/trace.js";
+import { fieldOf } from "../lib/json.js";
 
 /** @param {{params: Record<string, string>}} props */
 export default function Job({ params }) {
   const id = params["id"] ?? "";
-  const job = useResource(path`/v1/jobs/${id}`, { watch: ["job:" + id] });
+  const job = useResource(path("/v1/jobs/{id}", id), { watch: ["job:" + id] });
   if (job.error?.status === 404)
     return html`<div class="failure" role="alert">
       <p><strong>${job.error.message}</strong></p>
       <p><${Link} optional href=${link("jobs")}>Go to Jobs</></p>
     </div>`;
-  return html`<${Loaded} of=${job}>${(/** @type {any} */ j) => html`<${JobPage} job=${j} />`}</>`;
+  return loaded(job, (j) => h(JobPage, { job: j }));
 }
 
 /** @param {{job: Api<"Job">}} props */
@@ -41,7 +42,10 @@ function JobPage({ job }) {
   const feed = useJobStream(job, attempt);
   const isStopping = job.cancel_requested || isCleaningUp(job);
   const fine = job.state === "completed" || (["running", "dispatched"].includes(job.state) && !isStopping);
-  const why = useResource(fine ? null : path`/v1/jobs/${job.id}/explain`, { watch: [`job:${job.id}`], every: 5000 });
+  const why = useResource(fine ? null : path("/v1/jobs/{id}/explain", job.id), {
+    watch: [`job:${job.id}`],
+    every: 5000,
+  });
   return html`<${PageHeader}
       title=${html`${job.type} <span class="dim">#${job.id}</span> <${StateBadge} of=${job.state} />`}
       note=${html`Queue <${Link} href=${link("jobs", { filter: `queue=${job.queue}` })}>${job.queue}</>, created${" "}
@@ -61,8 +65,8 @@ function JobPage({ job }) {
       ${!job.trimmed && html`<${Payload} title="Payload" job=${job} part="payload" />`}
       ${(job.result !== undefined || job.result_bytes) && html`<${Payload} title="Result" job=${job} part="result" />`}
     </div>
-    <${ArtifactLinks} title="Input artifacts" files=${/** @type {any} */ (job.payload)?.inputs} />
-    <${ArtifactLinks} title="Output artifacts" files=${/** @type {any} */ (job.result)?.artifacts} />
+    <${ArtifactLinks} title="Input artifacts" files=${fieldOf(job.payload, "inputs")} />
+    <${ArtifactLinks} title="Output artifacts" files=${fieldOf(job.result, "artifacts")} />
     <${Output} feed=${feed} job=${job} />
     <${Details} job=${job} />`;
 }
@@ -104,7 +108,7 @@ function Explanation({ job, why }) {
     aria-label="Why the job is not running"
   >
     ${bad && e && html`<p class="error-text"><b>${e.kind}</b> ${e.message}</p>`}
-    ${reasons.map((/** @type {string} */ r) => html`<p><${Sentence} text=${r} /></p>`)}
+    ${reasons.map((r) => html`<p><${Sentence} text=${r} /></p>`)}
     <${Suggestions} of=${data?.suggestions ?? []} subject=${job.id} />
     ${delay > 0 && html`<p>The job is eligible to run in ${formatDuration(delay)}.</p>`}
     ${
@@ -180,13 +184,8 @@ function Details({ job }) {
           job.run_step?.run &&
             html`<${Link} href=${link(["runs", job.run_step.run])}>${job.run_step.run}</>, ${job.run_step.step}`,
         ],
-        [
-          "Waiting for",
-          job.waiting_for
-            ?.slice(0, 20)
-            .map((/** @type {number} */ id) => html`<${Link} href=${link(["jobs", id])}>${id}</> `),
-        ],
-        ["Tags", job.tags?.map((/** @type {string} */ t) => html`${jobs("tag", t)} `)],
+        ["Waiting for", job.waiting_for?.slice(0, 20).map((id) => html`<${Link} href=${link(["jobs", id])}>${id}</> `)],
+        ["Tags", job.tags?.map((t) => html`${jobs("tag", t)} `)],
         ["Correlation ID", job.correlation_id && jobs("correlation_id", job.correlation_id)],
         ["Trace ID", describeTrace(job.traceparent)],
         ["Tenant", job.fairness_key],

@@ -2,7 +2,7 @@
 
 import { html, useEffect, useState } from "../lib/ui.js";
 import { mutate, showCommands } from "../lib/action.js";
-import { cliFlags, get, path, queryString, send } from "../lib/api.js";
+import { cliFlags, get, path, queryString, request, send } from "../lib/api.js";
 import { confirmDialog, openDialog } from "../lib/dialog.js";
 import { onChanges } from "../lib/changes.js";
 import { toQuery } from "../lib/filter-syntax.js";
@@ -13,34 +13,62 @@ import { toastError, toast } from "../lib/toast.js";
 import { formatCount, formatNumber } from "../lib/format.js";
 import { jobAllows, pinnedVersionField } from "./job-actions.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+/** @import { ApiRequest, Draft } from "../lib/routes.js" */
+
 /**
  * @typedef {"cancel" | "retry" | "delete" | "set"} Verb
- * @typedef {{verb: Verb, label: string, done: string, danger?: boolean, method: string, end: string}} BulkAction
- * @typedef {{matched: number, matched_is_lower_bound: boolean}} MatchCount
+ * @typedef {{verb: Verb, label: string, done: string, danger?: boolean}} BulkAction
+ * @typedef {Pick<Api<"OperationPreview">, "matched" | "matched_is_lower_bound">} MatchCount
  */
 
 /** @type {BulkAction} */
-export const retry = { verb: "retry", label: "Retry", done: "retried", method: "POST", end: "/retry" };
+export const retry = { verb: "retry", label: "Retry", done: "retried" };
 
 /** @type {BulkAction[]} */
 const bulkActions = [
   retry,
-  { verb: "set", label: "Edit", done: "updated", method: "PATCH", end: "" },
-  { verb: "cancel", label: "Cancel", done: "cancelled", danger: true, method: "POST", end: "/cancel" },
-  { verb: "delete", label: "Delete", done: "deleted", danger: true, method: "DELETE", end: "" },
+  { verb: "set", label: "Edit", done: "updated" },
+  { verb: "cancel", label: "Cancel", done: "cancelled", danger: true },
+  { verb: "delete", label: "Delete", done: "deleted", danger: true },
 ];
 
 /**
  * Returns the request that starts a bulk operation on all jobs that match a filter.
  * @param {Verb} action
  * @param {string} filter
- * @param {object} [more]
+ * @param {Draft<Partial<Api<"OperationRequest">>>} [more]
  */
-const operationRequest = (action, filter, more) => ({
-  method: "POST",
-  path: "/v1/operations",
-  body: { action, filter: queryString(toQuery(filter)).slice(1) || {}, ...more },
-});
+const operationRequest = (action, filter, more) =>
+  request("POST", "/v1/operations", { body: { action, filter: queryString(toQuery(filter)).slice(1) || {}, ...more } });
+
+/**
+ * Counts the jobs that an operation would affect. The route responds to a dry run with a preview.
+ * @param {Verb} verb
+ * @param {string} filter
+ * @param {AbortSignal} [signal]
+ */
+async function previewOperation(verb, filter, signal) {
+  const set = verb === "set" ? { priority: 4 } : undefined;
+  return /** @type {Api<"OperationPreview">} */ (
+    await send(operationRequest(verb, filter, { dry_run: true, set }), signal)
+  );
+}
+
+/** @param {Parameters<typeof operationRequest>} args */
+const startOperation = async (...args) => /** @type {Api<"Operation">} */ (await mutate(operationRequest(...args)));
+
+/**
+ * Returns the request that applies an action to one job.
+ * @param {Verb} verb
+ * @param {string} id
+ * @param {{set?: Api<"JobPatch"> | undefined, reason?: string}} options
+ */
+function jobRequest(verb, id, { set, reason }) {
+  if (verb === "set") return request("PATCH", path("/v1/jobs/{id}", id), { body: set });
+  if (verb === "delete") return request("DELETE", path("/v1/jobs/{id}", id));
+  return request("POST", path(`/v1/jobs/{id}/${verb}`, id), reason ? { body: { reason } } : {});
+}
 
 /** @param {MatchCount} [m] */
 const formatMatchCount = (m) => (m ? formatNumber(m.matched) + (m.matched_is_lower_bound ? "+" : "") : "…");
@@ -83,12 +111,12 @@ function BulkEditForm({ close }) {
 /**
  * Shows a bulk operation's progress in a toast. When the operation finishes, the toast shows the
  * result.
- * @param {any} op
+ * @param {Api<"Operation">} op
  * @param {BulkAction} way
  */
 function watchOperation(op, way) {
   const stop = () =>
-    void mutate({ method: "POST", path: path`/v1/operations/${op.id}/cancel` }).catch((e) => toastError(e, "Stop"));
+    void mutate(request("POST", path("/v1/operations/{id}/cancel", op.id))).catch((e) => toastError(e, "Stop"));
   const show = toast({
     kind: "busy",
     text: `${way.label}: ${formatCount(op.total, "job")}`,
@@ -96,7 +124,7 @@ function watchOperation(op, way) {
     action: { label: "Stop", run: stop },
   });
   const look = async () => {
-    const now = await get(path`/v1/operations/${op.id}`).catch(() => null);
+    const now = await get(path("/v1/operations/{id}", op.id)).catch(() => null);
     if (!now) return; // the request failed; try again on the next change notification
     if (!now.finished_at) {
       const text = `${formatNumber(now.done)} of ${formatCount(now.total, "job")} ${way.done}`;
@@ -126,7 +154,7 @@ export async function retryMatching(...filters) {
   try {
     const counts = await Promise.all(
       filters.map(async (filter) => ({
-        ...(await send(operationRequest("retry", filter, { dry_run: true }))),
+        ...(await previewOperation("retry", filter)),
         filter,
       })),
     );
@@ -137,7 +165,7 @@ export async function retryMatching(...filters) {
     const text = html`These jobs will run again
     now:${found.map((c) => html`<br />${formatMatchCount(c)} with <code>${c.filter}</code>`)}`;
     if ((await confirmDialog({ title, text, yes: title })) === null) return;
-    for (const { filter } of found) watchOperation(await mutate(operationRequest("retry", filter)), retry);
+    for (const { filter } of found) watchOperation(await startOperation("retry", filter), retry);
   } catch (err) {
     toastError(err, "Retry");
   }
@@ -147,16 +175,16 @@ export async function retryMatching(...filters) {
  * Applies an action to the given jobs or runs, one request at a time.
  * @param {string[]} ids
  * @param {BulkAction} way
- * @param {object | undefined} body
+ * @param {(id: string) => ApiRequest} requestFor
  */
-export async function applyToEach(ids, way, body, noun = "job") {
+export async function applyToEach(ids, way, requestFor, noun = "job") {
   const show = toast({ kind: "busy", text: way.label, progress: 0 });
   let done = 0;
   /** @type {string[]} */
   const wrong = [];
   for (const id of ids) {
     try {
-      await mutate({ method: way.method, path: path`/v1/${noun}s/${id}` + way.end, ...(body && { body }) });
+      await mutate(requestFor(id));
       done++;
     } catch (err) {
       wrong.push(/** @type {Error} */ (err).message);
@@ -176,7 +204,7 @@ export async function applyToEach(ids, way, body, noun = "job") {
 
 /**
  * @param {object} props
- * @param {import("../lib/api_gen.js").Api<"Job">[]} props.jobs  The selected jobs, for checking states and permissions.
+ * @param {Api<"Job">[]} props.jobs  The selected jobs, for checking states and permissions.
  * @param {string} props.filter
  * @param {boolean} props.all  Whether all jobs that match the filter are selected.
  * @param {(all: boolean) => void} props.onAll
@@ -192,8 +220,7 @@ export function BulkActionBar({ jobs, filter, all, onAll, selected, onSelect }) 
     if (!all) return;
     const end = new AbortController();
     for (const { verb } of bulkActions) {
-      const more = { dry_run: true, ...(verb === "set" && { set: { priority: 4 } }) };
-      send(operationRequest(verb, filter, more), end.signal).then(
+      previewOperation(verb, filter, end.signal).then(
         (m) => setCounts((c) => ({ ...c, [verb]: m })),
         (e) =>
           end.signal.aborted ||
@@ -218,6 +245,7 @@ export function BulkActionBar({ jobs, filter, all, onAll, selected, onSelect }) 
     onSelect(new Set());
   };
   const run = async (/** @type {BulkAction} */ way) => {
+    /** @type {Api<"JobPatch"> | undefined} */
     const set =
       way.verb === "set"
         ? await openDialog("Edit jobs", (close) => html`<${BulkEditForm} close=${close} />`)
@@ -238,25 +266,23 @@ export function BulkActionBar({ jobs, filter, all, onAll, selected, onSelect }) 
     const more = { ...(reason && { reason }), ...(set && { set }) };
     if (all) {
       try {
-        watchOperation(await mutate(operationRequest(way.verb, filter, more)), way);
+        watchOperation(await startOperation(way.verb, filter, more), way);
       } catch (err) {
         return toastError(err, way.label);
       }
-    } else void applyToEach(eligible(way.verb), way, set ?? (reason ? { reason } : undefined));
+    } else void applyToEach(eligible(way.verb), way, (id) => jobRequest(way.verb, id, more));
     clear();
   };
   const commands = () =>
     showCommands(
       permitted
         .filter(({ verb }) => all || eligible(verb).length)
-        .map(({ label, verb, method, end }) => {
+        .map(({ label, verb }) => {
           const set = verb === "set" ? { priority: 9 } : undefined;
           const [first = ""] = eligible(verb);
           return {
             label,
-            call: all
-              ? operationRequest(verb, filter, { set })
-              : { method, path: path`/v1/jobs/${first}` + end, body: set },
+            call: all ? operationRequest(verb, filter, { set }) : jobRequest(verb, first, { set }),
             cli: [
               "job",
               verb,

@@ -6,10 +6,13 @@ import { link } from "../lib/router.js";
 import { StateBadge } from "../lib/components.js";
 import { Time, Elapsed, elapsed, formatDuration, parseDuration } from "../lib/format.js";
 
+/** @import { JobRow } from "../lib/routes.js" */
+/** @import { Column } from "../lib/table.js" */
+
 /**
  * Returns a job's most relevant message: its error, progress message, pause reason or cancellation
  * reason.
- * @param {any} j
+ * @param {JobRow} j
  */
 const latestMessage = (j) =>
   j.error?.message ??
@@ -20,7 +23,7 @@ const latestMessage = (j) =>
 
 /**
  * Renders why a job is waiting, followed by its latest message or else the start of its payload.
- * @param {any} j
+ * @param {JobRow} j
  */
 function summary(j) {
   const { waiting, payload } = j.preview ?? {};
@@ -34,20 +37,21 @@ function summary(j) {
 
 /**
  * Returns a job's latest attempt, or the job itself if it has none, as after trimming.
- * @param {any} j
+ * @param {JobRow} j
  */
 const latestAttempt = (j) => j.attempts?.at(-1) ?? j;
 
 /**
  * Returns the wait time of a job's latest attempt in milliseconds, or undefined if it has not started.
- * @param {any} j
+ * @param {JobRow} j
  */
 export function waitTime(j) {
   if (!j.started_at) return undefined;
-  return j.attempts?.length ? parseDuration(latestAttempt(j).wait) : elapsed(j.ready_at, j.started_at);
+  const attempt = j.attempts?.at(-1);
+  return attempt ? parseDuration(attempt.wait) : elapsed(j.ready_at, j.started_at);
 }
 
-/** @type {import("../lib/table.js").Column[]} */
+/** @type {Column<JobRow>[]} */
 export const columns = [
   {
     title: "ID",
@@ -118,7 +122,7 @@ export const columns = [
 
 /**
  * The columns of the Retrying tab.
- * @type {import("../lib/table.js").Column[]}
+ * @type {Column<JobRow>[]}
  */
 export const retryingColumns = [
   ...columns.filter((c) => ["ID", "Type", "Errors"].includes(c.title)),
@@ -130,7 +134,7 @@ export const retryingColumns = [
   },
   {
     title: "Next attempt",
-    sort: (j) => Date.parse(j.ready_at),
+    sort: (j) => Date.parse(j.ready_at ?? ""),
     width: "8rem",
     end: true,
     cell: (j) =>

@@ -5,6 +5,8 @@ import { openDialog } from "../lib/dialog.js";
 import { Icon } from "../lib/icons.js";
 import { useCommands } from "../lib/shortcuts.js";
 
+/** @import { FieldEvent } from "../lib/ui.js" */
+
 /** @typedef {{name: string, filter: string}} Search */
 
 const savedSearches = signal(/** @type {Search[]} */ (loadPreference("jobs.searches", [])));
@@ -74,7 +76,7 @@ function SavedSearchesDialog({ filter, close }) {
                 autofocus
                 maxlength="60"
                 value=${name}
-                onInput=${(/** @type {any} */ e) => setName(e.target.value)}
+                onInput=${(/** @type {FieldEvent} */ e) => setName(e.target.value)}
               />
             </label>
             <footer><button class="primary">Save</button></footer>

@@ -10,7 +10,7 @@ import { useResource } from "../lib/resource.js";
 import { navigate, link, setQuery } from "../lib/router.js";
 import { hasPermission } from "../lib/access.js";
 import { PageHeader } from "../lib/components.js";
-import { Table } from "../lib/table.js";
+import { table } from "../lib/table.js";
 import { sortsBy } from "../lib/table-sort.js";
 import { formatCompact, formatCount } from "../lib/format.js";
 import { mayList, narrowFilter, ScopeNotice } from "../lib/list-scope.js";
@@ -83,23 +83,23 @@ export default function Jobs({ query }) {
     <${BulkActionBar} jobs=${list.rows.filter((j) => selected.has(String(j.id)))} filter=${filter} all=${all} onAll=${setAll} selected=${selected} onSelect=${setSelected} />
     ${
       permitted &&
-      html`<${Table}
-        label="Jobs"
-        list=${list}
-        rows=${list.rows}
-        rowKey=${(/** @type {any} */ j) => String(j.id)}
-        onOpen=${(/** @type {any} */ j) => navigate(link(["jobs", j.id]))}
-        selected=${selected}
-        onSelect=${hasPermission("submit", { part: "jobs" }) ? setSelected : undefined}
-        columns=${retrying ? retryingColumns : columns.filter((c) => shown.includes(c.title) || sortsBy(c, query["sort"]))}
-        empty=${
-          filter
-            ? html`<p>No jobs match the filter.</p>
-                <button type="button" onClick=${() => setFilter("")}>Show all jobs</button>`
-            : html`<p>No jobs yet.</p>
-                ${hasPermission("submit", { part: "jobs" }) && html`<a class="button primary" href=${link("jobs/new")}>Submit a job</a>`}`
-        }
-      />`
+      table({
+        label: "Jobs",
+        list,
+        rows: list.rows,
+        rowKey: (j) => String(j.id),
+        onOpen: (j) => navigate(link(["jobs", j.id])),
+        selected,
+        onSelect: hasPermission("submit", { part: "jobs" }) ? setSelected : undefined,
+        columns: retrying
+          ? retryingColumns
+          : columns.filter((c) => shown.includes(c.title) || sortsBy(c, query["sort"])),
+        empty: filter
+          ? html`<p>No jobs match the filter.</p>
+              <button type="button" onClick=${() => setFilter("")}>Show all jobs</button>`
+          : html`<p>No jobs yet.</p>
+              ${hasPermission("submit", { part: "jobs" }) && html`<a class="button primary" href=${link("jobs/new")}>Submit a job</a>`}`,
+      })
     }
     <${StaleSearchNotice} />
     ${filter !== "retrying=true" && list.scanned > list.rows.length && html`<p class="dim">This search scanned ${formatCount(list.scanned, "job")} because no index covers the whole filter.</p>`}`;

@@ -1,11 +1,11 @@
 // The limit page, which shows the limits set for one key and the key's current usage.
 
-import { html } from "../lib/ui.js";
+import { h, html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { path } from "../lib/api.js";
+import { path, request } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link } from "../lib/router.js";
-import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
+import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
 import { Time, formatNumber } from "../lib/format.js";
 import { editLimit, formatRate } from "./limits.js";
 
@@ -14,15 +14,15 @@ import { editLimit, formatRate } from "./limits.js";
 /** @param {{params: Record<string, string>}} props */
 export default function Limit({ params }) {
   const key = params["key"] ?? "";
-  const limit = useResource(path`/v1/limits/${key}`, { watch: ["limit:" + key, "job"] });
-  return html`<${Loaded} of=${limit}>${(/** @type {any} */ l) => html`<${LimitDetails} limit=${l} />`}</>`;
+  const limit = useResource(path("/v1/limits/{key}", key), { watch: ["limit:" + key, "job"] });
+  return loaded(limit, (l) => h(LimitDetails, { limit: l }));
 }
 
 /** @param {{limit: Api<"Limit">}} props */
 function LimitDetails({ limit: l }) {
-  const at = path`/v1/limits/${l.key}`;
-  const pause = { method: "POST", path: at + "/pause" };
-  const resume = { method: "POST", path: at + "/resume" };
+  const at = path("/v1/limits/{key}", l.key);
+  const pause = request("POST", path("/v1/limits/{key}/pause", l.key));
+  const resume = request("POST", path("/v1/limits/{key}/resume", l.key));
   const { paused } = l;
   /** @type {Partial<NonNullable<typeof l.usage>>} */
   const usage = l.usage ?? {};
@@ -37,7 +37,7 @@ function LimitDetails({ limit: l }) {
             label: l.declared ? "Edit" : "Set limit",
             needs: "operate",
             primary: !paused,
-            call: { method: "PUT", path: at, body: { concurrency: most ?? 1 } },
+            call: request("PUT", at, { body: { concurrency: most ?? 1 } }),
             cli: ["limit", "set", l.key, "--concurrency", most ?? 1],
             run: () => void editLimit(l),
           },
@@ -66,7 +66,7 @@ function LimitDetails({ limit: l }) {
             needs: "operate",
             danger: true,
             confirm: "Jobs with this key will go back to the limits that they were submitted with.",
-            call: { method: "DELETE", path: at },
+            call: request("DELETE", at),
             cli: ["limit", "rm", l.key],
             done: `Limit ${l.key} deleted`,
             then: () => navigate(link("limits")),
@@ -90,7 +90,7 @@ function LimitDetails({ limit: l }) {
     ${
       !!usage.tenant_usage?.length &&
       html`<${Card} title="Tenant usage by queue">
-        <${DetailList} of=${usage.tenant_usage.map((/** @type {any} */ t) => [t.queue, `${formatNumber(t.running)} active, weight ${formatNumber(t.weight)}`])} />
+        <${DetailList} of=${usage.tenant_usage.map((t) => [t.queue, `${formatNumber(t.running)} active, weight ${formatNumber(t.weight)}`])} />
       </>`
     }`;
 }

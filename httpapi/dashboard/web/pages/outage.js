@@ -2,7 +2,7 @@
 
 import { html } from "../lib/ui.js";
 import { hasPermission } from "../lib/access.js";
-import { get } from "../lib/api.js";
+import { get, path, request } from "../lib/api.js";
 import { confirmDialog } from "../lib/dialog.js";
 import { toQuery, withTerm } from "../lib/filter-syntax.js";
 import { formatCount, now, Time } from "../lib/format.js";
@@ -69,14 +69,14 @@ export function OtherFailures({ filter }) {
 export async function retryRuns(query) {
   const since = outageStart(query);
   try {
-    /** @type {{runs: import("../lib/api_gen.js").Api<"Run">[], next_cursor?: string}} */
     const { runs, next_cursor } = await get("/v1/runs", { ...query, limit: 500 });
     const ids = runs.filter((r) => !r.parent && (r.finished_at ?? "") >= since).map((r) => String(r.id));
     if (!ids.length) throw new Error("No top-level run has failed recently. Open a run to retry it.");
+    const retryRun = (/** @type {string} */ id) => request("POST", path("/v1/runs/{id}/retry", id));
     const title = `Retry ${formatCount(ids.length, "run")}`;
     const text = html`This retries the runs that have failed since <${Time} at=${since} />.${" "}
       ${next_cursor && `Only the newest ${formatCount(runs.length, "run")} were checked, so repeat it for the rest.`}`;
-    if ((await confirmDialog({ title, text, yes: title })) !== null) await applyToEach(ids, retry, undefined, "run");
+    if ((await confirmDialog({ title, text, yes: title })) !== null) await applyToEach(ids, retry, retryRun, "run");
   } catch (err) {
     toastError(err, "Retry");
   }

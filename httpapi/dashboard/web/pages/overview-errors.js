@@ -1,7 +1,7 @@
 // The most common errors of retrying jobs and of dead letters.
 
 import { html } from "../lib/ui.js";
-import { Card, Loaded } from "../lib/components.js";
+import { Card, loaded } from "../lib/components.js";
 import { withTerm } from "../lib/filter-syntax.js";
 import { clusterNow, formatCompact, Time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
@@ -57,17 +57,16 @@ const recency = (/** @type {Api<"DeadLetterGroup">} */ g) => Number(clusterNow()
 export function TopErrors() {
   const dead = useResource("/v1/dead-letters", { query: { limit: 1 }, watch: ["job"], every: 60_000 });
   const retrying = useResource("/v1/jobs", { query: { retrying: true, brief: true, limit: 200 }, watch: ["job"] });
-  const list = () => {
-    /** @type {Api<"DeadLetterGroup">[]} */
-    const groups = [...dead.data.groups].sort((a, b) => recency(b) - recency(a));
+  const list = (/** @type {Api<"DeadLetters">} */ letters) => {
+    const groups = letters.groups.toSorted((a, b) => recency(b) - recency(a));
     const rows = [...retryingRows(retrying.data ?? { jobs: [] }), ...groups.map(deadLetterRow)];
     if (rows.length)
       return html`<ul class="top-errors">
         ${rows.slice(0, maxRows)}
       </ul>`;
-    return html`<${Loaded} of=${retrying}>${() => html`<p class="dim">No failed or retrying jobs found.</p>`}</>`;
+    return loaded(retrying, () => html`<p class="dim">No failed or retrying jobs found.</p>`);
   };
   return html`<${Card} title="Top errors" actions=${html`<a href=${link("dead-letters")}>Dead-letter queue</a>`}>
-    <${Loaded} of=${dead}>${list}</>
+    ${loaded(dead, list)}
   </>`;
 }

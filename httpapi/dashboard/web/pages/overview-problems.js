@@ -3,7 +3,7 @@
 import { html, useState } from "../lib/ui.js";
 import { hasPermission } from "../lib/access.js";
 import { performAction } from "../lib/action.js";
-import { path } from "../lib/api.js";
+import { path, request } from "../lib/api.js";
 import { Card } from "../lib/components.js";
 import { toQuery } from "../lib/filter-syntax.js";
 import { backupTime } from "../lib/format.js";
@@ -23,7 +23,7 @@ const resume = (collection, name) =>
   performAction({
     label: "Resume",
     confirm: `The waiting jobs of ${name} will start.`,
-    call: { method: "POST", path: path`/v1/${collection}/${name}/resume` },
+    call: request("POST", path(`/v1/${collection}/{name}/resume`, name)),
     done: `${name} resumed`,
   });
 
@@ -31,7 +31,7 @@ const resumeCluster = () =>
   performAction({
     label: "Resume",
     confirm: "Jobs, runs and schedules will continue in all namespaces, and retention will delete expired history.",
-    call: { method: "POST", path: "/v1/cluster/resume" },
+    call: request("POST", "/v1/cluster/resume"),
     done: "Cluster resumed",
   });
 
@@ -39,7 +39,7 @@ const endDispatchHold = () =>
   performAction({
     label: "Start jobs now",
     confirm: "Unless every agent has stopped or reconnected, a job may run twice at the same time.",
-    call: { method: "POST", path: "/v1/cluster/resume", query: { force: true } },
+    call: request("POST", "/v1/cluster/resume", { query: { force: true } }),
     done: "Cluster resumed",
   });
 

@@ -2,12 +2,15 @@
 
 import { html, loadPreference, savePreference, useEffect, useState } from "../lib/ui.js";
 import { Actions, CopyableCommand } from "../lib/action.js";
-import { cliCommand, namespace } from "../lib/api.js";
+import { cliCommand, namespace, path, request } from "../lib/api.js";
 import { link, navigate } from "../lib/router.js";
 import { hasPermission } from "../lib/access.js";
 import { Card } from "../lib/components.js";
 
-/** @type {{text: string, action: import("../lib/action.js").Action}[]} */
+/** @import { Api } from "../lib/api_gen.js" */
+/** @import { Action } from "../lib/action.js" */
+
+/** @type {{text: string, action: Action<Api<"Job">> | Action<Api<"Schedule">>}[]} */
 const quickstartSteps = [
   {
     text: "Orrery stores the job, dispatches it to an agent and keeps the result.",
@@ -15,9 +18,9 @@ const quickstartSteps = [
       label: "Submit a job",
       needs: "submit",
       primary: true,
-      call: { method: "POST", path: "/v1/jobs", body: { type: "echo", payload: { hello: "world" } } },
+      call: request("POST", "/v1/jobs", { body: { type: "echo", payload: { hello: "world" } } }),
       cli: ["job", "submit", "echo", "--payload", '{"hello":"world"}'],
-      then: (job) => navigate(link(["jobs", job.id])),
+      then: (/** @type {Api<"Job">} */ job) => navigate(link(["jobs", job.id])),
     },
   },
   {
@@ -25,11 +28,9 @@ const quickstartSteps = [
     action: {
       label: "Create a schedule",
       needs: "operate",
-      call: {
-        method: "PUT",
-        path: "/v1/schedules/first",
+      call: request("PUT", path("/v1/schedules/{name}", "first"), {
         body: { expressions: ["@every 10s"], template: { type: "echo", payload: { from: "a schedule" } } },
-      },
+      }),
       cli: ["schedule", "create", "first", "--every", "10s", "--type", "echo"],
       done: "Schedule created. It submits a job every ten seconds.",
       then: () => navigate(link("jobs", { filter: "schedule=first" })),
@@ -40,13 +41,11 @@ const quickstartSteps = [
     action: {
       label: "Simulate a timeout",
       needs: "submit",
-      call: {
-        method: "POST",
-        path: "/v1/jobs",
+      call: request("POST", "/v1/jobs", {
         body: { type: "sleep", payload: { for: "1m" }, timeout: "2s", max_attempts: 3 },
-      },
+      }),
       cli: ["job", "submit", "sleep", "--payload", '{"for":"1m"}', "--timeout", "2s", "--max-attempts", 3],
-      then: (job) => navigate(link(["jobs", job.id])),
+      then: (/** @type {Api<"Job">} */ job) => navigate(link(["jobs", job.id])),
     },
   },
 ];

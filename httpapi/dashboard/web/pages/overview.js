@@ -1,11 +1,11 @@
 // The overview page: problems that need attention, throughput, pending jobs, agents and nodes.
 
-import { html } from "../lib/ui.js";
+import { h, html } from "../lib/ui.js";
 import { Icon } from "../lib/icons.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
 import { hasPermission } from "../lib/access.js";
-import { Card, PageHeader, Loaded, StateBadge } from "../lib/components.js";
+import { Card, PageHeader, loaded, StateBadge } from "../lib/components.js";
 import { backupTime, formatCompact, formatCount, formatDuration, now, formatNumber } from "../lib/format.js";
 import { HistoryCharts } from "./history.js";
 import { ThroughputChart } from "./overview-live.js";
@@ -14,6 +14,9 @@ import { Problems } from "./overview-problems.js";
 import { Quickstart } from "./overview-quickstart.js";
 import { cliCommand } from "../lib/api.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+/** @import { Children } from "../lib/ui.js" */
+
 export default function Overview() {
   // The counts for the last minute advance every ten seconds, without an event.
   const stats = useResource("/v1/stats", { watch: ["job", "queue"], every: 3000 });
@@ -21,20 +24,15 @@ export default function Overview() {
   return html`<${PageHeader} title="Overview">
       ${hasPermission("submit", { part: "jobs" }) && html`<a class="button primary" href=${link("jobs/new")}><${Icon} name="plus" />Submit a job</a>`}
     </>
-    <${Loaded} of=${stats}>
-      ${(/** @type {any} */ s) =>
-        html`<${Loaded} of=${overview}>
-          ${(/** @type {any} */ o) => html`<${OverviewContent} stats=${s} overview=${o} />`}
-        </>`}
-    </>`;
+    ${loaded(stats, (s) => loaded(overview, (o) => h(OverviewContent, { stats: s, overview: o })))}`;
 }
 
-/** @param {{stats: any, overview: any}} props */
+/** @param {{stats: Api<"Stats">, overview: Api<"Overview">}} props */
 function OverviewContent({ stats, overview }) {
   const { agents } = overview;
   const counts = stats.counts;
-  const pending = counts.pending ?? 0;
-  const active = (counts.dispatched ?? 0) + (counts.running ?? 0);
+  const pending = counts["pending"] ?? 0;
+  const active = (counts["dispatched"] ?? 0) + (counts["running"] ?? 0);
   const none = !Object.keys(counts).length;
   return html`<${Quickstart} empty=${none} />
     <div class="figures">
@@ -76,7 +74,7 @@ function OverviewContent({ stats, overview }) {
     </div>`;
 }
 
-/** @param {{name: string, value: any, note?: any, href?: string, look?: string}} props */
+/** @param {{name: string, value: string, note?: Children, href?: string, look?: string}} props */
 const StatCard = ({ name, value, note, href, look = "" }) =>
   html`<div class=${"card figure " + look}>
     <span>${href ? html`<a href=${href}>${name}</a>` : name}</span>
@@ -87,22 +85,20 @@ const StatCard = ({ name, value, note, href, look = "" }) =>
 /**
  * Renders the number of pending jobs of each type. The types are sorted by how long their oldest
  * job has waited, longest first.
- * @param {{stats: any}} props
+ * @param {{stats: Api<"Stats">}} props
  */
 function PendingByType({ stats }) {
   const types = stats.types
-    .filter((/** @type {any} */ t) => t.counts.pending)
-    .sort((/** @type {any} */ a, /** @type {any} */ b) =>
-      (a.oldest_waiting_at ?? "9999").localeCompare(b.oldest_waiting_at ?? "9999"),
-    );
+    .filter((t) => t.counts["pending"])
+    .sort((a, b) => (a.oldest_waiting_at ?? "9999").localeCompare(b.oldest_waiting_at ?? "9999"));
   return html`<${Card} title="Pending by type">
     ${types.length === 0 && html`<p class="dim">No jobs are pending.</p>`}
     <ul class="ranks">
       ${types.slice(0, 6).map(
-        (/** @type {any} */ t) =>
+        (t) =>
           html`<li>
             <a href=${link("jobs", { filter: `state=pending type=${t.type}` })}>${t.type}</a>
-            <span class="num">${formatCompact(t.counts.pending)}</span>
+            <span class="num">${formatCompact(t.counts["pending"])}</span>
             <span class="num"
               >${t.oldest_waiting_at ? formatDuration(now.value - Date.parse(t.oldest_waiting_at)) : "–"}</span
             >
@@ -112,16 +108,11 @@ function PendingByType({ stats }) {
   </>`;
 }
 
-/** @param {{agents: any}} props */
-const AgentSummary = ({ agents }) =>
+/** @param {{agents: Api<"AgentTotals">}} props */
+const AgentSummary = ({ agents: { ready, draining, cordoned, offline } }) =>
   html`<${Card} title="Agents">
     <ul class="ranks">
-      ${[
-        ["ready", agents.ready],
-        ["draining", agents.draining],
-        ["cordoned", agents.cordoned],
-        ["offline", agents.offline],
-      ]
+      ${Object.entries({ ready, draining, cordoned, offline })
         .filter(([name, n]) => n || name === "ready")
         .map(
           ([name, n]) =>
@@ -130,17 +121,18 @@ const AgentSummary = ({ agents }) =>
             </li>`,
         )}
     </ul>
-    ${agents.ready === 0 && html`<p class="dim">No agents are ready to run jobs. Start one with <code>${cliCommand("agent", "start")}</code>.</p>`}
+    ${ready === 0 && html`<p class="dim">No agents are ready to run jobs. Start one with <code>${cliCommand("agent", "start")}</code>.</p>`}
   </>`;
 
 function NodeSummary() {
   const cluster = useResource("/v1/cluster", { every: 5000 });
   return html`<${Card} title="Nodes">
-    <${Loaded} of=${cluster}>
-      ${(/** @type {any} */ c) =>
+    ${loaded(
+      cluster,
+      (c) =>
         html`<ul class="ranks">
           ${(c.members ?? c.servers).map(
-            (/** @type {any} */ m) =>
+            (/** @type {Api<"Server"> & Partial<Api<"Member">>} */ m) =>
               html`<li>
                 <span class="name">${m.id}</span>
                 ${m.leader ? html`<${StateBadge} of="leader" />` : html`<${StateBadge} of=${m.alive === false ? "unreachable" : (m.state ?? "ready")} />`}
@@ -149,7 +141,7 @@ function NodeSummary() {
                 >
               </li>`,
           )}
-        </ul>`}
-    </>
+        </ul>`,
+    )}
   </>`;
 }

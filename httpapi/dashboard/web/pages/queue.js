@@ -1,13 +1,13 @@
 // The queue page. It shows a queue's job counts by state and type, and the tenants that share the
 // queue under fair queuing.
 
-import { html } from "../lib/ui.js";
+import { h, html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { path } from "../lib/api.js";
+import { path, request } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link } from "../lib/router.js";
-import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
-import { Table } from "../lib/table.js";
+import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
+import { table } from "../lib/table.js";
 import { Time, formatNumber } from "../lib/format.js";
 import { Link, returnToList } from "../lib/link.js";
 import { HistoryCharts } from "./history.js";
@@ -18,15 +18,14 @@ import { StateCountsBar, deadLettersColumn, sumStates } from "./state-counts.js"
 /** @param {{params: Record<string, string>}} props */
 export default function Queue({ params }) {
   const name = params["name"] ?? "";
-  const queue = useResource(path`/v1/queues/${name}`, { watch: ["queue:" + name, "job"] });
-  return html`<${Loaded} of=${queue}>${(/** @type {any} */ q) => html`<${QueueDetails} queue=${q} />`}</>`;
+  const queue = useResource(path("/v1/queues/{name}", name), { watch: ["queue:" + name, "job"] });
+  return loaded(queue, (q) => h(QueueDetails, { queue: q }));
 }
 
 /** @param {{queue: Api<"Queue">}} props */
 function QueueDetails({ queue: q }) {
-  const at = path`/v1/queues/${q.name}`;
-  const pause = { method: "POST", path: at + "/pause" };
-  const resume = { method: "POST", path: at + "/resume" };
+  const pause = request("POST", path("/v1/queues/{name}/pause", q.name));
+  const resume = request("POST", path("/v1/queues/{name}/resume", q.name));
   const jobs = (/** @type {string} */ state) => link("jobs", { filter: `queue=${q.name} state=${state}` });
   const size = Object.values(q.counts).reduce((a, b) => Number(a) + Number(b), 0);
   return html`<${PageHeader} title=${q.name} note=${q.paused && html`<${StateBadge} of="paused" /> <${Time} at=${q.paused_at} ago />${q.paused_by && ` by ${q.paused_by}`}${q.reason && `: ${q.reason}`}`}>
@@ -57,7 +56,7 @@ function QueueDetails({ queue: q }) {
             label: "Delete",
             needs: "operate",
             danger: true,
-            call: { method: "DELETE", path: at },
+            call: request("DELETE", path("/v1/queues/{name}", q.name)),
             cli: ["queue", "rm", q.name],
             done: `Queue ${q.name} deleted`,
             then: () => returnToList("queues"),
@@ -93,76 +92,76 @@ function QueueDetails({ queue: q }) {
     ${
       !!q.types?.length &&
       html`<${Card} title="Job types" class="holds-table">
-        <${Table}
-          label="Job types"
-          rows=${q.types}
-          rowKey=${(/** @type {any} */ t) => t.type}
-          onOpen=${(/** @type {any} */ t) => navigate(link("jobs", { filter: `queue=${q.name} type=${t.type}` }))}
-          columns=${[
+        ${table({
+          label: "Job types",
+          rows: q.types,
+          rowKey: (t) => t.type,
+          onOpen: (t) => navigate(link("jobs", { filter: `queue=${q.name} type=${t.type}` })),
+          columns: [
             {
               title: "Type",
-              sort: (/** @type {any} */ t) => t.type,
+              sort: (t) => t.type,
               width: "2fr",
-              cell: (/** @type {any} */ t) => t.type,
+              cell: (t) => t.type,
             },
             {
               title: "Pending",
-              sort: (/** @type {any} */ t) => sumStates(t.counts, "pending"),
+              sort: (t) => sumStates(t.counts, "pending"),
               width: "5rem",
               end: true,
-              cell: (/** @type {any} */ t) => formatNumber(sumStates(t.counts, "pending")),
+              cell: (t) => formatNumber(sumStates(t.counts, "pending")),
             },
             {
               title: "Active",
-              sort: (/** @type {any} */ t) => sumStates(t.counts, "running", "dispatched"),
+              sort: (t) => sumStates(t.counts, "running", "dispatched"),
               width: "5rem",
               end: true,
-              cell: (/** @type {any} */ t) => formatNumber(sumStates(t.counts, "running", "dispatched")),
+              cell: (t) => formatNumber(sumStates(t.counts, "running", "dispatched")),
             },
             {
               title: "Completed/min",
-              sort: (/** @type {any} */ t) => t.completed_last_minute,
+              sort: (t) => t.completed_last_minute,
               width: "7.5rem",
               wide: true,
               end: true,
-              cell: (/** @type {any} */ t) => formatNumber(t.completed_last_minute),
+              cell: (t) => formatNumber(t.completed_last_minute),
             },
             {
               title: "Errors/min",
-              sort: (/** @type {any} */ t) => t.failed_last_minute,
+              sort: (t) => t.failed_last_minute,
               width: "5rem",
               wide: true,
               end: true,
-              cell: (/** @type {any} */ t) => formatNumber(t.failed_last_minute),
+              cell: (t) => formatNumber(t.failed_last_minute),
             },
-            deadLettersColumn((t) => `queue=${q.name} type=${t.type}`),
-          ]}
-        />
+            deadLettersColumn((/** @type {Api<"TypeStats">} */ t) => `queue=${q.name} type=${t.type}`),
+          ],
+        })}
       </>`
     }
     ${
       !!q.tenants?.length &&
       html`<${Card} title="Fair queue" class="holds-table" actions=${q.omitted_tenants && html`<small>${formatNumber(q.omitted_tenants)} more</small>`}>
-        <${Table}
-          label="Tenants in dispatch order"
-          rows=${q.tenants}
-          rowKey=${(/** @type {any} */ t) => t.tenant}
-          columns=${[
+        ${table({
+          label: "Tenants in dispatch order",
+          rows: q.tenants,
+          rowKey: (t) => t.tenant,
+          columns: [
             {
               title: "Tenant",
               width: "2fr",
-              cell: (/** @type {any} */ t) => t.tenant || html`<span class="dim">(no tenant)</span>`,
+              cell: (t) => t.tenant || html`<span class="dim">(no tenant)</span>`,
             },
             {
               title: "Pending",
               width: "5rem",
               end: true,
-              cell: (/** @type {any} */ t) => formatNumber(t.waiting) + (t.waiting_is_lower_bound ? "+" : ""),
+              cell: (t) => formatNumber(t.waiting) + (t.waiting_is_lower_bound ? "+" : ""),
             },
-            { title: "Active", width: "5rem", end: true, cell: (/** @type {any} */ t) => formatNumber(t.running) },
-            { title: "Weight", width: "5rem", end: true, cell: (/** @type {any} */ t) => formatNumber(t.weight) },
-          ]}
-        />
+            { title: "Active", width: "5rem", end: true, cell: (t) => formatNumber(t.running) },
+            { title: "Weight", width: "5rem", end: true, cell: (t) => formatNumber(t.weight) },
+          ],
+        })}
       </>`
     }`;
 }

@@ -2,15 +2,18 @@
 
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { namespace, path } from "../lib/api.js";
-import { Card, Loaded, PageHeader } from "../lib/components.js";
+import { namespace, path, request } from "../lib/api.js";
+import { Card, loaded, PageHeader } from "../lib/components.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { formatBytes, formatNumber } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { pollInterval } from "./access-list.js";
 import { fieldText } from "../lib/json.js";
 
-/** @typedef {import("../lib/api_gen.js").Api<"QuotaStatus">} Quota */
+/** @import { Api } from "../lib/api_gen.js" */
+/** @import { ExpandedPath } from "../lib/routes.js" */
+
+/** @typedef {Api<"QuotaStatus">} Quota */
 
 /** @type {Record<string, string>} */
 const titles = {
@@ -24,13 +27,13 @@ const titles = {
 };
 
 /**
- * @param {string} url
+ * @param {ExpandedPath<"/v1/namespaces/{name}/quotas">} url
  * @param {Quota[]} quotas
  * @returns {import("../lib/action.js").Action}
  */
 function editAction(url, quotas) {
   const value = Object.fromEntries(quotas.map((q) => [q.name, q.limit]));
-  const call = (/** @type {object} */ body) => ({ method: "PUT", path: url, body });
+  const call = (/** @type {Api<"QuotaLimits">} */ body) => request("PUT", url, { body });
   /** @param {Record<string, number | undefined>} limits */
   const cli = (limits) => [
     ...["namespace", "quota", namespace.value],
@@ -53,18 +56,19 @@ function editAction(url, quotas) {
 }
 
 export default function Quotas() {
-  const url = path`/v1/namespaces/${namespace.value}/quotas`;
+  const url = path("/v1/namespaces/{name}/quotas", namespace.value);
   const resource = useResource(url, { watch: ["namespace"], every: pollInterval });
   return html`<${PageHeader} title="Quotas" note="New work that exceeds a quota is rejected. Accepted work continues.">
       <${Actions} of=${[resource.data && editAction(url, resource.data.quotas)]} />
     </>
     <${Card} title=${`Namespace ${namespace.value}`}>
-      <${Loaded} of=${resource}>
-        ${(/** @type {{quotas: Quota[]}} */ { quotas }) =>
+      ${loaded(
+        resource,
+        ({ quotas }) =>
           html`<ul class="items quotas">
             ${quotas.map((q) => html`<${Usage} key=${q.name} quota=${q} />`)}
-          </ul>`}
-      </>
+          </ul>`,
+      )}
     </>`;
 }
 

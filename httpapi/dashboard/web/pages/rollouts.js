@@ -8,6 +8,7 @@ import { PageHeader } from "../lib/components.js";
 import { formatNumber } from "../lib/format.js";
 import { RunTable } from "./runs.js";
 import { cliCommand } from "../lib/api.js";
+import { fieldOf } from "../lib/json.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 
@@ -27,7 +28,7 @@ export default function Rollouts({ query }) {
       query=${toQuery("tag=rollout " + filter)}
       about=${[
         { title: "Work", width: "2fr", cell: describeWork },
-        { title: "Agents", wide: true, cell: (/** @type {Api<"Run">} */ r) => rolloutRequest(r)?.agents.match },
+        { title: "Agents", wide: true, cell: (/** @type {Api<"Run">} */ r) => rolloutRequest(r)?.match },
         { title: "Succeeded", width: "8rem", wide: true, cell: describeProgress },
       ]}
       empty=${html`<p>No rollouts found. To start one, run:</p>
@@ -41,8 +42,9 @@ export default function Rollouts({ query }) {
  * @param {Api<"Run">} run
  */
 function rolloutRequest(run) {
-  const input = /** @type {any} */ (run.input);
-  return run.workflow.startsWith("rollout-") && typeof input?.agents?.match === "string" ? input : undefined;
+  const match = fieldOf(fieldOf(run.input, "agents"), "match");
+  if (!run.workflow.startsWith("rollout-") || typeof match !== "string") return undefined;
+  return { match, command: fieldOf(run.input, "command"), workflow: fieldOf(run.input, "workflow") };
 }
 
 /** @param {Api<"Run">} run */

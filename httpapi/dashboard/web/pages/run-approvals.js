@@ -2,7 +2,7 @@
 
 import { html, useState } from "../lib/ui.js";
 import { mutate, showCommands } from "../lib/action.js";
-import { cliFlags, path } from "../lib/api.js";
+import { cliFlags, path, request } from "../lib/api.js";
 import { SchemaOrJsonField } from "../lib/form-dialog.js";
 import { initialValue } from "../lib/form.js";
 import { hasPermission, runTarget, isApprover, principal } from "../lib/access.js";
@@ -10,9 +10,11 @@ import { Card, ErrorMessage } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
 import { Time } from "../lib/format.js";
 
+/** @import { FieldEvent } from "../lib/ui.js" */
 /** @import { Api } from "../lib/api_gen.js" */
 
 /** @typedef {import("./workflow-layout.js").Step} Node */
+/** @typedef {"approve" | "reject"} Decision */
 
 /** @param {{run: Api<"Run">, graph: Node[]}} props */
 export function PendingInputs({ run, graph }) {
@@ -47,12 +49,11 @@ function ApprovalForm({ waiting, asks, mayApprove }) {
   const [form, setForm] = useState(() => (asks.form ? initialValue(asks.form) : undefined));
   const [reason, setReason] = useState("");
   const [problem, setProblem] = useState(/** @type {import("../lib/api.js").Problem | null} */ (null));
-  const call = (/** @type {string} */ word) => ({
-    method: "POST",
-    path: path`/v1/runs/${waiting.run}/steps/${waiting.step}/` + word,
-    body: { request: waiting.request, ...(reason && { reason }), ...(form !== undefined && { form }) },
-  });
-  const decide = async (/** @type {string} */ word) => {
+  const call = (/** @type {Decision} */ word) =>
+    request("POST", path(`/v1/runs/{id}/steps/{step}/${word}`, waiting.run, waiting.step), {
+      body: { request: waiting.request, ...(reason && { reason }), ...(form !== undefined && { form }) },
+    });
+  const decide = async (/** @type {Decision} */ word) => {
     try {
       await mutate(call(word));
       setProblem(null);
@@ -61,6 +62,8 @@ function ApprovalForm({ waiting, asks, mayApprove }) {
       setProblem(/** @type {import("../lib/api.js").Problem} */ (err));
     }
   };
+  /** @type {Decision[]} */
+  const decisions = mayApprove ? ["approve", "reject"] : ["reject"];
   const approvers = asks.by?.join(", ") ?? (asks.roles ? `anyone with the role ${asks.roles.join(" or ")}` : "");
   return html`<${Card} title=${waiting.message || `Step ${waiting.step} is waiting for approval`} class="asks">
     <form
@@ -77,7 +80,7 @@ function ApprovalForm({ waiting, asks, mayApprove }) {
       ${mayApprove && asks.form && html`<${SchemaOrJsonField} schema=${asks.form} value=${form} onChange=${setForm} pointer="/form" errors=${problem?.errors ?? []} title="Response" />`}
       <label class="field">
         <span>Reason <small>optional</small></span>
-        <input maxlength="1000" value=${reason} onInput=${(/** @type {any} */ e) => setReason(e.target.value)} />
+        <input maxlength="1000" value=${reason} onInput=${(/** @type {FieldEvent} */ e) => setReason(e.target.value)} />
       </label>
       ${problem && html`<${ErrorMessage} error=${problem} />`}
       <div class="actions">
@@ -88,7 +91,7 @@ function ApprovalForm({ waiting, asks, mayApprove }) {
           class="plain"
           onClick=${() =>
             showCommands(
-              (mayApprove ? ["approve", "reject"] : ["reject"]).map((word) => ({
+              decisions.map((word) => ({
                 label: word === "approve" ? "Approve" : "Reject",
                 call: call(word),
                 cli: ["run", word, waiting.run, ...cliFlags({ request: waiting.request, reason, form })],
@@ -104,9 +107,9 @@ function ApprovalForm({ waiting, asks, mayApprove }) {
 
 /** @param {{waiting: Api<"WaitingStep">, name: string}} props */
 function SignalForm({ waiting, name }) {
-  const [payload, setPayload] = useState(/** @type {any} */ (undefined));
+  const [payload, setPayload] = useState(/** @type {unknown} */ (undefined));
   const [problem, setProblem] = useState(/** @type {import("../lib/api.js").Problem | null} */ (null));
-  const call = { method: "POST", path: path`/v1/runs/${waiting.run}/signals/${name}`, body: payload };
+  const call = request("POST", path("/v1/runs/{id}/signals/{name}", waiting.run, name), { body: payload });
   const submit = async (/** @type {Event} */ e) => {
     e.preventDefault();
     try {

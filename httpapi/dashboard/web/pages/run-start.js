@@ -1,9 +1,11 @@
 // The dialog that starts a workflow run.
 
-import { get, path } from "../lib/api.js";
+import { get, path, request } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { navigate, link } from "../lib/router.js";
 import { toastError } from "../lib/toast.js";
+
+/** @import { Api } from "../lib/api_gen.js" */
 
 /**
  * Reports whether a workflow was generated for rollouts. Nobody may edit it or start it directly.
@@ -14,11 +16,11 @@ export const isGenerated = (name) => /^rollout-[0-9a-f]{12}$/.test(name);
 /**
  * Prompts for a workflow's input, starts a run and opens the run's page.
  * @param {string} name
- * @param {any} [input]  The form's initial value.
+ * @param {unknown} [input]  The form's initial value.
  */
 export async function startRun(name, input) {
   try {
-    const workflow = await get(path`/v1/workflows/${name}`);
+    const workflow = await get(path("/v1/workflows/{name}", name));
     const run = await openFormDialog({
       title: `Run ${name}`,
       text: workflow.description,
@@ -26,7 +28,7 @@ export async function startRun(name, input) {
       value: input,
       pointer: "/input",
       yes: "Run",
-      call: (value) => ({ method: "POST", path: path`/v1/workflows/${name}/runs`, body: { input: value } }),
+      call: (value) => request("POST", path("/v1/workflows/{name}/runs", name), { body: { input: value } }),
       cli: (value) => ["workflow", "run", name, ...(value === undefined ? [] : ["--input", JSON.stringify(value)])],
     });
     if (run) navigate(link(["runs", run.id]));
@@ -37,6 +39,6 @@ export async function startRun(name, input) {
 
 /**
  * Returns the state to display for a run.
- * @param {import("../lib/api_gen.js").Api<"Run">} run
+ * @param {Api<"Run">} run
  */
 export const runState = (run) => (run.awaiting_approval && run.state === "running" ? "awaiting_approval" : run.state);

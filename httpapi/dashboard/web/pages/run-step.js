@@ -4,7 +4,7 @@ import { html, useState } from "../lib/ui.js";
 import { runTarget } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
 import { renderAnsi } from "../lib/ansi.js";
-import { path } from "../lib/api.js";
+import { path, request } from "../lib/api.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
@@ -32,8 +32,8 @@ export const errorCodes = (e) =>
 /** @param {{run: Api<"Run">, id: string, graph: import("./workflow-layout.js").Step[], nested?: NestedState}} props */
 export function StepDetails({ run, id, graph, nested }) {
   const node = graph.find((n) => n.id === id);
-  const step = run.steps.find((/** @type {any} */ s) => s.id === id);
-  const undo = run.steps.find((/** @type {any} */ s) => s.id === "~" + id);
+  const step = run.steps.find((s) => s.id === id);
+  const undo = run.steps.find((s) => s.id === "~" + id);
   const branches = [...new Set(graph.filter((n) => n.parent === id).map((n) => n.branch))];
   const winner = node?.kind === "parallel" && step?.branch && branches[step.branch - 1];
   return html`<div class="step-parts">
@@ -75,7 +75,7 @@ export function StepDetails({ run, id, graph, nested }) {
               <p class="dim">${errorCodes(step.caught_error)}</p>`
           }
           ${step.votes?.map(
-            (/** @type {any} */ v) =>
+            (v) =>
               html`<p>
                 ${v.approve ? "Approved" : "Rejected"} ${v.by && `by ${v.by}`}${" "}
                 <${Time} at=${v.at} ago />${v.reason && `: ${v.reason}`}
@@ -122,7 +122,7 @@ function StepActions({ run, id }) {
       {
         label: "Retry from this step",
         needs: "operate",
-        call: { method: "POST", path: path`/v1/runs/${run.id}/retry`, body: { from: id } },
+        call: request("POST", path("/v1/runs/{id}/retry", run.id), { body: { from: id } }),
         cli: ["run", "retry", run.id, "--from", id],
         done: `Retrying run ${run.id} from step ${id}`,
         confirm: `Step ${id} and the steps that follow it will run again, even if they completed.`,
@@ -133,27 +133,27 @@ function StepActions({ run, id }) {
 
 /**
  * Renders the durable steps inside a job's handler. The list has the completed steps, followed by
- * the step that the handler is waiting on, if any.
- * @param {{of: any}} props
+ * the steps that the handler is waiting on.
+ * @param {{of: Api<"Steps">}} props
  */
 function HandlerSteps({ of }) {
   return html`<h3>Handler steps</h3>
     <ol class="inner-steps">
       ${of.done?.map(
-        (/** @type {any} */ s) =>
+        (s) =>
           html`<li key=${s.name}>
             ${s.name} <small><${Time} at=${s.at} ago /></small>
           </li>`,
       )}
-      ${
-        of.wait &&
-        html`<li>
-          ${of.wait.step}
-          <small
-            >waiting${of.wait.signal && ` for signal ${of.wait.signal}`}${of.wait.until && html` until <${Time} at=${of.wait.until} />`}</small
-          >
-        </li>`
-      }
+      ${of.waits?.map(
+        (w) =>
+          html`<li>
+            ${w.step}
+            <small
+              >waiting${w.signal && ` for signal ${w.signal}`}${w.until && html` until <${Time} at=${w.until} />`}</small
+            >
+          </li>`,
+      )}
     </ol>`;
 }
 
@@ -162,17 +162,17 @@ function HandlerSteps({ of }) {
  * @param {{id: number}} props
  */
 function StepJob({ id }) {
-  const job = useResource(path`/v1/jobs/${id}`, { watch: ["job:" + id] }).data;
-  const log = useResource(path`/v1/jobs/${id}/logs`, {
+  const job = useResource(path("/v1/jobs/{id}", id), { watch: ["job:" + id] }).data;
+  const log = useResource(path("/v1/jobs/{id}/logs", id), {
     query: { tail: 200 },
     watch: ["job:" + id],
     ...(!job?.finished_at && { every: 2000 }),
   }).data;
   return html`${job?.payload !== undefined && html`<${Card} title="Input"><${JsonView} value=${job.payload} /></>`}
   ${
-    log?.lines.length > 0 &&
+    !!log?.lines.length &&
     html`<${Card} title="Log" actions=${html`<a href=${link(["jobs", id])}>View job ${id}</a>`}>
-      <pre class="step-log" tabindex="0">${log.lines.map((/** @type {any} */ l) => html`<span class=${l.level === "stderr" || l.level === "error" ? "wrong" : ""}>${renderAnsi(l.text)}${"\n"}</span>`)}</pre>
+      <pre class="step-log" tabindex="0">${log.lines.map((l) => html`<span class=${l.level === "stderr" || l.level === "error" ? "wrong" : ""}>${renderAnsi(l.text)}${"\n"}</span>`)}</pre>
     </>`
   }`;
 }
@@ -181,7 +181,7 @@ const pageSize = 50;
 
 /**
  * Renders the item counts of a loop step and one page of its items.
- * @param {{run: number, step: any}} props
+ * @param {{run: number, step: {id: string, items: Api<"LoopProgress">}}} props
  */
 function StepItems({ run, step }) {
   const [state, setState] = useState(step.items.failed ? "failed" : "");
@@ -189,7 +189,7 @@ function StepItems({ run, step }) {
   // back.
   const [begins, setBegins] = useState([0]);
   const after = begins.at(-1) ?? 0;
-  const { data } = useResource(path`/v1/runs/${run}/steps/${step.id}/items`, {
+  const { data } = useResource(path("/v1/runs/{id}/steps/{step}/items", run, step.id), {
     query: { state, after, limit: pageSize },
     watch: ["run:" + run],
   });
@@ -216,7 +216,7 @@ function StepItems({ run, step }) {
     </div>
     <ul class="items">
       ${data?.items.map(
-        (/** @type {any} */ i) =>
+        (i) =>
           html`<li key=${i.item}>
             <span class="num">${formatNumber(i.item)}</span> <${StateBadge} of=${i.state} />
             <span class="text"
@@ -230,7 +230,7 @@ function StepItems({ run, step }) {
     </ul>
     <div class="bar">
       <button type="button" disabled=${begins.length < 2} onClick=${() => setBegins(begins.slice(0, -1))}>Previous</button>
-      <button type="button" disabled=${!data?.next_after} onClick=${() => setBegins([...begins, data.next_after])}>Next ${pageSize}</button>
+      <button type="button" disabled=${!data?.next_after} onClick=${() => data?.next_after && setBegins([...begins, data.next_after])}>Next ${pageSize}</button>
     </div>
   </>`;
 }

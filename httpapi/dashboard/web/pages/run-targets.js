@@ -1,15 +1,16 @@
 // A grid of a rollout's targets by batch and result, with the details of the selected target.
 
-import { cx, html, useId, useState } from "../lib/ui.js";
+import { cx, h, html, useId, useState } from "../lib/ui.js";
 import { path } from "../lib/api.js";
 import { Icon } from "../lib/icons.js";
 import { useResource } from "../lib/resource.js";
 import { link } from "../lib/router.js";
-import { Card, DetailList, Loaded } from "../lib/components.js";
+import { Card, DetailList, loaded } from "../lib/components.js";
 import { formatCount, formatNumber } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { errorCodes } from "./run-step.js";
 
+/** @import { FieldEvent } from "../lib/ui.js" */
 /** @import { Api } from "../lib/api_gen.js" */
 
 /**
@@ -69,9 +70,9 @@ const summarize = (targets) =>
 
 /** @param {{run: number, step: string}} props */
 export function Targets({ run, step }) {
-  const resource = useResource(path`/v1/runs/${run}/targets`, { query: { step }, watch: ["run:" + run] });
+  const resource = useResource(path("/v1/runs/{id}/targets", run), { query: { step }, watch: ["run:" + run] });
   return html`<${Card} class="targets" title=${`Targets of ${step}`}>
-    <${Loaded} of=${resource}>${(/** @type {Api<"RolloutTargets">} */ r) => html`<${TargetBrowser} targets=${r.targets} />`}</>
+    ${loaded(resource, (r) => h(TargetBrowser, { targets: r.targets }))}
   </>`;
 }
 
@@ -130,7 +131,7 @@ function TargetBrowser({ targets }) {
         placeholder="Find an agent"
         spellcheck=${false}
         value=${filter.text}
-        onInput=${(/** @type {any} */ e) => setFilter({ ...filter, text: e.target.value, page: 0 })}
+        onInput=${(/** @type {FieldEvent} */ e) => setFilter({ ...filter, text: e.target.value, page: 0 })}
       />
     </div>
     ${

@@ -2,11 +2,13 @@
 
 import { html, useState } from "../lib/ui.js";
 import { path } from "../lib/api.js";
-import { Loaded } from "../lib/components.js";
+import { loaded } from "../lib/components.js";
 import { formatCount, formatNumber } from "../lib/format.js";
 import { link } from "../lib/router.js";
 import { axisOf, Row, TimelineCard, usePolled } from "./timeline.js";
 
+/** @import { QueryOf } from "../lib/routes.js" */
+/** @import { FieldEvent } from "../lib/ui.js" */
 /** @import { Api } from "../lib/api_gen.js" */
 
 /**
@@ -26,15 +28,14 @@ const hasFailed = (span) => span.state === "failed" || span.state === "timed_out
 /**
  * @param {number} run
  * @param {string | undefined} finishedAt
- * @param {Record<string, string | number>} [query]
+ * @param {QueryOf<"GET", "/v1/runs/{id}/timeline">} [query]
  */
 export const useTimeline = (run, finishedAt, query) =>
-  usePolled(path`/v1/runs/${run}/timeline`, finishedAt, { query, watch: ["run:" + run] });
+  usePolled(path("/v1/runs/{id}/timeline", run), finishedAt, { query, watch: ["run:" + run] });
 
 /** @param {{run: Api<"Run">, timeline: ReturnType<typeof useTimeline>}} props */
 export function Timeline({ run, timeline }) {
   const [order, setOrder] = useState("run_time");
-  /** @type {Api<"TimelineSpan">[] | undefined} */
   const spans = timeline.data?.spans;
   if (spans?.length === 0) return null;
   const scope = { ...axisOf(run), run: run.id, order };
@@ -43,7 +44,7 @@ export function Timeline({ run, timeline }) {
     html`<select
       aria-label="Order of loop items"
       value=${order}
-      onChange=${(/** @type {any} */ e) => setOrder(e.target.value)}
+      onChange=${(/** @type {FieldEvent} */ e) => setOrder(e.target.value)}
     >
       ${Object.entries(orders).map(([value, label]) => html`<option value=${value}>${label}</option>`)}
     </select>`;
@@ -52,12 +53,12 @@ export function Timeline({ run, timeline }) {
 
 /** @param {{timeline: ReturnType<typeof useTimeline>, scope: Scope}} props */
 const Steps = ({ timeline, scope }) =>
-  html`<${Loaded} of=${timeline}>${(/** @type {Api<"RunTimeline">} */ { spans }) => {
+  loaded(timeline, ({ spans }) => {
     const expanded = [spans.find(hasFailed), ...spans.filter((s) => s.executions).slice(0, expandedLoops)];
     return html`<ul>
       ${spans.map((s) => html`<${Span} key=${s.step} span=${s} scope=${scope} expanded=${expanded.includes(s)} />`)}
     </ul>`;
-  }}</>`;
+  });
 
 /** @param {{span: Api<"TimelineSpan">, scope: Scope}} props */
 export function ChildRun({ span, scope }) {
@@ -76,7 +77,7 @@ function Executions({ span, scope }) {
   const timeline = useTimeline(scope.run, span.finished_at, query);
   const button = (/** @type {string} */ label, /** @type {() => void} */ onClick) =>
     html`<button type="button" onClick=${onClick}>${label}</button>`;
-  return html`<${Loaded} of=${timeline}>${(/** @type {Api<"RunTimeline">} */ t) => {
+  return loaded(timeline, (t) => {
     const { spans, examined, next_after: next } = t;
     const inOrder = scope.order === "number";
     const range =
@@ -101,7 +102,7 @@ function Executions({ span, scope }) {
         </li>`
       }
     </ul>`;
-  }}</>`;
+  });
 }
 
 /** @param {{span: Api<"TimelineSpan">, scope: Scope, expanded?: boolean}} props */

@@ -1,14 +1,14 @@
 // The run page. It shows a workflow run's live step graph, the approvals and signals that the run
 // is waiting for, the targets of its rollouts, and the available actions.
 
-import { html, useEffect } from "../lib/ui.js";
+import { h, html, useEffect } from "../lib/ui.js";
 import { runTarget } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
-import { cliFlags, path } from "../lib/api.js";
+import { cliFlags, path, request } from "../lib/api.js";
 import { JsonView } from "../lib/json-view.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link, setQuery } from "../lib/router.js";
-import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
+import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
 import { Sentence, Time, Elapsed } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { Graph } from "./workflow-graph.js";
@@ -29,8 +29,8 @@ const terminalStates = ["completed", "failed", "cancelled", "timed_out"];
 /** @param {{params: Record<string, string>, query: Record<string, string>}} props */
 export default function Run({ params, query }) {
   const id = params["id"] ?? "";
-  const run = useResource(path`/v1/runs/${id}`, { query: { graph: true }, watch: ["run:" + id] });
-  return html`<${Loaded} of=${run}>${(/** @type {any} */ r) => html`<${RunDetails} run=${r} step=${query["step"]} reload=${run.reload} />`}</>`;
+  const run = useResource(path("/v1/runs/{id}", id), { query: { graph: true }, watch: ["run:" + id] });
+  return loaded(run, (r) => h(RunDetails, { run: r, step: query["step"], reload: run.reload }));
 }
 
 /**
@@ -44,9 +44,9 @@ export default function Run({ params, query }) {
  * @param {Api<"Run">} run
  */
 function defaultStepId(run) {
-  const steps = run.steps.filter((/** @type {any} */ s) => s.id !== RECOVERY_STEP_ID);
-  const open = steps.filter((/** @type {any} */ s) => !s.finished_at);
-  const waits = open.find((/** @type {any} */ s) => s.state === "waiting");
+  const steps = run.steps.filter((s) => s.id !== RECOVERY_STEP_ID);
+  const open = steps.filter((s) => !s.finished_at);
+  const waits = open.find((s) => s.state === "waiting");
   const first =
     run.error?.step || run.waiting?.[0]?.step || (waits ?? open.at(-1) ?? steps.at(-1))?.id || run.graph?.[0]?.id;
   return first?.replace(/^~/, "");
@@ -73,10 +73,10 @@ function ParentLink({ parent }) {
   return html`<${Link} href=${link(["runs", parent.run], { step })}>run ${parent.run}, ${label}</>`;
 }
 
-/** @param {{run: Api<"Run">, step?: string, reload: () => void}} props */
+/** @param {{run: Api<"Run">, step: string | undefined, reload: () => void}} props */
 function RunDetails({ run, step, reload }) {
   const chosen = step ?? defaultStepId(run);
-  const graph = run.graph ?? run.steps.map((/** @type {any} */ s) => ({ id: s.id, kind: "" }));
+  const graph = run.graph ?? run.steps.map((s) => ({ id: s.id, kind: "" }));
   const open = !terminalStates.includes(run.state);
   const timeline = useTimeline(run.id, run.finished_at);
   const nested = nestedStates(run, timeline.data);
@@ -146,7 +146,8 @@ function RunDetails({ run, step, reload }) {
 
 /** @param {{run: Api<"Run">, open: boolean}} props */
 function RunActions({ run, open }) {
-  const to = (/** @type {string} */ verb) => ({ method: "POST", path: path`/v1/runs/${run.id}/` + verb });
+  const to = (/** @type {"pause" | "resume" | "retry" | "cancel" | "rollback" | "terminate"} */ verb) =>
+    request("POST", path(`/v1/runs/{id}/${verb}`, run.id));
   const name = `Run ${run.id}`;
   // The user cannot pause or resume a single loop iteration, only the run that contains the loop.
   const isIteration = !!run.loop_step;
@@ -200,7 +201,7 @@ function RunActions({ run, open }) {
           label: "Run again",
           needs: "submit",
           on: { workflow: run.workflow },
-          call: { method: "POST", path: path`/v1/workflows/${run.workflow}/runs`, body: { input: run.input } },
+          call: request("POST", path("/v1/workflows/{name}/runs", run.workflow), { body: { input: run.input } }),
           cli: ["workflow", "run", run.workflow, ...cliFlags({ input: run.input })],
           run: () => void startRun(run.workflow, run.input),
         },
@@ -246,7 +247,7 @@ function RunActions({ run, open }) {
           danger: true,
           confirm: "This permanently deletes the run. Its jobs are kept.",
           done: `${name} deleted`,
-          call: { method: "DELETE", path: path`/v1/runs/${run.id}` },
+          call: request("DELETE", path("/v1/runs/{id}", run.id)),
           cli: ["run", "rm", run.id],
           then: () => navigate(link("runs")),
         },
@@ -277,9 +278,9 @@ function RunError({ run }) {
  * @param {{run: Api<"Run">}} props
  */
 function RunExplanation({ run }) {
-  const { data } = useResource(path`/v1/runs/${run.id}/explain`, { watch: ["run:" + run.id] });
+  const { data } = useResource(path("/v1/runs/{id}/explain", run.id), { watch: ["run:" + run.id] });
   if (!data?.reasons.length) return null;
   return html`<section class="card why" aria-label="Why the run has not finished">
-    ${data.reasons.map((/** @type {string} */ r) => html`<p><${Sentence} text=${r} /></p>`)}
+    ${data.reasons.map((r) => html`<p><${Sentence} text=${r} /></p>`)}
   </section>`;
 }

@@ -7,12 +7,16 @@ import { toQuery } from "../lib/filter-syntax.js";
 import { navigate, link, setQuery } from "../lib/router.js";
 import { PageHeader, StateBadge } from "../lib/components.js";
 import { useList } from "../lib/list.js";
-import { Table } from "../lib/table.js";
+import { table } from "../lib/table.js";
 import { Time, Elapsed, elapsed } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { mayList, narrowFilter, ScopeNotice } from "../lib/list-scope.js";
 import { retryRuns } from "./outage.js";
 import { runState } from "./run-start.js";
+
+/** @import { Api } from "../lib/api_gen.js" */
+/** @import { Column } from "../lib/table.js" */
+/** @import { Children } from "../lib/ui.js" */
 
 /** @param {{query: Record<string, string>}} props */
 export default function Runs({ query }) {
@@ -41,9 +45,9 @@ export default function Runs({ query }) {
  * Renders a table of runs that updates live.
  * @param {object} props
  * @param {Record<string, string | number>} props.query
- * @param {import("../lib/table.js").Column[]} [props.about]  The columns that describe what each run does. The default
+ * @param {Column<Api<"Run">>[]} [props.about]  The columns that describe what each run does. The default
  *   is one column with the workflow's name.
- * @param {any} [props.empty]
+ * @param {Children} [props.empty]
  */
 export function RunTable({
   query,
@@ -51,7 +55,7 @@ export function RunTable({
   empty,
 }) {
   const list = useList("/v1/runs", { items: "runs", key: (r) => String(r.id), kind: "run", query });
-  /** @type {import("../lib/table.js").Column[]} */
+  /** @type {Column<Api<"Run">>[]} */
   const columns = [
     {
       title: "ID",
@@ -80,31 +84,30 @@ export function RunTable({
       cell: (r) => html`<${Elapsed} from=${r.started_at} to=${r.finished_at} />`,
     },
   ];
-  return html`<${Table}
-    label="Runs"
-    list=${list}
-    rows=${list.rows}
-    rowKey=${(/** @type {any} */ r) => String(r.id)}
-    onOpen=${(/** @type {any} */ r) => navigate(link(["runs", r.id]))}
-    columns=${columns}
-    empty=${
+  return table({
+    label: "Runs",
+    list,
+    rows: list.rows,
+    rowKey: (r) => String(r.id),
+    onOpen: (r) => navigate(link(["runs", r.id])),
+    columns,
+    empty:
       empty ??
       html`<p>No runs found.</p>
-        <p><${Link} optional href=${link("workflows")}>Choose a workflow to run</></p>`
-    }
-  />`;
+        <p><${Link} optional href=${link("workflows")}>Choose a workflow to run</></p>`,
+  });
 }
 
 /**
  * Renders the "Current steps" cell of a workflow run. If the run has an error, the cell shows the
  * error. Otherwise it lists the IDs of the unfinished steps.
- * @param {any} r
+ * @param {Api<"Run">} r
  */
 function currentSteps(r) {
   if (r.error)
     return html`<span class="wrong" title=${r.error.message}
       >${r.error.step && `${r.error.step}: `}${r.error.message}</span
     >`;
-  const open = r.steps.filter((/** @type {any} */ s) => !s.finished_at).map((/** @type {any} */ s) => s.id);
+  const open = r.steps.filter((s) => !s.finished_at).map((s) => s.id);
   return open.join(", ");
 }

@@ -3,7 +3,7 @@
 
 import { html, useEffect, useState } from "../lib/ui.js";
 import { mutate, showCommands } from "../lib/action.js";
-import { get, path, send } from "../lib/api.js";
+import { get, path, request, send } from "../lib/api.js";
 import { SchemaField } from "../lib/form.js";
 import { schemaOf } from "../lib/openapi.js";
 import { navigate, link } from "../lib/router.js";
@@ -12,11 +12,14 @@ import { toast } from "../lib/toast.js";
 import { Time } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { Calendar } from "./schedule-calendar.js";
-import { parseJson } from "../lib/json.js";
 import { useUnsavedChanges } from "../lib/unsaved.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+/** @import { Schema } from "../lib/openapi.js" */
+/** @import { Draft } from "../lib/routes.js" */
+
 /** @typedef {import("../lib/api.js").Problem} Problem */
-/** @typedef {import("../lib/form.js").Schema} Schema */
+/** @typedef {Draft<Api<"ScheduleDefinition">>} Definition */
 
 /** The most commonly used job fields. The others are listed under "More job options". */
 const commonTemplateFields = ["type", "payload", "queue", "max_attempts", "timeout"];
@@ -29,16 +32,18 @@ const examples = ["*/15 * * * *", "0 9 * * mon-fri", "@daily", "@every 90s", "0 
 /** @param {{params: Record<string, string>}} props */
 export default function EditSchedule({ params }) {
   const name = params["name"];
-  const [start, setStart] = useState(/** @type {{body: any, revision?: number, schemas: Schema[]} | null} */ (null));
+  const [start, setStart] = useState(
+    /** @type {{body: Definition, revision?: number, schemas: Schema[]} | null} */ (null),
+  );
   const [error, setError] = useState(/** @type {Problem | null} */ (null));
   useEffect(() => {
     const load = async () => {
-      const schemas = await Promise.all(["ScheduleDefinition", "ScheduleTemplate"].map(schemaOf));
+      const schemas = await Promise.all([schemaOf("ScheduleDefinition"), schemaOf("ScheduleTemplate")]);
       const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
-      if (!name) return setStart({ schemas, body: { expressions: [], timezone: zone, template: {} } });
-      const s = await get(path`/v1/schedules/${name}`);
-      const fields = Object.keys(schemas[0]?.properties ?? {}).filter((f) => s[f] !== undefined);
-      setStart({ schemas, revision: s.revision, body: Object.fromEntries(fields.map((f) => [f, s[f]])) });
+      if (!name) return setStart({ schemas, body: { expressions: [], timezone: zone, template: { type: undefined } } });
+      const s = await get(path("/v1/schedules/{name}", name));
+      const fields = Object.entries(s).filter(([field]) => schemas[0].properties?.[field]);
+      setStart({ schemas, revision: s.revision, body: /** @type {Definition} */ (Object.fromEntries(fields)) });
     };
     load().catch(setError);
   }, [name]);
@@ -58,7 +63,7 @@ const pickProperties = (schema, pick) => ({
   properties: Object.fromEntries(Object.entries(schema?.properties ?? {}).filter(([n]) => pick(n))),
 });
 
-/** @param {{name: string | undefined, body: any, revision?: number, schemas: Schema[]}} props */
+/** @param {{name: string | undefined, body: Definition, revision?: number, schemas: Schema[]}} props */
 function Form({ name, body: before, revision, schemas }) {
   const [to, setTo] = useState(name ?? "");
   const [body, setBody] = useState(before);
@@ -68,13 +73,12 @@ function Form({ name, body: before, revision, schemas }) {
   const meant = runs ? { ...times, workflow, input } : { ...times, template };
   const markSaved = useUnsavedChanges(to !== (name ?? "") || JSON.stringify(body) !== JSON.stringify(before));
   const errors = problem?.errors ?? [];
-  const set = (/** @type {string} */ field) => (/** @type {any} */ value) => setBody({ ...body, [field]: value });
-  const call = {
-    method: "PUT",
-    path: path`/v1/schedules/${to}`,
+  const set = (/** @type {keyof Definition} */ field) => (/** @type {unknown} */ value) =>
+    setBody({ ...body, [field]: value });
+  const call = request("PUT", path("/v1/schedules/{name}", to), {
     body: meant,
     headers: name ? { "If-Match": `"${revision}"` } : { "If-None-Match": "*" },
-  };
+  });
   const save = async (/** @type {Event} */ e) => {
     e.preventDefault();
     try {
@@ -98,7 +102,7 @@ function Form({ name, body: before, revision, schemas }) {
             pointer="/expressions"
             errors=${errors}
             value=${body.expressions}
-            onChange=${(/** @type {any} */ v) => set("expressions")(v ?? [])}
+            onChange=${(/** @type {string[] | undefined} */ v) => set("expressions")(v ?? [])}
           />
           <div class="bar">
             ${examples.map((x) => html`<button type="button" class="plain" onClick=${() => set("expressions")([x])}><code>${x}</code></button>`)}
@@ -147,24 +151,24 @@ function Form({ name, body: before, revision, schemas }) {
 /**
  * Renders a preview of the schedule's upcoming ticks. The preview is updated after the user pauses
  * typing.
- * @param {{name: string, body: any}} props
+ * @param {{name: string, body: Definition}} props
  */
 function Preview({ name, body }) {
-  const [seen, setSeen] = useState(/** @type {any} */ (null));
+  const [seen, setSeen] = useState(/** @type {Api<"SchedulePreview"> | null} */ (null));
   const [wrong, setWrong] = useState(/** @type {Problem | null} */ (null));
   // If the user has not chosen a job type or a workflow yet, send "echo" as a placeholder job type.
   // This lets the preview work while the form is incomplete.
-  const ask = JSON.stringify({
+  const ask = {
     ...body,
     name: name || undefined,
     n: 1000,
     template: body.workflow || body.template?.type ? body.template : { type: "echo" },
-  });
+  };
   useEffect(() => {
-    if (!body.expressions?.join("").trim()) return setSeen(null);
+    if (![body.expressions].flat().join("").trim()) return setSeen(null);
     const end = new AbortController();
     const timer = setTimeout(() => {
-      send({ method: "POST", path: "/v1/schedules/preview", body: parseJson(ask) }, end.signal).then(
+      send(request("POST", "/v1/schedules/preview", { body: ask }), end.signal).then(
         (response) => {
           setSeen(response);
           setWrong(null);
@@ -176,7 +180,7 @@ function Preview({ name, body }) {
       clearTimeout(timer);
       end.abort();
     };
-  }, [ask]);
+  }, [JSON.stringify(ask)]);
   return html`<${Card} title="Preview">
     <div role="status">
       ${wrong && html`<p class="wrong">${wrong.errors[0]?.detail ?? wrong.message}</p>`}
@@ -184,7 +188,7 @@ function Preview({ name, body }) {
         !wrong &&
         seen &&
         html`<p><b>${seen.summary}</b></p>
-          ${seen.warnings.map((/** @type {string} */ w) => html`<p class="warns">${w}</p>`)}`
+          ${seen.warnings.map((w) => html`<p class="warns">${w}</p>`)}`
       }
       ${!wrong && !seen && html`<p class="dim">Enter a cron expression to see when the schedule will fire.</p>`}
     </div>
@@ -193,7 +197,7 @@ function Preview({ name, body }) {
       seen &&
       html`<ul class="next-ticks">
           ${seen.next.slice(0, 5).map(
-            (/** @type {any} */ t) =>
+            (t) =>
               html`<li>
                 <${Time} at=${t.planned_at} /> <small><${Time} at=${t.planned_at} ago /></small>
               </li>`,

@@ -5,7 +5,7 @@ import { Card, StateBadge } from "../lib/components.js";
 import { Time, formatCount, formatTime } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { link } from "../lib/router.js";
-import { Table } from "../lib/table.js";
+import { table } from "../lib/table.js";
 
 /** @import { Api } from "../lib/api_gen.js" */
 /** @typedef {Api<"ScheduleResult">} Result */
@@ -73,21 +73,21 @@ export function Results({ schedule: { outcomes: o } }) {
   </div>`;
   return html`${o.consecutive_failures > 0 && failing}
     <${Card} title="Recent results" class="holds-table" actions=${success}>
-      <${Table}
-        label="Recent results"
-        sortParam="results-sort"
-        rows=${o.recent}
-        rowKey=${(/** @type {Result} */ r) => String(r.run ?? r.job ?? r.planned_at)}
-        columns=${[
+      ${table({
+        label: "Recent results",
+        sortParam: "results-sort",
+        rows: o.recent,
+        rowKey: (r) => String(r.run ?? r.job ?? r.planned_at),
+        columns: [
           {
             title: "Scheduled for",
-            cell: (/** @type {Result} */ r) => html`<${Time} at=${r.planned_at} />${r.manual && " (on request)"}`,
+            cell: (r) => html`<${Time} at=${r.planned_at} />${r.manual && " (on request)"}`,
           },
-          { title: "Result", width: "6.5rem", cell: (/** @type {Result} */ r) => html`<${ResultBadge} of=${r} />` },
-          { title: "Finished", wide: true, cell: (/** @type {Result} */ r) => html`<${Time} at=${r.finished_at} />` },
-          { title: "Duration", width: "7rem", end: true, wide: true, cell: (/** @type {Result} */ r) => r.duration },
+          { title: "Result", width: "6.5rem", cell: (r) => html`<${ResultBadge} of=${r} />` },
+          { title: "Finished", wide: true, cell: (r) => html`<${Time} at=${r.finished_at} />` },
+          { title: "Duration", width: "7rem", end: true, wide: true, cell: (r) => r.duration },
           { title: "Job or run", width: "8.5rem", end: true, cell: resultLink },
-        ]}
-      />
+        ],
+      })}
     </>`;
 }

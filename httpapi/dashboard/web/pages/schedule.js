@@ -1,15 +1,15 @@
 // The schedule page: a schedule's upcoming ticks, configuration, history and actions.
 
-import { html } from "../lib/ui.js";
+import { h, html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { cliFlags, path } from "../lib/api.js";
+import { cliFlags, path, request } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { JsonView } from "../lib/json-view.js";
 import { useList } from "../lib/list.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link } from "../lib/router.js";
-import { Card, DetailList, PageHeader, Loaded, StateBadge } from "../lib/components.js";
-import { Table } from "../lib/table.js";
+import { Card, DetailList, PageHeader, loaded, StateBadge } from "../lib/components.js";
+import { table } from "../lib/table.js";
 import { toast } from "../lib/toast.js";
 import { Time, formatCount, formatNumber } from "../lib/format.js";
 import { Link, returnToList } from "../lib/link.js";
@@ -28,13 +28,13 @@ const blockingWarning = /^the (schedule's workflow can|schedule's job template i
 /** @param {{params: Record<string, string>}} props */
 export default function Schedule({ params }) {
   const name = params["name"] ?? "";
-  const schedule = useResource(path`/v1/schedules/${name}`, { watch: ["schedule:" + name, "workflow", "type"] });
-  return html`<${Loaded} of=${schedule}>${(/** @type {any} */ s) => html`<${ScheduleDetails} schedule=${s} />`}</>`;
+  const schedule = useResource(path("/v1/schedules/{name}", name), { watch: ["schedule:" + name, "workflow", "type"] });
+  return loaded(schedule, (s) => h(ScheduleDetails, { schedule: s }));
 }
 
 /** @param {{schedule: Api<"Schedule">}} props */
 function ScheduleDetails({ schedule: s }) {
-  const next = useResource(path`/v1/schedules/${s.name}/next`, {
+  const next = useResource(path("/v1/schedules/{name}/next", s.name), {
     query: { n: maxUpcomingTicks },
     watch: ["schedule:" + s.name],
   }).data;
@@ -42,7 +42,7 @@ function ScheduleDetails({ schedule: s }) {
   return html`<${PageHeader} title=${s.name} note=${html`<${StateBadge} of=${scheduleStatus(s)} /> ${s.summary}${s.description && ` · ${s.description}`}`}>
       <${ScheduleActions} schedule=${s} />
     </>
-    ${s.warnings?.map((/** @type {string} */ w) => html`<p class="card why waiting" key=${w}>${w}</p>`)}
+    ${s.warnings?.map((w) => html`<p class="card why waiting" key=${w}>${w}</p>`)}
     ${
       s.paused &&
       html`<p class="card why waiting">
@@ -91,9 +91,9 @@ function ScheduleDetails({ schedule: s }) {
 
 /** @param {{schedule: Api<"Schedule">}} props */
 function ScheduleActions({ schedule: s }) {
-  const at = path`/v1/schedules/${s.name}`;
-  const pause = { method: "POST", path: at + "/pause" };
-  const resume = { method: "POST", path: at + "/resume" };
+  const at = path("/v1/schedules/{name}", s.name);
+  const pause = request("POST", path("/v1/schedules/{name}/pause", s.name));
+  const resume = request("POST", path("/v1/schedules/{name}/resume", s.name));
   const target = { workflow: s.workflow, queue: s.template?.queue ?? "default", type: s.template?.type };
   // A local schedule runs regardless of its queue, so a role that is narrowed to queues cannot start it.
   const start = { ...target, ...(s.agent && { queue: "" }), secrets: s.template?.secrets };
@@ -107,9 +107,9 @@ function ScheduleActions({ schedule: s }) {
         needs: "operate",
         on: start,
         primary: true,
-        call: { method: "POST", path: at + "/run" },
+        call: request("POST", path("/v1/schedules/{name}/run", s.name)),
         cli: ["schedule", "run", s.name],
-        then: (/** @type {any} */ { id }) =>
+        then: (/** @type {Api<"Job"> | Api<"Run">} */ { id }) =>
           toast({
             text: `${s.workflow ? "Run" : "Job"} ${id} submitted`,
             action: { label: "View", run: () => navigate(link([s.workflow ? "runs" : "jobs", id])) },
@@ -139,7 +139,9 @@ function ScheduleActions({ schedule: s }) {
         unavailable,
         needs: "operate",
         on: start,
-        call: { method: "POST", path: at + "/backfill", body: { from: "2026-01-01T00:00:00Z" } },
+        call: request("POST", path("/v1/schedules/{name}/backfill", s.name), {
+          body: { from: "2026-01-01T00:00:00Z" },
+        }),
         cli: ["schedule", "backfill", s.name, "--from", "24h"],
         run: () => void backfill(s.name, s.workflow),
       },
@@ -147,7 +149,7 @@ function ScheduleActions({ schedule: s }) {
         label: "Edit",
         needs: "operate",
         on: start,
-        call: { method: "GET", path: at },
+        call: request("GET", at),
         cli: ["schedule", "edit", s.name],
         run: () => navigate(link(["schedules", s.name, "edit"])),
       },
@@ -157,7 +159,7 @@ function ScheduleActions({ schedule: s }) {
         danger: true,
         confirm: "This permanently deletes the schedule and its history. Jobs and runs that it created are kept.",
         done: `Schedule ${s.name} deleted`,
-        call: { method: "DELETE", path: at },
+        call: request("DELETE", at),
         cli: ["schedule", "rm", s.name],
         then: () => returnToList("schedules"),
       },
@@ -176,7 +178,8 @@ async function backfill(name, workflow) {
   const ago = new Date(Date.now() - 86400_000);
   const time = { type: "string", description: "A timestamp such as 2026-03-01T08:00:00Z" };
   const body = { from: ago.toISOString().slice(0, 19) + "Z", to: new Date().toISOString().slice(0, 19) + "Z" };
-  const at = path`/v1/schedules/${name}/backfill`;
+  const at = path("/v1/schedules/{name}/backfill", name);
+  /** @type {Api<"BackfillRequest">} */
   let range = body;
   const counted = await openFormDialog({
     title: `Backfill ${name}`,
@@ -184,7 +187,8 @@ async function backfill(name, workflow) {
     schema: { type: "object", required: ["from"], properties: { from: time, to: time, reason: { type: "string" } } },
     value: body,
     yes: "Preview",
-    call: (value) => ({ method: "POST", path: at, body: { ...(range = value), dry_run: true } }),
+    call: (/** @type {Api<"BackfillRequest">} */ value) =>
+      request("POST", at, { body: { ...(range = value), dry_run: true } }),
     cli: (value) => ["schedule", "backfill", name, ...cliFlags(value), "--dry-run"],
   });
   if (!counted) return;
@@ -198,7 +202,7 @@ async function backfill(name, workflow) {
       properties: { reason: { type: "string", description: "An optional note that explains the backfill." } },
     },
     yes: `Create ${formatCount(counted.count, noun)}`,
-    call: (value) => ({ method: "POST", path: at, body: { ...range, ...value } }),
+    call: (/** @type {Api<"BackfillRequest">} */ value) => request("POST", at, { body: { ...range, ...value } }),
     cli: (value) => ["schedule", "backfill", name, ...cliFlags({ ...range, ...value })],
   });
   const list = workflow
@@ -214,7 +218,7 @@ async function backfill(name, workflow) {
 /**
  * Returns the URL of the workflow run or job that a tick created. If the tick created nothing,
  * returns "".
- * @param {any} t
+ * @param {Api<"Tick">} t
  */
 const tickLink = (t) => (t.run ? link(["runs", t.run]) : t.job ? link(["jobs", t.job]) : "");
 
@@ -232,44 +236,44 @@ const tickColors = {
 
 /** @param {{name: string}} props */
 function History({ name }) {
-  const list = useList(path`/v1/schedules/${name}/ticks`, {
+  const list = useList(path("/v1/schedules/{name}/ticks", name), {
     items: "ticks",
     key: (t) => String(t.seq),
     kind: "schedule",
   });
-  return html`<${Table}
-    label="History"
-    list=${list}
-    rows=${list.rows}
-    rowKey=${(/** @type {any} */ t) => String(t.seq)}
-    onOpen=${(/** @type {any} */ t) => tickLink(t) && navigate(tickLink(t))}
-    empty="This schedule has not fired yet."
-    columns=${[
+  return table({
+    label: "History",
+    list,
+    rows: list.rows,
+    rowKey: (t) => String(t.seq),
+    onOpen: (t) => tickLink(t) && navigate(tickLink(t)),
+    empty: "This schedule has not fired yet.",
+    columns: [
       {
         title: "Scheduled for",
         width: "1.5fr",
-        cell: (/** @type {any} */ t) =>
-          html`<${Time} at=${t.planned_at} />${t.count > 1 && ` and ${formatNumber(t.count - 1)} more`}`,
+        cell: (t) =>
+          html`<${Time} at=${t.planned_at} />${!!t.count && t.count > 1 && ` and ${formatNumber(t.count - 1)} more`}`,
       },
       {
         title: "Action",
         width: "6.5rem",
-        cell: (/** @type {any} */ t) =>
+        cell: (t) =>
           html`<span class=${"state " + (tickColors[t.action] ?? "")}>${t.action.replaceAll("_", " ")}</span>`,
       },
       {
         title: "Reason",
         width: "3fr",
         wide: true,
-        cell: (/** @type {any} */ t) => html`<span title=${t.reason}>${t.reason}</span>`,
+        cell: (t) => html`<span title=${t.reason}>${t.reason}</span>`,
       },
-      { title: "Delay", width: "5rem", end: true, wide: true, cell: (/** @type {any} */ t) => t.late },
+      { title: "Delay", width: "5rem", end: true, wide: true, cell: (t) => t.late },
       {
         title: "Job or run",
         width: "5rem",
         end: true,
-        cell: (/** @type {any} */ t) => tickLink(t) && html`<a href=${tickLink(t)}>${t.run ?? t.job}</a>`,
+        cell: (t) => tickLink(t) && html`<a href=${tickLink(t)}>${t.run ?? t.job}</a>`,
       },
-    ]}
-  />`;
+    ],
+  });
 }

@@ -7,7 +7,7 @@ import { useList } from "../lib/list.js";
 import { navigate, link, setQuery } from "../lib/router.js";
 import { hasPermission } from "../lib/access.js";
 import { PageHeader, StateBadge } from "../lib/components.js";
-import { Table } from "../lib/table.js";
+import { table } from "../lib/table.js";
 import { Time } from "../lib/format.js";
 import { LastResult, ResultStrip, scheduleStatus } from "./schedule-results.js";
 
@@ -26,59 +26,59 @@ export default function Schedules({ query }) {
     <div class="bar">
       <${Filter} path="/v1/schedules" value=${filter} placeholder="state=paused queue=mail …" onChange=${(/** @type {string} */ text) => setQuery({ filter: text })} />
     </div>
-    <${Table}
-      label="Schedules"
-      list=${list}
-      rows=${list.rows}
-      rowKey=${(/** @type {any} */ s) => s.name}
-      onOpen=${(/** @type {any} */ s) => navigate(link(["schedules", s.name]))}
-      empty=${html`<p>
+    ${table({
+      label: "Schedules",
+      list,
+      rows: list.rows,
+      rowKey: (s) => s.name,
+      onOpen: (s) => navigate(link(["schedules", s.name])),
+      empty: html`<p>
           ${filter ? "No schedules match the filter." : "No schedules yet. A schedule creates jobs from a cron expression, at an interval or at a fixed time."}
         </p>
-        ${!filter && create}`}
-      columns=${[
+        ${!filter && create}`,
+      columns: [
         {
           title: "Name",
-          sort: (/** @type {any} */ s) => s.name,
+          sort: (s) => s.name,
           width: "2fr",
-          cell: (/** @type {any} */ s) => html`<a href=${link(["schedules", s.name])}>${s.name}</a>`,
+          cell: (s) => html`<a href=${link(["schedules", s.name])}>${s.name}</a>`,
         },
-        { title: "Schedule", width: "3fr", wide: true, cell: (/** @type {any} */ s) => s.summary },
+        { title: "Schedule", width: "3fr", wide: true, cell: (s) => s.summary },
         {
           title: "Target",
-          sort: (/** @type {any} */ s) => s.workflow ?? s.template.type,
+          sort: (s) => s.workflow ?? s.template?.type,
           width: "1.5fr",
           wide: true,
-          cell: (/** @type {any} */ s) => (s.workflow ? "workflow " + s.workflow : s.template.type),
+          cell: (s) => (s.workflow ? "workflow " + s.workflow : s.template?.type),
         },
         {
           title: "State",
           sort: scheduleStatus,
           width: "7rem",
           wide: true,
-          cell: (/** @type {any} */ s) => html`<${StateBadge} of=${scheduleStatus(s)} />`,
+          cell: (s) => html`<${StateBadge} of=${scheduleStatus(s)} />`,
         },
         {
           title: "Last result",
-          sort: (/** @type {any} */ s) => s.outcomes?.recent?.[0].finished_at,
+          sort: (s) => s.outcomes?.recent?.[0]?.finished_at,
           width: "11rem",
-          cell: (/** @type {any} */ s) => html`<${LastResult} schedule=${s} />`,
+          cell: (s) => html`<${LastResult} schedule=${s} />`,
         },
         {
           title: "Recent",
-          sort: (/** @type {any} */ s) => s.outcomes?.consecutive_failures,
+          sort: (s) => s.outcomes?.consecutive_failures,
           width: "5.5rem",
           wide: true,
-          cell: (/** @type {any} */ s) => html`<${ResultStrip} schedule=${s} />`,
+          cell: (s) => html`<${ResultStrip} schedule=${s} />`,
         },
         {
           title: "Next tick",
-          sort: (/** @type {any} */ s) => s.next_at,
+          sort: (s) => s.next_at,
           width: "7rem",
           wide: true,
           end: true,
-          cell: (/** @type {any} */ s) => html`<${Time} at=${s.next_at} ago />`,
+          cell: (s) => html`<${Time} at=${s.next_at} ago />`,
         },
-      ]}
-    />`;
+      ],
+    })}`;
 }

@@ -2,16 +2,18 @@
 
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { path } from "../lib/api.js";
-import { Card, Loaded, PageHeader } from "../lib/components.js";
+import { path, request } from "../lib/api.js";
+import { Card, loaded, PageHeader } from "../lib/components.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { Time, formatCount } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { toast } from "../lib/toast.js";
 import { pollInterval } from "./access-list.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /** @param {{name?: string, value?: string}} secret */
-const setRequest = ({ name = "NAME", value }) => ({ method: "PUT", path: path`/v1/secrets/${name}`, body: { value } });
+const setRequest = ({ name = "NAME", value }) => request("PUT", path("/v1/secrets/{name}", name), { body: { value } });
 
 /** @param {string} [name]  The secret to replace. If it is omitted, the form asks for a name. */
 async function setSecret(name) {
@@ -44,14 +46,14 @@ const setAction = (name) => ({
   run: () => void setSecret(name),
 });
 
-/** @type {import("../lib/action.js").Action} */
+/** @type {import("../lib/action.js").Action<Api<"SecretRotation">>} */
 const rotateAction = {
   label: "Rotate key",
   needs: "admin",
   on: { cluster: true },
   confirm:
     "This encrypts the secrets of all namespaces with the first key in this node's key file. Every node must already have that key.",
-  call: { method: "POST", path: "/v1/cluster/rotate-secrets" },
+  call: request("POST", "/v1/cluster/rotate-secrets"),
   cli: ["secret", "rotate"],
   then: ({ key_id, reencrypted, remaining }) =>
     toast({
@@ -68,7 +70,7 @@ export default function Secrets() {
   const channels = useResource("/v1/channels", { watch: ["channel"], every: pollInterval });
   /** @param {string} name */
   const channelWarnings = (name) =>
-    /** @type {any[]} */ (channels.data?.channels ?? [])
+    (channels.data?.channels ?? [])
       .filter((c) => [c.url_secret, c.signing_secret, c.password_secret, c.routing_key_secret].includes(name))
       .map((c) => ` Channel ${c.name} and its alerts will stop sending messages.`)
       .join("");
@@ -78,15 +80,16 @@ export default function Secrets() {
     needs: "admin",
     danger: true,
     confirm: `Jobs and workflows that need ${name} will no longer work.${channelWarnings(name)}`,
-    call: { method: "DELETE", path: path`/v1/secrets/${name}` },
+    call: request("DELETE", path("/v1/secrets/{name}", name)),
     cli: ["secret", "rm", name],
     done: `Secret ${name} deleted`,
     then: list.reload,
   });
   return html`<${PageHeader} title="Secrets"><${Actions} of=${[setAction(), rotateAction]} /></>
     <${Card} title="Stored secrets">
-      <${Loaded} of=${list}>
-        ${(/** @type {{secrets: any[]}} */ { secrets }) =>
+      ${loaded(
+        list,
+        ({ secrets }) =>
           html`${!secrets.length && html`<p class="dim">No secrets yet.</p>`}
             <ul class="items">
               ${secrets.map(
@@ -98,7 +101,7 @@ export default function Secrets() {
                     <${Actions} about=${s.name} of=${[setAction(s.name), deleteAction(s.name)]} />
                   </li>`,
               )}
-            </ul>`}
-      </>
+            </ul>`,
+      )}
     </>`;
 }

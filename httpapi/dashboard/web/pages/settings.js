@@ -2,39 +2,43 @@
 
 import { html, useState } from "../lib/ui.js";
 import { Actions, performAction } from "../lib/action.js";
-import { namespace, path } from "../lib/api.js";
+import { namespace, path, request } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { useResource } from "../lib/resource.js";
 import { hasPermission } from "../lib/access.js";
-import { Card, PageHeader, Loaded } from "../lib/components.js";
+import { Card, PageHeader, loaded } from "../lib/components.js";
 import { toast } from "../lib/toast.js";
 import { formatCount } from "../lib/format.js";
 import { switchNamespace } from "../lib/router.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+/** @import { FieldEvent } from "../lib/ui.js" */
+
 export default function Settings() {
   const settings = useResource("/v1/settings", { watch: ["settings"] });
   const [find, setFind] = useState("");
-  const fits = (/** @type {any} */ s) =>
+  const fits = (/** @type {Api<"Setting">} */ s) =>
     !find || `${s.name} ${s.description}`.toLowerCase().includes(find.toLowerCase());
   return html`<${PageHeader} title="Settings" />
     <${Namespaces} />
     <${Card}
       title="Cluster settings"
-      actions=${html`<input type="search" aria-label="Search settings" placeholder="Search settings" value=${find} onInput=${(/** @type {any} */ e) => setFind(e.target.value)} />`}
+      actions=${html`<input type="search" aria-label="Search settings" placeholder="Search settings" value=${find} onInput=${(/** @type {FieldEvent} */ e) => setFind(e.target.value)} />`}
     >
-      <${Loaded} of=${settings}>
-        ${(/** @type {any} */ all) =>
+      ${loaded(
+        settings,
+        (all) =>
           html`<ul class="settings">
-            ${all.settings.filter(fits).map((/** @type {any} */ s) => html`<${Setting} key=${s.name} of=${s} />`)}
-          </ul>`}
-      </>
+            ${all.settings.filter(fits).map((s) => html`<${Setting} key=${s.name} of=${s} />`)}
+          </ul>`,
+      )}
     </>`;
 }
 
-/** @param {{of: any}} props */
+/** @param {{of: Api<"Setting">}} props */
 function Setting({ of: s }) {
   const [value, setValue] = useState(/** @type {string | null} */ (null));
-  const call = (/** @type {string | null} */ v) => ({ method: "PATCH", path: "/v1/settings", body: { [s.name]: v } });
+  const call = (/** @type {string | null} */ v) => request("PATCH", "/v1/settings", { body: { [s.name]: v } });
   const undo = call(s.overridden ? s.value : null);
   const set = {
     label: "Save",
@@ -73,7 +77,7 @@ function Setting({ of: s }) {
           size="9"
           disabled=${!hasPermission("admin", { cluster: true })}
           value=${value ?? s.value}
-          onInput=${(/** @type {any} */ e) => setValue(e.target.value === s.value ? null : e.target.value)}
+          onInput=${(/** @type {FieldEvent} */ e) => setValue(e.target.value === s.value ? null : e.target.value)}
         />
         <${Actions} about=${s.name} of=${[value === null ? s.overridden && reset : set]} />
       </div>
@@ -88,7 +92,7 @@ const removeNamespaceAction = (name) => ({
   on: { cluster: true },
   danger: true,
   confirm: "Only an empty namespace can be deleted.",
-  call: { method: "DELETE", path: path`/v1/namespaces/${name}` },
+  call: request("DELETE", path("/v1/namespaces/{name}", name)),
   cli: ["namespace", "rm", name],
   done: `Namespace ${name} deleted`,
 });
@@ -105,8 +109,9 @@ function Namespaces() {
         properties: { name: { type: "string" }, description: { type: "string" } },
       },
       yes: "Create",
-      call: ({ name, ...body } = {}) => ({ method: "PUT", path: path`/v1/namespaces/${name ?? ""}`, body }),
-      cli: ({ name } = {}) => ["namespace", "create", name ?? "NAME"],
+      call: (/** @type {Api<"NamespaceRequest"> & {name?: string}} */ { name, ...body }) =>
+        request("PUT", path("/v1/namespaces/{name}", name ?? ""), { body }),
+      cli: ({ name }) => ["namespace", "create", name ?? "NAME"],
     });
     if (made)
       toast({
@@ -115,10 +120,11 @@ function Namespaces() {
       });
   };
   return html`<${Card} title="Namespaces" actions=${hasPermission("admin", { cluster: true }) && html`<button type="button" onClick=${create}>New namespace</button>`}>
-    <${Loaded} of=${all}>
-      ${(/** @type {any} */ l) =>
+    ${loaded(
+      all,
+      (l) =>
         html`<ul class="items">
-          ${l.namespaces.map((/** @type {any} */ n) => {
+          ${l.namespaces.map((n) => {
             const jobs = Object.values(n.jobs).reduce((a, b) => Number(a) + Number(b), 0);
             const here = n.name === namespace.value;
             return html`<li key=${n.name}>
@@ -135,7 +141,7 @@ function Namespaces() {
               />
             </li>`;
           })}
-        </ul>`}
-    </>
+        </ul>`,
+    )}
   </>`;
 }

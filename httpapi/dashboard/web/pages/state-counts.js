@@ -5,6 +5,8 @@ import { formatNumber } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { link } from "../lib/router.js";
 
+/** @import { Column } from "../lib/table.js" */
+
 /**
  * The job states in display order, each with its color class.
  * @type {[string, string][]}
@@ -41,8 +43,9 @@ export function StateCountsBar({ counts, total, words }) {
 
 /**
  * Returns a table column that counts each row's jobs in the dead-letter queue and links to them.
- * @param {(row: any) => string} filter  Returns the filter that selects the row's jobs.
- * @returns {import("../lib/table.js").Column}
+ * @template {{counts: Record<string, number>}} Row
+ * @param {(row: Row) => string} filter  Returns the filter that selects the row's jobs.
+ * @returns {Column<Row>}
  */
 export const deadLettersColumn = (filter) => ({
   title: "Dead letters",

@@ -7,13 +7,17 @@ import { formatDuration, now } from "../lib/format.js";
 import { Link } from "../lib/link.js";
 import { useResource } from "../lib/resource.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+/** @import { Path } from "../lib/routes.js" */
+/** @import { Children } from "../lib/ui.js" */
+
 /**
  * @typedef {object} Axis
  * @property {number} depth  The indentation of a row.
  * @property {number} begin  The start of the time axis, in Unix milliseconds.
  * @property {number} length  The length of the time axis, in milliseconds.
  *
- * @typedef {Omit<import("../lib/api_gen.js").Api<"TimelineSpan">, "step">} Span
+ * @typedef {Omit<Api<"TimelineSpan">, "step">} Span
  */
 
 /** @param {string | undefined} at */
@@ -32,9 +36,10 @@ export function axisOf(work) {
 /**
  * Loads a timeline. It polls until the work has finished, because a change to a child is not reported
  * as a change to its parent.
- * @param {string} path
+ * @template {Path<"GET">} P
+ * @param {P} path
  * @param {string | undefined} finishedAt
- * @param {import("../lib/resource.js").ResourceOptions} options
+ * @param {import("../lib/resource.js").ResourceOptions<P>} options
  */
 export function usePolled(path, finishedAt, options) {
   const timeline = useResource(path, options);
@@ -49,7 +54,7 @@ export function usePolled(path, finishedAt, options) {
   return timeline;
 }
 
-/** @param {{axis: Axis, controls?: any, children: any}} props */
+/** @param {{axis: Axis, controls?: Children, children: Children}} props */
 export function TimelineCard({ axis, controls, children }) {
   const key = ["waiting", "running", "completed", "failed"].map(
     (look) =>
@@ -70,7 +75,7 @@ export function TimelineCard({ axis, controls, children }) {
 
 /**
  * Renders a row, which can be expanded if it has children. The message is always visible.
- * @param {{name: string, href: string, note: any, message?: any, span: Span, axis: Axis, expanded: boolean, children: any}} props
+ * @param {{name: string, href: string, note: Children, message?: Children, span: Span, axis: Axis, expanded: boolean, children: Children}} props
  */
 export function Row({ name, href, note, message, span, axis, expanded, children }) {
   const [toggled, setToggled] = useState(/** @type {boolean | null} */ (null));

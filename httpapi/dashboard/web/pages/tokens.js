@@ -3,7 +3,7 @@
 import { html } from "../lib/ui.js";
 import { hasPermission, principal } from "../lib/access.js";
 import { Actions } from "../lib/action.js";
-import { cliFlags, path } from "../lib/api.js";
+import { cliFlags, path, request } from "../lib/api.js";
 import { Card, PageHeader } from "../lib/components.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { Time } from "../lib/format.js";
@@ -11,10 +11,12 @@ import { useList } from "../lib/list.js";
 import { Filter } from "../lib/filter.js";
 import { toQuery } from "../lib/filter-syntax.js";
 import { setQuery } from "../lib/router.js";
-import { ItemList, pollInterval, showOnce } from "./access-list.js";
+import { itemList, pollInterval, showOnce } from "./access-list.js";
 
-/** @param {Record<string, string>} body */
-const createRequest = (body) => ({ method: "POST", path: "/v1/tokens", body });
+/** @import { Api } from "../lib/api_gen.js" */
+
+/** @param {Api<"TokenRequest">} body */
+const createRequest = (body) => request("POST", "/v1/tokens", { body });
 
 /** @param {string} [identity] */
 async function createToken(identity) {
@@ -67,8 +69,10 @@ export default function Tokens({ query }) {
     </>
     ${seesAll && html`<div class="bar"><${Filter} path="/v1/tokens" value=${filter} placeholder="identity=ann" onChange=${(/** @type {string} */ text) => setQuery({ filter: text })} /></div>`}
     <${Card} title=${seesAll ? "Tokens and sessions" : "Your tokens and sessions"}>
-      <${ItemList} list=${list} empty="No tokens.">
-        ${(/** @type {any} */ t) =>
+      ${itemList(
+        list,
+        "No tokens.",
+        (t) =>
           html`<li key=${t.id}>
             <b>${t.identity}</b> <code>${t.id}</code>
             ${t.id === principal.value?.token?.id && html`<span class="state good">this session</span>`}
@@ -89,14 +93,14 @@ export default function Tokens({ query }) {
                     t.kind === "session"
                       ? "This signs the session out."
                       : "Clients and agents that use this token will be disconnected.",
-                  call: { method: "DELETE", path: path`/v1/tokens/${t.id}` },
+                  call: request("DELETE", path("/v1/tokens/{id}", t.id)),
                   cli: ["token", "revoke", t.id],
                   done: "Token revoked",
                   then: list.reload,
                 },
               ]}
             />
-          </li>`}
-      </>
+          </li>`,
+      )}
     </>`;
 }

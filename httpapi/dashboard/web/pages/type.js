@@ -12,7 +12,7 @@ import { HistoryCharts } from "./history.js";
 /** @param {{params: Record<string, string>}} props */
 export default function Type({ params }) {
   const type = params["name"] ?? "";
-  const definition = useResource(path`/v1/types/${type}`, { watch: ["type:" + type] }).data;
+  const definition = useResource(path("/v1/types/{name}", type), { watch: ["type:" + type] }).data;
   const dead = useResource(hasPermission("view") ? "/v1/dead-letters" : null, {
     query: { type, limit: 1 },
     watch: ["job"],
@@ -40,7 +40,7 @@ function Circuit({ type, open }) {
     watch: ["job"],
   });
   if (!open) return html`<p class="dim">The circuit breaker is on, and its circuit is closed.</p>`;
-  const example = snoozed.data?.jobs.find((/** @type {import("../lib/api_gen.js").Api<"Job">} */ j) => j.error);
+  const example = snoozed.data?.jobs.find((j) => j.error);
   return html`<p role="status">
     <strong>Circuit open.</strong> Most jobs failed, so dispatch has stopped until a probe job succeeds.${" "}
     ${example && html`<a href=${link("jobs/" + example.id)}>${example.error?.message}</a>`}

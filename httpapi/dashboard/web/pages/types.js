@@ -2,9 +2,9 @@
 
 import { html } from "../lib/ui.js";
 import { Sparkline } from "../lib/chart.js";
-import { Loaded, PageHeader } from "../lib/components.js";
+import { loaded, PageHeader } from "../lib/components.js";
 import { link, navigate } from "../lib/router.js";
-import { Table } from "../lib/table.js";
+import { table } from "../lib/table.js";
 import { TimePicker, timeRange } from "../lib/time-range.js";
 import {
   Change,
@@ -29,7 +29,7 @@ const maxTrends = 100;
 /**
  * @param {string} title
  * @param {Measure} measure
- * @returns {Column}
+ * @returns {Column<Api<"HistorySeries">>}
  */
 const totalColumn = (title, measure, showChange = false) => ({
   title,
@@ -45,7 +45,7 @@ export default function Types() {
   const trends = useHistory({ group_by: "type", limit: maxTrends });
   const comparable = useComparableCounts(totals.data);
   const typeLink = (/** @type {Api<"HistorySeries">} */ s) => link(["types", s.name ?? ""], timeRange().query);
-  /** @type {(name: string, measure: Measure, look: string) => Column} */
+  /** @type {(name: string, measure: Measure, look: string) => Column<Api<"HistorySeries">>} */
   const trendColumn = (name, measure, look) => ({
     title: "Trend",
     wide: true,
@@ -57,7 +57,7 @@ export default function Types() {
       );
     },
   });
-  /** @type {Column[]} */
+  /** @type {Column<Api<"HistorySeries">>[]} */
   const columns = [
     { title: "Type", width: "2fr", sort: (s) => s.name, cell: (s) => html`<a href=${typeLink(s)}>${s.name}</a>` },
     totalColumn("Completed", measures.completed, comparable),
@@ -81,16 +81,17 @@ export default function Types() {
   ];
   return html`<${PageHeader} title="Types" note="Job types, compared with the previous period of the same length"><${TimePicker} /></>
     <${IncompleteNotice} history=${totals.data} />
-    <${Loaded} of=${totals.loading ? { ...totals, data: undefined } : totals}>
-      ${(/** @type {Api<"History">} */ { series }) =>
-        html`<${Table}
-            label="Job types"
-            rows=${series.filter((s) => !s.other)}
-            rowKey=${(/** @type {any} */ s) => s.name}
-            onOpen=${(/** @type {any} */ s) => navigate(typeLink(s))}
-            columns=${columns}
-            empty="No jobs were submitted or run in this period."
-          />
-          ${series.length > maxTrends && html`<p class="dim">This page lists up to ${maxTypes} of the busiest types, with trends for the first ${maxTrends}.</p>`}`}
-    </>`;
+    ${loaded(
+      totals.loading ? { ...totals, data: undefined } : totals,
+      ({ series }) =>
+        html`${table({
+          label: "Job types",
+          rows: series.filter((s) => !s.other),
+          rowKey: (s) => s.name ?? "",
+          onOpen: (s) => navigate(typeLink(s)),
+          columns,
+          empty: "No jobs were submitted or run in this period.",
+        })}
+        ${series.length > maxTrends && html`<p class="dim">This page lists up to ${maxTypes} of the busiest types, with trends for the first ${maxTrends}.</p>`}`,
+    )}`;
 }

@@ -2,13 +2,13 @@
 
 import { html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { cliCommand, cliFlags } from "../lib/api.js";
+import { cliCommand, cliFlags, request } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { showOnce } from "./access-list.js";
 
 /** @param {{subject: {job: number} | {run: number}, on: import("../lib/roles.js").Target}} props */
 export function WatchTokenAction({ subject, on }) {
-  const call = (options = {}) => ({ method: "POST", path: "/v1/watch-tokens", body: { ...subject, ...options } });
+  const call = (options = {}) => request("POST", "/v1/watch-tokens", { body: { ...subject, ...options } });
   const cli = (options = {}) => ["token", "watch", ...cliFlags({ ...subject, ...options })];
   const properties = {
     ttl: { type: "string", title: "Expires in" },

@@ -10,7 +10,9 @@ import { EditorView, keymap, lineNumbers } from "../vendor/lazy/codemirror-view.
 import { tags } from "../vendor/lazy/lezer-highlight.mjs";
 import { complete } from "./workflow-completion.js";
 
-/** @typedef {import("../lib/api_gen.js").Api<"WorkflowProblem">} Problem */
+/** @import { Api } from "../lib/api_gen.js" */
+
+/** @typedef {Api<"WorkflowProblem">} Problem */
 
 const colors = HighlightStyle.define([
   { tag: tags.propertyName, color: "var(--busy)" },

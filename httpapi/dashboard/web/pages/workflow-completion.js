@@ -5,20 +5,22 @@ import { yamlLanguage } from "../vendor/lazy/codemirror-lang-yaml.mjs";
 import { get } from "../lib/api.js";
 import { findNames } from "../lib/names.js";
 
-/** @type {any} */
+/** @import { Schema } from "../lib/openapi.js" */
+
+/** @type {Schema | undefined} */
 let rootSchema;
 
 /**
  * Returns a list that contains a schema and its subschemas. The subschemas are found by recursively
  * following the $ref, items and anyOf keywords.
- * @param {any} s
- * @returns {any[]}
+ * @param {Schema | boolean | undefined} s
+ * @returns {Schema[]}
  */
 function expandSchema(s) {
   if (typeof s !== "object") return [];
   return [
     s,
-    ...[s.$ref && rootSchema.$defs[s.$ref.split("/").pop()], s.items, ...(s.anyOf ?? [])].flatMap(expandSchema),
+    ...[rootSchema?.$defs?.[s.$ref?.split("/").pop() ?? ""], s.items, ...(s.anyOf ?? [])].flatMap(expandSchema),
   ];
 }
 
@@ -48,14 +50,14 @@ const schemasAt = (keys) =>
 async function valuesAt(keys, typed) {
   const schemas = schemasAt(keys);
   if (keys.at(-1) === "job" && schemas.length) return findNames("type", typed);
-  return schemas.flatMap((s) => s.enum ?? (s.type === "boolean" ? ["true", "false"] : []));
+  return schemas.flatMap((s) => s.enum?.map(String) ?? (s.type === "boolean" ? ["true", "false"] : []));
 }
 
 /** @param {import("../vendor/lazy/codemirror-autocomplete.mjs").CompletionContext} context */
 export async function complete(context) {
   const word = context.matchBefore(/[\w.]*/);
   if (!word || (!word.text && !context.explicit)) return null;
-  rootSchema ??= await get("/v1/schemas/workflow.json").catch(() => undefined);
+  rootSchema ??= /** @type {Schema | undefined} */ (await get("/v1/schemas/workflow.json").catch(() => undefined));
   const before = context.state.sliceDoc(0, word.from);
   const found = { from: word.from, validFor: /^[\w.]*$/ };
   // If the caret is just after a key and its colon, suggest values for that key. The parser does
@@ -68,5 +70,5 @@ export async function complete(context) {
     };
   if (!/(^|\n|- |[{,]) *$/.test(before) || /(#|\$\{\{)[^}\n]*$/.test(before)) return null;
   const fields = schemasAt(keysAtEnd(before + "x: x").slice(0, -1)).flatMap((s) => Object.entries(s.properties ?? {}));
-  return { ...found, options: fields.map(([label, s]) => ({ label, apply: label + ": ", info: s.description })) };
+  return { ...found, options: fields.map(([label, s]) => ({ label, apply: label + ": ", info: s.description ?? "" })) };
 }

@@ -3,7 +3,7 @@
 import { html } from "../lib/ui.js";
 import { path } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
-import { Loaded } from "../lib/components.js";
+import { loaded } from "../lib/components.js";
 
 /**
  * Maps the first character of a unified diff line to a CSS class.
@@ -13,13 +13,12 @@ const diffLineClasses = { "+": "new", "-": "gone", "@": "dim" };
 
 /** @param {{name: string, version: number}} props */
 export function Diff({ name, version }) {
-  const response = useResource(path`/v1/workflows/${name}/diff`, { query: { to: version } });
+  const response = useResource(path("/v1/workflows/{name}/diff", name), { query: { to: version } });
   const line = (/** @type {string} */ text) =>
     html`<span class=${diffLineClasses[text.charAt(0)]}>${text}${"\n"}</span>`;
-  return html`<${Loaded} of=${response}>
-    ${(/** @type {{diff: string}} */ { diff }) =>
-      diff
-        ? html`<pre class="diff" tabindex="0">${diff.slice(diff.indexOf("@@")).split("\n").map(line)}</pre>`
-        : html`<p class="dim">No changes.</p>`}
-  </>`;
+  return loaded(response, ({ diff }) =>
+    diff
+      ? html`<pre class="diff" tabindex="0">${diff.slice(diff.indexOf("@@")).split("\n").map(line)}</pre>`
+      : html`<p class="dim">No changes.</p>`,
+  );
 }

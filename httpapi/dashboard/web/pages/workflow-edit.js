@@ -3,7 +3,7 @@
 
 import { html, useEffect, useState } from "../lib/ui.js";
 import { mutate, showCommands } from "../lib/action.js";
-import { get, path, send } from "../lib/api.js";
+import { get, path, request, send } from "../lib/api.js";
 import { openFormDialog } from "../lib/form-dialog.js";
 import { navigate, link } from "../lib/router.js";
 import { useCommands } from "../lib/shortcuts.js";
@@ -14,6 +14,8 @@ import { Link } from "../lib/link.js";
 import { Editor } from "./workflow-source.js";
 import { Graph } from "./workflow-graph.js";
 import { useUnsavedChanges } from "../lib/unsaved.js";
+
+/** @import { Api } from "../lib/api_gen.js" */
 
 /** @typedef {import("../lib/api.js").Problem} Problem */
 
@@ -32,7 +34,7 @@ steps:
 const yamlHeaders = { "Content-Type": "application/yaml" };
 
 /** @param {string} text */
-const validateRequest = (text) => ({ method: "POST", path: "/v1/workflows/validate", text, headers: yamlHeaders });
+const validateRequest = (text) => request("POST", "/v1/workflows/validate", { text, headers: yamlHeaders });
 
 /** @param {{params: Record<string, string>, query: Record<string, string>}} props */
 export default function Edit({ params, query }) {
@@ -42,8 +44,8 @@ export default function Edit({ params, query }) {
   const [error, setError] = useState(/** @type {Problem | null} */ (null));
   useEffect(() => {
     if (!name) return;
-    get(path`/v1/workflows/${name}`, { version: query["version"] }).then((w) => {
-      setSource(w.source);
+    get(path("/v1/workflows/{name}", name), { version: query["version"] }).then((w) => {
+      setSource(w.source ?? "");
       setRevision(w.revision);
     }, setError);
   }, [name]);
@@ -58,7 +60,7 @@ export default function Edit({ params, query }) {
  * @param {string} source
  */
 function useValidation(source) {
-  const [check, setCheck] = useState(/** @type {any} */ (null));
+  const [check, setCheck] = useState(/** @type {Api<"WorkflowValidation"> | null} */ (null));
   useEffect(() => {
     const end = new AbortController();
     const timer = setTimeout(() => {
@@ -77,14 +79,14 @@ function Form({ name, before, revision }) {
   const [source, setSource] = useState(before);
   const [problem, setProblem] = useState(/** @type {Problem | null} */ (null));
   const check = useValidation(source);
-  const [steps, setSteps] = useState(/** @type {any[]} */ ([]));
+  const [steps, setSteps] = useState(/** @type {Api<"WorkflowStep">[]} */ ([]));
   useEffect(() => void (check?.valid && setSteps(check.steps ?? [])), [check]);
-  const [dry, setDry] = useState(/** @type {{source: string, plan: any[]} | null} */ (null));
+  const [dry, setDry] = useState(/** @type {{source: string, plan: Api<"PlannedStep">[]} | null} */ (null));
   const dryRun = async () => {
     const response = await openFormDialog({
       title: "Dry run",
       text: "Shows which steps would run with this input. Nothing is saved or started.",
-      schema: check.input ?? null,
+      schema: check?.input ?? null,
       pointer: "/input",
       yes: "Show plan",
       call: (input) => ({ ...validateRequest(source), query: { input: JSON.stringify(input ?? {}) } }),
@@ -95,13 +97,11 @@ function Form({ name, before, revision }) {
   const to = name ?? declaredName ?? "";
   const markSaved = useUnsavedChanges(source !== before);
   const changed = source !== before || !name;
-  const call = {
-    method: "PUT",
-    path: path`/v1/workflows/${to}`,
+  const call = request("PUT", path("/v1/workflows/{name}", to), {
     text: source,
     // Use a conditional request, so that saving cannot overwrite another user's changes.
     headers: { ...yamlHeaders, ...(name ? { "If-Match": `"${revision}"` } : { "If-None-Match": "*" }) },
-  };
+  });
   const save = async () => {
     try {
       const w = await mutate(call);
@@ -142,7 +142,7 @@ function Form({ name, before, revision }) {
 
 /**
  * Renders the result of a dry run.
- * @param {{steps: any[]}} props
+ * @param {{steps: Api<"PlannedStep">[]}} props
  */
 const Plan = ({ steps }) =>
   html`<${Card} title="Plan">

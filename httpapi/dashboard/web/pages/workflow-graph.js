@@ -5,7 +5,10 @@ import { cx, html, useLayoutEffect, useMemo, useRef, useState } from "../lib/ui.
 import { Elapsed, formatNumber } from "../lib/format.js";
 import { layout } from "./workflow-layout.js";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /** @typedef {import("./workflow-layout.js").Step} Step */
+/** @typedef {Omit<Api<"RunStep">, "state"> & {state: string, summary?: string}} StepState  Only a step in a loop has a summary. */
 
 /**
  * Display names for step kinds. Other kinds are shown unchanged.
@@ -20,7 +23,7 @@ export const stepKindLabel = (s) =>
 /**
  * @param {object} props
  * @param {Step[]} props.steps
- * @param {any[]} [props.states]  The state of each step, when the graph shows a run.
+ * @param {StepState[]} [props.states]  The state of each step, when the graph shows a run.
  * @param {string} [props.selected]
  * @param {(id: string) => void} [props.onSelect]
  */
@@ -72,7 +75,7 @@ export function Graph({ steps, states = [], selected, onSelect }) {
 /** @param {{x: number, y: number, width: number, height: number}} b */
 const boxStyle = (b) => ({ left: b.x + "px", top: b.y + "px", width: b.width + "px", height: b.height + "px" });
 
-/** @param {{box: import("./workflow-layout.js").Box, state?: any, undone?: any, selected: boolean, onSelect?: (id: string) => void}} props */
+/** @param {{box: import("./workflow-layout.js").Box, state?: StepState, undone?: StepState, selected: boolean, onSelect?: (id: string) => void}} props */
 function Node({ box, state, undone, selected, onSelect }) {
   const s = box.step;
   const items = state?.items;

@@ -6,8 +6,10 @@
 
 import * as dagre from "../vendor/lazy/dagre.mjs";
 
+/** @import { Api } from "../lib/api_gen.js" */
+
 /**
- * @typedef {import("../lib/api_gen.js").Api<"WorkflowStep">} Step
+ * @typedef {Api<"WorkflowStep">} Step
  *
  * @typedef {{step: Step, x: number, y: number, width: number, height: number, group: boolean}} Box
  * @typedef {{x: number, y: number, text: string}} Label

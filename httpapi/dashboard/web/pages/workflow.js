@@ -1,12 +1,12 @@
 // The workflow page: a workflow's step graph, definition, version history and runs.
 
-import { html } from "../lib/ui.js";
+import { h, html } from "../lib/ui.js";
 import { Actions } from "../lib/action.js";
-import { path } from "../lib/api.js";
+import { path, request } from "../lib/api.js";
 import { useResource } from "../lib/resource.js";
 import { navigate, link, setQuery } from "../lib/router.js";
 import { hasPermission } from "../lib/access.js";
-import { Card, PageHeader, Loaded } from "../lib/components.js";
+import { Card, PageHeader, loaded } from "../lib/components.js";
 import { Time } from "../lib/format.js";
 import { returnToList } from "../lib/link.js";
 import { Diff } from "./workflow-diff.js";
@@ -22,16 +22,17 @@ import { openStates } from "./workflows.js";
 export default function Workflow({ params, query }) {
   const name = params["name"] ?? "";
   const version = Number(query["version"]) || undefined;
-  const of = useResource(path`/v1/workflows/${name}`, { query: { version }, watch: ["workflow:" + name, "run"] });
-  return html`<${Loaded} of=${of}>
-    ${(/** @type {any} */ w) => html`<${WorkflowDetails} workflow=${w} version=${version ?? w.version} query=${query} />`}
-  </>`;
+  const of = useResource(path("/v1/workflows/{name}", name), {
+    query: { version },
+    watch: ["workflow:" + name, "run"],
+  });
+  return loaded(of, (w) => h(WorkflowDetails, { workflow: w, version: version ?? w.version, query }));
 }
 
 /** @param {{workflow: Api<"Workflow">, version: number, query: Record<string, string>}} props */
 function WorkflowDetails({ workflow: w, version, query }) {
   const tab = query["tab"] ?? "graph";
-  const step = w.steps?.find((/** @type {any} */ s) => s.id === query["step"]);
+  const step = w.steps?.find((s) => s.id === query["step"]);
   const tabs = { graph: "Graph", source: "Definition", versions: "Versions" };
   return html`<${PageHeader} title=${w.name} note=${w.description}>
       <${Actions}
@@ -41,14 +42,14 @@ function WorkflowDetails({ workflow: w, version, query }) {
             label: "Run",
             needs: "submit",
             primary: true,
-            call: { method: "POST", path: path`/v1/workflows/${w.name}/runs`, body: {} },
+            call: request("POST", path("/v1/workflows/{name}/runs", w.name), { body: {} }),
             cli: ["workflow", "run", w.name],
             run: () => void startRun(w.name),
           },
           {
             label: "Edit",
             needs: "operate",
-            call: { method: "GET", path: path`/v1/workflows/${w.name}` },
+            call: request("GET", path("/v1/workflows/{name}", w.name)),
             cli: ["workflow", "show", w.name],
             run: () =>
               navigate(link(["workflows", w.name, "edit"], { version: version === w.version ? "" : String(version) })),
@@ -59,7 +60,7 @@ function WorkflowDetails({ workflow: w, version, query }) {
             danger: true,
             confirm: "This permanently deletes all versions of the workflow. Finished runs are kept.",
             done: `Workflow ${w.name} deleted`,
-            call: { method: "DELETE", path: path`/v1/workflows/${w.name}` },
+            call: request("DELETE", path("/v1/workflows/{name}", w.name)),
             cli: ["workflow", "rm", w.name],
             then: () => returnToList("workflows"),
           },
@@ -106,7 +107,7 @@ function WorkflowDetails({ workflow: w, version, query }) {
  * @param {{name: string, version: number, newest: number, source: string}} props
  */
 function Versions({ name, version, newest, source }) {
-  const list = useResource(path`/v1/workflows/${name}/versions`, { watch: ["workflow:" + name] });
+  const list = useResource(path("/v1/workflows/{name}/versions", name), { watch: ["workflow:" + name] });
   // Determine whether the selected version is the workflow's first version. The first version is
   // not always number 1, because version numbers skip ahead after a backup is restored.
   //
@@ -116,23 +117,24 @@ function Versions({ name, version, newest, source }) {
   const first = version === 1 || (listed.length < 100 && listed.at(-1)?.version === version);
   return html`<div class="beside picks">
     <${Card} title="Versions">
-      <${Loaded} of=${list}>
-        ${(/** @type {any} */ l) =>
+      ${loaded(
+        list,
+        (l) =>
           html`<ul class="versions">
             ${l.versions.map(
-              (/** @type {any} */ v) =>
+              (v) =>
                 html`<li key=${v.version}>
                   <a
                     aria-current=${v.version === version ? "true" : undefined}
-                    href=${link(["workflows", name], { tab: "versions", version: v.version === newest ? "" : v.version })}
+                    href=${link(["workflows", name], { tab: "versions", version: v.version === newest ? "" : String(v.version) })}
                   >
                     Version ${v.version}
                     <small><${Time} at=${v.created_at} ago />${v.created_by && ` by ${v.created_by}`}</small>
                   </a>
                 </li>`,
             )}
-          </ul>`}
-      </>
+          </ul>`,
+      )}
     </>
     <${Card} title=${first ? `Version ${version}` : `Changes in version ${version}`}>
       ${!first ? html`<${Diff} name=${name} version=${version} />` : html`<${Editor} value=${source} />`}

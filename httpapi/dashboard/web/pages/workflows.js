@@ -5,10 +5,12 @@ import { useList } from "../lib/list.js";
 import { navigate, link } from "../lib/router.js";
 import { hasPermission } from "../lib/access.js";
 import { PageHeader } from "../lib/components.js";
-import { Table } from "../lib/table.js";
+import { table } from "../lib/table.js";
 import { Time, formatNumber } from "../lib/format.js";
 
-/** @typedef {import("../lib/api_gen.js").Api<"Workflow">} Workflow */
+/** @import { Api } from "../lib/api_gen.js" */
+
+/** @typedef {Api<"Workflow">} Workflow */
 
 export const openStates = ["pending", "running", "paused", "stopping", "compensating", "finishing"];
 
@@ -23,35 +25,35 @@ export default function Workflows() {
         ${hasPermission("operate", { part: "workflows" }) && html`<a class="button primary" href=${link("workflows/new")}>New workflow</a>`}
       </div>
     </>
-    <${Table}
-      label="Workflows"
-      list=${list}
-      rows=${list.rows}
-      rowKey=${(/** @type {Workflow} */ w) => w.name}
-      onOpen=${(/** @type {Workflow} */ w) => navigate(link(["workflows", w.name]))}
-      empty=${html`<p>No workflows yet.</p>
-        ${hasPermission("operate", { part: "workflows" }) && html`<p><a class="button" href=${link("workflows/new")}>Create a workflow</a></p>`}`}
-      columns=${[
+    ${table({
+      label: "Workflows",
+      list,
+      rows: list.rows,
+      rowKey: (w) => w.name,
+      onOpen: (w) => navigate(link(["workflows", w.name])),
+      empty: html`<p>No workflows yet.</p>
+        ${hasPermission("operate", { part: "workflows" }) && html`<p><a class="button" href=${link("workflows/new")}>Create a workflow</a></p>`}`,
+      columns: [
         {
           title: "Name",
-          sort: (/** @type {Workflow} */ w) => w.name,
+          sort: (w) => w.name,
           width: "2fr",
-          cell: (/** @type {Workflow} */ w) => html`<a href=${link(["workflows", w.name])}>${w.name}</a>`,
+          cell: (w) => html`<a href=${link(["workflows", w.name])}>${w.name}</a>`,
         },
-        { title: "Description", width: "3fr", wide: true, cell: (/** @type {Workflow} */ w) => w.description },
+        { title: "Description", width: "3fr", wide: true, cell: (w) => w.description },
         {
           title: "Unfinished",
-          sort: (/** @type {Workflow} */ w) => countRuns(w, ...openStates),
+          sort: (w) => countRuns(w, ...openStates),
           width: "6rem",
           end: true,
-          cell: (/** @type {Workflow} */ w) => formatNumber(countRuns(w, ...openStates)),
+          cell: (w) => formatNumber(countRuns(w, ...openStates)),
         },
         {
           title: "Failed",
-          sort: (/** @type {Workflow} */ w) => countRuns(w, "failed", "timed_out"),
+          sort: (w) => countRuns(w, "failed", "timed_out"),
           width: "4.5rem",
           end: true,
-          cell: (/** @type {Workflow} */ w) => {
+          cell: (w) => {
             const n = countRuns(w, "failed", "timed_out");
             return n
               ? html`<a class="wrong" href=${link("runs", { filter: `workflow=${w.name} state=failed,timed_out` })}
@@ -62,21 +64,21 @@ export default function Workflows() {
         },
         {
           title: "Completed",
-          sort: (/** @type {Workflow} */ w) => countRuns(w, "completed"),
+          sort: (w) => countRuns(w, "completed"),
           width: "6rem",
           wide: true,
           end: true,
-          cell: (/** @type {Workflow} */ w) => formatNumber(countRuns(w, "completed")),
+          cell: (w) => formatNumber(countRuns(w, "completed")),
         },
-        { title: "Version", width: "4.5rem", wide: true, end: true, cell: (/** @type {Workflow} */ w) => w.version },
+        { title: "Version", width: "4.5rem", wide: true, end: true, cell: (w) => w.version },
         {
           title: "Updated",
-          sort: (/** @type {Workflow} */ w) => Date.parse(w.updated_at),
+          sort: (w) => Date.parse(w.updated_at),
           width: "7rem",
           wide: true,
           end: true,
-          cell: (/** @type {Workflow} */ w) => html`<${Time} at=${w.updated_at} ago />`,
+          cell: (w) => html`<${Time} at=${w.updated_at} ago />`,
         },
-      ]}
-    />`;
+      ],
+    })}`;
 }
