@@ -69,7 +69,9 @@ export function checkSecure(address: string): void {
 /** Throws if the token cannot be sent in an HTTP header. */
 export function checkToken(token: string): void {
 	if (!/^[\x21-\x7e]*$/.test(token)) {
-		throw new TypeError("the token must contain only printable ASCII characters and no spaces; if you read it from a file, trim the final newline");
+		throw new TypeError(
+			"the token must contain only printable ASCII characters and no spaces; if you read it from a file, trim the final newline",
+		);
 	}
 }
 

@@ -7,7 +7,9 @@ import { defineTask, withDefaults, type Task, type TaskDefaults } from "./task.j
 import type { ScheduleDefinition, Submission } from "./types.js";
 
 /** The other fields of a schedule, such as `timezone` and `overlap`. `job` overrides the task's defaults. */
-export type ScheduleOptions = Omit<ScheduleDefinition, "name" | "expressions" | "template" | "workflow" | "input"> & { job?: TaskDefaults };
+export type ScheduleOptions = Omit<ScheduleDefinition, "name" | "expressions" | "template" | "workflow" | "input"> & {
+	job?: TaskDefaults;
+};
 
 /** A change that {@link App.applySchedules} made. "adopt" adds an existing schedule to the set. */
 export interface ScheduleChange {
@@ -45,7 +47,12 @@ export class App {
 	}
 
 	/** Declares a schedule, which {@link applySchedules} stores. Throws if the name is already declared. */
-	schedule<P, R, Input>(name: string, expressions: ScheduleDefinition["expressions"], task: Task<P, R, Input>, ...[payload, options]: PayloadArguments<NoInfer<Input>, ScheduleOptions>): void {
+	schedule<P, R, Input>(
+		name: string,
+		expressions: ScheduleDefinition["expressions"],
+		task: Task<P, R, Input>,
+		...[payload, options]: PayloadArguments<NoInfer<Input>, ScheduleOptions>
+	): void {
 		if (this.#schedules.has(name)) {
 			throw new Error(`the schedule ${name} is already declared; use another name`);
 		}
@@ -70,7 +77,12 @@ export class App {
 		if (this.#schedules.size === 0) {
 			throw new Error("the app declares no schedules; to delete the last one, run `orrery schedule rm NAME`");
 		}
-		const files = await Promise.all([...this.#schedules].map(async ([path, define]) => ({ path, content: requestBody("ScheduleDefinition", await define()) })));
+		const files = await Promise.all(
+			[...this.#schedules].map(async ([path, define]) => ({
+				path,
+				content: requestBody("ScheduleDefinition", await define()),
+			})),
+		);
 		const body = { set: `${appName}.schedules`, prune: true, default_kind: "schedule", files };
 		return (await client.request<{ changes: ScheduleChange[] }>("POST", "/v1/apply", { body })).changes;
 	}

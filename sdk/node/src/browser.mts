@@ -47,7 +47,11 @@ const idleTimeout = 15_000;
  * @throws {@link WatchTokenError} if a node rejects the token, even in the middle of the stream.
  * @throws TypeError if `addrs` is empty.
  */
-export async function* watch<Output = unknown, Result = unknown>({ addrs, token, signal }: WatchOptions): AsyncGenerator<WatchEvent<Output, Result>, void> {
+export async function* watch<Output = unknown, Result = unknown>({
+	addrs,
+	token,
+	signal,
+}: WatchOptions): AsyncGenerator<WatchEvent<Output, Result>, void> {
 	const urls = [addrs].flat().map((addr) => `${addr.replace(/\/$/, "")}/v1/watch`);
 	if (urls.length === 0) {
 		throw new TypeError("addrs is empty; pass the URL of at least one node");
@@ -96,7 +100,9 @@ async function* readMessages(url: string, signal?: AbortSignal): AsyncGenerator<
 	};
 	signal?.addEventListener("abort", close);
 	try {
-		const response = await withTimeout(fetch(url, { headers: { accept: "text/event-stream" }, signal: connection.signal }));
+		const response = await withTimeout(
+			fetch(url, { headers: { accept: "text/event-stream" }, signal: connection.signal }),
+		);
 		if (response.status === 401) {
 			throw new WatchTokenError("the watch token is invalid, expired or revoked; request a new one");
 		}
@@ -104,7 +110,7 @@ async function* readMessages(url: string, signal?: AbortSignal): AsyncGenerator<
 			throw new Error(`unexpected HTTP status ${response.status}`);
 		}
 		const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
-		for (let partial = ""; ; ) {
+		for (let partial = ""; ;) {
 			const { done, value } = await withTimeout(reader.read());
 			if (done) {
 				throw new Error("the node closed the stream");
@@ -127,5 +133,10 @@ function parseFields(message: string): Record<string, string> {
 function decodeEvent(type: string, json: string): object {
 	const { data_bytes, result_bytes, ...fields } = JSON.parse(json);
 	const decode = (base64: string) => Uint8Array.from(atob(base64), (c) => c.charCodeAt(0));
-	return { ...fields, type, ...(data_bytes && { data: decode(data_bytes) }), ...(result_bytes && { result: decode(result_bytes) }) };
+	return {
+		...fields,
+		type,
+		...(data_bytes && { data: decode(data_bytes) }),
+		...(result_bytes && { result: decode(result_bytes) }),
+	};
 }

@@ -10,10 +10,13 @@ export interface WorkflowRef<Input = unknown, Output = unknown> {
 }
 
 /** Refers to a stored workflow, for use in place of a task in `job.invoke` and the other child steps. */
-export const workflow = <Input = unknown, Output = unknown>(name: string): WorkflowRef<Input, Output> => ({ workflow: name });
+export const workflow = <Input = unknown, Output = unknown>(name: string): WorkflowRef<Input, Output> => ({
+	workflow: name,
+});
 
 /** What a child runs: a task, a workflow, or the name of a job type, whose handler can be in any language. */
-export type ChildTarget<Input = unknown, Result = unknown> = Task<any, Result, Input> | WorkflowRef<Input, Result> | string;
+export type ChildTarget<Input = unknown, Result = unknown> =
+	Task<any, Result, Input> | WorkflowRef<Input, Result> | string;
 
 /** One child of `job.map` or `job.race`. Create one with {@link child}. */
 export interface Child<Result = unknown> {
@@ -25,7 +28,10 @@ export interface Child<Result = unknown> {
 }
 
 /** Describes a child without starting it. `options` override the task's defaults. A workflow takes no options. */
-export function child<Result, Input = unknown>(target: ChildTarget<Input, Result>, ...[payload, options]: PayloadArguments<NoInfer<Input>, JobOptions>): Child<Result> {
+export function child<Result, Input = unknown>(
+	target: ChildTarget<Input, Result>,
+	...[payload, options]: PayloadArguments<NoInfer<Input>, JobOptions>
+): Child<Result> {
 	return { target, payload, options };
 }
 

@@ -51,7 +51,9 @@ function encode(value: unknown, kind: string | undefined): string | undefined {
 	}
 	if (Array.isArray(value)) {
 		// For depends_on, an array of job IDs is shorthand for `{ jobs: [...] }`.
-		return kind === "Dependencies" ? encode({ jobs: value }, kind) : `[${value.map((item) => encode(item, kind)).join()}]`;
+		return kind === "Dependencies"
+			? encode({ jobs: value }, kind)
+			: `[${value.map((item) => encode(item, kind)).join()}]`;
 	}
 	switch (kind) {
 		case "duration":

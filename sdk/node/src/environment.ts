@@ -84,7 +84,10 @@ function tokenFileSource(): (() => string) | undefined {
 
 /** Returns the first token in a token file. Each line is blank, a # comment, `TOKEN` or `NAME: TOKEN`. */
 function firstToken(text: string): string | undefined {
-	const entry = text.split("\n").map((line) => line.trim()).find((line) => line !== "" && !line.startsWith("#"));
+	const entry = text
+		.split("\n")
+		.map((line) => line.trim())
+		.find((line) => line !== "" && !line.startsWith("#"));
 	return /^(?:[\w.-]+:\s*)?([^\s:]+)$/.exec(entry ?? "")?.[1];
 }
 

@@ -66,7 +66,10 @@ export class OrreryError extends Error {
 
 	constructor(problem: Problem, options: { cause?: unknown; retryAfter?: number; requestId?: string } = {}) {
 		if (problem.code === "idempotency_key_reused" && problem.hint) {
-			problem = { ...problem, hint: `${problem.hint}; metadata counts too, so an enqueue hook must not add a changing value to a job that has a key` };
+			problem = {
+				...problem,
+				hint: `${problem.hint}; metadata counts too, so an enqueue hook must not add a changing value to a job that has a key`,
+			};
 		}
 		super(formatProblem(problem), options.cause === undefined ? undefined : { cause: options.cause });
 		this.status = problem.status ?? 0;
@@ -80,7 +83,11 @@ export class OrreryError extends Error {
 
 	/** The category of the error, derived from its code and status. */
 	get kind(): ErrorKind {
-		return errorKinds[this.code] ?? errorKinds[this.status] ?? (this.status >= 400 && this.status < 500 ? "invalid" : "internal");
+		return (
+			errorKinds[this.code] ??
+			errorKinds[this.status] ??
+			(this.status >= 400 && this.status < 500 ? "invalid" : "internal")
+		);
 	}
 
 	/** Whether the request definitely did not reach a node. */
@@ -99,7 +106,10 @@ function formatProblem(p: Problem): string {
 	let text = p.detail ?? p.title?.toLowerCase() ?? `the node returned HTTP ${p.status}`;
 	const fields = (p.errors ?? []).filter((e) => !text.includes(e.detail));
 	if (fields.length > 0) {
-		text += `: ${fields.map((e) => `${e.pointer.replace(/^[/?]+/, "")} ${e.detail}`.trim()).join("; ").replaceAll("?; ", "? ")}`;
+		text += `: ${fields
+			.map((e) => `${e.pointer.replace(/^[/?]+/, "")} ${e.detail}`.trim())
+			.join("; ")
+			.replaceAll("?; ", "? ")}`;
 	}
 	return p.hint ? `${text} (${p.hint})` : text;
 }

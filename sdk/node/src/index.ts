@@ -18,12 +18,31 @@ export type { Twins } from "./client/twins.js";
 export type { WorkflowSource, Workflows } from "./client/workflows.js";
 export type { ClientOptions } from "./client/transport.js";
 export type { ConnectOptions } from "./environment.js";
-export type { BatchFilter, CallOptions, EventOptions, JobFilter, ListOptions, LogOptions, ReadOptions } from "./client/queries.js";
+export type {
+	BatchFilter,
+	CallOptions,
+	EventOptions,
+	JobFilter,
+	ListOptions,
+	LogOptions,
+	ReadOptions,
+} from "./client/queries.js";
 export { CallError, JobEndedError, OrreryError, RejectedError, type ErrorKind } from "./errors.js";
 export type { AnyID, Duration, ID, Time } from "./scalars.js";
 export { defineTask, type JobOptions, type Task, type TaskDefaults } from "./task.js";
 export { App, type ScheduleChange, type ScheduleOptions } from "./app.js";
-export { child, signal, timer, workflow, type Child, type ChildTarget, type RaceBranch, type SignalBranch, type TimerBranch, type WorkflowRef } from "./child.js";
+export {
+	child,
+	signal,
+	timer,
+	workflow,
+	type Child,
+	type ChildTarget,
+	type RaceBranch,
+	type SignalBranch,
+	type TimerBranch,
+	type WorkflowRef,
+} from "./child.js";
 export { PayloadError, type PayloadIssue, type Schema, type Serialized } from "./payload.js";
 export { hasEnded } from "./types.js";
 export type * from "./types.js";
@@ -33,6 +52,19 @@ export { RunningJob, type JobDetails, type Level } from "./agent/host/job.js";
 export type { Handler, HandlerOf, Middleware } from "./agent/host/handlers.js";
 export { onError, onWorkerExit, useSentry } from "./agent/host/hooks.js";
 export { ChildError, JobCancelledError, NoSignalError, StepError } from "./agent/steps/errors.js";
-export type { Cancellable, ChildResult, ChildStepOptions, CleanupOptions, MapOptions, RaceBranches, RaceOptions, Settled, StepContext, StepOptions, WaitOptions, Winner } from "./agent/steps/options.js";
+export type {
+	Cancellable,
+	ChildResult,
+	ChildStepOptions,
+	CleanupOptions,
+	MapOptions,
+	RaceBranches,
+	RaceOptions,
+	Settled,
+	StepContext,
+	StepOptions,
+	WaitOptions,
+	Winner,
+} from "./agent/steps/options.js";
 export type { AgentHooks, AgentOptions } from "./agent/options.js";
 export type { Logger } from "./agent/logger.js";

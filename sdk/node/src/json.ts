@@ -7,7 +7,9 @@ import type { AnyID } from "./scalars.js";
 export function rawID(id: AnyID): string {
 	const text = String(id);
 	if (!/^[0-9]{1,19}$/.test(text) || (typeof id === "number" && !Number.isSafeInteger(id))) {
-		throw new TypeError(`invalid ID ${text}: use a non-negative integer, as a string or bigint if it is 2^53 or greater`);
+		throw new TypeError(
+			`invalid ID ${text}: use a non-negative integer, as a string or bigint if it is 2^53 or greater`,
+		);
 	}
 	return text;
 }
@@ -40,7 +42,9 @@ export function parseExact(text: string, userFields: ReadonlySet<string> = userD
 	if (!longNumber.test(text)) {
 		return JSON.parse(text);
 	}
-	const marked = text.replace(jsonToken, (t) => (integer.test(t) && !Number.isSafeInteger(Number(t)) ? `"${bigIntMarker}${t}"` : t));
+	const marked = text.replace(jsonToken, (t) =>
+		integer.test(t) && !Number.isSafeInteger(Number(t)) ? `"${bigIntMarker}${t}"` : t,
+	);
 	return restoreBigInts(JSON.parse(marked), userFields, false);
 }
 

@@ -1,6 +1,15 @@
 // Traces clients and handlers with OpenTelemetry. Requires the @opentelemetry/api package.
 
-import { context, isSpanContextValid, ROOT_CONTEXT, SpanKind, SpanStatusCode, trace, type Context, type Span } from "@opentelemetry/api";
+import {
+	context,
+	isSpanContextValid,
+	ROOT_CONTEXT,
+	SpanKind,
+	SpanStatusCode,
+	trace,
+	type Context,
+	type Span,
+} from "@opentelemetry/api";
 
 import { onWorkerExit } from "./agent/host/hooks.js";
 import { isFailure } from "./agent/outcomes.js";
@@ -44,7 +53,11 @@ const traceSend: TracingHooks["send"] = async (submission, submit) => {
 const traceProcess: TracingHooks["process"] = async ({ dispatch, call }, run) => {
 	// An untraced job must not join the span that was active when the agent started.
 	const span = startSpan("process", dispatch ?? call!, ROOT_CONTEXT);
-	span.setAttributes({ "messaging.message.id": dispatch?.job, "messaging.destination.name": dispatch?.queue, "orrery.job.attempt": dispatch?.attempt });
+	span.setAttributes({
+		"messaging.message.id": dispatch?.job,
+		"messaging.destination.name": dispatch?.queue,
+		"orrery.job.attempt": dispatch?.attempt,
+	});
 	const outcome = await context.with(trace.setSpan(ROOT_CONTEXT, span), run);
 	if (isFailure(outcome)) {
 		markFailed(span, outcome.error.kind);
@@ -54,18 +67,35 @@ const traceProcess: TracingHooks["process"] = async ({ dispatch, call }, run) =>
 };
 
 /** Starts a span whose parent is the job's traceparent, or else the span in `base`. */
-function startSpan(operation: "send" | "process", job: { type: string; traceparent?: string | undefined }, base: Context): Span {
+function startSpan(
+	operation: "send" | "process",
+	job: { type: string; traceparent?: string | undefined },
+	base: Context,
+): Span {
 	const [, traceId = "", spanId = "", flags = ""] = job.traceparent?.split("-") ?? [];
 	const parent = { traceId, spanId, traceFlags: parseInt(flags, 16), isRemote: true };
-	const attributes = { "messaging.system": "orrery", "messaging.operation.name": operation, "messaging.operation.type": operation, "orrery.job.type": job.type };
+	const attributes = {
+		"messaging.system": "orrery",
+		"messaging.operation.name": operation,
+		"messaging.operation.type": operation,
+		"orrery.job.type": job.type,
+	};
 	const kind = operation === "send" ? SpanKind.PRODUCER : SpanKind.CONSUMER;
-	return trace.getTracer("orrery").startSpan(`${operation} ${job.type}`, { kind, attributes }, isSpanContextValid(parent) ? trace.setSpanContext(base, parent) : base);
+	return trace
+		.getTracer("orrery")
+		.startSpan(
+			`${operation} ${job.type}`,
+			{ kind, attributes },
+			isSpanContextValid(parent) ? trace.setSpanContext(base, parent) : base,
+		);
 }
 
 /** Orrery stores W3C trace contexts, whichever propagators the application has configured. */
 function traceparentOf(span: Span | undefined): string | undefined {
 	const c = span?.spanContext();
-	return c && isSpanContextValid(c) ? `00-${c.traceId}-${c.spanId}-${c.traceFlags.toString(16).padStart(2, "0")}` : undefined;
+	return c && isSpanContextValid(c)
+		? `00-${c.traceId}-${c.spanId}-${c.traceFlags.toString(16).padStart(2, "0")}`
+		: undefined;
 }
 
 /** The error's message is omitted, because it may contain a secret. */

@@ -31,13 +31,19 @@ export async function enqueue(connection: Connection, submission: Submission, op
 	checkOptions(options, ["table"]);
 	const { table = "orrery_outbox" } = options;
 	if (typeof connection?.query !== "function") {
-		throw new TypeError("the connection has no query method: pass a pg client, or use outbox.encode with another driver");
+		throw new TypeError(
+			"the connection has no query method: pass a pg client, or use outbox.encode with another driver",
+		);
 	}
 	if (connection.totalCount !== undefined) {
-		throw new TypeError("a pool would insert the job outside your transaction: pass the client from pool.connect() on which you ran BEGIN");
+		throw new TypeError(
+			"a pool would insert the job outside your transaction: pass the client from pool.connect() on which you ran BEGIN",
+		);
 	}
 	if (typeof table !== "string" || !tableName.test(table)) {
-		throw new TypeError(`invalid table name ${inspect(table)}: use a lowercase name such as orrery_outbox or app.outbox`);
+		throw new TypeError(
+			`invalid table name ${inspect(table)}: use a lowercase name such as orrery_outbox or app.outbox`,
+		);
 	}
 	await connection.query(`INSERT INTO "${table.replace(".", '"."')}" (job) VALUES ($1)`, [encode(submission)]);
 }

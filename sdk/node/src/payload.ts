@@ -29,7 +29,9 @@ export type Serialized<T> = unknown extends T
 				: { [Key in keyof T]: Serialized<T[Key]> };
 
 /** A payload and options. The payload is optional if its type includes undefined. */
-export type PayloadArguments<Input, Options> = undefined extends Input ? [payload?: Input, options?: Options] : [payload: Input, options?: Options];
+export type PayloadArguments<Input, Options> = undefined extends Input
+	? [payload?: Input, options?: Options]
+	: [payload: Input, options?: Options];
 
 /** One validation error. `path` is a dotted path such as "items.0.price", or "" for the whole payload. */
 export interface PayloadIssue {
@@ -44,7 +46,9 @@ export class PayloadError extends TypeError {
 		type: string,
 		readonly issues: readonly PayloadIssue[],
 	) {
-		super(`invalid JSON payload for ${type}: ${issues.map(({ path, message }) => (path ? `${path}: ${message}` : message)).join("; ")}`);
+		super(
+			`invalid JSON payload for ${type}: ${issues.map(({ path, message }) => (path ? `${path}: ${message}` : message)).join("; ")}`,
+		);
 	}
 }
 

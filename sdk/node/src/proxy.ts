@@ -17,13 +17,18 @@ const proxyTimeout = 10_000;
 export function proxyFor(addr: string): URL | undefined {
 	const name = isSecure(addr) ? "HTTPS_PROXY" : "HTTP_PROXY";
 	const value = variable(name);
-	const exceptions = variable("NO_PROXY").toLowerCase().match(/[^\s,]+/g) ?? [];
+	const exceptions =
+		variable("NO_PROXY")
+			.toLowerCase()
+			.match(/[^\s,]+/g) ?? [];
 	if (!value || isLoopback(addr) || exceptions.some((entry) => matches(entry, addr))) {
 		return undefined;
 	}
 	const url = value.includes("://") ? value : `http://${value}`;
 	if (!/^https?:/i.test(url) || !URL.canParse(url)) {
-		throw new TypeError(`invalid ${name}: use a URL such as http://proxy.example.com:3128, or add ${hostOf(addr)} to NO_PROXY`);
+		throw new TypeError(
+			`invalid ${name}: use a URL such as http://proxy.example.com:3128, or add ${hostOf(addr)} to NO_PROXY`,
+		);
 	}
 	const proxy = new URL(url);
 	// The libraries decode the credentials strictly, so escape any stray "%".
@@ -61,7 +66,10 @@ function inNetwork(ip: string, network: string): boolean {
 }
 
 /** Returns a connection pool for an address, which uses a proxy if the environment selects one. */
-export function poolFor(addr: string, { webSocket, ...options }: http.AgentOptions & { webSocket?: boolean } = {}): http.Agent {
+export function poolFor(
+	addr: string,
+	{ webSocket, ...options }: http.AgentOptions & { webSocket?: boolean } = {},
+): http.Agent {
 	const proxy = proxyFor(addr);
 	if (!proxy) {
 		return isSecure(addr) ? new https.Agent(options) : new http.Agent(options);
@@ -79,7 +87,9 @@ export function poolFor(addr: string, { webSocket, ...options }: http.AgentOptio
 		// They would also verify the certificate of an IP address against the proxy's name.
 		const tls = target as ConnectionOptions;
 		const verify = tls.checkServerIdentity ?? checkServerIdentity;
-		const identity: ConnectionOptions = { checkServerIdentity: (_, certificate) => verify(tls.servername || hostOf(addr), certificate) };
+		const identity: ConnectionOptions = {
+			checkServerIdentity: (_, certificate) => verify(tls.servername || hostOf(addr), certificate),
+		};
 		return connect(req, Object.assign({}, target, identity)).finally(() => {
 			clearTimeout(timer);
 			req.off("abandon", abort);
@@ -95,7 +105,12 @@ export function abandon(req: http.ClientRequest, reason: Error): void {
 }
 
 /** Returns the problem document in an error response. Nodes always send one, so any other response gets the code "proxy_error". */
-export function problemOf(addr: string, response: http.IncomingMessage, text: string, parse: (text: string) => unknown = JSON.parse): Problem {
+export function problemOf(
+	addr: string,
+	response: http.IncomingMessage,
+	text: string,
+	parse: (text: string) => unknown = JSON.parse,
+): Problem {
 	const { statusCode: status = 0, headers } = response;
 	if (headers["content-type"]?.startsWith("application/problem+json")) {
 		try {
@@ -108,7 +123,12 @@ export function problemOf(addr: string, response: http.IncomingMessage, text: st
 		}
 	}
 	if (status === 400 && !isSecure(addr) && /http request/i.test(text) && /https/i.test(text)) {
-		return { code: "unreachable", status, detail: `${addr} requires HTTPS`, hint: `use ${addr.replace("http", "https")}` };
+		return {
+			code: "unreachable",
+			status,
+			detail: `${addr} requires HTTPS`,
+			hint: `use ${addr.replace("http", "https")}`,
+		};
 	}
 	const proxy = headers.server ? `a proxy (${headers.server})` : "a proxy";
 	const hint = proxyHints[status] ?? "check the proxy's log, and that the address leads to an Orrery node";

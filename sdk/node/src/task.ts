@@ -5,7 +5,10 @@ import type { Submission } from "./types.js";
 export type JobOptions = Omit<Submission, "type" | "payload" | "payload_bytes" | "collect">;
 
 /** The job options that can apply to every job of a task. */
-export type TaskDefaults = Omit<JobOptions, "idempotency_key" | "run_at" | "expires_at" | "depends_on" | "batch" | "traceparent">;
+export type TaskDefaults = Omit<
+	JobOptions,
+	"idempotency_key" | "run_at" | "expires_at" | "depends_on" | "batch" | "traceparent"
+>;
 
 /**
  * A job type, with its default options and the types of its payload and result. A task contains no
@@ -38,9 +41,15 @@ export interface Task<Payload = unknown, Result = unknown, Input = Payload> {
  * The job stores the producer's input as JSON, and the handler receives the schema's output. Both
  * sides validate the JSON form, so use `z.coerce.date()` instead of `z.date()`.
  */
-export function defineTask<Input, Payload>(type: string, options: TaskDefaults & { schema: Schema<Input, Payload> }): Task<Payload, unknown, Input>;
+export function defineTask<Input, Payload>(
+	type: string,
+	options: TaskDefaults & { schema: Schema<Input, Payload> },
+): Task<Payload, unknown, Input>;
 /** Defines a task whose payload is checked only at compile time. Use `void` for a task without a payload. */
-export function defineTask<Payload = unknown, Result = unknown>(type: string, options?: TaskDefaults): Task<Serialized<Payload>, Result, Payload>;
+export function defineTask<Payload = unknown, Result = unknown>(
+	type: string,
+	options?: TaskDefaults,
+): Task<Serialized<Payload>, Result, Payload>;
 export function defineTask(type: string, { schema, ...defaults }: TaskDefaults & { schema?: Schema } = {}): Task {
 	if (typeof type !== "string" || type === "") {
 		throw new TypeError('the type of a task must be a non-empty string, such as "email.send"');

@@ -35,7 +35,10 @@ export async function withTimeout(ms: number, promise: Promise<void>): Promise<v
  */
 export function deadline(ms: number, onTimeout: () => void): () => void {
 	let over = false;
-	const timer = setTimeout(() => setImmediate(() => setImmediate(() => over || onTimeout())), Math.min(ms, maxTimerDelay));
+	const timer = setTimeout(
+		() => setImmediate(() => setImmediate(() => over || onTimeout())),
+		Math.min(ms, maxTimerDelay),
+	);
 	return () => {
 		over = true;
 		clearTimeout(timer);

@@ -9,7 +9,10 @@ export interface TracingHooks {
 	/** Calls `submit` in a new span, which becomes the job's parent, unless the job has one already. */
 	send(submission: Submission, submit: (submission: Submission) => Promise<Job>): Promise<Job>;
 	/** Runs a handler in a new span. */
-	process(assignment: { dispatch?: Dispatch | undefined; call?: Call | undefined }, run: () => Promise<Outcome | undefined>): Promise<Outcome | undefined>;
+	process(
+		assignment: { dispatch?: Dispatch | undefined; call?: Call | undefined },
+		run: () => Promise<Outcome | undefined>,
+	): Promise<Outcome | undefined>;
 }
 
 // The key is global because a bundled agent and its handler modules may load separate copies of the SDK.

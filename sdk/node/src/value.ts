@@ -68,7 +68,9 @@ class Encoder {
 				if (depth >= this.maxDepth) {
 					throw new TypeError(`the value is circular or nested more than ${this.maxDepth} levels deep`);
 				}
-				return Array.isArray(converted) ? converted.map((item, i) => this.#copy(item, i, depth + 1)) : this.#copyObject(converted, key, depth + 1);
+				return Array.isArray(converted)
+					? converted.map((item, i) => this.#copy(item, i, depth + 1))
+					: this.#copyObject(converted, key, depth + 1);
 			default:
 				return this.#reject(key, `a ${typeof converted}`);
 		}
@@ -79,7 +81,9 @@ class Encoder {
 			return object;
 		}
 		if (isOpaque(object)) {
-			return catchRejection(object) ? this.#reject(key, "a promise", "await it first") : this.#reject(key, `of type ${object.constructor?.name}, whose content would be lost`);
+			return catchRejection(object)
+				? this.#reject(key, "a promise", "await it first")
+				: this.#reject(key, `of type ${object.constructor?.name}, whose content would be lost`);
 		}
 		const copy: Record<string, unknown> = { ...object };
 		for (const name of Object.keys(copy)) {
@@ -102,5 +106,7 @@ function isOpaque(object: object): boolean {
 	}
 	// A plain object from another context, such as a Jest test, has that context's Object.prototype.
 	const isInstance = Object.getPrototypeOf(prototype) !== null;
-	return Object.prototype.toString.call(object) !== "[object Object]" || (isInstance && Object.keys(object).length === 0);
+	return (
+		Object.prototype.toString.call(object) !== "[object Object]" || (isInstance && Object.keys(object).length === 0)
+	);
 }

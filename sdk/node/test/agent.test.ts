@@ -22,7 +22,11 @@ describe("Agent", () => {
 	after(() => client.close());
 
 	/** Runs an agent for the duration of a test. */
-	async function withAgent(setup: (agent: Agent) => void, test: (agent: Agent) => Promise<void>, options: AgentOptions = {}): Promise<void> {
+	async function withAgent(
+		setup: (agent: Agent) => void,
+		test: (agent: Agent) => Promise<void>,
+		options: AgentOptions = {},
+	): Promise<void> {
 		const connected: string[] = [];
 		const hooks = { ...options.hooks, connected: (addr: string) => void connected.push(addr) };
 		const agent = new Agent({ addrs: node.addr, slots: 4, logger: quiet, ...options, hooks });
@@ -54,7 +58,10 @@ describe("Agent", () => {
 					.handle("unawaited", fail)
 					.handle("async-parse", () => 1, { parse: fail }),
 			async () => {
-				assert.equal((await client.wait((await client.submit({ type: "unawaited", max_attempts: 1 })).id)).error?.message, "failed");
+				assert.equal(
+					(await client.wait((await client.submit({ type: "unawaited", max_attempts: 1 })).id)).error?.message,
+					"failed",
+				);
 				assert.equal((await client.wait((await client.submit({ type: "async-parse" })).id)).error?.kind, "bad_payload");
 			},
 			{ gauges: fail, hooks: { recorded: fail, disconnected: fail }, logger: { info: fail, warn: fail } },
@@ -89,7 +96,10 @@ describe("Agent", () => {
 					})
 					.handle("throws", (job) => {
 						Array.from({ length: 3 }, () => job.send(Buffer.alloc(500_000)));
-						throw new JobError("failed", { permanent: true, cause: Promise.reject(new Error("must not end the agent")) });
+						throw new JobError("failed", {
+							permanent: true,
+							cause: Promise.reject(new Error("must not end the agent")),
+						});
 					})
 					.handle("invalid", async (job) => {
 						void job.send("x".repeat(2 << 20));
@@ -175,7 +185,10 @@ describe("Agent", () => {
 				}
 				assert.equal(outcome, "completed");
 				assert(Buffer.concat(got).equals(Buffer.alloc(700_000, 7)));
-				const response = await fetch(`${node.addr}/v1/agents/streamer/call/size?input=true`, { method: "POST", body: "x".repeat(2e6) });
+				const response = await fetch(`${node.addr}/v1/agents/streamer/call/size?input=true`, {
+					method: "POST",
+					body: "x".repeat(2e6),
+				});
 				assert.equal(await response.json(), 2e6);
 			},
 			{ id: "streamer" },
@@ -202,11 +215,18 @@ describe("Agent", () => {
 					.handle<Buffer, number[]>("raw", ({ payload }) => [...payload].reverse()),
 			async () => {
 				const job = await client.submitAndWait<Mail, string[]>({
-					type: "mail", payload: { to: "ada — ☃" }, metadata: { k: "v" }, tags: ["t"], timeout: "1m",
+					type: "mail",
+					payload: { to: "ada — ☃" },
+					metadata: { k: "v" },
+					tags: ["t"],
+					timeout: "1m",
 				});
 				assert.deepEqual([job.state, job.result], ["completed", ["mail default 1/5 v t 60000", "wrapped"]]);
 				assert.deepEqual([job.progress?.percent, job.progress?.message], [25, "half"]);
-				assert.deepEqual((await lines(job.id)).map((l) => `${l.seq} ${l.level} ${l.text}`), ["1 warn to", "2 warn ada — ☃"]);
+				assert.deepEqual(
+					(await lines(job.id)).map((l) => `${l.seq} ${l.level} ${l.text}`),
+					["1 warn to", "2 warn ada — ☃"],
+				);
 				assert.deepEqual(seen, ["before mail"]);
 				const raw = await client.submit({ type: "raw", payload_bytes: new Uint8Array([1, 2, 255]) });
 				assert.deepEqual((await client.wait(raw.id)).result, [[255, 2, 1], "wrapped"]);
@@ -220,7 +240,11 @@ describe("Agent", () => {
 			(agent) => agent.handle("subclass", () => Promise.reject(new TooLong("too long"))),
 			async () => {
 				for (const [name, attempts] of Object.entries({ RangeError: 2, Error: 2, TypeError: 1 })) {
-					const job = await client.submitAndWait({ type: "subclass", max_attempts: 2, retry: { initial: "10ms", on: [name] } });
+					const job = await client.submitAndWait({
+						type: "subclass",
+						max_attempts: 2,
+						retry: { initial: "10ms", on: [name] },
+					});
 					assert.equal(job.attempts?.length, attempts, name);
 				}
 			},
@@ -242,14 +266,28 @@ describe("Agent", () => {
 						return snoozed;
 					})
 					.handle("large", () => "x".repeat(1 << 20))
-					.handle("checked", (job) => job.payload, { parse: (p) => assert.equal(typeof p, "number") as unknown as number }),
+					.handle("checked", (job) => job.payload, {
+						parse: (p) => assert.equal(typeof p, "number") as unknown as number,
+					}),
 			async () => {
 				const wait = (type: string) => client.submitAndWait({ type, max_attempts: 1 });
-				const [fail, bug, later, large, checked] = await Promise.all(["fail", "bug", "later", "large", "checked"].map(wait));
-				assert.deepEqual(fail!.error, { kind: "smtp", base_kinds: ["JobError", "Error"], message: "no such user", exit_code: 3, http_status: 404, permanent: true });
+				const [fail, bug, later, large, checked] = await Promise.all(
+					["fail", "bug", "later", "large", "checked"].map(wait),
+				);
+				assert.deepEqual(fail!.error, {
+					kind: "smtp",
+					base_kinds: ["JobError", "Error"],
+					message: "no such user",
+					exit_code: 3,
+					http_status: 404,
+					permanent: true,
+				});
 				assert.equal(bug!.error?.kind, "error");
 				assert.match(bug!.error?.stack ?? "", /agent\.test/);
-				assert.deepEqual([later!.state, later!.result, later!.attempts?.[0]?.error?.message], ["completed", 1, "not there yet"]);
+				assert.deepEqual(
+					[later!.state, later!.result, later!.attempts?.[0]?.error?.message],
+					["completed", 1, "not there yet"],
+				);
 				assert.equal(large!.error?.kind, "result_too_large");
 				assert.equal(checked!.error?.kind, "bad_payload");
 			},
@@ -292,7 +330,9 @@ describe("Agent", () => {
 					active--;
 				}),
 			async () => {
-				const batch = await client.batches.create({ jobs: Array.from({ length: 1000 }, (_, i) => ({ type: "many", payload: i })) });
+				const batch = await client.batches.create({
+					jobs: Array.from({ length: 1000 }, (_, i) => ({ type: "many", payload: i })),
+				});
 				assert.equal((await client.batches.wait(batch.id)).state, "succeeded");
 				assert.equal(runs.size, 1000);
 				assert.deepEqual([...new Set(runs.values())], [1]);
@@ -390,7 +430,9 @@ describe("Agent", () => {
 						await Promise.all([job.checkpoint("one"), job.checkpoint("two")]);
 						throw new JobError("crash", { retryAfter: 1 });
 					}
-					late = sleep(10).then(() => job.checkpoint("late")).then(String, String);
+					late = sleep(10)
+						.then(() => job.checkpoint("late"))
+						.then(String, String);
 					return job.lastCheckpoint?.toString();
 				}),
 			async () => {

@@ -36,7 +36,9 @@ it("reports why an upload was rejected", async () => {
 });
 
 it("resumes an interrupted download", async (t) => {
-	const proxy = await startProxy(addr, async (from, to) => to.write((await buffer(from)).subarray(0, 1 << 20), () => to.socket?.end()));
+	const proxy = await startProxy(addr, async (from, to) =>
+		to.write((await buffer(from)).subarray(0, 1 << 20), () => to.socket?.end()),
+	);
 	t.after(proxy.close);
 	assert(content.equals(Buffer.concat(await collect(new Client({ addrs: proxy.addr }).artifacts.stream(digest)))));
 	assert.equal(proxy.requests.at(-1)?.status, 206);
@@ -46,7 +48,9 @@ it("keeps the existing file if a download is corrupt", async (t) => {
 	const proxy = await startProxy(addr, async (from, to) => to.end((await buffer(from)).reverse()));
 	t.after(proxy.close);
 	await writeFile(file, "old");
-	await assert.rejects(new Client({ addrs: proxy.addr }).artifacts.download(digest, file), { code: "checksum_mismatch" });
+	await assert.rejects(new Client({ addrs: proxy.addr }).artifacts.download(digest, file), {
+		code: "checksum_mismatch",
+	});
 	assert.equal(await readFile(file, "utf8"), "old");
 	assert.deepEqual(await readdir(dir), ["data.bin"]);
 });

@@ -17,7 +17,8 @@ function workerPool(addrs: string, directory: string) {
 	const file = join(directory, `events-${++workers}`);
 	writeFileSync(file, "");
 	return {
-		worker: (id: string): ChildProcess => start(process.execPath, [join(packageDir, "test/dist/worker.js"), addrs, id, file]),
+		worker: (id: string): ChildProcess =>
+			start(process.execPath, [join(packageDir, "test/dist/worker.js"), addrs, id, file]),
 		events: (): string[] => readFileSync(file, "utf8").split("\n").slice(0, -1),
 	};
 }
@@ -78,7 +79,9 @@ describe("fault tolerance", { concurrency: 2, timeout: 300_000 }, () => {
 		const client = new Client({ addrs: node.addr });
 		const { worker, events } = workerPool(node.addr, node.dir);
 		const one = worker("one");
-		const jobs = await Promise.all(Array.from({ length: 4 }, () => client.submit({ type: "until", payload: "two begins" })));
+		const jobs = await Promise.all(
+			Array.from({ length: 4 }, () => client.submit({ type: "until", payload: "two begins" })),
+		);
 		await until("two jobs have started", () => events().filter((line) => line.includes("begins")).length === 2);
 		const end = once(one, "exit");
 		one.kill("SIGTERM");
@@ -97,10 +100,14 @@ describe("fault tolerance", { concurrency: 2, timeout: 300_000 }, () => {
 		const { worker, events } = workerPool(nodes[0]!.addr, nodes[0]!.dir); // the agents discover the other nodes
 		worker("one");
 		worker("two");
-		await until("both agents are connected", () => ["one", "two"].every((id) => events().includes(`${id} is connected`)));
+		await until("both agents are connected", () =>
+			["one", "two"].every((id) => events().includes(`${id} is connected`)),
+		);
 		const ids: string[] = [];
 		for (let i = 0; i < 60; i++) {
-			ids.push(...(await Promise.all([1, 2].map(() => client.submit({ type: "slow", payload: 10 })))).map((job) => job.id));
+			ids.push(
+				...(await Promise.all([1, 2].map(() => client.submit({ type: "slow", payload: 10 })))).map((job) => job.id),
+			);
 			if (i === 20) {
 				await kill(nodes[0]!.child);
 			}
@@ -108,7 +115,11 @@ describe("fault tolerance", { concurrency: 2, timeout: 300_000 }, () => {
 		const jobs = await Promise.all(ids.map((id) => client.wait(id)));
 		assert.deepEqual([...new Set(jobs.map((job) => job.state))], ["completed"]);
 		assert.equal(new Set(ids).size, 120);
-		const ended = new Set(events().filter((line) => line.includes(" ends ")).map((line) => line.split(" ")[2]));
+		const ended = new Set(
+			events()
+				.filter((line) => line.includes(" ends "))
+				.map((line) => line.split(" ")[2]),
+		);
 		assert.deepEqual(ended, new Set(ids));
 		client.close();
 	});

@@ -1,7 +1,17 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 
-import { Agent, child, ChildError, defineTask, JobError, workflow, type Handler, type HandlerOf, type RunningJob } from "orrery";
+import {
+	Agent,
+	child,
+	ChildError,
+	defineTask,
+	JobError,
+	workflow,
+	type Handler,
+	type HandlerOf,
+	type RunningJob,
+} from "orrery";
 import { runHandler, startTestNode, type TestNode } from "orrery/testing";
 import { z } from "zod";
 
@@ -9,7 +19,10 @@ import { binary } from "./cluster.js";
 
 const double = defineTask<number, number>("double", { queue: "math" });
 const year = defineTask("year", { schema: z.coerce.date<Date>() }).returns<Uint8Array>();
-const runDouble: HandlerOf<typeof double> = ({ payload }) => (assert(payload >= 0, new JobError("below zero", { kind: "negative", permanent: true })), payload * 2);
+const runDouble: HandlerOf<typeof double> = ({ payload }) => (
+	assert(payload >= 0, new JobError("below zero", { kind: "negative", permanent: true })),
+	payload * 2
+);
 const runYear: HandlerOf<typeof year> = ({ payload }) => Buffer.from(String(payload.getUTCFullYear()));
 const where: Handler = (job) => [job.parent, job.queue];
 const range = (length: number) => Array.from({ length }, (_, i) => i);
@@ -22,10 +35,16 @@ async function useEveryStep(job: RunningJob): Promise<string> {
 	assert.deepEqual(await Promise.all(range(3).map((i) => job.invoke(`all ${i}`, double, i))), [0, 2, 4]);
 	assert.deepEqual(await job.map("none", double, []), []);
 	assert.deepEqual(await job.map("mixed", [child(double, 2), child(year, new Date(0))]), [4, Buffer.from("1970")]);
-	assert.deepEqual((await job.map("settled", double, [1, -1], { settled: true })).map((c) => (c.ok ? c.value : c.error.kind)), [2, "negative"]);
+	assert.deepEqual(
+		(await job.map("settled", double, [1, -1], { settled: true })).map((c) => (c.ok ? c.value : c.error.kind)),
+		[2, "negative"],
+	);
 	assert.deepEqual(await job.map("failed", double, [1, -1]).catch(caught), ["negative", 1]);
 	assert.deepEqual(await job.race("race", [child(double, -1), child(double, 4)]), { key: 1, value: 8 });
-	assert.deepEqual(await job.map("pages", double, range(501)), range(501).map((i) => 2 * i));
+	assert.deepEqual(
+		await job.map("pages", double, range(501)),
+		range(501).map((i) => 2 * i),
+	);
 	return job.detach("detached", double, 5);
 }
 
@@ -34,12 +53,16 @@ describe("child jobs on one slot", { timeout: 120_000 }, () => {
 	let node: TestNode, agent: Agent, running: Promise<void>;
 	before(async () => {
 		node = await startTestNode({ binary: binary() });
-		agent = new Agent({ addrs: node.addr, slots: 1 }).handle(double, runDouble).handle(year, runYear).handle("where", where);
+		agent = new Agent({ addrs: node.addr, slots: 1 })
+			.handle(double, runDouble)
+			.handle(year, runYear)
+			.handle("where", where);
 		running = agent.handle<number>("parent", (job) => handlers[job.payload]!(job)).run({ handleSignals: false });
 	});
 	after(async () => (agent.close(), await running, node.stop()));
 
-	const submit = async (handler: Handler) => (await node.client.submit({ type: "parent", payload: handlers.push(handler) - 1, max_attempts: 1 })).id;
+	const submit = async (handler: Handler) =>
+		(await node.client.submit({ type: "parent", payload: handlers.push(handler) - 1, max_attempts: 1 })).id;
 	const result = async (handler: Handler) => node.client.result<string>(await submit(handler));
 
 	it("runs every kind of child step", async () => {
@@ -48,22 +71,38 @@ describe("child jobs on one slot", { timeout: 120_000 }, () => {
 	});
 
 	it("throws a step's timeout even from a settled map", async () => {
-		assert.deepEqual(await result((job) => job.map("late", "unhandled", [1], { settled: true, timeout: 10 }).catch(caught)), ["timeout", null]);
+		assert.deepEqual(
+			await result((job) => job.map("late", "unhandled", [1], { settled: true, timeout: 10 }).catch(caught)),
+			["timeout", null],
+		);
 	});
 
 	it("rejects job options for a workflow", async () => {
-		await assert.rejects(result((job) => job.invoke("late", workflow("review"), null, { job: { priority: 1 } })), /priority/);
+		await assert.rejects(
+			result((job) => job.invoke("late", workflow("review"), null, { job: { priority: 1 } })),
+			/priority/,
+		);
 	});
 
 	it("repeats only the unhandled failure when a dead parent is retried", async () => {
 		const calls: string[] = [];
-		const failOnce = (name: string) => handlers.push(() => assert(calls.push(name) > 2, new JobError("down", { permanent: true }))) - 1;
+		const failOnce = (name: string) =>
+			handlers.push(() => assert(calls.push(name) > 2, new JobError("down", { permanent: true }))) - 1;
 		const [handled, fatal] = [failOnce("handled"), failOnce("fatal")];
-		const id = await submit(async (job) => [await job.invoke("a", "parent", handled).catch(caught), await job.invoke("b", "parent", fatal)]);
+		const id = await submit(async (job) => [
+			await job.invoke("a", "parent", handled).catch(caught),
+			await job.invoke("b", "parent", fatal),
+		]);
 		const { error } = await node.client.wait(id);
 		assert.match(`${error?.kind} ${error?.message}`, /^child_failed step "b": child job \d+ failed: down$/);
 		await node.client.retry(id);
-		assert.deepEqual([await node.client.result(id), calls], [[["error", 0], null], ["handled", "fatal", "fatal"]]);
+		assert.deepEqual(
+			[await node.client.result(id), calls],
+			[
+				[["error", 0], null],
+				["handled", "fatal", "fatal"],
+			],
+		);
 	});
 
 	it("replays a long history after a suspension", async () => {
@@ -83,7 +122,12 @@ describe("child jobs on one slot", { timeout: 120_000 }, () => {
 });
 
 describe("runHandler with children", () => {
-	const children = [[double, runDouble], [year, runYear], ["where", where], [workflow("review"), (job: RunningJob) => job.waitFor("vote", "vote")]] as const;
+	const children = [
+		[double, runDouble],
+		[year, runYear],
+		["where", where],
+		[workflow("review"), (job: RunningJob) => job.waitFor("vote", "vote")],
+	] as const;
 
 	it("runs every kind of child step, and replays it", async () => {
 		const run = await runHandler(useEveryStep, null, { children });
@@ -95,13 +139,23 @@ describe("runHandler with children", () => {
 	it("delivers signals to suspended children", async () => {
 		const handler: Handler = (job) => Promise.all(["a", "b"].map((name) => job.invoke(name, workflow("review"))));
 		assert.equal((await runHandler(handler, null, { children })).outcome, "suspended");
-		assert.deepEqual((await runHandler(handler, null, { children, signals: [1, 2].map((payload) => ({ name: "vote", payload })) })).result, [1, 2]);
+		assert.deepEqual(
+			(await runHandler(handler, null, { children, signals: [1, 2].map((payload) => ({ name: "vote", payload })) }))
+				.result,
+			[1, 2],
+		);
 	});
 
 	it("ignores options and the order of keys when it compares a map's inputs", async () => {
 		const { steps } = await runHandler((job) => job.map("m", "where", [{ a: 1, b: 2 }]), null, { children });
-		assert.ifError((await runHandler((job) => job.map("m", "where", [{ b: 2, a: 1 }], { job: { priority: 1 } }), null, { steps })).error);
-		assert.equal((await runHandler((job) => job.map("m", "where", [{ a: 2, b: 1 }]), null, { steps })).outcome, "failed");
+		assert.ifError(
+			(await runHandler((job) => job.map("m", "where", [{ b: 2, a: 1 }], { job: { priority: 1 } }), null, { steps }))
+				.error,
+		);
+		assert.equal(
+			(await runHandler((job) => job.map("m", "where", [{ a: 2, b: 1 }]), null, { steps })).outcome,
+			"failed",
+		);
 	});
 });
 

@@ -76,8 +76,12 @@ const methods = signatures.flatMap(([target, names, ...args]) =>
 );
 
 it("lists every method in the signature table", () => {
-	const all = [client, ...Object.values(client)].flatMap(({ constructor }) => Object.getOwnPropertyNames(constructor.prototype).map((name) => `${constructor.name}.${name}`));
-	const missing = all.filter((label) => !label.endsWith(".constructor") && !methods.some((method) => method.label === label));
+	const all = [client, ...Object.values(client)].flatMap(({ constructor }) =>
+		Object.getOwnPropertyNames(constructor.prototype).map((name) => `${constructor.name}.${name}`),
+	);
+	const missing = all.filter(
+		(label) => !label.endsWith(".constructor") && !methods.some((method) => method.label === label),
+	);
 	assert.deepEqual(missing.sort(), ["Client.addrs", "Client.close", "Client.job"]);
 });
 
@@ -95,7 +99,14 @@ it("keeps every name and ID within its path segment", async () => {
 		for (const [i, arg] of args.entries()) {
 			const callWith = (value: unknown) => call(...args.with(i, value), {});
 			if (arg === "1" || arg === digest || arg === "name") {
-				for (const value of ["", ".", "..", "../jobs", undefined, ...(arg === "name" ? [] : ["1/cancel", `${arg}\n`])]) {
+				for (const value of [
+					"",
+					".",
+					"..",
+					"../jobs",
+					undefined,
+					...(arg === "name" ? [] : ["1/cancel", `${arg}\n`]),
+				]) {
 					await assert.rejects(callWith(value), /^TypeError: invalid/, label);
 				}
 			}
@@ -135,8 +146,13 @@ it("aborts many waits with one signal and one listener", async () => {
 });
 
 it("rejects an unknown option, or sends it for the node to validate, in every method", async () => {
-	const sentToNode = /\.(enqueue|list|summary|items|start|plan|approve|reject|backfill|purge)$|(Runs|DeadLetters).retry|(Queues|Schedules).pause/;
+	const sentToNode =
+		/\.(enqueue|list|summary|items|start|plan|approve|reject|backfill|purge)$|(Runs|DeadLetters).retry|(Queues|Schedules).pause/;
 	for (const { label, args, call } of methods) {
-		await assert.rejects(call(...args, { misspelled: 1 }), sentToNode.test(label) ? /misspelled|OrreryError/ : /unknown option "misspelled"/, label);
+		await assert.rejects(
+			call(...args, { misspelled: 1 }),
+			sentToNode.test(label) ? /misspelled|OrreryError/ : /unknown option "misspelled"/,
+			label,
+		);
 	}
 });

@@ -21,7 +21,8 @@ const hour = 3_600_000;
 /** User data with field names that the client converts elsewhere in a response. */
 const userData = { id: 1, run: 2, jobs: [3], result_bytes: "text" };
 
-const pluck = async <T, K extends keyof T>(items: AsyncIterable<T>, key: K) => (await collect(items)).map((item) => item[key]);
+const pluck = async <T, K extends keyof T>(items: AsyncIterable<T>, key: K) =>
+	(await collect(items)).map((item) => item[key]);
 
 it("manages artifacts", async () => {
 	const stored = await artifacts.upload(Buffer.from("content"), { name: "a.txt", retention: hour });
@@ -42,13 +43,21 @@ it("manages dead letters", async () => {
 		await assert.rejects(deadLetters.purge({ filter }), /is empty/);
 	}
 	// JSON.stringify would omit these conditions, and an empty filter matches every job.
-	for (const filter of [new URLSearchParams("queue=mail"), Object.create({ queue: "mail" }), { queue: () => "mail" }, { metadata: { n: Symbol() } }]) {
+	for (const filter of [
+		new URLSearchParams("queue=mail"),
+		Object.create({ queue: "mail" }),
+		{ queue: () => "mail" },
+		{ metadata: { n: Symbol() } },
+	]) {
 		await assert.rejects(deadLetters.purge({ filter }), TypeError);
 	}
 	await assert.rejects(deadLetters.purge({ filter: {}, dry_run: true } as never), /second argument/);
 	assert.equal((await deadLetters.purge({ ids: [] })).matched, 0);
 	assert.equal((await deadLetters.purge({ filter: {} }, { dry_run: true })).matched, 2);
-	assert.deepEqual((await deadLetters.purge({ filter: { metadata: { n: "1" }, created_after: new Date("2020-01-01") } })).ids, [first.id]);
+	assert.deepEqual(
+		(await deadLetters.purge({ filter: { metadata: { n: "1" }, created_after: new Date("2020-01-01") } })).ids,
+		[first.id],
+	);
 	assert.equal((await deadLetters.retry({ ids: [second.id] }, { queue: "again" })).changed, 1);
 	assert.equal((await client.get(second.id)).queue, "again");
 });
@@ -67,7 +76,10 @@ it("manages queues", async () => {
 	assert.equal((await queues.setRetention("mail", hour)).retention?.completed, "1h");
 	assert.equal((await queues.resume("mail")).paused, false);
 	await queues.delete("mail");
-	assert.deepEqual((await queues.list({ linearizable })).map((queue) => queue.name), ["again", "default"]);
+	assert.deepEqual(
+		(await queues.list({ linearizable })).map((queue) => queue.name),
+		["again", "default"],
+	);
 });
 
 it("manages workflows", async () => {
@@ -85,7 +97,11 @@ it("manages workflows", async () => {
 });
 
 it("controls runs", async () => {
-	await workflows.put("wait", { workflow: "wait", steps: [{ id: "a", wait: { signal: "go" } }], output: "${{ steps.a.output }}" });
+	await workflows.put("wait", {
+		workflow: "wait",
+		steps: [{ id: "a", wait: { signal: "go" } }],
+		output: "${{ steps.a.output }}",
+	});
 	const request = { idempotency_key: "k", tags: ["first"] };
 	const { id } = await runs.start("wait", request);
 	assert.equal(typeof id, "string");
@@ -108,7 +124,10 @@ it("controls runs", async () => {
 
 it("approves and rejects steps", async () => {
 	await workflows.put("vote", { workflow: "vote", steps: [{ id: "gate", approval: "Ready" }] });
-	for (const [vote, state] of [["approve", "completed"], ["reject", "failed"]] as const) {
+	for (const [vote, state] of [
+		["approve", "completed"],
+		["reject", "failed"],
+	] as const) {
 		const { id } = await runs.start("vote");
 		await until("the step waits", async () => (await runs.get(id)).steps[0]?.state === "waiting");
 		await runs[vote](id, "gate", { reason: "checked" });
@@ -130,13 +149,19 @@ it("inspects loops and rollouts", async () => {
 
 it("manages schedules", async () => {
 	const yearly = { expressions: "0 1 1 1 *", template: { type: "echo", timeout: hour } };
-	assert.match((await schedules.preview({ ...yearly, from: new Date("2090-01-01") })).next[0]!.fires_at, /^2090-01-01T01/);
+	assert.match(
+		(await schedules.preview({ ...yearly, from: new Date("2090-01-01") })).next[0]!.fires_at,
+		/^2090-01-01T01/,
+	);
 	await schedules.put("yearly", yearly);
 	await assert.rejects(schedules.put("yearly", yearly, { ifAbsent: true }), { kind: "conflict" });
 	assert.equal((await schedules.next("yearly", { n: 3 })).next.length, 3);
 	const job = await schedules.run("yearly");
 	assert.deepEqual(await pluck(schedules.ticks("yearly", { linearizable }), "job"), [job.id]);
-	assert.equal((await schedules.backfill("yearly", { from: new Date("2020-01-01"), to: new Date("2022-01-01") })).count, 2);
+	assert.equal(
+		(await schedules.backfill("yearly", { from: new Date("2020-01-01"), to: new Date("2022-01-01") })).count,
+		2,
+	);
 	assert.equal((await schedules.pause("yearly", { for: hour })).paused, true);
 	assert.equal((await schedules.resume("yearly")).paused, false);
 	await schedules.patch("yearly", { template: { timeout: null }, jitter: hour });

@@ -22,11 +22,26 @@ describe("Client", () => {
 	it("submits a job with all fields and reads it back", async () => {
 		const first = await client.submit({ type: "none" });
 		const job = await client.submit({
-			type: "report", queue: "mail", payload: { to: "ada", n: 1.5, id: 7 }, priority: 9, delay: "1h", max_attempts: 3,
-			retry: { backoff: "list", delays: [1000, "1m"], no_jitter: true }, timeout: 1500, expires_in: "2h", lease: 60_000,
-			tags: ["a"], metadata: { id: "x" }, correlation_id: "c", idempotency_key: "k", retention: "7d",
-			concurrency: [{ key: "smtp", limit: 2 }], rate: [{ key: "smtp", n: 10, per: 1000 }], fairness_key: "tenant",
-			unique: { by: ["payload"], period: "10s" }, depends_on: { jobs: [first.id], on_failure: "continue" },
+			type: "report",
+			queue: "mail",
+			payload: { to: "ada", n: 1.5, id: 7 },
+			priority: 9,
+			delay: "1h",
+			max_attempts: 3,
+			retry: { backoff: "list", delays: [1000, "1m"], no_jitter: true },
+			timeout: 1500,
+			expires_in: "2h",
+			lease: 60_000,
+			tags: ["a"],
+			metadata: { id: "x" },
+			correlation_id: "c",
+			idempotency_key: "k",
+			retention: "7d",
+			concurrency: [{ key: "smtp", limit: 2 }],
+			rate: [{ key: "smtp", n: 10, per: 1000 }],
+			fairness_key: "tenant",
+			unique: { by: ["payload"], period: "10s" },
+			depends_on: { jobs: [first.id], on_failure: "continue" },
 		});
 		const got = await client.get(job.id);
 		assert.deepEqual(got, { ...job, waiting_for: got.waiting_for });
@@ -55,13 +70,18 @@ describe("Client", () => {
 	});
 
 	it("filters and paginates jobs", async () => {
-		const created = await client.submitBatch(Array.from({ length: 25 }, (_, i) => ({ type: "many", payload: i, tags: ["t"] })));
+		const created = await client.submitBatch(
+			Array.from({ length: 25 }, (_, i) => ({ type: "many", payload: i, tags: ["t"] })),
+		);
 		assert.equal(created.accepted, 25);
 		const got: Job[] = [];
 		for await (const job of client.list({ type: "many", tag: "t", pageSize: 7 })) {
 			got.push(job);
 		}
-		assert.deepEqual(got.map((job) => job.payload), Array.from({ length: 25 }, (_, i) => 24 - i));
+		assert.deepEqual(
+			got.map((job) => job.payload),
+			Array.from({ length: 25 }, (_, i) => 24 - i),
+		);
 		const some: unknown[] = [];
 		for await (const job of client.list({ type: ["many", "none"], state: "pending", pageSize: 7, limit: 10 })) {
 			some.push(job);
@@ -74,12 +94,20 @@ describe("Client", () => {
 		const cancelled = await client.cancel(id, { reason: "not needed" });
 		assert.equal(cancelled.state, "cancelled");
 		assert.equal((await client.wait(id)).cancel_reason, "not needed");
-		await assert.rejects(client.result(id), { name: "JobEndedError", message: /has no result because its state is cancelled/ });
+		await assert.rejects(client.result(id), {
+			name: "JobEndedError",
+			message: /has no result because its state is cancelled/,
+		});
 		assert.equal((await client.retry(id)).state, "pending");
 	});
 
 	it("creates, extends, closes and cancels a batch", async () => {
-		const batch = await client.batches.create({ open: true, description: "night", jobs: [{ type: "part" }], on_complete: { type: "sum" } });
+		const batch = await client.batches.create({
+			open: true,
+			description: "night",
+			jobs: [{ type: "part" }],
+			on_complete: { type: "sum" },
+		});
 		assert.equal(batch.job_ids?.length, 1);
 		const more = await client.batches.add(batch.id, [{ type: "part" }, { type: "" }]);
 		assert.deepEqual([more.accepted, more.rejected, more.items[1]?.problem?.code], [1, 1, "invalid_value"]);
@@ -94,7 +122,12 @@ describe("Client", () => {
 	});
 
 	it("creates, runs and deletes a schedule", async () => {
-		const definition = { expressions: ["@every 1h"], jitter: 1000, catch_up: { window: "1h" }, template: { type: "tick", timeout: 5000 } };
+		const definition = {
+			expressions: ["@every 1h"],
+			jitter: 1000,
+			catch_up: { window: "1h" },
+			template: { type: "tick", timeout: 5000 },
+		};
 		const schedule = await client.schedules.put("hourly", definition);
 		assert.equal(schedule.state, "active");
 		assert.equal((await client.schedules.put("hourly", definition)).revision, schedule.revision);
@@ -123,7 +156,10 @@ describe("Client", () => {
 		for await (const event of client.events({ after: "oldest", types: "order.paid", stored: true })) {
 			events.push([event.id, event.subject.name, event.data]);
 		}
-		assert.deepEqual(events, [[first, "order-17", { total: 7, id: 8 }], [second, undefined, undefined]]);
+		assert.deepEqual(events, [
+			[first, "order-17", { total: 7, id: 8 }],
+			[second, undefined, undefined],
+		]);
 		await assert.rejects(client.emitEvent("job.completed"), { kind: "invalid" });
 	});
 
@@ -144,7 +180,10 @@ describe("Client", () => {
 		const waiting = client.wait(id, { signal: stop.signal });
 		stop.abort(new Error("enough"));
 		await assert.rejects(waiting, /enough/);
-		await assert.rejects(client.submit({ type: "never" }, { signal: AbortSignal.abort(new Error("before")) }), /before/);
+		await assert.rejects(
+			client.submit({ type: "never" }, { signal: AbortSignal.abort(new Error("before")) }),
+			/before/,
+		);
 	});
 
 	it("batches concurrent submissions and settles each independently", async () => {
@@ -204,21 +243,35 @@ describe("Client", () => {
 		await both.cancel(id);
 		assert.equal((await waiting).state, "cancelled");
 		both.close();
-		await assert.rejects(new Client({ addrs: "http://127.0.0.1:1" }).get(1), { code: "unreachable", kind: "unavailable" });
+		await assert.rejects(new Client({ addrs: "http://127.0.0.1:1" }).get(1), {
+			code: "unreachable",
+			kind: "unavailable",
+		});
 	});
 });
 
 describe("a stored job that cannot be read", () => {
 	it("is not reported as rejected", async (t) => {
 		const server = http.createServer((req, res) => {
-			const items = [{ index: 0, status: 201, id: 7 }, { index: 1, status: 201, id: 8 }];
-			const [status, body] = req.url!.startsWith("/v1/jobs/batch") ? [200, { items, accepted: 2, rejected: 0 }] : [404, { status: 404, code: "job_not_found" }];
-			req.resume().on("end", () => res.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body)));
+			const items = [
+				{ index: 0, status: 201, id: 7 },
+				{ index: 1, status: 201, id: 8 },
+			];
+			const [status, body] = req.url!.startsWith("/v1/jobs/batch")
+				? [200, { items, accepted: 2, rejected: 0 }]
+				: [404, { status: 404, code: "job_not_found" }];
+			req
+				.resume()
+				.on("end", () => res.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body)));
 		});
 		await once(server.listen(0, "127.0.0.1"), "listening");
 		t.after(() => server.close().closeAllConnections());
 		const client = new Client({ addrs: `http://127.0.0.1:${(server.address() as AddressInfo).port}` });
-		await Promise.all(["7", "8"].map((job) => assert.rejects(client.submit({ type: "t" }), { kind: "unknown", job, message: /was stored/ })));
+		await Promise.all(
+			["7", "8"].map((job) =>
+				assert.rejects(client.submit({ type: "t" }), { kind: "unknown", job, message: /was stored/ }),
+			),
+		);
 	});
 });
 

@@ -2,14 +2,19 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 
 // Import these modules by path, because the package does not export them.
-const importInternal = (name: string) => import(new URL(`../../dist/agent/${name}.js`, import.meta.url).href) as Promise<unknown>;
+const importInternal = (name: string) =>
+	import(new URL(`../../dist/agent/${name}.js`, import.meta.url).href) as Promise<unknown>;
 const { LeaseClock } = (await importInternal("clock")) as typeof import("../dist/agent/clock.js");
 const { Lease } = (await importInternal("core/lease")) as typeof import("../dist/agent/core/lease.js");
 
 it("counts suspended time but ignores changes to the wall clock", () => {
 	const at = { wall: 1000, monotonic: 50 };
 	let suspended = 700; // time suspended before the clock was created
-	const clock = new LeaseClock(undefined, () => ({ ...at }), () => suspended);
+	const clock = new LeaseClock(
+		undefined,
+		() => ({ ...at }),
+		() => suspended,
+	);
 	assert.equal(clock.now(), 50);
 	at.wall += 20_000; // a 20 s suspend, during which the monotonic clock pauses
 	suspended += 20_000;

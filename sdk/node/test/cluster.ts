@@ -69,8 +69,14 @@ export function startCluster(count: number): Promise<Node[]> {
 	const dir = mkdtempSync(join(tempDir, "cluster-"));
 	const prebuilt = process.env["ORRERY_TEST_CLUSTER_PLAN"];
 	const goArgs = prebuilt ? [] : ["run", "scripts/cluster-plan.go"];
-	const plan = execFileSync(prebuilt || "go", [...goArgs, binary(), dir, String(count)], { cwd: repositoryDir, encoding: "utf8" });
-	const nodes = plan.trimEnd().split("\n").map((line) => line.split("\t"));
+	const plan = execFileSync(prebuilt || "go", [...goArgs, binary(), dir, String(count)], {
+		cwd: repositoryDir,
+		encoding: "utf8",
+	});
+	const nodes = plan
+		.trimEnd()
+		.split("\n")
+		.map((line) => line.split("\t"));
 	return Promise.all(nodes.map(([addr, ...args]) => launchNode({ addr: addr!, dir, args })));
 }
 

@@ -15,7 +15,11 @@ const agent = new Agent({
 
 for (const [type, handler] of handlers) {
 	const options = type === "conformance.pinned" ? { version: "1", pin: true } : {};
-	agent.handle(type, process.argv[2] === "modules" ? new URL("./conformance-handlers.js", import.meta.url) : handler, options);
+	agent.handle(
+		type,
+		process.argv[2] === "modules" ? new URL("./conformance-handlers.js", import.meta.url) : handler,
+		options,
+	);
 }
 agent.use(new URL("./outer-middleware.js", import.meta.url), new URL("./inner-middleware.js", import.meta.url));
 agent.handleTwin((desired) => {

@@ -2,7 +2,17 @@
 import { appendFileSync, existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { child, ChildError, JobError, NoSignalError, Snooze, StepError, workflow, type Handler, type RunningJob } from "orrery";
+import {
+	child,
+	ChildError,
+	JobError,
+	NoSignalError,
+	Snooze,
+	StepError,
+	workflow,
+	type Handler,
+	type RunningJob,
+} from "orrery";
 
 export const handlers = new Map<string, Handler<never>>();
 
@@ -21,7 +31,8 @@ interface Payload {
 	parts?: number;
 }
 
-const handle = <P = Payload | undefined>(type: string, handler: Handler<P>) => handlers.set(`conformance.${type}`, handler);
+const handle = <P = Payload | undefined>(type: string, handler: Handler<P>) =>
+	handlers.set(`conformance.${type}`, handler);
 
 handle("echo", (job) => job.payload);
 handle("fail", ({ payload: p }) => {
@@ -73,13 +84,18 @@ handle<{ activity: string; until: string }>("block", ({ payload }) => {
 handle<{ steps: Step[] }>("steps", async (job) => {
 	const outcomes = [];
 	for (const step of job.payload.steps) {
-		outcomes.push(await (runChildStep(job, step)?.catch((error) => (step.catch && error instanceof ChildError ? "failed" : Promise.reject(error))) ?? runStep(job, step)));
+		outcomes.push(
+			await (runChildStep(job, step)?.catch((error) =>
+				step.catch && error instanceof ChildError ? "failed" : Promise.reject(error),
+			) ?? runStep(job, step)),
+		);
 	}
 	return outcomes;
 });
 handlers.set("conformance.pinned", handlers.get("conformance.steps")!);
 
-type ChildSpec = { type: string; payload?: unknown; queue?: string; max_attempts?: number } | { workflow: string; input?: unknown };
+type ChildSpec =
+	{ type: string; payload?: unknown; queue?: string; max_attempts?: number } | { workflow: string; input?: unknown };
 
 interface Step {
 	name: string;
@@ -98,18 +114,28 @@ interface Step {
 	catch?: boolean;
 }
 
-const toChild = (c: ChildSpec) => ("workflow" in c ? child(workflow(c.workflow), c.input) : child(c.type, c.payload, { queue: c.queue, max_attempts: c.max_attempts }));
+const toChild = (c: ChildSpec) =>
+	"workflow" in c
+		? child(workflow(c.workflow), c.input)
+		: child(c.type, c.payload, { queue: c.queue, max_attempts: c.max_attempts });
 
 /** Returns undefined if the step has no children. */
-function runChildStep(job: RunningJob, { name, invoke, map, race, detach, repeat = 1, settled, timeout_ms }: Step): Promise<unknown> | undefined {
+function runChildStep(
+	job: RunningJob,
+	{ name, invoke, map, race, detach, repeat = 1, settled, timeout_ms }: Step,
+): Promise<unknown> | undefined {
 	const timeout = timeout_ms || undefined;
 	if (map) {
 		const children = Array.from({ length: repeat }, () => map.map(toChild)).flat();
-		return settled ? job.map(name, children, { timeout, settled }).then((all) => all.map((c) => (c.ok ? c.value : "failed"))) : job.map(name, children, { timeout });
+		return settled
+			? job.map(name, children, { timeout, settled }).then((all) => all.map((c) => (c.ok ? c.value : "failed")))
+			: job.map(name, children, { timeout });
 	}
 	if (invoke ?? detach) {
 		const { target, payload, options } = toChild(invoke ?? detach!);
-		return invoke ? job.invoke(name, target, payload, { timeout, job: options }) : job.detach(name, target, payload, options).then(() => "detached");
+		return invoke
+			? job.invoke(name, target, payload, { timeout, job: options })
+			: job.detach(name, target, payload, options).then(() => "detached");
 	}
 	return race && job.race(name, race.map(toChild)).then(({ value }) => value);
 }
@@ -119,13 +145,17 @@ function runStep(job: RunningJob, { name, signal, ms, fail, value, abort }: Step
 		throw new JobError(abort, { permanent: true });
 	}
 	if (signal) {
-		return job.waitFor(name, signal, { timeout: ms }).catch((error) => (error instanceof NoSignalError ? "no signal" : Promise.reject(error)));
+		return job
+			.waitFor(name, signal, { timeout: ms })
+			.catch((error) => (error instanceof NoSignalError ? "no signal" : Promise.reject(error)));
 	}
 	if (ms) {
 		return job.sleep(name, ms);
 	}
 	if (fail) {
-		return job.step(name, () => Promise.reject(new Error(fail))).catch((error) => (error instanceof StepError ? "failed" : Promise.reject(error)));
+		return job
+			.step(name, () => Promise.reject(new Error(fail)))
+			.catch((error) => (error instanceof StepError ? "failed" : Promise.reject(error)));
 	}
 	return job.step(name, () => value);
 }
@@ -171,7 +201,11 @@ handle<{ use: string; value: string }>("hostile", async (job) => {
 		case "exception":
 			throw value;
 		case "error_fields":
-			throw new JobError("failed", { kind: typeof value === "string" ? value : "error", exitCode: value, httpStatus: value });
+			throw new JobError("failed", {
+				kind: typeof value === "string" ? value : "error",
+				exitCode: value,
+				httpStatus: value,
+			});
 		case "retry_delay":
 			throw new JobError("failed", { retryAfter: value });
 		case "snooze_delay":

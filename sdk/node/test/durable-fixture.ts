@@ -21,13 +21,17 @@ export async function startFixture(options: AgentOptions, middleware: Middleware
 		await node.stop();
 	});
 
-	async function submit<Payload>(handler: Handler<Payload>, fields: JobOptions & { payload?: Payload } = {}): Promise<string> {
+	async function submit<Payload>(
+		handler: Handler<Payload>,
+		fields: JobOptions & { payload?: Payload } = {},
+	): Promise<string> {
 		const metadata = { handler: String(handlers.push(handler) - 1) };
 		return (await client.submit({ type: "test", metadata, retry: { initial: 10 }, ...fields })).id;
 	}
 
 	/** Resolves when the job is suspended. */
-	const suspended = (id: string) => until("the job is suspended", async () => (await client.get(id)).attempts?.at(-1)?.outcome === "snoozed");
+	const suspended = (id: string) =>
+		until("the job is suspended", async () => (await client.get(id)).attempts?.at(-1)?.outcome === "snoozed");
 
 	async function logs(id: string): Promise<string[]> {
 		const lines = [];

@@ -6,7 +6,18 @@ import { once } from "node:events";
 import { describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { child, JobCancelledError, JobError, signal, Snooze, StepError, timer, type Handler, type RunningJob, type StepContext } from "orrery";
+import {
+	child,
+	JobCancelledError,
+	JobError,
+	signal,
+	Snooze,
+	StepError,
+	timer,
+	type Handler,
+	type RunningJob,
+	type StepContext,
+} from "orrery";
 import { runHandler } from "orrery/testing";
 
 import { until } from "./cluster.js";
@@ -24,7 +35,15 @@ const slowRetry = { retry: { initial: 5000, no_jitter: true } };
 
 /** What happens once the job is suspended. */
 type Event = "cancel" | { name: string; payload?: unknown };
-type Run = (handler: Handler<any>, event?: Event) => Promise<{ outcome: string; result?: unknown; error?: { kind?: string; message: string; step?: string }; lines(): Promise<string[]> }>;
+type Run = (
+	handler: Handler<any>,
+	event?: Event,
+) => Promise<{
+	outcome: string;
+	result?: unknown;
+	error?: { kind?: string; message: string; step?: string };
+	lines(): Promise<string[]>;
+}>;
 
 /** Reports whether a job on the node has yet to be sent its event. */
 const eventIsPending = new WeakMap<RunningJob, () => boolean>();
@@ -46,7 +65,13 @@ const onNode: Run = async (handler, event) => {
 
 const simulated: Run = async (handler, event) => {
 	const options = event === "cancel" ? { cancelAfter: "1s" } : { signals: event && [{ ...event, after: "1m" }] };
-	const run = await runHandler(handler, undefined, { ...options, children: [["echo", (job) => job.payload], ["stuck", (job) => job.waitFor("forever", "none")]] });
+	const run = await runHandler(handler, undefined, {
+		...options,
+		children: [
+			["echo", (job) => job.payload],
+			["stuck", (job) => job.waitFor("forever", "none")],
+		],
+	});
 	return { ...run, lines: async () => run.logs.map(({ text }) => text) };
 };
 
@@ -59,7 +84,9 @@ function saga(effects: string[], ship: (job: RunningJob) => Promise<unknown>): H
 		} catch (error) {
 			await job.shield(async () => {
 				await job.invoke("ask the bank", "echo");
-				await job.step("refund", () => effects.push(error instanceof JobCancelledError ? "refund cancelled order" : "refund"));
+				await job.step("refund", () =>
+					effects.push(error instanceof JobCancelledError ? "refund cancelled order" : "refund"),
+				);
 			});
 			throw error;
 		} finally {
@@ -70,13 +97,17 @@ function saga(effects: string[], ship: (job: RunningJob) => Promise<unknown>): H
 
 /** Runs a step that has its effect in a retry, and only after the test's event. */
 function flaky(job: RunningJob, name: string, effects: string[]): Promise<void> {
-	return job.step(name, async (step) => {
-		await failOnce(step);
-		if (eventIsPending.get(job)?.()) {
-			throw new Snooze(slowRetry.retry.initial);
-		}
-		effects.push(name);
-	}, slowRetry);
+	return job.step(
+		name,
+		async (step) => {
+			await failOnce(step);
+			if (eventIsPending.get(job)?.()) {
+				throw new Snooze(slowRetry.retry.initial);
+			}
+			effects.push(name);
+		},
+		slowRetry,
+	);
 }
 
 /** Sleeps until the job's first attempt is suspended. */
@@ -97,11 +128,17 @@ function reminders(unsubscribed: (job: RunningJob, day: number, delay: number) =
 	};
 }
 
-for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]] as const) {
+for (const [where, run] of [
+	["on a node", onNode],
+	["in runHandler", simulated],
+] as const) {
 	describe(`durable handlers ${where}`, { concurrency: run === onNode, timeout: 90_000 }, () => {
 		it("hides a transient failure and its suspension from catch and finally", async () => {
 			const effects: string[] = [];
-			await run(saga(effects, (job) => flaky(job, "ship", effects)), { name: "unused" });
+			await run(
+				saga(effects, (job) => flaky(job, "ship", effects)),
+				{ name: "unused" },
+			);
 			assert.deepEqual(effects, ["charge", "ship", "audit"]);
 		});
 
@@ -115,7 +152,10 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 
 		it("compensates after a cancellation", async () => {
 			const effects: string[] = [];
-			const { outcome } = await run(saga(effects, (job) => Promise.all([job.sleep("packing", "1h"), job.invoke("label", "stuck")])), "cancel");
+			const { outcome } = await run(
+				saga(effects, (job) => Promise.all([job.sleep("packing", "1h"), job.invoke("label", "stuck")])),
+				"cancel",
+			);
 			assert.deepEqual([outcome, effects], ["cancelled", ["charge", "refund cancelled order", "audit"]]);
 		});
 
@@ -188,7 +228,10 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 		for (const event of [undefined, "cancel"] as const) {
 			it(`compensates after a retrying sibling has ended${event ? ", despite a cancellation" : ""}`, async () => {
 				const effects: string[] = [];
-				await run(saga(effects, (job) => Promise.race([flaky(job, "hotel", effects), job.step("flight", decline)])), event);
+				await run(
+					saga(effects, (job) => Promise.race([flaky(job, "hotel", effects), job.step("flight", decline)])),
+					event,
+				);
 				assert.deepEqual(effects, ["charge", "hotel", "refund", "audit"]);
 			});
 		}
@@ -212,14 +255,20 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 
 		it("cancels the sibling for which a failure is waiting", async () => {
 			const effects: string[] = [];
-			const { outcome } = await run(saga(effects, (job) => Promise.all([flaky(job, "hotel", effects), job.step("flight", decline)])), "cancel");
+			const { outcome } = await run(
+				saga(effects, (job) => Promise.all([flaky(job, "hotel", effects), job.step("flight", decline)])),
+				"cancel",
+			);
 			assert.deepEqual([outcome, effects], ["cancelled", ["charge", "refund cancelled order", "audit"]]);
 		});
 
 		for (const waitsAgain of [false, true]) {
 			it(`${waitsAgain ? "accepts" : "rejects"} a step that outlives its Promise.all${waitsAgain ? ", if the handler waits for it" : ""}`, async () => {
 				const { outcome, error } = await run(async (job) => {
-					const branches = [job.step("flight", () => {}).then(() => assert.fail("sold out")), (async () => void (await flaky(job, "hotel", [])))()];
+					const branches = [
+						job.step("flight", () => {}).then(() => assert.fail("sold out")),
+						(async () => void (await flaky(job, "hotel", [])))(),
+					];
 					await Promise.all(branches).catch(() => Promise.allSettled(waitsAgain ? branches : []));
 				});
 				assert.deepEqual([outcome, error?.kind], waitsAgain ? ["completed", undefined] : ["failed", "late_steps"]);
@@ -240,21 +289,26 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 		});
 
 		it("rejects a branch that continues after Promise.all has rejected", async () => {
-			const { error } = await run(async (job) => {
-				let finish!: () => void;
-				const driven = new Promise<void>((resolve) => (finish = resolve));
-				const drive = async () => {
-					await job.waitFor("delivery", "go");
-					await job.step("car", () => {});
-					finish();
-				};
-				await Promise.all([drive(), job.step("flight", decline)]).catch(() => driven);
-			}, { name: "go" });
+			const { error } = await run(
+				async (job) => {
+					let finish!: () => void;
+					const driven = new Promise<void>((resolve) => (finish = resolve));
+					const drive = async () => {
+						await job.waitFor("delivery", "go");
+						await job.step("car", () => {});
+						finish();
+					};
+					await Promise.all([drive(), job.step("flight", decline)]).catch(() => driven);
+				},
+				{ name: "go" },
+			);
 			assert.equal(error?.kind, "late_steps");
 		});
 
 		it("lets a timer win a race against Promise.all", async () => {
-			const { outcome } = await run((job) => Promise.race([Promise.all([flaky(job, "a", []), flaky(job, "b", [])]), job.sleep("deadline", 1)]));
+			const { outcome } = await run((job) =>
+				Promise.race([Promise.all([flaky(job, "a", []), flaky(job, "b", [])]), job.sleep("deadline", 1)]),
+			);
 			assert.equal(outcome, "completed");
 		});
 
@@ -273,7 +327,10 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 			const { outcome, error } = await run(async (job) => {
 				await job.allowCleanup();
 				try {
-					await Promise.all([job.sleep("first", "1h"), job.sleep("second", "1h").finally(() => job.step("delete", decline))]);
+					await Promise.all([
+						job.sleep("first", "1h"),
+						job.sleep("second", "1h").finally(() => job.step("delete", decline)),
+					]);
 				} finally {
 					await job.shield(() => job.sleep("settle", long));
 				}
@@ -312,8 +369,12 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 
 		it("follows a step's retry rules, and does not count a snooze", async () => {
 			const { result } = await run(async (job) => [
-				await job.step("snoozing", ({ attempt }) => (attempt > 1 ? attempt : Promise.reject(new Snooze(1))), { max_attempts: 1 }),
-				await job.step("excluded", failOnce, { retry: { except: ["Error: unav*"] } }).catch((error: StepError) => error.detail),
+				await job.step("snoozing", ({ attempt }) => (attempt > 1 ? attempt : Promise.reject(new Snooze(1))), {
+					max_attempts: 1,
+				}),
+				await job
+					.step("excluded", failOnce, { retry: { except: ["Error: unav*"] } })
+					.catch((error: StepError) => error.detail),
 			]);
 			assert.deepEqual(result, [2, "unavailable"]);
 		});
@@ -321,7 +382,9 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 		it("finishes a retrying sibling after the handler has thrown, but starts no new step", async () => {
 			const effects: string[] = [];
 			const branch = async (job: RunningJob) => {
-				await job.step("flaky", async (step) => effects.push(`attempt ${await failOnce(step)}`), { retry: { initial: 3000 } });
+				await job.step("flaky", async (step) => effects.push(`attempt ${await failOnce(step)}`), {
+					retry: { initial: 3000 },
+				});
 				await job.step("next", () => effects.push("next"));
 			};
 			const { error } = await run((job) => Promise.race([job.step("card", decline), branch(job)]));
@@ -329,7 +392,11 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 		});
 
 		it("names the step whose error the handler wraps or quotes", async () => {
-			const wrappers = [(cause: StepError) => new Error("failed", { cause }), (cause: StepError) => new AggregateError([cause]), (cause: StepError) => new JobError(`sorry: ${cause.detail}`, { permanent: true })];
+			const wrappers = [
+				(cause: StepError) => new Error("failed", { cause }),
+				(cause: StepError) => new AggregateError([cause]),
+				(cause: StepError) => new JobError(`sorry: ${cause.detail}`, { permanent: true }),
+			];
 			for (const wrap of wrappers) {
 				const { error } = await run((job) => job.step("card", decline).catch((cause) => Promise.reject(wrap(cause))));
 				assert.equal(error?.step, "card");
@@ -338,40 +405,61 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 
 		it("keeps the winner of Promise.race in a replay", async () => {
 			const winners: string[] = [];
-			await run(async (job) => {
-				const fast = async () => job.step("fast", () => "fast");
-				const slow = () => until("the race is decided", () => winners.length > 0).then(() => "slow");
-				winners.push(await Promise.race([job.step("slow", slow), fast()]));
-				await job.waitFor("pause", "go");
-			}, { name: "go" });
+			await run(
+				async (job) => {
+					const fast = async () => job.step("fast", () => "fast");
+					const slow = () => until("the race is decided", () => winners.length > 0).then(() => "slow");
+					winners.push(await Promise.race([job.step("slow", slow), fast()]));
+					await job.waitFor("pause", "go");
+				},
+				{ name: "go" },
+			);
 			assert.deepEqual(winners, ["fast", "fast"]);
 		});
 
 		it("races signals, timers and children", async () => {
-			const { result } = await run(async (job) => [
-				await job.race("deadline", { ok: signal("approve"), late: timer(10) }),
-				await job.race("approval", { late: timer("1h"), ok: signal("approve"), done: child("stuck") }),
-				await job.race("child", [timer("1h"), child("echo", 7)]),
-			], { name: "approve", payload: "ann" });
-			assert.deepEqual(result, [{ key: "late", value: null }, { key: "ok", value: "ann" }, { key: 1, value: 7 }]);
+			const { result } = await run(
+				async (job) => [
+					await job.race("deadline", { ok: signal("approve"), late: timer(10) }),
+					await job.race("approval", { late: timer("1h"), ok: signal("approve"), done: child("stuck") }),
+					await job.race("child", [timer("1h"), child("echo", 7)]),
+				],
+				{ name: "approve", payload: "ann" },
+			);
+			assert.deepEqual(result, [
+				{ key: "late", value: null },
+				{ key: "ok", value: "ann" },
+				{ key: 1, value: 7 },
+			]);
 		});
 
 		const stop = { name: "stop", payload: true };
 		const loops: Record<string, Handler> = {
-			"Promise.race": reminders((job, day, delay) => Promise.race([job.waitFor(`stop ${day}`, "stop"), job.sleep(`day ${day}`, delay)])),
-			"Promise.any and then": reminders((job, day, delay) => Promise.any([job.waitFor(`stop ${day}`, "stop").then(() => true), job.sleep(`day ${day}`, delay).then(() => false)])),
+			"Promise.race": reminders((job, day, delay) =>
+				Promise.race([job.waitFor(`stop ${day}`, "stop"), job.sleep(`day ${day}`, delay)]),
+			),
+			"Promise.any and then": reminders((job, day, delay) =>
+				Promise.any([
+					job.waitFor(`stop ${day}`, "stop").then(() => true),
+					job.sleep(`day ${day}`, delay).then(() => false),
+				]),
+			),
 			"one shared wait": (job) => {
 				const stopped = job.waitFor("stop", "stop");
 				return reminders((_, day, delay) => Promise.race([stopped, job.sleep(`day ${day}`, delay)]))(job);
 			},
 		};
 		for (const [style, loop] of Object.entries(loops)) {
-			it(`receives the signal in a reminder loop with ${style}`, async () => assert.equal((await run(loop, stop)).result, 2));
+			it(`receives the signal in a reminder loop with ${style}`, async () =>
+				assert.equal((await run(loop, stop)).result, 2));
 		}
 
 		it("fails if a loser that an async function hides takes the signal", async () => {
 			const wait = async (job: RunningJob, day: number) => await job.waitFor(`stop ${day}`, "stop");
-			const { error } = await run(reminders((job, day, delay) => Promise.race([wait(job, day), job.sleep(`day ${day}`, delay)])), stop);
+			const { error } = await run(
+				reminders((job, day, delay) => Promise.race([wait(job, day), job.sleep(`day ${day}`, delay)])),
+				stop,
+			);
 			assert.match(error!.message, /"stop 0" received the signal .* use job\.race/);
 		});
 
@@ -380,7 +468,11 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 				const losers = new AbortController();
 				const options = { signal: losers.signal };
 				const endless = job.step("running", ({ signal }) => sleep(60_000, null, { signal }), options);
-				const steps = Promise.allSettled([endless, job.step("backoff", failOnce, { ...options, retry: { initial: "5m" } }), job.invoke("child", "stuck", null, options)]);
+				const steps = Promise.allSettled([
+					endless,
+					job.step("backoff", failOnce, { ...options, retry: { initial: "5m" } }),
+					job.invoke("child", "stuck", null, options),
+				]);
 				await job.sleep("deadline", 100);
 				losers.abort();
 				return (await steps).map((step) => step.status === "rejected" && step.reason.kind);
@@ -408,15 +500,18 @@ for (const [where, run] of [["on a node", onNode], ["in runHandler", simulated]]
 		});
 
 		it("logs each line once", async () => {
-			const { lines } = await run(async (job) => {
-				job.log("start");
-				await job.step("first", () => job.log("inside"));
-				job.log("between");
-				await job.waitFor("pause", "go");
-				job.log("awake");
-				await job.invoke("child", "echo");
-				job.log("end");
-			}, { name: "go" });
+			const { lines } = await run(
+				async (job) => {
+					job.log("start");
+					await job.step("first", () => job.log("inside"));
+					job.log("between");
+					await job.waitFor("pause", "go");
+					job.log("awake");
+					await job.invoke("child", "echo");
+					job.log("end");
+				},
+				{ name: "go" },
+			);
 			await until("the last line is stored", async () => (await lines()).includes("end"));
 			assert.deepEqual(await lines(), ["start", "inside", "between", "awake", "end"]);
 		});
@@ -468,10 +563,12 @@ describe("durable handlers and clients", { concurrency: true, timeout: 90_000 },
 
 	it("lets a running function finish before the cleanup", async () => {
 		const effects: string[] = [];
-		const { outcome } = await onNode(saga(effects, async (job) => {
-			await job.step("pack", () => client.cancel(job.id).then(() => effects.push("pack")));
-			await job.step("ship", () => effects.push("ship"));
-		}));
+		const { outcome } = await onNode(
+			saga(effects, async (job) => {
+				await job.step("pack", () => client.cancel(job.id).then(() => effects.push("pack")));
+				await job.step("ship", () => effects.push("ship"));
+			}),
+		);
 		assert.deepEqual([outcome, effects], ["cancelled", ["charge", "pack", "refund cancelled order", "audit"]]);
 	});
 
@@ -484,32 +581,45 @@ describe("durable handlers and clients", { concurrency: true, timeout: 90_000 },
 	});
 
 	it("hides a timeout from the handler, and records a function that succeeds anyway", async () => {
-		const id = await submit((job) => {
-			const stubborn = job.step("stubborn", ({ signal }) => once(signal, "abort").then(() => job.attempt));
-			const obedient = job.step("obedient", ({ signal, attempt }) => sleep(job.attempt === 1 ? 60_000 : 0, attempt, { signal }));
-			return Promise.all([stubborn, obedient]).catch(() => "swallowed");
-		}, { timeout: 2000 });
+		const id = await submit(
+			(job) => {
+				const stubborn = job.step("stubborn", ({ signal }) => once(signal, "abort").then(() => job.attempt));
+				const obedient = job.step("obedient", ({ signal, attempt }) =>
+					sleep(job.attempt === 1 ? 60_000 : 0, attempt, { signal }),
+				);
+				return Promise.all([stubborn, obedient]).catch(() => "swallowed");
+			},
+			{ timeout: 2000 },
+		);
 		assert.deepEqual(await client.result(id), [1, 1]);
 	});
 
 	it("ends a stopped attempt whose function awaits another step", async () => {
-		const id = await submit((job) => {
-			const wait = job.waitFor("wait", "go");
-			return job.step("outer", () => wait);
-		}, { timeout: 500, max_attempts: 1 });
+		const id = await submit(
+			(job) => {
+				const wait = job.waitFor("wait", "go");
+				return job.step("outer", () => wait);
+			},
+			{ timeout: 500, max_attempts: 1 },
+		);
 		assert.equal((await client.wait(id)).state, "timed_out");
 	});
 
 	it("retries a compensated job from a step", async () => {
 		const effects: string[] = [];
-		const id = await submit(saga(effects, (job) => job.step("ship", () => (effects.includes("refund") ? "shipped" : decline()))));
+		const id = await submit(
+			saga(effects, (job) => job.step("ship", () => (effects.includes("refund") ? "shipped" : decline()))),
+		);
 		await client.wait(id);
 		await assert.rejects(client.retry(id), { code: "retry_needs_step" });
 		await client.retry(id, { from: "charge" });
 		assert.deepEqual([await client.result(id), effects], ["shipped", ["charge", "refund", "audit", "charge", "audit"]]);
 	});
 
-	for (const [option, expected] of [["from", [2, 2]], ["only", [1, 2]]] as const) {
+	for (const [option, expected] of [
+		["from", [2, 2]],
+		["only", [1, 2]],
+	] as const) {
 		it(`retries a failed map with the option "${option}"`, async () => {
 			let round = 1;
 			const id = await submit<string>(async (job) => {
@@ -550,23 +660,33 @@ describe("durable handlers and clients", { concurrency: true, timeout: 90_000 },
 	});
 
 	it("gives children the parent's priority unless they set one", async () => {
-		const id = await submit((job) => {
-			const { metadata } = job;
-			return job.parent ? job.priority : job.map("both", [child("test", null, { metadata }), child("test", null, { metadata, priority: 0 })]);
-		}, { priority: 7 });
+		const id = await submit(
+			(job) => {
+				const { metadata } = job;
+				return job.parent
+					? job.priority
+					: job.map("both", [child("test", null, { metadata }), child("test", null, { metadata, priority: 0 })]);
+			},
+			{ priority: 7 },
+		);
 		assert.deepEqual(await client.result(id), [7, 0]);
 	});
 });
 
 it("bounds endless handlers in runHandler", async () => {
-	const subscription: Handler<number> = (job) => job.sleep("month", "30d").then(() => job.continueAsNew(job.payload + 1));
+	const subscription: Handler<number> = (job) =>
+		job.sleep("month", "30d").then(() => job.continueAsNew(job.payload + 1));
 	const { outcome, continuations, elapsed } = await runHandler(subscription, 1, { maxContinuations: 1 });
 	assert.deepEqual([outcome, continuations, elapsed], ["continued", [2, 3], 60 * 86_400_000]);
 
-	const run = await runHandler(async (job) => {
-		for (let i = 0; ; i++) {
-			await job.sleep(`tick ${i}`, 1);
-		}
-	}, null, { maxReplays: 3 });
+	const run = await runHandler(
+		async (job) => {
+			for (let i = 0; ; i++) {
+				await job.sleep(`tick ${i}`, 1);
+			}
+		},
+		null,
+		{ maxReplays: 3 },
+	);
 	assert.deepEqual([run.outcome, run.sleeps.length], ["suspended", 3]);
 });

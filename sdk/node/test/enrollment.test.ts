@@ -17,7 +17,11 @@ it("enrolls with a join token over pinned TLS", { timeout: 120_000 }, async (t) 
 	run("cluster", "key", "--out", clusterKey);
 	writeFileSync(ca, run("cluster", "ca", clusterKey));
 	const admin = { ORRERY_TOKEN: "0123456789abcdef".repeat(2) };
-	const server = start(binary(), ["server", "--data", join(dir, "data"), "--http", "127.0.0.1:0", "--tls-auto", "--cluster-key-file", clusterKey], admin);
+	const server = start(
+		binary(),
+		["server", "--data", join(dir, "data"), "--http", "127.0.0.1:0", "--tls-auto", "--cluster-key-file", clusterKey],
+		admin,
+	);
 	t.after(async () => (await kill(server), rmSync(dir, { recursive: true })));
 	server.stderr!.resume();
 	const ready = await createInterface(server.stdout!)[Symbol.asyncIterator]().next();
@@ -31,7 +35,13 @@ it("enrolls with a join token over pinned TLS", { timeout: 120_000 }, async (t) 
 
 	let log = "";
 	const newAgent = (token: string) =>
-		new Agent({ addrs: addr, id: "w", token, keyFile, logger: { info: () => undefined, warn: (text) => void (log += text) } }).handle("work", () => 1);
+		new Agent({
+			addrs: addr,
+			id: "w",
+			token,
+			keyFile,
+			logger: { info: () => undefined, warn: (text) => void (log += text) },
+		}).handle("work", () => 1);
 	const serve = async (token: string, logged: string, ...commands: string[]) => {
 		const stop = new AbortController();
 		const running = newAgent(token).run({ handleSignals: false, signal: stop.signal });

@@ -57,7 +57,10 @@ it("rejects an invalid enqueue timeout or health address", async (t) => {
 		assert.throws(() => new Client(), /invalid ORRERY_ENQUEUE_TIMEOUT/);
 	}
 	assert.throws(() => new Agent({ healthAddr: "7790" }), /invalid health address/);
-	await assert.rejects(new Agent({ healthAddr: "192.0.2.1:7790" }).run({ handleSignals: false }), /cannot serve the agent's readiness check/);
+	await assert.rejects(
+		new Agent({ healthAddr: "192.0.2.1:7790" }).run({ handleSignals: false }),
+		/cannot serve the agent's readiness check/,
+	);
 });
 
 it("omits credentials from address errors", () => {

@@ -29,7 +29,10 @@ for (const [type, want] of Object.entries({ function: failure + exit, module: fa
 	it(`logs failures, runs hooks and flushes the output of a ${type} handler`, async () => {
 		const args = ["--input-type=module", "-e", program, type, node.addr, import.meta.resolve("./hooks-handler.js")];
 		const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { maxBuffer: Infinity });
-		assert.equal(stdout.replace(/x+/g, (text) => `${text.length / 2 ** 20} MiB`), want);
+		assert.equal(
+			stdout.replace(/x+/g, (text) => `${text.length / 2 ** 20} MiB`),
+			want,
+		);
 		assert.match(stderr, /orrery: connected to http/);
 		assert.deepEqual(stderr.match(/(?<=orrery: job \d+ ).*/g), [`(${type}) failed on attempt 1: too far`]);
 		assert.match(stderr, /onWorkerExit hook failed: Error: broken/);
@@ -37,7 +40,15 @@ for (const [type, want] of Object.entries({ function: failure + exit, module: fa
 
 	it(`keeps the secrets of a ${type} handler out of the log and Sentry`, async () => {
 		await node.client.request("PUT", "/v1/secrets/KEY", { body: { value: "hunter2" } });
-		const args = ["--input-type=module", "-e", program, type, node.addr, import.meta.resolve("./secrets-handler.js"), "KEY"];
+		const args = [
+			"--input-type=module",
+			"-e",
+			program,
+			type,
+			node.addr,
+			import.meta.resolve("./secrets-handler.js"),
+			"KEY",
+		];
 		const { stderr } = await promisify(execFile)(process.execPath, args);
 		assert.doesNotMatch(stderr, /hunter2/);
 		assert.match(stderr, /event .*RangeError.*\n +at .*leak/);
@@ -47,7 +58,11 @@ for (const [type, want] of Object.entries({ function: failure + exit, module: fa
 it("reports each error in the Sentry scope of its own job", async () => {
 	const scope = new AsyncLocalStorage<unknown[]>();
 	const events: unknown[] = [];
-	useSentry({ withIsolationScope: (run) => scope.run([], run), captureException: () => events.push(scope.getStore()), flush() {} });
+	useSentry({
+		withIsolationScope: (run) => scope.run([], run),
+		captureException: () => events.push(scope.getStore()),
+		flush() {},
+	});
 	const agent = new Agent({ addrs: node.addr }).handle("scoped", (job) => {
 		scope.getStore()?.push(job.payload);
 		throw new Error("failed");

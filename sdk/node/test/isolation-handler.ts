@@ -13,7 +13,8 @@ export interface Payload {
 
 type Job = RunningJob<Payload>;
 
-const record = (job: Job, ...pids: unknown[]) => appendFileSync(job.payload.file, `${[process.pid, ...pids].join(" ")}\n`);
+const record = (job: Job, ...pids: unknown[]) =>
+	appendFileSync(job.payload.file, `${[process.pid, ...pids].join(" ")}\n`);
 
 function blockUntil(condition: () => boolean): void {
 	while (!condition()) {
@@ -88,7 +89,7 @@ const actions = {
 	kill: () => process.kill(process.pid, "SIGKILL"),
 	uncaught: () => new Promise(() => setImmediate(() => JSON.parse("{"))),
 	exhaust(): void {
-		for (const arrays = []; ; ) {
+		for (const arrays = []; ;) {
 			arrays.push(new Array(100_000).fill(0));
 		}
 	},

@@ -14,7 +14,8 @@ import type { Payload } from "./isolation-handler.js";
 const lease = 5000;
 let lastID = 0;
 
-const isAlive = (pid: number) => /^\s*[^Z\s]/.test(spawnSync("ps", ["-o", "stat=", "-p", String(pid)], { encoding: "utf8" }).stdout);
+const isAlive = (pid: number) =>
+	/^\s*[^Z\s]/.test(spawnSync("ps", ["-o", "stat=", "-p", String(pid)], { encoding: "utf8" }).stdout);
 
 async function startNodeWithShortLease(): Promise<Node> {
 	const node = await startNode();
@@ -35,13 +36,27 @@ function startAgent(t: TestContext, node: Node, options: AgentOptions = {}) {
 		const file = join(node.dir, `job-${++lastID}`);
 		writeFileSync(file, "");
 		// A busy machine can miss the short lease, so only the tests of leases use it.
-		const { id } = await client.submit({ type, queue, payload: { action, file }, max_attempts: 1, lease: "2m", ...fields });
-		const runs = () => readFileSync(file, "utf8").split("\n").slice(0, -1).map((line) => line.split(" ").map(Number));
+		const { id } = await client.submit({
+			type,
+			queue,
+			payload: { action, file },
+			max_attempts: 1,
+			lease: "2m",
+			...fields,
+		});
+		const runs = () =>
+			readFileSync(file, "utf8")
+				.split("\n")
+				.slice(0, -1)
+				.map((line) => line.split(" ").map(Number));
 		return {
 			id,
 			runs,
 			alive: () => runs().flat().filter(isAlive),
-			started: () => until("the handler has started", () => runs().length > 0).catch(async (error) => assert.fail(`${error}\n${JSON.stringify(await client.get(id))}\n${stderr}`)),
+			started: () =>
+				until("the handler has started", () => runs().length > 0).catch(async (error) =>
+					assert.fail(`${error}\n${JSON.stringify(await client.get(id))}\n${stderr}`),
+				),
 			release: () => writeFileSync(`${file}.release`, ""),
 			wait: () => client.wait(id),
 		};
@@ -141,7 +156,10 @@ describe("isolation", { concurrency: 4, timeout: 300_000 }, () => {
 		const earlier = await submit("module", "throwLater");
 		await earlier.started();
 		const job = await submit("module", "pid");
-		await until("the job is assigned to the worker", async () => !["pending", "dispatched"].includes((await client.get(job.id)).state));
+		await until(
+			"the job is assigned to the worker",
+			async () => !["pending", "dispatched"].includes((await client.get(job.id)).state),
+		);
 		earlier.release();
 		assert.equal((await job.wait()).state, "completed");
 	});
@@ -154,7 +172,12 @@ describe("isolation", { concurrency: 4, timeout: 300_000 }, () => {
 	it("fails only the attempt whose worker crashed", async (t) => {
 		const { submit, finish, client } = startAgent(t, node, { slots: 2, workerExecArgv: ["--max-old-space-size=48"] });
 		const bystander = await submit("module", "block");
-		for (const [action, message] of [["exit", /code 3/], ["kill", /SIGKILL/], ["uncaught", /code 1: .*JSON/], ["exhaust", /out of memory/]] as const) {
+		for (const [action, message] of [
+			["exit", /code 3/],
+			["kill", /SIGKILL/],
+			["uncaught", /code 1: .*JSON/],
+			["exhaust", /out of memory/],
+		] as const) {
 			const job = await submit("module", action);
 			const { error } = await job.wait();
 			assert.deepEqual([error?.kind, job.alive()], ["worker_crashed", []]);
@@ -168,7 +191,10 @@ describe("isolation", { concurrency: 4, timeout: 300_000 }, () => {
 		assert.equal((await finish("module", "unknown" as never)).error?.kind, "bad_payload");
 	});
 
-	for (const [options, workers] of [[{ maxJobsPerWorker: 2 }, 2], [{ maxWorkerMemory: 1 << 20 }, 3]] as const) {
+	for (const [options, workers] of [
+		[{ maxJobsPerWorker: 2 }, 2],
+		[{ maxWorkerMemory: 1 << 20 }, 3],
+	] as const) {
 		it(`recycles workers with ${Object.keys(options)}`, async (t) => {
 			const { finish } = startAgent(t, node, options);
 			const jobs = await Promise.all([1, 2, 3].map(() => finish("module", "pid")));
@@ -217,7 +243,12 @@ describe("isolation", { concurrency: 4, timeout: 300_000 }, () => {
 		const agent = (path: string) => new Agent({ addrs: node.addr }).handle("t", path);
 		await assert.rejects(agent("missing.js").run(), /cannot load the module .*missing\.js/);
 		await assert.rejects(agent(writeModule("empty.mjs", "")).run(), /default export must be a function/);
-		await assert.rejects(agent("any.js").use((_, next) => next()).run(), /middleware function cannot wrap/);
+		await assert.rejects(
+			agent("any.js")
+				.use((_, next) => next())
+				.run(),
+			/middleware function cannot wrap/,
+		);
 		assert.throws(() => new Agent().handle("t", "any.js", { parse: String }), /export parse/);
 	});
 

@@ -17,7 +17,9 @@ it("keeps IDs exact up to 2^63 and parses user data like JSON.parse", async (t) 
 		}
 		requests.push(`${req.url} ${body}`);
 		res.setHeader("content-type", "application/json");
-		res.end(`{"id":${id},"type":"t","state":"pending","attempts":[{"fence":9007199254740993}],"waiting_for":[3,${id}],"payload":${payload}}`);
+		res.end(
+			`{"id":${id},"type":"t","state":"pending","attempts":[{"fence":9007199254740993}],"waiting_for":[3,${id}],"payload":${payload}}`,
+		);
 	});
 	await once(server.listen(0, "127.0.0.1"), "listening");
 	const client = new Client({ addrs: `127.0.0.1:${(server.address() as AddressInfo).port}` });

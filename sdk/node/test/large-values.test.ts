@@ -5,13 +5,19 @@ import { it } from "node:test";
 import type { HandlerSink, JobDetails } from "../dist/agent/host/job.js";
 
 // Import these modules by path, because the package does not export them.
-const importInternal = (name: string) => import(new URL(`../../dist/agent/${name}.js`, import.meta.url).href) as Promise<unknown>;
+const importInternal = (name: string) =>
+	import(new URL(`../../dist/agent/${name}.js`, import.meta.url).href) as Promise<unknown>;
 const { RunningJob } = (await importInternal("host/job")) as typeof import("../dist/agent/host/job.js");
-const { encodeResult, JobError, maxResultBytes, outcomeFromError } = (await importInternal("outcomes")) as typeof import("../dist/agent/outcomes.js");
+const { encodeResult, JobError, maxResultBytes, outcomeFromError } = (await importInternal(
+	"outcomes",
+)) as typeof import("../dist/agent/outcomes.js");
 
 function recordingJob() {
 	const lines: string[] = [];
-	const sink: Partial<HandlerSink> = { writeLogLine: (_level, text) => void lines.push(text), waitForLogSpace: async () => {} };
+	const sink: Partial<HandlerSink> = {
+		writeLogLine: (_level, text) => void lines.push(text),
+		waitForLogSpace: async () => {},
+	};
 	return { lines, job: new RunningJob({} as JobDetails<unknown>, sink as HandlerSink) };
 }
 
@@ -47,7 +53,11 @@ it("logs a warning if an object is piped into an output stream", async () => {
 
 it("encodes a result at the limit like JSON.stringify", () => {
 	const small = { omitted: undefined, list: [undefined], date: new Date(0) };
-	for (const value of [small, "x".repeat(maxResultBytes - 2), [10, ...new Array<number>(maxResultBytes / 2 - 2).fill(0)]]) {
+	for (const value of [
+		small,
+		"x".repeat(maxResultBytes - 2),
+		[10, ...new Array<number>(maxResultBytes / 2 - 2).fill(0)],
+	]) {
 		assert.equal(encodeResult(value).result, JSON.stringify(value));
 	}
 });
@@ -87,7 +97,10 @@ it("appends an error's causes to its stack, even if they form a cycle", () => {
 	const stackOf = (error: Error) => outcomeFromError(error, undefined)?.error?.stack ?? "";
 	// fetch throws this error if no address of a host accepts the connection.
 	const refused = new AggregateError([new Error("connect ECONNREFUSED 127.0.0.1:80")]);
-	assert.match(stackOf(new TypeError("fetch failed", { cause: refused })), /^TypeError: fetch failed\n.*\nCaused by: Error: connect ECONNREFUSED/s);
+	assert.match(
+		stackOf(new TypeError("fetch failed", { cause: refused })),
+		/^TypeError: fetch failed\n.*\nCaused by: Error: connect ECONNREFUSED/s,
+	);
 	const cycle = new Error("cycle");
 	cycle.cause = cycle;
 	assert.equal(stackOf(cycle), cycle.stack);
@@ -95,5 +108,10 @@ it("appends an error's causes to its stack, even if they form a cycle", () => {
 
 it("keeps a JobError with a numeric kind permanent", () => {
 	const outcome = outcomeFromError(new JobError("gone", { kind: 404 as never, permanent: true }), undefined);
-	assert.deepEqual(outcome?.error, { kind: "404", base_kinds: ["JobError", "Error"], message: "gone", permanent: true });
+	assert.deepEqual(outcome?.error, {
+		kind: "404",
+		base_kinds: ["JobError", "Error"],
+		message: "gone",
+		permanent: true,
+	});
 });

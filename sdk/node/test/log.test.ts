@@ -13,7 +13,9 @@ test("an agent survives a closed stderr", async () => {
 		const token = () => (++attempts > 4 ? process.exit(42) : "a-token-for-this-test");
 		await new Agent({ addrs: ["http://127.0.0.1:1"], token }).run();
 	`;
-	const child = spawn(process.execPath, ["--input-type=module", "-e", program], { stdio: ["ignore", "ignore", "pipe"] });
+	const child = spawn(process.execPath, ["--input-type=module", "-e", program], {
+		stdio: ["ignore", "ignore", "pipe"],
+	});
 	child.stderr.destroy();
 	const [code] = await once(child, "exit");
 	assert.equal(code, 42);

@@ -11,7 +11,10 @@ const charge = (job: RunningJob) => job.step("charge", () => Promise.reject(new 
 
 it("fails the attempt if an unawaited step fails before or after the handler returns", async () => {
 	for (const rest of [() => {}, () => setImmediate()]) {
-		assert.equal((await runHandler((job) => (void charge(job), rest()))).error?.message, 'step "charge" failed: declined');
+		assert.equal(
+			(await runHandler((job) => (void charge(job), rest()))).error?.message,
+			'step "charge" failed: declined',
+		);
 	}
 });
 
@@ -23,7 +26,11 @@ it("completes the attempt if a failed step is caught or loses a race", async () 
 			await step;
 		} catch {}
 	};
-	for (const handler of [catchLater, (job: RunningJob) => void charge(job).catch(() => {}), (job: RunningJob) => Promise.race([charge(job), undefined])]) {
+	for (const handler of [
+		catchLater,
+		(job: RunningJob) => void charge(job).catch(() => {}),
+		(job: RunningJob) => Promise.race([charge(job), undefined]),
+	]) {
 		assert.equal((await runHandler(handler)).outcome, "completed");
 	}
 });
@@ -40,7 +47,10 @@ it("rejects unknown and mistyped options", async () => {
 	assert.throws(() => new Client({ timeout: "5s" as never }), /milliseconds/);
 	assert.throws(() => new Agent({ drainTimeout: "5m" as never }), /milliseconds/);
 	assert.throws(() => new Agent({ concurrency: 1 } as never), /unknown option "concurrency"/);
-	await assert.rejects(outbox.enqueue({ query: async () => {} }, { type: "t" }, { delay: 1 } as never), /unknown option/);
+	await assert.rejects(
+		outbox.enqueue({ query: async () => {} }, { type: "t" }, { delay: 1 } as never),
+		/unknown option/,
+	);
 	assert.match((await runHandler((job) => job.waitFor("a", "b", "1h" as never))).error!.message, /must be an object/);
 });
 

@@ -29,8 +29,11 @@ it("commits and rolls back with the caller's transaction", { skip }, async (t) =
 		await connection.query(`ROLLBACK; DROP SCHEMA ${schema} CASCADE`).finally(() => connection.release());
 		await pool.end();
 	});
-	await connection.query(`CREATE SCHEMA ${schema}; SET search_path = ${schema}; CREATE TABLE ${table} (id bigserial, job json NOT NULL)`);
-	const committed = async () => (await pool.query(`SELECT job::text FROM ${table} ORDER BY id`)).rows.map((row) => row.job);
+	await connection.query(
+		`CREATE SCHEMA ${schema}; SET search_path = ${schema}; CREATE TABLE ${table} (id bigserial, job json NOT NULL)`,
+	);
+	const committed = async () =>
+		(await pool.query(`SELECT job::text FROM ${table} ORDER BY id`)).rows.map((row) => row.job);
 
 	for (const end of ["ROLLBACK", "COMMIT"]) {
 		await connection.query("BEGIN");

@@ -4,7 +4,8 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 
-const importInternal = (name: string) => import(new URL(`../../dist/agent/core/${name}.js`, import.meta.url).href) as Promise<unknown>;
+const importInternal = (name: string) =>
+	import(new URL(`../../dist/agent/core/${name}.js`, import.meta.url).href) as Promise<unknown>;
 const { NodeList } = (await importInternal("node-list")) as typeof import("../dist/agent/core/node-list.js");
 const { waitWhileLeaderless } = (await importInternal("probe")) as typeof import("../dist/agent/core/probe.js");
 

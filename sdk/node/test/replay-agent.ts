@@ -1,5 +1,16 @@
 // An agent that interprets the random programs of server/replaytest. See program_test.go there.
-import { Agent, child, ChildError, JobCancelledError, JobError, NoSignalError, signal, StepError, timer, type RunningJob } from "orrery";
+import {
+	Agent,
+	child,
+	ChildError,
+	JobCancelledError,
+	JobError,
+	NoSignalError,
+	signal,
+	StepError,
+	timer,
+	type RunningJob,
+} from "orrery";
 
 const jobType = "replay.program";
 const addr = process.env["ORRERY_ADDR"]!;
@@ -115,9 +126,14 @@ function runStep(job: Job, s: Statement, suffix: string, seen: string, abort?: A
 		case "wait":
 			return job.waitFor(name, s.signal, { timeout: s.ms, signal: abort });
 		case "invoke":
-			return job.invoke(name, jobType, childPayload(job, s, name), { job: { max_attempts: 1 }, signal: abort }) as Promise<string>;
+			return job.invoke(name, jobType, childPayload(job, s, name), {
+				job: { max_attempts: 1 },
+				signal: abort,
+			}) as Promise<string>;
 		case "race":
-			return job.race(name, Object.fromEntries(s.body.map((b) => [b.name, toBranch(job, b, name)]))).then(({ key, value }) => `${key}=${value ?? "slept"}`);
+			return job
+				.race(name, Object.fromEntries(s.body.map((b) => [b.name, toBranch(job, b, name)])))
+				.then(({ key, value }) => `${key}=${value ?? "slept"}`);
 	}
 	const perform = async ({ key, attempt }: { key: string; attempt: number }) => {
 		const body = JSON.stringify({ job: job.id, program: job.payload.id, step: name, attempt, trace: seen, key });
@@ -128,7 +144,11 @@ function runStep(job: Job, s: Statement, suffix: string, seen: string, abort?: A
 		}
 		return value;
 	};
-	return job.step(name, perform, { max_attempts: s.max_attempts, retry: s.ms ? { initial: `${s.ms}ms` } : undefined, signal: abort });
+	return job.step(name, perform, {
+		max_attempts: s.max_attempts,
+		retry: s.ms ? { initial: `${s.ms}ms` } : undefined,
+		signal: abort,
+	});
 }
 
 function toBranch(job: Job, s: Statement, name: string) {
@@ -152,6 +172,10 @@ function describe(error: Error): string {
 	return error instanceof JobCancelledError ? "cancelled" : error.message;
 }
 
-const agent = new Agent({ addrs: addr, slots: Number(process.env["ORRERY_AGENT_SLOTS"]), logger: { info() {}, warn() {} } });
+const agent = new Agent({
+	addrs: addr,
+	slots: Number(process.env["ORRERY_AGENT_SLOTS"]),
+	logger: { info() {}, warn() {} },
+});
 agent.handle(jobType, runProgram);
 await agent.run();

@@ -3,7 +3,11 @@ import { setImmediate } from "node:timers/promises";
 
 import { useSentry, type RunningJob } from "orrery";
 
-useSentry({ withIsolationScope: (run) => run(), captureException: (error) => console.error("event", error), flush() {} });
+useSentry({
+	withIsolationScope: (run) => run(),
+	captureException: (error) => console.error("event", error),
+	flush() {},
+});
 
 export default async function leak({ secrets, type, attempt }: RunningJob): Promise<void> {
 	if (type === "module" && attempt === 2) {

@@ -2,7 +2,17 @@ import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { Agent, Client, JobError, NoSignalError, StepError, StopError, type Handler, type Middleware, type RunningJob } from "orrery";
+import {
+	Agent,
+	Client,
+	JobError,
+	NoSignalError,
+	StepError,
+	StopError,
+	type Handler,
+	type Middleware,
+	type RunningJob,
+} from "orrery";
 import { runHandler } from "orrery/testing";
 
 import { run, startNode, until, type Node } from "./cluster.js";
@@ -22,14 +32,18 @@ describe("durable steps and twins", { concurrency: true, timeout: 120_000 }, () 
 	after(() => (client.close(), agent.close(), running));
 
 	const cli = (...args: string[]) => run(...args, "--addr", node.addr);
-	const submit = async (handler: Handler) => (await client.submit({ type: "steps", payload: handlers.push(handler) - 1 })).id;
-	const suspended = (id: string) => until("the job is suspended", async () => (await client.get(id)).attempts?.at(-1)?.outcome === "snoozed");
+	const submit = async (handler: Handler) =>
+		(await client.submit({ type: "steps", payload: handlers.push(handler) - 1 })).id;
+	const suspended = (id: string) =>
+		until("the job is suspended", async () => (await client.get(id)).attempts?.at(-1)?.outcome === "snoozed");
 
 	it("replays results and failures after a signal wakes the job", async () => {
 		let calls = 0;
 		const id = await submit(async (job) => {
 			const date = await job.step("date", () => (calls++, new Date(0)));
-			const kind = await job.step("card", () => (calls++, Promise.reject(new JobError("no", { kind: "declined", permanent: true })))).catch((e: StepError) => e.kind);
+			const kind = await job
+				.step("card", () => (calls++, Promise.reject(new JobError("no", { kind: "declined", permanent: true }))))
+				.catch((e: StepError) => e.kind);
 			return [date, kind, await job.waitFor("packing", "packed").catch(() => "the suspension was ignored")];
 		});
 		await suspended(id);
@@ -38,7 +52,12 @@ describe("durable steps and twins", { concurrency: true, timeout: 120_000 }, () 
 	});
 
 	it("lets another branch reach its step before a suspension", async () => {
-		const id = await submit((job) => Promise.all([(async () => void (await job.sleep("long", "30d")))(), sleep(300).then(() => job.step("other", () => job.attempt))]));
+		const id = await submit((job) =>
+			Promise.all([
+				(async () => void (await job.sleep("long", "30d")))(),
+				sleep(300).then(() => job.step("other", () => job.attempt)),
+			]),
+		);
 		await suspended(id);
 		cli("job", "promote", id);
 		assert.deepEqual(await client.result(id), [null, 1]);
@@ -47,7 +66,10 @@ describe("durable steps and twins", { concurrency: true, timeout: 120_000 }, () 
 	it("keeps the winner of a race, and does not consume the cancelled loser's signal", async () => {
 		const id = await submit(async (job) => {
 			const losers = new AbortController();
-			const winner = await Promise.race([job.waitFor("early", "go", { signal: losers.signal }), job.sleep("deadline", 10).then(() => "deadline")]);
+			const winner = await Promise.race([
+				job.waitFor("early", "go", { signal: losers.signal }),
+				job.sleep("deadline", 10).then(() => "deadline"),
+			]);
 			losers.abort();
 			return [winner, await job.waitFor("late", "go")];
 		});
@@ -63,7 +85,11 @@ describe("durable steps and twins", { concurrency: true, timeout: 120_000 }, () 
 	});
 
 	it("retries the twin handler, and combines its result with reported fields", async () => {
-		const twin = async () => (await (await fetch(`${node.addr}/v1/agents/${agent.id}/twin`)).json()) as { difference?: object; reported: { state: object } };
+		const twin = async () =>
+			(await (await fetch(`${node.addr}/v1/agents/${agent.id}/twin`)).json()) as {
+				difference?: object;
+				reported: { state: object };
+			};
 		await agent.report({ serial: "A", fan: { rpm: 1 } });
 		for (const desired of [{ mode: "day", fan: { speed: 3 } }, { mode: "night" }]) {
 			cli("twin", "set", agent.id, "--replace", JSON.stringify(desired));
@@ -85,21 +111,31 @@ describe("runHandler", () => {
 			await job.sleep("trial", "1d");
 			return [job.payload.n, job.attempt, await job.waitFor("approval", "approved")];
 		};
-		assert.deepEqual(await runHandler(handler, { n: 1 }, { job: { attempt: 2 }, input: ["part"], signals: [{ name: "approved", payload: 3 }] }), {
-			outcome: "completed",
-			result: [1, 4, 3],
-			error: undefined,
-			logs: [{ level: "info", text: "hello" }],
-			progress: Array(3).fill({ percent: 50 }),
-			output: Array(3).fill("part"),
-			checkpoint: Buffer.from("saved"),
-			steps: [{ number: 1, name: "trial", kind: "sleep" }, { number: 2, name: "approval", kind: "wait", signal: "approved", result: 3 }],
-			children: [],
-			sleeps: [{ name: "trial", duration: 86_400_000 }],
-			continuations: [],
-			replays: 2,
-			elapsed: 86_400_000,
-		});
+		assert.deepEqual(
+			await runHandler(
+				handler,
+				{ n: 1 },
+				{ job: { attempt: 2 }, input: ["part"], signals: [{ name: "approved", payload: 3 }] },
+			),
+			{
+				outcome: "completed",
+				result: [1, 4, 3],
+				error: undefined,
+				logs: [{ level: "info", text: "hello" }],
+				progress: Array(3).fill({ percent: 50 }),
+				output: Array(3).fill("part"),
+				checkpoint: Buffer.from("saved"),
+				steps: [
+					{ number: 1, name: "trial", kind: "sleep" },
+					{ number: 2, name: "approval", kind: "wait", signal: "approved", result: 3 },
+				],
+				children: [],
+				sleeps: [{ name: "trial", duration: 86_400_000 }],
+				continuations: [],
+				replays: 2,
+				elapsed: 86_400_000,
+			},
+		);
 	});
 
 	it("resumes a suspended run from its steps", async () => {
@@ -111,14 +147,24 @@ describe("runHandler", () => {
 		};
 		const { outcome, steps } = await runHandler(handler, null, { parse: (p) => p, middleware: [(_, next) => next()] });
 		assert.equal(outcome, "suspended");
-		assert.deepEqual([(await runHandler(handler, null, { steps, signals: [{ name: "go", payload: 5 }] })).result, calls], [5, 1]);
+		assert.deepEqual(
+			[(await runHandler(handler, null, { steps, signals: [{ name: "go", payload: 5 }] })).result, calls],
+			[5, 1],
+		);
 	});
 
 	it("uses the handler's outcome if middleware does not wait for next", async () => {
 		const decline = () => Promise.reject(new Error("declined"));
-		const careless: Middleware[] = [(_, next) => void next(), (_, next) => void next().then(Boolean, Boolean), (_, next) => (next(), sleep(20))];
+		const careless: Middleware[] = [
+			(_, next) => void next(),
+			(_, next) => void next().then(Boolean, Boolean),
+			(_, next) => (next(), sleep(20)),
+		];
 		for (const middleware of careless) {
-			assert.equal((await runHandler(() => sleep(5).then(decline), null, { middleware: [middleware] })).error?.message, "declined");
+			assert.equal(
+				(await runHandler(() => sleep(5).then(decline), null, { middleware: [middleware] })).error?.message,
+				"declined",
+			);
 			assert.equal((await runHandler(() => sleep(5, 7), null, { middleware: [middleware] })).result, 7);
 		}
 		assert.equal((await runHandler(decline, null, { middleware: [(_, next) => (next(), true)] })).outcome, "failed");
@@ -126,7 +172,10 @@ describe("runHandler", () => {
 
 	it("lets middleware handle the handler's error", async () => {
 		const decline = () => sleep(5).then(() => Promise.reject(new Error("declined")));
-		const deliberate: Middleware[] = [(_, next) => next().catch(() => {}), (_, next) => Promise.race([next(), "fallback"])];
+		const deliberate: Middleware[] = [
+			(_, next) => next().catch(() => {}),
+			(_, next) => Promise.race([next(), "fallback"]),
+		];
 		for (const middleware of deliberate) {
 			assert.equal((await runHandler(decline, null, { middleware: [middleware] })).outcome, "completed");
 		}
@@ -135,7 +184,10 @@ describe("runHandler", () => {
 	it("aborts the handler", async () => {
 		const handler: Handler = ({ signal }) => sleep(60_000, null, { signal });
 		assert.equal((await runHandler(handler, null, { signal: AbortSignal.timeout(1) })).outcome, "cancelled");
-		assert.equal((await runHandler(handler, null, { signal: AbortSignal.abort(new StopError("timeout")) })).outcome, "timed_out");
+		assert.equal(
+			(await runHandler(handler, null, { signal: AbortSignal.abort(new StopError("timeout")) })).outcome,
+			"timed_out",
+		);
 	});
 
 	it("fails the job for a misused step, even if the handler catches the error", async () => {
@@ -146,7 +198,10 @@ describe("runHandler", () => {
 			[/signal name/, (job) => job.waitFor("a", "a b")],
 			[/invalid duration/, (job) => job.sleep("a", "3 days")],
 			[/cannot be recorded/, (job) => job.step("a", () => 1n)],
-			[/"a" is larger than the limit of 1048576 bytes; store it elsewhere/, (job) => job.step("a", () => "€".repeat(400_000))],
+			[
+				/"a" is larger than the limit of 1048576 bytes; store it elsewhere/,
+				(job) => job.step("a", () => "€".repeat(400_000)),
+			],
 			[/recorded as "sleep", but is now "wait" for the signal "go"/, (job) => job.waitFor("slept", "go")],
 			[/signal "go", but is now "wait" for the signal "stop"/, (job) => job.waitFor("waited", "stop")],
 			[/compute the value in a step/, (job) => job.map("mapped", "t", [1])],
@@ -160,7 +215,11 @@ describe("runHandler", () => {
 			[/too large/, (job) => job.invoke("a", "t", "x".repeat(2 << 20))],
 			[/t has no handler/, (job) => job.invoke("a", "t")],
 		];
-		const steps = [{ name: "slept", kind: "sleep" }, { name: "waited", kind: "wait", signal: "go" }, { name: "mapped", kind: "map", digest: "00" }] as const;
+		const steps = [
+			{ name: "slept", kind: "sleep" },
+			{ name: "waited", kind: "wait", signal: "go" },
+			{ name: "mapped", kind: "map", digest: "00" },
+		] as const;
 		for (const [message, mistake] of mistakes) {
 			const { error } = await runHandler((job) => mistake(job).catch(() => {}), null, { steps });
 			assert.match(error!.message, message);
@@ -173,7 +232,10 @@ describe("runHandler", () => {
 		for (const signal of [timeout, AbortSignal.any([timeout])]) {
 			const { error } = await runHandler(async (job) => {
 				await job.waitFor("own timeout", "go", { signal, timeout: "1h" }).catch(() => {});
-				await Promise.all([job.waitFor("attempt", "stop", { signal: job.signal }), job.waitFor("approval", "go", { signal })]);
+				await Promise.all([
+					job.waitFor("attempt", "stop", { signal: job.signal }),
+					job.waitFor("approval", "go", { signal }),
+				]);
 			}, null);
 			assert.match(error!.message, /"approval" uses AbortSignal.timeout/);
 			assert(error!.permanent);

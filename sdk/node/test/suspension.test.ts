@@ -44,7 +44,10 @@ it("frees the slot and the memory of suspended handlers", async (t) => {
 
 it("suspends a sequential handler, or one that awaits only children, without the grace period for branches", async (t) => {
 	// The test advances the handler's clock by less than that period, however slow the machine is.
-	for (const wait of [(job) => job.waitFor("a", "go"), (job) => Promise.all([job.invoke("a", "stuck"), job.invoke("b", "stuck")])] satisfies Handler[]) {
+	for (const wait of [
+		(job) => job.waitFor("a", "go"),
+		(job) => Promise.all([job.invoke("a", "stuck"), job.invoke("b", "stuck")]),
+	] satisfies Handler[]) {
 		let now = performance.now();
 		const clock = t.mock.method(performance, "now", () => now);
 		const id = await submit(wait);
@@ -76,7 +79,9 @@ it("unwinds middleware and runs deferred functions, but not the handler's finall
 
 it("does not let middleware run a suspended handler again", async () => {
 	let calls = 0;
-	const run = await runHandler((job) => job.waitFor(`wait ${++calls}`, "go"), null, { middleware: [(_, next) => next().catch(next)] });
+	const run = await runHandler((job) => job.waitFor(`wait ${++calls}`, "go"), null, {
+		middleware: [(_, next) => next().catch(next)],
+	});
 	assert.deepEqual([run.outcome, calls], ["suspended", 1]);
 });
 
@@ -84,12 +89,17 @@ it("passes a step's error to the error hooks, but not its suspension", async () 
 	const errors: unknown[] = [];
 	const failure = new Error("unavailable");
 	onError((error) => errors.push(error));
-	await suspended(await submit((job) => job.step("flaky", () => Promise.reject(failure), { retry: { initial: "5m" } })));
+	await suspended(
+		await submit((job) => job.step("flaky", () => Promise.reject(failure), { retry: { initial: "5m" } })),
+	);
 	assert.deepEqual(errors, [failure]);
 });
 
 it("keeps a module handler's worker process after a suspension and a continuation", async (t) => {
-	const agent = new Agent({ addrs: addr, slots: 1 }).handle("module", new URL("suspending-handler.js", import.meta.url));
+	const agent = new Agent({ addrs: addr, slots: 1 }).handle(
+		"module",
+		new URL("suspending-handler.js", import.meta.url),
+	);
 	const running = agent.run({ handleSignals: false });
 	t.after(() => (agent.close(), running));
 	const { id } = await client.submit({ type: "module" });

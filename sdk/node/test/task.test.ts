@@ -8,9 +8,20 @@ import { z } from "zod";
 
 import { binary } from "./cluster.js";
 
-const schema = z.object({ at: z.coerce.date<Date | string>(), n: z.number().transform(async (n) => n * 2), unit: z.string().default("kg") });
+const schema = z.object({
+	at: z.coerce.date<Date | string>(),
+	n: z.number().transform(async (n) => n * 2),
+	unit: z.string().default("kg"),
+});
 const weigh = defineTask("weigh", { schema, queue: "scales" }).returns<string>();
-const length = defineTask("length", { schema: v.object({ text: v.pipe(v.string(), v.transform((s) => s.length)) }) }).returns<number>();
+const length = defineTask("length", {
+	schema: v.object({
+		text: v.pipe(
+			v.string(),
+			v.transform((s) => s.length),
+		),
+	}),
+}).returns<number>();
 const ping = defineTask("ping", { schema: z.void() }).returns<void>();
 const nullable = defineTask("nullable", { schema: z.null() });
 const approval = defineTask<void>("approval");
@@ -48,7 +59,18 @@ it("rejects values that do not survive JSON", async () => {
 	await assert.rejects(defineTask("t", { schema: z.date() }).submission(new Date()), PayloadError);
 	const cycle: unknown[] = [];
 	cycle.push(cycle);
-	for (const value of [new Map(), new Set(), 1n, NaN, new Date(NaN), new Error(), new Uint8Array(1), Promise.resolve(), () => {}, cycle]) {
+	for (const value of [
+		new Map(),
+		new Set(),
+		1n,
+		NaN,
+		new Date(NaN),
+		new Error(),
+		new Uint8Array(1),
+		Promise.resolve(),
+		() => {},
+		cycle,
+	]) {
 		await assert.rejects(unhandled.submission({ value }), PayloadError);
 	}
 });
@@ -102,7 +124,9 @@ it("stores an app's schedules, and deletes those that it no longer declares", as
 		const app = new App({ taskDefaults: { timeout: 60_000 } });
 		app.onEnqueue(() => assert.fail("a hook ran"));
 		const task = app.task("report", { schema: z.number().positive() });
-		names.forEach((name) => app.schedule(name, "@yearly", task, payload, { timezone: "Asia/Tokyo", job: { priority: 9 } }));
+		names.forEach((name) =>
+			app.schedule(name, "@yearly", task, payload, { timezone: "Asia/Tokyo", job: { priority: 9 } }),
+		);
 		return (await app.applySchedules(client, "shop")).map(({ action, name }) => `${action} ${name}`).sort();
 	};
 	assert.deepEqual(await apply(["a", "b"]), ["create a", "create b"]);

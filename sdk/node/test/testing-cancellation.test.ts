@@ -29,23 +29,58 @@ describe("a cancelled child in runHandler", () => {
 	type Parent = (job: RunningJob, next: () => Promise<unknown>) => Promise<unknown>;
 	const cases: [name: string, cancelAfter: string | undefined, parent: Parent, want: string][] = [
 		["is cancelled", "1s", (job) => job.invoke("child", "server"), "cancelled: create stop delete"],
-		["cleans up", "1s", (job, next) => job.allowCleanup().then(() => job.invoke("child", "server").catch(next)), "cancelled: create next stop delete"],
-		["wins a race with a timer", undefined, (job, next) => job.race("race", [child("server", null), timer("1s")]).then(next), "completed: create next stop delete"],
-		["times out its step", undefined, (job) => job.invoke("child", "server", null, { timeout: "1s" }), "failed: create stop delete"],
-		["finishes", undefined, (job) => Promise.race([job.invoke("child", "server"), job.sleep("nap", "1s")]), "completed: create stop delete"],
-		["continues as new", undefined, async (job, next) => (job.payload ? next() : Promise.race([job.invoke("child", "server"), job.sleep("nap", "1s")]).then(() => job.continueAsNew(1))), "completed: create next stop delete"],
+		[
+			"cleans up",
+			"1s",
+			(job, next) => job.allowCleanup().then(() => job.invoke("child", "server").catch(next)),
+			"cancelled: create next stop delete",
+		],
+		[
+			"wins a race with a timer",
+			undefined,
+			(job, next) => job.race("race", [child("server", null), timer("1s")]).then(next),
+			"completed: create next stop delete",
+		],
+		[
+			"times out its step",
+			undefined,
+			(job) => job.invoke("child", "server", null, { timeout: "1s" }),
+			"failed: create stop delete",
+		],
+		[
+			"finishes",
+			undefined,
+			(job) => Promise.race([job.invoke("child", "server"), job.sleep("nap", "1s")]),
+			"completed: create stop delete",
+		],
+		[
+			"continues as new",
+			undefined,
+			async (job, next) =>
+				job.payload
+					? next()
+					: Promise.race([job.invoke("child", "server"), job.sleep("nap", "1s")]).then(() => job.continueAsNew(1)),
+			"completed: create next stop delete",
+		],
 	];
 	for (const [name, cancelAfter, parent, want] of cases) {
 		it(`cleans up after a parent that ${name}`, async () => {
 			const effects: string[] = [];
-			const run = await runHandler((job) => parent(job, () => job.step("next", () => effects.push("next"))), null, { cancelAfter, children: [["server", server(effects)]] });
-			assert.deepEqual([`${run.outcome}: ${effects.join(" ")}`, run.elapsed, run.children[0]?.run?.outcome], [want, 1000, "cancelled"]);
+			const run = await runHandler((job) => parent(job, () => job.step("next", () => effects.push("next"))), null, {
+				cancelAfter,
+				children: [["server", server(effects)]],
+			});
+			assert.deepEqual(
+				[`${run.outcome}: ${effects.join(" ")}`, run.elapsed, run.children[0]?.run?.outcome],
+				[want, 1000, "cancelled"],
+			);
 		});
 	}
 });
 
 describe("a cancellation in runHandler", () => {
-	const cancel = (handler: Handler) => runHandler((job) => job.allowCleanup().then(() => handler(job)), null, { cancelAfter: "1s" });
+	const cancel = (handler: Handler) =>
+		runHandler((job) => job.allowCleanup().then(() => handler(job)), null, { cancelAfter: "1s" });
 
 	it("reports a cancelled compensation if the handler rethrows the original error", async () => {
 		const { outcome, error } = await cancel((job) =>
@@ -62,7 +97,9 @@ describe("a cancellation in runHandler", () => {
 	});
 
 	it("is delivered after the job has continued as new", async () => {
-		const run = await cancel(async (job) => (job.payload ? job.sleep("nap", "1d") : job.shield(() => job.sleep("work", "1m")).then(() => job.continueAsNew(1))));
+		const run = await cancel(async (job) =>
+			job.payload ? job.sleep("nap", "1d") : job.shield(() => job.sleep("work", "1m")).then(() => job.continueAsNew(1)),
+		);
 		assert.deepEqual([run.outcome, run.continuations, run.steps[0]?.error?.kind], ["cancelled", [1], "job_cancelled"]);
 	});
 
@@ -76,6 +113,8 @@ describe("a cancellation in runHandler", () => {
 });
 
 it("lets a signal win a tie with a timeout in runHandler", async () => {
-	const run = await runHandler((job) => job.waitFor("review", "reviewed", { timeout: "1h" }), null, { signals: [{ name: "reviewed", payload: "yes", after: "1h" }] });
+	const run = await runHandler((job) => job.waitFor("review", "reviewed", { timeout: "1h" }), null, {
+		signals: [{ name: "reviewed", payload: "yes", after: "1h" }],
+	});
 	assert.equal(run.result, "yes");
 });

@@ -14,7 +14,10 @@ it("asserts on the jobs of one namespace", async (t) => {
 	const client = new Client(await node.createNamespace());
 	const task = defineTask<number>("count");
 	const [first] = await client.enqueueMany(task, [{ payload: 1 }, { payload: 2 }, { payload: 2 }]);
-	assert.deepEqual((await enqueuedJobs(client, task)).map((job) => job.payload), [1, 2, 2]);
+	assert.deepEqual(
+		(await enqueuedJobs(client, task)).map((job) => job.payload),
+		[1, 2, 2],
+	);
 	assert.deepEqual(await enqueuedJobs(node.client, task), []);
 	assert.equal((await assertEnqueued(client, task, 1)).id, first?.id);
 	await assert.rejects(assertEnqueued(client, task, 2), /found 2/);
@@ -49,10 +52,19 @@ it("lets a process exit with an idle client and a running test node", async () =
 	const options = { cwd: packageDir, env: { ...process.env, ORRERY_BINARY: binary() }, timeout: 55_000 };
 	const { stdout } = await promisify(execFile)(process.execPath, ["-e", script], options);
 	assert.match(stdout, /^http:/);
-	await until("the node has stopped", () => new Client({ addrs: stdout }).agents().then(() => false, () => true));
+	await until("the node has stopped", () =>
+		new Client({ addrs: stdout }).agents().then(
+			() => false,
+			() => true,
+		),
+	);
 });
 
 it("gives a handler its secrets without printing them", async () => {
-	const run = await runHandler((job) => [job.secrets.KEY, (inspect(job) + JSON.stringify(job)).includes("hunter2")], undefined, { job: { secrets: { KEY: "hunter2" } } });
+	const run = await runHandler(
+		(job) => [job.secrets.KEY, (inspect(job) + JSON.stringify(job)).includes("hunter2")],
+		undefined,
+		{ job: { secrets: { KEY: "hunter2" } } },
+	);
 	assert.deepEqual(run.result, ["hunter2", false]);
 });

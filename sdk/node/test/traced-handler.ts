@@ -15,7 +15,10 @@ const exporter: SpanExporter = {
 		}
 		for (const span of spans) {
 			const { name, attributes, status, events } = span;
-			appendFileSync(file, `${JSON.stringify({ name, attributes, status, events, id: span.spanContext().spanId, parent: span.parentSpanContext?.spanId })}\n`);
+			appendFileSync(
+				file,
+				`${JSON.stringify({ name, attributes, status, events, id: span.spanContext().spanId, parent: span.parentSpanContext?.spanId })}\n`,
+			);
 		}
 		done({ code: 0 });
 	},
@@ -23,7 +26,10 @@ const exporter: SpanExporter = {
 };
 
 const hour = 3_600_000;
-export const provider = new NodeTracerProvider({ forceFlushTimeoutMillis: hour, spanProcessors: [new BatchSpanProcessor(exporter, { scheduledDelayMillis: hour, exportTimeoutMillis: hour })] });
+export const provider = new NodeTracerProvider({
+	forceFlushTimeoutMillis: hour,
+	spanProcessors: [new BatchSpanProcessor(exporter, { scheduledDelayMillis: hour, exportTimeoutMillis: hour })],
+});
 provider.register();
 instrument();
 

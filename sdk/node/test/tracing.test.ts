@@ -34,7 +34,10 @@ for (const type of ["function", "module"]) {
 		await runJob(type);
 		await provider.forceFlush();
 		const text = readFileSync(file, "utf8");
-		const spans = text.trim().split("\n").map((line) => JSON.parse(line));
+		const spans = text
+			.trim()
+			.split("\n")
+			.map((line) => JSON.parse(line));
 		const parentOf = (span: { parent: string }) => spans.find(({ id }) => id === span.parent);
 		for (const attempt of [1, 2]) {
 			const handler = parentOf(spans.find(({ name }) => name === `query ${attempt}`));
@@ -55,7 +58,12 @@ it("adds each of several concurrent submissions to its caller's trace", async ()
 		trace.getTracer("test").startActiveSpan("request", async (span) => {
 			const [job, { items }] = await Promise.all([client.submit({ type: "t" }), client.submitBatch([{ type: "t" }])]);
 			const { children } = await runHandler((parent) => parent.detach("child", "t"));
-			for (const text of [job.traceparent, children[0]!.traceparent, (await client.get(items[0]!.id!)).traceparent, outbox.encode({ type: "t" })]) {
+			for (const text of [
+				job.traceparent,
+				children[0]!.traceparent,
+				(await client.get(items[0]!.id!)).traceparent,
+				outbox.encode({ type: "t" }),
+			]) {
 				assert.match(text ?? "", new RegExp(span.spanContext().traceId));
 			}
 		});

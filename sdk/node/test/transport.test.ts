@@ -11,8 +11,12 @@ import { promisify } from "node:util";
 
 import { Client, type ClientOptions, type OrreryError } from "orrery";
 
-const { Backoff } = (await import(new URL("../../dist/timers.js", import.meta.url).href)) as typeof import("../dist/timers.js");
-const { proxyFor } = (await import(new URL("../../dist/proxy.js", import.meta.url).href)) as typeof import("../dist/proxy.js");
+const { Backoff } = (await import(
+	new URL("../../dist/timers.js", import.meta.url).href
+)) as typeof import("../dist/timers.js");
+const { proxyFor } = (await import(
+	new URL("../../dist/proxy.js", import.meta.url).href
+)) as typeof import("../dist/proxy.js");
 
 async function listen(t: TestContext, listener: http.RequestListener): Promise<string> {
 	const server = http.createServer(listener).on("connect", (_, socket) => socket.resume()); // a tunnel never opens
@@ -33,11 +37,21 @@ const healthy: http.RequestListener = (_, res) => res.end("{}");
 it("resends a generic request only if that is safe", async (t) => {
 	let received = 0;
 	const client = await clientOf(t, {}, (req, res) => (++received === 1 ? req.socket.destroy() : res.end("{}")));
-	for (const path of ["/v1/call/t", "/v1/agents/a/call/t", "/v1/agents/a/messages", "/v1/cluster/transfer", "/v1/hooks/h"]) {
+	for (const path of [
+		"/v1/call/t",
+		"/v1/agents/a/call/t",
+		"/v1/agents/a/messages",
+		"/v1/cluster/transfer",
+		"/v1/hooks/h",
+	]) {
 		received = 0;
 		await assert.rejects(client.request("POST", path), { code: "outcome_unknown" }, path);
 	}
-	for (const [method, path] of [["POST", "/v1/jobs"], ["PUT", "/v1/namespaces/a"], ["GET", "/v1/cluster"]] as const) {
+	for (const [method, path] of [
+		["POST", "/v1/jobs"],
+		["PUT", "/v1/namespaces/a"],
+		["GET", "/v1/cluster"],
+	] as const) {
 		received = 0;
 		assert.deepEqual(await client.request(method, path), {});
 	}
@@ -54,7 +68,9 @@ it("applies the enqueue timeout to jobs, runs and signals", { timeout: 60_000 },
 		(client) => client.signal(1, "go"),
 	];
 	for (const enqueue of enqueues) {
-		await assert.rejects(enqueue(await clientOf(t, { timeout: Infinity, enqueueTimeout: 100 }, silent)), { name: "OrreryError" });
+		await assert.rejects(enqueue(await clientOf(t, { timeout: Infinity, enqueueTimeout: 100 }, silent)), {
+			name: "OrreryError",
+		});
 	}
 });
 
@@ -69,7 +85,9 @@ it("counts the time in the batcher toward the deadline", async (t) => {
 
 it("does not hold submissions behind requests that get no response", { timeout: 60_000 }, async (t) => {
 	let stuck = 0;
-	const client = await clientOf(t, { enqueueTimeout: Infinity }, async (req, res) => ((await text(req)).includes("stuck") ? stuck++ : res.end('{"id":7}')));
+	const client = await clientOf(t, { enqueueTimeout: Infinity }, async (req, res) =>
+		(await text(req)).includes("stuck") ? stuck++ : res.end('{"id":7}'),
+	);
 	const stop = new AbortController();
 	t.after(() => stop.abort());
 	for (let i = 1; i <= 4; i++) {
@@ -84,8 +102,16 @@ it("does not hold submissions behind requests that get no response", { timeout: 
 it("extends the default deadline and the resend delay of a large enqueue", async (t) => {
 	let received = 0;
 	const job = { type: "t", payload: "x".repeat(2 << 20) };
-	const client = await clientOf(t, {}, (req, res) => (received++, req.resume(), setTimeout(() => res.end('{"id":7}'), 5500)));
-	const exact = await clientOf(t, { enqueueTimeout: 500 }, (req, res) => (req.resume(), setTimeout(() => res.end('{"id":7}'), 3000)));
+	const client = await clientOf(
+		t,
+		{},
+		(req, res) => (received++, req.resume(), setTimeout(() => res.end('{"id":7}'), 5500)),
+	);
+	const exact = await clientOf(
+		t,
+		{ enqueueTimeout: 500 },
+		(req, res) => (req.resume(), setTimeout(() => res.end('{"id":7}'), 3000)),
+	);
 	await Promise.all([client.submit(job), assert.rejects(exact.submit(job), { name: "OrreryError" })]);
 	assert.equal(received, 1);
 });
@@ -135,9 +161,21 @@ it("selects a proxy as the other SDKs do", (t) => {
 
 it("does not resubmit a batch whose outcome is unknown", async (t) => {
 	const ids: unknown[] = [];
-	const client = await clientOf(t, { enqueueTimeout: 60_000 }, (req, res) => (ids.push(req.headers["orrery-request-id"]) === 1 ? req.socket.destroy() : res.writeHead(413).end()));
-	const errors = await Promise.all([1, 2].map(() => client.submit({ type: "t" }).then(() => assert.fail(), (error: OrreryError) => error)));
-	assert.deepEqual(errors.map((error) => [error.code, error.requestId]), ids.map((id) => ["outcome_unknown", id]));
+	const client = await clientOf(t, { enqueueTimeout: 60_000 }, (req, res) =>
+		ids.push(req.headers["orrery-request-id"]) === 1 ? req.socket.destroy() : res.writeHead(413).end(),
+	);
+	const errors = await Promise.all(
+		[1, 2].map(() =>
+			client.submit({ type: "t" }).then(
+				() => assert.fail(),
+				(error: OrreryError) => error,
+			),
+		),
+	);
+	assert.deepEqual(
+		errors.map((error) => [error.code, error.requestId]),
+		ids.map((id) => ["outcome_unknown", id]),
+	);
 });
 
 it("lets the process exit after a request to a silent node or proxy", async (t) => {
@@ -146,7 +184,10 @@ it("lets the process exit after a request to a silent node or proxy", async (t) 
 		const { Client } = require("orrery");
 		const submit = (addrs) => new Client({ addrs, enqueueTimeout: 1500 }).submit({ type: "t" }).catch(() => {});
 		Promise.all([submit("${addr}"), submit("https://orrery.test")]).then(() => setTimeout(() => process.exit(1), 2000).unref());`;
-	await promisify(execFile)(process.execPath, ["-e", script], { cwd: new URL("../..", import.meta.url), env: { https_proxy: addr } });
+	await promisify(execFile)(process.execPath, ["-e", script], {
+		cwd: new URL("../..", import.meta.url),
+		env: { https_proxy: addr },
+	});
 });
 
 it("uploads through a proxy on new and reused connections", async (t) => {
@@ -176,7 +217,9 @@ it("sends later requests to the next node after a timeout", async (t) => {
 it("leaves a frozen node even if every request is aborted before the timeout", async (t) => {
 	const client = await clientOf(t, {}, silent, healthy);
 	for (let i = 0; i < 2; i++) {
-		await client.request("GET", "/v1/cluster", { signal: AbortSignal.timeout(600) }).catch((error: Error) => assert.equal(error.name, "TimeoutError"));
+		await client
+			.request("GET", "/v1/cluster", { signal: AbortSignal.timeout(600) })
+			.catch((error: Error) => assert.equal(error.name, "TimeoutError"));
 	}
 	assert.deepEqual(await client.request("GET", "/v1/cluster", { signal: AbortSignal.timeout(10_000) }), {});
 });
@@ -214,6 +257,10 @@ it("keeps waiting while a node reports that there is no leader", async (t) => {
 	let minutes = 0;
 	t.mock.method(performance, "now", () => (minutes += 2) * 60_000);
 	const backoff = new Backoff();
-	const retries = [await backoff.retry({ code: "no_leader" }), await backoff.retry({ code: "no_leader" }), await backoff.retry({ code: "unreachable" })];
+	const retries = [
+		await backoff.retry({ code: "no_leader" }),
+		await backoff.retry({ code: "no_leader" }),
+		await backoff.retry({ code: "unreachable" }),
+	];
 	assert.deepEqual(retries, [true, true, false]);
 });

@@ -6,7 +6,9 @@ import fc from "fast-check";
 import { Client, defineTask, outbox } from "orrery";
 import { runHandler, type HandlerRun } from "orrery/testing";
 
-const { decodeFrame } = (await import(new URL("../../dist/agent/protocol.js", import.meta.url).href)) as typeof import("../dist/agent/protocol.js");
+const { decodeFrame } = (await import(
+	new URL("../../dist/agent/protocol.js", import.meta.url).href
+)) as typeof import("../dist/agent/protocol.js");
 
 class Point {
 	x = 1;
@@ -21,8 +23,27 @@ class Money {
 
 const rejected = Symbol("rejected");
 const lossy = [
-	...[NaN, -Infinity, 1n, Symbol(), () => {}, new Date(NaN), new Money(), new Error("e"), /a/, new URLSearchParams("a=1")],
-	...[new Map([[1, 2]]), new Set([1]), new WeakMap(), [1].values(), Buffer.from("a"), new Float32Array(1), new ArrayBuffer(1)],
+	...[
+		NaN,
+		-Infinity,
+		1n,
+		Symbol(),
+		() => {},
+		new Date(NaN),
+		new Money(),
+		new Error("e"),
+		/a/,
+		new URLSearchParams("a=1"),
+	],
+	...[
+		new Map([[1, 2]]),
+		new Set([1]),
+		new WeakMap(),
+		[1].values(),
+		Buffer.from("a"),
+		new Float32Array(1),
+		new ArrayBuffer(1),
+	],
 ];
 
 /** A value and the form in which it must arrive. */
@@ -41,7 +62,9 @@ function combine(items: Case[], build: (values: unknown[]) => unknown): Case {
 }
 
 const text = fc.oneof(fc.string({ unit: "binary" }), fc.constantFrom("__proto__", "constructor", "\ud800"));
-const number = fc.oneof(fc.double({ noNaN: true, noDefaultInfinity: true }), fc.bigInt(-(2n ** 64n), 2n ** 64n).map(Number)).map((n) => n + 0);
+const number = fc
+	.oneof(fc.double({ noNaN: true, noDefaultInfinity: true }), fc.bigInt(-(2n ** 64n), 2n ** 64n).map(Number))
+	.map((n) => n + 0);
 const { value: cases } = fc.letrec<{ value: Case }>((tie) => ({
 	value: fc.oneof(
 		{ maxDepth: 3 },
@@ -59,9 +82,11 @@ const encode = (payload: unknown) => outbox.encode({ type: "t", payload });
 const paths: Record<string, (value: unknown) => Promise<unknown>> = {
 	"a payload": async (value) => decodeFrame(`[{"dispatch":${encode(value)}}]`)[0]!.dispatch!.payload,
 	"a task's payload": async (value) => (await defineTask("t").submission(value)).payload,
-	"a desired state": async (value) => decodeFrame(`[{"twin":${encode(value).replace("payload", "desired")}}]`)[0]!.twin!.desired,
+	"a desired state": async (value) =>
+		decodeFrame(`[{"twin":${encode(value).replace("payload", "desired")}}]`)[0]!.twin!.desired,
 	"a result": async (value) => resultOf(await runHandler(() => value)),
-	"a signal": async (payload) => resultOf(await runHandler((job) => job.waitFor("w", "s"), null, { signals: [{ name: "s", payload }] })),
+	"a signal": async (payload) =>
+		resultOf(await runHandler((job) => job.waitFor("w", "s"), null, { signals: [{ name: "s", payload }] })),
 	"a step's result": async (value) => {
 		const first = await runHandler((job) => job.step("s", () => value));
 		const replay = await runHandler((job) => job.step("s", () => null), null, { steps: first.steps });

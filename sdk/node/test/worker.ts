@@ -22,7 +22,10 @@ agent.handle("endless", async (job) => {
 	for (;;) {
 		// Look for a later attempt before checking the signal. The order of the lines alone proves
 		// nothing, because the process can be suspended between the check and the write.
-		const replaced = readFileSync(file, "utf8").match(/\S+ begins$/gm)?.at(-1) !== `${id} begins`;
+		const replaced =
+			readFileSync(file, "utf8")
+				.match(/\S+ begins$/gm)
+				?.at(-1) !== `${id} begins`;
 		if (job.signal.aborted) {
 			break;
 		}

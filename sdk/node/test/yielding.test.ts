@@ -8,7 +8,8 @@ import type { RunningJob as Job } from "../dist/agent/host/job.js";
 import type { Call, Dispatch } from "../dist/agent/protocol.js";
 
 // Import these modules by path, because the package does not export them.
-const importInternal = (name: string) => import(new URL(`../../dist/agent/${name}.js`, import.meta.url).href) as Promise<unknown>;
+const importInternal = (name: string) =>
+	import(new URL(`../../dist/agent/${name}.js`, import.meta.url).href) as Promise<unknown>;
 const { Attempt } = (await importInternal("core/attempt")) as typeof import("../dist/agent/core/attempt.js");
 const { CallRegistry } = (await importInternal("core/calls")) as typeof import("../dist/agent/core/calls.js");
 const { Execution } = (await importInternal("host/execution")) as typeof import("../dist/agent/host/execution.js");
@@ -62,7 +63,12 @@ async function startCall(state: string, fire_and_forget: boolean): Promise<Job> 
 			started(job);
 			return state === "returned" || new Promise(() => {});
 		};
-		const calls = new CallRegistry(new Map([["t", directRunner(handler)]]), () => false, () => {}, () => {});
+		const calls = new CallRegistry(
+			new Map([["t", directRunner(handler)]]),
+			() => false,
+			() => {},
+			() => {},
+		);
 		calls.start({ call: 1, type: "t", credit: 2 ** 40, fire_and_forget } as Call);
 	});
 	await new Promise(setImmediate);
@@ -85,7 +91,10 @@ const operations: Record<string, (job: Job) => Promise<unknown>> = {
 	"checkpoint too large": (job) => job.checkpoint(tooLarge),
 	input: (job) => job.input().next(),
 	"output write": (job) => new Promise((done) => job.output("stdout").write("line\n", done)),
-	"output pipeline": (job) => pipeline(async function* () { yield "line\n"; }, job.output("stdout")),
+	"output pipeline": (job) =>
+		pipeline(async function* () {
+			yield "line\n";
+		}, job.output("stdout")),
 };
 
 for (const [name, operation] of Object.entries(operations)) {
@@ -97,7 +106,10 @@ for (const [name, operation] of Object.entries(operations)) {
 				setTimeout(() => (fired = true));
 				for (let n = 0; !fired; n++) {
 					assert.ok(n < 20_000, `the timer did not fire in state ${state}`);
-					rejected = await operation(job).then(() => false, () => true);
+					rejected = await operation(job).then(
+						() => false,
+						() => true,
+					);
 				}
 				if (state === "connected" || state === "cancelled") {
 					const invalid = name === "send an invalid value" || name === "checkpoint too large";
@@ -116,7 +128,11 @@ it("logs the text that is queued in an output stream when the handler returns", 
 			["a\n", "b\n", "c\n", "d"].forEach((text) => output.write(text));
 		};
 		const send = (message: string) => void sent.push(JSON.parse(message).chunk?.line.text ?? "reply");
-		new CallRegistry(new Map([["t", directRunner(handler)]]), () => false, send, finished).start({ call: 1, type: "t", credit: 1000 } as Call);
+		new CallRegistry(new Map([["t", directRunner(handler)]]), () => false, send, finished).start({
+			call: 1,
+			type: "t",
+			credit: 1000,
+		} as Call);
 	});
 	assert.deepEqual(sent, ["a", "b", "c", "d", "reply"]);
 });
@@ -125,7 +141,12 @@ it("limits the log lines and chunks that wait for a caller", async () => {
 	let sent = 0;
 	const { job, calls } = await new Promise<{ job: Job; calls: InstanceType<typeof CallRegistry> }>((started) => {
 		const handler = (job: Job) => new Promise(() => started({ job, calls }));
-		const calls = new CallRegistry(new Map([["t", directRunner(handler)]]), () => false, (message) => void (sent += message.length), () => {});
+		const calls = new CallRegistry(
+			new Map([["t", directRunner(handler)]]),
+			() => false,
+			(message) => void (sent += message.length),
+			() => {},
+		);
 		calls.start({ call: 1, type: "t", credit: 0 } as Call);
 	});
 	for (let i = 0; i < 200; i++) {
@@ -139,5 +160,8 @@ it("limits the log lines and chunks that wait for a caller", async () => {
 it("limits the chunks and checkpoints that a job does not await", async () => {
 	const job = await startJob("connected");
 	await assert.rejects(Array.from({ length: 60 }, () => job.send(tooLarge)).at(-1)!, /waiting to be sent/);
-	await assert.rejects(Array.from({ length: 260 }, () => job.checkpoint(tooLarge.subarray(0, 256 << 10))).at(-1)!, /waiting to be sent/);
+	await assert.rejects(
+		Array.from({ length: 260 }, () => job.checkpoint(tooLarge.subarray(0, 256 << 10))).at(-1)!,
+		/waiting to be sent/,
+	);
 });

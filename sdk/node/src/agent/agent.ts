@@ -91,7 +91,10 @@ export class Agent {
 		this.#settings = resolveOptions(options);
 		this.#addsTaskQueues = !options.queues?.length;
 		this.#callbacks = new Callbacks(options);
-		this.#core = new Peer<ToApplication, ToCore>(this.#callbacks, unbatched((batch) => this.#control.port1.postMessage(batch)));
+		this.#core = new Peer<ToApplication, ToCore>(
+			this.#callbacks,
+			unbatched((batch) => this.#control.port1.postMessage(batch)),
+		);
 	}
 
 	/** The agent's ID, either from the options or generated. */
@@ -138,14 +141,22 @@ export class Agent {
 			throw new TypeError(`the parse option of ${type} must be a function, such as (payload) => schema.parse(payload)`);
 		}
 		if (parse && typeof handler !== "function") {
-			throw new TypeError(`the parse option of ${type} cannot be passed to a worker process; export parse from the handler's module instead`);
+			throw new TypeError(
+				`the parse option of ${type} cannot be passed to a worker process; export parse from the handler's module instead`,
+			);
 		}
 		const queue = typeof task === "string" ? undefined : task.defaults.queue;
 		if (queue && this.#addsTaskQueues) {
 			checkName("queue name", queue);
 			this.#settings.queues = [...new Set([...this.#settings.queues, queue])];
 		}
-		this.#handlers.push({ type, handler: functionOrPath(handler as Handler | ModuleLocation), parse: parse ?? taskParse, version, pin });
+		this.#handlers.push({
+			type,
+			handler: functionOrPath(handler as Handler | ModuleLocation),
+			parse: parse ?? taskParse,
+			version,
+			pin,
+		});
 		return this;
 	}
 
@@ -174,7 +185,9 @@ export class Agent {
 	 *
 	 * @throws Error if a function is already registered or the agent has started.
 	 */
-	handleTwin<Desired = Record<string, unknown>>(apply: (desired: Desired, signal: AbortSignal) => object | Promise<object>): this {
+	handleTwin<Desired = Record<string, unknown>>(
+		apply: (desired: Desired, signal: AbortSignal) => object | Promise<object>,
+	): this {
 		this.#checkNotStarted("handleTwin");
 		if (typeof apply !== "function" || this.#callbacks.twinHandler) {
 			throw new Error("handleTwin must be called only once, with a function");
@@ -220,7 +233,9 @@ export class Agent {
 		const removeListeners = this.#addListeners(options);
 		try {
 			if (process.argv[1] === entryFile("worker/main")) {
-				throw new Error("an agent cannot run in a worker process; move the handler to a module that does not import the code that calls run");
+				throw new Error(
+					"an agent cannot run in a worker process; move the handler to a module that does not import the code that calls run",
+				);
 			}
 			await this.#runCore(this.#modules(), await this.#functionHandlers());
 		} finally {
@@ -273,7 +288,11 @@ export class Agent {
 			process.off("SIGTERM", interrupt).off("SIGINT", interrupt);
 			this.close();
 		};
-		const logRejection = (error: unknown) => this.#callbacks.log("warn", `unhandled promise rejection; check for a missing await: ${describe(loggable(error))}`);
+		const logRejection = (error: unknown) =>
+			this.#callbacks.log(
+				"warn",
+				`unhandled promise rejection; check for a missing await: ${describe(loggable(error))}`,
+			);
 		signal?.addEventListener("abort", stop);
 		if (signal?.aborted) {
 			stop();
@@ -291,7 +310,9 @@ export class Agent {
 	}
 
 	#modules(): Modules {
-		const handlers = this.#handlers.flatMap(({ type, handler, parse }) => (typeof handler === "string" ? { type, path: handler, needsParse: parse !== undefined } : []));
+		const handlers = this.#handlers.flatMap(({ type, handler, parse }) =>
+			typeof handler === "string" ? { type, path: handler, needsParse: parse !== undefined } : [],
+		);
 		const middleware = this.#middleware.filter((entry) => typeof entry === "string");
 		if (handlers[0] && middleware.length < this.#middleware.length) {
 			throw new TypeError(
@@ -328,7 +349,9 @@ export class Agent {
 		host.handlers = handlers;
 		this.#control.port1.on("message", (batch: string) => this.#core.receive(batch));
 		try {
-			const crashed = once(thread, "exit").then(() => Promise.reject(new Error("the agent's connection thread exited unexpectedly")));
+			const crashed = once(thread, "exit").then(() =>
+				Promise.reject(new Error("the agent's connection thread exited unexpectedly")),
+			);
 			const rejection = await Promise.race([this.#core.request("run"), crashed]);
 			if (rejection) {
 				throw new RejectedError(rejection.addr, rejection.code, rejection.detail);
@@ -348,7 +371,7 @@ export class Agent {
 const maxUnread = 1 << 20;
 
 function postWithBackpressure(port: MessagePort, unread: Int32Array, batch: string): void {
-	for (let size; (size = Atomics.load(unread, 0)) > maxUnread; ) {
+	for (let size; (size = Atomics.load(unread, 0)) > maxUnread;) {
 		if (Atomics.wait(unread, 0, size, 1000) === "timed-out") {
 			break;
 		}

@@ -21,7 +21,11 @@ export class Callbacks implements ToApplication {
 	}
 
 	get present(): CoreConfig["callbacks"] {
-		return { recorded: Boolean(this.options.hooks?.recorded), gauges: Boolean(this.options.gauges), twin: Boolean(this.twinHandler) };
+		return {
+			recorded: Boolean(this.options.hooks?.recorded),
+			gauges: Boolean(this.options.gauges),
+			twin: Boolean(this.twinHandler),
+		};
 	}
 
 	log(level: keyof Logger, text: string): void {

@@ -14,7 +14,18 @@ export function entryFile(name: "core/main" | "worker/main" | "worker/watchdog")
 }
 
 /** Starts a thread that runs no user code, not even the modules that Node.js options preload. */
-export function startThread(name: "core/main" | "worker/watchdog", workerData: object, transferList: MessagePort[]): Worker {
+export function startThread(
+	name: "core/main" | "worker/watchdog",
+	workerData: object,
+	transferList: MessagePort[],
+): Worker {
 	// Do not pipe the output of the thread, which would change how process.stderr handles errors.
-	return new Worker(entryFile(name), { workerData, transferList, execArgv: [], env: { ...process.env, NODE_OPTIONS: "" }, stdout: true, stderr: true });
+	return new Worker(entryFile(name), {
+		workerData,
+		transferList,
+		execArgv: [],
+		env: { ...process.env, NODE_OPTIONS: "" },
+		stdout: true,
+		stderr: true,
+	});
 }

@@ -76,8 +76,29 @@ export interface AgentOptions extends ConnectOptions {
 
 /** The keys of {@link AgentOptions}. */
 export const optionNames: readonly (keyof AgentOptions)[] = [
-	"addrs", "token", "namespace", "insecure", "tls", "id", "keyFile", "name", "group", "labels", "queues", "slots", "version", "drainTimeout",
-	"stopGrace", "maxJobsPerWorker", "maxWorkerMemory", "workerExecArgv", "exitOnStuckHandler", "gauges", "healthAddr", "hooks", "logger",
+	"addrs",
+	"token",
+	"namespace",
+	"insecure",
+	"tls",
+	"id",
+	"keyFile",
+	"name",
+	"group",
+	"labels",
+	"queues",
+	"slots",
+	"version",
+	"drainTimeout",
+	"stopGrace",
+	"maxJobsPerWorker",
+	"maxWorkerMemory",
+	"workerExecArgv",
+	"exitOnStuckHandler",
+	"gauges",
+	"healthAddr",
+	"hooks",
+	"logger",
 ];
 
 /** Callbacks for an agent's events. They run on the application's thread. Their errors are logged as warnings. */
@@ -119,7 +140,9 @@ const namePattern = /^[\p{L}\p{N}._\-:/@]+$/u;
  */
 export function checkName(field: string, name: string): void {
 	if (typeof name !== "string" || !namePattern.test(name) || Buffer.byteLength(name) > 200) {
-		throw new TypeError(`invalid ${field} ${JSON.stringify(name)}: use 1 to 200 bytes of letters, digits and . _ - : / @`);
+		throw new TypeError(
+			`invalid ${field} ${JSON.stringify(name)}: use 1 to 200 bytes of letters, digits and . _ - : / @`,
+		);
 	}
 }
 
@@ -127,7 +150,10 @@ export function checkName(field: string, name: string): void {
  * Applies defaults and validates the options. Throws TypeError or RangeError for an invalid option.
  */
 export function resolveOptions(o: AgentOptions): Settings {
-	const host = hostname().replace(/[^A-Za-z0-9._-]/g, "-").slice(0, 100) || "agent";
+	const host =
+		hostname()
+			.replace(/[^A-Za-z0-9._-]/g, "-")
+			.slice(0, 100) || "agent";
 	const { token = "", gauges: _gauges, hooks: _hooks, logger: _logger, ...data } = o;
 	const resolved: Settings = {
 		...data,
@@ -184,14 +210,18 @@ function parseHealthAddr(addr: string | undefined): Settings["health"] {
 function checkInteger(name: string, value: number | undefined, min: number, max = Infinity): void {
 	if (value !== undefined && (!Number.isInteger(value) || value < min || value > max)) {
 		const actual = typeof value === "string" ? `the string ${JSON.stringify(value)}` : value;
-		throw new RangeError(`${name} is ${actual}; it must be an integer ${max < Infinity ? `from ${min} to ${max}` : `of at least ${min}`}`);
+		throw new RangeError(
+			`${name} is ${actual}; it must be an integer ${max < Infinity ? `from ${min} to ${max}` : `of at least ${min}`}`,
+		);
 	}
 }
 
 function checkTLS(tls: AgentOptions["tls"]): void {
 	for (const [name, value] of Object.entries(tls ?? {})) {
 		if (typeof value === "function" || (name === "secureContext" && value)) {
-			throw new TypeError(`tls.${name} cannot be passed to the agent's connection thread; use options such as ca, cert, key and servername`);
+			throw new TypeError(
+				`tls.${name} cannot be passed to the agent's connection thread; use options such as ca, cert, key and servername`,
+			);
 		}
 	}
 }
@@ -200,7 +230,8 @@ function checkTLS(tls: AgentOptions["tls"]): void {
 function inheritedExecArgv(): string[] {
 	let keep = true;
 	return process.execArgv.filter((arg) => {
-		if (arg.startsWith("-")) { // otherwise, it is the value of the previous option
+		if (arg.startsWith("-")) {
+			// otherwise, it is the value of the previous option
 			keep = !/^(-(e|p|pe|i)$|--(eval|print|interactive|input-type|inspect|debug-port|test|watch)\b)/.test(arg);
 		}
 		return keep;

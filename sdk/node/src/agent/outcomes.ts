@@ -26,7 +26,14 @@ export class JobError extends Error {
 
 	constructor(
 		message: string,
-		options: { kind?: string; permanent?: boolean; retryAfter?: Duration; exitCode?: number; httpStatus?: number; cause?: unknown } = {},
+		options: {
+			kind?: string;
+			permanent?: boolean;
+			retryAfter?: Duration;
+			exitCode?: number;
+			httpStatus?: number;
+			cause?: unknown;
+		} = {},
 	) {
 		super(toText(message ?? ""), options.cause === undefined ? undefined : { cause: options.cause });
 		this.kind = options.kind ?? "error";
@@ -120,7 +127,8 @@ export interface Outcome {
 }
 
 /** Reports whether a handler failed or timed out. */
-export const isFailure = (outcome: Outcome | undefined): outcome is Outcome & { error: Failure } => outcome?.outcome === "failed" || outcome?.outcome === "timed_out";
+export const isFailure = (outcome: Outcome | undefined): outcome is Outcome & { error: Failure } =>
+	outcome?.outcome === "failed" || outcome?.outcome === "timed_out";
 
 const maxErrorKindBytes = 100;
 export const maxErrorMessageBytes = 8 << 10;
@@ -135,7 +143,10 @@ export const maxResultBytes = 1 << 20;
 export function outcomeFromValue(value: unknown): Outcome {
 	try {
 		if (value instanceof Snooze || value instanceof JobError) {
-			throw new JobError(`the handler returned a ${value.name} (${describe(value)}); throw it instead`, { kind: "bad_result", permanent: true });
+			throw new JobError(`the handler returned a ${value.name} (${describe(value)}); throw it instead`, {
+				kind: "bad_result",
+				permanent: true,
+			});
 		}
 		return { outcome: "completed", ...encodeResult(value) };
 	} catch (error) {
@@ -159,7 +170,11 @@ export function encodeResult(value: unknown): { result?: string; result_bytes?: 
 		if (cause instanceof TooLargeError) {
 			throw new JobError(`the result ${cause.message}`, { kind: "result_too_large", permanent: true });
 		}
-		throw new JobError(`the result cannot be encoded as JSON: ${describe(cause)}`, { kind: "bad_result", permanent: true, cause });
+		throw new JobError(`the result cannot be encoded as JSON: ${describe(cause)}`, {
+			kind: "bad_result",
+			permanent: true,
+			cause,
+		});
 	}
 	return text === undefined || text === "null" ? {} : { result: text };
 }
@@ -185,7 +200,10 @@ export function encodeChunk(part: unknown): Chunk | undefined {
 
 function checkResultSize(bytes: number): void {
 	if (bytes > maxResultBytes) {
-		throw new JobError(`the result is ${bytes} bytes; the limit is ${maxResultBytes}`, { kind: "result_too_large", permanent: true });
+		throw new JobError(`the result is ${bytes} bytes; the limit is ${maxResultBytes}`, {
+			kind: "result_too_large",
+			permanent: true,
+		});
 	}
 }
 
@@ -201,7 +219,10 @@ export function outcomeFromError(error: unknown, cause: StopError | undefined): 
 	try {
 		return convertError(error, cause);
 	} catch (defect) {
-		return convertError(new JobError(`${describe(error)} (reading the thrown value failed: ${describe(defect)})`), cause);
+		return convertError(
+			new JobError(`${describe(error)} (reading the thrown value failed: ${describe(defect)})`),
+			cause,
+		);
 	}
 }
 
@@ -210,13 +231,21 @@ function convertError(error: unknown, cause: StopError | undefined): Outcome | u
 	const failure = toWireFailure(error);
 	switch (cause?.reason) {
 		case "timeout": {
-			const causedByAbort = error === cause || failure.message.includes(cause.message) || (error as Error | undefined)?.name === "AbortError";
-			const message = causedByAbort ? cause.message : truncate(`${cause.message}: ${failure.message}`, maxErrorMessageBytes);
+			const causedByAbort =
+				error === cause ||
+				failure.message.includes(cause.message) ||
+				(error as Error | undefined)?.name === "AbortError";
+			const message = causedByAbort
+				? cause.message
+				: truncate(`${cause.message}: ${failure.message}`, maxErrorMessageBytes);
 			delete failure.base_kinds;
 			return { outcome: "timed_out", error: { ...failure, kind: "timeout", message } };
 		}
 		case "cancelled":
-			return { outcome: "cancelled", error: { kind: "cancelled", message: truncate(cause.message, maxErrorMessageBytes) } };
+			return {
+				outcome: "cancelled",
+				error: { kind: "cancelled", message: truncate(cause.message, maxErrorMessageBytes) },
+			};
 		case undefined:
 			break;
 		default:
@@ -225,18 +254,26 @@ function convertError(error: unknown, cause: StopError | undefined): Outcome | u
 	const snooze = findCause(error, Snooze);
 	if (snooze && !failure.permanent) {
 		const { message } = failure;
-		return { outcome: "snoozed", snooze_ms: toWireInteger(toMilliseconds(snooze.wait)), error: { kind: "snoozed", message } };
+		return {
+			outcome: "snoozed",
+			snooze_ms: toWireInteger(toMilliseconds(snooze.wait)),
+			error: { kind: "snoozed", message },
+		};
 	}
 	return { outcome: "failed", error: failure };
 }
 
 /** Rounds `n` up to a non-negative integer that a node can decode. NaN becomes 0. */
-export const toWireInteger = (n: number): number => Math.min(Math.max(Math.ceil(Number(n)) || 0, 0), Number.MAX_SAFE_INTEGER);
+export const toWireInteger = (n: number): number =>
+	Math.min(Math.max(Math.ceil(Number(n)) || 0, 0), Number.MAX_SAFE_INTEGER);
 
 /** Returns the message of any thrown value. It never throws. */
 export function describe(error: unknown): string {
 	try {
-		return truncate(error instanceof Error ? error.message || error.name : describeNonError(error), maxErrorMessageBytes);
+		return truncate(
+			error instanceof Error ? error.message || error.name : describeNonError(error),
+			maxErrorMessageBytes,
+		);
 	} catch {
 		return `a thrown ${typeof error} that cannot be converted to a string`;
 	}
@@ -261,7 +298,14 @@ function stackWithCauses(error: unknown): string {
 	const stacks = new Map<Error, string>();
 	let e = error;
 	// The first read of `stack` may convert the name and message to strings.
-	while (e instanceof Error && !stacks.has(e) && stacks.size < 10 && typeof e.name === "string" && typeof e.message === "string" && e.stack) {
+	while (
+		e instanceof Error &&
+		!stacks.has(e) &&
+		stacks.size < 10 &&
+		typeof e.name === "string" &&
+		typeof e.message === "string" &&
+		e.stack
+	) {
 		stacks.set(e, truncate(e.stack, maxStackBytes));
 		e = e.cause ?? (e instanceof AggregateError ? e.errors[0] : undefined);
 	}

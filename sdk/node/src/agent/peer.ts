@@ -26,7 +26,10 @@ export class Peer<Local, Remote> {
 		this.send([method, 0, ...args]);
 	}
 
-	request<Name extends keyof Remote & string>(method: Name, ...args: Args<Remote[Name]>): Promise<Response<Remote[Name]>> {
+	request<Name extends keyof Remote & string>(
+		method: Name,
+		...args: Args<Remote[Name]>
+	): Promise<Response<Remote[Name]>> {
 		return new Promise((resolve, reject) => {
 			if (this.#closeReason) {
 				throw this.#closeReason;

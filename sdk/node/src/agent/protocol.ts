@@ -181,7 +181,12 @@ export interface Message {
 	twin_ack?: { seq?: number; reason?: string };
 	cancel?: AttemptRef & { reason?: string; grace_ms?: number; drop?: boolean };
 	recall?: AttemptRef & { reason?: string };
-	heartbeat_ack?: { seq: number; drop?: AttemptRef[]; leases?: (AttemptRef & { lease_ms: number })[]; dispatch_seq?: number | string };
+	heartbeat_ack?: {
+		seq: number;
+		drop?: AttemptRef[];
+		leases?: (AttemptRef & { lease_ms: number })[];
+		dispatch_seq?: number | string;
+	};
 	call?: Call;
 	/** Flow control credit for a call or for an attempt's output. */
 	credit?: { call?: number | string; job?: number | string; fence?: number | string; bytes: number };
@@ -200,7 +205,14 @@ export function decodeFrame(text: string): Message[] {
 		throw new TypeError("a frame must be an array of messages");
 	}
 	for (const message of frame as Message[]) {
-		const part = message.dispatch ?? message.result_ack ?? message.log_ack ?? message.checkpoint_ack ?? message.step_ack ?? message.cancel ?? message.recall;
+		const part =
+			message.dispatch ??
+			message.result_ack ??
+			message.log_ack ??
+			message.checkpoint_ack ??
+			message.step_ack ??
+			message.cancel ??
+			message.recall;
 		if (part) {
 			stringifyIDs(part);
 		}
@@ -223,7 +235,10 @@ export function encodeAttemptMessage(kind: string, { job, fence }: AttemptRef, f
 }
 
 export function encodeStep(attempt: AttemptRef, { children, ...step }: Step): string {
-	const text = encodeAttemptMessage("step", attempt, { ...step, children: children && { ...children, jobs: undefined } });
+	const text = encodeAttemptMessage("step", attempt, {
+		...step,
+		children: children && { ...children, jobs: undefined },
+	});
 	return children?.jobs ? `${text.slice(0, -3)},"jobs":${children.jobs}}}}` : text;
 }
 

@@ -55,7 +55,10 @@ function preconditions({ ifRevision, ifAbsent }: PutOptions): Record<string, str
 	if (ifRevision !== undefined && !(Number.isSafeInteger(ifRevision) && ifRevision >= 0)) {
 		throw new TypeError(`invalid ifRevision ${inspect(ifRevision)}: use a non-negative integer`);
 	}
-	return { ...(ifRevision !== undefined && { "if-match": `"${ifRevision}"` }), ...(ifAbsent && { "if-none-match": "*" }) };
+	return {
+		...(ifRevision !== undefined && { "if-match": `"${ifRevision}"` }),
+		...(ifAbsent && { "if-none-match": "*" }),
+	};
 }
 
 /** The initial long-poll duration in milliseconds. It is short, so that the client soon notices a frozen node. */
@@ -120,7 +123,10 @@ export class API {
 					throw error;
 				}
 				// A proxy may have timed out the long poll, so use shorter polls.
-				if (performance.now() - startedAt >= 500 && (error.code === "no_response" || error.status === 502 || error.status === 504)) {
+				if (
+					performance.now() - startedAt >= 500 &&
+					(error.code === "no_response" || error.status === 502 || error.status === 504)
+				) {
 					poll = Math.max(poll / 2, 500);
 				}
 				if (!(await backoff.retry(error, signal))) {
@@ -135,11 +141,21 @@ export class API {
 	}
 
 	/** Yields the items of a list, fetching pages as needed. `field` names the array in each page, such as "jobs". */
-	async *paginate<T>(path: string, field: string, options: ListOptions, query: QueryValues = {}, cursorName = "cursor"): AsyncGenerator<T> {
+	async *paginate<T>(
+		path: string,
+		field: string,
+		options: ListOptions,
+		query: QueryValues = {},
+		cursorName = "cursor",
+	): AsyncGenerator<T> {
 		let cursor: string | number | undefined;
-		for (let remaining = options.limit ?? Infinity; remaining > 0; ) {
+		for (let remaining = options.limit ?? Infinity; remaining > 0;) {
 			const limit = Math.min(options.pageSize ?? 100, remaining);
-			const page = await this.get<Record<string, unknown>>(path, { signal: options.signal, linearizable: options.linearizable }, { ...query, limit, [cursorName]: cursor });
+			const page = await this.get<Record<string, unknown>>(
+				path,
+				{ signal: options.signal, linearizable: options.linearizable },
+				{ ...query, limit, [cursorName]: cursor },
+			);
 			for (const item of (page[field] ?? []) as T[]) {
 				options.signal?.throwIfAborted();
 				remaining--;

@@ -29,7 +29,9 @@ const chunkSize = 64 << 10;
 
 function path(digest: string): string {
 	if (!/^sha256:[0-9a-f]{64}$/.test(digest)) {
-		throw new TypeError(`invalid digest ${JSON.stringify(digest)}: use "sha256:" followed by 64 lowercase hexadecimal digits`);
+		throw new TypeError(
+			`invalid digest ${JSON.stringify(digest)}: use "sha256:" followed by 64 lowercase hexadecimal digits`,
+		);
 	}
 	return `/v1/artifacts/${digest}`;
 }
@@ -59,7 +61,15 @@ export class Artifacts {
 			hash.update(chunk);
 		}
 		const query = toQuery({ name: name ?? (isFile && basename(source)), retention: optionalDuration(retention) });
-		return this.#api.transport.json({ method: "PUT", path: path(`sha256:${hash.digest("hex")}`), query, upload, wait: replicationWait, retryable: true, signal });
+		return this.#api.transport.json({
+			method: "PUT",
+			path: path(`sha256:${hash.digest("hex")}`),
+			query,
+			upload,
+			wait: replicationWait,
+			retryable: true,
+			signal,
+		});
 	}
 
 	/**
@@ -84,13 +94,21 @@ export class Artifacts {
 	async *stream(digest: string, options: Abortable = {}): AsyncGenerator<Buffer> {
 		checkOptions(options, ["signal"]);
 		const hash = createHash("sha256");
-		for await (const chunk of readResumable(this.#api.transport, { method: "GET", path: `${path(digest)}/content`, signal: options.signal })) {
+		for await (const chunk of readResumable(this.#api.transport, {
+			method: "GET",
+			path: `${path(digest)}/content`,
+			signal: options.signal,
+		})) {
 			hash.update(chunk);
 			yield chunk;
 		}
 		const actual = `sha256:${hash.digest("hex")}`;
 		if (actual !== digest) {
-			throw new OrreryError({ code: "checksum_mismatch", detail: `the download of ${digest} has the digest ${actual}`, hint: "download it again" });
+			throw new OrreryError({
+				code: "checksum_mismatch",
+				detail: `the download of ${digest} has the digest ${actual}`,
+				hint: "download it again",
+			});
 		}
 	}
 

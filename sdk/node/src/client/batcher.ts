@@ -125,7 +125,11 @@ export class SubmissionBatcher {
 		const limits = { signal: batchAbort.signal, enqueuedAt: batch[0]!.enqueuedAt };
 		let result: BatchResult | undefined;
 		try {
-			result = await this.submitter.submitBatch(`[${batch.map((submission) => submission.body).join()}]`, batch.length, limits);
+			result = await this.submitter.submitBatch(
+				`[${batch.map((submission) => submission.body).join()}]`,
+				batch.length,
+				limits,
+			);
 		} catch (error) {
 			if (!isClientError(error)) {
 				batch.forEach((submission) => submission.reject(error));
@@ -158,7 +162,9 @@ export class SubmissionBatcher {
 	 */
 	async #resolveIndividually(submission: PendingSubmission, id?: string): Promise<void> {
 		try {
-			submission.resolve(await (id ? this.submitter.get(id, submission) : this.submitter.submitOne(submission.body, submission)));
+			submission.resolve(
+				await (id ? this.submitter.get(id, submission) : this.submitter.submitOne(submission.body, submission)),
+			);
 		} catch (error) {
 			if (id && error instanceof OrreryError) {
 				// The read's own error, such as "unavailable", would wrongly mean that no job was created.
@@ -177,5 +183,11 @@ export class SubmissionBatcher {
  * to every job.
  */
 function isClientError(error: unknown): boolean {
-	return error instanceof OrreryError && error.status >= 400 && error.status < 500 && error.status !== 401 && error.status !== 429;
+	return (
+		error instanceof OrreryError &&
+		error.status >= 400 &&
+		error.status < 500 &&
+		error.status !== 401 &&
+		error.status !== 429
+	);
 }

@@ -13,7 +13,8 @@ export interface FromAttempt {
 }
 
 const path = (id: AnyID) => `/v1/batches/${rawID(id)}`;
-const fromQuery = (from: FromAttempt | undefined) => (from ? { from_job: rawID(from.job), fence: rawID(from.fence) } : {});
+const fromQuery = (from: FromAttempt | undefined) =>
+	from ? { from_job: rawID(from.job), fence: rawID(from.fence) } : {};
 
 /** Groups of jobs that are tracked together. Available as `client.batches`. */
 export class Batches {
@@ -24,15 +25,25 @@ export class Batches {
 	}
 
 	/** Atomically creates a batch and its initial jobs, and resolves when they are stored durably. */
-	async create(definition: BatchDefinition = {}, { from, ...options }: Abortable & { from?: FromAttempt } = {}): Promise<Batch> {
-		return this.#api.write("POST", "/v1/batches", options, { query: toQuery(fromQuery(from)), body: requestBody("BatchDefinition", definition) });
+	async create(
+		definition: BatchDefinition = {},
+		{ from, ...options }: Abortable & { from?: FromAttempt } = {},
+	): Promise<Batch> {
+		return this.#api.write("POST", "/v1/batches", options, {
+			query: toQuery(fromQuery(from)),
+			body: requestBody("BatchDefinition", definition),
+		});
 	}
 
 	/**
 	 * Adds jobs to an open batch. `atomic` and the result have the same meaning as in `submitBatch`. By
 	 * passing `from`, a running job can add jobs to its own batch even after the batch is closed.
 	 */
-	async add(id: AnyID, jobs: readonly Submission[], { atomic, from, ...options }: Abortable & { atomic?: boolean; from?: FromAttempt } = {}): Promise<BatchResult> {
+	async add(
+		id: AnyID,
+		jobs: readonly Submission[],
+		{ atomic, from, ...options }: Abortable & { atomic?: boolean; from?: FromAttempt } = {},
+	): Promise<BatchResult> {
 		const query = toQuery({ ...fromQuery(from), atomic });
 		return this.#api.postJobs(`${path(id)}/jobs`, jobs.length, options, { query, body: submissionsBody(jobs) });
 	}
@@ -54,11 +65,18 @@ export class Batches {
 
 	/** Resolves with the batch when it has finished. Check its `state` to see whether it succeeded. */
 	async wait(id: AnyID, options: Abortable = {}): Promise<Batch> {
-		return this.#api.pollUntil<Batch>(path(id), (batch) => ["succeeded", "failed", "cancelled"].includes(batch.state), options);
+		return this.#api.pollUntil<Batch>(
+			path(id),
+			(batch) => ["succeeded", "failed", "cancelled"].includes(batch.state),
+			options,
+		);
 	}
 
 	/** Yields the batches that match a filter, newest first. */
 	async *list(filter: BatchFilter & ListOptions = {}): AsyncGenerator<Batch> {
-		yield* this.#api.paginate<Batch>("/v1/batches", "batches", filter, { ...filterQuery(filter), parent: idList(filter.parent) });
+		yield* this.#api.paginate<Batch>("/v1/batches", "batches", filter, {
+			...filterQuery(filter),
+			parent: idList(filter.parent),
+		});
 	}
 }

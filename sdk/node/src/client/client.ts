@@ -8,7 +8,19 @@ import type { PayloadArguments, Serialized } from "../payload.js";
 import type { AnyID } from "../scalars.js";
 import type { JobOptions, Task } from "../task.js";
 import { tracing } from "../tracing.js";
-import { hasEnded, type AgentInfo, type BatchResult, type CallPart, type Event, type Job, type JobPart, type LogLine, type Submission, type WatchToken, type WatchTokenRequest } from "../types.js";
+import {
+	hasEnded,
+	type AgentInfo,
+	type BatchResult,
+	type CallPart,
+	type Event,
+	type Job,
+	type JobPart,
+	type LogLine,
+	type Submission,
+	type WatchToken,
+	type WatchTokenRequest,
+} from "../types.js";
 import { encodeData } from "../value.js";
 import type { Abortable } from "./abort.js";
 import { API, segment, type CancelOptions, type RetryOptions, type UpdateOptions } from "./api.js";
@@ -17,7 +29,18 @@ import { SubmissionBatcher } from "./batcher.js";
 import { Batches } from "./batches.js";
 import { DeadLetters } from "./dead-letters.js";
 import { JobHandle, resultOf } from "./job-handle.js";
-import { callQuery, eventQuery, jobQuery, logQuery, type CallOptions, type EventOptions, type JobFilter, type ListOptions, type LogOptions, type ReadOptions } from "./queries.js";
+import {
+	callQuery,
+	eventQuery,
+	jobQuery,
+	logQuery,
+	type CallOptions,
+	type EventOptions,
+	type JobFilter,
+	type ListOptions,
+	type LogOptions,
+	type ReadOptions,
+} from "./queries.js";
 import { Queues } from "./queues.js";
 import { Runs } from "./runs.js";
 import { Schedules } from "./schedules.js";
@@ -83,9 +106,17 @@ export class Client {
 		this.workflows = new Workflows(this.#api);
 		this.#batcher = new SubmissionBatcher({
 			timeout: this.#transport.enqueueTimeout,
-			submitOne: (body, { signal, enqueuedAt }) => this.#transport.json({ method: "POST", path: "/v1/jobs", body, retryable: true, signal, enqueuedAt }),
-			submitBatch: (body, count, { signal, enqueuedAt }) => this.#api.postJobs("/v1/jobs/batch", count, { signal }, { body, headers: { prefer: "return=representation" }, enqueuedAt }),
-			get: (id, { signal, enqueuedAt }) => this.#transport.json({ method: "GET", path: jobPath(id), signal, enqueuedAt }),
+			submitOne: (body, { signal, enqueuedAt }) =>
+				this.#transport.json({ method: "POST", path: "/v1/jobs", body, retryable: true, signal, enqueuedAt }),
+			submitBatch: (body, count, { signal, enqueuedAt }) =>
+				this.#api.postJobs(
+					"/v1/jobs/batch",
+					count,
+					{ signal },
+					{ body, headers: { prefer: "return=representation" }, enqueuedAt },
+				),
+			get: (id, { signal, enqueuedAt }) =>
+				this.#transport.json({ method: "GET", path: jobPath(id), signal, enqueuedAt }),
 		});
 	}
 
@@ -110,15 +141,29 @@ export class Client {
 	 * cluster operations are not resent, because they could take effect twice. They reject with an error
 	 * of kind "unknown" instead.
 	 */
-	async request<T = unknown>(method: string, path: string, options: Abortable & { query?: Record<string, string>; body?: unknown } = {}): Promise<T> {
+	async request<T = unknown>(
+		method: string,
+		path: string,
+		options: Abortable & { query?: Record<string, string>; body?: unknown } = {},
+	): Promise<T> {
 		checkOptions(options, ["query", "body", "signal"]);
 		if (!/^\/[\x21-\x7e]*$/.test(path)) {
-			throw new TypeError(`invalid path ${JSON.stringify(path)}: start it with "/" and escape names with encodeURIComponent`);
+			throw new TypeError(
+				`invalid path ${JSON.stringify(path)}: start it with "/" and escape names with encodeURIComponent`,
+			);
 		}
 		const body = options.body === undefined ? undefined : encodeData(options.body);
 		const query = new URLSearchParams(options.query);
 		const wait = toMilliseconds(query.get("wait") ?? 0);
-		return this.#transport.json({ method, path, query, body, wait, retryable: method === "GET" || !ignoresRequestID.test(path), signal: options.signal });
+		return this.#transport.json({
+			method,
+			path,
+			query,
+			body,
+			wait,
+			retryable: method === "GET" || !ignoresRequestID.test(path),
+			signal: options.signal,
+		});
 	}
 
 	/**
@@ -127,7 +172,10 @@ export class Client {
 	 *
 	 * @throws {@link PayloadError} if the payload is invalid. Nothing is sent in that case.
 	 */
-	async enqueue<P, R, Input>(task: Task<P, R, Input>, ...[payload, options]: PayloadArguments<NoInfer<Input>, JobOptions & Abortable>): Promise<JobHandle<R, Serialized<Input>>> {
+	async enqueue<P, R, Input>(
+		task: Task<P, R, Input>,
+		...[payload, options]: PayloadArguments<NoInfer<Input>, JobOptions & Abortable>
+	): Promise<JobHandle<R, Serialized<Input>>> {
 		const { signal, ...jobOptions } = options ?? {};
 		const job = await this.submit(await checkTask(task).submission(payload as Input, jobOptions), { signal });
 		return new JobHandle(this, task.type, job.id, job.type === task.type);
@@ -138,7 +186,11 @@ export class Client {
 	 * invalid, none is created. Each item has a `payload` and any job options. To accept or reject jobs
 	 * individually, or to mix tasks, use {@link submitBatch}.
 	 */
-	async enqueueMany<P, R, Input>(task: Task<P, R, Input>, jobs: Iterable<JobOptions & { payload: NoInfer<Input> }>, options: Abortable = {}): Promise<JobHandle<R, Serialized<Input>>[]> {
+	async enqueueMany<P, R, Input>(
+		task: Task<P, R, Input>,
+		jobs: Iterable<JobOptions & { payload: NoInfer<Input> }>,
+		options: Abortable = {},
+	): Promise<JobHandle<R, Serialized<Input>>[]> {
 		checkOptions(options, ["signal"]);
 		checkTask(task);
 		const list = Array.from(jobs);
@@ -186,13 +238,19 @@ export class Client {
 	 * is rejected, its item has `problem` set. With `atomic`, one rejected job fails the whole
 	 * request and no jobs are created.
 	 */
-	async submitBatch(jobs: readonly Submission[], { atomic, ...options }: Abortable & { atomic?: boolean } = {}): Promise<BatchResult> {
+	async submitBatch(
+		jobs: readonly Submission[],
+		{ atomic, ...options }: Abortable & { atomic?: boolean } = {},
+	): Promise<BatchResult> {
 		options.signal?.throwIfAborted();
 		if (jobs.length === 0) {
 			return { items: [], accepted: 0, rejected: 0 };
 		}
 		const query = new URLSearchParams(atomic ? { atomic: "true" } : {});
-		const result = await this.#api.postJobs("/v1/jobs/batch", jobs.length, options, { query, body: submissionsBody(jobs) });
+		const result = await this.#api.postJobs("/v1/jobs/batch", jobs.length, options, {
+			query,
+			body: submissionsBody(jobs),
+		});
 		result.items.filter(({ existing }) => existing).forEach(({ id }) => checkNotCurrentJob(id));
 		return result;
 	}
@@ -326,7 +384,18 @@ export class Client {
 	 * @throws {@link OrreryError} with code "events_trimmed" if `after` is older than the retained events.
 	 */
 	async *events(options: EventOptions & Abortable = {}): AsyncGenerator<Event> {
-		checkOptions(options, ["after", "types", "kind", "subject", "queue", "job", "job_type", "schedule", "stored", "signal"]);
+		checkOptions(options, [
+			"after",
+			"types",
+			"kind",
+			"subject",
+			"queue",
+			"job",
+			"job_type",
+			"schedule",
+			"stored",
+			"signal",
+		]);
 		const query = eventQuery(options);
 		const r: Request = { method: "GET", path: "/v1/events", query, signal: options.signal };
 		if (options.after === undefined) {
@@ -357,7 +426,13 @@ export class Client {
 	async emitEvent(type: string, data?: unknown, options: Abortable & { subject?: string } = {}): Promise<string> {
 		checkOptions(options, ["subject", "signal"]);
 		const body = encodeData({ type, subject: options.subject, data });
-		const emitted = await this.#transport.json<{ id: string }>({ method: "POST", path: "/v1/events", body, retryable: true, signal: options.signal });
+		const emitted = await this.#transport.json<{ id: string }>({
+			method: "POST",
+			path: "/v1/events",
+			body,
+			retryable: true,
+			signal: options.signal,
+		});
 		return emitted.id;
 	}
 
@@ -370,9 +445,26 @@ export class Client {
 	 * @throws {@link OrreryError} with code "no_response" if the connection breaks before the call ends. The call is not retried.
 	 */
 	async *call(type: string, payload?: unknown, options: CallOptions & Abortable = {}): AsyncGenerator<CallPart> {
-		checkOptions(options, ["agent", "selector", "target", "placement", "offline", "maxReplies", "sentinel", "timeout", "idleTimeout", "fireAndForget", "signal"]);
+		checkOptions(options, [
+			"agent",
+			"selector",
+			"target",
+			"placement",
+			"offline",
+			"maxReplies",
+			"sentinel",
+			"timeout",
+			"idleTimeout",
+			"fireAndForget",
+			"signal",
+		]);
 		const prefix = options.agent === undefined ? "/v1/call/" : `/v1/agents/${segment(options.agent)}/call/`;
-		const r: Request = { method: "POST", path: prefix + segment(type), query: callQuery(options), signal: options.signal };
+		const r: Request = {
+			method: "POST",
+			path: prefix + segment(type),
+			query: callQuery(options),
+			signal: options.signal,
+		};
 		r.wait = toMilliseconds(options.timeout ?? 30_000);
 		if (payload instanceof Uint8Array) {
 			r.body = payload;
@@ -386,7 +478,11 @@ export class Client {
 				return;
 			}
 		}
-		throw new OrreryError({ code: "no_response", detail: "the connection closed before the call ended", hint: "check the node's log" });
+		throw new OrreryError({
+			code: "no_response",
+			detail: "the connection closed before the call ended",
+			hint: "check the node's log",
+		});
 	}
 
 	/**
@@ -419,14 +515,21 @@ export class Client {
 	async agents(options: Abortable & { selector?: string } = {}): Promise<AgentInfo[]> {
 		checkOptions(options, ["selector", "signal"]);
 		const query = new URLSearchParams(options.selector ? { selector: options.selector } : {});
-		const { agents } = await this.#transport.json<{ agents: AgentInfo[] }>({ method: "GET", path: "/v1/agents", query, signal: options.signal });
+		const { agents } = await this.#transport.json<{ agents: AgentInfo[] }>({
+			method: "GET",
+			path: "/v1/agents",
+			query,
+			signal: options.signal,
+		});
 		return agents;
 	}
 }
 
 function checkTask<P, R, Input>(task: Task<P, R, Input>): Task<P, R, Input> {
 	if (typeof task?.submission !== "function") {
-		throw new TypeError("the first argument must be a task from defineTask; to enqueue by type name, use submit({ type, payload })");
+		throw new TypeError(
+			"the first argument must be a task from defineTask; to enqueue by type name, use submit({ type, payload })",
+		);
 	}
 	return task;
 }

@@ -41,7 +41,11 @@ export class DeadLetters {
 	/** Counts the dead letters that match a filter, and groups them by error. */
 	async summary(filter: JobFilter & ReadOptions = {}): Promise<DeadLetterSummary> {
 		type Page = DeadLetterSummary & { jobs: Job[]; next_cursor?: string };
-		const { jobs, next_cursor, ...summary } = await this.#api.get<Page>("/v1/dead-letters", { signal: filter.signal, linearizable: filter.linearizable }, { ...jobQuery(filter), limit: 1 });
+		const { jobs, next_cursor, ...summary } = await this.#api.get<Page>(
+			"/v1/dead-letters",
+			{ signal: filter.signal, linearizable: filter.linearizable },
+			{ ...jobQuery(filter), limit: 1 },
+		);
 		return summary;
 	}
 
@@ -61,11 +65,17 @@ export class DeadLetters {
 		return this.#apply("purge", selection, options);
 	}
 
-	async #apply(action: string, selection: DeadLetterSelection, { signal, ...options }: DeadLetterRetryOptions): Promise<DeadLetterResult> {
+	async #apply(
+		action: string,
+		selection: DeadLetterSelection,
+		{ signal, ...options }: DeadLetterRetryOptions,
+	): Promise<DeadLetterResult> {
 		signal?.throwIfAborted();
 		const { ids, filter } = selection;
 		if (Object.keys(selection).length !== 1 || !(Array.isArray(ids) || (filter && typeof filter === "object"))) {
-			throw new TypeError("select dead letters with either { ids } or { filter }, and pass options as the second argument");
+			throw new TypeError(
+				"select dead letters with either { ids } or { filter }, and pass options as the second argument",
+			);
 		}
 		if (ids?.length === 0) {
 			return { matched: 0, changed: 0, ids: [], dry_run: options.dry_run ?? false };
@@ -80,7 +90,9 @@ function filterBody(filter: JobFilter): JobFilter {
 	// Object.prototype differs between realms, such as Jest's, so recognize it by its own properties.
 	const prototype = Object.getPrototypeOf(filter);
 	if (prototype !== null && !Object.hasOwn(prototype, "isPrototypeOf")) {
-		throw new TypeError('the filter is not a plain object: pass its fields directly, as in { filter: { queue: "mail" } }');
+		throw new TypeError(
+			'the filter is not a plain object: pass its fields directly, as in { filter: { queue: "mail" } }',
+		);
 	}
 	for (const [name, value] of Object.entries(filter)) {
 		const values = name === "metadata" ? Object.values(value ?? {}) : [value].flat();

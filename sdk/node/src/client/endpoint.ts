@@ -91,7 +91,9 @@ export class Endpoint {
 
 	/** Closes the idle connections, so that the next request opens a new one. */
 	closeIdle(): void {
-		Object.values(this.#pool.freeSockets).flat().forEach((socket) => socket?.destroy());
+		Object.values(this.#pool.freeSockets)
+			.flat()
+			.forEach((socket) => socket?.destroy());
 	}
 
 	/** Sends a request once. The caller must limit how long it waits. `onProgress` is called while an upload is sent. */
@@ -113,7 +115,8 @@ export class Endpoint {
 					resolve({ response, text: "" });
 					return;
 				}
-				const settle = (text: string) => (ok ? resolve({ response, text }) : reject(responseError(this.addr, response, text)));
+				const settle = (text: string) =>
+					ok ? resolve({ response, text }) : reject(responseError(this.addr, response, text));
 				readAll(response, ok ? Infinity : maxErrorBody).then(settle, fail);
 			});
 			if (r.upload) {
@@ -136,15 +139,18 @@ function watchDial(req: http.ClientRequest, onConnected: () => void, fail: (caus
 	const established = () => (cancel(), onConnected());
 	let tunnelRefused = false;
 	req.on("proxyConnect", ({ statusCode }: { statusCode: number }) => (tunnelRefused = statusCode !== 200));
-	req.on("close", cancel).on("abandon", cancel).on("socket", (socket) => {
-		if ((socket as TLSSocket).encrypted) {
-			socket.once("secureConnect", established);
-		} else if (socket.connecting) {
-			socket.once("connect", established);
-		} else if (!tunnelRefused) {
-			established();
-		}
-	});
+	req
+		.on("close", cancel)
+		.on("abandon", cancel)
+		.on("socket", (socket) => {
+			if ((socket as TLSSocket).encrypted) {
+				socket.once("secureConnect", established);
+			} else if (socket.connecting) {
+				socket.once("connect", established);
+			} else if (!tunnelRefused) {
+				established();
+			}
+		});
 }
 
 /** Reads a response body, stopping early once it exceeds `limit` bytes. */
@@ -153,13 +159,16 @@ function readAll(response: http.IncomingMessage, limit: number): Promise<string>
 		const chunks: Buffer[] = [];
 		const finish = () => resolve(Buffer.concat(chunks).toString());
 		// Listeners cost much less than an async iterator.
-		response.on("error", reject).on("end", finish).on("data", (chunk: Buffer) => {
-			chunks.push(chunk);
-			if ((limit -= chunk.length) < 0) {
-				finish();
-				response.destroy();
-			}
-		});
+		response
+			.on("error", reject)
+			.on("end", finish)
+			.on("data", (chunk: Buffer) => {
+				chunks.push(chunk);
+				if ((limit -= chunk.length) < 0) {
+					finish();
+					response.destroy();
+				}
+			});
 	});
 }
 
@@ -172,9 +181,21 @@ function responseError(addr: string, response: http.IncomingMessage, text: strin
 }
 
 /** Converts a network failure or timeout to an OrreryError. */
-export function networkError(addr: string, cause: NodeJS.ErrnoException, connected: boolean, proxy?: string): OrreryError {
+export function networkError(
+	addr: string,
+	cause: NodeJS.ErrnoException,
+	connected: boolean,
+	proxy?: string,
+): OrreryError {
 	if (connected && cause === timeoutError) {
-		return new OrreryError({ code: "no_response", detail: `the request to ${addr} timed out`, hint: "the node may be overloaded or partitioned" }, { cause });
+		return new OrreryError(
+			{
+				code: "no_response",
+				detail: `the request to ${addr} timed out`,
+				hint: "the node may be overloaded or partitioned",
+			},
+			{ cause },
+		);
 	}
 	if (connected) {
 		const detail = `${addr} closed the connection before sending a complete response`;
@@ -182,17 +203,30 @@ export function networkError(addr: string, cause: NodeJS.ErrnoException, connect
 	}
 	if (/CERT|SELF_SIGNED|UNABLE_TO|SSL|TLS/.test(cause.code ?? "")) {
 		const hint = "if the node uses a private CA, pass its certificate as tls.ca";
-		return new OrreryError({ code: "untrusted", detail: `cannot establish a trusted TLS connection to ${addr}: ${cause.message}`, hint }, { cause });
+		return new OrreryError(
+			{ code: "untrusted", detail: `cannot establish a trusted TLS connection to ${addr}: ${cause.message}`, hint },
+			{ cause },
+		);
 	}
 	if (proxy) {
 		const detail = `cannot reach ${addr} through the proxy ${proxy}: ${cause.message}`;
-		return new OrreryError({ code: "unreachable", detail, hint: "check HTTP_PROXY, HTTPS_PROXY and NO_PROXY" }, { cause });
+		return new OrreryError(
+			{ code: "unreachable", detail, hint: "check HTTP_PROXY, HTTPS_PROXY and NO_PROXY" },
+			{ cause },
+		);
 	}
 	if (cause.code === "ECONNREFUSED") {
 		const hint = 'start a node with "orrery dev", or use the address of a running node';
 		return new OrreryError({ code: "unreachable", detail: `no node is listening at ${addr}`, hint }, { cause });
 	}
-	return new OrreryError({ code: "unreachable", detail: `cannot reach ${addr}: ${cause.message}`, hint: "check the address and the network" }, { cause });
+	return new OrreryError(
+		{
+			code: "unreachable",
+			detail: `cannot reach ${addr}: ${cause.message}`,
+			hint: "check the address and the network",
+		},
+		{ cause },
+	);
 }
 
 /** The addresses of a cluster, and which of them to try first. */

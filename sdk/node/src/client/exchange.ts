@@ -1,7 +1,15 @@
 import { OrreryError } from "../errors.js";
 import { deadline } from "../timers.js";
 import { onAbort } from "./abort.js";
-import { networkError, timeoutError, type Endpoint, type Endpoints, type Reply, type Request, type Try } from "./endpoint.js";
+import {
+	networkError,
+	timeoutError,
+	type Endpoint,
+	type Endpoints,
+	type Reply,
+	type Request,
+	type Try,
+} from "./endpoint.js";
 
 /** The range of the delay between rounds of tries. All durations in this file are in milliseconds. */
 const minBackoff = 50;
@@ -111,7 +119,9 @@ export class Exchange {
 		}
 		attempt.reply
 			.then(
-				(reply) => this.#pending.delete(attempt) && this.#succeed({ ...reply, endpoint, duration: performance.now() - startedAt }),
+				(reply) =>
+					this.#pending.delete(attempt) &&
+					this.#succeed({ ...reply, endpoint, duration: performance.now() - startedAt }),
 				(error: unknown) => this.#pending.delete(attempt) && this.#handleFailure(attempt, error, headers),
 			)
 			.catch((error: unknown) => this.#fail(error));
@@ -148,7 +158,11 @@ export class Exchange {
 			this.#error = error;
 		}
 		this.#unsent = sent && !error.notSent ? 0 : this.#unsent + 1;
-		if (error.status === 401 && !this.#tokenRenewed && this.plan.headers()["authorization"] !== headers["authorization"]) {
+		if (
+			error.status === 401 &&
+			!this.#tokenRenewed &&
+			this.plan.headers()["authorization"] !== headers["authorization"]
+		) {
 			this.#tokenRenewed = true;
 			this.#try(endpoint);
 		} else if (error.status === 429) {
@@ -228,7 +242,11 @@ export class Exchange {
 		const pending = [...this.#pending];
 		pending.forEach(({ endpoint }) => this.endpoints.leaveSilent(endpoint));
 		const silent = pending.find((attempt) => attempt.sent);
-		this.#fail(silent ? networkError(silent.endpoint.addr, timeoutError, true) : (this.#error ?? networkError(this.#latest.addr, timeoutError, false)));
+		this.#fail(
+			silent
+				? networkError(silent.endpoint.addr, timeoutError, true)
+				: (this.#error ?? networkError(this.#latest.addr, timeoutError, false)),
+		);
 	}
 
 	#abort(): void {
@@ -267,7 +285,8 @@ function mayHaveApplied(error: OrreryError): boolean {
 }
 
 function unknownOutcome(doubt: OrreryError, last: unknown, requestId: string): OrreryError {
-	const later = last instanceof Error && last.message !== doubt.message ? `; the last try failed too: ${last.message}` : "";
+	const later =
+		last instanceof Error && last.message !== doubt.message ? `; the last try failed too: ${last.message}` : "";
 	const detail = `request ${requestId} may have taken effect: ${doubt.message}${later}`;
 	return new OrreryError({ code: "outcome_unknown", status: doubt.status, detail }, { cause: doubt, requestId });
 }

@@ -90,7 +90,11 @@ export class JobHandle<Result = unknown, Payload = unknown> {
 
 	#typed(job: Job): TaskJob<Payload, Result> {
 		if (job.type !== this.type) {
-			throw new OrreryError({ status: 404, code: "wrong_job_type", detail: `job ${this.id} has the type ${job.type}, not ${this.type}` });
+			throw new OrreryError({
+				status: 404,
+				code: "wrong_job_type",
+				detail: `job ${this.id} has the type ${job.type}, not ${this.type}`,
+			});
 		}
 		this.#typeChecked = true;
 		return job as TaskJob<Payload, Result>;

@@ -63,7 +63,10 @@ export class OutageBreaker {
 		const cancelAll = () => unfinished.forEach((attempt) => attempt.cancel());
 		const cancelTimeout = deadline(checkTimeout, cancelAll);
 		const checks = tries.map(async (attempt) => {
-			const status = await attempt.reply.then(() => 200, (error: OrreryError) => error.status);
+			const status = await attempt.reply.then(
+				() => 200,
+				(error: OrreryError) => error.status,
+			);
 			unfinished.delete(attempt);
 			return status > 0 && status < 500 ? attempt.endpoint : Promise.reject();
 		});

@@ -139,7 +139,10 @@ export type QueryValues = Record<string, OneOrMany<string | number | boolean | D
 export function toQuery(values: QueryValues): URLSearchParams {
 	const query = new URLSearchParams();
 	for (const [name, value] of Object.entries(values)) {
-		const text = [value ?? []].flat().map((v) => (v instanceof Date ? v.toISOString() : String(v))).join();
+		const text = [value ?? []]
+			.flat()
+			.map((v) => (v instanceof Date ? v.toISOString() : String(v)))
+			.join();
 		// An empty metadata value is a valid condition.
 		if (value !== false && (text !== "" || name.startsWith("meta."))) {
 			query.set(name, text);
@@ -148,7 +151,8 @@ export function toQuery(values: QueryValues): URLSearchParams {
 	return query;
 }
 
-export const readQuery = (o: ReadOptions, values: QueryValues) => toQuery({ ...values, consistency: o.linearizable && "linearizable" });
+export const readQuery = (o: ReadOptions, values: QueryValues) =>
+	toQuery({ ...values, consistency: o.linearizable && "linearizable" });
 
 export const idList = (ids: OneOrMany<AnyID> | undefined) => [ids ?? []].flat().map((id) => rawID(id as AnyID));
 
@@ -176,6 +180,11 @@ export function callQuery(o: CallOptions): URLSearchParams {
 		sentinel: encodeData(o.sentinel),
 		offline: o.offline,
 		mode: o.fireAndForget && "fire_and_forget",
-		...(o.agent === undefined && { selector: o.selector, target: o.target, placement: o.placement, max_replies: o.maxReplies }),
+		...(o.agent === undefined && {
+			selector: o.selector,
+			target: o.target,
+			placement: o.placement,
+			max_replies: o.maxReplies,
+		}),
 	});
 }

@@ -1,7 +1,16 @@
 import { requestBody } from "../encode.js";
 import { rawID } from "../json.js";
 import type { AnyID } from "../scalars.js";
-import type { RetryRunRequest, RolloutTargets, Run, RunExplanation, RunItem, RunRequest, StartRunResult, VoteRequest } from "../types.js";
+import type {
+	RetryRunRequest,
+	RolloutTargets,
+	Run,
+	RunExplanation,
+	RunItem,
+	RunRequest,
+	StartRunResult,
+	VoteRequest,
+} from "../types.js";
 import { encodeData } from "../value.js";
 import type { Abortable } from "./abort.js";
 import { segment, type API, type ReasonOptions } from "./api.js";
@@ -37,11 +46,16 @@ export class Runs {
 	/** Starts up to 1,000 runs independently. Each result has either an `id` or a `problem`. */
 	async startMany(workflow: string, runs: readonly RunRequest[], options: Abortable = {}): Promise<StartRunResult[]> {
 		const body = requestBody("RunRequest", runs);
-		return (await this.#api.post<{ runs: StartRunResult[] }>(`/v1/workflows/${segment(workflow)}/runs/batch`, options, body)).runs;
+		return (
+			await this.#api.post<{ runs: StartRunResult[] }>(`/v1/workflows/${segment(workflow)}/runs/batch`, options, body)
+		).runs;
 	}
 
 	/** Returns the current state of a run. With `graph`, it includes the workflow's step graph. */
-	async get<Output = unknown>(id: AnyID, { graph, ...options }: ReadOptions & { graph?: boolean } = {}): Promise<Run<Output>> {
+	async get<Output = unknown>(
+		id: AnyID,
+		{ graph, ...options }: ReadOptions & { graph?: boolean } = {},
+	): Promise<Run<Output>> {
 		return this.#api.get(path(id), options, { graph });
 	}
 
@@ -52,7 +66,10 @@ export class Runs {
 
 	/** Yields the runs that match a filter, newest first. */
 	async *list(filter: RunFilter & ListOptions = {}): AsyncGenerator<Run> {
-		yield* this.#api.paginate<Run>("/v1/runs", "runs", filter, { ...filterQuery(filter), parent: idList(filter.parent) });
+		yield* this.#api.paginate<Run>("/v1/runs", "runs", filter, {
+			...filterQuery(filter),
+			parent: idList(filter.parent),
+		});
 	}
 
 	/** Explains why a run has not finished. */
@@ -110,7 +127,11 @@ export class Runs {
 	}
 
 	/** Yields the items of a loop step that have started. */
-	async *items(id: AnyID, step: string, filter: ListOptions & { state?: OneOrMany<RunItem["state"]> } = {}): AsyncGenerator<RunItem> {
+	async *items(
+		id: AnyID,
+		step: string,
+		filter: ListOptions & { state?: OneOrMany<RunItem["state"]> } = {},
+	): AsyncGenerator<RunItem> {
 		yield* this.#api.paginate<RunItem>(`${stepPath(id, step)}/items`, "items", filter, filterQuery(filter), "after");
 	}
 

@@ -1,7 +1,19 @@
 import { checkOptions } from "../check-options.js";
 import { requestBody } from "../encode.js";
 import type { Time } from "../scalars.js";
-import type { BackfillRequest, BackfillResult, Job, NextTicks, PauseRequest, Run, Schedule, ScheduleDefinition, SchedulePreview, SchedulePreviewRequest, Tick } from "../types.js";
+import type {
+	BackfillRequest,
+	BackfillResult,
+	Job,
+	NextTicks,
+	PauseRequest,
+	Run,
+	Schedule,
+	ScheduleDefinition,
+	SchedulePreview,
+	SchedulePreviewRequest,
+	Tick,
+} from "../types.js";
 import type { Abortable } from "./abort.js";
 import { segment, type API, type PutOptions, type ReasonOptions, type UpdateOptions } from "./api.js";
 import { filterQuery, toQuery, type ListOptions, type OneOrMany, type ReadOptions } from "./queries.js";
@@ -18,7 +30,11 @@ export interface ScheduleFilter {
 }
 
 /** A JSON merge patch (RFC 7396): omitted fields are unchanged, and null removes a field. */
-export type MergePatch<T> = T extends readonly unknown[] | Date | Uint8Array ? T : T extends object ? { [Key in keyof T]?: MergePatch<T[Key]> | null } : T;
+export type MergePatch<T> = T extends readonly unknown[] | Date | Uint8Array
+	? T
+	: T extends object
+		? { [Key in keyof T]?: MergePatch<T[Key]> | null }
+		: T;
 
 const path = (name: string) => `/v1/schedules/${segment(name)}`;
 
@@ -36,8 +52,15 @@ export class Schedules {
 	}
 
 	/** Changes part of a definition. The fields listed in `replace` are replaced instead of merged. */
-	async patch(name: string, patch: MergePatch<ScheduleDefinition>, { replace, ...options }: UpdateOptions & { replace?: readonly string[] } = {}): Promise<Schedule> {
-		return this.#api.write("PATCH", path(name), options, { query: toQuery({ replace }), body: requestBody("ScheduleDefinition", patch) });
+	async patch(
+		name: string,
+		patch: MergePatch<ScheduleDefinition>,
+		{ replace, ...options }: UpdateOptions & { replace?: readonly string[] } = {},
+	): Promise<Schedule> {
+		return this.#api.write("PATCH", path(name), options, {
+			query: toQuery({ replace }),
+			body: requestBody("ScheduleDefinition", patch),
+		});
 	}
 
 	/** Returns a schedule by name. */
@@ -76,7 +99,10 @@ export class Schedules {
 	}
 
 	/** Returns a schedule's next `n` ticks after `from`, which defaults to now. */
-	async next(name: string, { n, from, ...options }: ReadOptions & { n?: number; from?: Time } = {}): Promise<NextTicks> {
+	async next(
+		name: string,
+		{ n, from, ...options }: ReadOptions & { n?: number; from?: Time } = {},
+	): Promise<NextTicks> {
 		return this.#api.get(`${path(name)}/next`, options, { n, from });
 	}
 

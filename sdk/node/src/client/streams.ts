@@ -31,7 +31,10 @@ async function* readLines(response: IncomingMessage): AsyncGenerator<string> {
 			parts.push(chunk.slice(from));
 			size += chunk.length - from;
 			if (size > maxLine) {
-				throw new OrreryError({ code: "bad_response", detail: `a line of the stream is longer than ${maxLine} characters` });
+				throw new OrreryError({
+					code: "bad_response",
+					detail: `a line of the stream is longer than ${maxLine} characters`,
+				});
 			}
 		}
 	}
@@ -62,9 +65,12 @@ export async function* readNDJSON(transport: Transport, r: Request): AsyncGenera
  */
 export async function* readResumable(transport: Transport, r: Request): AsyncGenerator<Buffer> {
 	let backoff: Backoff | undefined; // set once a response has arrived
-	for (let offset = 0; ; ) {
+	for (let offset = 0; ;) {
 		try {
-			const response = await transport.stream({ ...r, headers: { accept: "*/*", ...(offset > 0 && { range: `bytes=${offset}-` }) } });
+			const response = await transport.stream({
+				...r,
+				headers: { accept: "*/*", ...(offset > 0 && { range: `bytes=${offset}-` }) },
+			});
 			backoff ??= new Backoff();
 			response.setTimeout(transport.timeout, () => response.destroy(new Error("the download stalled")));
 			let position = response.statusCode === 206 ? offset : 0; // a proxy may ignore the range

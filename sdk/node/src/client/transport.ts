@@ -28,7 +28,8 @@ export interface ClientOptions extends ConnectOptions {
 }
 
 /** Matches the paths to which a POST is an enqueue. */
-const enqueuePath = /^\/v1\/(jobs(\/batch)?|batches(\/[^/]+\/jobs)?|workflows\/[^/]+\/runs(\/batch)?|(jobs|runs)\/[^/]+\/signals\/[^/?]+)$/;
+const enqueuePath =
+	/^\/v1\/(jobs(\/batch)?|batches(\/[^/]+\/jobs)?|workflows\/[^/]+\/runs(\/batch)?|(jobs|runs)\/[^/]+\/signals\/[^/?]+)$/;
 /** The shortest silence after which an enqueue is sent again, in milliseconds. */
 const minResendDelay = 1000;
 const maxResends = 4;
@@ -72,7 +73,9 @@ export class Transport {
 		this.#headers = { "user-agent": "orrery-node", accept: "application/json", "accept-encoding": "identity" };
 		if (options.namespace) {
 			if (!/^[\x21-\x7e]+$/.test(options.namespace)) {
-				throw new TypeError(`invalid namespace ${JSON.stringify(options.namespace)}: use printable ASCII characters without spaces`);
+				throw new TypeError(
+					`invalid namespace ${JSON.stringify(options.namespace)}: use printable ASCII characters without spaces`,
+				);
 			}
 			this.#headers["orrery-namespace"] = options.namespace;
 		}
@@ -119,8 +122,15 @@ export class Transport {
 			r.signal?.throwIfAborted();
 			throw expiredBeforeSending();
 		}
-		const resendDelays = Array<number>(maxResends).fill(Math.max(minResendDelay, 2 * this.#enqueueDuration) + transferTime);
-		const exchange = new Exchange(this.#endpoints, r, { ...identity, timeout: remaining(), resendDelays, persistent: true });
+		const resendDelays = Array<number>(maxResends).fill(
+			Math.max(minResendDelay, 2 * this.#enqueueDuration) + transferTime,
+		);
+		const exchange = new Exchange(this.#endpoints, r, {
+			...identity,
+			timeout: remaining(),
+			resendDelays,
+			persistent: true,
+		});
 		try {
 			if (remaining() <= (queued ? minTryTime : 0)) {
 				throw expiredBeforeSending();
@@ -179,7 +189,11 @@ export class Transport {
 	async #preferCurrent(stale: Success, r: Request, plan: Plan, endsAt: number): Promise<Reply> {
 		for (const endpoint of this.#endpoints.after(stale.endpoint).slice(0, -1)) {
 			const attempt = endpoint.send(r, plan.headers());
-			const timeout = Math.min(maxProbeTimeout, this.timeout / 2 / this.addrs.length, Math.max(0, endsAt - performance.now()));
+			const timeout = Math.min(
+				maxProbeTimeout,
+				this.timeout / 2 / this.addrs.length,
+				Math.max(0, endsAt - performance.now()),
+			);
 			const cleanups = [deadline(timeout, attempt.cancel), onAbort(r.signal, attempt.cancel)];
 			try {
 				const other = await attempt.reply;
@@ -200,7 +214,9 @@ export class Transport {
 		}
 		if (!this.#warnedStale) {
 			this.#warnedStale = true;
-			process.emitWarning(`${stale.endpoint.addr} cannot catch up with a leader, so its data may be stale`, { code: "ORRERY_STALE" });
+			process.emitWarning(`${stale.endpoint.addr} cannot catch up with a leader, so its data may be stale`, {
+				code: "ORRERY_STALE",
+			});
 		}
 		return stale;
 	}
@@ -222,7 +238,11 @@ function isStale({ response }: Reply): boolean {
 /** Returns the error for an enqueue that reached its deadline before its first try. */
 export function expiredBeforeSending(): OrreryError {
 	const hint = "submit fewer jobs concurrently, use submitBatch, or raise enqueueTimeout";
-	return new OrreryError({ code: "unreachable", detail: "the request reached its deadline before it could be sent", hint });
+	return new OrreryError({
+		code: "unreachable",
+		detail: "the request reached its deadline before it could be sent",
+		hint,
+	});
 }
 
 /** Returns the error to throw when reading a response body fails. */
@@ -242,6 +262,9 @@ export function decodeResponse(text: string, r: Request): unknown {
 		return parseResponse(text);
 	} catch (cause) {
 		const detail = `cannot decode the response to ${r.method} ${r.path}: ${(cause as Error).message}`;
-		throw new OrreryError({ code: "bad_response", detail, hint: "check that the address belongs to an Orrery node" }, { cause });
+		throw new OrreryError(
+			{ code: "bad_response", detail, hint: "check that the address belongs to an Orrery node" },
+			{ cause },
+		);
 	}
 }

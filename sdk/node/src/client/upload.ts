@@ -14,7 +14,12 @@ const continueTimeout = 1000;
  * Sends a request and streams its body, with the header "Expect: 100-continue". If the node responds
  * first, because it already has the content or rejects it, nothing is sent.
  */
-export function sendUpload(req: ClientRequest, upload: Upload, onProgress: () => void, onReadError: (error: Error) => void): void {
+export function sendUpload(
+	req: ClientRequest,
+	upload: Upload,
+	onProgress: () => void,
+	onReadError: (error: Error) => void,
+): void {
 	let source: Readable | undefined;
 	const start = () => {
 		if (!source) {

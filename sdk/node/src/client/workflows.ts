@@ -1,5 +1,12 @@
 import { requestBody } from "../encode.js";
-import type { RunRequest, Workflow, WorkflowDiff, WorkflowPlan, WorkflowValidation, WorkflowVersion } from "../types.js";
+import type {
+	RunRequest,
+	Workflow,
+	WorkflowDiff,
+	WorkflowPlan,
+	WorkflowValidation,
+	WorkflowVersion,
+} from "../types.js";
 import { encodeData } from "../value.js";
 import type { Abortable } from "./abort.js";
 import { segment, type API, type PutOptions, type UpdateOptions } from "./api.js";
@@ -32,8 +39,14 @@ export class Workflows {
 	 * Checks a definition without storing it. It resolves even if the definition is invalid, so check
 	 * `valid` and `problems`. With `input`, the result includes a plan.
 	 */
-	async validate(source: WorkflowSource, { input, ...options }: Abortable & { input?: unknown } = {}): Promise<WorkflowValidation> {
-		return this.#api.write("POST", "/v1/workflows/validate", options, { ...content(source), query: toQuery({ input: encodeData(input) }) });
+	async validate(
+		source: WorkflowSource,
+		{ input, ...options }: Abortable & { input?: unknown } = {},
+	): Promise<WorkflowValidation> {
+		return this.#api.write("POST", "/v1/workflows/validate", options, {
+			...content(source),
+			query: toQuery({ input: encodeData(input) }),
+		});
 	}
 
 	/** Returns a workflow. `version` defaults to the latest. */
@@ -52,7 +65,10 @@ export class Workflows {
 	}
 
 	/** Compares two versions, by default the latest and the one before it. */
-	async diff(name: string, { from, to, ...options }: ReadOptions & { from?: number; to?: number } = {}): Promise<WorkflowDiff> {
+	async diff(
+		name: string,
+		{ from, to, ...options }: ReadOptions & { from?: number; to?: number } = {},
+	): Promise<WorkflowDiff> {
 		return this.#api.get(`${path(name)}/diff`, options, { from, to });
 	}
 

@@ -11,7 +11,11 @@ import type { Task } from "../task.js";
 type Filter = Omit<JobFilter, "type"> & Abortable;
 
 /** Returns a task's jobs in any state, oldest first. It includes every job whose enqueue has resolved. */
-export async function enqueuedJobs<P, R, Input>(client: Client, task: Task<P, R, Input>, filter: Filter = {}): Promise<TaskJob<Serialized<Input>, R>[]> {
+export async function enqueuedJobs<P, R, Input>(
+	client: Client,
+	task: Task<P, R, Input>,
+	filter: Filter = {},
+): Promise<TaskJob<Serialized<Input>, R>[]> {
 	const jobs: TaskJob<Serialized<Input>, R>[] = [];
 	for await (const job of client.list({ ...filter, type: task.type })) {
 		jobs.push(job as TaskJob<Serialized<Input>, R>);
@@ -25,13 +29,24 @@ export async function enqueuedJobs<P, R, Input>(client: Client, task: Task<P, R,
  *
  * @throws AssertionError, which lists the task's jobs, if no job or several jobs match.
  */
-export async function assertEnqueued<P, R, Input>(client: Client, task: Task<P, R, Input>, payload: NoInfer<Input>, filter: Filter = {}): Promise<TaskJob<Serialized<Input>, R>> {
+export async function assertEnqueued<P, R, Input>(
+	client: Client,
+	task: Task<P, R, Input>,
+	payload: NoInfer<Input>,
+	filter: Filter = {},
+): Promise<TaskJob<Serialized<Input>, R>> {
 	const expected = (await task.submission(payload)).payload ?? null;
-	const matches = (await enqueuedJobs(client, task, filter)).filter((job) => isDeepStrictEqual(job.payload ?? null, expected));
+	const matches = (await enqueuedJobs(client, task, filter)).filter((job) =>
+		isDeepStrictEqual(job.payload ?? null, expected),
+	);
 	if (matches.length === 1) {
 		return matches[0]!;
 	}
 	const all = await enqueuedJobs(client, task, { signal: filter.signal });
-	const lines = all.map((job) => `\n  job ${job.id} (${job.state}, queue ${job.queue}): ${JSON.stringify(job.payload)}`);
-	throw new AssertionError({ message: `expected one ${task.type} job with the payload ${JSON.stringify(expected)}, but found ${matches.length}${lines.join("")}` });
+	const lines = all.map(
+		(job) => `\n  job ${job.id} (${job.state}, queue ${job.queue}): ${JSON.stringify(job.payload)}`,
+	);
+	throw new AssertionError({
+		message: `expected one ${task.type} job with the payload ${JSON.stringify(expected)}, but found ${matches.length}${lines.join("")}`,
+	});
 }

@@ -41,7 +41,11 @@ const maxLog = 8192;
  */
 export async function startTestNode(options: TestNodeOptions = {}): Promise<TestNode> {
 	checkOptions(options, ["binary", "args", "signal"]);
-	const { binary = process.env["ORRERY_BINARY"] || packagedBinary() || "orrery", args = [], signal = AbortSignal.timeout(60_000) } = options;
+	const {
+		binary = process.env["ORRERY_BINARY"] || packagedBinary() || "orrery",
+		args = [],
+		signal = AbortSignal.timeout(60_000),
+	} = options;
 	signal.throwIfAborted();
 	const { child, stop } = spawnNode(binary, args);
 	const addr = await readAddress(child, signal).catch(async (error) => {
@@ -77,7 +81,11 @@ function spawnNode(binary: string, args: readonly string[]) {
 	const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("ORRERY_")));
 	const keyFile = join(dir, "secrets.key");
 	writeFileSync(keyFile, randomBytes(32).toString("base64"), { mode: 0o600 });
-	const child = spawn(binary, ["server", "--http", "127.0.0.1:0", "--data", join(dir, "data"), "--secrets-key-file", keyFile, ...args], { env });
+	const child = spawn(
+		binary,
+		["server", "--http", "127.0.0.1:0", "--data", join(dir, "data"), "--secrets-key-file", keyFile, ...args],
+		{ env },
+	);
 	const exited = new Promise((resolve) => child.once("exit", resolve).once("error", resolve));
 	const destroy = () => {
 		child.kill("SIGKILL");
@@ -100,7 +108,13 @@ function readAddress(child: ChildProcessWithoutNullStreams, signal: AbortSignal)
 	child.stderr.on("data", (chunk) => (log = (log + chunk).slice(-maxLog)));
 	return new Promise<string>((resolve, reject) => {
 		unsubscribe = onAbort(signal, () => reject(signal.reason));
-		child.once("error", (cause) => reject(new Error(`cannot run ${child.spawnfile}: install orrery-bin, add orrery to the PATH, or set ORRERY_BINARY`, { cause })));
+		child.once("error", (cause) =>
+			reject(
+				new Error(`cannot run ${child.spawnfile}: install orrery-bin, add orrery to the PATH, or set ORRERY_BINARY`, {
+					cause,
+				}),
+			),
+		);
 		child.once("close", () => reject(new Error(`the node exited during startup:\n${log}`)));
 		createInterface(child.stdout).on("line", (line) => {
 			const addr = /^node ready at ([^\s,]+)/.exec(line)?.[1];

@@ -42,12 +42,16 @@ export class PendingStep {
 			return undefined;
 		}
 		const outcome = { ...this.identity, ...this.#finished.find(({ error }) => error) };
-		return isMap ? { ...outcome, count: this.count, outcomes: this.#finished.toSorted((a, b) => a.index! - b.index!) } : outcome;
+		return isMap
+			? { ...outcome, count: this.count, outcomes: this.#finished.toSorted((a, b) => a.index! - b.index!) }
+			: outcome;
 	}
 
 	/** Returns the first signal or deadline that ends the step. */
 	nextEnd(): StepEnd | undefined {
-		return earliest(this.waits.flatMap((wait, i) => this.#endsOf(wait, this.identity.kind === "race" ? this.count + i : undefined)));
+		return earliest(
+			this.waits.flatMap((wait, i) => this.#endsOf(wait, this.identity.kind === "race" ? this.count + i : undefined)),
+		);
 	}
 
 	#endsOf({ signal: name, timeout_ms = Infinity }: StepWait, index: number | undefined): StepEnd[] {

@@ -10,7 +10,10 @@ export function isRetryable(failure: Failure, { on = [], except = [] }: Retry): 
 }
 
 /** Returns the delay after the given number of failures, in milliseconds. */
-export function backoffDelay(failures: number, { delays = [], backoff, initial = "1s", max = "10m", multiplier = 2 }: Retry): number {
+export function backoffDelay(
+	failures: number,
+	{ delays = [], backoff, initial = "1s", max = "10m", multiplier = 2 }: Retry,
+): number {
 	if (delays.length > 0) {
 		return toMilliseconds(delays[Math.min(failures, delays.length) - 1]!);
 	}

@@ -18,15 +18,36 @@ import { Simulation } from "./simulation.js";
  * parent, unless it is detached. A cancelled child can clean up. Its parent does not wait for that, but
  * `runHandler` does.
  */
-export function runHandler<Payload, Result>(handler: Handler<Payload, Result>, payload?: Payload, options?: RunHandlerOptions<Payload>): Promise<HandlerRun<Awaited<Result>>>;
+export function runHandler<Payload, Result>(
+	handler: Handler<Payload, Result>,
+	payload?: Payload,
+	options?: RunHandlerOptions<Payload>,
+): Promise<HandlerRun<Awaited<Result>>>;
 /** With `parse`, the payload is the producer's input, and the handler receives the output of `parse`. */
 export function runHandler<Payload, Result>(
 	handler: Handler<Payload, Result>,
 	payload: unknown,
 	options: RunHandlerOptions<Payload> & { parse: Parser<Payload> | undefined },
 ): Promise<HandlerRun<Awaited<Result>>>;
-export async function runHandler<Payload, Result>(handler: Handler<Payload, Result>, payload?: unknown, options: RunHandlerOptions<Payload> = {}): Promise<HandlerRun<Awaited<Result>>> {
-	checkOptions(options, ["job", "steps", "children", "signals", "retry", "cancelAfter", "maxContinuations", "maxReplays", "input", "signal", "parse", "middleware"]);
+export async function runHandler<Payload, Result>(
+	handler: Handler<Payload, Result>,
+	payload?: unknown,
+	options: RunHandlerOptions<Payload> = {},
+): Promise<HandlerRun<Awaited<Result>>> {
+	checkOptions(options, [
+		"job",
+		"steps",
+		"children",
+		"signals",
+		"retry",
+		"cancelAfter",
+		"maxContinuations",
+		"maxReplays",
+		"input",
+		"signal",
+		"parse",
+		"middleware",
+	]);
 	const { signal, signals = [], cancelAfter } = options;
 	const simulation = new Simulation(signals);
 	const job = new SimulatedJob(simulation, handler as Handler, payload, options);

@@ -3,7 +3,15 @@ import { isDeepStrictEqual } from "node:util";
 import { Execution, type Environment } from "../agent/host/execution.js";
 import { compose, type Handler, type Parser } from "../agent/host/handlers.js";
 import { outcomeFromError, StopError, type Outcome, type StopReason } from "../agent/outcomes.js";
-import { pollInterval, type Dispatch, type InputChunk, type Step, type StepAck, type StepOutcome, type StepPoll } from "../agent/protocol.js";
+import {
+	pollInterval,
+	type Dispatch,
+	type InputChunk,
+	type Step,
+	type StepAck,
+	type StepOutcome,
+	type StepPoll,
+} from "../agent/protocol.js";
 import type { Retry } from "../types.js";
 import type { HandlerRun, RecordedChild, RunHandlerOptions } from "./handler-run.js";
 import type { ChildJob } from "./pending-step.js";
@@ -12,11 +20,26 @@ import type { Process, Simulation } from "./simulation.js";
 import { StepStore, type StoreOwner } from "./step-store.js";
 
 /** Grace periods pass in real time, so they are short. */
-const environment: Environment = { now: () => 0, poll() {}, gracePeriods: { sequential: 0, concurrent: 25, replay: 1000 } };
+const environment: Environment = {
+	now: () => 0,
+	poll() {},
+	gracePeriods: { sequential: 0, concurrent: 25, replay: 1000 },
+};
 
 /** Dispatches a job until it finishes, as a cluster would. */
 export class SimulatedJob implements Process, StoreOwner, ChildJob {
-	readonly run: HandlerRun = { outcome: "suspended", logs: [], progress: [], output: [], steps: [], children: [], sleeps: [], continuations: [], replays: 0, elapsed: 0 };
+	readonly run: HandlerRun = {
+		outcome: "suspended",
+		logs: [],
+		progress: [],
+		output: [],
+		steps: [],
+		children: [],
+		sleeps: [],
+		continuations: [],
+		replays: 0,
+		elapsed: 0,
+	};
 	readonly maxAttempts: number;
 	readonly retry: Retry;
 	readonly #id: string;
@@ -64,16 +87,26 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 
 	/** The timeout starts again when the cancellation is delivered. */
 	get #cleanupDeadline(): number {
-		return this.#cancelRequestedAt === undefined ? Infinity : (this.#store.cancelledAt ?? this.#cancelRequestedAt) + this.#cleanupTimeout!;
+		return this.#cancelRequestedAt === undefined
+			? Infinity
+			: (this.#store.cancelledAt ?? this.#cancelRequestedAt) + this.#cleanupTimeout!;
 	}
 
 	dueAt(): number {
-		return this.#waits.length === 0 || this.#wokenByCancellation ? 0 : Math.min(this.#cleanupDeadline, ...this.#waits.map((name) => this.#store.dueAt(name)));
+		return this.#waits.length === 0 || this.#wokenByCancellation
+			? 0
+			: Math.min(this.#cleanupDeadline, ...this.#waits.map((name) => this.#store.dueAt(name)));
 	}
 
 	async resume(): Promise<void> {
 		if (this.#cleanupDeadline <= this.simulation.now) {
-			this.#finish({ outcome: "cancelled", error: { kind: "cleanup_timeout", message: `the handler did not finish its cleanup within ${this.#cleanupTimeout} ms` } });
+			this.#finish({
+				outcome: "cancelled",
+				error: {
+					kind: "cleanup_timeout",
+					message: `the handler did not finish its cleanup within ${this.#cleanupTimeout} ms`,
+				},
+			});
 			return;
 		}
 		this.run.replays = this.#attempts++;
@@ -133,7 +166,14 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 		}
 		const [target, handler] = entry;
 		const { parse } = target as { parse?: Parser };
-		const { type = child.workflow, queue = "default", priority = this.options.job?.priority ?? 0, metadata = {}, tags = [], retry } = child;
+		const {
+			type = child.workflow,
+			queue = "default",
+			priority = this.options.job?.priority ?? 0,
+			metadata = {},
+			tags = [],
+			retry,
+		} = child;
 		const job = { type, queue, priority, metadata, tags, maxAttempts: child.max_attempts, parent: this.#id };
 		const options = { job, retry, parse, children, middleware, maxContinuations, maxReplays };
 		const simulated = new SimulatedJob(this.simulation, handler, child.payload ?? child.input, options, onFinished);
@@ -143,8 +183,13 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 
 	async #runAttempt(): Promise<Outcome | undefined> {
 		const { parse, middleware = [], input = [], job = {} } = this.options;
-		const acknowledge = (step: Step) => execution.handleStepAck(copy({ ...this.#handle(step), name: step.name, seq: step.seq }));
-		const execution: Execution = new Execution({ dispatch: this.#dispatch() }, new Recorder(this.run, input, acknowledge), environment);
+		const acknowledge = (step: Step) =>
+			execution.handleStepAck(copy({ ...this.#handle(step), name: step.name, seq: step.seq }));
+		const execution: Execution = new Execution(
+			{ dispatch: this.#dispatch() },
+			new Recorder(this.run, input, acknowledge),
+			environment,
+		);
 		this.#current = { execution };
 		if (this.#stopReason) {
 			execution.stop(this.#stopReason);
@@ -220,7 +265,10 @@ export class SimulatedJob implements Process, StoreOwner, ChildJob {
 	}
 
 	#outcomeOfCleanup(reported: Outcome | undefined): Outcome | undefined {
-		const endsCancelled = this.#store.isRethrownCancellation(reported?.error) || reported?.outcome === "completed" || this.#continuation !== undefined;
+		const endsCancelled =
+			this.#store.isRethrownCancellation(reported?.error) ||
+			reported?.outcome === "completed" ||
+			this.#continuation !== undefined;
 		if (!endsCancelled && !this.#store.wasCompensating(reported?.error)) {
 			return reported;
 		}

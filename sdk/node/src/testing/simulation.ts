@@ -25,7 +25,9 @@ export class Simulation {
 	readonly #signals: Signal[];
 
 	constructor(signals: NonNullable<RunHandlerOptions["signals"]>) {
-		this.#signals = signals.map(({ name, payload, after = 0 }) => copy({ name, payload, arrivesAt: parseDuration(after) }));
+		this.#signals = signals.map(({ name, payload, after = 0 }) =>
+			copy({ name, payload, arrivesAt: parseDuration(after) }),
+		);
 		this.#signals.sort((a, b) => a.arrivesAt - b.arrivesAt);
 	}
 
@@ -65,7 +67,9 @@ export class Simulation {
 	/** Runs the processes one at a time, until `root` is removed and its descendants have cleaned up, or none can continue. */
 	async run(root: Process): Promise<void> {
 		while (this.#processes.has(root) || [...this.#processes].some((process) => process.isCleaningUp)) {
-			const next = earliest([...this.#processes].map((process) => ({ process, at: Math.max(this.now, process.dueAt()) })));
+			const next = earliest(
+				[...this.#processes].map((process) => ({ process, at: Math.max(this.now, process.dueAt()) })),
+			);
 			if (!next) {
 				return;
 			}
@@ -77,5 +81,8 @@ export class Simulation {
 
 /** Returns the first of the earliest events, or undefined if none ever happens. */
 export function earliest<T extends { at: number }>(events: readonly T[]): T | undefined {
-	return events.reduce<T | undefined>((first, event) => (event.at < (first?.at ?? Infinity) ? event : first), undefined);
+	return events.reduce<T | undefined>(
+		(first, event) => (event.at < (first?.at ?? Infinity) ? event : first),
+		undefined,
+	);
 }

@@ -43,13 +43,20 @@ export class StepStore {
 	/** Returns the fields of a dispatch for a job that was suspended with `waits`. */
 	describe(waits: readonly string[]): Partial<Dispatch> {
 		const { epoch } = this;
-		const retries = [...this.#retries].map(([name, { attempts, dueAt }]) => ({ name, attempts, epoch, remaining_ms: dueAt > this.simulation.now ? reportedBackoff : 0 }));
+		const retries = [...this.#retries].map(([name, { attempts, dueAt }]) => ({
+			name,
+			attempts,
+			epoch,
+			remaining_ms: dueAt > this.simulation.now ? reportedBackoff : 0,
+		}));
 		return { steps: this.history, epoch, retries, waits: waits.filter((name) => !this.#recorded.has(name)) };
 	}
 
 	/** Returns when a step wakes a job that waits for it. */
 	dueAt(name: string): number {
-		return this.#recorded.has(name) ? 0 : (this.#retries.get(name)?.dueAt ?? this.#pending.get(name)?.nextEnd()?.at ?? Infinity);
+		return this.#recorded.has(name)
+			? 0
+			: (this.#retries.get(name)?.dueAt ?? this.#pending.get(name)?.nextEnd()?.at ?? Infinity);
 	}
 
 	/** Handles a message that has a name. */
@@ -78,7 +85,9 @@ export class StepStore {
 		}
 		if (cancel) {
 			this.cancelledAt ??= this.simulation.now;
-			waits.forEach((name) => this.#record({ name, error: { kind: "job_cancelled", message: "the job was cancelled" } }));
+			waits.forEach((name) =>
+				this.#record({ name, error: { kind: "job_cancelled", message: "the job was cancelled" } }),
+			);
 			return;
 		}
 		const end = earliest(waits.flatMap((name) => this.#pending.get(name)?.nextEnd() ?? []));
@@ -113,7 +122,10 @@ export class StepStore {
 	/** Returns the last function or child step that failed after the cancellation. */
 	failedCleanup(): StepOutcome | undefined {
 		const first = this.history.findIndex(isCancellation);
-		return this.history.findLast((step, i) => first >= 0 && i > first && step.error && step.kind !== "sleep" && step.kind !== "wait" && !isCancellation(step));
+		return this.history.findLast(
+			(step, i) =>
+				first >= 0 && i > first && step.error && step.kind !== "sleep" && step.kind !== "wait" && !isCancellation(step),
+		);
 	}
 
 	/** Cancels the unfinished children. */
@@ -126,12 +138,18 @@ export class StepStore {
 	/** The acknowledgment has no deadline, so that even a short sleep suspends the job. */
 	#register(name: string, wait: StepWait): StepAck {
 		if (!this.#pending.has(name)) {
-			this.#pending.set(name, new PendingStep(this.simulation, { name, kind: wait.signal ? "wait" : "sleep", signal: wait.signal }, [wait]));
+			this.#pending.set(
+				name,
+				new PendingStep(this.simulation, { name, kind: wait.signal ? "wait" : "sleep", signal: wait.signal }, [wait]),
+			);
 		}
 		return { pending: true };
 	}
 
-	#fail({ name, attempt = 1, snooze_ms, max_attempts = this.owner.maxAttempts, retry = this.owner.retry }: Step, error: Failure): StepAck {
+	#fail(
+		{ name, attempt = 1, snooze_ms, max_attempts = this.owner.maxAttempts, retry = this.owner.retry }: Step,
+		error: Failure,
+	): StepAck {
 		const failures = (this.#retries.get(name)?.failures ?? 0) + (snooze_ms ? 0 : 1);
 		if (!snooze_ms && (failures >= max_attempts || !isRetryable(error, retry))) {
 			return { outcome: this.#record({ name, kind: "step", error }) };
@@ -152,20 +170,28 @@ export class StepStore {
 				return { outcome: this.#record({ name, child: this.simulation.newID() }) };
 			}
 			const index = step.children.length;
-			const job = this.owner.startChild(child, (outcome) => this.#endIfPending(step.finishChild({ ...outcome, index })));
+			const job = this.owner.startChild(child, (outcome) =>
+				this.#endIfPending(step.finishChild({ ...outcome, index })),
+			);
 			if (!job) {
-				return { reason: `${child.type ?? child.workflow} has no handler; add one to the children option of runHandler` };
+				return {
+					reason: `${child.type ?? child.workflow} has no handler; add one to the children option of runHandler`,
+				};
 			}
 			step.children.push(job);
 		}
-		return kind === "map" && count === 0 ? { outcome: this.#record({ name }) } : { pending: true, created: step.children.length, digest: step.identity.digest };
+		return kind === "map" && count === 0
+			? { outcome: this.#record({ name }) }
+			: { pending: true, created: step.children.length, digest: step.identity.digest };
 	}
 
 	#beginChildStep(identity: RecordedStep, { count, waits = [], timeout_ms }: StepChildren): PendingStep {
 		const step = new PendingStep(this.simulation, identity, waits, count);
 		this.#pending.set(identity.name, step);
 		if (timeout_ms) {
-			this.simulation.after(timeout_ms, () => this.#endIfPending({ ...identity, error: { kind: "timeout", message: "the step timed out" } }));
+			this.simulation.after(timeout_ms, () =>
+				this.#endIfPending({ ...identity, error: { kind: "timeout", message: "the step timed out" } }),
+			);
 		}
 		return step;
 	}

@@ -1,6 +1,19 @@
 // check.sh compiles this file, but never runs it, as both an ES module and a CommonJS module.
 
-import { Agent, child, Client, defineTask, outbox, signal, timer, workflow, type Handler, type HandlerOf, type JobHandle, type Settled } from "orrery";
+import {
+	Agent,
+	child,
+	Client,
+	defineTask,
+	outbox,
+	signal,
+	timer,
+	workflow,
+	type Handler,
+	type HandlerOf,
+	type JobHandle,
+	type Settled,
+} from "orrery";
 import { assertEnqueued, runHandler } from "orrery/testing";
 import { z } from "zod";
 
@@ -33,14 +46,26 @@ export async function accepted(tree: Tree) {
 	});
 	agent.handle(ping, async (job) => {
 		typeOf(await job.step("now", () => new Date())).is<string>(true);
-		typeOf(await job.step("send", async ({ key }) => ({ key, at: new Date() }), { max_attempts: 2 })).is<{ key: string; at: string }>(true);
+		typeOf(await job.step("send", async ({ key }) => ({ key, at: new Date() }), { max_attempts: 2 })).is<{
+			key: string;
+			at: string;
+		}>(true);
 		typeOf(await job.invoke("a", remind, { to: "a" })).is<{ sent: string }>(true);
 		typeOf(await job.invoke<number>("b", "python.task", 1)).is<number>(true);
 		typeOf(await job.map("c", count, ["a"], { settled: true })).is<Settled<number>[]>(true);
 		typeOf(await job.map("d", [child(count, "a"), child(ping), child("t")])).is<[number, null, unknown]>(true);
-		typeOf(await job.race("e", [child(render, tree), child(workflow<number, string>("w"), 1)])).is<{ key: number; value: Buffer | string }>(true);
-		const winner = await job.race("f", { counted: child(count, "a"), approved: signal<boolean>("approve"), late: timer("1d") });
-		typeOf(winner).is<{ key: "counted"; value: number } | { key: "approved"; value: boolean } | { key: "late"; value: null }>(true);
+		typeOf(await job.race("e", [child(render, tree), child(workflow<number, string>("w"), 1)])).is<{
+			key: number;
+			value: Buffer | string;
+		}>(true);
+		const winner = await job.race("f", {
+			counted: child(count, "a"),
+			approved: signal<boolean>("approve"),
+			late: timer("1d"),
+		});
+		typeOf(winner).is<
+			{ key: "counted"; value: number } | { key: "approved"; value: boolean } | { key: "late"; value: null }
+		>(true);
 	});
 	agent.handle(render, ({ payload }) => Buffer.from((payload satisfies Tree).name));
 	agent.handle(remind, (job) => job.continueAsNew({ to: "b" }));

@@ -1,7 +1,15 @@
 import type { Progress } from "../../types.js";
 import type { Reporter } from "../messages.js";
 import type { Chunk } from "../outcomes.js";
-import { encodeAttemptMessage, encodeStep, type AttemptRef, type Dispatch, type Message, type Step, type StepAck } from "../protocol.js";
+import {
+	encodeAttemptMessage,
+	encodeStep,
+	type AttemptRef,
+	type Dispatch,
+	type Message,
+	type Step,
+	type StepAck,
+} from "../protocol.js";
 import { Invocation } from "./invocation.js";
 import { LogBuffer, type LogUsage } from "./log-buffer.js";
 import { JobOutput } from "./streams.js";

@@ -137,7 +137,9 @@ class ActiveCall implements Reporter {
 	}
 
 	async run(runner: Runner, call: Call): Promise<void> {
-		const outcome = await new Promise<Outcome | undefined>((resolve) => this.invocation.start(runner, { call }, resolve));
+		const outcome = await new Promise<Outcome | undefined>((resolve) =>
+			this.invocation.start(runner, { call }, resolve),
+		);
 		if (outcome?.outcome === "completed") {
 			await this.waitForLogSpace();
 		}
@@ -149,7 +151,12 @@ class ActiveCall implements Reporter {
 		}
 		if (!this.#ended) {
 			this.#ended = true;
-			this.sendMessage(encodeReply(this.id, outcome ?? { outcome: "cancelled", error: { kind: "cancelled", message: "the agent is stopping" } }));
+			this.sendMessage(
+				encodeReply(
+					this.id,
+					outcome ?? { outcome: "cancelled", error: { kind: "cancelled", message: "the agent is stopping" } },
+				),
+			);
 		}
 		this.#flush();
 	}
@@ -193,7 +200,11 @@ class ActiveCall implements Reporter {
 	}
 
 	async readInput(): Promise<InputChunk | null> {
-		return this.callInput?.read(this.invocation, (bytes) => this.sendMessage(`{"credit":{"call":${this.id},"bytes":${bytes}}}`)) ?? null;
+		return (
+			this.callInput?.read(this.invocation, (bytes) =>
+				this.sendMessage(`{"credit":{"call":${this.id},"bytes":${bytes}}}`),
+			) ?? null
+		);
 	}
 
 	writeLogLine(level: string, text: string, continued: boolean): void {

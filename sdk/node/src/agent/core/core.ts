@@ -77,18 +77,31 @@ export class Core implements ToCore {
 		const s = (this.#settings = config.settings);
 		const clock = new LeaseClock(config.clockOrigin);
 		const send = (message: string) => this.#sendQueue.send(message);
-		this.application = new Peer(this as ToCore, batched((batch) => config.controlPort.postMessage(batch)));
+		this.application = new Peer(
+			this as ToCore,
+			batched((batch) => config.controlPort.postMessage(batch)),
+		);
 		this.#executor = new Executor(s.slots, new Lease(), () => clock.now(), this.#sendQueue, {
 			requestHeartbeat: () => this.#heartbeats.requestHeartbeat(),
 			workAdded: () => this.#heartbeats.resumeTicks(),
 			stateChanged: () => this.#notifyWaiters(),
-			resultAcked: ({ job, fence }, accepted) => config.callbacks.recorded && this.application.notify("recorded", { job, fence }, accepted),
+			resultAcked: ({ job, fence }, accepted) =>
+				config.callbacks.recorded && this.application.notify("recorded", { job, fence }, accepted),
 			resultDropped: ({ job, fence }) => this.application.notify("dropped", { job, fence }),
 			handlerStuck: (attempt) => this.#handleStuck(attempt),
 			warn: this.#logger.warn,
 		});
-		this.#heartbeats = new Heartbeats(this.#executor, () => this.#sampleGauges(), () => void this.#closeIfUnresponsive(this.#session));
-		this.#calls = new CallRegistry(this.#executor.runners, () => this.#executor.draining, send, () => this.#notifyWaiters());
+		this.#heartbeats = new Heartbeats(
+			this.#executor,
+			() => this.#sampleGauges(),
+			() => void this.#closeIfUnresponsive(this.#session),
+		);
+		this.#calls = new CallRegistry(
+			this.#executor.runners,
+			() => this.#executor.draining,
+			send,
+			() => this.#notifyWaiters(),
+		);
 		this.#enrollment = new Enrollment(s, this.#logger);
 		this.#nodes = new NodeList(s.addrs, async (addr) => (await probeReadiness(addr, this.#enrollment.tls)) === "ready");
 		this.#twin = new Twin(send, (desired) => this.application.request("applyTwin", desired), this.#logger);
@@ -128,7 +141,10 @@ export class Core implements ToCore {
 			this.close();
 		});
 		await this.#waitUntil(() => this.#draining || this.#closing);
-		await this.#waitUntil(() => (this.#executor.empty && this.#calls.idle) || this.#closing, this.#settings.drainTimeout);
+		await this.#waitUntil(
+			() => (this.#executor.empty && this.#calls.idle) || this.#closing,
+			this.#settings.drainTimeout,
+		);
 		await this.#stopHandlers();
 		await this.#sendBye();
 		lifetime.abort();
@@ -169,7 +185,9 @@ export class Core implements ToCore {
 		if (!this.#settings.exitOnStuckHandler) {
 			this.#logger.warn(`${problem}; another agent may run the job at the same time`);
 		} else {
-			void endProcess(`${problem}; ending the process so that the job cannot run twice concurrently. Make the handler observe job.signal, or register it as a module`);
+			void endProcess(
+				`${problem}; ending the process so that the job cannot run twice concurrently. Make the handler observe job.signal, or register it as a module`,
+			);
 		}
 	}
 
@@ -273,7 +291,9 @@ export class Core implements ToCore {
 	async #leaveCluster(): Promise<void> {
 		const exec = this.#executor;
 		const attempts = exec.allAttempts();
-		this.#logger.warn(`the node belongs to a different cluster; discarding ${attempts.length} attempts and results of cluster ${exec.clusterID}`);
+		this.#logger.warn(
+			`the node belongs to a different cluster; discarding ${attempts.length} attempts and results of cluster ${exec.clusterID}`,
+		);
 		exec.revokeAll(attempts);
 		this.#twin.discardDesired();
 		await this.#waitUntil(() => exec.empty);
@@ -297,8 +317,12 @@ export class Core implements ToCore {
 			}
 			// If there are other nodes to try, wait for about a fifth of the lease. A long wait for a
 			// dead node could let the lease expire, and a short wait for a busy node wastes its work.
-			const timeout = this.#nodes.count > 1 ? Math.min(Math.max(this.#executor.lease.length / 5, 3000), 10_000) : 10_000;
-			session = new Session(addr, await dial(addr, timeout, lifetime, { ...(this.#enrollment.tls as ClientOptions), headers }));
+			const timeout =
+				this.#nodes.count > 1 ? Math.min(Math.max(this.#executor.lease.length / 5, 3000), 10_000) : 10_000;
+			session = new Session(
+				addr,
+				await dial(addr, timeout, lifetime, { ...(this.#enrollment.tls as ClientOptions), headers }),
+			);
 		} catch (error) {
 			this.#enrollment.enrolled &&= !(error instanceof RejectedError);
 			return { welcomed: false, reason: error as Error };
@@ -450,8 +474,23 @@ export class Core implements ToCore {
 	#buildHello(): string {
 		const { id, name, group, labels, queues, slots, version } = this.#settings;
 		const { held, outbox } = this.#executor.heldAttempts();
-		const fields = { protocol: 1, id, name, group, labels, capabilities: this.config.capabilities, queues, slots, version };
-		const extra = { sdk: "orrery-node", cluster: this.#executor.clusterID, draining: this.#executor.draining || undefined, trusted_cas: this.#enrollment.trustedClusterCAs() };
+		const fields = {
+			protocol: 1,
+			id,
+			name,
+			group,
+			labels,
+			capabilities: this.config.capabilities,
+			queues,
+			slots,
+			version,
+		};
+		const extra = {
+			sdk: "orrery-node",
+			cluster: this.#executor.clusterID,
+			draining: this.#executor.draining || undefined,
+			trusted_cas: this.#enrollment.trustedClusterCAs(),
+		};
 		const twin = this.config.callbacks.twin ? `,"twin":{"version":${this.#twin.version}}` : "";
 		return `${JSON.stringify({ ...fields, ...extra }).slice(0, -1)}${twin},"held":${encodeAttemptList(held)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.#heartbeats.lastMessageNumber}}`;
 	}

@@ -45,22 +45,36 @@ export class Enrollment {
 	/** Returns the cluster key ID in the name of each trusted CA that belongs to a cluster, if there are any. */
 	trustedClusterCAs(): string[] | undefined {
 		const blocks = [this.tls.ca ?? []].flat().flatMap((pem) => Buffer.from(pem).toString().split("-----"));
-		const ids = blocks.flatMap((block) => /Orrery HTTPS CA (\w{8})/.exec(Buffer.from(block, "base64").toString("latin1"))?.[1] ?? []);
+		const ids = blocks.flatMap(
+			(block) => /Orrery HTTPS CA (\w{8})/.exec(Buffer.from(block, "base64").toString("latin1"))?.[1] ?? [],
+		);
 		return ids.length > 0 ? ids : undefined;
 	}
 
 	/** Returns the bearer token and the namespace for a connection. Throws while approval is pending. */
-	async credentials(addr: string, token: string, lifetime: AbortSignal): Promise<{ token: string; namespace: string | undefined }> {
+	async credentials(
+		addr: string,
+		token: string,
+		lifetime: AbortSignal,
+	): Promise<{ token: string; namespace: string | undefined }> {
 		const s = this.settings;
 		if (!token.startsWith(joinPrefix)) {
 			return { token, namespace: s.namespace };
 		}
 		const [, namespace = "", fingerprint = ""] = token.split(".");
 		if (s.namespace && s.namespace !== namespace) {
-			throw new RejectedError(addr, "invalid_join_token", `the join token is for namespace "${namespace}", not "${s.namespace}"; remove the namespace setting`);
+			throw new RejectedError(
+				addr,
+				"invalid_join_token",
+				`the join token is for namespace "${namespace}", not "${s.namespace}"; remove the namespace setting`,
+			);
 		}
 		if (fingerprint !== "" && !addr.startsWith("https:")) {
-			throw new RejectedError(addr, "invalid_join_token", `the join token pins the cluster's CA, but ${addr} is not encrypted; use an https:// address`);
+			throw new RejectedError(
+				addr,
+				"invalid_join_token",
+				`the join token pins the cluster's CA, but ${addr} is not encrypted; use an https:// address`,
+			);
 		}
 		if (fingerprint !== "" && fingerprint !== this.#fingerprint && !s.tls?.ca) {
 			// Do not check host names, because the CA issues certificates only to the cluster's own nodes.
@@ -73,9 +87,14 @@ export class Enrollment {
 		});
 		if (!this.enrolled) {
 			const body = { join_token: token, agent: s.id, key_hash: sha256(this.#key), ephemeral: !s.keyFile };
-			const { state, key_id } = (await requestJSON(addr, "/v1/enrollments", this.tls, lifetime, body)) as { state: string; key_id: string };
+			const { state, key_id } = (await requestJSON(addr, "/v1/enrollments", this.tls, lifetime, body)) as {
+				state: string;
+				key_id: string;
+			};
 			if (state !== "approved") {
-				throw new Error(`waiting for approval of key ${key_id}; an administrator must run \`orrery agent enrollment approve ${s.id} --namespace ${namespace}\``);
+				throw new Error(
+					`waiting for approval of key ${key_id}; an administrator must run \`orrery agent enrollment approve ${s.id} --namespace ${namespace}\``,
+				);
 			}
 			this.logger.info(`enrolled with key ${key_id} in namespace ${namespace}`);
 			this.enrolled = true;
@@ -122,7 +141,9 @@ async function loadOrCreateKey(path: string | undefined): Promise<string> {
 async function fetchCA(addr: string, fingerprint: string, lifetime: AbortSignal): Promise<string> {
 	let certificates: X509Certificate[];
 	try {
-		const body = (await requestJSON(addr, "/v1/ca", { rejectUnauthorized: false }, lifetime)) as { certificates: string[] };
+		const body = (await requestJSON(addr, "/v1/ca", { rejectUnauthorized: false }, lifetime)) as {
+			certificates: string[];
+		};
 		certificates = body.certificates.map((pem) => new X509Certificate(pem));
 	} catch (cause) {
 		// An unverified server must not be able to stop the agent with a RejectedError.
@@ -130,13 +151,27 @@ async function fetchCA(addr: string, fingerprint: string, lifetime: AbortSignal)
 	}
 	const ca = certificates.find((certificate) => sha256(certificate.raw) === fingerprint);
 	if (!ca) {
-		throw new Error("the node does not have the CA in the join token; if the cluster key was rotated, use a new join token; otherwise another server may be impersonating the node");
+		throw new Error(
+			"the node does not have the CA in the join token; if the cluster key was rotated, use a new join token; otherwise another server may be impersonating the node",
+		);
 	}
 	return ca.toString(); // encode it again, because the received text could contain further certificates
 }
 
-async function requestJSON(addr: string, path: string, tls: ConnectionOptions, lifetime: AbortSignal, body?: object): Promise<unknown> {
-	const { response, text } = await request(addr, path, tls, AbortSignal.any([lifetime, AbortSignal.timeout(requestTimeout)]), body);
+async function requestJSON(
+	addr: string,
+	path: string,
+	tls: ConnectionOptions,
+	lifetime: AbortSignal,
+	body?: object,
+): Promise<unknown> {
+	const { response, text } = await request(
+		addr,
+		path,
+		tls,
+		AbortSignal.any([lifetime, AbortSignal.timeout(requestTimeout)]),
+		body,
+	);
 	if (response.statusCode !== 200) {
 		throw handshakeError(addr, response, text);
 	}

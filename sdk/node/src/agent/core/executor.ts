@@ -163,7 +163,9 @@ export class Executor implements AttemptOwner {
 			//     until a heartbeat acknowledgment renews the lease.
 			//   - It missed its start deadline, but the agent is disconnected and cannot send the
 			//     rejection yet.
-			const i = this.#queue.findIndex((a) => this.lease.valid(a.lease, now) && (this.connected || now <= a.startDeadline));
+			const i = this.#queue.findIndex(
+				(a) => this.lease.valid(a.lease, now) && (this.connected || now <= a.startDeadline),
+			);
 			if (i < 0) {
 				if (this.#queue.length > 0) {
 					this.events.requestHeartbeat();
@@ -190,12 +192,17 @@ export class Executor implements AttemptOwner {
 		noteSecrets(attempt.dispatch);
 		const startBy = attempt.startDeadline < Infinity ? attempt.startDeadline : undefined;
 		const assignment = { dispatch: attempt.dispatch, lease: this.lease.deadline(attempt.lease), startBy };
-		attempt.invocation.start(this.runners.get(attempt.type)!, assignment, (outcome) => this.#handleFinished(attempt, outcome));
+		attempt.invocation.start(this.runners.get(attempt.type)!, assignment, (outcome) =>
+			this.#handleFinished(attempt, outcome),
+		);
 	}
 
 	#handleFinished(attempt: Attempt, outcome: Outcome | undefined): void {
 		if (!outcome && !attempt.revoked && attempt.invocation.startedAt === undefined) {
-			this.reject(attempt, this.now() > attempt.startDeadline ? missedStartDeadline : "the handler could not be started");
+			this.reject(
+				attempt,
+				this.now() > attempt.startDeadline ? missedStartDeadline : "the handler could not be started",
+			);
 		}
 		if (isFailure(outcome)) {
 			const text = hasSecrets(attempt.dispatch) ? `${outcome.error.kind}: ${hiddenMessage}` : outcome.error.message;
@@ -285,7 +292,9 @@ export class Executor implements AttemptOwner {
 		}
 		if (c.drop) {
 			if (!attempt.revoked && attempt.invocation.stopCause && attempt.invocation.runner?.canKill === false) {
-				this.events.warn(`the handler of job ${c.job} (${attempt.type}) has not stopped, so the job must wait; make the handler observe job.signal, or register it as a module`);
+				this.events.warn(
+					`the handler of job ${c.job} (${attempt.type}) has not stopped, so the job must wait; make the handler observe job.signal, or register it as a module`,
+				);
 			}
 			this.revoke(attempt);
 		} else if (attempt.phase !== "ended") {
@@ -412,7 +421,9 @@ export class Executor implements AttemptOwner {
 
 	/** Returns the attempts with unacknowledged results, in the order in which they finished. */
 	unackedResults(): Attempt[] {
-		return this.allAttempts().filter((a) => a.phase === "ended" && !a.revoked).sort((a, b) => a.outboxSeq - b.outboxSeq);
+		return this.allAttempts()
+			.filter((a) => a.phase === "ended" && !a.revoked)
+			.sort((a, b) => a.outboxSeq - b.outboxSeq);
 	}
 
 	/**
@@ -441,7 +452,13 @@ function encodeResultMessage(attempt: Attempt, outcome: Outcome): string {
 	const { startedAt } = attempt.invocation;
 	const micros = startedAt === undefined ? undefined : Math.max(1, Math.round((performance.now() - startedAt) * 1000));
 	const logSeq = attempt.logBuffer.seq || undefined;
-	const fields = { running_us: micros, log_seq: logSeq, output_size: attempt.output.length || undefined, has_children: attempt.hasChildren, ...outcome };
+	const fields = {
+		running_us: micros,
+		log_seq: logSeq,
+		output_size: attempt.output.length || undefined,
+		has_children: attempt.hasChildren,
+		...outcome,
+	};
 	const { result } = outcome;
 	fields.result = undefined;
 	const text = encodeAttemptMessage("result", attempt, fields);

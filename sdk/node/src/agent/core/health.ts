@@ -15,7 +15,10 @@ export async function serveHealth(address: ListenOptions, isReady: () => boolean
 	try {
 		await once(server.listen(address), "listening");
 	} catch (cause) {
-		throw new Error(`cannot serve the agent's readiness check: ${(cause as Error).message}; change healthAddr or ORRERY_AGENT_HEALTH_ADDR`, { cause });
+		throw new Error(
+			`cannot serve the agent's readiness check: ${(cause as Error).message}; change healthAddr or ORRERY_AGENT_HEALTH_ADDR`,
+			{ cause },
+		);
 	}
 	server.on("error", () => {}); // failing to accept a connection must not stop the agent
 	return () => server.close().closeAllConnections();

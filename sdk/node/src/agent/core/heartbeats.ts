@@ -98,7 +98,10 @@ export class Heartbeats {
 	/** Whether the acknowledgment of a heartbeat is overdue. */
 	get ackOverdue(): boolean {
 		const { lease } = this.exec;
-		return lease.oldestUnacked !== undefined && this.exec.now() - lease.oldestUnacked >= Math.max(lease.heartbeatInterval, 1000);
+		return (
+			lease.oldestUnacked !== undefined &&
+			this.exec.now() - lease.oldestUnacked >= Math.max(lease.heartbeatInterval, 1000)
+		);
 	}
 
 	/** Runs the periodic checks, sends a heartbeat if one is due, and schedules the next tick. */
@@ -155,7 +158,11 @@ export class Heartbeats {
 					attempt.logBuffer.resend(Math.max(2 * lease.heartbeatInterval, logResendInterval));
 				}
 				exec.queueLogs(attempt);
-			} else if (attempt.phase === "ended" && exec.connected && now - attempt.sentAt > Math.max(2 * lease.heartbeatInterval, 1000)) {
+			} else if (
+				attempt.phase === "ended" &&
+				exec.connected &&
+				now - attempt.sentAt > Math.max(2 * lease.heartbeatInterval, 1000)
+			) {
 				// Resend the result. The result or its acknowledgment may have been lost in a
 				// leader change. Resending is safe because the cluster deduplicates results.
 				exec.resend(attempt);
@@ -191,10 +198,18 @@ export class Heartbeats {
 	#rejectStuckAttempts(): void {
 		const { exec } = this;
 		const now = exec.now();
-		const stuck = exec.running >= exec.slots ? "all slots have been busy for too long" : exec.outboxFull ? "too many results are waiting to be acknowledged" : "";
+		const stuck =
+			exec.running >= exec.slots
+				? "all slots have been busy for too long"
+				: exec.outboxFull
+					? "too many results are waiting to be acknowledged"
+					: "";
 		if (stuck !== "" && exec.lease.valid(0, now)) {
 			const all = now - exec.lastStartAt >= rejectQueuedAfter;
-			exec.rejectQueued(stuck, (attempt) => (all || now - attempt.receivedAt >= rejectQueuedAfter) && exec.isQueued(attempt));
+			exec.rejectQueued(
+				stuck,
+				(attempt) => (all || now - attempt.receivedAt >= rejectQueuedAfter) && exec.isQueued(attempt),
+			);
 		}
 	}
 
@@ -209,7 +224,9 @@ export class Heartbeats {
 		const gauges = JSON.stringify(this.gauges());
 		this.#reported = { seq, count: this.#keptRunning.length };
 		const keptRunning = this.#reported.count > 0 ? `"kept_running":${encodeAttemptList(this.#keptRunning)},` : "";
-		exec.send(`{"heartbeat":{"seq":${seq},${keptRunning}"held":${encodeAttemptList(held)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.lastMessageNumber},"gauges":${gauges}}}`);
+		exec.send(
+			`{"heartbeat":{"seq":${seq},${keptRunning}"held":${encodeAttemptList(held)},"outbox":${encodeAttemptList(outbox)},"last_dispatch_seq":${this.lastMessageNumber},"gauges":${gauges}}}`,
+		);
 	}
 
 	/** Handles a heartbeat acknowledgment, which renews the lease and may revoke attempts. */
@@ -245,7 +262,11 @@ export class Heartbeats {
 		const { exec } = this;
 		this.recordMessageNumber(w.dispatch_seq);
 		exec.revokeAll(w.drop);
-		const terms = { length: w.lease_ms, margin: w.margin_ms, heartbeat: w.heartbeat_ms || Math.max(w.lease_ms / 3, tickInterval) };
+		const terms = {
+			length: w.lease_ms,
+			margin: w.margin_ms,
+			heartbeat: w.heartbeat_ms || Math.max(w.lease_ms / 3, tickInterval),
+		};
 		if (sent === undefined) {
 			exec.lease.updateTerms(terms);
 			this.requestHeartbeat();

@@ -127,7 +127,10 @@ export class Lease {
 	 * milliseconds, or 0 if it has none.
 	 */
 	expiresAt(jobLease: number): number {
-		return Math.max(grantExpiry(this.#currentGrant, jobLease), this.#previous === noGrant ? -Infinity : grantExpiry(this.#previous, jobLease));
+		return Math.max(
+			grantExpiry(this.#currentGrant, jobLease),
+			this.#previous === noGrant ? -Infinity : grantExpiry(this.#previous, jobLease),
+		);
 	}
 
 	/** Returns the deadlines for a job's handler. It has half of the margin to stop by itself. */

@@ -99,7 +99,10 @@ export class LogBuffer {
 
 	/** Whether there are unsent lines, or a progress update that is due. */
 	get hasUnsent(): boolean {
-		return this.#sentCount < this.#lines.length || (this.#progress !== undefined && performance.now() - this.#progressAt >= progressInterval);
+		return (
+			this.#sentCount < this.#lines.length ||
+			(this.#progress !== undefined && performance.now() - this.#progressAt >= progressInterval)
+		);
 	}
 
 	/**
@@ -197,12 +200,20 @@ export class LogBuffer {
 		const [sent, unsent] = overBudget ? [minAttemptBytes, minAttemptBytes] : [maxUnackedBytes, maxUnsentBytes];
 		const before = this.#bytes;
 		if (this.#bytes - this.#unsentBytes > sent) {
-			const { lines, bytes } = this.#dropMiddleLines(0, this.#sentCount, this.#bytes - this.#unsentBytes - (sent / 4) * 3);
+			const { lines, bytes } = this.#dropMiddleLines(
+				0,
+				this.#sentCount,
+				this.#bytes - this.#unsentBytes - (sent / 4) * 3,
+			);
 			this.#sentCount -= lines;
 			this.#bytes -= bytes;
 		}
 		if (this.#unsentBytes > unsent) {
-			const { bytes } = this.#dropMiddleLines(this.#sentCount, this.#lines.length, this.#unsentBytes - (unsent / 4) * 3);
+			const { bytes } = this.#dropMiddleLines(
+				this.#sentCount,
+				this.#lines.length,
+				this.#unsentBytes - (unsent / 4) * 3,
+			);
 			this.#unsentBytes -= bytes;
 			this.#bytes -= bytes;
 		}

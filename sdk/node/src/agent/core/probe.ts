@@ -17,7 +17,12 @@ const headStart = 250;
  * acknowledged. Switching nodes is pointless without a leader, because no other node could accept
  * the agent. Meanwhile, the current node can still deliver calls.
  */
-export async function waitWhileLeaderless(nodes: NodeList, tls: https.RequestOptions, unresponsive: () => boolean, maxDelay: () => number): Promise<void> {
+export async function waitWhileLeaderless(
+	nodes: NodeList,
+	tls: https.RequestOptions,
+	unresponsive: () => boolean,
+	maxDelay: () => number,
+): Promise<void> {
 	for (let delay = 200; unresponsive() && (await isLeaderless(nodes, tls)); delay = Math.min(2 * delay, maxDelay())) {
 		await sleep(delay * (0.5 + Math.random() / 2), undefined, { ref: false });
 	}

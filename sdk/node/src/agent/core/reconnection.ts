@@ -87,8 +87,12 @@ export class ReconnectBackoff {
 		}
 		let wait: number;
 		if (reason instanceof DuplicateIDError) {
-			wait = Math.min(duplicateIDMinBackoff * 2 ** Math.min(this.#duplicates++, 10), duplicateIDMaxBackoff) * (0.5 + Math.random());
-			this.logger.warn("another process is using this agent's ID, and the two keep disconnecting each other; give each process a unique ID");
+			wait =
+				Math.min(duplicateIDMinBackoff * 2 ** Math.min(this.#duplicates++, 10), duplicateIDMaxBackoff) *
+				(0.5 + Math.random());
+			this.logger.warn(
+				"another process is using this agent's ID, and the two keep disconnecting each other; give each process a unique ID",
+			);
 		} else {
 			const stable = welcomed && duration >= stableSessionDuration;
 			const redirected = reason instanceof TryOtherNodeError;
@@ -107,7 +111,10 @@ export class ReconnectBackoff {
 			// Use decorrelated jitter, so that agents that lost the same node do not reconnect at
 			// the same time (Marc Brooker, "Exponential Backoff And Jitter", AWS Architecture Blog,
 			// 2015).
-			wait = this.#backoff = Math.min(backoffLimit(leaseValid), minBackoff + Math.random() * (3 * this.#backoff - minBackoff));
+			wait = this.#backoff = Math.min(
+				backoffLimit(leaseValid),
+				minBackoff + Math.random() * (3 * this.#backoff - minBackoff),
+			);
 		}
 		this.logger.warn(`not connected to ${addr}: ${reason.message}; retrying in ${Math.ceil(wait)} ms`);
 		await sleep(wait, lifetime).catch(() => undefined); // the caller checks whether the signal was aborted

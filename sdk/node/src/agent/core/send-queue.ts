@@ -26,7 +26,9 @@ class FrameBuilder {
 	 * message.
 	 */
 	full(bytes: number): boolean {
-		return this.messages.length > 0 && (this.size + bytes > targetFrameBytes || this.messages.length >= maxFrameMessages);
+		return (
+			this.messages.length > 0 && (this.size + bytes > targetFrameBytes || this.messages.length >= maxFrameMessages)
+		);
 	}
 
 	/** Adds a message if it fits, and reports whether it did. */
@@ -200,7 +202,10 @@ export class SendQueue {
 		this.#controlSent += n;
 		for (n = 0; n < this.#results.length && this.#results[n]!.after <= this.#controlSent; n++) {
 			const { attempt } = this.#results[n]!;
-			if (!frame.addLines(attempt) || (!attempt.revoked && attempt.result !== undefined && !frame.add(attempt.result))) {
+			if (
+				!frame.addLines(attempt) ||
+				(!attempt.revoked && attempt.result !== undefined && !frame.add(attempt.result))
+			) {
 				break;
 			}
 		}

@@ -47,7 +47,9 @@ export function dial(addr: string, timeout: number, lifetime: AbortSignal, optio
 		};
 		socket.on("error", (cause) => {
 			stopWaiting();
-			reject(new Error(`connect to ${addr}${proxy ? ` through the proxy ${proxy.host}` : ""}: ${cause.message}`, { cause }));
+			reject(
+				new Error(`connect to ${addr}${proxy ? ` through the proxy ${proxy.host}` : ""}: ${cause.message}`, { cause }),
+			);
 		});
 		socket.on("open", () => {
 			stopWaiting();

@@ -57,7 +57,9 @@ export class JobOutput {
 		}
 		if (connection.connected) {
 			this.#credit -= part.size + chunkOverhead;
-			connection.send(`${encodeAttemptMessage("chunk", attempt, { offset: this.#offset, log_seq: attempt.logBuffer.seq }).slice(0, -2)},${part.field}}}`);
+			connection.send(
+				`${encodeAttemptMessage("chunk", attempt, { offset: this.#offset, log_seq: attempt.logBuffer.seq }).slice(0, -2)},${part.field}}}`,
+			);
 		}
 		this.#offset += size;
 	}

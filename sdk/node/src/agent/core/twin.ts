@@ -94,7 +94,7 @@ export class Twin {
 	async #applyPending(): Promise<void> {
 		this.#applying = true;
 		// A message without a version means that the desired state was deleted.
-		for (let twin; (twin = this.#unapplied)?.version; ) {
+		for (let twin; (twin = this.#unapplied)?.version;) {
 			this.#unapplied = undefined;
 			const epoch = this.#epoch;
 			const error = await this.#applyOnce(twin.desired ?? {}, epoch);
@@ -165,7 +165,8 @@ export class Twin {
 	}
 }
 
-const isState = (value: unknown): value is State => typeof value === "object" && value !== null && !Array.isArray(value);
+const isState = (value: unknown): value is State =>
+	typeof value === "object" && value !== null && !Array.isArray(value);
 
 function checkSize(state: State): State {
 	const size = Buffer.byteLength(JSON.stringify(state));

@@ -71,7 +71,9 @@ export class WorkerPool implements Runner {
 			const { lease } = invocation.assignment!;
 			const urgent = lease && (reason === "lease_lost" || reason === "dropped");
 			worker.host.notify("stop", invocation.key, reason, detail);
-			worker.killAfter(Math.min(this.config.settings.stopGrace, urgent ? (lease.killAt - lease.abortAt) / 2 : Infinity));
+			worker.killAfter(
+				Math.min(this.config.settings.stopGrace, urgent ? (lease.killAt - lease.abortAt) / 2 : Infinity),
+			);
 		} else if (this.#queue.includes(invocation)) {
 			this.#queue = this.#queue.filter((other) => other !== invocation);
 			queueMicrotask(() => invocation.finish(undefined)); // the caller may be updating its attempts
@@ -118,7 +120,10 @@ export class WorkerPool implements Runner {
 			this.#assign();
 		});
 		this.#starting.add(worker);
-		this.#workers.set(worker, worker.run().then((error) => this.#handleExit(worker, error)));
+		this.#workers.set(
+			worker,
+			worker.run().then((error) => this.#handleExit(worker, error)),
+		);
 	}
 
 	#handleExit(worker: WorkerProcess, error: Failure): void {
@@ -147,7 +152,9 @@ export class WorkerPool implements Runner {
 		}
 		// Retry only after a reused worker. If a new worker fails, its replacement would probably fail too.
 		if (worker.reused && worker.neverStarted && !invocation.stopCause) {
-			this.logger.warn(`replacing a worker; check for callbacks that an earlier job left behind: ${loggable(error.message)}`);
+			this.logger.warn(
+				`replacing a worker; check for callbacks that an earlier job left behind: ${loggable(error.message)}`,
+			);
 			this.#queue.unshift(invocation);
 			return;
 		}

@@ -6,7 +6,18 @@ import type { Readable, Writable } from "node:stream";
 import { sleep, withTimeout } from "../../timers.js";
 import { entryFile } from "../entry-files.js";
 import type { Logger } from "../logger.js";
-import { watchdogInputFD, workerInputFD, workerOutputFD, type Completion, type CoreConfig, type FromHost, type FromWorker, type ToHost, type ToWatchdog, type WorkerConfig } from "../messages.js";
+import {
+	watchdogInputFD,
+	workerInputFD,
+	workerOutputFD,
+	type Completion,
+	type CoreConfig,
+	type FromHost,
+	type FromWorker,
+	type ToHost,
+	type ToWatchdog,
+	type WorkerConfig,
+} from "../messages.js";
 import { describe, type Failure, type Outcome } from "../outcomes.js";
 import { Peer, type PeerMessage } from "../peer.js";
 import { lineSplitter } from "../worker/lines.js";
@@ -73,8 +84,17 @@ export class WorkerProcess {
 		try {
 			const code = await this.#spawnAndWait();
 			const how = this.signal ? `was killed by ${this.signal}` : `exited with code ${code}`;
-			const why = this.#crash ? `: ${this.#crash.message}` : this.signal === "SIGABRT" || this.signal === "SIGKILL" ? "; it may have run out of memory" : "";
-			return { kind: "worker_crashed", message: `the worker process ${how}${why}`, stack: this.#crash?.stack, exit_code: code ?? undefined };
+			const why = this.#crash
+				? `: ${this.#crash.message}`
+				: this.signal === "SIGABRT" || this.signal === "SIGKILL"
+					? "; it may have run out of memory"
+					: "";
+			return {
+				kind: "worker_crashed",
+				message: `the worker process ${how}${why}`,
+				stack: this.#crash?.stack,
+				exit_code: code ?? undefined,
+			};
 		} catch (error) {
 			return { kind: "worker_crashed", message: `cannot start a worker process: ${describe(error)}` };
 		} finally {
@@ -95,10 +115,15 @@ export class WorkerProcess {
 		const tree = (this.#tree = new ProcessTree(child.pid!, marker));
 		const output = (child.stdio[workerOutputFD] as Readable).on("error", () => {});
 		const outputClosed = new Promise<void>((resolve) => output.on("close", resolve));
-		output.on("data", lineSplitter((batch) => this.#receive(batch)));
+		output.on(
+			"data",
+			lineSplitter((batch) => this.#receive(batch)),
+		);
 		this.#input = (child.stdio[workerInputFD] as Writable).on("error", () => {});
 		this.#watchdogInput = (child.stdio.at(watchdogInputFD) as Writable).on("error", () => {});
-		this.#watchdogInput.write(`${JSON.stringify({ modules, clockOrigin, maxMemory: settings.maxWorkerMemory } satisfies WorkerConfig)}\n`);
+		this.#watchdogInput.write(
+			`${JSON.stringify({ modules, clockOrigin, maxMemory: settings.maxWorkerMemory } satisfies WorkerConfig)}\n`,
+		);
 
 		await once(child, "exit");
 		this.exiting = true;

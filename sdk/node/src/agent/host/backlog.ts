@@ -13,7 +13,9 @@ export class Backlog {
 	async run(bytes: number, operation: () => Promise<void>): Promise<void> {
 		const cost = bytes + operationOverhead;
 		if (this.#bytes + cost > maxBacklogBytes) {
-			throw new BacklogFullError(`more than ${maxBacklogBytes} bytes are waiting to be sent; await each send or checkpoint before you start the next`);
+			throw new BacklogFullError(
+				`more than ${maxBacklogBytes} bytes are waiting to be sent; await each send or checkpoint before you start the next`,
+			);
 		}
 		this.#bytes += cost;
 		try {

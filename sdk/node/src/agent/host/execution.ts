@@ -3,7 +3,15 @@ import { types } from "node:util";
 import { catchRejection } from "../../promises.js";
 import type { Progress } from "../../types.js";
 import type { Assignment, LeaseDeadline, Reporter } from "../messages.js";
-import { encodeChunk, isFailure, JobError, outcomeFromError, StopError, type Outcome, type StopReason } from "../outcomes.js";
+import {
+	encodeChunk,
+	isFailure,
+	JobError,
+	outcomeFromError,
+	StopError,
+	type Outcome,
+	type StopReason,
+} from "../outcomes.js";
 import type { Dispatch, Step, StepAck } from "../protocol.js";
 import { type AttemptContext, type Ending } from "../steps/context.js";
 import { Steps } from "../steps/steps.js";
@@ -187,11 +195,13 @@ export class Execution implements HandlerSink, AttemptContext {
 		if (size > maxCheckpointBytes) {
 			throw new RangeError(`the checkpoint is ${size} bytes; the limit is ${maxCheckpointBytes}`);
 		}
-		await this.#backlog.run(size, () => this.#request(() => this.reporter.checkpoint(Buffer.from(data).toString("base64"))));
+		await this.#backlog.run(size, () =>
+			this.#request(() => this.reporter.checkpoint(Buffer.from(data).toString("base64"))),
+		);
 	}
 
 	async *input(): AsyncGenerator<unknown> {
-		for (let chunk; (chunk = await this.#request(() => this.reporter.readInput())); ) {
+		for (let chunk; (chunk = await this.#request(() => this.reporter.readInput()));) {
 			yield chunk.bytes ? Buffer.from(chunk.bytes, "base64") : chunk.data;
 		}
 	}
@@ -227,7 +237,15 @@ const optionalID = (id: number | string | undefined) => (id === undefined ? unde
 
 /** Returns the job fields that are passed to the handler. */
 function jobDetails({ dispatch, call }: Assignment): JobDetails<unknown> {
-	const d: Dispatch = dispatch ?? { job: "0", fence: "0", queue: "", attempt: 1, max_attempts: 1, created_at_ms: Date.now(), ...call! };
+	const d: Dispatch = dispatch ?? {
+		job: "0",
+		fence: "0",
+		queue: "",
+		attempt: 1,
+		max_attempts: 1,
+		created_at_ms: Date.now(),
+		...call!,
+	};
 	return {
 		id: d.job,
 		fence: d.fence,

@@ -116,5 +116,7 @@ export async function loadModule<Default>(path: string): Promise<Exports<Default
 
 /** Replaces each path in a list of middleware with the module's default export. */
 export function loadMiddleware(list: readonly (Middleware | string)[]): Promise<Middleware[]> {
-	return Promise.all(list.map(async (entry) => (typeof entry === "string" ? (await loadModule<Middleware>(entry)).default : entry)));
+	return Promise.all(
+		list.map(async (entry) => (typeof entry === "string" ? (await loadModule<Middleware>(entry)).default : entry)),
+	);
 }

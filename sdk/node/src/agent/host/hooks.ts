@@ -10,7 +10,12 @@ interface Sentry {
 	flush(): unknown;
 }
 
-const empty = { sentry: undefined as Sentry | undefined, error: new Set<ErrorHook>(), exit: new Set<() => unknown>(), pending: new Set<Promise<unknown>>() };
+const empty = {
+	sentry: undefined as Sentry | undefined,
+	error: new Set<ErrorHook>(),
+	exit: new Set<() => unknown>(),
+	pending: new Set<Promise<unknown>>(),
+};
 
 // The key is global because a bundled agent and its handler modules may load separate copies of the SDK.
 const key = Symbol.for("orrery.hooks");

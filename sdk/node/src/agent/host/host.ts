@@ -48,7 +48,7 @@ export class Host implements ToHost, Environment {
 	}
 
 	poll(): void {
-		for (let entry; !this.#receiving && (entry = receiveMessageOnPort(this.config.port)); ) {
+		for (let entry; !this.#receiving && (entry = receiveMessageOnPort(this.config.port));) {
 			this.receive(entry.message as string);
 		}
 	}
@@ -115,7 +115,8 @@ export class Host implements ToHost, Environment {
 			const { type } = dispatch ?? call!;
 			const execute = () => execution.run(this.handlers.get(type)!);
 			// AsyncLocalStorage slows down every promise, so only a job that can have duplicates pays for it.
-			const run = () => withSentryScope(dispatch?.has_key ? () => withCurrentJob(dispatch.job, type, execute) : execute);
+			const run = () =>
+				withSentryScope(dispatch?.has_key ? () => withCurrentJob(dispatch.job, type, execute) : execute);
 			completion.outcome = await (tracing.hooks?.process(execution.assignment, run) ?? run());
 			completion.stopped = execution.stopCause && true;
 			completion.abandoned = (dispatch && mayAbandonWork(completion.outcome)) || undefined;
@@ -126,7 +127,8 @@ export class Host implements ToHost, Environment {
 	}
 
 	#reporter(key: number): Reporter {
-		const request = (method: keyof Reporter, ...args: unknown[]) => this.core.request("report", key, method, ...args) as Promise<never>;
+		const request = (method: keyof Reporter, ...args: unknown[]) =>
+			this.core.request("report", key, method, ...args) as Promise<never>;
 		return {
 			writeLogLine: (...line) => this.core.notify("report", key, "writeLogLine", ...line),
 			progress: (progress) => this.core.notify("report", key, "progress", progress),
@@ -141,5 +143,11 @@ export class Host implements ToHost, Environment {
 
 /** A suspension waits for its running steps, and an invalid payload never reaches the handler. */
 function mayAbandonWork(outcome: Outcome | undefined): boolean {
-	return outcome !== undefined && outcome.outcome !== "completed" && !outcome.waits && !outcome.replay && outcome.error?.kind !== "bad_payload";
+	return (
+		outcome !== undefined &&
+		outcome.outcome !== "completed" &&
+		!outcome.waits &&
+		!outcome.replay &&
+		outcome.error?.kind !== "bad_payload"
+	);
 }

@@ -12,7 +12,19 @@ import { sleepInCall, stepInCall } from "../steps/call-steps.js";
 import { DetachStep, InvokeStep, MapStep, RaceStep } from "../steps/child-steps.js";
 import { FunctionStep, type StepOwner } from "../steps/function-step.js";
 import type { Operation } from "../steps/open-step.js";
-import type { Cancellable, ChildResult, ChildStepOptions, CleanupOptions, MapOptions, RaceBranches, RaceOptions, StepFunction, StepOptions, WaitOptions, Winner } from "../steps/options.js";
+import type {
+	Cancellable,
+	ChildResult,
+	ChildStepOptions,
+	CleanupOptions,
+	MapOptions,
+	RaceBranches,
+	RaceOptions,
+	StepFunction,
+	StepOptions,
+	WaitOptions,
+	Winner,
+} from "../steps/options.js";
 import type { Steps } from "../steps/steps.js";
 import { sleepStep, waitStep } from "../steps/wait-steps.js";
 import { BacklogFullError } from "./backlog.js";
@@ -181,7 +193,9 @@ export class RunningJob<Payload = unknown> {
 	}
 
 	#start<T>(name: string, create: (owner: StepOwner) => Operation): Promise<T> {
-		return this.isCall ? this.#rejectInCall("wait for signals or have children") : (this.#sink.steps.start(name, create) as Promise<T>);
+		return this.isCall
+			? this.#rejectInCall("wait for signals or have children")
+			: (this.#sink.steps.start(name, create) as Promise<T>);
 	}
 
 	/** Performs a step of a call, which `callHandler` awaits if the handler does not. */
@@ -244,13 +258,21 @@ export class RunningJob<Payload = unknown> {
 	 * Frequent updates are coalesced.
 	 */
 	progress(percent: number, message?: string): void {
-		this.#sink.progress({ percent: Math.min(Math.max(Number(percent) || 0, 0), 100), message: truncateProgress(message) });
+		this.#sink.progress({
+			percent: Math.min(Math.max(Number(percent) || 0, 0), 100),
+			message: truncateProgress(message),
+		});
 	}
 
 	/** Reports progress as a step count. For example, `progressStep(3, 10)` means step 3 of 10. */
 	progressStep(n: number, of: number, message?: string): void {
 		const [step, steps] = [toWireInteger(n), toWireInteger(of)];
-		this.#sink.progress({ step, steps, percent: steps > 0 ? Math.min((step / steps) * 100, 100) : 0, message: truncateProgress(message) });
+		this.#sink.progress({
+			step,
+			steps,
+			percent: steps > 0 ? Math.min((step / steps) * 100, 100) : 0,
+			message: truncateProgress(message),
+		});
 	}
 
 	/**
@@ -328,7 +350,11 @@ export class RunningJob<Payload = unknown> {
 	 *
 	 * @throws {@link ChildError} if the child fails or the step times out.
 	 */
-	invoke<Result, Input = unknown>(name: string, target: ChildTarget<Input, Result>, ...[payload, options]: PayloadArguments<NoInfer<Input>, ChildStepOptions>): Promise<StoredResult<Result>> {
+	invoke<Result, Input = unknown>(
+		name: string,
+		target: ChildTarget<Input, Result>,
+		...[payload, options]: PayloadArguments<NoInfer<Input>, ChildStepOptions>
+	): Promise<StoredResult<Result>> {
 		return this.#start(name, () => new InvokeStep(name, { target, payload }, options));
 	}
 
@@ -339,15 +365,33 @@ export class RunningJob<Payload = unknown> {
 	 * @throws {@link ChildError} if the step times out. Without `settled`, it also throws the first failure
 	 * of a child, after all children have finished.
 	 */
-	map<Result, Input = unknown, IsSettled extends boolean = false>(name: string, target: ChildTarget<Input, Result>, payloads: Iterable<NoInfer<Input>>, options?: MapOptions<IsSettled>): Promise<ChildResult<Child<Result>, IsSettled>[]>;
+	map<Result, Input = unknown, IsSettled extends boolean = false>(
+		name: string,
+		target: ChildTarget<Input, Result>,
+		payloads: Iterable<NoInfer<Input>>,
+		options?: MapOptions<IsSettled>,
+	): Promise<ChildResult<Child<Result>, IsSettled>[]>;
 	/** Runs children with different tasks or options, as in `job.map("both", [child(resize, url), child(scan, url)])`. */
-	map<Children extends readonly Child[] | [], IsSettled extends boolean = false>(name: string, children: Children, options?: MapOptions<IsSettled>): Promise<{ -readonly [I in keyof Children]: ChildResult<Children[I], IsSettled> }>;
-	map(name: string, target: ChildTarget | Child[], payloads?: Iterable<unknown> | MapOptions, options?: MapOptions): Promise<unknown> {
+	map<Children extends readonly Child[] | [], IsSettled extends boolean = false>(
+		name: string,
+		children: Children,
+		options?: MapOptions<IsSettled>,
+	): Promise<{ -readonly [I in keyof Children]: ChildResult<Children[I], IsSettled> }>;
+	map(
+		name: string,
+		target: ChildTarget | Child[],
+		payloads?: Iterable<unknown> | MapOptions,
+		options?: MapOptions,
+	): Promise<unknown> {
 		return this.#start(name, () => {
 			if (Array.isArray(target)) {
 				return new MapStep(name, [...target], payloads as MapOptions);
 			}
-			return new MapStep(name, [...(payloads as Iterable<unknown>)].map((payload) => ({ target, payload })), options);
+			return new MapStep(
+				name,
+				[...(payloads as Iterable<unknown>)].map((payload) => ({ target, payload })),
+				options,
+			);
 		});
 	}
 
@@ -360,12 +404,20 @@ export class RunningJob<Payload = unknown> {
 	 *
 	 * @throws {@link ChildError} if the race has children and all of them fail.
 	 */
-	race<Branches extends RaceBranches>(name: string, branches: Branches, options?: RaceOptions): Promise<Winner<Branches>> {
+	race<Branches extends RaceBranches>(
+		name: string,
+		branches: Branches,
+		options?: RaceOptions,
+	): Promise<Winner<Branches>> {
 		return this.#start(name, () => new RaceStep(name, branches, options));
 	}
 
 	/** Starts an independent job or run exactly once, and resolves with its ID. `options` override the task's defaults. */
-	detach<Result, Input = unknown>(name: string, target: ChildTarget<Input, Result>, ...[payload, options]: PayloadArguments<NoInfer<Input>, JobOptions>): Promise<ID> {
+	detach<Result, Input = unknown>(
+		name: string,
+		target: ChildTarget<Input, Result>,
+		...[payload, options]: PayloadArguments<NoInfer<Input>, JobOptions>
+	): Promise<ID> {
 		return this.#start(name, () => new DetachStep(name, [{ target, payload, options }]));
 	}
 
@@ -506,4 +558,5 @@ export class RunningJob<Payload = unknown> {
 const timeSlice = 1;
 
 /** Truncates a progress message to 1 KiB. */
-const truncateProgress = (message: string | undefined) => (message === undefined ? undefined : truncate(message, 1 << 10));
+const truncateProgress = (message: string | undefined) =>
+	message === undefined ? undefined : truncate(message, 1 << 10);

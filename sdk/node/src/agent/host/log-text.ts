@@ -14,13 +14,19 @@ const keptLines = 1000;
  * time for which one write blocks the event loop.
  */
 export function abridge(text: string | Buffer): string | Buffer {
-	if (text.length < maxTextLines || (text.length <= maxTextLength && text.toString().split("\n", maxTextLines + 2).length <= maxTextLines + 1)) {
+	if (
+		text.length < maxTextLines ||
+		(text.length <= maxTextLength && text.toString().split("\n", maxTextLines + 2).length <= maxTextLines + 1)
+	) {
 		return text;
 	}
 	// Encoding a string replaces a surrogate pair that the cut has split.
-	const lines = (from: number, to?: number) => (typeof text === "string" ? Buffer.from(text.slice(from, to)) : text.subarray(from, to)).toString().split("\n");
+	const lines = (from: number, to?: number) =>
+		(typeof text === "string" ? Buffer.from(text.slice(from, to)) : text.subarray(from, to)).toString().split("\n");
 	const [head, tail] = [lines(0, keptLength).slice(0, keptLines), lines(-keptLength).slice(-keptLines)];
-	return [...head, `… (the middle of this text was dropped; ${Buffer.byteLength(text)} bytes total)`, ...tail].join("\n");
+	return [...head, `… (the middle of this text was dropped; ${Buffer.byteLength(text)} bytes total)`, ...tail].join(
+		"\n",
+	);
 }
 
 /**

@@ -62,7 +62,13 @@ export class LogLineWriter extends Writable {
 				return super.write(this.writable ? (typeof chunk === "object" ? {} : undefined) : "", callback);
 			}
 			const encoding = typeof args[0] === "string" && args[0] !== "" ? (args[0] as BufferEncoding) : this.#encoding;
-			this.#logChunk(typeof chunk !== "string" ? Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength) : encoding === "utf8" ? chunk : Buffer.from(chunk, encoding));
+			this.#logChunk(
+				typeof chunk !== "string"
+					? Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength)
+					: encoding === "utf8"
+						? chunk
+						: Buffer.from(chunk, encoding),
+			);
 			if (this.writableLength < (callback ? maxWaitingWrites : 1)) {
 				return super.write(".", "utf8", callback);
 			}
@@ -102,7 +108,9 @@ export class LogLineWriter extends Writable {
 
 	#logChunk(chunk: string | Buffer): void {
 		const text = abridge(chunk);
-		const lines = (this.#partial + this.#decoder.write(typeof text === "string" ? Buffer.from(text) : text)).split("\n");
+		const lines = (this.#partial + this.#decoder.write(typeof text === "string" ? Buffer.from(text) : text)).split(
+			"\n",
+		);
 		this.#partial = lines.pop()!;
 		for (const line of lines) {
 			this.#emitLine(line.replace(/\r$/, ""), false);
@@ -147,6 +155,8 @@ export class LogLineWriter extends Writable {
 
 	#emitLine(text: string, continued: boolean): void {
 		const all = [...splitLongLine(text)];
-		all.forEach((line, i) => this.sink.writeLogLine(this.level, line.text, line.continued || (continued && i === all.length - 1)));
+		all.forEach((line, i) =>
+			this.sink.writeLogLine(this.level, line.text, line.continued || (continued && i === all.length - 1)),
+		);
 	}
 }

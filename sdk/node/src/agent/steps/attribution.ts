@@ -30,7 +30,9 @@ export class Attribution {
 
 	#findQuoted(text: string): RecordedError | undefined {
 		const whole = this.#delivered.findLast((error) => text.includes(error.message));
-		return whole ?? this.#delivered.findLast((error) => "detail" in error && error.detail && text.includes(error.detail));
+		return (
+			whole ?? this.#delivered.findLast((error) => "detail" in error && error.detail && text.includes(error.detail))
+		);
 	}
 }
 

@@ -10,7 +10,12 @@ import { copyResult, eitherSignal } from "./function-step.js";
 import { parseDuration, type Cancellable, type StepFunction } from "./options.js";
 
 /** Runs a step's function once. `stop` is the call's signal. */
-export async function stepInCall(name: string, fn: StepFunction, options: Cancellable, stop: AbortSignal): Promise<unknown> {
+export async function stepInCall(
+	name: string,
+	fn: StepFunction,
+	options: Cancellable,
+	stop: AbortSignal,
+): Promise<unknown> {
 	const signal = eitherSignal(stop, options.signal);
 	try {
 		signal.throwIfAborted();
@@ -21,7 +26,12 @@ export async function stepInCall(name: string, fn: StepFunction, options: Cancel
 	}
 }
 
-export async function sleepInCall(name: string, duration: Duration, options: Cancellable, stop: AbortSignal): Promise<void> {
+export async function sleepInCall(
+	name: string,
+	duration: Duration,
+	options: Cancellable,
+	stop: AbortSignal,
+): Promise<void> {
 	const ms = Math.min(parseDuration(duration), maxTimerDelay);
 	await stepInCall(name, ({ signal }) => sleep(ms, signal), options, stop);
 }

@@ -54,7 +54,10 @@ export class Channel {
 		let timer: NodeJS.Timeout | undefined;
 		const ack = await new Promise<StepAck | undefined>((settle) => {
 			this.#requests.set(step.name, { step, settle });
-			timer = setInterval(() => (this.#phase === "open" && isCurrent() ? this.write(step) : settle(undefined)), resendInterval);
+			timer = setInterval(
+				() => (this.#phase === "open" && isCurrent() ? this.write(step) : settle(undefined)),
+				resendInterval,
+			);
 			this.write(step);
 		});
 		clearInterval(timer);

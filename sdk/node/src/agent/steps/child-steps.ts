@@ -6,7 +6,15 @@ import { encodeChildren, pageAt } from "./children.js";
 import { checkDigest, digestOf } from "./digest.js";
 import { ChildError, diverged } from "./errors.js";
 import type { Operation, Pause, Send } from "./open-step.js";
-import { parseDuration, parseTimeout, type ChildStepOptions, type MapOptions, type RaceBranches, type RaceOptions, type Settled } from "./options.js";
+import {
+	parseDuration,
+	parseTimeout,
+	type ChildStepOptions,
+	type MapOptions,
+	type RaceBranches,
+	type RaceOptions,
+	type Settled,
+} from "./options.js";
 
 /** Creates a step's children page by page, and checks that a replay passes the same input. */
 abstract class ChildStep implements Operation {
@@ -43,7 +51,14 @@ abstract class ChildStep implements Operation {
 	async advance(send: Send): Promise<Pause> {
 		const count = this.#bodies.length;
 		const offset = this.#created;
-		const children = { kind: this.kind, count, offset, timeout_ms: this.#timeout, waits: this.waits, jobs: pageAt(this.#bodies, offset) };
+		const children = {
+			kind: this.kind,
+			count,
+			offset,
+			timeout_ms: this.#timeout,
+			waits: this.waits,
+			jobs: pageAt(this.#bodies, offset),
+		};
 		const ack = await send({ digest: this.#digest, children });
 		checkDigest(this.name, this.#digest, ack?.digest);
 		this.#created = ack?.created ?? 0;
@@ -101,7 +116,9 @@ export class MapStep extends ChildStep {
 		while (this.#outcomes.length < count) {
 			const ack = await send({ read: { offset: this.#outcomes.length } });
 			if (!ack?.page?.outcomes?.length) {
-				throw new Error(`the cluster returned only ${this.#outcomes.length} of the ${count} results of step "${this.name}"`);
+				throw new Error(
+					`the cluster returned only ${this.#outcomes.length} of the ${count} results of step "${this.name}"`,
+				);
 			}
 			ack.page.outcomes.forEach((child) => this.#outcomes.push(child));
 		}
@@ -119,7 +136,9 @@ export class MapStep extends ChildStep {
 	}
 
 	#settle(child: StepOutcome): Settled<unknown> {
-		return child.error ? { ok: false, error: new ChildError(this.name, child) } : { ok: true, value: super.decode(child) };
+		return child.error
+			? { ok: false, error: new ChildError(this.name, child) }
+			: { ok: true, value: super.decode(child) };
 	}
 }
 
@@ -146,7 +165,9 @@ export class RaceStep extends ChildStep {
 	override async load(outcome: StepOutcome, send: Send): Promise<void> {
 		await super.load(outcome, send);
 		if ((outcome.index ?? 0) >= this.#keys.length) {
-			throw diverged(`the race "${this.name}" no longer has the branch that won it; restore the branch, or retry the job from this step`);
+			throw diverged(
+				`the race "${this.name}" no longer has the branch that won it; restore the branch, or retry the job from this step`,
+			);
 		}
 	}
 
@@ -156,7 +177,9 @@ export class RaceStep extends ChildStep {
 }
 
 function splitBranches(name: string, branches: RaceBranches) {
-	const entries: [string | number, RaceBranch][] = Array.isArray(branches) ? [...branches.entries()] : Object.entries(branches);
+	const entries: [string | number, RaceBranch][] = Array.isArray(branches)
+		? [...branches.entries()]
+		: Object.entries(branches);
 	if (entries.length === 0) {
 		throw new TypeError(`the race "${name}" needs at least one branch`);
 	}
@@ -172,7 +195,9 @@ function splitBranches(name: string, branches: RaceBranches) {
 		} else if ("timer" in branch) {
 			waits.set(key, { timeout_ms: Math.max(1, parseDuration(branch.timer)) });
 		} else {
-			throw new TypeError(`the branch "${key}" of the race "${name}" is invalid; use child(task, payload), signal(name) or timer(duration)`);
+			throw new TypeError(
+				`the branch "${key}" of the race "${name}" is invalid; use child(task, payload), signal(name) or timer(duration)`,
+			);
 		}
 	}
 	return { children, waits };

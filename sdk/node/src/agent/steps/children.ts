@@ -13,7 +13,11 @@ export const maxPayloadBytes = 1 << 20;
 const maxChildBytes = maxPayloadBytes + maxPageBytes;
 
 /** Returns each child as JSON, and the input that the handler passed to it. Rejects if a child is invalid. */
-export async function encodeChildren(step: string, children: Iterable<Child>, shared: JobOptions | undefined): Promise<{ bodies: string[]; inputs: ChildInput[] }> {
+export async function encodeChildren(
+	step: string,
+	children: Iterable<Child>,
+	shared: JobOptions | undefined,
+): Promise<{ bodies: string[]; inputs: ChildInput[] }> {
 	const bodies: string[] = [];
 	const inputs: ChildInput[] = [];
 	for (const child of children) {
@@ -35,13 +39,19 @@ export async function encodeChildren(step: string, children: Iterable<Child>, sh
 	return { bodies, inputs };
 }
 
-async function encodeChild({ target, payload, options }: Child, shared: JobOptions | undefined): Promise<{ body: string; type: string }> {
+async function encodeChild(
+	{ target, payload, options }: Child,
+	shared: JobOptions | undefined,
+): Promise<{ body: string; type: string }> {
 	const task = typeof target === "string" ? defineTask(target) : target;
 	if (!task) {
 		throw new TypeError("it has no task; in a list of children, use child(task, payload)");
 	}
 	if ("workflow" in task) {
-		return { body: encodeData(withTraceparent({ ...shared, ...options, workflow: task.workflow, input: payload }))!, type: `workflow ${task.workflow}` };
+		return {
+			body: encodeData(withTraceparent({ ...shared, ...options, workflow: task.workflow, input: payload }))!,
+			type: `workflow ${task.workflow}`,
+		};
 	}
 	const submission = await task.submission(payload, { ...shared, ...options });
 	return { body: submissionBody(withTraceparent(submission)), type: task.type };

@@ -2,7 +2,9 @@ import { ChildError, JobCancelledError, NoSignalError, type RecordedError } from
 import type { OpenStep, Operation, Placement } from "./open-step.js";
 
 /** Reports whether a function or child has failed, as opposed to a cancellation or a wait's timeout. */
-export const isFailedWork = (error: RecordedError): boolean => error instanceof ChildError || !(error instanceof NoSignalError || error instanceof JobCancelledError || error.kind === "step_cancelled");
+export const isFailedWork = (error: RecordedError): boolean =>
+	error instanceof ChildError ||
+	!(error instanceof NoSignalError || error instanceof JobCancelledError || error.kind === "step_cancelled");
 
 /**
  * Recognizes the steps that may compensate for an error. The agent cannot see `catch` blocks, so it uses the
@@ -26,7 +28,12 @@ export class Compensation {
 	/** Notes that the handler has called a step. */
 	place({ passive }: Operation, shielded: boolean): Placement {
 		this.#calls++;
-		return { position: this.#calls, barrier: passive ? 0 : this.#callsBeforeFailure, shielded, isCleanup: this.cleaningUp };
+		return {
+			position: this.#calls,
+			barrier: passive ? 0 : this.#callsBeforeFailure,
+			shielded,
+			isCleanup: this.cleaningUp,
+		};
 	}
 }
 
@@ -40,8 +47,11 @@ export function heldSteps(steps: readonly OpenStep[]): OpenStep[] {
 export function parkedSteps(steps: readonly OpenStep[]): OpenStep[] {
 	// Parking a function that holds back a shielded step would be a deadlock.
 	const barrier = Math.max(0, ...steps.filter(isShielded).map(({ placement }) => placement.barrier));
-	const holdsShieldedStep = ({ operation, placement }: OpenStep) => operation.kind === "step" && placement.position <= barrier;
-	return steps.filter((step) => step.phase !== "waiting" && !step.operation.passive && !isShielded(step) && !holdsShieldedStep(step));
+	const holdsShieldedStep = ({ operation, placement }: OpenStep) =>
+		operation.kind === "step" && placement.position <= barrier;
+	return steps.filter(
+		(step) => step.phase !== "waiting" && !step.operation.passive && !isShielded(step) && !holdsShieldedStep(step),
+	);
 }
 
 export const isShielded = ({ placement }: OpenStep): boolean => placement.shielded;

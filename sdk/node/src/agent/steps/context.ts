@@ -30,14 +30,22 @@ export interface AttemptContext {
 }
 
 /** Suspends the job until one of the steps in `waits` is due, or dispatches it again immediately. */
-export const suspended = (until: { waits: string[]; shielded?: boolean } | { replay: true }): Ending => ({ outcome: { outcome: "snoozed", ...until }, error: new StopError("suspended") });
+export const suspended = (until: { waits: string[]; shielded?: boolean } | { replay: true }): Ending => ({
+	outcome: { outcome: "snoozed", ...until },
+	error: new StopError("suspended"),
+});
 
 export const stopped = (cause: StopError): Ending => ({ outcome: outcomeFromError(cause, cause), error: cause });
 
 /** Fails the job permanently. */
 export function failed(cause: unknown, step?: string): Ending {
-	const error = cause instanceof JobError && cause.permanent ? cause : new JobError(describe(cause), { permanent: true });
+	const error =
+		cause instanceof JobError && cause.permanent ? cause : new JobError(describe(cause), { permanent: true });
 	return { outcome: { outcome: "failed", error: { ...outcomeFromError(error, undefined)!.error!, step } }, error };
 }
 
-export const rejected = (reason: string, step?: string): Ending => failed(step ? `step "${step}" was not recorded: ${reason}` : `the cluster rejected the handler's request: ${reason}`, step);
+export const rejected = (reason: string, step?: string): Ending =>
+	failed(
+		step ? `step "${step}" was not recorded: ${reason}` : `the cluster rejected the handler's request: ${reason}`,
+		step,
+	);

@@ -19,15 +19,22 @@ export interface ChildInput {
 export function digestOf(children: readonly ChildInput[], shape: Record<string, unknown>): string {
 	const payloads = children.map(({ payload }) => payload);
 	const allFields = new Set(payloads.filter(isObject).flatMap(Object.keys));
-	const fields = [...allFields].filter((field) => plainField.test(field)).sort().slice(0, maxFields);
+	const fields = [...allFields]
+		.filter((field) => plainField.test(field))
+		.sort()
+		.slice(0, maxFields);
 	const parts: Record<string, unknown> = { ...shape, type: children.map(({ type }) => type) };
 	for (const field of fields) {
-		parts[`.${field}`] = payloads.map((payload) => (isObject(payload) && Object.hasOwn(payload, field) ? [payload[field]] : []));
+		parts[`.${field}`] = payloads.map((payload) =>
+			isObject(payload) && Object.hasOwn(payload, field) ? [payload[field]] : [],
+		);
 	}
 	if (allFields.size > fields.length || !payloads.every(isObject)) {
 		parts.payload = payloads.map((payload) => (isObject(payload) ? omit(payload, fields) : payload));
 	}
-	return Object.entries(parts).map(([name, value]) => `${name}=${hash(value)}`).join();
+	return Object.entries(parts)
+		.map(([name, value]) => `${name}=${hash(value)}`)
+		.join();
 }
 
 /** Throws if a step's input has changed. An empty recorded digest matches any input. */
@@ -40,12 +47,16 @@ export function checkDigest(step: string, digest: string, recorded: string | und
 	const changed = now.find((pair) => !before.includes(pair)) ?? before.find((pair) => !now.includes(pair)) ?? "";
 	const name = changed.split("=")[0]!;
 	const what = name.startsWith(".") ? `the field "${name.slice(1)}"` : `the ${name}`;
-	throw diverged(`the input of step "${step}" differs from an earlier attempt in ${what}; compute the value in a step, so that every replay passes the same one`);
+	throw diverged(
+		`the input of step "${step}" differs from an earlier attempt in ${what}; compute the value in a step, so that every replay passes the same one`,
+	);
 }
 
-const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null && !Array.isArray(value);
+const isObject = (value: unknown): value is Record<string, unknown> =>
+	typeof value === "object" && value !== null && !Array.isArray(value);
 
-const omit = (object: object, fields: string[]) => Object.fromEntries(Object.entries(object).filter(([field]) => !fields.includes(field)));
+const omit = (object: object, fields: string[]) =>
+	Object.fromEntries(Object.entries(object).filter(([field]) => !fields.includes(field)));
 
 const hash = (value: unknown) => createHash("sha256").update(JSON.stringify(value, sortKeys)).digest("hex").slice(0, 8);
 

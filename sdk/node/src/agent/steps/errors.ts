@@ -22,7 +22,12 @@ export class StepError extends JobError {
 		readonly step: string,
 		failure: Failure,
 	) {
-		super(`step "${step}" failed: ${failure.message}`, { kind: failure.kind, permanent: true, exitCode: failure.exit_code, httpStatus: failure.http_status });
+		super(`step "${step}" failed: ${failure.message}`, {
+			kind: failure.kind,
+			permanent: true,
+			exitCode: failure.exit_code,
+			httpStatus: failure.http_status,
+		});
 		this.detail = failure.message;
 	}
 }
@@ -85,7 +90,8 @@ export class ChildError extends Error {
 
 export type RecordedError = StepError | NoSignalError | JobCancelledError | ChildError;
 
-export const isRecordedError = (error: unknown): error is RecordedError => [StepError, NoSignalError, JobCancelledError, ChildError].some((type) => error instanceof type);
+export const isRecordedError = (error: unknown): error is RecordedError =>
+	[StepError, NoSignalError, JobCancelledError, ChildError].some((type) => error instanceof type);
 
 /** Returns how a step was cancelled, if it was. A child's cancellation is an ordinary failure of its parent's step. */
 export function cancellationOf({ error, child }: StepOutcome): "step_cancelled" | "job_cancelled" | undefined {

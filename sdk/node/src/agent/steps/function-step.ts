@@ -41,7 +41,10 @@ export class FunctionStep implements Operation {
 		const { max_attempts, retry, signal } = options;
 		const earlier = owner.dispatch.retries?.find((step) => step.name === name);
 		this.cancel = signal;
-		this.firstPause = earlier && { phase: "backoff", ms: owner.startedAt + (earlier.remaining_ms ?? 0) - performance.now() };
+		this.firstPause = earlier && {
+			phase: "backoff",
+			ms: owner.startedAt + (earlier.remaining_ms ?? 0) - performance.now(),
+		};
 		this.#policy = { max_attempts, retry: retry && JSON.parse(requestBody("RetryPolicy", retry)) };
 		this.#epoch = (earlier ?? owner.dispatch).epoch ?? 0;
 		this.#attempt = earlier?.attempts ?? 0;
@@ -51,7 +54,8 @@ export class FunctionStep implements Operation {
 		this.#attempt++;
 		const startedAt = performance.now();
 		const report = await this.#call();
-		const ack = report && (await send({ ...report, attempt: this.#attempt, run_ms: Math.round(performance.now() - startedAt) }));
+		const ack =
+			report && (await send({ ...report, attempt: this.#attempt, run_ms: Math.round(performance.now() - startedAt) }));
 		return ack?.pending ? { phase: "backoff", ms: ack.remaining_ms ?? 0 } : { phase: "ready" };
 	}
 
@@ -66,7 +70,9 @@ export class FunctionStep implements Operation {
 	async #call(): Promise<Partial<Step> | undefined> {
 		let value: unknown;
 		try {
-			value = await withoutSteps(this.owner.context.token, `step "${this.name}"`, () => this.fn.call(undefined, this.#argument()));
+			value = await withoutSteps(this.owner.context.token, `step "${this.name}"`, () =>
+				this.fn.call(undefined, this.#argument()),
+			);
 		} catch (error) {
 			return this.#describeFailure(error);
 		}
@@ -90,12 +96,16 @@ export class FunctionStep implements Operation {
 
 	#argument(): StepContext {
 		const { dispatch, context } = this.owner;
-		const key = createHash("sha256").update(`${dispatch.job}/${dispatch.created_at_ms}/${this.#epoch}/${this.name}`).digest("hex").slice(0, 32);
+		const key = createHash("sha256")
+			.update(`${dispatch.job}/${dispatch.created_at_ms}/${this.#epoch}/${this.name}`)
+			.digest("hex")
+			.slice(0, 32);
 		return { key, attempt: this.#attempt, signal: eitherSignal(context.signal, this.cancel) };
 	}
 }
 
-export const eitherSignal = (stop: AbortSignal, cancel: AbortSignal | undefined): AbortSignal => (cancel ? AbortSignal.any([stop, cancel]) : stop);
+export const eitherSignal = (stop: AbortSignal, cancel: AbortSignal | undefined): AbortSignal =>
+	cancel ? AbortSignal.any([stop, cancel]) : stop;
 
 function checkArguments(name: string, fn: StepFunction, options: StepOptions): void {
 	if (typeof fn !== "function") {
@@ -114,7 +124,10 @@ export function copyResult(name: string, value: unknown): unknown {
 	try {
 		return JSON.parse(toJSON(value, maxResultBytes) ?? "null");
 	} catch (error) {
-		const problem = error instanceof TooLargeError ? `${error.message}; store it elsewhere and return a reference` : `cannot be recorded: ${describe(error)}`;
+		const problem =
+			error instanceof TooLargeError
+				? `${error.message}; store it elsewhere and return a reference`
+				: `cannot be recorded: ${describe(error)}`;
 		throw new TypeError(`the result of step "${name}" ${problem}`);
 	}
 }

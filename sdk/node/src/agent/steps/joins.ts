@@ -10,7 +10,8 @@ import type { OpenStep } from "./open-step.js";
 const maxDelayingSteps = 25;
 const maxNamedSteps = 5;
 
-const isJoinedWork = ({ operation, origin }: OpenStep) => !operation.passive && origin !== undefined && origin.joined && origin.awaited;
+const isJoinedWork = ({ operation, origin }: OpenStep) =>
+	!operation.passive && origin !== undefined && origin.joined && origin.awaited;
 
 /** Reports whether a failure must wait for a step. A handler that passes a signal wants to cancel the step instead. */
 const delaysFailures = (step: OpenStep) => isJoinedWork(step) && !step.operation.cancel;
@@ -84,7 +85,9 @@ export class Joins {
 
 	/** Returns an error if the handler has missed the work of a branch. `open` holds the steps that it has abandoned. */
 	lateStepsError(open: Iterable<OpenStep>): JobError | undefined {
-		const abandoned = this.#mayHaveRejected ? [...open].filter((step) => isJoinedWork(step) && !step.placement.isCleanup) : [];
+		const abandoned = this.#mayHaveRejected
+			? [...open].filter((step) => isJoinedWork(step) && !step.placement.isCleanup)
+			: [];
 		const names = [...this.#lateSteps, ...abandoned.map(({ name }) => name)].slice(0, maxNamedSteps);
 		if (names.length === 0) {
 			return undefined;

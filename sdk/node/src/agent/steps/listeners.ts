@@ -21,7 +21,8 @@ interface Reaction {
 const calledResolvers = new WeakSet<object>();
 
 /** Reports whether the engine created a callback to settle a promise. */
-const isResolver = (callback: Callback) => typeof callback === "function" && callback.name === "" && String(callback).endsWith("{ [native code] }");
+const isResolver = (callback: Callback) =>
+	typeof callback === "function" && callback.name === "" && String(callback).endsWith("{ [native code] }");
 
 /** Tracks the code that waits for a promise. */
 export class Listeners {
@@ -51,7 +52,11 @@ export class Listeners {
 
 	/** Whether the promise is used only in races that are already decided. Using it again reverts this. */
 	get abandoned(): boolean {
-		return this.#awaits === 0 && this.#reactions.some(isLost) && this.#reactions.every((reaction) => isLost(reaction) || ignoresValue(reaction));
+		return (
+			this.#awaits === 0 &&
+			this.#reactions.some(isLost) &&
+			this.#reactions.every((reaction) => isLost(reaction) || ignoresValue(reaction))
+		);
 	}
 
 	/**
@@ -74,7 +79,9 @@ export class Listeners {
 		);
 		return Object.defineProperties(promise, {
 			constructor: { get: () => this.#readConstructor() },
-			then: { value: (onFulfilled: Callback, onRejected: Callback) => this.#then(promise, { onFulfilled, onRejected }) },
+			then: {
+				value: (onFulfilled: Callback, onRejected: Callback) => this.#then(promise, { onFulfilled, onRejected }),
+			},
 		});
 	}
 

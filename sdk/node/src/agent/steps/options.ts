@@ -77,7 +77,8 @@ export interface CleanupOptions {
 export type Settled<Result> = { ok: true; value: Result } | { ok: false; error: ChildError };
 
 /** The value that a parent receives from the child `C`. */
-export type ChildResult<C, IsSettled extends boolean = false> = C extends Child<infer R> ? (IsSettled extends true ? Settled<StoredResult<R>> : StoredResult<R>) : never;
+export type ChildResult<C, IsSettled extends boolean = false> =
+	C extends Child<infer R> ? (IsSettled extends true ? Settled<StoredResult<R>> : StoredResult<R>) : never;
 
 /** The branches of `job.race`, by name or by position. */
 export type RaceBranches = Readonly<Record<string, RaceBranch>> | readonly RaceBranch[];
@@ -87,15 +88,20 @@ type BranchValue<B> = B extends Child ? ChildResult<B> : B extends SignalBranch<
 /** The branch that won a race. `value` is a child's result, a signal's payload, or null for a timer. Checking a named `key` narrows it. */
 export type Winner<Branches> = Branches extends readonly (infer B)[]
 	? { key: number; value: BranchValue<B> }
-	: { [Key in keyof Branches]-?: { key: Key extends number ? `${Key}` : Key; value: BranchValue<Branches[Key]> } }[keyof Branches];
+	: {
+			[Key in keyof Branches]-?: { key: Key extends number ? `${Key}` : Key; value: BranchValue<Branches[Key]> };
+		}[keyof Branches];
 
 /** Converts a duration to whole milliseconds, or throws TypeError. */
 export function parseDuration(duration: Duration): number {
 	if (typeof duration === "string" ? !/^(\d+(\.\d+)?(ms|[smhd]))+$/.test(duration) : !Number.isFinite(duration)) {
-		throw new TypeError(`invalid duration "${truncate(duration, 100)}": use a number of milliseconds or a string such as "90s", "1h30m" or "7d"`);
+		throw new TypeError(
+			`invalid duration "${truncate(duration, 100)}": use a number of milliseconds or a string such as "90s", "1h30m" or "7d"`,
+		);
 	}
 	return toWireInteger(toMilliseconds(duration));
 }
 
 /** Like `parseDuration`, but never returns 0, which means no limit in the protocol. */
-export const parseTimeout = (timeout: Duration | undefined): number | undefined => (timeout === undefined ? undefined : Math.max(1, parseDuration(timeout)));
+export const parseTimeout = (timeout: Duration | undefined): number | undefined =>
+	timeout === undefined ? undefined : Math.max(1, parseDuration(timeout));

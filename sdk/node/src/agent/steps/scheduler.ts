@@ -91,7 +91,10 @@ export class Scheduler {
 	/** Whether the handler has called `continueAsNew`, and can start no more steps. */
 	get isContinuing(): boolean {
 		const state = this.#state;
-		return state.phase === "unwinding" || (state.phase === "returned" && state.continuation !== undefined && !this.acceptsSteps);
+		return (
+			state.phase === "unwinding" ||
+			(state.phase === "returned" && state.continuation !== undefined && !this.acceptsSteps)
+		);
 	}
 
 	openSteps(): Iterable<OpenStep> {
@@ -140,7 +143,8 @@ export class Scheduler {
 
 	/** Resolves when the step can continue, or has received its outcome. */
 	async pause(step: OpenStep, pause: Pause): Promise<void> {
-		const mayBlockHandler = pause.phase === "ready" ? this.#cancelling || this.#mayDiverge(step) : pause.phase !== "ended";
+		const mayBlockHandler =
+			pause.phase === "ready" ? this.#cancelling || this.#mayDiverge(step) : pause.phase !== "ended";
 		if (mayBlockHandler && !step.callers) {
 			step.callers = await inspectCallers();
 		}
@@ -299,7 +303,11 @@ export class Scheduler {
 			return;
 		}
 		const now = performance.now();
-		this.#state = { phase: "unwinding", request: continuation.request, until: now + Math.min(unwindTimeout, (this.context.timeoutAt - now) / 2) };
+		this.#state = {
+			phase: "unwinding",
+			request: continuation.request,
+			until: now + Math.min(unwindTimeout, (this.context.timeoutAt - now) / 2),
+		};
 		continuation.resume();
 		this.wake();
 	}
@@ -308,7 +316,10 @@ export class Scheduler {
 	#checkBranches({ outcome, error }: Ending): Ending | undefined {
 		const late = outcome && !this.context.stopCause ? this.joins.lateStepsError(this.openSteps()) : undefined;
 		if (late && outcome?.error) {
-			return { outcome: { ...outcome, error: { ...outcome.error, message: `${outcome.error.message}\n${late.message}` } }, error };
+			return {
+				outcome: { ...outcome, error: { ...outcome.error, message: `${outcome.error.message}\n${late.message}` } },
+				error,
+			};
 		}
 		return late && failed(late);
 	}
@@ -323,7 +334,9 @@ export class Scheduler {
 
 	/** Returns the open steps that the attempt still has to work on. */
 	#liveSteps(): OpenStep[] {
-		return [...this.#open.values()].filter((step) => step.cancelled || (this.phase === "returned" ? this.#outlivesHandler(step) : !step.dormant));
+		return [...this.#open.values()].filter(
+			(step) => step.cancelled || (this.phase === "returned" ? this.#outlivesHandler(step) : !step.dormant),
+		);
 	}
 
 	#outlivesHandler(step: OpenStep): boolean {

@@ -28,7 +28,10 @@ export class SignalGuard {
 	#check(signal: string): void {
 		const loser = this.#lost.get(signal);
 		if (loser !== undefined) {
-			throw new JobError(`the wait "${loser}" received the signal "${signal}" after it had lost a race, so a later wait would miss the signal; use job.race, which cancels the losers`, { permanent: true });
+			throw new JobError(
+				`the wait "${loser}" received the signal "${signal}" after it had lost a race, so a later wait would miss the signal; use job.race, which cancels the losers`,
+				{ permanent: true },
+			);
 		}
 	}
 }

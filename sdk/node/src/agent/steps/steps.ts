@@ -8,7 +8,14 @@ import { inspectCallers } from "./callers.js";
 import { maxPayloadBytes } from "./children.js";
 import { isFailedWork } from "./compensation.js";
 import { failed, type AttemptContext, type Ending } from "./context.js";
-import { cancellationOf, cancelledByHandler, diverged, JobCancelledError, StepError, type RecordedError } from "./errors.js";
+import {
+	cancellationOf,
+	cancelledByHandler,
+	diverged,
+	JobCancelledError,
+	StepError,
+	type RecordedError,
+} from "./errors.js";
 import type { StepOwner } from "./function-step.js";
 import { Listeners } from "./listeners.js";
 import { OpenStep, type Operation, type Pause, type Send } from "./open-step.js";
@@ -42,24 +49,28 @@ export class Steps implements StepOwner {
 
 	/** Starts or replays a step. `create` validates the handler's arguments. */
 	start(name: string, create: (owner: StepOwner) => Operation): Promise<unknown> {
-		return this.#admit(`step "${truncate(name, 200)}"`, () => {
-			this.#claim(name);
-			const operation = create(this);
-			const listeners = new Listeners(() => {
-				this.unawaited.delete(promise);
-				this.scheduler.wake();
-			});
-			const placement = this.scheduler.compensation.place(operation, isInShield(this.context.token));
-			const step = new OpenStep(name, operation, listeners, placement);
-			this.#signalGuard.begin(name, operation.signals ?? []);
-			this.scheduler.joins.noteCall();
-			this.scheduler.add(step);
-			const promise: Promise<unknown> = listeners.observe(this.#run(step));
-			if (operation.kind !== "sleep" && operation.kind !== "wait") {
-				this.unawaited.add(promise);
-			}
-			return promise;
-		}, truncate(name, 200));
+		return this.#admit(
+			`step "${truncate(name, 200)}"`,
+			() => {
+				this.#claim(name);
+				const operation = create(this);
+				const listeners = new Listeners(() => {
+					this.unawaited.delete(promise);
+					this.scheduler.wake();
+				});
+				const placement = this.scheduler.compensation.place(operation, isInShield(this.context.token));
+				const step = new OpenStep(name, operation, listeners, placement);
+				this.#signalGuard.begin(name, operation.signals ?? []);
+				this.scheduler.joins.noteCall();
+				this.scheduler.add(step);
+				const promise: Promise<unknown> = listeners.observe(this.#run(step));
+				if (operation.kind !== "sleep" && operation.kind !== "wait") {
+					this.unawaited.add(promise);
+				}
+				return promise;
+			},
+			truncate(name, 200),
+		);
 	}
 
 	allowCleanup(options: CleanupOptions): Promise<void> {
@@ -122,7 +133,8 @@ export class Steps implements StepOwner {
 			return mayIgnore(() => new Promise((_, reject) => setImmediate(reject, error)));
 		}
 		if (this.scheduler.isContinuing) {
-			const advice = "write `return job.continueAsNew(...)` after all branches and outside the `try` block, or use `catch` if the step is only for errors and cancellation";
+			const advice =
+				"write `return job.continueAsNew(...)` after all branches and outside the `try` block, or use `catch` if the step is only for errors and cancellation";
 			this.scheduler.end(failed(`${what} cannot run after continueAsNew; ${advice}`, step));
 		}
 		if (this.scheduler.phase === "returned" && !this.scheduler.acceptsSteps) {
@@ -141,7 +153,9 @@ export class Steps implements StepOwner {
 			throw new TypeError(`the step name "${truncate(name, 100)}" must be a string of 1 to 200 bytes of valid UTF-8`);
 		}
 		if (this.#usedNames.has(name)) {
-			throw new Error(`the name "${name}" is used twice; give each step, sleep and wait its own name, and in a loop add an index`);
+			throw new Error(
+				`the name "${name}" is used twice; give each step, sleep and wait its own name, and in a loop add an index`,
+			);
 		}
 		this.#usedNames.add(name);
 	}
@@ -236,13 +250,16 @@ async function lostSignal({ outcome, callers, listeners, operation }: OpenStep):
 	return awaited ? undefined : operation.signals![0];
 }
 
-const describeKind = (kind: string, signal: string | undefined) => (kind === "wait" ? `"wait" for the signal "${signal}"` : `"${kind}"`);
+const describeKind = (kind: string, signal: string | undefined) =>
+	kind === "wait" ? `"wait" for the signal "${signal}"` : `"${kind}"`;
 
 function checkKind({ name, operation }: OpenStep, { kind, signal }: StepOutcome): void {
 	const current = describeKind(operation.kind, operation.signals?.[0]);
 	const recorded = kind ? describeKind(kind, signal) : current;
 	if (recorded !== current) {
-		throw diverged(`step "${name}" was recorded as ${recorded}, but is now ${current}; give the step a new name, or pin jobs to the handler's version`);
+		throw diverged(
+			`step "${name}" was recorded as ${recorded}, but is now ${current}; give the step a new name, or pin jobs to the handler's version`,
+		);
 	}
 }
 
@@ -259,7 +276,9 @@ function encodeContinuation(payload: unknown): Step["continue"] {
 		if (Buffer.byteLength(data) > maxPayloadBytes) {
 			throw new RangeError(`it is larger than the limit of ${maxPayloadBytes} bytes`);
 		}
-		return typeof data === "string" ? { payload: JSON.parse(data) } : { payload_bytes: Buffer.from(data).toString("base64") };
+		return typeof data === "string"
+			? { payload: JSON.parse(data) }
+			: { payload_bytes: Buffer.from(data).toString("base64") };
 	} catch (error) {
 		throw new TypeError(`the payload of continueAsNew is invalid: ${describe(error)}`);
 	}

@@ -19,7 +19,8 @@ const maxUnsuspendedWait = 1000;
 
 const isInBranch = ({ callers }: OpenStep) => callers !== undefined && (callers.combined || !callers.awaited);
 
-const isAwaitedChild = ({ callers, operation }: OpenStep) => callers?.awaited && operation.kind !== "step" && !operation.needsPoll;
+const isAwaitedChild = ({ callers, operation }: OpenStep) =>
+	callers?.awaited && operation.kind !== "step" && !operation.needsPoll;
 
 /**
  * Decides when a handler is blocked. The agent cannot see work outside steps, so it waits until the handler

@@ -9,7 +9,14 @@ import { parseDuration, parseTimeout, type Cancellable, type WaitOptions } from 
 export function sleepStep(duration: Duration, options: Cancellable): Operation {
 	checkOptions(options, ["signal"]);
 	const wait = { timeout_ms: parseDuration(duration) };
-	return { kind: "sleep", needsPoll: true, passive: true, cancel: options.signal, advance: (send) => register(wait, send), decode() {} };
+	return {
+		kind: "sleep",
+		needsPoll: true,
+		passive: true,
+		cancel: options.signal,
+		advance: (send) => register(wait, send),
+		decode() {},
+	};
 }
 
 export function waitStep(name: string, signalName: string, options: WaitOptions): Operation {

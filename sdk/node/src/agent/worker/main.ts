@@ -23,7 +23,11 @@ async function main(): Promise<void> {
 	const { port1: port, port2 } = new MessageChannel();
 	const sharedLease = new SharedLease();
 	const gate = new StartGate();
-	const watchdog = startThread("worker/watchdog", { port: port2, cells: sharedLease.cells, gateCell: gate.cell } satisfies WatchdogConfig, [port2]);
+	const watchdog = startThread(
+		"worker/watchdog",
+		{ port: port2, cells: sharedLease.cells, gateCell: gate.cell } satisfies WatchdogConfig,
+		[port2],
+	);
 	const [{ modules, clockOrigin, maxMemory = Infinity }] = (await once(watchdog, "message")) as [WorkerConfig];
 	let exiting: Promise<void> | undefined;
 	const host: Host = new Host({
@@ -55,7 +59,9 @@ async function main(): Promise<void> {
 		process.exit(1);
 	}
 	// The promise may belong to an earlier job, so its rejection must not fail the current one.
-	process.on("unhandledRejection", (error) => console.error("orrery: unhandled promise rejection; check for a missing await:", loggable(error)));
+	process.on("unhandledRejection", (error) =>
+		console.error("orrery: unhandled promise rejection; check for a missing await:", loggable(error)),
+	);
 	readPipe(workerInputFD, (batch) => host.receive(batch));
 	host.core.notify("ready");
 }
@@ -117,7 +123,9 @@ async function loadHandlers(host: Host, modules: Modules): Promise<void> {
 	for (const { type, path, needsParse } of modules.handlers) {
 		const { default: handler, parse } = await loadModule<Handler>(path);
 		if ((needsParse || parse !== undefined) && typeof parse !== "function") {
-			throw new Error(`the module ${path} must export a function named parse to validate the payloads of ${type}, because functions cannot be passed to a worker process`);
+			throw new Error(
+				`the module ${path} must export a function named parse to validate the payloads of ${type}, because functions cannot be passed to a worker process`,
+			);
 		}
 		host.handlers.set(type, compose(handler, parse, middleware));
 	}

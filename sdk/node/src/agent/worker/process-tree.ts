@@ -58,7 +58,11 @@ export class ProcessTree {
 			.filter(({ startTime }) => startTime >= since)
 			.sort((a, b) => a.startTime - b.startTime || a.pid - b.pid); // parents first
 		for (const { pid, parent, session } of candidates) {
-			if (this.#sessions.has(session) || members.has(parent) || readProcFile(pid, "environ").includes(`${markerVariable}=${this.marker}`)) {
+			if (
+				this.#sessions.has(session) ||
+				members.has(parent) ||
+				readProcFile(pid, "environ").includes(`${markerVariable}=${this.marker}`)
+			) {
 				members.add(pid);
 				if (session === pid) {
 					this.#sessions.add(session);
@@ -83,7 +87,9 @@ function readProcess(pid: number): ProcessInfo | undefined {
 	const stat = readProcFile(pid, "stat");
 	const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
 	const exited = stat === "" || (fields[0] === "Z" && fields[17] === "1"); // a zombie with more than one thread is still running
-	return exited ? undefined : { pid, parent: Number(fields[1]), session: Number(fields[3]), startTime: Number(fields[19]) };
+	return exited
+		? undefined
+		: { pid, parent: Number(fields[1]), session: Number(fields[3]), startTime: Number(fields[19]) };
 }
 
 function readProcFile(pid: number, name: string): string {

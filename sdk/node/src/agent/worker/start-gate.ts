@@ -22,7 +22,8 @@ export class StartGate {
 	 */
 	close(unlessStarted?: number): number | undefined {
 		const last = Atomics.load(this.cell, 0);
-		const changed = last !== closed && Number(last) !== unlessStarted && Atomics.compareExchange(this.cell, 0, last, closed) === last;
+		const changed =
+			last !== closed && Number(last) !== unlessStarted && Atomics.compareExchange(this.cell, 0, last, closed) === last;
 		return changed ? Number(last) : undefined;
 	}
 }

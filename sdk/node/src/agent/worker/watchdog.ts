@@ -6,7 +6,15 @@ import { writeFileSync } from "node:fs";
 import { parentPort, workerData, type MessagePort } from "node:worker_threads";
 
 import { LeaseClock } from "../clock.js";
-import { watchdogInputFD, workerOutputFD, type FromWorker, type LeaseDeadline, type ToHost, type ToWatchdog, type WorkerConfig } from "../messages.js";
+import {
+	watchdogInputFD,
+	workerOutputFD,
+	type FromWorker,
+	type LeaseDeadline,
+	type ToHost,
+	type ToWatchdog,
+	type WorkerConfig,
+} from "../messages.js";
 import { Peer, unbatched } from "../peer.js";
 import { readPipe } from "./lines.js";
 import { markerVariable, ProcessTree, sendKill } from "./process-tree.js";
@@ -31,7 +39,10 @@ const gate = new StartGate(gateCell);
 let clock: LeaseClock | undefined;
 let renewal: (LeaseDeadline & { key: number }) | undefined;
 
-const host = new Peer<object, ToHost>({}, unbatched((batch) => port.postMessage(batch)));
+const host = new Peer<object, ToHost>(
+	{},
+	unbatched((batch) => port.postMessage(batch)),
+);
 const core: Peer<ToWatchdog, FromWorker> = new Peer<ToWatchdog, FromWorker>(
 	{
 		renew(key, lease) {
