@@ -15,7 +15,7 @@
 #   api              api/openapi.json and the public Go packages are compatible with the last release
 #   race             every concurrent package under the race detector (needs a C compiler)
 #   demo             the README's demo command, and that the binary is static
-#   node             the main tests of the Node.js SDK
+#   node             the Node.js SDK's types, lint rules and formatting, and its main tests
 #   python           the main tests of the Python SDK
 #   relay            orrery-relay, without the tests that need a database or broker
 #   dashboard        the dashboard's types and lint rules, and its main tests in Chromium

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 #
-# Checks the Node.js SDK (sdk/node). Installs its dependencies, checks its types, runs its tests
-# against real nodes, and runs the agent protocol conformance suite. It also tests the packed SDK in
-# a copy of examples/express. Needs Node.js 20 or later with npm.
+# Checks the Node.js SDK (sdk/node). Installs its dependencies, checks its types, lint rules and
+# formatting, runs its tests against real nodes, and runs the agent protocol conformance suite. It also
+# tests the packed SDK in a copy of examples/express. Needs Node.js 20 or later with npm.
 #
-# With --short, it only checks the types, and runs the main tests, one conformance suite and the connection faults.
+# With --short, it runs only the static checks, the main tests, one conformance suite and the connection faults.
 #
 # ORRERY_BINARY is the binary to test with. It is built if the variable is not set.
 # ORRERY_TEST_LONG=1 repeats every conformance case with module handlers, and checks the types with
@@ -69,6 +69,7 @@ npm ci --ignore-scripts --prefer-offline --no-audit --no-fund
 rm -rf dist test/dist                                  # tsc does not remove the output of deleted files
 npm pack --loglevel=warn --pack-destination "$tmp" >&2 # this also compiles the SDK
 node_modules/.bin/tsc -p test
+npm run --silent lint
 if [[ ${1-} == --short ]]; then
 	node --test --test-concurrency=2 --test-reporter=spec test/dist/{agent,browser,children,client,client-arguments,durable,imports,json,probe,steps,task,testing,values}.test.js
 	conformance functions

@@ -60,7 +60,7 @@ export async function* watch<Output = unknown, Result = unknown>({
 	const query = new URLSearchParams({ token });
 	for (let tries = 0, failures = 0; ; tries++) {
 		try {
-			for await (const message of readMessages(`${urls[tries % urls.length]}?${query}`, signal)) {
+			for await (const message of readMessages(`${urls[tries % urls.length]}?${query.toString()}`, signal)) {
 				signal?.throwIfAborted();
 				const { id, event, data } = parseFields(message);
 				if (event && data) {

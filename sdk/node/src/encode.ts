@@ -74,7 +74,7 @@ function encode(value: unknown, kind: string | undefined): string | undefined {
 	for (const [name, field] of Object.entries(value)) {
 		// JSON would encode these values as null, which selects the field's default.
 		if ((typeof field === "number" || types.isDate(field)) && !Number.isFinite(Number(field))) {
-			throw new RangeError(`${name} is ${field}; use a finite number or a valid date, or omit the field`);
+			throw new RangeError(`${name} is ${String(field)}; use a finite number or a valid date, or omit the field`);
 		}
 		const json = encode(field, Object.hasOwn(kinds, name) ? kinds[name] : undefined);
 		if (json !== undefined) {

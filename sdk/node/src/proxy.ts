@@ -130,7 +130,7 @@ export function problemOf(
 			hint: `use ${addr.replace("http", "https")}`,
 		};
 	}
-	const proxy = headers.server ? `a proxy (${headers.server})` : "a proxy";
+	const proxy = headers.server ? `a proxy (${String(headers.server)})` : "a proxy";
 	const hint = proxyHints[status] ?? "check the proxy's log, and that the address leads to an Orrery node";
 	return { code: "proxy_error", status, detail: `${proxy} responded with HTTP ${status} for ${addr}`, hint };
 }

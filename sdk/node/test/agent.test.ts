@@ -88,14 +88,14 @@ describe("Agent", () => {
 				agent
 					.handle("flood", (job) => {
 						const chunk = "x".repeat(900_000);
-						Array.from({ length: 80 }, () => job.send(chunk));
+						void Array.from({ length: 80 }, () => job.send(chunk));
 					})
 					.handle("burst", (job) => {
-						Array.from({ length: 3 }, () => job.send(Buffer.alloc(500_000)));
+						void Array.from({ length: 3 }, () => job.send(Buffer.alloc(500_000)));
 						return { late: Promise.reject(new Error("must not end the agent")) };
 					})
 					.handle("throws", (job) => {
-						Array.from({ length: 3 }, () => job.send(Buffer.alloc(500_000)));
+						void Array.from({ length: 3 }, () => job.send(Buffer.alloc(500_000)));
 						throw new JobError("failed", {
 							permanent: true,
 							cause: Promise.reject(new Error("must not end the agent")),
@@ -210,7 +210,7 @@ describe("Agent", () => {
 					.handle<Mail, string>("mail", async (job) => {
 						job.log("to\n" + job.payload.to, "warn");
 						job.progressStep(1, 4, "half");
-						return `${job.type} ${job.queue} ${job.attempt}/${job.maxAttempts} ${job.metadata["k"]} ${job.tags} ${job.timeout}`;
+						return `${job.type} ${job.queue} ${job.attempt}/${job.maxAttempts} ${job.metadata["k"]} ${job.tags.join()} ${job.timeout}`;
 					})
 					.handle<Buffer, number[]>("raw", ({ payload }) => [...payload].reverse()),
 			async () => {

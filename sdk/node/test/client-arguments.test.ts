@@ -68,7 +68,7 @@ const methods = signatures.flatMap(([target, names, ...args]) =>
 	names.split(" ").map((name) => ({
 		label: `${target.constructor.name}.${name}`,
 		args,
-		call(...values: unknown[]): Promise<unknown> {
+		call: (...values: unknown[]): Promise<unknown> => {
 			const result = Reflect.get(target, name).apply(target, values);
 			return result.next?.() ?? result;
 		},

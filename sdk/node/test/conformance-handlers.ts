@@ -193,7 +193,7 @@ const hostileValues: Record<string, () => unknown> = {
 
 handle<{ use: string; value: string }>("hostile", async (job) => {
 	const value = hostileValues[job.payload.value]!() as never;
-	switch (job.payload.use as string) {
+	switch (job.payload.use) {
 		case "result":
 			return value;
 		case "error":

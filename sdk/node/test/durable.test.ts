@@ -42,7 +42,7 @@ type Run = (
 	outcome: string;
 	result?: unknown;
 	error?: { kind?: string; message: string; step?: string };
-	lines(): Promise<string[]>;
+	lines: () => Promise<string[]>;
 }>;
 
 /** Reports whether a job on the node has yet to be sent its event. */
@@ -267,7 +267,9 @@ for (const [where, run] of [
 				const { outcome, error } = await run(async (job) => {
 					const branches = [
 						job.step("flight", () => {}).then(() => assert.fail("sold out")),
-						(async () => void (await flaky(job, "hotel", [])))(),
+						(async () => {
+							await flaky(job, "hotel", []);
+						})(),
 					];
 					await Promise.all(branches).catch(() => Promise.allSettled(waitsAgain ? branches : []));
 				});
@@ -315,6 +317,7 @@ for (const [where, run] of [
 		it("rejects a step in finally if continueAsNew is not awaited", async () => {
 			const { error } = await run(async (job) => {
 				try {
+					// oxlint-disable-next-line typescript/return-await -- the mistake under test
 					return job.continueAsNew(true);
 				} finally {
 					await job.step("unlock", () => {});

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { onError, onWorkerExit, Snooze, type RunningJob } from "orrery";
 
-onError((error, job) => sleep(50).then(() => console.log(`${error} in attempt ${job.attempt}`)));
+onError((error, job) => sleep(50).then(() => console.log(`${String(error)} in attempt ${job.attempt}`)));
 onWorkerExit(() => console.log(`first hook\n${"x".repeat(2 ** 20)}`)); // more than a pipe holds
 onWorkerExit(() => sleep(10).then(() => console.log("second hook")));
 onWorkerExit(() => Promise.reject(new Error("broken")));

@@ -71,6 +71,7 @@ it("reports each error in the Sentry scope of its own job", async () => {
 	for (const payload of ["ada", "bob"]) {
 		await new Client({ addrs: node.addr }).submitAndWait({ type: "scoped", payload, max_attempts: 1 });
 	}
-	await Promise.all([agent.stop(), running]);
+	agent.stop();
+	await running;
 	assert.deepEqual(events, [["ada"], ["bob"]]);
 });

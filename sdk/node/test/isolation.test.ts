@@ -195,7 +195,7 @@ describe("isolation", { concurrency: 4, timeout: 300_000 }, () => {
 		[{ maxJobsPerWorker: 2 }, 2],
 		[{ maxWorkerMemory: 1 << 20 }, 3],
 	] as const) {
-		it(`recycles workers with ${Object.keys(options)}`, async (t) => {
+		it(`recycles workers with ${Object.keys(options).join()}`, async (t) => {
 			const { finish } = startAgent(t, node, options);
 			const jobs = await Promise.all([1, 2, 3].map(() => finish("module", "pid")));
 			assert.equal(new Set(jobs.map((job) => job.result)).size, workers);

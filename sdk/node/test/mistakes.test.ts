@@ -29,6 +29,7 @@ it("completes the attempt if a failed step is caught or loses a race", async () 
 	for (const handler of [
 		catchLater,
 		(job: RunningJob) => void charge(job).catch(() => {}),
+		// oxlint-disable-next-line typescript/await-thenable -- the mistake under test
 		(job: RunningJob) => Promise.race([charge(job), undefined]),
 	]) {
 		assert.equal((await runHandler(handler)).outcome, "completed");
@@ -80,7 +81,7 @@ it("lets running jobs finish if drainTimeout exceeds the range of a timer", { ti
 	t.after(() => node.stop());
 	const agent = new Agent({ addrs: node.addr, drainTimeout: Infinity });
 	agent.handle("t", async (job) => {
-		void agent.stop();
+		agent.stop();
 		await setTimeout(500);
 		return job.signal.aborted;
 	});

@@ -1,4 +1,4 @@
 import type { Middleware } from "orrery";
 
 export default (async (job, next) =>
-	job.type === "conformance.middleware" ? `outer(${await next()})` : next()) satisfies Middleware;
+	job.type === "conformance.middleware" ? `outer(${String(await next())})` : next()) satisfies Middleware;

@@ -126,14 +126,14 @@ function runStep(job: Job, s: Statement, suffix: string, seen: string, abort?: A
 		case "wait":
 			return job.waitFor(name, s.signal, { timeout: s.ms, signal: abort });
 		case "invoke":
-			return job.invoke(name, jobType, childPayload(job, s, name), {
+			return job.invoke<string>(name, jobType, childPayload(job, s, name), {
 				job: { max_attempts: 1 },
 				signal: abort,
-			}) as Promise<string>;
+			});
 		case "race":
 			return job
 				.race(name, Object.fromEntries(s.body.map((b) => [b.name, toBranch(job, b, name)])))
-				.then(({ key, value }) => `${key}=${value ?? "slept"}`);
+				.then(({ key, value }) => `${key}=${(value as string | null) ?? "slept"}`);
 	}
 	const perform = async ({ key, attempt }: { key: string; attempt: number }) => {
 		const body = JSON.stringify({ job: job.id, program: job.payload.id, step: name, attempt, trace: seen, key });

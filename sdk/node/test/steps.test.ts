@@ -54,7 +54,9 @@ describe("durable steps and twins", { concurrency: true, timeout: 120_000 }, () 
 	it("lets another branch reach its step before a suspension", async () => {
 		const id = await submit((job) =>
 			Promise.all([
-				(async () => void (await job.sleep("long", "30d")))(),
+				(async () => {
+					await job.sleep("long", "30d");
+				})(),
 				sleep(300).then(() => job.step("other", () => job.attempt)),
 			]),
 		);
@@ -174,6 +176,7 @@ describe("runHandler", () => {
 		const decline = () => sleep(5).then(() => Promise.reject(new Error("declined")));
 		const deliberate: Middleware[] = [
 			(_, next) => next().catch(() => {}),
+			// oxlint-disable-next-line typescript/await-thenable -- the mistake under test
 			(_, next) => Promise.race([next(), "fallback"]),
 		];
 		for (const middleware of deliberate) {

@@ -110,7 +110,7 @@ it("builds submissions for batches and schedules", async () => {
 it("applies an app's defaults and enqueue hooks", async () => {
 	const app = new App({ taskDefaults: { queue: "app", priority: 1, max_attempts: 2, tags: ["app"] } });
 	const task = app.task("hooked", { schema: z.number(), priority: 2, max_attempts: 3 }).returns<void>();
-	app.onEnqueue((job) => (job.tags as string[]).push(`n${job.payload}`));
+	app.onEnqueue((job) => (job.tags as string[]).push(`n${String(job.payload)}`));
 	await client.enqueue(task, 1);
 	const job = await (await client.enqueue(task, 2, { max_attempts: 4 })).get();
 	assert.deepEqual([job.queue, job.priority, job.max_attempts, job.tags], ["app", 2, 4, ["app", "n2"]]);

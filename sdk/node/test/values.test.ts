@@ -23,27 +23,23 @@ class Money {
 
 const rejected = Symbol("rejected");
 const lossy = [
-	...[
-		NaN,
-		-Infinity,
-		1n,
-		Symbol(),
-		() => {},
-		new Date(NaN),
-		new Money(),
-		new Error("e"),
-		/a/,
-		new URLSearchParams("a=1"),
-	],
-	...[
-		new Map([[1, 2]]),
-		new Set([1]),
-		new WeakMap(),
-		[1].values(),
-		Buffer.from("a"),
-		new Float32Array(1),
-		new ArrayBuffer(1),
-	],
+	NaN,
+	-Infinity,
+	1n,
+	Symbol(),
+	() => {},
+	new Date(NaN),
+	new Money(),
+	new Error("e"),
+	/a/,
+	new URLSearchParams("a=1"),
+	new Map([[1, 2]]),
+	new Set([1]),
+	new WeakMap(),
+	[1].values(),
+	Buffer.from("a"),
+	new Float32Array(1),
+	new ArrayBuffer(1),
 ];
 
 /** A value and the form in which it must arrive. */

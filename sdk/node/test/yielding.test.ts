@@ -5,7 +5,7 @@ import { it } from "node:test";
 import type { AttemptOwner } from "../dist/agent/core/attempt.js";
 import type { Runner } from "../dist/agent/core/invocation.js";
 import type { RunningJob as Job } from "../dist/agent/host/job.js";
-import type { Call, Dispatch } from "../dist/agent/protocol.js";
+import type { Dispatch } from "../dist/agent/protocol.js";
 
 // Import these modules by path, because the package does not export them.
 const importInternal = (name: string) =>
@@ -38,7 +38,11 @@ async function startJob(state: string): Promise<Job> {
 			const { checkpoint } = JSON.parse(message);
 			queueMicrotask(() => (checkpoint ? attempt.handleCheckpointAck(checkpoint) : attempt.output.addCredit(100)));
 		},
-		queueLogs: () => void (owner.connected && attempt.logBuffer.takeLines(Infinity)),
+		queueLogs: () => {
+			if (owner.connected) {
+				attempt.logBuffer.takeLines(Infinity);
+			}
+		},
 	};
 	const attempt = new Attempt({ job: "1", fence: "1" } as Dispatch, "t", 0, 0, owner);
 	const job = await new Promise<Job>((started) => {
@@ -69,7 +73,7 @@ async function startCall(state: string, fire_and_forget: boolean): Promise<Job> 
 			() => {},
 			() => {},
 		);
-		calls.start({ call: 1, type: "t", credit: 2 ** 40, fire_and_forget } as Call);
+		calls.start({ call: 1, type: "t", credit: 2 ** 40, fire_and_forget });
 	});
 	await new Promise(setImmediate);
 	return job;
@@ -132,7 +136,7 @@ it("logs the text that is queued in an output stream when the handler returns", 
 			call: 1,
 			type: "t",
 			credit: 1000,
-		} as Call);
+		});
 	});
 	assert.deepEqual(sent, ["a", "b", "c", "d", "reply"]);
 });
@@ -147,7 +151,7 @@ it("limits the log lines and chunks that wait for a caller", async () => {
 			(message) => void (sent += message.length),
 			() => {},
 		);
-		calls.start({ call: 1, type: "t", credit: 0 } as Call);
+		calls.start({ call: 1, type: "t", credit: 0 });
 	});
 	for (let i = 0; i < 200; i++) {
 		job.log("x".repeat(30_000));

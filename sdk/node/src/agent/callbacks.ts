@@ -22,7 +22,7 @@ export class Callbacks implements ToApplication {
 
 	get present(): CoreConfig["callbacks"] {
 		return {
-			recorded: Boolean(this.options.hooks?.recorded),
+			recorded: typeof this.options.hooks?.recorded === "function",
 			gauges: Boolean(this.options.gauges),
 			twin: Boolean(this.twinHandler),
 		};

@@ -12,7 +12,7 @@ type Response<F> = F extends (...args: never[]) => infer R ? Awaited<R> : never;
  * an error keeps only its message.
  */
 export class Peer<Local, Remote> {
-	readonly #pending = new Map<number, { resolve(value: never): void; reject(error: Error): void }>();
+	readonly #pending = new Map<number, { resolve: (value: never) => void; reject: (error: Error) => void }>();
 	#lastID = 0;
 	#closeReason: Error | undefined;
 
@@ -84,7 +84,12 @@ export function batched(write: (batch: string) => void): (message: PeerMessage) 
 			write(JSON.stringify(messages.splice(0, maxBatchMessages)));
 		}
 	};
-	return (message) => void (messages.push(message) === 1 && setImmediate(flush));
+	return (message) => {
+		messages.push(message);
+		if (messages.length === 1) {
+			setImmediate(flush);
+		}
+	};
 }
 
 /** Keeps a batch of large payloads far below the maximum length of a string. */

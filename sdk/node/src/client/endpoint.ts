@@ -48,7 +48,7 @@ export interface Try {
 	/** Whether the request may have left this process. */
 	sent: boolean;
 	/** Closes the connection, and rejects `reply` with a timeout. */
-	cancel(): void;
+	cancel: () => void;
 }
 
 /** The timeout for establishing a connection, in milliseconds. */
@@ -98,7 +98,7 @@ export class Endpoint {
 
 	/** Sends a request once. The caller must limit how long it waits. `onProgress` is called while an upload is sent. */
 	send(r: Request, headers: Record<string, string>, onProgress = () => {}): Try {
-		const query = r.query?.size ? `?${r.query}` : "";
+		const query = r.query?.size ? `?${r.query.toString()}` : "";
 		const options = { ...this.#target, method: r.method, path: this.#prefix + r.path + query, headers };
 		const req = isSecure(this.addr) ? https.request({ ...this.tls(), ...options }) : http.request(options);
 		this.silentSince ??= performance.now();

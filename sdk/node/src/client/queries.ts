@@ -154,7 +154,7 @@ export function toQuery(values: QueryValues): URLSearchParams {
 export const readQuery = (o: ReadOptions, values: QueryValues) =>
 	toQuery({ ...values, consistency: o.linearizable && "linearizable" });
 
-export const idList = (ids: OneOrMany<AnyID> | undefined) => [ids ?? []].flat().map((id) => rawID(id as AnyID));
+export const idList = (ids: OneOrMany<AnyID> | undefined) => [ids ?? []].flat().map((id) => rawID(id));
 
 export const optionalDuration = (d: Duration | undefined) => (d === undefined ? undefined : formatDuration(d));
 

@@ -29,7 +29,7 @@ export interface TestNode {
 	/** Creates an empty namespace to isolate one test. Pass the result to `new Client` and `new Agent`. */
 	createNamespace(): Promise<{ addrs: string; namespace: string }>;
 	/** Kills the node and deletes its data. It is safe to call more than once. */
-	stop(): Promise<void>;
+	stop: () => Promise<void>;
 }
 
 /** The number of characters of the node's log to include in a startup error. */

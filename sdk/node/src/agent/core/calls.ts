@@ -101,7 +101,7 @@ const encodeReply = (id: string, { result, snooze_ms: _, ...fields }: Outcome) =
 interface PendingChunk {
 	part: string;
 	cost: number;
-	done(): void;
+	done: () => void;
 }
 
 /** New log lines are dropped while the lines that are waiting for credit cost this many bytes. */

@@ -78,7 +78,7 @@ export class Core implements ToCore {
 		const clock = new LeaseClock(config.clockOrigin);
 		const send = (message: string) => this.#sendQueue.send(message);
 		this.application = new Peer(
-			this as ToCore,
+			this,
 			batched((batch) => config.controlPort.postMessage(batch)),
 		);
 		this.#executor = new Executor(s.slots, new Lease(), () => clock.now(), this.#sendQueue, {
@@ -89,7 +89,7 @@ export class Core implements ToCore {
 				config.callbacks.recorded && this.application.notify("recorded", { job, fence }, accepted),
 			resultDropped: ({ job, fence }) => this.application.notify("dropped", { job, fence }),
 			handlerStuck: (attempt) => this.#handleStuck(attempt),
-			warn: this.#logger.warn,
+			warn: (text) => this.#logger.warn(text),
 		});
 		this.#heartbeats = new Heartbeats(
 			this.#executor,

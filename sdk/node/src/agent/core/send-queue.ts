@@ -210,7 +210,8 @@ export class SendQueue {
 			}
 		}
 		this.#results.splice(0, n);
-		for (const attempt of [...this.#pendingLogs]) {
+		const queued = [...this.#pendingLogs]; // a copy, because the loop adds to the set
+		for (const attempt of queued) {
 			if (frame.full(1)) {
 				break;
 			}

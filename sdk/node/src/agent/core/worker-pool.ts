@@ -153,7 +153,7 @@ export class WorkerPool implements Runner {
 		// Retry only after a reused worker. If a new worker fails, its replacement would probably fail too.
 		if (worker.reused && worker.neverStarted && !invocation.stopCause) {
 			this.logger.warn(
-				`replacing a worker; check for callbacks that an earlier job left behind: ${loggable(error.message)}`,
+				`replacing a worker; check for callbacks that an earlier job left behind: ${String(loggable(error.message))}`,
 			);
 			this.#queue.unshift(invocation);
 			return;

@@ -39,7 +39,7 @@ export class Host implements ToHost, Environment {
 	readonly #unsent: PeerMessage[] = [];
 
 	constructor(private readonly config: HostConfig) {
-		this.core = new Peer(this as ToHost, (message) => this.#send(message));
+		this.core = new Peer(this, (message) => this.#send(message));
 		config.port.on("message", (batch: string) => this.receive(batch));
 	}
 

@@ -110,6 +110,7 @@ export interface JobDetails<Payload> {
 	isCall: boolean;
 }
 
+// oxlint-disable typescript/no-unsafe-declaration-merging -- the constructor assigns the details
 /** The argument of a handler: one attempt of a job, or a call. */
 export interface RunningJob<Payload = unknown> extends Readonly<JobDetails<Payload>> {}
 

@@ -54,12 +54,14 @@ export class History {
 			return;
 		}
 		this.#filling = true;
-		setTimeout(async () => {
-			let active = true;
-			while (active && this.#beyondGap.size > 0) {
-				active = await this.readUntil(this.length + 1);
-			}
-			this.#filling = false;
-		}, gapDelay);
+		setTimeout(() => void this.#readGaps(), gapDelay);
+	}
+
+	async #readGaps(): Promise<void> {
+		let active = true;
+		while (active && this.#beyondGap.size > 0) {
+			active = await this.readUntil(this.length + 1);
+		}
+		this.#filling = false;
 	}
 }

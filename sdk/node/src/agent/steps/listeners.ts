@@ -79,6 +79,7 @@ export class Listeners {
 		);
 		return Object.defineProperties(promise, {
 			constructor: { get: () => this.#readConstructor() },
+			// oxlint-disable-next-line unicorn/no-thenable -- the object is a promise
 			then: {
 				value: (onFulfilled: Callback, onRejected: Callback) => this.#then(promise, { onFulfilled, onRejected }),
 			},

@@ -202,7 +202,7 @@ export class Steps implements StepOwner {
 		const { name, operation } = step;
 		const after = this.scheduler.delivered || undefined;
 		const send: Send = (request) => this.scheduler.channel.send({ name, after, ...request });
-		await undefined; // the handler may be starting several branches
+		await Promise.resolve(); // the handler may be starting several branches
 		const { isConcurrent } = this.scheduler;
 		if (isConcurrent || operation.kind === "wait") {
 			const callers = await inspectCallers(); // before another step can win a race
