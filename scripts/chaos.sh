@@ -32,7 +32,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-mode=quick seed=0 duration=0 kills=30 schedules=10000 faults= net= lease=0 keep=chaos-history overlay= program= sdk_dir=$PWD/sdk scenarios=
+mode=quick seed=0 duration=0 kills=30 schedules=10000 faults='' net='' lease=0 keep=chaos-history overlay='' program='' sdk_dir=$PWD/sdk scenarios=''
 while (($# > 0)); do
 	case "$1" in
 	--quick) mode=quick ;;

@@ -10,7 +10,7 @@
 # Steps that CI runs (also listed in .github/workflows/ci.yml):
 #   tests            go test ./...
 #   generated        generated code and reference pages are up to date
-#   lint             formatting, golangci-lint, actionlint, go.mod and merge conflict markers
+#   lint             formatting, golangci-lint, ShellCheck, actionlint, go.mod and merge conflict markers
 #   spelling         American spelling in documentation and code
 #   api              api/openapi.json and the public Go packages are compatible with the last release
 #   race             every concurrent package under the race detector (needs a C compiler)
@@ -102,13 +102,21 @@ use_binary() {
 
 step_tests() { go test ./...; }
 
+# shell_scripts prints the files whose first line names a shell. ShellCheck reaches the other scripts
+# through the files that source them, so that it sees the variables that they share.
+shell_scripts() {
+	git grep -nIE --untracked '^#(!.*[/ ]| shellcheck shell=)(ba)?sh( |$)' | awk -F: '$2 == 1 { print $1 }'
+}
+
 step_lint() {
-	local unformatted
+	local unformatted shellcheck
 	unformatted=$(files '*.go' ':!*_gen.go' ':!*_gen_test.go' | xargs -0 -r go tool -modfile=tools.mod gofumpt -l)
 	[[ -z $unformatted ]] || fail "$unformatted"$'\n'"to fix: go tool -modfile=tools.mod gofumpt -w FILE"
 	if git grep -nE --untracked '^(<{7}|>{7}) '; then fail "remove the merge conflict markers"; fi
 	go mod tidy -diff || fail "to fix: go mod tidy"
-	"$(scripts/tool.sh actionlint)"
+	shellcheck=$(scripts/tool.sh shellcheck)
+	shell_scripts | xargs "$shellcheck" --check-sourced
+	"$(scripts/tool.sh actionlint)" -shellcheck "$shellcheck"
 	# The linter caches findings with their absolute paths, and misapplies the exclusions to findings
 	# from another checkout. Lint a copy at a fixed path, so that all checkouts can share the cache.
 	local linter dir=${XDG_CACHE_HOME:-$HOME/.cache}/orrery/lint
@@ -136,7 +144,7 @@ step_generated() {
 
 # Exclude SQLite, which is C code translated to Go, from race detection. Instrumenting it makes the
 # tests three to four times slower.
-race_flags=(-race -gcflags=modernc.org/{sqlite/lib,libc}=-race=false)
+race_flags=(-race '-gcflags=modernc.org/'{sqlite/lib,libc}'=-race=false')
 
 # These packages start no goroutines, so the race detector has nothing to find in their tests.
 single_threaded='/(api/job|deploy|fsm/(backupfile|command|record)|mutants|workflowtest|internal/([a-z]+/)?(access|apigen|channel|config|crontab|due'
@@ -243,23 +251,24 @@ step_bench_tools() {
 	ROUNDS=1 timeout --foreground -k 10 300 scripts/bench.sh "$ORRERY_BINARY" -- e2e --realistic --duration=1s
 }
 
-# steps_under HEADING prints the names in one of the lists at the top of this file.
-steps_under() { sed -n "/^# $1/,/^#\{0,1\}\$/s/^#   \([a-z-]*\) .*/\1/p" scripts/check.sh; }
+# steps_under HEADING prints the names in one of the lists at the top of this file, on one line.
+steps_under() { sed -n "/^# $1/,/^#\{0,1\}\$/s/^#   \([a-z-]*\) .*/\1/p" scripts/check.sh | paste -s -; }
 
+steps=("$@")
 case "${1-}" in
 -h | --help)
 	sed -n '3,/^$/s/^# \{0,1\}//p' scripts/check.sh
 	exit 0
 	;;
-"") set -- $(steps_under "Steps that CI") ;;
---long) set -- $(steps_under "Steps of") ;;
+"") read -ra steps < <(steps_under "Steps that CI") ;;
+--long) read -ra steps < <(steps_under "Steps of") ;;
 esac
-(($# > 0)) || fail "check.sh: found no steps"
-for name; do
+((${#steps[@]} > 0)) || fail "check.sh: found no steps"
+for name in "${steps[@]}"; do
 	if ! declare -F "step_${name//-/_}" >/dev/null; then
 		echo "check.sh: unknown step $name; see scripts/check.sh --help" >&2
 		exit 2
 	fi
 done
-for name; do run_step "$name"; done
+for name in "${steps[@]}"; do run_step "$name"; done
 printf '\nall checks passed (%ds)\n' "$SECONDS"

@@ -47,9 +47,9 @@ while [[ ${1-} == -* ]]; do
 	shift 2
 done
 ((${#engines[@]} % 3 == 0)) || usage
-all=$(sed -n 's/^#   \([a-z]*\)  .*/\1/p' "$0")
-for name; do grep -qxF "$name" <<<"$all" || usage; done
-(($#)) || set -- $all
+mapfile -t all < <(sed -n 's/^#   \([a-z]*\)  .*/\1/p' "$0")
+for name; do [[ " ${all[*]} " == *" $name "* ]] || usage; done
+(($#)) || set -- "${all[@]}"
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 work=$(mktemp -d)
@@ -62,6 +62,7 @@ cp -r deploy scripts/containers "$work"
 if [[ -n ${ORRERY_BINARY-} ]]; then cp "$ORRERY_BINARY" "$work/bin/orrery"; else go build -o "$work/bin/orrery" .; fi
 
 # This builder only saves the image's build context.
+# shellcheck disable=SC2016 # the generated script expands it
 printf '#!/bin/bash\ncp -a "${@: -1}" %q\n' "$work/image" | install /dev/stdin "$work/bin/save-context"
 BUILDER=$work/bin/save-context ORRERY_BINARY=$work/bin/orrery scripts/image.sh
 
@@ -73,6 +74,7 @@ cp -r sdk/node/{src,*.json} "$app/node"
 (cd "$app/node" && npm ci --silent && npm prune --silent --omit dev --ignore-scripts)
 install -D "$(node -p process.execPath)" "$work/app/bin/node"
 # Conda has no extras, and its packages include what the SDK needs.
+# shellcheck disable=SC2016 # a regular expression
 node -p 'fs.readFileSync(0, "utf8").match(/^dependencies = \[$(.*?)^\]/ms)[1].replace(/\[\w+\]|",|[" ]/g, "").trim()' \
 	<sdk/python/pyproject.toml >"$work/requirements.txt"
 python=$(scripts/python-env.sh "$work/requirements.txt")

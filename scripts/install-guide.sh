@@ -44,7 +44,7 @@ if [[ ! -d $image ]]; then
 	(cd "$work" && apt-get -qq download mmdebstrap && dpkg-deb -x mmdebstrap_*.deb tools)
 	timeout 15m unshare --mount "$work/tools/usr/bin/mmdebstrap" --variant=apt --dpkgopt=force-unsafe-io \
 		--include=systemd,systemd-container,dbus,sudo,openssh-server,jq \
-		"$(. /etc/os-release && echo "$VERSION_CODENAME")" "$image" "$sources"
+		"$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$image" "$sources"
 fi
 
 # The machines, mounts and networks disappear with these namespaces.

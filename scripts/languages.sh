@@ -142,9 +142,10 @@ bench_example() {
 	done
 }
 
-mode=test
+mode='test'
 if [[ ${1-} == --bench ]]; then mode=bench && shift; fi
-for name in ${*:-aspnet php ruby}; do
+(($#)) || set -- aspnet php ruby
+for name; do
 	(
 		start "$name"
 		"${mode}_example" "$name"

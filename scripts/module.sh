@@ -36,7 +36,8 @@ git archive --format=zip --prefix="$module@$version/" -o "$proxy/$version.zip" "
 git show "$tree:go.mod" >"$proxy/$version.mod"
 printf '{"Version":"%s"}\n' "$version" >"$proxy/$version.info"
 echo "$version" >"$proxy/list"
-export GOPROXY=file://$tmp/proxy,$(go env GOPROXY) GONOSUMDB=$module GOFLAGS=-trimpath
+GOPROXY=file://$tmp/proxy,$(go env GOPROXY)
+export GOPROXY GONOSUMDB=$module GOFLAGS=-trimpath
 
 echo "go install $module@$version"
 (cd "$tmp" && GOBIN=$tmp/bin go install "$module@$version")

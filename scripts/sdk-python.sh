@@ -86,4 +86,5 @@ export -f format types random_handlers connection_faults run report
 
 # The steps spend much of their time waiting. Running all of them together would starve the agents
 # of CPU time, and their short leases would expire.
+# shellcheck disable=SC2016 # the inner shell expands it
 printf '%s\0' "${steps[@]}" | xargs -0 -n 1 -P $((3 * $(getconf _NPROCESSORS_ONLN))) bash -c 'report "$0"'

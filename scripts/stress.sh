@@ -24,14 +24,14 @@ descendants() {
 
 # freeze PID stops a process tree for 3 seconds. A process that a test has stopped stays stopped.
 freeze() {
-	local pids=$1 frozen=
-	while [[ -n $pids ]]; do # one level at a time, so that no parent can start or signal a child meanwhile
-		kill -STOP $pids 2>/dev/null || true
-		frozen="$pids $frozen"
-		pids=$(ps -A -o pid=,ppid=,state= | awk -v parents=" $pids " 'index(parents, " " $2 " ") && $3 !~ /T/ { printf "%s ", $1 }')
+	local pids=("$1") frozen=()
+	while ((${#pids[@]})); do # one level at a time, so that no parent can start or signal a child meanwhile
+		kill -STOP "${pids[@]}" 2>/dev/null || true
+		frozen=("${pids[@]}" "${frozen[@]}")
+		mapfile -t pids < <(ps -A -o pid=,ppid=,state= | awk -v parents=" ${pids[*]} " 'index(parents, " " $2 " ") && $3 !~ /T/ { print $1 }')
 	done
 	sleep 3
-	kill -CONT $frozen 2>/dev/null || true
+	kill -CONT "${frozen[@]}" 2>/dev/null || true
 }
 
 trap 'disown -a; kill -KILL $(descendants $$) 2>/dev/null || true' EXIT

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Collects a report from four machines, one of which is offline.
+# shellcheck source=examples/fleet.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../fleet.sh"
 
 # machine ID ZONE VERSION LOG_LINE... starts an agent and creates the files to collect.

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Deploys a good release to ten servers, and then a bad release that is rolled back.
+# shellcheck source=examples/fleet.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../fleet.sh"
 
 echo "== Starting ten servers that run version 1.0"

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Sends a 20 MB image to twelve sensors, ten at a time. One sensor is offline at the start.
+# shellcheck source=examples/fleet.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../fleet.sh"
 
 echo "== Starting twelve sensors and a camera, and switching off sensor-03"
@@ -22,4 +23,4 @@ start_agent sensor-03 --group sensors
 wait "$rollout"
 
 echo "== Checksums of the image and of each sensor's copy"
-cd "$FLEET" && cksum firmware.bin */firmware.bin
+cd "$FLEET" && cksum firmware.bin ./*/firmware.bin

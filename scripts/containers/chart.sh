@@ -11,6 +11,7 @@ scenario_chart() {
 	helm template other "${chart[@]}" -f containers/all-values.yaml |
 		kubectl apply --server-side --dry-run=server --validate=strict -o json -f - >all.json
 	expect '[.items[] | select(.kind == "ServiceAccount").metadata | [.name, .annotations.role]] == [["other", "backups"], ["shared", null]]' <all.json
+	# shellcheck disable=SC2016 # a jq variable
 	expect '[.items[] | select(.kind != "Job").spec | select(.template) | .selector as $selector | .template
 		| (.metadata.labels | .team and .tier),
 		(.spec | .priorityClassName, .imagePullSecrets, .affinity.nodeAffinity, .initContainers, .containers[1],

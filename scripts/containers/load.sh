@@ -11,17 +11,19 @@ add_libraries() {
 
 build_application() {
 	cp "$(command -v nginx)" "$(command -v haproxy)" "$(command -v cat)" app/bin
-	add_libraries app/bin/* app/python/bin/python $(find app/python/lib/python3* -name '*.so')
+	local extensions
+	mapfile -t extensions < <(find app/python/lib/python3* -name '*.so')
+	add_libraries app/bin/* app/python/bin/python "${extensions[@]}"
 	chmod -R a+rX app
 	tar -c -C app . | docker import --change 'ENV PATH=/bin:/python/bin' --change 'WORKDIR /app' - "$image:app" >/dev/null
 	docker save "$image:app" | $LOAD_IMAGE >/dev/null
 }
 
-# render FILE prints a file from testdata, with this run's names.
-render() { sed "s|IMAGE|$image|g; s|NAMESPACE|$name|g" "containers/testdata/$1"; }
+# render NAME prints NAME.yaml from testdata, with this run's names.
+render() { sed "s|IMAGE|$image|g; s|NAMESPACE|$name|g" "containers/testdata/$1.yaml"; }
 
 # deploy NAME ARGUMENT... starts a command in the application's image, with a Service of the same name.
-deploy() { render deployment.yaml | sed "s|NAME|$1|g; s|COMMAND|$(jq -cn '$ARGS.positional' --args -- "${@:2}")|" | kubectl create -f - >/dev/null; }
+deploy() { render deployment | sed "s|NAME|$1|g; s|COMMAND|$(jq -cn '$ARGS.positional' --args -- "${@:2}")|" | kubectl create -f - >/dev/null; }
 
 start_load() {
 	local i
@@ -41,7 +43,7 @@ start_load() {
 	deploy ledger node ledger.mjs
 	deploy nginx nginx -e stderr -c /etc/test/nginx.conf
 	deploy haproxy haproxy -W -f /etc/test/haproxy.cfg
-	render workers.yaml >workers.yaml
+	render workers >workers.yaml
 	upgrade orrery --values workers.yaml
 	check_firewall
 	deploy web-go /app/app web
@@ -127,6 +129,7 @@ rotate_token() {
 }
 
 pools_report_503() {
+	# shellcheck disable=SC2016 # jq variables
 	kubectl get events -o json | expect --argjson pods "$(kubectl get pods --selector broken -o json)" '
 		[.items[] | select(.message | contains("statuscode: 503")).involvedObject.name] as $unready
 		| $pods.items | length == 4 and all(.metadata.name | IN($unready[]))'

@@ -1,3 +1,4 @@
+# shellcheck shell=bash source-path=SCRIPTDIR/..
 # Builds the images and runs the scenarios named by the arguments, in the directory that containers.sh has prepared.
 
 set -Eeuo pipefail
@@ -69,7 +70,11 @@ clean_up() {
 	} >/dev/null 2>&1
 }
 
-for file in chart docker kubernetes load podmonitor; do . "containers/$file.sh"; done
+. containers/chart.sh
+. containers/docker.sh
+. containers/kubernetes.sh
+. containers/load.sh
+. containers/podmonitor.sh
 trap clean_up EXIT
 trap 'exit 1' INT TERM
 trap '((BASH_SUBSHELL)) || echo "FAILED: ${BASH_SOURCE[0]}:$LINENO" >&2' ERR

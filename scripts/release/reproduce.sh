@@ -25,7 +25,8 @@ done
 for sbom in "$tmp"/one/orrery_*.cdx.json; do
 	grep -q github.com/hashicorp/raft "$sbom" || { echo "$sbom does not list the dependencies" >&2 && exit 1; }
 done
-"$tmp/one/orrery_$(go env GOHOSTOS)_$(go env GOHOSTARCH)"*/orrery --version | grep -F "orrery v$VERSION,"
+native=("$tmp/one/orrery_$(go env GOHOSTOS)_$(go env GOHOSTARCH)"*/orrery)
+"${native[0]}" --version | grep -F "orrery v$VERSION,"
 for archive in "$tmp"/one/*.tar.gz; do tar -tzf "$archive" orrery orrery-relay; done
 
 scripts/release/test-packages.sh "$tmp/one"
