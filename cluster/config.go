@@ -201,12 +201,12 @@ type Config struct {
 	// The rows of related jobs, such as dependencies, are counted against a separate budget. See
 	// fsm.Machine.ItemsFittingInEntry.
 	MaxEntryTouchedRowBytes int
-	// These fields limit replication and caching:
-	//   - MaxAppendEntries is the number of log entries that are read in one batch to be replicated
-	//     or applied (default 64).
-	//   - MaxAppendBytes limits the size of one request to a follower (default 32 MiB).
-	//   - MaxLogCacheBytes limits the in-memory cache of recent entries (default 32 MiB).
-	MaxAppendEntries, MaxAppendBytes, MaxLogCacheBytes int
+	// MaxAppendEntries is the number of log entries that are replicated or applied in one batch. Raft
+	// has no limit in bytes, so this number and MaxEntryBytes determine the size of a request to a
+	// follower. The default is 32.
+	MaxAppendEntries int
+	// MaxLogCacheBytes limits the in-memory cache of recent entries. The default is 32 MiB.
+	MaxLogCacheBytes int
 	// MaxQueuedItems and MaxQueuedBytes limit the proposer's queue. Callers block while it is full.
 	// The defaults are 65536 and 64 MiB.
 	MaxQueuedItems, MaxQueuedBytes int
@@ -301,8 +301,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	cfg.MaxEntryItems = cmp.Or(cfg.MaxEntryItems, 4000)
 	cfg.MaxEntryBytes = cmp.Or(cfg.MaxEntryBytes, 1<<20)
 	cfg.MaxEntryTouchedRowBytes = cmp.Or(cfg.MaxEntryTouchedRowBytes, 32<<20)
-	cfg.MaxAppendEntries = cmp.Or(cfg.MaxAppendEntries, 64)
-	cfg.MaxAppendBytes = cmp.Or(cfg.MaxAppendBytes, 32<<20)
+	cfg.MaxAppendEntries = cmp.Or(cfg.MaxAppendEntries, 32)
 	cfg.MaxLogCacheBytes = cmp.Or(cfg.MaxLogCacheBytes, 32<<20)
 	cfg.MaxQueuedItems = cmp.Or(cfg.MaxQueuedItems, 65536)
 	cfg.MaxQueuedBytes = cmp.Or(cfg.MaxQueuedBytes, 64<<20)

@@ -80,8 +80,6 @@
 //     Raft.
 //   - The heartbeat fast path can change the term concurrently with Raft's main goroutine.
 //     heartbeat.go therefore uses the fast path only for heartbeats that cannot change the term.
-//   - MaxAppendEntries limits the number of entries in a request, not their size. guardedTransport
-//     truncates requests to Config.MaxAppendBytes.
 //   - A node may reject writes after a failed leadership transfer. Shutdown therefore always
 //     continues, whether or not the transfer succeeded.
 //   - Barriers and no-op entries never reach the state machine. Replicas are therefore compared at

@@ -275,22 +275,6 @@ func (n *Node) stopAndResyncOnRestart(p logstore.Position) {
 	n.lifecycle.fail(fmt.Errorf("this node's state at log index %d was never committed, because this node restored a backup that did not reach the other nodes; %w", p.Index, ErrRestartToResync))
 }
 
-// Raft limits the number of entries in a request, but not their size. An entry can be several
-// megabytes, and the follower holds the whole request in memory. Outgoing requests are therefore
-// truncated in place. Raft starts its next request after the last entry that was kept.
-
-// truncateAppendRequest drops the entries that do not fit into maxBytes. It keeps at least one.
-func truncateAppendRequest(req *raft.AppendEntriesRequest, maxBytes int) {
-	size := 0
-	for i, l := range req.Entries {
-		if size += len(l.Data); size > maxBytes && i > 0 {
-			clear(req.Entries[i:])
-			req.Entries = req.Entries[:i]
-			return
-		}
-	}
-}
-
 // AppendEntries implements raft.Transport. It attaches the term history to every request except
 // heartbeats.
 //
@@ -298,7 +282,6 @@ func truncateAppendRequest(req *raft.AppendEntriesRequest, maxBytes int) {
 // a pipeline only after a call to this method has succeeded. By then, the follower has checked the
 // history. The pipeline ends if either node restarts.
 func (g *guardedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	truncateAppendRequest(req, g.node.cfg.MaxAppendBytes)
 	if transport.IsHeartbeat(req) {
 		return g.Transport.AppendEntries(id, target, req, resp)
 	}
@@ -328,18 +311,17 @@ func (g *guardedTransport) AppendEntriesPipeline(id raft.ServerID, target raft.S
 	if err != nil {
 		return nil, err
 	}
-	return &limitedPipeline{AppendPipeline: p, maxBytes: g.node.cfg.MaxAppendBytes}, nil
+	return &limitedPipeline{AppendPipeline: p}, nil
 }
 
 // Besides its heartbeats, an idle leader repeats an empty request every 50 to 100 ms. Only one in
 // idleAppendsPerProbe is sent, which is enough to notice that the follower has restarted.
 const idleAppendsPerProbe = 8
 
-// limitedPipeline truncates pipelined requests to maxBytes, and drops most requests that have neither
+// limitedPipeline drops most requests that have neither
 // entries nor a new commit index.
 type limitedPipeline struct {
 	raft.AppendPipeline
-	maxBytes        int
 	sentCommitIndex uint64
 	idleAppends     int // since the last request that was sent
 }
@@ -352,6 +334,5 @@ func (p *limitedPipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *ra
 		}
 	}
 	p.sentCommitIndex, p.idleAppends = req.LeaderCommitIndex, 0
-	truncateAppendRequest(req, p.maxBytes)
 	return p.AppendPipeline.AppendEntries(req, resp)
 }

@@ -80,11 +80,8 @@ func (s *Server) pruneCaches(ctx context.Context) error {
 // withClusterMemoryLimits sets the memory limits of the Raft node.
 func withClusterMemoryLimits(b *memory.Budget, cfg cluster.Config) cluster.Config {
 	cfg.MaxQueuedBytes = memoryShareBytes(b, 16, 8, 64)
-	// Limit the number of entries in a replication request, assuming 2 MiB per entry.
-	// MaxAppendBytes alone would not bound memory use, because Raft reads the entries into memory
-	// before their size can be checked.
-	cfg.MaxAppendEntries = int(min(max(b.Limit()/32/(2*mib), 4), 64))
-	cfg.MaxAppendBytes = memoryShareBytes(b, 64, 2, 32)
+	// Raft limits a replication request by its number of entries. A full entry has about 1 MiB.
+	cfg.MaxAppendEntries = memoryShareBytes(b, 64, 4, 32) / mib
 	// Keep the log cache small. An artifact upload fills it, and the heap grows to several times
 	// its live size between garbage collections.
 	cfg.MaxLogCacheBytes = memoryShareBytes(b, 64, 2, 4)
