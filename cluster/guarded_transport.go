@@ -304,35 +304,3 @@ func (g *guardedTransport) InstallSnapshot(id raft.ServerID, target raft.ServerA
 	withHistory.Leader = history
 	return g.Transport.InstallSnapshot(id, target, &withHistory, resp, data)
 }
-
-// AppendEntriesPipeline implements raft.Transport.
-func (g *guardedTransport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := g.Transport.AppendEntriesPipeline(id, target)
-	if err != nil {
-		return nil, err
-	}
-	return &limitedPipeline{AppendPipeline: p}, nil
-}
-
-// Besides its heartbeats, an idle leader repeats an empty request every 50 to 100 ms. Only one in
-// idleAppendsPerProbe is sent, which is enough to notice that the follower has restarted.
-const idleAppendsPerProbe = 8
-
-// limitedPipeline drops most requests that have neither
-// entries nor a new commit index.
-type limitedPipeline struct {
-	raft.AppendPipeline
-	sentCommitIndex uint64
-	idleAppends     int // since the last request that was sent
-}
-
-// AppendEntries implements raft.AppendPipeline. To Raft, a dropped request is a lost message.
-func (p *limitedPipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if len(req.Entries) == 0 && req.LeaderCommitIndex == p.sentCommitIndex {
-		if p.idleAppends++; p.idleAppends < idleAppendsPerProbe {
-			return nil, nil // Raft uses only the futures that it receives from Consumer
-		}
-	}
-	p.sentCommitIndex, p.idleAppends = req.LeaderCommitIndex, 0
-	return p.AppendPipeline.AppendEntries(req, resp)
-}
