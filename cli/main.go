@@ -6,7 +6,6 @@ import (
 	"os"
 	"slices"
 
-	_ "github.com/orrery-io/orrery/cli/internal/firstgc" // speeds up startup
 	"github.com/orrery-io/orrery/server/builtin"
 	"github.com/spf13/cobra"
 )
