@@ -40,12 +40,13 @@ func (p *selfClosingPipeline) forwardResponses() {
 		case <-p.done:
 			return
 		case f := <-p.AppendPipeline.Consumer():
+			failed := f.Error() != nil || !f.Response().Success || f.Response().Term > f.Request().Term
 			select {
 			case <-p.done:
 				return
 			case p.responses <- f:
 			}
-			if r := f.Response(); !r.Success || r.Term > f.Request().Term {
+			if failed {
 				_ = p.closeOnce()
 				return
 			}
