@@ -9,6 +9,7 @@ import (
 	"github.com/tinylib/msgp/msgp"
 
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/internal/raftquirks"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/internal/shared/chanutil"
@@ -21,14 +22,11 @@ import (
 // linearizable read after a write. The leader therefore notifies the followers as soon as it has
 // committed its last entry. If a notification is lost, the follower waits for Raft.
 //
-// Each follower passes the notification to Raft as an AppendEntries request without entries. This
-// is safe, because the leader could have sent the same request itself. Raft also tolerates
-// duplicated, delayed and reordered messages.
+// Each follower passes the notification to Raft as a [raftquirks.CommitRequest].
 //
 // If a follower has forwarded a call, the leader attaches the notification to the response instead.
 // The leader does so even if its log has uncommitted entries. Otherwise, the follower's callers
 // would have to wait until the next entry has been synced on two nodes.
-
 const methodNotifyCommit = "cluster.commit"
 
 // commitNotifier sends the commit index from the leader to its followers. On a follower, it holds a
@@ -211,9 +209,5 @@ func (n *commitNotifier) onLogStored(last uint64) {
 	if addr == "" || string(id) == n.cfg.ID || n.node.guardedTransport == nil {
 		return
 	}
-	n.node.guardedTransport.injectRPC(&raft.AppendEntriesRequest{
-		RPCHeader:    raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(addr)},
-		Term:         got.Term,
-		PrevLogEntry: got.Index, PrevLogTerm: got.Term, LeaderCommitIndex: got.Index,
-	})
+	n.node.guardedTransport.injectRPC(raftquirks.CommitRequest(id, addr, got.Term, got.Index))
 }

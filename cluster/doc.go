@@ -68,6 +68,8 @@
 //
 // # Pitfalls of hashicorp/raft
 //
+// Code that depends on undocumented behavior belongs in package cluster/internal/raftquirks.
+//
 //   - The timeout of Apply limits only the time to enqueue the entry. ErrLeadershipLost means that
 //     the outcome is unknown.
 //   - VerifyLeader counts responses from non-voters. It also counts responses to requests that
@@ -79,7 +81,7 @@
 //     the leader's work must restart. NotifyCh is not used, because an unread NotifyCh blocks
 //     Raft.
 //   - The heartbeat fast path can change the term concurrently with Raft's main goroutine.
-//     heartbeat.go therefore uses the fast path only for heartbeats that cannot change the term.
+//     The fast path is therefore used only for heartbeats that cannot change the term.
 //   - A node may reject writes after a failed leadership transfer. Shutdown therefore always
 //     continues, whether or not the transfer succeeded.
 //   - Barriers and no-op entries never reach the state machine. Replicas are therefore compared at

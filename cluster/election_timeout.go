@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"context"
-	"crypto/sha256"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -11,36 +9,18 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/orrery-io/orrery/internal/shared/ctxutil"
+	"github.com/orrery-io/orrery/cluster/internal/raftquirks"
 )
 
 // runElectionTimer makes a follower start an election as soon as the leader has been silent for the
-// election timeout. The Raft library checks only every one to two timeouts, so it would need up to
-// three. Detecting a failure promptly lets the timeout be long enough to ride out an overload.
+// election timeout.
 func (n *Node) runElectionTimer(ctx context.Context, r *raft.Raft) {
 	if n.cfg.Transport == nil {
 		return
 	}
-	timeout := n.cfg.ElectionTimeout
-	for wait := timeout; ctxutil.Sleep(ctx, wait); {
-		if wait = timeout - time.Since(r.LastContact()); wait > 0 {
-			continue
-		}
-		wait = timeout
-		if r.State() == raft.Follower {
-			// The library checks immediately whenever its heartbeat timeout is lowered.
-			n.reconfigureRaft(r, func(c *raft.ReloadableConfig) { c.HeartbeatTimeout = timeout })
-			n.reconfigureRaft(r, func(c *raft.ReloadableConfig) { c.HeartbeatTimeout = timeout - time.Nanosecond })
-		}
-	}
-}
-
-// preVoteDelay returns how long a candidate waits before it requests pre-votes for a term. The fixed
-// part is the longest interval between heartbeats. It lets the other followers time out too, because
-// they reject the request until then. The pseudorandom part prevents split votes.
-func preVoteDelay(timeout time.Duration, nodeID string, term uint64) time.Duration {
-	hash := sha256.Sum256(fmt.Append(nil, nodeID, term))
-	return timeout/5 + timeout/2*time.Duration(hash[0])/256
+	raftquirks.RunElectionTimer(ctx, r, n.cfg.ElectionTimeout, func(timeout time.Duration) {
+		n.reconfigureRaft(r, func(c *raft.ReloadableConfig) { c.HeartbeatTimeout = timeout })
+	})
 }
 
 // electionTimeoutWriteFactor sets the minimum election timeout, as a multiple of the time for one

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster/internal/peers"
+	"github.com/orrery-io/orrery/cluster/internal/raftquirks"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/fsm"
 )
@@ -25,11 +25,6 @@ import (
 
 // methodGetTermHistory returns a node's current term and the term history of its log.
 const methodGetTermHistory = "cluster.terms"
-
-// termHistoryPrefix marks a term history in the Leader field of a Raft request. The field can be
-// reused for this purpose because Raft has deprecated it. Raft ignores the field if the request
-// header contains the sender's ID and address.
-const termHistoryPrefix = "terms:"
 
 var errForkedLog = errors.New("this node's log has forked from the leader's")
 
@@ -46,7 +41,7 @@ func (n *Node) serveTermHistory(context.Context, string, struct{}) (termHistoryR
 	// Read the current term after reading the history. The history is unreliable if the log was
 	// truncated during the read. A leader's log is not truncated during its own term, so an
 	// unchanged term proves to the caller that the history is reliable.
-	term, err := n.logStore.Uint64OrZero(logstore.KeyCurrentTerm)
+	term, err := n.logStore.Uint64OrZero(raftquirks.KeyCurrentTerm)
 	return termHistoryReply{Term: term, History: history}, err
 }
 
@@ -95,26 +90,23 @@ func (n *Node) logTermHistory() (history fsm.TermHistory, applied fsm.TermSpan, 
 	return history, applied, err
 }
 
-// encodedTermHistory returns this node's term history, encoded for the Leader field of a Raft
-// request.
+// encodedTermHistory returns this node's term history, encoded for a Raft request.
 func (n *Node) encodedTermHistory() ([]byte, error) {
 	history, _, err := n.logTermHistory()
 	if err != nil {
 		return nil, err
 	}
-	return binary.Append([]byte(termHistoryPrefix), binary.BigEndian, history)
+	return binary.Append(nil, binary.BigEndian, history)
 }
 
 // checkForFork returns an error if this node's log has forked from the leader's log. It compares
-// the local term history with the leader's term history, which arrives in the Leader field of a
-// Raft request.
+// the local term history with the leader's term history, which arrives with a Raft request.
 //
 // If the histories conflict, checkForFork fetches the leader's current history and compares again.
 // If the conflict remains, it stops this node. If the fetch fails, it returns an error but leaves
 // the node running.
-func (n *Node) checkForFork(leaderID []byte, term uint64, field []byte) error {
-	encoded, ok := bytes.CutPrefix(field, []byte(termHistoryPrefix))
-	if !ok {
+func (n *Node) checkForFork(leaderID []byte, term uint64, encoded []byte) error {
+	if len(encoded) == 0 {
 		return nil
 	}
 	leader := make(fsm.TermHistory, len(encoded)/binary.Size(fsm.TermSpan{}))
@@ -135,7 +127,7 @@ func (n *Node) checkForFork(leaderID []byte, term uint64, field []byte) error {
 	if local, applied, err = n.logTermHistory(); err != nil {
 		return err
 	}
-	if current, err := n.logStore.Uint64OrZero(logstore.KeyCurrentTerm); err != nil || term < current {
+	if current, err := n.logStore.Uint64OrZero(raftquirks.KeyCurrentTerm); err != nil || term < current {
 		return err // the request is from a deposed leader, so let Raft reject it
 	}
 	if n.cfg.Peers == nil {
@@ -172,7 +164,7 @@ func (n *Node) checkForMaskedCommand(local, leader fsm.TermHistory, term uint64)
 		if n.logStore.PeekLog(span.First, &l) != nil || l.Term != span.Term || l.Type == raft.LogCommand {
 			continue
 		}
-		if current, err := n.logStore.Uint64OrZero(logstore.KeyCurrentTerm); err != nil || term < current {
+		if current, err := n.logStore.Uint64OrZero(raftquirks.KeyCurrentTerm); err != nil || term < current {
 			return err // the request is from a deposed leader, so let Raft reject it
 		}
 		n.divergenceDetector.stopForResync(fmt.Sprintf("the leader has a different entry at log index %d of term %d", span.First, span.Term))

@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/orrery-io/orrery/cluster/internal/peers"
+	"github.com/orrery-io/orrery/cluster/internal/raftquirks"
 	"github.com/orrery-io/orrery/cluster/logstore"
-	"github.com/orrery-io/orrery/cluster/transport"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
@@ -23,21 +23,23 @@ import (
 // when the leader's log contradicts this node's database.
 type guardedTransport struct {
 	raft.Transport
-	node         *Node
-	acceptedRPCs chan raft.RPC // Raft reads from this channel; it is unbuffered, so that a request does not sit in a queue after it was checked
-	injectedRPCs chan raft.RPC // written by injectRPC; capacity 1, because a new request replaces the queued one
-	stopped      chan struct{} // closed when run returns
-	termLock     *heartbeatTermLock
+	node           *Node
+	acceptedRPCs   chan raft.RPC // Raft reads from this channel; it is unbuffered, so that a request does not sit in a queue after it was checked
+	injectedRPCs   chan raft.RPC // written by injectRPC; capacity 1, because a new request replaces the queued one
+	stopped        chan struct{} // closed when run returns
+	heartbeatGuard *raftquirks.HeartbeatGuard
 	// leaderLogCheckActive rate-limits checkLeaderLogHasMarker. It is set while that check runs and
 	// briefly afterwards.
 	leaderLogCheckActive atomic.Bool
 }
 
 func newGuardedTransport(n *Node) *guardedTransport {
-	return &guardedTransport{
+	g := &guardedTransport{
 		Transport: n.cfg.Transport, node: n, acceptedRPCs: make(chan raft.RPC), injectedRPCs: make(chan raft.RPC, 1),
-		stopped: make(chan struct{}), termLock: newHeartbeatTermLock(n.logStore),
+		stopped: make(chan struct{}),
 	}
+	g.heartbeatGuard = raftquirks.NewHeartbeatGuard(n.logStore, raftquirks.HeartbeatGuardConfig{Raft: n.raft.Load, Consumer: g.acceptedRPCs, Stopped: g.stopped})
+	return g
 }
 
 var (
@@ -81,6 +83,11 @@ func (g *guardedTransport) injectRPC(command any) {
 // Consumer implements raft.Transport.
 func (g *guardedTransport) Consumer() <-chan raft.RPC { return g.acceptedRPCs }
 
+// SetHeartbeatHandler implements raft.Transport.
+func (g *guardedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
+	g.Transport.SetHeartbeatHandler(g.heartbeatGuard.WrapHandler(handle))
+}
+
 // rejectUnsafeRPC responds to a request that must not reach Raft, and reports whether it did so.
 func (g *guardedTransport) rejectUnsafeRPC(rpc raft.RPC) bool {
 	switch req := rpc.Command.(type) {
@@ -100,11 +107,11 @@ func (g *guardedTransport) rejectUnsafeRPC(rpc raft.RPC) bool {
 			return true
 		}
 	case *raft.AppendEntriesRequest:
-		if slices.ContainsFunc(req.Entries, logstore.IsTermOnly) {
+		if slices.ContainsFunc(req.Entries, raftquirks.IsTermOnly) {
 			rpc.Respond(nil, errors.New("the request contains a log entry without its data"))
 			return true
 		}
-		if err := g.node.checkForFork(req.ID, req.Term, req.Leader); err != nil { //nolint:staticcheck // the deprecated Leader field carries the term history
+		if err := g.node.checkForFork(req.ID, req.Term, raftquirks.TermHistory(rpc)); err != nil {
 			rpc.Respond(nil, err)
 			return true
 		}
@@ -117,7 +124,7 @@ func (g *guardedTransport) rejectUnsafeRPC(rpc raft.RPC) bool {
 			g.checkLeaderLogHasMarker(req.ID, req.Term, req.Entries[n-1].Index)
 		}
 	case *raft.InstallSnapshotRequest:
-		if err := g.node.checkForFork(req.ID, req.Term, req.Leader); err != nil {
+		if err := g.node.checkForFork(req.ID, req.Term, raftquirks.TermHistory(rpc)); err != nil {
 			rpc.Respond(nil, err)
 			return true
 		}
@@ -219,7 +226,7 @@ func (g *guardedTransport) RequestPreVote(id raft.ServerID, target raft.ServerAd
 	if !ok {
 		return fmt.Errorf("%T does not support pre-vote", g.Transport)
 	}
-	if n := g.node; !ctxutil.Sleep(n.runCtx(), preVoteDelay(n.cfg.ElectionTimeout, n.cfg.ID, req.Term)) {
+	if n := g.node; !ctxutil.Sleep(n.runCtx(), raftquirks.PreVoteDelay(n.cfg.ElectionTimeout, n.cfg.ID, req.Term)) {
 		return raft.ErrRaftShutdown
 	}
 	return t.RequestPreVote(id, target, req, resp)
@@ -282,16 +289,14 @@ func (n *Node) stopAndResyncOnRestart(p logstore.Position) {
 // a pipeline only after a call to this method has succeeded. By then, the follower has checked the
 // history. The pipeline ends if either node restarts.
 func (g *guardedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if transport.IsHeartbeat(req) {
+	if raftquirks.IsHeartbeat(req) {
 		return g.Transport.AppendEntries(id, target, req, resp)
 	}
 	history, err := g.node.encodedTermHistory()
 	if err != nil {
 		return err
 	}
-	withHistory := *req
-	withHistory.Leader = history //nolint:staticcheck // the deprecated Leader field carries the term history
-	return g.Transport.AppendEntries(id, target, &withHistory, resp)
+	return g.Transport.AppendEntries(id, target, raftquirks.AppendWithTermHistory(req, history), resp)
 }
 
 // InstallSnapshot implements raft.Transport. It attaches the term history.
@@ -300,7 +305,5 @@ func (g *guardedTransport) InstallSnapshot(id raft.ServerID, target raft.ServerA
 	if err != nil {
 		return err
 	}
-	withHistory := *req
-	withHistory.Leader = history
-	return g.Transport.InstallSnapshot(id, target, &withHistory, resp, data)
+	return g.Transport.InstallSnapshot(id, target, raftquirks.SnapshotWithTermHistory(req, history), resp, data)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/cluster/internal/raftquirks"
 	"github.com/orrery-io/orrery/cluster/logstore"
 )
 
@@ -47,7 +48,7 @@ type pausingBackend struct {
 }
 
 func (b pausingBackend) SetUint64(key []byte, value uint64) error {
-	if bytes.Equal(key, logstore.KeyCurrentTerm) {
+	if bytes.Equal(key, raftquirks.KeyCurrentTerm) {
 		b.termWrite.pass()
 	}
 	return b.Backend.SetUint64(key, value)
@@ -156,7 +157,7 @@ func TestHeartbeatDoesNotLowerTerm(t *testing.T) {
 			vote := h.requestVote(h.term + 2)
 			resume()
 			<-vote
-			stored, err := h.logStore.Uint64OrZero(logstore.KeyCurrentTerm)
+			stored, err := h.logStore.Uint64OrZero(raftquirks.KeyCurrentTerm)
 			if want := h.term + 2; err != nil || stored != want || r.CurrentTerm() != want {
 				t.Errorf("after a vote in term %d, the term is %d in memory and %d on disk, error %v", want, r.CurrentTerm(), stored, err)
 			}

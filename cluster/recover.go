@@ -14,6 +14,7 @@ import (
 
 	"github.com/orrery-io/orrery/api"
 	"github.com/orrery-io/orrery/api/job"
+	"github.com/orrery-io/orrery/cluster/internal/raftquirks"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm"
@@ -239,7 +240,7 @@ func replayLog(ctx context.Context, cfg Config, in RecoveryInspection) error {
 // have issued. A Raft log cannot skip indexes, so the jump imitates a snapshot installation. First,
 // one transaction advances the database to the new index. Then the old log is deleted.
 func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) error {
-	term, err := n.logStore.Uint64OrZero(logstore.KeyCurrentTerm)
+	term, err := n.logStore.Uint64OrZero(raftquirks.KeyCurrentTerm)
 	if err != nil {
 		return err
 	}
@@ -267,7 +268,7 @@ func (n *Node) initRecoveredCluster(ctx context.Context, rec *RecoveryResult) er
 	if err := n.cfg.failpoint("apply"); err != nil {
 		return err
 	}
-	if err := n.logStore.SetUint64(logstore.KeyCurrentTerm, term); err != nil {
+	if err := n.logStore.SetUint64(raftquirks.KeyCurrentTerm, term); err != nil {
 		return err
 	}
 	if err := n.cfg.failpoint("term"); err != nil {

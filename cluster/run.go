@@ -13,6 +13,7 @@ import (
 
 	"github.com/orrery-io/orrery/api/job"
 	"github.com/orrery-io/orrery/cluster/internal/raftlog"
+	"github.com/orrery-io/orrery/cluster/internal/raftquirks"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/internal/shared/ctxutil"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
@@ -145,7 +146,7 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 	conf.LocalID = raft.ServerID(n.cfg.ID)
 	conf.HeartbeatTimeout = n.cfg.ElectionTimeout
 	conf.ElectionTimeout = n.cfg.ElectionTimeout
-	conf.LeaderLeaseTimeout = n.cfg.ElectionTimeout - time.Nanosecond // see runElectionTimer
+	conf.LeaderLeaseTimeout = raftquirks.MinHeartbeatTimeout(n.cfg.ElectionTimeout)
 	conf.MaxAppendEntries = n.cfg.MaxAppendEntries
 	conf.BatchApplyCh = true
 	conf.NoSnapshotRestoreOnStart = true // the database already contains the snapshot
@@ -157,7 +158,7 @@ func (n *Node) startRaft() (*raft.Raft, error) {
 	conf.Logger = raftlog.New(n.log)
 	var stable raft.StableStore = n.logStore
 	if n.guardedTransport != nil {
-		stable = n.guardedTransport.termLock
+		stable = n.guardedTransport.heartbeatGuard
 	}
 	r, err := raft.NewRaft(conf, n.applier, n.logCache, stable, n.snapshotStore, n.transport)
 	if err != nil {
@@ -179,15 +180,12 @@ func (n *Node) reconfigureRaft(r *raft.Raft, change func(*raft.ReloadableConfig)
 	}
 }
 
-// electSelfIfSoleVoter makes a standalone node the leader without waiting for the heartbeat
-// timeout. The node sends itself the TimeoutNow request that Raft uses for leadership transfers.
+// electSelfIfSoleVoter makes a standalone node the leader without waiting for the heartbeat timeout.
 func (n *Node) electSelfIfSoleVoter() {
 	if n.cfg.Transport != nil || !slices.Equal(n.voterIDs(), []string{n.cfg.ID}) {
 		return
 	}
-	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.cfg.ID), Addr: []byte(n.transport.LocalAddr())}
-	err := n.transport.TimeoutNow(raft.ServerID(n.cfg.ID), n.transport.LocalAddr(), &raft.TimeoutNowRequest{RPCHeader: header}, &raft.TimeoutNowResponse{})
-	if err != nil {
+	if err := raftquirks.ElectSelf(raft.ServerID(n.cfg.ID), n.transport); err != nil {
 		n.log.Debug("cannot start an immediate election", obs.Err(err)) // the heartbeat timeout will trigger an election later
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/orrery-io/orrery/cluster/internal/raftquirks"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/cluster/membership"
 	"github.com/orrery-io/orrery/fsm"
@@ -60,8 +61,8 @@ func (s *startupReconciler) readState() (st persistedPositions, err error) {
 	}
 	read(&st.firstLogIndex, s.node.logStore.FirstIndex)
 	read(&st.lastLogIndex, s.node.logStore.LastIndex)
-	read(&st.currentTerm, number(logstore.KeyCurrentTerm))
-	read(&st.lastVoteTerm, number(logstore.KeyLastVoteTerm))
+	read(&st.currentTerm, number(raftquirks.KeyCurrentTerm))
+	read(&st.lastVoteTerm, number(raftquirks.KeyLastVoteTerm))
 	read(&st.highestMarkerIndex, number(logstore.KeyHighestMarkerIndex))
 	read(&st.installedSnapshotIndex, number(logstore.KeyInstalledSnapshotIndex))
 	read(&st.highestMarkerTerm, number(logstore.KeyMarkerTerm))
@@ -369,15 +370,9 @@ func (s *startupReconciler) bootstrapCluster(ctx context.Context) error {
 	if len(initialVoters) == 0 {
 		return nil
 	}
-	if err := s.node.logStore.SetUint64(logstore.KeyCurrentTerm, 1); err != nil {
-		return err
-	}
 	// Store the cluster ID in the first log entry, so that it is available to whichever voter wins
 	// the first election.
-	return s.node.logStore.StoreLog(&raft.Log{
-		Index: 1, Term: 1, Type: raft.LogConfiguration, Extensions: []byte(id),
-		Data: raft.EncodeConfiguration(raft.Configuration{Servers: initialVoters}),
-	})
+	return raftquirks.Bootstrap(s.node.logStore, s.node.logStore, initialVoters, []byte(id))
 }
 
 // initialClusterID returns the ID for a new cluster. It uses the ID in the first log entry if there

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster/internal/machinetest"
+	"github.com/orrery-io/orrery/cluster/internal/raftquirks"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/fsm"
 )
@@ -240,7 +241,7 @@ func TestStartupChecks(t *testing.T) {
 	runSynctestCase(t, "a node that crashed before its first entry bootstraps again", func(t *testing.T) {
 		dir := t.TempDir()
 		editLog(t, dir, func(l *offlineLog) {
-			if err := l.rawBackend.SetUint64(logstore.KeyCurrentTerm, 1); err != nil {
+			if err := l.rawBackend.SetUint64(raftquirks.KeyCurrentTerm, 1); err != nil {
 				t.Fatal(err)
 			}
 		})

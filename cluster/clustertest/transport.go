@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	rafttransport "github.com/orrery-io/orrery/cluster/transport"
+
+	"github.com/orrery-io/orrery/cluster/internal/raftquirks"
 )
 
 // Timeouts for the responses to Raft RPCs.
@@ -60,7 +61,7 @@ func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) {
 
 // deliver passes a request to Raft. Heartbeats bypass the queue and go to the heartbeat handler.
 func (t *transport) deliver(ctx context.Context, rpc raft.RPC) bool {
-	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && rafttransport.IsHeartbeat(a) {
+	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && raftquirks.IsHeartbeat(a) {
 		t.mu.Lock()
 		f := t.heartbeatHandler
 		t.mu.Unlock()

@@ -9,12 +9,6 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
-// Raft's own keys in the stable store.
-var (
-	KeyCurrentTerm  = []byte("CurrentTerm")
-	KeyLastVoteTerm = []byte("LastVoteTerm")
-)
-
 // Orrery's own keys in the stable store.
 var (
 	// KeyNodeID holds the ID of the node that owns the log. The ID is used to detect a log that was

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/orrery-io/orrery/cluster/internal/raftquirks"
 	"github.com/orrery-io/orrery/internal/shared/atomicfs"
 	"github.com/orrery-io/orrery/internal/text/remedy"
 	"github.com/prometheus/client_golang/prometheus"
@@ -231,27 +232,13 @@ func (s *Store) checkAndAdvanceLastPosition(logs []*raft.Log) error {
 	return nil
 }
 
-// termOnlyExtension marks a placeholder entry that has a term but no data. See GetLog.
-var termOnlyExtension = []byte("orrery: the content of this entry is not known")
-
-// IsTermOnly reports whether l is a placeholder instead of a real entry. GetLog returns a
-// placeholder when it knows an entry's term from a snapshot, but the entry is not in the log.
-func IsTermOnly(l *raft.Log) bool { return bytes.Equal(l.Extensions, termOnlyExtension) }
-
 // GetLog implements raft.LogStore. If the entry is not in the log but a snapshot ends at that
-// index, GetLog returns a placeholder that has only the term.
-//
-// Raft needs the placeholder because it reads the entry at a snapshot's index to check the term.
-// This happens in two cases:
-//   - On a follower, when a new leader appends entries after the snapshot.
-//   - On a leader, when it resumes replication after sending a snapshot.
-//
-// If a placeholder is ever replicated, the receiving node rejects it. See IsTermOnly.
+// index, GetLog returns a [raftquirks.TermOnlyEntry].
 func (s *Store) GetLog(index uint64, l *raft.Log) error {
 	err := s.Backend.GetLog(index, l)
 	if errors.Is(err, raft.ErrLogNotFound) && index > 1 {
 		if term, ok := s.cfg.SnapshotTermAt(index); ok {
-			*l = raft.Log{Index: index, Term: term, Type: raft.LogNoop, Extensions: termOnlyExtension}
+			*l = raftquirks.TermOnlyEntry(index, term)
 			return nil
 		}
 	}

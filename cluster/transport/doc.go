@@ -18,6 +18,5 @@
 // # Files
 //
 //   - transport.go implements raft.Transport.
-//   - pipeline.go implements the pipeline.
 //   - stream_layer.go implements the connections and their timeouts.
 package transport

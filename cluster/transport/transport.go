@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/orrery-io/orrery/cluster/internal/raftlog"
+	"github.com/orrery-io/orrery/cluster/internal/raftquirks"
 	"github.com/orrery-io/orrery/internal/telemetry/obs"
 )
 
@@ -129,7 +130,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 	if err != nil {
 		return nil, err
 	}
-	return newPipeline(p), nil
+	return raftquirks.CloseOnFailure(p), nil
 }
 
 // AppendEntries implements raft.Transport. If the node is unreachable, AppendEntries waits for a
@@ -140,7 +141,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, addr raft.ServerAddr
 // back could wait that long for its entries.
 func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	send := func() error { return t.NetworkTransport.AppendEntries(id, t.encodeTarget(id, addr, 0), req, resp) }
-	if !IsHeartbeat(req) {
+	if !raftquirks.IsHeartbeat(req) {
 		return t.retryAfterHeartbeat(string(id), send)
 	}
 	err := send()
@@ -248,9 +249,4 @@ func isConnClosed(err error) bool {
 var connClosedErrors = []error{
 	io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed,
 	syscall.ECONNRESET, syscall.EPIPE, syscall.ETIMEDOUT, syscall.EHOSTUNREACH, syscall.ENETUNREACH,
-}
-
-// IsHeartbeat reports whether req is a heartbeat, which refers to no log entry.
-func IsHeartbeat(req *raft.AppendEntriesRequest) bool {
-	return req.PrevLogEntry == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/orrery-io/orrery/cluster/internal/machinetest"
+	"github.com/orrery-io/orrery/cluster/internal/raftquirks"
 	"github.com/orrery-io/orrery/cluster/logstore"
 	"github.com/orrery-io/orrery/fsm"
 	"github.com/orrery-io/orrery/internal/overload/disk"
@@ -363,7 +364,7 @@ func TestTermOfSentMarkerIsRetained(t *testing.T) {
 	}
 	snap.Release()
 	var l raft.Log
-	if err := s.cfg.LogStore.GetLog(50, &l); err != nil || l.Term != 1 || !logstore.IsTermOnly(&l) {
+	if err := s.cfg.LogStore.GetLog(50, &l); err != nil || l.Term != 1 || !raftquirks.IsTermOnly(&l) {
 		t.Errorf("GetLog(50) = %+v, %v; want a term-only entry of term 1", l, err)
 	}
 	if err := s.cfg.LogStore.GetLog(49, &l); !errors.Is(err, raft.ErrLogNotFound) {

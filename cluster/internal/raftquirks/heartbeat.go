@@ -1,4 +1,4 @@
-package cluster
+package raftquirks
 
 import (
 	"bytes"
@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"github.com/orrery-io/orrery/cluster/logstore"
 )
 
 // Raft has a fast path that handles heartbeats on the transport's goroutines, so that a slow disk
@@ -19,17 +18,34 @@ import (
 // Raft's main goroutine to accept the heartbeat.
 const fastPathRetryInterval = 10 * time.Millisecond
 
-// heartbeatTermLock keeps the Raft term from changing while a heartbeat is being handled on the fast path.
-// Raft writes a new term to its stable store before it uses the term. heartbeatTermLock wraps the stable
+// IsHeartbeat reports whether req is a heartbeat, which refers to no log entry.
+func IsHeartbeat(req *raft.AppendEntriesRequest) bool {
+	return req.PrevLogEntry == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
+}
+
+// HeartbeatGuard keeps the Raft term from changing while a heartbeat is being handled on the fast path.
+// Raft writes a new term to its stable store before it uses the term. The guard wraps the stable
 // store and blocks this write until the heartbeat has been handled.
-type heartbeatTermLock struct {
+type HeartbeatGuard struct {
 	raft.StableStore
+	cfg      HeartbeatGuardConfig
 	term     atomic.Uint64 // the highest term that Raft has started to store
 	fastPath chan struct{} // a semaphore that is held while a heartbeat is being handled on the fast path
 }
 
-func newHeartbeatTermLock(store raft.StableStore) *heartbeatTermLock {
-	return &heartbeatTermLock{StableStore: store, fastPath: make(chan struct{}, 1)}
+// HeartbeatGuardConfig connects a [HeartbeatGuard] to a Raft instance.
+type HeartbeatGuardConfig struct {
+	// Raft returns the instance, or nil before it has started.
+	Raft func() *raft.Raft
+	// Consumer is the channel from which Raft's main goroutine receives requests.
+	Consumer chan<- raft.RPC
+	// Stopped is closed when Raft no longer receives from Consumer.
+	Stopped <-chan struct{}
+}
+
+// NewHeartbeatGuard returns a guard, which must be passed to raft.NewRaft in place of store.
+func NewHeartbeatGuard(store raft.StableStore, cfg HeartbeatGuardConfig) *HeartbeatGuard {
+	return &HeartbeatGuard{StableStore: store, cfg: cfg, fastPath: make(chan struct{}, 1)}
 }
 
 // SetUint64 implements raft.StableStore. Before it stores a higher term, it waits for any heartbeat
@@ -37,24 +53,24 @@ func newHeartbeatTermLock(store raft.StableStore) *heartbeatTermLock {
 //
 // Other writes do not wait, because a heartbeat on the fast path may itself store the current term
 // again. That heartbeat holds the fastPath semaphore, so waiting for the semaphore would deadlock.
-func (t *heartbeatTermLock) SetUint64(key []byte, value uint64) error {
-	if bytes.Equal(key, logstore.KeyCurrentTerm) && value > t.term.Load() {
-		t.fastPath <- struct{}{}
-		t.term.Store(value)
-		<-t.fastPath
+func (g *HeartbeatGuard) SetUint64(key []byte, value uint64) error {
+	if bytes.Equal(key, KeyCurrentTerm) && value > g.term.Load() {
+		g.fastPath <- struct{}{}
+		g.term.Store(value)
+		<-g.fastPath
 	}
-	return t.StableStore.SetUint64(key, value)
+	return g.StableStore.SetUint64(key, value)
 }
 
-// SetHeartbeatHandler implements raft.Transport. Raft passes its fast-path handler for heartbeats.
-// This transport calls that handler only for heartbeats that cannot change the term. It sends other
-// heartbeats to Raft's main goroutine, like any other request.
-func (g *guardedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
-	g.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
+// WrapHandler wraps the fast-path handler that Raft passes to SetHeartbeatHandler. The result calls
+// that handler only for heartbeats that cannot change the term. It sends other heartbeats to Raft's
+// main goroutine, like any other request.
+func (g *HeartbeatGuard) WrapHandler(handle func(raft.RPC)) func(raft.RPC) {
+	return func(rpc raft.RPC) {
 		if !g.tryFastPath(rpc, handle) {
 			go g.queueHeartbeat(rpc, handle) // goroutines don't pile up: the sender awaits each response
 		}
-	})
+	}
 }
 
 // tryFastPath passes a heartbeat directly to the given handler, and reports whether it did so. This
@@ -62,16 +78,16 @@ func (g *guardedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 //   - The heartbeat is from an older term, so Raft will reject it.
 //   - This node is already a follower in the heartbeat's term, and it has not started to store a
 //     newer term.
-func (g *guardedTransport) tryFastPath(rpc raft.RPC, handle func(raft.RPC)) bool {
+func (g *HeartbeatGuard) tryFastPath(rpc raft.RPC, handle func(raft.RPC)) bool {
 	req, ok := rpc.Command.(*raft.AppendEntriesRequest)
-	r := g.node.raft.Load()
+	r := g.cfg.Raft()
 	if !ok || r == nil {
 		return false
 	}
-	g.termLock.fastPath <- struct{}{}
-	defer func() { <-g.termLock.fastPath }()
+	g.fastPath <- struct{}{}
+	defer func() { <-g.fastPath }()
 	term := r.CurrentTerm()
-	settledFollower := term == g.termLock.term.Load() && r.State() == raft.Follower
+	settledFollower := term == g.term.Load() && r.State() == raft.Follower
 	safe := req.Term < term || req.Term == term && settledFollower
 	if safe {
 		handle(rpc)
@@ -85,14 +101,14 @@ func (g *guardedTransport) tryFastPath(rpc raft.RPC, handle func(raft.RPC)) bool
 // This matters during a long request, such as a snapshot installation. The fast path is safe only
 // if the node already knows the heartbeat's term, and the node may learn that term from the long
 // request. The heartbeat can then be handled before the request finishes.
-func (g *guardedTransport) queueHeartbeat(rpc raft.RPC, handle func(raft.RPC)) {
+func (g *HeartbeatGuard) queueHeartbeat(rpc raft.RPC, handle func(raft.RPC)) {
 	retry := time.NewTicker(fastPathRetryInterval)
 	defer retry.Stop()
 	for {
 		select {
-		case g.acceptedRPCs <- rpc:
+		case g.cfg.Consumer <- rpc:
 			return
-		case <-g.stopped:
+		case <-g.cfg.Stopped:
 			rpc.Respond(nil, raft.ErrRaftShutdown)
 			return
 		case <-retry.C:

@@ -1,4 +1,4 @@
-package transport
+package raftquirks
 
 import (
 	"sync"
@@ -16,7 +16,8 @@ type selfClosingPipeline struct {
 	closeOnce func() error
 }
 
-func newPipeline(inner raft.AppendPipeline) *selfClosingPipeline {
+// CloseOnFailure returns a pipeline that closes inner after its first unsuccessful response.
+func CloseOnFailure(inner raft.AppendPipeline) raft.AppendPipeline {
 	p := &selfClosingPipeline{AppendPipeline: inner, responses: make(chan raft.AppendFuture), done: make(chan struct{})}
 	p.closeOnce = sync.OnceValue(func() error {
 		close(p.done)
