@@ -65,7 +65,11 @@ func (re *restorer) abandonRestoreIfStalled(ctx context.Context, r *raft.Raft) {
 	maxReceived, last := map[string]int64{}, time.Now() // highest byte count reported by each voter
 	for ctxutil.Sleep(ctx, membership.PollInterval) {
 		marker := re.node.snapshotStore.MarkerPosition()
-		restored, size := re.node.logStore.PendingRestore()
+		restored, size, err := re.node.logStore.PendingRestore()
+		if err != nil {
+			re.log.WarnContext(ctx, "cannot check the progress of the restore", obs.Err(err))
+			continue
+		}
 		if restored == 0 || restored != marker.Index {
 			last = time.Now() // the leader is still installing the backup itself, which counts as progress
 			continue
@@ -90,7 +94,12 @@ func (re *restorer) abandonRestoreIfStalled(ctx context.Context, r *raft.Raft) {
 // If this node has restored a backup that is not committed yet, awaitRestoreCommitted also monitors
 // the transfer of the backup to the followers. If the transfer stalls, it abandons the restore.
 func (re *restorer) awaitRestoreCommitted(ctx context.Context, r *raft.Raft) bool {
-	if restored, _ := re.node.logStore.PendingRestore(); restored == 0 || re.cfg.Peers == nil {
+	restored, _, err := re.node.logStore.PendingRestore()
+	if err != nil {
+		re.node.lifecycle.fail(err)
+		return false
+	}
+	if restored == 0 || re.cfg.Peers == nil {
 		return re.node.leaderLoop.awaitBarrier(ctx, r)
 	}
 	monitorCtx, cancel := context.WithCancel(ctx)

@@ -36,7 +36,12 @@ func Open(dir string) (Backend, error) {
 		return nil, fmt.Errorf("open the log: %w", err)
 	}
 	path := filepath.Join(dir, FileName)
-	if FileSize(dir) == 0 {
+	info, err := os.Stat(path)
+	missing := errors.Is(err, os.ErrNotExist)
+	if err != nil && !missing {
+		return nil, explainOpenError(path, err)
+	}
+	if missing || info.Size() == 0 {
 		// The log file is missing or empty, so move any journal files aside. A journal cannot be
 		// used without the log file that it was written for.
 		if err := moveJournalAside(dir); err != nil {

@@ -106,12 +106,12 @@ func (s *Store) SetPendingRestore(marker uint64, size int64) error {
 }
 
 // PendingRestore returns the values stored by SetPendingRestore, or zeros if no restore is pending.
-func (s *Store) PendingRestore() (marker uint64, size int64) {
-	b, err := s.Get(KeyPendingRestore)
+func (s *Store) PendingRestore() (marker uint64, size int64, _ error) {
+	b, err := getOrZero(s.Get, KeyPendingRestore)
 	if err != nil || len(b) != 16 {
-		return 0, 0
+		return 0, 0, err
 	}
-	return binary.BigEndian.Uint64(b), int64(binary.BigEndian.Uint64(b[8:])) //nolint:gosec // a size
+	return binary.BigEndian.Uint64(b), int64(binary.BigEndian.Uint64(b[8:])), nil //nolint:gosec // a size
 }
 
 func getOrZero[T any](get func([]byte) (T, error), key []byte) (T, error) {
