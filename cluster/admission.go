@@ -97,13 +97,18 @@ func (a *admissionControl) currentCommandFilter(isService bool, size, unmeasured
 	case a.node.activeLeaderTerm.Load() == 0:
 		return f // only the leader filters commands
 	case level == disk.Full, isService && unmeasured > allowance.AnyWriteBytes:
-		f.newWorkRejection, f.diskLevel = command.ErrDiskFull, disk.Full
+		f.newWorkRejection = command.ErrDiskFull
+		f.diskLevel = disk.Full
 	case level != disk.OK:
-		f.newWorkRejection, f.limitPayloadSize, f.diskLevel = errDiskLow, true, disk.Low
+		f.newWorkRejection = errDiskLow
+		f.limitPayloadSize = true
+		f.diskLevel = disk.Low
 	case size > allowance.NewWorkBytes:
-		f.newWorkRejection, f.limitPayloadSize = errRequestExceedsDisk, true
+		f.newWorkRejection = errRequestExceedsDisk
+		f.limitPayloadSize = true
 	case unmeasured > allowance.NewWorkBytes:
-		f.newWorkRejection, f.limitPayloadSize = errWriteBurstExceedsDisk, true
+		f.newWorkRejection = errWriteBurstExceedsDisk
+		f.limitPayloadSize = true
 	case a.cfg.HeapNearLimit():
 		f.newWorkRejection = errMemoryFull
 	default:
@@ -193,7 +198,8 @@ func (a *admissionControl) applyFilter(f commandFilter, items []command.Item) (a
 			if rejections[i] != nil {
 				all[i].Err = rejections[i]
 			} else {
-				all[i], results = results[0], results[1:]
+				all[i] = results[0]
+				results = results[1:]
 			}
 		}
 		return all

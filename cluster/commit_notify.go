@@ -77,7 +77,10 @@ func (n *commitNotifier) run(ctx context.Context, r *raft.Raft) {
 			continue // either this node is not the leader, or a newer entry will carry the commit index to the followers
 		}
 		for _, other := range membership.RaftServers(r) {
-			if other.ID != n.cfg.ID && n.claimSendIfNeeded(other.ID, now) {
+			if other.ID == n.cfg.ID {
+				continue
+			}
+			if n.claimSendIfNeeded(other.ID, now) {
 				n.cfg.Peers.Send(other.ID, methodNotifyCommit, appendCommitNotification(nil, now))
 			}
 		}
@@ -120,7 +123,8 @@ func (n *commitNotifier) updateFollowerState(id string, change func(*followerNot
 //   - The leader is handling a request from the follower. The response will carry the notification.
 func (n *commitNotifier) claimSendIfNeeded(id string, now commitNotification) (needs bool) {
 	n.updateFollowerState(id, func(f *followerNotifyState) {
-		if needs = f.unansweredForwardCount == 0 && f.lastSent.Before(now); needs {
+		needs = f.unansweredForwardCount == 0 && f.lastSent.Before(now)
+		if needs {
 			f.lastSent = now
 		}
 	})
@@ -135,7 +139,8 @@ func (n *commitNotifier) withPiggybackedCommit(h Handler) Handler {
 		resp, err := h(ctx, from, body)
 		var now commitNotification
 		n.updateFollowerState(from, func(f *followerNotifyState) {
-			if f.unansweredForwardCount--; err == nil {
+			f.unansweredForwardCount--
+			if err == nil {
 				now = n.commitPosition(n.node.raft.Load())
 				f.lastSent = now
 			}
@@ -156,7 +161,8 @@ func (n *commitNotifier) callAndReceiveCommit(ctx context.Context, leader, metho
 	if err != nil {
 		return nil, err
 	}
-	if resp, err = n.receiveNotification(leader, resp); err != nil {
+	resp, err = n.receiveNotification(leader, resp)
+	if err != nil {
 		return nil, job.ErrOutcomeUnknown
 	}
 	return resp, nil
@@ -172,7 +178,8 @@ func (n *commitNotifier) handleCommit(_ context.Context, from string, body []byt
 // bytes.
 func (n *commitNotifier) receiveNotification(from string, b []byte) (rest []byte, err error) {
 	var got commitNotification
-	if got.Term, b, err = msgp.ReadUint64Bytes(b); err == nil {
+	got.Term, b, err = msgp.ReadUint64Bytes(b)
+	if err == nil {
 		got.Index, rest, err = msgp.ReadUint64Bytes(b)
 	}
 	r := n.node.raft.Load()
@@ -187,7 +194,8 @@ func (n *commitNotifier) receiveNotification(from string, b []byte) (rest []byte
 	}
 	n.mu.Lock()
 	if n.latestReceived.Before(got) {
-		n.latestReceived, n.awaitingLogEntry = got, true
+		n.latestReceived = got
+		n.awaitingLogEntry = true
 	}
 	n.mu.Unlock()
 	n.onLogStored(n.node.logStore.LastPosition().Index) // safe even if the entry is still being written: Raft finishes the write before it handles the notification

@@ -63,7 +63,8 @@ func (c checksumComparison) majorityChecksum(voters []string) string {
 	votes := map[string]int{}
 	for _, id := range voters {
 		if sum := c.ChecksumByNode[id]; sum != "" && sum != inconsistentRowsChecksum {
-			if votes[sum]++; votes[sum] >= need {
+			votes[sum]++
+			if votes[sum] >= need {
 				return sum
 			}
 		}
@@ -167,7 +168,8 @@ func (d *divergenceDetector) run(ctx context.Context) {
 		case c.ChecksumByNode[d.cfg.ID] == "": // nothing could be compared
 		case majority == "" && !c.unanimous():
 			disputed = c.Index
-			if disputes++; disputes >= noMajorityRoundsBeforeAlarm {
+			disputes++
+			if disputes >= noMajorityRoundsBeforeAlarm {
 				d.raiseAlarm(&d.digestAlarm, "the results of applying the log differ "+c.String())
 			}
 		case majority == "" || c.Index < disputed && majority == c.ChecksumByNode[d.cfg.ID]: // inconclusive: either too few voters responded, or this node agrees with the majority at an index before the disputed one

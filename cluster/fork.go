@@ -61,7 +61,8 @@ func (n *Node) logTermHistory() (history fsm.TermHistory, applied fsm.TermSpan, 
 		return nil, applied, err
 	}
 	appliedIndex, _ := n.cfg.Machine.AppliedPosition()
-	if history = n.cfg.Machine.TermHistory(); len(history) > 0 {
+	history = n.cfg.Machine.TermHistory()
+	if len(history) > 0 {
 		applied = history[len(history)-1]
 	}
 	if next == 0 {
@@ -85,7 +86,8 @@ func (n *Node) logTermHistory() (history fsm.TermHistory, applied fsm.TermSpan, 
 		for end > next && read(end).Type != raft.LogCommand {
 			end--
 		}
-		history, next = history.Extend(&fsm.Entry{Index: end, Term: first.Term}), end
+		history = history.Extend(&fsm.Entry{Index: end, Term: first.Term})
+		next = end
 	}
 	return history, applied, err
 }
@@ -124,7 +126,8 @@ func (n *Node) checkForFork(leaderID []byte, term uint64, encoded []byte) error 
 	// The apparent fork may be a false alarm. The request may be outdated, or one of the logs may
 	// have changed while it was being read. Fetch both histories again and repeat the comparison.
 	// Read the local history first, so that the leader's history is at least as recent.
-	if local, applied, err = n.logTermHistory(); err != nil {
+	local, applied, err = n.logTermHistory()
+	if err != nil {
 		return err
 	}
 	if current, err := n.logStore.Uint64OrZero(raftquirks.KeyCurrentTerm); err != nil || term < current {

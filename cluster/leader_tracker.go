@@ -36,7 +36,8 @@ func (l *leaderTracker) setLeader(id string) bool {
 	if l.leaderID == id {
 		return false
 	}
-	l.leaderID, l.leaderChangedAt = id, time.Now()
+	l.leaderID = id
+	l.leaderChangedAt = time.Now()
 	l.wakeLocked()
 	return true
 }

@@ -111,7 +111,8 @@ func (n *Node) wasRemoved() bool {
 // The error is of kind job.NotFound for an unknown node, job.Conflict for a node that cannot become
 // the leader now, and job.Unavailable if the transfer failed.
 func (n *Node) TransferLeadership(ctx context.Context, to string) (leader string, err error) {
-	if leader, err = callLeaderJSON[string](ctx, n, membership.MethodTransferLeadership, to); err == nil {
+	leader, err = callLeaderJSON[string](ctx, n, membership.MethodTransferLeadership, to)
+	if err == nil {
 		n.awaitChangeVisibleLocally(ctx, func() bool { return n.Leader() == leader })
 	}
 	return leader, err
@@ -163,7 +164,9 @@ func (n *Node) statusReport() membership.StatusReport {
 	if !st.LastLeaderContact.IsZero() {
 		rep.SinceLeaderContact = time.Since(st.LastLeaderContact)
 	}
-	rep.SnapshotProgress, rep.StallCause, rep.DivergenceAlarm = st.SnapshotProgress, st.StallCause, n.divergenceDetector.alarmReason()
+	rep.SnapshotProgress = st.SnapshotProgress
+	rep.StallCause = st.StallCause
+	rep.DivergenceAlarm = n.divergenceDetector.alarmReason()
 	if r := n.raft.Load(); r != nil {
 		rep.LastLogIndex = max(rep.LastLogIndex, r.LastIndex()) // installing a snapshot empties the log, but Raft's LastIndex still reports the snapshot's index
 	}
@@ -180,12 +183,15 @@ func (n *Node) statusReport() membership.StatusReport {
 		rep.Memory = &m
 	}
 	if n.cfg.CachedDiskFreeBytes != nil {
-		rep.DiskFreeBytes, rep.DiskReserveBytes = max(n.cfg.CachedDiskFreeBytes(), 1), n.cfg.DiskReserveBytes()
+		rep.DiskFreeBytes = max(n.cfg.CachedDiskFreeBytes(), 1)
+		rep.DiskReserveBytes = n.cfg.DiskReserveBytes()
 	} else if free, err := n.cfg.measureDiskFree(n.cfg.LogDir); err == nil {
-		rep.DiskFreeBytes, rep.DiskReserveBytes = max(free, 1), n.cfg.DiskReserveBytes()
+		rep.DiskFreeBytes = max(free, 1)
+		rep.DiskReserveBytes = n.cfg.DiskReserveBytes()
 	}
 	rep.DiskAllowance = n.cfg.DiskAllowance()
-	if rep.DiskLevel = n.cfg.DiskLevel(); rep.DiskLevel != disk.OK {
+	rep.DiskLevel = n.cfg.DiskLevel()
+	if rep.DiskLevel != disk.OK {
 		rep.DiskProblem = fmt.Sprintf("low on disk space (%d MiB free); cancel and delete runs, delete artifacts and finished jobs, shorten retention or add space", rep.DiskFreeBytes>>20)
 	}
 	if rep.DiskLevel == disk.Full {

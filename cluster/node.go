@@ -71,7 +71,8 @@ func New(cfg Config) (*Node, error) {
 	}
 	n, err := openNode(cfg, logstore.Open)
 	if err == nil {
-		if n.startupReconciler.plan, err = n.startupReconciler.makePlan(); err != nil {
+		n.startupReconciler.plan, err = n.startupReconciler.makePlan()
+		if err != nil {
 			err = errors.Join(err, n.logStore.Close())
 		}
 	}
@@ -100,10 +101,13 @@ func openNode(cfg Config, openLog func(dir string) (logstore.Backend, error)) (*
 	n.restorer = &restorer{nodeDeps: deps, requests: make(chan *restoreRequest)}
 	n.leaderLoop = &leaderLoop{deps}
 	n.divergenceDetector = &divergenceDetector{nodeDeps: deps}
-	n.readIndexBatcher, n.commitNotifier, n.admission = newReadIndexBatcher(deps), newCommitNotifier(deps), newAdmissionControl(deps)
+	n.readIndexBatcher = newReadIndexBatcher(deps)
+	n.commitNotifier = newCommitNotifier(deps)
+	n.admission = newAdmissionControl(deps)
 	n.proposer = proposer.New(n.proposerConfig())
 	n.forwarder = proposer.NewForwarder(n.forwarderConfig())
-	if n.logStore, err = logstore.New(n.logStoreConfig(file)); err != nil {
+	n.logStore, err = logstore.New(n.logStoreConfig(file))
+	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
 	n.membership = membership.New(membership.Config{
@@ -255,7 +259,8 @@ type Status struct {
 func (n *Node) Status() Status {
 	st := Status{ID: n.cfg.ID, ClusterID: n.cfg.Machine.ClusterID(), State: "starting", SyncedIndex: n.cfg.Machine.SyncedIndex()}
 	st.AppliedIndex, _ = n.cfg.Machine.AppliedPosition()
-	st.SnapshotIndex, st.StallCause = n.snapshotStore.MarkerIndex(), n.lifecycle.stallDetector.currentStallCause()
+	st.SnapshotIndex = n.snapshotStore.MarkerIndex()
+	st.StallCause = n.lifecycle.stallDetector.currentStallCause()
 	st.AwaitingLostDatabase = st.ClusterID == "" && n.voteFloor.Load() != nil
 	if n.cfg.SnapshotProgress != nil {
 		if got, size := n.cfg.SnapshotProgress(); size > 0 {
@@ -267,7 +272,9 @@ func (n *Node) Status() Status {
 		return st
 	}
 	_, leader := r.LeaderWithID()
-	st.Leader, st.Term, st.CommitIndex = string(leader), r.CurrentTerm(), r.CommitIndex()
+	st.Leader = string(leader)
+	st.Term = r.CurrentTerm()
+	st.CommitIndex = r.CommitIndex()
 	switch r.State() {
 	case raft.Leader:
 		st.State = "leader"
@@ -283,7 +290,8 @@ func (n *Node) Status() Status {
 	st.FirstLogIndex, _ = n.logStore.FirstIndex() // ignore errors: the indexes are zero if the log is already closed
 	st.LastLogIndex, _ = n.logStore.LastIndex()
 	st.Servers = n.Servers()
-	st.JoinPendingReason, st.JoinRejection = n.membership.JoinPendingReason(st.Servers), n.membership.JoinRejection()
+	st.JoinPendingReason = n.membership.JoinPendingReason(st.Servers)
+	st.JoinRejection = n.membership.JoinRejection()
 	return st
 }
 

@@ -96,7 +96,8 @@ func (n *Node) proposeViaLeader(ctx context.Context, items []command.Item) (resu
 			results, err = n.proposeLocal(ctx, fromClient, items)
 		} else {
 			var index uint64
-			if index, results, err = n.forwarder.Propose(ctx, items); err == nil {
+			index, results, err = n.forwarder.Propose(ctx, items)
+			if err == nil {
 				n.waitAppliedBestEffort(ctx, index)
 			}
 		}
@@ -185,7 +186,8 @@ func (n *Node) retryWithLeader(ctx context.Context, wait time.Duration, try func
 			leader = n.cfg.ID
 		}
 		if leader != "" && (leader != n.cfg.ID || n.activeLeaderTerm.Load() != 0) {
-			if err = try(leader); !isRetryableOnNewLeader(err) {
+			err = try(leader)
+			if !isRetryableOnNewLeader(err) {
 				return err
 			}
 		}

@@ -135,7 +135,9 @@ func (rib *readIndexBatcher) run(ctx context.Context, r *raft.Raft) {
 			err = job.ErrClosed
 		}
 		for _, req := range waiting {
-			req.index, req.confirmedLeaderTerm, req.err = index, term, err
+			req.index = index
+			req.confirmedLeaderTerm = term
+			req.err = err
 			close(req.done)
 		}
 		clear(waiting)

@@ -66,7 +66,8 @@ var ErrNothingToRecover = errors.New("this node has no usable database, and its 
 // takes the same configuration as Recover, and changes no files. The Machine may be read-only.
 func InspectForRecovery(cfg Config) (in RecoveryInspection, err error) {
 	cfg.recovering = true
-	if cfg, err = cfg.withDefaults(); err != nil {
+	cfg, err = cfg.withDefaults()
+	if err != nil {
 		return in, err
 	}
 	in.LastUsableIndex, in.LastUsableTerm = cfg.Machine.AppliedPosition()
@@ -78,7 +79,8 @@ func InspectForRecovery(cfg Config) (in RecoveryInspection, err error) {
 		err = n.inspectLog(&in)
 	}
 	if isUnusableLog(err) {
-		in.UnusableLogReason, err = err.Error(), nil
+		in.UnusableLogReason = err.Error()
+		err = nil
 	}
 	if err == nil && in.LastUsableIndex == 0 {
 		err = ErrNothingToRecover
@@ -116,7 +118,9 @@ func (n *Node) inspectLog(in *RecoveryInspection) error {
 		if err != nil {
 			return err
 		}
-		in.LastUsableIndex, in.LastUsableTerm, in.canReplayLog = last, term, true
+		in.LastUsableIndex = last
+		in.LastUsableTerm = term
+		in.canReplayLog = true
 	}
 	if last := n.logStore.LastIntactIndex(max(st.firstLogIndex, 1)); last < st.lastLogIndex {
 		return unusableLogErrorf("entry %d of the log in %s is damaged; the log ends at entry %d", last+1, n.cfg.LogDir, st.lastLogIndex)
@@ -144,7 +148,8 @@ func Recover(ctx context.Context, cfg Config) (rec RecoveryResult, err error) {
 	if err != nil {
 		return rec, err
 	}
-	if cfg, err = cfg.withDefaults(); err != nil {
+	cfg, err = cfg.withDefaults()
+	if err != nil {
 		return rec, err
 	}
 	former := cfg.Machine.ClusterID() // read the ID first: after an interrupted recovery, replaying the log can change the ID
@@ -153,8 +158,10 @@ func Recover(ctx context.Context, cfg Config) (rec RecoveryResult, err error) {
 			return rec, err
 		}
 	}
-	rec.PreviousClusterID, rec.ClusterID = cmp.Or(former, cfg.Machine.ClusterID()), newClusterID()
-	rec.LastIndex, rec.RemovedServers = in.LastUsableIndex, in.OtherServers
+	rec.PreviousClusterID = cmp.Or(former, cfg.Machine.ClusterID())
+	rec.ClusterID = newClusterID()
+	rec.LastIndex = in.LastUsableIndex
+	rec.RemovedServers = in.OtherServers
 	if in.UnusableLogReason != "" {
 		rec.LastIndex, _ = cfg.Machine.AppliedPosition() // the new log must start right after the database's applied index
 		// A crash after this step is safe, because the node refuses to start with the new, empty

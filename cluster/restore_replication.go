@@ -76,7 +76,8 @@ func (re *restorer) abandonRestoreIfStalled(ctx context.Context, r *raft.Raft) {
 		}
 		for _, f := range re.node.membership.PollAll(ctx, r) {
 			if p := f.LastReport.SnapshotProgress; f.Voter && p != nil && p.Bytes > maxReceived[f.ID] {
-				maxReceived[f.ID], last = p.Bytes, time.Now()
+				maxReceived[f.ID] = p.Bytes
+				last = time.Now()
 			}
 		}
 		if time.Since(last) < restoreStallTimeout+time.Duration(size/backupCheckBytesPerSecond)*time.Second || ctx.Err() != nil || r.State() != raft.Leader {

@@ -55,7 +55,8 @@ func (n *Node) Run(ctx context.Context) error {
 	mustExit := cause != nil && !errors.Is(cause, ErrRestartToResync)
 	stopWatchdog(mustExit)
 	n.lifecycle.mu.Lock()
-	n.lifecycle.closed, n.lifecycle.cancelRun = true, nil
+	n.lifecycle.closed = true
+	n.lifecycle.cancelRun = nil
 	n.lifecycle.mu.Unlock()
 	close(n.lifecycle.done)
 	if cause != nil {

@@ -62,7 +62,9 @@ func (s *writeStage) checkStuck(flushing bool) bool {
 	progress, busy := s.sampleProgress()
 	switch {
 	case !busy || progress != s.lastProgressValue:
-		s.lastProgressValue, s.stalledChecks, s.stalledChecksDuringFlush = progress, 0, 0
+		s.lastProgressValue = progress
+		s.stalledChecks = 0
+		s.stalledChecksDuringFlush = 0
 	case flushing:
 		s.stalledChecksDuringFlush++
 	default:

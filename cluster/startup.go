@@ -360,7 +360,8 @@ func (s *startupReconciler) bootstrapCluster(ctx context.Context) error {
 		initialVoters = []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(s.cfg.ID), Address: s.node.transport.LocalAddr()}}
 	case len(initialVoters) == 0 && s.cfg.Bootstrap != nil:
 		var err error
-		if initialVoters, id, err = s.cfg.Bootstrap(ctx); err != nil {
+		initialVoters, id, err = s.cfg.Bootstrap(ctx)
+		if err != nil {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}

@@ -46,7 +46,8 @@ func (t *throttle) update(log *slog.Logger, followers []membership.Follower, que
 	} else if queueDelay > maxQueueDelay {
 		rejection = errProposalBacklog
 	}
-	if t.rejection.Swap(rejection) == nil && rejection != nil {
+	previous := t.rejection.Swap(rejection)
+	if previous == nil && rejection != nil {
 		log.Warn("rejecting new jobs because the cluster is overloaded", obs.Err(rejection), obs.PeerNode(lagging))
 	}
 }

@@ -98,7 +98,10 @@ func (n *Node) ReportCorruption(err error) {
 // ResyncIfDamaged takes the error that stopped the state machine, and returns the error to report. If
 // the database is damaged and the cluster has other members, the next start fetches a new copy.
 func (n *Node) ResyncIfDamaged(err error) error {
-	if database.IsMissingOrDamaged(err) && n.markForResync() {
+	if !database.IsMissingOrDamaged(err) {
+		return err
+	}
+	if n.markForResync() {
 		return n.corruptDatabaseError(err)
 	}
 	return err

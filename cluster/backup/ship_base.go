@@ -43,11 +43,13 @@ func (t *term) runBases(ctx context.Context) {
 		err := t.audit(ctx, p.head)
 		t.report(ctx, &t.progress.baseErr, err)
 		if err == nil {
-			auditAt, backoff = time.Now().Add(min(t.cfg.Interval, auditInterval)), shipInterval
+			auditAt = time.Now().Add(min(t.cfg.Interval, auditInterval))
+			backoff = shipInterval
 			continue
 		}
 		ctxutil.Sleep(ctx, backoff)
-		auditAt, backoff = time.Time{}, min(2*backoff, 5*time.Minute)
+		auditAt = time.Time{}
+		backoff = min(2*backoff, 5*time.Minute)
 	}
 }
 
@@ -149,7 +151,8 @@ func (t *term) shipBase(ctx context.Context) error {
 		if info.Diverged || t.cfg.Machine.MayHaveDiverged() {
 			return errDiverged
 		}
-		if err = t.putFile(ctx, base.Name(), path); err == nil {
+		err = t.putFile(ctx, base.Name(), path)
+		if err == nil {
 			t.update(func(p *progress) { p.base = base })
 			return nil
 		}

@@ -26,14 +26,20 @@ const segmentBytes = 8 << 20
 func (t *term) runLog(ctx context.Context) {
 	var probeAt time.Time
 	for {
-		start, applied, p := time.Now(), t.appliedIndex(), t.current()
+		start := time.Now()
+		applied := t.appliedIndex()
+		p := t.current()
 		var err error
 		if p.shipped < applied || p.logErr != nil || start.After(probeAt) {
-			err, probeAt = t.shipLog(ctx, applied), start.Add(probeInterval)
+			err = t.shipLog(ctx, applied)
+			probeAt = start.Add(probeInterval)
 		}
 		t.report(ctx, &t.progress.logErr, err)
 		if err == nil {
-			t.update(func(p *progress) { p.shipped, p.shippedAt = applied, start })
+			t.update(func(p *progress) {
+				p.shipped = applied
+				p.shippedAt = start
+			})
 		}
 		if !t.current().restorable() {
 			chanutil.Notify(t.wakeBases)
@@ -55,7 +61,10 @@ func (t *term) shipLog(ctx context.Context, applied uint64) error {
 		return t.restartLog(ctx, head)
 	}
 	for {
-		t.update(func(p *progress) { p.head, p.shipped = head, head.Index })
+		t.update(func(p *progress) {
+			p.head = head
+			p.shipped = head.Index
+		})
 		entries, err := t.cfg.ReadLog(head.Index+1, applied, segmentBytes)
 		if errors.Is(err, raft.ErrLogNotFound) {
 			return t.restartLog(ctx, head)
@@ -63,7 +72,8 @@ func (t *term) shipLog(ctx context.Context, applied uint64) error {
 		if err != nil || len(entries) == 0 {
 			return err
 		}
-		if head, err = t.putSegment(ctx, head, entries); err != nil {
+		head, err = t.putSegment(ctx, head, entries)
+		if err != nil {
 			return err
 		}
 	}
@@ -76,8 +86,10 @@ func (t *term) readHead(ctx context.Context, applied uint64) (archive.Head, erro
 	newest := head.Index
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, archive.ErrDamaged) {
 		var bases []archive.Object
-		if bases, err = archive.List(ctx, t.logStore, archive.Base); len(bases) > 0 {
-			head.ClusterID, newest = bases[len(bases)-1].ClusterID, bases[len(bases)-1].Last
+		bases, err = archive.List(ctx, t.logStore, archive.Base)
+		if len(bases) > 0 {
+			head.ClusterID = bases[len(bases)-1].ClusterID
+			newest = bases[len(bases)-1].Last
 		}
 	}
 	if err != nil {
@@ -100,7 +112,8 @@ func (t *term) readHead(ctx context.Context, applied uint64) (archive.Head, erro
 		return head, errors.New("the backup is encrypted, but the leader runs without --backup-encrypt-to; set it on every node, or use a new --backup-to for an unencrypted backup")
 	}
 	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(ours, theirs))))
-	head.ClusterID, head.FormerClusterIDs = id, slices.DeleteFunc(all, func(other string) bool { return other == id })
+	head.ClusterID = id
+	head.FormerClusterIDs = slices.DeleteFunc(all, func(other string) bool { return other == id })
 	return head, nil
 }
 
@@ -123,12 +136,17 @@ func (t *term) continues(head archive.Head) bool {
 
 // restartLog skips to the applied index, and records that a new base must bridge the gap.
 func (t *term) restartLog(ctx context.Context, head archive.Head) error {
-	head.Index, head.Time = t.appliedIndex(), t.cfg.Machine.Now()
-	head.MinBaseIndex, head.KeysHash = head.Index, t.keysHash
+	head.Index = t.appliedIndex()
+	head.Time = t.cfg.Machine.Now()
+	head.MinBaseIndex = head.Index
+	head.KeysHash = t.keysHash
 	if err := archive.PutHead(ctx, t.logStore, head); err != nil {
 		return err
 	}
-	t.update(func(p *progress) { p.head, p.base = head, archive.Object{} })
+	t.update(func(p *progress) {
+		p.head = head
+		p.base = archive.Object{}
+	})
 	return nil
 }
 
@@ -151,9 +169,11 @@ func (t *term) putSegment(ctx context.Context, head archive.Head, entries []fsm.
 	if err := t.logStore.Put(ctx, segment.Name(), bytes.NewReader(content.Bytes()), int64(content.Len())); err != nil {
 		return head, err
 	}
-	head.Index, head.Time = segment.Last, segment.End
+	head.Index = segment.Last
+	head.Time = segment.End
 	if head.KeysHash != t.keysHash { // the new keys alone must be enough for a restore
-		head.KeysHash, head.MinBaseIndex = t.keysHash, head.Index
+		head.KeysHash = t.keysHash
+		head.MinBaseIndex = head.Index
 	}
 	return head, archive.PutHead(ctx, t.logStore, head)
 }

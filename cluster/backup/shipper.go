@@ -110,7 +110,8 @@ func NewShipper(cfg ShipperConfig) (*Shipper, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg.Interval, cfg.KeepCount = cmp.Or(max(cfg.Interval, 0), defaultInterval), cmp.Or(cfg.KeepCount, defaultKeepCount)
+	cfg.Interval = cmp.Or(max(cfg.Interval, 0), defaultInterval)
+	cfg.KeepCount = cmp.Or(cfg.KeepCount, defaultKeepCount)
 	cfg.Log = obs.OrDiscard(cfg.Log).With(obs.Path(cfg.Location))
 	uploaded := metric.Counter(cfg.Registerer, "orrery_cluster_backup_uploaded_bytes_total", "Bytes that this node has uploaded to the continuous backup.")
 	s := &Shipper{
@@ -190,7 +191,8 @@ func (t *term) update(change func(*progress)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := &t.progress
-	if change(p); p.restorable() && p.shippedAt.After(p.safeAt) {
+	change(p)
+	if p.restorable() && p.shippedAt.After(p.safeAt) {
 		p.safeAt = p.shippedAt
 	}
 }
@@ -201,7 +203,10 @@ func (t *term) report(ctx context.Context, field *error, err error) {
 		return
 	}
 	var previous error
-	t.update(func(*progress) { previous, *field = *field, err })
+	t.update(func(*progress) {
+		previous = *field
+		*field = err
+	})
 	if err != nil {
 		t.failures.Inc()
 	}

@@ -106,7 +106,8 @@ func newBootstrapper(cfg Config, s stateStore) (*Bootstrapper, error) {
 	}
 	b := &Bootstrapper{cfg: cfg, log: cfg.Log, store: s, createdAt: time.Now(), wakeSignal: make(chan struct{}, 1), rpcTimeout: minRPCTimeout}
 	var err error
-	if b.durableState, err = s.load(); err != nil {
+	b.durableState, err = s.load()
+	if err != nil {
 		return nil, err
 	}
 	b.publishedState.Store(b.durableState.publicState())
@@ -151,7 +152,8 @@ func (b *Bootstrapper) WaitReason() string { return b.publishedState.Load().wait
 func (b *Bootstrapper) publishState(waitReason string) {
 	old := *b.publishedState.Load()
 	s := b.durableState.publicState()
-	s.undecided, s.waitReason = b.runningUndecided, waitReason
+	s.undecided = b.runningUndecided
+	s.waitReason = waitReason
 	b.publishedState.Store(s)
 	if old.undecided != s.undecided || old.clusterID != s.clusterID {
 		for _, g := range b.onChange {
@@ -219,7 +221,8 @@ func (b *Bootstrapper) Run(ctx context.Context) (initialVoters []raft.Server, cl
 	defer b.finishRun()
 	for err == nil {
 		var rec durableState
-		if rec, err = b.currentState(); err != nil {
+		rec, err = b.currentState()
+		if err != nil {
 			break
 		}
 		if rec.OwnProposalCommitted {
@@ -235,7 +238,8 @@ func (b *Bootstrapper) Run(ctx context.Context) (initialVoters []raft.Server, cl
 			return nil, rec.JoinedClusterID, nil
 		}
 		var waitReason string
-		if waitReason, err = b.advanceProtocol(ctx, rec); waitReason != "" && err == nil {
+		waitReason, err = b.advanceProtocol(ctx, rec)
+		if waitReason != "" && err == nil {
 			b.logWaitReason(ctx, waitReason)
 			err = b.waitForChange(ctx)
 		}

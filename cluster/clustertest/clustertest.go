@@ -143,7 +143,10 @@ func (c *Cluster) StartNode(i int) {
 	c.Net.endpoints[n.ID] = e
 	c.Net.mu.Unlock()
 	run, stop := context.WithCancel(nodeCtx)
-	n.Node, n.done, n.stop, n.kill = node, make(chan struct{}), stop, kill
+	n.Node = node
+	n.done = make(chan struct{})
+	n.stop = stop
+	n.kill = kill
 	if c.cfg.BeforeRun != nil {
 		c.cfg.BeforeRun(n)
 	}
@@ -165,7 +168,8 @@ func (n *Node) openRealFSM(nodeCtx context.Context, cfg *cluster.Config) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(nodeCtx))
 	done := make(chan error, 1)
 	go func() { done <- m.Run(ctx) }()
-	n.RealMachine, cfg.Machine = m, m
+	n.RealMachine = m
+	cfg.Machine = m
 	n.closeMachine = func() error {
 		cancel()
 		return errors.Join(<-done, m.Close())

@@ -275,7 +275,8 @@ func (p *pipeline) responseLoop() {
 			ctx, cancel := context.WithTimeout(p.ctx, rpcTimeout)
 			got, err := p.t.awaitResponse(ctx, p.peerID, a.responseCh)
 			cancel()
-			if a.err = err; err == nil {
+			a.err = err
+			if err == nil {
 				*a.resp = *got.(*raft.AppendEntriesResponse) //nolint:errcheck // each request type has one response type
 			}
 		}

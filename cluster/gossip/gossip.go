@@ -109,7 +109,8 @@ func (g *Gossip) Run(ctx context.Context) error {
 		return err
 	}
 	var list memberlistNode
-	if list, err = memberlist.Create(g.memberlistConfig(t)); err != nil {
+	list, err = memberlist.Create(g.memberlistConfig(t))
+	if err != nil {
 		return fmt.Errorf("start gossip: %w", err)
 	}
 	g.running.Store(&list)
@@ -128,7 +129,9 @@ func (g *Gossip) memberlistConfig(t *transport) *memberlist.Config {
 	conf := memberlist.DefaultLANConfig()
 	conf.Name = g.incarnationName
 	conf.Transport = t
-	conf.Delegate, conf.Events, conf.Alive = d, d, d
+	conf.Delegate = d
+	conf.Events = d
+	conf.Alive = d
 	conf.Logger = log.New(&memberlistLogger{log: g.log}, "", 0)
 	conf.TCPTimeout = streamTimeout
 	conf.ProbeInterval = g.cfg.ProbeInterval

@@ -74,7 +74,8 @@ func (g *Gossip) join(ctx context.Context, addr netip.AddrPort) error {
 func (g *Gossip) Join(ctx context.Context, addr string) error {
 	found, err := resolve(ctx, addr)
 	for _, a := range found {
-		if err = g.join(ctx, a); err == nil {
+		err = g.join(ctx, a)
+		if err == nil {
 			return nil
 		}
 	}
@@ -129,7 +130,8 @@ func (g *Gossip) joinUnreached(ctx context.Context, onFailure func(addr string, 
 		found, err := resolve(ctx, addr)
 		for _, a := range found {
 			if !slices.Contains(skip, a) {
-				skip, err = append(skip, a), cmp.Or(err, g.join(ctx, a))
+				skip = append(skip, a)
+				err = cmp.Or(err, g.join(ctx, a))
 			}
 		}
 		if err != nil && slices.Contains(configured, addr) { // a dead peer may have been removed

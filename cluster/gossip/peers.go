@@ -75,9 +75,11 @@ func (r *peerRegistry) recordIncarnation(n *memberlist.Node, alive bool) {
 		r.incarnations[n.Name] = i
 	}
 	if i.peer.Alive != alive || i.peer.StateChangedAt.IsZero() {
-		i.peer.Alive, i.peer.StateChangedAt = alive, time.Now()
+		i.peer.Alive = alive
+		i.peer.StateChangedAt = time.Now()
 	}
-	i.peer.Address, i.peer.Meta = address, m.Meta
+	i.peer.Address = address
+	i.peer.Meta = m.Meta
 }
 
 // remove deletes an incarnation and reports whether it existed.

@@ -139,7 +139,8 @@ func (t *transport) DialAddressTimeout(addr memberlist.Address, timeout time.Dur
 // Shutdown implements memberlist.Transport.
 func (t *transport) Shutdown() error {
 	t.stop()
-	_, _ = t.cfg.PacketConn.Close(), t.cfg.Listener.Close()
+	_ = t.cfg.PacketConn.Close()
+	_ = t.cfg.Listener.Close()
 	t.loopsWG.Wait()
 	return nil
 }

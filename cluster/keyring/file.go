@@ -66,7 +66,8 @@ func parseFile(path string, data []byte) ([]*clusterKey, error) {
 	for text := range strings.Lines(string(bytes.TrimPrefix(data, []byte("\xef\xbb\xbf")))) {
 		line++
 		text, _, _ = strings.Cut(text, "#")
-		if text = strings.TrimSpace(text); text == "" {
+		text = strings.TrimSpace(text)
+		if text == "" {
 			continue
 		}
 		k, err := parseKey(text)

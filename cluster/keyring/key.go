@@ -80,10 +80,12 @@ func deriveClusterKey(secret []byte) (*clusterKey, error) {
 	}
 	k := &clusterKey{id: hex.EncodeToString(id), gossipKey: gossip, caPrivateKey: ed25519.NewKeyFromSeed(seed)}
 	template := &x509.Certificate{Subject: pkix.Name{CommonName: "Orrery cluster key " + k.id}, MaxPathLenZero: true}
-	if k.caCert, err = selfSignCA(template, serial, k.caPrivateKey); err != nil {
+	k.caCert, err = selfSignCA(template, serial, k.caPrivateKey)
+	if err != nil {
 		return nil, err
 	}
-	if k.https, err = deriveHTTPSCA(k.id, httpsSeed, httpsSerial); err != nil {
+	k.https, err = deriveHTTPSCA(k.id, httpsSeed, httpsSerial)
+	if err != nil {
 		return nil, err
 	}
 	return k, nil
@@ -109,9 +111,13 @@ func (k *clusterKey) issueCert(node string) (*tls.Certificate, error) {
 // deterministic, also for ECDSA (RFC 6979).
 func selfSignCA(template *x509.Certificate, serial []byte, key crypto.Signer) (*x509.Certificate, error) {
 	serial[0] = serial[0]&0x7f | 0x40 // make the serial number positive and of fixed length
-	template.SerialNumber, template.SubjectKeyId = new(big.Int).SetBytes(serial), serial
-	template.NotBefore, template.NotAfter = certNotBefore, certNotAfter
-	template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true, x509.KeyUsageCertSign
+	template.SerialNumber = new(big.Int).SetBytes(serial)
+	template.SubjectKeyId = serial
+	template.NotBefore = certNotBefore
+	template.NotAfter = certNotAfter
+	template.IsCA = true
+	template.BasicConstraintsValid = true
+	template.KeyUsage = x509.KeyUsageCertSign
 	der, err := x509.CreateCertificate(nil, template, template, key.Public(), key)
 	if err != nil {
 		return nil, fmt.Errorf("create CA certificate: %w", err)

@@ -106,7 +106,8 @@ func (c *conn) closeAfterFlush(cause error) {
 	}
 	c.closeErr = cause
 	pending, streams := c.pendingCalls, c.streamReaders
-	c.pendingCalls, c.streamReaders = nil, nil
+	c.pendingCalls = nil
+	c.streamReaders = nil
 	_ = c.netConn.SetWriteDeadline(time.Now().Add(closeFlushTimeout))
 	close(c.closed)
 	for _, call := range pending {
@@ -209,7 +210,7 @@ func (c *conn) appendToQueue(m queuedMessage) {
 func (c *conn) dequeueBatch(batch []message) (_ []message, closing bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n, framed, taken := 0, 0, 0
+	var n, framed, taken int
 	for n < len(c.sendQueue) {
 		m := &c.sendQueue[n]
 		size := m.size()
@@ -227,7 +228,8 @@ func (c *conn) dequeueBatch(batch []message) (_ []message, closing bool) {
 		n++
 	}
 	clear(c.sendQueue[:n])
-	if c.sendQueue = c.sendQueue[n:]; len(c.sendQueue) == 0 {
+	c.sendQueue = c.sendQueue[n:]
+	if len(c.sendQueue) == 0 {
 		c.sendQueue = nil
 	}
 	c.queuedBytes -= taken
@@ -253,7 +255,8 @@ func (c *conn) writeLoop() {
 		}
 		for {
 			var closing bool
-			if batch, closing = c.dequeueBatch(batch[:0]); len(batch) > 0 {
+			batch, closing = c.dequeueBatch(batch[:0])
+			if len(batch) > 0 {
 				if err := c.writeFrame(batch); err != nil {
 					c.closeImmediately(err)
 					return
@@ -295,7 +298,8 @@ func (c *conn) readLoop(ctx context.Context) error {
 		if err := decodeFrame(bytes.Clone(buf.Bytes()), handle); err != nil {
 			return err
 		}
-		if buf.Reset(); buf.Cap() > 4*targetFrameBytes {
+		buf.Reset()
+		if buf.Cap() > 4*targetFrameBytes {
 			buf = bytes.Buffer{}
 		}
 	}
@@ -307,7 +311,8 @@ func (c *conn) readFrame(buf *bytes.Buffer) error {
 	c.extendReadDeadline()
 	_, r, err := c.ws.Reader(context.Background())
 	for err == nil {
-		if _, err = io.CopyN(buf, r, targetFrameBytes/4); err == io.EOF { //nolint:errorlint // a wrapped io.EOF is a lost connection
+		_, err = io.CopyN(buf, r, targetFrameBytes/4)
+		if err == io.EOF { //nolint:errorlint // a wrapped io.EOF is a lost connection
 			return nil
 		}
 		c.extendReadDeadline()
@@ -323,7 +328,8 @@ func (c *conn) extendReadDeadline() {
 func (c *conn) writeFrame(batch []message) (err error) {
 	b := beginFrame(c.writeBuf)
 	for i := range batch {
-		if b, err = batch[i].MarshalMsg(b); err != nil {
+		b, err = batch[i].MarshalMsg(b)
+		if err != nil {
 			return err
 		}
 	}

@@ -36,7 +36,8 @@ func decodeFrame(b []byte, handle func(*message)) error {
 	}
 	for i := range n {
 		var m message
-		if b, err = m.UnmarshalMsg(b); err != nil {
+		b, err = m.UnmarshalMsg(b)
+		if err != nil {
 			return fmt.Errorf("%w: message %d of %d: %w", errMalformedFrame, i, n, err)
 		}
 		handle(&m)

@@ -114,7 +114,8 @@ func (m *Mesh) Disconnect(node string) {
 		return
 	}
 	p.mu.Lock()
-	p.keepConnected, p.removed = false, true
+	p.keepConnected = false
+	p.removed = true
 	p.mu.Unlock()
 	p.skipBackoff()
 	if c := p.currentConn.Load(); c != nil {

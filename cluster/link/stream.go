@@ -30,7 +30,8 @@ func (r *streamReader) push(b []byte) {
 func (r *streamReader) close(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.closed, r.err = true, err
+	r.closed = true
+	r.err = err
 	chanutil.Notify(r.wake)
 }
 
@@ -39,7 +40,8 @@ func (r *streamReader) close(err error) {
 func (r *streamReader) takeBufferedItems() (items [][]byte, done bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	items, r.items = r.items, nil
+	items = r.items
+	r.items = nil
 	return items, r.closed, r.err
 }
 
@@ -100,7 +102,8 @@ func (m *Mesh) readStream(ctx context.Context, node, method string, body []byte,
 			if !yield(b, nil) {
 				return nil
 			}
-			if consumed += len(b) + messageOverheadBytes; consumed >= streamWindowBytes/8 {
+			consumed += len(b) + messageOverheadBytes
+			if consumed >= streamWindowBytes/8 {
 				c.enqueueBypassingLimit(message{Kind: kindStreamCredit, ID: id, CreditBytes: int64(consumed)})
 				consumed = 0
 			}

@@ -59,8 +59,11 @@ func (c *Cache) StoreLogs(logs []*raft.Log) error {
 		c.evict(l.Index)
 		c.entries[l.Index%maxCachedEntries] = l
 		c.cachedBytes += len(l.Data)
-		for c.oldestIndex = max(c.oldestIndex, l.Index-min(l.Index, maxCachedEntries-1)); c.cachedBytes > c.maxBytes && c.oldestIndex < l.Index; c.oldestIndex++ {
+		// The ring has already overwritten anything older than its capacity.
+		c.oldestIndex = max(c.oldestIndex, l.Index-min(l.Index, maxCachedEntries-1))
+		for c.cachedBytes > c.maxBytes && c.oldestIndex < l.Index {
 			c.evict(c.oldestIndex)
+			c.oldestIndex++
 		}
 	}
 	return nil
@@ -78,7 +81,8 @@ func (c *Cache) evict(index uint64) {
 func (c *Cache) DeleteRange(low, high uint64) error {
 	c.mu.Lock()
 	clear(c.entries[:])
-	c.cachedBytes, c.oldestIndex = 0, 0
+	c.cachedBytes = 0
+	c.oldestIndex = 0
 	c.mu.Unlock()
 	return c.Store.DeleteRange(low, high)
 }

@@ -51,7 +51,8 @@ func Open(dir string) (Backend, error) {
 	db, err := openBolt(path)
 	var log Backend
 	if err == nil {
-		if log, err = openJournal(dir, withPageRelease(db)); err != nil {
+		log, err = openJournal(dir, withPageRelease(db))
+		if err != nil {
 			err = errors.Join(err, db.Close())
 		}
 	}

@@ -88,7 +88,8 @@ func openJournal(dir string, log Backend) (_ *journal, err error) {
 		return nil, err
 	}
 	for i, name := range journalFileNames {
-		if j.files[i], err = os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_RDWR, 0o600); err != nil {
+		j.files[i], err = os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_RDWR, 0o600)
+		if err != nil {
 			return nil, err
 		}
 		setDirectIO(j.files[i], true)
@@ -125,7 +126,8 @@ func readUnflushedEntries(dir string, log Backend) ([]*raft.Log, error) {
 	}
 	var contents [2][]byte
 	for i, name := range journalFileNames {
-		if contents[i], err = os.ReadFile(filepath.Join(dir, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		contents[i], err = os.ReadFile(filepath.Join(dir, name))
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return nil, err
 		}
 	}
@@ -196,7 +198,8 @@ func (j *journal) rotateAndFlush() error {
 	if j.nextRecordOffset > journalPageBytes {
 		// Switch to the inactive file and start again at its beginning. Overwriting that file is
 		// safe, because the previous flush moved all of its entries to the backend.
-		j.activeFileIndex, j.nextRecordOffset = 1-j.activeFileIndex, journalPageBytes
+		j.activeFileIndex = 1 - j.activeFileIndex
+		j.nextRecordOffset = journalPageBytes
 	}
 	select {
 	case <-j.flushNow: // this flush satisfies the request
@@ -258,7 +261,8 @@ func (j *journal) StoreLogs(logs []*raft.Log) error {
 	if j.nextRecordOffset == journalPageBytes {
 		j.activeFileSalt = newSaltedChecksummer()
 		copy(header, j.activeFileSalt.magicAndSalt)
-		data, offset = j.encodeBuf, 0
+		data = j.encodeBuf
+		offset = 0
 	}
 	j.activeFileSalt.sealRecord(record, j.nextRecordOffset)
 	if end := offset + int64(len(data)); end > j.writtenBytes[j.activeFileIndex] {
@@ -380,7 +384,8 @@ func (j *journal) invalidateAllRecords() error {
 			return err
 		}
 	}
-	j.activeFileIndex, j.nextRecordOffset = 0, journalPageBytes
+	j.activeFileIndex = 0
+	j.nextRecordOffset = journalPageBytes
 	return nil
 }
 

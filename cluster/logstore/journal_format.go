@@ -200,15 +200,18 @@ func decodeEntries(b []byte, n int) ([]*raft.Log, error) {
 		if bad || len(b) == 0 {
 			return nil, errMalformedRecord
 		}
-		l.Type, b = raft.LogType(b[0]), b[1:]
+		l.Type = raft.LogType(b[0])
+		b = b[1:]
 		at, size := binary.Varint(b)
 		if size <= 0 {
 			return nil, errMalformedRecord
 		}
-		if b = b[size:]; at != 0 {
+		b = b[size:]
+		if at != 0 {
 			l.AppendedAt = time.Unix(0, at)
 		}
-		l.Data, l.Extensions = text(), text()
+		l.Data = text()
+		l.Extensions = text()
 		if bad {
 			return nil, errMalformedRecord
 		}

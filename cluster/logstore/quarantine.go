@@ -61,12 +61,14 @@ func (s *Store) copyEntries(path string, last uint64) (err error) {
 		if s.Backend.GetLog(i, l) != nil {
 			continue // skip an unreadable entry, so that the node can still resynchronize
 		}
-		batch, size = append(batch, l), size+len(l.Data)+entryOverhead
+		batch = append(batch, l)
+		size += len(l.Data) + entryOverhead
 		if size >= batchBytes {
 			if err := to.StoreLogs(batch); err != nil {
 				return err
 			}
-			batch, size = nil, 0
+			batch = nil
+			size = 0
 		}
 	}
 	return to.StoreLogs(batch)

@@ -130,9 +130,11 @@ func (s *Store) loadLastPosition() error {
 	if err != nil {
 		return fmt.Errorf("read the log: %w", err)
 	}
-	s.lastIndex, s.lastTerm = last, 0
+	s.lastIndex = last
+	s.lastTerm = 0
 	if last > 0 {
-		if s.lastTerm, err = s.EntryTerm(last); err != nil {
+		s.lastTerm, err = s.EntryTerm(last)
+		if err != nil {
 			return err
 		}
 	}
@@ -227,7 +229,8 @@ func (s *Store) checkAndAdvanceLastPosition(logs []*raft.Log) error {
 		if s.lastIndex > 0 && l.Index != s.lastIndex+1 || l.Term < s.lastTerm {
 			return fmt.Errorf("entry %d of term %d cannot follow entry %d of term %d", l.Index, l.Term, s.lastIndex, s.lastTerm)
 		}
-		s.lastIndex, s.lastTerm = l.Index, l.Term
+		s.lastIndex = l.Index
+		s.lastTerm = l.Term
 	}
 	return nil
 }

@@ -113,7 +113,8 @@ func (m *Manager) checkDuplicateID(ctx context.Context, r *raft.Raft, j JoinRequ
 	running := StatusReport{ProcessInstanceID: m.instanceID, Address: m.cfg.Address}
 	if j.ID != m.cfg.ID {
 		var err error
-		if running, err = m.fetchStatus(ctx, j.ID); err != nil {
+		running, err = m.fetchStatus(ctx, j.ID)
+		if err != nil {
 			return context.Cause(ctx) // No response: assume that the member restarted and sent this request. The result is nil unless ctx is done.
 		}
 	}
@@ -136,7 +137,8 @@ func (m *Manager) joinPendingReason(servers []api.Server, h *peerHealth, s api.S
 	}
 	changed, _ := m.cfg.Machine.Configuration()
 	followers := h.followers(0)
-	voters, healthy, problem := 0, 0, ""
+	var voters, healthy int
+	problem := ""
 	for _, v := range servers {
 		if !v.Voter {
 			continue

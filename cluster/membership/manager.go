@@ -127,7 +127,8 @@ func New(cfg Config) *Manager {
 
 func (m *Manager) localStatusReport() StatusReport {
 	rep := m.node.StatusReport()
-	rep.ProcessInstanceID, rep.Conflicts = m.instanceID, m.cfg.Conflicts.List()
+	rep.ProcessInstanceID = m.instanceID
+	rep.Conflicts = m.cfg.Conflicts.List()
 	return rep
 }
 

@@ -85,7 +85,8 @@ func (h *peerHealth) followers(applied uint64) []Follower {
 	list := make([]Follower, 0, len(h.stateByServerID))
 	for _, s := range h.stateByServerID {
 		f := s.Follower
-		f.Alive, f.LagEntries = s.alive(), applied-min(applied, f.LastReport.AppliedIndex)
+		f.Alive = s.alive()
+		f.LagEntries = applied - min(applied, f.LastReport.AppliedIndex)
 		list = append(list, f)
 	}
 	slices.SortFunc(list, func(a, b Follower) int { return cmp.Compare(a.ID, b.ID) })
@@ -201,7 +202,9 @@ func (h *peerHealth) recordReport(id string, rep StatusReport, ok bool) {
 	if s.respondingSince.IsZero() {
 		s.respondingSince = now
 	}
-	s.LastContact, s.LastReport, s.missedPolls = now, rep, 0
+	s.LastContact = now
+	s.LastReport = rep
+	s.missedPolls = 0
 }
 
 // RaftServers returns the servers in Raft's current configuration.

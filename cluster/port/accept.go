@@ -68,7 +68,8 @@ func (p *Port) exchangeHellos(c *Conn) (rejectReason string, _ error) {
 	}
 	local := p.localHello()
 	local.MemberAtIndex = p.cfg.MemberAtIndex(h.NodeID)
-	if local.RejectReason, err = p.checkHello(local, h, l); local.RejectReason != "" {
+	local.RejectReason, err = p.checkHello(local, h, l)
+	if local.RejectReason != "" {
 		_ = writeHello(c, local) // the connection is about to be closed
 		closeWriteAndDrain(c.tcp)
 		return local.RejectReason, err

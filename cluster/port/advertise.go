@@ -34,7 +34,8 @@ func advertiseAddress(listen, advertise string, bound *net.TCPAddr) (string, err
 func addressWithDefaultPort(advertise, port string) (string, error) {
 	host, p, err := net.SplitHostPort(advertise)
 	if err != nil { // no port, or an IPv6 address without brackets
-		host, p = advertise, ""
+		host = advertise
+		p = ""
 		if ip := net.ParseIP(strings.Trim(host, "[]")); ip != nil {
 			host = ip.String()
 		} else if h, _, splitErr := net.SplitHostPort(host + ":0"); splitErr != nil || h == "" {

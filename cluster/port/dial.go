@@ -67,7 +67,8 @@ func (p *Port) Dial(ctx context.Context, proto, addr, wantNode string) (*Conn, e
 		<-ctx.Done() // the socket's timer can fire just before the context's
 	}
 	if cause := context.Cause(ctx); err != nil && cause != nil {
-		if err = cause; errors.Is(cause, context.DeadlineExceeded) {
+		err = cause
+		if errors.Is(cause, context.DeadlineExceeded) {
 			err = dialError(ErrUnreachable, cause, "cannot reach %s at %s: timed out", describeNode(wantNode), addr)
 		}
 	}
@@ -88,7 +89,8 @@ func (p *Port) dial(ctx context.Context, proto, addr, wantNode string) (*Conn, e
 	// deadline would be unreliable, because a later call could overwrite the deadline.
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	c, err := p.clientHandshake(ctx, conn, proto, addr, wantNode)
-	if !stop() && err == nil {
+	interrupted := !stop()
+	if interrupted && err == nil {
 		err = context.Cause(ctx)
 	}
 	if err == nil && (conn.SetDeadline(time.Time{}) != nil || !p.trackConn(c)) {
@@ -119,7 +121,8 @@ func (p *Port) clientHandshake(ctx context.Context, c net.Conn, proto, addr, wan
 	// which got a new ID when its disk was replaced. The hello lets that machine find its former
 	// cluster.
 	local := p.localHello()
-	local.WantNodeID, local.MemberAtIndex = wantNode, p.cfg.MemberAtIndex(identity.NodeID)
+	local.WantNodeID = wantNode
+	local.MemberAtIndex = p.cfg.MemberAtIndex(identity.NodeID)
 	if err := writeHello(conn, local); err != nil {
 		return nil, p.handshakeError(addr, identity.NodeID, err)
 	}

@@ -24,7 +24,8 @@ type pendingHandshake struct {
 func (l *handshakeLimiter) add(c net.Conn, host string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.pending = append(l.pending, pendingHandshake{c, host}); len(l.pending) <= l.maxPending {
+	l.pending = append(l.pending, pendingHandshake{c, host})
+	if len(l.pending) <= l.maxPending {
 		return
 	}
 	counts, most := map[string]int{}, 0

@@ -50,7 +50,8 @@ func Listen(cfg Config) (_ *Port, err error) {
 		return nil, fmt.Errorf("the cluster port cannot listen on %s: %w", cfg.Listen, err)
 	}
 	bound, _ := p.tcpListener.Addr().(*net.TCPAddr)
-	if p.advertisedAddress, err = advertiseAddress(cfg.Listen, cfg.AdvertiseAddress, bound); err != nil {
+	p.advertisedAddress, err = advertiseAddress(cfg.Listen, cfg.AdvertiseAddress, bound)
+	if err != nil {
 		return nil, errors.Join(err, p.tcpListener.Close(), p.udpConn.Close())
 	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
@@ -83,7 +84,8 @@ func (p *Port) bind() error {
 		_, bound, _ := net.SplitHostPort(l.Addr().String())
 		u, err := p.cfg.Network.ListenPacket(context.Background(), "udp", net.JoinHostPort(host, bound))
 		if err == nil {
-			p.tcpListener, p.udpConn = l, u
+			p.tcpListener = l
+			p.udpConn = u
 			return nil
 		}
 		_ = l.Close()
@@ -140,7 +142,8 @@ func (p *Port) Run(ctx context.Context) error {
 // may be called more than once.
 func (p *Port) Close() {
 	p.cancel()
-	_, _ = p.tcpListener.Close(), p.udpConn.Close()
+	_ = p.tcpListener.Close()
+	_ = p.udpConn.Close()
 	p.abortConns(func(*Conn) bool { return true })
 	p.inboundHandshakeWG.Wait()
 }

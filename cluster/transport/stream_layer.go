@@ -88,7 +88,8 @@ func (c snapshotSender) Write(b []byte) (n int, _ error) {
 	for chunk := range slices.Chunk(b, 16<<10) {
 		_ = c.SetWriteDeadline(time.Now().Add(snapshotSendStallTimeout))
 		m, err := c.Conn.Write(chunk)
-		if n += m; err != nil {
+		n += m
+		if err != nil {
 			return n, fmt.Errorf("the node has stopped accepting snapshot data: %w", err)
 		}
 	}

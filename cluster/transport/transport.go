@@ -234,7 +234,8 @@ func (t *Transport) encodeTarget(id raft.ServerID, addr raft.ServerAddress, snap
 func (t *Transport) retryOnStaleConn(request func() error) error {
 	var err error
 	for range maxIdleConns + 1 {
-		if err = request(); !isConnClosed(err) || t.outboundCtx.Err() != nil {
+		err = request()
+		if !isConnClosed(err) || t.outboundCtx.Err() != nil {
 			return err
 		}
 	}

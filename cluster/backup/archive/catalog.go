@@ -37,10 +37,12 @@ func readCatalog(ctx context.Context, store objectstore.Store) (*catalog, error)
 		return nil, errors.New("the location has no base backup, so no time is usable; specify a backup file, or the location that the nodes have in --backup-to")
 	}
 	if doubt == nil && !slices.ContainsFunc(bases, head.Owns) {
-		head, doubt = Head{}, errForeign(headName, head.ClusterID)
+		doubt = errForeign(headName, head.ClusterID)
+		head = Head{}
 	}
 	c := &catalog{lastIndex: head.Index, lastTime: head.Time, doubt: doubt}
-	c.bases, c.segments = c.admit(head, bases), c.admit(head, segments)
+	c.bases = c.admit(head, bases)
+	c.segments = c.admit(head, segments)
 	return c, nil
 }
 
@@ -51,7 +53,8 @@ func (c *catalog) admit(head Head, objects []Object) (own []Object) {
 			c.doubt = errForeign(o.Name(), o.ClusterID)
 			continue
 		}
-		c.lastIndex, c.lastTime = max(c.lastIndex, o.Last), max(c.lastTime, o.Start, o.End)
+		c.lastIndex = max(c.lastIndex, o.Last)
+		c.lastTime = max(c.lastTime, o.Start, o.End)
 		own = append(own, o)
 	}
 	return own
@@ -67,7 +70,8 @@ func Chain(base Object, segments []Object) (chain []Object, last uint64) {
 	last = base.Last
 	for _, s := range segments {
 		if s.ClusterID == base.ClusterID && s.First <= last+1 && last < s.Last {
-			chain, last = append(chain, s), s.Last
+			chain = append(chain, s)
+			last = s.Last
 		}
 	}
 	return chain, last
@@ -81,7 +85,8 @@ func (c *catalog) indexAt(at job.Time) (index uint64) {
 	var closest job.Time
 	add := func(t job.Time, i uint64) {
 		if t <= at {
-			indexes[t], closest = max(indexes[t], i), max(closest, t)
+			indexes[t] = max(indexes[t], i)
+			closest = max(closest, t)
 		}
 	}
 	for _, o := range slices.Concat(c.bases, c.segments) {
@@ -134,10 +139,12 @@ func Ranges(ctx context.Context, store objectstore.Store) ([]Range, error) {
 			ranges = append(ranges, Range{ClusterID: b.ClusterID, From: b.End, FirstIndex: b.Last})
 			last = &ranges[len(ranges)-1]
 		}
-		last.To, last.LastIndex = b.End, b.Last
+		last.To = b.End
+		last.LastIndex = b.Last
 		chain, _ := Chain(b, c.segments)
 		for _, s := range chain {
-			last.To, last.LastIndex = fsm.EntryTime(s.End, last.To), s.Last
+			last.To = fsm.EntryTime(s.End, last.To)
+			last.LastIndex = s.Last
 		}
 	}
 	if last.LastIndex < c.lastIndex {

@@ -54,7 +54,8 @@ func (cfg *Config) downloadBase(ctx context.Context, base Object, path string) (
 	if err := backupfile.Decompress(ctx, path, func(n int64) error { return backupfile.CheckFreeSpace(path, 2*n, 0) }); err != nil {
 		return info, err
 	}
-	if info, err = backupfile.Verify(ctx, path); err == nil && BaseOf(info).Name() != base.Name() {
+	info, err = backupfile.Verify(ctx, path)
+	if err == nil && BaseOf(info).Name() != base.Name() {
 		err = errRenamed
 	}
 	return info, err

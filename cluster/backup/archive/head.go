@@ -64,7 +64,8 @@ func GetHead(ctx context.Context, store objectstore.Store) (h Head, err error) {
 	if err != nil {
 		return h, objectError(headName, err)
 	}
-	if b, err = record.VerifyChecksum(b); err != nil || json.Unmarshal(b, &h) != nil {
+	b, err = record.VerifyChecksum(b)
+	if err != nil || json.Unmarshal(b, &h) != nil {
 		return Head{}, objectError(headName, ErrDamaged)
 	}
 	return h, nil

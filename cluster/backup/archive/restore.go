@@ -98,12 +98,14 @@ func (r *replay) run(ctx context.Context, dir, path string) (backupfile.Info, er
 	if err != nil {
 		return info, err
 	}
-	if r.machine, err = fsm.OpenForReplay(ctx, filepath.Join(dir, "db"), basePath, info); err != nil {
+	r.machine, err = fsm.OpenForReplay(ctx, filepath.Join(dir, "db"), basePath, info)
+	if err != nil {
 		return info, err
 	}
 	defer r.machine.Close()
 	base := BaseOf(info)
-	r.index, r.time = base.Last, base.End
+	r.index = base.Last
+	r.time = base.End
 	if r.cfg.At != 0 && base.End > r.cfg.At { // the cluster was idle before the base was created
 		r.time = info.LastEntryTime
 	}
@@ -121,7 +123,8 @@ func (r *replay) fetchBase(ctx context.Context, path string) (backupfile.Info, e
 	c := r.catalog
 	earliest := c.bases[0].End
 	for {
-		if r.minIndex = c.lastIndex; r.cfg.At != 0 {
+		r.minIndex = c.lastIndex
+		if r.cfg.At != 0 {
 			r.minIndex = c.indexAt(r.cfg.At)
 		}
 		i := sort.Search(len(c.bases), func(i int) bool { return c.bases[i].Last > r.minIndex }) - 1

@@ -42,7 +42,8 @@ func EncodeSegment(clusterID string, first, last uint64, entries []fsm.Entry) (O
 }
 
 func decodeSegment(o Object, b []byte) (entries []fsm.Entry, err error) {
-	if b, err = record.VerifyChecksum(b); err != nil {
+	b, err = record.VerifyChecksum(b)
+	if err != nil {
 		return nil, ErrDamaged
 	}
 	dec, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxSegmentBytes))
@@ -50,7 +51,8 @@ func decodeSegment(o Object, b []byte) (entries []fsm.Entry, err error) {
 		return nil, err
 	}
 	defer dec.Close()
-	if b, err = dec.DecodeAll(b, nil); err != nil {
+	b, err = dec.DecodeAll(b, nil)
+	if err != nil {
 		return nil, err
 	}
 	b, ok := bytes.CutPrefix(b, []byte(o.Name()))

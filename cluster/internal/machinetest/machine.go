@@ -39,7 +39,8 @@ type State struct {
 // Clone returns a deep copy.
 func (s *State) Clone() State {
 	state := *s
-	state.JobPayloads, state.ResultByRequestID = slices.Clone(s.JobPayloads), maps.Clone(s.ResultByRequestID)
+	state.JobPayloads = slices.Clone(s.JobPayloads)
+	state.ResultByRequestID = maps.Clone(s.ResultByRequestID)
 	return state
 }
 
@@ -116,7 +117,9 @@ func (m *Machine) Apply(entries []fsm.Entry) ([][]command.Result, error) {
 			}
 		}
 		out[i] = m.State.apply(e.Index, d.Items)
-		m.State.AppliedIndex, m.State.AppliedTerm, m.State.LastEntryTime = e.Index, e.Term, d.LeaderTime
+		m.State.AppliedIndex = e.Index
+		m.State.AppliedTerm = e.Term
+		m.State.LastEntryTime = d.LeaderTime
 	}
 	close(m.appliedSignal)
 	m.appliedSignal = make(chan struct{})
@@ -132,7 +135,8 @@ func (s *State) apply(index uint64, items []command.Item) []command.Result {
 		}
 		if first, ok := s.ResultByRequestID[id]; ok && id != "" {
 			results[i] = first
-			results[i].Replayed, results[i].Dispatched = true, false
+			results[i].Replayed = true
+			results[i].Dispatched = false
 			continue
 		}
 		results[i].Index = index
@@ -239,10 +243,12 @@ func (m *Machine) LatestSnapshotMarker() (fsm.SnapshotMarker, bool) {
 func (m *Machine) MarkSnapshot(_ context.Context, marker fsm.SnapshotMarker) error {
 	m.Mu.Lock()
 	if marker.Index > m.State.AppliedIndex {
-		m.State.AppliedIndex, m.State.AppliedTerm = marker.Index, marker.Term
+		m.State.AppliedIndex = marker.Index
+		m.State.AppliedTerm = marker.Term
 	}
 	m.State.SnapshotMarker = &marker
-	m.State.RaftConfigurationIndex, m.State.RaftConfiguration = marker.ConfigurationIndex, marker.Configuration
+	m.State.RaftConfigurationIndex = marker.ConfigurationIndex
+	m.State.RaftConfiguration = marker.Configuration
 	m.Mu.Unlock()
 	m.Flush()
 	return nil
@@ -262,7 +268,8 @@ func (m *Machine) Flush() {
 func (m *Machine) StoreConfiguration(index uint64, conf []byte) {
 	m.Mu.Lock()
 	defer m.Mu.Unlock()
-	m.State.RaftConfigurationIndex, m.State.RaftConfiguration = index, conf
+	m.State.RaftConfigurationIndex = index
+	m.State.RaftConfiguration = conf
 }
 
 // Configuration implements cluster.Machine.
@@ -332,7 +339,10 @@ func (m *Machine) InstallSnapshot(_ context.Context, path string, at fsm.Snapsho
 	}
 	m.Mu.Lock()
 	if s.SnapshotMarker == nil { // a file without a snapshot marker is a backup that is being restored
-		s.SnapshotMarker, s.AppliedIndex, s.AppliedTerm, s.LastEntryTime = &at, at.Index, at.Term, max(s.LastEntryTime, m.State.LastEntryTime)
+		s.SnapshotMarker = &at
+		s.AppliedIndex = at.Index
+		s.AppliedTerm = at.Term
+		s.LastEntryTime = max(s.LastEntryTime, m.State.LastEntryTime)
 		s.ClusterID = m.State.ClusterID
 	}
 	m.State = s

@@ -53,7 +53,8 @@ func newCall(items []command.Item, bytes, rowBytes int) *call {
 func (c *call) claim() bool { return !c.claimed.Swap(true) }
 
 func (c *call) finish(results []command.Result, err error) {
-	c.results, c.err = results, err
+	c.results = results
+	c.err = err
 	close(c.done)
 }
 

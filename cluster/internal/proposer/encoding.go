@@ -17,7 +17,8 @@ func encodeRequest(calls []*call, version string) (b []byte, err error) {
 	var encoded []byte
 	for _, c := range calls {
 		e := command.Entry{WriterVersion: version, Items: c.items}
-		if encoded, err = e.Append(encoded[:0]); err != nil {
+		encoded, err = e.Append(encoded[:0])
+		if err != nil {
 			return nil, err
 		}
 		b = msgp.AppendBytes(b, encoded)
@@ -52,7 +53,8 @@ func leaderOutdatedError(format string, args ...any) error {
 
 // appendOutcome appends one call's part of the response.
 func appendOutcome(b []byte, results []command.Result, failure error) (_ []byte, err error) {
-	if b = msgp.AppendBool(b, failure != nil); failure != nil {
+	b = msgp.AppendBool(b, failure != nil)
+	if failure != nil {
 		e, ok := errors.AsType[*job.Error](failure)
 		if !ok {
 			e = job.Errorf(job.Internal, "internal", "%s", failure)

@@ -40,10 +40,13 @@ func (p *Proposer) ServeForwarded(ctx context.Context, request []byte, admit Adm
 			return nil, errMalformedForward
 		}
 		var c forwardedCall
-		if c.accepted, c.err = decodeCall(encoded, p.cfg.Version); c.err == nil {
+		c.accepted, c.err = decodeCall(encoded, p.cfg.Version)
+		if c.err == nil {
 			c.accepted, c.merge, c.err = admit(c.accepted)
 		}
-		calls, all, request = append(calls, c), append(all, c.accepted...), rest
+		calls = append(calls, c)
+		all = append(all, c.accepted...)
+		request = rest
 	}
 	results, err := p.Propose(ctx, all)
 	if err != nil {
@@ -52,10 +55,12 @@ func (p *Proposer) ServeForwarded(ctx context.Context, request []byte, admit Adm
 	response := msgp.AppendUint64(nil, appliedIndex())
 	for _, c := range calls {
 		own := results[:len(c.accepted)]
-		if results = results[len(own):]; c.merge != nil {
+		results = results[len(own):]
+		if c.merge != nil {
 			own = c.merge(own)
 		}
-		if response, err = appendOutcome(response, own, c.err); err != nil {
+		response, err = appendOutcome(response, own, c.err)
+		if err != nil {
 			return nil, err
 		}
 	}

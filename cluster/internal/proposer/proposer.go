@@ -194,7 +194,8 @@ func (p *Proposer) split(items []command.Item) (calls []*call, _ error) {
 		if fitting < n {
 			n, size = PrefixWithin(items[:fitting], size)
 		}
-		calls, items = append(calls, newCall(items[:n], size, rowBytes)), items[n:]
+		calls = append(calls, newCall(items[:n], size, rowBytes))
+		items = items[n:]
 	}
 	return calls, nil
 }
@@ -231,7 +232,9 @@ func (p *Proposer) startEntry(calls []*call) *entry {
 	e := &entry{calls: calls, items: slices.Concat(lists...)}
 	e.onResults = p.cfg.PrepareEntry(e.items)
 	data, err := p.encodeEntry(e.items)
-	if e.proposedAt, e.encodeErr = time.Now(), err; err == nil {
+	e.proposedAt = time.Now()
+	e.encodeErr = err
+	if err == nil {
 		e.future = p.cfg.ApplyToRaft(data)
 	}
 	return e

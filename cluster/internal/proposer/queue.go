@@ -116,7 +116,8 @@ func (q *callQueue) push(ctx context.Context, calls []*call) error {
 	for _, c := range calls {
 		c.queuedAt = time.Now()
 	}
-	q.calls, q.queued = append(q.calls, calls...), q.queued.plus(total)
+	q.calls = append(q.calls, calls...)
+	q.queued = q.queued.plus(total)
 	q.wakeWorker()
 	return nil
 }
@@ -150,7 +151,8 @@ func (q *callQueue) nextBatch() (batch []*call) {
 		q.yieldToCallers()
 		for taken := (load{}); len(q.calls) > 0 && taken.hasRoomFor(q.calls[0].load, q.maxBatch); {
 			if c := q.pop(); c.claim() {
-				batch, taken = append(batch, c), taken.plus(c.load)
+				batch = append(batch, c)
+				taken = taken.plus(c.load)
 			}
 		}
 	}
@@ -182,7 +184,8 @@ func (q *callQueue) yieldToCallers() {
 func (q *callQueue) pop() *call {
 	c := q.calls[0]
 	q.calls[0] = nil
-	q.calls, q.queued = q.calls[1:], q.queued.minus(c.load)
+	q.calls = q.calls[1:]
+	q.queued = q.queued.minus(c.load)
 	if q.spaceAvailable != nil {
 		close(q.spaceAvailable)
 		q.spaceAvailable = nil
@@ -206,7 +209,8 @@ func (q *callQueue) setRejection(err error, permanent bool) {
 	if q.stopped {
 		return
 	}
-	q.rejection, q.stopped = err, permanent
+	q.rejection = err
+	q.stopped = permanent
 	for err != nil && len(q.calls) > 0 {
 		q.pop().finish(nil, err)
 	}

@@ -39,7 +39,8 @@ func (f *RestoreSource) WriteTo(w io.Writer) (int64, error) {
 	if err := os.Rename(f.path, s.path); err != nil {
 		return 0, err
 	}
-	if s.receivedDatabase, err = os.OpenFile(s.path, os.O_WRONLY, 0); err != nil {
+	s.receivedDatabase, err = os.OpenFile(s.path, os.O_WRONLY, 0)
+	if err != nil {
 		return 0, err
 	}
 	f.movedToSink = true

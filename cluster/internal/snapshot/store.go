@@ -377,7 +377,8 @@ func (s *sink) Cancel() error {
 	if s.closed {
 		return nil
 	}
-	s.closed, s.closeErr = true, errors.New("cancelled")
+	s.closed = true
+	s.closeErr = errors.New("cancelled")
 	if s.receivedDatabase == nil {
 		return nil
 	}
@@ -480,7 +481,8 @@ func (s *Store) makeCopy() (_ *databaseCopy, err error) {
 	s.mu.Lock()
 	s.logPins[c.logPin] = struct{}{}
 	s.mu.Unlock()
-	if c.meta.Size, err = s.machine.CopyDatabaseTo(s.cfg.RunContext(), c.path); err != nil {
+	c.meta.Size, err = s.machine.CopyDatabaseTo(s.cfg.RunContext(), c.path)
+	if err != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.discardCopy(c)
